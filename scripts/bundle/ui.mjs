@@ -31,19 +31,23 @@ function pageName(path) {
   return posix.basename(path) === 'README.md' ? posix.basename(posix.dirname(path)) : posix.basename(path, '.md')
 }
 
-/** Renders all pages below `directory` as HTML. */
+/** Renders all pages below `directory` as HTML, and adds their pictures. */
 function manual(directory) {
-  const paths = readdirSync(directory, { recursive: true })
-    .filter((path) => path.endsWith('.md'))
-    .map((path) => path.replaceAll('\\', '/'))
+  const all = readdirSync(directory, { recursive: true }).map((path) => path.replaceAll('\\', '/'))
+  const paths = all.filter((path) => path.endsWith('.md'))
+  // A picture is stored beside its page.
+  const pictures = all
+    .filter((path) => path.endsWith('.png'))
+    .map((path) => [`ui/manual/${posix.basename(path)}`, readFileSync(join(directory, path))])
   const pages = [...paths.map((path) => [pageName(path), path]), ...Object.entries(FORMER_NAMES)]
-  return pages.map(([name, path]) => {
+  const rendered = pages.map(([name, path]) => {
     const other = pages.find((page) => page[0] === name && page[1] !== path)
     if (other !== undefined) throw new Error(`docs/${path} and docs/${other[1]} would both be served as ${name}`)
     const text = readFileSync(join(directory, path), 'utf8')
     const title = /^# (.*)/.exec(text)?.[1].replaceAll('`', '') ?? name
     return [`ui/manual/${name}.html`, pageOf(title, new Marked({ renderer: renderer(path, paths) }).parse(text))]
   })
+  return [...rendered, ...pictures]
 }
 
 /** Renderer for the page at `path`. Headings get GitHub's anchors. A link to a file that is not served becomes text. */

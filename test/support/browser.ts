@@ -103,9 +103,12 @@ export class Browser {
     return text
   }
 
-  /** Returns a screenshot as PNG. */
-  async picture(): Promise<Buffer> {
-    const { data } = await this.#send('Page.captureScreenshot', { captureBeyondViewport: true })
+  /** Returns a screenshot as PNG: of the page, or of the element with this id. */
+  async picture(id?: string): Promise<Buffer> {
+    const box = `(({ x, y, width, height }) => ({ x, y: y + scrollY, width, height, scale: 1 }))`
+    const clip =
+      id === undefined ? undefined : await this.read(`${box}(document.getElementById('${id}').getBoundingClientRect())`)
+    const { data } = await this.#send('Page.captureScreenshot', { captureBeyondViewport: true, clip })
     return Buffer.from(String(data), 'base64')
   }
 

@@ -17,11 +17,13 @@ export interface StatusPageOptions {
 }
 
 const HISTORY = '/ui/history.json'
+const MANUAL = '/ui/manual/'
 /** Content type by file extension; pages have none in their path. */
 const TYPES: Readonly<Record<string, string>> = {
-  '.js': 'text/javascript',
-  '.css': 'text/css',
-  '.json': 'application/json',
+  '.js': 'text/javascript; charset=utf-8',
+  '.css': 'text/css; charset=utf-8',
+  '.json': 'application/json; charset=utf-8',
+  '.png': 'image/png',
 }
 
 /** Directories of the page: next to the bundled program, or relative to the compiled sources. */
@@ -42,8 +44,8 @@ export async function openStatusPage({ clientUrls, recentFigures }: StatusPageOp
       sendError(response, 405, 'Method Not Allowed', { Allow: 'GET, HEAD' })
     else {
       const headers = {
-        'Content-Type': `${TYPES[extname(path)] ?? 'text/html'}; charset=utf-8`,
-        'Content-Security-Policy': policyFor(clientUrls()),
+        'Content-Type': TYPES[extname(path)] ?? 'text/html; charset=utf-8',
+        'Content-Security-Policy': policyFor(clientUrls()) + (path.startsWith(MANUAL) ? "; img-src 'self'" : ''),
         'X-Content-Type-Options': 'nosniff',
         'Referrer-Policy': 'no-referrer',
         'Cache-Control': 'no-cache',

@@ -1,6 +1,6 @@
 // Access to the data: the sign-in form when authentication is on, and explanations of refusals.
 
-import { part, setText } from './dom.js'
+import { input, part, setText } from './dom.js'
 import { type GatewayClient, GatewayRefused } from './gateway.js'
 import type { Picture } from './picture.js'
 
@@ -63,10 +63,4 @@ export class AccessView {
       button.ariaDisabled = 'false'
     }
   }
-}
-
-const input = (id: string): HTMLInputElement => {
-  const found = part(id)
-  if (found instanceof HTMLInputElement) return found
-  throw new TypeError(`#${id} is not an input`)
 }

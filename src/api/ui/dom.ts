@@ -16,6 +16,19 @@ export function part(id: string): HTMLElement {
   return found
 }
 
+export function input(id: string): HTMLInputElement {
+  const found = part(id)
+  if (found instanceof HTMLInputElement) return found
+  throw new TypeError(`#${id} is not an input`)
+}
+
+/** Returns a row of a table: its title, and numbers. */
+export function tableRow(title: Child, ...numbers: readonly string[]): HTMLElement {
+  const head = element('th', '', title)
+  head.setAttribute('scope', 'row')
+  return element('tr', '', head, ...numbers.map((text) => element('td', 'number', text)))
+}
+
 /** Leaves equal text alone, so that a selection in it stays. */
 export const setText = (node: Node, text: string): void => {
   if (node.textContent !== text) node.textContent = text

@@ -38,6 +38,8 @@ export async function fetchText(path: string): Promise<string> {
 }
 
 export class GatewayClient {
+  /** Rises with each sign-in and sign-out. */
+  session = 0
   #token: string | undefined
 
   get isSignedIn(): boolean {
@@ -45,10 +47,10 @@ export class GatewayClient {
   }
 
   /** `base` is the URL of a member, or empty for the one that served the page. */
-  async call(base: string, path: string, request: object = {}): Promise<unknown> {
+  async call(base: string, path: string, request: object = {}, timeoutMs = TIMEOUT_MS): Promise<unknown> {
     const headers = { 'Content-Type': 'application/json', ...(this.#token && { Authorization: this.#token }) }
     const url = `${base === '' || base.endsWith('/') ? base : `${base}/`}v3/${path}`
-    const response = await ask(url, { method: 'POST', headers, body: JSON.stringify(request) })
+    const response = await ask(url, { method: 'POST', headers, body: JSON.stringify(request) }, timeoutMs)
     const text = await response.text()
     if (response.ok) return JSON.parse(text)
     throw refusalOf(response.status, text)
@@ -58,19 +60,21 @@ export class GatewayClient {
     this.#token = undefined
     const body = await this.call('', 'auth/authenticate', { name, password })
     this.#token = textField(body, 'token')
+    this.session++
   }
 
   signOut(): void {
+    this.session++
     this.#token = undefined
   }
 }
 
-async function ask(url: string, options: RequestInit): Promise<Response> {
+async function ask(url: string, options: RequestInit, timeoutMs = TIMEOUT_MS): Promise<Response> {
   try {
-    return await fetch(url, { ...options, cache: 'no-store', signal: AbortSignal.timeout(TIMEOUT_MS) })
+    return await fetch(url, { ...options, cache: 'no-store', signal: AbortSignal.timeout(timeoutMs) })
   } catch (error) {
     const isSlow = error instanceof DOMException && error.name === 'TimeoutError'
-    throw new GatewayRefused('lost', isSlow ? `No response within ${TIMEOUT_MS / 1000} s.` : 'No connection.')
+    throw new GatewayRefused('lost', isSlow ? `No response within ${timeoutMs / 1000} s.` : 'No connection.')
   }
 }
 
@@ -82,6 +86,14 @@ function refusalOf(status: number, text: string): GatewayRefused {
   if (/permission denied/.test(message)) return new GatewayRefused('denied', message)
   return new GatewayRefused(status === 404 ? 'off' : 'failed', message)
 }
+
+/** Explains a failed read to the user. */
+export const problemText = (error: unknown): string =>
+  error instanceof GatewayRefused && error.obstacle === 'denied'
+    ? 'You have no permission to read this.'
+    : error instanceof Error
+      ? error.message
+      : String(error)
 
 const messageOf = (text: string): string => {
   try {
@@ -97,6 +109,11 @@ export const textField = (body: unknown, field: string): string => {
   const value = fieldOf(body, field)
   return typeof value === 'string' || typeof value === 'number' ? String(value) : ''
 }
+
+export const numberField = (body: unknown, field: string): number => Number(textField(body, field))
+
+/** Returns a field of bytes, with one character for each. */
+export const bytesField = (body: unknown, field: string): string => atob(textField(body, field))
 
 export const fieldOf = (body: unknown, field: string): unknown =>
   typeof body === 'object' && body !== null ? new Map<string, unknown>(Object.entries(body)).get(field) : undefined

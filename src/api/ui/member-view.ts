@@ -6,7 +6,7 @@ import type { KindFigures } from './figures.js'
 import type { HistoryPoint } from './history.js'
 import type { MetricsText } from './metrics-text.js'
 import type { Picture } from './picture.js'
-import { quotaOf } from './problems.js'
+import { quotaOf } from './space-advice.js'
 import { NOTHING, bytesText, countText, durationText, quantileText, secondsText, shortText } from './words.js'
 
 const KIND_NAMES: Readonly<Record<string, string>> = {

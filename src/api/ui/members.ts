@@ -1,7 +1,15 @@
 // The members of the cluster, combined from this member's list, the status of each member that the browser reaches, and
 // this member's metrics about the others.
 
-import { type GatewayClient, GatewayRefused, fieldOf, isReachable, listField, textField } from './gateway.js'
+import {
+  type GatewayClient,
+  GatewayRefused,
+  fieldOf,
+  isReachable,
+  listField,
+  numberField,
+  textField,
+} from './gateway.js'
 import type { MetricsText } from './metrics-text.js'
 
 export interface ShownStatus {
@@ -62,30 +70,40 @@ export const membersOfMetrics = (metrics: MetricsText): readonly Listed[] =>
 export const selfOf = (metrics: MetricsText): string =>
   metrics.samples('etcd_server_id').find(({ value }) => value === 1)?.labels['server_id'] ?? ''
 
-/** Returns the status of the member with this id; undefined when it does not respond, or another server does. */
+/** Returns the response of the member with this id; undefined when it does not respond, or another server does. */
+export function askMember(
+  gateway: GatewayClient,
+  urls: readonly string[],
+  id: string,
+  path: string,
+  request?: object,
+): Promise<unknown> {
+  const askOne = async (url: string): Promise<unknown> => {
+    const body = await gateway.call(url, path, request)
+    if (hexOf(textField(fieldOf(body, 'header'), 'member_id')) === id) return body
+    throw new GatewayRefused('failed', 'another member')
+  }
+  return Promise.any(urls.filter((url) => url === '' || isReachable(url, location.href)).map(askOne)).catch(
+    () => undefined,
+  )
+}
+
+/** Like `askMember`, for its status. */
 export async function askStatus(
   gateway: GatewayClient,
   urls: readonly string[],
   id: string,
 ): Promise<ShownStatus | undefined> {
-  const asked = urls
-    .filter((url) => url === '' || isReachable(url, location.href))
-    .map((url) => askOne(gateway, url, id))
-  return Promise.any(asked).catch(() => undefined)
-}
-
-async function askOne(gateway: GatewayClient, url: string, id: string): Promise<ShownStatus> {
-  const body = await gateway.call(url, 'maintenance/status')
-  if (hexOf(textField(fieldOf(body, 'header'), 'member_id')) !== id)
-    throw new GatewayRefused('failed', 'another member')
+  const body = await askMember(gateway, urls, id, 'maintenance/status')
+  if (body === undefined) return undefined
   const leader = hexOf(textField(body, 'leader'))
   return {
     version: textField(body, 'version'),
-    term: Number(textField(body, 'raftTerm')),
+    term: numberField(body, 'raftTerm'),
     leader: leader === '0' ? undefined : leader,
-    committed: Number(textField(body, 'raftIndex')),
-    applied: Number(textField(body, 'raftAppliedIndex')),
-    storeBytes: Number(textField(body, 'dbSize')),
+    committed: numberField(body, 'raftIndex'),
+    applied: numberField(body, 'raftAppliedIndex'),
+    storeBytes: numberField(body, 'dbSize'),
   }
 }
 

@@ -1,10 +1,12 @@
 // The status page: refreshes every two seconds while it is visible.
 
 import { AccessView } from './access-view.js'
+import { ClientsView } from './clients-view.js'
 import { part } from './dom.js'
 import { GatewayClient } from './gateway.js'
 import { fetchHistory } from './history.js'
 import { EventHistoryView } from './journal-view.js'
+import { KeysView } from './keys-view.js'
 import { OwnView } from './member-view.js'
 import { MembersView } from './members-view.js'
 import { Observer } from './picture.js'
@@ -18,7 +20,15 @@ const gateway = new GatewayClient()
 const observer = new Observer(gateway)
 let wake = (): void => undefined
 const own = new OwnView()
-const views = [new VerdictView(), new AccessView(gateway, () => wake()), new MembersView(), new EventHistoryView(), own]
+const views = [
+  new VerdictView(),
+  new AccessView(gateway, () => wake()),
+  new MembersView(),
+  new EventHistoryView(),
+  own,
+  new ClientsView(),
+  new KeysView(gateway),
+]
 let heardMs = 0
 
 const pause = (limitMs: number | undefined): Promise<void> =>

@@ -1,5 +1,6 @@
 // A snapshot of the cluster's state, taken every two seconds.
 
+import { type ClientLoads, ClientsReader } from './clients.js'
 import { type Figures, Readings } from './figures.js'
 import { type GatewayClient, type Obstacle, GatewayRefused, fetchText } from './gateway.js'
 import { type ShownHistory, readEventHistory } from './journal.js'
@@ -15,6 +16,11 @@ import {
   statusOfMetrics,
 } from './members.js'
 import { MetricsText } from './metrics-text.js'
+import { isShortOfSpace } from './space-advice.js'
+import { type Space, readSpace } from './usage.js'
+
+/** Time after which the space of a full store is measured again. */
+const SPACE_EVERY_MS = 20_000
 
 interface Trouble {
   readonly obstacle: Obstacle
@@ -37,6 +43,12 @@ export interface Picture {
   readonly metrics: MetricsText | undefined
   /** Rates and latencies of this member; undefined before its second response. */
   readonly figures: Figures | undefined
+  /** The gateway's session when the picture was begun. */
+  readonly session: number
+  /** Load by client; undefined for a user without root. */
+  readonly loads: ClientLoads | undefined
+  /** Space of all keys, while the store is full or nearly so. */
+  readonly space: Space | undefined
 }
 
 export class Observer {
@@ -45,18 +57,27 @@ export class Observer {
   #figures: Figures | undefined
   /** The last list from the gateway. */
   #listed: readonly Listed[] = []
+  readonly #clients: ClientsReader
+  /** Whether the last list was refused. */
+  #isRefused = true
+  #space: { readonly session: number; atMs: number; result: Space | undefined } | undefined
 
   constructor(gateway: GatewayClient) {
     this.#gateway = gateway
+    this.#clients = new ClientsReader(gateway)
   }
 
   async observe(): Promise<Picture> {
-    const [lost, refused, statuses, eventHistories] = await Promise.all([
+    const { session } = this.#gateway
+    const others = this.#otherQuorateMembers()
+    const [lost, refused, statuses, eventHistories, loads] = await Promise.all([
       troubleOf(this.#readMetrics()),
       troubleOf(this.#readList()),
       this.#askAll(this.#listed),
-      this.#readEventHistories(this.#listed),
+      Promise.all([[''], ...others.map(({ clientUrls }) => clientUrls)].map(readEventHistory)),
+      this.#isRefused ? undefined : this.#clients.read(others),
     ])
+    this.#isRefused = refused !== undefined
     const newest = this.#readings.newest
     const metrics = newest?.metrics
     const self = metrics === undefined ? '' : selfOf(metrics)
@@ -83,7 +104,25 @@ export class Observer {
       eventHistories,
       metrics,
       figures: this.#figures,
+      session,
+      loads: session === this.#gateway.session ? loads : undefined,
+      space: this.#spaceFor(refused === undefined && isShortOfSpace(metrics)),
     }
+  }
+
+  /** Returns the last result, and measures again in the background when that is old. */
+  #spaceFor(isNeeded: boolean): Space | undefined {
+    const { session } = this.#gateway
+    if (!isNeeded || this.#space?.session !== session) this.#space = undefined
+    if (!isNeeded) return undefined
+    const space = (this.#space ??= { session, atMs: 0, result: undefined })
+    if (Date.now() - space.atMs > SPACE_EVERY_MS) {
+      space.atMs = Infinity
+      void readSpace(this.#gateway, '')
+        .catch(() => undefined)
+        .then((result) => Object.assign(space, { atMs: Date.now(), result }))
+    }
+    return space.result
   }
 
   async #readMetrics(): Promise<void> {
@@ -95,12 +134,11 @@ export class Observer {
     this.#listed = await listMembers(this.#gateway)
   }
 
-  /** Skips etcd members, which have no event history. */
-  #readEventHistories(members: readonly Listed[]): Promise<readonly ShownHistory[]> {
+  /** etcd members have no event history, and do not report their clients. */
+  #otherQuorateMembers(): readonly Listed[] {
     const metrics = this.#readings.newest?.metrics
     const self = metrics === undefined ? '' : selfOf(metrics)
-    const others = members.filter(({ id }) => id !== self && !(metrics && seenBySelf(metrics, id).isEtcd))
-    return Promise.all([readEventHistory(['']), ...others.map(({ clientUrls }) => readEventHistory(clientUrls))])
+    return this.#listed.filter(({ id }) => id !== self && !(metrics && seenBySelf(metrics, id).isEtcd))
   }
 
   async #askAll(members: readonly Listed[]): Promise<Map<string, ShownStatus | undefined>> {

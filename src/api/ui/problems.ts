@@ -2,6 +2,7 @@
 
 import type { MemberView } from './members.js'
 import type { Picture } from './picture.js'
+import { dbSizeOf, isFull, isShortOfSpace, quotaOf, spaceAdvice } from './space-advice.js'
 import { bytesText, countText, listText, quantileText } from './words.js'
 
 export interface Problem {
@@ -20,12 +21,12 @@ export const MANUAL = {
   space: 'space#out-of-space',
   replace: 'cluster#replace-a-member',
   links: 'cluster#broken-links',
+  limits: 'diagnose#set-limits',
   troubleshooting: 'cluster#when-something-is-wrong',
 } as const
 
 type ManualLink = (typeof MANUAL)[keyof typeof MANUAL]
 
-const QUOTA_SHARE = 0.8
 const SLOW_SYNC_SECONDS = 0.5
 const FAILED_SHARE = 0.01
 /** Lag in entries beyond which a member gets a snapshot instead (`--snapshot-catchup-entries`). */
@@ -57,7 +58,8 @@ export function behindOf(member: MemberView, { members, figures }: Picture): num
 
 export function problemsOf(picture: Picture): readonly Problem[] {
   const all = [...contact(picture), ...leadership(picture), ...alarms(picture), ...absent(picture)]
-  if (picture.lost === undefined) all.push(...links(picture), ...capacity(picture), ...pace(picture))
+  if (picture.lost === undefined)
+    all.push(...links(picture), ...capacity(picture), ...limits(picture), ...pace(picture))
   return [...all.filter(({ isCritical }) => isCritical), ...all.filter(({ isCritical }) => !isCritical)]
 }
 
@@ -104,24 +106,23 @@ function leadership(picture: Picture): Problem[] {
   return [critical('No leader', advice, MANUAL.lostMajority)]
 }
 
-const ALARMS: Readonly<Record<string, readonly [string, string, ManualLink]>> = {
-  NOSPACE: [
-    'is out of space',
-    'The cluster refuses writes. Compact and defragment, or raise the quota; then run: etcdctl alarm disarm',
-    MANUAL.space,
-  ],
-  CORRUPT: [
-    'has data that differs from the other members',
-    'The cluster refuses requests. Replace the member, then run: etcdctl alarm disarm',
-    MANUAL.corrupt,
-  ],
-}
-
-function alarms({ metrics, members }: Picture): Problem[] {
+function alarms({ metrics, members, space }: Picture): Problem[] {
+  const known: Readonly<Record<string, readonly [string, string, ManualLink]>> = {
+    NOSPACE: [
+      'is out of space',
+      `The cluster refuses writes. ${spaceAdvice(space, metrics)}; then run: etcdctl alarm disarm`,
+      MANUAL.space,
+    ],
+    CORRUPT: [
+      'has data that differs from the other members',
+      'The cluster refuses requests. Replace the member, then run: etcdctl alarm disarm',
+      MANUAL.corrupt,
+    ],
+  }
   const active = metrics?.samples('etcd_debugging_server_alarms').filter(({ value }) => value === 1) ?? []
   return active.map(({ labels }) => {
     const { server_id: id = '', alarm_type: type = '' } = labels
-    const [what, advice, page] = ALARMS[type] ?? [
+    const [what, advice, page] = known[type] ?? [
       'has raised an alarm',
       'Run: etcdctl alarm list',
       MANUAL.troubleshooting,
@@ -166,18 +167,36 @@ function links({ eventHistories, members }: Picture): Problem[] {
     })
 }
 
-function capacity({ metrics }: Picture): Problem[] {
-  const [used, quota] = [metrics?.total('etcd_mvcc_db_total_size_in_bytes') ?? 0, quotaOf(metrics)]
-  const isFull = metrics?.total('etcd_debugging_server_alarms', { alarm_type: 'NOSPACE' }) !== 0
-  if (quota === undefined || used < quota * QUOTA_SHARE || isFull) return []
-  const left = `${bytesText(Math.max(0, quota - used))} left before writes are refused. Compact and defragment, or raise the quota.`
-  return [warning('The DB size is near its quota', left, MANUAL.space)]
+function capacity({ metrics, space }: Picture): Problem[] {
+  if (isFull(metrics) || !isShortOfSpace(metrics)) return []
+  const left = bytesText(Math.max(0, (quotaOf(metrics) ?? 0) - dbSizeOf(metrics)))
+  const advice = `${left} left before writes are refused. ${spaceAdvice(space, metrics)}.`
+  return [warning('The DB size is near its quota', advice, MANUAL.space)]
 }
 
-/** Returns undefined without a quota. */
-export const quotaOf = (metrics: Picture['metrics']): number | undefined => {
-  const bytes = metrics?.total('etcd_server_quota_backend_bytes') ?? 0
-  return bytes > 0 ? bytes : undefined
+function limits({ metrics }: Picture): Problem[] {
+  if (metrics === undefined) return []
+  const exceeded = metrics.samples('quorate_limit_used').flatMap(({ labels, value }) => {
+    const [soft = Infinity, hard = Infinity] = ['soft', 'hard'].map(
+      (level) => metrics.samples(`quorate_limit_${level}`, labels)[0]?.value,
+    )
+    if (value <= soft && value < hard) return []
+    const { rule = '', resource = '' } = labels
+    const amount = (count: number): string =>
+      resource === 'bytes' ? bytesText(count) : `${countText(count)} ${resource.replaceAll('-', ' ')}`
+    const advice =
+      value >= hard
+        ? `Requests beyond ${amount(hard)} are refused.`
+        : `${amount(value)}, above the soft limit of ${amount(soft)}.`
+    return [warning(`The limit "${rule}" on ${resource} is reached`, advice, MANUAL.limits)]
+  })
+  const isWrong = metrics.samples('quorate_limits_file_valid')[0]?.value === 0
+  const wrong = warning(
+    'The limits file is wrong',
+    "The previous limits still apply. The member's log has the error.",
+    MANUAL.limits,
+  )
+  return isWrong ? [wrong, ...exceeded] : exceeded
 }
 
 function pace(picture: Picture): Problem[] {

@@ -29,6 +29,9 @@ t.test('names broken links, but not those to a member that does not respond', as
     refused: undefined,
     metrics: undefined,
     figures: undefined,
+    session: 0,
+    loads: undefined,
+    space: undefined,
   }
   t.same(
     problemsOf(picture).flatMap(({ title, advice, isCritical }) => (isCritical ? [] : `${title}. ${advice}`)),

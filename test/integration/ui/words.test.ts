@@ -1,7 +1,10 @@
 // The status page and `quorate status` cannot share code, so this compares their units and words.
 import t from 'tap'
+import * as pageKeys from '#src/api/ui/key-text.js'
 import * as page from '#src/api/ui/words.js'
+import { seededRandom } from '#src/base/testing.js'
 import * as command from '#src/tools/cli/common/status-text.js'
+import * as commandKeys from '#src/tools/cli/keys/text.js'
 
 t.test('sizes and durations look the same', async (t) => {
   const values = Array.from({ length: 200 }, (_, i) => Math.floor(1.17 ** i) - 1)
@@ -22,4 +25,21 @@ t.test('versions say what is known of a member', async (t) => {
   ] as const) {
     t.same([page.versionText(member), command.versionText(member)], [text, text])
   }
+})
+
+t.test('keys and values look the same, and the page reads its own texts back', async (t) => {
+  const random = seededRandom()
+  const pieces = ['\x1b', '\u202e', '\ufeff', '\n', '%41', '&', 'é', '😀', 'a'].map((text) => Buffer.from(text))
+  const all = Array.from({ length: 2000 }, () =>
+    Buffer.concat(
+      Array.from({ length: random.below(6) }, () => (random.chance(90) ? random.pick(pieces) : random.bytes(1))),
+    ),
+  )
+  const wrong = all.filter((bytes) => {
+    const key = bytes.toString('latin1')
+    const isSame =
+      pageKeys.keyText(key) === commandKeys.keyText(bytes) && pageKeys.valueText(key) === commandKeys.valueText(bytes)
+    return !isSame || [pageKeys.keyText(key), pageKeys.urlText(key)].some((text) => pageKeys.parseKey(text) !== key)
+  })
+  t.same(wrong, [])
 })

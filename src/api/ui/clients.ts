@@ -1,0 +1,88 @@
+// The busiest clients of all members that the browser reaches.
+
+import {
+  type GatewayClient,
+  GatewayRefused,
+  bytesField,
+  fieldOf,
+  listField,
+  numberField,
+  textField,
+} from './gateway.js'
+import { plainText } from './key-text.js'
+import { type Listed, askMember } from './members.js'
+
+const CLIENTS_PER_MEMBER = 50
+
+export interface ClientLoad {
+  /** User, address, certificate and user agent. */
+  readonly name: string
+  readonly prefix: string
+  callsPerSecond: number
+  bytesPerSecond: number
+  failedPerSecond: number
+}
+
+export interface ClientLoads {
+  /** Busiest first. */
+  readonly clients: readonly ClientLoad[]
+  /** Number of members that responded. */
+  readonly members: number
+}
+
+export class ClientsReader {
+  readonly #gateway: GatewayClient
+  /** The session of a user without root. Asking again would only fill the audit log with refusals. */
+  #deniedSession: number | undefined
+
+  constructor(gateway: GatewayClient) {
+    this.#gateway = gateway
+  }
+
+  /** Returns undefined if the member that served the page does not tell. `others` are the other quorate members. */
+  async read(others: readonly Listed[]): Promise<ClientLoads | undefined> {
+    const { session } = this.#gateway
+    if (session === this.#deniedSession) return undefined
+    const request = { depth: 2, limit: CLIENTS_PER_MEMBER }
+    let own: unknown
+    try {
+      own = await this.#gateway.call('', 'quorate/activity', request)
+    } catch (error) {
+      if (error instanceof GatewayRefused && error.obstacle === 'denied') this.#deniedSession = session
+      return undefined
+    }
+    const asked = others.map(({ id, clientUrls }) =>
+      askMember(this.#gateway, clientUrls, id, 'quorate/activity', request),
+    )
+    const bodies = [own, ...(await Promise.all(asked)).filter((body) => body !== undefined)]
+    return { clients: sumOf(bodies.flatMap(loadsOf)), members: bodies.length }
+  }
+}
+
+function loadsOf(body: unknown): ClientLoad[] {
+  const seconds = Math.max(1, numberField(body, 'window_ms') / 1000)
+  return listField(body, 'clients').map((load) => {
+    const text = (field: string): string => textField(fieldOf(load, 'client'), field)
+    const [user, certificate] = [text('user'), text('certificate')]
+    const name = `${user && `${user}@`}${text('address')}${certificate && certificate !== user ? ` CN=${certificate}` : ''} ${text('agent')}`
+    return {
+      name: plainText(name.trim()),
+      prefix: bytesField(load, 'key'),
+      callsPerSecond: numberField(load, 'calls') / seconds,
+      bytesPerSecond: numberField(load, 'bytes') / seconds,
+      failedPerSecond: numberField(load, 'failed') / seconds,
+    }
+  })
+}
+
+const busiestFirst = (a: ClientLoad, b: ClientLoad): number => b.callsPerSecond - a.callsPerSecond
+
+function sumOf(loads: ClientLoad[]): ClientLoad[] {
+  const sums = new Map<string, ClientLoad>()
+  for (const load of loads.sort(busiestFirst)) {
+    const sum = sums.get(load.name)
+    if (sum === undefined) sums.set(load.name, load)
+    else for (const field of ['callsPerSecond', 'bytesPerSecond', 'failedPerSecond'] as const) sum[field] += load[field]
+  }
+  return [...sums.values()].sort(busiestFirst)
+}

@@ -1,0 +1,67 @@
+// One page of the keys below a prefix, with their leases and the holders of locks.
+
+import { element, tableRow } from './dom.js'
+import { type GatewayClient, bytesField, fieldOf, listField, numberField, textField } from './gateway.js'
+import { shortKeyText } from './key-text.js'
+import { linkTo } from './location.js'
+import { bytesText, countText } from './words.js'
+
+const PAGE_KEYS = 50
+
+export interface KeyPage {
+  readonly rows: readonly HTMLElement[]
+  /** Start of the next page; empty on the last one. */
+  readonly next: string
+}
+
+/** Returns a lease ID of the gateway as etcdctl prints it; empty for none. */
+export const leaseText = (id: string): string => (id === '' ? '' : BigInt.asUintN(64, BigInt(id)).toString(16))
+
+export async function readKeyPage(
+  gateway: GatewayClient,
+  prefix: string,
+  from: string,
+  deleted: boolean,
+): Promise<KeyPage> {
+  const request = {
+    prefix: btoa(prefix),
+    from: btoa(from),
+    limit: PAGE_KEYS,
+    folded: true,
+    deleted,
+    serializable: true,
+  }
+  const body = await gateway.call('', 'quorate/keys', request)
+  const entries = listField(body, 'entries').map((entry) => ({
+    entry,
+    key: bytesField(entry, 'key'),
+    lease: leaseText(textField(entry, 'lease')),
+  }))
+  // A client that wants a lock or a leadership puts the key NAME/LEASE.
+  const queued = entries.filter(({ key, lease }) => lease !== '' && key.endsWith(`/${lease}`))
+  const holder = queued[0] && (await oldestBelow(gateway, queued[0].key.slice(0, -queued[0].lease.length)))
+  const rows = entries.map((one) => {
+    const { entry, key, lease } = one
+    const name = shortKeyText(key.slice(prefix.lastIndexOf('/') + 1) || key)
+    if (fieldOf(entry, 'is_prefix') === true) return tableRow(linkTo(name, key), '', '')
+    const isDeleted = fieldOf(entry, 'deleted') === true
+    const role =
+      !queued.includes(one) || holder === undefined ? '' : key === holder ? ', holds the lock' : ', waits for the lock'
+    const note = element('small', '', isDeleted ? 'deleted' : lease && `lease ${lease}${role}`)
+    const title = element('span', '', linkTo(name, prefix, key), note)
+    return tableRow(
+      title,
+      isDeleted ? '' : bytesText(numberField(entry, 'size_bytes')),
+      countText(numberField(entry, 'mod_revision')),
+    )
+  })
+  return { rows, next: bytesField(body, 'next') }
+}
+
+/** Returns the key that was created first; undefined if the user may not read all keys below `prefix`. */
+async function oldestBelow(gateway: GatewayClient, prefix: string): Promise<string | undefined> {
+  const range = { key: btoa(prefix), range_end: btoa(`${prefix.slice(0, -1)}0`), serializable: true }
+  const request = { ...range, sort_target: 'CREATE', sort_order: 'ASCEND', limit: 1, keys_only: true }
+  const body = await gateway.call('', 'kv/range', request).catch(() => undefined)
+  return body === undefined ? undefined : bytesField(listField(body, 'kvs')[0], 'key')
+}

@@ -1,0 +1,54 @@
+// Keys and values in the page. Both are strings with one character per byte, as `atob` returns them.
+
+const KEY_UNSAFE = /[%\p{C}\p{Zl}\p{Zp}]/gu
+const VALUE_UNSAFE = /(?![\t\n])[\p{C}\p{Zl}\p{Zp}]/gu
+
+const bytesOf = (text: string): string =>
+  Array.from(new TextEncoder().encode(text), (byte) => String.fromCharCode(byte)).join('')
+
+function decoded(bytes: string): string | undefined {
+  try {
+    return new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(
+      Uint8Array.from(bytes, (byte) => byte.charCodeAt(0)),
+    )
+  } catch {
+    return undefined
+  }
+}
+
+const hexOf = (bytes: string, mark: string): string =>
+  Array.from(bytes, (byte) => mark + byte.charCodeAt(0).toString(16).toUpperCase().padStart(2, '0')).join('')
+
+function escaped(bytes: string, unsafe: RegExp, mark: string): string {
+  const text = decoded(bytes)
+  if (text !== undefined) return text.replace(unsafe, (character) => hexOf(bytesOf(character), mark))
+  return bytes.replace(new RegExp(`${unsafe.source}|[\\x80-\\xff]`, 'gu'), (byte) => hexOf(byte, mark))
+}
+
+// The next two functions have twins in src/tools/cli/keys/text.ts. A test compares them.
+
+/** Returns a key in one line, with `%XX` for control characters, direction marks and bytes that are not UTF-8. */
+export const keyText = (key: string): string => escaped(key, KEY_UNSAFE, '%')
+
+/** Returns a value with its line breaks and tabs, and `\xXX` for such bytes. */
+export const valueText = (value: string): string => escaped(value, VALUE_UNSAFE, '\\x')
+
+/** Reverses `keyText` and `urlText`. A `%` without two digits stands for itself. */
+export const parseKey = (text: string): string =>
+  bytesOf(text).replace(/%([\da-f]{2})/gi, (_, hex: string) => String.fromCharCode(parseInt(hex, 16)))
+
+/** Returns a key as a part of a URL. */
+export const urlText = (key: string): string => key.replace(/[^\w/.~-]/g, (byte) => hexOf(byte, '%'))
+
+const NAME_SHOWN = 200
+
+/** Like `keyText`, with a long key cut. */
+export const shortKeyText = (key: string): string =>
+  key.length > NAME_SHOWN
+    ? `${Array.from(keyText(key.slice(0, 8 * NAME_SHOWN)))
+        .slice(0, NAME_SHOWN)
+        .join('')}…`
+    : keyText(key)
+
+/** Replaces characters that could hide or reorder the text around a client's name. */
+export const plainText = (text: string): string => text.replace(/[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]/gu, '\uFFFD')

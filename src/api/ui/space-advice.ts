@@ -1,0 +1,52 @@
+// Advice for a store that is full or nearly so: which prefix fills it, and whether a compaction helps.
+
+import { shortKeyText } from './key-text.js'
+import type { MetricsText } from './metrics-text.js'
+import type { PrefixSpace, Space } from './usage.js'
+import { bytesText, countText } from './words.js'
+
+/** Share of the quota from which a store counts as nearly full. */
+const QUOTA_SHARE = 0.8
+/** A deeper prefix is named if it has this share of all bytes. */
+const NAMED_SHARE = 0.25
+
+/** Returns undefined without a quota. */
+export const quotaOf = (metrics: MetricsText | undefined): number | undefined => {
+  const bytes = metrics?.total('etcd_server_quota_backend_bytes') ?? 0
+  return bytes > 0 ? bytes : undefined
+}
+
+export const isFull = (metrics: MetricsText | undefined): boolean =>
+  (metrics?.total('etcd_debugging_server_alarms', { alarm_type: 'NOSPACE' }) ?? 0) > 0
+
+export const dbSizeOf = (metrics: MetricsText | undefined): number =>
+  metrics?.total('etcd_mvcc_db_total_size_in_bytes') ?? 0
+
+const isNearQuota = (metrics: MetricsText | undefined): boolean =>
+  dbSizeOf(metrics) >= (quotaOf(metrics) ?? Infinity) * QUOTA_SHARE
+
+export const isShortOfSpace = (metrics: MetricsText | undefined): boolean => isFull(metrics) || isNearQuota(metrics)
+
+/** `space` is that of all keys; undefined while it is unknown. */
+export function spaceAdvice(space: Space | undefined, metrics: MetricsText | undefined): string {
+  const quotaBytes = quotaOf(metrics)
+  const inUseBytes = metrics?.total('etcd_mvcc_db_total_size_in_use_in_bytes') ?? 0
+  if (space === undefined || space.isPartial) return 'Compact and defragment, or raise the quota'
+  const largest = largestOf(space)
+  const share = largest && `${bytesText(largest.bytes)} (${countText((100 * largest.bytes) / space.bytes)} %)`
+  const named = largest === undefined ? '' : `${shortKeyText(largest.prefix)} takes ${share}. `
+  const freed = bytesText(space.reclaimableBytes)
+  // A full disk raises the alarm too, and so does the quota of another member.
+  if (quotaBytes === undefined || !isNearQuota(metrics))
+    return `${named}A compaction frees ${freed}. This member is below its quota: check the disks, compact and defragment`
+  if (inUseBytes < quotaBytes * QUOTA_SHARE && space.reclaimableBytes < inUseBytes / 2)
+    return `${named}Only ${bytesText(inUseBytes)} are in use: defragment`
+  if (inUseBytes - space.reclaimableBytes < quotaBytes * QUOTA_SHARE)
+    return `${named}A compaction will help: it frees ${freed}. Compact and defragment`
+  return `${named}A compaction alone will not help: it frees ${freed}. Delete keys, compact and defragment, or raise the quota`
+}
+
+function largestOf({ children: [first], bytes }: Space): PrefixSpace | undefined {
+  const [second] = first?.children ?? []
+  return second !== undefined && second.bytes >= bytes * NAMED_SHARE ? second : first
+}

@@ -1,0 +1,60 @@
+// The space by prefix, as Inspect.Usage reports it.
+
+import { type GatewayClient, bytesField, fieldOf, listField, numberField } from './gateway.js'
+
+/** A walk through millions of keys takes seconds. */
+const TIMEOUT_MS = 60_000
+const PREFIXES_MAX = 200
+
+export interface PrefixSpace {
+  readonly prefix: string
+  readonly keys: number
+  readonly liveBytes: number
+  readonly historyBytes: number
+  /** Sum of the two. */
+  readonly bytes: number
+  /** The largest prefixes of the next level, largest first. */
+  readonly children: PrefixSpace[]
+}
+
+export interface Space extends PrefixSpace {
+  readonly reclaimableBytes: number
+  /** Whether the user may read only a part of the prefix. */
+  readonly isPartial: boolean
+}
+
+/** Reads two levels below `prefix`. */
+export async function readSpace(gateway: GatewayClient, prefix: string): Promise<Space> {
+  const body = await gateway.call(
+    '',
+    'quorate/usage',
+    { prefix: btoa(prefix), depth: 2, limit: PREFIXES_MAX },
+    TIMEOUT_MS,
+  )
+  const space = {
+    ...prefixSpaceOf(fieldOf(body, 'total')),
+    reclaimableBytes: numberField(body, 'reclaimable_bytes'),
+    isPartial: fieldOf(body, 'partial') === true,
+  }
+  for (const one of listField(body, 'prefixes').map(prefixSpaceOf)) {
+    const parent = space.children.find((child) => one.prefix.startsWith(child.prefix)) ?? space
+    parent.children.push(one)
+  }
+  return space
+}
+
+function prefixSpaceOf(body: unknown): PrefixSpace {
+  const [keys, liveBytes, historyBytes] = [
+    numberField(body, 'keys'),
+    numberField(body, 'live_bytes'),
+    numberField(body, 'history_bytes'),
+  ]
+  return {
+    prefix: bytesField(body, 'prefix'),
+    keys,
+    liveBytes,
+    historyBytes,
+    bytes: liveBytes + historyBytes,
+    children: [],
+  }
+}
