@@ -11,8 +11,8 @@ import { installServices } from './services.js'
 t.setTimeout(10 * 60_000)
 
 const clone = example('README.md', 'npm ci && npm start')
-const putAndGet = example('README.md', 'etcdctl put')
-const firstMinutes = example('docs/getting-started.md', 'export ETCDCTL_API=3')
+const putAndGet = example('README.md', 'node bin/quorate.js put')
+const firstMinutes = example('docs/getting-started.md', 'quorate() {')
 const cluster = example('docs/getting-started.md', 'members=')
 const javascript = example('docs/getting-started.md', 'import { Etcd3 }')
 const endpoints = example('docs/operating/cluster.md', 'export ETCDCTL_ENDPOINTS=')
@@ -40,14 +40,17 @@ t.test('the quick start works', { skip }, async (t) => {
   machine.program('npm', `[ "$1" = ci ] || exec ${npm} "$@"`)
   await machine.begin(`cd ${repositoryRoot}\n${clone}`)
   await machine.run(`${HEALTHY}\n[ -d ${repositoryRoot}/default.etcd ]`)
-  t.equal(await machine.run(putAndGet), 'OK\ngreeting\nhello\n')
+  t.equal(await machine.run(`cd ${repositoryRoot}\n${putAndGet}`), 'OK\ngreeting\nhello\n')
 
   // Waits for the watcher and its output, like a person who types slowly.
   const watching = `until curl -s 127.0.0.1:2379/metrics | grep '^etcd_debugging_mvcc_watcher_total 1'; do sleep 0.1; done`
   const seen = `until grep -q green watched; do sleep 0.1; done\ncat watched`
-  const printed = await machine.run(`${firstMinutes.replace(/ &$/m, ` >watched &\n${watching}`)}\n${seen}`)
+  const printed = await machine.run(
+    `cd ${repositoryRoot}\n${firstMinutes.replace(/ &$/m, ` >watched &\n${watching}`)}\n${seen}`,
+  )
   t.match(printed, /greeting\nhello/)
   t.match(printed, /PUT\nconfig\/colour\ngreen/, 'the watcher saw it')
+  t.match(printed, /-green\n {2}\+blue/)
 
   machine.write(`${repositoryRoot}/example.mjs`, javascript)
   t.equal(await machine.run(`node ${repositoryRoot}/example.mjs`), 'hello\n')
