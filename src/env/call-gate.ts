@@ -44,7 +44,7 @@ export type CallLimiter = (method: MethodInfo, request: unknown, call: ServerCal
 export interface MeasuredCall extends ServerCall {
   /** The caller; anonymous until the call reaches its service. */
   readonly identity: Caller
-  /** Returns the request of a unary call or of a server stream, and undefined where there is no single one. */
+  /** Returns the request; undefined for an endless stream. */
   decodeRequest(): unknown
 }
 

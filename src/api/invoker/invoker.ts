@@ -60,7 +60,7 @@ export interface InvokedUnary extends UnaryCall<unknown>, WatchedCall, Invoked {
 }
 
 export interface InvokedStream extends StreamCall<unknown>, GatedStream, Invoked {
-  /** Request of a server stream, which `decodeRequest` returns. Set by the invoker; undefined at first. */
+  /** Request of a stream that is not endless, which `decodeRequest` returns. Set by the invoker; undefined at first. */
   onlyRequest: unknown
 }
 
@@ -185,9 +185,9 @@ export class Invoker {
   /** Reports a message received on an open stream. */
   received({ info, method }: StreamEndpoint, call: InvokedStream, message: unknown, sizeBytes: number): void {
     this.#observer?.received(info, sizeBytes)
-    if (method.kind === 'server_stream') call.onlyRequest = message
-    if (method.endless === true) this.#load?.record(info, call, 1, sizeBytes, 0, false)
-    else call.sizeBytes += sizeBytes
+    if (method.endless === true) return this.#load?.record(info, call, 1, sizeBytes, 0, false)
+    call.onlyRequest = message
+    call.sizeBytes += sizeBytes
   }
 
   sent({ info, method }: Endpoint, call: Invoked, sizeBytes: number): void {

@@ -4,6 +4,7 @@ import { join } from 'node:path'
 import t from 'tap'
 import { seededRandom } from '#src/base/testing.js'
 import type { EtcdClient } from '#src/connect.js'
+import { freePort } from '../../support/ports.js'
 import { missing } from '../../support/repository.js'
 import { Workbench } from '../../support/workbench.js'
 import { AUTH_FLAGS, type Du, Operator, type UsageRow, enableUsers, fill } from './support.js'
@@ -149,4 +150,22 @@ t.test('users see only what they may read, and top needs root', async (t) => {
     }
   }
   t.match(await root.run('top', '--once'), 'narrow@127.0.0.1')
+})
+
+t.test('through a gRPC proxy, du reads the pages and top finds the members', async (t) => {
+  const workbench = new Workbench(t)
+  const server = await workbench.start('quorate')
+  const address = `127.0.0.1:${await freePort()}`
+  const direct = new Operator(workbench, server.endpoint)
+  direct.spawn([
+    'grpc-proxy',
+    'start',
+    `--endpoints=${server.endpoint}`,
+    `--listen-addr=${address}`,
+    '--advertise-client-url=',
+  ])
+  await direct.run('put', '/a/b', 'v')
+  const proxied = new Operator(workbench, address)
+  t.match(await proxied.json('du'), { source: 'reads', total: { keys: 1 } })
+  t.match(await proxied.run('top', '--once'), /^1 of 1 member/)
 })

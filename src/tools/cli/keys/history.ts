@@ -2,7 +2,7 @@
 
 import { isUtf8 } from 'node:buffer'
 import { structuredPatch } from 'diff'
-import { EMPTY_BYTES, NO_LEASE, equalBytes, keyOf } from '../../../base/index.js'
+import { EMPTY_BYTES, NO_LEASE, equalBytes, errorText, keyOf } from '../../../base/index.js'
 import { hexLease, type mvccpb, quoratepb } from '../../../proto/index.js'
 import { type AuditLine, matches, readLogs } from '../../../telemetry/audit/index.js'
 import { fileError } from '../common/file-error.js'
@@ -93,7 +93,9 @@ async function authorsOf(
       authors.set(revision, Object.fromEntries(known) as Author)
     }
   } catch (error) {
-    throw fileError(error, paths.join(', '))
+    const failure = fileError(error, paths.join(', '))
+    if (flags.isGiven('audit')) throw failure
+    process.stderr.write(`Warning: no authors: ${errorText(failure)}\n`)
   }
   return authors
 }

@@ -32,10 +32,14 @@ export const keyCommand =
       if (error.code === 'EPIPE') process.exit(128 + constants.signals.SIGPIPE)
       process.stderr.write(`Error: ${error.message}\n`, () => process.exit(Exit.failed))
     })
-    const run: Subcommand['run'] = (flags, args) =>
-      command.run(flags, args).catch((error: unknown) => {
+    const run: Subcommand['run'] = async (flags, args) => {
+      // Node.js has replaced such bytes, so the command would use another key or value.
+      if (args.some((arg) => arg.includes('\uFFFD')))
+        throw badArguments('an argument is not UTF-8; put reads any value from standard input')
+      await command.run(flags, args).catch((error: unknown) => {
         throw callFailure(error) === undefined ? error : new CommandFailed(reasonOf(error))
       })
+    }
     const all = { ...command, flags: [...command.flags, ...common], environment: 'ETCDCTL', run }
     return runSubcommand(`quorate ${name}`, all, words).then(exitWith)
   }

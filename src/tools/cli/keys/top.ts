@@ -118,18 +118,24 @@ class Poller {
     }
   }
 
-  async #ask({ id, name: given, clientUrls }: etcdserverpb.Member): Promise<MemberActivity> {
-    const name = plainText(given) || hexId(id)
-    const endpoint = this.#givenFor.get(id)
+  async #ask({ id, name: ownName, clientUrls }: etcdserverpb.Member): Promise<MemberActivity> {
+    const name = plainText(ownName) || hexId(id)
     const { options, others } = this.#servers
+    const given = this.#givenFor.get(id)
+    // A given endpoint may be a proxy or a load balancer, so the member's own URLs come after it.
+    const routes = [...(given === undefined ? [] : [[[given], options] as const]), [clientUrls, others] as const]
     const ask = (session: Session) => session.inspect(quoratepb.InspectService.methods.activity, this.#request)
-    try {
-      const activity = await (endpoint ? this.#call([endpoint], options, ask) : this.#call(clientUrls, others, ask))
-      if (activity.header?.memberId === id) return { name, activity, problem: '' }
-      return { name, problem: 'another member answers at its client URL' }
-    } catch (error) {
-      return { name, problem: reasonOf(error) }
+    let problem: string | undefined
+    for (const [endpoints, connection] of routes) {
+      try {
+        const activity = await this.#call(endpoints, connection, ask)
+        if (activity.header?.memberId === id) return { name, activity, problem: '' }
+        problem ??= 'another member answers at its client URL'
+      } catch (error) {
+        problem ??= reasonOf(error)
+      }
     }
+    return { name, problem: problem! }
   }
 
   async #call<T>(
