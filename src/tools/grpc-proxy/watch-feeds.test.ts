@@ -266,7 +266,8 @@ async function run(seed: number): Promise<void> {
     client.check(-1n)
     client.call.onCancel()
   }
-  await members.move(60)
+  // The members see the end of the streams at once.
+  await members.move(3)
   assert.deepEqual([members.streams.size, members.feeds.watcherCount, members.clock.timers], [0, 0, 0])
 }
 
@@ -311,14 +312,16 @@ t.test('only tokens of one user share a watch, and its cancellation reaches no o
   members.feeds.onLogin('bob', 'bob')
   const clients = ['ann1', 'ann2', 'bob', 'ann'].map((token) => new Client(members, token))
   for (const client of clients) client.watch('a')
-  await members.move(60)
+  // The members see the end of the streams at once.
+  await members.move(3)
   t.same(
     [...members.streams].map(({ token }) => token),
     ['ann1', 'bob', 'ann'],
   )
   const [anns] = members.streams
   anns!.news.push(anns!.response({ canceled: true, cancelReason: errors.permissionDenied.message }))
-  await members.move(60)
+  // The members see the end of the streams at once.
+  await members.move(3)
   t.same(
     clients.map(({ watchers }) => watchers.size),
     [0, 1, 1, 1],

@@ -35,8 +35,11 @@ export interface WatchLaneOwner {
 }
 
 const REOPEN_MS = 50
-/** Time for which an empty lane stays open. */
-const LINGER_MS = 1000
+/**
+ * Time for which an empty lane stays open. The member sees the end of the last watcher at once, as behind etcd's proxy,
+ * but gets no more resets than its flood guard allows.
+ */
+const LINGER_MS = 1
 /** Time after which a progress request is repeated: members ignore it while any watch of the stream is behind. */
 const PROGRESS_MS = 200
 
