@@ -11,7 +11,6 @@
 
 import { invariant, InvariantViolation, NO_MEMBER, NO_TERM } from '../../base/index.js'
 import type { Index, MemberId, Term } from '../../base/index.js'
-import type { LogHardState } from '../../env/index.js'
 import { asV2 } from './config-change.js'
 import { campaign, onOwnVoteDurable, tickElection } from './candidate.js'
 import { encodeConfChange } from './conf-change-entry.js'
@@ -104,7 +103,7 @@ export class RawNode {
     this.raft = new Raft(config, state)
     this.#lastSoftState = this.#softState()
     // Keeps the hard state as it is on disk: a term known only from the entries still has to be written.
-    this.#lastHardState = hardStateOf(state.hardState)
+    this.#lastHardState = Object.assign(new HardState(), state.hardState)
   }
 
   // --- Events ---
@@ -416,14 +415,6 @@ export class RawNode {
     this.#lastHardState = this.raft.hardState
     return this.#lastHardState
   }
-}
-
-const hardStateOf = ({ term, vote, commit }: LogHardState): HardState => {
-  const state = new HardState()
-  state.term = term
-  state.vote = vote
-  state.commit = commit
-  return state
 }
 
 /** Splits proposals into entries without index, in messages of limited size. */
