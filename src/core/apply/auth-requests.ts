@@ -15,6 +15,7 @@ import {
   enableAuth,
   grantPermission,
   grantRole,
+  noTokens,
   revokePermission,
   revokeRole,
 } from '../auth/index.js'
@@ -28,12 +29,7 @@ import { headerAt } from './txn.js'
 /** Receives logins and changes of users and roles. It has no effect on the replicated state. */
 export type TokenListener = Pick<TokenKeeper, 'assign' | 'applied' | 'forgetUser' | 'forgetAll'>
 
-export const NO_TOKENS: TokenListener = {
-  assign: () => undefined,
-  applied: () => undefined,
-  forgetUser: () => undefined,
-  forgetAll: () => undefined,
-}
+export const NO_TOKENS: TokenListener = noTokens
 
 export interface AuthRequestsParts {
   readonly authStore: AuthStore

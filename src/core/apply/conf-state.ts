@@ -3,21 +3,15 @@
 import type { LogConfState } from '../../env/index.js'
 import type { Membership } from './membership.js'
 
-const EMPTY_CONF_STATE: LogConfState = {
-  voters: [],
-  learners: [],
-  votersOutgoing: [],
-  learnersNext: [],
-  autoLeave: false,
-}
-
 /** etcd never uses joint configurations, so the membership is the whole configuration. */
 export function confStateOf(membership: Pick<Membership, 'members'>): LogConfState {
   const members = membership.members()
   return {
-    ...EMPTY_CONF_STATE,
     voters: members.filter(({ isLearner }) => !isLearner).map(({ id }) => id),
     learners: members.filter(({ isLearner }) => isLearner).map(({ id }) => id),
+    votersOutgoing: [],
+    learnersNext: [],
+    autoLeave: false,
   }
 }
 

@@ -10,55 +10,43 @@ export type ConfigDecision =
   | { readonly kind: 'accepted'; readonly member: MemberId }
   | { readonly kind: 'rejected'; readonly member: MemberId; readonly status: Status }
 
-export class ConfigChanges {
-  readonly #membership: Membership
-  readonly #logger: Logger
-
-  constructor(membership: Membership, logger: Logger) {
-    this.#membership = membership
-    this.#logger = logger
+/** Checks the change and applies it if it is valid. A rejected one changes nothing. */
+export function decideConfigChange(change: raftpb.ConfChange, membership: Membership, logger: Logger): ConfigDecision {
+  const member = change.nodeId
+  const status = applyIfValid(change, membership)
+  if (status === undefined) {
+    logger.info('applied a configuration change', { member: hexId(member), cluster: membership.describe() })
+    return { kind: 'accepted', member }
   }
+  logger.warn('rejected a configuration change', { member: hexId(member), error: status.message })
+  return { kind: 'rejected', member, status }
+}
 
-  /** Checks the change and applies it if it is valid. A rejected one changes nothing. */
-  decide(change: raftpb.ConfChange): ConfigDecision {
-    const status = this.#apply(change)
-    if (status === undefined) {
-      this.#logger.info('applied a configuration change', {
-        member: hexId(change.nodeId),
-        cluster: this.#membership.describe(),
-      })
-      return { kind: 'accepted', member: change.nodeId }
+function applyIfValid(change: raftpb.ConfChange, membership: Membership): Status | undefined {
+  const { ConfChangeAddNode, ConfChangeAddLearnerNode, ConfChangeRemoveNode, ConfChangeUpdateNode } =
+    raftpb.ConfChangeType
+  switch (change.type) {
+    case ConfChangeAddNode:
+    case ConfChangeAddLearnerNode: {
+      const { isPromote, ...member } = memberOf(change)
+      if (isPromote) return attempt(membership.checkPromote(member.id), () => membership.promote(member.id))
+      const added: MemberRecord = { ...member, isLearner: change.type === ConfChangeAddLearnerNode }
+      return attempt(membership.checkAdd(added), () => membership.add(added))
     }
-    this.#logger.warn('rejected a configuration change', { member: hexId(change.nodeId), error: status.message })
-    return { kind: 'rejected', member: change.nodeId, status }
-  }
-
-  #apply(change: raftpb.ConfChange): Status | undefined {
-    const { ConfChangeAddNode, ConfChangeAddLearnerNode, ConfChangeRemoveNode, ConfChangeUpdateNode } =
-      raftpb.ConfChangeType
-    switch (change.type) {
-      case ConfChangeAddNode:
-      case ConfChangeAddLearnerNode: {
-        const { isPromote, ...member } = memberOf(change)
-        if (isPromote) return this.#attempt(this.#membership.checkPromote(member.id), (m) => m.promote(member.id))
-        const added: MemberRecord = { ...member, isLearner: change.type === ConfChangeAddLearnerNode }
-        return this.#attempt(this.#membership.checkAdd(added), (m) => m.add(added))
-      }
-      case ConfChangeRemoveNode:
-        return this.#attempt(this.#membership.checkRemove(change.nodeId), (m) => m.remove(change.nodeId))
-      case ConfChangeUpdateNode: {
-        const member = memberOf(change)
-        return this.#attempt(this.#membership.checkUpdate(member), (m) => m.updatePeerUrls(member.id, member.peerUrls))
-      }
-      default:
-        throw new Error(`unknown configuration change ${change.type} of member ${hexId(change.nodeId)}`)
+    case ConfChangeRemoveNode:
+      return attempt(membership.checkRemove(change.nodeId), () => membership.remove(change.nodeId))
+    case ConfChangeUpdateNode: {
+      const member = memberOf(change)
+      return attempt(membership.checkUpdate(member), () => membership.updatePeerUrls(member.id, member.peerUrls))
     }
+    default:
+      throw new Error(`unknown configuration change ${change.type} of member ${hexId(change.nodeId)}`)
   }
+}
 
-  #attempt(refusal: Status | undefined, change: (membership: Membership) => void): Status | undefined {
-    if (refusal === undefined) change(this.#membership)
-    return refusal
-  }
+function attempt(refusal: Status | undefined, change: () => void): Status | undefined {
+  if (refusal === undefined) change()
+  return refusal
 }
 
 /** @throws Error when the context names another member than the change does: consensus and membership would diverge. */

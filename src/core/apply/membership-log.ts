@@ -2,15 +2,15 @@
 
 import type { LogEntry, Logger } from '../../env/index.js'
 import { decodeLogged, type etcdserverpb, isLegacyRequest, raftpb } from '../../proto/index.js'
-import { ConfigChanges } from './config-changes.js'
+import { decideConfigChange } from './config-changes.js'
 import { applyLegacyRequest } from './legacy.js'
 import type { Membership } from './membership.js'
 
 /** Applies the parts of `entries` that concern members or the cluster version. */
 export function replayMembership(membership: Membership, entries: readonly LogEntry[], logger: Logger): void {
-  const changes = new ConfigChanges(membership, logger)
   for (const { type, data } of entries) {
-    if (type === raftpb.EntryType.EntryConfChange) changes.decide(raftpb.ConfChangeCodec.decode(data, 0, data.length))
+    if (type === raftpb.EntryType.EntryConfChange)
+      decideConfigChange(raftpb.ConfChangeCodec.decode(data, 0, data.length), membership, logger)
     else if (isLegacyRequest(data)) applyLegacyRequest(data, membership)
     else applyClusterRequest(decodeLogged(data), membership)
   }

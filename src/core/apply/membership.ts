@@ -108,7 +108,8 @@ export class Membership {
 
   checkUpdate(member: MemberRecord): Status | undefined {
     if (this.#known(member.id) === undefined) return errors.memberNotFound
-    return this.#usesPeerUrl(member) ? errors.peerUrlsExist : undefined
+    const others = this.members().filter(({ id }) => id !== member.id)
+    return others.some(({ peerUrls }) => sharesUrl(peerUrls, member.peerUrls)) ? errors.peerUrlsExist : undefined
   }
 
   /** Differs: with strict checks off, etcd allows removing the last voter, and panics then. */
@@ -118,17 +119,16 @@ export class Membership {
   }
 
   add(member: MemberRecord): void {
-    this.#store(member)
+    this.#members.set(member.id, member)
+    this.#sink.put('members', memberKeyBytes(member.id), Buffer.from(encodeMemberJson(member)))
   }
 
   promote(id: MemberId): void {
-    const member = this.#members.get(id)
-    if (member !== undefined) this.#store({ ...member, isLearner: false })
+    this.#update(id, { isLearner: false })
   }
 
   updatePeerUrls(id: MemberId, peerUrls: readonly string[]): void {
-    const member = this.#members.get(id)
-    if (member !== undefined) this.#store({ ...member, peerUrls })
+    this.#update(id, { peerUrls })
   }
 
   /** Removes a member for good: its id is remembered and cannot return. */
@@ -141,8 +141,7 @@ export class Membership {
 
   /** Sets attributes; ignored for a removed or unknown member. Differs: etcd panics for an unknown one. */
   setAttributes(id: MemberId, name: string, clientUrls: readonly string[]): void {
-    const member = this.#members.get(id)
-    if (member !== undefined) this.#store({ ...member, name, clientUrls })
+    this.#update(id, { name, clientUrls })
   }
 
   setClusterVersion(version: string): void {
@@ -185,16 +184,9 @@ export class Membership {
     return this.#removed.has(id) ? undefined : this.#members.get(id)
   }
 
-  #usesPeerUrl(member: MemberRecord): boolean {
-    for (const other of this.#members.values()) {
-      if (other.id !== member.id && sharesUrl(other.peerUrls, member.peerUrls)) return true
-    }
-    return false
-  }
-
-  #store(member: MemberRecord): void {
-    this.#members.set(member.id, member)
-    this.#sink.put('members', memberKeyBytes(member.id), Buffer.from(encodeMemberJson(member)))
+  #update(id: MemberId, fields: Partial<MemberRecord>): void {
+    const member = this.#members.get(id)
+    if (member !== undefined) this.add({ ...member, ...fields })
   }
 }
 

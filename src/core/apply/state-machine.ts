@@ -28,7 +28,7 @@ import { AuthRequests, type TokenListener } from './auth-requests.js'
 import type { AlarmSet } from './alarms.js'
 import { type AppliedPoint, CONF_STATE, type RowBuffer } from './applied-point.js'
 import { holdsSteps } from './compare.js'
-import { ConfigChanges, type ConfigDecision } from './config-changes.js'
+import { type ConfigDecision, decideConfigChange } from './config-changes.js'
 import { applyLegacyRequest } from './legacy.js'
 import type { Membership } from './membership.js'
 import { applyClusterRequest } from './membership-log.js'
@@ -70,7 +70,6 @@ export class StateMachine {
   readonly #parts: StateMachineParts
   readonly #listener: StateMachineListener
   readonly #executor: TxnExecutor
-  readonly #config: ConfigChanges
   readonly #authStore: AuthRequests
   /** Permissions as of the applied state. */
   readonly permissions: Permissions
@@ -82,7 +81,6 @@ export class StateMachine {
     this.#parts = parts
     this.#listener = listener
     this.#executor = new TxnExecutor(parts.store, parts.lessor)
-    this.#config = new ConfigChanges(parts.membership, parts.logger)
     this.#authStore = new AuthRequests({ ...parts, revision: () => parts.store.revision })
     this.permissions = new Permissions(parts.authStore, parts.lessor, () => parts.membership.release)
     this.#appliedIndex = start.index
@@ -166,7 +164,7 @@ export class StateMachine {
         return
       case raftpb.EntryType.EntryConfChange: {
         const change = raftpb.ConfChangeCodec.decode(entry.data, 0, entry.data.length)
-        const decision = this.#config.decide(change)
+        const decision = decideConfigChange(change, this.#parts.membership, this.#parts.logger)
         const confState = this.#listener.onConfigChange(change, decision)
         this.#parts.rows.put('meta', CONF_STATE, Buffer.from(confState))
         return
