@@ -93,11 +93,7 @@ export function revokeRole(authStore: AuthStore, { name, role }: etcdserverpb.Au
   const user = authStore.user(name)
   if (user === undefined) return errors.userNotFound
   if (!user.roles.includes(role)) return errors.roleNotGranted
-  putRoles(
-    authStore,
-    user,
-    user.roles.filter((granted) => granted !== role),
-  )
+  putRoles(authStore, user, rolesWithout(user, role))
   authStore.raiseRevision()
   return undefined
 }
@@ -107,6 +103,8 @@ function putRoles(authStore: AuthStore, user: authpb.User, roles: string[]): voi
   changed.roles = roles
   authStore.putUser(changed)
 }
+
+const rolesWithout = (user: authpb.User, role: string): string[] => user.roles.filter((granted) => granted !== role)
 
 const copyOf = (user: authpb.User): authpb.User => Object.assign(new authpb.User(), user)
 
@@ -128,11 +126,7 @@ export function deleteRole(authStore: AuthStore, role: string): Refusal {
   for (const name of authStore.userNames()) {
     const user = authStore.user(name)
     if (user?.roles.includes(role) !== true) continue
-    putRoles(
-      authStore,
-      user,
-      user.roles.filter((granted) => granted !== role),
-    )
+    putRoles(authStore, user, rolesWithout(user, role))
   }
   authStore.raiseRevision()
   return undefined

@@ -8,14 +8,14 @@ export const SPREAD_PER_SECOND = 750
 
 /**
  * Returns a function that takes deadlines in ascending order and moves them so that any 1000 ms hold at most
- * `perSecond`: each is at least a second after the one `perSecond` positions before it. They stay ascending, and none
- * gets earlier.
+ * `SPREAD_PER_SECOND`: each is at least a second after the one that many positions before it. They stay ascending, and
+ * none gets earlier.
  */
-export function deadlineSpreader(perSecond = SPREAD_PER_SECOND): (deadlineMs: number) => number {
-  const recent = new Float64Array(perSecond).fill(-Infinity)
+export function deadlineSpreader(): (deadlineMs: number) => number {
+  const recent = new Float64Array(SPREAD_PER_SECOND).fill(-Infinity)
   let count = 0
   return (deadlineMs) => {
-    const pos = count++ % perSecond
+    const pos = count++ % SPREAD_PER_SECOND
     return (recent[pos] = Math.max(deadlineMs, recent[pos]! + 1000))
   }
 }
