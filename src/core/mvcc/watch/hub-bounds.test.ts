@@ -2,7 +2,7 @@
 import t from 'tap'
 import type { etcdserverpb } from '../../../proto/index.js'
 import { LargeWatchResponse } from './large-response.js'
-import type { WatchHubLimits } from './hub.js'
+import type { WatchHubLimits } from './registry.js'
 import { Bench, type Client } from './testing-bench.js'
 import { bytes, del, type Operation, put, readEvent } from './testing.js'
 

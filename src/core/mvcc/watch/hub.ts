@@ -7,16 +7,12 @@
 import { type Key, invariant } from '../../../base/index.js'
 import type { Random } from '../../../env/index.js'
 import { DEFAULT_CATCH_UP_LIMITS } from './catch-up.js'
-import type { WatchRecheck } from './create.js'
 import { type Chore, UNITS_PER_EVENT } from './chores.js'
 import { FanOut } from './fan-out.js'
-import type { etcdserverpb } from '../../../proto/index.js'
-import { type RegistryLimits, WatcherRegistry } from './registry.js'
+import { type RegistryOptions, type WatchHubLimits, WatcherRegistry } from './registry.js'
 import type { Change, WatchSource } from './source.js'
 import { HubStream, type WatchSink } from './stream.js'
 import { WatcherState } from './watcher.js'
-
-export type WatchHubLimits = RegistryLimits
 
 export const DEFAULT_WATCH_LIMITS: WatchHubLimits = {
   ...DEFAULT_CATCH_UP_LIMITS,
@@ -28,19 +24,8 @@ export const DEFAULT_WATCH_LIMITS: WatchHubLimits = {
   choreUnits: 2048,
 }
 
-export interface WatchHubOptions {
+export interface WatchHubOptions extends RegistryOptions {
   readonly random: Random
-  /** Returns the response header of this member with the given revision. The result is frozen. */
-  readonly header: (revision: number) => etcdserverpb.ResponseHeader
-  /**
-   * Called when `catchUp` has work, also from within calls of the hub and its streams, and repeatedly while work is
-   * waiting; must only schedule it.
-   */
-  readonly onWork: () => void
-  /** Called for the watchers of users after `permissionsChanged`. */
-  readonly recheck?: WatchRecheck
-  /** Responses above this encoded size are split for watchers that ask for it: max-request-bytes + 524288. */
-  readonly fragmentBytes: number
   /** Period of progress notices; at least 100 ms. Each stream adds less than a tenth at random. */
   readonly progressIntervalMs: number
   /** Overrides of `DEFAULT_WATCH_LIMITS`. */
@@ -73,7 +58,7 @@ export class WatchHub {
   constructor(source: WatchSource, options: WatchHubOptions) {
     this.#random = options.random
     this.#progressIntervalMs = Math.max(MIN_PROGRESS_INTERVAL_MS, options.progressIntervalMs)
-    this.#registry = new WatcherRegistry(source, { ...options, limits: { ...DEFAULT_WATCH_LIMITS, ...options.limits } })
+    this.#registry = new WatcherRegistry(source, options, { ...DEFAULT_WATCH_LIMITS, ...options.limits })
     this.#fanOut = new FanOut(this.#registry, options.onWork)
   }
 

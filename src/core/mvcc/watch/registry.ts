@@ -23,14 +23,20 @@ import type { HubStream, StreamHost } from './stream.js'
 import { type Watcher, WatcherGroup, WatcherState } from './watcher.js'
 
 export interface RegistryOptions {
+  /** Returns the response header of this member with the given revision. The result is frozen. */
   readonly header: (revision: number) => etcdserverpb.ResponseHeader
+  /**
+   * Called when `catchUp` has work, also from within calls of the hub and its streams, and repeatedly while work is
+   * waiting; must only schedule it.
+   */
   readonly onWork: () => void
+  /** Called for the watchers of users after `permissionsChanged`. */
   readonly recheck?: WatchRecheck
+  /** Responses above this encoded size are split for watchers that ask for it: max-request-bytes + 524288. */
   readonly fragmentBytes: number
-  readonly limits: RegistryLimits
 }
 
-export interface RegistryLimits extends CatchUpLimits {
+export interface WatchHubLimits extends CatchUpLimits {
   /** Maximum of watchers in all streams; further creates are refused. */
   readonly watchersMax: number
   /** Maximum of queued answers to requests on a stream whose client reads nothing; beyond it the stream is ended. */
@@ -50,7 +56,7 @@ export class WatcherRegistry implements StreamHost, CatchUpHost {
   readonly streams = new Set<HubStream>()
   readonly awaitingProgress = new Set<HubStream>()
   readonly throttled = new Map<HubStream, number>()
-  readonly limits: RegistryLimits
+  readonly limits: WatchHubLimits
   readonly fragmentBytes: number
   readonly headerAt: (revision: number) => etcdserverpb.ResponseHeader
   readonly onWork: () => void
@@ -66,7 +72,11 @@ export class WatcherRegistry implements StreamHost, CatchUpHost {
   eventsSent = 0
   permissionEpoch = 0
 
-  constructor(source: WatchSource, { limits, fragmentBytes, header, onWork, recheck }: RegistryOptions) {
+  constructor(
+    source: WatchSource,
+    { fragmentBytes, header, onWork, recheck }: RegistryOptions,
+    limits: WatchHubLimits,
+  ) {
     this.limits = limits
     this.fragmentBytes = fragmentBytes
     this.headerAt = header

@@ -1,12 +1,13 @@
 import t from 'tap'
+import { etcdserverpb } from '../../../proto/index.js'
 import { SharedResponses } from './shared-responses.js'
 import { headerFor } from './testing.js'
-import { type EventStream, Watcher, type WatcherOptions } from './watcher.js'
+import { type EventStream, Watcher } from './watcher.js'
 
 /** These tests do not use the stream or the range. */
 const stream = {} as EventStream
 const range = {} as Watcher['range']
-const watcherOf = (id: bigint): Watcher => new Watcher(stream, id, range, 1, {} as WatcherOptions)
+const watcherOf = (id: bigint): Watcher => new Watcher(stream, id, range, 1, new etcdserverpb.WatchCreateRequest())
 
 const EVENTS = [Buffer.from('an event')]
 

@@ -130,15 +130,8 @@ export class HubStream implements EventStream {
     }
     const id = request.watchId === 0n ? this.#mintId() : request.watchId
     const { revision } = this.#host
-    const { startRevision, prevKv, progressNotify, fragment, filters } = request
-    const watcher = new Watcher(this, id, range, startRevision === 0 ? revision + 1 : startRevision, {
-      startRevision,
-      prevKv,
-      progressNotify,
-      fragment,
-      noPut: filters.includes(etcdserverpb.FilterType.NOPUT),
-      noDelete: filters.includes(etcdserverpb.FilterType.NODELETE),
-    })
+    const { startRevision } = request
+    const watcher = new Watcher(this, id, range, startRevision === 0 ? revision + 1 : startRevision, request)
     watcher.user = user
     watcher.permissionEpoch = this.#host.permissionEpoch
     this.#watchers.set(id, watcher)

@@ -1,7 +1,8 @@
 // `Bench`: a hub on a store in memory, with responses written as short texts; for the tests of this directory.
 
 import type { etcdserverpb } from '../../../proto/index.js'
-import { WatchHub, type WatchHubLimits } from './hub.js'
+import { WatchHub } from './hub.js'
+import type { WatchHubLimits } from './registry.js'
 import type { HubStream } from './stream.js'
 import { createRequest, eventText, headerFor, MemorySource, type Operation, TestSink } from './testing.js'
 import type { WatchPermission } from './create.js'

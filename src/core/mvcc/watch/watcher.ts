@@ -1,7 +1,7 @@
 // One watcher of a stream, and the index that finds the watchers of a key.
 
 import type { Key } from '../../../base/index.js'
-import type { SharedWatchResponse, etcdserverpb } from '../../../proto/index.js'
+import { type SharedWatchResponse, etcdserverpb } from '../../../proto/index.js'
 import { IntervalSets, type RangeEnd } from './interval-sets.js'
 import type { Hold } from './retained-history.js'
 import { placeOf } from './shared-responses.js'
@@ -71,15 +71,6 @@ export interface WatchRange {
   readonly single: boolean
 }
 
-export interface WatcherOptions {
-  readonly startRevision: number
-  readonly prevKv: boolean
-  readonly noPut: boolean
-  readonly noDelete: boolean
-  readonly fragment: boolean
-  readonly progressNotify: boolean
-}
-
 export class Watcher {
   readonly stream: EventStream
   readonly id: bigint
@@ -110,17 +101,23 @@ export class Watcher {
   /** The hub's `permissionEpoch` in which the permission was checked last. */
   permissionEpoch = 0
 
-  constructor(stream: EventStream, id: bigint, range: WatchRange, nextRevision: number, options: WatcherOptions) {
+  constructor(
+    stream: EventStream,
+    id: bigint,
+    range: WatchRange,
+    nextRevision: number,
+    request: etcdserverpb.WatchCreateRequest,
+  ) {
     this.stream = stream
     this.id = id
     this.place = placeOf(id)
     this.range = range
-    this.startRevision = options.startRevision
-    this.prevKv = options.prevKv
-    this.noPut = options.noPut
-    this.noDelete = options.noDelete
-    this.fragment = options.fragment
-    this.progressNotify = options.progressNotify
+    this.startRevision = request.startRevision
+    this.prevKv = request.prevKv
+    this.noPut = request.filters.includes(etcdserverpb.FilterType.NOPUT)
+    this.noDelete = request.filters.includes(etcdserverpb.FilterType.NODELETE)
+    this.fragment = request.fragment
+    this.progressNotify = request.progressNotify
     this.nextRevision = nextRevision
   }
 
