@@ -2,7 +2,7 @@
 // backend when the owner commits (`collectRows`, Backend.write, `flushed`).
 
 import { invariant, type Key } from '../../base/index.js'
-import type { Backend, Bucket, Clock, RowSink } from '../../env/index.js'
+import type { Backend, Clock, RowSink } from '../../env/index.js'
 import { BackgroundRunner } from './background.js'
 import { BlockingReads } from './blocking-reads.js'
 import type { StoredChange } from './change.js'
@@ -88,25 +88,19 @@ const EMPTY_IN_USE_BYTES = 16 * 1024
 const EMPTY_ALLOCATED_BYTES = 20 * 1024
 const PAGE_BYTES = 4096
 
-interface OpenedParts {
+/** The state that `adopt` replaces; work in progress keeps the state it began with. */
+interface StoreState {
   readonly backend: Backend
   readonly index: KeyIndex
   readonly log: RevisionLog
   readonly runner: SliceRunner
-  readonly revision: number
-  readonly scheduled: number
-  readonly finished: number
+  readonly compactor: Compactor
+  readonly pins: ReadPins
+  readonly hashes: CompactionHashes
 }
 
 export class Store implements WatchSource {
-  // The state that `adopt` replaces; work in progress keeps the state it began with.
-  #backend: Backend
-  #index: KeyIndex
-  #log: RevisionLog
-  #runner: SliceRunner
-  #compactor: Compactor
-  #pins = new ReadPins()
-  #hashes = new CompactionHashes()
+  #state: StoreState
   /** Runs HashKV, which holds back later compactions. */
   readonly #hashing: BackgroundRunner
   readonly #clock: Clock
@@ -126,35 +120,14 @@ export class Store implements WatchSource {
   /** Revisions removed by the compactors of replaced states. */
   #removedBefore = 0
 
-  private constructor(parts: OpenedParts, options: StoreOptions) {
+  private constructor(state: StoreState, revision: number, compactRevision: number, options: StoreOptions) {
+    this.#state = state
     this.#hashing = new BackgroundRunner(options.clock, () => this.isCompacting)
-    this.#backend = parts.backend
     this.#clock = options.clock
     this.#onFailure = options.onFailure
-    this.#index = parts.index
-    this.#log = parts.log
-    this.#runner = parts.runner
-    this.#revision = parts.revision
-    this.#compactRevision = parts.finished
-    this.#rowBytesMax = parts.log.rowBytes
-    this.#compactor = new Compactor(
-      {
-        index: parts.index,
-        log: parts.log,
-        pins: this.#pins,
-        hashes: this.#hashes,
-        backend: parts.backend,
-        clock: options.clock,
-        logger: options.logger,
-        batchLimit: options.compactionBatchLimit ?? COMPACTION_BATCH_LIMIT,
-        sleepMs: options.compactionSleepMs ?? COMPACTION_SLEEP_MS,
-        onRows: options.onRows ?? (() => undefined),
-        observer: options.compactions,
-        onFailure: options.onFailure,
-      },
-      parts.scheduled,
-      parts.finished,
-    )
+    this.#revision = revision
+    this.#compactRevision = compactRevision
+    this.#rowBytesMax = state.log.rowBytes
   }
 
   /**
@@ -175,7 +148,22 @@ export class Store implements WatchSource {
     if (index.lost.compact(finished)) log.queueRow('meta', LOST_PUTS_KEY, index.lost.encode())
     await runner.runAsync(restore.fillSteps(options.onLeasedKey ?? (() => undefined)))
     const revision = Math.max(1, restore.lastMain, finished, scheduled)
-    const store = new Store({ backend, index, log, runner, revision, scheduled, finished }, options)
+    const parts = { backend, index, log, pins: new ReadPins(), hashes: new CompactionHashes() }
+    const compactor = new Compactor(
+      {
+        ...parts,
+        clock: options.clock,
+        logger: options.logger,
+        batchLimit: options.compactionBatchLimit ?? COMPACTION_BATCH_LIMIT,
+        sleepMs: options.compactionSleepMs ?? COMPACTION_SLEEP_MS,
+        onRows: options.onRows ?? (() => undefined),
+        observer: options.compactions,
+        onFailure: options.onFailure,
+      },
+      scheduled,
+      finished,
+    )
+    const store = new Store({ ...parts, runner, compactor }, revision, finished, options)
     if (scheduled > finished) void store.#beginCompaction(scheduled)
     return store
   }
@@ -195,7 +183,7 @@ export class Store implements WatchSource {
   }
 
   get counts(): StoreCounts {
-    return { ...this.#counts, compactedRevisions: this.#removedBefore + this.#compactor.removed }
+    return { ...this.#counts, compactedRevisions: this.#removedBefore + this.#state.compactor.removed }
   }
 
   /** Counts reads for responses. */
@@ -210,12 +198,12 @@ export class Store implements WatchSource {
 
   /** Number of keys in the index, including those deleted since the last compaction. */
   get indexedKeys(): number {
-    return this.#index.size
+    return this.#state.index.size
   }
 
   /** Number of keys that exist at the newest revision. */
   get liveKeys(): number {
-    return this.#index.records.liveCount
+    return this.#state.index.records.liveCount
   }
 
   // Transactions
@@ -224,7 +212,7 @@ export class Store implements WatchSource {
   beginWrite(): WriteTxn {
     invariant(this.#txn === undefined, 'one write transaction at a time')
     invariant(!this.#closed, 'the store is open')
-    this.#txn = new WriteTxn(this.#index, this.#log, this.#meters, this.#revision, this.#finishTxn)
+    this.#txn = new WriteTxn(this.#state.index, this.#state.log, this.#meters, this.#revision, this.#finishTxn)
     return this.#txn
   }
 
@@ -246,33 +234,33 @@ export class Store implements WatchSource {
   // Reads
 
   tryPrevious({ key, main }: ChangedKey): Uint8Array | undefined | typeof COLD {
-    if (!this.#index.lookup(key, main - 1, this.#found)) return undefined
-    return this.#log.tryBorrow(this.#found.mod, this.#found.sub) ?? COLD
+    if (!this.#state.index.lookup(key, main - 1, this.#found)) return undefined
+    return this.#state.log.tryBorrow(this.#found.mod, this.#found.sub) ?? COLD
   }
 
   fetchPrevious(changes: readonly ChangedKey[]): Promise<(Uint8Array | undefined)[]> {
-    return this.#runner.runAsync(previousSteps(this.#index, this.#log, changes))
+    return this.#state.runner.runAsync(previousSteps(this.#state.index, this.#state.log, changes))
   }
 
   pinHistory(revision: number): () => void {
-    const pins = this.#pins
+    const { pins } = this.#state
     pins.pin(revision)
     return () => pins.unpin(revision)
   }
 
   /** Runs `steps` in rotation with the store's reads; `close` waits for them. */
   runSliced<T>(steps: Steps<T>): Promise<T> {
-    return this.#runner.runAsync(steps)
+    return this.#state.runner.runAsync(steps)
   }
 
   /** Returns a view of the newest revision. */
   view(): RevisionView {
-    return new RevisionView(this.#index, this.#log, this.#revision, this.#counts)
+    return new RevisionView(this.#state.index, this.#state.log, this.#revision, this.#counts)
   }
 
   /** Returns the key index as of the newest revision, for this turn. */
   index(): IndexReader {
-    return new IndexReader(this.#index, this.#revision)
+    return new IndexReader(this.#state.index, this.#revision)
   }
 
   /** Returns the state of a live key. Owned. */
@@ -284,25 +272,25 @@ export class Store implements WatchSource {
   /** Like `lookup`, without counting a read. */
   stateOf(key: Key): KeyState | undefined {
     const state = new KeyState()
-    return this.#index.lookup(key, this.#revision, state) ? state : undefined
+    return this.#state.index.lookup(key, this.#revision, state) ? state : undefined
   }
 
   /** Reads a single key at a readable revision. Undefined for other queries, and when the value is cold: use `pin`. */
   tryGet(query: RangeQuery): RangeResult | undefined {
     invariant(!this.#closed, 'the store is open')
-    return tryGet(this.#index, this.#log, query, query.revision > 0 ? query.revision : this.#revision)
+    return tryGet(this.#state.index, this.#state.log, query, query.revision > 0 ? query.revision : this.#revision)
   }
 
   /** Returns a view of the revisions from `oldest`, which is readable, to the newest. The holder releases it. */
   pin(oldest: number, holder: ViewHolder): PinnedView {
     invariant(!this.#closed && oldest >= this.#compactRevision, 'a pinned revision is readable')
-    const { index, log, runner, pins } = this.#state()
+    const { index, log, runner, pins } = this.#state
     const parts = { index, log, runner, pins, clock: this.#clock, counts: this.#counts, views: this.#views }
     return new PinnedView(parts, this.#revision, this.#compactRevision, oldest, holder)
   }
 
   history(from: number, to: number, sub = 0): LogReader {
-    return new LogReader(this.#log, this.#runner, from, sub, to)
+    return new LogReader(this.#state.log, this.#state.runner, from, sub, to)
   }
 
   // Compaction and hashes
@@ -310,8 +298,8 @@ export class Store implements WatchSource {
   /** Moves the compact revision at once, and removes older revisions in the background. */
   compact(revision: number): CompactOutcome {
     invariant(this.#txn === undefined && !this.#closed, 'no compaction within a transaction')
-    if (revision <= this.#compactRevision) return { kind: 'compacted', swept: this.#compactor.idle() }
-    if (revision > this.#revision) return { kind: 'future', swept: this.#compactor.idle() }
+    if (revision <= this.#compactRevision) return { kind: 'compacted', swept: this.#state.compactor.idle() }
+    if (revision > this.#revision) return { kind: 'future', swept: this.#state.compactor.idle() }
     return { kind: 'ok', swept: this.#beginCompaction(revision) }
   }
 
@@ -319,7 +307,7 @@ export class Store implements WatchSource {
     const previous = this.#compactRevision
     this.#compactRevision = revision
     for (const view of this.#views) if (view.oldest < revision) view.revokeAfter(COMPACTION_GRACE_MS, 'compaction')
-    return this.#compactor.schedule(revision, previous)
+    return this.#state.compactor.schedule(revision, previous)
   }
 
   /**
@@ -328,33 +316,33 @@ export class Store implements WatchSource {
    * @throws Error when the disk has no room, or the store is closed or replaced first
    */
   defragment(): Promise<void> {
-    return this.#compactor.defragment()
+    return this.#state.compactor.defragment()
   }
 
   /** Reports whether a compaction runs or waits. */
   get isCompacting(): boolean {
-    return this.#compactor.isBusy
+    return this.#state.compactor.isBusy
   }
 
   /** Bytes written since the current compaction began. */
   get bytesAddedWhileCompacting(): number {
-    return this.#compactor.addedBytes
+    return this.#state.compactor.addedBytes
   }
 
   /** Has the current compaction run without pauses, because space is short. */
   hurryCompaction(): void {
-    this.#compactor.hurry()
+    this.#state.compactor.hurry()
   }
 
   /** Resolves when the compactions requested so far have ended in memory, or when the store closes. */
   compacted(): Promise<void> {
-    return this.#compactor.finished(this.#compactRevision)
+    return this.#state.compactor.finished(this.#compactRevision)
   }
 
   /** Returns etcd's HashKV at a revision, 0 for the newest. Sliced. */
   async hashKv(revision: number): Promise<HashKvOutcome> {
-    const state = this.#state()
-    const known = revision === 0 ? undefined : this.#hashes.find(revision)
+    const state = this.#state
+    const known = revision === 0 ? undefined : this.#state.hashes.find(revision)
     if (known !== undefined) return { kind: 'ok', currentRevision: this.#revision, ...known }
     if (revision > 0 && revision < this.#compactRevision) return { kind: 'compacted' }
     if (revision > this.#revision) return { kind: 'future' }
@@ -364,7 +352,7 @@ export class Store implements WatchSource {
     // Make later compactions wait: with this compact revision, every row above it counts.
     state.pins.pin(compactRevision)
     try {
-      const steps = hashKvSteps({ ...state, backend: this.#backend }, at, compactRevision)
+      const steps = hashKvSteps(state, at, compactRevision)
       return { kind: 'ok', currentRevision, ...(await this.#hashing.run(steps)) }
     } finally {
       state.pins.unpin(compactRevision)
@@ -373,7 +361,7 @@ export class Store implements WatchSource {
 
   /** Returns the hashes of finished compactions, highest revision first. */
   compactionHashes(): readonly HashKvResult[] {
-    return this.#hashes.list()
+    return this.#state.hashes.list()
   }
 
   // Commits
@@ -384,51 +372,51 @@ export class Store implements WatchSource {
    */
   collectRows(sink: RowSink): number {
     invariant(this.#txn === undefined, 'no commit within a transaction')
-    const token = this.#log.collect(sink)
+    const token = this.#state.log.collect(sink)
     this.#noteSize()
     return token
   }
 
   flushed(token: number): void {
-    this.#log.flushed(token)
-    this.#compactor.flushed(token)
+    this.#state.log.flushed(token)
+    this.#state.compactor.flushed(token)
   }
 
   /** Bytes that wait for `collectRows`. */
   get pendingBytes(): number {
-    return this.#log.pendingBytes
+    return this.#state.log.pendingBytes
   }
 
   /** Reports whether `collectRows` would return any row. */
   get hasPendingRows(): boolean {
-    return this.#log.tailRevisions > 0 || this.#log.queuedRows > 0
+    return this.#state.log.tailRevisions > 0 || this.#state.log.queuedRows > 0
   }
 
   /** Bytes of rows returned by `collectRows` that the backend does not have yet. */
   get writingBytes(): number {
-    return this.#log.writingBytes
+    return this.#state.log.writingBytes
   }
 
   /** Bytes of rows in the read cache. */
   get cachedBytes(): number {
-    return this.#log.cachedBytes
+    return this.#state.log.cachedBytes
   }
 
   /** Bytes of values read ahead for a list that is read page by page. */
   get aheadBytes(): number {
-    return this.#log.pageLists.heldBytes
+    return this.#state.log.pageLists.heldBytes
   }
 
   // Sizes
 
   /** Size of the live revisions in whole pages, as etcd counts them. */
   get inUseBytes(): number {
-    return EMPTY_IN_USE_BYTES + wholePages(this.#log.rowBytes - this.#log.deadBytes)
+    return EMPTY_IN_USE_BYTES + wholePages(this.#state.log.rowBytes - this.#state.log.deadBytes)
   }
 
   /** `inUseBytes` with the removed revisions that chunks still hold. */
   get storedBytes(): number {
-    return EMPTY_IN_USE_BYTES + wholePages(this.#log.rowBytes)
+    return EMPTY_IN_USE_BYTES + wholePages(this.#state.log.rowBytes)
   }
 
   /** Highest value of `storedBytes` since space was last reclaimed: the size that etcd's file would have. */
@@ -449,14 +437,14 @@ export class Store implements WatchSource {
   }
 
   #countMeters(): void {
-    const index = this.#index
-    const steps = this.#meters.countSteps(() => (this.#closed || this.#index !== index ? undefined : index))
-    this.#runner.runAsync(steps).catch(this.#onFailure)
+    const { index } = this.#state
+    const steps = this.#meters.countSteps(() => (this.#closed || this.#state.index !== index ? undefined : index))
+    this.#state.runner.runAsync(steps).catch(this.#onFailure)
   }
 
   /** Reports that the backend returned the space of deleted rows to the file system. */
   noteReclaimed(): void {
-    this.#rowBytesMax = this.#log.rowBytes
+    this.#rowBytesMax = this.#state.log.rowBytes
   }
 
   /**
@@ -467,15 +455,9 @@ export class Store implements WatchSource {
   async adopt(next: Store): Promise<void> {
     invariant(this.#txn === undefined && next.#txn === undefined, 'no exchange within a transaction')
     invariant(next.#revision >= this.#revision, 'a snapshot never goes back')
-    const before = this.#state()
+    const before = this.#state
     this.#removedBefore += before.compactor.removed
-    this.#backend = next.#backend
-    this.#index = next.#index
-    this.#log = next.#log
-    this.#runner = next.#runner
-    this.#compactor = next.#compactor
-    this.#pins = next.#pins
-    this.#hashes = next.#hashes
+    this.#state = next.#state
     this.#revision = next.#revision
     this.#compactRevision = next.#compactRevision
     this.#rowBytesMax = next.#rowBytesMax
@@ -492,14 +474,9 @@ export class Store implements WatchSource {
   async close(): Promise<void> {
     this.#closed = true
     for (const view of this.#views) view.revoke('close')
-    await this.#compactor.stop()
+    await this.#state.compactor.stop()
     await this.#hashing.idle()
-    await this.#runner.idle()
-  }
-
-  #state() {
-    const [index, log, runner, compactor, pins] = [this.#index, this.#log, this.#runner, this.#compactor, this.#pins]
-    return { index, log, runner, compactor, pins }
+    await this.#state.runner.idle()
   }
 
   #count(txn: WriteTxn | undefined): void {
@@ -512,7 +489,7 @@ export class Store implements WatchSource {
   }
 
   #noteSize(): void {
-    this.#rowBytesMax = Math.max(this.#rowBytesMax, this.#log.rowBytes)
+    this.#rowBytesMax = Math.max(this.#rowBytesMax, this.#state.log.rowBytes)
   }
 }
 
@@ -523,8 +500,7 @@ const wholePages = (bytes: number): number => Math.ceil(bytes / PAGE_BYTES) * PA
  * @throws CorruptStore
  */
 const compactionRow = (backend: Backend, name: string): number => {
-  const bucket: Bucket = 'meta'
-  const row = backend.get(bucket, Buffer.from(name))
+  const row = backend.get('meta', Buffer.from(name))
   if (row === undefined) return -1
   if (row.length !== REVISION_KEY_BYTES) throw new CorruptStore(`malformed row ${name}`)
   return mainOf(row, 0)

@@ -65,7 +65,8 @@ export class Sweep {
   readonly #kv = new KeyValueView()
   /** Position of the next chunk. Only passes move chunks, and passes run one after the other. */
   #pos: number
-  #removed = 0
+  /** Number of revisions removed by the pass so far. */
+  removed = 0
   /** Number of revisions that the pass has looked at, and the size of their rows. */
   visited = 0
   visitedBytes = 0
@@ -82,11 +83,6 @@ export class Sweep {
     this.#survivors = new Survivors(at)
     this.#rule = rule
     if (!index.lost.isEmpty) this.#whole = new RevisionHasher()
-  }
-
-  /** Number of revisions removed by the pass so far. */
-  get removed(): number {
-    return this.#removed
   }
 
   /** Returns etcd's hash of this compaction, if it makes one; valid when the pass is over. */
@@ -119,7 +115,7 @@ export class Sweep {
       const view = this.#rows.view(chunk)
       if (view === undefined || this.changedBytes + rewrite.changedBytes >= changedBytesMax) break
       const verdict = this.#judge(view)
-      this.#removed += verdict.deadCount - chunk.deadCount
+      this.removed += verdict.deadCount - chunk.deadCount
       if (this.#isWorthRewriting(chunk, view, verdict, rewriting)) {
         rewrite.take(chunk, view, verdict)
         this.#pos++
