@@ -5,9 +5,9 @@ import { type Query, asciiJson, lineText, matches, readLogs } from '../../teleme
 import { type Key, keyOf, parsePointInTime, quote, unescapeKey } from '../../base/index.js'
 import { parseDuration } from '../../server/config/index.js'
 import { fileError } from './common/file-error.js'
-import type { FlagValues } from './common/flags.js'
+import { type FlagValues, boolFlag, textFlag } from './common/flags.js'
 import { JSON_FLAG, wantsJson } from './common/format.js'
-import { CommandFailed, Exit, type Subcommand, runGroup } from './common/run.js'
+import { type Subcommand, badArguments, runGroup } from './common/run.js'
 import type { Command } from './command.js'
 
 const VARIABLE = 'ETCD_QUORATE_AUDIT_OUTPUT'
@@ -17,23 +17,13 @@ const show: Subcommand = {
   summary: 'Searches audit logs, including their rotated files',
   details: `Without a file, it reads the one that ${VARIABLE} names.`,
   flags: [
-    {
-      name: 'key',
-      kind: 'string',
-      value: '',
-      help: 'only calls that concern this key, also as part of a range or a lease',
-    },
-    { name: 'prefix', kind: 'string', value: '', help: 'only calls that concern a key with this prefix' },
-    { name: 'escaped', kind: 'bool', value: 'false', help: 'read %XX in --key and --prefix as a byte, as in the log' },
-    { name: 'deleted', kind: 'bool', value: 'false', help: 'only calls that deleted such a key' },
-    { name: 'user', kind: 'string', value: '', help: 'only calls of this user, or of a certificate with this name' },
-    {
-      name: 'since',
-      kind: 'string',
-      value: '',
-      help: 'earliest time, such as 2026-01-31T18:00:00Z, or an age such as 2h',
-    },
-    { name: 'until', kind: 'string', value: '', help: 'latest time, in the same forms' },
+    textFlag('key', '', 'only calls that concern this key, also as part of a range or a lease'),
+    textFlag('prefix', '', 'only calls that concern a key with this prefix'),
+    boolFlag('escaped', 'read %XX in --key and --prefix as a byte, as in the log'),
+    boolFlag('deleted', 'only calls that deleted such a key'),
+    textFlag('user', '', 'only calls of this user, or of a certificate with this name'),
+    textFlag('since', '', 'earliest time, such as 2026-01-31T18:00:00Z, or an age such as 2h'),
+    textFlag('until', '', 'latest time, in the same forms'),
     JSON_FLAG,
   ],
   run: async (flags, args) => {
@@ -56,8 +46,6 @@ const show: Subcommand = {
     }
   },
 }
-
-const badArguments = (message: string): CommandFailed => new CommandFailed(message, Exit.badArguments)
 
 function queryOf(flags: FlagValues): Query {
   const read = <T>(name: string, parse: (text: string) => T | undefined, form: string): T | undefined => {

@@ -4,20 +4,18 @@ import { resolve } from 'node:path'
 import { Cipher, Keyring, unsealFiles } from '../../storage/encryption/index.js'
 import { nodeFileSystem } from '../../host/index.js'
 import { KEYS_FLAG, keysOf } from './common/encryption-keys.js'
-import { CommandFailed, Exit, type Subcommand, runSubcommand } from './common/run.js'
+import { textFlag } from './common/flags.js'
+import { CommandFailed, type Subcommand, badArguments, runSubcommand } from './common/run.js'
 import type { Command } from './command.js'
 
 const command: Subcommand = {
   usage: `<file or directory> <copy> --${KEYS_FLAG.name} {file} [--data-dir {dir}]`,
   summary: "Decrypts an archive's full snapshot, or files that an encrypted member set aside, such as member/etcd",
-  flags: [
-    KEYS_FLAG,
-    { name: 'data-dir', kind: 'string', value: '', help: 'data directory of the member that set the files aside' },
-  ],
+  flags: [KEYS_FLAG, textFlag('data-dir', '', 'data directory of the member that set the files aside')],
   run: async (flags, args) => {
     const [from, to] = args.map((path) => resolve(path))
     if (from === undefined || to === undefined || args.length > 2) {
-      throw new CommandFailed('decrypt expects two arguments <file or directory> <copy>', Exit.badArguments)
+      throw badArguments('decrypt expects two arguments <file or directory> <copy>')
     }
     const fs = nodeFileSystem()
     if (!(await fs.exists(from))) throw new CommandFailed(`${from}: no such file or directory`)

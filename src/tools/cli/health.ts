@@ -7,7 +7,16 @@ import type { RequestOptions } from 'node:https'
 import { errorText } from '../../base/index.js'
 import { httpGet } from '../../net/http-client.js'
 import { CONNECTION_FLAGS, tlsOf } from './common/connection.js'
-import { type Flag, type FlagValues, type ParsedFlags, parseFlags, wrongFlagText } from './common/flags.js'
+import {
+  type Flag,
+  type FlagValues,
+  type ParsedFlags,
+  TIMER_MAX_MS,
+  durationFlag,
+  parseFlags,
+  textFlag,
+  wrongFlagText,
+} from './common/flags.js'
 import { JSON_FLAG, wantsJson } from './common/format.js'
 import { type CommandHelp, helpText, usageText } from './common/run.js'
 
@@ -19,12 +28,12 @@ const WRONG_ARGUMENTS = 2
 /** Flags of `status` that do not apply: a health check is one HTTP request without authentication. */
 const UNUSED = ['user', 'password', 'dial-timeout', 'keepalive-time', 'keepalive-timeout']
 const FLAGS: readonly Flag[] = [
-  { name: 'endpoints', kind: 'string', value: '', help: 'comma-separated members to check; empty for the local one' },
+  textFlag('endpoints', '', 'comma-separated members to check; empty for the local one'),
   JSON_FLAG,
   ...CONNECTION_FLAGS,
   // A member without a leader needs a little less than this to respond.
-  { name: 'command-timeout', kind: 'duration', value: '8s', help: 'timeout of each check' },
-  { name: 'keepalive-time', kind: 'duration', value: '2s', help: '' },
+  durationFlag('command-timeout', '8s', 'timeout of each check'),
+  durationFlag('keepalive-time', '2s', ''),
 ]
 
 const HELP: CommandHelp = {
@@ -49,7 +58,6 @@ const SCHEMES = /^(?:http|unix)s?:/
 
 /** Limit of the printed part of a response: container engines keep 4 KiB. */
 const PRINTED_MAX = 4_096
-const TIMER_MAX_MS = 2 ** 31 - 1
 
 export interface HealthCommandOptions {
   readonly env?: Environment

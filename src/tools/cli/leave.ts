@@ -7,12 +7,12 @@ import { Client, callFailure } from '../../client/index.js'
 import { etcdserverpb } from '../../proto/index.js'
 import type { Command } from './command.js'
 import { CONNECTION_FLAGS, connectionOf } from './common/connection.js'
-import type { FlagValues } from './common/flags.js'
+import { type FlagValues, boolFlag, durationFlag, textFlag } from './common/flags.js'
 import { plainText } from './common/format.js'
 import { eventHistoryAt } from './common/journal-page.js'
 import { type MemberResponse, askAt, membersOf, reasonOf, statusOf } from './common/members.js'
 import { type OwnServer, ownServer } from './common/own-server.js'
-import { CommandFailed, Exit, type Subcommand, exitWith, refuseArguments, runSubcommand } from './common/run.js'
+import { CommandFailed, type Subcommand, badArguments, exitWith, refuseArguments, runSubcommand } from './common/run.js'
 import { SERVICE_ACCOUNT, reasonToStay } from './common/stateful-set.js'
 
 const { ClusterService, MaintenanceService } = etcdserverpb
@@ -40,16 +40,14 @@ export const leaveCommand = (serviceAccount = SERVICE_ACCOUNT): Subcommand => ({
     'Without --endpoints, it connects to the server that ETCD_LISTEN_CLIENT_URLS configures, else to 127.0.0.1:2379.',
   environment: 'ETCDCTL',
   flags: [
-    { name: 'endpoints', kind: 'string', value: '', help: 'gRPC endpoint of the member that leaves' },
-    {
-      name: 'if-scaled-down',
-      kind: 'bool',
-      value: 'false',
-      help: 'leave only if the StatefulSet was scaled down below this pod; in any doubt, do nothing',
-    },
+    textFlag('endpoints', '', 'gRPC endpoint of the member that leaves'),
+    boolFlag(
+      'if-scaled-down',
+      'leave only if the StatefulSet was scaled down below this pod; in any doubt, do nothing',
+    ),
     ...CONNECTION_FLAGS,
-    { name: 'command-timeout', kind: 'duration', value: '20s', help: 'timeout of the whole command' },
-    { name: 'keepalive-time', kind: 'duration', value: '2s', help: 'interval of keepalive pings' },
+    durationFlag('command-timeout', '20s', 'timeout of the whole command'),
+    durationFlag('keepalive-time', '2s', 'interval of keepalive pings'),
   ],
   run: async (flags, args) => {
     refuseArguments('leave', args)
@@ -88,7 +86,7 @@ const serversOf = async (flags: FlagValues): Promise<OwnServer> => {
   const endpoint = flags.text('endpoints')
   if (endpoint === '') return ownServer(connection, flags)
   if (!endpoint.includes(',')) return { own: { ...connection, endpoint }, others: connection }
-  throw new CommandFailed(`one member leaves at a time: name it with --endpoints, not ${endpoint}`, Exit.badArguments)
+  throw badArguments(`one member leaves at a time: name it with --endpoints, not ${endpoint}`)
 }
 
 class Departure {

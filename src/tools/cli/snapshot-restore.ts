@@ -1,10 +1,11 @@
 import { nodeFileSystem, openLogger, systemClock } from '../../host/index.js'
 import { restoreSnapshot } from '../../backup/snapshot/index.js'
 import { mustBeFile } from './common/file-error.js'
+import { boolFlag, uintFlag } from './common/flags.js'
 import { FORMAT_FLAG, IGNORED_FLAGS } from './common/format.js'
-import { NEW_MEMBER_FLAGS, newMemberOf } from './common/new-member.js'
+import { NEW_MEMBER_FLAGS, newMemberOf, revisionBumpOf } from './common/new-member.js'
 import { ProgressLine } from './common/progress.js'
-import { CommandFailed, Exit, type Subcommand } from './common/run.js'
+import { type Subcommand, onlyArgument } from './common/run.js'
 
 export const restore: Subcommand = {
   usage: '<filename> --data-dir {output dir} [flags]',
@@ -13,31 +14,18 @@ export const restore: Subcommand = {
   flags: [
     FORMAT_FLAG,
     ...IGNORED_FLAGS,
-    { name: 'initial-memory-map-size', kind: 'uint', value: '0', help: 'no effect; accepted as in etcdutl' },
+    uintFlag('initial-memory-map-size', '0', 'no effect; accepted as in etcdutl'),
     ...NEW_MEMBER_FLAGS,
-    {
-      name: 'skip-hash-check',
-      kind: 'bool',
-      value: 'false',
-      help: 'ignore the hash of the snapshot (required if copied from a data directory)',
-    },
-    { name: 'bump-revision', kind: 'uint', value: '0', help: 'how much to increase the latest revision after restore' },
-    {
-      name: 'mark-compacted',
-      kind: 'bool',
-      value: 'false',
-      help: 'compact everything before the increased revision (required if --bump-revision > 0, disallowed otherwise)',
-    },
+    boolFlag('skip-hash-check', 'ignore the hash of the snapshot (required if copied from a data directory)'),
+    uintFlag('bump-revision', '0', 'how much to increase the latest revision after restore'),
+    boolFlag(
+      'mark-compacted',
+      'compact everything before the increased revision (required if --bump-revision > 0, disallowed otherwise)',
+    ),
   ],
   run: async (flags, args) => {
-    const [path] = args
-    if (path === undefined || args.length !== 1) {
-      throw new CommandFailed('snapshot restore requires exactly one argument', Exit.badArguments)
-    }
-    const bumpRevision = flags.count('bump-revision')
-    if (bumpRevision > 0 !== flags.isOn('mark-compacted')) {
-      throw new CommandFailed('--mark-compacted required if --revision-bump > 0', Exit.badArguments)
-    }
+    const path = onlyArgument(args, 'snapshot restore requires exactly one argument')
+    const bumpRevision = revisionBumpOf(flags)
     const member = await newMemberOf(flags)
     await mustBeFile(path, 'open')
     const { dataDir, walDir } = member

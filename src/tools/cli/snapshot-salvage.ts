@@ -8,7 +8,7 @@ import { type SalvageFinding, salvageDataDir } from '../../backup/snapshot/index
 import { keysOf } from './common/encryption-keys.js'
 import { fileError, isDirectory } from './common/file-error.js'
 import type { FlagValues } from './common/flags.js'
-import { CommandFailed, Exit } from './common/run.js'
+import { CommandFailed, badArguments } from './common/run.js'
 
 /** Exit codes of a salvage that has written its snapshot. */
 const LOSSES_LISTED = 2
@@ -18,10 +18,7 @@ export async function salvage(flags: FlagValues, args: readonly string[]): Promi
   const [path] = args
   const dataDir = flags.text('data-dir')
   if (path === undefined || args.length > 1 || dataDir === '') {
-    throw new CommandFailed(
-      'snapshot save --salvage expects one argument <filename>, and --data-dir',
-      Exit.badArguments,
-    )
+    throw badArguments('snapshot save --salvage expects one argument <filename>, and --data-dir')
   }
   const walDir = flags.text('wal-dir') || `${dataDir}/member/wal`
   if (!(await isDirectory(`${dataDir}/member`))) throw new CommandFailed(`${dataDir}: not a data directory of a member`)
@@ -50,12 +47,12 @@ export async function salvage(flags: FlagValues, args: readonly string[]): Promi
 }
 
 async function checkOutput(path: string, untouched: readonly string[]): Promise<void> {
-  if (await isDirectory(path)) throw new CommandFailed(`${path} is a directory; name a file in it`, Exit.badArguments)
-  if (!(await isDirectory(dirname(path)))) throw new CommandFailed(`no directory ${dirname(path)}`, Exit.badArguments)
+  if (await isDirectory(path)) throw badArguments(`${path} is a directory; name a file in it`)
+  if (!(await isDirectory(dirname(path)))) throw badArguments(`no directory ${dirname(path)}`)
   const directory = (await realpath(dirname(path))) + sep
   for (const other of untouched) {
     if (!(await isDirectory(other)) || !directory.startsWith((await realpath(other)) + sep)) continue
-    throw new CommandFailed(`${path} is inside ${other}, which a salvage does not change`, Exit.badArguments)
+    throw badArguments(`${path} is inside ${other}, which a salvage does not change`)
   }
 }
 

@@ -6,13 +6,10 @@ import { leaveDatabaseIn, saveSnapshot } from '../../backup/snapshot/index.js'
 import { etcdserverpb } from '../../proto/index.js'
 import { CONNECTION_FLAGS, connectionOf } from './common/connection.js'
 import { KEYS_FLAG } from './common/encryption-keys.js'
-import type { Flag, FlagValues } from './common/flags.js'
+import { type FlagValues, boolFlag, durationFlag, textFlag } from './common/flags.js'
 import { ProgressLine } from './common/progress.js'
-import { CommandFailed, Exit, type Subcommand } from './common/run.js'
+import { CommandFailed, Exit, type Subcommand, badArguments, onlyArgument } from './common/run.js'
 import { salvage } from './snapshot-salvage.js'
-
-const text = (name: string, value: string, help: string): Flag => ({ name, kind: 'string', value, help })
-const duration = (name: string, value: string, help: string): Flag => ({ name, kind: 'duration', value, help })
 
 export const save: Subcommand = {
   usage: '{<filename> | --data-dir {dir} | <filename> --data-dir {dir} --salvage} [flags]',
@@ -23,23 +20,20 @@ export const save: Subcommand = {
     'A salvage exits with 2 if the listed values are lost, and with 3 if more may be lost.',
   environment: 'ETCDCTL',
   flags: [
-    text('endpoints', '127.0.0.1:2379', 'gRPC endpoint of the member'),
+    textFlag('endpoints', '127.0.0.1:2379', 'gRPC endpoint of the member'),
     ...CONNECTION_FLAGS,
-    duration('command-timeout', '0s', 'timeout of the whole command; 0 disables it'),
-    duration('keepalive-time', '2s', 'interval of keepalive pings'),
-    text('data-dir', '', 'data directory of a stopped member'),
-    text('wal-dir', '', 'WAL directory of that member, if it is separate'),
-    { name: 'salvage', kind: 'bool', value: 'false', help: 'save what is readable in a corrupt --data-dir' },
+    durationFlag('command-timeout', '0s', 'timeout of the whole command; 0 disables it'),
+    durationFlag('keepalive-time', '2s', 'interval of keepalive pings'),
+    textFlag('data-dir', '', 'data directory of a stopped member'),
+    textFlag('wal-dir', '', 'WAL directory of that member, if it is separate'),
+    boolFlag('salvage', 'save what is readable in a corrupt --data-dir'),
     KEYS_FLAG,
   ],
   run: async (flags, args) => {
     if (flags.isOn('salvage')) return salvage(flags, args)
     if (flags.isGiven(KEYS_FLAG.name)) process.stderr.write('Warning: the snapshot is not encrypted\n')
     if (flags.isGiven('data-dir')) return writeEtcdDatabase(flags, args)
-    const [path] = args
-    if (path === undefined || args.length !== 1) {
-      throw new CommandFailed('snapshot save expects one argument <filename>', Exit.badArguments)
-    }
+    const path = onlyArgument(args, 'snapshot save expects one argument <filename>')
     const options = await optionsOf(flags)
     // gRPC sends the host name in TLS even for an IP address, and Node.js would print a deprecation warning that
     // operators cannot act on.
@@ -68,8 +62,7 @@ export const save: Subcommand = {
 }
 
 const writeEtcdDatabase = async (flags: FlagValues, args: readonly string[]): Promise<void> => {
-  if (args.length > 0)
-    throw new CommandFailed('snapshot save --data-dir takes no file name, except with --salvage', Exit.badArguments)
+  if (args.length > 0) throw badArguments('snapshot save --data-dir takes no file name, except with --salvage')
   const memberDir = `${flags.text('data-dir')}/member`
   const walDir = flags.text('wal-dir') || `${memberDir}/wal`
   const parts = {

@@ -1,7 +1,7 @@
 import { type SnapshotStatus, snapshotStatus } from '../../backup/snapshot/index.js'
 import { humanBytes } from '../../server/config/index.js'
 import { type Field, FORMAT_FLAG, IGNORED_FLAGS, checkFormat, formatRow } from './common/format.js'
-import { CommandFailed, Exit, type Subcommand } from './common/run.js'
+import { type Subcommand, onlyArgument } from './common/run.js'
 import { readSnapshotFile } from './common/snapshot-file.js'
 
 export const status: Subcommand = {
@@ -9,10 +9,7 @@ export const status: Subcommand = {
   summary: 'Checks a snapshot file and prints its hash, revision, number of keys and size',
   flags: [FORMAT_FLAG, ...IGNORED_FLAGS],
   run: async (flags, args) => {
-    const [path] = args
-    if (path === undefined || args.length !== 1) {
-      throw new CommandFailed('snapshot status requires exactly one argument', Exit.badArguments)
-    }
+    const path = onlyArgument(args, 'snapshot status requires exactly one argument')
     const format = flags.text(FORMAT_FLAG.name)
     checkFormat(format)
     // The file is read three times: for its SHA-256, for pages and hash, and for the keys.

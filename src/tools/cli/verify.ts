@@ -8,10 +8,11 @@ import { STORE_DIRECTORIES, silentLogger } from '../../env/index.js'
 import type { Command } from './command.js'
 import { KEYS_FLAG, keysOf } from './common/encryption-keys.js'
 import { findingJson, findingLine } from './common/findings.js'
+import { boolFlag, textFlag } from './common/flags.js'
 import { JSON_FLAG, wantsJson } from './common/format.js'
 import { ProgressLine } from './common/progress.js'
 import { ReadProgress, type SizedFile } from './common/read-progress.js'
-import { CommandFailed, Exit, type Subcommand, refuseArguments, runSubcommand } from './common/run.js'
+import { CommandFailed, type Subcommand, badArguments, refuseArguments, runSubcommand } from './common/run.js'
 
 const command: Subcommand = {
   usage: '--data-dir {dir} [--data-dir {dir} ...] [flags]',
@@ -20,19 +21,9 @@ const command: Subcommand = {
     'Given several directories, it names the one to keep when a majority of the members is lost.\n' +
     "With --plan and a member's flags, it prints the steps of that member's next start instead.",
   flags: [
-    { name: 'data-dir', kind: 'string', value: 'default.etcd', help: 'data directory; may be repeated' },
-    {
-      name: 'wal-dir',
-      kind: 'string',
-      value: '',
-      help: 'WAL directory, if it is separate; one for each --data-dir, in the same order',
-    },
-    {
-      name: 'plan',
-      kind: 'bool',
-      value: 'false',
-      help: 'print the steps of the next start; takes all flags of the server',
-    },
+    textFlag('data-dir', 'default.etcd', 'data directory; may be repeated'),
+    textFlag('wal-dir', '', 'WAL directory, if it is separate; one for each --data-dir, in the same order'),
+    boolFlag('plan', 'print the steps of the next start; takes all flags of the server'),
     KEYS_FLAG,
     JSON_FLAG,
   ],
@@ -42,7 +33,7 @@ const command: Subcommand = {
     const dataDirs = flags.texts('data-dir')
     const walDirs = flags.isGiven('wal-dir') ? flags.texts('wal-dir') : []
     if (walDirs.length > 0 && walDirs.length !== dataDirs.length) {
-      throw new CommandFailed('give one --wal-dir for each --data-dir', Exit.badArguments)
+      throw badArguments('give one --wal-dir for each --data-dir')
     }
     const fs = nodeFileSystem()
     for (const dataDir of dataDirs) {

@@ -8,12 +8,12 @@ import type { S3Store } from '../../../backup/archive/s3/index.js'
 import { nodeFileSystem, systemClock } from '../../../host/index.js'
 import { keysOf } from '../common/encryption-keys.js'
 import { fileError, isDirectory } from '../common/file-error.js'
-import type { Flag, FlagValues } from '../common/flags.js'
-import { CommandFailed, Exit } from '../common/run.js'
+import { type Flag, type FlagValues, textFlag } from '../common/flags.js'
+import { CommandFailed, badArguments } from '../common/run.js'
 
 const HELP = 'directory of the archive, or s3://bucket/prefix (required)'
-export const FROM_FLAG: Flag = { name: 'from', kind: 'string', value: '', help: HELP }
-export const TO_FLAG: Flag = { name: 'to', kind: 'string', value: '', help: HELP }
+export const FROM_FLAG: Flag = textFlag('from', '', HELP)
+export const TO_FLAG: Flag = textFlag('to', '', HELP)
 
 const S3 = 's3://'
 
@@ -55,16 +55,13 @@ export const openArchive = async (flag: string, path: string): Promise<Directory
 
 const checkDirectory = async (flag: string, path: string): Promise<void> => {
   if ((await nodeFileSystem().exists(path)) && !(await isDirectory(path))) {
-    throw new CommandFailed(
-      `--${flag}: ${path} is not a directory; an archive is the directory with all its files`,
-      Exit.badArguments,
-    )
+    throw badArguments(`--${flag}: ${path} is not a directory; an archive is the directory with all its files`)
   }
 }
 
 const pathOf = (flags: FlagValues, name: string): string => {
   const path = flags.text(name)
-  if (path === '') throw new CommandFailed(`--${name} is required`, Exit.badArguments)
+  if (path === '') throw badArguments(`--${name} is required`)
   return withoutSlash(path)
 }
 
@@ -73,7 +70,7 @@ export const withoutSlash = (path: string): string => (path.length > 1 && path !
 const openS3 = async (flag: string, url: string, writer: string | undefined): Promise<S3Store> => {
   const [bucket = '', ...prefix] = url.slice(S3.length).split('/')
   if (!/^[\w.-]+$/.test(bucket) || prefix.includes('')) {
-    throw new CommandFailed(`--${flag}: ${url} is not of the form s3://bucket/prefix`, Exit.badArguments)
+    throw badArguments(`--${flag}: ${url} is not of the form s3://bucket/prefix`)
   }
   const { AWS_CA_BUNDLE: caFile, AWS_REGION, AWS_DEFAULT_REGION } = process.env
   // The warning is meant for developers who use the client.

@@ -17,46 +17,42 @@ import {
   type StoredState,
 } from '../../../backup/snapshot/index.js'
 import { planSnapshotFile } from '../../../storage/index.js'
-import type { Flag, FlagValues } from '../common/flags.js'
+import { type FlagValues, boolFlag, textFlag, uintFlag } from '../common/flags.js'
 import { fileError, isDirectory } from '../common/file-error.js'
 import { interruptible } from '../common/interruption.js'
-import { NEW_MEMBER_FLAGS, type NewMember, newMemberOf } from '../common/new-member.js'
+import { NEW_MEMBER_FLAGS, type NewMember, newMemberOf, revisionBumpOf } from '../common/new-member.js'
 import { ProgressLine } from '../common/progress.js'
-import { CommandFailed, Exit, type Subcommand, refuseArguments } from '../common/run.js'
+import { type Subcommand, badArguments, refuseArguments } from '../common/run.js'
 import { FROM_FLAG, openSource } from './place.js'
 import { targetOf } from './recovery-target.js'
 import { summaryOf } from './restore-summary.js'
-
-const text = (name: string, help: string): Flag => ({ name, kind: 'string', value: '', help })
 
 export const restore: Subcommand = {
   usage: '--from {archive} (--output {file} | --data-dir {output dir}) [--to-revision {n} | --to-time {time}] [flags]',
   summary: 'Restores a point in time, by default the newest, to a snapshot file or a data directory',
   flags: [
     FROM_FLAG,
-    { name: 'to-revision', kind: 'uint', value: '0', help: 'restore as of this revision' },
-    text('to-time', 'restore as of this time: with a zone, such as 2026-01-31T18:00:00Z, or seconds since 1970'),
-    text('span', 'restore only from this span of "backup list"'),
-    text('output', 'snapshot file to write, for "snapshot restore" of quorate or etcd'),
+    uintFlag('to-revision', '0', 'restore as of this revision'),
+    textFlag(
+      'to-time',
+      '',
+      'restore as of this time: with a zone, such as 2026-01-31T18:00:00Z, or seconds since 1970',
+    ),
+    textFlag('span', '', 'restore only from this span of "backup list"'),
+    textFlag('output', '', 'snapshot file to write, for "snapshot restore" of quorate or etcd'),
     ...NEW_MEMBER_FLAGS,
-    {
-      name: 'bump-revision',
-      kind: 'uint',
-      value: '0',
-      help: 'how much to increase the revision; the default for the data of Kubernetes is 1000000000',
-    },
-    {
-      name: 'mark-compacted',
-      kind: 'bool',
-      value: 'false',
-      help: 'compact everything before the increased revision; required with --bump-revision',
-    },
+    uintFlag(
+      'bump-revision',
+      '0',
+      'how much to increase the revision; the default for the data of Kubernetes is 1000000000',
+    ),
+    boolFlag('mark-compacted', 'compact everything before the increased revision; required with --bump-revision'),
   ],
   run: async (flags, args) => {
     refuseArguments('backup restore', args)
     const output = flags.text('output')
     if ((output !== '') === (flags.text('data-dir') !== '')) {
-      throw new CommandFailed('one of --output and --data-dir is required', Exit.badArguments)
+      throw badArguments('one of --output and --data-dir is required')
     }
     const target = targetOf(flags)
     const bumpRevision = bumpOf(flags)
@@ -118,17 +114,11 @@ const restorePointInTime = async (
 const checkOutput = async (path: string): Promise<undefined> => {
   const directory = dirname(path)
   if (await isDirectory(path)) {
-    throw new CommandFailed(`--output: ${path} is a directory; name a file in it`, Exit.badArguments)
+    throw badArguments(`--output: ${path} is a directory; name a file in it`)
   }
-  if (!(await isDirectory(directory))) throw new CommandFailed(`--output: no directory ${directory}`, Exit.badArguments)
+  if (!(await isDirectory(directory))) throw badArguments(`--output: no directory ${directory}`)
 }
 
 /** Returns the revision bump; undefined lets the restore choose it from the content of the store. */
-const bumpOf = (flags: FlagValues): number | undefined => {
-  if (!flags.isGiven('bump-revision') && !flags.isGiven('mark-compacted')) return undefined
-  const by = flags.count('bump-revision')
-  if (by > 0 !== flags.isOn('mark-compacted')) {
-    throw new CommandFailed('--mark-compacted required if --revision-bump > 0', Exit.badArguments)
-  }
-  return by
-}
+const bumpOf = (flags: FlagValues): number | undefined =>
+  flags.isGiven('bump-revision') || flags.isGiven('mark-compacted') ? revisionBumpOf(flags) : undefined

@@ -9,39 +9,30 @@ import { metricsPage } from '../../../api/http/index.js'
 import { MetricsRegistry } from '../../../telemetry/metrics/index.js'
 import { CONNECTION_FLAGS, connectionOf, tlsOf } from '../common/connection.js'
 import { KEYS_FLAG } from '../common/encryption-keys.js'
-import type { Flag, FlagValues } from '../common/flags.js'
-import { CommandFailed, Exit, type Subcommand, refuseArguments } from '../common/run.js'
+import { type FlagValues, TIMER_MAX_MS, durationFlag, textFlag } from '../common/flags.js'
+import { type Subcommand, badArguments, refuseArguments } from '../common/run.js'
 import { openTarget, TO_FLAG } from './place.js'
-
-const duration = (name: string, value: string, help: string): Flag => ({ name, kind: 'duration', value, help })
-/** Longest delay of a timer. */
-const TIMER_MAX_MS = 2 ** 31 - 1
 
 export const run: Subcommand = {
   usage: '--endpoints {members} --to {archive} [flags]',
   summary: 'Archives a cluster: a full snapshot, then every change as it happens',
   environment: 'ETCDCTL',
   flags: [
-    {
-      name: 'endpoints',
-      kind: 'string',
-      value: '127.0.0.1:2379',
-      help: 'comma-separated members to start with; the others are discovered',
-    },
+    textFlag('endpoints', '127.0.0.1:2379', 'comma-separated members to start with; the others are discovered'),
     TO_FLAG,
     KEYS_FLAG,
     ...CONNECTION_FLAGS,
-    duration('keepalive-time', '10s', 'interval of keepalive pings'),
-    duration('full-every', '24h', 'interval of full snapshots'),
-    duration('keep', '168h', 'how far back the archive can be restored; 0 keeps everything'),
-    duration('sync-interval', '100ms', 'longest time until a change is on disk'),
-    duration('lease-interval', '5s', 'interval at which leases are polled'),
-    { name: 'metrics-listen', kind: 'string', value: '', help: 'host:port on which /metrics is served' },
+    durationFlag('keepalive-time', '10s', 'interval of keepalive pings'),
+    durationFlag('full-every', '24h', 'interval of full snapshots'),
+    durationFlag('keep', '168h', 'how far back the archive can be restored; 0 keeps everything'),
+    durationFlag('sync-interval', '100ms', 'longest time until a change is on disk'),
+    durationFlag('lease-interval', '5s', 'interval at which leases are polled'),
+    textFlag('metrics-listen', '', 'host:port on which /metrics is served'),
   ],
   run: async (flags, args) => {
     refuseArguments('backup run', args)
     const endpoints = flags.text('endpoints').split(',').filter(Boolean)
-    if (endpoints.length === 0) throw new CommandFailed('--endpoints is empty', Exit.badArguments)
+    if (endpoints.length === 0) throw badArguments('--endpoints is empty')
     const connection = await connectionOf(flags)
     const metrics = new MetricsRegistry(new Map())
     const writer = randomId()
@@ -95,7 +86,7 @@ const randomId = (): string => randomBytes(4).toString('hex')
 const durationAtLeast = (flags: FlagValues, name: string, leastMs: number): number => {
   const valueMs = flags.durationMs(name)
   if (valueMs < leastMs || valueMs > TIMER_MAX_MS) {
-    throw new CommandFailed(`--${name} must be between ${leastMs}ms and ${TIMER_MAX_MS}ms`, Exit.badArguments)
+    throw badArguments(`--${name} must be between ${leastMs}ms and ${TIMER_MAX_MS}ms`)
   }
   return valueMs
 }
@@ -104,10 +95,10 @@ const serveMetrics = async (flags: FlagValues, metrics: MetricsRegistry): Promis
   const address = flags.text('metrics-listen')
   if (address === '') return undefined
   const split = splitHostPort(address)
-  if (!split.ok) throw new CommandFailed(`--metrics-listen: ${split.error}`, Exit.badArguments)
+  if (!split.ok) throw badArguments(`--metrics-listen: ${split.error}`)
   const { hostname, port } = split.value
   if (!/^\d{1,5}$/.test(port) || Number(port) > 65_535) {
-    throw new CommandFailed(`--metrics-listen: address ${address}: invalid port`, Exit.badArguments)
+    throw badArguments(`--metrics-listen: address ${address}: invalid port`)
   }
   const respond = metricsPage(metrics)
   const server = createServer((request, response) => {

@@ -3,32 +3,29 @@
 import { readFile } from 'node:fs/promises'
 import type { ClientOptions } from '../../../client/index.js'
 import { systemClock } from '../../../host/index.js'
-import type { Flag, FlagValues } from './flags.js'
+import { type Flag, type FlagValues, boolFlag, durationFlag, textFlag } from './flags.js'
 import { readPassword } from './password.js'
-import { CommandFailed, Exit } from './run.js'
-
-const text = (name: string, value: string, help: string): Flag => ({ name, kind: 'string', value, help })
-const duration = (name: string, value: string, help: string): Flag => ({ name, kind: 'duration', value, help })
+import { badArguments } from './run.js'
 
 /** All connection flags except the endpoints and the keepalive interval. */
 export const CONNECTION_FLAGS: readonly Flag[] = [
-  text('cacert', '', 'verify the certificate of the server using this CA bundle'),
-  text('cert', '', 'identify the client using this TLS certificate file'),
-  text('key', '', 'identify the client using this TLS key file'),
-  text('user', '', 'username[:password] for authentication (prompt if password is not supplied)'),
-  text('password', '', 'password for authentication (if this option is used, --user should not include one)'),
-  { name: 'insecure-skip-tls-verify', kind: 'bool', value: 'false', help: 'skip server certificate verification' },
+  textFlag('cacert', '', 'verify the certificate of the server using this CA bundle'),
+  textFlag('cert', '', 'identify the client using this TLS certificate file'),
+  textFlag('key', '', 'identify the client using this TLS key file'),
+  textFlag('user', '', 'username[:password] for authentication (prompt if password is not supplied)'),
+  textFlag('password', '', 'password for authentication (if this option is used, --user should not include one)'),
+  boolFlag('insecure-skip-tls-verify', 'skip server certificate verification'),
   { name: 'insecure-transport', kind: 'bool', value: 'true', help: 'connect without TLS unless a TLS flag is given' },
-  duration('dial-timeout', '2s', 'timeout for connecting'),
-  duration('keepalive-timeout', '6s', 'timeout of a keepalive ping'),
+  durationFlag('dial-timeout', '2s', 'timeout for connecting'),
+  durationFlag('keepalive-timeout', '6s', 'timeout of a keepalive ping'),
 ]
 
 /** Flags of commands that make short calls to any members. */
 export const CLUSTER_FLAGS: readonly Flag[] = [
-  text('endpoints', '', 'comma-separated gRPC endpoints of any members'),
+  textFlag('endpoints', '', 'comma-separated gRPC endpoints of any members'),
   ...CONNECTION_FLAGS,
-  duration('command-timeout', '5s', 'timeout of each request'),
-  duration('keepalive-time', '2s', 'interval of keepalive pings'),
+  durationFlag('command-timeout', '5s', 'timeout of each request'),
+  durationFlag('keepalive-time', '2s', 'interval of keepalive pings'),
 ]
 
 /**
@@ -51,7 +48,7 @@ export const connectionOf = async (flags: FlagValues): Promise<Omit<ClientOption
 export const tlsOf = async (flags: FlagValues): Promise<ClientOptions['tls']> => {
   const [ca, cert, key] = await Promise.all(['cacert', 'cert', 'key'].map((name) => readOptionalFile(flags.text(name))))
   if ((cert === undefined) !== (key === undefined)) {
-    throw new CommandFailed('KeyFile and CertFile must both be present', Exit.badArguments)
+    throw badArguments('KeyFile and CertFile must both be present')
   }
   const skipVerify = flags.isOn('insecure-skip-tls-verify')
   const isSecure = ca !== undefined || cert !== undefined || skipVerify || !flags.isOn('insecure-transport')
@@ -65,7 +62,7 @@ const readOptionalFile = async (path: string): Promise<Buffer | undefined> => {
   } catch (error) {
     const isMissing = (error as NodeJS.ErrnoException).code === 'ENOENT'
     const cause = isMissing ? 'no such file or directory' : String(error)
-    throw new CommandFailed(`open ${path}: ${cause}`, Exit.badArguments)
+    throw badArguments(`open ${path}: ${cause}`)
   }
 }
 

@@ -2,14 +2,13 @@
 
 import { type SecretKey, readKeyFile } from '../../../storage/encryption/index.js'
 import { nodeFileSystem } from '../../../host/index.js'
-import type { Flag, FlagValues } from './flags.js'
+import { type Flag, type FlagValues, textFlag } from './flags.js'
 
-export const KEYS_FLAG: Flag = {
-  name: 'quorate-encryption-keys',
-  kind: 'string',
-  value: '',
-  help: 'file with the keys of encrypted archives and data directories',
-}
+export const KEYS_FLAG: Flag = textFlag(
+  'quorate-encryption-keys',
+  '',
+  'file with the keys of encrypted archives and data directories',
+)
 
 /**
  * Returns no keys for an empty path.

@@ -13,6 +13,19 @@ export interface Flag {
   readonly help: string
 }
 
+export const textFlag = (name: string, value: string, help: string): Flag => ({ name, kind: 'string', value, help })
+export const boolFlag = (name: string, help: string): Flag => ({ name, kind: 'bool', value: 'false', help })
+export const uintFlag = (name: string, value: string, help: string): Flag => ({ name, kind: 'uint', value, help })
+export const durationFlag = (name: string, value: string, help: string): Flag => ({
+  name,
+  kind: 'duration',
+  value,
+  help,
+})
+
+/** Longest delay of a timer. */
+export const TIMER_MAX_MS = 2 ** 31 - 1
+
 export type ParsedFlags =
   | { readonly kind: 'ok'; readonly flags: FlagValues; readonly args: readonly string[] }
   | { readonly kind: 'help' }

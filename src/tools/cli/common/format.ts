@@ -1,6 +1,6 @@
 // Prints results in the formats of etcd's tools: simple, json, table, fields.
 
-import type { Flag, FlagValues } from './flags.js'
+import { type Flag, type FlagValues, durationFlag } from './flags.js'
 import { CommandFailed, Exit } from './run.js'
 
 /** A value with its names and forms for all formats. */
@@ -33,9 +33,7 @@ export function wantsJson(flags: FlagValues): boolean {
 }
 
 /** Flags of etcdutl that have no effect, since no command waits for a bbolt lock. */
-export const IGNORED_FLAGS: readonly Flag[] = [
-  { name: 'timeout', kind: 'duration', value: '10s', help: 'no effect; accepted as in etcdutl' },
-]
+export const IGNORED_FLAGS: readonly Flag[] = [durationFlag('timeout', '10s', 'no effect; accepted as in etcdutl')]
 
 /**
  * `format` is the value of `FORMAT_FLAG`.

@@ -5,18 +5,16 @@ import { type Parsed, newClusterProblem, parseCluster, parseUrlList, urlTexts } 
 import { lookupHost } from '../../../host/index.js'
 import type { RestoreTarget } from '../../../backup/snapshot/index.js'
 import { KEYS_FLAG, keysOf } from './encryption-keys.js'
-import type { Flag, FlagValues } from './flags.js'
-import { CommandFailed } from './run.js'
-
-const text = (name: string, value: string, help: string): Flag => ({ name, kind: 'string', value, help })
+import { type Flag, type FlagValues, textFlag } from './flags.js'
+import { CommandFailed, badArguments } from './run.js'
 
 export const NEW_MEMBER_FLAGS: readonly Flag[] = [
-  text('name', 'default', 'name of the restored member'),
-  text('data-dir', '', 'data directory to create'),
-  text('wal-dir', '', 'WAL directory, if it is to be outside of --data-dir'),
-  text('initial-cluster', 'default=http://localhost:2380', 'members of the new cluster, each with its peer URLs'),
-  text('initial-cluster-token', 'etcd-cluster', 'token of the new cluster'),
-  text('initial-advertise-peer-urls', 'http://localhost:2380', 'peer URLs of the restored member'),
+  textFlag('name', 'default', 'name of the restored member'),
+  textFlag('data-dir', '', 'data directory to create'),
+  textFlag('wal-dir', '', 'WAL directory, if it is to be outside of --data-dir'),
+  textFlag('initial-cluster', 'default=http://localhost:2380', 'members of the new cluster, each with its peer URLs'),
+  textFlag('initial-cluster-token', 'etcd-cluster', 'token of the new cluster'),
+  textFlag('initial-advertise-peer-urls', 'http://localhost:2380', 'peer URLs of the restored member'),
   KEYS_FLAG,
 ]
 
@@ -40,6 +38,13 @@ export const newMemberOf = async (flags: FlagValues): Promise<NewMember> => {
     keys: await keysOf(flags),
     token: flags.text('initial-cluster-token'),
   }
+}
+
+/** @throws CommandFailed unless --bump-revision and --mark-compacted are given together */
+export const revisionBumpOf = (flags: FlagValues): number => {
+  const by = flags.count('bump-revision')
+  if (by > 0 !== flags.isOn('mark-compacted')) throw badArguments('--mark-compacted required if --revision-bump > 0')
+  return by
 }
 
 const must = <T>(parsed: Parsed<T>): T => {

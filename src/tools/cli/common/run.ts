@@ -19,6 +19,8 @@ export class CommandFailed extends Error {
   }
 }
 
+export const badArguments = (message: string): CommandFailed => new CommandFailed(message, Exit.badArguments)
+
 export interface CommandHelp {
   /** Text after the command's name in its usage, for example `<filename> [flags]`. */
   readonly usage: string
@@ -58,7 +60,13 @@ export function helpText(name: string, command: CommandHelp): string {
 
 /** @throws CommandFailed if the command `name`, which takes only flags, is given `args` */
 export function refuseArguments(name: string, args: readonly string[]): void {
-  if (args.length > 0) throw new CommandFailed(`${name} takes no arguments`, Exit.badArguments)
+  if (args.length > 0) throw badArguments(`${name} takes no arguments`)
+}
+
+/** @throws CommandFailed with `message` unless there is exactly one argument */
+export function onlyArgument(args: readonly string[], message: string): string {
+  if (args.length !== 1) throw badArguments(message)
+  return args[0]!
 }
 
 /** Runs a subcommand and resolves with the exit code. `name` is the full command, for example `quorate verify`. */

@@ -2,60 +2,61 @@
 
 import { parseEndpoint } from '../../../client/index.js'
 import { CIPHER_SUITES, quote, splitHostPort } from '../../../server/config/index.js'
-import type { Flag, FlagValues } from '../common/flags.js'
+import {
+  type Flag,
+  type FlagValues,
+  TIMER_MAX_MS,
+  boolFlag,
+  durationFlag,
+  textFlag,
+  uintFlag,
+} from '../common/flags.js'
 
-const ROWS: readonly (readonly [name: string, kind: Flag['kind'], value: string, help: string])[] = [
-  ['listen-addr', 'string', '127.0.0.1:23790', 'address to listen on'],
-  ['metrics-addr', 'string', '', 'URL of another listener for metrics and health'],
-  ['endpoints', 'string', '127.0.0.1:2379', 'comma-separated endpoints of the cluster'],
-  ['endpoints-auto-sync-interval', 'duration', '0', "interval at which the members' URLs replace the endpoints"],
-  ['discovery-srv', 'string', '', 'DNS domain whose SRV records name the endpoints'],
-  ['discovery-srv-name', 'string', '', 'suffix of the SRV service name'],
-  ['insecure-discovery', 'bool', 'false', 'accept SRV records of plain endpoints'],
-  ['dial-keepalive-time', 'duration', '0', 'interval of pings to members, at least 10s; 0 sends none'],
-  ['dial-keepalive-timeout', 'duration', '20s', 'timeout of a ping to a member'],
-  ['permit-without-stream', 'bool', 'false', 'ping members also while no call is open'],
-  [
-    'advertise-client-url',
-    'string',
-    '127.0.0.1:23790',
-    'address of this proxy in member lists; empty lists the cluster',
-  ],
-  ['resolver-prefix', 'string', '', 'prefix under which proxies register and find each other'],
-  ['resolver-ttl', 'int', '0', 'seconds that a registration outlives its proxy'],
-  ['namespace', 'string', '', 'prefix of all keys, which clients do not see'],
-  ['data-dir', 'string', 'default.proxy', 'directory for the certificate of --auto-tls'],
-  ['max-send-bytes', 'int', '1572864', 'largest message to a member'],
-  ['max-recv-bytes', 'int', '2147483647', 'largest message from a member'],
-  ['max-concurrent-streams', 'uint', '4294967295', 'open calls on one connection of a client'],
-  ['grpc-keepalive-min-time', 'duration', '5s', 'shortest interval at which clients may ping'],
-  ['grpc-keepalive-interval', 'duration', '2h0m0s', 'idle time after which a client is pinged; 0 for never'],
-  ['grpc-keepalive-timeout', 'duration', '20s', 'timeout of a ping to a client'],
-  ['cert', 'string', '', 'certificate presented to members, without a common name'],
-  ['key', 'string', '', 'key of --cert'],
-  ['cacert', 'string', '', 'CA bundle that verifies members'],
-  ['insecure-skip-tls-verify', 'bool', 'false', 'accept any certificate of a member'],
-  ['cert-file', 'string', '', 'certificate presented to clients'],
-  ['key-file', 'string', '', 'key of --cert-file'],
-  ['trusted-ca-file', 'string', '', 'require client certificates signed by these CAs'],
-  ['client-crl-file', 'string', '', 'list of revoked client certificates'],
-  ['auto-tls', 'bool', 'false', 'present a self-signed certificate to clients'],
-  ['self-signed-cert-validity', 'uint', '1', 'years for which that certificate is valid'],
-  ['listen-cipher-suites', 'string', '', 'comma-separated TLS 1.2 cipher suites for clients'],
-  ['tls-min-version', 'string', 'TLS1.2', 'lowest version for clients: TLS1.2 or TLS1.3'],
-  ['tls-max-version', 'string', '', 'highest version for clients: TLS1.2 or TLS1.3'],
-  ['experimental-serializable-ordering', 'bool', 'false', 'never answer a read with an older revision than before'],
-  ['experimental-leasing-prefix', 'string', '', 'prefix of the claims that allow linearizable reads from memory'],
-  ['experimental-enable-grpc-logging', 'bool', 'false', 'log every request and response, with values'],
-  ['debug', 'bool', 'false', 'log at level debug'],
-  ['enable-pprof', 'bool', 'false', 'no effect: Node.js has its own profiler'],
+export const FLAGS: readonly Flag[] = [
+  textFlag('listen-addr', '127.0.0.1:23790', 'address to listen on'),
+  textFlag('metrics-addr', '', 'URL of another listener for metrics and health'),
+  textFlag('endpoints', '127.0.0.1:2379', 'comma-separated endpoints of the cluster'),
+  durationFlag('endpoints-auto-sync-interval', '0', "interval at which the members' URLs replace the endpoints"),
+  textFlag('discovery-srv', '', 'DNS domain whose SRV records name the endpoints'),
+  textFlag('discovery-srv-name', '', 'suffix of the SRV service name'),
+  boolFlag('insecure-discovery', 'accept SRV records of plain endpoints'),
+  durationFlag('dial-keepalive-time', '0', 'interval of pings to members, at least 10s; 0 sends none'),
+  durationFlag('dial-keepalive-timeout', '20s', 'timeout of a ping to a member'),
+  boolFlag('permit-without-stream', 'ping members also while no call is open'),
+  textFlag('advertise-client-url', '127.0.0.1:23790', 'address of this proxy in member lists; empty lists the cluster'),
+  textFlag('resolver-prefix', '', 'prefix under which proxies register and find each other'),
+  { name: 'resolver-ttl', kind: 'int', value: '0', help: 'seconds that a registration outlives its proxy' },
+  textFlag('namespace', '', 'prefix of all keys, which clients do not see'),
+  textFlag('data-dir', 'default.proxy', 'directory for the certificate of --auto-tls'),
+  { name: 'max-send-bytes', kind: 'int', value: '1572864', help: 'largest message to a member' },
+  { name: 'max-recv-bytes', kind: 'int', value: '2147483647', help: 'largest message from a member' },
+  uintFlag('max-concurrent-streams', '4294967295', 'open calls on one connection of a client'),
+  durationFlag('grpc-keepalive-min-time', '5s', 'shortest interval at which clients may ping'),
+  durationFlag('grpc-keepalive-interval', '2h0m0s', 'idle time after which a client is pinged; 0 for never'),
+  durationFlag('grpc-keepalive-timeout', '20s', 'timeout of a ping to a client'),
+  textFlag('cert', '', 'certificate presented to members, without a common name'),
+  textFlag('key', '', 'key of --cert'),
+  textFlag('cacert', '', 'CA bundle that verifies members'),
+  boolFlag('insecure-skip-tls-verify', 'accept any certificate of a member'),
+  textFlag('cert-file', '', 'certificate presented to clients'),
+  textFlag('key-file', '', 'key of --cert-file'),
+  textFlag('trusted-ca-file', '', 'require client certificates signed by these CAs'),
+  textFlag('client-crl-file', '', 'list of revoked client certificates'),
+  boolFlag('auto-tls', 'present a self-signed certificate to clients'),
+  uintFlag('self-signed-cert-validity', '1', 'years for which that certificate is valid'),
+  textFlag('listen-cipher-suites', '', 'comma-separated TLS 1.2 cipher suites for clients'),
+  textFlag('tls-min-version', 'TLS1.2', 'lowest version for clients: TLS1.2 or TLS1.3'),
+  textFlag('tls-max-version', '', 'highest version for clients: TLS1.2 or TLS1.3'),
+  boolFlag('experimental-serializable-ordering', 'never answer a read with an older revision than before'),
+  textFlag('experimental-leasing-prefix', '', 'prefix of the claims that allow linearizable reads from memory'),
+  boolFlag('experimental-enable-grpc-logging', 'log every request and response, with values'),
+  boolFlag('debug', 'log at level debug'),
+  boolFlag('enable-pprof', 'no effect: Node.js has its own profiler'),
 ]
-
-export const FLAGS: readonly Flag[] = ROWS.map(([name, kind, value, help]) => ({ name, kind, value, help }))
 
 /** Returns a duration within the range of timers. */
 export const timerMsOf = (flags: FlagValues, name: string): number =>
-  Math.min(Math.max(0, Math.ceil(flags.durationMs(name))), 2 ** 31 - 1)
+  Math.min(Math.max(0, Math.ceil(flags.durationMs(name))), TIMER_MAX_MS)
 
 /** Parses `host:port`; without a host it stands for all addresses. */
 export function hostAndPort(text: string): { readonly host: string; readonly port: number } | undefined {

@@ -1,7 +1,15 @@
 // The command line of `etcd gateway`, and checks of its values.
 
 import type { DiscoveryOptions } from './discover.js'
-import { type Flag, parseFlags, wrongFlagText } from '../common/flags.js'
+import {
+  type Flag,
+  TIMER_MAX_MS,
+  boolFlag,
+  durationFlag,
+  parseFlags,
+  textFlag,
+  wrongFlagText,
+} from '../common/flags.js'
 import { expandHelp, splitCommand } from '../common/split-command.js'
 import { unknownCommand } from '../common/unknown-command.js'
 import { type Parsed, quote, splitHostPort } from '../../../server/config/index.js'
@@ -58,8 +66,6 @@ Flags:
 
 /** Replaces a delay that is not positive. */
 const FALLBACK_RETRY_MS = 300_000
-/** Longest delay of a timer. */
-const TIMER_MAX_MS = 2 ** 31 - 1
 
 export interface GatewayValues {
   readonly listenAddr: string
@@ -80,17 +86,15 @@ export const parseGatewayArgs = (args: readonly string[]): GatewayRequest => {
 const exit = (code: number, { stdout = '', stderr = '' }): GatewayRequest => ({ kind: 'exit', code, stdout, stderr })
 
 /** Their help is in `START_USAGE`, in the form that etcd gives to lists. */
-const FLAGS: readonly Flag[] = (
-  [
-    ['discovery-srv', 'string', ''],
-    ['discovery-srv-name', 'string', ''],
-    ['endpoints', 'string', '127.0.0.1:2379'],
-    ['insecure-discovery', 'bool', 'false'],
-    ['listen-addr', 'string', '127.0.0.1:23790'],
-    ['retry-delay', 'duration', '1m0s'],
-    ['trusted-ca-file', 'string', ''],
-  ] as const
-).map(([name, kind, value]) => ({ name, kind, value, help: '' }))
+const FLAGS: readonly Flag[] = [
+  textFlag('discovery-srv', '', ''),
+  textFlag('discovery-srv-name', '', ''),
+  textFlag('endpoints', '127.0.0.1:2379', ''),
+  boolFlag('insecure-discovery', ''),
+  textFlag('listen-addr', '127.0.0.1:23790', ''),
+  durationFlag('retry-delay', '1m0s', ''),
+  textFlag('trusted-ca-file', '', ''),
+]
 
 const parseStartArgs = (args: readonly string[]): GatewayRequest => {
   const parsed = parseFlags(FLAGS, args)
