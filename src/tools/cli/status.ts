@@ -9,7 +9,7 @@ import type { FlagValues } from './common/flags.js'
 import { JSON_FLAG, plainText, wantsJson } from './common/format.js'
 import { type MemberPage, isHealthyAt, eventHistoryAt } from './common/journal-page.js'
 import { askAt, membersOf, statusOf } from './common/members.js'
-import { chosenServers } from './common/own-server.js'
+import { type ChosenServers, chosenServers } from './common/own-server.js'
 import { CommandFailed, type Subcommand, exitWith, refuseArguments, runSubcommand } from './common/run.js'
 import { LinkMap, type LinkedMember } from './common/status-links.js'
 import { type ClusterState, type MemberState, statusText } from './common/status-text.js'
@@ -54,25 +54,16 @@ interface Probe {
 }
 
 class Survey {
-  readonly #endpoints: readonly string[]
-  /** Connection to the endpoints. */
-  readonly #options: Omit<ClientOptions, 'endpoint'>
-  /** Connection to the members that are not among the endpoints. */
-  readonly #others: Omit<ClientOptions, 'endpoint'>
-  readonly #isAnonymous: boolean
+  readonly #servers: ChosenServers
   readonly #timeoutMs: number
 
   constructor(flags: FlagValues, connection: Omit<ClientOptions, 'endpoint'>) {
-    const { endpoints, options, others, isAnonymous } = chosenServers(connection, flags)
-    this.#endpoints = endpoints
-    this.#options = options
-    this.#others = others
-    this.#isAnonymous = isAnonymous
+    this.#servers = chosenServers(connection, flags)
     this.#timeoutMs = flags.durationMs('command-timeout') || Infinity
   }
 
   async run(): Promise<ClusterState> {
-    const given = await Promise.all(this.#endpoints.map((endpoint) => this.#probe([endpoint])))
+    const given = await Promise.all(this.#servers.endpoints.map((endpoint) => this.#probe([endpoint])))
     const members = await this.#members(given)
     const probes = await Promise.all(
       members.map(async (member) => {
@@ -88,7 +79,7 @@ class Survey {
     const known = states.map((state, i) => ({ ...state, ...map.verdictOf(linked[i]!) }))
     // Endpoints of no listed member: servers that wait to bootstrap or join, or do not respond.
     const others = given.flatMap((probe, i) => {
-      const endpoint = this.#endpoints[i]!
+      const endpoint = this.#servers.endpoints[i]!
       const isListed = members.some(
         ({ id, clientUrls }) =>
           id === probe.status?.header?.memberId ||
@@ -108,8 +99,9 @@ class Survey {
   ): Promise<LinkedMember> {
     const { endpoint, eventHistory, isSilent } = probe
     const links = eventHistory?.id === state.id ? eventHistory.links : undefined
+    const { options, others } = this.#servers
     const read = () =>
-      askAt([endpoint!], isGiven ? this.#options : this.#others, (client) => membersOf(client, this.#timeoutMs, true))
+      askAt([endpoint!], isGiven ? options : others, (client) => membersOf(client, this.#timeoutMs, true))
     const isAsked = links === undefined && state.role === 'voter' && state.health === 'ok' && endpoint !== undefined
     return {
       id: state.id,
@@ -131,14 +123,14 @@ class Survey {
     const learners = probes.filter(({ status }) => status?.isLearner === true)
     const endpoints = [...voters, ...learners].flatMap(({ endpoint }) => endpoint ?? [])
     if (endpoints.length === 0) return []
-    const answer = await askAt(endpoints, this.#options, (client) => membersOf(client, this.#timeoutMs, false))
+    const answer = await askAt(endpoints, this.#servers.options, (client) => membersOf(client, this.#timeoutMs, false))
     const found = answer.kind === 'ok' ? answer.value : []
     return [...found].sort((a, b) => a.name.localeCompare(b.name, 'en', { numeric: true }))
   }
 
   /** `id`: the member that should respond. */
   async #probe(endpoints: readonly string[], id?: bigint): Promise<Probe> {
-    const options = id === undefined ? this.#options : this.#others
+    const options = id === undefined ? this.#servers.options : this.#servers.others
     const [answer, eventHistories] = await Promise.all([
       askAt(endpoints, options, async (client) => {
         const found = await statusOf(client, this.#timeoutMs)
@@ -157,7 +149,7 @@ class Survey {
       ...answer,
       eventHistory: isOther ? undefined : eventHistory,
     }
-    if (id === undefined || !this.#isAnonymous || !answer.reason.includes('user name is empty')) return failed
+    if (id === undefined || !this.#servers.isAnonymous || !answer.reason.includes('user name is empty')) return failed
     if (eventHistory !== undefined && eventHistory.id !== hexId(id))
       return { ...failed, reason: 'another member answers at its client URL', eventHistory: undefined }
     const checks = await Promise.all(endpoints.map((endpoint) => isHealthyAt(endpoint, options.tls, this.#timeoutMs)))

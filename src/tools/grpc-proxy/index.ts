@@ -1,4 +1,3 @@
-export { LargeResponses } from './large-responses.js'
 export { PROXY_LIMITS } from './limits.js'
 export { GrpcProxy, type ProxyOptions } from './proxy.js'
 export { Upstream } from './upstream.js'

@@ -7,7 +7,6 @@ import { Admission } from './admission.js'
 import { loggedService } from './call-log.js'
 import { KeepAlives } from './keep-alives.js'
 import { KvProxy } from './kv.js'
-import { LargeResponses } from './large-responses.js'
 import { Leasing } from './leasing.js'
 import { type OwnParts, ownCall } from './own-lease.js'
 import { RangeCache } from './range-cache.js'
@@ -59,9 +58,9 @@ export class GrpcProxy {
   constructor(options: ProxyOptions) {
     const { clock, logger, registration, leasingPrefix } = options
     this.#options = options
-    this.upstream = new Upstream(options, new LargeResponses(clock))
+    this.upstream = new Upstream(options)
     // Lanes check the size of each response themselves. Their windows have a budget of their own, since they never end.
-    this.#watchUpstream = new Upstream({ ...options, receiveBytesMax: Infinity }, new LargeResponses(clock))
+    this.#watchUpstream = new Upstream({ ...options, receiveBytesMax: Infinity })
     this.#feeds = new WatchFeeds({ ...options, upstream: this.#watchUpstream })
     this.#own = { upstream: this.upstream, clock, logger, closed: shared(this.#closed.signal) }
     this.#cache = new RangeCache(clock)

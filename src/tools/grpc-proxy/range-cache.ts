@@ -6,7 +6,7 @@
 //
 // Differs: etcd's cache is common to all users, and never learns of writes that bypass it.
 
-import { keyOf } from '../../base/index.js'
+import { OPEN_END, keyOf } from '../../base/index.js'
 import type { Clock } from '../../env/index.js'
 import { etcdserverpb } from '../../proto/index.js'
 import { PROXY_LIMITS } from './limits.js'
@@ -33,9 +33,6 @@ export interface CachedRange {
   readonly revision: number
   readonly bytes: Uint8Array
 }
-
-/** Above all keys, whose code units are bytes. */
-const OPEN_END = '\u0100'
 
 function intervalOf({ key, rangeEnd }: RequestedKeys): KeyInterval {
   const [lo, hi] = [keyOf(key), keyOf(rangeEnd)]

@@ -11,7 +11,7 @@ import {
   isLost,
   isRefusal,
 } from './exchange.js'
-import type { LargeResponses } from './large-responses.js'
+import { LargeResponses } from './large-responses.js'
 import { PROXY_LIMITS } from './limits.js'
 import { UpstreamLinks, type LinksOptions } from './links.js'
 import { intoNamespace, outOfNamespace } from './namespace.js'
@@ -52,10 +52,10 @@ export class Upstream implements ExchangeContext {
   callBytes = 0
   readonly #options: UpstreamOptions
 
-  constructor(options: UpstreamOptions, large: LargeResponses) {
+  constructor(options: UpstreamOptions) {
     this.#options = options
     this.links = new UpstreamLinks(options)
-    this.large = large
+    this.large = new LargeResponses(options.clock)
     this.receiveBytesMax = options.receiveBytesMax
   }
 

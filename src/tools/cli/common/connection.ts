@@ -1,10 +1,11 @@
 // Connects commands to a server by etcdctl's flags.
 
 import { readFile } from 'node:fs/promises'
+import { createInterface } from 'node:readline'
+import { Writable } from 'node:stream'
 import type { ClientOptions } from '../../../client/index.js'
 import { systemClock } from '../../../host/index.js'
 import { type Flag, type FlagValues, boolFlag, durationFlag, textFlag } from './flags.js'
-import { readPassword } from './password.js'
 import { badArguments } from './run.js'
 
 /** All connection flags except the endpoints and the keepalive interval. */
@@ -72,4 +73,18 @@ const userOf = async (user: string, password: string): Promise<ClientOptions['us
   const colon = user.indexOf(':')
   if (colon < 0) return { name: user, password: await readPassword() }
   return { name: user.slice(0, colon), password: user.slice(colon + 1) }
+}
+
+/** Reads a line from standard input without echo. */
+const readPassword = async (): Promise<string> => {
+  process.stderr.write('Password: ')
+  const silent = new Writable({ write: (_chunk, _encoding, done) => done() })
+  const lines = createInterface({ input: process.stdin, output: silent, terminal: process.stdin.isTTY })
+  try {
+    for await (const line of lines) return line
+    return ''
+  } finally {
+    lines.close()
+    process.stderr.write('\n')
+  }
 }

@@ -64,17 +64,13 @@ export const statusText = (state: ClusterState, terminal: Terminal): string => {
   const section = (heading: string, lines: readonly string[]): void => {
     if (lines.length > 0) parts.push(`${paint(BOLD, heading)}\n${lines.join('')}`)
   }
-  section(
-    'Problems',
-    members
-      .filter(({ problem }) => problem !== '')
-      .map((member) => wrapped(`${titleOf(member)}: ${member.problem}`, terminal.columns)),
-  )
+  const lines = (texts: readonly string[]): string[] => texts.map((text) => wrapped(text, terminal.columns))
+  const troubled = members.filter(({ problem }) => problem !== '')
+  section('Problems', lines(troubled.map((member) => `${titleOf(member)}: ${member.problem}`)))
   section(
     'Alarms',
     alarms.map(({ alarm, member }) => `${GAP}${paint(RED, alarm)} at ${member}\n`),
   )
-  const lines = (texts: readonly string[]): string[] => texts.map((text) => wrapped(text, terminal.columns))
   section('Links', lines([...state.links.map(linkText), ...unknownText(state)]))
   section('Can be stopped now', lines(stopTexts(members)))
   section('Cluster version', lines(heldText(state)))

@@ -20,7 +20,7 @@ import {
 import { type Respond } from '../../../api/http/index.js'
 import { GrpcMetrics, MetricsRegistry, addProcessMetrics } from '../../../telemetry/metrics/index.js'
 import { errors } from '../../../proto/index.js'
-import { GrpcProxy, LargeResponses, PROXY_LIMITS, type ProxyOptions, Upstream } from '../../grpc-proxy/index.js'
+import { GrpcProxy, PROXY_LIMITS, type ProxyOptions, Upstream } from '../../grpc-proxy/index.js'
 import {
   type GrpcServer,
   type ListenSpec,
@@ -32,7 +32,7 @@ import {
 } from '../../../net/index.js'
 import type { FlagValues } from '../common/flags.js'
 import { CommandFailed, type Subcommand, runGroup } from '../common/run.js'
-import { discoverEndpoints } from '../tcp-gateway/discover.js'
+import { discoverEndpoints, discoveryOf } from '../tcp-gateway/discover.js'
 import { FLAGS, flagProblem, hostAndPort, timerMsOf } from './flags.js'
 import { PING_TIMEOUT_MS, keepaliveOf, tunnelTo, urlOf } from './members.js'
 import { proxyPages } from './pages.js'
@@ -133,7 +133,7 @@ function behaviourOf(flags: FlagValues): Omit<ProxyOptions, 'clock' | 'logger' |
 /** Returns the upstream for the proxy's health check of itself. */
 function ownUpstream(logger: Logger, linkTo: ProxyOptions['linkTo']): Upstream {
   const limits = { sendBytesMax: Infinity, receiveBytesMax: Infinity }
-  return new Upstream({ ...limits, clock, logger, linkTo, namespace: new Uint8Array() }, new LargeResponses(clock))
+  return new Upstream({ ...limits, clock, logger, linkTo, namespace: new Uint8Array() })
 }
 
 const serverOf = (flags: FlagValues, invoker: Invoker, http: Respond): GrpcServer =>
@@ -151,12 +151,7 @@ const serverOf = (flags: FlagValues, invoker: Invoker, http: Respond): GrpcServe
 
 /** Returns the endpoints of the SRV records, or else those of the flag. */
 async function endpointsOf(flags: FlagValues, logger: Logger): Promise<string[]> {
-  const discovery = {
-    domain: flags.text('discovery-srv'),
-    serviceName: flags.text('discovery-srv-name'),
-    insecure: flags.isOn('insecure-discovery'),
-    caFile: flags.text('cacert'),
-  }
+  const discovery = discoveryOf(flags, 'cacert')
   const found = discovery.domain === '' ? [] : await discoverEndpoints(discovery, { resolver: systemResolver, logger })
   const endpoints = found.length > 0 ? found.map(({ url }) => url) : flags.list('endpoints')
   if (endpoints.length === 0) throw new CommandFailed('etcdclient: no available endpoints')

@@ -37,12 +37,9 @@ const REFUSALS = [errors.permissionDenied.message, errors.userNameEmpty.message]
 
 export function proxyPages(parts: PageParts): Respond {
   const { upstream, metrics, self } = parts
-  const { range } = KVService.methods
-  const cluster = () => readProblem((signal) => upstream.unary(KVService, range, READ, { headers: {}, signal }))
-  const own = async () =>
-    (await readProblem((signal) => self.unary(KVService, range, READ, { headers: {}, signal }))) || watchProblem(self)
+  const own = async () => (await readProblem(self)) || watchProblem(self)
   const pages = new Map<string, Respond>([
-    ['/health', healthPage(cluster)],
+    ['/health', healthPage(() => readProblem(upstream))],
     ['/proxy/health', healthPage(own)],
     ['/metrics', (_request, response) => void memberMetrics(parts, response)],
     ['/proxy/metrics', metricsPage(metrics)],
@@ -60,10 +57,10 @@ const healthPage = (problem: () => Promise<string>): Respond =>
     })
   })
 
-async function readProblem(read: (signal: AbortSignal) => Promise<unknown>): Promise<string> {
+async function readProblem(upstream: Upstream): Promise<string> {
   const signal = AbortSignal.timeout(READ_MS)
   try {
-    await read(signal)
+    await upstream.unary(KVService, KVService.methods.range, READ, { headers: {}, signal })
     return ''
   } catch (error) {
     const text = signal.aborted ? 'context deadline exceeded' : (error as Error).message

@@ -6,6 +6,7 @@ import { connect } from 'node:tls'
 import { errorText } from '../../../base/index.js'
 import { joinHostPort, quote } from '../../../server/config/index.js'
 import type { Logger, Resolver, ServiceRecord } from '../../../env/index.js'
+import type { FlagValues } from '../common/flags.js'
 
 export interface DiscoveryOptions {
   readonly domain: string
@@ -23,10 +24,17 @@ const SERVICES = [
 ] as const
 const DIAL_TIMEOUT_MS = 5_000
 
-interface Found {
-  readonly record: ServiceRecord
+interface Found extends ServiceRecord {
   readonly url: string
 }
+
+/** `caFlag` is the name of the flag with the CA bundle. */
+export const discoveryOf = (flags: FlagValues, caFlag: string): DiscoveryOptions => ({
+  domain: flags.text('discovery-srv'),
+  serviceName: flags.text('discovery-srv-name'),
+  insecure: flags.isOn('insecure-discovery'),
+  caFile: flags.text(caFlag),
+})
 
 /**
  * Returns the usable endpoints, possibly none.
@@ -35,7 +43,7 @@ interface Found {
 export const discoverEndpoints = async (
   options: DiscoveryOptions,
   { resolver, logger }: { readonly resolver: Resolver; readonly logger: Logger },
-): Promise<(ServiceRecord & { readonly url: string })[]> => {
+): Promise<Found[]> => {
   const { domain, serviceName, insecure } = options
   const found: Found[] = []
   const failures: string[] = []
@@ -43,7 +51,7 @@ export const discoverEndpoints = async (
     const name = serviceName === '' ? service : `${service}-${serviceName}`
     try {
       for (const record of await resolver.services(`_${name}._tcp.${domain}`)) {
-        found.push({ record, url: `${scheme}://${joinHostPort(record.host, String(record.port))}` })
+        found.push({ ...record, url: `${scheme}://${joinHostPort(record.host, String(record.port))}` })
       }
     } catch (error) {
       failures.push(errorText(error))
@@ -52,19 +60,19 @@ export const discoverEndpoints = async (
   if (failures.length === SERVICES.length) throw new Error(`dns lookup errors: ${failures.join(' and ')}`)
   const fields = (some: readonly Found[]) => ({ 'srv-server': domain, endpoints: some.map(({ url }) => url) })
   logger.info('discovered cluster from SRV', fields(found))
-  if (insecure) return found.map(({ record, url }) => ({ ...record, url }))
+  if (insecure) return found
 
   logger.info('validating discovered SRV endpoints', fields(found))
   const { valid, error } = await validate(found, options)
   if (error === undefined) logger.info('using validated discovered SRV endpoints', fields(valid))
   else logger.warn('failed to validate discovered endpoints', { ...fields(valid), error })
-  return valid.map(({ record, url }) => ({ ...record, url }))
+  return valid
 }
 
 const validate = async (
   found: readonly Found[],
   { domain, caFile }: DiscoveryOptions,
-): Promise<{ valid: readonly Found[]; error: string | undefined }> => {
+): Promise<{ valid: Found[]; error: string | undefined }> => {
   let ca: Buffer | undefined
   try {
     ca = caFile === '' ? undefined : readFileSync(caFile)
@@ -72,7 +80,8 @@ const validate = async (
     return { valid: [], error: errorText(error) }
   }
   const problems = await Promise.all(
-    found.map(async ({ record, url }) => {
+    found.map(async (record) => {
+      const { url } = record
       if (!url.startsWith('https:')) return `${quote(url)} is insecure`
       const problem = await dialProblem(record, domain, ca)
       return problem === undefined ? undefined : `${quote(url)} failed to dial (${problem})`

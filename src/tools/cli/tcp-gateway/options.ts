@@ -1,6 +1,6 @@
 // The command line of `etcd gateway`, and checks of its values.
 
-import type { DiscoveryOptions } from './discover.js'
+import { type DiscoveryOptions, discoveryOf } from './discover.js'
 import {
   type Flag,
   TIMER_MAX_MS,
@@ -12,7 +12,7 @@ import {
 } from '../common/flags.js'
 import { expandHelp, splitCommand } from '../common/split-command.js'
 import { unknownCommand } from '../common/unknown-command.js'
-import { type Parsed, quote, splitHostPort } from '../../../server/config/index.js'
+import { type Parsed, failed, parsed, quote, splitHostPort } from '../../../base/index.js'
 
 export interface GatewayEndpoint {
   /** Host name, or an address without brackets. */
@@ -97,21 +97,16 @@ const FLAGS: readonly Flag[] = [
 ]
 
 const parseStartArgs = (args: readonly string[]): GatewayRequest => {
-  const parsed = parseFlags(FLAGS, args)
-  if (parsed.kind === 'help') return exit(0, { stdout: `start the gateway\n\n${START_USAGE}` })
-  if (parsed.kind === 'wrong')
-    return exit(1, { stderr: wrongFlagText(parsed, 'etcd gateway start', `${START_USAGE}\n`) })
-  const { flags } = parsed // further words have no meaning, and do no harm
+  const outcome = parseFlags(FLAGS, args)
+  if (outcome.kind === 'help') return exit(0, { stdout: `start the gateway\n\n${START_USAGE}` })
+  if (outcome.kind === 'wrong')
+    return exit(1, { stderr: wrongFlagText(outcome, 'etcd gateway start', `${START_USAGE}\n`) })
+  const { flags } = outcome // further words have no meaning, and do no harm
   const values: GatewayValues = {
     listenAddr: flags.text('listen-addr'),
     endpoints: flags.texts('endpoints').flatMap((text) => (text === '' ? [] : text.split(','))),
     retryDelayMs: flags.durationMs('retry-delay'),
-    discovery: {
-      domain: flags.text('discovery-srv'),
-      serviceName: flags.text('discovery-srv-name'),
-      insecure: flags.isOn('insecure-discovery'),
-      caFile: flags.text('trusted-ca-file'),
-    },
+    discovery: discoveryOf(flags, 'trusted-ca-file'),
   }
   return { kind: 'start', values }
 }
@@ -121,7 +116,6 @@ export const gatewayOptions = (
   values: GatewayValues,
   discovered: readonly GatewayEndpoint[],
 ): Parsed<TcpGatewayOptions> => {
-  const failed = (error: string): Parsed<TcpGatewayOptions> => ({ ok: false, error })
   const endpoints = [...discovered]
   for (const text of discovered.length > 0 ? [] : values.endpoints) {
     const address = splitHostPort(withoutScheme(text))
@@ -133,15 +127,12 @@ export const gatewayOptions = (
   if (!listen.ok) return failed(`failed to validate listen address: ${values.listenAddr}`)
   if (endpoints.length === 0) return failed('no endpoints found')
   const retryDelayMs = values.retryDelayMs > 0 ? values.retryDelayMs : FALLBACK_RETRY_MS
-  return {
-    ok: true,
-    value: {
-      listenHost: listen.value.hostname,
-      listenPort: listen.value.port,
-      endpoints,
-      retryDelayMs: Math.min(TIMER_MAX_MS, Math.max(1, retryDelayMs)),
-    },
-  }
+  return parsed({
+    listenHost: listen.value.hostname,
+    listenPort: listen.value.port,
+    endpoints,
+    retryDelayMs: Math.min(TIMER_MAX_MS, Math.max(1, retryDelayMs)),
+  })
 }
 
 /** `http://host:1/path` -> `host:1`: the proxy forwards bytes of any protocol. */

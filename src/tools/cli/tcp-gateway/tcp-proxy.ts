@@ -19,6 +19,8 @@ export interface TcpProxyOptions {
 }
 
 const KEEP_ALIVE_MS = 15_000
+/** Sockets may be half open, so that a client that has finished sending can still receive the reply. */
+const SETTINGS = { allowHalfOpen: true, noDelay: true, keepAlive: true, keepAliveInitialDelay: KEEP_ALIVE_MS }
 
 export class TcpProxy {
   readonly #options: TcpProxyOptions
@@ -31,9 +33,7 @@ export class TcpProxy {
 
   constructor(options: TcpProxyOptions) {
     this.#options = options
-    // A client that has finished sending can still receive the reply.
-    const settings = { allowHalfOpen: true, noDelay: true, keepAlive: true, keepAliveInitialDelay: KEEP_ALIVE_MS }
-    this.#server = createServer(settings, (client) => void this.#serve(client))
+    this.#server = createServer(SETTINGS, (client) => void this.#serve(client))
     this.#server.maxConnections = options.connectionsMax
   }
 
@@ -95,8 +95,7 @@ export class TcpProxy {
 
   #dial({ hostname, port }: PooledEndpoint): Promise<Socket> {
     return new Promise((resolve, reject) => {
-      const settings = { allowHalfOpen: true, noDelay: true, keepAlive: true, keepAliveInitialDelay: KEEP_ALIVE_MS }
-      const socket = connect({ host: hostname, port, ...settings })
+      const socket = connect({ host: hostname, port, ...SETTINGS })
       this.#own(socket)
       const timer = this.#options.clock.after(this.#options.dialTimeoutMs, () => {
         socket.destroy(Object.assign(new Error('i/o timeout'), { code: 'ETIMEDOUT' }))
