@@ -1,6 +1,6 @@
 // Matches audit lines against a query, and formats them for a terminal.
 
-import type { Key } from '../../base/index.js'
+import { type Key, OPEN_END } from '../../base/index.js'
 import { keyText, parseKeyText } from './key-text.js'
 import { type AuditLine, asciiJson, hasKey, touchesPrefix } from './line.js'
 
@@ -18,8 +18,6 @@ export interface Query {
 
 /** Number of keys that a line of text shows of each list. */
 const SHOWN_MAX = 8
-/** Sorts after every byte. */
-const AFTER_ALL = '\u0100'
 const HIDDEN = ['seq', 'kind', 'revisionBefore']
 
 export function matches(line: AuditLine, query: Query): boolean {
@@ -41,7 +39,7 @@ function isWanted({ key: wanted, prefix }: Query, fromText: string, endText = ''
   if (from === undefined || to === undefined) return false
   const isOneCut = from.isCut && endText === ''
   const last = isOneCut ? from : to
-  const end = last.isCut ? ((last.head + AFTER_ALL) as Key) : last.head
+  const end = last.isCut ? ((last.head + OPEN_END) as Key) : last.head
   if (wanted !== undefined && !hasKey(from.head, end, wanted)) return false
   if (wanted !== undefined && isOneCut && keyText(wanted) !== fromText) return false
   return prefix === undefined || touchesPrefix(from.head, end, prefix) || (from.isCut && prefix.startsWith(from.head))

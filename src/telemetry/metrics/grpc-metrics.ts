@@ -5,32 +5,10 @@ import type { Counter, Histogram } from '../../env/index.js'
 import type { MetricsRegistry } from './metrics-registry.js'
 import { ETCD_SERVICES, healthpb } from '../../proto/index.js'
 
-export interface GrpcMethods {
-  /** Full name of the service. */
-  readonly name: string
-  readonly methods: readonly Pick<MethodInfo, 'method' | 'kind'>[]
-}
-
 /** Go's names of the codes, by number. */
-const CODE_NAMES: readonly string[] = [
-  'OK',
-  'Canceled',
-  'Unknown',
-  'InvalidArgument',
-  'DeadlineExceeded',
-  'NotFound',
-  'AlreadyExists',
-  'PermissionDenied',
-  'ResourceExhausted',
-  'FailedPrecondition',
-  'Aborted',
-  'OutOfRange',
-  'Unimplemented',
-  'Internal',
-  'Unavailable',
-  'DataLoss',
-  'Unauthenticated',
-]
+const CODE_NAMES = Object.keys(Code).map((name) =>
+  name === 'ok' ? 'OK' : name.charAt(0).toUpperCase() + name.slice(1),
+)
 
 /** Defaults of Go's client library. */
 const HANDLING_BUCKETS = [0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10]
@@ -50,21 +28,20 @@ const LABELS = ['grpc_type', 'grpc_service', 'grpc_method'] as const
 export class GrpcMetrics implements CallObserver {
   readonly #registry: MetricsRegistry
   readonly #extensive: boolean
-  readonly #services = new Map<string, Map<string, MethodCells>>()
+  /** Cells by `service/method`. */
+  readonly #byName = new Map<string, MethodCells>()
   /** The same cells by method record, which the server creates once. */
   readonly #known = new Map<MethodInfo, MethodCells>()
   readonly #receivedBytes: Counter
   readonly #sentBytes: Counter
 
   /** `methods` exist from the start; others appear with their first call. */
-  constructor(registry: MetricsRegistry, methods: readonly GrpcMethods[], extensive: boolean) {
+  constructor(registry: MetricsRegistry, methods: readonly MethodInfo[], extensive: boolean) {
     this.#registry = registry
     this.#extensive = extensive
     this.#receivedBytes = registry.counter('etcd_network_client_grpc_received_bytes_total', '')
     this.#sentBytes = registry.counter('etcd_network_client_grpc_sent_bytes_total', '')
-    for (const service of methods) {
-      for (const { method, kind } of service.methods) this.#create({ service: service.name, method, kind })
-    }
+    for (const info of methods) this.#create(info)
   }
 
   started(method: MethodInfo): void {
@@ -92,7 +69,7 @@ export class GrpcMetrics implements CallObserver {
   }
 
   #meet(info: MethodInfo): MethodCells {
-    const cells = this.#services.get(info.service)?.get(info.method) ?? this.#create(info)
+    const cells = this.#byName.get(`${info.service}/${info.method}`) ?? this.#create(info)
     this.#known.set(info, cells)
     return cells
   }
@@ -111,17 +88,13 @@ export class GrpcMetrics implements CallObserver {
         ? registry.histograms('grpc_server_handling_seconds', seconds, HANDLING_BUCKETS, LABELS)(...labels)
         : undefined,
     }
-    let methods = this.#services.get(service)
-    if (methods === undefined) this.#services.set(service, (methods = new Map<string, MethodCells>()))
-    methods.set(method, cells)
+    this.#byName.set(`${service}/${method}`, cells)
     return cells
   }
 }
 
-/** Services whose methods exist from the start in etcd. */
-export const STANDARD_METHODS: readonly GrpcMethods[] = [...ETCD_SERVICES, healthpb.HealthService].map(
-  ({ name, methods }) => ({
-    name,
-    methods: Object.values<Pick<Method, 'name' | 'kind'>>(methods).map(({ name: method, kind }) => ({ method, kind })),
-  }),
+/** Methods that exist from the start in etcd. */
+export const STANDARD_METHODS: readonly MethodInfo[] = [...ETCD_SERVICES, healthpb.HealthService].flatMap(
+  ({ name: service, methods }) =>
+    Object.values<Pick<Method, 'name' | 'kind'>>(methods).map(({ name: method, kind }) => ({ service, method, kind })),
 )

@@ -8,24 +8,14 @@ import type { Counter, Gauge, Histogram } from '../../env/index.js'
 /** Labels of a cell as text, without braces: `a="x",b="y"`; empty for none. */
 type LabelText = string
 
-export class CounterCell implements Counter {
+export class ValueCell implements Counter, Gauge {
   value = 0
-  /** Reads the value when metrics are collected, instead of `value`; it must never decrease. */
+  /** Reads the value when metrics are collected, instead of `value`; that of a counter must never decrease. */
   read: (() => number) | undefined = undefined
 
   inc(by = 1): void {
     this.value += by
   }
-
-  lines(name: string, labels: LabelText): string {
-    return sample(name, labels, this.read === undefined ? this.value : this.read())
-  }
-}
-
-export class GaugeCell implements Gauge {
-  value = 0
-  /** Reads the value when metrics are collected, instead of `value`. */
-  read: (() => number) | undefined = undefined
 
   set(value: number): void {
     this.value = value
@@ -110,7 +100,7 @@ export class SummaryCell {
   }
 }
 
-export type Cell = CounterCell | GaugeCell | HistogramCell | SummaryCell
+export type Cell = ValueCell | HistogramCell | SummaryCell
 
 export interface FamilyDescription {
   readonly name: string

@@ -4,18 +4,10 @@
 
 import { invariant } from '../../base/index.js'
 import type { Counter, Gauge, Histogram, LabelledMetrics } from '../../env/index.js'
-import {
-  type Cell,
-  CounterCell,
-  Family,
-  GaugeCell,
-  HistogramCell,
-  SummaryCell,
-  type SummarySource,
-} from './instruments.js'
+import { type Cell, Family, HistogramCell, SummaryCell, type SummarySource, ValueCell } from './instruments.js'
 import { STANDARD_METRICS } from './standard-metrics.js'
 
-type Types = { counter: CounterCell; gauge: GaugeCell; histogram: HistogramCell; summary: SummaryCell }
+type Types = { counter: ValueCell; gauge: ValueCell; histogram: HistogramCell; summary: SummaryCell }
 
 /** Content type of the text form. */
 export const METRICS_CONTENT_TYPE = 'text/plain; version=0.0.4; charset=utf-8; escaping=underscores'
@@ -146,8 +138,8 @@ export class MetricsRegistry implements LabelledMetrics {
       return known as Family<Types[T]>
     }
     const create = {
-      counter: () => new CounterCell(),
-      gauge: () => new GaugeCell(),
+      counter: () => new ValueCell(),
+      gauge: () => new ValueCell(),
       histogram: () => new HistogramCell(bounds),
       summary: () => new SummaryCell(bounds),
     }

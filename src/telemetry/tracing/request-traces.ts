@@ -52,11 +52,7 @@ export class RequestTraces implements MemberObserver {
 
   expect(requestId: bigint, context: SpanContext, proposedMs?: number): void {
     this.#expected.set(requestId, { context, proposedMs })
-    if (this.#expected.size <= EXPECTED_MAX) return
-    for (const oldest of this.#expected.keys()) {
-      this.#expected.delete(oldest)
-      return
-    }
+    if (this.#expected.size > EXPECTED_MAX) this.#expected.delete(this.#expected.keys().next().value!)
   }
 
   onAppend(entries: readonly LogEntry[], written: Promise<void>): void {

@@ -1,8 +1,9 @@
 // Wraps services to trace their calls. A server without tracing uses the plain services, so that its calls have no
 // overhead.
 
-import type { Caller, Method, Service, StreamMethod, UnaryMethod } from '../../env/index.js'
+import type { CallGate, CallMetadata, Method, MethodInfo, Service, Status } from '../../env/index.js'
 import { requestKindOf } from '../../proto/index.js'
+import { noteOutcome } from './outcome.js'
 import { TracedStream, TracedUnary } from './traced-call.js'
 import type { Tracer } from './tracer.js'
 
@@ -11,41 +12,45 @@ export const tracedServices = (services: readonly Service[], tracer: Tracer): Se
 
 function traced(method: Method, service: string, tracer: Tracer): Method {
   const name = `${service}/${method.name}`
-  return method.kind === 'unary' ? tracedUnary(method, name, tracer) : tracedStream(method, name, tracer)
-}
-
-function tracedUnary(
-  method: UnaryMethod<unknown, unknown>,
-  name: string,
-  tracer: Tracer,
-): UnaryMethod<unknown, unknown> {
-  return {
-    ...method,
-    handle: (request, call, caller: Caller) => {
-      const span = tracer.startCall(name, call.metadata)
-      if (span === undefined) return method.handle(request, call, caller)
-      const spans = [span]
-      const { span: inner, attributes } = requestKindOf(request as object)
-      if (inner !== undefined)
-        spans.push(tracer.start(inner, span, attributes?.(request as object) ?? [], span.startMs))
-      const tracedCall = new TracedUnary(call, tracer, spans)
-      tracer.during(spans.at(-1)!, () => method.handle(request, tracedCall, caller))
-    },
+  if (method.kind === 'unary') {
+    return {
+      ...method,
+      handle: (request, call, caller) => {
+        const span = tracer.startCall(name, call.metadata)
+        if (span === undefined) return method.handle(request, call, caller)
+        const spans = [span]
+        const { span: inner, attributes } = requestKindOf(request as object)
+        if (inner !== undefined)
+          spans.push(tracer.start(inner, span, attributes?.(request as object) ?? [], span.startMs))
+        const tracedCall = new TracedUnary(call, tracer, spans)
+        tracer.during(spans.at(-1)!, () => method.handle(request, tracedCall, caller))
+      },
+    }
   }
-}
-
-function tracedStream(
-  method: StreamMethod<unknown, unknown>,
-  name: string,
-  tracer: Tracer,
-): StreamMethod<unknown, unknown> {
   return {
     ...method,
-    open: (call, caller: Caller) => {
+    open: (call, caller) => {
       const span = tracer.startCall(name, call.metadata)
       if (span === undefined) return method.open(call, caller)
       const tracedCall = new TracedStream(call, tracer, [span])
       return tracedCall.watched(method.open(tracedCall, caller))
     },
+  }
+}
+
+/** Traces the calls that `gate` refuses, since no service sees them. */
+export function tracedGate(gate: CallGate, tracer: Tracer): CallGate {
+  const noted = ({ service, method }: MethodInfo, metadata: CallMetadata, refusal: Status | undefined) => {
+    if (refusal === undefined) return undefined
+    const span = tracer.startCall(`${service}/${method}`, metadata)
+    if (span === undefined) return refusal
+    noteOutcome(span, refusal)
+    tracer.end(span)
+    return refusal
+  }
+  return {
+    unary: (method, request, metadata) => noted(method, metadata, gate.unary(method, request, metadata)),
+    openStream: (method, metadata, stream) => noted(method, metadata, gate.openStream(method, metadata, stream)),
+    closeStream: (stream) => gate.closeStream(stream),
   }
 }

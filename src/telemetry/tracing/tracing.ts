@@ -6,8 +6,7 @@ import type { MemberObserver } from '../../member/index.js'
 import type { Attribute, quoratepeer } from '../../proto/index.js'
 import { SpanExporter } from './exporter.js'
 import { type Announce, RequestTraces } from './request-traces.js'
-import { TracedGate } from './traced-gate.js'
-import { tracedServices } from './traced-services.js'
+import { tracedGate, tracedServices } from './traced-services.js'
 import { Tracer } from './tracer.js'
 
 const SCOPE = 'quorate'
@@ -32,25 +31,12 @@ export class Tracing {
   readonly #exporter: SpanExporter
   #requests: RequestTraces | undefined
 
-  constructor({
-    address,
-    serviceName,
-    instanceId,
-    samplesPerMillion,
-    serverVersion,
-    clock,
-    random,
-    logger,
-  }: TracingOptions) {
+  constructor(options: TracingOptions) {
+    const { address, serviceName, instanceId, samplesPerMillion, serverVersion, clock, random, logger } = options
     const resource: Attribute[] = [['service.name', serviceName]]
     if (instanceId !== '') resource.push(['service.instance.id', instanceId])
-    this.#exporter = new SpanExporter({
-      address,
-      clock,
-      logger,
-      resource,
-      scope: { name: SCOPE, version: serverVersion },
-    })
+    const scope = { name: SCOPE, version: serverVersion }
+    this.#exporter = new SpanExporter({ address, clock, logger, resource, scope })
     this.#tracer = new Tracer({ clock, random, samplesPerMillion, onEnded: (span) => this.#exporter.add(span) })
   }
 
@@ -59,7 +45,7 @@ export class Tracing {
   }
 
   gate(gate: CallGate): CallGate {
-    return new TracedGate(gate, this.#tracer)
+    return tracedGate(gate, this.#tracer)
   }
 
   /** Returns the observer that traces the requests of a member. Call it once. */
