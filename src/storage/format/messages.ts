@@ -20,7 +20,7 @@ import {
   varintSize,
 } from '../../base/index.js'
 import type { LogConfState, LogEntry, LogHardState } from '../../env/index.js'
-import { etcdserverpb, raftpb, walpb } from '../../proto/index.js'
+import { MalformedMessage, etcdserverpb, raftpb, walpb } from '../../proto/index.js'
 import { MalformedRecord } from './errors.js'
 import { FieldReader, putVarintOfId, varintSizeOfId } from './protobuf.js'
 
@@ -43,6 +43,18 @@ export const isEmptyHardState = (state: LogHardState): boolean =>
 
 /** Normal, ConfChange, ConfChangeV2. */
 const ENTRY_TYPE_MAX = 2
+
+/**
+ * Decodes messages with the codecs of proto/.
+ * @throws MalformedRecord
+ */
+export const lenient = <T>(decode: () => T): T => {
+  try {
+    return decode()
+  } catch (error) {
+    throw error instanceof MalformedMessage ? new MalformedRecord(error.message) : error
+  }
+}
 
 /** Owned result. */
 export const encodeMetadata = ({ memberId, clusterId }: Metadata): Uint8Array => {

@@ -1,7 +1,6 @@
 // A log in memory, for members without a disk. It survives a restart of the member within the same process.
 
-import type { ClusterId, Index, MemberId } from '../../base/index.js'
-import { NO_INDEX, NO_MEMBER, NO_TERM } from '../../base/index.js'
+import { type Index, NO_INDEX, NO_MEMBER, NO_TERM } from '../../base/index.js'
 import {
   type LogEntry,
   type LogHardState,
@@ -11,22 +10,18 @@ import {
   type RecoveredLog,
   WalFailed,
 } from '../../env/index.js'
+import type { Metadata } from '../format/messages.js'
 import type { MemoryDisk } from './memory-disk.js'
-
-interface Ids {
-  readonly memberId: MemberId
-  readonly clusterId: ClusterId
-}
 
 /** Entries and state that are still needed. */
 class LogState {
-  readonly ids: Ids
+  readonly ids: Metadata
   hardState: LogHardState = { term: NO_TERM, vote: NO_MEMBER, commit: NO_INDEX }
   /** Consecutive, starting at any index. */
   entries: LogEntry[] = []
   snapshot: LogSnapshot | undefined
 
-  constructor({ memberId, clusterId }: Ids) {
+  constructor({ memberId, clusterId }: Metadata) {
     this.ids = { memberId, clusterId }
   }
 
@@ -105,7 +100,7 @@ export class MemoryLogs implements LogProvider {
     return this.#state !== undefined
   }
 
-  async create(ids: Ids): Promise<LogStorage> {
+  async create(ids: Metadata): Promise<LogStorage> {
     this.#state = new LogState(ids)
     return new MemoryLog(this.#state, this.#disk)
   }

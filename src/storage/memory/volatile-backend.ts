@@ -1,5 +1,6 @@
 // A backend in memory, for servers without a data directory: the same buckets as on disk, lost with the process.
 
+import { keyOf } from '../../base/index.js'
 import {
   type Backend,
   BUCKETS,
@@ -24,7 +25,7 @@ export class VolatileBackend implements Backend {
   }
 
   get(bucket: Bucket, key: Uint8Array): Uint8Array | undefined {
-    return this.#buckets.get(bucket)!.get(latin1Of(key))?.slice()
+    return this.#buckets.get(bucket)!.get(keyOf(key))?.slice()
   }
 
   scan(
@@ -58,7 +59,7 @@ export class VolatileBackend implements Backend {
   async write(rows: readonly BackendRow[]): Promise<void> {
     for (const { bucket, key, value } of rows) {
       const all = this.#buckets.get(bucket)!
-      const name = latin1Of(key)
+      const name = keyOf(key)
       if (value === undefined) all.delete(name)
       else all.set(name, value.slice())
     }
@@ -74,16 +75,13 @@ export class VolatileBackend implements Backend {
   async close(): Promise<void> {}
 }
 
-const latin1Of = (bytes: Uint8Array): string =>
-  Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('latin1')
-
 async function* slicesOf(
   rows: readonly (readonly [string, Uint8Array])[],
   lo: Uint8Array,
   hi: Uint8Array | undefined,
   sliceBytes: number,
 ): AsyncGenerator<BackendSlice> {
-  const [from, to] = [latin1Of(lo), hi && latin1Of(hi)]
+  const [from, to] = [keyOf(lo), hi && keyOf(hi)]
   const wanted = rows.filter(([key]) => key >= from && (to === undefined || key < to))
   wanted.sort(([a], [b]) => (a < b ? -1 : 1))
   let slice: { key: Uint8Array; value: Uint8Array }[] = []

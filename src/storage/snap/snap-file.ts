@@ -3,9 +3,9 @@
 
 import { crc32c } from '@node-rs/crc32'
 import type { LogSnapshot } from '../../env/index.js'
-import { MalformedMessage, raftpb, snappb } from '../../proto/index.js'
+import { raftpb, snappb } from '../../proto/index.js'
 import { MalformedRecord } from '../format/errors.js'
-import { confStateMessage } from '../format/messages.js'
+import { confStateMessage, lenient } from '../format/messages.js'
 
 /** Owned result. */
 export const encodeSnapFile = ({ index, term, confState, data }: LogSnapshot): Uint8Array => {
@@ -25,15 +25,12 @@ export const encodeSnapFile = ({ index, term, confState, data }: LogSnapshot): U
  * Decodes a file; `data` of the result is a view into `bytes`.
  * @throws MalformedRecord for a file that is empty, cut, or fails its checksum (a checksum of zero counts as none).
  */
-export const decodeSnapFile = (bytes: Uint8Array): LogSnapshot => {
-  try {
+export const decodeSnapFile = (bytes: Uint8Array): LogSnapshot =>
+  lenient(() => {
     const { crc, data: body } = snappb.SnapshotCodec.decode(bytes, 0, bytes.length)
     if (body.length === 0 || crc === 0) throw new MalformedRecord('empty snapshot')
     if (crc32c(body) !== crc) throw new MalformedRecord('snapshot CRC mismatch')
     const { data, metadata = new raftpb.SnapshotMetadata() } = raftpb.SnapshotCodec.decode(body, 0, body.length)
     const { index, term, confState = new raftpb.ConfState() } = metadata
     return { index, term, confState, data }
-  } catch (error) {
-    throw error instanceof MalformedMessage ? new MalformedRecord(error.message) : error
-  }
-}
+  })

@@ -9,20 +9,12 @@
 // Ids appear only in paths, as hex, so ordinary JSON parsing does not round them.
 
 import { hexId, memberId, type MemberId } from '../../base/index.js'
+import type { MemberRecord } from '../../proto/index.js'
 import { MalformedRecord } from '../format/errors.js'
-
-interface SnapshotMember {
-  readonly id: MemberId
-  readonly peerUrls: readonly string[]
-  readonly isLearner: boolean
-  /** Name of the member; empty if it never started. */
-  readonly name: string
-  readonly clientUrls: readonly string[]
-}
 
 /** Membership as of the snapshot's index; members and removed ids in ascending order. */
 export interface SnapshotMembership {
-  readonly members: readonly SnapshotMember[]
+  readonly members: readonly MemberRecord[]
   readonly removed: readonly MemberId[]
   /** Cluster version; undefined before the cluster agreed on one. */
   readonly clusterVersion: string | undefined
@@ -71,7 +63,7 @@ export const decodeV2Store = (bytes: Uint8Array): SnapshotMembership => {
   }
 }
 
-const memberNode = ({ id, peerUrls, isLearner, name, clientUrls }: SnapshotMember): StoreNode => {
+const memberNode = ({ id, peerUrls, isLearner, name, clientUrls }: MemberRecord): StoreNode => {
   const path = `/0/members/${hexId(id)}`
   const raftAttributes = { peerURLs: peerUrls, ...(isLearner ? { isLearner } : {}) }
   const files = [file(`${path}/raftAttributes`, goJson(raftAttributes))]
@@ -101,7 +93,7 @@ const node = (Path: string, Value: string, Children: StoreNode['Children']): Sto
 const goJson = (value: unknown): string =>
   JSON.stringify(value).replace(/[<>&]/g, (c) => `\\u00${c.charCodeAt(0).toString(16)}`)
 
-const parseMember = (hex: string, node: unknown): SnapshotMember => {
+const parseMember = (hex: string, node: unknown): MemberRecord => {
   const files = children(node)
   const raft = files.get('raftAttributes')
   if (raft === undefined) throw new MalformedRecord(`v2 store: member ${hex} has no raftAttributes`)

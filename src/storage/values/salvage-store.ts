@@ -71,7 +71,7 @@ export class SalvagedStore {
   readonly #isSealed: boolean
   readonly #handles: FileHandle[] = []
 
-  private constructor(directory: string, options: SalvageStoreOptions, catalogue: Backend | Error, isFormat1: boolean) {
+  private constructor(directory: string, options: SalvageStoreOptions, catalogue: Backend | Error, isFormat1 = false) {
     this.#directory = directory
     this.#options = options
     this.#catalogue = catalogue instanceof Error ? undefined : catalogue
@@ -92,25 +92,20 @@ export class SalvagedStore {
       const isCorrupt =
         error instanceof StoreFileCorrupt || (error instanceof BackendNotOpened && /corrupt/i.test(error.message))
       if (!isCorrupt && (error as NodeJS.ErrnoException).code !== 'EIO') throw error
-      return new SalvagedStore(directory, options, error as Error, false)
+      return new SalvagedStore(directory, options, error as Error)
     }
     try {
       const { version } = await formatOf(catalogue, directory)
       if (version === 1) return new SalvagedStore(directory, options, await readFormat1(catalogue), true)
       const hasValues = (await options.fs.list(directory)).some((name) => name.endsWith('.val'))
       if (!hasValues || catalogue.get('key', VERSION_KEY) !== undefined)
-        return new SalvagedStore(directory, options, catalogue, false)
+        return new SalvagedStore(directory, options, catalogue)
     } catch (error) {
       await catalogue.close()
       throw error
     }
     await catalogue.close()
-    return new SalvagedStore(
-      directory,
-      options,
-      new StoreFileCorrupt(directory, 'LevelDB has lost all its rows'),
-      false,
-    )
+    return new SalvagedStore(directory, options, new StoreFileCorrupt(directory, 'LevelDB has lost all its rows'))
   }
 
   /**
@@ -186,13 +181,8 @@ export class SalvagedStore {
     const key = copyBytes(entry.key)
     if (record === undefined || this.#isSealed) return { kind: 'corrupt', where, key, hint, remains: undefined }
     const value = record.subarray(recordBytesOf({ key, value: EMPTY_BYTES }))
-    return {
-      kind: 'corrupt',
-      where,
-      key,
-      hint,
-      remains: { value, isOriginal: testOf(key, record.readUInt32BE(), seed) },
-    }
+    const remains = { value, isOriginal: testOf(key, record.readUInt32BE(), seed) }
+    return { kind: 'corrupt', where, key, hint, remains }
   }
 
   /** Returns undefined for a row that fails authentication. The key of a dead row may have been dropped. */

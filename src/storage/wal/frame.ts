@@ -66,7 +66,6 @@ export class RecordView {
       if (field === 1) this.type = reader.counter()
       else if (field === 2) this.crc = reader.counter()
       else if (field === 3) {
-        this.dataStart = reader.pos
         const length = reader.skipBytes()
         this.dataEnd = reader.pos
         this.dataStart = reader.pos - length

@@ -1,7 +1,7 @@
 // Builds frames in one reused buffer and computes the running CRC of the log.
 
 import { crc32c } from '@node-rs/crc32'
-import { putVarint, varintSize } from '../../base/index.js'
+import { EMPTY_BYTES, putVarint, varintSize } from '../../base/index.js'
 import type { LogEntry, LogHardState } from '../../env/index.js'
 import { LENGTH_WORD_SIZE, paddingOf, putLengthWord, RecordType } from './frame.js'
 import { entrySize, hardStateSize, putEntry, putHardState } from '../format/messages.js'
@@ -65,7 +65,7 @@ export class RecordBuffer {
 
   /** Adds the record at the head of a segment from which a reader continues the checksum. */
   addCrc(): void {
-    this.addRaw(RecordType.crc, EMPTY)
+    this.addRaw(RecordType.crc, EMPTY_BYTES)
   }
 
   /** Returns the position of a record's data, if its CRC takes five bytes. */
@@ -105,5 +105,3 @@ export class RecordBuffer {
     this.#bytes = bytes
   }
 }
-
-const EMPTY = new Uint8Array(0)

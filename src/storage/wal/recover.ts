@@ -17,20 +17,21 @@
 
 import { copyBytes, EMPTY_BYTES, equalBytes, index, type Index, type Term } from '../../base/index.js'
 import type { FileSystem, LogHardState, Logger, LogSnapshot, RecoveredLog } from '../../env/index.js'
-import { MalformedMessage, raftpb, walpb } from '../../proto/index.js'
+import { raftpb, walpb } from '../../proto/index.js'
 import { listSnapFiles, loadSnapFile, snapFileName, type SnapFileName } from '../snap/snap-directory.js'
 import { MalformedRecord, WalCorrupt } from '../format/errors.js'
-import { RecordType } from './frame.js'
+import { RecordType, type RecordVisitor } from './frame.js'
 import {
   decodeEntry,
   decodeHardState,
   decodeMetadata,
   EMPTY_HARD_STATE,
+  lenient,
   type Metadata,
   type SnapshotRecord,
 } from '../format/messages.js'
 import { type SegmentName, segmentsFrom } from '../format/segment-name.js'
-import { readSegment, type RecordVisitor } from './segment-reader.js'
+import { readSegment } from './segment-reader.js'
 
 export interface Recovery {
   readonly log: RecoveredLog<raftpb.Entry>
@@ -315,14 +316,5 @@ class Scan implements RecordVisitor {
     this.sawMetadata = true
     this.metadata = raw
     this.#identity ??= lenient(() => decodeMetadata(raw))
-  }
-}
-
-/** Decodes messages with the codecs of proto/. */
-const lenient = <T>(decode: () => T): T => {
-  try {
-    return decode()
-  } catch (error) {
-    throw error instanceof MalformedMessage ? new MalformedRecord(error.message) : error
   }
 }

@@ -28,8 +28,6 @@ import {
 } from './frame.js'
 import { unsealing } from './sealed-entries.js'
 
-export type { RecordVisitor }
-
 /** Bytes read at once. Entries are views into such blocks; adjacent entries are usually released together. */
 const BLOCK_SIZE = 1024 * 1024
 

@@ -19,7 +19,7 @@ import { RecordType } from './frame.js'
 import { encodeSnapshotRecord, isEmptyHardState } from '../format/messages.js'
 import { NextSegment } from './next-segment.js'
 import { RecordBuffer } from './record-buffer.js'
-import { segmentName, segmentsFrom, segmentsOf } from '../format/segment-name.js'
+import { type SegmentName, segmentName, segmentsFrom, segmentsOf } from '../format/segment-name.js'
 import { SealedEntries } from './sealed-entries.js'
 import { removeSegments } from './segment-removal.js'
 
@@ -53,10 +53,7 @@ export interface WalOptions {
 }
 
 /** A segment locked by this process. */
-export interface LockedSegment {
-  readonly name: string
-  readonly sequence: number
-  readonly index: number
+export interface LockedSegment extends SegmentName {
   readonly lock: FileLock
 }
 
