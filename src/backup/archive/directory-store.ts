@@ -1,10 +1,10 @@
 // Archive in a directory.
 
 import { writeBatched } from '../../base/index.js'
-import { type FileHandle, FileLocked, type FileSystem, isDiskFull } from '../../env/index.js'
+import { FileLocked, type FileSystem, isDiskFull } from '../../env/index.js'
 import { type ByteSource, fileSource } from '../../storage/index.js'
 import { isArchiveName } from './names.js'
-import type { ArchiveReader, ArchiveStore, ArchiveWriter } from './store.js'
+import type { ArchiveFile, ArchiveReader, ArchiveStore, ArchiveWriter } from './store.js'
 
 const LOG_BYTES_MAX = 64 * 1024 * 1024
 const LOG_AGE_MAX_MS = 3_600_000
@@ -19,31 +19,23 @@ export interface DirectoryOptions {
   /** Id of this archiver, unique among those that write to the directory. */
   readonly writer?: string
   readonly logBytesMax?: number
-  readonly logAgeMaxMs?: number
 }
 
 export class DirectoryStore implements ArchiveStore {
   readonly location: string
   readonly logBytesMax: number
-  readonly logAgeMaxMs: number
+  readonly logAgeMaxMs = LOG_AGE_MAX_MS
   readonly appendPauseMs = 0
   readonly aheadBytesMax = 0
   readonly #fs: FileSystem
   readonly #writer: string
   #parts = 0
 
-  constructor({
-    fs,
-    path,
-    writer = 'reader',
-    logBytesMax = LOG_BYTES_MAX,
-    logAgeMaxMs = LOG_AGE_MAX_MS,
-  }: DirectoryOptions) {
+  constructor({ fs, path, writer = 'reader', logBytesMax = LOG_BYTES_MAX }: DirectoryOptions) {
     this.#fs = fs
     this.#writer = writer
     this.location = path
     this.logBytesMax = logBytesMax
-    this.logAgeMaxMs = logAgeMaxMs
   }
 
   /**
@@ -78,9 +70,9 @@ export class DirectoryStore implements ArchiveStore {
     }
   }
 
-  async list(): Promise<{ name: string; sizeBytes: number }[]> {
+  async list(): Promise<ArchiveFile[]> {
     const names = (await this.#fs.list(this.location)).filter(isArchiveName)
-    const files: { name: string; sizeBytes: number }[] = []
+    const files: ArchiveFile[] = []
     for (const name of names) {
       try {
         const file = await this.#fs.open(this.#pathOf(name), 'read')
@@ -120,7 +112,15 @@ export class DirectoryStore implements ArchiveStore {
       await this.#fs.remove(this.#pathOf(name))
       throw error
     }
-    return new DirectoryWriter(file)
+    // End of the last successful append; a failed one may have left a part after it.
+    let end = 0
+    return {
+      append: async (bytes) => {
+        await file.writeDurably(bytes, end)
+        end += bytes.length
+      },
+      close: () => file.close(),
+    }
   }
 
   /** Unlike `replaceFile`, it takes the name from the content, and holds a lock against `prepare` until the rename. */
@@ -153,25 +153,6 @@ export class DirectoryStore implements ArchiveStore {
 
   #pathOf(name: string): string {
     return `${this.location}/${name}`
-  }
-}
-
-class DirectoryWriter implements ArchiveWriter {
-  readonly #file: FileHandle
-  #end = 0
-
-  constructor(file: FileHandle) {
-    this.#file = file
-  }
-
-  async append(bytes: Uint8Array): Promise<void> {
-    // End of the last successful append; a failed one may have left a part after it.
-    await this.#file.writeDurably(bytes, this.#end)
-    this.#end += bytes.length
-  }
-
-  close(): Promise<void> {
-    return this.#file.close()
   }
 }
 

@@ -1,7 +1,7 @@
 // Lists and verifies the contents of an archive.
 
-import { errorText } from '../../base/index.js'
 import type { KeyRefused } from '../../env/index.js'
+import { type Finding, examine } from '../snapshot/index.js'
 import type { Archive } from './archive.js'
 import { cover, NotInArchive } from './point-in-time.js'
 import type { FullFile, ArchiveLog, Timeline } from './names.js'
@@ -19,13 +19,6 @@ export interface TimelineRange {
   readonly lastMs: number
   readonly fulls: number
   readonly sizeBytes: number
-}
-
-export interface ArchiveFinding {
-  /** File name, or the text "span ID" for a timeline. */
-  readonly part: string
-  readonly facts: Readonly<Record<string, number | string>>
-  readonly problem: string | undefined
 }
 
 /**
@@ -60,9 +53,9 @@ export const listTimelines = async (
 
 /**
  * Reads every byte. A log that ends in the middle of a record, as a killed archiver leaves it, is sound if no events
- * are missing after it.
+ * are missing after it. The part of a finding is a file name, or the text "span ID" for a timeline.
  */
-export async function* verifyArchive(archive: Archive): AsyncGenerator<ArchiveFinding, void, undefined> {
+export async function* verifyArchive(archive: Archive): AsyncGenerator<Finding, void, undefined> {
   for (const timeline of archive.timelines) {
     for (const full of timeline.fulls) yield await examine(full.name, () => factsOfFull(archive, full))
     for (let at = 0; at < timeline.logs.length; at += LOGS_AHEAD) {
@@ -75,15 +68,7 @@ export async function* verifyArchive(archive: Archive): AsyncGenerator<ArchiveFi
   }
 }
 
-const examine = async (part: string, read: () => Promise<ArchiveFinding['facts']>): Promise<ArchiveFinding> => {
-  try {
-    return { part, facts: await read(), problem: undefined }
-  } catch (error) {
-    return { part, facts: {}, problem: errorText(error) }
-  }
-}
-
-const factsOfFull = async ({ store }: Archive, full: FullFile): Promise<ArchiveFinding['facts']> => {
+const factsOfFull = async ({ store }: Archive, full: FullFile): Promise<Finding['facts']> => {
   const file = await store.open(full.name)
   try {
     const database = await openFull(full, file)
@@ -96,7 +81,7 @@ const factsOfFull = async ({ store }: Archive, full: FullFile): Promise<ArchiveF
   }
 }
 
-const factsOfLog = async (archive: Archive, log: ArchiveLog): Promise<ArchiveFinding['facts']> => {
+const factsOfLog = async (archive: Archive, log: ArchiveLog): Promise<Finding['facts']> => {
   const { runs, corruptions, events } = await archive.scan(log)
   const problems = corruptions.filter(({ isCut }) => !isCut)
   if (problems.length > 0) {
@@ -108,7 +93,7 @@ const factsOfLog = async (archive: Archive, log: ArchiveLog): Promise<ArchiveFin
   return cut === undefined ? facts : { ...facts, 'cut off': cut }
 }
 
-const factsOfTimeline = async (archive: Archive, timeline: Timeline): Promise<ArchiveFinding['facts']> => {
+const factsOfTimeline = async (archive: Archive, timeline: Timeline): Promise<Finding['facts']> => {
   const { revision } = await archive.endOf(timeline)
   const first = timeline.fulls[0]!
   await cover(archive, timeline, first, revision)

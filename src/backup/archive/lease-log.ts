@@ -50,7 +50,10 @@ export const decodeLeases = (payload: Uint8Array, timeMs: number, isWhole: boole
 }
 
 /** Applies a listing to `known`, which then holds the leases that existed at its time. */
-export const applyListing = (known: Map<LeaseId, number>, { isWhole, ttls }: LeaseListing): void => {
+export const applyListing = (
+  known: Map<LeaseId, number>,
+  { isWhole, ttls }: Pick<LeaseListing, 'isWhole' | 'ttls'>,
+): void => {
   if (isWhole) known.clear()
   for (const [id, ttl] of ttls) {
     if (ttl === 0) known.delete(id)

@@ -11,6 +11,7 @@ import { type BackendSlice, type DatabaseBucket } from '../../env/index.js'
 import { bucketOf, KeyTable, type StoredState, storedState, withRows } from '../snapshot/index.js'
 import { encodeTombstone, KeyValueView, leasepb } from '../../proto/index.js'
 import {
+  BitSet,
   decodeRevisionRow,
   encodeMetaRows,
   encodeRevisionKey,
@@ -104,7 +105,7 @@ const rowOf = ({ main, sub, isDelete, keyValue }: KeyChange): LeafRow => ({
 
 async function* chosen(
   slices: AsyncIterable<BackendSlice>,
-  written: RowSet | undefined,
+  written: BitSet | undefined,
 ): AsyncGenerator<BackendSlice, void, undefined> {
   let position = 0
   for await (const slice of slices) {
@@ -115,14 +116,7 @@ async function* chosen(
 }
 
 const compactedAt = (revision: number): LeafRow[] =>
-  encodeMetaRows({
-    consistentIndex: undefined,
-    term: undefined,
-    confState: undefined,
-    scheduledCompactRevision: revision,
-    finishedCompactRevision: revision,
-    storageVersion: undefined,
-  })
+  encodeMetaRows({ scheduledCompactRevision: revision, finishedCompactRevision: revision })
 
 /** Each lease starts with its full TTL again, as after an election. */
 const leaseRows = (leases: LeaseTtls): LeafRow[] =>
@@ -136,23 +130,6 @@ const leaseRows = (leases: LeaseTtls): LeafRow[] =>
       return { key, value: leasepb.LeaseCodec.encode(lease) }
     })
     .sort((a, b) => Buffer.compare(a.key, b.key))
-
-/** Bit set of row positions. */
-class RowSet {
-  readonly #bits: Uint8Array
-
-  constructor(size: number) {
-    this.#bits = new Uint8Array(Math.ceil(size / 8))
-  }
-
-  add(position: number): void {
-    this.#bits[Math.floor(position / 8)]! |= 1 << (position % 8)
-  }
-
-  has(position: number): boolean {
-    return (this.#bits[Math.floor(position / 8)]! & (1 << (position % 8))) !== 0
-  }
-}
 
 /** Finds the last row of each existing key. */
 class LiveRows {
@@ -207,8 +184,9 @@ class LiveRows {
     }
   }
 
-  written(): RowSet {
-    const set = new RowSet(this.#rows)
+  /** Positions of the rows that a compaction keeps. */
+  written(): BitSet {
+    const set = new BitSet(this.#rows)
     this.#last.forEach((position) => set.add(position))
     for (const position of this.#kept) set.add(position)
     return set

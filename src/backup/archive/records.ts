@@ -62,7 +62,6 @@ const HEAD_BYTES = 16
 const TAIL_BYTES = 4
 const MARK = 0xb5
 const BLOCK_BYTES = 1024 * 1024
-const TWO_32 = 2 ** 32
 
 /** Owned. */
 export const encodeRecord = (kind: number, timeMs: number, payload: Uint8Array): Uint8Array => {
@@ -182,7 +181,6 @@ export const decodeStart = (payload: Uint8Array): StartRecord | undefined => {
 
 export const encodeSeen = (revision: number): Uint8Array => {
   const bytes = Buffer.alloc(8)
-  bytes.writeUInt32LE(revision % TWO_32, 0)
-  bytes.writeUInt32LE(Math.floor(revision / TWO_32), 4)
+  bytes.writeBigUInt64LE(BigInt(revision))
   return bytes
 }

@@ -13,7 +13,6 @@ import { readRun } from './log-scan.js'
 import { HISTORY_BYTES_MAX, type MergedState, mergeState } from './merge.js'
 import type { FullFile } from './names.js'
 import type { KeyChange } from './revisions.js'
-import { revisionOf } from './snapshot-revision.js'
 import type { ArchiveReader } from './store.js'
 import { openAhead } from './open-ahead.js'
 import { BboltCorrupt, EtcdDatabase, openSnapshot } from '../../storage/index.js'
@@ -41,13 +40,16 @@ export interface OpenPointInTimeOptions {
  * @throws NotInArchive, or the error of the last snapshot
  */
 export const openPointInTime = async (options: OpenPointInTimeOptions): Promise<OpenPointInTime> => {
-  const { archive, target, timeline, onCorruption } = options
+  const { archive, target, timeline, onCorruption, bumpRevision, historyBytesMax = HISTORY_BYTES_MAX } = options
   const point = await findPointInTime(archive, target, timeline)
+  const { revision, leases, ttlOf } = point
   for (const [i, base] of point.bases.entries()) {
-    const pieces = await cover(archive, point.timeline, base, point.revision)
+    const pieces = await cover(archive, point.timeline, base, revision)
     const file = await archive.store.open(base.name)
     try {
-      const state = await stateFrom(options, point, base, file, pieces)
+      const database = await openFull(base, file)
+      const changes = (): AsyncIterable<readonly KeyChange[]> => changesOf(archive, pieces)
+      const state = await mergeState({ database, changes, revision, leases, ttlOf, historyBytesMax, bumpRevision })
       return { ...point, base, state, close: () => file.close() }
     } catch (error) {
       await file.close()
@@ -58,18 +60,6 @@ export const openPointInTime = async (options: OpenPointInTimeOptions): Promise<
   throw new NotInArchive(`${archive.store.location}: no full snapshot`)
 }
 
-const stateFrom = async (
-  { archive, bumpRevision, historyBytesMax = HISTORY_BYTES_MAX }: OpenPointInTimeOptions,
-  { revision, leases, ttlOf }: PointInTime,
-  base: FullFile,
-  file: ArchiveReader,
-  pieces: readonly LogPiece[],
-): Promise<MergedState> => {
-  const database = await openFull(base, file)
-  const changes = (): AsyncIterable<readonly KeyChange[]> => changesOf(archive, pieces)
-  return mergeState({ database, changes, revision, leases, ttlOf, historyBytesMax, bumpRevision })
-}
-
 /**
  * Reads the whole file once.
  * @throws BboltCorrupt
@@ -78,7 +68,7 @@ export const openFull = async (full: FullFile, file: ArchiveReader): Promise<Etc
   const { database: bytes, checksum } = await openSnapshot(file)
   if (checksum !== 'good') throw new BboltCorrupt(file.path, 'the end', 'the SHA-256 there is not that of the file')
   const database = await EtcdDatabase.open(bytes)
-  const revision = await revisionOf(database)
+  const revision = await database.currentRevision()
   if (revision !== full.revision)
     throw new BboltCorrupt(file.path, 'its name', `the content is of revision ${revision}`)
   return database

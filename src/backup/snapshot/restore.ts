@@ -9,7 +9,7 @@
 // sees an empty directory; one that meets a log whose snapshot has no database refuses to start.
 
 import { dirname } from 'node:path'
-import { type ClusterId, hexId } from '../../base/index.js'
+import { hexId } from '../../base/index.js'
 import { Keyring, type SecretKey, sealedFileSystem } from '../../storage/encryption/index.js'
 import type { Clock, FileHandle, FileSystem, LogProvider, Logger } from '../../env/index.js'
 import { type InitialMember, createRestoredLog, initialMembers } from '../../member/index.js'
@@ -19,10 +19,10 @@ import {
   createWal,
   encodeV2Store,
   EtcdDatabase,
-  fileSource,
   hasWal,
   openSnapshot,
   planDatabase,
+  withSource,
   writeDatabase,
 } from '../../storage/index.js'
 import { restoredState, type StoredState, storedState } from './restored-database.js'
@@ -69,16 +69,10 @@ const CHUNK_BYTES = 1024 * 1024
  * Like `restoreState`, from a snapshot file.
  * @throws WrongChecksum too
  */
-export const restoreSnapshot = async (options: RestoreOptions): Promise<void> => {
-  const { fs, path } = options
-  const file = await fs.open(path, 'read')
-  try {
-    const source = await fileSource(path, file)
-    await orProblemOf(source, () => restoreState(options, () => readSnapshot(options, source)))
-  } finally {
-    await file.close()
-  }
-}
+export const restoreSnapshot = (options: RestoreOptions): Promise<void> =>
+  withSource(options.fs, options.path, (source) =>
+    orProblemOf(source, () => restoreState(options, () => readSnapshot(options, source))),
+  )
 
 /**
  * Resolves when a server can start from the directory. A failed restore removes what it wrote; a killed one leaves
@@ -159,7 +153,7 @@ const writeRestored = async (
   members: readonly MemberRecord[],
   target: string,
 ): Promise<void> => {
-  const { buckets, revision } = restoredState(state, { members, bumpRevision })
+  const { buckets, revision } = restoredState(state, members, bumpRevision)
   const plan = await planDatabase(buckets)
   if (bumpRevision > 0) {
     const bumped = { 'latest-revision': state.revision, 'new-latest-revision': revision }
@@ -204,10 +198,6 @@ const makeLog = async (
   const { clusterId, members } = await createRestoredLog(provider, start, (members) =>
     encodeV2Store({ members, removed: [], clusterVersion: undefined }),
   )
-  logMembers(logger, clusterId, members)
-}
-
-const logMembers = (logger: Logger, clusterId: ClusterId, members: readonly MemberRecord[]): void => {
   for (const { id, peerUrls } of members) {
     const added = { 'added-peer-id': hexId(id), 'added-peer-peer-urls': peerUrls }
     logger.info('added member', { 'cluster-id': hexId(clusterId), ...added })

@@ -9,7 +9,6 @@ import {
   encodeMetaRows,
   encodeRevisionKey,
   type EtcdDatabase,
-  type EtcdMeta,
   type LeafRow,
 } from '../../storage/index.js'
 
@@ -19,24 +18,6 @@ export interface StoredState {
   readonly buckets: readonly DatabaseBucket[]
   /** Revision of the last row in `key`; 0 without rows. */
   readonly revision: number
-}
-
-export interface RestoredState {
-  readonly members: readonly MemberRecord[]
-  /**
-   * Raises the newest revision by this amount and compacts everything before, so that clients with caches from after
-   * the snapshot notice the restore. 0 changes nothing.
-   */
-  readonly bumpRevision: number
-}
-
-const NO_META: EtcdMeta = {
-  consistentIndex: undefined,
-  term: undefined,
-  confState: undefined,
-  scheduledCompactRevision: undefined,
-  finishedCompactRevision: undefined,
-  storageVersion: undefined,
 }
 
 /**
@@ -51,8 +32,16 @@ export const storedState = async (database: EtcdDatabase): Promise<StoredState> 
   return { buckets, revision: (await database.lastRevision())?.main ?? 0 }
 }
 
-export const restoredState = (state: StoredState, { members, bumpRevision }: RestoredState): StoredState => {
-  const meta = encodeMetaRows({ ...NO_META, consistentIndex: index(members.length), term: term(1) })
+/**
+ * `bumpRevision` raises the newest revision by this amount and compacts everything before, so that clients with caches
+ * from after the snapshot notice the restore. 0 changes nothing.
+ */
+export const restoredState = (
+  state: StoredState,
+  members: readonly MemberRecord[],
+  bumpRevision: number,
+): StoredState => {
+  const meta = encodeMetaRows({ consistentIndex: index(members.length), term: term(1) })
   const { buckets, revision } = bumpedState(state, bumpRevision)
   return {
     revision,
@@ -69,7 +58,7 @@ export const bumpedState = (state: StoredState, by: number): StoredState => {
   if (by === 0) return state
   const revision = state.revision + by
   const added: LeafRow = { key: encodeRevisionKey(revision, 0, false), value: EMPTY_BYTES }
-  const meta = encodeMetaRows({ ...NO_META, scheduledCompactRevision: revision })
+  const meta = encodeMetaRows({ scheduledCompactRevision: revision })
   const buckets = state.buckets.map((bucket) => {
     if (bucket.name === 'key') return withLastRow(bucket, added)
     return bucket.name === 'meta' ? withRows(bucket, meta) : bucket

@@ -5,16 +5,16 @@ import { hexId, errorText } from '../../base/index.js'
 import type { Backend, Clock, FileSystem, Logger, StoreDirectory } from '../../env/index.js'
 import { Keyring, type SecretKey, sealedFileSystem } from '../../storage/encryption/index.js'
 import { noMetrics, silentLogger } from '../../env/index.js'
-import { loadState } from '../../member/index.js'
+import { type LoadOptions, loadState } from '../../member/index.js'
 import { hintOf } from '../../core/mvcc/index.js'
 import {
   EtcdDatabase,
-  fileSource,
   levelDirectories,
   listSnapFiles,
   openDiskStore,
   readSnapFile,
   readWal,
+  withSource,
 } from '../../storage/index.js'
 
 export interface VerifyOptions {
@@ -26,7 +26,7 @@ export interface VerifyOptions {
   readonly keys?: readonly SecretKey[]
 }
 
-/** Result for one part of a data directory: its contents or its problem. */
+/** Result for one part of a data directory or an archive: its contents or its problem. */
 export interface Finding {
   readonly part: string
   readonly facts: Readonly<Record<string, number | string>>
@@ -118,7 +118,7 @@ const withReach = (states: readonly Finding[], log: LogRange | undefined): reado
   })
 }
 
-const examine = async (part: string, read: () => Promise<Finding['facts']>): Promise<Finding> => {
+export const examine = async (part: string, read: () => Promise<Finding['facts']>): Promise<Finding> => {
   try {
     return { part, facts: await read(), problem: undefined }
   } catch (error) {
@@ -166,6 +166,25 @@ const checkApplied = (applied: number, log: LogRange | undefined): void => {
 const openStore = ({ fs, clock, logger }: VerifyOptions, path: string): Promise<Backend> =>
   openDiskStore(path, { fs, clock, logger, hintOf, keepsFormat: true })
 
+/** Options for a state that serves nobody: it is silent, and commits no background work. */
+export const offlineLoadOptions = (
+  clock: Clock,
+  learnersMax: number,
+  onFatal: LoadOptions['onFatal'],
+): LoadOptions => ({
+  clock,
+  logger: silentLogger,
+  metrics: noMetrics,
+  learnersMax,
+  leaseMinTtlSeconds: 0,
+  leaseCheckpoints: false,
+  expiredRetryMs: 0,
+  compactionBatchLimit: 1000,
+  compactionSleepMs: 0,
+  onRows: () => undefined,
+  onFatal,
+})
+
 const readStore = async (
   options: VerifyOptions,
   directory: StoreDirectory,
@@ -175,20 +194,8 @@ const readStore = async (
   const backend = await openStore(options, `${dataDir}/member/${directory}`)
   try {
     let failure: Error | undefined
-    const state = await loadState(backend, {
-      clock,
-      logger: silentLogger,
-      metrics: noMetrics,
-      learnersMax: 1,
-      leaseMinTtlSeconds: 0,
-      leaseCheckpoints: false,
-      expiredRetryMs: 0,
-      compactionBatchLimit: 1000,
-      compactionSleepMs: 0,
-      onRows: () => undefined,
-      onFatal: (error) => (failure = error),
-    })
-    const { store, applied, membership } = state
+    const loading = offlineLoadOptions(clock, 1, (error) => (failure = error))
+    const { store, applied, membership } = await loadState(backend, loading)
     try {
       const outcome = await store.hashKv(0)
       if (failure !== undefined) throw failure
@@ -205,10 +212,9 @@ const readStore = async (
   }
 }
 
-const readDatabase = async (fs: FileSystem, path: string, log: LogRange | undefined): Promise<Finding['facts']> => {
-  const file = await fs.open(path, 'read')
-  try {
-    const database = await EtcdDatabase.open(await fileSource(path, file))
+const readDatabase = (fs: FileSystem, path: string, log: LogRange | undefined): Promise<Finding['facts']> =>
+  withSource(fs, path, async (source) => {
+    const database = await EtcdDatabase.open(source)
     let hash = 0
     await database.file.check((data) => (hash = crc32c(data, hash)))
     let rows = 0
@@ -224,7 +230,4 @@ const readDatabase = async (fs: FileSystem, path: string, log: LogRange | undefi
     // etcd writes its database after the log, and a snapshot of the log only after the database.
     checkApplied(consistentIndex, log)
     return { index: consistentIndex, revision, rows, members: members.length, hash }
-  } finally {
-    await file.close()
-  }
-}
+  })

@@ -11,7 +11,7 @@ import { BboltCorrupt } from './errors.js'
 import { BUCKET_FLAG, BUCKET_HEADER_BYTES, PageFlag, viewOf } from './format.js'
 import type { BranchPage, LeafPage, LeafRow } from './page.js'
 import type { Bounds, PageReader } from './page-reader.js'
-import { PageSet } from './page-set.js'
+import { BitSet } from './bit-set.js'
 
 /** Maximum depth of a tree: with two children per branch, a real tree of this depth would have 2^64 leaves. */
 const DEPTH_MAX = 64
@@ -101,7 +101,7 @@ export class BboltBucket {
    */
   async last(): Promise<LeafRow | undefined> {
     if (this.#inline !== undefined) return this.#inline.rows.at(-1)
-    return this.#lastBelow(this.#root, NO_BOUNDS, 0, this.#pages.readAhead(), new PageSet(this.#pages.meta.highWater))
+    return this.#lastBelow(this.#root, NO_BOUNDS, 0, this.#pages.readAhead(), new BitSet(this.#pages.meta.highWater))
   }
 
   /**
@@ -112,7 +112,7 @@ export class BboltBucket {
   async *leaves(
     lo?: Uint8Array,
     hi?: Uint8Array,
-    reached = new PageSet(this.#inline === undefined ? this.#pages.meta.highWater : 0),
+    reached = new BitSet(this.#inline === undefined ? this.#pages.meta.highWater : 0),
   ): AsyncGenerator<LeafPage, void, undefined> {
     if (this.#inline !== undefined) {
       yield this.#inline
@@ -145,7 +145,7 @@ export class BboltBucket {
     bounds: Bounds,
     depth: number,
     ahead: ByteReadAhead,
-    reached: PageSet,
+    reached: BitSet,
   ): Promise<LeafRow | undefined> {
     const page = await this.#read(id, bounds, depth, ahead, reached)
     if (page.flags === PageFlag.LEAF) return page.rows.at(-1)
@@ -163,7 +163,7 @@ export class BboltBucket {
     bounds: Bounds,
     depth: number,
     ahead: ByteReadAhead,
-    reached: PageSet,
+    reached: BitSet,
   ): Promise<LeafPage | BranchPage> {
     if (depth > DEPTH_MAX) this.#pages.refuse(id, `tree is deeper than ${DEPTH_MAX} pages`)
     return this.#pages.readTreePage(id, this.#holds, bounds, ahead, reached)

@@ -67,6 +67,13 @@ export class EtcdDatabase {
     return row === undefined ? undefined : this.#decode('key', row, decodeRevisionRow)
   }
 
+  /** Returns the revision from which a server continues with this database. */
+  async currentRevision(): Promise<number> {
+    const { finishedCompactRevision = 0, scheduledCompactRevision = 0 } = await this.meta()
+    // A compaction may have removed the newest rows if they were deletions.
+    return Math.max(1, (await this.lastRevision())?.main ?? 0, finishedCompactRevision, scheduledCompactRevision)
+  }
+
   async *leases(): AsyncGenerator<readonly leasepb.Lease[], void, undefined> {
     yield* this.#slices('lease', decodeLeaseRow)
   }

@@ -228,7 +228,7 @@ export const encodeConfState = (state: LogConfState): string => {
 }
 
 /** Encodes the bucket `meta` in key order; undefined fields have no row. */
-export const encodeMetaRows = (meta: EtcdMeta): LeafRow[] => {
+export const encodeMetaRows = (meta: Partial<EtcdMeta>): LeafRow[] => {
   const rows: (readonly [string, Uint8Array | undefined])[] = [
     ['confState', meta.confState && Buffer.from(encodeConfState(meta.confState))],
     ['consistent_index', counterOrNone(meta.consistentIndex)],

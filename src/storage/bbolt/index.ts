@@ -1,4 +1,5 @@
 export { type ByteSource, fileSource, memorySource, withSource } from './byte-source.js'
+export { BitSet } from './bit-set.js'
 export { BboltCorrupt } from './errors.js'
 export { type LeafRow } from './page.js'
 export { BboltReader } from './reader.js'

@@ -5,7 +5,7 @@ import { type ByteSource, ByteReadAhead } from './byte-source.js'
 import { BboltCorrupt } from './errors.js'
 import { type BUCKET_FLAG, type Meta, PAGE_HEADER_BYTES, PageFlag, viewOf } from './format.js'
 import { type BranchPage, contentEnd, decodeTreePage, type LeafPage, MalformedPage } from './page.js'
-import type { PageSet } from './page-set.js'
+import type { BitSet } from './bit-set.js'
 
 /** Key range of a page according to the branch above: `[lower, upper)`. */
 export interface Bounds {
@@ -38,7 +38,7 @@ export class PageReader {
    * Reads a page with its overflow and marks its pages in `reached`.
    * @throws BboltCorrupt
    */
-  async read(id: number, ahead: ByteReadAhead, reached: PageSet): Promise<Uint8Array> {
+  async read(id: number, ahead: ByteReadAhead, reached: BitSet): Promise<Uint8Array> {
     const { pageBytes, highWater } = this.meta
     if (!(id >= 2 && id < highWater)) this.refuse(id, `page id is not in 2..${highWater - 1}`)
     const position = id * pageBytes
@@ -76,7 +76,7 @@ export class PageReader {
     holds: 0 | typeof BUCKET_FLAG,
     bounds: Bounds,
     ahead: ByteReadAhead,
-    reached: PageSet,
+    reached: BitSet,
   ): Promise<LeafPage | BranchPage> {
     const bytes = await this.read(id, ahead, reached)
     const page = this.decode(`page ${id}`, bytes, holds)

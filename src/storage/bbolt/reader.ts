@@ -16,7 +16,7 @@ import {
   viewOf,
 } from './format.js'
 import { PageReader } from './page-reader.js'
-import { PageSet } from './page-set.js'
+import { BitSet } from './bit-set.js'
 
 export class BboltReader {
   readonly path: string
@@ -69,7 +69,7 @@ export class BboltReader {
    */
   async check(visit?: (bytes: Uint8Array) => void): Promise<void> {
     const { highWater, freelist } = this.meta
-    const used = new PageSet(highWater)
+    const used = new BitSet(highWater)
     used.add(0)
     used.add(1)
     for await (const _ of BboltBucket.ofRoot(this.#pages).leaves(undefined, undefined, used));
@@ -84,7 +84,7 @@ export class BboltReader {
   }
 
   /** Adds the free pages to `used`. */
-  #checkFreelist(id: number, page: Uint8Array, used: PageSet): void {
+  #checkFreelist(id: number, page: Uint8Array, used: BitSet): void {
     const view = viewOf(page)
     if (view.getUint16(8, true) !== PageFlag.FREELIST) this.#pages.refuse(id, 'page is no free list')
     const short = view.getUint16(10, true)

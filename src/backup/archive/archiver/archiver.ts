@@ -21,7 +21,7 @@ import { LogWriter } from './log-writer.js'
 import { type ArchiverMetrics, archiverMetrics } from './metrics.js'
 import { prune } from './prune.js'
 import { type Resumed, resume } from './resume.js'
-import { runSession, Gap, type ArchivePosition } from './session.js'
+import { type ArchivePosition, Gap, Session } from './session.js'
 
 export interface ArchiverOptions {
   readonly store: ArchiveStore
@@ -179,7 +179,7 @@ export class Archiver {
         if (signal.aborted) return
         this.#session = new AbortController()
         if (isLocked()) throw new Gap(this.#locked!.reason)
-        await runSession({
+        await new Session({
           client,
           clock,
           logger,
@@ -199,7 +199,7 @@ export class Archiver {
             if (isLocked()) this.#session.abort()
           },
           onAuthRevision: (revision) => (this.#authRevision = revision),
-        })
+        }).run()
         if (isLocked()) throw new Gap(this.#locked!.reason)
       } catch (error) {
         if (signal.aborted) return

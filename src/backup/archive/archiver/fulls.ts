@@ -1,17 +1,15 @@
 // Takes full snapshots: at the start of each timeline, then periodically, and after changes of users or roles, which a
 // watch does not report.
 
-import { hexId } from '../../../base/index.js'
 import type { Client } from '../../../client/index.js'
 import { type Clock, type Logger, pause } from '../../../env/index.js'
 import { checkedBlobs } from '../../snapshot/index.js'
 import { etcdserverpb } from '../../../proto/index.js'
 import { type ByteSource, EtcdDatabase, openSnapshot } from '../../../storage/index.js'
 import { fullName, timelinesOf } from '../names.js'
-import { revisionOf } from '../snapshot-revision.js'
 import type { ArchiveReader, ArchiveStore } from '../store.js'
 import type { ArchiverMetrics } from './metrics.js'
-import type { ArchivePosition } from './session.js'
+import { type ArchivePosition, readHead } from './session.js'
 
 const LOOK_EVERY_MS = 500
 /** Shortest interval between two snapshots that are taken only for changed users or roles. */
@@ -22,7 +20,6 @@ const UNUSED_AUTH_REVISION = 1
 const NAME_STEP_MS = 1_000
 const RETRY_MIN_MS = 1_000
 const RETRY_MAX_MS = 60_000
-const CALL_TIMEOUT_MS = 5_000
 const REACHED_WITHIN_MS = 60_000
 const REACHED_LOOK_MS = 20
 
@@ -103,7 +100,7 @@ const archivedAuthRevision = async (
     const newest = timeline?.fulls.at(-1)
     if (newest === undefined) return live
     file = await store.open(newest.name)
-    const database = await EtcdDatabase.open((await openSnapshot(file, true)).database)
+    const database = await databaseIn(file)
     return (await database.auth()).revision
   } catch (error) {
     logger.warn('backup: cannot read the users of the newest full snapshot, taking another', { error })
@@ -132,11 +129,13 @@ const takeFull = async (options: FullsOptions, current: ArchivePosition): Promis
   const known = current.revisions.complete
   const client = await connect()
   try {
-    await checkCluster(client, current, options.signal)
+    // After this linearizable read the member has applied everything that the archive holds.
+    const { cluster } = await readHead(client, options.signal)
+    if (cluster !== current.cluster) throw new Error('the member belongs to another cluster now')
     const { name, methods } = etcdserverpb.MaintenanceService
     const parts = client.stream(name, methods.snapshot, new etcdserverpb.SnapshotRequest(), Infinity, options.signal)
     const nameOf = async (content: ByteSource): Promise<string> => {
-      const revision = await contentRevision(content)
+      const revision = await (await databaseIn(content)).currentRevision()
       if (revision < known) throw new Error(`the snapshot is of revision ${revision}, the archive knows ${known}`)
       await reached(options, current, revision)
       return fullName(revision, clock.wallMs(), current.timeline)
@@ -147,28 +146,14 @@ const takeFull = async (options: FullsOptions, current: ArchivePosition): Promis
   }
 }
 
-/**
- * Checks the cluster id with a linearizable read, after which the member has applied everything that the archive holds.
- */
-const checkCluster = async (client: Client, { cluster }: ArchivePosition, signal: AbortSignal): Promise<void> => {
-  const { name, methods } = etcdserverpb.KVService
-  const request = new etcdserverpb.RangeRequest()
-  request.key = Buffer.from([0])
-  request.keysOnly = true
-  const { header } = await client.unary(name, methods.range, request, CALL_TIMEOUT_MS, signal)
-  if (hexId(header?.clusterId ?? 0n) !== cluster) throw new Error('the member belongs to another cluster now')
-}
-
 async function* blobsOf(
   parts: AsyncIterable<etcdserverpb.SnapshotResponse>,
 ): AsyncGenerator<Uint8Array, void, undefined> {
   for await (const { blob } of checkedBlobs(parts)) yield blob
 }
 
-const contentRevision = async (content: ByteSource): Promise<number> => {
-  const { database } = await openSnapshot(content, true)
-  return revisionOf(await EtcdDatabase.open(database))
-}
+const databaseIn = async (snapshot: ByteSource): Promise<EtcdDatabase> =>
+  EtcdDatabase.open((await openSnapshot(snapshot, true)).database)
 
 /**
  * Waits until the log is in the store and reaches beyond the snapshot. Otherwise the next archiver could not continue

@@ -4,7 +4,7 @@ import { type LeaseId } from '../../../base/index.js'
 import type { Client } from '../../../client/index.js'
 import type { Clock } from '../../../env/index.js'
 import { etcdserverpb } from '../../../proto/index.js'
-import { encodeLeases } from '../lease-log.js'
+import { applyListing, encodeLeases } from '../lease-log.js'
 import { encodeRecord, RecordKind } from '../records.js'
 import type { LogWriter } from './log-writer.js'
 
@@ -57,10 +57,7 @@ export class LeasePoll {
       }
     }
     await Promise.all(Array.from({ length: LANES }, ask))
-    for (const [id, ttl] of changes) {
-      if (ttl === 0) this.#known.delete(id)
-      else this.#known.set(id, ttl)
-    }
+    applyListing(this.#known, { isWhole: false, ttls: changes })
     const previousMs = this.#listedMs
     this.#listedMs = askedMs
     this.#log.setLeases(new Map(this.#known), askedMs)

@@ -1,17 +1,9 @@
-import type { Counter, Gauge, Metrics } from '../../../env/index.js'
+import type { Metrics } from '../../../env/index.js'
+
+export type ArchiverMetrics = Readonly<ReturnType<typeof archiverMetrics>>
 
 /** Metrics served at `--metrics-listen`. */
-export interface ArchiverMetrics {
-  readonly revision: Gauge
-  readonly events: Counter
-  readonly bytes: Counter
-  readonly gaps: Counter
-  readonly writeErrors: Counter
-  readonly fullTime: Gauge
-  readonly fullErrors: Counter
-}
-
-export const archiverMetrics = (metrics: Metrics): ArchiverMetrics => ({
+export const archiverMetrics = (metrics: Metrics) => ({
   revision: metrics.gauge('quorate_backup_revision', 'The newest revision that is in the archive.'),
   events: metrics.counter('quorate_backup_events_total', 'Changes of keys that were received.'),
   bytes: metrics.counter('quorate_backup_log_bytes_total', 'Bytes that were written to logs.'),

@@ -74,16 +74,7 @@ const RAW_WATCH = {
   },
 }
 
-/**
- * Resolves when `signal` aborts.
- * @throws Gap, or the error that ended the connection
- */
-export const runSession = async (options: SessionOptions): Promise<void> => {
-  const session = new Session(options)
-  await session.run()
-}
-
-class Session {
+export class Session {
   readonly #options: SessionOptions
   /** Aborts all parts of the session. */
   readonly #ended = new AbortController()
@@ -106,6 +97,10 @@ class Session {
     this.#begun = new Promise((resolve) => (this.#onBegun = resolve))
   }
 
+  /**
+   * Resolves when `signal` aborts.
+   * @throws Gap, or the error that ended the connection
+   */
   async run(): Promise<void> {
     const { signal } = this.#options
     const end = (): void => this.#end(undefined)
@@ -153,16 +148,10 @@ class Session {
 
   async #readHead(): Promise<{ cluster: string; revision: number }> {
     const { client, clock, lag } = this.#options
-    const { name, methods } = etcdserverpb.KVService
-    // A single key, existing or not: the server would count a range.
-    const request = new etcdserverpb.RangeRequest()
-    request.key = Buffer.from([0])
-    request.keysOnly = true
     const askedMs = clock.wallMs()
-    const { header } = await client.unary(name, methods.range, request, CALL_TIMEOUT_MS, this.#ended.signal)
-    const revision = header?.revision ?? 0
-    lag.head(revision, askedMs)
-    return { cluster: hexId(header?.clusterId ?? 0n), revision }
+    const head = await readHead(client, this.#ended.signal)
+    lag.head(head.revision, askedMs)
+    return head
   }
 
   async #watch(position: ArchivePosition): Promise<void> {
@@ -279,6 +268,17 @@ class Session {
       await pause(clock, Math.max(0, leaseIntervalMs - LEASES_PAUSE_MS), this.#leasePause.signal)
     }
   }
+}
+
+/** Asks for the id and the revision of the cluster, with a linearizable read. */
+export async function readHead(client: Client, signal: AbortSignal): Promise<{ cluster: string; revision: number }> {
+  const { name, methods } = etcdserverpb.KVService
+  // A single key, existing or not: the server would count a range.
+  const request = new etcdserverpb.RangeRequest()
+  request.key = Buffer.from([0])
+  request.keysOnly = true
+  const { header } = await client.unary(name, methods.range, request, CALL_TIMEOUT_MS, signal)
+  return { cluster: hexId(header?.clusterId ?? 0n), revision: header?.revision ?? 0 }
 }
 
 const refusal = ({ compactRevision, cancelReason }: etcdserverpb.WatchResponse): Error =>

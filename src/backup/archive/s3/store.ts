@@ -102,7 +102,17 @@ export class S3Store implements ArchiveStore {
 
   async create(name: string): Promise<ArchiveWriter> {
     if (await this.#bucket.has(name)) throw new Error(`${this.location}/${name}: exists already`)
-    return new ObjectWriter(this.#bucket, name)
+    let stored: Uint8Array = EMPTY_BYTES
+    return {
+      append: async (bytes) => {
+        const content = concatBytes([stored, bytes])
+        await this.#bucket.put(name, content)
+        stored = content
+      },
+      close: async () => {
+        stored = EMPTY_BYTES
+      },
+    }
   }
 
   async save(
@@ -146,26 +156,5 @@ export class S3Store implements ArchiveStore {
     const file = await this.#fs.open(path, 'create')
     await this.#fs.remove(path)
     return file
-  }
-}
-
-class ObjectWriter implements ArchiveWriter {
-  readonly #bucket: S3Bucket
-  readonly #name: string
-  #content: Uint8Array = EMPTY_BYTES
-
-  constructor(bucket: S3Bucket, name: string) {
-    this.#bucket = bucket
-    this.#name = name
-  }
-
-  async append(bytes: Uint8Array): Promise<void> {
-    const content = concatBytes([this.#content, bytes])
-    await this.#bucket.put(this.#name, content)
-    this.#content = content
-  }
-
-  async close(): Promise<void> {
-    this.#content = EMPTY_BYTES
   }
 }

@@ -2,7 +2,7 @@
 
 import { NO_TOKENS, StateMachine, collectBatch, confStateJson, confStateOf } from '../../../core/apply/index.js'
 import { EMPTY_BYTES, keyOf } from '../../../base/index.js'
-import { type Clock, type RecoveredLog, noMetrics, silentLogger } from '../../../env/index.js'
+import { type Clock, type RecoveredLog, silentLogger } from '../../../env/index.js'
 import { type LoadedState, loadState } from '../../../member/index.js'
 import {
   FINISHED_COMPACT_KEY,
@@ -13,6 +13,7 @@ import {
   rangeEnd,
 } from '../../../core/mvcc/index.js'
 import { etcdserverpb, type raftpb } from '../../../proto/index.js'
+import { offlineLoadOptions } from '../verify.js'
 import { partsOf } from './requests.js'
 import type { SalvagedRows } from './salvaged-rows.js'
 
@@ -89,21 +90,10 @@ async function loadIdle(rows: SalvagedRows, clock: Clock): Promise<LoadedState> 
   const key = Buffer.from(FINISHED_COMPACT_KEY)
   const finished = rows.get('meta', key)
   await rows.write([{ bucket: 'meta', key, value: rows.get('meta', Buffer.from(SCHEDULED_COMPACT_KEY)) ?? finished }])
-  const state = await loadState(rows, {
-    clock,
-    logger: silentLogger,
-    metrics: noMetrics,
-    learnersMax: Infinity,
-    leaseMinTtlSeconds: 0,
-    leaseCheckpoints: false,
-    expiredRetryMs: 0,
-    compactionBatchLimit: 1000,
-    compactionSleepMs: 0,
-    onRows: () => undefined,
-    onFatal: (error) => {
-      throw error
-    },
+  const options = offlineLoadOptions(clock, Infinity, (error) => {
+    throw error
   })
+  const state = await loadState(rows, options)
   await rows.write([{ bucket: 'meta', key, value: finished }])
   return state
 }

@@ -1,5 +1,5 @@
-/** A set of pages with one bit each: a 32,768th of the size of a database with 4 KiB pages. */
-export class PageSet {
+/** A set of pages or rows with one bit each: for pages of 4 KiB, a 32,768th of the size of their database. */
+export class BitSet {
   readonly #bits: Uint8Array
 
   /** Holds ids in `[0, size)`. */
@@ -11,7 +11,7 @@ export class PageSet {
     return ((this.#bits[id >>> 3] ?? 0) & (1 << (id & 7))) !== 0
   }
 
-  /** Adds a page; false when it was already in the set. */
+  /** Adds an id; false when it was already in the set. */
   add(id: number): boolean {
     if (this.has(id)) return false
     this.#bits[id >>> 3]! |= 1 << (id & 7)
