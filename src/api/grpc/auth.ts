@@ -1,18 +1,13 @@
 // etcdserverpb.Auth: users, roles and permissions. Every call goes through the log, even reads (as in etcd).
 
 import { type Caller, type Service, type UnaryCall, unaryMethod } from '../../env/index.js'
-import type { MemberApi } from '../../member/index.js'
+import type { Headed, MemberApi } from '../../member/index.js'
 import { etcdserverpb } from '../../proto/index.js'
-import { ProposalResponder, completeResponse } from './responses.js'
-import { unmappedError } from './error-catalogue.js'
+import { ProposalResponder, completeResponse, whenDone } from './responses.js'
 import { checkGrant } from './validate.js'
 
 const { AuthService, InternalRaftRequest } = etcdserverpb
 const { methods } = AuthService
-
-interface Headed {
-  header: etcdserverpb.ResponseHeader | undefined
-}
 
 export function authService(member: MemberApi): Service {
   /** Puts a request into its field of the log entry. */
@@ -21,10 +16,7 @@ export function authService(member: MemberApi): Service {
     (request: Req, call: UnaryCall<Res>, caller: Caller): void => {
       const answer = new ProposalResponder(member, call)
       const proposal = Object.assign(new InternalRaftRequest(), fieldOf(request))
-      member.auth.submit(proposal, caller).then(
-        (outcome) => answer.onApplied(outcome),
-        (error: unknown) => call.fail(unmappedError(error)),
-      )
+      whenDone(call, member.auth.submit(proposal, caller), (outcome) => answer.onApplied(outcome))
     }
   const grantPermission = submit((authRoleGrantPermission: etcdserverpb.AuthRoleGrantPermissionRequest) => ({
     authRoleGrantPermission,
@@ -78,11 +70,8 @@ function authenticate(
 ): void {
   const gaveUp = new AbortController()
   call.onCancel(() => gaveUp.abort())
-  member.auth.authenticate(name, password, gaveUp.signal).then(
-    (answer) => {
-      if ('code' in answer) call.fail(answer)
-      else call.respond(completeResponse(member, answer))
-    },
-    (error: unknown) => call.fail(unmappedError(error)),
-  )
+  whenDone(call, member.auth.authenticate(name, password, gaveUp.signal), (answer) => {
+    if ('code' in answer) call.fail(answer)
+    else call.respond(completeResponse(member, answer))
+  })
 }

@@ -1,10 +1,10 @@
 // etcdserverpb.Cluster: lists and changes the members.
 
 import { type Service, type UnaryCall, unaryMethod } from '../../env/index.js'
-import { type MemberApi, type MembersOutcome, tokenOf } from '../../member/index.js'
+import { type Headed, type MemberApi, type MembersOutcome, tokenOf } from '../../member/index.js'
 import { etcdserverpb } from '../../proto/index.js'
-import { checked } from './responses.js'
-import { errors, unmappedError } from './error-catalogue.js'
+import { checked, whenDone } from './responses.js'
+import { errors } from './error-catalogue.js'
 
 const { ClusterService, MemberAddResponse, MemberListResponse } = etcdserverpb
 const { MemberPromoteResponse, MemberRemoveResponse, MemberUpdateResponse } = etcdserverpb
@@ -19,7 +19,8 @@ export interface ClusterServiceOptions {
 export function clusterService({ member, parsePeerUrls }: ClusterServiceOptions): Service {
   const listChecked = checked(
     member,
-    (_: etcdserverpb.MemberListRequest, call: UnaryCall<etcdserverpb.MemberListResponse>) => list(member, call),
+    (_: etcdserverpb.MemberListRequest, call: UnaryCall<etcdserverpb.MemberListResponse>) =>
+      call.respond(complete(member, new MemberListResponse(), member.members())),
   )
   const updateChecked = checked(
     member,
@@ -71,13 +72,8 @@ export function clusterService({ member, parsePeerUrls }: ClusterServiceOptions)
   }
 }
 
-interface ListsMembers {
-  header: etcdserverpb.ResponseHeader | undefined
+interface ListsMembers extends Headed {
   members: etcdserverpb.Member[]
-}
-
-function list(member: MemberApi, call: UnaryCall<etcdserverpb.MemberListResponse>): void {
-  call.respond(complete(member, new MemberListResponse(), member.members()))
 }
 
 function add(
@@ -86,15 +82,12 @@ function add(
   isLearner: boolean,
   call: UnaryCall<etcdserverpb.MemberAddResponse>,
 ): void {
-  member.cluster.add(peerUrls, isLearner).then(
-    (outcome) => {
-      if (outcome.kind === 'refused') return call.fail(outcome.status)
-      const response = new MemberAddResponse()
-      response.member = outcome.member
-      call.respond(complete(member, response, outcome.members))
-    },
-    (error: unknown) => call.fail(unmappedError(error)),
-  )
+  whenDone(call, member.cluster.add(peerUrls, isLearner), (outcome) => {
+    if (outcome.kind === 'refused') return call.fail(outcome.status)
+    const response = new MemberAddResponse()
+    response.member = outcome.member
+    call.respond(complete(member, response, outcome.members))
+  })
 }
 
 /** Fills in `response`, which is owned, and sends it when the change is done. */
@@ -104,13 +97,10 @@ function respondAfter<Res extends ListsMembers>(
   response: Res,
   call: UnaryCall<Res>,
 ): void {
-  change.then(
-    (outcome) => {
-      if (outcome.kind === 'refused') call.fail(outcome.status)
-      else call.respond(complete(member, response, outcome.members))
-    },
-    (error: unknown) => call.fail(unmappedError(error)),
-  )
+  whenDone(call, change, (outcome) => {
+    if (outcome.kind === 'refused') call.fail(outcome.status)
+    else call.respond(complete(member, response, outcome.members))
+  })
 }
 
 /** Membership has no revision: this service leaves the field out (as in etcd). */

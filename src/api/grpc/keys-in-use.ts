@@ -8,20 +8,12 @@
 import { type Key, keyOf } from '../../base/index.js'
 import type { LeftKey, Withdrawals } from './withdrawals.js'
 
-class KeyUse {
+interface KeyUse {
   /** Whether a call acquired the lock or leadership with the key, which its client then releases. */
-  isGranted = false
-  calls = 0
-  readonly #onEnd: (use: KeyUse, left: LeftKey | undefined) => Promise<void>
-
-  constructor(onEnd: (use: KeyUse, left: LeftKey | undefined) => Promise<void>) {
-    this.#onEnd = onEnd
-  }
-
+  isGranted: boolean
+  calls: number
   /** Ends a call; `left` is the key that it leaves behind. Resolves when other calls need not know of it any more. */
-  end(left: LeftKey | undefined): Promise<void> {
-    return this.#onEnd(this, left)
-  }
+  end(left: LeftKey | undefined): Promise<void>
 }
 
 export class KeysInUse {
@@ -35,11 +27,12 @@ export class KeysInUse {
   /** Registers a call; `end` must be called once for each. */
   begin(key: Uint8Array): KeyUse {
     const name = keyOf(key)
-    let use = this.#uses.get(name)
-    if (use === undefined) {
-      use = new KeyUse((ended, left) => this.#end(name, ended, left))
-      this.#uses.set(name, use)
+    const use: KeyUse = this.#uses.get(name) ?? {
+      isGranted: false,
+      calls: 0,
+      end: (left) => this.#end(name, use, left),
     }
+    this.#uses.set(name, use)
     use.calls++
     return use
   }

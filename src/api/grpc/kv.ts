@@ -1,28 +1,16 @@
 // etcdserverpb.KV: reads, writes, transactions and compaction.
 
-import {
-  type Caller,
-  type Clock,
-  type Service,
-  type Status,
-  type UnaryCall,
-  streamMethod,
-  unaryMethod,
-} from '../../env/index.js'
+import { type Caller, type Service, type Status, type UnaryCall, streamMethod, unaryMethod } from '../../env/index.js'
 import type { MemberApi, ApplyOutcome, ProposalWaiter } from '../../member/index.js'
 import { etcdserverpb, isReadOnly } from '../../proto/index.js'
 import { ProposalResponder, ReadCall, failForSpace } from './responses.js'
 import { lazyCodec } from './lazy-codecs.js'
-import { RangeStream } from './range-stream.js'
+import { RangeStream, type RangeStreamOptions } from './range-stream.js'
 import { checkDeleteRange, checkPut, checkRange, checkTxn, isSerializable } from './validate.js'
 
-export interface KvOptions {
-  readonly member: MemberApi
-  readonly clock: Clock
+export interface KvOptions extends RangeStreamOptions {
   /** Value of `--max-txn-ops`. */
   readonly txnOpsMax: number
-  /** Value of `--max-request-bytes`, which determines the size of chunks in a streamed range. */
-  readonly requestBytesMax: number
 }
 
 const { InternalRaftRequest, KVService } = etcdserverpb

@@ -1,5 +1,6 @@
 // v3lockpb.Lock: a lock is a queue of keys (lock-queue.ts), and the owner of the oldest key holds it.
 
+import { EMPTY_BYTES } from '../../base/index.js'
 import { type Service, type UnaryCall, unaryMethod } from '../../env/index.js'
 import { CallFailed } from '../invoker/index.js'
 import { errors, v3lockpb } from '../../proto/index.js'
@@ -37,12 +38,10 @@ async function lock(
   call: UnaryCall<v3lockpb.LockResponse>,
   signal: AbortSignal,
 ): Promise<v3lockpb.LockResponse> {
-  const queued = await new Participant(options, call, name, signal).acquire(lease, NO_VALUE)
+  const queued = await new Participant(options, call, name, signal).acquire(lease, EMPTY_BYTES)
   if (queued === undefined) throw new CallFailed(errors.sessionExpired)
   const response = new LockResponse()
   response.key = queued.key
   response.header = queued.acquiredHeader
   return response
 }
-
-const NO_VALUE = new Uint8Array(0)

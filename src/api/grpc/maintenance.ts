@@ -4,8 +4,8 @@ import { type MemberId, NO_MEMBER } from '../../base/index.js'
 import { type Service, type UnaryCall, streamMethod, unaryMethod } from '../../env/index.js'
 import type { DowngradeOutcome, MemberApi, OwnStatus } from '../../member/index.js'
 import { etcdserverpb } from '../../proto/index.js'
-import { ProposalResponder, checked } from './responses.js'
-import { errors, unmappedError } from './error-catalogue.js'
+import { ProposalResponder, checked, whenDone } from './responses.js'
+import { errors } from './error-catalogue.js'
 import { SnapshotStream } from './snapshot-stream.js'
 import { checkAlarm } from './validate.js'
 
@@ -87,47 +87,37 @@ const alarmName = (alarm: number): string =>
   Object.entries(AlarmType).find(([, value]) => value === alarm)?.[0] ?? String(alarm)
 
 function defragment(member: MemberApi, call: UnaryCall<etcdserverpb.DefragmentResponse>): void {
-  member.defragment().then(
-    // etcd sends an empty message without header.
-    () => call.respond(new etcdserverpb.DefragmentResponse()),
-    (error: unknown) => call.fail(unmappedError(error)),
-  )
+  // etcd sends an empty message without header.
+  whenDone(call, member.defragment(), () => call.respond(new etcdserverpb.DefragmentResponse()))
 }
 
 function hash(member: MemberApi, call: UnaryCall<etcdserverpb.HashResponse>): void {
-  member.hash().then(
-    (value) => {
-      const response = new etcdserverpb.HashResponse()
-      response.header = member.header()
-      response.hash = value
-      call.respond(response)
-    },
-    (error: unknown) => call.fail(unmappedError(error)),
-  )
+  whenDone(call, member.hash(), (value) => {
+    const response = new etcdserverpb.HashResponse()
+    response.header = member.header()
+    response.hash = value
+    call.respond(response)
+  })
 }
 
 function hashKv(member: MemberApi, revision: number, call: UnaryCall<etcdserverpb.HashKVResponse>): void {
-  member.hashKv(revision).then(
-    (outcome) => {
-      if (outcome.kind === 'refused') return call.fail(outcome.status)
-      const response = new etcdserverpb.HashKVResponse()
-      response.header = member.header(outcome.revision)
-      response.hash = outcome.hash
-      response.compactRevision = outcome.compactRevision
-      response.hashRevision = outcome.hashRevision
-      call.respond(response)
-    },
-    (error: unknown) => call.fail(unmappedError(error)),
-  )
+  whenDone(call, member.hashKv(revision), (outcome) => {
+    if (outcome.kind === 'refused') return call.fail(outcome.status)
+    const response = new etcdserverpb.HashKVResponse()
+    response.header = member.header(outcome.revision)
+    response.hash = outcome.hash
+    response.compactRevision = outcome.compactRevision
+    response.hashRevision = outcome.hashRevision
+    call.respond(response)
+  })
 }
 
 /** etcd sends an empty message without header. */
 function moveLeader(member: MemberApi, target: MemberId, call: UnaryCall<etcdserverpb.MoveLeaderResponse>): void {
   const gone = new AbortController()
   call.onCancel(() => gone.abort())
-  member.cluster.moveLeader(target, gone.signal).then(
-    (refusal) => (refusal === undefined ? call.respond(new etcdserverpb.MoveLeaderResponse()) : call.fail(refusal)),
-    (error: unknown) => call.fail(unmappedError(error)),
+  whenDone(call, member.cluster.moveLeader(target, gone.signal), (refusal) =>
+    refusal === undefined ? call.respond(new etcdserverpb.MoveLeaderResponse()) : call.fail(refusal),
   )
 }
 
@@ -138,16 +128,13 @@ function downgrade(
 ): void {
   const answer = runDowngrade(member, request)
   if (answer === undefined) return call.fail(errors.unknownMethod)
-  answer.then(
-    (outcome) => {
-      if (outcome.kind === 'refused') return call.fail(outcome.status)
-      const response = new etcdserverpb.DowngradeResponse()
-      response.header = member.header()
-      response.version = outcome.version
-      call.respond(response)
-    },
-    (error: unknown) => call.fail(unmappedError(error)),
-  )
+  whenDone(call, answer, (outcome) => {
+    if (outcome.kind === 'refused') return call.fail(outcome.status)
+    const response = new etcdserverpb.DowngradeResponse()
+    response.header = member.header()
+    response.version = outcome.version
+    call.respond(response)
+  })
 }
 
 /** Returns undefined for an unknown action. */

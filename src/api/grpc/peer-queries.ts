@@ -2,9 +2,9 @@
 
 import { bytesOfKey } from '../../base/index.js'
 import { type Service, type Status, type UnaryCall, unaryMethod } from '../../env/index.js'
-import { type JoinRequest, type MemberApi, queryStatus } from '../../member/index.js'
+import { type MemberApi, type MembersOutcome, queryStatus } from '../../member/index.js'
 import { errors, quoratepeer } from '../../proto/index.js'
-import { unmappedError } from './error-catalogue.js'
+import { whenDone } from './responses.js'
 
 const { QueryService } = quoratepeer
 const { methods } = QueryService
@@ -43,21 +43,26 @@ export function peerQueryService(member: MemberApi): Service {
           call.respond(response)
         },
       }),
-      unaryMethod({ ...methods.promoteMember, handle: (request, call) => promote(member, request, call) }),
+      unaryMethod({
+        ...methods.promoteMember,
+        handle: ({ id }, call) =>
+          respondWithMembers(call, member.cluster.promoteHere(id), new quoratepeer.PromoteMemberResponse()),
+      }),
       unaryMethod({ ...methods.hashKv, handle: (request, call) => hashKv(member, request, call) }),
       unaryMethod({ ...methods.replaceMember, handle: (request, call) => replaceMember(member, request, call) }),
-      unaryMethod({ ...methods.joinMember, handle: (request, call) => joinMember(member, request, call) }),
+      unaryMethod({
+        ...methods.joinMember,
+        handle: (request, call) =>
+          respondWithMembers(call, member.cluster.joinHere(request), new quoratepeer.JoinMemberResponse()),
+      }),
       unaryMethod({
         ...methods.rebuild,
         handle: (_request, call) => {
-          member.cluster.rebuildHere().then(
-            (refusal) => {
-              const response = new quoratepeer.RebuildResponse()
-              response.status = queryStatus(refusal)
-              call.respond(response)
-            },
-            (error: unknown) => call.fail(unmappedError(error)),
-          )
+          whenDone(call, member.cluster.rebuildHere(), (refusal) => {
+            const response = new quoratepeer.RebuildResponse()
+            response.status = queryStatus(refusal)
+            call.respond(response)
+          })
         },
       }),
     ],
@@ -85,20 +90,17 @@ function timeToLive(
   })
 }
 
-function promote(
-  member: MemberApi,
-  { id }: quoratepeer.PromoteMemberRequest,
-  call: UnaryCall<quoratepeer.PromoteMemberResponse>,
+/** Fills in `response`, which is owned, and sends it when the change is done. */
+function respondWithMembers<Res extends quoratepeer.PromoteMemberResponse | quoratepeer.JoinMemberResponse>(
+  call: UnaryCall<Res>,
+  change: Promise<MembersOutcome>,
+  response: Res,
 ): void {
-  member.cluster.promoteHere(id).then(
-    (outcome) => {
-      const response = new quoratepeer.PromoteMemberResponse()
-      response.status = queryStatus(outcome.kind === 'ok' ? undefined : outcome.status, errors.memberNotFound)
-      if (outcome.kind === 'ok') response.members = outcome.members
-      call.respond(response)
-    },
-    (error: unknown) => call.fail(unmappedError(error)),
-  )
+  whenDone(call, change, (outcome) => {
+    response.status = queryStatus(outcome.kind === 'ok' ? undefined : outcome.status, errors.memberNotFound)
+    if (outcome.kind === 'ok') response.members = outcome.members
+    call.respond(response)
+  })
 }
 
 function hashKv(
@@ -106,20 +108,17 @@ function hashKv(
   { revision }: quoratepeer.HashKVRequest,
   call: UnaryCall<quoratepeer.HashKVResponse>,
 ): void {
-  member.hashKv(revision).then(
-    (outcome) => {
-      const response = new quoratepeer.HashKVResponse()
-      response.status = queryStatus(outcome.kind === 'ok' ? undefined : outcome.status)
-      if (outcome.kind === 'ok') {
-        response.hash = outcome.wholeHash ?? outcome.hash
-        response.compactRevision = outcome.compactRevision
-        response.hashRevision = outcome.hashRevision
-        response.revision = outcome.revision
-      }
-      call.respond(response)
-    },
-    (error: unknown) => call.fail(unmappedError(error)),
-  )
+  whenDone(call, member.hashKv(revision), (outcome) => {
+    const response = new quoratepeer.HashKVResponse()
+    response.status = queryStatus(outcome.kind === 'ok' ? undefined : outcome.status)
+    if (outcome.kind === 'ok') {
+      response.hash = outcome.wholeHash ?? outcome.hash
+      response.compactRevision = outcome.compactRevision
+      response.hashRevision = outcome.hashRevision
+      response.revision = outcome.revision
+    }
+    call.respond(response)
+  })
 }
 
 function replaceMember(
@@ -127,24 +126,9 @@ function replaceMember(
   { oldId, newId, peerUrls }: quoratepeer.ReplaceMemberRequest,
   call: UnaryCall<quoratepeer.ReplaceMemberResponse>,
 ): void {
-  member.cluster.replaceHere({ oldId, newId, peerUrls }).then(
-    (refusal) => {
-      const response = new quoratepeer.ReplaceMemberResponse()
-      response.status = queryStatus(refusal, errors.memberNotFound)
-      call.respond(response)
-    },
-    (error: unknown) => call.fail(unmappedError(error)),
-  )
-}
-
-function joinMember(member: MemberApi, request: JoinRequest, call: UnaryCall<quoratepeer.JoinMemberResponse>): void {
-  member.cluster.joinHere(request).then(
-    (outcome) => {
-      const response = new quoratepeer.JoinMemberResponse()
-      response.status = queryStatus(outcome.kind === 'ok' ? undefined : outcome.status, errors.memberNotFound)
-      if (outcome.kind === 'ok') response.members = outcome.members
-      call.respond(response)
-    },
-    (error: unknown) => call.fail(unmappedError(error)),
-  )
+  whenDone(call, member.cluster.replaceHere({ oldId, newId, peerUrls }), (refusal) => {
+    const response = new quoratepeer.ReplaceMemberResponse()
+    response.status = queryStatus(refusal, errors.memberNotFound)
+    call.respond(response)
+  })
 }

@@ -25,7 +25,7 @@ import { checkRangeStream } from './validate.js'
 export interface RangeStreamOptions {
   readonly member: MemberApi
   readonly clock: Clock
-  /** Chunks should have between half and twice this size. */
+  /** Value of `--max-request-bytes`. Chunks should have between half and twice this size. */
   readonly requestBytesMax: number
 }
 

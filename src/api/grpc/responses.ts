@@ -3,7 +3,7 @@
 import type { Caller, Status, UnaryCall } from '../../env/index.js'
 import type { Headed, MemberApi, ApplyOutcome, ProposalWaiter, ReadWaiter, ResultWaiter } from '../../member/index.js'
 import { etcdserverpb } from '../../proto/index.js'
-import { errors } from './error-catalogue.js'
+import { errors, unmappedError } from './error-catalogue.js'
 
 /** Fills in member and cluster; a revision that is already in the header stays. */
 export function completeResponse<Res extends Headed>(member: MemberApi, response: Res): Res {
@@ -41,6 +41,15 @@ export const checked =
     if (refusal === undefined) handle(request, call)
     else call.fail(refusal)
   }
+
+/** Passes the result of `work` to `respond`, or fails the call with its error. */
+export function whenDone<T>(
+  call: Pick<UnaryCall<never>, 'fail'>,
+  work: Promise<T>,
+  respond: (result: T) => void,
+): void {
+  work.then(respond, (error: unknown) => call.fail(unmappedError(error)))
+}
 
 /** Refuses a call because the store is full, once the alarm is raised: the client must be able to see it. */
 export function failForSpace(member: MemberApi, call: Pick<UnaryCall<never>, 'fail'>): void {

@@ -12,15 +12,12 @@
 // revision.
 
 import sortedBtree from 'sorted-btree'
-import { type Key, keyOf } from '../../base/index.js'
+import { type Key, OPEN_END, keyOf } from '../../base/index.js'
 import type { etcdserverpb } from '../../proto/index.js'
 
 export function opsConflict(ops: readonly etcdserverpb.RequestOp[]): boolean {
-  return writesOf(ops) === undefined || openStart(ops, NO_START) === undefined
+  return writesOf(ops) === undefined || openStart(ops, OPEN_END) === undefined
 }
-
-/** A key above every other. */
-const NO_START = '\u0100' as Key
 
 /**
  * Returns the lowest key from which an open-ended delete may have run when `ops` end; `start` is that before them.
@@ -37,7 +34,7 @@ function openStart(ops: readonly etcdserverpb.RequestOp[], start: Key): Key | un
       const otherwise = openStart(requestTxn.failure, lowest)
       if (then === undefined || otherwise === undefined) return undefined
       lowest = lower(then, otherwise)
-    } else if (requestPut !== undefined && lowest !== NO_START && keyOf(requestPut.key) >= lowest) return undefined
+    } else if (requestPut !== undefined && lowest !== OPEN_END && keyOf(requestPut.key) >= lowest) return undefined
   }
   return lowest
 }
@@ -80,9 +77,7 @@ function joinNested(writes: Writes, txn: etcdserverpb.TxnRequest): boolean {
     for (const key of branch.puts) if (writes.puts.has(key) || writes.deletes.has(key)) return false
   }
   // A list that wrote nothing yet takes over the larger set instead of copying it, so that deep chains stay cheap.
-  const [large, small] =
-    then.puts.size >= otherwise.puts.size ? [then.puts, otherwise.puts] : [otherwise.puts, then.puts]
-  writes.puts = union(writes.puts, union(large, small))
+  writes.puts = union(writes.puts, union(then.puts, otherwise.puts))
   writes.deletes = writes.deletes.union(then.deletes).union(otherwise.deletes)
   return true
 }

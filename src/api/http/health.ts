@@ -84,16 +84,13 @@ const READYZ = ['data_corruption', 'serializable_read', 'linearizable_read', 'no
 type CheckName = (typeof READYZ)[number]
 
 class Checks {
-  readonly #source: HealthSource
-  readonly #logger: Logger
-  readonly #timeoutMs: number
+  readonly #options: HealthOptions
   readonly #results: (...labels: string[]) => Gauge
   readonly #runs: (...labels: string[]) => Counter
 
-  constructor({ source, logger, metrics, requestTimeoutMs }: HealthOptions) {
-    this.#source = source
-    this.#logger = logger
-    this.#timeoutMs = requestTimeoutMs
+  constructor(options: HealthOptions) {
+    const { metrics } = options
+    this.#options = options
     this.#results = metrics.gauges('etcd_server_healthcheck', '', ['type', 'name'])
     this.#runs = metrics.counters('etcd_server_healthchecks_total', '', ['type', 'name', 'status'])
   }
@@ -106,16 +103,16 @@ class Checks {
       const excluded = new Set(root ? query?.getAll('exclude') : [])
       for (const name of excluded) {
         if (names.some((known) => known === name)) continue
-        this.#logger.warn('some health checks cannot be excluded', { path, 'missing-health-checks': name })
+        this.#options.logger.warn('some health checks cannot be excluded', { path, 'missing-health-checks': name })
       }
       const chosen = names.filter((name) => !excluded.has(name))
       const work = this.#run(type, chosen).then(({ ok, details }) => {
         if (!ok) {
-          this.#logger.error('Health check error', { path, reason: details, 'status-code': 503 })
+          this.#options.logger.error('Health check error', { path, reason: details, 'status-code': 503 })
           sendError(response, 503, details)
           return
         }
-        this.#logger.debug('Health check OK', { path, reason: details, 'status-code': 200 })
+        this.#options.logger.debug('Health check OK', { path, reason: details, 'status-code': 200 })
         sendText(response, query?.has('verbose') === true ? `${details}ok\n` : 'ok\n')
       })
       respondOnFailure(work, response)
@@ -139,7 +136,7 @@ class Checks {
 
   /** Returns the error, or undefined. */
   async #check(type: string, name: CheckName): Promise<string | undefined> {
-    const source = this.#source
+    const { source } = this.#options
     try {
       switch (name) {
         case 'data_corruption':
@@ -162,7 +159,7 @@ class Checks {
 
   /** Differs: etcd lets these reads wait for as long as the client does. */
   #withTimeout(read: Promise<void>): Promise<void> {
-    return withTimeout(read, this.#timeoutMs, 'etcdserver: request timed out')
+    return withTimeout(read, this.#options.requestTimeoutMs, 'etcdserver: request timed out')
   }
 }
 

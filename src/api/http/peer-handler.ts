@@ -84,7 +84,7 @@ const membersJson = (members: readonly MemberRecord[]): string => {
 /** Only the leader may send 404, because clients then give up the keys of the lease. `renewHere` ensures that. */
 const renew = ({ member }: PeerHttpDeps): Respond => {
   const decode = (bytes: Buffer): LeaseId => etcdserverpb.LeaseKeepAliveRequestCodec.decode(bytes).id
-  return withBody(decode, (id, _request, response) => {
+  return withBody(decode, (id, response) => {
     member.leases.renewHere(id, {
       onResult: (ttl) => {
         if (ttl <= 0) return sendError(response, 404, 'lease not found')
@@ -103,7 +103,7 @@ const timeToLive = ({ member }: PeerHttpDeps): Respond => {
     if (asked === undefined) throw new Error('no request')
     return asked
   }
-  return withBody(decode, ({ id, keys: withKeys }, _request, response) => {
+  return withBody(decode, ({ id, keys: withKeys }, response) => {
     member.leases.timeToLiveHere(id, withKeys, {
       onResult: ({ ttl, grantedTtl, keys }) => {
         if (grantedTtl === 0) return sendError(response, 404, 'lease not found')
@@ -126,7 +126,7 @@ const sendLeaseError = (response: ServerResponse, code: number, status: Status):
 }
 
 const hashKv = ({ member, logger }: PeerHttpDeps, clusterHeader: Headers): Respond => {
-  const respond = withBody(parseHashRequest, (revision, _request, response) => {
+  const respond = withBody(parseHashRequest, (revision, response) => {
     member.hashKv(revision).then(
       (outcome) => {
         if (outcome.kind === 'ok') return sendJson(response, hashJson(outcome), clusterHeader)
@@ -212,10 +212,7 @@ const onlyPost =
 
 /** Reads and decodes the body first; `decode` throws for a malformed one. */
 const withBody =
-  <T>(
-    decode: (bytes: Buffer) => T,
-    respond: (body: T, request: IncomingMessage, response: ServerResponse) => void,
-  ): Respond =>
+  <T>(decode: (bytes: Buffer) => T, respond: (body: T, response: ServerResponse) => void): Respond =>
   (request, response) => {
     const parts: Buffer[] = []
     let bytes = 0
@@ -233,6 +230,6 @@ const withBody =
       } catch {
         return sendError(response, 400, 'error unmarshalling request')
       }
-      respond(body, request, response)
+      respond(body, response)
     })
   }

@@ -1,7 +1,7 @@
 export { type Endpoint, type StreamEndpoint, type UnaryEndpoint, isUnary } from './endpoint.js'
 export { Invoker, type InvokedStream, type InvokedUnary, type InvokerOptions, NOT_STARTED } from './invoker.js'
 export type { LargeReceiver } from './large-response.js'
-export { CallFailed, type LocalCallOptions } from './local-call.js'
+export { CANCELED, CallFailed, type LocalCallOptions } from './local-call.js'
 export { LocalChannel, type MethodDescriptor } from './local-channel.js'
 export { type LocalRequests, LocalStream } from './local-stream.js'
 export { LocalUnary } from './local-unary.js'

@@ -1,8 +1,7 @@
 // Writes responses over HTTP as fast as the client reads them.
 
 import type { ServerResponse } from 'node:http'
-import type { Clock, Status } from '../../env/index.js'
-import { Code } from '../../env/index.js'
+import { type Clock, Code, type Status } from '../../env/index.js'
 import { toHttpStatus } from './failures.js'
 import { GATEWAY_LIMITS } from './limits.js'
 import type { Outlet } from './outlet.js'
@@ -77,19 +76,19 @@ export class HttpOutlet implements Outlet {
     const response = this.#response
     if (response.destroyed) return true
     if (!response.headersSent) response.writeHead(200, MESSAGE_FIELDS)
-    return this.#write(splitIntoPieces(Buffer.from(text)))
+    return this.#write(Buffer.from(text))
   }
 
   #sendWhole(httpStatus: number, fields: Readonly<Record<string, string>>, json: string): void {
     const body = Buffer.from(json)
     this.#response.writeHead(httpStatus, { ...fields, 'Content-Length': body.length })
     this.#isEnding = true
-    this.#write(splitIntoPieces(body))
+    this.#write(body)
   }
 
-  /** Writes the pieces. Returns false if the client must read some first. */
-  #write(pieces: Iterator<Uint8Array>): boolean {
-    this.#pieces = pieces
+  /** Writes `bytes` in pieces. Returns false if the client must read some first. */
+  #write(bytes: Uint8Array): boolean {
+    this.#pieces = splitIntoPieces(bytes)
     return this.#writePending()
   }
 

@@ -1,6 +1,7 @@
 // Invokes the service of a JSON call through the `Invoker`, and converts its responses to text.
 
 import {
+  CANCELED,
   type Endpoint,
   type Invoker,
   type LargeReceiver,
@@ -9,7 +10,7 @@ import {
   LocalUnary,
   isUnary,
 } from '../invoker/index.js'
-import { type Clock, Code, type Status } from '../../env/index.js'
+import { type Clock, Code } from '../../env/index.js'
 import { type GatewayRoute, escapeHtml } from '../../proto/json/index.js'
 import { type ErrorForm, failureJson, streamFailureJson } from './failures.js'
 import type { Outlet } from './outlet.js'
@@ -37,8 +38,6 @@ export interface Invocation {
   /** Ends the call and sends `status` to the client. Idempotent. */
   cut: LocalStream['cut']
 }
-
-const CANCELED: Status = { code: Code.canceled, message: 'context canceled' }
 
 /** Opens a stream at once; a unary call begins with its request. */
 export function startInvocation(setup: InvocationSetup): Invocation {
