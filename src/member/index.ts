@@ -48,26 +48,24 @@ export type { LoginParts, MemberOptions, MemberParts } from './member-parts.js'
 export { tokenOf } from './auth-calls.js'
 export { queryStatus, readQueryStatus } from './cluster/query-status.js'
 
+export { type DatabaseReceipt, SnapshotUnusable } from './snapshot/arriving-rows.js'
+export { buildStore } from './snapshot/copied-store.js'
+export { ClientSnapshotEnded, databaseBuckets } from './snapshot/client-snapshots.js'
+
+export type { IndexBuilder, ReceivedStore } from './snapshot/store-build.js'
 export {
-  type DatabaseReceipt,
   type LogReaches,
   type OpenStore,
-  type ReceivedStore,
-  ClientSnapshotEnded,
   SnapshotLost,
-  SnapshotUnusable,
-  SwitchedBackend,
-  type IndexBuilder,
   appliedIndexOf,
   catchUpStore,
   logStartMax,
-  buildStore,
-  completeStore,
-  databaseBuckets,
-  isSamePoint,
   openNewest,
+  completeStore,
+  isSamePoint,
   receivedPointOf,
-} from './snapshot/index.js'
+} from './snapshot/stores.js'
+export { SwitchedBackend } from './snapshot/switched-backend.js'
 export type { ClusterFacts } from './cluster/cluster-facts.js'
 export type { DiskRoom, DiskShortage } from './space-guard.js'
 export { SnapshotSpace } from './snapshot/snapshot-space.js'

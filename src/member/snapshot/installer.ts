@@ -2,11 +2,8 @@
 // and exchanges everything in one turn. Reads continue throughout; those running at the exchange finish on the old
 // state.
 
-import type { AlarmSet, AppliedPoint, Membership, RowBuffer } from '../../core/apply/index.js'
-import type { AuthStore } from '../../core/auth/index.js'
+import type { AppliedPoint } from '../../core/apply/index.js'
 import type { BackendDirectories, Logger, StoreDirectory } from '../../env/index.js'
-import type { Lessor } from '../../core/lease/index.js'
-import type { Store } from '../../core/mvcc/index.js'
 import type { BackendCommitter } from '../state/backend-committer.js'
 import type { LoadedState } from '../state/load-state.js'
 import type { Installation } from './installation.js'
@@ -15,13 +12,7 @@ import { type OpenStore, discard, otherDirectory } from './stores.js'
 import type { Retired, SwitchedBackend } from './switched-backend.js'
 
 /** Parts of a running member that hold its state and are exchanged. */
-export interface ExchangedState {
-  readonly store: Store
-  readonly lessor: Lessor
-  readonly alarms: AlarmSet
-  readonly membership: Membership
-  readonly authStore: AuthStore
-  readonly rows: RowBuffer
+export interface ExchangedState extends Omit<LoadedState, 'applied'> {
   readonly machine: { readonly applied: AppliedPoint; adopt(point: AppliedPoint): void }
 }
 
@@ -34,7 +25,7 @@ export interface InstallerOptions {
   /** Store in use at the start; `switched` holds its backend. */
   readonly store: OpenStore
   readonly switched: SwitchedBackend
-  /** Loads the whole state, in slices. */
+  /** Loads the whole state from a received store, in slices and without metrics. */
   readonly load: (received: ReceivedStore) => Promise<LoadedState>
   readonly state: ExchangedState
   readonly committer: Pick<BackendCommitter, 'pause' | 'resume'>

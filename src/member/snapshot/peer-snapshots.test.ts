@@ -5,7 +5,7 @@ import { silentLogger } from '../../env/index.js'
 import { MemoryBackend } from '../../core/mvcc/testing.js'
 import { raftpb } from '../../proto/index.js'
 import { type PeerSnapshotParts, PeerSnapshots, type PeerSnapshotsOptions } from './peer-snapshots.js'
-import { SnapshotLost, SwitchedBackend } from './index.js'
+import { SnapshotLost, SwitchedBackend } from '../index.js'
 
 t.test('an installation is in progress until it has ended, also with a failure', async (t) => {
   const gauge: number[] = []

@@ -3,44 +3,17 @@
 import { PeerSnapshotSender } from './sender.js'
 import { Installation } from './installation.js'
 import { type ReceiverOptions, PeerSnapshotReceiver } from './receiver.js'
-import { type ExchangedState, PeerSnapshotInstaller } from './installer.js'
+import { type ExchangedState, type InstallerOptions, PeerSnapshotInstaller } from './installer.js'
 import type { AppliedPoint } from '../../core/apply/index.js'
 import type { ClusterId } from '../../base/index.js'
-import type {
-  BackendDirectories,
-  Clock,
-  Gauge,
-  Logger,
-  PeerNetwork,
-  PlanDatabaseFile,
-  SnapshotReceipt,
-} from '../../env/index.js'
+import type { Clock, Gauge, Logger, PeerNetwork, PlanDatabaseFile, SnapshotReceipt } from '../../env/index.js'
 import type { raftpb } from '../../proto/index.js'
 import type { BackendCommitter } from '../state/backend-committer.js'
 import type { RaftDriver } from '../consensus/raft-driver.js'
-import type { LoadedState } from '../state/load-state.js'
-import type { ReceiveDatabase } from './arriving-rows.js'
-import type { SnapshotSpace } from './snapshot-space.js'
-import type { IndexBuilder, ReceivedStore } from './store-build.js'
-import type { OpenStore } from './stores.js'
-import type { SwitchedBackend } from './switched-backend.js'
 
 /** Parts that snapshots need in addition to those of every member. */
-export interface PeerSnapshotParts {
-  readonly directories: BackendDirectories
-  /** Store in use, and the backend through which all parts read it. */
-  readonly store: OpenStore
-  readonly switched: SwitchedBackend
-  /** Builds the key index; by default without a memory limit. */
-  readonly indexes?: IndexBuilder | undefined
-  /** Loads a whole state from a received store, in slices and without metrics. */
-  readonly load: (received: ReceivedStore) => Promise<LoadedState>
-  /** Receives the snapshots of etcd members. Without it they are refused. */
-  readonly receiveDatabase?: ReceiveDatabase | undefined
-  readonly onReceived?: ReceiverOptions['onReceived']
-  /** Checks the disk space; by default a snapshot always fits. */
-  readonly space?: SnapshotSpace | undefined
-}
+export type PeerSnapshotParts = Pick<InstallerOptions, 'directories' | 'store' | 'switched' | 'load'> &
+  Pick<ReceiverOptions, 'indexes' | 'receiveDatabase' | 'onReceived' | 'space'>
 
 export interface PeerSnapshotsOptions {
   readonly clusterId: ClusterId
@@ -68,28 +41,16 @@ export class PeerSnapshots {
 
   constructor(options: PeerSnapshotsOptions) {
     this.#options = options
-    const { clock, clusterId, committer, driver, logger, network, planFile, snapshots, state } = options
+    const { clusterId, committer, driver, logger, snapshots, state } = options
     if (snapshots === undefined) return
     const { membership, machine } = state
-    this.#sender = new PeerSnapshotSender({
-      clock,
-      logger,
-      network,
-      planFile,
-      clusterId,
-      committer,
-      membership,
-      driver,
-    })
+    this.#sender = new PeerSnapshotSender({ ...options, membership })
     const installation = this.#installation
     const installer: PeerSnapshotInstaller = new PeerSnapshotInstaller({
-      directories: snapshots.directories,
+      ...snapshots,
       logger,
       installation,
       take: (point) => receiver.take(point),
-      store: snapshots.store,
-      switched: snapshots.switched,
-      load: snapshots.load,
       state,
       committer,
       onInstalled: (point) => {
@@ -98,15 +59,11 @@ export class PeerSnapshots {
       },
     })
     const receiver: PeerSnapshotReceiver = new PeerSnapshotReceiver({
-      directories: snapshots.directories,
+      ...snapshots,
       logger,
       installation,
       clusterId,
-      indexes: snapshots.indexes,
       freeSlot: () => installer.freeSlot(),
-      receiveDatabase: snapshots.receiveDatabase,
-      onReceived: snapshots.onReceived,
-      space: snapshots.space,
       driver,
       machine,
     })

@@ -25,6 +25,7 @@ export interface ReceiverOptions {
   readonly receiveDatabase?: ReceiveDatabase | undefined
   /** Called with a complete store before consensus hears of its snapshot. Never rejects. */
   readonly onReceived?: ((backend: Backend, point: AppliedPoint) => Promise<void>) | undefined
+  /** Checks the disk space; by default a snapshot always fits. */
   readonly space?: SnapshotSpace | undefined
   /** `step` handles a message before it returns; a snapshot that consensus accepts is committed from then on. */
   readonly driver: Pick<RaftDriver, 'step'> & { readonly node: Pick<RaftDriver['node'], 'committed' | 'termAt'> }

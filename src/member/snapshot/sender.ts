@@ -2,8 +2,7 @@
 // serves all members that need one, and is streamed row by row; as pages of a database file to etcd members.
 
 import { type Membership, confStateJson, confStateOf } from '../../core/apply/index.js'
-import type { ClusterId, MemberId } from '../../base/index.js'
-import { hexId } from '../../base/index.js'
+import { type ClusterId, type MemberId, hexId } from '../../base/index.js'
 import type { BackendView, Clock, Logger, PeerNetwork, PlanDatabaseFile, Timer } from '../../env/index.js'
 import { raftpb } from '../../proto/index.js'
 import type { RaftDriver } from '../consensus/raft-driver.js'
