@@ -236,13 +236,7 @@ export class MemberLoop implements StateMachineListener, RaftObserver, ApplierLi
     const duration = metrics.backendSnapshotSeconds
     this.clientSnapshots = new ClientSnapshots({ clock, logger, committer, planFile, duration })
     this.cluster = new Cluster(options, {
-      membership,
-      backend,
-      rows,
-      store,
-      network,
-      clock,
-      logger,
+      ...parts,
       self,
       ids,
       driver,
@@ -253,9 +247,6 @@ export class MemberLoop implements StateMachineListener, RaftObserver, ApplierLi
       proposer,
       appliedWaits,
       clusterId,
-      metrics: parts.metrics,
-      versionMark: parts.versionMark,
-      clusterFacts: parts.clusterFacts,
       eventHistory: parts.eventHistory ?? noEventHistory,
       onFatal,
       onRemoved: () => host.onRemoved(),

@@ -8,7 +8,7 @@ import { type MemberRecord, errors } from '../../proto/index.js'
 import type { LeaderTracker } from '../consensus/leadership.js'
 import type { LinkActivity } from '../consensus/connectivity.js'
 import type { AutomaticChanges } from './automatic-changes.js'
-import { describeMembers, unsteadyOf } from './reconfig-checks.js'
+import { describeMembers, unsteadyOf, votersOf } from './reconfig-checks.js'
 
 const CHECK_MS = 1000
 /** After a longer pause of this process, nothing is known about the others' absences. */
@@ -92,7 +92,7 @@ export class Absences {
 
   /** Voters are removed only if enough remain, and all of those are healthy. */
   #whyNot(due: readonly MemberRecord[]): string | undefined {
-    const voters = this.#host.membership.members().filter(({ isLearner }) => !isLearner)
+    const voters = votersOf(this.#host.membership)
     const staying = voters.filter((voter) => !due.includes(voter))
     if (staying.length < VOTERS_MIN) return `without ${describeMembers(due)}, fewer than ${VOTERS_MIN} voters remain`
     const unsteady = unsteadyOf(staying, this.#host.own.facts())

@@ -7,7 +7,7 @@ import { type Clock, Code, type Logger, type Status } from '../../env/index.js'
 import { type MemberRecord, encodeMemberJson, errors, raftpb } from '../../proto/index.js'
 import type { LeaderTracker } from '../consensus/leadership.js'
 import type { ReadBarrier } from '../inflight/read-barrier.js'
-import type { ConfigProposals } from './config-proposals.js'
+import { type ConfigProposals, confChange } from './config-proposals.js'
 import type { LinkActivity } from '../consensus/connectivity.js'
 import type { EtcdMembers } from './etcd-members.js'
 import type { ReconfigFacts } from './reconfig-checks.js'
@@ -78,11 +78,7 @@ export class AutomaticChanges {
   }
 
   async #submit(type: raftpb.ConfChangeType, id: MemberId, context: string): Promise<Status | undefined> {
-    const change = new raftpb.ConfChange()
-    change.type = type
-    change.nodeId = id
-    change.context = Buffer.from(context)
-    const outcome = await this.#host.config.submit(change)
+    const outcome = await this.#host.config.submit(confChange(type, id, context))
     return outcome.kind === 'ok' ? undefined : outcome.status
   }
 }

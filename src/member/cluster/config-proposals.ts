@@ -2,20 +2,19 @@
 // wait for a leader, time out with a cause, and are answered with the result of applying them.
 
 import type { ConfigDecision } from '../../core/apply/index.js'
-import { NO_MEMBER, NO_TERM, type Term } from '../../base/index.js'
-import type { Clock, Status } from '../../env/index.js'
+import { type MemberId, NO_MEMBER, NO_TERM, type Term } from '../../base/index.js'
+import type { Clock } from '../../env/index.js'
 import { type MemberRecord, errors, raftpb } from '../../proto/index.js'
 import type { LeaderTracker } from '../consensus/leadership.js'
 import type { RaftDriver } from '../consensus/raft-driver.js'
 import type { RequestIds } from '../inflight/request-ids.js'
 import type { TimeoutCauses } from '../inflight/timeout-cause.js'
+import { type Refused, refusedWith } from './leader-calls.js'
 
 /** Maximum of pending changes; more are refused. */
 const CHANGES_MAX = 1000
 
-export type ConfChangeOutcome =
-  | { readonly kind: 'ok'; readonly members: readonly MemberRecord[] }
-  | { readonly kind: 'refused'; readonly status: Status }
+export type ConfChangeOutcome = { readonly kind: 'ok'; readonly members: readonly MemberRecord[] } | Refused
 
 interface PendingChange {
   readonly change: raftpb.ConfChange
@@ -28,37 +27,29 @@ interface PendingChange {
   boundTo: Term
 }
 
+export interface ConfigProposalsOptions {
+  readonly clock: Clock
+  readonly ids: Pick<RequestIds, 'next'>
+  readonly timeoutMs: number
+  readonly leadership: Pick<LeaderTracker, 'leader'>
+  readonly driver: Pick<RaftDriver, 'proposeConfChange'>
+  readonly causes: Pick<TimeoutCauses, 'of'>
+}
+
 /**
  * Consensus replaces a change by an empty entry while an earlier one is not applied yet. Such a change looks like a
  * lost one: it is proposed again in the next term, or times out.
  */
 export class ConfigProposals {
-  readonly #clock: Clock
-  readonly #ids: Pick<RequestIds, 'next'>
-  readonly #timeoutMs: number
-  readonly #leadership: Pick<LeaderTracker, 'leader'>
-  readonly #driver: Pick<RaftDriver, 'proposeConfChange'>
-  readonly #causes: Pick<TimeoutCauses, 'of'>
+  readonly #options: ConfigProposalsOptions
   /** Pending changes by id, in order of arrival and thus of expiry. */
   readonly #pending = new Map<bigint, PendingChange>()
   /** Applied changes that are not answered yet. */
   #decided: { readonly pending: PendingChange; readonly outcome: ConfChangeOutcome }[] = []
   #closed = false
 
-  constructor(options: {
-    clock: Clock
-    ids: Pick<RequestIds, 'next'>
-    timeoutMs: number
-    leadership: Pick<LeaderTracker, 'leader'>
-    driver: Pick<RaftDriver, 'proposeConfChange'>
-    causes: Pick<TimeoutCauses, 'of'>
-  }) {
-    this.#clock = options.clock
-    this.#ids = options.ids
-    this.#timeoutMs = options.timeoutMs
-    this.#leadership = options.leadership
-    this.#driver = options.driver
-    this.#causes = options.causes
+  constructor(options: ConfigProposalsOptions) {
+    this.#options = options
   }
 
   get count(): number {
@@ -67,14 +58,14 @@ export class ConfigProposals {
 
   /** `change` is owned; its id is set here. Returns the members right after the change. Never rejects. */
   submit(change: raftpb.ConfChange): Promise<ConfChangeOutcome> {
-    if (this.#closed) return Promise.resolve(refusedBy(errors.stopped))
-    if (this.#pending.size >= CHANGES_MAX) return Promise.resolve(refusedBy(errors.tooManyRequests))
-    const id = this.#ids.next()
+    if (this.#closed) return Promise.resolve(refusedWith(errors.stopped))
+    if (this.#pending.size >= CHANGES_MAX) return Promise.resolve(refusedWith(errors.tooManyRequests))
+    const id = this.#options.ids.next()
     change.id = id
     return new Promise((settle) => {
       this.#pending.set(id, {
         change,
-        startedMs: this.#clock.monotonicMs(),
+        startedMs: this.#options.clock.monotonicMs(),
         settle,
         taken: false,
         isUnsent: true,
@@ -89,8 +80,8 @@ export class ConfigProposals {
     if (this.#closed) return
     for (const pending of [...this.#pending.values()]) {
       if (!pending.isUnsent) continue
-      if (this.#leadership.leader === NO_MEMBER) return
-      const boundTo = this.#driver.proposeConfChange(pending.change)
+      if (this.#options.leadership.leader === NO_MEMBER) return
+      const boundTo = this.#options.driver.proposeConfChange(pending.change)
       if (boundTo === undefined) continue
       pending.taken = true
       pending.isUnsent = false
@@ -119,7 +110,7 @@ export class ConfigProposals {
     if (pending === undefined) return
     this.#pending.delete(id)
     const outcome: ConfChangeOutcome =
-      decision.kind === 'accepted' ? { kind: 'ok', members } : { kind: 'refused', status: decision.status }
+      decision.kind === 'accepted' ? { kind: 'ok', members } : refusedWith(decision.status)
     this.#decided.push({ pending, outcome })
   }
 
@@ -138,9 +129,9 @@ export class ConfigProposals {
   tick(nowMs: number): number {
     let expired = 0
     for (const [id, { startedMs, taken, settle }] of this.#pending) {
-      if (nowMs - startedMs < this.#timeoutMs) break
+      if (nowMs - startedMs < this.#options.timeoutMs) break
       this.#pending.delete(id)
-      settle(refusedBy(this.#causes.of(startedMs, taken)))
+      settle(refusedWith(this.#options.causes.of(startedMs, taken)))
       expired++
     }
     this.flush()
@@ -150,9 +141,15 @@ export class ConfigProposals {
   close(): void {
     this.#closed = true
     this.onAdvanced()
-    for (const { settle } of this.#pending.values()) settle(refusedBy(errors.stopped))
+    for (const { settle } of this.#pending.values()) settle(refusedWith(errors.stopped))
     this.#pending.clear()
   }
 }
 
-const refusedBy = (status: Status): ConfChangeOutcome => ({ kind: 'refused', status })
+export function confChange(type: raftpb.ConfChangeType, nodeId: MemberId, context?: string): raftpb.ConfChange {
+  const change = new raftpb.ConfChange()
+  change.type = type
+  change.nodeId = nodeId
+  if (context !== undefined) change.context = Buffer.from(context)
+  return change
+}

@@ -5,6 +5,7 @@ import { type MemberId, NO_MEMBER, formatMs, hexId } from '../../base/index.js'
 import type { Clock, Logger, Timer } from '../../env/index.js'
 import type { HashKvResult, Store } from '../../core/mvcc/index.js'
 import { errors } from '../../proto/index.js'
+import { quorumOf } from '../consensus/connectivity.js'
 import type { LeaderTracker } from '../consensus/leadership.js'
 import type { Proposer } from '../inflight/proposer.js'
 import type { ReadBarrier } from '../inflight/read-barrier.js'
@@ -192,7 +193,7 @@ export class CorruptionChecks {
       this.#checkedRevision = Math.max(this.#checkedRevision, own.hashRevision)
       return true
     }
-    const quorum = Math.floor((reports.length + 1) / 2) + 1
+    const quorum = quorumOf(reports.length + 1)
     const right = [...membersOf].find(([, members]) => members.length >= quorum)?.[0]
     const oddOne = oddOneOf(self, own, reports)
     const isRebuilt = oddOne !== undefined && (await replacements.rebuild(oddOne))

@@ -44,7 +44,7 @@ export class Downgrades implements DowngradeApi {
 
   open(): void {
     const { clock, downgradeCheckMs } = this.#options
-    if (downgradeCheckMs > 0) this.#timer = clock.every(downgradeCheckMs, () => void this.#check())
+    if (downgradeCheckMs > 0) this.#timer = clock.every(downgradeCheckMs, () => this.#check())
   }
 
   close(): void {
@@ -108,9 +108,8 @@ export class Downgrades implements DowngradeApi {
     return { kind: 'ok', version: shortVersion(clusterVersion) }
   }
 
-  async #check(): Promise<void> {
+  #check(): void {
     this.#ending ??= this.#endIfDone().finally(() => (this.#ending = undefined))
-    await this.#ending
   }
 
   /** Ends a downgrade once every member runs the target version. */

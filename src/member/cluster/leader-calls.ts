@@ -3,8 +3,9 @@
 
 import { type MemberId, NO_MEMBER, RingQueue } from '../../base/index.js'
 import { type Clock, type PeerNetwork, PeerUnavailable, type QueryMethod, type Status } from '../../env/index.js'
-import { errors } from '../../proto/index.js'
+import { errors, type quoratepeer } from '../../proto/index.js'
 import type { LeaderTracker } from '../consensus/leadership.js'
+import { readQueryStatus } from './query-status.js'
 
 /** Pause between two attempts, and between two checks for a leader. */
 const PAUSE_MS = 50
@@ -22,6 +23,17 @@ export type LeaderResult<T> = { readonly kind: 'ok'; readonly value: T } | Refus
 
 export const answered = <T>(value: T): LeaderResult<T> => ({ kind: 'ok', value })
 export const refusedWith = (status: Status): Refused => ({ kind: 'refused', status })
+
+/** Reads a response with `value` for `LeaderQuery.read`. `notFound` is the error that the query reports as such. */
+export function readResult<T>(
+  message: quoratepeer.QueryStatus | undefined,
+  notFound: Status,
+  value: T,
+): LeaderResult<T> | undefined {
+  const status = readQueryStatus(message, notFound)
+  if (status === 'ok') return answered(value)
+  return status === 'again' ? undefined : refusedWith(status)
+}
 
 export interface LeaderQuery<Req, Res, T> {
   readonly method: QueryMethod<Req, Res>

@@ -16,10 +16,9 @@ import {
 } from '../../proto/index.js'
 import type { MemberAddOutcome, MembersOutcome } from '../api.js'
 import type { RaftDriver } from '../consensus/raft-driver.js'
-import type { ConfigProposals } from './config-proposals.js'
+import { type ConfigProposals, confChange } from './config-proposals.js'
 import type { LinkActivity } from '../consensus/connectivity.js'
-import { type LeaderResult, type LeaderCalls, answered, refusedWith } from './leader-calls.js'
-import { readQueryStatus } from './query-status.js'
+import { type LeaderResult, type LeaderCalls, answered, refusedWith, readResult } from './leader-calls.js'
 import { type ReconfigFacts, mayAdd, mayPromote, mayRemove } from './reconfig-checks.js'
 
 const { ConfChangeAddLearnerNode, ConfChangeAddNode, ConfChangeRemoveNode, ConfChangeUpdateNode } =
@@ -91,11 +90,7 @@ export class MemberChanges {
       method: quoratepeer.QueryService.methods.promoteMember,
       request,
       local: async () => asLeaderResult(await this.promoteHere(id)),
-      read: (response): LeaderResult<etcdserverpb.Member[]> | undefined => {
-        const status = readQueryStatus(response.status, errors.memberNotFound)
-        if (status === 'ok') return answered(response.members)
-        return status === 'again' ? undefined : refusedWith(status)
-      },
+      read: ({ status, members }) => readResult(status, errors.memberNotFound, members),
     })
     return result.kind === 'ok' ? { kind: 'ok', members: result.value } : result
   }
@@ -132,11 +127,7 @@ export class MemberChanges {
   }
 
   async #submit(type: raftpb.ConfChangeType, id: MemberId, context: string | undefined): Promise<MembersOutcome> {
-    const change = new raftpb.ConfChange()
-    change.type = type
-    change.nodeId = id
-    if (context !== undefined) change.context = Buffer.from(context)
-    const outcome = await this.#host.config.submit(change)
+    const outcome = await this.#host.config.submit(confChange(type, id, context))
     if (outcome.kind === 'refused') return outcome
     this.#host.logger.info('applied a configuration change through raft', {
       'local-member-id': hexId(this.#host.self),

@@ -18,7 +18,8 @@ export interface ReconfigFacts {
   readonly logger: Logger
 }
 
-const votersOf = (membership: Membership): MemberRecord[] => membership.members().filter(({ isLearner }) => !isLearner)
+export const votersOf = (membership: Pick<Membership, 'members'>): MemberRecord[] =>
+  membership.members().filter(({ isLearner }) => !isLearner)
 
 /** Counts started members: a member publishes its name when it starts. */
 const startedOf = (members: readonly MemberRecord[]): number => members.filter(({ name }) => name !== '').length
@@ -39,70 +40,66 @@ export const describeMembers = (members: readonly MemberRecord[]): string =>
 export const unsteadyOf = (members: readonly MemberRecord[], facts: ReconfigFacts): MemberRecord[] =>
   members.filter((member) => connectedOf(facts, [member]) === 0)
 
+/** Logs why a change of member `id` is refused, and returns `status`. */
+function refuse(
+  { self, logger }: ReconfigFacts,
+  change: 'add' | 'remove' | 'promote',
+  id: MemberId,
+  status: Status,
+  message: string,
+): Status {
+  logger.warn(message, {
+    'local-member-id': hexId(self),
+    [`requested-member-${change}`]: hexId(id),
+    error: status.message,
+  })
+  return status
+}
+
 /** Returns undefined when the member may be added. It counts as not started. */
 export function mayAdd(member: MemberRecord, facts: ReconfigFacts): Status | undefined {
   const voters = votersOf(facts.membership)
   const started = startedOf(voters)
-  const refuse = (status: Status, message: string): Status => {
-    facts.logger.warn(message, {
-      'local-member-id': hexId(facts.self),
-      'requested-member-add': hexId(member.id),
-      error: status.message,
-    })
-    return status
-  }
   // A single member may always add a second one. Restored clusters grow that way.
   const isSecond = started === 1 && voters.length === 1
   if (!member.isLearner && !isSecond && started < quorumOf(voters.length + 1)) {
-    return refuse(errors.notEnoughStarted, 'rejecting member add request; not enough healthy members')
+    const message = 'rejecting member add request; not enough healthy members'
+    return refuse(facts, 'add', member.id, errors.notEnoughStarted, message)
   }
   if (voters.length !== 1 && connectedOf(facts, voters) < quorumOf(voters.length + 1)) {
-    return refuse(
-      errors.unhealthy,
-      'rejecting member add request; local member has not been connected to majority peers, reconfigure breaks active quorum',
-    )
+    const message =
+      'rejecting member add request; local member has not been connected to majority peers, reconfigure breaks active quorum'
+    return refuse(facts, 'add', member.id, errors.unhealthy, message)
   }
   return undefined
 }
 
 export function mayRemove(id: MemberId, facts: ReconfigFacts): Status | undefined {
-  const { membership, links, self, logger } = facts
+  const { membership, links, self } = facts
   // Learners do not count for a quorum.
   if (membership.get(id)?.isLearner === true) return undefined
-  const refuse = (status: Status, message: string): Status => {
-    logger.warn(message, {
-      'local-member-id': hexId(self),
-      'requested-member-remove': hexId(id),
-      error: status.message,
-    })
-    return status
-  }
   const voters = votersOf(membership)
   const left = voters.filter((voter) => voter.id !== id)
   if (startedOf(left) < quorumOf(left.length)) {
-    return refuse(errors.notEnoughStarted, 'rejecting member remove request; not enough healthy members')
+    const message = 'rejecting member remove request; not enough healthy members'
+    return refuse(facts, 'remove', id, errors.notEnoughStarted, message)
   }
   // An unreachable member does not count for the current quorum.
   if (id !== self && links.activeSinceMs(id) === undefined) return undefined
   if (connectedOf(facts, voters) - 1 < 1 + Math.floor((voters.length - 1) / 2)) {
-    return refuse(
-      errors.unhealthy,
-      'rejecting member remove request; local member has not been connected to all peers, reconfigure breaks active quorum',
-    )
+    const message =
+      'rejecting member remove request; local member has not been connected to all peers, reconfigure breaks active quorum'
+    return refuse(facts, 'remove', id, errors.unhealthy, message)
   }
   return undefined
 }
 
 /** Returns undefined when the learner may be promoted. It counts as a started voter. */
-export function mayPromote(id: MemberId, { membership, self, logger }: ReconfigFacts): Status | undefined {
-  const voters = votersOf(membership)
+export function mayPromote(id: MemberId, facts: ReconfigFacts): Status | undefined {
+  const voters = votersOf(facts.membership)
   if (startedOf(voters) + 1 >= quorumOf(voters.length + 1)) return undefined
-  logger.warn('rejecting member promote request; not enough healthy members', {
-    'local-member-id': hexId(self),
-    'requested-member-promote': hexId(id),
-    error: errors.notEnoughStarted.message,
-  })
-  return errors.notEnoughStarted
+  const message = 'rejecting member promote request; not enough healthy members'
+  return refuse(facts, 'promote', id, errors.notEnoughStarted, message)
 }
 
 /**

@@ -8,8 +8,7 @@ import type { Lessor } from '../../core/lease/index.js'
 import { SliceRunner, type Steps } from '../../core/mvcc/index.js'
 import { errors, etcdserverpb, quoratepeer } from '../../proto/index.js'
 import type { LeaseApi, LeaseTimeToLive, MemberApi, ReadWaiter, ResultWaiter } from '../api.js'
-import { type LeaderResult, type LeaderCalls, answered, refusedWith } from '../cluster/leader-calls.js'
-import { readQueryStatus } from '../cluster/query-status.js'
+import { type LeaderResult, type LeaderCalls, answered, refusedWith, readResult } from '../cluster/leader-calls.js'
 import type { LeaderTracker } from '../consensus/leadership.js'
 import type { AppliedWaits } from '../inflight/applied-waits.js'
 import type { ReadBarrier } from '../inflight/read-barrier.js'
@@ -154,7 +153,7 @@ export class LeaseRequests implements LeaseApi {
       method: quoratepeer.QueryService.methods.leaseRenew,
       request,
       local: () => askLocally((here: ResultWaiter<number>) => this.renewHere(id, here)),
-      read: (response) => readResult(response.status, () => response.ttl),
+      read: (response) => readResult(response.status, errors.leaseNotFound, response.ttl),
     })
     void asked.then((result) => deliver(result, waiter))
   }
@@ -185,7 +184,8 @@ export class LeaseRequests implements LeaseApi {
       method: quoratepeer.QueryService.methods.leaseTimeToLive,
       request,
       local: () => askLocally((here: ResultWaiter<LeaseTimeToLive>) => this.timeToLiveHere(id, false, here)),
-      read: ({ status, ttl, grantedTtl }) => readResult(status, () => ({ ttl, grantedTtl, keys: [] })),
+      read: ({ status, ttl, grantedTtl }) =>
+        readResult<LeaseTimeToLive>(status, errors.leaseNotFound, { ttl, grantedTtl, keys: [] }),
     })
     void asked.then((result) => {
       if (!withKeys || result.kind !== 'ok' || result.value.grantedTtl === 0) return deliver(result, waiter)
@@ -266,12 +266,6 @@ const askLocally = <T>(ask: (waiter: ResultWaiter<T>) => void): Promise<LeaderRe
       onFailed: (status) => resolve(NOT_NOW.has(status) ? undefined : refusedWith(status)),
     }),
   )
-
-function readResult<T>(message: quoratepeer.QueryStatus | undefined, value: () => T): LeaderResult<T> | undefined {
-  const status = readQueryStatus(message, errors.leaseNotFound)
-  if (status === 'ok') return answered(value())
-  return status === 'again' ? undefined : refusedWith(status)
-}
 
 function deliver<T>(result: LeaderResult<T>, waiter: ResultWaiter<T>): void {
   if (result.kind === 'ok') waiter.onResult(result.value)
