@@ -2,7 +2,7 @@
 // the log.
 
 import { createHash } from 'node:crypto'
-import type { ApplyOutcome } from '../core/apply/index.js'
+import { type ApplyOutcome, refused } from '../core/apply/index.js'
 import {
   type AuthStore,
   FIRST_REVISION,
@@ -145,7 +145,7 @@ export class AuthCalls implements MemberAuthApi {
   /** Hashes passwords first: the log never holds them in plain text. */
   async submit(request: etcdserverpb.InternalRaftRequest, caller: Caller): Promise<ApplyOutcome> {
     const refusal = await this.#whyNot(request)
-    if (refusal !== undefined) return failed(refusal)
+    if (refusal !== undefined) return refused(refusal)
     if (request.authRoleGrantPermission !== undefined) return this.#grant(request.authRoleGrantPermission, caller)
     const { authUserAdd: added, authUserChangePassword: changed } = request
     try {
@@ -158,7 +158,7 @@ export class AuthCalls implements MemberAuthApi {
         changed.password = ''
       }
     } catch (error) {
-      if (error instanceof PasswordRefused) return failed(error.status)
+      if (error instanceof PasswordRefused) return refused(error.status)
       throw error
     }
     return this.#propose(request, caller)
@@ -180,7 +180,7 @@ export class AuthCalls implements MemberAuthApi {
         reordersPermissions(authStore, grant, mustRevoke) &&
         (await cluster.whyNot('supported')) === errors.notCapable
       )
-        return failed(errors.notCapable)
+        return refused(errors.notCapable)
       // The outcome of the revocation shows in the role.
       if (mustRevoke) void this.#propose(revocationOf(grant), caller)
       const request = new etcdserverpb.InternalRaftRequest()
@@ -188,7 +188,7 @@ export class AuthCalls implements MemberAuthApi {
       const outcome = await this.#propose(request, caller)
       if (outcome.status !== undefined || !hasWiderPermission(authStore, grant)) return outcome
     }
-    return failed(errors.authRevisionOld)
+    return refused(errors.authRevisionOld)
   }
 
   /** Reads work in every cluster. Once users or roles exist, every member is known to support them. */
@@ -215,7 +215,10 @@ export class AuthCalls implements MemberAuthApi {
 
   #propose(request: etcdserverpb.InternalRaftRequest, caller: Caller): Promise<ApplyOutcome> {
     return new Promise((resolve) =>
-      this.#host.member.propose(request, caller, { onApplied: resolve, onFailed: (status) => resolve(failed(status)) }),
+      this.#host.member.propose(request, caller, {
+        onApplied: resolve,
+        onFailed: (status) => resolve(refused(status)),
+      }),
     )
   }
 
@@ -226,8 +229,6 @@ export class AuthCalls implements MemberAuthApi {
     }
   }
 }
-
-const failed = (status: Status): ApplyOutcome => ({ response: undefined, status, swept: undefined })
 
 function revocationOf({ name, perm }: etcdserverpb.AuthRoleGrantPermissionRequest): etcdserverpb.InternalRaftRequest {
   const request = new etcdserverpb.InternalRaftRequest()

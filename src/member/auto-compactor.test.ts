@@ -144,7 +144,7 @@ t.test('revision: compacts every five minutes to the retained number of revision
 t.test('does nothing after close', async (t) => {
   for (const mode of ['periodic', 'revision'] as const) {
     const { clock, compactions, compactor } = setup(mode, 10)
-    compactor.close()
+    compactor.cancel()
     await clock.advance(HOUR)
     t.same(compactions, [])
     t.equal(clock.timers, 0)

@@ -16,11 +16,6 @@ export interface CompactorOptions {
   readonly proposer: Pick<Proposer, 'submitAsync'>
 }
 
-/** Work that repeats until it is closed. */
-export interface PeriodicWork {
-  close(): void
-}
-
 const HOUR_MS = 3_600_000
 const SAMPLES_PER_INTERVAL = 10
 const REVISION_CHECK_MS = 5 * 60_000
@@ -32,7 +27,7 @@ export interface Retention {
 }
 
 /** Returns undefined when auto-compaction is off. */
-export function startCompactor(settings: Retention | undefined, options: CompactorOptions): PeriodicWork | undefined {
+export function startCompactor(settings: Retention | undefined, options: CompactorOptions): Timer | undefined {
   if (settings === undefined) return undefined
   return (settings.mode === 'periodic' ? periodicCompactor : revisionCompactor)(settings.retention, options)
 }
@@ -41,7 +36,7 @@ export function startCompactor(settings: Retention | undefined, options: Compact
  * Keeps the revisions of the last `periodMs`. Samples the revision ten times per interval and compacts to the sample
  * that is one period old.
  */
-function periodicCompactor(periodMs: number, options: CompactorOptions): PeriodicWork {
+function periodicCompactor(periodMs: number, options: CompactorOptions): Timer {
   const { clock, leadership, store } = options
   const intervalMs = Math.min(periodMs, HOUR_MS)
   const sampleMs = intervalMs / SAMPLES_PER_INTERVAL
@@ -65,7 +60,7 @@ function periodicCompactor(periodMs: number, options: CompactorOptions): Periodi
 }
 
 /** Keeps the last `retention` revisions; checks every five minutes. */
-function revisionCompactor(retention: number, options: CompactorOptions): PeriodicWork {
+function revisionCompactor(retention: number, options: CompactorOptions): Timer {
   const { clock, leadership, store } = options
   let lastRevision = 0
   return repeat(clock, REVISION_CHECK_MS, async () => {
@@ -86,20 +81,20 @@ async function attempt(revision: number, mode: string, { logger, proposer }: Com
 }
 
 /** Calls `check` every `periodMs`; the next period starts when its promise settles. */
-export function repeat(clock: Clock, periodMs: number, check: () => Promise<void>): PeriodicWork {
+export function repeat(clock: Clock, periodMs: number, check: () => Promise<void>): Timer {
   let timer: Timer
-  let closed = false
+  let canceled = false
   const arm = (): void => {
     timer = clock.after(periodMs, () => {
       void check().finally(() => {
-        if (!closed) arm()
+        if (!canceled) arm()
       })
     })
   }
   arm()
   return {
-    close: () => {
-      closed = true
+    cancel: () => {
+      canceled = true
       timer.cancel()
     },
   }

@@ -64,7 +64,7 @@ t.test(
     t.same(types(), [])
     await clock.advance(10_000)
     t.equal(steps.length, 2)
-    work.close()
+    work.cancel()
     t.equal(clock.timers, 0)
   },
 )

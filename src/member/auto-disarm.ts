@@ -8,10 +8,10 @@
 
 import type { AlarmSet, Membership } from '../core/apply/index.js'
 import { type MemberId, hexId } from '../base/index.js'
-import type { Clock, EventHistory, Logger } from '../env/index.js'
+import type { Clock, EventHistory, Logger, Timer } from '../env/index.js'
 import type { Store } from '../core/mvcc/index.js'
 import { etcdserverpb } from '../proto/index.js'
-import { type PeriodicWork, repeat } from './auto-compactor.js'
+import { repeat } from './auto-compactor.js'
 import type { Proposer } from './inflight/proposer.js'
 import type { NoSpaceAlarm } from './no-space.js'
 import { endNoSpaceRequest } from './requests.js'
@@ -43,7 +43,7 @@ export interface AutoDisarmOptions {
   readonly reclaim: () => Promise<void>
 }
 
-export function startAutoDisarm(options: AutoDisarmOptions): PeriodicWork {
+export function startAutoDisarm(options: AutoDisarmOptions): Timer {
   const { clock, logger } = options
   const disarm = new AutoDisarm(options)
   let warnedMs = -Infinity

@@ -3,7 +3,7 @@
 import { NO_MEMBER, type Term } from '../base/index.js'
 import { type Timer, noEventHistory } from '../env/index.js'
 import { errors } from '../proto/index.js'
-import { type PeriodicWork, startCompactor } from './auto-compactor.js'
+import { startCompactor } from './auto-compactor.js'
 import { startAutoDisarm } from './auto-disarm.js'
 import { advanceTicks, reachPeers } from './cluster/peers.js'
 import { TickSource } from './consensus/tick-source.js'
@@ -22,8 +22,6 @@ export class Lifecycle {
   readonly #leaseKeeper: LeaseKeeper
   readonly #ticks: TickSource
   readonly #timers: Timer[] = []
-  #compactor: PeriodicWork | undefined
-  #autoDisarm: PeriodicWork | undefined
   #purging: Promise<void> | undefined
   #isRemoved = false
   #refuses = false
@@ -87,9 +85,10 @@ export class Lifecycle {
     const { clock, logger, store, alarms, membership, started, eventHistory = noEventHistory } = this.#parts
     const { leadership, proposer, noSpace, space } = this.#loop
     const { autoCompaction, autoDisarm, quotaBytes } = this.#options
-    this.#compactor = startCompactor(autoCompaction, { clock, logger, store, leadership, proposer })
+    const compactor = startCompactor(autoCompaction, { clock, logger, store, leadership, proposer })
+    if (compactor !== undefined) this.#timers.push(compactor)
     if (!autoDisarm) return
-    this.#autoDisarm = startAutoDisarm({
+    const disarming = startAutoDisarm({
       self: started.memberId,
       clock,
       logger,
@@ -104,6 +103,7 @@ export class Lifecycle {
       // All members do this at the same time, so unlike `Member.defragment` it does not fail health checks.
       reclaim: () => this.reclaim(),
     })
+    this.#timers.push(disarming)
   }
 
   /**
@@ -135,8 +135,6 @@ export class Lifecycle {
       await this.handOver()
     this.#ticks.close()
     for (const timer of this.#timers) timer.cancel()
-    this.#compactor?.close()
-    this.#autoDisarm?.close()
     const spaceClosed = space?.close()
     cluster.close()
     this.#leaseKeeper.close()

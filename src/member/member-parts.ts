@@ -2,7 +2,7 @@
 
 import type { WatchPumpOptions } from './watch-pump.js'
 import type { PeerSnapshotParts } from './snapshot/peer-snapshots.js'
-import type { AlarmSet, AppliedPoint, Membership, RowBuffer } from '../core/apply/index.js'
+import type { AlarmSet, Membership } from '../core/apply/index.js'
 import type { AuthStore, HashNow, PasswordHasher, TokenKeeper } from '../core/auth/index.js'
 import type {
   Backend,
@@ -28,6 +28,7 @@ import type { CorruptionOptions } from './cluster/corruption-checks.js'
 import type { VersionMark } from './cluster/held-version.js'
 import type { LongBarrier } from './inflight/read-barrier.js'
 import type { DiskRoom } from './space-guard.js'
+import type { LoadedState } from './state/load-state.js'
 import type { SnapshotPolicy } from './state/log-snapshots.js'
 
 export interface MemberOptions {
@@ -94,16 +95,9 @@ export interface StateView {
 
 type StoreFigure = 'revision' | 'compactRevision' | 'liveKeys' | 'counts'
 
-export interface MemberParts {
+export interface MemberParts extends LoadedState {
   readonly started: Started
-  readonly applied: AppliedPoint
   readonly backend: Backend
-  readonly store: Store
-  readonly lessor: Lessor
-  readonly alarms: AlarmSet
-  readonly membership: Membership
-  readonly authStore: AuthStore
-  readonly rows: RowBuffer
   /** Connections to the other members. Owned by the caller, who passes their messages to `Member.receiver`. */
   readonly network: PeerNetwork<raftpb.Message>
   readonly membershipData: (membership: Membership) => Uint8Array

@@ -19,12 +19,10 @@ export interface NoSpaceOptions {
 
 export class NoSpaceAlarm {
   readonly #options: NoSpaceOptions
-  readonly #alarms: AlarmSet
   #raising: Promise<unknown> | undefined
 
   constructor(options: NoSpaceOptions) {
     this.#options = options
-    this.#alarms = options.alarms
   }
 
   /**
@@ -32,7 +30,7 @@ export class NoSpaceAlarm {
    * `raiseOwn`.
    */
   raise(): Promise<unknown> {
-    return this.#alarms.has(NOSPACE) ? Promise.resolve() : this.raiseOwn()
+    return this.#options.alarms.has(NOSPACE) ? Promise.resolve() : this.raiseOwn()
   }
 
   /**
@@ -40,8 +38,8 @@ export class NoSpaceAlarm {
    * low disk, if that is the cause.
    */
   raiseOwn(disk?: LogFields): Promise<unknown> {
-    const { logger, proposer, quotaBytes, self } = this.#options
-    if (this.#alarms.has(NOSPACE, self)) return Promise.resolve()
+    const { alarms, logger, proposer, quotaBytes, self } = this.#options
+    if (alarms.has(NOSPACE, self)) return Promise.resolve()
     if (this.#raising === undefined) {
       if (disk !== undefined) logger.warn('disk space is low; raising alarm', disk)
       else logger.warn('database space exceeded; raising alarm', { 'quota-bytes': quotaBytes })
@@ -54,6 +52,6 @@ export class NoSpaceAlarm {
    * Reports whether the result must wait for the alarm: a client that receives "no space" must find the alarm active.
    */
   mustWait({ status }: ApplyOutcome): boolean {
-    return status === errors.noSpace && !this.#alarms.has(NOSPACE)
+    return status === errors.noSpace && !this.#options.alarms.has(NOSPACE)
   }
 }

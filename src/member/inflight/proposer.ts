@@ -1,7 +1,7 @@
 // Puts requests into the log: checks and encodes them, proposes one batch per turn, and passes the results to their
 // waiters.
 
-import type { ApplyOutcome } from '../../core/apply/index.js'
+import { type ApplyOutcome, refused } from '../../core/apply/index.js'
 import { type AuthStore, ROOT } from '../../core/auth/index.js'
 import { NO_MEMBER, type Term } from '../../base/index.js'
 import { type Caller, type Clock, MEMBER, type Status } from '../../env/index.js'
@@ -142,7 +142,7 @@ export class Proposer {
   /** Like `submit`, for requests of the member itself. Never rejects. */
   submitAsync(request: etcdserverpb.InternalRaftRequest): Promise<ApplyOutcome> {
     return new Promise((resolve) => {
-      const onFailed = (status: Status): void => resolve({ response: undefined, status, swept: undefined })
+      const onFailed = (status: Status): void => resolve(refused(status))
       this.submit(request, MEMBER, { onApplied: resolve, onFailed })
     })
   }

@@ -14,12 +14,16 @@ const REVOKES_IN_PARALLEL = 16
 /** Entries per scan: 10,000 leases, each of which is due once in five minutes. */
 const CHECKPOINT_ENTRIES_PER_SCAN = 10
 
+export interface LeaseKeeperOptions {
+  readonly lessor: Lessor
+  readonly leadership: Pick<LeaderTracker, 'confirm'>
+  readonly proposer: Pick<Proposer, 'submit'>
+  readonly clock: Clock
+  readonly leaseClock: Pick<LeaseClock, 'nowMs'>
+}
+
 export class LeaseKeeper {
-  readonly #lessor: Lessor
-  readonly #leadership: Pick<LeaderTracker, 'confirm'>
-  readonly #proposer: Pick<Proposer, 'submit'>
-  readonly #clock: Clock
-  readonly #leaseClock: Pick<LeaseClock, 'nowMs'>
+  readonly #options: LeaseKeeperOptions
   /** Expired leases that wait for their revocation. Bound: the number of leases. */
   readonly #waiting = new Set<LeaseId>()
   readonly #inFlight = new Set<LeaseId>()
@@ -31,22 +35,12 @@ export class LeaseKeeper {
    */
   #revoking = false
 
-  constructor(options: {
-    lessor: Lessor
-    leadership: Pick<LeaderTracker, 'confirm'>
-    proposer: Pick<Proposer, 'submit'>
-    clock: Clock
-    leaseClock: Pick<LeaseClock, 'nowMs'>
-  }) {
-    this.#lessor = options.lessor
-    this.#leadership = options.leadership
-    this.#proposer = options.proposer
-    this.#clock = options.clock
-    this.#leaseClock = options.leaseClock
+  constructor(options: LeaseKeeperOptions) {
+    this.#options = options
   }
 
   open(): void {
-    this.#timer = this.#clock.every(EXPIRED_SCAN_MS, () => this.scan())
+    this.#timer = this.#options.clock.every(EXPIRED_SCAN_MS, () => this.scan())
   }
 
   close(): void {
@@ -60,26 +54,29 @@ export class LeaseKeeper {
    * a new leader may have extended them.
    */
   scan(): void {
-    if (this.#lessor.primary) this.#leadership.confirm({ onReady: () => this.#scan(), onFailed: () => undefined })
+    const { leadership, lessor } = this.#options
+    if (lessor.primary) leadership.confirm({ onReady: () => this.#scan(), onFailed: () => undefined })
   }
 
   #scan(): void {
-    if (this.#closed || !this.#lessor.primary) return
-    const nowMs = this.#leaseClock.nowMs()
-    for (const id of this.#lessor.expired(nowMs)) if (!this.#inFlight.has(id)) this.#waiting.add(id)
+    const { leaseClock, lessor, proposer } = this.#options
+    if (this.#closed || !lessor.primary) return
+    const nowMs = leaseClock.nowMs()
+    for (const id of lessor.expired(nowMs)) if (!this.#inFlight.has(id)) this.#waiting.add(id)
     this.#revokeNext()
     for (let entries = 0; entries < CHECKPOINT_ENTRIES_PER_SCAN; entries++) {
-      const due = this.#lessor.dueCheckpoints(nowMs)
-      if (due.length > 0) this.#proposer.submit(leaseCheckpointRequest(due), MEMBER, NOBODY, true)
+      const due = lessor.dueCheckpoints(nowMs)
+      if (due.length > 0) proposer.submit(leaseCheckpointRequest(due), MEMBER, NOBODY, true)
       if (due.length < CHECKPOINTS_PER_ENTRY) break
     }
   }
 
   #revokeNext(): void {
+    const { lessor, proposer } = this.#options
     if (this.#revoking) return
     this.#revoking = true
     // Leases that expired under an earlier leadership may have been extended since.
-    if (!this.#lessor.primary) this.#waiting.clear()
+    if (!lessor.primary) this.#waiting.clear()
     for (const id of this.#waiting) {
       if (this.#inFlight.size >= REVOKES_IN_PARALLEL) break
       this.#waiting.delete(id)
@@ -89,7 +86,7 @@ export class LeaseKeeper {
         this.#inFlight.delete(id)
         this.#revokeNext()
       }
-      this.#proposer.submit(leaseRevokeRequest(id), MEMBER, { onApplied: done, onFailed: done }, true)
+      proposer.submit(leaseRevokeRequest(id), MEMBER, { onApplied: done, onFailed: done }, true)
     }
     this.#revoking = false
   }

@@ -53,17 +53,25 @@ export class CommitFailed extends Error {
   override readonly name = 'CommitFailed'
 }
 
+export interface CommitterOptions {
+  readonly machine: Pick<StateMachine, 'applied' | 'isMidEntry'>
+  readonly store: Store
+  readonly rows: RowBuffer
+  readonly backend: Backend
+  readonly clock: Clock
+  readonly random: Random
+  readonly pacing: CommitPacing
+  readonly duration: Histogram
+  /**
+   * Returns the applied index with the configuration and membership at that index. Called in the turn that starts a
+   * batch.
+   */
+  readonly describe: () => LogSnapshot
+  readonly onFatal: (error: Error) => void
+}
+
 export class BackendCommitter {
-  readonly #machine: Pick<StateMachine, 'applied' | 'isMidEntry'>
-  readonly #store: Store
-  readonly #rows: RowBuffer
-  readonly #backend: Backend
-  readonly #clock: Clock
-  readonly #random: Random
-  readonly #pacing: CommitPacing
-  readonly #duration: Histogram
-  readonly #describe: () => LogSnapshot
-  readonly #onFatal: (error: Error) => void
+  readonly #options: CommitterOptions
   /** Callers that wait for the state of the next batch. */
   #captures: CaptureWaiter[] = []
   #timer: Timer | undefined
@@ -84,32 +92,8 @@ export class BackendCommitter {
   #postponed: Latch | undefined
   #closed = false
 
-  /**
-   * `describe` returns the applied index with the configuration and membership at that index. Called in the turn that
-   * starts a batch.
-   */
-  constructor(options: {
-    machine: Pick<StateMachine, 'applied' | 'isMidEntry'>
-    store: Store
-    rows: RowBuffer
-    backend: Backend
-    clock: Clock
-    random: Random
-    pacing: CommitPacing
-    duration: Histogram
-    describe: () => LogSnapshot
-    onFatal: (error: Error) => void
-  }) {
-    this.#machine = options.machine
-    this.#store = options.store
-    this.#rows = options.rows
-    this.#backend = options.backend
-    this.#clock = options.clock
-    this.#random = options.random
-    this.#pacing = options.pacing
-    this.#duration = options.duration
-    this.#describe = options.describe
-    this.#onFatal = options.onFatal
+  constructor(options: CommitterOptions) {
+    this.#options = options
     this.#collected = this.#committed = options.machine.applied
   }
 
@@ -120,7 +104,8 @@ export class BackendCommitter {
 
   /** Bytes of changes that are not in the backend yet. */
   get unflushedBytes(): number {
-    return this.#store.pendingBytes + this.#store.writingBytes + this.#rows.bytes
+    const { rows, store } = this.#options
+    return store.pendingBytes + store.writingBytes + rows.bytes
   }
 
   /**
@@ -128,7 +113,7 @@ export class BackendCommitter {
    * after a batch, and should check again. One listener at a time.
    */
   overloaded(listener: () => void): boolean {
-    if (this.unflushedBytes <= this.#pacing.unflushedBytesMax) return false
+    if (this.unflushedBytes <= this.#options.pacing.unflushedBytesMax) return false
     this.#onRelief = listener
     void this.#start()
     return true
@@ -146,14 +131,14 @@ export class BackendCommitter {
     if (this.#closed || this.#failure !== undefined) return
     this.#operations += operations
     if (this.#running !== undefined || this.#paused !== undefined) return
-    const { operationsMax, bytesMax } = this.#pacing
+    const { operationsMax, bytesMax } = this.#options.pacing
     if (this.#operations >= operationsMax || this.unflushedBytes >= bytesMax) void this.#start()
-    else this.#timer ??= this.#clock.after(this.#intervalMs(), () => void this.#start())
+    else this.#timer ??= this.#options.clock.after(this.#intervalMs(), () => void this.#start())
   }
 
   #intervalMs(): number {
-    const { intervalMs } = this.#pacing
-    return intervalMs - this.#random.below(Math.floor(intervalMs * SPREAD) + 1)
+    const { intervalMs } = this.#options.pacing
+    return intervalMs - this.#options.random.below(Math.floor(intervalMs * SPREAD) + 1)
   }
 
   /** Rows of background work are waiting. That work may depend on them, so they wait at most `BACKGROUND_MS`. */
@@ -232,8 +217,9 @@ export class BackendCommitter {
 
   #startSoon(): void {
     if (this.#closed || this.#failure !== undefined) return
+    const { clock, pacing } = this.#options
     this.#timer?.cancel()
-    this.#timer = this.#clock.after(Math.min(this.#pacing.intervalMs, BACKGROUND_MS), () => void this.#start())
+    this.#timer = clock.after(Math.min(pacing.intervalMs, BACKGROUND_MS), () => void this.#start())
   }
 
   /** Starts or schedules the next batch, if there is anything to write. */
@@ -258,7 +244,7 @@ export class BackendCommitter {
   /** Returns the running batch or starts one; during a pause or an entry, returns its end. Never rejects. */
   #start(): Promise<void> {
     if (this.#running === undefined && this.#paused !== undefined) return this.#paused.over
-    if (this.#running === undefined && this.#machine.isMidEntry && this.#failure === undefined) {
+    if (this.#running === undefined && this.#options.machine.isMidEntry && this.#failure === undefined) {
       return (this.#postponed ??= newLatch()).over
     }
     this.#running ??= this.#write().finally(() => (this.#running = undefined))
@@ -266,36 +252,37 @@ export class BackendCommitter {
   }
 
   async #write(): Promise<void> {
+    const { backend, clock, describe, duration, machine, onFatal, store } = this.#options
     this.#timer?.cancel()
     this.#timer = undefined
     if (this.#failure !== undefined) return
     this.#operations = 0
     this.#hasBackgroundRows = false
     this.#begun++
-    const point = (this.#collected = this.#machine.applied)
-    const { rows, token } = collectBatch(this.#machine, this.#store, this.#rows)
+    const point = (this.#collected = machine.applied)
+    const { rows, token } = collectBatch(machine, store, this.#options.rows)
     const captures = this.#captures
     this.#captures = []
-    const snapshot = captures.length > 0 ? this.#describe() : undefined
-    const startedMs = this.#clock.monotonicMs()
+    const snapshot = captures.length > 0 ? describe() : undefined
+    const startedMs = clock.monotonicMs()
     try {
-      await this.#backend.write(rows)
+      await backend.write(rows)
     } catch (cause) {
       this.#failure = new CommitFailed('the backend failed', { cause })
       for (const { reject } of captures) reject(this.#failure)
       this.#dropCaptures(this.#failure)
-      this.#onFatal(asError(cause))
+      onFatal(asError(cause))
       return
     }
-    this.#duration.observe((this.#clock.monotonicMs() - startedMs) / 1000)
-    this.#store.flushed(token)
+    duration.observe((clock.monotonicMs() - startedMs) / 1000)
+    store.flushed(token)
     this.#committed = point
     this.#done++
-    if (snapshot !== undefined) for (const { resolve } of captures) resolve({ snapshot, view: this.#backend.view() })
+    if (snapshot !== undefined) for (const { resolve } of captures) resolve({ snapshot, view: backend.view() })
     const relieved = this.#onRelief
     this.#onRelief = undefined
     // In a separate turn: this batch must end before the next one can begin.
-    this.#clock.soon(() => {
+    clock.soon(() => {
       this.#goOn()
       relieved?.()
     })
@@ -306,6 +293,7 @@ export class BackendCommitter {
   }
 
   #isDirty(): boolean {
-    return this.#machine.applied.index > this.#collected.index || this.#rows.length > 0 || this.#store.hasPendingRows
+    const { machine, rows, store } = this.#options
+    return machine.applied.index > this.#collected.index || rows.length > 0 || store.hasPendingRows
   }
 }

@@ -80,13 +80,13 @@ export async function startLog(provider: LogProvider, start: FirstStart): Promis
     await log.close()
     throw error
   }
-  return bootstrapOrClose(log, first)
+  return bootstrap(log, first)
 }
 
 async function create(provider: LogProvider, start: FirstStart): Promise<Started> {
   if (start.kind === 'new') {
     const first = firstEntries(start)
-    return bootstrapOrClose(await provider.create(first), first)
+    return bootstrap(await provider.create(first), first)
   }
   const { memberId, clusterId, remotes } = start
   const log = await provider.create({ memberId, clusterId })
@@ -145,18 +145,15 @@ function firstEntries({ initial, ownName, token }: FirstStart & { kind: 'new' })
   return { memberId: own.id, clusterId, entries: members.map(bootstrapEntry) }
 }
 
-async function bootstrapOrClose(log: LogStorage, first: FirstEntries): Promise<Started> {
+/** Writes the first entries; closes the log if that fails. */
+async function bootstrap(log: LogStorage, { memberId, clusterId, entries }: FirstEntries): Promise<Started> {
+  const hardState: LogHardState = { term: term(1), vote: NO_MEMBER, commit: index(entries.length) }
   try {
-    return await bootstrap(log, first)
+    await log.append(hardState, entries)
   } catch (error) {
     await log.close()
     throw error
   }
-}
-
-async function bootstrap(log: LogStorage, { memberId, clusterId, entries }: FirstEntries): Promise<Started> {
-  const hardState: LogHardState = { term: term(1), vote: NO_MEMBER, commit: index(entries.length) }
-  await log.append(hardState, entries)
   const recovered: RecoveredLog = { memberId, clusterId, hardState, snapshot: undefined, entries }
   return { memberId, clusterId, log, recovered, isNew: true, remotes: [] }
 }

@@ -17,47 +17,35 @@ export interface SnapshotPolicy {
   readonly catchUpEntries: number
 }
 
+export interface LogSnapshotsOptions {
+  readonly committer: Pick<BackendCommitter, 'commit'>
+  readonly log: LogStorage
+  /** Returns the applied index with the configuration and membership at that index. */
+  readonly describe: () => LogSnapshot
+  readonly policy: Pick<SnapshotPolicy, 'everyEntries' | 'everyBytes'>
+  readonly logger: Logger
+  readonly lastIndex: Index
+  /**
+   * Size of the entries after `lastIndex` that earlier runs applied. Without it each restart would lengthen the log.
+   */
+  readonly bytesSinceLast?: number
+  /** Older segments are kept while another member receives a snapshot. */
+  readonly snapshots: { readonly isInFlight: boolean }
+  /** Called when a snapshot could not be saved; as in etcd the process has to exit, before the log fills the disk. */
+  readonly onFatal: (error: Error) => void
+}
+
 export class LogSnapshots {
-  readonly #committer: Pick<BackendCommitter, 'commit'>
-  readonly #log: LogStorage
-  readonly #describe: () => LogSnapshot
-  readonly #policy: Pick<SnapshotPolicy, 'everyEntries' | 'everyBytes'>
-  readonly #logger: Logger
-  readonly #snapshots: { readonly isInFlight: boolean }
-  readonly #onFatal: (error: Error) => void
+  readonly #options: LogSnapshotsOptions
   #lastIndex: Index
   #bytesSinceLast: number
   #running: Promise<void> | undefined
   #closed = false
 
-  /**
-   * `describe` returns the applied index with the configuration and membership at that index. `snapshots`: older
-   * segments are kept while another member receives one. `onFatal` is called when a snapshot could not be saved; as in
-   * etcd the process has to exit, before the log fills the disk.
-   */
-  constructor(options: {
-    committer: Pick<BackendCommitter, 'commit'>
-    log: LogStorage
-    describe: () => LogSnapshot
-    policy: Pick<SnapshotPolicy, 'everyEntries' | 'everyBytes'>
-    logger: Logger
-    lastIndex: Index
-    /**
-     * Size of the entries after `lastIndex` that earlier runs applied. Without it each restart would lengthen the log.
-     */
-    bytesSinceLast?: number
-    snapshots: { readonly isInFlight: boolean }
-    onFatal: (error: Error) => void
-  }) {
-    this.#committer = options.committer
-    this.#log = options.log
-    this.#describe = options.describe
-    this.#policy = options.policy
-    this.#logger = options.logger
+  constructor(options: LogSnapshotsOptions) {
+    this.#options = options
     this.#lastIndex = options.lastIndex
     this.#bytesSinceLast = options.bytesSinceLast ?? 0
-    this.#snapshots = options.snapshots
-    this.#onFatal = options.onFatal
   }
 
   /** Index of the last snapshot that is durable. */
@@ -69,7 +57,7 @@ export class LogSnapshots {
   noteApplied(applied: Index, bytes: number): void {
     this.#bytesSinceLast += bytes
     if (this.#closed || this.#running !== undefined) return
-    const { everyEntries, everyBytes } = this.#policy
+    const { everyEntries, everyBytes } = this.#options.policy
     if (applied - this.#lastIndex <= everyEntries && this.#bytesSinceLast <= everyBytes) return
     void this.#start()
   }
@@ -77,7 +65,7 @@ export class LogSnapshots {
   /** Takes a snapshot now, if anything was applied since the last one. Resolves when it is saved or has failed. */
   async take(): Promise<void> {
     await this.#running
-    if (this.#closed || this.#describe().index <= this.#lastIndex) return
+    if (this.#closed || this.#options.describe().index <= this.#lastIndex) return
     await (this.#running ?? this.#start())
   }
 
@@ -101,22 +89,23 @@ export class LogSnapshots {
   }
 
   async #snapshot(): Promise<void> {
+    const { committer, describe, log, logger, snapshots } = this.#options
     // Take all three in one turn, because they must belong to the same index. The backend may get ahead of them.
-    const snapshot = this.#describe()
+    const snapshot = describe()
     const { index } = snapshot
     this.#bytesSinceLast = 0
-    this.#logger.info('triggering snapshot', { 'local-member-applied-index': index })
+    logger.info('triggering snapshot', { 'local-member-applied-index': index })
     // Commit the backend first: after the snapshot record, older entries are no longer in the log.
-    await this.#committer.commit()
-    await this.#log.saveSnapshot(snapshot)
+    await committer.commit()
+    await log.saveSnapshot(snapshot)
     this.#lastIndex = toIndex(Math.max(this.#lastIndex, index))
-    this.#logger.info('saved snapshot to disk', { 'snapshot-index': index })
-    if (!this.#snapshots.isInFlight) await this.#log.release(index)
+    logger.info('saved snapshot to disk', { 'snapshot-index': index })
+    if (!snapshots.isInFlight) await log.release(index)
   }
 
   #failed(error: unknown): void {
-    this.#logger.error('failed to save snapshot', { error })
+    this.#options.logger.error('failed to save snapshot', { error })
     // A failed committer has reported its error itself.
-    if (!(error instanceof CommitFailed)) this.#onFatal(asError(error))
+    if (!(error instanceof CommitFailed)) this.#options.onFatal(asError(error))
   }
 }
