@@ -4,8 +4,16 @@
 import * as fs from 'node:fs'
 import { copyFile, mkdir, readdir, readFile, rename, rm } from 'node:fs/promises'
 import { dirname, resolve } from 'node:path'
+import { promisify } from 'node:util'
 import type { FileHandle, FileSystem } from '../env/index.js'
 import { lockFile } from './file-lock.js'
+
+const open = promisify(fs.open)
+const close = promisify(fs.close)
+const fstat = promisify(fs.fstat)
+const fsync = promisify(fs.fsync)
+const fdatasync = promisify(fs.fdatasync)
+const ftruncate = promisify(fs.ftruncate)
 
 export const nodeFileSystem = (): FileSystem => ({
   makeDirectory,
@@ -54,7 +62,7 @@ const openFile = async (path: string, how: 'create' | 'edit' | 'read'): Promise<
   try {
     return new NodeFile(fd, await openDescriptor(path, O_RDWR | DSYNC))
   } catch (error) {
-    await closeDescriptor(fd)
+    await close(fd)
     throw error
   }
 }
@@ -100,15 +108,11 @@ class NodeFile implements FileHandle {
   }
 
   syncData(): Promise<void> {
-    return new Promise((resolve, reject) => {
-      fs.fdatasync(this.#fd, settle(resolve, reject))
-    })
+    return fdatasync(this.#fd)
   }
 
   truncate(sizeBytes: number): Promise<void> {
-    return new Promise((resolve, reject) => {
-      fs.ftruncate(this.#fd, sizeBytes, settle(resolve, reject))
-    })
+    return ftruncate(this.#fd, sizeBytes)
   }
 
   /**
@@ -116,16 +120,16 @@ class NodeFile implements FileHandle {
    * (storage/wal/next-segment.ts).
    */
   async preallocate(sizeBytes: number): Promise<void> {
-    const { size } = await statDescriptor(this.#fd)
+    const { size } = await fstat(this.#fd)
     if (size < sizeBytes) await this.truncate(sizeBytes)
   }
 
   async sizeBytes(): Promise<number> {
-    return (await statDescriptor(this.#fd)).size
+    return (await fstat(this.#fd)).size
   }
 
   async linkCount(): Promise<number> {
-    return (await statDescriptor(this.#fd)).nlink
+    return (await fstat(this.#fd)).nlink
   }
 
   close(): Promise<void> {
@@ -135,9 +139,9 @@ class NodeFile implements FileHandle {
 
   async #close(): Promise<void> {
     try {
-      if (this.#durableFd !== undefined) await closeDescriptor(this.#durableFd)
+      if (this.#durableFd !== undefined) await close(this.#durableFd)
     } finally {
-      await closeDescriptor(this.#fd)
+      await close(this.#fd)
     }
   }
 }
@@ -207,40 +211,12 @@ const syncDirectory = async (path: string): Promise<void> => {
 const syncPath = async (path: string, flags: number): Promise<void> => {
   const fd = await openDescriptor(path, flags)
   try {
-    await new Promise<void>((resolve, reject) => {
-      fs.fsync(fd, settle(resolve, reject))
-    })
+    await fsync(fd)
   } finally {
-    await closeDescriptor(fd)
+    await close(fd)
   }
 }
 
-const openDescriptor = (path: string, flags: number): Promise<number> =>
-  new Promise((resolve, reject) => {
-    fs.open(path, flags, 0o600, (error, fd) => {
-      if (error === null) resolve(fd)
-      else reject(error)
-    })
-  })
-
-const closeDescriptor = (fd: number): Promise<void> =>
-  new Promise((resolve, reject) => {
-    fs.close(fd, settle(resolve, reject))
-  })
-
-const statDescriptor = (fd: number): Promise<fs.Stats> =>
-  new Promise((resolve, reject) => {
-    fs.fstat(fd, (error, stats) => {
-      if (error === null) resolve(stats)
-      else reject(error)
-    })
-  })
-
-const settle =
-  (resolve: () => void, reject: (error: Error) => void) =>
-  (error?: Error | null): void => {
-    if (error === null || error === undefined) resolve()
-    else reject(error)
-  }
+const openDescriptor = (path: string, flags: number): Promise<number> => open(path, flags, 0o600)
 
 const isMissing = (error: unknown): boolean => (error as NodeJS.ErrnoException).code === 'ENOENT'
