@@ -98,32 +98,17 @@ export function viewService(request: Registration, access: DiscoveryAccess, cloc
  * @throws Error when the TLS files cannot be used
  */
 function openService(access: DiscoveryAccess, clock: Clock): RemoteDiscoveryService {
-  const { endpoints, requestTimeoutMs } = access
+  const { endpoints, requestTimeoutMs, user, keepaliveTimeMs, keepaliveTimeoutMs } = access
   const credentials = access.openTls()
   return new RemoteDiscoveryService({
     clock,
     endpoints,
     requestTimeoutMs,
-    connect: (endpoint, timeoutMs) => connect(endpoint, timeoutMs, access, credentials, clock),
-  })
-}
-
-const connect = (
-  endpoint: string,
-  timeoutMs: number,
-  access: DiscoveryAccess,
-  credentials: HostCredentials,
-  clock: Clock,
-): Promise<Client> => {
-  const { target, secure = access.isSecure } = parseEndpoint(endpoint)
-  return Client.connect({
-    clock,
-    endpoint,
-    handshake: secure ? credentials(hostOf(target)) : undefined,
-    user: access.user,
-    dialTimeoutMs: timeoutMs,
-    keepaliveTimeMs: access.keepaliveTimeMs,
-    keepaliveTimeoutMs: access.keepaliveTimeoutMs,
+    connect: (endpoint, dialTimeoutMs) => {
+      const { target, secure = access.isSecure } = parseEndpoint(endpoint)
+      const handshake = secure ? credentials(hostOf(target)) : undefined
+      return Client.connect({ clock, endpoint, handshake, user, dialTimeoutMs, keepaliveTimeMs, keepaliveTimeoutMs })
+    },
   })
 }
 

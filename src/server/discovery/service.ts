@@ -1,6 +1,6 @@
 // Reads and writes the keys of the cluster that serves as discovery service, through the member that responds first.
 
-import { EMPTY_BYTES, errorText } from '../../base/index.js'
+import { EMPTY_BYTES, errorText, prefixEndBytes } from '../../base/index.js'
 import { type Client, callFailure } from '../../client/index.js'
 import { type Clock, Code } from '../../env/index.js'
 import { etcdserverpb, mvccpb } from '../../proto/index.js'
@@ -51,22 +51,14 @@ export class RemoteDiscoveryService implements DiscoveryService {
   }
 
   async read(key: string): Promise<string | undefined> {
-    const request = new RangeRequest()
-    request.key = Buffer.from(key)
-    const { kvs } = await this.#call((client, limitMs) =>
-      client.unary(KVService.name, KVService.methods.range, request, limitMs),
-    )
+    const { kvs } = await this.#range(Buffer.from(key), EMPTY_BYTES)
     if (kvs[0] === undefined) return undefined
     return Buffer.from(mvccpb.KeyValueCodec.decode(kvs[0], 0, kvs[0].length).value).toString()
   }
 
   async list(prefix: string): Promise<{ entries: DiscoveryEntry[]; revision: number }> {
-    const request = new RangeRequest()
-    request.key = Buffer.from(prefix)
-    request.rangeEnd = endOf(prefix)
-    const { kvs, header } = await this.#call((client, limitMs) =>
-      client.unary(KVService.name, KVService.methods.range, request, limitMs),
-    )
+    const key = Buffer.from(prefix)
+    const { kvs, header } = await this.#range(key, prefixEndBytes(key))
     return { entries: kvs.map(entryOf), revision: header?.revision ?? 0 }
   }
 
@@ -81,7 +73,7 @@ export class RemoteDiscoveryService implements DiscoveryService {
     const request = new WatchRequest()
     request.createRequest = new WatchCreateRequest()
     request.createRequest.key = Buffer.from(prefix)
-    request.createRequest.rangeEnd = endOf(prefix)
+    request.createRequest.rangeEnd = prefixEndBytes(request.createRequest.key)
     request.createRequest.startRevision = revision
     const client = await this.#call(async (client) => client)
     try {
@@ -99,6 +91,11 @@ export class RemoteDiscoveryService implements DiscoveryService {
   close(): void {
     this.#client?.close()
     this.#client = undefined
+  }
+
+  #range(key: Uint8Array, rangeEnd: Uint8Array): Promise<etcdserverpb.RangeResponse> {
+    const request = Object.assign(new RangeRequest(), { key, rangeEnd })
+    return this.#call((client, limitMs) => client.unary(KVService.name, KVService.methods.range, request, limitMs))
   }
 
   async #call<T>(run: (client: Client, limitMs: number) => Promise<T>): Promise<T> {
@@ -150,10 +147,3 @@ const entryOf = (bytes: Uint8Array): DiscoveryEntry => {
 /** A deletion has a key and no value. */
 const changedEntryOf = (bytes: Uint8Array): DiscoveryEntry =>
   entryOf(mvccpb.EventCodec.decode(bytes, 0, bytes.length).kv ?? EMPTY_BYTES)
-
-/** First key after all keys with the prefix, which ends with a letter. */
-const endOf = (prefix: string): Uint8Array => {
-  const end = Buffer.from(prefix)
-  end[end.length - 1]! += 1
-  return end
-}
