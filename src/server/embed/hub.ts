@@ -160,20 +160,17 @@ class HubEndpoint implements RaftNetwork {
     chunks: AsyncIterable<Uint8Array>,
     signal: AbortSignal,
   ): Promise<boolean> {
-    const isUp = (): boolean => !signal.aborted && this.#hub.reach(this.#id, message.to) !== undefined
-    const receipt = isUp()
-      ? await this.#hub
-          .reach(this.#id, message.to)
-          ?.beginSnapshot(message)
-          .catch(() => undefined)
-      : undefined
+    const reach = (): HubEndpoint | undefined => (signal.aborted ? undefined : this.#hub.reach(this.#id, message.to))
+    const receipt = await reach()
+      ?.beginSnapshot(message)
+      .catch(() => undefined)
     if (receipt === undefined) {
       await chunks[Symbol.asyncIterator]().return?.()
       return false
     }
     try {
       for await (const chunk of chunks) {
-        if (!isUp()) throw new PeerUnavailable('the link was cut')
+        if (reach() === undefined) throw new PeerUnavailable('the link was cut')
         await receipt.write(chunk)
         await this.#clock.yieldTurn()
       }

@@ -8,34 +8,11 @@ const STEPS = 200
 /** Event-loop turns per step: enough for a message, its response, and the effects of the response. */
 const STEP_TURNS = 4
 
-class MovedTimer implements Timer {
+interface MovedTimer {
   readonly dueMs: number
-  readonly #callback: () => void
-  readonly #onDone: (timer: MovedTimer) => void
-  #real: Timer
-
-  constructor(clock: Clock, delayMs: number, dueMs: number, callback: () => void, onDone: (timer: MovedTimer) => void) {
-    this.dueMs = dueMs
-    this.#callback = callback
-    this.#onDone = onDone
-    this.#real = clock.after(delayMs, () => this.fire())
-  }
-
-  fire(): void {
-    this.cancel()
-    this.#callback()
-  }
-
-  /** Fires after `delayMs` from now, because the clock has advanced. */
-  reschedule(clock: Clock, delayMs: number): void {
-    this.#real.cancel()
-    this.#real = clock.after(delayMs, () => this.fire())
-  }
-
-  cancel(): void {
-    this.#real.cancel()
-    this.#onDone(this)
-  }
+  readonly fire: () => void
+  /** Timer of the underlying clock, which is replaced whenever this one advances. */
+  real: Timer
 }
 
 export class MovedClock implements Clock {
@@ -72,7 +49,10 @@ export class MovedClock implements Clock {
       // An earlier timer may have cancelled this one.
       if (!this.#timers.has(timer)) continue
       if (timer.dueMs <= nowMs) timer.fire()
-      else timer.reschedule(this.#clock, timer.dueMs - nowMs)
+      else {
+        timer.real.cancel()
+        timer.real = this.#clock.after(timer.dueMs - nowMs, timer.fire)
+      }
     }
   }
 
@@ -89,10 +69,17 @@ export class MovedClock implements Clock {
   }
 
   after(delayMs: number, callback: () => void): Timer {
-    const onDone = (done: MovedTimer): void => void this.#timers.delete(done)
-    const timer = new MovedTimer(this.#clock, delayMs, this.monotonicMs() + delayMs, callback, onDone)
+    const cancel = (): void => {
+      timer.real.cancel()
+      this.#timers.delete(timer)
+    }
+    const fire = (): void => {
+      cancel()
+      callback()
+    }
+    const timer: MovedTimer = { dueMs: this.monotonicMs() + delayMs, fire, real: this.#clock.after(delayMs, fire) }
     this.#timers.add(timer)
-    return timer
+    return { cancel }
   }
 
   every(periodMs: number, callback: () => void): Timer {
