@@ -24,13 +24,12 @@ export async function serveClients(
   wiring: MemberWiring,
   rootPassword: string | undefined,
 ): Promise<LocalChannel | undefined> {
-  const { config, env, ports, eventHistory, monitoring, tracing, audit, limits, resources } = context
-  const { member, traces, grpcHealth: health } = wiring
+  const { config, env, ports, eventHistory, monitoring, resources } = context
+  const { member } = wiring
   const { clock, logger } = env
   if (member.isClosing) return undefined
   addServerGauges(env.metrics, config, member)
-  const onSlowRead = (): void => wiring.countSlowApply()
-  const invoker = createInvoker(config, env, { member, health, traces, tracing, audit, limits, resources, onSlowRead })
+  const invoker = createInvoker(context, wiring)
   const channel = new LocalChannel(invoker, clock)
   if (rootPassword !== undefined) {
     const { authStore } = member.state

@@ -39,11 +39,21 @@ export function addServerGauges(metrics: MetricsRegistry, config: ServerConfig, 
     const lag = 'Upper bound of the age of the state of this read replica; 0 on a voter.'
     metrics.gaugeFrom('quorate_learner_lag_seconds', lag, () => member.lagMs / 1000)
   }
-  addEtcdMembers(metrics, member)
+  addSeries(metrics, 'quorate_etcd_members', 'etcd members in the cluster: 1, and 0 for former ones.', ['Remote'], () =>
+    member.cluster.etcdMembers.ids().map((id) => [[hexId(id)], 1]),
+  )
   addFacts(metrics, config, member)
-  addProgress(metrics, member)
-  addAlarms(metrics, member)
-  addKnownPeers(metrics, member)
+  const progress = 'Index up to which a member has the log, as the leader knows it; 0 on others.'
+  addSeries(metrics, 'quorate_raft_match_index', progress, ['To'], () =>
+    member.peerProgress.map(({ id, match }) => [[hexId(id)], match]),
+  )
+  addSeries(metrics, 'etcd_debugging_server_alarms', '', ['server_id', 'alarm_type'], () =>
+    member.state.alarms.list().map(({ memberId, alarm }) => [[hexId(memberId), alarmName(alarm)], 1]),
+  )
+  // The known peers include this member.
+  addSeries(metrics, 'etcd_network_known_peers', '', ['Local', 'Remote'], () =>
+    member.state.membership.members().map(({ id }) => [[hexId(member.id), hexId(id)], 1]),
+  )
 }
 
 function addFacts(metrics: MetricsRegistry, config: ServerConfig, member: Member): void {
@@ -69,53 +79,22 @@ const wholeStages = ({ startFields }: ServerConfig) => {
   ]
 }
 
-/** Log index that each other member is known to have written. Only the leader knows it. */
-function addProgress(metrics: MetricsRegistry, member: Member): void {
-  const help = 'Index up to which a member has the log, as the leader knows it; 0 on others.'
-  const gauges = metrics.gauges('quorate_raft_match_index', help, ['To'])
-  const known = new Set<string>()
+/** Adds a gauge whose current series `read` returns, as labels and value. Former series stay, with the value 0. */
+function addSeries(
+  metrics: MetricsRegistry,
+  name: string,
+  help: string,
+  labelNames: readonly string[],
+  read: () => readonly (readonly [labels: string[], value: number])[],
+): void {
+  const gauges = metrics.gauges(name, help, labelNames)
+  const known = new Map<string, string[]>()
   metrics.beforeRender(() => {
-    for (const id of known) gauges(id).set(0)
-    for (const { id, match } of member.peerProgress) {
-      known.add(hexId(id))
-      gauges(hexId(id)).set(match)
+    for (const labels of known.values()) gauges(...labels).set(0)
+    for (const [labels, value] of read()) {
+      known.set(labels.join(), labels)
+      gauges(...labels).set(value)
     }
-  })
-}
-
-/** 1 for each member that speaks etcd's protocol. */
-function addEtcdMembers(metrics: MetricsRegistry, member: Member): void {
-  const gauges = metrics.gauges('quorate_etcd_members', 'etcd members in the cluster: 1, and 0 for former ones.', [
-    'Remote',
-  ])
-  const known = new Set<string>()
-  metrics.beforeRender(() => {
-    const present = new Set(member.cluster.etcdMembers.ids().map(hexId))
-    for (const id of present) known.add(id)
-    for (const id of known) gauges(id).set(present.has(id) ? 1 : 0)
-  })
-}
-
-/** 1 for each active alarm, 0 for former ones. */
-function addAlarms(metrics: MetricsRegistry, member: Member): void {
-  const gauges = metrics.gauges('etcd_debugging_server_alarms', '', ['server_id', 'alarm_type'])
-  let known: string[][] = []
-  metrics.beforeRender(() => {
-    for (const labels of known) gauges(...labels).set(0)
-    const active = member.state.alarms.list().map(({ memberId, alarm }) => [hexId(memberId), alarmName(alarm)])
-    for (const labels of active) gauges(...labels).set(1)
-    known = [...new Map([...known, ...active].map((labels) => [labels.join(), labels])).values()]
-  })
-}
-
-/** 1 for each current member including this one, 0 for former ones. */
-function addKnownPeers(metrics: MetricsRegistry, member: Member): void {
-  const gauges = metrics.gauges('etcd_network_known_peers', '', ['Local', 'Remote'])
-  const known = new Set<string>()
-  metrics.beforeRender(() => {
-    const present = new Set(member.state.membership.members().map(({ id }) => hexId(id)))
-    for (const id of present) known.add(id)
-    for (const id of known) gauges(hexId(member.id), id).set(present.has(id) ? 1 : 0)
   })
 }
 

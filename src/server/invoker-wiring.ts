@@ -2,42 +2,23 @@
 
 import { quoratepb } from '../proto/index.js'
 import { CallSamples, activityReporter } from '../telemetry/activity/index.js'
-import type { Audit } from '../telemetry/audit/index.js'
 import { Invoker, LocalChannel } from '../api/invoker/index.js'
-import { type ServerConfig, parsePeerUrls } from './config/index.js'
+import { parsePeerUrls } from './config/index.js'
 import type { ServerCall, CallObserver, Caller, Counter, Service } from '../env/index.js'
 import { GrpcMetrics, STANDARD_METHODS } from '../telemetry/metrics/index.js'
 import type { Member } from '../member/index.js'
-import {
-  type HealthState,
-  RequestGate,
-  coordinationServices,
-  createServices,
-  inspectService,
-} from '../api/grpc/index.js'
-import type { Tracing } from '../telemetry/tracing/index.js'
+import { RequestGate, coordinationServices, createServices, inspectService } from '../api/grpc/index.js'
 import type { ServerEnvironment } from './environment.js'
 import { RequestLog } from '../telemetry/request-log/index.js'
 import type { Limits } from './limits/index.js'
-import type { Resources } from './resources.js'
-import type { TraceLines } from '../telemetry/request-log/index.js'
-
-export interface InvokerParts {
-  readonly member: Member
-  readonly health: HealthState
-  readonly traces: TraceLines
-  readonly tracing: Tracing | undefined
-  readonly audit: Audit | undefined
-  readonly limits: Limits | undefined
-  /** Takes ownership of the gates and the samples. */
-  readonly resources: Resources
-  readonly onSlowRead: () => void
-}
+import type { MemberWiring } from './member-wiring.js'
+import type { StartContext } from './start-context.js'
 
 /** Creates the invoker for all calls of clients. */
-export function createInvoker(config: ServerConfig, env: ServerEnvironment, parts: InvokerParts): Invoker {
+export function createInvoker(context: StartContext, wiring: MemberWiring): Invoker {
+  const { config, env, tracing, audit, limits, resources } = context
+  const { member, traces, grpcHealth: health } = wiring
   const { clock, metrics, logger } = env
-  const { member, health, traces, tracing, audit, limits, resources } = parts
   const requests = rememberingLast(
     metrics.counters('etcd_server_client_requests_total', '', ['type', 'client_api_version']),
   )
@@ -64,7 +45,7 @@ export function createInvoker(config: ServerConfig, env: ServerEnvironment, part
     metrics,
     warningUnaryMs: config.warningUnaryMs,
     warningApplyMs: config.warningApplyMs,
-    onSlowRead: parts.onSlowRead,
+    onSlowRead: () => wiring.countSlowApply(),
     traces,
   })
   const identify = (call: ServerCall): Caller | undefined => member.auth.callerNow(call)

@@ -1,4 +1,4 @@
-import { type GateName, SERVER_VERSION, type ServerConfig } from './config/index.js'
+import { SERVER_VERSION, type ServerConfig, isGateOn } from './config/index.js'
 import type { MemberOptions } from '../member/index.js'
 import type { Shares } from './memory-budget.js'
 
@@ -52,9 +52,9 @@ export function memberOptions(config: ServerConfig, shares: Shares, fileBytes = 
     removeAfterMs: config.removeAfterMs,
     readReplica: config.readReplica,
     corruption: {
-      initialCheck: isOn(config, 'InitialCorruptCheck'),
+      initialCheck: isGateOn(config.gates, 'InitialCorruptCheck'),
       periodMs: config.corruptCheckMs,
-      compactHashMs: isOn(config, 'CompactHashCheck') ? config.compactHashCheckMs : 0,
+      compactHashMs: isGateOn(config.gates, 'CompactHashCheck') ? config.compactHashCheckMs : 0,
       compactHashBesideEtcd: String(config.startFields['feature-gates']).includes('CompactHashCheck=true'),
     },
     downgradeCheckMs: config.downgradeCheckMs,
@@ -65,9 +65,6 @@ export function memberOptions(config: ServerConfig, shares: Shares, fileBytes = 
     },
   }
 }
-
-const isOn = ({ gates }: ServerConfig, name: GateName): boolean =>
-  gates.some((gate) => gate.name === name && gate.enabled)
 
 function autoCompaction({ compaction }: ServerConfig): MemberOptions['autoCompaction'] {
   switch (compaction.mode) {

@@ -21,6 +21,7 @@ import { ApplyWatch } from '../telemetry/request-log/index.js'
 import { snapshotLoader } from './bootstrap/open-data.js'
 import { findsCluster } from './bootstrap/plan.js'
 import type { Bootstrapped } from './bootstrap/wiring.js'
+import { isGateOn } from './config/index.js'
 import { gatherDiskMetrics } from './disk/disk-metrics.js'
 import { withLimits } from './limits-wiring.js'
 import { memberOptions } from './member-options.js'
@@ -164,7 +165,7 @@ export class MemberWiring {
   #createMember(applyWatch: ApplyWatch): Member {
     const { config, env, dataDir, eventHistory, indexes, tracing, audit, limits, resources } = this.#context
     const { store: opened, backend, state, started, known } = this.#data
-    const { applied, rows, store, lessor, alarms, membership, authStore } = state
+    const { store, membership, authStore } = state
     const { clock, random, busyPoll, logger, metrics } = env
     const { stores: directories, receiveDatabase, space: disk } = dataDir
     const { login, network, versionMark, database } = this.#opened
@@ -182,13 +183,7 @@ export class MemberWiring {
       busyPoll,
       logger,
       metrics,
-      applied,
-      rows,
-      store,
-      lessor,
-      alarms,
-      membership,
-      authStore,
+      ...state,
       backend,
       snapshots: {
         directories,
@@ -266,7 +261,7 @@ export class MemberWiring {
   /** With the feature gate, health checks fail during a defragmentation, so that load balancers avoid the member. */
   async #defragment(run: () => Promise<void>): Promise<void> {
     const { config, env } = this.#context
-    const drains = config.gates.some((gate) => gate.name === 'StopGRPCServiceOnDefrag' && gate.enabled)
+    const drains = isGateOn(config.gates, 'StopGRPCServiceOnDefrag')
     const startedMs = env.clock.monotonicMs()
     this.#defragmenting++
     if (drains) this.grpcHealth.set(false)

@@ -2,7 +2,7 @@
 // their connections wait until something serves them.
 
 import { Invoker } from '../api/invoker/index.js'
-import type { ListenUrl, ServerConfig } from './config/index.js'
+import { type ListenUrl, type ServerConfig, parseListenUrl } from './config/index.js'
 import { errors } from '../proto/index.js'
 import {
   type GrpcServerOptions,
@@ -106,3 +106,15 @@ export const grpcOptions = (
   keepaliveMinTimeMs: config.grpcKeepaliveMinTimeMs,
   stoppedStatus: errors.stopped,
 })
+
+/** Replaces port 0 in the advertised URLs by the bound ports, in the order of the listen URLs. */
+export function withBoundPorts(config: ServerConfig, { listeners }: ServicePort): ServerConfig {
+  const bound = listeners.filter(({ spec: { address } }) => address.kind === 'tcp' && address.port === 0)
+  const ports = bound.map(({ port }) => port)
+  const advertiseClientUrls = config.advertiseClientUrls.map((url) => {
+    const port = url.text.endsWith(':0') ? ports.shift() : undefined
+    const known = port === undefined ? undefined : parseListenUrl(url.text.replace(/:0$/, `:${port}`))
+    return known?.ok === true ? known.value : url
+  })
+  return { ...config, advertiseClientUrls }
+}

@@ -4,9 +4,10 @@
 import { FIRST_REVISION } from '../core/auth/index.js'
 import { type MemberId, hexId } from '../base/index.js'
 import type { LocalChannel } from '../api/invoker/index.js'
-import { type ServerConfig, urlTexts } from './config/index.js'
+import { SERVER_VERSION, type ServerConfig, urlTexts } from './config/index.js'
 import { type HealthSource, type MonitoringDeps, createMetricsHandler } from '../api/http/index.js'
-import { openAudit } from './audit-wiring.js'
+import type { Audit } from '../telemetry/audit/index.js'
+import type { Tracing } from '../telemetry/tracing/index.js'
 import { bootstrapMember, findMembers, openDataDir } from './bootstrap/wiring.js'
 import { serveClients } from './client-wiring.js'
 import type { ServerEnvironment } from './environment.js'
@@ -19,9 +20,9 @@ import { reportBudget } from './memory-wiring.js'
 import { memberHealth, startingHealth } from './endpoints.js'
 import { openPorts, serveHttp } from './ports.js'
 import { Resources } from './resources.js'
+import { StartFailed } from './start-failed.js'
 import { StartReport } from './start-report.js'
 import { StoreMemory } from './store-memory.js'
-import { openTracing } from './tracing-wiring.js'
 
 export class Server {
   readonly #config: ServerConfig
@@ -180,5 +181,30 @@ export class Server {
         linearizableRead: () => health().linearizableRead(),
       },
     }
+  }
+}
+
+/** Returns undefined without tracing, whose code is then not loaded. */
+async function openTracing(config: ServerConfig, env: ServerEnvironment): Promise<Tracing | undefined> {
+  const { enabled, address, serviceName, instanceId, samplesPerMillion } = config.tracing
+  if (!enabled) return undefined
+  const { Tracing } = await import('../telemetry/tracing/index.js')
+  const { clock, random, logger } = env
+  logger.info('distributed tracing setup enabled')
+  const serverVersion = SERVER_VERSION
+  return new Tracing({ address, serviceName, instanceId, samplesPerMillion, serverVersion, clock, random, logger })
+}
+
+/**
+ * Returns undefined without an audit log, whose code is then not loaded.
+ * @throws StartFailed
+ */
+async function openAudit({ audit, name }: ServerConfig, env: ServerEnvironment): Promise<Audit | undefined> {
+  if (audit === undefined) return undefined
+  const { Audit } = await import('../telemetry/audit/index.js')
+  try {
+    return await Audit.open(audit, name, env)
+  } catch (error) {
+    throw new StartFailed('failed to open the audit log', { error })
   }
 }

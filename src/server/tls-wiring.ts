@@ -2,7 +2,7 @@
 
 import { join } from 'node:path'
 import { HTTP2_SUITES, type ListenUrl, type ServerConfig, type TlsFiles, isTls } from './config/index.js'
-import type { Clock, Logger } from '../env/index.js'
+import type { Logger } from '../env/index.js'
 import {
   type PeerDialTls,
   type TlsMaterial,
@@ -15,12 +15,10 @@ import {
   systemNames,
   tlsFiles,
 } from '../net/index.js'
+import type { ServerEnvironment } from './environment.js'
 import { StartFailed } from './start-failed.js'
 
-export interface TlsParts {
-  readonly clock: Clock
-  readonly logger: Logger
-}
+type TlsParts = Pick<ServerEnvironment, 'clock' | 'logger'>
 
 export interface PeerTls {
   /** TLS of the listeners; undefined without a key pair, and every URL is then plain. */

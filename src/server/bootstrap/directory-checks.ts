@@ -2,16 +2,11 @@
 
 import { errorText } from '../../base/index.js'
 import type { ServerConfig } from '../config/index.js'
-import type { FileSystem, Logger } from '../../env/index.js'
-import type { Directories } from '../../host/index.js'
+import type { ServerEnvironment } from '../environment.js'
 import { hasWal, isEncrypted } from '../../storage/index.js'
 import { StartFailed } from '../start-failed.js'
 
-export interface DataDirParts {
-  readonly directories: Directories
-  readonly fs: FileSystem
-  readonly logger: Logger
-}
+type DataDirParts = Pick<ServerEnvironment, 'directories' | 'fs' | 'logger'>
 
 /** The entry that belongs into a data directory; etcd warns of all others, its own `fixtures` included. */
 const MEMBER = 'member'

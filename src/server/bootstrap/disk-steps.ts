@@ -34,20 +34,10 @@ export async function runDiskStep(
   directory: EtcdDirectory,
   parts: DiskParts,
 ): Promise<void> {
-  const { fs, clock, directories, encryption, indexes, keepsDatabase, learnersMax, logger, onProgress } = parts
+  const { fs, encryption, keepsDatabase, logger } = parts
   const { memberDir, snapDir } = directory
   const path = `${snapDir}/db`
-  const serverVersion = SERVER_VERSION
-  const importParts = {
-    fs,
-    clock,
-    directories,
-    learnersMax,
-    logger,
-    onProgress,
-    serverVersion,
-    ...(indexes && { indexes }),
-  }
+  const importParts = { ...parts, serverVersion: SERVER_VERSION }
   switch (kind) {
     case 'clean up':
       for (const name of (await fs.list(snapDir)).filter(isTemporary)) await fs.removeTree(`${snapDir}/${name}`)

@@ -4,9 +4,10 @@
 import { type MemberId, errorText } from '../../base/index.js'
 import { type ServerConfig, clusterText, duplicateUrl, parseCluster, quote, urlTexts } from '../config/index.js'
 import type { DiscoveryAccess, DiscoveryView } from '../discovery/index.js'
-import type { Clock, Logger, Resolver } from '../../env/index.js'
+import type { Clock } from '../../env/index.js'
 import { initialMembers } from '../../member/index.js'
 import { type PeerDialTls, opensslCiphers, secured, trustedCas, tlsFiles } from '../../net/index.js'
+import type { ServerEnvironment } from '../environment.js'
 import { DiscoveryFailed } from '../start-failed.js'
 
 export interface MembersFromDns {
@@ -16,11 +17,6 @@ export interface MembersFromDns {
   readonly peerNames: Pick<PeerDialTls, 'serverName' | 'otherName'>
 }
 
-export interface DnsParts {
-  readonly resolver: Resolver
-  readonly logger: Logger
-}
-
 /**
  * Finds the members by SRV records if the flags request it and there is no log.
  * @throws Error with etcd's message when this member is not among them
@@ -28,7 +24,7 @@ export interface DnsParts {
 export async function membersFromDns(
   config: ServerConfig,
   hasLog: boolean,
-  { resolver, logger }: DnsParts,
+  { resolver, logger }: Pick<ServerEnvironment, 'resolver' | 'logger'>,
 ): Promise<MembersFromDns> {
   const { name, advertisePeerUrls, discovery, tls, startFields } = config
   const { srvDomain: domain, srvName: serviceName } = discovery
@@ -67,7 +63,7 @@ export async function membersFromDns(
 export async function registeredMembers(
   config: ServerConfig,
   memberId: MemberId,
-  parts: { readonly clock: Clock; readonly logger: Logger; readonly signal?: AbortSignal | undefined },
+  parts: Pick<ServerEnvironment, 'clock' | 'logger' | 'signal'>,
 ): Promise<ServerConfig['initialCluster']> {
   const { name, advertisePeerUrls, discovery, initialCluster } = config
   const { token, endpoints } = discovery
@@ -105,12 +101,7 @@ export async function openDiscovery(config: ServerConfig, clock: Clock): Promise
 const accessTo = (discovery: ServerConfig['discovery']): DiscoveryAccess => {
   const { caFile, certFile, keyFile, skipVerify, insecureTransport } = discovery
   return {
-    endpoints: discovery.endpoints,
-    dialTimeoutMs: discovery.dialTimeoutMs,
-    requestTimeoutMs: discovery.requestTimeoutMs,
-    keepaliveTimeMs: discovery.keepaliveTimeMs,
-    keepaliveTimeoutMs: discovery.keepaliveTimeoutMs,
-    user: discovery.user,
+    ...discovery,
     isSecure: !insecureTransport || skipVerify || [caFile, certFile, keyFile].some((path) => path !== ''),
     openTls: () => {
       const tls = discoveryTls(discovery)

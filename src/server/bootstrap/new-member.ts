@@ -11,18 +11,15 @@ import {
   urlInequality,
   urlTexts,
 } from '../config/index.js'
-import { type Clock, type Logger, retry } from '../../env/index.js'
+import { type Logger, retry } from '../../env/index.js'
 import { type FirstStart, type InitialMember, initialMembers } from '../../member/index.js'
 import { type MemberRecord, computeClusterId } from '../../proto/index.js'
 import { type ExistingCluster, type FetchPage, clusterFrom, downgradeFrom, versionsFrom } from './existing-cluster.js'
+import type { ServerEnvironment } from '../environment.js'
 import { registeredMembers } from './found-members.js'
 
-export interface StartCheckParts {
-  readonly clock: Clock
-  readonly logger: Logger
-  readonly lookup: LookupHost
+export interface StartCheckParts extends Pick<ServerEnvironment, 'clock' | 'logger' | 'lookup' | 'signal'> {
   readonly fetch: FetchPage
-  readonly signal?: AbortSignal | undefined
 }
 
 /**

@@ -1,7 +1,7 @@
 // The last step of a start: opens the store and the log, and loads the member's state from them.
 
 import { dirname } from 'node:path'
-import type { ServerConfig } from '../config/index.js'
+import { type ServerConfig, isGateOn } from '../config/index.js'
 import {
   type LabelledMetrics,
   STORE_DIRECTORIES,
@@ -96,7 +96,7 @@ function loadOptions(config: ServerConfig, env: LoadEnvironment, onRows: () => v
     metrics: noMetrics,
     learnersMax: config.maxLearners,
     leaseMinTtlSeconds: config.minLeaseTtlSeconds,
-    leaseCheckpoints: config.gates.some((gate) => gate.name === 'LeaseCheckpoint' && gate.enabled),
+    leaseCheckpoints: isGateOn(config.gates, 'LeaseCheckpoint'),
     expiredRetryMs: config.requestTimeoutMs,
     compactionBatchLimit: config.compactionBatchLimit,
     compactionSleepMs: config.compactionSleepMs,

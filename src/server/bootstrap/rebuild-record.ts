@@ -57,13 +57,8 @@ export const encodeRecord = (record: RebuildRecord): string =>
   JSON.stringify(record, (_, value: unknown) => (typeof value === 'bigint' ? hexId(value) : value), 2)
 
 export function decodeRecord(text: string): RebuildRecord | undefined {
-  let value: unknown
-  try {
-    value = JSON.parse(text)
-  } catch {
-    return undefined
-  }
-  if (!isObject(value)) return undefined
+  const value = objectOf(text)
+  if (value === undefined) return undefined
   const { stage, reason, beganMs, peerUrls, isVoter, others } = value
   const [cluster, oldId, newId] = [value['clusterId'], value['oldId'], value['newId']].map(idOf)
   const peers = Array.isArray(others) ? others.map(endpointOf) : [undefined]
@@ -91,7 +86,17 @@ function endpointOf(value: unknown): PeerEndpoint | undefined {
   return id === undefined || !areTexts(urls) ? undefined : { id: memberId(id), urls }
 }
 
-const isObject = (value: unknown): value is Readonly<Record<string, unknown>> =>
+/** Returns undefined unless the text is the JSON of an object. */
+export function objectOf(text: string): Readonly<Record<string, unknown>> | undefined {
+  try {
+    const value: unknown = JSON.parse(text)
+    return isObject(value) ? value : undefined
+  } catch {
+    return undefined
+  }
+}
+
+export const isObject = (value: unknown): value is Readonly<Record<string, unknown>> =>
   typeof value === 'object' && value !== null
 
 const areTexts = (value: unknown): value is readonly string[] =>

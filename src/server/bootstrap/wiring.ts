@@ -5,11 +5,10 @@ import type { ServerConfig } from '../config/index.js'
 import { KeyRefused } from '../../env/index.js'
 import { type Respond, createWaitingHandler, notFound, route } from '../../api/http/index.js'
 import { queryPeer } from '../../net/index.js'
-import { withBoundPorts } from '../bound-ports.js'
 import type { ServerEnvironment } from '../environment.js'
 import { accessTo } from '../endpoints.js'
 import { createWaitingGrpc, networkOptions, pageFetcher } from '../peer-wiring.js'
-import { serveHttp } from '../ports.js'
+import { serveHttp, withBoundPorts } from '../ports.js'
 import type { StartContext } from '../start-context.js'
 import { type DataDir, memoryDataDir } from './data-dir.js'
 import { identifyDataDir } from './directory-checks.js'
@@ -61,15 +60,9 @@ export async function openDataDir(
 /** Completes the configuration with the bound ports and with the members that SRV records name. */
 export async function findMembers(
   given: ServerConfig,
-  {
-    env,
-    dataDir,
-    ports,
-    report,
-    eventHistory,
-    monitoring,
-  }: Omit<StartContext, 'config' | 'dial' | 'tracing' | 'audit' | 'limits'>,
+  context: Omit<StartContext, 'config' | 'dial' | 'tracing' | 'audit' | 'limits'>,
 ): Promise<Pick<StartContext, 'config' | 'dial'>> {
+  const { env, dataDir, ports, report, eventHistory, monitoring } = context
   const hasLog = await dataDir.hasLog()
   const bound = withBoundPorts(given, ports.client)
   if (findsCluster(given)) {

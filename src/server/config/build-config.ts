@@ -6,11 +6,11 @@ import { auditConfig } from './audit-config.js'
 import { discoveryConfig } from './discovery-config.js'
 import { HOUR_NS, MILLISECOND_NS, MINUTE_NS, SECOND_NS } from './duration.js'
 import { etcdDatabaseMs } from './etcd-database.js'
-import { formatGates, resolveGates } from './feature-gates.js'
+import { formatGates, isGateOn, resolveGates } from './feature-gates.js'
 import { memoryLimitBytes } from './memory-limit.js'
 import { type DeferredLine, line } from './outcome.js'
 import type { Retention } from './retention.js'
-import type { AuthTokenConfig, LoggingConfig, ServerConfig, TlsConfig, TlsFiles } from './server-config.js'
+import type { AuthTokenConfig, LoggingConfig, ServerConfig, TlsConfig } from './server-config.js'
 import type { Settings } from './settings.js'
 import { type ListenUrl, canonicalHost, isIp, urlTexts } from './urls.js'
 
@@ -158,8 +158,7 @@ const timerMs = (nanoseconds: number): number => Math.min(2 ** 31 - 1, Math.max(
 
 /** With the gate `SetMemberLocalAddr`: the first advertised IP address that other machines can reach. */
 const peerLocalAddress = (settings: Settings, lines: DeferredLine[]): string | undefined => {
-  const gates = resolveGates(settings.get('feature-gates'))
-  if (!gates.some(({ name, enabled }) => name === 'SetMemberLocalAddr' && enabled)) return undefined
+  if (!isGateOn(resolveGates(settings.get('feature-gates')), 'SetMemberLocalAddr')) return undefined
   const urls = settings.get('initial-advertise-peer-urls')
   const fields = { 'advertise-peer-urls': urlTexts(urls) }
   lines.push(line('info', 'searching for a suitable member local address in AdvertisePeerURLs', fields))
@@ -256,42 +255,36 @@ export const quotaLines = (configured: number): DeferredLine[] => {
 }
 
 const tlsConfig = (settings: Settings): TlsConfig => ({
-  client: clientFiles(settings),
-  peer: peerFiles(settings),
+  client: {
+    ...sharedFiles(settings, ''),
+    crlFile: settings.get('client-crl-file'),
+    allowedCommonNames: settings.clientCommonNames,
+    allowedHostnames: settings.get('client-cert-allowed-hostname'),
+    skipSanVerification: true,
+  },
+  peer: {
+    ...sharedFiles(settings, 'peer-'),
+    crlFile: settings.get('peer-crl-file'),
+    allowedCommonNames: settings.get('peer-cert-allowed-cn'),
+    allowedHostnames: settings.get('peer-cert-allowed-hostname'),
+    skipSanVerification: settings.get('peer-skip-client-san-verification'),
+  },
   cipherSuites: settings.get('cipher-suites'),
   minVersion: settings.get('tls-min-version') === 'TLS1.3' ? 'TLSv1.3' : 'TLSv1.2',
   maxVersion: settings.get('tls-max-version') === 'TLS1.2' ? 'TLSv1.2' : 'TLSv1.3',
   selfSignedValidityYears: settings.get('self-signed-cert-validity'),
 })
 
-const clientFiles = (settings: Settings): TlsFiles => ({
-  certFile: settings.get('cert-file'),
-  keyFile: settings.get('key-file'),
-  clientCertFile: settings.get('client-cert-file'),
-  clientKeyFile: settings.get('client-key-file'),
-  trustedCaFile: settings.get('trusted-ca-file'),
-  crlFile: settings.get('client-crl-file'),
-  clientCertRequired: settings.get('client-cert-auth') || settings.get('trusted-ca-file') !== '',
-  clientCertAuth: settings.get('client-cert-auth'),
-  allowedCommonNames: settings.clientCommonNames,
-  allowedHostnames: settings.get('client-cert-allowed-hostname'),
-  autoTls: settings.get('auto-tls'),
-  skipSanVerification: true,
-})
-
-const peerFiles = (settings: Settings): TlsFiles => ({
-  certFile: settings.get('peer-cert-file'),
-  keyFile: settings.get('peer-key-file'),
-  clientCertFile: settings.get('peer-client-cert-file'),
-  clientKeyFile: settings.get('peer-client-key-file'),
-  trustedCaFile: settings.get('peer-trusted-ca-file'),
-  crlFile: settings.get('peer-crl-file'),
-  clientCertRequired: settings.get('peer-client-cert-auth') || settings.get('peer-trusted-ca-file') !== '',
-  clientCertAuth: settings.get('peer-client-cert-auth'),
-  allowedCommonNames: settings.get('peer-cert-allowed-cn'),
-  allowedHostnames: settings.get('peer-cert-allowed-hostname'),
-  autoTls: settings.get('peer-auto-tls'),
-  skipSanVerification: settings.get('peer-skip-client-san-verification'),
+/** Reads the flags that both sides have; those of the peer port begin with `peer-`. */
+const sharedFiles = (settings: Settings, prefix: '' | 'peer-') => ({
+  certFile: settings.get(`${prefix}cert-file`),
+  keyFile: settings.get(`${prefix}key-file`),
+  clientCertFile: settings.get(`${prefix}client-cert-file`),
+  clientKeyFile: settings.get(`${prefix}client-key-file`),
+  trustedCaFile: settings.get(`${prefix}trusted-ca-file`),
+  clientCertRequired: settings.get(`${prefix}client-cert-auth`) || settings.get(`${prefix}trusted-ca-file`) !== '',
+  clientCertAuth: settings.get(`${prefix}client-cert-auth`),
+  autoTls: settings.get(`${prefix}auto-tls`),
 })
 
 const startFields = (

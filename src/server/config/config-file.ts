@@ -33,9 +33,13 @@ export const applyConfigFile = (
   settings: Settings,
   lines: DeferredLine[],
 ): string | ExitOutcome | undefined => {
-  const bytes = readBytes(path, readFile)
-  if ('error' in bytes) return bytes.error
-  const document = parseYaml(bytes.content)
+  let bytes: Uint8Array
+  try {
+    bytes = readFile(path)
+  } catch (error) {
+    return fileError(path, error)
+  }
+  const document = parseYaml(bytes)
   if (!document.ok) return document.error
   const { entries, unknown, error } = readDocument(document.value)
   for (const { path: key, nearest } of unknown) {
@@ -104,14 +108,6 @@ const store = ({ target, value }: FileEntry, settings: Settings, texts: Map<Flag
   if (flag === 'proxy' && value === 'false') return settings.markSet(flag)
   if (flag === 'self-signed-cert-validity' && value === 0) return
   settings.putChecked(flag, value)
-}
-
-const readBytes = (path: string, readFile: ReadFile): { readonly content: Uint8Array } | { readonly error: string } => {
-  try {
-    return { content: readFile(path) }
-  } catch (error) {
-    return { error: fileError(path, error) }
-  }
 }
 
 /** etcd's message for a file that cannot be read. */

@@ -91,3 +91,6 @@ export const formatGates = (settings: ReadonlyMap<string, boolean>): string =>
     .sort(compareText)
     .map((name) => `${name}=${settings.get(name)}`)
     .join(',')
+
+export const isGateOn = (gates: readonly FeatureGate[], name: GateName): boolean =>
+  gates.some((gate) => gate.name === name && gate.enabled)

@@ -27,12 +27,8 @@ export const flagDocs = (): string => {
 const initialOf = (row: FlagRow): string => (row.initial === '' ? '' : `\`${row.initial}\``)
 
 const stateOf = (effect: Effect): string => {
-  switch (effect.state) {
-    case 'works':
-      return effect.limit === '' ? 'works' : `works: ${cell(effect.limit)}`
-    case 'inert':
-      return `no effect: ${cell(effect.reason)}`
-  }
+  if (effect.state === 'inert') return `no effect: ${cell(effect.reason)}`
+  return effect.limit === '' ? 'works' : `works: ${cell(effect.limit)}`
 }
 
 const cell = (text: string): string => text.replaceAll('|', '\\|').replaceAll('<', '&lt;')

@@ -72,13 +72,5 @@ export const row = <K extends FlagKind>(
   initial: string,
   effect: Effect,
   help: string,
-  options: RowOptions = {},
-): FlagRow<K> => ({
-  kind,
-  initial,
-  effect,
-  help,
-  fileKey: options.fileKey,
-  choices: options.choices,
-  successor: options.successor,
-})
+  { fileKey, choices, successor }: RowOptions = {},
+): FlagRow<K> => ({ kind, initial, effect, help, fileKey, choices, successor })

@@ -1,7 +1,7 @@
 export { argumentsOf, optionName } from './option-types.js'
 export { humanBytes } from './build-config.js'
 export { parseDuration } from './duration.js'
-export { type GateName } from './feature-gates.js'
+export { isGateOn } from './feature-gates.js'
 export { type Parsed, parseBoolean, parseInteger } from './go-number.js'
 export { quote } from './go-text.js'
 export { CIPHER_SUITES, HTTP2_SUITES } from './start-checks.js'

@@ -2,7 +2,7 @@
 // exit.
 
 import { parseAuthToken } from './auth-token.js'
-import { buildConfig, quotaLines } from './build-config.js'
+import { type ConfigParts, buildConfig, quotaLines } from './build-config.js'
 import { parseCommandLine } from './command-line.js'
 import { type ReadFile, applyConfigFile } from './config-file.js'
 import { type DefaultHost, fillDefaultCluster } from './default-cluster.js'
@@ -13,12 +13,12 @@ import { quote } from './go-text.js'
 import { type RuntimeNames, versionText } from './help.js'
 import { loggingConfig } from './logging-config.js'
 import { type ConfigOutcome, type ExitOutcome, type DeferredLine, exit, line } from './outcome.js'
-import type { AuthTokenConfig, LoggingConfig } from './server-config.js'
+import type { LoggingConfig } from './server-config.js'
 import { parseRetention } from './retention.js'
 import { Settings } from './settings.js'
 import { startProblem, unsupported } from './start-checks.js'
 import { UNSET_ADVERTISE, validate } from './validate.js'
-import { type ListenUrl, parseCluster } from './urls.js'
+import { parseCluster } from './urls.js'
 
 /** Properties of the machine and the build on which the outcome depends. */
 export interface Platform extends RuntimeNames {
@@ -82,14 +82,7 @@ class Loading {
     if (error !== undefined) return this.refuse(error)
     this.#raiseRaftTimeouts()
     const advertiseMissing = settings.isSet('listen-client-urls') && !settings.isSet('advertise-client-urls')
-    const discovers =
-      settings.get('discovery-srv') !== '' ||
-      settings.get('discovery-srv-name') !== '' ||
-      settings.get('discovery-endpoints').length > 0
-    if (discovers && !settings.isSet('initial-cluster')) settings.replace('initial-cluster', '')
-    const clash = applySuccessors(settings)
-    if (clash !== undefined) return this.refuse(clash)
-    return this.#check(advertiseMissing)
+    return this.#check(settings.get('discovery-srv-name') !== '', advertiseMissing, [])
   }
 
   readFile(path: string, readFile: ReadFile): ExitOutcome | undefined {
@@ -99,18 +92,9 @@ class Loading {
     const ended = applyConfigFile(path, readFile, settings, this.#lines)
     if (typeof ended === 'object') return ended
     if (ended !== undefined) return this.refuse(ended)
-    const discovers = settings.get('discovery-srv') !== '' || settings.get('discovery-endpoints').length > 0
-    if (discovers && !settings.isSet('initial-cluster')) settings.replace('initial-cluster', '')
-    const clash = applySuccessors(settings)
-    if (clash !== undefined) return this.refuse(clash)
-    const logger = this.#openLogger()
-    if (logger !== undefined) return logger
-    const problem = validate(settings, false, this.#lines)
     const text =
       'loaded server configuration, other configuration command line flags and environment variables will be ignored if provided'
-    this.#lines.push(line('info', text, { path }))
-    this.#lines.push(...deprecationLines(settings))
-    return problem === undefined ? undefined : this.refuse(problem)
+    return this.#check(false, false, [line('info', text, { path })])
   }
 
   /** Derives the remaining configuration from valid flags. */
@@ -121,7 +105,7 @@ class Loading {
     this.#logRunning()
     fillDefaultCluster(settings, platform.defaultHost(), lines)
     const start = this.#startValues(platform)
-    if ('problem' in start) return this.#end(line('fatal', start.problem, start.fields))
+    if ('level' in start) return exit(1, { earlyLines: this.#early, logging, lines: [...lines, start] })
     if (settings.get('unsafe-no-fsync')) {
       lines.push(
         line('warn', 'files are not synced (--unsafe-no-fsync): a crash of the machine loses acknowledged data'),
@@ -144,24 +128,21 @@ class Loading {
     this.#lines.push(line('info', 'Running: ', { args: ['etcd', ...this.#argv] }))
   }
 
-  #end(last: DeferredLine): ExitOutcome {
-    return exit(1, { earlyLines: this.#early, logging: this.#logging, lines: [...this.#lines, last] })
-  }
-
-  #check(advertiseMissing: boolean): ExitOutcome | undefined {
-    const logger = this.#openLogger()
-    if (logger !== undefined) return logger
-    const problem = validate(this.#settings, advertiseMissing, this.#lines)
-    this.#lines.push(...deprecationLines(this.#settings))
-    return problem === undefined ? undefined : this.refuse(problem)
-  }
-
-  #openLogger(): ExitOutcome | undefined {
-    const logging = loggingConfig(this.#settings)
+  /** `hasSrvName` counts as discovery, but is never set for a file. `loaded` follows the warnings of the rules. */
+  #check(hasSrvName: boolean, advertiseMissing: boolean, loaded: readonly DeferredLine[]): ExitOutcome | undefined {
+    const settings = this.#settings
+    const discovers =
+      hasSrvName || settings.get('discovery-srv') !== '' || settings.get('discovery-endpoints').length > 0
+    if (discovers && !settings.isSet('initial-cluster')) settings.replace('initial-cluster', '')
+    const clash = applySuccessors(settings)
+    if (clash !== undefined) return this.refuse(clash)
+    const logging = loggingConfig(settings)
     if ('error' in logging) return this.refuse(logging.error)
     if ('kind' in logging) return { ...logging, earlyLines: this.#early }
     this.#logging = logging
-    return undefined
+    const problem = validate(settings, advertiseMissing, this.#lines)
+    this.#lines.push(...loaded, ...deprecationLines(settings))
+    return problem === undefined ? undefined : this.refuse(problem)
   }
 
   #raiseRaftTimeouts(): void {
@@ -174,9 +155,10 @@ class Loading {
     }
   }
 
-  #startValues(platform: Platform): StartValues | StartProblem {
+  /** Returns the values that etcd parses during its start, or the fatal line. */
+  #startValues(platform: Platform): Pick<ConfigParts, 'authToken' | 'cluster' | 'retention'> | DeferredLine {
     const settings = this.#settings
-    const failedStart = (error: string): StartProblem => ({ problem: 'discovery failed', fields: { error } })
+    const failedStart = (error: string): DeferredLine => line('fatal', 'discovery failed', { error })
     const early = startProblem(settings)
     if (early !== undefined) return failedStart(early)
     const authToken = parseAuthToken(settings.get('auth-token'), this.#lines)
@@ -186,18 +168,7 @@ class Loading {
     const retention = parseRetention(settings.get('auto-compaction-mode'), settings.get('auto-compaction-retention'))
     if (!retention.ok) return failedStart(retention.error)
     const refused = unsupported(settings, platform.nodeVersion)
-    if (refused !== undefined) return { problem: refused, fields: {} }
+    if (refused !== undefined) return line('fatal', refused)
     return { authToken: authToken.value, cluster: cluster.value, retention: retention.value }
   }
-}
-
-interface StartValues {
-  readonly authToken: AuthTokenConfig
-  readonly cluster: ReadonlyMap<string, readonly ListenUrl[]>
-  readonly retention: Extract<ReturnType<typeof parseRetention>, { readonly ok: true }>['value']
-}
-
-interface StartProblem {
-  readonly problem: string
-  readonly fields: Readonly<Record<string, unknown>>
 }

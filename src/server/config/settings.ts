@@ -39,15 +39,13 @@ export class Settings {
     if (text.includes('\ufffd')) return 'not UTF-8'
     const value = parseValue(rowOf(name), text, this.#values.get(name))
     if (!value.ok) return value.error
-    this.#values.set(name, value.value)
-    this.#explicit.add(name)
+    this.putChecked(name, value.value)
     return undefined
   }
 
   /** Sets a flag to a typed value. */
   put<N extends FlagName>(name: N, value: FlagValue<N>): void {
-    this.#values.set(name, value)
-    this.#explicit.add(name)
+    this.putChecked(name, value)
   }
 
   /** Like `put`, for a value that was checked against the row's kind. */

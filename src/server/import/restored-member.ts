@@ -11,7 +11,7 @@ import { Membership, RowBuffer } from '../../core/apply/index.js'
 import type { Clock, LogProvider } from '../../env/index.js'
 import { type FirstStart, buildStore, createRestoredLog, initialMembers, pointAfter } from '../../member/index.js'
 import { computeClusterId } from '../../proto/index.js'
-import { BboltCorrupt, EtcdDatabase, createWal, encodeV2Store, fileSource, openSnapshot } from '../../storage/index.js'
+import { BboltCorrupt, EtcdDatabase, createWal, encodeV2Store, openSnapshot, withSource } from '../../storage/index.js'
 import { type EtcdDirectory, type ImportParts, logProgress } from './import-etcd.js'
 import { StoreRows } from './store-rows.js'
 
@@ -39,9 +39,8 @@ export async function restoreMember(
   const membership = new Membership(new RowBuffer(), learnersMax)
   for (const member of members) membership.add(member)
   await makeEmpty(directory, parts)
-  const file = await fs.open(path, 'read')
-  try {
-    const snapshot = await openSnapshot(await fileSource(path, file))
+  await withSource(fs, path, async (source) => {
+    const snapshot = await openSnapshot(source)
     if (snapshot.checksum !== 'good')
       throw new BboltCorrupt(path, 'the end', 'the SHA-256 there is not that of the file')
     const database = await EtcdDatabase.open(snapshot.database)
@@ -50,9 +49,7 @@ export async function restoreMember(
     const clusterId = computeClusterId(members.map(({ id }) => id))
     const { backend } = await buildStore(parts, 'store.next', rows, { clusterId, ...point })
     await backend.close()
-  } finally {
-    await file.close()
-  }
+  })
   await makeLog(start, directory, parts)
 }
 

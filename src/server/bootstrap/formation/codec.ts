@@ -1,6 +1,7 @@
 // JSON of the endpoints `/quorate/place` and `/quorate/cluster`, and of `member/place.json` and `member/cluster.json`.
 // Other releases read it, so the keys and their order are fixed, also where the types use other names.
 
+import { isObject, objectOf } from '../rebuild-record.js'
 import type { ProbeResponse, Bootstrap, AgreedMember, BootstrapPlan, FormationStage } from './decide.js'
 import type { TokenReport } from './tokens.js'
 
@@ -116,17 +117,5 @@ function listOf<T>(value: unknown, read: (item: unknown) => T | undefined): T[] 
   const items = value.map(read)
   return items.every((item) => item !== undefined) ? items : undefined
 }
-
-function objectOf(text: string): Readonly<Record<string, unknown>> | undefined {
-  try {
-    const value: unknown = JSON.parse(text)
-    return isObject(value) ? value : undefined
-  } catch {
-    return undefined
-  }
-}
-
-const isObject = (value: unknown): value is Readonly<Record<string, unknown>> =>
-  typeof value === 'object' && value !== null
 
 const isText = (value: unknown): value is string => typeof value === 'string'

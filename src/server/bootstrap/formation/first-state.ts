@@ -8,6 +8,7 @@ import { formatMs, errorText } from '../../../base/index.js'
 import { SERVER_VERSION, type ServerConfig } from '../../config/index.js'
 import { type BackendDirectories, type EventHistory, sleep } from '../../../env/index.js'
 import type { FirstStart } from '../../../member/index.js'
+import { withSource } from '../../../storage/index.js'
 import { restoreMember } from '../../import/index.js'
 import type { ServerEnvironment } from '../../environment.js'
 import { UNREAD } from './decide.js'
@@ -135,12 +136,10 @@ export class FirstState {
   }
 
   async #digest(): Promise<string> {
-    const file = await this.#env.fs.open(this.#path, 'read')
-    try {
-      return Buffer.from(await file.read((await file.sizeBytes()) - DIGEST_BYTES, DIGEST_BYTES)).toString('hex')
-    } finally {
-      await file.close()
-    }
+    const digest = await withSource(this.#env.fs, this.#path, (file) =>
+      file.read(file.sizeBytes - DIGEST_BYTES, DIGEST_BYTES),
+    )
+    return Buffer.from(digest).toString('hex')
   }
 
   async #contentOf(): Promise<string> {

@@ -89,8 +89,7 @@ export async function planReplacement(
 
 /** Reports whether the log still belongs to the old member. */
 export async function isOldLog({ oldId }: RebuildRecord, config: ServerConfig, fs: FileSystem): Promise<boolean> {
-  const hasDirectories = (await fs.exists(config.walDir)) && (await fs.exists(config.snapDir))
-  return hasDirectories && (await surveyLog(fs, config.walDir, config.snapDir)).identity?.memberId === oldId
+  return (await ownMembership(undefined, config, fs))?.id === oldId
 }
 
 export interface OwnMembership {
