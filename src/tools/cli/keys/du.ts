@@ -5,21 +5,13 @@ import { type Key, NO_LEASE, keyOf, prefixEndBytes } from '../../../base/index.j
 import { callFailure } from '../../../client/index.js'
 import { Usage, UsageReport } from '../../../core/mvcc/index.js'
 import { KeyValueView, errors, quoratepb } from '../../../proto/index.js'
-import type { FlagValues } from '../common/flags.js'
+import { type FlagValues, durationFlag, textFlag, uintFlag } from '../common/flags.js'
 import { wantsJson } from '../common/format.js'
 import { ProgressLine } from '../common/progress.js'
+import { badArguments } from '../common/run.js'
 import { bytesText } from '../common/status-text.js'
 import { PageReader } from './pages.js'
-import {
-  ESCAPED_FLAG,
-  NoInspection,
-  Session,
-  badArguments,
-  countWithin,
-  keyArgument,
-  keyCommand,
-  print,
-} from './session.js'
+import { ESCAPED_FLAG, NoInspection, Session, countWithin, keyArgument, keyCommand, print } from './session.js'
 import { countText, keyText, pluralText, tableText } from './text.js'
 
 const KEYS_SHOWN = 10
@@ -51,10 +43,10 @@ export const du = keyCommand('du', {
   summary: 'Shows the space that prefixes and keys take, and what a compaction would free',
   details: 'A quorate member answers from its key index. From etcd, all keys and values are read, at a slow pace.',
   flags: [
-    { name: 'depth', kind: 'uint', value: '2', help: 'levels of prefixes to show; a level ends with a slash' },
-    { name: 'limit', kind: 'uint', value: '30', help: 'number of prefixes to show' },
-    { name: 'snapshot', kind: 'string', value: '', help: 'snapshot file to read instead of a member' },
-    { name: 'command-timeout', kind: 'duration', value: '1m0s', help: 'timeout of each request' },
+    uintFlag('depth', '2', 'levels of prefixes to show; a level ends with a slash'),
+    uintFlag('limit', '30', 'number of prefixes to show'),
+    textFlag('snapshot', '', 'snapshot file to read instead of a member'),
+    durationFlag('command-timeout', '1m0s', 'timeout of each request'),
     ESCAPED_FLAG,
   ],
   run: async (flags, args) => {

@@ -6,12 +6,12 @@ import { EMPTY_BYTES, NO_LEASE, equalBytes, errorText, keyOf } from '../../../ba
 import { hexLease, type mvccpb, quoratepb } from '../../../proto/index.js'
 import { type AuditLine, matches, readLogs } from '../../../telemetry/audit/index.js'
 import { fileError } from '../common/file-error.js'
-import type { FlagValues } from '../common/flags.js'
+import { type FlagValues, textFlag, uintFlag } from '../common/flags.js'
 import { plainText, wantsJson } from '../common/format.js'
-import { CommandFailed } from '../common/run.js'
+import { CommandFailed, badArguments } from '../common/run.js'
 import { bytesText } from '../common/status-text.js'
 import { decodeKeyValue } from './etcdctl-output.js'
-import { ESCAPED_FLAG, Session, badArguments, countWithin, keyArgument, keyCommand, print } from './session.js'
+import { ESCAPED_FLAG, Session, countWithin, keyArgument, keyCommand, print } from './session.js'
 import { keyText, valueText } from './text.js'
 
 const AUDIT_VARIABLE = 'ETCD_QUORATE_AUDIT_OUTPUT'
@@ -29,9 +29,9 @@ export const history = keyCommand('history', {
   summary: 'Shows the revisions of a key since the last compaction, with their changes and who made them',
   details: `Authors come from audit logs: those of --audit, else the file that ${AUDIT_VARIABLE} names.`,
   flags: [
-    { name: 'limit', kind: 'uint', value: '20', help: 'number of revisions to show' },
-    { name: 'rev', kind: 'uint', value: '0', help: 'newest revision to show' },
-    { name: 'audit', kind: 'string', value: '', help: 'audit log of a member; may be repeated' },
+    uintFlag('limit', '20', 'number of revisions to show'),
+    uintFlag('rev', '0', 'newest revision to show'),
+    textFlag('audit', '', 'audit log of a member; may be repeated'),
     ESCAPED_FLAG,
   ],
   run: async (flags, args) => {

@@ -3,18 +3,17 @@
 import { buffer } from 'node:stream/consumers'
 import { EMPTY_BYTES, type LeaseId, prefixEndBytes, quote } from '../../../base/index.js'
 import { etcdserverpb } from '../../../proto/index.js'
-import type { Flag, FlagValues } from '../common/flags.js'
+import { type FlagValues, boolFlag, textFlag } from '../common/flags.js'
 import { wantsJson } from '../common/format.js'
-import { CommandFailed, Exit } from '../common/run.js'
+import { CommandFailed, Exit, badArguments } from '../common/run.js'
 import { goJson, linesOf, pairOf } from './etcdctl-output.js'
-import { Session, badArguments, flag, keyCommand, print } from './session.js'
+import { Session, keyCommand, print } from './session.js'
 
 const { KVService, SortOrder, SortTarget } = etcdserverpb
 const ZERO = Uint8Array.of(0)
 
-const text = (name: string, value: string, help: string): Flag => ({ name, kind: 'string', value, help })
-export const PREFIX_FLAG = flag('prefix', 'all keys with this prefix')
-const FROM_KEY_FLAG = flag('from-key', 'all keys from this one on, in byte order')
+export const PREFIX_FLAG = boolFlag('prefix', 'all keys with this prefix')
+const FROM_KEY_FLAG = boolFlag('from-key', 'all keys from this one on, in byte order')
 
 /** Reads the arguments `key [range_end]`. */
 export function rangeOf(
@@ -49,12 +48,12 @@ export const get = keyCommand('get', {
     FROM_KEY_FLAG,
     { name: 'rev', kind: 'int', value: '0', help: 'revision to read at' },
     { name: 'limit', kind: 'int', value: '0', help: 'largest number of results' },
-    text('order', '', 'order of the results: ASCEND or DESCEND'),
-    text('sort-by', '', 'field to sort by: CREATE, KEY, MODIFY, VALUE or VERSION'),
-    text('consistency', 'l', 'linearizable (l) or serializable (s)'),
-    flag('keys-only', 'get only the keys'),
-    flag('count-only', 'get only the number of keys'),
-    flag('print-value-only', 'print only the values'),
+    textFlag('order', '', 'order of the results: ASCEND or DESCEND'),
+    textFlag('sort-by', '', 'field to sort by: CREATE, KEY, MODIFY, VALUE or VERSION'),
+    textFlag('consistency', 'l', 'linearizable (l) or serializable (s)'),
+    boolFlag('keys-only', 'get only the keys'),
+    boolFlag('count-only', 'get only the number of keys'),
+    boolFlag('print-value-only', 'print only the values'),
   ],
   run: async (flags, args) => {
     const isJson = wantsJson(flags)
@@ -85,8 +84,8 @@ export const put = keyCommand('put', {
   summary: 'Puts a key into the store',
   details: 'Without a value, it reads one from standard input. A value that starts with - must follow --.',
   flags: [
-    text('lease', '0', 'ID of a lease to attach the key to, in hex'),
-    flag('prev-kv', 'print the previous value'),
+    textFlag('lease', '0', 'ID of a lease to attach the key to, in hex'),
+    boolFlag('prev-kv', 'print the previous value'),
   ],
   run: async (flags, args) => {
     const isJson = wantsJson(flags)
@@ -117,7 +116,7 @@ export const put = keyCommand('put', {
 export const del = keyCommand('del', {
   usage: '<key> [range_end] [flags]',
   summary: 'Deletes a key or a range of keys',
-  flags: [PREFIX_FLAG, FROM_KEY_FLAG, flag('prev-kv', 'print the deleted keys and values')],
+  flags: [PREFIX_FLAG, FROM_KEY_FLAG, boolFlag('prev-kv', 'print the deleted keys and values')],
   run: async (flags, args) => {
     const isJson = wantsJson(flags)
     const range = rangeOf('del', args, flags.isOn('prefix'), flags.isOn('from-key'))

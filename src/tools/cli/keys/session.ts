@@ -6,19 +6,16 @@ import { Client, type MethodOf, callFailure, isUnimplemented } from '../../../cl
 import { etcdserverpb, quoratepb } from '../../../proto/index.js'
 import type { Command } from '../command.js'
 import { CLUSTER_FLAGS, connectionOf } from '../common/connection.js'
-import type { Flag, FlagValues } from '../common/flags.js'
+import { type FlagValues, boolFlag } from '../common/flags.js'
 import { JSON_FLAG } from '../common/format.js'
 import { reasonOf } from '../common/members.js'
 import { type ChosenServers, chosenServers } from '../common/own-server.js'
-import { CommandFailed, Exit, type Subcommand, exitWith, runSubcommand } from '../common/run.js'
+import { CommandFailed, Exit, type Subcommand, badArguments, exitWith, runSubcommand } from '../common/run.js'
 
 const { KVService } = etcdserverpb
 const { InspectService } = quoratepb
 
-export const flag = (name: string, help: string): Flag => ({ name, kind: 'bool', value: 'false', help })
-export const ESCAPED_FLAG = flag('escaped', 'read %XX in the key or prefix as a byte')
-
-export const badArguments = (message: string): CommandFailed => new CommandFailed(message, Exit.badArguments)
+export const ESCAPED_FLAG = boolFlag('escaped', 'read %XX in the key or prefix as a byte')
 
 /** Makes a command that also has the connection flags. An own flag replaces one of those with its name. */
 export const keyCommand =

@@ -3,21 +3,12 @@
 import { setTimeout } from 'node:timers/promises'
 import { hexId } from '../../../base/index.js'
 import { etcdserverpb, quoratepb } from '../../../proto/index.js'
+import { boolFlag, durationFlag, textFlag, uintFlag } from '../common/flags.js'
 import { plainText, wantsJson } from '../common/format.js'
 import { reasonOf } from '../common/members.js'
 import type { ChosenServers } from '../common/own-server.js'
-import { CommandFailed, refuseArguments } from '../common/run.js'
-import {
-  NoInspection,
-  Session,
-  badArguments,
-  countWithin,
-  flag,
-  keyCommand,
-  print,
-  serversOf,
-  timeoutOf,
-} from './session.js'
+import { CommandFailed, badArguments, refuseArguments } from '../common/run.js'
+import { NoInspection, Session, countWithin, keyCommand, print, serversOf, timeoutOf } from './session.js'
 import { type MemberActivity, ORDERS, type Order, mergeActivity } from './top-merge.js'
 import { topText } from './top-text.js'
 
@@ -33,11 +24,11 @@ export const top = keyCommand('top', {
   summary: 'Shows the busiest clients, prefixes and keys, slow calls, watchers and memory of all members',
   details: 'Rates are those of the last ten seconds. With authentication it needs root.',
   flags: [
-    { name: 'sort', kind: 'string', value: 'calls', help: 'order of clients, prefixes and keys: calls, bytes or time' },
-    { name: 'depth', kind: 'uint', value: '2', help: 'levels of the prefixes; a level ends with a slash' },
-    { name: 'limit', kind: 'uint', value: '10', help: 'rows of each table' },
-    { name: 'interval', kind: 'duration', value: '2s', help: 'time between two updates' },
-    flag('once', 'print one update, and exit'),
+    textFlag('sort', 'calls', 'order of clients, prefixes and keys: calls, bytes or time'),
+    uintFlag('depth', '2', 'levels of the prefixes; a level ends with a slash'),
+    uintFlag('limit', '10', 'rows of each table'),
+    durationFlag('interval', '2s', 'time between two updates'),
+    boolFlag('once', 'print one update, and exit'),
   ],
   run: async (flags, args) => {
     refuseArguments('top', args)

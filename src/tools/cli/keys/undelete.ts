@@ -5,11 +5,11 @@ import { type LeaseId, NO_LEASE, quote } from '../../../base/index.js'
 import { callFailure } from '../../../client/index.js'
 import { errors, etcdserverpb as pb, type mvccpb } from '../../../proto/index.js'
 import { KEYS_FLAG } from '../common/encryption-keys.js'
-import type { FlagValues } from '../common/flags.js'
+import { type FlagValues, boolFlag, textFlag, uintFlag } from '../common/flags.js'
 import { wantsJson } from '../common/format.js'
-import { CommandFailed } from '../common/run.js'
+import { CommandFailed, badArguments } from '../common/run.js'
 import { bytesText } from '../common/status-text.js'
-import { ESCAPED_FLAG, NoInspection, Session, badArguments, flag, keyArgument, keyCommand, print } from './session.js'
+import { ESCAPED_FLAG, NoInspection, Session, keyArgument, keyCommand, print } from './session.js'
 import { keyText, pluralText } from './text.js'
 import {
   type FormerKey,
@@ -48,14 +48,14 @@ export const undelete = keyCommand('undelete', {
     'By default, deleted keys get their last value. With --to-revision or --to-time, the keys that existed then get\n' +
     'the value that they had.',
   flags: [
-    flag('prefix', 'all keys with this prefix'),
-    flag('apply', 'write the keys'),
-    flag('without-lease', 'also restore keys whose lease has ended, without a lease'),
-    { name: 'deleted-at', kind: 'string', value: '', help: 'only keys deleted at this revision, or within FIRST-LAST' },
-    { name: 'to-revision', kind: 'uint', value: '0', help: 'restore the keys that existed at this revision' },
-    { name: 'to-time', kind: 'string', value: '', help: 'restore the keys that existed at this time; needs --from' },
-    { name: 'from', kind: 'string', value: '', help: 'directory of an archive, or s3://bucket/prefix' },
-    { name: 'span', kind: 'string', value: '', help: 'use only this span of "backup list"' },
+    boolFlag('prefix', 'all keys with this prefix'),
+    boolFlag('apply', 'write the keys'),
+    boolFlag('without-lease', 'also restore keys whose lease has ended, without a lease'),
+    textFlag('deleted-at', '', 'only keys deleted at this revision, or within FIRST-LAST'),
+    uintFlag('to-revision', '0', 'restore the keys that existed at this revision'),
+    textFlag('to-time', '', 'restore the keys that existed at this time; needs --from'),
+    textFlag('from', '', 'directory of an archive, or s3://bucket/prefix'),
+    textFlag('span', '', 'use only this span of "backup list"'),
     KEYS_FLAG,
     ESCAPED_FLAG,
   ],

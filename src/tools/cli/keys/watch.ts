@@ -4,12 +4,13 @@ import { callFailure } from '../../../client/index.js'
 import { Code, sleep } from '../../../env/index.js'
 import { systemClock } from '../../../host/index.js'
 import { etcdserverpb, modRevisionOf, mvccpb } from '../../../proto/index.js'
+import { boolFlag } from '../common/flags.js'
 import { plainText, wantsJson } from '../common/format.js'
 import { reasonOf } from '../common/members.js'
 import { CommandFailed, Exit } from '../common/run.js'
 import { goJson, linesOf, pairOf } from './etcdctl-output.js'
 import { PREFIX_FLAG, rangeOf } from './kv.js'
-import { Session, flag, keyCommand, print, serversOf } from './session.js'
+import { Session, keyCommand, print, serversOf } from './session.js'
 
 const { WatchService } = etcdserverpb
 const RETRY_MS = 500
@@ -22,7 +23,7 @@ export const watch = keyCommand('watch', {
   flags: [
     PREFIX_FLAG,
     { name: 'rev', kind: 'int', value: '0', help: 'revision to start at' },
-    flag('prev-kv', 'print the previous value before each change'),
+    boolFlag('prev-kv', 'print the previous value before each change'),
   ],
   run: async (flags, args) => {
     const isJson = wantsJson(flags)
