@@ -4,7 +4,7 @@ import { type RecoveryTarget, isoTime } from '../../../backup/archive/index.js'
 import { parsePointInTime } from '../../../base/index.js'
 import { systemClock } from '../../../host/index.js'
 import type { FlagValues } from '../common/flags.js'
-import { CommandFailed, badArguments } from '../common/run.js'
+import { badArguments } from '../common/run.js'
 
 /** @throws CommandFailed */
 export const targetOf = (flags: FlagValues): RecoveryTarget => {
