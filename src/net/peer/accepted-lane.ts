@@ -2,11 +2,11 @@
 
 import type { Socket } from 'node:net'
 import { type MemberId, NO_MEMBER, hexId } from '../../base/index.js'
-import { type CancelCause, Code, type StreamCall, type StreamHandler } from '../../env/index.js'
+import { Code, type StreamCall, type StreamHandler } from '../../env/index.js'
 import { quoratepeer } from '../../proto/index.js'
 import type { AcceptedStream, AdmittedStreams } from './admission.js'
 import type { PeerContext } from './context.js'
-import { ReceivedBatch, type ReceivedFrame, creditOf } from './frames.js'
+import { ReceivedBatch, type ReceivedFrame, creditOf, messageOf } from './frames.js'
 import { PeerCode, ackOf, codeText } from './handshake.js'
 import type { BatchSource, Inbox } from './inbox.js'
 import { PEER_LIMITS } from './limits.js'
@@ -63,11 +63,7 @@ export class AcceptedLane implements StreamHandler<ReceivedFrame>, BatchSource, 
 
   goAway(code: PeerCode): void {
     this.#leave(() => {
-      const reply = new quoratepeer.LaneReply()
-      reply.goAway = new quoratepeer.GoAway()
-      reply.goAway.code = code
-      reply.goAway.message = codeText(code)
-      this.#call.send(reply)
+      this.#reply({ goAway: messageOf(quoratepeer.GoAway, { code, message: codeText(code) }) })
       this.#call.end()
     })
   }
@@ -91,7 +87,7 @@ export class AcceptedLane implements StreamHandler<ReceivedFrame>, BatchSource, 
     this.#leave(() => this.#call.end())
   }
 
-  onCancel(_cause: CancelCause): void {
+  onCancel(): void {
     this.#leave(() => undefined)
   }
 
@@ -106,12 +102,9 @@ export class AcceptedLane implements StreamHandler<ReceivedFrame>, BatchSource, 
     this.#heldBytes -= credit
     this.#owedBytes += credit
     if (this.#owedBytes < this.#creditBytes / 4 || this.#isOver) return
-    const reply = new quoratepeer.LaneReply()
-    reply.credit = new quoratepeer.Credit()
-    reply.credit.consumedSeq = batch.seq
-    reply.credit.addBytes = this.#owedBytes
+    const addBytes = this.#owedBytes
     this.#owedBytes = 0
-    this.#call.send(reply)
+    this.#reply({ credit: messageOf(quoratepeer.Credit, { consumedSeq: batch.seq, addBytes }) })
   }
 
   onBadBatch(reason: string): void {
@@ -134,19 +127,16 @@ export class AcceptedLane implements StreamHandler<ReceivedFrame>, BatchSource, 
       const tunnels = new Tunnels()
       this.control = { hello, tunnels, connect: () => this.#requestCallback(tunnels) }
     }
-    const reply = new quoratepeer.LaneReply()
-    reply.ack = ackOf(this.#context.options, code, code === PeerCode.ACCEPTED ? this.#creditBytes : 0)
-    reply.ack.incarnationId = this.#context.incarnationId
-    this.#call.send(reply)
+    const ack = ackOf(this.#context.options, code, code === PeerCode.ACCEPTED ? this.#creditBytes : 0)
+    ack.incarnationId = this.#context.incarnationId
+    this.#reply({ ack })
     if (code !== PeerCode.ACCEPTED) this.#leave(() => this.#call.end())
   }
 
   #requestCallback(tunnels: Tunnels): Socket {
     const tunnel = tunnels.add()
     if (tunnel === undefined) throw new Error('too many callbacks')
-    const reply = new quoratepeer.LaneReply()
-    reply.callback = true
-    this.#call.send(reply)
+    this.#reply({ callback: true })
     return tunnel.socket
   }
 
@@ -167,12 +157,13 @@ export class AcceptedLane implements StreamHandler<ReceivedFrame>, BatchSource, 
     if (onTraced !== undefined) for (const request of requests) onTraced(request)
   }
 
-  #onPing(ping: quoratepeer.Ping): void {
-    const reply = new quoratepeer.LaneReply()
-    reply.pong = new quoratepeer.Pong()
-    reply.pong.nonce = ping.nonce
-    reply.pong.unixMs = Math.max(0, Math.round(this.#context.options.clock.wallMs()))
-    this.#call.send(reply)
+  #onPing({ nonce }: quoratepeer.Ping): void {
+    const unixMs = Math.max(0, Math.round(this.#context.options.clock.wallMs()))
+    this.#reply({ pong: messageOf(quoratepeer.Pong, { nonce, unixMs }) })
+  }
+
+  #reply(fields: Partial<quoratepeer.LaneReply>): void {
+    this.#call.send(messageOf(quoratepeer.LaneReply, fields))
   }
 
   #refuse(reason: string): void {

@@ -4,7 +4,7 @@ import type { LogFields } from '../../env/index.js'
 import type { PeerContext } from './context.js'
 
 /** Interval after which the same complaint is logged again. */
-const AGAIN_MS = 30_000
+export const COMPLAIN_AGAIN_MS = 30_000
 const COMPLAINTS_MAX = 256
 
 export class Complaints {
@@ -19,7 +19,7 @@ export class Complaints {
   warn(key: string, message: string, fields: LogFields): void {
     const nowMs = this.#context.nowMs()
     const lastMs = this.#saidMs.get(key)
-    if (lastMs !== undefined && nowMs - lastMs < AGAIN_MS) return
+    if (lastMs !== undefined && nowMs - lastMs < COMPLAIN_AGAIN_MS) return
     if (this.#saidMs.size >= COMPLAINTS_MAX) this.#saidMs.clear()
     this.#saidMs.set(key, nowMs)
     this.#context.options.logger.warn(message, fields)

@@ -2,14 +2,15 @@
 
 import { setMaxListeners } from 'node:events'
 import type { Socket } from 'node:net'
-import type { MemberId } from '../../base/index.js'
-import type { quoratepeer } from '../../proto/index.js'
+import { type MemberId, hexId } from '../../base/index.js'
+import type { quoratepeer, raftpb } from '../../proto/index.js'
 import type { PreparedField } from '../hpack/index.js'
 import { Turns } from '../http2/index.js'
 import { DialedChannel } from './dialed-channel.js'
 import { BatchWriter } from './frames.js'
 import { helloOf } from './handshake.js'
 import { PEER_LIMITS, peerFrameBytes } from './limits.js'
+import { messageName } from './messages.js'
 import type { KnownEntries, PeerNetworkOptions, TunnelServer } from './options.js'
 import { PeerMetrics } from './peer-metrics.js'
 import type { AcceptedControl } from './tunnel.js'
@@ -94,6 +95,15 @@ export class PeerContext {
   /** Tells whether a member that applies only these kinds of entries may receive the log. */
   isEnough(known: KnownEntries): boolean {
     return this.options.isEnough?.(known) ?? true
+  }
+
+  logBufferFull({ type }: raftpb.Message, to: MemberId, isActive: boolean): void {
+    this.options.logger.warn('dropped internal Raft message since sending buffer is full', {
+      'message-type': messageName(type),
+      'local-member-id': hexId(this.options.memberId),
+      'remote-peer-id': hexId(to),
+      'remote-peer-active': isActive,
+    })
   }
 
   nowMs(): number {

@@ -182,22 +182,16 @@ export const receivedFrameCodec: Codec<ReceivedFrame> = {
   encode: (frame) => (frame instanceof ReceivedBatch ? frame.frame : quoratepeer.LaneFrameCodec.encode(frame)),
 }
 
-export const helloFrame = (hello: quoratepeer.Hello): Uint8Array => {
-  const frame = new quoratepeer.LaneFrame()
-  frame.hello = hello
-  return quoratepeer.LaneFrameCodec.encode(frame)
-}
+/** Creates a message with `fields`; the others keep their defaults. */
+export const messageOf = <T extends object>(Message: new () => T, fields: NoInfer<Partial<T>>): T =>
+  Object.assign(new Message(), fields)
 
-export const tracesFrame = (requests: quoratepeer.TracedRequest[]): Uint8Array => {
-  const frame = new quoratepeer.LaneFrame()
-  frame.traces = new quoratepeer.Traces()
-  frame.traces.requests = requests
-  return quoratepeer.LaneFrameCodec.encode(frame)
-}
+const laneFrame = (fields: Partial<quoratepeer.LaneFrame>): Uint8Array =>
+  quoratepeer.LaneFrameCodec.encode(messageOf(quoratepeer.LaneFrame, fields))
 
-export const pingFrame = (nonce: bigint): Uint8Array => {
-  const frame = new quoratepeer.LaneFrame()
-  frame.ping = new quoratepeer.Ping()
-  frame.ping.nonce = nonce
-  return quoratepeer.LaneFrameCodec.encode(frame)
-}
+export const helloFrame = (hello: quoratepeer.Hello): Uint8Array => laneFrame({ hello })
+
+export const tracesFrame = (requests: quoratepeer.TracedRequest[]): Uint8Array =>
+  laneFrame({ traces: messageOf(quoratepeer.Traces, { requests }) })
+
+export const pingFrame = (nonce: bigint): Uint8Array => laneFrame({ ping: messageOf(quoratepeer.Ping, { nonce }) })

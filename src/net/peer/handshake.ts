@@ -113,6 +113,7 @@ export const areUrls = (urls: readonly string[]): boolean =>
 export function refusalLog(code: PeerCode, options: PeerNetworkOptions, hello: quoratepeer.Hello): [string, LogFields] {
   const local = hexId(options.memberId)
   const from = hexId(hello.fromId)
+  const handler = { 'local-member-id': local, 'remote-peer-id-stream-handler': local }
   switch (code) {
     case PeerCode.INCOMPATIBLE_VERSION:
       return [
@@ -139,16 +140,12 @@ export function refusalLog(code: PeerCode, options: PeerNetworkOptions, hello: q
         },
       ]
     case PeerCode.MEMBER_REMOVED:
-      return [
-        'rejected stream from remote peer because it was removed',
-        { 'local-member-id': local, 'remote-peer-id-stream-handler': local, 'remote-peer-id-from': from },
-      ]
+      return ['rejected stream from remote peer because it was removed', { ...handler, 'remote-peer-id-from': from }]
     case PeerCode.TO_MISMATCH:
       return [
         'ignored streaming request; ID mismatch',
         {
-          'local-member-id': local,
-          'remote-peer-id-stream-handler': local,
+          ...handler,
           'remote-peer-id-header': hexId(hello.toId),
           'remote-peer-id-from': from,
           'cluster-id': hexId(options.clusterId),
@@ -157,12 +154,7 @@ export function refusalLog(code: PeerCode, options: PeerNetworkOptions, hello: q
     case PeerCode.UNKNOWN_MEMBER:
       return [
         'failed to find remote peer in cluster',
-        {
-          'local-member-id': local,
-          'remote-peer-id-stream-handler': local,
-          'remote-peer-id-from': from,
-          'cluster-id': hexId(options.clusterId),
-        },
+        { ...handler, 'remote-peer-id-from': from, 'cluster-id': hexId(options.clusterId) },
       ]
     case PeerCode.DUPLICATE_INCARNATION:
       return [

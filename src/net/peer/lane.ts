@@ -14,14 +14,15 @@ import { type MemberId, hexId, errorText } from '../../base/index.js'
 import type { Timer } from '../../env/index.js'
 import { quoratepeer, type raftpb } from '../../proto/index.js'
 import { DialedCallback } from './callback.js'
-import type { PeerContext, Route } from './context.js'
+import { COMPLAIN_AGAIN_MS } from './complaints.js'
+import type { NetworkHooks, PeerContext, Route } from './context.js'
 import { type CallListener, DialedCall } from './dialed-call.js'
 import type { DialedChannel } from './dialed-channel.js'
 import { creditOf, helloFrame, pingFrame, tracesFrame } from './frames.js'
 import { PeerCode, codeText } from './handshake.js'
 import { LaneQueue } from './lane-queue.js'
 import { PEER_LIMITS } from './limits.js'
-import { isProposal, isUrgent, messageName } from './messages.js'
+import { isProposal, isUrgent } from './messages.js'
 import type { KnownEntries } from './options.js'
 import type { PeerInstruments } from './peer-metrics.js'
 import { Tunnels } from './tunnel.js'
@@ -37,16 +38,11 @@ export interface LaneOwner {
   onFailed(lane: Lane, route: Route, reason: string, hasResponded: boolean): void
   /** Called when an open lane broke. */
   onBroken(lane: Lane, reason: string): void
-  /** Called when a message was dropped; once per break. */
-  onDropped(): void
   /**
    * Queries the release of a member whose handshake does not include it.
    * @throws PeerUnavailable
    */
   queryRelease(): Promise<KnownEntries>
-  /** Called when the lane was not opened, or was closed, because the other member's release is too old. */
-  onTooOld(): void
-  onRemoved(): void
   onRoundTrip(seconds: number, driftMs: number): void
 }
 
@@ -80,11 +76,9 @@ export const APPEND_LANE: LaneKind = {
 
 type State = 'stopped' | 'waiting' | 'dialing' | 'open'
 
-/** Interval after which the same complaint is logged again. */
-const COMPLAIN_AGAIN_MS = 30_000
-
 export class Lane implements CallListener<quoratepeer.LaneReply> {
   readonly #context: PeerContext
+  readonly #hooks: NetworkHooks
   readonly #owner: LaneOwner
   readonly #kind: LaneKind
   readonly #instruments: PeerInstruments
@@ -121,8 +115,9 @@ export class Lane implements CallListener<quoratepeer.LaneReply> {
   /** The call whose other end is being asked for its release. */
   #queried: DialedCall<quoratepeer.LaneReply> | undefined
 
-  constructor(context: PeerContext, owner: LaneOwner, kind: LaneKind) {
+  constructor(context: PeerContext, hooks: NetworkHooks, owner: LaneOwner, kind: LaneKind) {
     this.#context = context
+    this.#hooks = hooks
     this.#owner = owner
     this.#kind = kind
     this.#instruments = context.metrics.of(owner.id)
@@ -184,12 +179,7 @@ export class Lane implements CallListener<quoratepeer.LaneReply> {
     if (this.#state === 'open' || this.#state === 'dialing' || isKept) {
       const isFirst = this.#kind.hasUrgent && this.#creditBytes <= 0 && isUrgent(message.type)
       if ((isFirst ? this.#urgent : this.#queue).push(message)) return
-      this.#context.options.logger.warn('dropped internal Raft message since sending buffer is full', {
-        'message-type': messageName(message.type),
-        'local-member-id': hexId(this.#context.options.memberId),
-        'remote-peer-id': hexId(this.#owner.id),
-        'remote-peer-active': this.#state === 'open',
-      })
+      this.#context.logBufferFull(message, this.#owner.id, this.#state === 'open')
     }
     this.#drop(1)
   }
@@ -343,7 +333,7 @@ export class Lane implements CallListener<quoratepeer.LaneReply> {
       },
     )
     this.#fail(codeText(PeerCode.INCOMPATIBLE_VERSION), PEER_LIMITS.refusedRedialMs)
-    this.#owner.onTooOld()
+    this.#hooks.onTooOld(this.#owner.id)
   }
 
   #open(known: KnownEntries, creditBytes: number): void {
@@ -390,7 +380,7 @@ export class Lane implements CallListener<quoratepeer.LaneReply> {
     }
     if (code === PeerCode.MEMBER_REMOVED) {
       this.#fail(text, PEER_LIMITS.refusedRedialMs)
-      this.#owner.onRemoved()
+      this.#hooks.onRemoved()
     } else this.#fail(text, delayMs)
   }
 
@@ -463,11 +453,12 @@ export class Lane implements CallListener<quoratepeer.LaneReply> {
     call.write(frame)
   }
 
+  /** Counts dropped messages, and reports them once per break. */
   #drop(count: number): void {
     if (count > 0) this.#instruments.sentFailures.inc(count)
     if (this.#isReported) return
     this.#isReported = true
-    this.#owner.onDropped()
+    this.#hooks.onUnreachable(this.#owner.id)
   }
 
   // ---- keepalive

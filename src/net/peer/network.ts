@@ -48,7 +48,7 @@ export class GrpcPeerNetwork implements RaftNetwork, LinkSurvey, NetworkHooks, L
   #removed: ReadonlySet<MemberId> = new Set()
   #receiver: PeerReceiver<raftpb.Message> | undefined
   readonly #turns: LinkTurns
-  readonly #snapshots = new IncomingSnapshots()
+  readonly #snapshots: IncomingSnapshots
   readonly #senders = new Map<MemberId, { readonly sender: SnapshotSender; readonly task: Promise<boolean> }>()
   #isClosed = false
   #closing: Promise<void> | undefined
@@ -58,6 +58,7 @@ export class GrpcPeerNetwork implements RaftNetwork, LinkSurvey, NetworkHooks, L
     const { options } = context
     this.#context = context
     this.#turns = new LinkTurns(context, this)
+    this.#snapshots = new IncomingSnapshots(context)
     this.#inbox = new Inbox(options.memberId, options.clock)
     this.#admitted = new AdmittedStreams(this.#context, this)
     this.services = [this.#raftService()]

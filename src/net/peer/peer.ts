@@ -44,8 +44,8 @@ export class Peer implements LaneOwner, RoutesOwner {
     this.#urls = urls
     this.#routes = new Routes(this, urls)
     this.isStranger = isStranger
-    this.#control = new Lane(context, this, CONTROL_LANE)
-    this.#append = new Lane(context, this, APPEND_LANE)
+    this.#control = new Lane(context, hooks, this, CONTROL_LANE)
+    this.#append = new Lane(context, hooks, this, APPEND_LANE)
     this.queries = new QueryLane(context, id, () => this.routes)
     this.#health = new LinkHealth(context, id)
     this.#probedMs = context.nowMs()
@@ -225,23 +225,11 @@ export class Peer implements LaneOwner, RoutesOwner {
     if (lane === this.#control) this.#health.deactivate(reason)
   }
 
-  onDropped(): void {
-    this.#hooks.onUnreachable(this.id)
-  }
-
   /** @throws PeerUnavailable */
   queryRelease(): Promise<KnownEntries> {
     const { name, methods } = quoratepeer.QueryService
     const { dialTimeoutMs } = this.#context.options
     return this.queries.query(name, methods.version, new quoratepeer.VersionRequest(), dialTimeoutMs)
-  }
-
-  onTooOld(): void {
-    this.#hooks.onTooOld(this.id)
-  }
-
-  onRemoved(): void {
-    this.#hooks.onRemoved()
   }
 
   onRoundTrip(seconds: number, driftMs: number): void {

@@ -5,8 +5,8 @@ import { createHash } from 'node:crypto'
 import { crc32c } from '@node-rs/crc32'
 import { type MemberId, NO_MEMBER, RingQueue, equalBytes, hexId, errorText } from '../../base/index.js'
 import {
-  type CancelCause,
   Code,
+  type LogFields,
   type PeerReceiver,
   type SnapshotReceipt,
   type StreamCall,
@@ -15,17 +15,71 @@ import {
 import { MalformedMessage, quoratepeer, raftpb } from '../../proto/index.js'
 import type { AcceptedStream, AdmittedStreams } from './admission.js'
 import type { PeerContext } from './context.js'
+import { messageOf } from './frames.js'
 import { Lane, PeerCode, ackOf, codeText } from './handshake.js'
 import { PEER_LIMITS } from './limits.js'
 
 const { SnapshotCode, SnapshotReply } = quoratepeer
 
+/** The part of a transfer that depends on the protocol. */
+interface Transfer {
+  /** Writes all data to the receipt, and returns its size. */
+  copy(receipt: SnapshotReceipt): Promise<number>
+  /** Logs the success. */
+  onSaved(sizeBytes: number, fields: LogFields): void
+}
+
 /** State shared by all incoming snapshots of a server. */
 export class IncomingSnapshots {
+  readonly #context: PeerContext
   readonly #tasks = new Set<Promise<void>>()
   /** Receiver of the snapshots; undefined while the network is not open. */
   receiver: PeerReceiver<raftpb.Message> | undefined
-  active = 0
+  #active = 0
+
+  constructor(context: PeerContext) {
+    this.#context = context
+  }
+
+  /**
+   * Saves the snapshot of `message`, with log lines and metrics, and returns its size.
+   * @throws TransferFailed, or the error of `transfer` or of the receipt
+   */
+  async save(message: raftpb.Message, transfer: Transfer): Promise<number> {
+    const { logger, memberId } = this.#context.options
+    const instruments = this.#context.metrics.of(message.from)
+    const startMs = this.#context.nowMs()
+    const fields = {
+      'local-member-id': hexId(memberId),
+      'remote-snapshot-sender-id': hexId(message.from),
+      'incoming-snapshot-index': message.snapshot?.metadata?.index ?? 0,
+    }
+    instruments.snapshotsReceiving.set(1)
+    this.#active++
+    try {
+      if (this.#active > PEER_LIMITS.snapshots)
+        throw new TransferFailed(SnapshotCode.SNAPSHOT_BUSY, 'too many snapshots')
+      const receipt = await this.receiver?.beginSnapshot(message)
+      if (receipt === undefined) throw new TransferFailed(SnapshotCode.SNAPSHOT_REFUSED, 'the snapshot is not wanted')
+      logger.info('receiving database snapshot', fields)
+      const sizeBytes = await transfer.copy(receipt).catch(async (error: unknown) => {
+        await receipt.abort()
+        throw error
+      })
+      await receipt.finish()
+      transfer.onSaved(sizeBytes, fields)
+      instruments.snapshotReceived.inc()
+      instruments.snapshotReceiveSeconds.observe((this.#context.nowMs() - startMs) / 1000)
+      return sizeBytes
+    } catch (error) {
+      logger.warn('failed to save incoming database snapshot', { ...fields, error: errorText(error) })
+      instruments.snapshotReceiveFailures.inc()
+      throw error
+    } finally {
+      this.#active--
+      instruments.snapshotsReceiving.set(0)
+    }
+  }
 
   /** Makes `close` wait for `task`. */
   track(task: Promise<void>): void {
@@ -118,7 +172,7 @@ export class AcceptedSnapshot implements StreamHandler<quoratepeer.SnapshotFrame
     this.#stop(SnapshotCode.SNAPSHOT_CANCELLED, 'ended by the sender')
   }
 
-  onCancel(_cause: CancelCause): void {
+  onCancel(): void {
     this.#leave()
     this.#fail(SnapshotCode.SNAPSHOT_CANCELLED, 'the stream broke')
   }
@@ -134,9 +188,7 @@ export class AcceptedSnapshot implements StreamHandler<quoratepeer.SnapshotFrame
     this.incarnationId = hello.incarnationId
     const code = this.#admission.admit(this, hello)
     this.#isAdmitted = code === PeerCode.ACCEPTED
-    const reply = new SnapshotReply()
-    reply.ack = ackOf(this.#context.options, code, 0)
-    this.#call.send(reply)
+    this.#call.send(messageOf(SnapshotReply, { ack: ackOf(this.#context.options, code, 0) }))
     if (!this.#isAdmitted) this.#end()
   }
 
@@ -161,61 +213,30 @@ export class AcceptedSnapshot implements StreamHandler<quoratepeer.SnapshotFrame
 
   /** Receives the snapshot. Never rejects. */
   async #receive(message: raftpb.Message, transferId: bigint): Promise<void> {
-    const { logger, memberId } = this.#context.options
-    const instruments = this.#context.metrics.of(this.from)
-    const startMs = this.#context.nowMs()
-    const fields = {
-      'local-member-id': hexId(memberId),
-      'remote-snapshot-sender-id': hexId(this.from),
-      'incoming-snapshot-index': message.snapshot?.metadata?.index ?? 0,
-    }
-    const snapshots = this.#snapshots
-    instruments.snapshotsReceiving.set(1)
-    snapshots.active++
+    const { logger } = this.#context.options
     try {
-      if (snapshots.active > PEER_LIMITS.snapshots)
-        throw new TransferFailed(SnapshotCode.SNAPSHOT_BUSY, 'too many snapshots')
-      const receipt = await snapshots.receiver?.beginSnapshot(message)
-      if (receipt === undefined) throw new TransferFailed(SnapshotCode.SNAPSHOT_REFUSED, 'the snapshot is not wanted')
-      logger.info('receiving database snapshot', fields)
-      const sizeBytes = await this.#write(receipt, transferId)
-      logger.info('successfully received and saved database snapshot', { ...fields, 'snapshot-size-bytes': sizeBytes })
-      instruments.snapshotReceived.inc()
-      instruments.snapshotReceiveSeconds.observe((this.#context.nowMs() - startMs) / 1000)
+      const sizeBytes = await this.#snapshots.save(message, {
+        copy: async (receipt) => {
+          const sizeBytes = await this.#copy(receipt, transferId)
+          if (this.#problem !== undefined) throw this.#problem
+          return sizeBytes
+        },
+        onSaved: (sizeBytes, fields) =>
+          logger.info('successfully received and saved database snapshot', {
+            ...fields,
+            'snapshot-size-bytes': sizeBytes,
+          }),
+      })
       this.#finish(SnapshotCode.SNAPSHOT_OK, '', sizeBytes)
     } catch (error) {
-      const text = errorText(error)
-      logger.warn('failed to save incoming database snapshot', { ...fields, error: text })
-      instruments.snapshotReceiveFailures.inc()
-      this.#finish(error instanceof TransferFailed ? error.code : SnapshotCode.SNAPSHOT_IO_ERROR, text, 0)
-    } finally {
-      snapshots.active--
-      instruments.snapshotsReceiving.set(0)
+      this.#finish(error instanceof TransferFailed ? error.code : SnapshotCode.SNAPSHOT_IO_ERROR, errorText(error), 0)
     }
-  }
-
-  /** Writes everything from the first chunk to the finished receipt, and returns the size. */
-  async #write(receipt: SnapshotReceipt, transferId: bigint): Promise<number> {
-    let sizeBytes: number
-    try {
-      sizeBytes = await this.#copy(receipt, transferId)
-      if (this.#problem !== undefined) throw this.#problem
-    } catch (error) {
-      await receipt.abort()
-      throw error
-    }
-    await receipt.finish()
-    return sizeBytes
   }
 
   /** Writes and verifies all chunks. */
   async #copy(receipt: SnapshotReceipt, transferId: bigint): Promise<number> {
-    const reply = new SnapshotReply()
-    reply.accept = new quoratepeer.SnapshotAccept()
-    reply.accept.transferId = transferId
-    reply.accept.windowBytes = PEER_LIMITS.snapshotWindowBytes
-    reply.accept.maxChunkBytes = PEER_LIMITS.snapshotChunkBytes
-    if (!this.#isOver) this.#call.send(reply)
+    const { snapshotWindowBytes: windowBytes, snapshotChunkBytes: maxChunkBytes } = PEER_LIMITS
+    this.#reply({ accept: messageOf(quoratepeer.SnapshotAccept, { transferId, windowBytes, maxChunkBytes }) })
     const hash = createHash('sha256')
     let takenBytes = 0
     let toldBytes = 0
@@ -232,11 +253,9 @@ export class AcceptedSnapshot implements StreamHandler<quoratepeer.SnapshotFrame
       takenBytes += data.length
       this.#queuedBytes -= costOf(step)
       this.#progressMs = this.#context.nowMs()
-      if (takenBytes - toldBytes < PEER_LIMITS.snapshotProgressBytes || this.#isOver) continue
-      const progress = new SnapshotReply()
-      progress.progress = new quoratepeer.SnapshotProgress()
-      progress.progress.offset = toldBytes = takenBytes
-      this.#call.send(progress)
+      if (takenBytes - toldBytes < PEER_LIMITS.snapshotProgressBytes) continue
+      toldBytes = takenBytes
+      this.#reply({ progress: messageOf(quoratepeer.SnapshotProgress, { offset: takenBytes }) })
     }
   }
 
@@ -253,13 +272,7 @@ export class AcceptedSnapshot implements StreamHandler<quoratepeer.SnapshotFrame
 
   #enqueue(step: Step): void {
     this.#queue.push(step)
-    this.#wakeUp()
-  }
-
-  #wakeUp(): void {
-    const wake = this.#wake
-    this.#wake = undefined
-    wake?.()
+    this.#wake?.()
   }
 
   #refuse(reason: string): void {
@@ -277,18 +290,16 @@ export class AcceptedSnapshot implements StreamHandler<quoratepeer.SnapshotFrame
   #fail(code: quoratepeer.SnapshotCode, reason: string): void {
     this.#problem ??= new TransferFailed(code, reason)
     this.#queue.clear()
-    this.#wakeUp()
+    this.#wake?.()
   }
 
   #finish(code: quoratepeer.SnapshotCode, text: string, receivedBytes: number): void {
-    if (this.#isOver) return
-    const reply = new SnapshotReply()
-    reply.result = new quoratepeer.SnapshotResult()
-    reply.result.code = code
-    reply.result.message = text
-    reply.result.receivedBytes = receivedBytes
-    this.#call.send(reply)
+    this.#reply({ result: messageOf(quoratepeer.SnapshotResult, { code, message: text, receivedBytes }) })
     this.#end()
+  }
+
+  #reply(fields: Partial<quoratepeer.SnapshotReply>): void {
+    if (!this.#isOver) this.#call.send(messageOf(SnapshotReply, fields))
   }
 
   #end(): void {

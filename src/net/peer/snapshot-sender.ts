@@ -13,6 +13,7 @@ import { Writer, quoratepeer, raftpb } from '../../proto/index.js'
 import type { PeerContext, Route } from './context.js'
 import { type CallListener, DialedCall } from './dialed-call.js'
 import type { DialedChannel } from './dialed-channel.js'
+import { messageOf } from './frames.js'
 import { Lane, PeerCode, codeText } from './handshake.js'
 import { PEER_LIMITS } from './limits.js'
 
@@ -21,6 +22,9 @@ const PATH = `/${RaftService.name}/${RaftService.methods.installSnapshot.name}`
 const CHECK_MS = 500
 /** More than the overhead of a frame besides the data of its chunk. */
 const FRAME_HEAD_BYTES = 64
+
+const frameOf = (fields: Partial<quoratepeer.SnapshotFrame>): Uint8Array =>
+  quoratepeer.SnapshotFrameCodec.encode(messageOf(quoratepeer.SnapshotFrame, fields))
 
 export class SnapshotSender implements CallListener<quoratepeer.SnapshotReply> {
   readonly #context: PeerContext
@@ -93,7 +97,7 @@ export class SnapshotSender implements CallListener<quoratepeer.SnapshotReply> {
   /** Aborts the transfer. */
   end(reason: string): void {
     this.#problem ??= reason
-    this.#changed()
+    this.#wake?.()
   }
 
   async #transfer(message: raftpb.Message, source: ChunkSource): Promise<boolean> {
@@ -101,15 +105,11 @@ export class SnapshotSender implements CallListener<quoratepeer.SnapshotReply> {
     this.#channel = this.#context.dial(this.#route)
     const call = new DialedCall(this.#channel, PATH, quoratepeer.SnapshotReplyCodec, this)
     this.#call = call
-    const frame = new quoratepeer.SnapshotFrame()
-    frame.hello = this.#context.hello(Lane.LANE_SNAPSHOT, this.#to, this.#route)
-    call.write(quoratepeer.SnapshotFrameCodec.encode(frame))
+    call.write(frameOf({ hello: this.#context.hello(Lane.LANE_SNAPSHOT, this.#to, this.#route) }))
     await this.#until(() => this.#isAcknowledged && call.isWritable)
-    const begin = new quoratepeer.SnapshotFrame()
-    begin.begin = new quoratepeer.SnapshotBegin()
-    begin.begin.raftMessage = raftpb.MessageCodec.encode(message)
-    begin.begin.transferId = this.#context.options.random.uint64()
-    call.write(quoratepeer.SnapshotFrameCodec.encode(begin))
+    const raftMessage = raftpb.MessageCodec.encode(message)
+    const transferId = this.#context.options.random.uint64()
+    call.write(frameOf({ begin: messageOf(quoratepeer.SnapshotBegin, { raftMessage, transferId }) }))
     await this.#until(() => this.#accept !== undefined && call.isWritable)
     const windowBytes = Math.max(this.#accept?.windowBytes ?? 0, 1)
     const chunkBytes = Math.max(1, Math.min(this.#accept?.maxChunkBytes ?? 1, PEER_LIMITS.snapshotChunkBytes))
@@ -126,10 +126,7 @@ export class SnapshotSender implements CallListener<quoratepeer.SnapshotReply> {
       const data = chunk.subarray(0, sizeBytes)
       hash.update(data)
       const next = new quoratepeer.SnapshotFrame()
-      next.chunk = new quoratepeer.SnapshotChunk()
-      next.chunk.offset = this.#sentBytes
-      next.chunk.data = data
-      next.chunk.crc = crc32c(data)
+      next.chunk = messageOf(quoratepeer.SnapshotChunk, { offset: this.#sentBytes, data, crc: crc32c(data) })
       await this.#until(
         () =>
           call.isWritable &&
@@ -143,11 +140,8 @@ export class SnapshotSender implements CallListener<quoratepeer.SnapshotReply> {
       this.#progressMs = this.#context.nowMs()
     }
     await this.#until(() => call.isWritable)
-    const last = new quoratepeer.SnapshotFrame()
-    last.end = new quoratepeer.SnapshotEnd()
-    last.end.totalBytes = this.#sentBytes
-    last.end.sha256 = hash.digest()
-    call.write(quoratepeer.SnapshotFrameCodec.encode(last))
+    const end = messageOf(quoratepeer.SnapshotEnd, { totalBytes: this.#sentBytes, sha256: hash.digest() })
+    call.write(frameOf({ end }))
     await this.#until(() => this.#result !== undefined)
     return this.#result?.code === SnapshotCode.SNAPSHOT_OK
   }
@@ -159,8 +153,8 @@ export class SnapshotSender implements CallListener<quoratepeer.SnapshotReply> {
       if (source.restBytes === 0) {
         const arrival = source.next()
         arrival.then(
-          () => this.#changed(),
-          () => this.#changed(),
+          () => this.#wake?.(),
+          () => this.#wake?.(),
         )
         await this.#until(() => !source.isPending)
         if (!(await arrival)) break
@@ -181,12 +175,6 @@ export class SnapshotSender implements CallListener<quoratepeer.SnapshotReply> {
       })
     }
     if (this.#problem !== undefined) throw new Error(this.#problem)
-  }
-
-  #changed(): void {
-    const wake = this.#wake
-    this.#wake = undefined
-    wake?.()
   }
 
   #check(): void {
@@ -211,11 +199,11 @@ export class SnapshotSender implements CallListener<quoratepeer.SnapshotReply> {
       if (result.code !== SnapshotCode.SNAPSHOT_OK) this.end(result.message)
     }
     this.#progressMs = this.#context.nowMs()
-    this.#changed()
+    this.#wake?.()
   }
 
   onWritable(): void {
-    this.#changed()
+    this.#wake?.()
   }
 
   onEnd(reason: string): void {

@@ -1,10 +1,9 @@
 // One other member, when it speaks etcd's protocol: the streams in both directions, and posts while there are none.
 
 import type { ServerResponse } from 'node:http'
-import { type MemberId, hexId } from '../../base/index.js'
+import type { MemberId } from '../../base/index.js'
 import { raftpb } from '../../proto/index.js'
 import { LinkHealth, UNHEALTHY_AGAIN_MS } from '../peer/link-health.js'
-import { messageName } from '../peer/messages.js'
 import type { LinkReport } from '../peer/options.js'
 import { versionIn } from './headers.js'
 import { ETCD_LINK_LIMITS } from './limits.js'
@@ -61,7 +60,7 @@ export class EtcdPeer implements EtcdStreamOwner {
     this.urls = new UrlPicker(urls)
     this.isStranger = this.#isEtcd = isStranger
     this.heardMs = this.#triedMs = this.#complainedMs = context.nowMs()
-    const onLost = (): void => events.onUnreachable(id)
+    const onLost = (): void => this.onLost()
     this.#readers = {
       message: new EtcdStreamReader(parts, this, 'message'),
       msgapp: new EtcdStreamReader(parts, this, 'msgapp'),
@@ -111,12 +110,7 @@ export class EtcdPeer implements EtcdStreamOwner {
     const way = isAppend && msgapp.isOpen ? msgapp : all.isOpen ? all : this.#posts
     if (way.push(message)) return
     const { context } = this.#parts
-    context.options.logger.warn('dropped internal Raft message since sending buffer is full', {
-      'message-type': messageName(message.type),
-      'local-member-id': hexId(context.options.memberId),
-      'remote-peer-id': hexId(this.id),
-      'remote-peer-active': this.activeSinceMs !== undefined,
-    })
+    context.logBufferFull(message, this.id, this.activeSinceMs !== undefined)
     context.metrics.of(this.id).sentFailures.inc()
     this.#events.onUnreachable(this.id)
   }

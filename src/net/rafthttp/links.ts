@@ -4,8 +4,7 @@
 
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { type MemberId, NO_TERM } from '../../base/index.js'
-import type { PeerEndpoint, PeerReceiver, QueryMethod } from '../../env/index.js'
-import { PeerUnavailable } from '../../env/index.js'
+import { type PeerEndpoint, type PeerReceiver, PeerUnavailable, type QueryMethod } from '../../env/index.js'
 import type { raftpb } from '../../proto/index.js'
 import { Complaints } from '../peer/complaints.js'
 import type { PeerContext } from '../peer/context.js'
@@ -35,7 +34,7 @@ export class EtcdLinks implements PeerEvents, EndpointOwner, TurnsOwner {
   readonly #context: PeerContext
   readonly #owner: LinksOwner
   readonly #parts: StreamReaderParts
-  readonly #snapshots = new IncomingSnapshots()
+  readonly #snapshots: IncomingSnapshots
   readonly #peers = new Map<MemberId, EtcdPeer>()
   #removed: ReadonlySet<MemberId> = new Set()
   #receiver: PeerReceiver<raftpb.Message> | undefined
@@ -48,6 +47,7 @@ export class EtcdLinks implements PeerEvents, EndpointOwner, TurnsOwner {
     this.#context = context
     this.#owner = owner
     this.#turns = new LinkTurns(context, this)
+    this.#snapshots = new IncomingSnapshots(context)
     this.#parts = { context, dialer: new Dialer(context), complaints: new Complaints(context) }
   }
 
@@ -95,8 +95,7 @@ export class EtcdLinks implements PeerEvents, EndpointOwner, TurnsOwner {
   ): Promise<boolean> {
     const { id, urls } = this.#peers.get(message.to)!
     const either = AbortSignal.any([signal, this.#closed.signal])
-    const target = { id, url: urls.current }
-    const upload = postSnapshot(this.#context, this.#parts.dialer, target, message, chunks, either)
+    const upload = postSnapshot(this.#context, this.#parts.dialer, id, urls.current, message, chunks, either)
     this.#uploads.add(upload)
     const isDone = await upload
     this.#uploads.delete(upload)

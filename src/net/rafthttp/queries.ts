@@ -13,6 +13,7 @@ import {
   quoratepeer,
 } from '../../proto/index.js'
 import { type HttpResponse, requestMember } from '../http-client.js'
+import { messageOf } from '../peer/frames.js'
 
 const { QueryCode, QueryService, QueryStatus } = quoratepeer
 const { methods } = QueryService
@@ -100,16 +101,14 @@ const JSON_TYPE = { 'Content-Type': 'application/json' }
 
 const TRANSLATIONS: ReadonlyMap<string, Translation> = new Map([
   translation(methods.leaseRenew, ({ id }) => {
-    const request = new etcdserverpb.LeaseKeepAliveRequest()
-    request.id = id
+    const request = messageOf(etcdserverpb.LeaseKeepAliveRequest, { id })
     return {
       method: 'POST',
       path: '/leases',
       headers: PROTOBUF,
       body: etcdserverpb.LeaseKeepAliveRequestCodec.encode(request),
       read: (reply) => {
-        const response = new quoratepeer.LeaseRenewResponse()
-        response.status = leaseStatus(reply)
+        const response = messageOf(quoratepeer.LeaseRenewResponse, { status: leaseStatus(reply) })
         if (reply.status !== 200) return response
         const renewed = etcdserverpb.LeaseKeepAliveResponseCodec.decode(reply.body)
         if (renewed.id !== id) throw new Error('lease: renew id mismatch')
@@ -120,18 +119,14 @@ const TRANSLATIONS: ReadonlyMap<string, Translation> = new Map([
   }),
   translation(methods.leaseTimeToLive, ({ id, keys }) => {
     const request = new leasepb.LeaseInternalRequest()
-    request.leaseTimeToLiveRequest = new etcdserverpb.LeaseTimeToLiveRequest()
-    request.leaseTimeToLiveRequest.id = id
-    request.leaseTimeToLiveRequest.keys = keys
+    request.leaseTimeToLiveRequest = messageOf(etcdserverpb.LeaseTimeToLiveRequest, { id, keys })
     return {
       method: 'POST',
       path: '/leases/internal',
       headers: PROTOBUF,
       body: leasepb.LeaseInternalRequestCodec.encode(request),
       read: (reply) => {
-        const response = new quoratepeer.LeaseTimeToLiveResponse()
-        response.status = leaseStatus(reply)
-        response.ttl = -1
+        const response = messageOf(quoratepeer.LeaseTimeToLiveResponse, { status: leaseStatus(reply), ttl: -1 })
         if (reply.status !== 200) return response
         const found = leasepb.LeaseInternalResponseCodec.decode(reply.body).leaseTimeToLiveResponse
         if (found?.id !== id) throw new Error('lease: TTL id mismatch')
@@ -163,8 +158,7 @@ const TRANSLATIONS: ReadonlyMap<string, Translation> = new Map([
     body: '',
     headers: token === '' ? {} : { Authorization: token },
     read: (reply) => {
-      const response = new quoratepeer.PromoteMemberResponse()
-      response.status = promoteStatus(reply)
+      const response = messageOf(quoratepeer.PromoteMemberResponse, { status: promoteStatus(reply) })
       if (reply.status === 200) response.members = decodeMemberListJson(reply.body.toString()).map(memberMessage)
       return response
     },
@@ -175,9 +169,8 @@ const TRANSLATIONS: ReadonlyMap<string, Translation> = new Map([
     headers: JSON_TYPE,
     body: JSON.stringify({ revision }),
     read: (reply) => {
-      const response = new quoratepeer.HashKVResponse()
-      response.status = hashStatus(reply)
-      if (response.status.code !== QueryCode.OK) return response
+      const response = messageOf(quoratepeer.HashKVResponse, { status: hashStatus(reply) })
+      if (response.status?.code !== QueryCode.OK) return response
       // Go leaves out zeros.
       const { header, hash = 0, compact_revision: compacted = 0, hash_revision: at = 0 } = jsonOf(reply)
       response.hash = numberOf(hash)
@@ -189,15 +182,8 @@ const TRANSLATIONS: ReadonlyMap<string, Translation> = new Map([
   })),
 ])
 
-function statusOf(code: quoratepeer.QueryCode, refusal?: Status): quoratepeer.QueryStatus {
-  const status = new QueryStatus()
-  status.code = code
-  if (refusal !== undefined) {
-    status.grpcCode = refusal.code
-    status.error = refusal.message
-  }
-  return status
-}
+const statusOf = (code: quoratepeer.QueryCode, refusal?: Status): quoratepeer.QueryStatus =>
+  messageOf(QueryStatus, refusal === undefined ? { code } : { code, grpcCode: refusal.code, error: refusal.message })
 
 /**
  * An unknown lease is no error, but has no time left. Only etcd's own words say so: any other 404 means

@@ -1,5 +1,6 @@
 // Reads records of known length from bytes that arrive in pieces of any size.
 
+import { EMPTY_BYTES } from '../../base/index.js'
 import { MalformedMessage } from '../../proto/index.js'
 
 /** A reader of one stream: yields the number of bytes that it needs next, and gets exactly these. */
@@ -7,7 +8,6 @@ export type RecordParser = Generator<number, void, Uint8Array>
 
 export const LENGTH_BYTES = 8
 const HALF = 2 ** 32
-const NOTHING = new Uint8Array(0)
 
 export class RecordReader {
   readonly #parser: RecordParser
@@ -44,7 +44,7 @@ export class RecordReader {
 
   #take(count: number): Uint8Array {
     this.#length -= count
-    const [first = NOTHING] = this.#chunks
+    const [first = EMPTY_BYTES] = this.#chunks
     if (first.length > count) {
       this.#chunks[0] = first.subarray(count)
       return first.subarray(0, count)

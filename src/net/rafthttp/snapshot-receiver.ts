@@ -1,10 +1,9 @@
 // Receives a snapshot from an etcd member: the raft message and then the database file, in one request.
 
-import { type MemberId, hexId, errorText } from '../../base/index.js'
+import { type MemberId, errorText } from '../../base/index.js'
 import type { SnapshotReceipt } from '../../env/index.js'
 import { MalformedMessage, raftpb } from '../../proto/index.js'
 import type { PeerContext } from '../peer/context.js'
-import { PEER_LIMITS } from '../peer/limits.js'
 import type { IncomingSnapshots } from '../peer/snapshot-receiver.js'
 import { ETCD_LINK_LIMITS } from './limits.js'
 import { LENGTH_BYTES, type RecordParser, RecordReader, readNumber } from './records.js'
@@ -68,50 +67,29 @@ async function receive(
   rest: Uint8Array,
   body: RequestBody,
 ): Promise<UploadRefusal | undefined> {
-  const { logger, memberId } = context.options
-  const instruments = context.metrics.of(message.from)
-  const startMs = context.nowMs()
-  const fields = {
-    'local-member-id': hexId(memberId),
-    'remote-snapshot-sender-id': hexId(message.from),
-    'incoming-snapshot-index': message.snapshot?.metadata?.index ?? 0,
-  }
-  instruments.snapshotsReceiving.set(1)
-  snapshots.active++
   try {
-    if (snapshots.active > PEER_LIMITS.snapshots) throw new Error('too many snapshots')
-    const receipt = await snapshots.receiver?.beginSnapshot(message)
-    if (receipt === undefined) throw new Error('the snapshot is not wanted')
-    logger.info('receiving database snapshot', fields)
-    const sizeBytes = await copy(receipt, rest, body)
-    instruments.receivedBytes.inc(sizeBytes)
-    logger.info('received and saved database snapshot', { ...fields, 'incoming-snapshot-size-bytes': sizeBytes })
-    instruments.snapshotReceived.inc()
-    instruments.snapshotReceiveSeconds.observe((context.nowMs() - startMs) / 1000)
+    await snapshots.save(message, {
+      copy: (receipt) => copy(receipt, rest, body),
+      onSaved: (sizeBytes, fields) => {
+        context.metrics.of(message.from).receivedBytes.inc(sizeBytes)
+        context.options.logger.info('received and saved database snapshot', {
+          ...fields,
+          'incoming-snapshot-size-bytes': sizeBytes,
+        })
+      },
+    })
     return undefined
   } catch (error) {
-    const text = errorText(error)
-    logger.warn('failed to save incoming database snapshot', { ...fields, error: text })
-    instruments.snapshotReceiveFailures.inc()
-    return { status: 500, text: `failed to save KV snapshot (${text})` }
-  } finally {
-    snapshots.active--
-    instruments.snapshotsReceiving.set(0)
+    return { status: 500, text: `failed to save KV snapshot (${errorText(error)})` }
   }
 }
 
 async function copy(receipt: SnapshotReceipt, rest: Uint8Array, body: RequestBody): Promise<number> {
   let sizeBytes = 0
-  try {
-    for (let chunk: Uint8Array | undefined = rest; chunk !== undefined; chunk = await body.next()) {
-      if (chunk.length === 0) continue
-      await receipt.write(chunk)
-      sizeBytes += chunk.length
-    }
-  } catch (error) {
-    await receipt.abort()
-    throw error
+  for (let chunk: Uint8Array | undefined = rest; chunk !== undefined; chunk = await body.next()) {
+    if (chunk.length === 0) continue
+    await receipt.write(chunk)
+    sizeBytes += chunk.length
   }
-  await receipt.finish()
   return sizeBytes
 }

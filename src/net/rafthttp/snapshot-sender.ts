@@ -15,11 +15,6 @@ import { writeLong } from './stream-codecs.js'
 const MAGIC_AT = 16
 const MAGIC = 0xed0cdaed
 
-export interface SnapshotTarget {
-  readonly id: MemberId
-  readonly url: string
-}
-
 /**
  * Resolves with true when the member has the file durably and has stepped the message. Never rejects, and always ends
  * `chunks`.
@@ -27,7 +22,8 @@ export interface SnapshotTarget {
 export async function postSnapshot(
   context: PeerContext,
   dialer: Dialer,
-  { id, url }: SnapshotTarget,
+  id: MemberId,
+  url: string,
   message: raftpb.Message,
   chunks: AsyncIterable<Uint8Array>,
   signal: AbortSignal,

@@ -35,7 +35,7 @@ export interface StreamEncoder {
 }
 
 export const encoderOf = (kind: StreamKind): StreamEncoder =>
-  kind === 'message' ? new MessageEncoder() : new AppendEncoder()
+  kind === 'message' ? MESSAGE_ENCODER : new AppendEncoder()
 
 /** Returns the parser of a stream from `from` to `to`. It calls `onMessage` for all messages but link heartbeats. */
 export const parserOf = (
@@ -53,13 +53,10 @@ export function writeLong(message: raftpb.Message, parts: Uint8Array[]): void {
 
 // ---- message
 
-class MessageEncoder implements StreamEncoder {
-  /** A heartbeat without sender and receiver, which consensus never sends. */
-  readonly heartbeat = Uint8Array.of(0, 0, 0, 0, 0, 0, 0, 2, 8, MessageType.MsgHeartbeat)
-
-  encode(message: raftpb.Message, parts: Uint8Array[]): void {
-    writeLong(message, parts)
-  }
+const MESSAGE_ENCODER: StreamEncoder = {
+  // A heartbeat without sender and receiver, which consensus never sends.
+  heartbeat: Uint8Array.of(0, 0, 0, 0, 0, 0, 0, 2, 8, MessageType.MsgHeartbeat),
+  encode: writeLong,
 }
 
 function* messages(onMessage: (message: raftpb.Message) => void): RecordParser {
