@@ -40,10 +40,7 @@ t.test('http and https of one address share a listener; each port 0 has a listen
 })
 
 t.test('chooses the hosts to bind', async (t) => {
-  t.same(
-    (await bindChoices('0.0.0.0')).map(({ host }) => host),
-    ['::', '0.0.0.0'],
-  )
-  t.same(await bindChoices('10.0.0.1'), [{ host: '10.0.0.1', ipv6Only: false }])
-  t.match((await bindChoices('localhost'))[0], { host: /^(127\.|::1)/ })
+  t.same(await bindChoices('0.0.0.0'), ['::', '0.0.0.0'])
+  t.same(await bindChoices('10.0.0.1'), ['10.0.0.1'])
+  t.match((await bindChoices('localhost'))[0], /^(127\.|::1)/)
 })

@@ -58,26 +58,19 @@ export function listenSpecs(urls: readonly string[]): ListenSpec[] {
 export const addressText = (address: ListenAddress): string =>
   address.kind === 'unix' ? address.path : joinHostPort(address.host, address.port)
 
-export interface BindChoice {
-  readonly host: string
-  readonly ipv6Only: boolean
-}
-
 /**
  * Returns the hosts to try in order until one can be bound. Like in Go, the wildcard covers IPv4 and IPv6 where the
  * system has both.
  */
-export async function bindChoices(host: string): Promise<BindChoice[]> {
-  const dualStack: BindChoice[] = [
-    { host: '::', ipv6Only: false },
-    { host: '0.0.0.0', ipv6Only: false },
-  ]
-  if (host === '0.0.0.0' || host === '::') return dualStack
-  if (host !== 'localhost') return [{ host, ipv6Only: false }]
+export async function bindChoices(host: string): Promise<string[]> {
+  if (isWildcard(host)) return ['::', '0.0.0.0']
+  if (host !== 'localhost') return [host]
   const found = await lookup('localhost', { all: true }).catch(() => [])
   const address = found.find(({ family }) => family === 4) ?? found[0]
-  return [{ host: address?.address ?? '127.0.0.1', ipv6Only: false }]
+  return [address?.address ?? '127.0.0.1']
 }
+
+export const isWildcard = (host: string): boolean => host === '::' || host === '0.0.0.0'
 
 /** An IPv6 address may have a zone. */
 const isIpLiteral = (host: string): boolean => isIp(host.includes(':') ? host.replace(/%.*$/, '') : host)

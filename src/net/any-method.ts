@@ -9,7 +9,7 @@ import { IncomingMessage, METHODS, type Server, type ServerOptions, ServerRespon
 import type { Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
 import type { RequestListener } from './grpc-server.js'
-import { RefusedRequest } from './request-text.js'
+import { RefusedRequest, TOKEN } from './request-text.js'
 
 /** Node's error for bytes that its parser refused. */
 interface ParseError extends NodeJS.ErrnoException {
@@ -158,8 +158,6 @@ function oddRequest({ rawPacket, bytesParsed = 0 }: ParseError, socket: Socket):
   request.push(null)
   return request
 }
-
-const TOKEN = /^[!#$%&'*+\-.^_`|~0-9A-Za-z]+$/
 
 const lineStart = (bytes: Buffer, pos: number): number => (pos <= 0 ? 0 : bytes.lastIndexOf('\n', pos - 1) + 1)
 

@@ -21,14 +21,12 @@ export class HttpServer {
   readonly #options: HttpServerOptions
   /** Created with the first connection: many members never get an HTTP/1 request. */
   #server: Server | undefined
-  readonly #clock: Clock
   readonly #sockets = new Set<Socket>()
   #onIdle: (() => void) | undefined
   #closing: Promise<void> | undefined
 
   constructor(options: HttpServerOptions) {
     this.#options = options
-    this.#clock = options.clock
   }
 
   get connectionCount(): number {
@@ -69,7 +67,8 @@ export class HttpServer {
       else if (!text.isInHead) {
         timer?.cancel()
         timer = undefined
-      } else timer ??= this.#clock.after(this.#options.headerTimeoutMs, () => refuse(new RefusedRequest(TIMEOUT)))
+      } else
+        timer ??= this.#options.clock.after(this.#options.headerTimeoutMs, () => refuse(new RefusedRequest(TIMEOUT)))
     }
     const onEnd = (): void => {
       text.end()
@@ -102,7 +101,7 @@ export class HttpServer {
     server.close(() => undefined)
     server.closeIdleConnections()
     // Other connections become idle when their responses are complete.
-    const check = this.#clock.every(IDLE_CHECK_MS, () => server.closeIdleConnections())
+    const check = this.#options.clock.every(IDLE_CHECK_MS, () => server.closeIdleConnections())
     await this.#idleWithin(graceMs)
     check.cancel()
     for (const socket of [...this.#sockets]) socket.destroy()
@@ -117,7 +116,7 @@ export class HttpServer {
         this.#onIdle = undefined
         resolve()
       }
-      const timer = this.#clock.after(limitMs, done)
+      const timer = this.#options.clock.after(limitMs, done)
       this.#onIdle = done
     })
   }

@@ -7,7 +7,7 @@ import tls from 'node:tls'
 import type { TlsMaterial } from './tls/tls-files.js'
 import { errorText, invariant, joinHostPort } from '../base/index.js'
 import type { Clock, LogFields, Logger } from '../env/index.js'
-import { type BindChoice, type ListenSpec, addressText, bindChoices } from './address.js'
+import { type ListenSpec, addressText, bindChoices, isWildcard } from './address.js'
 import { alternativeNames } from './tls/client-names.js'
 import { acceptFailure } from './tls/handshake-text.js'
 import { addressOf } from './remote.js'
@@ -128,9 +128,9 @@ export class Listener {
       return
     }
     const choices = await bindChoices(address.host)
-    for (const [i, choice] of choices.entries()) {
+    for (const [i, host] of choices.entries()) {
       try {
-        await this.#listen({ ...choice, port: address.port }, 'tcp')
+        await this.#listen({ host, port: address.port }, 'tcp')
         break
       } catch (error) {
         const code = error instanceof ListenFailed ? error.code : ''
@@ -166,18 +166,14 @@ export class Listener {
   close(): Promise<void> {
     this.#closing ??= new Promise((resolve) => {
       for (const socket of [...this.#unclaimed, ...this.#handshakes.values()]) socket.destroy()
-      if (!this.#server.listening) {
-        resolve()
-        return
-      }
       // The callback of close() waits for open connections too, but listening ends at once.
-      this.#server.close()
+      if (this.#server.listening) this.#server.close()
       resolve()
     })
     return this.#closing
   }
 
-  #listen(target: (BindChoice & { port: number }) | { path: string }, kind: 'tcp' | 'unix'): Promise<void> {
+  #listen(target: { host: string; port: number } | { path: string }, kind: 'tcp' | 'unix'): Promise<void> {
     return new Promise((resolve, reject) => {
       // A name is reported by its address, as in Go; the wildcard keeps its original form.
       const isName = 'host' in target && !isWildcard(target.host)
@@ -379,7 +375,6 @@ export class Listener {
   }
 }
 
-const isWildcard = (host: string): boolean => host === '::' || host === '0.0.0.0'
 const nothing = (): void => undefined
 const UNNAMED = '@'
 

@@ -31,7 +31,7 @@ const CHUNK_EXCESS_MAX = 16 * 1024
 const BREAKS_AFTER_POST = 4
 
 const [LINE_FEED, CARRIAGE_RETURN] = [0x0a, 0x0d]
-const TOKEN = /^[!#$%&'*+\-.^_`|~0-9A-Za-z]+$/
+export const TOKEN = /^[!#$%&'*+\-.^_`|~0-9A-Za-z]+$/
 const CONTROL = /[\0-\x08\x0a-\x1f\x7f]/
 const HOST = /^[!$%&()*+,\-.:;=[\]'_~0-9A-Za-z]*$/
 

@@ -1,5 +1,6 @@
 // Checks of a request before its method is looked up. Of several errors it reports the same one as grpc-go.
 
+import { type Parsed, failed, parsed } from '../../base/index.js'
 import type { Status } from '../../env/index.js'
 import { grpcText } from './grpc-text.js'
 import { quoted } from './header-text.js'
@@ -26,8 +27,8 @@ export function admit(request: Http2Request): number | RequestRefusal {
   let timeoutMs = Number.POSITIVE_INFINITY
   if (grpcTimeout !== undefined) {
     const timeout = parseTimeout(grpcTimeout)
-    if (timeout.kind === 'malformed') return refusal(400, grpcText.badTimeout(timeout.reason))
-    timeoutMs = timeout.ms
+    if (!timeout.ok) return refusal(400, grpcText.badTimeout(timeout.error))
+    timeoutMs = timeout.value
   }
   if (method !== 'POST') return refusal(405, grpcText.notPost(method))
   return timeoutMs < TIMEOUT_MIN_MS ? refusal(200, grpcText.deadline) : timeoutMs
@@ -35,24 +36,19 @@ export function admit(request: Http2Request): number | RequestRefusal {
 
 const refusal = (httpStatus: number, status: Status): RequestRefusal => ({ httpStatus, status })
 
-/**
- * The `grpc-timeout` header: one to eight digits and a unit. `reason` is the text of grpc-go after `malformed
- * grpc-timeout: `.
- */
-type TimeoutHeader =
-  { readonly kind: 'ok'; readonly ms: number } | { readonly kind: 'malformed'; readonly reason: string }
-
 const UNIT_MS: Readonly<Record<string, number>> = { H: 3_600_000, M: 60_000, S: 1000, m: 1, u: 1e-3, n: 1e-6 }
 const DIGITS_MAX = 8
 
-function parseTimeout(header: string): TimeoutHeader {
-  if (header.length < 2) return malformed(`transport: timeout string is too short: ${quoted(header)}`)
-  if (header.length > DIGITS_MAX + 1) return malformed(`transport: timeout string is too long: ${quoted(header)}`)
+/**
+ * Parses the `grpc-timeout` header, one to eight digits and a unit, to milliseconds. An error is the text of grpc-go
+ * after `malformed grpc-timeout: `.
+ */
+function parseTimeout(header: string): Parsed<number> {
+  if (header.length < 2) return failed(`transport: timeout string is too short: ${quoted(header)}`)
+  if (header.length > DIGITS_MAX + 1) return failed(`transport: timeout string is too long: ${quoted(header)}`)
   const unitMs = UNIT_MS[header.at(-1) ?? '']
-  if (unitMs === undefined) return malformed(`transport: timeout unit is not recognized: ${quoted(header)}`)
+  if (unitMs === undefined) return failed(`transport: timeout unit is not recognized: ${quoted(header)}`)
   const digits = header.slice(0, -1)
-  if (!/^\d+$/.test(digits)) return malformed(`strconv.ParseUint: parsing ${quoted(digits)}: invalid syntax`)
-  return { kind: 'ok', ms: Number(digits) * unitMs }
+  if (!/^\d+$/.test(digits)) return failed(`strconv.ParseUint: parsing ${quoted(digits)}: invalid syntax`)
+  return parsed(Number(digits) * unitMs)
 }
-
-const malformed = (reason: string): TimeoutHeader => ({ kind: 'malformed', reason })

@@ -1,6 +1,7 @@
 // Reads messages from body bytes. Each has a flag byte (1: compressed), four bytes of length, and the data.
 
 import { gunzipSync } from 'node:zlib'
+import { EMPTY_BYTES } from '../../base/index.js'
 import { Code, type Status } from '../../env/index.js'
 import { grpcText } from './grpc-text.js'
 import { readUint32 } from '../http2/protocol.js'
@@ -13,7 +14,7 @@ const PIECE_BYTES = 16 * 1024
 export class MessageReader {
   readonly #bytesMax: number
   /** The current message: `bytes[start, end)` with its flag. */
-  bytes: Uint8Array = NOTHING
+  bytes: Uint8Array = EMPTY_BYTES
   start = 0
   end = 0
   flag = 0
@@ -74,7 +75,7 @@ export class MessageReader {
     this.#append(bytes, start, start + taken)
     if (this.#bodyBytes < this.#wantedBytes) return false
     this.flag = this.#head[0]!
-    this.bytes = this.#body ?? NOTHING
+    this.bytes = this.#body ?? EMPTY_BYTES
     this.start = 0
     this.end = this.#wantedBytes
     this.pos = start + taken
@@ -104,8 +105,6 @@ export class MessageReader {
     return false
   }
 }
-
-const NOTHING = new Uint8Array(0)
 
 /** Tells whether the server accepts this `grpc-encoding`. */
 export const isKnownEncoding = (encoding: string | undefined): boolean =>

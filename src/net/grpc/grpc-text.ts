@@ -28,10 +28,8 @@ export const grpcText = {
   badTimeout: (reason: string) => status(Code.internal, `malformed grpc-timeout: ${reason}`),
   tooLarge: (sizeBytes: number | string, maxBytes: number) =>
     status(Code.resourceExhausted, `grpc: received message larger than max (${sizeBytes} vs. ${maxBytes})`),
-  tooLargeToSend: (sizeBytes: number, maxBytes: number): Status => ({
-    code: Code.resourceExhausted,
-    message: `trying to send message larger than max (${sizeBytes} vs. ${maxBytes})`,
-  }),
+  tooLargeToSend: (sizeBytes: number, maxBytes: number) =>
+    status(Code.resourceExhausted, `trying to send message larger than max (${sizeBytes} vs. ${maxBytes})`),
   tooLargeInflated: (maxBytes: number) =>
     status(Code.resourceExhausted, `grpc: received message after decompression larger than max ${maxBytes}`),
   noDecompressor: (encoding: string) =>

@@ -4,6 +4,7 @@
 
 import { type IncomingMessage, type Server, request as httpRequest } from 'node:http'
 import { Duplex } from 'node:stream'
+import { EMPTY_BYTES } from '../../base/index.js'
 import { PreparedField } from '../hpack/index.js'
 import { createAnyMethodServer } from '../any-method.js'
 import type { RequestListener } from '../grpc-server.js'
@@ -22,7 +23,6 @@ const HEADER_BYTES_MAX = 64 * 1024
 const LINGER_MS = 1000
 /** Fields that belong to an HTTP/1 connection (RFC 9113, 8.2.2). */
 const CONNECTION_FIELDS = new Set(['connection', 'keep-alive', 'proxy-connection', 'transfer-encoding', 'upgrade'])
-const NOTHING = new Uint8Array(0)
 
 export class HttpBridge {
   readonly #listener: RequestListener
@@ -118,7 +118,7 @@ class BridgedRequest implements StreamReader {
       return
     }
     response.on('data', (chunk: Buffer) => {
-      this.#stream.write(NOTHING, chunk)
+      this.#stream.write(EMPTY_BYTES, chunk)
       if (this.#stream.queuedBytes > QUEUED_BYTES_MAX) response.pause()
     })
     response.on('end', () => {

@@ -4,7 +4,7 @@ import type { RequestOptions } from 'node:https'
 import { type Socket, isIP } from 'node:net'
 import { type PeerCertificate, type SecureVersion, checkServerIdentity, connect, createSecureContext } from 'node:tls'
 import type { TlsMaterial } from './tls-files.js'
-import { type AllowedNames, REJECTED, namesAdmit } from './tls-settings.js'
+import { type AllowedNames, REJECTED, hasNames, namesAdmit } from './tls-settings.js'
 
 export interface PeerDialTls extends AllowedNames {
   /** Returns the certificate and key to present, for each connection. Undefined presents none. */
@@ -74,6 +74,3 @@ const checks = (settings: PeerDialTls) => ({
     return namesAdmit(certificate, settings) ? undefined : new Error(REJECTED)
   },
 })
-
-const hasNames = ({ allowedCommonNames, allowedHostnames }: AllowedNames): boolean =>
-  allowedCommonNames.length > 0 || allowedHostnames.length > 0

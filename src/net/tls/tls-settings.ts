@@ -42,7 +42,7 @@ export interface TlsSettings extends AllowedNames {
  * Returns why a verified client is refused by its names; undefined admits it. Contains the checks that need no lookup.
  */
 export function refusalOf(socket: TLSSocket, settings: TlsSettings): string | undefined {
-  if (settings.allowedCommonNames.length === 0 && settings.allowedHostnames.length === 0) return undefined
+  if (!hasNames(settings)) return undefined
   // When certificates are not required the client presented none, and etcd does not check either.
   if (!settings.requireClientCert) return undefined
   return socket.authorized && namesAdmit(socket.getPeerCertificate(), settings) ? undefined : REJECTED
@@ -77,17 +77,17 @@ export const checksLate = ({ requireClientCert, clientNames, revoked }: TlsSetti
   requireClientCert && (clientNames !== undefined || revoked !== undefined)
 
 /** Tells whether a verified certificate has one of the allowed names, or whether none is required. */
-export function namesAdmit(
-  certificate: PeerCertificate,
-  { allowedCommonNames, allowedHostnames }: AllowedNames,
-): boolean {
-  if (allowedCommonNames.length === 0 && allowedHostnames.length === 0) return true
-  if (allowedCommonNames.some((name) => commonNames(certificate).includes(name))) return true
+export function namesAdmit(certificate: PeerCertificate, allowed: AllowedNames): boolean {
+  if (!hasNames(allowed)) return true
+  if (allowed.allowedCommonNames.some((name) => commonNames(certificate).includes(name))) return true
   // Host names are only compared with alternative names, never with the common name.
   if (certificate.subjectaltname === undefined) return false
   const named = { ...certificate, subject: { ...certificate.subject, CN: '' } }
-  return allowedHostnames.some((host) => checkServerIdentity(host, named) === undefined)
+  return allowed.allowedHostnames.some((host) => checkServerIdentity(host, named) === undefined)
 }
+
+export const hasNames = ({ allowedCommonNames, allowedHostnames }: AllowedNames): boolean =>
+  allowedCommonNames.length > 0 || allowedHostnames.length > 0
 
 export const REJECTED = 'client certificate authentication failed'
 
