@@ -44,8 +44,8 @@ import { type KeyRange, bytesOf, jsonIn, jsonOf, keyAfter, leaseOf, one, prefixO
 import { openLiveMap } from './live-map.js'
 import { leaderOf, observe } from './leader.js'
 import { KeptLease, leaseIds, leaseStatus, revokeLease } from './lease.js'
-import type { MethodOf, ServiceName } from './link.js'
-import type { UnaryOptions, Links } from './links.js'
+import type { MethodOf, ServiceName, UnaryOptions } from './link.js'
+import type { Links } from './links.js'
 import { NamespaceLinks } from './namespace.js'
 import {
   deleteRequest,
@@ -55,7 +55,7 @@ import {
   keyValuesIn,
   putRequest,
   putResult,
-  rangeRequest,
+  readRange,
 } from './requests.js'
 import { OPTIONS_OF, checkLease, checkRevision, checked, checkedClose } from './options.js'
 import { hasCode } from './retry.js'
@@ -83,15 +83,15 @@ export class LinkedClient implements EtcdClient {
   }
 
   async get(key: Data, options?: GetOptions): Promise<KeyValue | undefined> {
-    return keyValueIn(await this.#range(one(key), checked(options, OPTIONS_OF.get)))
+    return keyValueIn(await readRange(this.#links, one(key), checked(options, OPTIONS_OF.get)))
   }
 
   async getPrefix(prefix: Data, options?: ListOptions): Promise<KeyValues> {
-    return keyValuesIn(await this.#range(prefixOf(prefix), checked(options, OPTIONS_OF.getAll)))
+    return keyValuesIn(await readRange(this.#links, prefixOf(prefix), checked(options, OPTIONS_OF.getAll)))
   }
 
   async getAll(keys: Keys, options?: ListOptions): Promise<KeyValues> {
-    return keyValuesIn(await this.#range(rangeOf(keys), checked(options, OPTIONS_OF.getAll)))
+    return keyValuesIn(await readRange(this.#links, rangeOf(keys), checked(options, OPTIONS_OF.getAll)))
   }
 
   async *scan(keys: Keys, options: ScanOptions = {}): AsyncGenerator<KeyValue, void, void> {
@@ -100,7 +100,7 @@ export class LinkedClient implements EtcdClient {
     let from = key
     let { revision } = others
     for (;;) {
-      const response = await this.#range({ key: from, rangeEnd }, { ...others, revision, limit: pageSize })
+      const response = await readRange(this.#links, { key: from, rangeEnd }, { ...others, revision, limit: pageSize })
       const page = keyValuesIn(response)
       yield* page
       if (!response.more) return
@@ -110,7 +110,7 @@ export class LinkedClient implements EtcdClient {
   }
 
   async count(keys: Keys, options?: GetOptions): Promise<number> {
-    return (await this.#range(rangeOf(keys), checked(options, OPTIONS_OF.get), true)).count
+    return (await readRange(this.#links, rangeOf(keys), checked(options, OPTIONS_OF.get), true)).count
   }
 
   async getJson<T = unknown>(key: Data, options?: GetOptions): Promise<T | undefined> {
@@ -255,18 +255,6 @@ export class LinkedClient implements EtcdClient {
   /** Detects lost leases at once. */
   async renewLeases(): Promise<void> {
     await Promise.all([...this.#leases[0]].map((lease) => lease.check()))
-  }
-
-  #range(keys: KeyRange, options: ListOptions = {}, countOnly = false): Promise<etcdserverpb.RangeResponse> {
-    const { signal, timeoutMs, serializable = false } = options
-    const request = rangeRequest(keys, options)
-    request.countOnly = countOnly
-    return this.#links.unary(KVService, KVService.methods.range, request, {
-      signal,
-      timeoutMs,
-      repeatable: true,
-      local: serializable,
-    })
   }
 
   async #delete(keys: KeyRange, given: DeleteOptions | undefined): Promise<DeleteResult> {

@@ -1,12 +1,11 @@
 // Reads and observes the head of a queue (`turn.ts`): the holder of a lock, or the leader of an election.
 
-import { etcdserverpb } from '../proto/index.js'
 import { type CallOptions, EtcdError, type KeyValue } from './api.js'
 import { one, prefixOf } from './data.js'
 import { type HistoryPosition, isHistoryLost, positionOf } from './history.js'
 import type { Links } from './links.js'
 import { OPTIONS_OF, checked } from './options.js'
-import { keyValueIn, rangeRequest } from './requests.js'
+import { keyValueIn, readRange } from './requests.js'
 import { persist } from './retry.js'
 import { ClientWatch } from './watch.js'
 
@@ -28,12 +27,11 @@ export const leaderOf = async (
   name: string,
   { signal, timeoutMs }: CallOptions = {},
 ): Promise<{ readonly leader: KeyValue | undefined; readonly position: HistoryPosition }> => {
-  const { KVService } = etcdserverpb
-  const request = rangeRequest(prefixOf(`${name}/`), { sortBy: 'createRevision', limit: 1 })
-  const response = await links.unary(KVService, KVService.methods.range, request, {
+  const response = await readRange(links, prefixOf(`${name}/`), {
     signal,
     timeoutMs,
-    repeatable: true,
+    sortBy: 'createRevision',
+    limit: 1,
   })
   const leader = keyValueIn(response)
   if (leader !== undefined) checkQueued(leader, name)

@@ -1,7 +1,7 @@
 // Interface to one server, independent of gRPC and processes.
 
 import { Code, type Codec, type Method, type Status } from '../env/index.js'
-import { EtcdError, type ErrorCode } from './api.js'
+import { type CallOptions, EtcdError, type ErrorCode } from './api.js'
 
 export interface ServiceName {
   readonly name: string
@@ -51,6 +51,24 @@ export interface Link {
     onOpen?: (send: (request: Req) => void) => void,
   ): AsyncGenerator<Res, void, void>
   close(): void
+}
+
+export interface UnaryOptions extends CallOptions {
+  /** Allows the call to be executed twice. */
+  readonly repeatable?: boolean
+  /** Lets one member respond without a quorum. */
+  readonly local?: boolean
+}
+
+/** Makes unary calls at whichever server is available. The timeout covers all attempts. */
+export interface UnaryCalls {
+  /** @throws EtcdError, or the reason of the signal */
+  unary<Req, Res>(
+    service: ServiceName,
+    method: MethodOf<Req, Res, 'unary'>,
+    request: Req,
+    options?: UnaryOptions,
+  ): Promise<Res>
 }
 
 /** The call never reached the server. */

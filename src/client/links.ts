@@ -1,23 +1,14 @@
 // A client's links to its servers, and its lifetime: calls in flight when it closes still get their responses.
 
+import { EMPTY_BYTES } from '../base/index.js'
 import type { Clock } from '../env/index.js'
 import { etcdserverpb } from '../proto/index.js'
-import { type CallHook, EtcdError } from './api.js'
-import type { MethodOf, ServiceName } from './link.js'
+import { type CallHook, type CallOptions, EtcdError } from './api.js'
+import type { MethodOf, ServiceName, UnaryCalls, UnaryOptions } from './link.js'
 import { QueueKeys } from './queue-key.js'
 import { Renewals } from './renewals.js'
 import { Servers, type ServersOptions } from './servers.js'
 import { pause, shared, untilFirstOf } from './signals.js'
-
-export interface UnaryOptions {
-  readonly signal?: AbortSignal | undefined
-  /** Allows the call to be executed twice. */
-  readonly repeatable?: boolean
-  /** Lets one member respond without a quorum. */
-  readonly local?: boolean
-  /** Timeout with all attempts. Default: the client's. */
-  readonly timeoutMs?: number | undefined
-}
 
 /** A watch that would miss events if history were compacted before it has caught up. */
 export interface Follower {
@@ -25,7 +16,7 @@ export interface Follower {
   catchUp(revision: number): Promise<void>
 }
 
-export interface Links {
+export interface Links extends UnaryCalls {
   readonly clock: Pick<Clock, 'monotonicMs' | 'after'>
   /** Default timeout of a call. */
   readonly timeoutMs: number
@@ -37,13 +28,6 @@ export interface Links {
   readonly queueKeys: QueueKeys
   /** Prefix of all keys, which callers do not see; empty for none. */
   readonly prefix: Uint8Array
-  /** @throws EtcdError, or the reason of the signal */
-  unary<Req, Res>(
-    service: ServiceName,
-    method: MethodOf<Req, Res, 'unary'>,
-    request: Req,
-    options?: UnaryOptions,
-  ): Promise<Res>
   /**
    * Makes a single attempt; the caller knows how to continue. A bidirectional stream fails with UNAVAILABLE when its
    * first response is late, or when its server hangs. `onOpen` receives a function that sends further requests. A
@@ -62,10 +46,7 @@ export interface Links {
    * Runs `run` with a signal that also aborts after `timeoutMs`, if it is given.
    * @throws RangeError
    */
-  within<T>(
-    limits: Pick<UnaryOptions, 'signal' | 'timeoutMs'>,
-    run: (signal: AbortSignal | undefined) => Promise<T>,
-  ): Promise<T>
+  within<T>(limits: CallOptions, run: (signal: AbortSignal | undefined) => Promise<T>): Promise<T>
   /** Resolves early when `signal` or `close` aborts. Keeps the process alive. */
   pause(ms: number, signal?: AbortSignal): Promise<void>
   /** Refuses new calls, ends watches and waits, and resolves when the calls in flight have their responses. */
@@ -147,21 +128,24 @@ export interface ServerLinksOptions extends ServersOptions {
 }
 
 const PLAIN: CallHook = (_, run) => run()
-const NO_PREFIX = new Uint8Array()
 
 /** Links to servers, shared by a client and its namespaces. */
 export class ServerLinks implements Links {
   readonly #options: ServerLinksOptions
   readonly #onCall: CallHook
+  readonly clock: Links['clock']
+  readonly timeoutMs: number
   readonly life = new Lifetime()
   readonly servers: Servers
   readonly renewals: Renewals
   readonly followers = new Set<Follower>()
   readonly queueKeys: QueueKeys = new QueueKeys(this)
-  readonly prefix = NO_PREFIX
+  readonly prefix = EMPTY_BYTES
 
   constructor(options: ServerLinksOptions) {
     this.#options = options
+    this.clock = options.clock
+    this.timeoutMs = options.timeoutMs
     this.#onCall = options.onCall ?? PLAIN
     const servers = (this.servers = new Servers(options))
     const { LeaseService } = etcdserverpb
@@ -174,14 +158,6 @@ export class ServerLinks implements Links {
           servers.streamAt(link, LeaseService, method, request, { signal, headers, onOpen, isBackground: true }),
         ),
     })
-  }
-
-  get clock(): ServerLinksOptions['clock'] {
-    return this.#options.clock
-  }
-
-  get timeoutMs(): number {
-    return this.#options.timeoutMs
   }
 
   get closed(): AbortSignal {
@@ -207,7 +183,7 @@ export class ServerLinks implements Links {
   }
 
   async within<T>(
-    { signal, timeoutMs }: Pick<UnaryOptions, 'signal' | 'timeoutMs'>,
+    { signal, timeoutMs }: CallOptions,
     run: (signal: AbortSignal | undefined) => Promise<T>,
   ): Promise<T> {
     if (timeoutMs === undefined) return run(signal)

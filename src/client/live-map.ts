@@ -3,13 +3,12 @@
 // changes.
 
 import { isUtf8 } from 'node:buffer'
-import { etcdserverpb } from '../proto/index.js'
 import { type Data, EtcdError, type FollowOptions, type KeyValue, type LiveMap, type WatchEvent } from './api.js'
 import { type KeyRange, keyAfter, prefixOf, utf8Text, withJson } from './data.js'
 import { type HistoryPosition, checkHistory, isHistoryLost, positionOf } from './history.js'
 import type { Links } from './links.js'
 import { OPTIONS_OF, checked } from './options.js'
-import { keyValuesIn, rangeRequest } from './requests.js'
+import { keyValuesIn, readRange } from './requests.js'
 import { persist } from './retry.js'
 import { shared } from './signals.js'
 import { ClientWatch } from './watch.js'
@@ -56,12 +55,14 @@ const read = async (links: Links, keys: KeyRange, signal: AbortSignal | undefine
 }
 
 const readPages = async (links: Links, keys: KeyRange, signal: AbortSignal | undefined): Promise<Listing> => {
-  const { KVService } = etcdserverpb
   const pairs = new Map<string, KeyValue>()
   let position: HistoryPosition | undefined
   for (let { key } = keys; ;) {
-    const request = rangeRequest({ ...keys, key }, { revision: position?.revision, limit: PAGE_SIZE })
-    const response = await links.unary(KVService, KVService.methods.range, request, { signal, repeatable: true })
+    const response = await readRange(
+      links,
+      { ...keys, key },
+      { signal, revision: position?.revision, limit: PAGE_SIZE },
+    )
     position ??= positionOf(response)
     checkHistory(position, positionOf(response))
     const page = keyValuesIn(response)

@@ -6,10 +6,10 @@
 
 import { prefixEndBytes } from '../base/index.js'
 import { etcdserverpb, mvccpb } from '../proto/index.js'
-import { EtcdError } from './api.js'
+import { type CallOptions, EtcdError } from './api.js'
 import type { KeyRange } from './data.js'
-import type { MethodOf, ServiceName } from './link.js'
-import type { UnaryOptions, Follower, Lifetime, Links } from './links.js'
+import type { MethodOf, ServiceName, UnaryOptions } from './link.js'
+import type { Lifetime, Links } from './links.js'
 
 const EMPTY_KEY = 'etcdserver: key is not provided'
 
@@ -19,36 +19,26 @@ export class NamespaceLinks implements Links {
   readonly #own: Uint8Array
   readonly life: Lifetime
   readonly prefix: Uint8Array
+  readonly clock: Links['clock']
+  readonly timeoutMs: Links['timeoutMs']
+  readonly renewals: Links['renewals']
+  readonly followers: Links['followers']
+  readonly queueKeys: Links['queueKeys']
 
   constructor(outer: Links, prefix: Uint8Array) {
     this.#outer = outer
     this.#own = prefix
     this.prefix = joined(outer.prefix, prefix)
     this.life = outer.life.inner()
-  }
-
-  get clock(): Links['clock'] {
-    return this.#outer.clock
-  }
-
-  get timeoutMs(): number {
-    return this.#outer.timeoutMs
+    this.clock = outer.clock
+    this.timeoutMs = outer.timeoutMs
+    this.renewals = outer.renewals
+    this.followers = outer.followers
+    this.queueKeys = outer.queueKeys
   }
 
   get closed(): AbortSignal {
     return this.life.closed
-  }
-
-  get renewals(): Links['renewals'] {
-    return this.#outer.renewals
-  }
-
-  get followers(): Set<Follower> {
-    return this.#outer.followers
-  }
-
-  get queueKeys(): Links['queueKeys'] {
-    return this.#outer.queueKeys
   }
 
   unary<Req, Res>(
@@ -75,10 +65,7 @@ export class NamespaceLinks implements Links {
     for await (const response of responses) yield within(response, this.#own)
   }
 
-  within<T>(
-    limits: Pick<UnaryOptions, 'signal' | 'timeoutMs'>,
-    run: (signal: AbortSignal | undefined) => Promise<T>,
-  ): Promise<T> {
+  within<T>(limits: CallOptions, run: (signal: AbortSignal | undefined) => Promise<T>): Promise<T> {
     return this.#outer.within(limits, run)
   }
 

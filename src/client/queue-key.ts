@@ -21,7 +21,7 @@ import { untilAborted } from '../base/index.js'
 import type { Timer } from '../env/index.js'
 import { etcdserverpb } from '../proto/index.js'
 import { EtcdError, type Lease } from './api.js'
-import type { MethodOf, ServiceName } from './link.js'
+import type { UnaryCalls } from './link.js'
 import { comparesOf, keyValueIn, operationOf } from './requests.js'
 import { type Pausing, persist } from './retry.js'
 import { shared } from './signals.js'
@@ -32,15 +32,8 @@ const CHECK_MS_MAX = 30_000
 /** Time for which a request without a response is expected to arrive. */
 const SUSPECT_MS = 3_600_000
 
-/** The part of `WithdrawalLinks` that withdrawals need. */
-interface WithdrawalLinks extends Pausing {
-  unary<Req, Res>(
-    service: ServiceName,
-    method: MethodOf<Req, Res, 'unary'>,
-    request: Req,
-    options: { readonly repeatable: boolean },
-  ): Promise<Res>
-}
+/** The part of `Links` that withdrawals need. */
+type WithdrawalLinks = Pausing & UnaryCalls
 
 export interface QueueKey {
   /** Notes that the key exists with this create revision. */

@@ -1,6 +1,7 @@
 // Builds requests from the callers' options, and results from the responses. Single calls and transactions share this
 // code.
 
+import { EMPTY_BYTES } from '../base/index.js'
 import { etcdserverpb } from '../proto/index.js'
 import type {
   Condition,
@@ -16,10 +17,11 @@ import type {
   PutResult,
   Test,
 } from './api.js'
+import type { MethodOf, UnaryCalls } from './link.js'
 import { checkCondition, checkCompared, checkOperation } from './options.js'
 import { type KeyRange, bytesOf, keyValueOf, keyValuesOf, leaseOf, one, prefixOf, rangeOf } from './data.js'
 
-const { CompareResult, CompareTarget, SortOrder, SortTarget } = etcdserverpb
+const { CompareResult, CompareTarget, KVService, SortOrder, SortTarget } = etcdserverpb
 
 const TARGETS: Readonly<Record<NonNullable<ListOptions['sortBy']>, number>> = {
   key: SortTarget.KEY,
@@ -35,6 +37,10 @@ const RESULTS: Readonly<Record<string, number>> = {
   '<': CompareResult.LESS,
 }
 
+/** Builds a request of `method`. The other fields have their defaults, as in an empty encoding. */
+export const requestFor = <Req extends object, Res>(method: MethodOf<Req, Res>, fields: Partial<Req>): Req =>
+  Object.assign(method.request.decode(EMPTY_BYTES, 0, 0), fields)
+
 export const rangeRequest = (keys: KeyRange, options: ListOptions = {}): etcdserverpb.RangeRequest => {
   const request = Object.assign(new etcdserverpb.RangeRequest(), keys)
   request.revision = options.revision ?? 0
@@ -48,6 +54,18 @@ export const rangeRequest = (keys: KeyRange, options: ListOptions = {}): etcdser
   if (descending) request.sortOrder = SortOrder.DESCEND
   else if (sortBy !== 'key') request.sortOrder = SortOrder.ASCEND
   return request
+}
+
+export const readRange = (
+  links: UnaryCalls,
+  keys: KeyRange,
+  options: ListOptions = {},
+  countOnly = false,
+): Promise<etcdserverpb.RangeResponse> => {
+  const { signal, timeoutMs, serializable: local = false } = options
+  const request = rangeRequest(keys, options)
+  request.countOnly = countOnly
+  return links.unary(KVService, KVService.methods.range, request, { signal, timeoutMs, repeatable: true, local })
 }
 
 export const putRequest = (key: Data, value: Data, options: PutOptions = {}): etcdserverpb.PutRequest => {

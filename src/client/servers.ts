@@ -13,7 +13,7 @@ import { etcdserverpb } from '../proto/index.js'
 import { type ClientEvent, EtcdError } from './api.js'
 import { type Link, type MethodOf, NotSent, type ServiceName } from './link.js'
 import { ATTEMPT_MS, Patience, Probes } from './probes.js'
-import { pause, shared } from './signals.js'
+import { type Waiting, pause, shared } from './signals.js'
 
 /** Time for which a server that did not respond is used only when all others are lost. */
 const REST_MS = 10_000
@@ -35,11 +35,9 @@ const NO_RESPONSE = 'no answer yet'
 /** Reason with which a stream is canceled after its last read. Nobody sees it. */
 const ENDED = Symbol('ended')
 
-export interface ServersOptions {
+export interface ServersOptions extends Waiting {
   readonly links: readonly Link[]
   readonly clock: Pick<Clock, 'monotonicMs' | 'after'>
-  /** Keeps the process alive until the returned function is called. */
-  readonly stayAwake: () => () => void
   readonly onEvent?: ((event: ClientEvent) => void) | undefined
 }
 

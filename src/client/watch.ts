@@ -24,7 +24,7 @@ import { type KeyRange, keyValueOf, one, withJson } from './data.js'
 import { NO_POSITION, type HistoryPosition, checkCluster, checkHistory, positionOf } from './history.js'
 import { errorOf } from './link.js'
 import type { Follower, Links } from './links.js'
-import { rangeRequest } from './requests.js'
+import { readRange } from './requests.js'
 import { backOff, isTransient } from './retry.js'
 import { shared } from './signals.js'
 
@@ -318,10 +318,7 @@ export class ClientWatch implements Watch, Follower {
   }
 
   async #readPosition(keys: KeyRange): Promise<HistoryPosition> {
-    const { KVService } = etcdserverpb
-    const request = rangeRequest(keys, { limit: 1, keysOnly: true })
-    const options = { signal: this.#over.signal, repeatable: true }
-    return positionOf(await this.#links.unary(KVService, KVService.methods.range, request, options))
+    return positionOf(await readRange(this.#links, keys, { signal: this.#over.signal, limit: 1, keysOnly: true }))
   }
 
   readonly #end = (): void => {
