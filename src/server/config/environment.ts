@@ -24,7 +24,7 @@ const SECRET: ReadonlySet<FlagName> = new Set<FlagName>(['discovery-password', '
 /** Applies `env` to the settings that the command line left unset. An empty variable counts as missing. */
 export const applyEnvironment = (env: Environment, settings: Settings): EnvironmentResult => {
   const lines: DeferredLine[] = []
-  const fromCommandLine = new Set([...settings.explicit].map(variableOf))
+  const fromCommandLine = new Set(FLAG_NAMES.filter((name) => settings.isSet(name)).map(variableOf))
   const used = new Set<string>()
   let error: string | undefined
   const special = env['ETCD_VERSION']

@@ -11,11 +11,12 @@ export const parseBoolean = (text: string): boolean | undefined =>
 
 export type IntegerError = 'syntax' | 'range'
 
-const DIGITS: Readonly<Record<number, RegExp>> = {
-  2: /^[01]+$/,
-  8: /^[0-7]+$/,
-  10: /^[0-9]+$/,
-  16: /^[0-9a-fA-F]+$/,
+/** Digits by the prefix of their base, as `BigInt` reads it. */
+const DIGITS: Readonly<Record<string, RegExp>> = {
+  '0b': /^[01]+$/,
+  '0o': /^[0-7]+$/,
+  '': /^[0-9]+$/,
+  '0x': /^[0-9a-fA-F]+$/,
 }
 
 /** Limits of the integer types that flags have. */
@@ -46,23 +47,15 @@ export const parseInteger = (text: string, type: IntegerType): number | IntegerE
 }
 
 const parseMagnitude = (body: string): bigint | undefined => {
-  const prefix = /^0[xXoObB]/.exec(body)?.[0].toLowerCase()
-  let base = 10
-  let digits = body
-  if (prefix !== undefined) {
-    base = prefix === '0x' ? 16 : prefix === '0o' ? 8 : 2
-    digits = body.slice(2)
-    if (digits.startsWith('_')) digits = digits.slice(1) // Go allows one separator after the prefix
-  } else if (body.length > 1 && body.startsWith('0')) {
-    base = 8
-    digits = body.slice(1)
-    if (digits.startsWith('_')) digits = digits.slice(1)
-  }
+  // Go allows one separator after the prefix.
+  const [prefix = '', letter = 'o'] = /^0(?=.)([xXoObB])?_?/s.exec(body) ?? []
+  const base = prefix === '' ? '' : `0${letter.toLowerCase()}`
+  let digits = body.slice(prefix.length)
   if (/^_|__|_$/.test(digits)) return undefined
   digits = digits.replaceAll('_', '')
   // A bound on work: more digits than any type holds are out of range whatever they are.
   if (DIGITS[base]?.test(digits) !== true) return undefined
   const significant = digits.replace(/^0+(?=.)/, '')
   if (significant.length > 64) return 2n ** 65n
-  return base === 10 ? BigInt(significant) : BigInt(`${base === 16 ? '0x' : base === 8 ? '0o' : '0b'}${significant}`)
+  return BigInt(base + significant)
 }

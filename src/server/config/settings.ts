@@ -27,10 +27,6 @@ export class Settings {
     return this.#explicit.has(name)
   }
 
-  get explicit(): ReadonlySet<FlagName> {
-    return this.#explicit
-  }
-
   /**
    * Sets a flag from text, as on the command line and in the environment. Returns etcd's error for an invalid value.
    */

@@ -36,19 +36,13 @@ export const parseListenUrl = (input: string): Parsed<ListenUrl> => {
   const generic = parseUrl(text)
   if (!generic.ok) return generic
   const { scheme, host, path, rest } = generic.value
-  switch (scheme) {
-    case 'http':
-    case 'https':
-      if (!splitHostPort(host).ok) return failed(`URL address does not have the form "host:port": ${text}`)
-      if (path !== '') return failed(`URL must not contain a path: ${text}`)
-      break
-    case 'unix':
-    case 'unixs':
-      break
-    default:
-      return failed(`URL scheme must be http, https, unix, or unixs: ${text}`)
-  }
   const address = splitHostPort(host)
+  if (scheme === 'http' || scheme === 'https') {
+    if (!address.ok) return failed(`URL address does not have the form "host:port": ${text}`)
+    if (path !== '') return failed(`URL must not contain a path: ${text}`)
+  } else if (scheme !== 'unix' && scheme !== 'unixs') {
+    return failed(`URL scheme must be http, https, unix, or unixs: ${text}`)
+  }
   const { hostname, port } = address.ok ? address.value : { hostname: host, port: '' }
   return parsed({ scheme, host, hostname, port, path, text: `${scheme}:${rest}` })
 }
