@@ -35,9 +35,7 @@ import { readPoint } from './database-survey.js'
 import { membershipAt } from './etcd-membership.js'
 import { type EtcdDirectory, Original } from './original.js'
 import { ImportRefused } from './refused.js'
-import { StoreRows } from './store-rows.js'
-
-export type { EtcdDirectory } from './original.js'
+import { storeRows } from './store-rows.js'
 
 export interface ImportParts {
   readonly fs: FileSystem
@@ -152,7 +150,7 @@ async function build(
       'consistent-index': applied.index,
       revision: revision?.main ?? 1,
     })
-    const rows = new StoreRows(database, membership, applied, logProgress(revision?.main ?? 1, parts))
+    const rows = storeRows(database, membership, applied, logProgress(revision?.main ?? 1, parts))
     for (const directory of await parts.directories.list())
       if (directory !== old) await parts.directories.remove(directory)
     const header = { clusterId: log.clusterId, ...applied }

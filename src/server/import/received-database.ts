@@ -8,7 +8,7 @@ import { type DatabaseReceipt, SnapshotUnusable } from '../../member/index.js'
 import type { raftpb } from '../../proto/index.js'
 import { EtcdDatabase, MalformedRecord, fileSource } from '../../storage/index.js'
 import { membershipAt } from './etcd-membership.js'
-import { StoreRows } from './store-rows.js'
+import { storeRows } from './store-rows.js'
 
 /** Every etcd, and every start of this server, removes files whose names begin with "tmp". */
 const NAME = 'tmp-received.db'
@@ -56,7 +56,7 @@ export class ReceivedDatabase implements DatabaseReceipt {
     // it.
     await Promise.all([database.auth(), database.alarms()])
     for await (const _ of database.leases());
-    return new StoreRows(database, membership, { index, term }, () => undefined)
+    return storeRows(database, membership, { index, term })
   }
 
   remove(): Promise<void> {

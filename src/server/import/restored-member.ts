@@ -12,8 +12,9 @@ import type { Clock, LogProvider } from '../../env/index.js'
 import { type FirstStart, buildStore, createRestoredLog, initialMembers, pointAfter } from '../../member/index.js'
 import { computeClusterId } from '../../proto/index.js'
 import { BboltCorrupt, EtcdDatabase, createWal, encodeV2Store, openSnapshot, withSource } from '../../storage/index.js'
-import { type EtcdDirectory, type ImportParts, logProgress } from './import-etcd.js'
-import { StoreRows } from './store-rows.js'
+import { type ImportParts, logProgress } from './import-etcd.js'
+import type { EtcdDirectory } from './original.js'
+import { storeRows } from './store-rows.js'
 
 const LOG_PART = 'restore.part'
 
@@ -45,7 +46,7 @@ export async function restoreMember(
       throw new BboltCorrupt(path, 'the end', 'the SHA-256 there is not that of the file')
     const database = await EtcdDatabase.open(snapshot.database)
     const revision = (await database.lastRevision())?.main ?? 1
-    const rows = new StoreRows(database, membership, point, logProgress(revision, parts))
+    const rows = storeRows(database, membership, point, logProgress(revision, parts))
     const clusterId = computeClusterId(members.map(({ id }) => id))
     const { backend } = await buildStore(parts, 'store.next', rows, { clusterId, ...point })
     await backend.close()
