@@ -25,13 +25,6 @@ export interface ExistingCluster {
   readonly token?: string
 }
 
-export interface ReportedVersions {
-  /** `major.minor.patch`. */
-  readonly server: string
-  /** Cluster version; undefined until the cluster has decided it. */
-  readonly cluster: string | undefined
-}
-
 /**
  * Returns the cluster as described by the first of `urls` that responds.
  * @throws Error with etcd's message when none does
@@ -85,13 +78,13 @@ class NoMembers extends Error {
   }
 }
 
-/** Returns undefined if the member does not respond. */
-export async function versionsFrom(
+/** Returns the cluster version that a member reports; undefined if it does not respond, or none is decided yet. */
+export async function clusterVersionFrom(
   urls: readonly string[],
   timeoutMs: number,
   fetch: FetchPage,
   logger: Logger,
-): Promise<ReportedVersions | undefined> {
+): Promise<string | undefined> {
   for (const url of urls) {
     const path = '/version'
     const address = url + path
@@ -101,7 +94,7 @@ export async function versionsFrom(
       if (typeof known !== 'object' || known === null) throw new Error('no version')
       const { etcdserver: server, etcdcluster: cluster } = known as Record<string, unknown>
       if (typeof server !== 'string') throw new Error('no version')
-      return { server, cluster: typeof cluster === 'string' && /^\d/.test(cluster) ? cluster : undefined }
+      return typeof cluster === 'string' && /^\d/.test(cluster) ? cluster : undefined
     } catch (error) {
       logger.warn('failed to reach the peer URL', { address, error })
     }

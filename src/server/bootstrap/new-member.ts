@@ -14,7 +14,13 @@ import {
 import { type Logger, retry } from '../../env/index.js'
 import { type FirstStart, type InitialMember, initialMembers } from '../../member/index.js'
 import { type MemberRecord, computeClusterId } from '../../proto/index.js'
-import { type ExistingCluster, type FetchPage, clusterFrom, downgradeFrom, versionsFrom } from './existing-cluster.js'
+import {
+  type ExistingCluster,
+  type FetchPage,
+  clusterFrom,
+  clusterVersionFrom,
+  downgradeFrom,
+} from './existing-cluster.js'
 import type { ServerEnvironment } from '../environment.js'
 import { registeredMembers } from './found-members.js'
 
@@ -138,12 +144,12 @@ async function fitsVersions(others: readonly MemberRecord[], parts: StartCheckPa
   const isDowngrading = await downgradeFrom(others, CLUSTER_LIMIT_MS, parts.fetch, parts.logger)
   let known = 0
   for (const { id, peerUrls } of others) {
-    const versions = await versionsFrom(peerUrls, CLUSTER_LIMIT_MS, parts.fetch, parts.logger)
-    if (versions?.cluster === undefined) continue
-    if (!isServable(versions.cluster, isDowngrading)) {
+    const version = await clusterVersionFrom(peerUrls, CLUSTER_LIMIT_MS, parts.fetch, parts.logger)
+    if (version === undefined) continue
+    if (!isServable(version, isDowngrading)) {
       parts.logger.warn('cluster version of remote member is not compatible; ignored', {
         'remote-member-id': hexId(id),
-        'remote-member-cluster-version': versions.cluster,
+        'remote-member-cluster-version': version,
         'minimum-cluster-version-supported': MIN_CLUSTER_VERSION,
       })
       return false

@@ -84,10 +84,10 @@ export class Hub implements ProcessPeers {
 
 class HubEndpoint implements RaftNetwork {
   readonly services: readonly Service[] = []
+  readonly onTraced: OnTraced
   readonly #hub: Hub
   readonly #clock: Clock
   readonly #id: MemberId
-  readonly #onTraced: OnTraced
   readonly #activeSinceMs = new Map<MemberId, number>()
   #peers: readonly PeerEndpoint[] = []
   #receiver: PeerReceiver<raftpb.Message> | undefined
@@ -98,7 +98,7 @@ class HubEndpoint implements RaftNetwork {
     this.#hub = hub
     this.#clock = clock
     this.#id = id
-    this.#onTraced = onTraced
+    this.onTraced = onTraced
   }
 
   open(receiver: PeerReceiver<raftpb.Message>): void {
@@ -113,11 +113,7 @@ class HubEndpoint implements RaftNetwork {
   }
 
   sendTraced(request: quoratepeer.TracedRequest): void {
-    for (const { id } of this.#peers) if (id !== this.#id) this.#hub.reach(this.#id, id)?.deliverTraced(request)
-  }
-
-  deliverTraced(request: quoratepeer.TracedRequest): void {
-    this.#onTraced?.(request)
+    for (const { id } of this.#peers) if (id !== this.#id) this.#hub.reach(this.#id, id)?.onTraced?.(request)
   }
 
   deliver(message: raftpb.Message): void {

@@ -1,13 +1,6 @@
 // Open watch streams of a member, which a test can break as a lost connection does.
 
-import {
-  type CallGate,
-  type CallMetadata,
-  Code,
-  type GatedStream,
-  type MethodInfo,
-  type Status,
-} from '../../env/index.js'
+import { type CallGate, Code, type GatedStream, type Status } from '../../env/index.js'
 
 const WATCH = 'etcdserverpb.Watch'
 const LOST: Status = { code: Code.unavailable, message: 'transport is closing' }
@@ -19,7 +12,7 @@ export class WatchStreams {
   inFrontOf(gate: CallGate): CallGate {
     return {
       unary: (method, request, metadata) => gate.unary(method, request, metadata),
-      openStream: (method: MethodInfo, metadata: CallMetadata, stream: GatedStream) => {
+      openStream: (method, metadata, stream) => {
         const refusal = gate.openStream(method, metadata, stream)
         if (refusal === undefined && method.service === WATCH) this.#open.add(stream)
         return refusal

@@ -83,7 +83,6 @@ export class Formation {
   /** Contents of `place.json`. It belongs to the log if their clusters are the same. */
   #recalled: Bootstrap | undefined
   #member: Member | undefined
-  #start: FirstStart | undefined
 
   constructor(config: ServerConfig, env: Environment, parts: FormationParts) {
     this.#config = config
@@ -95,7 +94,7 @@ export class Formation {
 
   /** First start in the cluster that this member bootstraps, also after a crash that left its log unfinished. */
   get start(): FirstStart | undefined {
-    return this.#start
+    return this.#recalled && startOf(this.#recalled, this.#config.name)
   }
 
   /** Endpoint that the other members probe. */
@@ -149,7 +148,6 @@ export class Formation {
   async recall(): Promise<void> {
     const bootstrap = await readBootstrap(this.#env.fs, this.#config.memberDir)
     if (bootstrap === undefined) return
-    this.#start = startOf(bootstrap, this.#config.name)
     this.#urls = bootstrap.initialMembers.find(({ name }) => name === this.#config.name)?.slot ?? this.#urls
     this.#recalled = bootstrap
   }
@@ -187,7 +185,7 @@ export class Formation {
   async forget(): Promise<void> {
     const { fs } = this.#env
     const { memberDir } = this.#config
-    this.#start = this.#recalled = this.#stage = undefined
+    this.#recalled = this.#stage = undefined
     await fs.remove(`${memberDir}/${BOOTSTRAP_FILE}`)
     await fs.syncDirectory(memberDir)
   }
@@ -285,7 +283,6 @@ export class Formation {
   async #begin(bootstrap: Bootstrap): Promise<void> {
     const { memberDir } = this.#config
     await writeWhole(this.#env.fs, memberDir, BOOTSTRAP_FILE, encodeBootstrap(bootstrap))
-    this.#start = startOf(bootstrap, this.#config.name)
     this.#recalled = bootstrap
     this.#parts.eventHistory.did('bootstrapping a new cluster', {
       'cluster-id': clusterIdOf(bootstrap),

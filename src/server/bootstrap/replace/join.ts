@@ -5,7 +5,7 @@ import { type MemberId, NO_MEMBER, hexId } from '../../../base/index.js'
 import { type ServerConfig, urlTexts } from '../../config/index.js'
 import { Code, type EventHistory, type PeerEndpoint, PeerUnavailable, type Random, sleep } from '../../../env/index.js'
 import { readQueryStatus } from '../../../member/index.js'
-import { computeMemberId, errors, quoratepeer } from '../../../proto/index.js'
+import { type MemberRecord, computeMemberId, errors, quoratepeer } from '../../../proto/index.js'
 import { isRemovalReport } from '../../../net/index.js'
 import { type ExistingCluster, clusterWithId } from '../existing-cluster.js'
 import type { RebuildRecord } from '../rebuild-record.js'
@@ -118,10 +118,7 @@ function othersIn({ members }: { readonly members: readonly Listed[] }, config: 
   return others.map(({ id, peerUrls }) => ({ id, urls: peerUrls }))
 }
 
-interface Listed {
-  readonly id: MemberId
-  readonly peerUrls: readonly string[]
-}
+type Listed = Pick<MemberRecord, 'id' | 'peerUrls'>
 
 type JoinOutcome =
   /** This member belongs to the cluster, possibly because of an earlier request. */

@@ -14,7 +14,6 @@ import { setOldDataAside } from './old-data.js'
 import { type RebuildRecord, readRecord, writeRecord } from '../rebuild-record.js'
 import {
   NotReplaced,
-  isOldLog,
   isRemoved,
   isReplaced,
   ownMembership,
@@ -91,7 +90,9 @@ export class Rebuild {
       return 'not begun'
     }
     if (await this.#replace(record)) return undefined
-    return record.reason === 'lost' && (await isOldLog(record, this.#config, fs)) ? 'forbidden' : 'refused'
+    if (record.reason !== 'lost') return 'refused'
+    const isOldLog = (await ownMembership(undefined, this.#config, fs))?.id === record.oldId
+    return isOldLog ? 'forbidden' : 'refused'
   }
 
   /** Sets aside the data of a member that the cluster has replaced or removed. */

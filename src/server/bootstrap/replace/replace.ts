@@ -1,7 +1,6 @@
 // Finds the cluster of a corrupt member and asks its leader to replace the member by a new one.
 
-import type { ClusterId, MemberId } from '../../../base/index.js'
-import { hexId } from '../../../base/index.js'
+import { type ClusterId, type MemberId, hexId } from '../../../base/index.js'
 import { type ServerConfig, urlTexts } from '../../config/index.js'
 import {
   type Clock,
@@ -85,11 +84,6 @@ export async function planReplacement(
     throw new NotReplaced('the others are too few for a quorum without this member')
   }
   return recordOf(reason, old.id, clusterId, members, clock.wallMs())
-}
-
-/** Reports whether the log still belongs to the old member. */
-export async function isOldLog({ oldId }: RebuildRecord, config: ServerConfig, fs: FileSystem): Promise<boolean> {
-  return (await ownMembership(undefined, config, fs))?.id === oldId
 }
 
 export interface OwnMembership {
