@@ -1,8 +1,8 @@
-// Requests proposed by the member itself.
+// Requests and configuration changes proposed by the member itself.
 
 import { type LeaseId, type MemberId, NO_MEMBER } from '../base/index.js'
 import type { LeaseCheckpoint } from '../core/lease/index.js'
-import { etcdserverpb, membershippb } from '../proto/index.js'
+import { etcdserverpb, membershippb, raftpb } from '../proto/index.js'
 
 const { InternalRaftRequest } = etcdserverpb
 
@@ -88,4 +88,12 @@ export function leaseCheckpointRequest(checkpoints: readonly LeaseCheckpoint[]):
     request.leaseCheckpoint.checkpoints.push(checkpoint)
   }
   return request
+}
+
+export function confChange(type: raftpb.ConfChangeType, nodeId: MemberId, context?: string): raftpb.ConfChange {
+  const change = new raftpb.ConfChange()
+  change.type = type
+  change.nodeId = nodeId
+  if (context !== undefined) change.context = Buffer.from(context)
+  return change
 }

@@ -2,9 +2,9 @@
 // wait for a leader, time out with a cause, and are answered with the result of applying them.
 
 import type { ConfigDecision } from '../../core/apply/index.js'
-import { type MemberId, NO_MEMBER, NO_TERM, type Term } from '../../base/index.js'
+import { NO_MEMBER, NO_TERM, type Term } from '../../base/index.js'
 import type { Clock } from '../../env/index.js'
-import { type MemberRecord, errors, raftpb } from '../../proto/index.js'
+import { type MemberRecord, errors, type raftpb } from '../../proto/index.js'
 import type { LeaderTracker } from '../consensus/leadership.js'
 import type { RaftDriver } from '../consensus/raft-driver.js'
 import type { RequestIds } from '../inflight/request-ids.js'
@@ -144,12 +144,4 @@ export class ConfigProposals {
     for (const { settle } of this.#pending.values()) settle(refusedWith(errors.stopped))
     this.#pending.clear()
   }
-}
-
-export function confChange(type: raftpb.ConfChangeType, nodeId: MemberId, context?: string): raftpb.ConfChange {
-  const change = new raftpb.ConfChange()
-  change.type = type
-  change.nodeId = nodeId
-  if (context !== undefined) change.context = Buffer.from(context)
-  return change
 }

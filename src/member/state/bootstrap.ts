@@ -14,6 +14,7 @@ import {
 } from '../../base/index.js'
 import type { LogEntry, LogHardState, LogProvider, LogStorage, PeerEndpoint, RecoveredLog } from '../../env/index.js'
 import { type MemberRecord, computeClusterId, computeMemberId, encodeMemberJson, raftpb } from '../../proto/index.js'
+import { confChange } from '../requests.js'
 
 export interface InitialMember {
   readonly name: string
@@ -189,10 +190,7 @@ const NO_ID_BYTES = 2
 
 /** Each member of a new cluster writes these entries itself, so they have the bytes of etcd 3.7: without an id. */
 function bootstrapEntry(member: MemberRecord, position: number): LogEntry {
-  const change = new raftpb.ConfChange()
-  change.type = raftpb.ConfChangeType.ConfChangeAddNode
-  change.nodeId = member.id
-  change.context = Buffer.from(encodeMemberJson(member))
+  const change = confChange(raftpb.ConfChangeType.ConfChangeAddNode, member.id, encodeMemberJson(member))
   const entry = new raftpb.Entry()
   entry.type = raftpb.EntryType.EntryConfChange
   entry.term = term(1)

@@ -5,6 +5,7 @@ import { Membership, RowBuffer, replayMembership } from '../../core/apply/index.
 import { EMPTY_BYTES, type Index, type MemberId, type Term, hexId, index, term } from '../../base/index.js'
 import { type LogEntry, type LogHardState, type Logger, silentLogger } from '../../env/index.js'
 import { type MemberRecord, encodeMemberJson, raftpb } from '../../proto/index.js'
+import { confChange } from '../requests.js'
 import { type Started, recoveredCommit } from './bootstrap.js'
 import type { LoadedState } from './load-state.js'
 
@@ -114,15 +115,11 @@ function changesFor(own: MemberId, members: readonly MemberRecord[]): raftpb.Con
     )
   }
   const { ConfChangeAddNode, ConfChangeRemoveNode } = raftpb.ConfChangeType
-  const removals = members.flatMap(({ id }) => (id === own ? [] : [changeOf(ConfChangeRemoveNode, id, EMPTY_BYTES)]))
+  const removals = members.flatMap(({ id }) => (id === own ? [] : [confChange(ConfChangeRemoveNode, id)]))
   if (!self.isLearner) return removals
   // Differs: etcd removes all voters in this case, and panics.
   const promotion = `${encodeMemberJson({ ...self, isLearner: false }).slice(0, -1)},"isPromote":true}`
-  return [changeOf(ConfChangeAddNode, own, Buffer.from(promotion)), ...removals]
-}
-
-function changeOf(type: number, nodeId: MemberId, context: Uint8Array): raftpb.ConfChange {
-  return Object.assign(new raftpb.ConfChange(), { type, nodeId, context })
+  return [confChange(ConfChangeAddNode, own, promotion), ...removals]
 }
 
 const entriesAfter = (last: Index, ownTerm: Term, changes: readonly raftpb.ConfChange[]): readonly LogEntry[] =>
