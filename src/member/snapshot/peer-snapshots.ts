@@ -41,32 +41,20 @@ export class PeerSnapshots {
 
   constructor(options: PeerSnapshotsOptions) {
     this.#options = options
-    const { clusterId, committer, driver, logger, snapshots, state } = options
+    const { snapshots, state } = options
     if (snapshots === undefined) return
     const { membership, machine } = state
     this.#sender = new PeerSnapshotSender({ ...options, membership })
-    const installation = this.#installation
+    const parts = { ...options, ...snapshots, installation: this.#installation }
     const installer: PeerSnapshotInstaller = new PeerSnapshotInstaller({
-      ...snapshots,
-      logger,
-      installation,
+      ...parts,
       take: (point) => receiver.take(point),
-      state,
-      committer,
       onInstalled: (point) => {
         this.#sender?.forget()
         options.onInstalled(point)
       },
     })
-    const receiver: PeerSnapshotReceiver = new PeerSnapshotReceiver({
-      ...snapshots,
-      logger,
-      installation,
-      clusterId,
-      freeSlot: () => installer.freeSlot(),
-      driver,
-      machine,
-    })
+    const receiver = new PeerSnapshotReceiver({ ...parts, machine, freeSlot: () => installer.freeSlot() })
     this.#installer = installer
     this.#receiver = receiver
   }

@@ -29,7 +29,7 @@ class Usage {
     if (this.#users === 0) this.#onIdle?.()
   }
 
-  /** Resolves once the backend is unused. No new use may begin. */
+  /** Resolves once all scans, views and writes have ended. No new use may begin. */
   idle(): Promise<void> {
     if (this.#users === 0) return Promise.resolve()
     return new Promise((resolve) => (this.#onIdle = resolve))
@@ -37,11 +37,7 @@ class Usage {
 }
 
 /** A backend that was replaced. */
-export interface Retired {
-  readonly backend: Backend
-  /** Resolves once all scans, views and writes that began before the switch have ended. */
-  idle(): Promise<void>
-}
+export type Retired = Pick<Usage, 'idle'>
 
 export class SwitchedBackend implements Backend {
   #usage: Usage
@@ -59,7 +55,7 @@ export class SwitchedBackend implements Backend {
   switchTo(next: Backend): Retired {
     const usage = this.#usage
     this.#usage = new Usage(next)
-    return { backend: usage.backend, idle: () => usage.idle() }
+    return usage
   }
 
   get(bucket: Bucket, key: Uint8Array, scratch?: Uint8Array): Uint8Array | undefined {
