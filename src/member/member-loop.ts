@@ -171,7 +171,8 @@ export class MemberLoop implements StateMachineListener, RaftObserver, ApplierLi
       describe,
       onFatal,
     }))
-    const causes = new TimeoutCauses({ electionTicks, heartbeatMs, self, leadership, membership, links: network })
+    const electionMs = electionTicks * heartbeatMs
+    const causes = new TimeoutCauses({ electionMs, self, leadership, membership, links: network })
     this.space =
       parts.disk &&
       new SpaceGuard({

@@ -2,7 +2,7 @@
 // everything that does not depend on them (see the write path in docs/architecture.md).
 
 import { type Index, type MemberId, type Term, asError } from '../../base/index.js'
-import type { Clock, LogEntry, LogSnapshot, LogStorage, Logger, Timer } from '../../env/index.js'
+import type { Clock, LogEntry, LogSnapshot, LogStorage, Logger, PeerNetwork, Timer } from '../../env/index.js'
 import { raftpb } from '../../proto/index.js'
 import type { Acceptance, AppendJob, RawNode, Ready } from '../../core/raft/index.js'
 import { CommitTimes } from './commit-times.js'
@@ -26,10 +26,7 @@ export interface RaftObserver {
   onFatal(error: Error): void
 }
 
-/** Sends messages to other members. Never blocks; messages may be lost. */
-export interface PeerSender {
-  send(messages: readonly raftpb.Message[]): void
-}
+type PeerSender = Pick<PeerNetwork<raftpb.Message>, 'send'>
 
 /** Time limit of one turn; the remaining work continues in the next one. */
 const TURN_BUDGET_MS = 1
@@ -46,7 +43,7 @@ const FEED_MS = 2
 
 export class RaftDriver {
   readonly commitTimes: CommitTimes
-  readonly #node: RawNode
+  readonly node: RawNode
   readonly #log: LogStorage
   readonly #peers: PeerSender
   readonly #clock: Clock
@@ -75,7 +72,7 @@ export class RaftDriver {
     /** Size of the entries in memory beyond which a follower takes no more until it has applied some. */
     logBytesMax?: number
   }) {
-    this.#node = options.node
+    this.node = options.node
     this.#log = options.log
     this.#peers = options.peers
     this.#clock = options.clock
@@ -86,18 +83,14 @@ export class RaftDriver {
     this.commitTimes = new CommitTimes(options.clock)
   }
 
-  get node(): RawNode {
-    return this.#node
-  }
-
   /** Whether consensus leads. `Leadership` learns of a change with the next `Ready`. */
   get isLeader(): boolean {
-    return this.#node.role === 'leader'
+    return this.node.role === 'leader'
   }
 
   tick(): void {
     if (this.#stopped) return
-    this.#node.tick()
+    this.node.tick()
     this.pump()
   }
 
@@ -105,7 +98,7 @@ export class RaftDriver {
   step(messages: readonly raftpb.Message[]): void {
     if (this.#stopped) return
     try {
-      for (const message of messages) if (!this.#hasNoRoomFor(message)) this.#node.step(message)
+      for (const message of messages) if (!this.#hasNoRoomFor(message)) this.node.step(message)
     } catch (error) {
       this.fail(error)
       return
@@ -115,7 +108,7 @@ export class RaftDriver {
 
   /** A follower that applies more slowly than its leader drops entries, which consensus treats as a lost message. */
   #hasNoRoomFor({ type, entries }: raftpb.Message): boolean {
-    const node = this.#node
+    const node = this.node
     if (type !== raftpb.MessageType.MsgApp || node.logBytes <= this.#logBytesMax) return false
     return entries.length > 0 && node.applied < node.committed
   }
@@ -123,21 +116,21 @@ export class RaftDriver {
   /** A message to `id` was lost. */
   reportUnreachable(id: MemberId): void {
     if (this.#stopped) return
-    this.#node.reportUnreachable(id)
+    this.node.reportUnreachable(id)
     this.pump()
   }
 
   /** Reports the result of a snapshot transfer to `id`, exactly once per transfer. */
   reportSnapshot(id: MemberId, ok: boolean): void {
     if (this.#stopped) return
-    this.#node.reportSnapshot(id, ok)
+    this.node.reportSnapshot(id, ok)
     this.pump()
   }
 
   /** Asks consensus to transfer the leadership to `target`. */
   transferLeader(target: MemberId): void {
     if (this.#stopped) return
-    this.#node.transferLeader(target)
+    this.node.transferLeader(target)
     this.pump()
   }
 
@@ -146,7 +139,7 @@ export class RaftDriver {
    * earlier one is not applied.
    */
   proposeConfChange(change: raftpb.ConfChange): Term | undefined {
-    return this.#propose(() => this.#node.proposeConfChange(change))
+    return this.#propose(() => this.node.proposeConfChange(change))
   }
 
   /**
@@ -154,12 +147,12 @@ export class RaftDriver {
    * consensus refuses it, because no leader is known or a leadership transfer is under way.
    */
   propose(data: readonly Uint8Array[]): Term | undefined {
-    return this.#propose(() => this.#node.propose(data))
+    return this.#propose(() => this.node.propose(data))
   }
 
   #propose(propose: () => Acceptance): Term | undefined {
     if (this.#stopped) return undefined
-    const boundTo = this.#node.proposalTerm
+    const boundTo = this.node.proposalTerm
     const outcome = propose()
     this.pump()
     return outcome === 'accepted' ? boundTo : undefined
@@ -167,12 +160,12 @@ export class RaftDriver {
 
   readIndex(context: Uint8Array): void {
     if (this.#stopped) return
-    this.#node.readIndex(context)
+    this.node.readIndex(context)
     this.pump()
   }
 
   campaign(): void {
-    this.#node.campaign()
+    this.node.campaign()
     this.pump()
   }
 
@@ -185,14 +178,14 @@ export class RaftDriver {
     this.#pumping = true
     const startedMs = this.#clock.monotonicMs()
     try {
-      while (this.#node.hasReady()) {
-        this.#carryOut(this.#node.ready())
+      while (this.node.hasReady()) {
+        this.#carryOut(this.node.ready())
         const nowMs = this.#clock.monotonicMs()
         if (nowMs - startedMs <= TURN_BUDGET_MS) continue
         this.#continueLater(nowMs < this.#restsUntilMs ? Math.min(nowMs - startedMs, REST_MS_MAX) : 0)
         break
       }
-      if (this.#node.hasUnfedReplicas) this.#feedTimer ??= this.#clock.after(FEED_MS, this.#feed)
+      if (this.node.hasUnfedReplicas) this.#feedTimer ??= this.#clock.after(FEED_MS, this.#feed)
     } catch (error) {
       this.fail(error)
     } finally {
@@ -202,7 +195,7 @@ export class RaftDriver {
 
   readonly #feed = (): void => {
     this.#feedTimer = undefined
-    this.#node.feedReplica()
+    this.node.feedReplica()
     this.pump()
   }
 
@@ -217,7 +210,7 @@ export class RaftDriver {
     if (ready.softState !== undefined) {
       this.#heartbeats.reset()
       this.commitTimes.reset()
-      this.#observer.onLeadership(ready.softState.leader, this.#node.term)
+      this.#observer.onLeadership(ready.softState.leader, this.node.term)
     }
     // A configuration change takes effect when it is applied. A follower applies it before it sends anything, or it
     // could answer with the old configuration; a leader sends first, so that a removed member still learns of its
@@ -226,7 +219,7 @@ export class RaftDriver {
     const hasNews = ready.append !== undefined && ready.append.entries.length > 0
     if (ready.committedEntries.length > 0) this.commitTimes.onCommitted(ready.committedEntries.at(-1)!.index)
     if (hasNews) this.commitTimes.onAppend(ready.append.entries[0]!.index)
-    const applyFirst = ready.committedEntries.some(isConfChange) ? this.#node.role !== 'leader' : !hasNews
+    const applyFirst = ready.committedEntries.some(isConfChange) ? this.node.role !== 'leader' : !hasNews
     if (applyFirst && ready.committedEntries.length > 0) this.#observer.onCommitted(ready.committedEntries)
     this.#send(ready.messages)
     if (ready.append !== undefined) this.#append(ready.append)
@@ -243,11 +236,8 @@ export class RaftDriver {
       else if (type === raftpb.MessageType.MsgSnap) hasSnapshot = true
     }
     if (!hasSnapshot) return this.#peers.send(messages)
-    const snapshots: raftpb.Message[] = []
-    const others: raftpb.Message[] = []
-    for (const message of messages) (isSnapshot(message) ? snapshots : others).push(message)
-    this.#peers.send(others)
-    for (const message of snapshots) this.#observer.onSnapshotMessage(message)
+    this.#peers.send(messages.filter((message) => !isSnapshot(message)))
+    for (const message of messages.filter(isSnapshot)) this.#observer.onSnapshotMessage(message)
   }
 
   #append(job: AppendJob): void {
@@ -256,7 +246,7 @@ export class RaftDriver {
       () => {
         this.#appendDone()
         if (this.#stopped) return
-        this.#send(this.#node.onAppended(job))
+        this.#send(this.node.onAppended(job))
         this.pump()
       },
       (error: unknown) => {

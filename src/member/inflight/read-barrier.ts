@@ -26,6 +26,12 @@ export interface LongBarrier {
   readonly appliedIndex: Index
 }
 
+interface ConfirmedBatch extends Omit<LongBarrier, 'endedMs'> {
+  waiters: ReadWaiter[]
+  /** Whether the probes among the waiters are released. */
+  isProbed: boolean
+}
+
 const RETRY_MS = 500
 /** Batches that take longer are reported, as in etcd. */
 const LONG_MS = 100
@@ -59,15 +65,7 @@ export class ReadBarrier {
   /** The batch that waits for its read index; at most one. */
   #asking: Batch | undefined
   /** Confirmed batches that wait for the state machine, in order of their index. */
-  #confirmed: {
-    readonly index: Index
-    waiters: ReadWaiter[]
-    /** Whether the probes among the waiters are released. */
-    isProbed: boolean
-    readonly startedMs: number
-    readonly confirmedMs: number
-    readonly appliedIndex: Index
-  }[] = []
+  #confirmed: ConfirmedBatch[] = []
   /** Readers that may continue, in order. */
   readonly #released = new RingQueue<ReadWaiter>()
   #isReleasing = false

@@ -1,7 +1,6 @@
 // Checksums for operators and for tests of clusters.
 
-import type { Clock, Histogram, Metrics } from '../../env/index.js'
-import { exponentialBuckets } from '../../env/index.js'
+import { type Clock, type Histogram, type Metrics, exponentialBuckets } from '../../env/index.js'
 import { type Store, hashBackend } from '../../core/mvcc/index.js'
 import { errors } from '../../proto/index.js'
 import type { HashKvResponse } from '../api.js'
@@ -37,13 +36,13 @@ export class Hashes {
   async ofKeys(revision: number): Promise<HashKvResponse> {
     const startedMs = this.#clock.monotonicMs()
     const outcome = await this.#store.hashKv(revision)
-    if (outcome.kind === 'ok') this.#hashKvSeconds.observe((this.#clock.monotonicMs() - startedMs) / 1000)
     switch (outcome.kind) {
       case 'compacted':
         return { kind: 'refused', status: errors.compacted }
       case 'future':
         return { kind: 'refused', status: errors.futureRevision }
       case 'ok':
+        this.#hashKvSeconds.observe((this.#clock.monotonicMs() - startedMs) / 1000)
         return { ...outcome, revision: outcome.currentRevision }
     }
   }
