@@ -3,7 +3,7 @@
 import { type Service, type UnaryCall, unaryMethod } from '../../env/index.js'
 import { type Headed, type MemberApi, type MembersOutcome, tokenOf } from '../../member/index.js'
 import { etcdserverpb } from '../../proto/index.js'
-import { checked, whenDone } from './responses.js'
+import { checked, message, whenDone } from './responses.js'
 import { errors } from './error-catalogue.js'
 
 const { ClusterService, MemberAddResponse, MemberListResponse } = etcdserverpb
@@ -84,9 +84,7 @@ function add(
 ): void {
   whenDone(call, member.cluster.add(peerUrls, isLearner), (outcome) => {
     if (outcome.kind === 'refused') return call.fail(outcome.status)
-    const response = new MemberAddResponse()
-    response.member = outcome.member
-    call.respond(complete(member, response, outcome.members))
+    call.respond(complete(member, message(MemberAddResponse, { member: outcome.member }), outcome.members))
   })
 }
 

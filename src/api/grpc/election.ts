@@ -9,6 +9,7 @@ import { InnerCalls, respondWith } from './inner-calls.js'
 import { Observation } from './observe.js'
 import { createdAt, deletion, oldestIn, onlyIf, put, queueOf } from './queue-requests.js'
 import { Participant, type QueueEntry, type LockQueueOptions, openSession } from './lock-queue.js'
+import { message } from './responses.js'
 
 const { CampaignResponse, ElectionService, LeaderKey, LeaderResponse } = v3electionpb
 const { ProclaimResponse, ResignResponse } = v3electionpb
@@ -55,28 +56,17 @@ async function campaign(
   })
   // Differs: etcd elects a candidate whose key was deleted during the wait.
   if (queued === undefined) throw new CallFailed(errors.electionNotLeader)
-  const response = new CampaignResponse()
-  response.header = queued.header
-  response.leader = leaderKeyOf(participant, queued)
-  return response
+  return message(CampaignResponse, { header: queued.header, leader: leaderKeyOf(participant, queued) })
 }
 
-function leaderKeyOf({ name }: Participant, queued: QueueEntry): v3electionpb.LeaderKey {
-  const leaderKey = new LeaderKey()
-  leaderKey.name = name
-  leaderKey.key = queued.key
-  leaderKey.rev = queued.createRevision
-  leaderKey.lease = queued.session.lease
-  return leaderKey
-}
+const leaderKeyOf = ({ name }: Participant, { key, createRevision, session }: QueueEntry): v3electionpb.LeaderKey =>
+  message(LeaderKey, { name, key, rev: createRevision, lease: session.lease })
 
 async function proclaim(
   calls: InnerCalls,
   { leader: leaderKey, value }: v3electionpb.ProclaimRequest,
 ): Promise<v3electionpb.ProclaimResponse> {
-  const response = new ProclaimResponse()
-  response.header = await announce(calls, await withLease(calls, leaderKey), value)
-  return response
+  return message(ProclaimResponse, { header: await announce(calls, await withLease(calls, leaderKey), value) })
 }
 
 /** @throws CallFailed when the key does not belong to the elected leader. */
@@ -93,9 +83,8 @@ async function announce(
 /** Resigning a lost leadership is a no-op; only the revision in the response shows it. */
 async function resign(calls: InnerCalls, request: v3electionpb.ResignRequest): Promise<v3electionpb.ResignResponse> {
   const { key, rev } = await withLease(calls, request.leader)
-  const response = new ResignResponse()
-  response.header = (await calls.txn(onlyIf(createdAt(key, rev), deletion(key)))).header
-  return response
+  const { header } = await calls.txn(onlyIf(createdAt(key, rev), deletion(key)))
+  return message(ResignResponse, { header })
 }
 
 /** Grants a lease for a leader key without one, even where it is not needed (as in etcd). */
@@ -116,8 +105,5 @@ async function leader(
 ): Promise<v3electionpb.LeaderResponse> {
   const { header, kvs } = await new InnerCalls(channel, call).range(oldestIn(queueOf(name)), signal)
   if (kvs[0] === undefined) throw new CallFailed(errors.electionNoLeader)
-  const response = new LeaderResponse()
-  response.header = header
-  response.kv = kvs[0]
-  return response
+  return message(LeaderResponse, { header, kv: kvs[0] })
 }

@@ -11,6 +11,7 @@ import {
   unaryMethod,
 } from '../../env/index.js'
 import { healthpb } from '../../proto/index.js'
+import { message } from './responses.js'
 
 const { HealthCheckResponse, HealthListResponse, HealthService, ServingStatus, StatusesEntry } = healthpb
 
@@ -59,11 +60,8 @@ export function healthService(state: HealthState): Service {
         ...methods.list,
         isPublic: true,
         handle: (_request, call) => {
-          const entry = new StatusesEntry()
-          entry.value = healthResponse(statusOf(state))
-          const response = new HealthListResponse()
-          response.statuses = [entry]
-          call.respond(response)
+          const entry = message(StatusesEntry, { value: healthResponse(statusOf(state)) })
+          call.respond(message(HealthListResponse, { statuses: [entry] }))
         },
       }),
       streamMethod({ ...methods.watch, endless: true, isPublic: true, open: (call) => new HealthWatch(state, call) }),
@@ -115,8 +113,5 @@ const BUFFERED_MAX_BYTES = 4096
 const statusOf = (state: HealthState): healthpb.ServingStatus =>
   state.serving ? ServingStatus.SERVING : ServingStatus.NOT_SERVING
 
-function healthResponse(status: healthpb.ServingStatus): healthpb.HealthCheckResponse {
-  const response = new HealthCheckResponse()
-  response.status = status
-  return response
-}
+const healthResponse = (status: healthpb.ServingStatus): healthpb.HealthCheckResponse =>
+  message(HealthCheckResponse, { status })

@@ -8,6 +8,7 @@ import { CallFailed, type LocalChannel } from '../invoker/index.js'
 import { type ServerCall, Code, type Status, type UnaryCall } from '../../env/index.js'
 import { etcdserverpb } from '../../proto/index.js'
 import { errors, unmappedError } from './error-catalogue.js'
+import { message } from './responses.js'
 
 const { DeleteRangeRequest, KVService, LeaseGrantRequest, LeaseService } = etcdserverpb
 const { WatchRequest, WatchService } = etcdserverpb
@@ -38,25 +39,22 @@ export class InnerCalls {
   }
 
   delete(key: Uint8Array): Promise<etcdserverpb.DeleteRangeResponse> {
-    const request = new DeleteRangeRequest()
-    request.key = key
+    const request = message(DeleteRangeRequest, { key })
     return this.#channel.unary(KVService, KVService.methods.deleteRange, request, { origin: this.#origin })
   }
 
   async grant(ttlSeconds: number): Promise<LeaseId> {
-    const request = new LeaseGrantRequest()
-    request.ttl = ttlSeconds
+    const request = message(LeaseGrantRequest, { ttl: ttlSeconds })
     const { leaseGrant } = LeaseService.methods
     return (await this.#channel.unary(LeaseService, leaseGrant, request, { origin: this.#origin })).id
   }
 
   /** Yields the responses that have events. Ends when a compaction has canceled the watcher. */
   async *watch(
-    create: etcdserverpb.WatchCreateRequest,
+    createRequest: etcdserverpb.WatchCreateRequest,
     signal: AbortSignal,
   ): AsyncGenerator<etcdserverpb.WatchResponse, void, void> {
-    const request = new WatchRequest()
-    request.createRequest = create
+    const request = message(WatchRequest, { createRequest })
     const options = { origin: this.#origin, signal }
     for await (const response of this.#channel.messages(WatchService, WatchService.methods.watch, request, options)) {
       if (response.compactRevision !== 0) return
@@ -90,7 +88,7 @@ export function throwIfDisconnected(signal: AbortSignal): void {
  */
 function statusOf(error: unknown): Status {
   if (!(error instanceof CallFailed)) return unmappedError(error)
-  const { code, message } = error.status
+  const { code } = error.status
   const isKept = code === Code.canceled || code === Code.deadlineExceeded || code === Code.unknown
-  return isKept ? error.status : { code: Code.unknown, message }
+  return isKept ? error.status : { code: Code.unknown, message: error.status.message }
 }

@@ -15,24 +15,25 @@ import {
 } from '../../env/index.js'
 import type { MemberApi, ResultWaiter } from '../../member/index.js'
 import { etcdserverpb } from '../../proto/index.js'
-import { ProposalResponder, failForSpace } from './responses.js'
+import { ProposalResponder, failForSpace, message } from './responses.js'
 import { errors } from './error-catalogue.js'
 import { type ListField, LongLists } from './long-lists.js'
 
 const { InternalRaftRequest, LeaseKeepAliveResponse, LeaseService, LeaseStatus } = etcdserverpb
+const { LeaseLeasesResponse, LeaseTimeToLiveResponse } = etcdserverpb
 const { methods } = LeaseService
 
 const KEYS: ListField<etcdserverpb.LeaseTimeToLiveResponse, Key> = {
   codec: methods.leaseTimeToLive.response,
-  create: () => new etcdserverpb.LeaseTimeToLiveResponse(),
+  create: () => new LeaseTimeToLiveResponse(),
   set: (response, keys) => (response.keys = keys.map(bytesOfKey)),
   bytesOf: ({ length }) => length,
 }
 
 const LEASES: ListField<etcdserverpb.LeaseLeasesResponse, LeaseId> = {
   codec: methods.leaseLeases.response,
-  create: () => new etcdserverpb.LeaseLeasesResponse(),
-  set: (response, ids) => (response.leases = ids.map((id) => Object.assign(new LeaseStatus(), { id }))),
+  create: () => new LeaseLeasesResponse(),
+  set: (response, ids) => (response.leases = ids.map((id) => message(LeaseStatus, { id }))),
   bytesOf: () => 8,
 }
 
@@ -96,11 +97,7 @@ function timeToLive(
 ): void {
   member.leases.timeToLive(request.id, request.keys, caller, {
     onResult: ({ ttl, grantedTtl, keys }) => {
-      const response = new etcdserverpb.LeaseTimeToLiveResponse()
-      response.header = member.header()
-      response.id = request.id
-      response.ttl = ttl
-      response.grantedTtl = grantedTtl
+      const response = message(LeaseTimeToLiveResponse, { header: member.header(), id: request.id, ttl, grantedTtl })
       lists.respond(call, response, keys)
     },
     onFailed: (status) => call.fail(status),
@@ -113,8 +110,7 @@ function leases(
   call: UnaryCall<etcdserverpb.LeaseLeasesResponse>,
   caller: Caller,
 ): void {
-  const response = new etcdserverpb.LeaseLeasesResponse()
-  response.header = member.header()
+  const response = message(LeaseLeasesResponse, { header: member.header() })
   member.leases.list(caller, {
     onResult: (ids) => lists.respond(call, response, ids),
     onFailed: (status) => call.fail(status),

@@ -12,9 +12,9 @@
 import { type LeaseId, NO_LEASE, copyBytes } from '../../base/index.js'
 import { CallFailed, type LocalChannel } from '../invoker/index.js'
 import type { ServerCall, Clock, Status } from '../../env/index.js'
-import { createRevisionOf, errors, etcdserverpb, keyBytesOf, mvccpb } from '../../proto/index.js'
+import { createRevisionOf, errors, type etcdserverpb, keyBytesOf, mvccpb } from '../../proto/index.js'
 import { InnerCalls, throwIfDisconnected } from './inner-calls.js'
-import { type Queue, entry, exactly, keyIn, newestBefore, queueOf } from './queue-requests.js'
+import { type Queue, entry, exactly, keyIn, newestBefore, queueOf, watchAfter } from './queue-requests.js'
 import type { KeysInUse } from './keys-in-use.js'
 import type { LeftKey } from './withdrawals.js'
 
@@ -119,9 +119,7 @@ export class Participant {
       const { header, kvs } = await calls.range(newestBefore(queued.queue, queued.createRevision), signal)
       const before = kvs[0]
       if (before === undefined) break
-      const create = new etcdserverpb.WatchCreateRequest()
-      create.key = keyBytesOf(before)
-      create.startRevision = (header?.revision ?? 0) + 1
+      const create = watchAfter(header, keyBytesOf(before))
       // A watcher canceled by a compaction ends: the next read shows the state.
       for await (const { events } of calls.watch(create, signal)) if (events.some(isDeletion)) break
     }

@@ -6,6 +6,7 @@ import { CallFailed } from '../invoker/index.js'
 import { errors, v3lockpb } from '../../proto/index.js'
 import { InnerCalls, respondWith } from './inner-calls.js'
 import { Participant, type LockQueueOptions } from './lock-queue.js'
+import { message } from './responses.js'
 
 const { LockResponse, LockService, UnlockResponse } = v3lockpb
 const { methods } = LockService
@@ -23,9 +24,8 @@ export function lockService(options: LockQueueOptions): Service {
         ...methods.unlock,
         handle: ({ key }, call) =>
           respondWith(call, async () => {
-            const response = new UnlockResponse()
-            response.header = (await new InnerCalls(options.channel, call).delete(key)).header
-            return response
+            const { header } = await new InnerCalls(options.channel, call).delete(key)
+            return message(UnlockResponse, { header })
           }),
       }),
     ],
@@ -40,8 +40,5 @@ async function lock(
 ): Promise<v3lockpb.LockResponse> {
   const queued = await new Participant(options, call, name, signal).acquire(lease, EMPTY_BYTES)
   if (queued === undefined) throw new CallFailed(errors.sessionExpired)
-  const response = new LockResponse()
-  response.key = queued.key
-  response.header = queued.acquiredHeader
-  return response
+  return message(LockResponse, { key: queued.key, header: queued.acquiredHeader })
 }

@@ -4,12 +4,13 @@ import { type MemberId, NO_MEMBER } from '../../base/index.js'
 import { type Service, type UnaryCall, streamMethod, unaryMethod } from '../../env/index.js'
 import type { DowngradeOutcome, MemberApi, OwnStatus } from '../../member/index.js'
 import { etcdserverpb } from '../../proto/index.js'
-import { ProposalResponder, checked, whenDone } from './responses.js'
+import { ProposalResponder, checked, message, whenDone } from './responses.js'
 import { errors } from './error-catalogue.js'
 import { SnapshotStream } from './snapshot-stream.js'
 import { checkAlarm } from './validate.js'
 
 const { AlarmType, DowngradeAction, InternalRaftRequest, MaintenanceService } = etcdserverpb
+const { DowngradeResponse, HashKVResponse, HashResponse } = etcdserverpb
 const { methods } = MaintenanceService
 
 export function maintenanceService(member: MemberApi): Service {
@@ -22,14 +23,13 @@ export function maintenanceService(member: MemberApi): Service {
         handle: (request, call, caller) => {
           const refusal = checkAlarm(request)
           if (refusal !== undefined) return call.fail(refusal)
-          const proposal = new InternalRaftRequest()
-          proposal.alarm = request
+          const proposal = message(InternalRaftRequest, { alarm: request })
           member.propose(proposal, caller, new ProposalResponder(member, call))
         },
       }),
       unaryMethod({ ...methods.status, handle: checked(member, (_, call) => call.respond(statusResponse(member))) }),
       unaryMethod({ ...methods.defragment, handle: checked(member, (_, call) => defragment(member, call)) }),
-      unaryMethod({ ...methods.hash, handle: checked(member, (_, call) => hash(member, call)) }),
+      unaryMethod({ ...methods.hash, handle: checked(member, (_, call) => hashStore(member, call)) }),
       unaryMethod({
         ...methods.hashKv,
         handle: checked(member, ({ revision }, call) => hashKv(member, revision, call)),
@@ -91,24 +91,17 @@ function defragment(member: MemberApi, call: UnaryCall<etcdserverpb.DefragmentRe
   whenDone(call, member.defragment(), () => call.respond(new etcdserverpb.DefragmentResponse()))
 }
 
-function hash(member: MemberApi, call: UnaryCall<etcdserverpb.HashResponse>): void {
-  whenDone(call, member.hash(), (value) => {
-    const response = new etcdserverpb.HashResponse()
-    response.header = member.header()
-    response.hash = value
-    call.respond(response)
-  })
+function hashStore(member: MemberApi, call: UnaryCall<etcdserverpb.HashResponse>): void {
+  whenDone(call, member.hash(), (hash) => call.respond(message(HashResponse, { header: member.header(), hash })))
 }
 
 function hashKv(member: MemberApi, revision: number, call: UnaryCall<etcdserverpb.HashKVResponse>): void {
   whenDone(call, member.hashKv(revision), (outcome) => {
     if (outcome.kind === 'refused') return call.fail(outcome.status)
-    const response = new etcdserverpb.HashKVResponse()
-    response.header = member.header(outcome.revision)
-    response.hash = outcome.hash
-    response.compactRevision = outcome.compactRevision
-    response.hashRevision = outcome.hashRevision
-    call.respond(response)
+    const { hash, compactRevision, hashRevision } = outcome
+    call.respond(
+      message(HashKVResponse, { header: member.header(outcome.revision), hash, compactRevision, hashRevision }),
+    )
   })
 }
 
@@ -130,10 +123,7 @@ function downgrade(
   if (answer === undefined) return call.fail(errors.unknownMethod)
   whenDone(call, answer, (outcome) => {
     if (outcome.kind === 'refused') return call.fail(outcome.status)
-    const response = new etcdserverpb.DowngradeResponse()
-    response.header = member.header()
-    response.version = outcome.version
-    call.respond(response)
+    call.respond(message(DowngradeResponse, { header: member.header(), version: outcome.version }))
   })
 }
 

@@ -5,10 +5,12 @@ import type { LocalChannel } from '../invoker/index.js'
 import type { StreamCall, StreamHandler } from '../../env/index.js'
 import { etcdserverpb, keyBytesOf, modRevisionOf, mvccpb, v3electionpb } from '../../proto/index.js'
 import { InnerCalls } from './inner-calls.js'
-import { type Queue, oldestIn, queueOf } from './queue-requests.js'
+import { type Queue, oldestIn, queueOf, watchAfter } from './queue-requests.js'
 import { isDeletion } from './lock-queue.js'
+import { message } from './responses.js'
 
 const { LeaderResponse } = v3electionpb
+type Header = etcdserverpb.ResponseHeader | undefined
 
 export class Observation implements StreamHandler<v3electionpb.LeaderRequest> {
   readonly #calls: InnerCalls
@@ -46,19 +48,19 @@ export class Observation implements StreamHandler<v3electionpb.LeaderRequest> {
     const { signal } = this.#gone
     while (!signal.aborted) {
       const { header, kvs } = await this.#calls.range(oldestIn(queue), signal)
-      const first = kvs[0] === undefined ? await this.#firstPut(queue, headerRevision(header)) : { header, kv: kvs[0] }
+      const first = kvs[0] === undefined ? await this.#firstPut(queue, header) : { header, kv: kvs[0] }
       if (first === undefined) return
       await this.#send(first.header, first.kv)
-      if (!(await this.#sendUpdates(keyBytesOf(first.kv), headerRevision(first.header)))) return
+      if (!(await this.#sendUpdates(keyBytesOf(first.kv), first.header))) return
     }
   }
 
   /**
-   * Returns the first announcement after `revision`, as if it had been read at its own revision; undefined if it was
-   * missed.
+   * Returns the first announcement after the revision of `after`, as if it had been read at its own revision; undefined
+   * if it was missed.
    */
-  async #firstPut(queue: Queue, revision: number): Promise<Announcement | undefined> {
-    const create = watchAfter(revision, queue.prefix)
+  async #firstPut(queue: Queue, after: Header): Promise<Announcement | undefined> {
+    const create = watchAfter(after, queue.prefix)
     create.rangeEnd = queue.end
     create.filters = [etcdserverpb.FilterType.NODELETE]
     for await (const { header, events } of this.#calls.watch(create, this.#gone.signal)) {
@@ -74,8 +76,8 @@ export class Observation implements StreamHandler<v3electionpb.LeaderRequest> {
    * Sends every new value of the leader's key. Returns true when the key was deleted, false when its history is
    * compacted.
    */
-  async #sendUpdates(key: Uint8Array, revision: number): Promise<boolean> {
-    for await (const { header, events } of this.#calls.watch(watchAfter(revision, key), this.#gone.signal)) {
+  async #sendUpdates(key: Uint8Array, after: Header): Promise<boolean> {
+    for await (const { header, events } of this.#calls.watch(watchAfter(after, key), this.#gone.signal)) {
       for (const event of events) {
         if (isDeletion(event)) return true
         const { kv } = mvccpb.EventCodec.decode(event)
@@ -86,25 +88,13 @@ export class Observation implements StreamHandler<v3electionpb.LeaderRequest> {
   }
 
   /** Sends a message, and resolves when the client accepts more. */
-  async #send(header: etcdserverpb.ResponseHeader | undefined, kv: Uint8Array): Promise<void> {
-    const response = new LeaderResponse()
-    response.header = header
-    response.kv = kv
-    if (this.#call.send(response)) return
+  async #send(header: Header, kv: Uint8Array): Promise<void> {
+    if (this.#call.send(message(LeaderResponse, { header, kv }))) return
     await new Promise<void>((resolve) => (this.#onDrain = resolve))
   }
 }
 
 interface Announcement {
-  readonly header: etcdserverpb.ResponseHeader | undefined
+  readonly header: Header
   readonly kv: Uint8Array
-}
-
-const headerRevision = (header: etcdserverpb.ResponseHeader | undefined): number => header?.revision ?? 0
-
-function watchAfter(revision: number, key: Uint8Array): etcdserverpb.WatchCreateRequest {
-  const create = new etcdserverpb.WatchCreateRequest()
-  create.key = key
-  create.startRevision = revision + 1
-  return create
 }

@@ -4,9 +4,10 @@ import { bytesOfKey } from '../../base/index.js'
 import { type Service, type Status, type UnaryCall, unaryMethod } from '../../env/index.js'
 import { type MemberApi, type MembersOutcome, queryStatus } from '../../member/index.js'
 import { errors, quoratepeer } from '../../proto/index.js'
-import { whenDone } from './responses.js'
+import { message, whenDone } from './responses.js'
 
-const { QueryService } = quoratepeer
+const { LeaseRenewResponse, LeaseTimeToLiveResponse, QueryService, RebuildResponse, ReplaceMemberResponse } =
+  quoratepeer
 const { methods } = QueryService
 
 /** Queries for the leader are answered only by the leader: no request is forwarded twice. */
@@ -17,12 +18,8 @@ export function peerQueryService(member: MemberApi): Service {
       unaryMethod({
         ...methods.leaseRenew,
         handle: ({ id }, call) => {
-          const respond = (status: Status | undefined, ttl: number): void => {
-            const response = new quoratepeer.LeaseRenewResponse()
-            response.status = queryStatus(status)
-            response.ttl = ttl
-            call.respond(response)
-          }
+          const respond = (status: Status | undefined, ttl: number): void =>
+            call.respond(message(LeaseRenewResponse, { status: queryStatus(status), ttl }))
           member.leases.renewHere(id, {
             onResult: (ttl) => respond(undefined, ttl),
             onFailed: (status) => respond(status, 0),
@@ -57,13 +54,10 @@ export function peerQueryService(member: MemberApi): Service {
       }),
       unaryMethod({
         ...methods.rebuild,
-        handle: (_request, call) => {
-          whenDone(call, member.cluster.rebuildHere(), (refusal) => {
-            const response = new quoratepeer.RebuildResponse()
-            response.status = queryStatus(refusal)
-            call.respond(response)
-          })
-        },
+        handle: (_request, call) =>
+          whenDone(call, member.cluster.rebuildHere(), (refusal) =>
+            call.respond(message(RebuildResponse, { status: queryStatus(refusal) })),
+          ),
       }),
     ],
   }
@@ -74,19 +68,11 @@ function timeToLive(
   { id, keys: withKeys }: quoratepeer.LeaseTimeToLiveRequest,
   call: UnaryCall<quoratepeer.LeaseTimeToLiveResponse>,
 ): void {
-  const response = new quoratepeer.LeaseTimeToLiveResponse()
+  const respond = (status: Status | undefined, fields?: Partial<quoratepeer.LeaseTimeToLiveResponse>): void =>
+    call.respond(message(LeaseTimeToLiveResponse, { status: queryStatus(status), ...fields }))
   member.leases.timeToLiveHere(id, withKeys, {
-    onResult: ({ ttl, grantedTtl, keys }) => {
-      response.status = queryStatus(undefined)
-      response.ttl = ttl
-      response.grantedTtl = grantedTtl
-      response.keys = keys.map(bytesOfKey)
-      call.respond(response)
-    },
-    onFailed: (status) => {
-      response.status = queryStatus(status)
-      call.respond(response)
-    },
+    onResult: ({ ttl, grantedTtl, keys }) => respond(undefined, { ttl, grantedTtl, keys: keys.map(bytesOfKey) }),
+    onFailed: (status) => respond(status),
   })
 }
 
@@ -126,9 +112,7 @@ function replaceMember(
   { oldId, newId, peerUrls }: quoratepeer.ReplaceMemberRequest,
   call: UnaryCall<quoratepeer.ReplaceMemberResponse>,
 ): void {
-  whenDone(call, member.cluster.replaceHere({ oldId, newId, peerUrls }), (refusal) => {
-    const response = new quoratepeer.ReplaceMemberResponse()
-    response.status = queryStatus(refusal, errors.memberNotFound)
-    call.respond(response)
-  })
+  whenDone(call, member.cluster.replaceHere({ oldId, newId, peerUrls }), (refusal) =>
+    call.respond(message(ReplaceMemberResponse, { status: queryStatus(refusal, errors.memberNotFound) })),
+  )
 }

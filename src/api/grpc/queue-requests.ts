@@ -2,8 +2,10 @@
 
 import { type LeaseId, concatBytes } from '../../base/index.js'
 import { etcdserverpb } from '../../proto/index.js'
+import { message } from './responses.js'
 
-const { CompareResult, CompareTarget, SortOrder, SortTarget } = etcdserverpb
+const { Compare, CompareResult, CompareTarget, DeleteRangeRequest, PutRequest, RangeRequest, RequestOp } = etcdserverpb
+const { SortOrder, SortTarget, TxnRequest, WatchCreateRequest } = etcdserverpb
 
 const SLASH = 0x2f
 
@@ -23,30 +25,19 @@ export const keyIn = ({ prefix }: Queue, lease: LeaseId): Uint8Array =>
   concatBytes([prefix, Buffer.from(lease.toString(16), 'latin1')])
 
 /** Creates the key if it is missing, otherwise reads it; reads the oldest key of the queue in both cases. */
-export function entry(queue: Queue, key: Uint8Array, value: Uint8Array, lease: LeaseId): etcdserverpb.TxnRequest {
-  const request = new etcdserverpb.TxnRequest()
-  request.compare = [createdAt(key, 0)]
-  request.success = [put(key, value, lease), operation({ requestRange: oldestIn(queue) })]
-  request.failure = [operation({ requestRange: exactly(key) }), operation({ requestRange: oldestIn(queue) })]
-  return request
-}
+export const entry = (queue: Queue, key: Uint8Array, value: Uint8Array, lease: LeaseId): etcdserverpb.TxnRequest =>
+  message(TxnRequest, {
+    compare: [createdAt(key, 0)],
+    success: [put(key, value, lease), operation({ requestRange: oldestIn(queue) })],
+    failure: [operation({ requestRange: exactly(key) }), operation({ requestRange: oldestIn(queue) })],
+  })
 
-export function onlyIf(compare: etcdserverpb.Compare, op: etcdserverpb.RequestOp): etcdserverpb.TxnRequest {
-  const request = new etcdserverpb.TxnRequest()
-  request.compare = [compare]
-  request.success = [op]
-  return request
-}
+export const onlyIf = (compare: etcdserverpb.Compare, op: etcdserverpb.RequestOp): etcdserverpb.TxnRequest =>
+  message(TxnRequest, { compare: [compare], success: [op] })
 
 /** Returns a compare that holds when `key` was created at `revision`; with 0, when it does not exist. */
-export function createdAt(key: Uint8Array, revision: number): etcdserverpb.Compare {
-  const compare = new etcdserverpb.Compare()
-  compare.target = CompareTarget.CREATE
-  compare.result = CompareResult.EQUAL
-  compare.key = key
-  compare.createRevision = revision
-  return compare
-}
+export const createdAt = (key: Uint8Array, revision: number): etcdserverpb.Compare =>
+  message(Compare, { target: CompareTarget.CREATE, result: CompareResult.EQUAL, key, createRevision: revision })
 
 /** Reads the key whose owner holds the lock or leads. */
 export function oldestIn({ prefix, end }: Queue): etcdserverpb.RangeRequest {
@@ -65,25 +56,18 @@ export function newestBefore(queue: Queue, createRevision: number): etcdserverpb
   return request
 }
 
-export function exactly(key: Uint8Array): etcdserverpb.RangeRequest {
-  const request = new etcdserverpb.RangeRequest()
-  request.key = key
-  return request
-}
+export const exactly = (key: Uint8Array): etcdserverpb.RangeRequest => message(RangeRequest, { key })
 
-export function put(key: Uint8Array, value: Uint8Array, lease: LeaseId): etcdserverpb.RequestOp {
-  const request = new etcdserverpb.PutRequest()
-  request.key = key
-  request.value = value
-  request.lease = lease
-  return operation({ requestPut: request })
-}
+export const put = (key: Uint8Array, value: Uint8Array, lease: LeaseId): etcdserverpb.RequestOp =>
+  operation({ requestPut: message(PutRequest, { key, value, lease }) })
 
-export function deletion(key: Uint8Array): etcdserverpb.RequestOp {
-  const request = new etcdserverpb.DeleteRangeRequest()
-  request.key = key
-  return operation({ requestDeleteRange: request })
-}
+export const deletion = (key: Uint8Array): etcdserverpb.RequestOp =>
+  operation({ requestDeleteRange: message(DeleteRangeRequest, { key }) })
 
-export const operation = (fields: Partial<etcdserverpb.RequestOp>): etcdserverpb.RequestOp =>
-  Object.assign(new etcdserverpb.RequestOp(), fields)
+export const operation = (fields: Partial<etcdserverpb.RequestOp>): etcdserverpb.RequestOp => message(RequestOp, fields)
+
+/** Watches `key` from the revision after that of `header`. */
+export const watchAfter = (
+  header: etcdserverpb.ResponseHeader | undefined,
+  key: Uint8Array,
+): etcdserverpb.WatchCreateRequest => message(WatchCreateRequest, { key, startRevision: (header?.revision ?? 0) + 1 })
