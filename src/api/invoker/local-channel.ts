@@ -1,13 +1,12 @@
 // Calls services from code of the same process: an adapter around an `Invoker`, like the gRPC transport. The generated
 // method descriptors determine the types of the messages.
 
-import { type Clock, Code, type Codec, type Method } from '../../env/index.js'
+import { type Clock, Code, type Codec, type Method, type Status } from '../../env/index.js'
 import { isUnary } from './endpoint.js'
 import type { Invoker } from './invoker.js'
 import { CallFailed, type LocalCallOptions } from './local-call.js'
 import { type LocalRequests, LocalStream, type StreamReceiver } from './local-stream.js'
 import { LocalUnary } from './local-unary.js'
-import { ResponseIterator } from './message-reader.js'
 
 interface ServiceName {
   readonly name: string
@@ -94,6 +93,41 @@ export class LocalChannel {
     } finally {
       stream.cancel()
     }
+  }
+}
+
+/** Reads a stream message by message, on demand. */
+class ResponseIterator<Res> implements StreamReceiver<Res> {
+  #stream: LocalRequests<never> | undefined
+  #resolve: ((message: Res | undefined) => void) | undefined
+  #reject: ((failure: CallFailed) => void) | undefined
+
+  /** Call it once, before the stream has delivered anything. */
+  begin(stream: LocalRequests<never>): void {
+    this.#stream = stream
+    stream.pause()
+  }
+
+  /**
+   * Returns the next message, or undefined after a successful end. Calls must not overlap.
+   * @throws CallFailed
+   */
+  next(): Promise<Res | undefined> {
+    return new Promise((resolve, reject) => {
+      this.#resolve = resolve
+      this.#reject = reject
+      this.#stream?.resume()
+    })
+  }
+
+  onMessage(message: Res): void {
+    this.#stream?.pause()
+    this.#resolve?.(message)
+  }
+
+  onEnd(status: Status): void {
+    if (status.code === Code.ok) this.#resolve?.(undefined)
+    else this.#reject?.(new CallFailed(status))
   }
 }
 

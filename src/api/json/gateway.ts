@@ -41,7 +41,7 @@ export class Gateway {
   readonly #options: GatewayOptions
   readonly #routes: ReadonlyMap<string, GatewayRoute>
   readonly #budget: SharedBudget
-  readonly #inOrder = new InOrder(GATEWAY_LIMITS.pipelinedRequests)
+  readonly #inOrder = new InOrder()
   readonly #websockets: Websockets
   /** Calls in progress. */
   readonly #calls = new Set<JsonCall>()

@@ -1,6 +1,7 @@
 // Serves pipelined requests of a connection one after the other, so that a read sees the write before it.
 
 import type { IncomingMessage, ServerResponse } from 'node:http'
+import { GATEWAY_LIMITS } from './limits.js'
 
 interface Pipeline {
   /** The most recent response. */
@@ -10,14 +11,11 @@ interface Pipeline {
 
 export class InOrder {
   readonly #pipelines = new WeakMap<IncomingMessage['socket'], Pipeline>()
-  readonly #waitingMax: number
 
-  /** `waitingMax` is the maximum per connection. Beyond it the connection is closed. */
-  constructor(waitingMax: number) {
-    this.#waitingMax = waitingMax
-  }
-
-  /** Calls `serve` once the responses before `response` are complete, unless the connection closes first. */
+  /**
+   * Calls `serve` once the responses before `response` are complete, unless the connection closes first. A connection
+   * with too many waiting requests is closed.
+   */
   run({ socket }: IncomingMessage, response: ServerResponse, serve: () => void): void {
     const pipeline = this.#pipelines.get(socket)
     if (pipeline === undefined || isComplete(pipeline.last)) {
@@ -28,7 +26,7 @@ export class InOrder {
     const before = pipeline.last
     pipeline.last = response
     pipeline.waiting++
-    if (pipeline.waiting > this.#waitingMax) {
+    if (pipeline.waiting > GATEWAY_LIMITS.pipelinedRequests) {
       socket.destroy()
       return
     }
