@@ -104,7 +104,7 @@ export class KvProxy {
     const keep = request.serializable ? cache.reserve(token, request) : undefined
     if (this.#isVerbatim) {
       const route = request.rangeEnd.length > 0 ? LIST : RANGE
-      if (keep === undefined) return this.#pass(route, methods.range, request, new Passed(call, 0, undefined))
+      if (keep === undefined) return this.#pass(route, methods.range, request, new Passed(call, 0))
       const onEnd = (bytes: Uint8Array | undefined): void => {
         const revision = bytes && revisionIn(bytes)
         if (revision !== undefined) keep({ revision, bytes: copyBytes(bytes!) })
@@ -224,11 +224,7 @@ class Passed implements OutcomeListener {
   #large: Upstream['large'] | undefined = undefined
 
   /** `onEnd` runs before the client gets any end, with the response if that is in one piece. */
-  constructor(
-    call: UnaryCall<Encoded>,
-    wholeBytesMax: number,
-    onEnd: ((response: Uint8Array | undefined) => void) | undefined,
-  ) {
+  constructor(call: UnaryCall<Encoded>, wholeBytesMax: number, onEnd?: (response: Uint8Array | undefined) => void) {
     this.wholeBytesMax = wholeBytesMax
     this.#call = call
     this.#onEnd = onEnd

@@ -21,11 +21,8 @@ import type { Feed, ProxyWatcher } from './watcher.js'
 
 type WatchResponse = etcdserverpb.WatchResponse
 
-export interface FeedParts {
-  readonly upstream: Pick<Upstream, 'stream'>
-  readonly clock: Clock
+export interface FeedParts extends Pick<WatchLaneOwner, 'upstream' | 'clock' | 'receiveBytesMax'> {
   readonly metrics: Metrics
-  readonly receiveBytesMax: number
 }
 
 export class WatchFeeds implements WatchLaneOwner {

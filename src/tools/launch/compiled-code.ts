@@ -15,9 +15,11 @@ const WRITABLE_BY_OTHERS = 0o022
  * set, Node.js uses that directory by itself. Never fails: without a directory the code is compiled.
  */
 export const useCompiledCode = (env: Environment = process.env): void => {
-  const enable = functionOf('enableCompileCache')
-  const directory = enable === undefined || env['NODE_COMPILE_CACHE'] !== undefined ? undefined : cacheDirectory(env)
-  if (directory !== undefined) enable?.(directory)
+  // Older versions lack the function.
+  const enable: unknown = Reflect.get(nodeModule, 'enableCompileCache')
+  if (typeof enable !== 'function' || env['NODE_COMPILE_CACHE'] !== undefined) return
+  const directory = cacheDirectory(env)
+  if (directory !== undefined) Reflect.apply(enable, undefined, [directory])
 }
 
 /** Each version of the program and of Node.js adds files. The next start creates those that are still used again. */
@@ -69,10 +71,4 @@ const makeDirectory = (path: string): void => {
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code !== 'EEXIST') throw error
   }
-}
-
-/** Returns a function of `node:module` that older versions lack. */
-const functionOf = (name: string): ((...args: unknown[]) => void) | undefined => {
-  const found: unknown = Reflect.get(nodeModule, name)
-  return typeof found === 'function' ? (...args) => void Reflect.apply(found, undefined, args) : undefined
 }

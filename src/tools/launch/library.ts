@@ -14,28 +14,21 @@ type Start = (...options: readonly unknown[]) => Promise<unknown>
 const KEEP_AFTER_MS = 50
 
 /**
- * Calls `load`.
+ * `directory` is that of the bundle. `plainly` loads the same file through Node.js: under test runners, and in programs
+ * bundled into one file with it.
  * @throws Error with advice if the native packages have no build for this platform
  */
-export const loadLibrary = (...parts: Parameters<typeof load>): Library => {
+export const loadLibrary = (directory: string, plainly: () => Library, env: Environment = process.env): Library => {
   try {
-    return load(...parts)
+    const path = join(directory, 'library.cjs')
+    if (!isOwnRealm() || !existsSync(path)) return plainly()
+    // Compiling every function would delay the first start, often the only one, and change a flag of the host's V8.
+    const { exports, keep } = loadScript(path, 'used', env)
+    return keep === undefined ? exports : keeping(exports, keep)
   } catch (error) {
     const problem = platformProblem(error)
     throw problem === undefined ? error : new Error(problem, { cause: error })
   }
-}
-
-/**
- * `directory` is that of the bundle. `plainly` loads the same file through Node.js: under test runners, and in programs
- * bundled into one file with it.
- */
-const load = (directory: string, plainly: () => Library, env: Environment = process.env): Library => {
-  const path = join(directory, 'library.cjs')
-  if (!isOwnRealm() || !existsSync(path)) return plainly()
-  // Compiling every function would delay the first start, often the only one, and change a flag of the host's V8.
-  const { exports, keep } = loadScript(path, 'used', env)
-  return keep === undefined ? exports : keeping(exports, keep)
 }
 
 /** Test runners load each file in a realm of its own, with other classes than a script would see. */
