@@ -171,8 +171,7 @@ export class MemberLoop implements StateMachineListener, RaftObserver, ApplierLi
       describe,
       onFatal,
     }))
-    const electionMs = electionTicks * heartbeatMs
-    const causes = new TimeoutCauses({ electionMs, self, leadership, membership, links: network })
+    const causes = new TimeoutCauses({ electionTicks, heartbeatMs, self, leadership, membership, links: network })
     this.space =
       parts.disk &&
       new SpaceGuard({
@@ -237,7 +236,13 @@ export class MemberLoop implements StateMachineListener, RaftObserver, ApplierLi
     const duration = metrics.backendSnapshotSeconds
     this.clientSnapshots = new ClientSnapshots({ clock, logger, committer, planFile, duration })
     this.cluster = new Cluster(options, {
-      ...parts,
+      membership,
+      backend,
+      rows,
+      store,
+      network,
+      clock,
+      logger,
       self,
       ids,
       driver,
@@ -248,6 +253,9 @@ export class MemberLoop implements StateMachineListener, RaftObserver, ApplierLi
       proposer,
       appliedWaits,
       clusterId,
+      metrics: parts.metrics,
+      versionMark: parts.versionMark,
+      clusterFacts: parts.clusterFacts,
       eventHistory: parts.eventHistory ?? noEventHistory,
       onFatal,
       onRemoved: () => host.onRemoved(),

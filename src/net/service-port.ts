@@ -1,13 +1,21 @@
 // All listeners of one kind, for clients, other members or monitoring, with their servers; opened and closed together.
 
-import type { Clock } from '../env/index.js'
+import type { Clock, Logger } from '../env/index.js'
 import type { ListenSpec } from './address.js'
 import type { GrpcServer, RequestListener } from './grpc-server.js'
 import { HttpServer } from './http1.js'
-import { Listener, type ListenerOptions } from './listener.js'
+import { Listener } from './listener.js'
+import type { TlsSettings } from './tls/tls-settings.js'
 
-export interface ServicePortOptions extends Omit<ListenerOptions, 'spec' | 'headerTimeoutMs'> {
+export interface ServicePortOptions {
   readonly specs: readonly ListenSpec[]
+  readonly tls: TlsSettings | undefined
+  readonly clock: Clock
+  readonly logger: Logger
+  readonly endpoint: 'client' | 'peer' | 'metrics'
+  readonly connectionsMax: number
+  /** SO_REUSEPORT on TCP listeners. */
+  readonly reusePort?: boolean
   /** Time within which a connection must send its headers. Default: 5 minutes. */
   readonly headerTimeoutMs?: number
 }
@@ -23,10 +31,22 @@ export class ServicePort {
   #http: HttpServer | undefined
   #closing: Promise<void> | undefined
 
-  constructor({ specs, headerTimeoutMs = HEADER_TIMEOUT_MS, ...shared }: ServicePortOptions) {
-    this.#clock = shared.clock
-    this.#headerTimeoutMs = headerTimeoutMs
-    this.listeners = specs.map((spec) => new Listener({ ...shared, spec, headerTimeoutMs }))
+  constructor(options: ServicePortOptions) {
+    this.#clock = options.clock
+    this.#headerTimeoutMs = options.headerTimeoutMs ?? HEADER_TIMEOUT_MS
+    this.listeners = options.specs.map(
+      (spec) =>
+        new Listener({
+          spec,
+          tls: options.tls,
+          clock: options.clock,
+          logger: options.logger,
+          endpoint: options.endpoint,
+          connectionsMax: options.connectionsMax,
+          headerTimeoutMs: this.#headerTimeoutMs,
+          ...(options.reusePort !== undefined && { reusePort: options.reusePort }),
+        }),
+    )
   }
 
   /**
@@ -50,10 +70,11 @@ export class ServicePort {
   serve(handlers: { grpc?: GrpcServer | 'later' | undefined; http?: RequestListener | undefined }): void {
     for (const before of [this.#grpc, this.#http]) void before?.close(REPLACED_GRACE_MS)
     this.#grpc = handlers.grpc === 'later' ? undefined : handlers.grpc
-    const { grpc, http } = handlers
+    const { http } = handlers
     const [clock, headerTimeoutMs] = [this.#clock, this.#headerTimeoutMs]
     this.#http = http === undefined ? undefined : new HttpServer({ listener: http, clock, headerTimeoutMs })
-    for (const listener of this.listeners) listener.serve({ grpc, http: this.#http })
+    for (const listener of this.listeners)
+      listener.serve({ grpc: handlers.grpc === 'later' ? 'later' : this.#grpc, http: this.#http })
   }
 
   /** Refuses new connections, lets calls finish for at most `graceMs`, then closes the rest. Idempotent. */

@@ -165,7 +165,7 @@ export class MemberWiring {
   #createMember(applyWatch: ApplyWatch): Member {
     const { config, env, dataDir, eventHistory, indexes, tracing, audit, limits, resources } = this.#context
     const { store: opened, backend, state, started, known } = this.#data
-    const { store, membership, authStore } = state
+    const { applied, rows, store, lessor, alarms, membership, authStore } = state
     const { clock, random, busyPoll, logger, metrics } = env
     const { stores: directories, receiveDatabase, space: disk } = dataDir
     const { login, network, versionMark, database } = this.#opened
@@ -183,7 +183,13 @@ export class MemberWiring {
       busyPoll,
       logger,
       metrics,
-      ...state,
+      applied,
+      rows,
+      store,
+      lessor,
+      alarms,
+      membership,
+      authStore,
       backend,
       snapshots: {
         directories,

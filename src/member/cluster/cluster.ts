@@ -1,9 +1,10 @@
 // Cluster duties of a member: membership changes, calls to the leader, cluster version, leadership transfer, corruption
 // checks, removal.
 
-import type { ConfigDecision } from '../../core/apply/index.js'
+import type { ConfigDecision, Membership, RowBuffer } from '../../core/apply/index.js'
 import { type ClusterId, type MemberId, NO_MEMBER, type Term } from '../../base/index.js'
-import type { EventHistory, Status } from '../../env/index.js'
+import type { Backend, Clock, EventHistory, LabelledMetrics, Logger, PeerNetwork, Status } from '../../env/index.js'
+import type { Store } from '../../core/mvcc/index.js'
 import { errors, raftpb } from '../../proto/index.js'
 import type { MemberClusterApi, JoinRequest, MemberAddOutcome, MembersOutcome, Replacement } from '../api.js'
 import type { LeaderTracker } from '../consensus/leadership.js'
@@ -13,15 +14,15 @@ import type { Proposer } from '../inflight/proposer.js'
 import type { ReadBarrier } from '../inflight/read-barrier.js'
 import type { RequestIds } from '../inflight/request-ids.js'
 import type { TimeoutCauses } from '../inflight/timeout-cause.js'
-import type { MemberOptions, MemberParts } from '../member-parts.js'
 import type { BackendCommitter } from '../state/backend-committer.js'
 import { Absences } from './absences.js'
+import type { ClusterFacts } from './cluster-facts.js'
 import { ClusterVersion } from './cluster-version.js'
 import { ConfigProposals } from './config-proposals.js'
-import { CorruptionChecks } from './corruption-checks.js'
+import { CorruptionChecks, type CorruptionOptions } from './corruption-checks.js'
 import { Downgrades } from './downgrades.js'
 import { EtcdMembers } from './etcd-members.js'
-import { HeldVersion } from './held-version.js'
+import { HeldVersion, type VersionMark } from './held-version.js'
 import { Joins } from './joins.js'
 import { LeaderCalls } from './leader-calls.js'
 import { LeaderTransfer } from './leader-transfer.js'
@@ -33,22 +34,33 @@ import { type ReleaseFeature, ReleaseSupport } from './release-support.js'
 import { Removal } from './removal.js'
 import { Replacements } from './replacements.js'
 
-export interface ClusterParts extends Pick<
-  MemberParts,
-  | 'membership'
-  | 'backend'
-  | 'rows'
-  | 'store'
-  | 'network'
-  | 'clock'
-  | 'logger'
-  | 'metrics'
-  | 'versionMark'
-  | 'clusterFacts'
-> {
+export interface ClusterSettings {
+  readonly name: string
+  readonly clientUrls: readonly string[]
+  readonly heartbeatMs: number
+  readonly electionTicks: number
+  readonly requestTimeoutMs: number
+  /** Version of this server, `major.minor.patch`. */
+  readonly serverVersion: string
+  readonly strictReconfigCheck: boolean
+  /** Time after which the leader removes an absent member; 0: never. */
+  readonly removeAfterMs: number
+  readonly corruption: CorruptionOptions
+  readonly downgradeCheckMs: number
+}
+
+export interface ClusterParts {
   readonly self: MemberId
   readonly clusterId: ClusterId
+  readonly membership: Membership
+  readonly backend: Pick<Backend, 'get'>
+  readonly rows: Pick<RowBuffer, 'put'>
+  readonly store: Pick<Store, 'hashKv' | 'compactionHashes'>
+  readonly network: Pick<PeerNetwork<never>, 'query' | 'activeSinceMs' | 'isEtcd'>
+  readonly clock: Clock
+  readonly logger: Logger
   readonly eventHistory: EventHistory
+  readonly metrics: LabelledMetrics
   readonly ids: RequestIds
   readonly driver: RaftDriver
   readonly leadership: LeaderTracker
@@ -57,6 +69,8 @@ export interface ClusterParts extends Pick<
   readonly appliedWaits: AppliedWaits
   readonly causes: TimeoutCauses
   readonly committer: BackendCommitter
+  readonly versionMark?: VersionMark | undefined
+  readonly clusterFacts?: ClusterFacts | undefined
   /** Called when the member cannot continue. */
   readonly onFatal: (error: Error) => void
   /** Called when the member was removed for good. */
@@ -87,35 +101,116 @@ export class Cluster implements MemberClusterApi {
   readonly #joins: Joins
   readonly #queries: PeerQueries
 
-  constructor(options: MemberOptions, parts: ClusterParts) {
-    const { metrics, network: links } = parts
-    const { requestTimeoutMs: timeoutMs, electionTicks, heartbeatMs } = options
-    // The options of each duty name what it takes from these.
-    const shared = { ...options, ...parts, links, timeoutMs, electionMs: electionTicks * heartbeatMs }
+  constructor(settings: ClusterSettings, parts: ClusterParts) {
+    const { name, clientUrls, serverVersion, heartbeatMs, electionTicks, requestTimeoutMs } = settings
+    const { self, clusterId, membership, network, clock, logger, metrics, eventHistory, clusterFacts } = parts
+    const { driver, leadership, barrier, proposer, ids, causes, versionMark, onDiffers } = parts
+    const [links, timeoutMs, electionMs] = [network, requestTimeoutMs, electionTicks * heartbeatMs]
     this.#parts = parts
-    const config = (this.#config = new ConfigProposals(shared))
-    const releases = (this.#releases = new ReleaseSupport(shared))
-    const queries = (this.#queries = new PeerQueries(shared))
-    const etcdMembers = (this.etcdMembers = new EtcdMembers(shared))
-    const held = (this.#held = new HeldVersion(shared))
-    const own = new AutomaticChanges({ ...shared, config, etcdMembers })
-    const replacements = (this.#replacements = new Replacements({ ...shared, own, queries, etcdMembers }))
-    const leaderCalls = (this.leaderCalls = new LeaderCalls(shared))
+    const config = (this.#config = new ConfigProposals({ clock, ids, timeoutMs, leadership, driver, causes }))
+    const releases = (this.#releases = new ReleaseSupport({ self, membership, network, requestTimeoutMs }))
+    const queries = (this.#queries = new PeerQueries({ self, network, logger, requestTimeoutMs }))
+    const etcdMembers = (this.etcdMembers = new EtcdMembers({ membership, network, logger }))
+    const held = (this.#held = new HeldVersion({ membership, serverVersion, versionMark, logger }))
+    const own = new AutomaticChanges({
+      self,
+      membership,
+      links,
+      clock,
+      logger,
+      leadership,
+      barrier,
+      config,
+      etcdMembers,
+    })
+    this.#replacements = new Replacements({ self, membership, links, logger, own, queries, etcdMembers, onDiffers })
+    const leaderCalls = (this.leaderCalls = new LeaderCalls({ self, leadership, network, clock, timeoutMs }))
     const changes = (this.#changes = new MemberChanges({
-      ...shared,
+      self,
+      membership,
+      links,
+      clock,
+      logger,
       leaderCalls,
       config,
+      driver,
+      appliedWaits: parts.appliedWaits,
+      strictReconfigCheck: settings.strictReconfigCheck,
       promotions: metrics.counter('etcd_server_learner_promote_successes', 'Learners promoted on this member.'),
       promotionFailures: metrics.counters('etcd_server_learner_promote_failures', 'Refused promotions.', ['Reason']),
     }))
-    const absences = (this.#absences = new Absences({ ...shared, own }))
-    this.#joins = new Joins({ ...shared, own, absences, changes })
-    this.#transfer = new LeaderTransfer(shared)
-    this.#removal = new Removal(shared)
-    this.version = new ClusterVersion({ ...shared, queries, etcdMembers, held })
-    this.downgrades = new Downgrades({ ...shared, queries, releases, version: this.version })
-    this.corruption = new CorruptionChecks({ ...shared, queries, etcdMembers, replacements })
-    this.publisher = new Publisher(shared)
+    const { removeAfterMs } = settings
+    const absences = new Absences({ self, removeAfterMs, membership, links, clock, eventHistory, leadership, own })
+    this.#absences = absences
+    this.#joins = new Joins({ self, membership, links, clock, eventHistory, own, absences, changes, clusterFacts })
+    this.#transfer = new LeaderTransfer({
+      self,
+      membership,
+      links,
+      clock,
+      logger,
+      electionMs,
+      timeoutMs,
+      leadership,
+      driver,
+    })
+    this.#removal = new Removal({ clock, logger, onRemoved: parts.onRemoved })
+    this.version = new ClusterVersion({
+      self,
+      membership,
+      serverVersion,
+      clock,
+      logger,
+      leadership,
+      queries,
+      etcdMembers,
+      held,
+      proposer,
+      backend: parts.backend,
+      rows: parts.rows,
+      committer: parts.committer,
+      onFatal: parts.onFatal,
+    })
+    this.downgrades = new Downgrades({
+      self,
+      membership,
+      serverVersion,
+      clock,
+      logger,
+      leadership,
+      queries,
+      releases,
+      barrier,
+      proposer,
+      version: this.version,
+      downgradeCheckMs: settings.downgradeCheckMs,
+    })
+    this.corruption = new CorruptionChecks({
+      self,
+      clock,
+      logger,
+      membership,
+      leadership,
+      queries,
+      barrier,
+      proposer,
+      etcdMembers,
+      store: parts.store,
+      replacements: this.#replacements,
+      corruption: settings.corruption,
+    })
+    this.publisher = new Publisher({
+      self,
+      clusterId,
+      name,
+      clientUrls,
+      heartbeatMs,
+      requestTimeoutMs,
+      clock,
+      logger,
+      proposer,
+      membership,
+    })
   }
 
   /** Returns the reason why a feature cannot be used yet; undefined when every member supports it. */

@@ -35,11 +35,6 @@ export function timeoutCause(startedMs: number, taken: boolean, facts: TimeoutFa
   }
 }
 
-export interface TimeoutCausesOptions extends Pick<TimeoutFacts, 'self' | 'electionMs' | 'links'> {
-  readonly leadership: LeaderTracker
-  readonly membership: Membership
-}
-
 /** Finds the cause with the current state of one member. */
 export class TimeoutCauses {
   readonly #options: TimeoutCausesOptions
@@ -49,8 +44,23 @@ export class TimeoutCauses {
   }
 
   of(startedMs: number, taken: boolean): Status {
-    const { leader, electedMs } = this.#options.leadership
-    const members = this.#options.membership.members().map(({ id }) => id)
-    return timeoutCause(startedMs, taken, { ...this.#options, leader, electedMs, members })
+    const { electionTicks, heartbeatMs, leadership, links, membership, self } = this.#options
+    return timeoutCause(startedMs, taken, {
+      self,
+      links,
+      leader: leadership.leader,
+      electedMs: leadership.electedMs,
+      electionMs: electionTicks * heartbeatMs,
+      members: membership.members().map(({ id }) => id),
+    })
   }
+}
+
+export interface TimeoutCausesOptions {
+  readonly self: MemberId
+  readonly electionTicks: number
+  readonly heartbeatMs: number
+  readonly leadership: LeaderTracker
+  readonly membership: Membership
+  readonly links: LinkActivity
 }

@@ -41,20 +41,48 @@ export class PeerSnapshots {
 
   constructor(options: PeerSnapshotsOptions) {
     this.#options = options
-    const { snapshots, state } = options
+    const { clock, clusterId, committer, driver, logger, network, planFile, snapshots, state } = options
     if (snapshots === undefined) return
     const { membership, machine } = state
-    this.#sender = new PeerSnapshotSender({ ...options, membership })
-    const parts = { ...options, ...snapshots, installation: this.#installation }
+    this.#sender = new PeerSnapshotSender({
+      clock,
+      logger,
+      network,
+      planFile,
+      clusterId,
+      committer,
+      membership,
+      driver,
+    })
+    const installation = this.#installation
     const installer: PeerSnapshotInstaller = new PeerSnapshotInstaller({
-      ...parts,
+      directories: snapshots.directories,
+      logger,
+      installation,
       take: (point) => receiver.take(point),
+      store: snapshots.store,
+      switched: snapshots.switched,
+      load: snapshots.load,
+      state,
+      committer,
       onInstalled: (point) => {
         this.#sender?.forget()
         options.onInstalled(point)
       },
     })
-    const receiver = new PeerSnapshotReceiver({ ...parts, machine, freeSlot: () => installer.freeSlot() })
+    const receiver: PeerSnapshotReceiver = new PeerSnapshotReceiver({
+      directories: snapshots.directories,
+      logger,
+      installation,
+      clusterId,
+      indexes: snapshots.indexes,
+      freeSlot: () => installer.freeSlot(),
+      receiveDatabase: snapshots.receiveDatabase,
+      onReceived: snapshots.onReceived,
+      space: snapshots.space,
+      driver,
+      machine,
+    })
     this.#installer = installer
     this.#receiver = receiver
   }

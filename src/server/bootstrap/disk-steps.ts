@@ -34,10 +34,20 @@ export async function runDiskStep(
   directory: EtcdDirectory,
   parts: DiskParts,
 ): Promise<void> {
-  const { fs, encryption, keepsDatabase, logger } = parts
+  const { fs, clock, directories, encryption, indexes, keepsDatabase, learnersMax, logger, onProgress } = parts
   const { memberDir, snapDir } = directory
   const path = `${snapDir}/db`
-  const importParts = { ...parts, serverVersion: SERVER_VERSION }
+  const serverVersion = SERVER_VERSION
+  const importParts = {
+    fs,
+    clock,
+    directories,
+    learnersMax,
+    logger,
+    onProgress,
+    serverVersion,
+    ...(indexes && { indexes }),
+  }
   switch (kind) {
     case 'clean up':
       for (const name of (await fs.list(snapDir)).filter(isTemporary)) await fs.removeTree(`${snapDir}/${name}`)

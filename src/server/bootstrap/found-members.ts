@@ -100,8 +100,14 @@ export async function openDiscovery(config: ServerConfig, clock: Clock): Promise
 
 const accessTo = (discovery: ServerConfig['discovery']): DiscoveryAccess => {
   const { caFile, certFile, keyFile, skipVerify, insecureTransport } = discovery
+  const { endpoints, dialTimeoutMs, requestTimeoutMs, keepaliveTimeMs, keepaliveTimeoutMs, user } = discovery
   return {
-    ...discovery,
+    endpoints,
+    dialTimeoutMs,
+    requestTimeoutMs,
+    keepaliveTimeMs,
+    keepaliveTimeoutMs,
+    user,
     isSecure: !insecureTransport || skipVerify || [caFile, certFile, keyFile].some((path) => path !== ''),
     openTls: () => {
       const tls = discoveryTls(discovery)

@@ -23,7 +23,20 @@ export interface Intent extends Pick<
 }
 
 export function intentOf(config: ServerConfig, canBeReplaced: boolean, nowMs: number): Intent {
-  return { ...config, hasKeys: config.encryptionKeys !== '', restores: config.restoreFrom !== '', canBeReplaced, nowMs }
+  const { initialClusterState, forceNewCluster, selfHealing, memberDir, snapDir, walDir } = config
+  const [hasKeys, restores] = [config.encryptionKeys !== '', config.restoreFrom !== '']
+  return {
+    initialClusterState,
+    forceNewCluster,
+    selfHealing,
+    memberDir,
+    snapDir,
+    walDir,
+    hasKeys,
+    restores,
+    canBeReplaced,
+    nowMs,
+  }
 }
 
 /** Results of the steps of this start that no survey shows. */
