@@ -25,7 +25,7 @@ export * from './key-value.js'
 export * from './lazy-response.js'
 export * from './watch-response.js'
 export { isLegacyRequest } from './legacy-request.js'
-export { DEPTH_MARGIN, DEPTH_MAX, MalformedMessage, Reader, Writer } from './wire.js'
+export { DEPTH_MARGIN, DEPTH_MAX, MalformedMessage, Reader, Writer, messageOf } from './wire.js'
 export * from './error-catalogue.js'
 export {
   type AccessVisitor,

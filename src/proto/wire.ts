@@ -14,3 +14,7 @@ export interface WireCodec<T> {
 export { MalformedMessage } from './malformed.js'
 export { DEPTH_MARGIN, DEPTH_MAX, Reader } from './reader.js'
 export { scratch, Writer } from './writer.js'
+
+/** Returns a message with `fields`, and defaults in the others. Hot paths set their fields one by one instead. */
+export const messageOf = <T extends object>(Message: new () => T, fields: NoInfer<Partial<T>>): T =>
+  Object.assign(new Message(), fields)

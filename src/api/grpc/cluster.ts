@@ -2,8 +2,8 @@
 
 import { type Service, type UnaryCall, unaryMethod } from '../../env/index.js'
 import { type Headed, type MemberApi, type MembersOutcome, tokenOf } from '../../member/index.js'
-import { etcdserverpb } from '../../proto/index.js'
-import { checked, message, whenDone } from './responses.js'
+import { etcdserverpb, messageOf } from '../../proto/index.js'
+import { checked, whenDone } from './responses.js'
 import { errors } from './error-catalogue.js'
 
 const { ClusterService, MemberAddResponse, MemberListResponse } = etcdserverpb
@@ -84,7 +84,7 @@ function add(
 ): void {
   whenDone(call, member.cluster.add(peerUrls, isLearner), (outcome) => {
     if (outcome.kind === 'refused') return call.fail(outcome.status)
-    call.respond(complete(member, message(MemberAddResponse, { member: outcome.member }), outcome.members))
+    call.respond(complete(member, messageOf(MemberAddResponse, { member: outcome.member }), outcome.members))
   })
 }
 

@@ -4,12 +4,11 @@
 import { CallFailed, type LocalChannel } from '../invoker/index.js'
 import { equalBytes } from '../../base/index.js'
 import { type Service, type UnaryCall, streamMethod, unaryMethod } from '../../env/index.js'
-import { errors, valueOf, v3electionpb } from '../../proto/index.js'
+import { errors, messageOf, valueOf, v3electionpb } from '../../proto/index.js'
 import { InnerCalls, respondWith } from './inner-calls.js'
 import { Observation } from './observe.js'
 import { createdAt, deletion, oldestIn, onlyIf, put, queueOf } from './queue-requests.js'
 import { Participant, type QueueEntry, type LockQueueOptions, openSession } from './lock-queue.js'
-import { message } from './responses.js'
 
 const { CampaignResponse, ElectionService, LeaderKey, LeaderResponse } = v3electionpb
 const { ProclaimResponse, ResignResponse } = v3electionpb
@@ -56,17 +55,17 @@ async function campaign(
   })
   // Differs: etcd elects a candidate whose key was deleted during the wait.
   if (queued === undefined) throw new CallFailed(errors.electionNotLeader)
-  return message(CampaignResponse, { header: queued.header, leader: leaderKeyOf(participant, queued) })
+  return messageOf(CampaignResponse, { header: queued.header, leader: leaderKeyOf(participant, queued) })
 }
 
 const leaderKeyOf = ({ name }: Participant, { key, createRevision, session }: QueueEntry): v3electionpb.LeaderKey =>
-  message(LeaderKey, { name, key, rev: createRevision, lease: session.lease })
+  messageOf(LeaderKey, { name, key, rev: createRevision, lease: session.lease })
 
 async function proclaim(
   calls: InnerCalls,
   { leader: leaderKey, value }: v3electionpb.ProclaimRequest,
 ): Promise<v3electionpb.ProclaimResponse> {
-  return message(ProclaimResponse, { header: await announce(calls, await withLease(calls, leaderKey), value) })
+  return messageOf(ProclaimResponse, { header: await announce(calls, await withLease(calls, leaderKey), value) })
 }
 
 /** @throws CallFailed when the key does not belong to the elected leader. */
@@ -84,7 +83,7 @@ async function announce(
 async function resign(calls: InnerCalls, request: v3electionpb.ResignRequest): Promise<v3electionpb.ResignResponse> {
   const { key, rev } = await withLease(calls, request.leader)
   const { header } = await calls.txn(onlyIf(createdAt(key, rev), deletion(key)))
-  return message(ResignResponse, { header })
+  return messageOf(ResignResponse, { header })
 }
 
 /** Grants a lease for a leader key without one, even where it is not needed (as in etcd). */
@@ -105,5 +104,5 @@ async function leader(
 ): Promise<v3electionpb.LeaderResponse> {
   const { header, kvs } = await new InnerCalls(channel, call).range(oldestIn(queueOf(name)), signal)
   if (kvs[0] === undefined) throw new CallFailed(errors.electionNoLeader)
-  return message(LeaderResponse, { header, kv: kvs[0] })
+  return messageOf(LeaderResponse, { header, kv: kvs[0] })
 }

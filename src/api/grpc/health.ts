@@ -10,8 +10,7 @@ import {
   streamMethod,
   unaryMethod,
 } from '../../env/index.js'
-import { healthpb } from '../../proto/index.js'
-import { message } from './responses.js'
+import { healthpb, messageOf } from '../../proto/index.js'
 
 const { HealthCheckResponse, HealthListResponse, HealthService, ServingStatus, StatusesEntry } = healthpb
 
@@ -60,8 +59,8 @@ export function healthService(state: HealthState): Service {
         ...methods.list,
         isPublic: true,
         handle: (_request, call) => {
-          const entry = message(StatusesEntry, { value: healthResponse(statusOf(state)) })
-          call.respond(message(HealthListResponse, { statuses: [entry] }))
+          const entry = messageOf(StatusesEntry, { value: healthResponse(statusOf(state)) })
+          call.respond(messageOf(HealthListResponse, { statuses: [entry] }))
         },
       }),
       streamMethod({ ...methods.watch, endless: true, isPublic: true, open: (call) => new HealthWatch(state, call) }),
@@ -114,4 +113,4 @@ const statusOf = (state: HealthState): healthpb.ServingStatus =>
   state.serving ? ServingStatus.SERVING : ServingStatus.NOT_SERVING
 
 const healthResponse = (status: healthpb.ServingStatus): healthpb.HealthCheckResponse =>
-  message(HealthCheckResponse, { status })
+  messageOf(HealthCheckResponse, { status })

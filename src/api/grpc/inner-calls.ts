@@ -6,9 +6,8 @@
 import type { LeaseId } from '../../base/index.js'
 import { CallFailed, type LocalChannel } from '../invoker/index.js'
 import { type ServerCall, Code, type Status, type UnaryCall } from '../../env/index.js'
-import { etcdserverpb } from '../../proto/index.js'
+import { etcdserverpb, messageOf } from '../../proto/index.js'
 import { errors, unmappedError } from './error-catalogue.js'
-import { message } from './responses.js'
 
 const { DeleteRangeRequest, KVService, LeaseGrantRequest, LeaseService } = etcdserverpb
 const { WatchRequest, WatchService } = etcdserverpb
@@ -39,12 +38,12 @@ export class InnerCalls {
   }
 
   delete(key: Uint8Array): Promise<etcdserverpb.DeleteRangeResponse> {
-    const request = message(DeleteRangeRequest, { key })
+    const request = messageOf(DeleteRangeRequest, { key })
     return this.#channel.unary(KVService, KVService.methods.deleteRange, request, { origin: this.#origin })
   }
 
   async grant(ttlSeconds: number): Promise<LeaseId> {
-    const request = message(LeaseGrantRequest, { ttl: ttlSeconds })
+    const request = messageOf(LeaseGrantRequest, { ttl: ttlSeconds })
     const { leaseGrant } = LeaseService.methods
     return (await this.#channel.unary(LeaseService, leaseGrant, request, { origin: this.#origin })).id
   }
@@ -54,7 +53,7 @@ export class InnerCalls {
     createRequest: etcdserverpb.WatchCreateRequest,
     signal: AbortSignal,
   ): AsyncGenerator<etcdserverpb.WatchResponse, void, void> {
-    const request = message(WatchRequest, { createRequest })
+    const request = messageOf(WatchRequest, { createRequest })
     const options = { origin: this.#origin, signal }
     for await (const response of this.#channel.messages(WatchService, WatchService.methods.watch, request, options)) {
       if (response.compactRevision !== 0) return

@@ -14,8 +14,8 @@ import {
   unaryMethod,
 } from '../../env/index.js'
 import type { MemberApi, ResultWaiter } from '../../member/index.js'
-import { etcdserverpb } from '../../proto/index.js'
-import { ProposalResponder, failForSpace, message } from './responses.js'
+import { etcdserverpb, messageOf } from '../../proto/index.js'
+import { ProposalResponder, failForSpace } from './responses.js'
 import { errors } from './error-catalogue.js'
 import { type ListField, LongLists } from './long-lists.js'
 
@@ -33,7 +33,7 @@ const KEYS: ListField<etcdserverpb.LeaseTimeToLiveResponse, Key> = {
 const LEASES: ListField<etcdserverpb.LeaseLeasesResponse, LeaseId> = {
   codec: methods.leaseLeases.response,
   create: () => new LeaseLeasesResponse(),
-  set: (response, ids) => (response.leases = ids.map((id) => message(LeaseStatus, { id }))),
+  set: (response, ids) => (response.leases = ids.map((id) => messageOf(LeaseStatus, { id }))),
   bytesOf: () => 8,
 }
 
@@ -97,7 +97,7 @@ function timeToLive(
 ): void {
   member.leases.timeToLive(request.id, request.keys, caller, {
     onResult: ({ ttl, grantedTtl, keys }) => {
-      const response = message(LeaseTimeToLiveResponse, { header: member.header(), id: request.id, ttl, grantedTtl })
+      const response = messageOf(LeaseTimeToLiveResponse, { header: member.header(), id: request.id, ttl, grantedTtl })
       lists.respond(call, response, keys)
     },
     onFailed: (status) => call.fail(status),
@@ -110,7 +110,7 @@ function leases(
   call: UnaryCall<etcdserverpb.LeaseLeasesResponse>,
   caller: Caller,
 ): void {
-  const response = message(LeaseLeasesResponse, { header: member.header() })
+  const response = messageOf(LeaseLeasesResponse, { header: member.header() })
   member.leases.list(caller, {
     onResult: (ids) => lists.respond(call, response, ids),
     onFailed: (status) => call.fail(status),

@@ -3,10 +3,9 @@
 import { EMPTY_BYTES } from '../../base/index.js'
 import { type Service, type UnaryCall, unaryMethod } from '../../env/index.js'
 import { CallFailed } from '../invoker/index.js'
-import { errors, v3lockpb } from '../../proto/index.js'
+import { errors, messageOf, v3lockpb } from '../../proto/index.js'
 import { InnerCalls, respondWith } from './inner-calls.js'
 import { Participant, type LockQueueOptions } from './lock-queue.js'
-import { message } from './responses.js'
 
 const { LockResponse, LockService, UnlockResponse } = v3lockpb
 const { methods } = LockService
@@ -25,7 +24,7 @@ export function lockService(options: LockQueueOptions): Service {
         handle: ({ key }, call) =>
           respondWith(call, async () => {
             const { header } = await new InnerCalls(options.channel, call).delete(key)
-            return message(UnlockResponse, { header })
+            return messageOf(UnlockResponse, { header })
           }),
       }),
     ],
@@ -40,5 +39,5 @@ async function lock(
 ): Promise<v3lockpb.LockResponse> {
   const queued = await new Participant(options, call, name, signal).acquire(lease, EMPTY_BYTES)
   if (queued === undefined) throw new CallFailed(errors.sessionExpired)
-  return message(LockResponse, { key: queued.key, header: queued.acquiredHeader })
+  return messageOf(LockResponse, { key: queued.key, header: queued.acquiredHeader })
 }

@@ -3,8 +3,8 @@
 import { type MemberId, NO_MEMBER } from '../../base/index.js'
 import { type Service, type UnaryCall, streamMethod, unaryMethod } from '../../env/index.js'
 import type { DowngradeOutcome, MemberApi, OwnStatus } from '../../member/index.js'
-import { etcdserverpb } from '../../proto/index.js'
-import { ProposalResponder, checked, message, whenDone } from './responses.js'
+import { etcdserverpb, messageOf } from '../../proto/index.js'
+import { ProposalResponder, checked, whenDone } from './responses.js'
 import { errors } from './error-catalogue.js'
 import { SnapshotStream } from './snapshot-stream.js'
 import { checkAlarm } from './validate.js'
@@ -23,7 +23,7 @@ export function maintenanceService(member: MemberApi): Service {
         handle: (request, call, caller) => {
           const refusal = checkAlarm(request)
           if (refusal !== undefined) return call.fail(refusal)
-          const proposal = message(InternalRaftRequest, { alarm: request })
+          const proposal = messageOf(InternalRaftRequest, { alarm: request })
           member.propose(proposal, caller, new ProposalResponder(member, call))
         },
       }),
@@ -92,7 +92,7 @@ function defragment(member: MemberApi, call: UnaryCall<etcdserverpb.DefragmentRe
 }
 
 function hashStore(member: MemberApi, call: UnaryCall<etcdserverpb.HashResponse>): void {
-  whenDone(call, member.hash(), (hash) => call.respond(message(HashResponse, { header: member.header(), hash })))
+  whenDone(call, member.hash(), (hash) => call.respond(messageOf(HashResponse, { header: member.header(), hash })))
 }
 
 function hashKv(member: MemberApi, revision: number, call: UnaryCall<etcdserverpb.HashKVResponse>): void {
@@ -100,7 +100,7 @@ function hashKv(member: MemberApi, revision: number, call: UnaryCall<etcdserverp
     if (outcome.kind === 'refused') return call.fail(outcome.status)
     const { hash, compactRevision, hashRevision } = outcome
     call.respond(
-      message(HashKVResponse, { header: member.header(outcome.revision), hash, compactRevision, hashRevision }),
+      messageOf(HashKVResponse, { header: member.header(outcome.revision), hash, compactRevision, hashRevision }),
     )
   })
 }
@@ -123,7 +123,7 @@ function downgrade(
   if (answer === undefined) return call.fail(errors.unknownMethod)
   whenDone(call, answer, (outcome) => {
     if (outcome.kind === 'refused') return call.fail(outcome.status)
-    call.respond(message(DowngradeResponse, { header: member.header(), version: outcome.version }))
+    call.respond(messageOf(DowngradeResponse, { header: member.header(), version: outcome.version }))
   })
 }
 

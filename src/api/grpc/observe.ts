@@ -3,11 +3,10 @@
 
 import type { LocalChannel } from '../invoker/index.js'
 import type { StreamCall, StreamHandler } from '../../env/index.js'
-import { etcdserverpb, keyBytesOf, modRevisionOf, mvccpb, v3electionpb } from '../../proto/index.js'
+import { etcdserverpb, keyBytesOf, messageOf, modRevisionOf, mvccpb, v3electionpb } from '../../proto/index.js'
 import { InnerCalls } from './inner-calls.js'
 import { type Queue, oldestIn, queueOf, watchAfter } from './queue-requests.js'
 import { isDeletion } from './lock-queue.js'
-import { message } from './responses.js'
 
 const { LeaderResponse } = v3electionpb
 type Header = etcdserverpb.ResponseHeader | undefined
@@ -89,7 +88,7 @@ export class Observation implements StreamHandler<v3electionpb.LeaderRequest> {
 
   /** Sends a message, and resolves when the client accepts more. */
   async #send(header: Header, kv: Uint8Array): Promise<void> {
-    if (this.#call.send(message(LeaderResponse, { header, kv }))) return
+    if (this.#call.send(messageOf(LeaderResponse, { header, kv }))) return
     await new Promise<void>((resolve) => (this.#onDrain = resolve))
   }
 }

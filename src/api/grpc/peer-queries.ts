@@ -3,8 +3,8 @@
 import { bytesOfKey } from '../../base/index.js'
 import { type Service, type Status, type UnaryCall, unaryMethod } from '../../env/index.js'
 import { type MemberApi, type MembersOutcome, queryStatus } from '../../member/index.js'
-import { errors, quoratepeer } from '../../proto/index.js'
-import { message, whenDone } from './responses.js'
+import { errors, messageOf, quoratepeer } from '../../proto/index.js'
+import { whenDone } from './responses.js'
 
 const { LeaseRenewResponse, LeaseTimeToLiveResponse, QueryService, RebuildResponse, ReplaceMemberResponse } =
   quoratepeer
@@ -19,7 +19,7 @@ export function peerQueryService(member: MemberApi): Service {
         ...methods.leaseRenew,
         handle: ({ id }, call) => {
           const respond = (status: Status | undefined, ttl: number): void =>
-            call.respond(message(LeaseRenewResponse, { status: queryStatus(status), ttl }))
+            call.respond(messageOf(LeaseRenewResponse, { status: queryStatus(status), ttl }))
           member.leases.renewHere(id, {
             onResult: (ttl) => respond(undefined, ttl),
             onFailed: (status) => respond(status, 0),
@@ -56,7 +56,7 @@ export function peerQueryService(member: MemberApi): Service {
         ...methods.rebuild,
         handle: (_request, call) =>
           whenDone(call, member.cluster.rebuildHere(), (refusal) =>
-            call.respond(message(RebuildResponse, { status: queryStatus(refusal) })),
+            call.respond(messageOf(RebuildResponse, { status: queryStatus(refusal) })),
           ),
       }),
     ],
@@ -69,7 +69,7 @@ function timeToLive(
   call: UnaryCall<quoratepeer.LeaseTimeToLiveResponse>,
 ): void {
   const respond = (status: Status | undefined, fields?: Partial<quoratepeer.LeaseTimeToLiveResponse>): void =>
-    call.respond(message(LeaseTimeToLiveResponse, { status: queryStatus(status), ...fields }))
+    call.respond(messageOf(LeaseTimeToLiveResponse, { status: queryStatus(status), ...fields }))
   member.leases.timeToLiveHere(id, withKeys, {
     onResult: ({ ttl, grantedTtl, keys }) => respond(undefined, { ttl, grantedTtl, keys: keys.map(bytesOfKey) }),
     onFailed: (status) => respond(status),
@@ -113,6 +113,6 @@ function replaceMember(
   call: UnaryCall<quoratepeer.ReplaceMemberResponse>,
 ): void {
   whenDone(call, member.cluster.replaceHere({ oldId, newId, peerUrls }), (refusal) =>
-    call.respond(message(ReplaceMemberResponse, { status: queryStatus(refusal, errors.memberNotFound) })),
+    call.respond(messageOf(ReplaceMemberResponse, { status: queryStatus(refusal, errors.memberNotFound) })),
   )
 }

@@ -1,8 +1,7 @@
 // Requests for the queue of a lock or an election (lock-queue.ts).
 
 import { type LeaseId, concatBytes } from '../../base/index.js'
-import { etcdserverpb } from '../../proto/index.js'
-import { message } from './responses.js'
+import { etcdserverpb, messageOf } from '../../proto/index.js'
 
 const { Compare, CompareResult, CompareTarget, DeleteRangeRequest, PutRequest, RangeRequest, RequestOp } = etcdserverpb
 const { SortOrder, SortTarget, TxnRequest, WatchCreateRequest } = etcdserverpb
@@ -26,18 +25,18 @@ export const keyIn = ({ prefix }: Queue, lease: LeaseId): Uint8Array =>
 
 /** Creates the key if it is missing, otherwise reads it; reads the oldest key of the queue in both cases. */
 export const entry = (queue: Queue, key: Uint8Array, value: Uint8Array, lease: LeaseId): etcdserverpb.TxnRequest =>
-  message(TxnRequest, {
+  messageOf(TxnRequest, {
     compare: [createdAt(key, 0)],
     success: [put(key, value, lease), operation({ requestRange: oldestIn(queue) })],
     failure: [operation({ requestRange: exactly(key) }), operation({ requestRange: oldestIn(queue) })],
   })
 
 export const onlyIf = (compare: etcdserverpb.Compare, op: etcdserverpb.RequestOp): etcdserverpb.TxnRequest =>
-  message(TxnRequest, { compare: [compare], success: [op] })
+  messageOf(TxnRequest, { compare: [compare], success: [op] })
 
 /** Returns a compare that holds when `key` was created at `revision`; with 0, when it does not exist. */
 export const createdAt = (key: Uint8Array, revision: number): etcdserverpb.Compare =>
-  message(Compare, { target: CompareTarget.CREATE, result: CompareResult.EQUAL, key, createRevision: revision })
+  messageOf(Compare, { target: CompareTarget.CREATE, result: CompareResult.EQUAL, key, createRevision: revision })
 
 /** Reads the key whose owner holds the lock or leads. */
 export function oldestIn({ prefix, end }: Queue): etcdserverpb.RangeRequest {
@@ -56,18 +55,19 @@ export function newestBefore(queue: Queue, createRevision: number): etcdserverpb
   return request
 }
 
-export const exactly = (key: Uint8Array): etcdserverpb.RangeRequest => message(RangeRequest, { key })
+export const exactly = (key: Uint8Array): etcdserverpb.RangeRequest => messageOf(RangeRequest, { key })
 
 export const put = (key: Uint8Array, value: Uint8Array, lease: LeaseId): etcdserverpb.RequestOp =>
-  operation({ requestPut: message(PutRequest, { key, value, lease }) })
+  operation({ requestPut: messageOf(PutRequest, { key, value, lease }) })
 
 export const deletion = (key: Uint8Array): etcdserverpb.RequestOp =>
-  operation({ requestDeleteRange: message(DeleteRangeRequest, { key }) })
+  operation({ requestDeleteRange: messageOf(DeleteRangeRequest, { key }) })
 
-export const operation = (fields: Partial<etcdserverpb.RequestOp>): etcdserverpb.RequestOp => message(RequestOp, fields)
+export const operation = (fields: Partial<etcdserverpb.RequestOp>): etcdserverpb.RequestOp =>
+  messageOf(RequestOp, fields)
 
 /** Watches `key` from the revision after that of `header`. */
 export const watchAfter = (
   header: etcdserverpb.ResponseHeader | undefined,
   key: Uint8Array,
-): etcdserverpb.WatchCreateRequest => message(WatchCreateRequest, { key, startRevision: (header?.revision ?? 0) + 1 })
+): etcdserverpb.WatchCreateRequest => messageOf(WatchCreateRequest, { key, startRevision: (header?.revision ?? 0) + 1 })

@@ -5,10 +5,6 @@ import type { Headed, MemberApi, ApplyOutcome, ProposalWaiter, ReadWaiter, Resul
 import { etcdserverpb } from '../../proto/index.js'
 import { errors, unmappedError } from './error-catalogue.js'
 
-/** Returns a message with `fields`, and defaults in the others. Hot paths set their fields one by one instead. */
-export const message = <T extends object>(Message: new () => T, fields: Partial<T>): T =>
-  Object.assign(new Message(), fields)
-
 /** Fills in member and cluster; a revision that is already in the header stays. */
 export function completeResponse<Res extends Headed>(member: MemberApi, response: Res): Res {
   const header = response.header ?? new etcdserverpb.ResponseHeader()

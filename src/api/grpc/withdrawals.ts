@@ -8,9 +8,8 @@
 
 import { CallFailed, type LocalChannel } from '../invoker/index.js'
 import { type ServerCall, type Clock, MEMBER, sleep } from '../../env/index.js'
-import { errors, etcdserverpb } from '../../proto/index.js'
+import { errors, etcdserverpb, messageOf } from '../../proto/index.js'
 import { type Queue, createdAt, deletion, onlyIf, operation } from './queue-requests.js'
-import { message } from './responses.js'
 
 const { CompareResult, KVService } = etcdserverpb
 
@@ -83,7 +82,10 @@ function removalUnlessOldest(left: LeftKey): etcdserverpb.TxnRequest {
   const { queue, created } = left
   const isOldest = createdAfter(queue.prefix, 'at' in created ? created.at - 1 : created.after)
   isOldest.rangeEnd = queue.end
-  return message(etcdserverpb.TxnRequest, { compare: [isOldest], failure: [operation({ requestTxn: removal(left) })] })
+  return messageOf(etcdserverpb.TxnRequest, {
+    compare: [isOldest],
+    failure: [operation({ requestTxn: removal(left) })],
+  })
 }
 
 function createdAfter(key: Uint8Array, revision: number): etcdserverpb.Compare {

@@ -9,7 +9,16 @@
 // encoded once for all members that get the same entries.
 
 import type { Codec } from '../../env/index.js'
-import { DEPTH_MARGIN, DEPTH_MAX, MalformedMessage, Reader, Writer, quoratepeer, raftpb } from '../../proto/index.js'
+import {
+  DEPTH_MARGIN,
+  DEPTH_MAX,
+  MalformedMessage,
+  Reader,
+  Writer,
+  messageOf,
+  quoratepeer,
+  raftpb,
+} from '../../proto/index.js'
 
 const BATCH_TAG = 18
 const SEQ_TAG = 8
@@ -51,7 +60,7 @@ export class BatchWriter {
     writer.clear()
     for (let i = messages.length - 1; i >= 0; i--) {
       const size = writer.size()
-      this.#message(messages[i]!)
+      this.#messageOf(messages[i]!)
       writer.length(size)
       writer.varint32(MESSAGE_TAG)
     }
@@ -67,7 +76,7 @@ export class BatchWriter {
     if (this.#runs.length > 0) this.#runs.length = 0
   }
 
-  #message(message: raftpb.Message): void {
+  #messageOf(message: raftpb.Message): void {
     const { entries } = message
     if (entries.length > 0) this.#entries(entries)
     const head = this.#head
@@ -181,10 +190,6 @@ export const receivedFrameCodec: Codec<ReceivedFrame> = {
   },
   encode: (frame) => (frame instanceof ReceivedBatch ? frame.frame : quoratepeer.LaneFrameCodec.encode(frame)),
 }
-
-/** Creates a message with `fields`; the others keep their defaults. */
-export const messageOf = <T extends object>(Message: new () => T, fields: NoInfer<Partial<T>>): T =>
-  Object.assign(new Message(), fields)
 
 const laneFrame = (fields: Partial<quoratepeer.LaneFrame>): Uint8Array =>
   quoratepeer.LaneFrameCodec.encode(messageOf(quoratepeer.LaneFrame, fields))

@@ -12,10 +12,9 @@ import {
   type StreamCall,
   type StreamHandler,
 } from '../../env/index.js'
-import { MalformedMessage, quoratepeer, raftpb } from '../../proto/index.js'
+import { MalformedMessage, messageOf, quoratepeer, raftpb } from '../../proto/index.js'
 import type { AcceptedStream, AdmittedStreams } from './admission.js'
 import type { PeerContext } from './context.js'
-import { messageOf } from './frames.js'
 import { Lane, PeerCode, ackOf, codeText } from './handshake.js'
 import { PEER_LIMITS } from './limits.js'
 

@@ -9,11 +9,10 @@
 import { createHash } from 'node:crypto'
 import { crc32c } from '@node-rs/crc32'
 import { type MemberId, formatMs, hexId, errorText } from '../../base/index.js'
-import { Writer, quoratepeer, raftpb } from '../../proto/index.js'
+import { Writer, messageOf, quoratepeer, raftpb } from '../../proto/index.js'
 import type { PeerContext, Route } from './context.js'
 import { type CallListener, DialedCall } from './dialed-call.js'
 import type { DialedChannel } from './dialed-channel.js'
-import { messageOf } from './frames.js'
 import { Lane, PeerCode, codeText } from './handshake.js'
 import { PEER_LIMITS } from './limits.js'
 

@@ -10,10 +10,10 @@ import {
   errors,
   etcdserverpb,
   leasepb,
+  messageOf,
   quoratepeer,
 } from '../../proto/index.js'
 import { type HttpResponse, requestMember } from '../http-client.js'
-import { messageOf } from '../peer/frames.js'
 
 const { QueryCode, QueryService, QueryStatus } = quoratepeer
 const { methods } = QueryService

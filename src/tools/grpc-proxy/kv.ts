@@ -13,14 +13,14 @@ import {
   streamMethod,
   unaryMethod,
 } from '../../env/index.js'
-import { MalformedMessage, etcdserverpb, requestKindOf } from '../../proto/index.js'
+import { MalformedMessage, etcdserverpb, messageOf, requestKindOf } from '../../proto/index.js'
 import type { Admission } from './admission.js'
 import { type OutcomeListener, type MethodRoute, UnaryExchange } from './exchange.js'
 import type { Leasing } from './leasing.js'
 import { PROXY_LIMITS } from './limits.js'
 import type { RequestedKeys, RangeCache } from './range-cache.js'
 import { ENCODED, type Encoded, headersOf, relayStream, relayUnary, statusFor, tokenOf } from './relay.js'
-import { type Origin, type Upstream, message, routeOf } from './upstream.js'
+import { type Origin, type Upstream, routeOf } from './upstream.js'
 
 const { KVService, RangeRequest, RangeResponseCodec, RequestOp } = etcdserverpb
 const { methods } = KVService
@@ -165,7 +165,7 @@ export class KvProxy {
     const send = async (request: Req, written: readonly RequestedKeys[], origin: Origin): Promise<Res> => {
       if (written.length === 0) return this.#read(method, request, origin)
       if (leasing === undefined) return upstream.unary(KVService, method, request, origin)
-      const { header, responses } = await leasing.write(message(RequestOp, { [field]: request }), written, origin)
+      const { header, responses } = await leasing.write(messageOf(RequestOp, { [field]: request }), written, origin)
       return { ...responseIn(responses[0]!)!, header }
     }
     const write = async (request: Req, origin: Origin): Promise<Res> => {
@@ -288,7 +288,7 @@ function linearizable<T>(request: T): T {
   if (request instanceof RangeRequest) return Object.assign(new RangeRequest(), request, { serializable: false })
   if (!(request instanceof etcdserverpb.TxnRequest)) return request
   const changed = (op: etcdserverpb.RequestOp) =>
-    message(RequestOp, { ...op, requestRange: linearizable(op.requestRange) })
+    messageOf(RequestOp, { ...op, requestRange: linearizable(op.requestRange) })
   const branches = { success: request.success.map(changed), failure: request.failure.map(changed) }
   return Object.assign(new etcdserverpb.TxnRequest(), request, branches)
 }

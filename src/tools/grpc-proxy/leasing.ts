@@ -10,11 +10,19 @@
 import { pause } from '../../env/index.js'
 import { NO_LEASE, concatBytes, keyOf, untilAborted } from '../../base/index.js'
 import { rangeIn } from '../../client/index.js'
-import { bytesOfText, createRevisionOf, etcdserverpb, keyBytesOf, leaseOf, valueOf } from '../../proto/index.js'
+import {
+  bytesOfText,
+  createRevisionOf,
+  etcdserverpb,
+  keyBytesOf,
+  leaseOf,
+  messageOf,
+  valueOf,
+} from '../../proto/index.js'
 import { PROXY_LIMITS } from './limits.js'
 import { type OwnLease, type OwnParts, holdLease, ownCall } from './own-lease.js'
 import type { RequestedKeys } from './range-cache.js'
-import { type Origin, failure, message } from './upstream.js'
+import { type Origin, failure } from './upstream.js'
 import type { WatchFeeds } from './watch-feeds.js'
 import { ProxyWatcher, type WatcherStream } from './watcher.js'
 
@@ -75,16 +83,16 @@ export class Leasing {
   ): Promise<etcdserverpb.TxnResponse> {
     const ranges = written.map((range) => rangeIn(range, this.#prefix))
     const compare = ranges.map((range) => createdAt(range, 0))
-    const reads = ranges.map((range) => message(RequestOp, { requestRange: message(RangeRequest, range) }))
+    const reads = ranges.map((range) => messageOf(RequestOp, { requestRange: messageOf(RangeRequest, range) }))
     for (let pauseMs = 2; ; pauseMs = Math.min(2 * pauseMs, POLL_MS_MAX)) {
       const response = await this.#txn({ compare, success: [op], failure: reads }, origin)
       if (response.succeeded) return response
       for (const kv of response.responses.flatMap(({ responseRange }) => responseRange?.kvs ?? [])) {
         if (valueOf(kv).length > 0) continue
         const key = keyBytesOf(kv)
-        const requestPut = message(PutRequest, { key, value: REVOKE, ignoreLease: true })
+        const requestPut = messageOf(PutRequest, { key, value: REVOKE, ignoreLease: true })
         await this.#txn(
-          { compare: [createdAt({ key }, createRevisionOf(kv))], success: [message(RequestOp, { requestPut })] },
+          { compare: [createdAt({ key }, createRevisionOf(kv))], success: [messageOf(RequestOp, { requestPut })] },
           origin,
         )
       }
@@ -108,8 +116,8 @@ export class Leasing {
     const own = (txn: Partial<etcdserverpb.TxnRequest>) => ownCall(this.#parts, (origin) => this.#txn(txn, origin))
     this.#claims.set(name, claim)
     try {
-      const read = message(RequestOp, { requestRange: request })
-      const put = message(RequestOp, { requestPut: message(PutRequest, { key, lease: lease.id }) })
+      const read = messageOf(RequestOp, { requestRange: request })
+      const put = messageOf(RequestOp, { requestPut: messageOf(PutRequest, { key, lease: lease.id }) })
       const { header, succeeded, responses } = await own({
         compare: [createdAt({ key }, 0)],
         success: [read, put],
@@ -120,7 +128,7 @@ export class Leasing {
       if (succeeded) {
         // A key with a lease can vanish without a writer.
         if (response.kvs.every((kv) => leaseOf(kv) === NO_LEASE)) await this.#serve(claim, key, response)
-        const remove = message(RequestOp, { requestDeleteRange: message(DeleteRangeRequest, { key }) })
+        const remove = messageOf(RequestOp, { requestDeleteRange: messageOf(DeleteRangeRequest, { key }) })
         await own({ compare: [createdAt({ key }, header!.revision)], success: [remove] })
       }
     } catch (error) {
@@ -135,7 +143,7 @@ export class Leasing {
 
   /** Serves `response` until the claim at `key` changes, or can no longer be watched. */
   async #serve(claim: KeyClaim, key: Uint8Array, response: etcdserverpb.RangeResponse): Promise<void> {
-    const request = message(WatchCreateRequest, { key, startRevision: response.header!.revision + 1 })
+    const request = messageOf(WatchCreateRequest, { key, startRevision: response.header!.revision + 1 })
     let watcher: ProxyWatcher | undefined
     const sizeBytes = key.length + (response.kvs[0]?.length ?? 0)
     claim.response = response
@@ -167,12 +175,12 @@ export class Leasing {
   }
 
   #txn(txn: Partial<etcdserverpb.TxnRequest>, origin: Origin): Promise<etcdserverpb.TxnResponse> {
-    return this.#parts.upstream.unary(KVService, KVService.methods.txn, message(TxnRequest, txn), origin)
+    return this.#parts.upstream.unary(KVService, KVService.methods.txn, messageOf(TxnRequest, txn), origin)
   }
 }
 
 const createdAt = (range: Partial<RequestedKeys>, createRevision: number): etcdserverpb.Compare =>
-  message(Compare, { ...range, target: CompareTarget.CREATE, createRevision })
+  messageOf(Compare, { ...range, target: CompareTarget.CREATE, createRevision })
 
 /** Tells whether a request asks for the current value of one key, without options. */
 const isPlain = ({ key, rangeEnd, ...options }: etcdserverpb.RangeRequest): boolean =>

@@ -3,8 +3,8 @@
 import type { LeaseId } from '../../base/index.js'
 import { shared, untilFirstOf } from '../../client/index.js'
 import { type Clock, type Logger, pause } from '../../env/index.js'
-import { etcdserverpb } from '../../proto/index.js'
-import { type Origin, type Upstream, message } from './upstream.js'
+import { etcdserverpb, messageOf } from '../../proto/index.js'
+import { type Origin, type Upstream } from './upstream.js'
 
 const { LeaseService, LeaseGrantRequest } = etcdserverpb
 const { leaseGrant, leaseKeepAlive, leaseRevoke } = LeaseService.methods
@@ -57,7 +57,7 @@ export async function holdLease(
     try {
       const untilMs = clock.monotonicMs() + ttl * 1000
       const { id } = await ownCall(parts, (origin) =>
-        upstream.unary(LeaseService, leaseGrant, message(LeaseGrantRequest, { ttl }), origin),
+        upstream.unary(LeaseService, leaseGrant, messageOf(LeaseGrantRequest, { ttl }), origin),
       )
       const held = (lease = { id, lost: shared(lost.signal), untilMs, giveUp: () => lost.abort() })
       await onLease(held)

@@ -1,12 +1,11 @@
 import t from 'tap'
 import { HandClock } from '../../env/testing.js'
-import { etcdserverpb } from '../../proto/index.js'
+import { etcdserverpb, messageOf } from '../../proto/index.js'
 import { PROXY_LIMITS } from './limits.js'
 import { RangeCache } from './range-cache.js'
-import { message } from './upstream.js'
 
 const range = (key: string, end = '') =>
-  message(etcdserverpb.RangeRequest, { key: Buffer.from(key, 'latin1'), rangeEnd: Buffer.from(end) })
+  messageOf(etcdserverpb.RangeRequest, { key: Buffer.from(key, 'latin1'), rangeEnd: Buffer.from(end) })
 const at = (revision: number, sizeBytes = 1) => ({ revision, bytes: new Uint8Array(sizeBytes) })
 
 t.test('a response serves its own token, for a limited time', async (t) => {

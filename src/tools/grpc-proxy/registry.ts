@@ -3,9 +3,8 @@
 //
 //   <prefix>/<address>   {"Op":0,"Addr":"<address>","Metadata":"{\"name\":\"<host name>\"}"}
 
-import { bytesOfText, etcdserverpb, textOf, valueOf } from '../../proto/index.js'
+import { bytesOfText, etcdserverpb, messageOf, textOf, valueOf } from '../../proto/index.js'
 import { type OwnParts, holdLease, ownCall } from './own-lease.js'
-import { message } from './upstream.js'
 
 const { KVService, Member, MemberListResponse, PutRequest, RangeRequest } = etcdserverpb
 const LIST_MS = 1000
@@ -38,7 +37,7 @@ export class ProxyRegistry {
     const key = bytesOfText(`${prefix}/${address}`)
     const value = bytesOfText(JSON.stringify({ Op: 0, Addr: address, Metadata: JSON.stringify({ name: hostName }) }))
     await holdLease(this.#parts, ttlSeconds, async ({ id }) => {
-      const request = message(PutRequest, { key, value, lease: id })
+      const request = messageOf(PutRequest, { key, value, lease: id })
       await ownCall(this.#parts, (origin) => upstream.unary(KVService, KVService.methods.put, request, origin))
       logger.info('registered session with lease', { addr: address, 'lease-ttl': ttlSeconds })
     })
@@ -47,13 +46,14 @@ export class ProxyRegistry {
   async list(): Promise<etcdserverpb.MemberListResponse> {
     const { hostName, address, prefix } = this.#own
     if (prefix !== '') await this.#read(prefix)
-    const members = this.#known.length > 0 ? this.#known : [message(Member, { name: hostName, clientUrls: [address] })]
-    return message(MemberListResponse, { members })
+    const members =
+      this.#known.length > 0 ? this.#known : [messageOf(Member, { name: hostName, clientUrls: [address] })]
+    return messageOf(MemberListResponse, { members })
   }
 
   async #read(prefix: string): Promise<void> {
     const { upstream, logger } = this.#parts
-    const request = message(RangeRequest, {
+    const request = messageOf(RangeRequest, {
       key: bytesOfText(`${prefix}/`),
       rangeEnd: bytesOfText(`${prefix}0`),
       serializable: true,
@@ -77,7 +77,7 @@ export function memberOf(value: Uint8Array): etcdserverpb.Member | undefined {
     const { Addr, Metadata } = JSON.parse(textOf(value)) as Record<string, unknown>
     const { name } = JSON.parse(String(Metadata)) as Record<string, unknown>
     return typeof Addr === 'string' && typeof name === 'string'
-      ? message(Member, { name, clientUrls: [Addr] })
+      ? messageOf(Member, { name, clientUrls: [Addr] })
       : undefined
   } catch {
     return undefined

@@ -36,9 +36,6 @@ const BULKY = /\/(Snapshot|RangeStream|Watch)$/
 
 export const failure = ({ code, message }: Status): EtcdError => errorOf(code, message)
 
-export const message = <T extends object>(Message: new () => T, fields: Partial<T>): T =>
-  Object.assign(new Message(), fields)
-
 export const routeOf = (service: ServiceName, { name }: { readonly name: string }): MethodRoute => ({
   path: `/${service.name}/${name}`,
   isRepeatable: REPEATABLE.has(name),

@@ -5,10 +5,9 @@
 
 import { RingQueue } from '../../base/index.js'
 import { type CallHeaders, Code, type Status, type StreamCall, type StreamHandler } from '../../env/index.js'
-import { errors, etcdserverpb } from '../../proto/index.js'
+import { errors, etcdserverpb, messageOf } from '../../proto/index.js'
 import { PROXY_LIMITS } from './limits.js'
 import { headersOf } from './relay.js'
-import { message } from './upstream.js'
 import type { WatchFeeds } from './watch-feeds.js'
 import { NO_WATCH, ProxyWatcher, type WatcherStream } from './watcher.js'
 
@@ -160,7 +159,7 @@ export class ProxyWatchCall implements StreamHandler<etcdserverpb.WatchRequest>,
     const watcher = this.#watchers.get(id)
     if (watcher === undefined) return
     this.#drop(watcher)
-    this.#send(id, message(etcdserverpb.WatchResponse, { header: this.#header, canceled: true }))
+    this.#send(id, messageOf(etcdserverpb.WatchResponse, { header: this.#header, canceled: true }))
     this.#endTurn(watcher)
     this.#onReported(watcher)
   }
@@ -189,7 +188,7 @@ export class ProxyWatchCall implements StreamHandler<etcdserverpb.WatchRequest>,
   #onReported(watcher: ProxyWatcher): void {
     if (!this.#unreported.delete(watcher) || this.#unreported.size > 0 || this.#watchers.size === 0) return
     const tell = (id: bigint, revision: number): void =>
-      this.#send(id, message(etcdserverpb.WatchResponse, { header: { ...this.#header, revision } }))
+      this.#send(id, messageOf(etcdserverpb.WatchResponse, { header: { ...this.#header, revision } }))
     const common = [...this.#watchers.values()].reduce((lowest, { next }) => Math.min(lowest, next - 1), Infinity)
     if (common >= this.#lastEventRevision) tell(NO_WATCH, common)
     else for (const [id, { next }] of this.#watchers) tell(id, next - 1)

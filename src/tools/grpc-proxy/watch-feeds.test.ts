@@ -5,9 +5,17 @@ import { type Key, type MemberId, NO_CLUSTER, keyOf } from '../../base/index.js'
 import { seededRandom, seedsToRun } from '../../base/testing.js'
 import { type StreamCall, noMetrics } from '../../env/index.js'
 import { HandClock } from '../../env/testing.js'
-import { encodeDeletion, errors, etcdserverpb, keyOfKeyValue, modRevisionOf, mvccpb } from '../../proto/index.js'
+import {
+  encodeDeletion,
+  errors,
+  etcdserverpb,
+  keyOfKeyValue,
+  messageOf,
+  modRevisionOf,
+  mvccpb,
+} from '../../proto/index.js'
 import { PROXY_LIMITS } from './limits.js'
-import { type Origin, type Upstream, failure, message } from './upstream.js'
+import { type Origin, type Upstream, failure } from './upstream.js'
 import { ProxyWatchCall } from './watch-call.js'
 import { WatchFeeds } from './watch-feeds.js'
 
@@ -45,7 +53,7 @@ class MemberStream {
 
   response(fields: Partial<WatchResponse>): WatchResponse {
     const header = { clusterId: NO_CLUSTER, memberId: this.#memberId, revision: this.#members.revision, raftTerm: 1 }
-    return message(WatchResponse, { header, ...fields })
+    return messageOf(WatchResponse, { header, ...fields })
   }
 
   /** Does each piece of its work for which `does` returns true. */
@@ -177,13 +185,13 @@ class Client implements StreamCall<etcdserverpb.WatchResponse> {
   }
 
   watch(key: string, fields: Partial<etcdserverpb.WatchCreateRequest> = {}): void {
-    const createRequest = message(WatchCreateRequest, { key: Buffer.from(key), ...fields })
+    const createRequest = messageOf(WatchCreateRequest, { key: Buffer.from(key), ...fields })
     this.asked.push(createRequest)
-    this.call.onMessage(message(WatchRequest, { createRequest }))
+    this.call.onMessage(messageOf(WatchRequest, { createRequest }))
   }
 
   requestProgress(): void {
-    this.call.onMessage(message(WatchRequest, { progressRequest: {} }))
+    this.call.onMessage(messageOf(WatchRequest, { progressRequest: {} }))
   }
 
   send({ created, canceled, compactRevision, watchId, header, events, fragment }: etcdserverpb.WatchResponse): boolean {
@@ -247,7 +255,7 @@ async function run(seed: number): Promise<void> {
       const startRevision = below(2) * Math.max(1, members.keys.length + 2 - below(20))
       client.watch(key, { startRevision, fragment: key === 'a', progressNotify: below(2) > 0 })
     } else if (choice < 65)
-      client.call.onMessage(message(WatchRequest, { cancelRequest: { watchId: BigInt(below(8)) } }))
+      client.call.onMessage(messageOf(WatchRequest, { cancelRequest: { watchId: BigInt(below(8)) } }))
     else if (choice < 75) client.requestProgress()
     else if (choice < 76) members.compacted = members.keys.length - 3
     else client.drain()

@@ -13,9 +13,9 @@
 // authorizes a different request from the one that was made.
 
 import type { Clock, Counter, Metrics } from '../../env/index.js'
-import { SharedWatchResponse, type etcdserverpb, modRevisionOf, mvccpb } from '../../proto/index.js'
+import { SharedWatchResponse, type etcdserverpb, messageOf, modRevisionOf, mvccpb } from '../../proto/index.js'
 import { PROXY_LIMITS } from './limits.js'
-import { type Upstream, message } from './upstream.js'
+import { type Upstream } from './upstream.js'
 import { WatchLane, type WatchLaneOwner, type LaneSteps } from './watch-lane.js'
 import type { Feed, ProxyWatcher } from './watcher.js'
 
@@ -164,7 +164,7 @@ export class WatchFeeds implements WatchLaneOwner {
     response.watchId = 0n
     // Fragments are passed on together: a watcher cannot start again within a revision.
     const pieces = (feed.fragments ??= [])
-    pieces.push(message(SharedWatchResponse, response))
+    pieces.push(messageOf(SharedWatchResponse, response))
     if (response.fragment) return
     feed.fragments = undefined
     const [first, last] = [revisionOf(pieces[0]!.events[0]!), revisionOf(response.events.at(-1)!)]

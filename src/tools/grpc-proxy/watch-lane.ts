@@ -6,11 +6,11 @@
 
 import { RingQueue } from '../../base/index.js'
 import { type CallHeaders, type Clock, Code, type Codec, type Status, type Timer, pause } from '../../env/index.js'
-import { etcdserverpb } from '../../proto/index.js'
+import { etcdserverpb, messageOf } from '../../proto/index.js'
 import { isLost, isRefusal } from './exchange.js'
 import { PROXY_LIMITS } from './limits.js'
 import { statusFor } from './relay.js'
-import { type Upstream, message } from './upstream.js'
+import { type Upstream } from './upstream.js'
 import { Feed, type FeedLane, NO_WATCH, type ProxyWatcher } from './watcher.js'
 
 const { WatchRequest, WatchResponseCodec, WatchService } = etcdserverpb
@@ -266,7 +266,7 @@ export class WatchLane implements FeedLane {
     this.#progressTimer = this.#owner.clock.after(PROGRESS_MS, () => this.#sendProgressRequest())
     if (this.#open.size === 0) return
     this.#progressSent++
-    this.#send?.(message(WatchRequest, { progressRequest: {} }))
+    this.#send?.(messageOf(WatchRequest, { progressRequest: {} }))
   }
 
   /**
