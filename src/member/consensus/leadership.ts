@@ -5,13 +5,14 @@ import { type MemberId, NO_MEMBER } from '../../base/index.js'
 import type { Clock } from '../../env/index.js'
 import { errors } from '../../proto/index.js'
 import type { ReadWaiter } from '../api.js'
-import type { ReadBarrier } from '../inflight/read-barrier.js'
 
 /** Ticks by which the clock may be late before a leader has to confirm its leadership with the others. */
 const LATE_TICKS = 3
 
-/** Confirms with a quorum that this member leads. */
-type Barrier = Pick<ReadBarrier, 'wait'>
+/** Confirms with a quorum that this member leads; see `ReadBarrier`. */
+interface Barrier {
+  wait(waiter: ReadWaiter): void
+}
 
 export interface LeadershipChange {
   /** Whether the new leader is known and differs from the last known one. */
