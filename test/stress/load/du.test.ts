@@ -40,13 +40,13 @@ t.test('a million keys', async (t) => {
   t.ok(slowestMs < 250, `the slowest read meanwhile took ${Math.round(slowestMs)} ms`)
 
   const stop = new AbortController()
-  const usage = (signal?: AbortSignal): Promise<number> =>
+  const usage = (signal?: AbortSignal): Promise<string> =>
     fetch(`${server.url}/v3/quorate/usage`, { method: 'POST', body: '{}', ...(signal && { signal }) }).then(
-      ({ status }) => status,
-      () => 0,
+      (response) => response.text(),
+      () => 'aborted',
     )
   const crowd = Array.from({ length: 17 }, () => usage(stop.signal))
-  t.equal(await Promise.race(crowd), 429, 'the 17th call at once is refused')
+  t.match(await Promise.race(crowd), 'etcdserver: too many requests', 'the 17th call at once is refused')
   stop.abort()
-  await waitFor('room after the others have left', async () => (await usage()) === 200)
+  await waitFor('room after the others have left', async () => (await usage()).includes(`"keys":"${KEYS}"`))
 })
