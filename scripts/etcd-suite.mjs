@@ -22,8 +22,8 @@ import { copyModule, downloadModule, run } from './go-modules.mjs'
 
 const VERSION = 'v3.7.1'
 const PACKAGES = ['common', 'e2e', 'robustness']
-/** Tests that check delays of tens of milliseconds or load the machine; they run alone. */
-const ALONE = /^TestWatchDelay|^TestRobustness/
+/** Tests that check delays of tens of milliseconds, or start many processes within a deadline; they run alone. */
+const ALONE = /^Test(WatchDelay|Robustness|GracefulShutdown$|V3LearnerMetricRecover$)/
 /** Tests that use a second server, and their cases that do not. */
 const BESIDE =
   /^Test(MixVersions|ReleaseUpgrade|ClusterUpgrade|Downgrade|V2DeprecationSnapshot|RobustnessExploratory|VerifyHashKV|KV(Put|Delete|GetStream)|Lease|Member|RoleAdd_S|Status$|Txn|User(Add|List|Del|Ch)|WaitLeader$|Watch$)/
