@@ -15,12 +15,14 @@
 // client checks for the key again, at growing intervals.
 //
 // Invariant: a deletion names one revision of the key, and no turn starts before that revision is known to be gone. So
-// a deletion that arrives late never hits a later turn.
+// a deletion that arrives late never hits a later turn. After a restore the store reaches that revision again, so a turn
+// whose key gets it starts over.
 
 import { untilAborted } from '../base/index.js'
 import type { Timer } from '../env/index.js'
 import { etcdserverpb } from '../proto/index.js'
 import { EtcdError, type Lease } from './api.js'
+import { positionOf } from './history.js'
 import type { UnaryCalls } from './link.js'
 import { comparesOf, keyValueIn, operationOf } from './requests.js'
 import { type Pausing, persist } from './retry.js'
@@ -36,8 +38,8 @@ const SUSPECT_MS = 3_600_000
 type WithdrawalLinks = Pausing & UnaryCalls
 
 export interface QueueKey {
-  /** Notes that the key exists with this create revision. */
-  created(revision: number): void
+  /** Notes that the key exists with this create revision. Returns false if a late deletion may name that revision. */
+  created(revision: number): boolean
   /** Notes that a request to create the key has failed. */
   mayBeCreated(): void
   /** Resolves when the key is gone. After a failure the withdrawal goes on in the background. */
@@ -58,7 +60,9 @@ export class OwnKey implements QueueKey {
     this.#lease = lease
   }
 
-  created(): void {}
+  created(): boolean {
+    return true
+  }
 
   mayBeCreated(): void {}
 
@@ -85,6 +89,7 @@ class SharedKey {
   readonly #key: Uint8Array
   /** Signals after which the lease ends, and the key with it. */
   readonly #ends: readonly AbortSignal[]
+  readonly #ahead: Set<number>
   readonly #onGone: () => void
   #state: State = { name: 'in use' }
   /** Create revision to delete; undefined if the key is not known to exist. */
@@ -95,10 +100,11 @@ class SharedKey {
   /** Number of turns whose key is known to be gone. */
   #withdrawnTurns = 0
 
-  constructor(links: WithdrawalLinks, key: Uint8Array, lease: Lease, onGone: () => void) {
+  constructor(links: WithdrawalLinks, key: Uint8Array, lease: Lease, ahead: Set<number>, onGone: () => void) {
     this.#links = links
     this.#key = key
     this.#ends = [shared(lease.signal), links.closed]
+    this.#ahead = ahead
     this.#onGone = onGone
     for (const signal of this.#ends) signal.addEventListener('abort', this.#forget)
   }
@@ -113,7 +119,10 @@ class SharedKey {
     this.#rounds = 0
     const turn = this.#withdrawnTurns
     return {
-      created: (revision) => void (this.#revision = revision),
+      created: (revision) => {
+        this.#revision = revision
+        return !this.#ahead.delete(revision)
+      },
       mayBeCreated: () => void (this.#suspectUntilMs = this.#links.clock.monotonicMs() + SUSPECT_MS),
       withdraw: async () => (turn === this.#withdrawnTurns ? this.withdraw() : undefined),
     }
@@ -166,8 +175,10 @@ class SharedKey {
         request.success = [operationOf({ delete: key })]
         request.failure = read
       }
-      const { responses } = await this.#links.unary(KVService, KVService.methods.txn, request, { repeatable: true })
-      const found = responses[0]?.responseRange
+      const response = await this.#links.unary(KVService, KVService.methods.txn, request, { repeatable: true })
+      if (this.#revision !== undefined && this.#revision > positionOf(response).revision)
+        this.#ahead.add(this.#revision)
+      const found = response.responses[0]?.responseRange
       // Another revision is this client's only if a request of its own may have created it.
       this.#revision = isSuspect && found !== undefined ? keyValueIn(found)?.createRevision : undefined
     } while (this.#revision !== undefined)
@@ -186,6 +197,8 @@ export class QueueKeys {
   readonly #links: WithdrawalLinks
   /** Shared keys by name, with one character for each byte. */
   readonly #keys = new Map<string, SharedKey>()
+  /** Revisions that deletions have named and the store has not reached: one for each key that a restore has lost. */
+  readonly #ahead = new Set<number>()
 
   constructor(links: WithdrawalLinks) {
     this.#links = links
@@ -204,7 +217,7 @@ export class QueueKeys {
       this.#links.closed.throwIfAborted()
       const known = this.#keys.get(name)
       if (known === undefined) {
-        const fresh = new SharedKey(this.#links, whole, lease, () => this.#keys.delete(name))
+        const fresh = new SharedKey(this.#links, whole, lease, this.#ahead, () => this.#keys.delete(name))
         this.#keys.set(name, fresh)
         return fresh.use()
       }

@@ -104,7 +104,15 @@ t.test('a token that expires on the stream fails no renewal', async (t) => {
 t.test('renewals leave a member that keeps failing them', async (t) => {
   const cluster = fakeCluster()
   const lease = await grant(cluster, 3)
-  cluster.members[0].refusalOf = () => errorOf(UNKNOWN, 'not a primary lessor')
+  cluster.members[0].refusalOf = () => errorOf(UNKNOWN, 'out of order')
   await cluster.clock.advance(10_000)
   t.notOk(lease.signal.aborted)
+})
+
+t.test('a renewal goes on to the next member when the leader has just been deposed', async (t) => {
+  const cluster = fakeCluster()
+  const lease = await grant(cluster, 3)
+  cluster.members[0].refusalOf = () => errorOf(UNKNOWN, 'not a primary lessor')
+  await cluster.timed(lease.renew())
+  t.same([cluster.members[0].count(KEEP_ALIVE), cluster.members[1].count(KEEP_ALIVE)], [1, 1])
 })

@@ -22,6 +22,8 @@ const CHECK_MS = 100
 const WAIT_MS_MIN = 200
 /** Streams that are open at one time; the oldest is closed. */
 const STREAMS_MAX = 3
+/** Error of a member that has just lost the leadership. Its code is UNKNOWN. */
+const DEPOSED = 'not a primary lessor'
 const { LeaseService } = etcdserverpb
 
 export interface RenewalsOptions {
@@ -181,7 +183,10 @@ export class Renewals {
       }
       throw new EtcdError('UNAVAILABLE', 'the server ended the renewal')
     } catch (error) {
-      if (!signal.aborted) this.#onFailure(stream, error)
+      if (signal.aborted) return
+      const isDeposed = error instanceof EtcdError && error.message === DEPOSED
+      if (isDeposed) this.#options.servers.leaveAlone(stream.link)
+      this.#onFailure(stream, isDeposed ? new EtcdError('UNAVAILABLE', error.message) : error)
     }
   }
 

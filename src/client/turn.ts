@@ -218,10 +218,10 @@ class Turn {
       const found = response.succeeded ? undefined : keyValueIn(response.responses[0]!.responseRange!)
       if (!response.succeeded && found === undefined) return undefined
       this.revision = found?.createRevision ?? position.revision
-      queueKey.created(this.revision)
+      const isSafe = queueKey.created(this.revision)
       const isOwn = found === undefined || Buffer.compare(found.valueBytes, bytesOf(this.#claim.value)) === 0
-      if (isOwn || queueKey instanceof OwnKey) return position
-      // The key is from an earlier campaign of the lease, and has its value.
+      if ((isSafe && isOwn) || queueKey instanceof OwnKey) return position
+      // The key is from an earlier campaign of the lease and has its value, or a late deletion could hit it.
       await persist(links, { signal }, () => untilAborted(signal, queueKey.withdraw()))
       this.#queueKey = undefined
     }

@@ -19,8 +19,11 @@ const REACHED = [
   'the store is idle',
 ]
 
+/** A late deletion meets a revision that repeats after a restore; a deposed leader refuses the last renewal. */
+const RARE = [17_046, 47_840]
+
 t.setTimeout(0)
-const seeds = seedsToRun(150, 50)
+const seeds = [...seedsToRun(150, 50), ...RARE]
 const { violations, counts, unequal } = (await sweep([{ seeds }]))[0]!
 t.same(violations.slice(0, 10), [], `${seeds.length} seeds without a violation`)
 t.same(unequal, [], 'a seed repeats its run')
