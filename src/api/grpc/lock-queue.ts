@@ -39,13 +39,13 @@ export interface LockQueueOptions {
 }
 
 /** The lease of a client in the queue. */
-export interface Session {
+export interface LockSession {
   readonly lease: LeaseId
   /** Whether the client brought the lease: other calls of the client may use the same key. */
   readonly isShared: boolean
 }
 
-export async function openSession(calls: InnerCalls, lease: LeaseId): Promise<Session> {
+export async function openSession(calls: InnerCalls, lease: LeaseId): Promise<LockSession> {
   if (lease !== NO_LEASE) return { lease, isShared: true }
   return { lease: await calls.grant(LEASE_TTL_SECONDS), isShared: false }
 }
@@ -134,7 +134,7 @@ export class Participant {
 export class QueueEntry {
   readonly queue: Queue
   readonly key: Uint8Array
-  readonly session: Session
+  readonly session: LockSession
   readonly createRevision: number
   /** Whether the key was created; false if the lease already had it. */
   readonly isNew: boolean
@@ -146,7 +146,7 @@ export class QueueEntry {
   /** Header of the read that found no older key: its revision is greater than that of the previous holder's release. */
   acquiredHeader: etcdserverpb.ResponseHeader | undefined
 
-  constructor(queue: Queue, key: Uint8Array, session: Session, response: etcdserverpb.TxnResponse) {
+  constructor(queue: Queue, key: Uint8Array, session: LockSession, response: etcdserverpb.TxnResponse) {
     this.queue = queue
     this.key = key
     this.session = session

@@ -2,7 +2,7 @@
 
 export type Labels = Readonly<Record<string, string>>
 
-export interface Sample {
+export interface MetricSample {
   readonly labels: Labels
   readonly value: number
 }
@@ -17,7 +17,7 @@ const LINE = /^([\w:]+)(?:\{(.*)\})? (\S+)/
 const LABEL = /(\w+)="((?:[^"\\]|\\.)*)"/g
 
 export class MetricsText {
-  readonly #families = new Map<string, Sample[]>()
+  readonly #families = new Map<string, MetricSample[]>()
 
   constructor(text: string) {
     for (const line of text.split('\n')) {
@@ -31,7 +31,7 @@ export class MetricsText {
   }
 
   /** Returns the samples with all of `labels`. */
-  samples(name: string, labels: Labels = {}): readonly Sample[] {
+  samples(name: string, labels: Labels = {}): readonly MetricSample[] {
     const wanted = Object.entries(labels)
     return (this.#families.get(name) ?? []).filter((sample) =>
       wanted.every(([key, text]) => sample.labels[key] === text),

@@ -21,7 +21,7 @@ import { LogWriter } from './log-writer.js'
 import { type ArchiverMetrics, archiverMetrics } from './metrics.js'
 import { prune } from './prune.js'
 import { type Resumed, resume } from './resume.js'
-import { type ArchivePosition, Gap, Session } from './session.js'
+import { type ArchivePosition, ArchiverSession, Gap } from './session.js'
 
 export interface ArchiverOptions {
   readonly store: ArchiveStore
@@ -179,7 +179,7 @@ export class Archiver {
         if (signal.aborted) return
         this.#session = new AbortController()
         if (isLocked()) throw new Gap(this.#locked!.reason)
-        await new Session({
+        await new ArchiverSession({
           client,
           clock,
           logger,

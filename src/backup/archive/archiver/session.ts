@@ -74,7 +74,7 @@ const RAW_WATCH = {
   },
 }
 
-export class Session {
+export class ArchiverSession {
   readonly #options: SessionOptions
   /** Aborts all parts of the session. */
   readonly #ended = new AbortController()

@@ -10,7 +10,7 @@ import { wantsJson } from '../common/format.js'
 import { ProgressLine } from '../common/progress.js'
 import { badArguments } from '../common/run.js'
 import { bytesText } from '../common/status-text.js'
-import { PageReader } from './pages.js'
+import { RangePages } from './pages.js'
 import { ESCAPED_FLAG, NoInspection, Session, countWithin, keyArgument, keyCommand, print } from './session.js'
 import { countText, keyText, pluralText, tableText } from './text.js'
 
@@ -82,7 +82,7 @@ async function measure(flags: FlagValues, request: quoratepb.UsageRequest): Prom
 /** Pauses after each page for as long as it took, so that the server spends at most half of one core on this. */
 async function readAll(session: Session, prefix: Uint8Array, report: UsageReport): Promise<quoratepb.UsageResponse> {
   const range = { key: prefix.length === 0 ? Uint8Array.of(0) : prefix, rangeEnd: prefixEndBytes(prefix) }
-  const reader = new PageReader(session, range, 0)
+  const reader = new RangePages(session, range, 0)
   const [view, usage, progress] = [new KeyValueView(), new Usage('' as Key), new ProgressLine()]
   for (let read = 0; ;) {
     const startedMs = performance.now()

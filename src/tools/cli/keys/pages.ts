@@ -9,7 +9,7 @@ const PAGE_KEYS_FIRST = 16
 /** etcd counts the rest of the range for every page, so small pages would cost it more. */
 const PAGE_KEYS_MAX = 10_000
 
-export class PageReader {
+export class RangePages {
   /** Revision to read at. 0 is replaced by that of the next page. */
   revision: number
   isDone = false

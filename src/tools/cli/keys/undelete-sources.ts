@@ -5,10 +5,10 @@ import { equalBytes, prefixEndBytes } from '../../../base/index.js'
 import { type mvccpb, quoratepb } from '../../../proto/index.js'
 import type { FlagValues } from '../common/flags.js'
 import { decodeKeyValue } from './etcdctl-output.js'
-import { PageReader } from './pages.js'
+import { RangePages } from './pages.js'
 import type { Session } from './session.js'
 
-export interface Selection {
+export interface ChosenKeys {
   readonly key: Uint8Array
   readonly isPrefix: boolean
 }
@@ -26,7 +26,7 @@ export type FormerKeys = AsyncIterable<readonly FormerKey[]>
 const known = (kv: mvccpb.KeyValue): FormerKey => ({ key: kv.key, read: () => Promise.resolve(kv) })
 
 /** Yields the deleted keys that the member's index still has, with a deletion within `[first, last]`. */
-export async function* deletedKeys(session: Session, selection: Selection, first: number, last: number): FormerKeys {
+export async function* deletedKeys(session: Session, selection: ChosenKeys, first: number, last: number): FormerKeys {
   const request = new quoratepb.KeysRequest()
   Object.assign(request, { prefix: selection.key, deletedOnly: true, limit: selection.isPrefix ? 1000 : 1 })
   do {
@@ -46,17 +46,17 @@ export async function* deletedKeys(session: Session, selection: Selection, first
 }
 
 /** Yields the keys that existed at `revision`. Any server can tell. */
-export async function* keysAt(session: Session, { key, isPrefix }: Selection, revision: number): FormerKeys {
+export async function* keysAt(session: Session, { key, isPrefix }: ChosenKeys, revision: number): FormerKeys {
   const range = {
     key: key.length === 0 ? Uint8Array.of(0) : key,
     rangeEnd: isPrefix ? prefixEndBytes(key) : new Uint8Array(0),
   }
-  const reader = new PageReader(session, range, revision)
+  const reader = new RangePages(session, range, revision)
   while (!reader.isDone) yield (await reader.next(false)).kvs.map((kv) => known(decodeKeyValue(kv)))
 }
 
 /** Yields the keys that existed at a point in time of the archive that `--from` names, in the order of their changes. */
-export async function* archivedKeys(flags: FlagValues, selection: Selection, target: RecoveryTarget): FormerKeys {
+export async function* archivedKeys(flags: FlagValues, selection: ChosenKeys, target: RecoveryTarget): FormerKeys {
   const { Archive, openPointInTime } = await import('../../../backup/archive/index.js')
   const { decodeRevisionRow } = await import('../../../storage/index.js')
   const { openSource } = await import('../backup/place.js')
@@ -83,5 +83,5 @@ export async function* archivedKeys(flags: FlagValues, selection: Selection, tar
   }
 }
 
-const isSelected = ({ key: wanted, isPrefix }: Selection, key: Uint8Array): boolean =>
+const isSelected = ({ key: wanted, isPrefix }: ChosenKeys, key: Uint8Array): boolean =>
   equalBytes(isPrefix ? key.subarray(0, wanted.length) : key, wanted)

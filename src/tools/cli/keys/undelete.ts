@@ -14,7 +14,7 @@ import { keyText, pluralText } from './text.js'
 import {
   type FormerKey,
   type FormerKeys,
-  type Selection,
+  type ChosenKeys,
   archivedKeys,
   deletedKeys,
   keysAt,
@@ -91,7 +91,7 @@ export const undelete = keyCommand('undelete', {
   },
 })
 
-async function sourceOf(flags: FlagValues, selection: Selection): Promise<(session: Session) => FormerKeys> {
+async function sourceOf(flags: FlagValues, selection: ChosenKeys): Promise<(session: Session) => FormerKeys> {
   const revision = flags.count('to-revision')
   const hasPoint = revision > 0 || flags.isGiven('to-time')
   if (flags.isGiven('deleted-at') && (hasPoint || flags.isGiven('from')))
@@ -110,7 +110,7 @@ async function sourceOf(flags: FlagValues, selection: Selection): Promise<(sessi
   return (session) => deletedKeys(session, selection, Number(first), Number(last))
 }
 
-function notFound(flags: FlagValues, { key, isPrefix }: Selection): string {
+function notFound(flags: FlagValues, { key, isPrefix }: ChosenKeys): string {
   const what = isPrefix ? `key with the prefix ${keyText(key)}` : `key ${keyText(key)}`
   if (flags.count('to-revision') > 0 || flags.isGiven('to-time')) return `there was no ${what} at that point`
   return `the history has no such deletion of a ${what}; after a compaction, use --from with an archive`
