@@ -103,6 +103,7 @@ const loadProtobufjs = (directory: string): protobuf.Root => {
     'v3lockpb/v3lock',
     'v3electionpb/v3election',
     'health/health',
+    'quoratepb/inspect',
     'quoratepeer/peer',
   )
   root.loadSync(

@@ -47,7 +47,8 @@ t.test('reads and refuses bodies like etcd', async (t) => {
 
 t.test('writes messages like etcd', async (t) => {
   const outputs = vectors.filter(({ json }) => json !== undefined)
-  t.same([...new Set(outputs.map(({ type }) => type))].sort(), [...suite.codecs.keys()].sort())
+  const etcdTypes = [...suite.codecs.keys()].filter((type) => !type.startsWith('quoratepb.'))
+  t.same([...new Set(outputs.map(({ type }) => type))].sort(), etcdTypes.sort())
   for (const { type, bytes, json } of outputs) {
     const message = suite.messages.get(type)!.codec.decode(fromHex(bytes!))
     t.equal(suite.codecs.get(type)!.toJson(message), json, type)
@@ -57,9 +58,10 @@ t.test('writes messages like etcd', async (t) => {
 const codecsOf = (path: string): { request: JsonCodec<unknown>; response: JsonCodec<unknown> } =>
   gatewayRoutes.find((route) => route.path === path)!
 
-t.test("has etcd's routes", async (t) => {
-  t.equal(gatewayRoutes.length, 51)
-  t.equal(new Set(gatewayRoutes.map(({ path }) => path)).size, 51)
+t.test("has etcd's routes, and those for inspection", async (t) => {
+  const own = gatewayRoutes.filter(({ path }) => path.startsWith('/v3/quorate/'))
+  t.same([gatewayRoutes.length - own.length, own.length], [51, 4])
+  t.equal(new Set(gatewayRoutes.map(({ path }) => path)).size, gatewayRoutes.length)
   for (const { service, method, kind } of gatewayRoutes) {
     const model = suite.services.find(({ model }) => model.full === service)!.model
     t.equal(model.methods.find(({ name }) => name === method)?.kind, kind, `${service}/${method}`)
