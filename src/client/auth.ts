@@ -7,7 +7,6 @@ import { type KeyRange, dataOf, one, prefixOf, rangeOf } from './data.js'
 import type { MethodOf } from './link.js'
 import type { Links } from './links.js'
 import { OPTIONS_OF, checked } from './options.js'
-import { requestFor } from './requests.js'
 
 const { AuthService } = etcdserverpb
 const { methods } = AuthService
@@ -23,7 +22,7 @@ const ACCESSES: Readonly<Record<Access, number>> = {
  * Replaces lone surrogates in names, as every connection does. In the log they would become invalid UTF-8, which
  * crashes etcd 3.7 members.
  */
-const sendable = <Req extends object>(request: Req): Req => {
+const sendable = <Req>(request: Req): Req => {
   const fields = request as Record<string, unknown>
   for (const [name, value] of Object.entries(fields))
     if (typeof value === 'string') fields[name] = Buffer.from(value).toString()
@@ -31,51 +30,74 @@ const sendable = <Req extends object>(request: Req): Req => {
 }
 
 export const authOf = (links: Links): AuthApi => {
-  const read = async <Req extends object, Res>(
+  const read = async <Req, Res>(
     method: MethodOf<Req, Res, 'unary'>,
-    fields: NoInfer<Partial<Req>>,
+    request: Req,
     options?: CallOptions,
-  ): Promise<Res> => {
-    const request = sendable(requestFor(method, fields))
-    return links.unary(AuthService, method, request, { ...checked(options, OPTIONS_OF.call), repeatable: true })
-  }
-  const change = async <Req extends object, Res>(
+  ): Promise<Res> =>
+    links.unary(AuthService, method, sendable(request), { ...checked(options, OPTIONS_OF.call), repeatable: true })
+  const change = async <Req, Res>(
     method: MethodOf<Req, Res, 'unary'>,
-    fields: NoInfer<Partial<Req>>,
+    request: Req,
     options?: CallOptions,
-  ): Promise<void> => {
-    await links.unary(AuthService, method, sendable(requestFor(method, fields)), checked(options, OPTIONS_OF.call))
-  }
+  ): Promise<void> =>
+    void (await links.unary(AuthService, method, sendable(request), checked(options, OPTIONS_OF.call)))
 
   const allow = (role: string, access: Access, keys: KeyRange, options?: CallOptions): Promise<void> => {
     const permType = ACCESSES[access]
     if (permType === undefined) throw new TypeError(`access is one of read, write and readwrite, not ${String(access)}`)
     const perm = Object.assign(new authpb.Permission(), { permType, ...keys })
-    return change(methods.roleGrantPermission, { name: role, perm }, options)
+    const request = Object.assign(new etcdserverpb.AuthRoleGrantPermissionRequest(), { name: role, perm })
+    return change(methods.roleGrantPermission, request, options)
   }
-  const forbid = (role: string, keys: KeyRange, options?: CallOptions): Promise<void> =>
-    change(methods.roleRevokePermission, { role, ...keys }, options)
+  const forbid = (role: string, keys: KeyRange, options?: CallOptions): Promise<void> => {
+    const request = Object.assign(new etcdserverpb.AuthRoleRevokePermissionRequest(), { role, ...keys })
+    return change(methods.roleRevokePermission, request, options)
+  }
 
   return {
-    enable: (options) => change(methods.authEnable, {}, options),
-    disable: (options) => change(methods.authDisable, {}, options),
-    isEnabled: async (options) => (await read(methods.authStatus, {}, options)).enabled,
-    users: async (options) => (await read(methods.userList, {}, options)).users,
+    enable: (options) => change(methods.authEnable, new etcdserverpb.AuthEnableRequest(), options),
+    disable: (options) => change(methods.authDisable, new etcdserverpb.AuthDisableRequest(), options),
+    isEnabled: async (options) =>
+      (await read(methods.authStatus, new etcdserverpb.AuthStatusRequest(), options)).enabled,
+    users: async (options) => (await read(methods.userList, new etcdserverpb.AuthUserListRequest(), options)).users,
     addUser: (name, password, options) => {
-      const userOptions = Object.assign(new authpb.UserAddOptions(), { noPassword: password === undefined })
-      return change(methods.userAdd, { name, password: password ?? '', options: userOptions }, options)
+      const request = Object.assign(new etcdserverpb.AuthUserAddRequest(), { name, password: password ?? '' })
+      request.options = Object.assign(new authpb.UserAddOptions(), { noPassword: password === undefined })
+      return change(methods.userAdd, request, options)
     },
-    removeUser: (name, options) => change(methods.userDelete, { name }, options),
-    setPassword: (name, password, options) => change(methods.userChangePassword, { name, password }, options),
+    removeUser: (name, options) =>
+      change(methods.userDelete, Object.assign(new etcdserverpb.AuthUserDeleteRequest(), { name }), options),
+    setPassword: (name, password, options) => {
+      const request = Object.assign(new etcdserverpb.AuthUserChangePasswordRequest(), { name, password })
+      return change(methods.userChangePassword, request, options)
+    },
     roles: async (user, options) => {
-      if (user === undefined) return (await read(methods.roleList, {}, options)).roles
-      return (await read(methods.userGet, { name: user }, options)).roles
+      if (user === undefined)
+        return (await read(methods.roleList, new etcdserverpb.AuthRoleListRequest(), options)).roles
+      const request = Object.assign(new etcdserverpb.AuthUserGetRequest(), { name: user })
+      return (await read(methods.userGet, request, options)).roles
     },
-    addRole: (name, options) => change(methods.roleAdd, { name }, options),
-    removeRole: (role, options) => change(methods.roleDelete, { role }, options),
-    grantRole: (user, role, options) => change(methods.userGrantRole, { user, role }, options),
-    revokeRole: (name, role, options) => change(methods.userRevokeRole, { name, role }, options),
-    permissions: async (role, options) => (await read(methods.roleGet, { role }, options)).perm.map(permissionOf),
+    addRole: (name, options) =>
+      change(methods.roleAdd, Object.assign(new etcdserverpb.AuthRoleAddRequest(), { name }), options),
+    removeRole: (role, options) =>
+      change(methods.roleDelete, Object.assign(new etcdserverpb.AuthRoleDeleteRequest(), { role }), options),
+    grantRole: (user, role, options) =>
+      change(
+        methods.userGrantRole,
+        Object.assign(new etcdserverpb.AuthUserGrantRoleRequest(), { user, role }),
+        options,
+      ),
+    revokeRole: (name, role, options) =>
+      change(
+        methods.userRevokeRole,
+        Object.assign(new etcdserverpb.AuthUserRevokeRoleRequest(), { name, role }),
+        options,
+      ),
+    permissions: async (role, options) => {
+      const request = Object.assign(new etcdserverpb.AuthRoleGetRequest(), { role })
+      return (await read(methods.roleGet, request, options)).perm.map(permissionOf)
+    },
     allow: async (role, access, key, options) => allow(role, access, one(key), options),
     allowPrefix: async (role, access, prefix, options) => allow(role, access, prefixOf(prefix), options),
     allowAll: async (role, access, keys: Keys, options) => allow(role, access, rangeOf(keys), options),

@@ -5,34 +5,37 @@ import { etcdserverpb } from '../proto/index.js'
 import type { ClusterApi, MemberInfo } from './admin-api.js'
 import { type CallOptions, EtcdError } from './api.js'
 import { withJson } from './data.js'
-import type { MethodOf, ServiceName, UnaryOptions } from './link.js'
-import type { Links } from './links.js'
+import type { MethodOf, ServiceName } from './link.js'
+import type { Links, UnaryOptions } from './links.js'
 import { OPTIONS_OF, checked } from './options.js'
-import { requestFor } from './requests.js'
 
 const { AlarmAction, ClusterService, MaintenanceService } = etcdserverpb
 
 export const clusterOf = (links: Links): ClusterApi => {
   const callsOf =
     (service: ServiceName) =>
-    async <Req extends object, Res>(
+    async <Req, Res>(
       method: MethodOf<Req, Res, 'unary'>,
-      fields: NoInfer<Partial<Req>>,
+      request: Req,
       options?: CallOptions,
       kind?: UnaryOptions,
     ): Promise<Res> =>
-      links.unary(service, method, requestFor(method, fields), { ...checked(options, OPTIONS_OF.call), ...kind })
+      links.unary(service, method, request, { ...checked(options, OPTIONS_OF.call), ...kind })
   const [cluster, maintenance] = [callsOf(ClusterService), callsOf(MaintenanceService)]
   const { alarm, defragment, moveLeader, snapshot, status } = MaintenanceService.methods
   const { methods } = ClusterService
 
   return {
     members: async (options) => {
-      const { members } = await cluster(methods.memberList, { linearizable: true }, options, { repeatable: true })
+      const request = Object.assign(new etcdserverpb.MemberListRequest(), { linearizable: true })
+      const { members } = await cluster(methods.memberList, request, options, { repeatable: true })
       return members.map(infoOf)
     },
     status: async (options) => {
-      const found = await maintenance(status, {}, options, { repeatable: true, local: true })
+      const found = await maintenance(status, new etcdserverpb.StatusRequest(), options, {
+        repeatable: true,
+        local: true,
+      })
       const { version, leader, isLearner, raftTerm, raftIndex, errors } = found
       return withJson({
         id: found.header?.memberId ?? 0n,
@@ -49,29 +52,37 @@ export const clusterOf = (links: Links): ClusterApi => {
     },
     addMember: async (peerUrls, given = {}) => {
       const { isLearner = false, ...options } = checked(given, OPTIONS_OF.addMember)
-      const { member } = await cluster(methods.memberAdd, { peerUrls: [...peerUrls], isLearner }, options)
+      const request = Object.assign(new etcdserverpb.MemberAddRequest(), { peerUrls: [...peerUrls], isLearner })
+      const { member } = await cluster(methods.memberAdd, request, options)
       return infoOf(member ?? new etcdserverpb.Member())
     },
     removeMember: async (id, options) => {
-      await cluster(methods.memberRemove, { id: id as MemberId }, options)
+      const request = Object.assign(new etcdserverpb.MemberRemoveRequest(), { id })
+      await cluster(methods.memberRemove, request, options)
     },
     updateMember: async (id, peerUrls, options) => {
-      await cluster(methods.memberUpdate, { id: id as MemberId, peerUrls: [...peerUrls] }, options)
+      const request = Object.assign(new etcdserverpb.MemberUpdateRequest(), { id, peerUrls: [...peerUrls] })
+      await cluster(methods.memberUpdate, request, options)
     },
     promoteMember: async (id, options) => {
-      await cluster(methods.memberPromote, { id: id as MemberId }, options)
+      const request = Object.assign(new etcdserverpb.MemberPromoteRequest(), { id })
+      await cluster(methods.memberPromote, request, options)
     },
     moveLeader: async (to, options) => {
-      await maintenance(moveLeader, { targetId: to as MemberId }, options)
+      const request = new etcdserverpb.MoveLeaderRequest()
+      request.targetId = to as MemberId
+      await maintenance(moveLeader, request, options)
     },
     disarm: async (options) => {
-      const send = (fields: Partial<etcdserverpb.AlarmRequest>): Promise<etcdserverpb.AlarmResponse> =>
-        maintenance(alarm, fields, options, { repeatable: true })
-      const { alarms } = await send({ action: AlarmAction.GET })
-      for (const raised of alarms) await send({ action: AlarmAction.DEACTIVATE, ...raised })
+      const send = (action: number, of: etcdserverpb.AlarmMember): Promise<etcdserverpb.AlarmResponse> => {
+        const request = Object.assign(new etcdserverpb.AlarmRequest(), { action, ...of })
+        return maintenance(alarm, request, options, { repeatable: true })
+      }
+      const { alarms } = await send(AlarmAction.GET, new etcdserverpb.AlarmMember())
+      for (const raised of alarms) await send(AlarmAction.DEACTIVATE, raised)
     },
     defragment: async (options) => {
-      await maintenance(defragment, {}, options, { local: true })
+      await maintenance(defragment, new etcdserverpb.DefragmentRequest(), options, { local: true })
     },
     snapshot: async function* (options = {}) {
       const { signal } = checked(options, OPTIONS_OF.signal)

@@ -1,7 +1,6 @@
 // Builds requests from the callers' options, and results from the responses. Single calls and transactions share this
 // code.
 
-import { EMPTY_BYTES } from '../base/index.js'
 import { etcdserverpb } from '../proto/index.js'
 import type {
   Condition,
@@ -17,7 +16,7 @@ import type {
   PutResult,
   Test,
 } from './api.js'
-import type { MethodOf, UnaryCalls } from './link.js'
+import type { UnaryCalls } from './link.js'
 import { checkCondition, checkCompared, checkOperation } from './options.js'
 import { type KeyRange, bytesOf, keyValueOf, keyValuesOf, leaseOf, one, prefixOf, rangeOf } from './data.js'
 
@@ -36,10 +35,6 @@ const RESULTS: Readonly<Record<string, number>> = {
   '>': CompareResult.GREATER,
   '<': CompareResult.LESS,
 }
-
-/** Builds a request of `method`. The other fields have their defaults, as in an empty encoding. */
-export const requestFor = <Req extends object, Res>(method: MethodOf<Req, Res>, fields: Partial<Req>): Req =>
-  Object.assign(method.request.decode(EMPTY_BYTES, 0, 0), fields)
 
 export const rangeRequest = (keys: KeyRange, options: ListOptions = {}): etcdserverpb.RangeRequest => {
   const request = Object.assign(new etcdserverpb.RangeRequest(), keys)
