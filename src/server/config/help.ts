@@ -18,14 +18,17 @@ const COMMANDS = `  etcd audit
   etcd decrypt
     Decrypt a full snapshot of an archive, or files that an encrypted member set aside.
 
+  etcd del
+    Delete keys, as etcdctl does.
+
   etcd du
     Show the space that prefixes and keys take.
 
   etcd gateway
     Forward TCP connections to the members of a cluster.
 
-  etcd get, put, del, watch
-    Read, write, delete and watch keys, as etcdctl does.
+  etcd get
+    Read keys, as etcdctl does.
 
   etcd grpc-proxy
     Serve the API in front of a cluster, with shared watches and cached reads.
@@ -38,6 +41,9 @@ const COMMANDS = `  etcd audit
 
   etcd leave
     Remove a member from its cluster gracefully.
+
+  etcd put
+    Write a key, as etcdctl does.
 
   etcd snapshot
     Save, check and restore snapshots.
@@ -56,6 +62,9 @@ const COMMANDS = `  etcd audit
 
   etcd version
     Print the version and the commit of quorate.
+
+  etcd watch
+    Print the changes of keys, as etcdctl does.
 `
 
 /** Text that -h and syntax errors print to standard error. */
