@@ -11,6 +11,7 @@ import { AUTH_FLAGS, type Du, Operator, enableUsers, fill } from './support.js'
 t.setTimeout(5 * 60_000)
 const PATIENT = { timeoutMs: 60_000, intervalMs: 200 }
 const PODS = 300
+const WRITERS = 32
 const podAt = (i: number): string => `/registry/pods/ns-${i % 5}/pod-${i}`
 
 const workbench = new Workbench(t)
@@ -32,7 +33,7 @@ await fill(apiserver, 200, (i) => `/registry/secrets/ns-${i % 5}/secret-${i}`, '
 
 let isNight = true
 const others = { calls: 0, errors: [] as unknown[] }
-const flood = { written: 0, refusals: new Set<string>() }
+const flood = { written: 0, refusals: new Set<string>(), stopped: new Set<number>() }
 const repeat = async (pauseMs: number, call: (i: number) => Promise<unknown>): Promise<void> => {
   for (let i = 0; isNight; i++, await delay(pauseMs))
     await call(i).then(
@@ -55,13 +56,17 @@ const traffic = [
 ]
 const lease = await controller.lease(3600, { keepAlive: false })
 let events = 0
-for (let i = 0; i < 32; i++) {
+for (let i = 0; i < WRITERS; i++) {
   traffic.push(
     (async () => {
       while (isNight) {
         await controller.put(`/registry/events/ns-0/event-${events++}`, 'e'.repeat(1000), { lease }).then(
           () => flood.written++,
-          (error: Error & { code: string }) => (flood.refusals.add(`${error.code} ${error.message}`), delay(50)),
+          (error: Error & { code: string }) => {
+            flood.refusals.add(`${error.code} ${error.message}`)
+            flood.stopped.add(i)
+            return delay(50)
+          },
         )
       }
     })(),
@@ -95,11 +100,15 @@ await t.test('top and du name the flood first', async (t) => {
   t.comment(du)
 })
 
+/** Once every writer has been refused, no write that was admitted before is in flight. */
+const allRefused = async (): Promise<void> => {
+  flood.stopped.clear()
+  await waitFor('a refusal for every writer', () => flood.stopped.size === WRITERS, PATIENT)
+}
+
 await t.test('a limit stops it', async (t) => {
   writeFileSync(limits, 'events:\n  prefix: /registry/events/\n  keys: { soft: 1000, hard: 5000 }\n')
-  await waitFor('a refusal', () => flood.refusals.size > 0, PATIENT)
-  // Writes that were admitted before are applied by now.
-  await delay(1000)
+  await allRefused()
   const [written, calls] = [flood.written, others.calls]
   await waitFor('more calls of the others', () => others.calls > calls + 30, PATIENT)
   t.equal(flood.written, written)
@@ -112,9 +121,9 @@ await t.test('a limit stops it', async (t) => {
   // The offender's own deletion passes. The flood then fills the prefix again, and overshoots by its writes in flight.
   await controller.deletePrefix('/registry/events/')
   await waitFor('a full prefix', () => flood.written >= written + 5000, PATIENT)
-  await delay(1000)
+  await allRefused()
   const { keys } = (await operator.json<Du>('du', '/registry/events/')).total
-  t.ok(keys >= 5000 && keys < 5000 + 32, `${keys} events`)
+  t.ok(keys >= 5000 && keys < 5000 + WRITERS, `${keys} events`)
 })
 
 await t.test('undelete brings a wrongly deleted prefix back', async (t) => {
