@@ -5,8 +5,8 @@ import { etcdserverpb } from '../proto/index.js'
 import type { ClusterApi, MemberInfo } from './admin-api.js'
 import { type CallOptions, EtcdError } from './api.js'
 import { withJson } from './data.js'
-import type { MethodOf, ServiceName } from './link.js'
-import type { Links, UnaryOptions } from './links.js'
+import type { MethodOf, ServiceName, UnaryOptions } from './link.js'
+import type { Links } from './links.js'
 import { OPTIONS_OF, checked } from './options.js'
 
 const { AlarmAction, ClusterService, MaintenanceService } = etcdserverpb
