@@ -34,6 +34,8 @@ await t.test('a full key index refuses new keys and nothing else', async (t) => 
     break
   }
   t.ok(keys >= 10_000, `after ${keys} keys`)
+  // The log comes through a pipe, and may arrive after the response.
+  await waitFor('the line about the limit', () => first.server.log.includes('has reached its memory limit'))
   t.match(first.server.log, /nears its memory limit[^]*has reached its memory limit/)
   await first.client.call('KV/Put', { key: keyOf(0), value: Buffer.from('updated') })
   const metrics = await (await fetch(`${first.server.url}/metrics`)).text()
