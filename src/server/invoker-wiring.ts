@@ -1,6 +1,6 @@
 // Puts the services of a member behind the gate, the metrics, the logs and the traces of calls.
 
-import { quoratepb } from '../proto/index.js'
+import { messageOf, quoratepb } from '../proto/index.js'
 import { CallSamples, activityReporter } from '../telemetry/activity/index.js'
 import { Invoker, LocalChannel } from '../api/invoker/index.js'
 import { parsePeerUrls } from './config/index.js'
@@ -86,7 +86,7 @@ function createInspect(
     lagSteps: (visit) => member.watches.hub.lagSteps(visit),
     memory: () =>
       [...memory.held()].map(([name, usedBytes]) =>
-        Object.assign(new quoratepb.MemoryHolder(), { name, usedBytes, shareBytes: memory.shares[name] }),
+        messageOf(quoratepb.MemoryHolder, { name, usedBytes, shareBytes: memory.shares[name] }),
       ),
     limits: () => limits?.states() ?? [],
   })

@@ -2,7 +2,7 @@
 
 import { type Key, prefixEnd } from '../../base/index.js'
 import { IndexReader, KeyIndex, type UsageReport, finish } from '../../core/mvcc/index.js'
-import { KeyValueView, etcdserverpb, leaseBytesOf, type quoratepb } from '../../proto/index.js'
+import { KeyValueView, etcdserverpb, leaseBytesOf, messageOf, type quoratepb } from '../../proto/index.js'
 import { type ByteSource, EtcdDatabase } from '../../storage/index.js'
 import { checkedSnapshot, orProblemOf } from './snapshot-status.js'
 
@@ -26,5 +26,5 @@ export const snapshotUsage = (source: ByteSource, prefix: Key, report: UsageRepo
       }
     }
     finish(new IndexReader(index, revision).usageSteps([{ lo: prefix, hi: prefixEnd(prefix) }], report))
-    return Object.assign(report.end(), { header: Object.assign(new etcdserverpb.ResponseHeader(), { revision }) })
+    return Object.assign(report.end(), { header: messageOf(etcdserverpb.ResponseHeader, { revision }) })
   })

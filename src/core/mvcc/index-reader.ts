@@ -1,7 +1,7 @@
 // Answers the Inspect service from the key index alone: sizes, lists of keys, and the revisions of a key.
 
 import { type Key, bytesOfKey, nextLevelLength, prefixEnd } from '../../base/index.js'
-import { quoratepb, tombstoneBytes } from '../../proto/index.js'
+import { messageOf, quoratepb, tombstoneBytes } from '../../proto/index.js'
 import { CHUNK_ENTRY_BYTES } from './chunk.js'
 import { type KeyIndex, nextKey } from './key-index.js'
 import type { KeyRecord } from './key-record.js'
@@ -71,7 +71,7 @@ export class IndexReader {
           return page
         }
         const level = key.slice(0, listing.folded ? nextLevelLength(key, listing.prefix.length) : 0) as Key
-        const listed = level === '' ? entry : Object.assign(new quoratepb.KeyEntry(), { isPrefix: true })
+        const listed = level === '' ? entry : messageOf(quoratepb.KeyEntry, { isPrefix: true })
         listed.key = bytesOfKey(level || key)
         page.entries.push(listed)
         pageBytes += listed.key.length
@@ -93,7 +93,7 @@ export class IndexReader {
       if (revisions.at(-1)?.revision === revision) return true
       if ((response.more = revisions.length === limit)) return false
       const found = { revision, deleted: sizes === 0, sizeBytes: sizeOf(sizes) }
-      revisions.push(Object.assign(new quoratepb.KeyRevision(), found))
+      revisions.push(messageOf(quoratepb.KeyRevision, found))
       return revision > compactRevision
     })
     return response
@@ -128,7 +128,7 @@ export class IndexReader {
     record.visitBefore(this.#revision, Infinity, (modRevision, _sub, sizes) => {
       if (entry === undefined && (sizes === 0 ? !deleted && !deletedOnly : deletedOnly)) return false
       const isNewest = entry === undefined
-      entry ??= Object.assign(new quoratepb.KeyEntry(), { modRevision, deleted: sizes === 0 })
+      entry ??= messageOf(quoratepb.KeyEntry, { modRevision, deleted: sizes === 0 })
       entry.sizeBytes = sizeOf(sizes)
       return isNewest && sizes === 0
     })

@@ -2,7 +2,7 @@
 // adjacent: only the levels of the last key are open, and a level that closes competes for the list of the largest.
 
 import { type Key, LEVEL_BYTES_MAX, TopList, bytesOfKey, nextLevelLength } from '../../base/index.js'
-import { quoratepb } from '../../proto/index.js'
+import { messageOf, quoratepb } from '../../proto/index.js'
 
 /** Figures of one key or one prefix, as in `quoratepb.PrefixUsage`. */
 export class Usage {
@@ -70,10 +70,10 @@ export class UsageReport {
   end(): quoratepb.UsageResponse {
     while (this.#open.length > 1) this.#close()
     const response = new quoratepb.UsageResponse()
-    response.total = messageOf(this.#open[0]!)
-    response.prefixes = this.#prefixes.items.map(messageOf)
-    response.largest = this.#largest.items.map(messageOf)
-    response.mostRevised = this.#mostRevised.items.map(messageOf)
+    response.total = rowOf(this.#open[0]!)
+    response.prefixes = this.#prefixes.items.map(rowOf)
+    response.largest = this.#largest.items.map(rowOf)
+    response.mostRevised = this.#mostRevised.items.map(rowOf)
     response.reclaimableBytes = this.reclaimableBytes
     return response
   }
@@ -87,7 +87,7 @@ export class UsageReport {
 
 const bytesOf = ({ liveBytes, historyBytes }: Usage): number => liveBytes + historyBytes
 
-const messageOf = ({ name, keys, liveBytes, historyBytes, revisions, leasedKeys }: Usage): quoratepb.PrefixUsage => {
+const rowOf = ({ name, keys, liveBytes, historyBytes, revisions, leasedKeys }: Usage): quoratepb.PrefixUsage => {
   const prefix = bytesOfKey(name.slice(0, LEVEL_BYTES_MAX) as Key)
-  return Object.assign(new quoratepb.PrefixUsage(), { prefix, keys, liveBytes, historyBytes, revisions, leasedKeys })
+  return messageOf(quoratepb.PrefixUsage, { prefix, keys, liveBytes, historyBytes, revisions, leasedKeys })
 }

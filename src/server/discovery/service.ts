@@ -3,7 +3,7 @@
 import { EMPTY_BYTES, errorText, prefixEndBytes } from '../../base/index.js'
 import { type Client, callFailure } from '../../client/index.js'
 import { type Clock, Code } from '../../env/index.js'
-import { etcdserverpb, mvccpb } from '../../proto/index.js'
+import { etcdserverpb, messageOf, mvccpb } from '../../proto/index.js'
 
 /** Entry with spaces trimmed from key and value. */
 export interface DiscoveryEntry {
@@ -94,7 +94,7 @@ export class RemoteDiscoveryService implements DiscoveryService {
   }
 
   #range(key: Uint8Array, rangeEnd: Uint8Array): Promise<etcdserverpb.RangeResponse> {
-    const request = Object.assign(new RangeRequest(), { key, rangeEnd })
+    const request = messageOf(RangeRequest, { key, rangeEnd })
     return this.#call((client, limitMs) => client.unary(KVService.name, KVService.methods.range, request, limitMs))
   }
 

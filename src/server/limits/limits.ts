@@ -4,7 +4,7 @@
 import { type Parsed, equalBytes, errorText, failed, parsed } from '../../base/index.js'
 import type { Steps } from '../../core/mvcc/index.js'
 import type { CallLimiter, Clock, FileSystem, Logger, Status, Timer } from '../../env/index.js'
-import { type etcdserverpb, quoratepb } from '../../proto/index.js'
+import { type etcdserverpb, messageOf, quoratepb } from '../../proto/index.js'
 import type { MetricsRegistry } from '../../telemetry/metrics/index.js'
 import { ClientLimits } from './client-limits.js'
 import type { Limit } from './limit.js'
@@ -80,7 +80,7 @@ export class Limits {
     const shown = (level: number): number => (level === Infinity ? -1 : level)
     return this.#limits.map(({ rule, resource, levels, used, refused }) => {
       const amounts = { used: used(), soft: shown(levels.soft), hard: shown(levels.hard), refused }
-      return Object.assign(new quoratepb.LimitState(), { rule, resource }, amounts)
+      return messageOf(quoratepb.LimitState, { rule, resource, ...amounts })
     })
   }
 

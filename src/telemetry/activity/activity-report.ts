@@ -3,7 +3,7 @@
 import { type Key, TopList, bytesOfKey, levelsOf } from '../../base/index.js'
 import type { Steps, StreamLag } from '../../core/mvcc/index.js'
 import type { Clock } from '../../env/index.js'
-import { quoratepb } from '../../proto/index.js'
+import { messageOf, quoratepb } from '../../proto/index.js'
 import { type ClientName, KEY_BYTES_MAX, clientNameOf } from './call-facts.js'
 import type { CallSamples, Sample } from './call-samples.js'
 
@@ -32,7 +32,7 @@ export const activityReporter = (parts: ActivityParts) =>
       .map(({ client, method, subject, bytes, tookMs, endedMs, failed }) => {
         const times = { microseconds: Math.round(tookMs * 1000), ageMs: Math.round(nowMs - endedMs) }
         const key = bytesOfKey(subject.key)
-        return Object.assign(new quoratepb.SlowCall(), { client, method, key, bytes, failed }, times)
+        return messageOf(quoratepb.SlowCall, { client, method, key, bytes, failed, ...times })
       })
     response.memory = parts.memory()
     response.limits = parts.limits()
@@ -65,11 +65,14 @@ class Sum {
   }
 
   message(key = this.key): quoratepb.Load {
-    const [calls, bytes, microseconds, failed] = [this.calls, this.bytes, this.tookMs * 1000, this.failed].map(
-      Math.round,
-    )
-    const { client } = this
-    return Object.assign(new quoratepb.Load(), { client, key: bytesOfKey(key), calls, bytes, microseconds, failed })
+    return messageOf(quoratepb.Load, {
+      client: this.client,
+      key: bytesOfKey(key),
+      calls: Math.round(this.calls),
+      bytes: Math.round(this.bytes),
+      microseconds: Math.round(this.tookMs * 1000),
+      failed: Math.round(this.failed),
+    })
   }
 }
 
@@ -140,6 +143,6 @@ function* addWatchers(
   response.watchStreams = top.items.map(({ sink: { owner }, key, watchers, lag, bufferedBytes }) => {
     const client = owner && clientNameOf(owner.call, owner.caller)
     const shown = bytesOfKey(key.slice(0, KEY_BYTES_MAX) as Key)
-    return Object.assign(new quoratepb.WatchStream(), { client, key: shown, watchers, lag, bufferedBytes })
+    return messageOf(quoratepb.WatchStream, { client, key: shown, watchers, lag, bufferedBytes })
   })
 }

@@ -3,7 +3,7 @@
 import { isUtf8 } from 'node:buffer'
 import { structuredPatch } from 'diff'
 import { EMPTY_BYTES, NO_LEASE, equalBytes, errorText, keyOf } from '../../../base/index.js'
-import { hexLease, type mvccpb, quoratepb } from '../../../proto/index.js'
+import { hexLease, messageOf, type mvccpb, quoratepb } from '../../../proto/index.js'
 import { type AuditLine, matches, readLogs } from '../../../telemetry/audit/index.js'
 import { fileError } from '../common/file-error.js'
 import { type FlagValues, textFlag, uintFlag } from '../common/flags.js'
@@ -41,7 +41,7 @@ export const history = keyCommand('history', {
     const limit = countWithin(flags, 'limit', 1, 999)
     const session = await Session.open(flags)
     // The revision before the last one is the base of its difference.
-    const request = Object.assign(new quoratepb.HistoryRequest(), {
+    const request = messageOf(quoratepb.HistoryRequest, {
       key,
       revision: flags.count('rev'),
       limit: limit + 1,

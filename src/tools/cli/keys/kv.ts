@@ -2,7 +2,7 @@
 
 import { buffer } from 'node:stream/consumers'
 import { EMPTY_BYTES, type LeaseId, prefixEndBytes, quote } from '../../../base/index.js'
-import { etcdserverpb } from '../../../proto/index.js'
+import { etcdserverpb, messageOf } from '../../../proto/index.js'
 import { type FlagValues, boolFlag, textFlag } from '../common/flags.js'
 import { wantsJson } from '../common/format.js'
 import { CommandFailed, Exit, badArguments } from '../common/run.js'
@@ -104,11 +104,7 @@ export const put = keyCommand('put', {
       lease: BigInt.asIntN(64, BigInt(`0x${lease}`)) as LeaseId,
       prevKv: flags.isOn('prev-kv'),
     }
-    const response = await session.call(
-      KVService,
-      KVService.methods.put,
-      Object.assign(new etcdserverpb.PutRequest(), fields),
-    )
+    const response = await session.call(KVService, KVService.methods.put, messageOf(etcdserverpb.PutRequest, fields))
     await print(isJson ? `${goJson(response)}\n` : linesOf(['OK', ...pairOf(response.prevKv)]))
   },
 })
@@ -120,7 +116,7 @@ export const del = keyCommand('del', {
   run: async (flags, args) => {
     const isJson = wantsJson(flags)
     const range = rangeOf('del', args, flags.isOn('prefix'), flags.isOn('from-key'))
-    const request = Object.assign(new etcdserverpb.DeleteRangeRequest(), range, { prevKv: flags.isOn('prev-kv') })
+    const request = messageOf(etcdserverpb.DeleteRangeRequest, { ...range, prevKv: flags.isOn('prev-kv') })
     const response = await (await Session.open(flags)).call(KVService, KVService.methods.deleteRange, request)
     await print(
       isJson ? `${goJson(response)}\n` : linesOf([`${response.deleted}`, ...response.prevKvs.flatMap(pairOf)]),

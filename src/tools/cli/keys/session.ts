@@ -3,7 +3,7 @@
 import { constants } from 'node:os'
 import { bytesOfKey, quote, unescapeKey } from '../../../base/index.js'
 import { Client, type MethodOf, callFailure, isUnimplemented } from '../../../client/index.js'
-import { etcdserverpb, quoratepb } from '../../../proto/index.js'
+import { etcdserverpb, messageOf, quoratepb } from '../../../proto/index.js'
 import type { Command } from '../command.js'
 import { CLUSTER_FLAGS, connectionOf } from '../common/connection.js'
 import { type FlagValues, boolFlag } from '../common/flags.js'
@@ -106,7 +106,7 @@ export class Session {
   }
 
   range(fields: Partial<etcdserverpb.RangeRequest>): Promise<etcdserverpb.RangeResponse> {
-    return this.call(KVService, KVService.methods.range, Object.assign(new etcdserverpb.RangeRequest(), fields))
+    return this.call(KVService, KVService.methods.range, messageOf(etcdserverpb.RangeRequest, fields))
   }
 
   /** @throws NoInspection */

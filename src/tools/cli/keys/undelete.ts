@@ -3,7 +3,7 @@
 
 import { type LeaseId, NO_LEASE, quote } from '../../../base/index.js'
 import { callFailure } from '../../../client/index.js'
-import { errors, etcdserverpb as pb, type mvccpb } from '../../../proto/index.js'
+import { errors, etcdserverpb as pb, messageOf, type mvccpb } from '../../../proto/index.js'
 import { KEYS_FLAG } from '../common/encryption-keys.js'
 import { type FlagValues, boolFlag, textFlag, uintFlag } from '../common/flags.js'
 import { wantsJson } from '../common/format.js'
@@ -141,10 +141,10 @@ class Restorer {
     if (kv.lease !== NO_LEASE && !hasLease && !this.#dropsLeases) return 'lease-ended'
     if (!this.#applies) return 'restore'
     const { key, value } = kv
-    const requestPut = Object.assign(new pb.PutRequest(), { key, value, lease: hasLease ? kv.lease : NO_LEASE })
+    const requestPut = messageOf(pb.PutRequest, { key, value, lease: hasLease ? kv.lease : NO_LEASE })
     const txn = new pb.TxnRequest()
-    txn.compare = [Object.assign(new pb.Compare(), { key, target: pb.CompareTarget.CREATE, createRevision: 0 })]
-    txn.success = [Object.assign(new pb.RequestOp(), { requestPut })]
+    txn.compare = [messageOf(pb.Compare, { key, target: pb.CompareTarget.CREATE, createRevision: 0 })]
+    txn.success = [messageOf(pb.RequestOp, { requestPut })]
     try {
       return (await this.#session.call(KVService, KVService.methods.txn, txn)).succeeded ? 'restore' : 'exists'
     } catch (error) {
@@ -155,7 +155,7 @@ class Restorer {
   }
 
   #isAlive(id: LeaseId): Promise<boolean> {
-    const request = Object.assign(new pb.LeaseTimeToLiveRequest(), { id })
+    const request = messageOf(pb.LeaseTimeToLiveRequest, { id })
     const ask = async (): Promise<boolean> =>
       (await this.#session.call(LeaseService, LeaseService.methods.leaseTimeToLive, request)).ttl >= 0
     if (!this.#aliveLeases.has(id)) this.#aliveLeases.set(id, ask())

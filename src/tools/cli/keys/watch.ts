@@ -3,7 +3,7 @@
 import { callFailure } from '../../../client/index.js'
 import { Code, sleep } from '../../../env/index.js'
 import { systemClock } from '../../../host/index.js'
-import { etcdserverpb, modRevisionOf, mvccpb } from '../../../proto/index.js'
+import { etcdserverpb, messageOf, modRevisionOf, mvccpb } from '../../../proto/index.js'
 import { boolFlag } from '../common/flags.js'
 import { plainText, wantsJson } from '../common/format.js'
 import { reasonOf } from '../common/members.js'
@@ -27,7 +27,7 @@ export const watch = keyCommand('watch', {
   ],
   run: async (flags, args) => {
     const isJson = wantsJson(flags)
-    const create = Object.assign(new etcdserverpb.WatchCreateRequest(), rangeOf('watch', args, flags.isOn('prefix')))
+    const create = messageOf(etcdserverpb.WatchCreateRequest, rangeOf('watch', args, flags.isOn('prefix')))
     create.startRevision = flags.count('rev')
     create.prevKv = flags.isOn('prev-kv')
     // Keeps the revision to resume at ahead of compactions.
@@ -57,7 +57,7 @@ const LOST: readonly number[] = [Code.unavailable, Code.canceled, Code.internal,
 
 /** Keeps `create.startRevision` at the first revision that was not printed. */
 async function printEvents(session: Session, create: etcdserverpb.WatchCreateRequest, isJson: boolean): Promise<void> {
-  const request = Object.assign(new etcdserverpb.WatchRequest(), { createRequest: create })
+  const request = messageOf(etcdserverpb.WatchRequest, { createRequest: create })
   const { name, methods } = WatchService
   for await (const response of session.client.stream(
     name,
