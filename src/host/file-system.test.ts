@@ -12,6 +12,19 @@ const fs = nodeFileSystem()
 
 const openDescriptors = (): number => readdirSync('/proc/self/fd').length
 
+t.test('the error of an open file names it, and keeps its code', async (t) => {
+  const path = join(temporaryDirectory(t), 'f')
+  writeFileSync(path, 'text')
+  const file = await fs.open(path, 'read')
+  const bytes = Buffer.from('x')
+  for (const change of [() => file.write(bytes, 0), () => file.writeDurably(bytes, 0), () => file.truncate(0)]) {
+    const error = (await change().catch((error: unknown) => error)) as NodeJS.ErrnoException
+    t.equal(error.message.split(` '${path}'`).length, 2, error.message)
+    t.match(error.code, /^E[A-Z]+$/)
+  }
+  await file.close()
+})
+
 t.test('creates, writes, reads, truncates and extends files', async (t) => {
   const dir = temporaryDirectory(t)
   const path = join(dir, 'f')

@@ -58,9 +58,9 @@ const openFile = async (path: string, how: 'create' | 'edit' | 'read'): Promise<
   const { O_RDONLY, O_RDWR, O_CREAT, O_EXCL } = fs.constants
   const flags = how === 'read' ? O_RDONLY : how === 'edit' ? O_RDWR : O_RDWR | O_CREAT | O_EXCL
   const fd = await openDescriptor(path, flags)
-  if (DSYNC === undefined || how === 'read') return new NodeFile(fd, undefined)
+  if (DSYNC === undefined || how === 'read') return new NodeFile(path, fd, undefined)
   try {
-    return new NodeFile(fd, await openDescriptor(path, O_RDWR | DSYNC))
+    return new NodeFile(path, fd, await openDescriptor(path, O_RDWR | DSYNC))
   } catch (error) {
     await close(fd)
     throw error
@@ -71,29 +71,31 @@ const openFile = async (path: string, how: 'create' | 'edit' | 'read'): Promise<
 const UNCHECKED_BYTES_MAX = 1024 * 1024
 
 class NodeFile implements FileHandle {
+  readonly #path: string
   readonly #fd: number
   /** A second descriptor of the same file, whose writes are durable when they return. */
   readonly #durableFd: number | undefined
   #closed: Promise<void> | undefined
 
-  constructor(fd: number, durableFd: number | undefined) {
+  constructor(path: string, fd: number, durableFd: number | undefined) {
+    this.#path = path
     this.#fd = fd
     this.#durableFd = durableFd
   }
 
   write(bytes: Uint8Array, position: number): Promise<void> {
-    return writeAll(this.#fd, bytes, position)
+    return writeAll(this.#fd, bytes, position).catch(this.#fail)
   }
 
   writeDurably(bytes: Uint8Array, position: number): Promise<void> {
-    if (this.#durableFd !== undefined) return writeAll(this.#durableFd, bytes, position)
-    return writeAll(this.#fd, bytes, position).then(() => this.syncData())
+    if (this.#durableFd !== undefined) return writeAll(this.#durableFd, bytes, position).catch(this.#fail)
+    return this.write(bytes, position).then(() => this.syncData())
   }
 
   async read(position: number, length: number, scratch?: Uint8Array): Promise<Uint8Array> {
     const size = length > UNCHECKED_BYTES_MAX ? await this.sizeBytes() : Infinity
     const bytes = scratch ?? Buffer.allocUnsafeSlow(Math.max(0, Math.min(length, size - position)))
-    const count = await readAll(this.#fd, bytes, position)
+    const count = await readAll(this.#fd, bytes, position).catch(this.#fail)
     return count === bytes.length ? bytes : bytes.subarray(0, count)
   }
 
@@ -108,11 +110,11 @@ class NodeFile implements FileHandle {
   }
 
   syncData(): Promise<void> {
-    return fdatasync(this.#fd)
+    return fdatasync(this.#fd).catch(this.#fail)
   }
 
   truncate(sizeBytes: number): Promise<void> {
-    return ftruncate(this.#fd, sizeBytes)
+    return ftruncate(this.#fd, sizeBytes).catch(this.#fail)
   }
 
   /**
@@ -135,6 +137,12 @@ class NodeFile implements FileHandle {
   close(): Promise<void> {
     this.#closed ??= this.#close()
     return this.#closed
+  }
+
+  /** Node.js names no file in the errors of a descriptor. This adds the name under which it was opened. */
+  readonly #fail = (error: Error): never => {
+    error.message += ` '${this.#path}'`
+    throw error
   }
 
   async #close(): Promise<void> {

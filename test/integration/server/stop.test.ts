@@ -115,8 +115,10 @@ t.test(
     const fatal = server.log.split('\n').filter((line) => line.includes('"level":"fatal"'))
     t.equal(fatal.length, 1)
     t.match(fatal[0], '"msg":"fatal error; shutting down"')
-    // Depends on which of the two files is written first.
-    t.match(fatal[0], /"error":"[^"]*(the log failed: EFBIG|member\/store\/[^"]*: File too large)/)
+    // The log, a value file or the catalogue may be written first.
+    const error = (JSON.parse(fatal[0]!) as { error: string }).error
+    t.match(error, /file too large/i)
+    t.match(error, /member\/(wal|store)\//)
     await server.restart()
     const again = workbench.own(new GrpcClient(server.endpoint))
     const found = await again.call<{ kvs: { value: Buffer }[]; count: string }>('KV/Range', {
