@@ -85,10 +85,13 @@ t.test('a member counts its prefixes again after a restart and after a snapshot'
   await fill(client, 1000, (i) => `/t/a${i}`, '')
   await counts(follower, 1000)
   await follower.kill()
-  // More than the leader may have in flight to the follower.
-  for (let i = 0; i < 1500; i++) await client.put('x', '')
   await client.deletePrefix('/t/a1')
   await fill(client, 2111, (i) => `/t/b${i}`, '')
+  // A running member may still hold the entries, for example after it has sent a snapshot to the third one.
+  for (let i = 0; i < 20; i++) await client.put('x', '')
+  const others = cluster.members.filter((member) => member !== follower)
+  for (const member of others) await member.kill()
+  await Promise.all(others.map((member) => member.start()))
   await follower.start()
   await counts(follower, 3000)
   await waitFor('a snapshot', () => follower.log.includes('applied snapshot'), { detail: () => follower.log })
