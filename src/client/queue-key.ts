@@ -33,6 +33,8 @@ const RETRY_MS_MAX = 2_000
 const CHECK_MS_MAX = 30_000
 /** Time for which a request without a response is expected to arrive. */
 const SUSPECT_MS = 3_600_000
+/** Revisions that are remembered for late deletions; the oldest is forgotten first. */
+const AHEAD_MAX = 100_000
 
 /** The part of `Links` that withdrawals need. */
 type WithdrawalLinks = Pausing & UnaryCalls
@@ -176,8 +178,10 @@ class SharedKey {
         request.failure = read
       }
       const response = await this.#links.unary(KVService, KVService.methods.txn, request, { repeatable: true })
-      if (this.#revision !== undefined && this.#revision > positionOf(response).revision)
+      if (this.#revision !== undefined && this.#revision > positionOf(response).revision) {
+        if (this.#ahead.size >= AHEAD_MAX) this.#ahead.delete(this.#ahead.values().next().value!)
         this.#ahead.add(this.#revision)
+      }
       const found = response.responses[0]?.responseRange
       // Another revision is this client's only if a request of its own may have created it.
       this.#revision = isSuspect && found !== undefined ? keyValueIn(found)?.createRevision : undefined
