@@ -33,6 +33,14 @@ const CHANGES: readonly LeftOut<raftpb.ConfChange>[] = [
       change.type === raftpb.ConfChangeType.ConfChangeUpdateNode && membership.get(change.nodeId)?.isLearner === true,
   },
   {
+    reason: 'at a restart etcd skips the updates of a member that is removed later, and judges by its old addresses',
+    versions: ['3.6'],
+    matches: ({ type, nodeId }, { state: { membership }, updated }) =>
+      type === raftpb.ConfChangeType.ConfChangeRemoveNode &&
+      updated.has(nodeId) &&
+      membership.get(nodeId) !== undefined,
+  },
+  {
     reason: 'a refused update of a member takes effect when etcd restarts',
     versions: ['3.6', '3.7'],
     matches: (change, { state: { membership } }) =>

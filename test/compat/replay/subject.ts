@@ -8,7 +8,7 @@ import { quickClock } from '#src/env/testing.js'
 import { loadState, type LoadedState } from '#src/member/index.js'
 import { scanRevisions } from '#src/core/mvcc/index.js'
 import { MemoryBackend } from '#src/core/mvcc/testing.js'
-import { etcdserverpb, type raftpb } from '#src/proto/index.js'
+import { etcdserverpb, raftpb } from '#src/proto/index.js'
 import { rewrites } from './left-out.js'
 import { Log, NEW_TERM, publication, type Entry } from './log.js'
 import { ENDED, readState, type State } from './state.js'
@@ -20,6 +20,8 @@ export class Subject {
   readonly log: Log
   /** Revisions of transactions that deleted a key and put it again. */
   readonly rewritten = new Set<number>()
+  /** Members that an entry has asked to update. */
+  readonly updated = new Set<bigint>()
   readonly #backend = new MemoryBackend()
   #state!: LoadedState
   #machine!: StateMachine
@@ -60,6 +62,9 @@ export class Subject {
       this.#machine.applyAll([added])
       if (entry instanceof etcdserverpb.InternalRaftRequest && rewrites(entry.txn)) {
         this.rewritten.add(this.#state.store.revision)
+      }
+      if (entry instanceof raftpb.ConfChange && entry.type === raftpb.ConfChangeType.ConfChangeUpdateNode) {
+        this.updated.add(entry.nodeId)
       }
     } catch (error) {
       this.#failure = error as Error
