@@ -6,9 +6,11 @@ export interface Names {
   readonly places: ReadonlyMap<string, string>
   /** Saved values (hex ids) by name. */
   readonly saved: ReadonlyMap<string, string>
+  /** Value of `performance.now()` before the first `lease grant`. No lease is older. */
+  readonly firstGrantMs: number | undefined
 }
 
-export const normalise = (text: string, { places, saved }: Names): string => {
+export const normalise = (text: string, { places, saved, firstGrantMs }: Names): string => {
   let result = text
   for (const [place, name] of places) result = result.replaceAll(place, name)
   for (const [name, value] of saved) {
@@ -16,6 +18,7 @@ export const normalise = (text: string, { places, saved }: Names): string => {
     result = result.replaceAll(value, `<${name}>`).replaceAll(BigInt(`0x${value}`).toString(), `<${name}>`)
   }
   for (const [pattern, replacement] of RULES) result = result.replace(pattern, replacement)
+  if (firstGrantMs !== undefined) result = withoutTimeLeft(result, (performance.now() - firstGrantMs) / 1000)
   return result.split('\n').map(normaliseLine).join('\n')
 }
 
@@ -36,8 +39,6 @@ const normaliseLine = (line: string): string => {
   if (line.startsWith('{"level"')) return normaliseLogLine(line)
   if (/^[│┌├└+|]/.test(line)) return normaliseTableLine(line)
   return line
-    .replace(/granted with TTL\((\d+)s\), remaining\((\d+)s\)/, nearlyAll)
-    .replace(/"ttl":(\d+),"granted-ttl":(\d+)/, nearlyAllJson)
 }
 
 /** Reduces etcdctl's own warnings to their message, without time, source position and connection. */
@@ -49,14 +50,18 @@ const normaliseLogLine = (line: string): string => {
 /** Column widths depend on the replaced values. */
 const normaliseTableLine = (line: string): string => line.replace(/[─-]{2,}/g, '─').replace(/ {2,}/g, ' ')
 
-const nearlyAll = (text: string, granted: string, left: string): string =>
-  isNearly(left, granted) ? `granted with TTL(${granted}s), remaining(<nearly all>)` : text
-
-const nearlyAllJson = (text: string, left: string, granted: string): string =>
-  isNearly(left, granted) ? `"ttl":<nearly all>,"granted-ttl":${granted}` : text
-
-const isNearly = (left: string, granted: string): boolean =>
-  Number(left) <= Number(granted) && Number(left) >= Number(granted) - 3
+/** Replaces the remaining TTL of a lease if it fits the time that has passed. */
+const withoutTimeLeft = (output: string, ageS: number): string => {
+  const fits = (left: string, granted: string): boolean =>
+    Number(left) <= Number(granted) && Number(left) >= Math.max(0, Math.floor(Number(granted) - ageS))
+  return output
+    .replace(/granted with TTL\((\d+)s\), remaining\((\d+)s\)/g, (text, granted: string, left: string) =>
+      fits(left, granted) ? `granted with TTL(${granted}s), remaining(<the rest>)` : text,
+    )
+    .replace(/"ttl":(\d+),"granted-ttl":(\d+)/g, (text, left: string, granted: string) =>
+      fits(left, granted) ? `"ttl":<the rest>,"granted-ttl":${granted}` : text,
+    )
+}
 
 /** Sorts lines, and the parts of lists within them: for members, which are ordered by ids that depend on the time. */
 export const inOrder = (text: string): string => text.split('\n').map(sortedList).sort().join('\n')

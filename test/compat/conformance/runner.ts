@@ -36,6 +36,7 @@ export class Party {
   readonly #version: EtcdctlVersion
   readonly #directory: string
   readonly #saved = new Map<string, string>()
+  #firstGrantMs: number | undefined
 
   /** `directory` is for files that steps write as $DIRECTORY/name. */
   constructor(server: Server, version: EtcdctlVersion, directory: string) {
@@ -46,6 +47,7 @@ export class Party {
 
   async command({ run, stdin, save, tool, anyOrder = false }: Command): Promise<Observation> {
     const words = this.#words(run)
+    if (run.includes('lease grant')) this.#firstGrantMs ??= performance.now()
     const result =
       tool === undefined
         ? await etcdctl(this.#server.endpoint, words, {
@@ -104,7 +106,7 @@ export class Party {
       [this.#server.endpoint, '<endpoint>'],
       [this.#directory, '<directory>'],
     ])
-    const names = { places, saved: this.#saved }
+    const names = { places, saved: this.#saved, firstGrantMs: this.#firstGrantMs }
     return {
       stdout: normalise(result.stdout, names),
       stderr: normalise(result.stderr, names),

@@ -46,6 +46,7 @@ export class Operator {
   readonly recorded: Recorded[] = []
   readonly #version: EtcdctlVersion
   readonly #saved: Map<string, string>
+  #firstGrantMs: number | undefined
 
   constructor(cluster: Cluster, version: EtcdctlVersion = '3.5', saved = new Map<string, string>()) {
     this.cluster = cluster
@@ -66,6 +67,7 @@ export class Operator {
   async ctl(line: string, options: ControlOptions = {}): Promise<Observation> {
     const { at = 'm1', save = {}, anyOrder = false, whileShown } = options
     const words = this.#words(line)
+    if (line.includes('lease grant')) this.#firstGrantMs ??= performance.now()
     const deadline = Date.now() + RETRIES_TIMEOUT_MS
     let result: CommandResult
     for (;;) {
@@ -186,7 +188,7 @@ export class Operator {
       places.set(`127.0.0.1:${address.peer}`, `<peer ${name}>`)
       places.set(`localhost:${address.peer}`, `<localhost peer ${name}>`)
     }
-    const result = normalise(withoutRetries(text), { places, saved: this.#saved })
+    const result = normalise(withoutRetries(text), { places, saved: this.#saved, firstGrantMs: this.#firstGrantMs })
     return RULES.reduce((changed, [pattern, replacement]) => changed.replace(pattern, replacement), result)
   }
 }
