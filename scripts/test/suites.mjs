@@ -51,7 +51,7 @@ const OWN_PROCESS = {
 }
 /** Files of test/ that `npm test` runs beside the unit tests: they take seconds and need no other program. */
 const SMOKE = [
-  'architecture/',
+  'architecture/imports',
   'chaos/check/',
   'deploy/',
   'docs/coverage',
@@ -59,7 +59,6 @@ const SMOKE = [
   'docs/reference',
   'smoke/',
   'support/',
-  'upgrade/stored-data',
 ]
 /** Simulations that `npm test` runs too. */
 const QUICK_SIMULATIONS = ['sim/client.test']
