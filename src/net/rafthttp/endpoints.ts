@@ -21,6 +21,8 @@ export interface EndpointOwner {
   isRemoved(id: MemberId): boolean
   /** Called for a member that names its URLs. */
   adopt(id: MemberId, urls: readonly string[]): void
+  /** Called for each stream and post of an etcd member, before anything that it carries is delivered. */
+  onRequest(id: MemberId): void
   /** Returns the member; undefined when the list does not have it. */
   find(id: MemberId): StreamTaker | undefined
   /** Delivers one message that was posted. False when it is not for this member, or not acceptable from its sender. */
@@ -109,6 +111,7 @@ class RaftRequest {
       this.#refuseHello(410, 'removed member', PeerCode.MEMBER_REMOVED, hello)
       return
     }
+    this.#owner.onRequest(hello.fromId)
     const peer = this.#owner.find(hello.fromId)
     if (peer === undefined) {
       this.#adopt(hello)
@@ -127,6 +130,7 @@ class RaftRequest {
       this.refuse(404, 'invalid path')
       return undefined
     }
+    this.#owner.onRequest(hello.fromId)
     this.#adopt(hello)
     return hello
   }

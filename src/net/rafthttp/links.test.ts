@@ -60,6 +60,18 @@ t.test('detects an etcd member, and uses its streams', async (t) => {
   t.equal(log.count('peer became active'), 1)
 })
 
+t.test(
+  'a post shows the protocol of its sender before any stream does, so a proposal in return is not lost',
+  async (t) => {
+    const [member, etcd] = await startBoth(t)
+    const heartbeat = raftpb.MessageCodec.encode(message(MessageType.MsgHeartbeat, etcd.id, member))
+    t.equal((await etcd.ask(member, 'POST', '/raft', {}, heartbeat)).status, 204)
+    member.network.send([message(MessageType.MsgProp, member, etcd.id, { term: term(0), entries: entries(0, 1, 3) })])
+    await until(() => etcd.received.length > 0)
+    t.same(typesOf(etcd.received), [MessageType.MsgProp])
+  },
+)
+
 t.test('a member that changes its protocol in place is followed, in both directions', async (t) => {
   const [member, other] = [await startSwitched(1), await FakeEtcd.start(2)]
   t.teardown(() => member.close())

@@ -154,11 +154,14 @@ export class EtcdLinks implements PeerEvents, EndpointOwner, TurnsOwner {
     return this.#removed.has(id)
   }
 
+  /** A leader's first heartbeat may be a post. What we send in return would be lost on a lane of our own protocol. */
+  onRequest(id: MemberId): void {
+    if (!this.#owner.isLinked(id)) this.#peers.get(id)?.onProtocol(true)
+  }
+
   find(id: MemberId): StreamTaker | undefined {
     const peer = this.#peers.get(id)
-    if (peer === undefined || peer.isStranger) return undefined
-    if (!this.#owner.isLinked(id)) peer.onProtocol(true)
-    return peer
+    return peer?.isStranger === false ? peer : undefined
   }
 
   /**
