@@ -73,6 +73,8 @@ const KINDS: Readonly<Record<string, Kind>> = {
 
 /** Timers that the client has set. */
 let timers = 0
+/** While set, timers that are due wait here, so that the client starts no call. */
+let held: (() => void)[] | undefined
 
 const clock: typeof systemClock = {
   ...systemClock,
@@ -83,10 +85,12 @@ const clock: typeof systemClock = {
       if (!isOver) timers--
       isOver = true
     }
-    const timer = systemClock.after(delayMs, () => {
+    const fire = (): void => {
+      if (isOver) return
       end()
       callback()
-    })
+    }
+    const timer = systemClock.after(delayMs, () => (held === undefined ? fire() : held.push(fire)))
     return {
       cancel: () => {
         end()
@@ -103,8 +107,17 @@ const open = (endpoints: string): Promise<EtcdClient> => {
 }
 
 const bench = new Workbench()
-const cluster = await bench.startCluster({ size: 1, flags: ['--unsafe-no-fsync', '--auto-compaction-retention=1s'] })
-const [member] = cluster.members
+// The server's log is kept in this heap, and on a busy machine it has a warning for each slow request.
+const flags = ['--unsafe-no-fsync', '--auto-compaction-retention=1s', '--log-level=error']
+const [member] = (await bench.makeCluster({ size: 1, flags })).members
+
+const start = async (): Promise<void> => {
+  member!.launch()
+  const isReady = async (): Promise<boolean> => (await (await fetch(`${member!.clientUrl}/readyz`)).text()) === 'ok\n'
+  await waitFor('ready server', () => isReady().catch(() => false), { timeoutMs: SETTLE_MS, detail: () => member!.log })
+}
+
+await start()
 const relay = bench.own(await relayTo(member!.clientUrl))
 const client = await open(relay.endpoint)
 
@@ -148,19 +161,36 @@ const settle = async (): Promise<void> => {
   }
 }
 
+/** Takes a heap snapshot while no call is under way: each would count with 13 kB. */
+const snapshotAtRest = async (): Promise<string> => {
+  await settle()
+  const due = (held = [] as (() => void)[])
+  await settle()
+  const path = writeHeapSnapshot(join(bench.directory(), 'heap.json'))
+  held = undefined
+  for (const fire of due) fire()
+  return path
+}
+
 interface HeapSnapshot {
   readonly snapshot: { readonly meta: { readonly node_fields: string[]; readonly node_types: [string[]] } }
   readonly nodes: readonly number[]
+  readonly strings: readonly string[]
 }
 
-/** Bytes of the objects in a heap snapshot. V8's code is left out: it grows whenever a path is first taken. */
+/**
+ * Bytes of the objects in a heap snapshot. Left out are V8's code, which grows whenever a path is first taken, and its
+ * caches for the text of numbers, which grow once by 64 kB.
+ */
 const objectBytes = (path: string): number => {
-  const { snapshot, nodes } = JSON.parse(readFileSync(path, 'utf8')) as HeapSnapshot
+  const { snapshot, nodes, strings } = JSON.parse(readFileSync(path, 'utf8')) as HeapSnapshot
   const { node_fields: fields, node_types: types } = snapshot.meta
-  const [type, size] = [fields.indexOf('type'), fields.indexOf('self_size')]
+  const [type, name, size] = [fields.indexOf('type'), fields.indexOf('name'), fields.indexOf('self_size')]
   let bytes = 0
-  for (let at = 0; at < nodes.length; at += fields.length)
-    if (!['code', 'native', 'synthetic'].includes(types[0][nodes[at + type]!]!)) bytes += nodes[at + size]!
+  for (let at = 0; at < nodes.length; at += fields.length) {
+    const isCache = /^system \/ \w+StringCache$/.test(strings[nodes[at + name]!]!)
+    if (!isCache && !['code', 'native', 'synthetic'].includes(types[0][nodes[at + type]!]!)) bytes += nodes[at + size]!
+  }
   return bytes
 }
 
@@ -181,7 +211,7 @@ const run = async (name: string, kind: Kind): Promise<void> => {
 const restart = async (): Promise<void> => {
   await delay(5)
   await member!.kill()
-  await member!.start()
+  await start()
 }
 
 const shared = {
@@ -206,11 +236,7 @@ for (let pass = 1; pass <= PASSES; pass++) {
     intervalMs: 100,
     detail: () => JSON.stringify({ atFirst, left }),
   })
-  // The log of the last process is in this heap, and may be long.
-  await restart()
-  await client.leases()
-  await settle()
-  snapshots.push(writeHeapSnapshot(join(bench.directory(), 'heap.json')))
+  snapshots.push(await snapshotAtRest())
 }
 await shared.session.revoke()
 // The first count had one lease too.
