@@ -33,12 +33,14 @@ console.log(done)`
 
 /** The member reports itself unhealthy while it has an alarm. */
 const SERVING = 'until ETCDCTL_COMMAND_TIMEOUT=2s etcdctl get x >/dev/null 2>&1; do sleep 0.2; done'
-const ALARM = 'until etcdctl alarm list | grep -q NOSPACE; do sleep 0.2; done'
 const KILL = 'kill -s KILL $(cat pid); while kill -s 0 $(cat pid) 2>/dev/null; do sleep 0.05; done'
 const startWith = (flags: string): string => `quorate ${flags} >>log 2>&1 &\necho $! >pid\n${SERVING}`
 const mount = (name: string, size: string): string =>
   `mkdir /mnt/${name}; mount -t tmpfs -o size=${size} none /mnt/${name}`
 const fill = (name: string): string => `cat /dev/zero >>/mnt/${name}/other 2>/dev/null || true`
+/** The log gives back its zeros and old segments, also at a start. The other program takes them too. */
+const fillUntilAlarm = (name: string): string =>
+  `until etcdctl alarm list | grep -q NOSPACE; do ${fill(name)}; sleep 0.2; done`
 
 async function start(t: Test, script: string): Promise<Machine> {
   const machine = await Machine.start(new Workbench(t))
@@ -57,11 +59,23 @@ const keysBelow = (machine: Machine, prefix: string): Promise<number> =>
 const metric = (machine: Machine, name: string): Promise<number> =>
   lastNumber(machine, `curl -s 127.0.0.1:2379/metrics | grep -F '${name} '`)
 
+/** Runs the procedure, and returns its output. A deletion that does not fit goes in parts, as the manual says. */
+async function freeSpace(machine: Machine): Promise<string> {
+  try {
+    return await machine.run(procedure)
+  } catch (error) {
+    const keys = /no disk space to delete .* at most (\d+) keys/.exec(String(error))?.[1]
+    if (keys === undefined) throw error
+    const end = `$(etcdctl get --prefix /old/ --keys-only --limit ${Number(keys) + 1} | grep . | tail -1)`
+    return (await machine.run(procedure.replace('--prefix /old/', `/old/ ${end}`))) + (await freeSpace(machine))
+  }
+}
+
 async function recover(t: Test, machine: Machine, transactions: number): Promise<void> {
   t.match(await machine.run('etcdctl put a b || true'), 'database space exceeded')
   const live = await keysBelow(machine, '/live/')
   t.ok(live >= 6 * transactions, 'all acknowledged keys are there')
-  t.match(await machine.run(procedure), 'alarm:NOSPACE')
+  t.match(await freeSpace(machine), 'alarm:NOSPACE')
   t.match(await machine.run(`etcdctl put a b\n${HEALTHY}`), 'OK')
   t.same([await keysBelow(machine, '/live/'), await keysBelow(machine, '/old/')], [live, 0])
 }
@@ -84,7 +98,7 @@ t.test('on a disk of 64 MiB', { skip }, async (t) => {
   t.match(await machine.run('cat log'), /"the disk is low.*"path":"\/mnt\/data\/etcd\/member","free-bytes":\d+/)
 
   await machine.run(`${fill('data')}\n${KILL}\n${fill('data')}\n${startWith(flags)}`)
-  await machine.run(`etcdctl alarm disarm\n${ALARM}`)
+  await machine.run(`etcdctl alarm disarm\n${fillUntilAlarm('data')}`)
   const isCounted = async (): Promise<boolean> => {
     const kinds = ['store', 'log', 'etcd_database', 'kept', 'reserve', 'other']
     let bytes = 0
@@ -106,8 +120,7 @@ t.test('when another program fills the disk of --wal-dir', { skip }, async (t) =
   const machine = await start(t, `${mount('log', '128m')}\n${startWith(flags)}`)
   const transactions = await lastNumber(machine, 'node load.mjs 20')
   await machine.run('until [ -s /mnt/log/wal/reserve.tmp ]; do sleep 0.1; done')
-  // The log gives back its zeros and old segments, which the other program takes too.
-  await machine.run(`until etcdctl alarm list | grep -q NOSPACE; do ${fill('log')}; sleep 0.2; done`)
+  await machine.run(fillUntilAlarm('log'))
   t.match(await machine.run('cat log'), /"the disk is low.*"path":"\/mnt\/log\/wal"/)
   await machine.run(`${KILL}\n${fill('log')}\n${startWith(flags)}`)
   t.ok((await metric(machine, 'quorate_disk_free_bytes{directory="log"}')) < 4 * MIB)
