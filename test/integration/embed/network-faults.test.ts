@@ -279,14 +279,15 @@ t.test('gives up a dial that a load balancer has sent to a vanished server', asy
   const etcd = await startEtcd()
   const relay = await relayTo(etcd.endpoint)
   const events: string[] = []
-  const client = await connect({ endpoints: relay.endpoint, onEvent: ({ type }) => events.push(type) })
+  const client = await connect({ endpoints: relay.endpoint, timeoutMs: 2000, onEvent: ({ type }) => events.push(type) })
   t.teardown(() => client.close().then(() => (relay.close(), etcd.close())))
   await client.put('a', '1')
   relay.hang()
   relay.cut()
   await waitFor('the loss', () => events.includes('disconnected'))
-  await t.rejects(client.get('a', { timeoutMs: 500 }), { code: 'UNAVAILABLE' })
+  // A timeout of the call itself would end at the same time as the wait for the dial, with another code.
+  await t.rejects(client.get('a'), { code: 'UNAVAILABLE', message: /no connection to .*: no answer/ })
   relay.admit()
-  t.equal((await client.get('a'))?.value, '1')
+  t.equal((await client.get('a', { timeoutMs: 10_000 }))?.value, '1')
   t.same(events.filter((type) => type.endsWith('connected')).slice(-2), ['disconnected', 'connected'])
 })
