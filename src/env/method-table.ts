@@ -100,9 +100,18 @@ export interface ServerCall {
   readonly deadlineMs: number | undefined
 }
 
+/** The party that wants a write. Once it has canceled, the write is no longer proposed. */
+export interface Requester {
+  readonly canceled: boolean
+  /** Result of a write that is dropped for this reason. Default: "context canceled". */
+  readonly reason?: Status | undefined
+}
+
 export interface UnaryCall<Res> extends ServerCall {
   /** Whether the client is gone or its deadline has passed: a response would be lost. */
   readonly canceled: boolean
+  /** Requester of the call's write; undefined: the call itself. */
+  readonly requester?: Requester | undefined
   /** Sends the response; only the first call of `respond` or `fail` has an effect. `message` is frozen. */
   respond(message: Res): void
   fail(status: Status): void

@@ -5,7 +5,7 @@
 
 import type { Index, Key, LeaseId, MemberId, Term } from '../base/index.js'
 import type { ApplyOutcome } from '../core/apply/index.js'
-import type { ServerCall, Caller, LogEntry, Status } from '../env/index.js'
+import type { ServerCall, Caller, LogEntry, Status, Requester } from '../env/index.js'
 import type { Steps, WatchSink } from '../core/mvcc/index.js'
 import type { etcdserverpb, quoratepb, raftpb } from '../proto/index.js'
 
@@ -25,7 +25,8 @@ export interface Headed {
   header: etcdserverpb.ResponseHeader | undefined
 }
 
-export interface ProposalWaiter {
+/** Without `canceled`, the proposal is wanted until it times out. */
+export interface ProposalWaiter extends Partial<Requester> {
   onApplied(outcome: ApplyOutcome): void
   /** Called after a refusal, a timeout or shutdown. After the latter two the request may still be applied. */
   onFailed(status: Status): void
@@ -153,7 +154,7 @@ export interface MemberAuthApi {
   /** Checks a password and returns a token. Abort `gaveUp` to stop waiting. */
   authenticate(name: string, password: string, gaveUp: AbortSignal): Promise<etcdserverpb.AuthenticateResponse | Status>
   /** Like `propose`, for requests of the Auth service. Passwords are hashed first. */
-  submit(request: etcdserverpb.InternalRaftRequest, caller: Caller): Promise<ApplyOutcome>
+  submit(request: etcdserverpb.InternalRaftRequest, caller: Caller, requester?: Requester): Promise<ApplyOutcome>
 }
 
 /** Reads the local key index, without a barrier. Requests must be validated, and their `limit` at least 1. */
@@ -197,14 +198,14 @@ export interface LeaseApi {
 /** Changes membership and leadership. Each change goes through the log and fails like a proposal. */
 export interface MemberClusterApi {
   /** `peerUrls` are valid and sorted. */
-  add(peerUrls: readonly string[], isLearner: boolean): Promise<MemberAddOutcome>
-  remove(id: MemberId): Promise<MembersOutcome>
-  update(id: MemberId, peerUrls: readonly string[]): Promise<MembersOutcome>
+  add(peerUrls: readonly string[], isLearner: boolean, requester?: Requester): Promise<MemberAddOutcome>
+  remove(id: MemberId, requester?: Requester): Promise<MembersOutcome>
+  update(id: MemberId, peerUrls: readonly string[], requester?: Requester): Promise<MembersOutcome>
   /**
    * Promotes a learner. Only the leader knows its progress, so other members forward the call, with the client's
    * `token`.
    */
-  promote(id: MemberId, token?: string): Promise<MembersOutcome>
+  promote(id: MemberId, token?: string, requester?: Requester): Promise<MembersOutcome>
   /** Like `promote`, but never forwarded: refused with `errors.notLeader` on a member that does not lead. */
   promoteHere(id: MemberId): Promise<MembersOutcome>
   /**
@@ -260,9 +261,9 @@ export interface Replacement {
 export interface DowngradeApi {
   /** Reports whether `enable` would be accepted. */
   validate(target: string): Promise<DowngradeOutcome>
-  enable(target: string): Promise<DowngradeOutcome>
+  enable(target: string, requester?: Requester): Promise<DowngradeOutcome>
   /** Succeeds also when no downgrade is under way. */
-  cancel(): Promise<DowngradeOutcome>
+  cancel(requester?: Requester): Promise<DowngradeOutcome>
 }
 
 export type DowngradeOutcome =

@@ -11,10 +11,20 @@ import {
   keepsWiderPermission,
   reordersPermissions,
 } from '../core/auth/index.js'
-import { ANONYMOUS, type ServerCall, type Caller, type Clock, type Logger, type Status, UNKNOWN } from '../env/index.js'
+import {
+  ANONYMOUS,
+  type ServerCall,
+  type Caller,
+  type Clock,
+  type Logger,
+  type Status,
+  UNKNOWN,
+  type Requester,
+} from '../env/index.js'
 import { errors, etcdserverpb } from '../proto/index.js'
 import type { MemberAuthApi, MemberApi } from './api.js'
 import type { Cluster } from './cluster/cluster.js'
+import { waiterFor } from './inflight/pending-proposals.js'
 import type { ReadBarrier } from './inflight/read-barrier.js'
 import type { LoginParts } from './member-parts.js'
 
@@ -143,10 +153,15 @@ export class AuthCalls implements MemberAuthApi {
   }
 
   /** Hashes passwords first: the log never holds them in plain text. */
-  async submit(request: etcdserverpb.InternalRaftRequest, caller: Caller): Promise<ApplyOutcome> {
+  async submit(
+    request: etcdserverpb.InternalRaftRequest,
+    caller: Caller,
+    requester?: Requester,
+  ): Promise<ApplyOutcome> {
     const refusal = await this.#whyNot(request)
     if (refusal !== undefined) return refused(refusal)
-    if (request.authRoleGrantPermission !== undefined) return this.#grant(request.authRoleGrantPermission, caller)
+    if (request.authRoleGrantPermission !== undefined)
+      return this.#grant(request.authRoleGrantPermission, caller, requester)
     const { authUserAdd: added, authUserChangePassword: changed } = request
     try {
       if (added !== undefined) {
@@ -161,7 +176,7 @@ export class AuthCalls implements MemberAuthApi {
       if (error instanceof PasswordRefused) return refused(error.status)
       throw error
     }
-    return this.#propose(request, caller)
+    return this.#propose(request, caller, requester)
   }
 
   /**
@@ -171,7 +186,11 @@ export class AuthCalls implements MemberAuthApi {
    * Such a range is revoked first. Both entries are proposed in one batch, so that no write comes between them. This
    * member's roles may be stale, so it looks again when the grant is applied.
    */
-  async #grant(grant: etcdserverpb.AuthRoleGrantPermissionRequest, caller: Caller): Promise<ApplyOutcome> {
+  async #grant(
+    grant: etcdserverpb.AuthRoleGrantPermissionRequest,
+    caller: Caller,
+    requester: Requester | undefined,
+  ): Promise<ApplyOutcome> {
     const { authStore, cluster } = this.#host
     for (let attempt = 0; attempt < GRANT_ATTEMPTS; attempt++) {
       const mustRevoke = keepsWiderPermission(authStore, grant)
@@ -182,10 +201,10 @@ export class AuthCalls implements MemberAuthApi {
       )
         return refused(errors.notCapable)
       // The outcome of the revocation shows in the role.
-      if (mustRevoke) void this.#propose(revocationOf(grant), caller)
+      if (mustRevoke) void this.#propose(revocationOf(grant), caller, requester)
       const request = new etcdserverpb.InternalRaftRequest()
       request.authRoleGrantPermission = grant
-      const outcome = await this.#propose(request, caller)
+      const outcome = await this.#propose(request, caller, requester)
       if (outcome.status !== undefined || !hasWiderPermission(authStore, grant)) return outcome
     }
     return refused(errors.authRevisionOld)
@@ -213,13 +232,8 @@ export class AuthCalls implements MemberAuthApi {
     return this.#propose(request, ANONYMOUS)
   }
 
-  #propose(request: etcdserverpb.InternalRaftRequest, caller: Caller): Promise<ApplyOutcome> {
-    return new Promise((resolve) =>
-      this.#host.member.propose(request, caller, {
-        onApplied: resolve,
-        onFailed: (status) => resolve(refused(status)),
-      }),
-    )
+  #propose(request: etcdserverpb.InternalRaftRequest, caller: Caller, requester?: Requester): Promise<ApplyOutcome> {
+    return new Promise((resolve) => this.#host.member.propose(request, caller, waiterFor(requester, resolve)))
   }
 
   /** Resolves when everything acknowledged before the call is applied here, or when the wait times out. */

@@ -98,6 +98,7 @@ t.test('downgrades are refused before a cluster version is decided', async (t) =
     downgradeCheckMs: 0,
     clock: new HandClock(),
     logger: silentLogger,
+    driver: { tenure: () => ({ canceled: false }) },
     leadership: { isLeader: true },
     queries: { serverVersionOf: async () => undefined },
     releases: { whyNot: async () => undefined },

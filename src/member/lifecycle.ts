@@ -38,7 +38,7 @@ export class Lifecycle {
     this.#options = options
     this.#loop = loop
     this.#ticks = new TickSource(clock, options.heartbeatMs, () => this.#tick())
-    this.#leaseKeeper = new LeaseKeeper({ lessor, leadership, proposer, clock, leaseClock })
+    this.#leaseKeeper = new LeaseKeeper({ driver: loop.driver, lessor, leadership, proposer, clock, leaseClock })
   }
 
   /**

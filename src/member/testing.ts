@@ -201,6 +201,7 @@ export class LogLines implements Logger {
 /** Records the results of a waiter: `ok`, or the text of the error. */
 export class Told {
   readonly answers: string[] = []
+  canceled = false
 
   get last(): string | undefined {
     return this.answers.at(-1)

@@ -16,7 +16,7 @@ export function authService(member: MemberApi): Service {
     (request: Req, call: UnaryCall<Res>, caller: Caller): void => {
       const answer = new ProposalResponder(member, call)
       const proposal = Object.assign(new InternalRaftRequest(), fieldOf(request))
-      whenDone(call, member.auth.submit(proposal, caller), (outcome) => answer.onApplied(outcome))
+      whenDone(call, member.auth.submit(proposal, caller, call), (outcome) => answer.onApplied(outcome))
     }
   const grantPermission = submit((authRoleGrantPermission: etcdserverpb.AuthRoleGrantPermissionRequest) => ({
     authRoleGrantPermission,

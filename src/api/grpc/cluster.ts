@@ -25,7 +25,7 @@ export function clusterService({ member, parsePeerUrls }: ClusterServiceOptions)
   const updateChecked = checked(
     member,
     ({ id, peerUrls }: etcdserverpb.MemberUpdateRequest, call: UnaryCall<etcdserverpb.MemberUpdateResponse>) =>
-      respondAfter(member, member.cluster.update(id, peerUrls), new MemberUpdateResponse(), call),
+      respondAfter(member, member.cluster.update(id, peerUrls, call), new MemberUpdateResponse(), call),
   )
   return {
     name: ClusterService.name,
@@ -43,7 +43,7 @@ export function clusterService({ member, parsePeerUrls }: ClusterServiceOptions)
       unaryMethod({
         ...methods.memberRemove,
         handle: checked(member, ({ id }, call) =>
-          respondAfter(member, member.cluster.remove(id), new MemberRemoveResponse(), call),
+          respondAfter(member, member.cluster.remove(id, call), new MemberRemoveResponse(), call),
         ),
       }),
       unaryMethod({
@@ -65,7 +65,7 @@ export function clusterService({ member, parsePeerUrls }: ClusterServiceOptions)
       unaryMethod({
         ...methods.memberPromote,
         handle: checked(member, ({ id }, call) =>
-          respondAfter(member, member.cluster.promote(id, tokenOf(call)), new MemberPromoteResponse(), call),
+          respondAfter(member, member.cluster.promote(id, tokenOf(call), call), new MemberPromoteResponse(), call),
         ),
       }),
     ],
@@ -82,7 +82,7 @@ function add(
   isLearner: boolean,
   call: UnaryCall<etcdserverpb.MemberAddResponse>,
 ): void {
-  whenDone(call, member.cluster.add(peerUrls, isLearner), (outcome) => {
+  whenDone(call, member.cluster.add(peerUrls, isLearner, call), (outcome) => {
     if (outcome.kind === 'refused') return call.fail(outcome.status)
     call.respond(complete(member, messageOf(MemberAddResponse, { member: outcome.member }), outcome.members))
   })

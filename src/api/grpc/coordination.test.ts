@@ -2,8 +2,8 @@
 import t from 'tap'
 import type { LeaseId } from '../../base/index.js'
 import { seededRandom, seedsToRun } from '../../base/testing.js'
-import { CallFailed, Invoker, LocalChannel } from '../invoker/index.js'
-import type { ServerCall } from '../../env/index.js'
+import { CallFailed, Invoker, type LocalCallOptions, LocalChannel } from '../invoker/index.js'
+import { MEMBER, type ServerCall } from '../../env/index.js'
 import { type ClusterNode, SimCluster } from '../../member/testing-cluster.js'
 import { MemoryBackend } from '../../core/mvcc/testing.js'
 import { createRevisionOf, etcdserverpb, keyOfKeyValue, v3electionpb, v3lockpb } from '../../proto/index.js'
@@ -27,6 +27,8 @@ class Site {
   readonly channel: LocalChannel
   /** Number of reads by Lock and Election that fail because of a leader change. */
   lostReads = 0
+  /** Removals of keys wait for this before they are proposed. */
+  removals: Promise<void> = Promise.resolve()
 
   constructor(cluster: SimCluster, node: ClusterNode) {
     const { clock } = cluster
@@ -45,11 +47,12 @@ class Site {
     const inner = new LocalChannel(new Invoker({ services: basic, clock, gate }), clock)
     const unary = inner.unary.bind(inner) as (...args: unknown[]) => Promise<never>
     inner.unary = (...args: unknown[]) => {
+      if ((args[3] as LocalCallOptions).caller === MEMBER) return this.removals.then(() => unary(...args))
       if (args[1] !== KVService.methods.range || this.lostReads === 0) return unary(...args)
       this.lostReads--
       return Promise.reject(new CallFailed(errors.leaderChanged))
     }
-    const services = [...basic, ...coordinationServices({ member, clock, channel: inner })]
+    const services = [...basic, ...coordinationServices({ clock, channel: inner })]
     this.channel = new LocalChannel(new Invoker({ services, clock, gate }), clock)
   }
 
@@ -58,14 +61,14 @@ class Site {
     return this.channel.unary(LockService, LockService.methods.lock, request, { origin: ORIGIN, signal, deadlineMs })
   }
 
-  unlock(key: Uint8Array): Promise<v3lockpb.UnlockResponse> {
+  unlock(key: Uint8Array, signal?: AbortSignal): Promise<v3lockpb.UnlockResponse> {
     const request = make(v3lockpb.UnlockRequest, { key })
-    return this.channel.unary(LockService, LockService.methods.unlock, request, { origin: ORIGIN })
+    return this.channel.unary(LockService, LockService.methods.unlock, request, { origin: ORIGIN, signal })
   }
 
-  campaign(name: string, lease: LeaseId, value: string): Promise<v3electionpb.CampaignResponse> {
+  campaign(name: string, lease: LeaseId, value: string, signal?: AbortSignal): Promise<v3electionpb.CampaignResponse> {
     const request = make(v3electionpb.CampaignRequest, { name: bytes(name), lease, value: bytes(value) })
-    return this.channel.unary(ElectionService, ElectionService.methods.campaign, request, { origin: ORIGIN })
+    return this.channel.unary(ElectionService, ElectionService.methods.campaign, request, { origin: ORIGIN, signal })
   }
 
   grant(id: LeaseId): Promise<etcdserverpb.LeaseGrantResponse> {
@@ -267,8 +270,94 @@ t.test('a late removal spares a lock that the client acquired through another me
   t.same(await cluster.drive(leader.keys()), ['m/2'])
 })
 
+const ACQUIRE = {
+  Lock: (site: Site, lease: LeaseId, signal?: AbortSignal) => site.lock('m', lease, signal),
+  Campaign: (site: Site, lease: LeaseId, signal?: AbortSignal) => site.campaign('m', lease, 'same', signal),
+}
+
+for (const [name, acquire] of Object.entries(ACQUIRE)) {
+  t.test(`${name}: a removal that is lost with its leader leaves one holder`, async (t) => {
+    const { cluster, clock, sites, leases } = await setUp('a', 'b', 'c')
+    const [first, a, b] = (await leases(3)) as [LeaseId, LeaseId, LeaseId]
+    const old = sites.find(({ node }) => node === cluster.leader)!
+    const others = sites.filter((site) => site !== old)
+    await cluster.drive<unknown>(acquire(old, first))
+    const gone = new AbortController()
+    follow(acquire(old, a, gone.signal))
+    await clock.advance(100)
+    cluster.cut(old.node, ...others.map(({ node }) => node))
+    gone.abort()
+    await clock.until(() => !old.node.member.isLeader && cluster.leader !== undefined, 5000)
+    const calls = [follow(acquire(old, a)), follow(acquire(others[0]!, b))]
+    await clock.advance(100)
+    await cluster.drive(others[0]!.unlock(bytes('m/1')))
+    cluster.heal()
+    await clock.advance(20_000)
+    t.same(calls.map(({ now }) => now).sort(), ['ok', 'waiting'])
+    t.same(await cluster.drive(old.keys()), ['m/2', 'm/3'])
+  })
+
+  for (const where of ['the same', 'another'])
+    for (const when of ['waits', 'holds'])
+      t.test(`${name}: a late removal spares a client that ${when} through ${where} member`, async (t) => {
+        const { cluster, clock, sites, leases } = await setUp('a', 'b', 'c')
+        const [first, a, b] = (await leases(3)) as [LeaseId, LeaseId, LeaseId]
+        const [site, other] = sites as [Site, Site]
+        await cluster.drive<unknown>(acquire(site, first))
+        let remove = (): void => undefined
+        site.removals = new Promise((resolve) => (remove = resolve))
+        const gone = new AbortController()
+        follow(acquire(site, a, gone.signal))
+        await clock.advance(100)
+        gone.abort()
+        await clock.advance(10)
+        const calls = [follow(acquire(where === 'another' ? other : site, a)), follow(acquire(other, b))]
+        await clock.advance(100)
+        if (when === 'waits') remove()
+        await clock.advance(100)
+        await cluster.drive(other.unlock(bytes('m/1')))
+        await clock.advance(100)
+        remove()
+        await clock.advance(100)
+        t.same(
+          calls.map(({ now }) => now),
+          ['ok', 'waiting'],
+        )
+        t.same(await cluster.drive(site.keys()), ['m/2', 'm/3'])
+      })
+
+  t.test(`${name}: a holder that asks its member again writes nothing`, async (t) => {
+    const { cluster, sites, leases } = await setUp('a')
+    const [site] = sites as [Site]
+    const [lease] = (await leases(1)) as [LeaseId]
+    await cluster.drive<unknown>(acquire(site, lease))
+    const { revision } = site.node.member
+    await cluster.drive<unknown>(acquire(site, lease))
+    t.equal(site.node.member.revision, revision)
+  })
+}
+
+t.test('an Unlock whose client has gone is not proposed again', async (t) => {
+  const { cluster, clock, sites, leases } = await setUp('a', 'b', 'c')
+  const [lease] = (await leases(1)) as [LeaseId]
+  const old = sites.find(({ node }) => node === cluster.leader)!
+  const others = sites.filter((site) => site !== old)
+  const { key } = await cluster.drive(old.lock('m', lease))
+  cluster.cut(old.node, ...others.map(({ node }) => node))
+  const gone = new AbortController()
+  follow(old.unlock(key, gone.signal))
+  await clock.advance(100)
+  gone.abort()
+  await cluster.drive(others[0]!.unlock(key))
+  await cluster.drive(others[0]!.lock('m', lease))
+  t.equal(old.node.member.pendingProposals, 1)
+  cluster.heal()
+  await clock.advance(10_000)
+  t.same(await cluster.drive(old.keys()), ['m/1'])
+})
+
 t.test('random clients: one holder at a time, in the order of their keys, and no key is left', async (t) => {
-  for (const seed of seedsToRun(5, 1)) {
+  for (const seed of seedsToRun(5)) {
     const random = seededRandom(seed)
     const { cluster, clock, sites, leases } = await setUp('a', 'b', 'c')
     const ids = await leases(8)

@@ -2,9 +2,8 @@
 // key is the leader, and the key's value is its announcement.
 
 import { CallFailed, type LocalChannel } from '../invoker/index.js'
-import { equalBytes } from '../../base/index.js'
 import { type Service, type UnaryCall, streamMethod, unaryMethod } from '../../env/index.js'
-import { errors, messageOf, valueOf, v3electionpb } from '../../proto/index.js'
+import { errors, messageOf, v3electionpb } from '../../proto/index.js'
 import { InnerCalls, respondWith } from './inner-calls.js'
 import { Observation } from './observe.js'
 import { createdAt, deletion, oldestIn, onlyIf, put, queueOf } from './queue-requests.js'
@@ -49,10 +48,7 @@ async function campaign(
   signal: AbortSignal,
 ): Promise<v3electionpb.CampaignResponse> {
   const participant = new Participant(options, call, name, signal)
-  const queued = await participant.acquire(lease, value, async (entered) => {
-    if (entered.found === undefined || equalBytes(valueOf(entered.found), value)) return
-    await announce(participant.calls, leaderKeyOf(participant, entered), value)
-  })
+  const queued = await participant.acquire(lease, value)
   // Differs: etcd elects a candidate whose key was deleted during the wait.
   if (queued === undefined) throw new CallFailed(errors.electionNotLeader)
   return messageOf(CampaignResponse, { header: queued.header, leader: leaderKeyOf(participant, queued) })
@@ -65,18 +61,10 @@ async function proclaim(
   calls: InnerCalls,
   { leader: leaderKey, value }: v3electionpb.ProclaimRequest,
 ): Promise<v3electionpb.ProclaimResponse> {
-  return messageOf(ProclaimResponse, { header: await announce(calls, await withLease(calls, leaderKey), value) })
-}
-
-/** @throws CallFailed when the key does not belong to the elected leader. */
-async function announce(
-  calls: InnerCalls,
-  { key, rev, lease }: v3electionpb.LeaderKey,
-  value: Uint8Array,
-): Promise<v3electionpb.ProclaimResponse['header']> {
+  const { key, rev, lease } = await withLease(calls, leaderKey)
   const { succeeded, header } = await calls.txn(onlyIf(createdAt(key, rev), put(key, value, lease)))
   if (!succeeded) throw new CallFailed(errors.electionNotLeader)
-  return header
+  return messageOf(ProclaimResponse, { header })
 }
 
 /** Resigning a lost leadership is a no-op; only the revision in the response shows it. */

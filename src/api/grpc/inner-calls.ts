@@ -1,10 +1,10 @@
 // Calls of one service to KV, Watch and Lease, on behalf of its own client and through the same gate.
 //
-// Reads and watchers end when the client disconnects (`signal`). Writes are always awaited, since their effect must be
-// known.
+// Reads and watchers end when the client disconnects (`signal`). A write is no longer proposed then, but its result is
+// still awaited, since its effect must be known.
 
 import type { LeaseId } from '../../base/index.js'
-import { CallFailed, type LocalChannel } from '../invoker/index.js'
+import { CallFailed, type LocalChannel, type LocalCallOptions } from '../invoker/index.js'
 import { type ServerCall, Code, type Status, type UnaryCall } from '../../env/index.js'
 import { etcdserverpb, messageOf } from '../../proto/index.js'
 import { errors, unmappedError } from './error-catalogue.js'
@@ -16,10 +16,12 @@ const { WatchRequest, WatchService } = etcdserverpb
 export class InnerCalls {
   readonly #channel: LocalChannel
   readonly #origin: ServerCall
+  readonly #write: LocalCallOptions
 
-  constructor(channel: LocalChannel, origin: ServerCall) {
+  constructor(channel: LocalChannel, origin: ServerCall | UnaryCall<never>) {
     this.#channel = channel
     this.#origin = origin
+    this.#write = { origin, requester: 'canceled' in origin ? origin : undefined }
   }
 
   /** Retries when a leader change interrupted the read, as clients of etcd do. */
@@ -34,18 +36,18 @@ export class InnerCalls {
   }
 
   txn(request: etcdserverpb.TxnRequest): Promise<etcdserverpb.TxnResponse> {
-    return this.#channel.unary(KVService, KVService.methods.txn, request, { origin: this.#origin })
+    return this.#channel.unary(KVService, KVService.methods.txn, request, this.#write)
   }
 
   delete(key: Uint8Array): Promise<etcdserverpb.DeleteRangeResponse> {
     const request = messageOf(DeleteRangeRequest, { key })
-    return this.#channel.unary(KVService, KVService.methods.deleteRange, request, { origin: this.#origin })
+    return this.#channel.unary(KVService, KVService.methods.deleteRange, request, this.#write)
   }
 
   async grant(ttlSeconds: number): Promise<LeaseId> {
     const request = messageOf(LeaseGrantRequest, { ttl: ttlSeconds })
     const { leaseGrant } = LeaseService.methods
-    return (await this.#channel.unary(LeaseService, leaseGrant, request, { origin: this.#origin })).id
+    return (await this.#channel.unary(LeaseService, leaseGrant, request, this.#write)).id
   }
 
   /** Yields the responses that have events. Ends when a compaction has canceled the watcher. */

@@ -1,23 +1,24 @@
-// Shares one key between calls with the same lease in the same queue. When one call gives up, the others keep the key.
-// The last one removes it, unless one of them acquired the lock or leadership with it. A later call enters anew, since
-// its write comes after the removal in the log. If the removal failed, the call finds the key and uses it, and the
-// removal is not retried.
-//
-// This covers the calls of one member; withdrawals.ts handles calls through other members.
+// Shares one key between the calls of this member that have the same lease in the same queue. When one call gives up,
+// the others keep the key. The last one withdraws it, unless one of them acquired the lock or leadership with it.
 
 import { type Key, keyOf } from '../../base/index.js'
 import type { LeftKey, Withdrawals } from './withdrawals.js'
 
-interface KeyUse {
+/** Maximum of remembered grants. Forgetting one costs a write if its holder asks again. */
+const GRANTS_MAX = 10_000
+
+export interface KeyUse {
+  /** The key as these calls last wrote it; undefined when they have not. */
+  written: LeftKey | undefined
   /** Whether a call acquired the lock or leadership with the key, which its client then releases. */
   isGranted: boolean
   calls: number
-  /** Ends a call; `left` is the key that it leaves behind. Resolves when other calls need not know of it any more. */
-  end(left: LeftKey | undefined): Promise<void>
 }
 
 export class KeysInUse {
   readonly #uses = new Map<Key, KeyUse>()
+  /** Mod revisions of granted keys, oldest first. */
+  readonly #grants = new Set<number>()
   readonly #withdrawals: Withdrawals
 
   constructor(withdrawals: Withdrawals) {
@@ -27,20 +28,27 @@ export class KeysInUse {
   /** Registers a call; `end` must be called once for each. */
   begin(key: Uint8Array): KeyUse {
     const name = keyOf(key)
-    const use: KeyUse = this.#uses.get(name) ?? {
-      isGranted: false,
-      calls: 0,
-      end: (left) => this.#end(name, use, left),
-    }
+    const use = this.#uses.get(name) ?? { written: undefined, isGranted: false, calls: 0 }
     this.#uses.set(name, use)
     use.calls++
     return use
   }
 
-  async #end(name: Key, use: KeyUse, left: LeftKey | undefined): Promise<void> {
+  grant(use: KeyUse): void {
+    use.isGranted = true
+    if (use.written !== undefined) this.#grants.add(use.written.modRevision)
+    if (this.#grants.size > GRANTS_MAX) this.#grants.delete(this.#grants.values().next().value!)
+  }
+
+  /** Reports whether this member wrote the key at `modRevision`, and has not withdrawn it. */
+  isKept(use: KeyUse, modRevision: number): boolean {
+    return use.written?.modRevision === modRevision || this.#grants.has(modRevision)
+  }
+
+  /** Ends a call. Resolves when the key is removed, if it has to be, or the first attempt has failed. */
+  async end(key: Uint8Array, use: KeyUse): Promise<void> {
     if (--use.calls > 0) return
-    this.#uses.delete(name)
-    if (left === undefined || use.isGranted) return
-    await this.#withdrawals.withdraw(left, () => this.#uses.has(name))
+    this.#uses.delete(keyOf(key))
+    if (use.written !== undefined && !use.isGranted) await this.#withdrawals.withdraw(use.written)
   }
 }

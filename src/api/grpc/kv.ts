@@ -134,6 +134,10 @@ class AfterSweep implements ProposalWaiter {
     this.#responder = responder
   }
 
+  get canceled(): boolean {
+    return this.#responder.canceled === true
+  }
+
   onApplied(outcome: ApplyOutcome): void {
     if (outcome.swept === undefined) this.#responder.onApplied(outcome)
     else void outcome.swept.then(() => this.#responder.onApplied(outcome))

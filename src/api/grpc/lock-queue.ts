@@ -9,23 +9,27 @@
 // Keys are attached to their leases: a client that stops renewing loses its queue entry, or the lock. When a client
 // disconnects while it waits, its key is removed (withdrawals.ts).
 
-import { type LeaseId, NO_LEASE, copyBytes } from '../../base/index.js'
-import { CallFailed, type LocalChannel } from '../invoker/index.js'
-import type { ServerCall, Clock, Status } from '../../env/index.js'
-import { createRevisionOf, errors, type etcdserverpb, keyBytesOf, mvccpb } from '../../proto/index.js'
+import { type LeaseId, EMPTY_BYTES, NO_LEASE, copyBytes, equalBytes } from '../../base/index.js'
+import type { LocalChannel } from '../invoker/index.js'
+import type { Clock, UnaryCall } from '../../env/index.js'
+import { createRevisionOf, type etcdserverpb, keyBytesOf, modRevisionOf, valueOf, mvccpb } from '../../proto/index.js'
 import { InnerCalls, throwIfDisconnected } from './inner-calls.js'
-import { type Queue, entry, exactly, keyIn, newestBefore, queueOf, watchAfter } from './queue-requests.js'
-import type { KeysInUse } from './keys-in-use.js'
-import type { LeftKey } from './withdrawals.js'
+import {
+  type Queue,
+  createdAt,
+  entry,
+  exactly,
+  keyIn,
+  newestBefore,
+  onlyIf,
+  put,
+  queueOf,
+  watchAfter,
+} from './queue-requests.js'
+import type { KeyUse, KeysInUse } from './keys-in-use.js'
 
 /** TTL of leases that the server grants to clients without one; it does not renew them. */
 const LEASE_TTL_SECONDS = 60
-/** After these errors a write may have happened, or may still happen. */
-const MAYBE_DONE: ReadonlySet<Status> = new Set([
-  errors.timeout,
-  errors.timeoutLeaderFailure,
-  errors.timeoutConnectionLost,
-])
 
 /** A client whose key took longer to be written may have continued with another member after it disconnected. */
 const SLOW_ENTRY_MS = 500
@@ -34,8 +38,6 @@ export interface LockQueueOptions {
   readonly channel: LocalChannel
   readonly clock: Clock
   readonly keysInUse: KeysInUse
-  /** Returns the newest revision that this member has applied. */
-  readonly revision: () => number
 }
 
 /** The lease of a client in the queue. */
@@ -58,7 +60,7 @@ export class Participant {
   readonly #options: LockQueueOptions
 
   /** `signal` aborts when the client of `call` disconnects. */
-  constructor(options: LockQueueOptions, call: ServerCall, name: Uint8Array, signal: AbortSignal) {
+  constructor(options: LockQueueOptions, call: UnaryCall<never>, name: Uint8Array, signal: AbortSignal) {
     this.calls = new InnerCalls(options.channel, call)
     // Copied: the call may wait for hours, and would keep the whole request in memory.
     this.name = copyBytes(name)
@@ -67,48 +69,63 @@ export class Participant {
   }
 
   /**
-   * Enters the queue with the key of `lease`, and `value` if the key is new, and waits until no older key is left.
-   * `whenEntered` runs before the wait. Returns undefined if the key was deleted meanwhile.
-   * @throws CallFailed; the queue entry is then given up as well.
+   * Enters the queue with the key of `lease`, and waits until no older key is left. Without `value`, a key that exists
+   * keeps its own. Returns undefined if the key was deleted meanwhile.
+   * @throws CallFailed; the queue entry is then given up as well, unless it is unknown whether it was written.
    */
-  async acquire(
-    lease: LeaseId,
-    value: Uint8Array,
-    whenEntered?: (queued: QueueEntry) => Promise<void>,
-  ): Promise<QueueEntry | undefined> {
+  async acquire(lease: LeaseId, value?: Uint8Array): Promise<QueueEntry | undefined> {
+    const { keysInUse } = this.#options
     const session = await openSession(this.calls, lease)
-    throwIfDisconnected(this.#signal)
     const queue = queueOf(this.name)
     const key = keyIn(queue, session.lease)
-    const use = this.#options.keysInUse.begin(key)
-    let left: LeftKey | undefined
-    const leaving = (created: LeftKey['created'], reuse: LeftKey['reuse']): void => {
-      left = { queue, key, created, reuse: session.isShared ? reuse : 'never' }
-    }
+    const use = keysInUse.begin(key)
     try {
-      const { revision, clock } = this.#options
-      const after = revision()
-      const startedMs = clock.monotonicMs()
-      const response = await this.calls.txn(entry(queue, key, value, session.lease)).catch((error: unknown) => {
-        const isUnknown = error instanceof CallFailed && MAYBE_DONE.has(error.status)
-        // A client that is still connected may retry, and then finds the entry that it may have created.
-        if (isUnknown && (this.#signal.aborted || !session.isShared)) leaving({ after }, 'now')
-        throw error
-      })
-      const queued = new QueueEntry(queue, key, session, response)
-      const isSlow = clock.monotonicMs() - startedMs > SLOW_ENTRY_MS
-      // An existing key may be a lock that is held, and a client with a slow response may have continued elsewhere.
-      leaving({ at: queued.createRevision }, queued.isNew && !isSlow ? 'later' : 'now')
+      let queued: QueueEntry | undefined
+      while (queued === undefined) {
+        throwIfDisconnected(this.#signal)
+        queued = await this.#enter(queue, key, session, value, use)
+      }
       throwIfDisconnected(this.#signal)
-      leaving({ at: queued.createRevision }, 'later')
-      await whenEntered?.(queued)
-      const isMine = queued.isFirst || (await this.#waitUntilFirst(queued))
-      left = undefined
-      use.isGranted ||= isMine
-      return isMine ? queued : undefined
+      if (!queued.isFirst && !(await this.#waitUntilFirst(queued))) return undefined
+      keysInUse.grant(use)
+      return queued
     } finally {
-      await use.end(left)
+      await keysInUse.end(key, use)
     }
+  }
+
+  /**
+   * Creates the key, or takes over the one that exists. Returns undefined if that was deleted in between.
+   *
+   * Differs: etcd never writes a key that it finds, so the removal of an earlier call can delete a lock that is held.
+   */
+  async #enter(
+    queue: Queue,
+    key: Uint8Array,
+    session: LockSession,
+    value: Uint8Array | undefined,
+    use: KeyUse,
+  ): Promise<QueueEntry | undefined> {
+    const { clock, keysInUse } = this.#options
+    const startedMs = clock.monotonicMs()
+    const response = await this.calls.txn(entry(queue, key, value ?? EMPTY_BYTES, session.lease))
+    const queued = new QueueEntry(queue, key, session, response)
+    const { createRevision, found } = queued
+    if (found === undefined) {
+      const isSlow = this.#signal.aborted && clock.monotonicMs() - startedMs > SLOW_ENTRY_MS
+      const reuse = !session.isShared ? 'never' : isSlow ? 'now' : 'later'
+      use.written = { queue, key, createRevision, modRevision: createRevision, reuse }
+      return queued
+    }
+    // No removal deletes the oldest key once it was written a second time.
+    const modRevision = modRevisionOf(found)
+    const isSafe = keysInUse.isKept(use, modRevision) || (queued.isFirst && modRevision !== createRevision)
+    if (isSafe && (value === undefined || equalBytes(value, valueOf(found)))) return queued
+    const rewrite = onlyIf(createdAt(key, createRevision), put(key, value ?? valueOf(found), session.lease))
+    const { succeeded, header } = await this.calls.txn(rewrite)
+    if (!succeeded) return undefined
+    use.written = { queue, key, createRevision, modRevision: header?.revision ?? 0, reuse: 'now' }
+    return queued
   }
 
   /** Returns false when the key of `queued` was deleted. */
@@ -136,8 +153,6 @@ export class QueueEntry {
   readonly key: Uint8Array
   readonly session: LockSession
   readonly createRevision: number
-  /** Whether the key was created; false if the lease already had it. */
-  readonly isNew: boolean
   /** The existing pair; undefined for a new key. */
   readonly found: Uint8Array | undefined
   /** Whether there was no older key. */
@@ -152,7 +167,6 @@ export class QueueEntry {
     this.session = session
     this.header = response.header
     this.acquiredHeader = response.header
-    this.isNew = response.succeeded
     const [own, oldest] = response.responses.map(({ responseRange }) => responseRange?.kvs[0])
     this.found = own
     this.createRevision = own === undefined ? (response.header?.revision ?? 0) : createRevisionOf(own)

@@ -1,6 +1,5 @@
 // v3lockpb.Lock: a lock is a queue of keys (lock-queue.ts), and the owner of the oldest key holds it.
 
-import { EMPTY_BYTES } from '../../base/index.js'
 import { type Service, type UnaryCall, unaryMethod } from '../../env/index.js'
 import { CallFailed } from '../invoker/index.js'
 import { errors, messageOf, v3lockpb } from '../../proto/index.js'
@@ -37,7 +36,7 @@ async function lock(
   call: UnaryCall<v3lockpb.LockResponse>,
   signal: AbortSignal,
 ): Promise<v3lockpb.LockResponse> {
-  const queued = await new Participant(options, call, name, signal).acquire(lease, EMPTY_BYTES)
+  const queued = await new Participant(options, call, name, signal).acquire(lease)
   if (queued === undefined) throw new CallFailed(errors.sessionExpired)
   return messageOf(LockResponse, { key: queued.key, header: queued.acquiredHeader })
 }

@@ -1,7 +1,7 @@
 // etcdserverpb.Maintenance: alarms, status, hashes, defragmentation, snapshots, leadership, downgrades.
 
 import { type MemberId, NO_MEMBER } from '../../base/index.js'
-import { type Service, type UnaryCall, streamMethod, unaryMethod } from '../../env/index.js'
+import { type Service, type UnaryCall, streamMethod, unaryMethod, type Requester } from '../../env/index.js'
 import type { DowngradeOutcome, MemberApi, OwnStatus } from '../../member/index.js'
 import { etcdserverpb, messageOf } from '../../proto/index.js'
 import { ProposalResponder, checked, whenDone } from './responses.js'
@@ -119,7 +119,7 @@ function downgrade(
   request: etcdserverpb.DowngradeRequest,
   call: UnaryCall<etcdserverpb.DowngradeResponse>,
 ): void {
-  const answer = runDowngrade(member, request)
+  const answer = runDowngrade(member, request, call)
   if (answer === undefined) return call.fail(errors.unknownMethod)
   whenDone(call, answer, (outcome) => {
     if (outcome.kind === 'refused') return call.fail(outcome.status)
@@ -131,14 +131,15 @@ function downgrade(
 function runDowngrade(
   { cluster: { downgrades } }: MemberApi,
   { action, version }: etcdserverpb.DowngradeRequest,
+  requester: Requester,
 ): Promise<DowngradeOutcome> | undefined {
   switch (action) {
     case DowngradeAction.VALIDATE:
       return downgrades.validate(version)
     case DowngradeAction.ENABLE:
-      return downgrades.enable(version)
+      return downgrades.enable(version, requester)
     case DowngradeAction.CANCEL:
-      return downgrades.cancel()
+      return downgrades.cancel(requester)
     default:
       return undefined
   }

@@ -38,6 +38,9 @@ export const onlyIf = (compare: etcdserverpb.Compare, op: etcdserverpb.RequestOp
 export const createdAt = (key: Uint8Array, revision: number): etcdserverpb.Compare =>
   messageOf(Compare, { target: CompareTarget.CREATE, result: CompareResult.EQUAL, key, createRevision: revision })
 
+export const modifiedAt = (key: Uint8Array, revision: number): etcdserverpb.Compare =>
+  messageOf(Compare, { target: CompareTarget.MOD, result: CompareResult.EQUAL, key, modRevision: revision })
+
 /** Reads the key whose owner holds the lock or leads. */
 export function oldestIn({ prefix, end }: Queue): etcdserverpb.RangeRequest {
   const request = exactly(prefix)

@@ -22,6 +22,10 @@ export class ProposalResponder<Res extends Headed> implements ProposalWaiter {
     this.call = call
   }
 
+  get canceled(): boolean {
+    return (this.call.requester ?? this.call).canceled
+  }
+
   onApplied(outcome: ApplyOutcome): void {
     if (outcome.status !== undefined) this.call.fail(outcome.status)
     // The member's response has the type that belongs to the request.

@@ -2,7 +2,6 @@
 
 import type { LocalChannel } from '../invoker/index.js'
 import type { Clock, Service } from '../../env/index.js'
-import type { MemberApi } from '../../member/index.js'
 import { authService } from './auth.js'
 import { type ClusterServiceOptions, clusterService } from './cluster.js'
 import { electionService } from './election.js'
@@ -30,15 +29,14 @@ export const createServices = (options: ServicesOptions): readonly Service[] => 
 ]
 
 export interface CoordinationOptions {
-  readonly member: Pick<MemberApi, 'revision'>
   readonly clock: Clock
   /** Calls the services of `createServices`. */
   readonly channel: LocalChannel
 }
 
 /** Creates the services that are built on other services: Lock and Election. */
-export function coordinationServices({ member, clock, channel }: CoordinationOptions): readonly Service[] {
+export function coordinationServices({ clock, channel }: CoordinationOptions): readonly Service[] {
   const keysInUse = new KeysInUse(new Withdrawals(channel, clock))
-  const options = { channel, clock, keysInUse, revision: () => member.revision }
+  const options = { channel, clock, keysInUse }
   return [lockService(options), electionService(options)]
 }

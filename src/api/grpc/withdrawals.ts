@@ -1,15 +1,19 @@
 // Removes keys of disconnected clients from queues. The server does it with its own identity: the client's token may
 // have expired, and cannot be renewed.
 //
-// Without a leader a removal fails and is retried. Meanwhile the client may have returned through another member with
-// the same lease, found its key, and acquired the lock with it. So a late removal spares, in one transaction, a key
-// that is the oldest of its queue: that one ends with its lease. A key with an older one before it grants nothing, and
-// a client that waits on it with the same lease is told that the session has expired.
+// A removal may be applied at any time, also after the client has called again with the same lease, through any member.
+// Two conditions in its transaction keep it harmless:
+//
+// - The key is unchanged since the withdrawing call wrote it. A call that finds a key writes it anew before it relies
+//   on it (lock-queue.ts), so no earlier removal matches any more.
+// - The key is not the oldest of its queue, which may be a lock that is held. Only the call that created the key may
+//   remove the oldest, since every other holder has written it anew. Members of etcd and of 0.2.0 do not write it anew,
+//   so a removal that is known to be late spares the oldest key too. A spared key ends with its lease.
 
 import { CallFailed, type LocalChannel } from '../invoker/index.js'
 import { type ServerCall, type Clock, MEMBER, sleep } from '../../env/index.js'
 import { errors, etcdserverpb, messageOf } from '../../proto/index.js'
-import { type Queue, createdAt, deletion, onlyIf, operation } from './queue-requests.js'
+import { type Queue, createdAt, deletion, modifiedAt, onlyIf, operation } from './queue-requests.js'
 
 const { CompareResult, KVService } = etcdserverpb
 
@@ -21,11 +25,11 @@ const RETRY_MS = 1000
 export interface LeftKey {
   readonly queue: Queue
   readonly key: Uint8Array
-  /** Create revision, or a lower bound when it is unknown whether the key was created. */
-  readonly created: { readonly at: number } | { readonly after: number }
+  readonly createRevision: number
+  readonly modRevision: number
   /**
-   * Whether another call may use the key. `never`: no other client knows its lease. `later`: the client may return with
-   * the lease. `now`: it may already have done so.
+   * Whether a call through another member may use the key. `never`: no client knows its lease. `later`: the client may
+   * return with the lease. `now`: it may already have done so.
    */
   readonly reuse: 'never' | 'later' | 'now'
 }
@@ -44,19 +48,19 @@ export class Withdrawals {
   }
 
   /**
-   * Resolves when the key is removed or the first attempt has failed; later attempts continue in the background, until
-   * `isUsedAgain`. Never rejects.
+   * Resolves when the key is removed or the first attempt has failed; later attempts continue in the background. Never
+   * rejects.
    */
-  async withdraw(left: LeftKey, isUsedAgain: () => boolean): Promise<void> {
+  async withdraw(left: LeftKey): Promise<void> {
     if (this.#inFlight >= REMOVALS_MAX) return
     this.#inFlight++
     if (await this.#tryRemove(left, left.reuse === 'now')) this.#inFlight--
-    else void this.#retry(left, isUsedAgain)
+    else void this.#retry(left)
   }
 
-  async #retry(left: LeftKey, isUsedAgain: () => boolean): Promise<void> {
+  async #retry(left: LeftKey): Promise<void> {
     do await sleep(this.#clock, RETRY_MS)
-    while (!isUsedAgain() && !(await this.#tryRemove(left, left.reuse !== 'never')))
+    while (!(await this.#tryRemove(left, left.reuse !== 'never')))
     this.#inFlight--
   }
 
@@ -73,23 +77,15 @@ export class Withdrawals {
   }
 }
 
-/** Spares a key of the same name that was created later. */
-function removal({ key, created }: LeftKey): etcdserverpb.TxnRequest {
-  return onlyIf('at' in created ? createdAt(key, created.at) : createdAfter(key, created.after), deletion(key))
-}
+const removal = ({ key, modRevision }: LeftKey): etcdserverpb.TxnRequest =>
+  onlyIf(modifiedAt(key, modRevision), deletion(key))
 
 function removalUnlessOldest(left: LeftKey): etcdserverpb.TxnRequest {
-  const { queue, created } = left
-  const isOldest = createdAfter(queue.prefix, 'at' in created ? created.at - 1 : created.after)
-  isOldest.rangeEnd = queue.end
+  const isOldest = createdAt(left.queue.prefix, left.createRevision - 1)
+  isOldest.result = CompareResult.GREATER
+  isOldest.rangeEnd = left.queue.end
   return messageOf(etcdserverpb.TxnRequest, {
     compare: [isOldest],
     failure: [operation({ requestTxn: removal(left) })],
   })
-}
-
-function createdAfter(key: Uint8Array, revision: number): etcdserverpb.Compare {
-  const compare = createdAt(key, revision)
-  compare.result = CompareResult.GREATER
-  return compare
 }

@@ -1,6 +1,6 @@
 // Common part of calls from inside the process: their origin, cancellation and deadline.
 
-import type { ServerCall, CallMetadata, CancelCause, Caller, Clock, Status, Timer } from '../../env/index.js'
+import type { ServerCall, CallMetadata, CancelCause, Caller, Clock, Status, Timer, Requester } from '../../env/index.js'
 import { ANONYMOUS, Code } from '../../env/index.js'
 import { NOT_STARTED } from './invoker.js'
 
@@ -21,6 +21,8 @@ export interface LocalCallOptions {
   readonly caller?: Caller | undefined
   /** Cancels the call. */
   readonly signal?: AbortSignal | undefined
+  /** Its end keeps a write from being proposed. Unlike `signal`, it leaves the call open for the result of one that was. */
+  readonly requester?: Requester | undefined
   /** Deadline on the clock's monotonic scale. */
   readonly deadlineMs?: number | undefined
 }

@@ -1,6 +1,6 @@
 // Unary call from inside the process.
 
-import type { AnswerWatcher, CancelCause, Clock, Status } from '../../env/index.js'
+import type { AnswerWatcher, CancelCause, Clock, Status, Requester } from '../../env/index.js'
 import type { UnaryEndpoint } from './endpoint.js'
 import type { InvokedUnary, Invoker } from './invoker.js'
 import {
@@ -26,6 +26,7 @@ export class LocalUnary extends LocalCall implements InvokedUnary, LargeOwner {
   /** Watcher of the response; set by the invoker. */
   watcher: AnswerWatcher | undefined = undefined
   isPaused = false
+  readonly requester: Requester | undefined
   readonly #invoker: Invoker
   readonly #endpoint: UnaryEndpoint
   readonly #outcome: UnaryReceiver
@@ -42,6 +43,7 @@ export class LocalUnary extends LocalCall implements InvokedUnary, LargeOwner {
     outcome: UnaryReceiver,
   ) {
     super(clock, options)
+    this.requester = options.requester
     this.#invoker = invoker
     this.#endpoint = endpoint
     this.#outcome = outcome

@@ -18,6 +18,8 @@ interface ModelLease {
   readonly id: LeaseId
   readonly ttl: number
   remaining: number
+  /** Whether a checkpoint is on its way through the log. */
+  isCheckpointing?: boolean
   deadline: number
   /** Time from which `expired` may report it again. */
   retryAt: number
@@ -95,7 +97,7 @@ class Run {
       const wait: { id: LeaseId; ended: string | undefined } = { id, ended: undefined }
       this.lessor.onSettled(id, (cause) => (wait.ended = cause))
       this.waiting.push(wait)
-    } else if (lease.remaining > 0) {
+    } else if (lease.remaining > 0 || lease.isCheckpointing === true) {
       this.check(kind === 'checkpoint-first', 'a remainder is taken back first')
       this.applyCheckpoint(lease, 0)
       this.check(this.lessor.renew(id, this.nowMs).kind === 'ok', 'then it is renewed')
@@ -143,6 +145,7 @@ class Run {
       this.check(this.primary && left > 0 && remainingTtlSeconds === Math.ceil(left), 'remainder')
       this.check(lease.remaining > 0 || lease.ttl * 1000 > INTERVAL_MS, 'a short lease needs no checkpoint')
       this.counts.checkpoints++
+      lease.isCheckpointing = true
       if (this.random.below(3) > 0) this.applyCheckpoint(lease, remainingTtlSeconds)
     }
   }
@@ -150,6 +153,7 @@ class Run {
   applyCheckpoint(lease: ModelLease, remaining: number): void {
     this.lessor.applyCheckpoint(lease.id, remaining, this.nowMs, this.rows)
     lease.remaining = remaining
+    lease.isCheckpointing = false
   }
 
   changeLeadership(): void {
@@ -165,6 +169,7 @@ class Run {
     for (const lease of this.leases) {
       lease.deadline = this.nowMs + EXTEND_MS + (lease.remaining > 0 ? lease.remaining : lease.ttl) * 1000
       lease.retryAt = 0
+      lease.isCheckpointing = false
     }
   }
 

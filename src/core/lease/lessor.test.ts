@@ -290,9 +290,21 @@ t.test('a checkpoint that was not applied is due again; renewed or expired lease
   lessor.grant(id(1), 1000, 0, rows)
   lessor.grant(id(2), 400, 0, rows)
   t.equal(lessor.dueCheckpoints(300_000).length, 2)
-  lessor.renew(id(1), 600_000)
-  t.same(lessor.dueCheckpoints(600_000), [], 'one is fresh, one has ended')
-  t.same(lessor.dueCheckpoints(900_000), [{ id: 1n, remainingTtlSeconds: 700 }])
+  t.same(lessor.dueCheckpoints(600_000), [{ id: 1n, remainingTtlSeconds: 400 }], 'one is due again, one has ended')
+  lessor.applyCheckpoint(id(1), 0, 600_000, rows)
+  lessor.renew(id(1), 900_000)
+  t.same(lessor.dueCheckpoints(900_000), [], 'it is fresh')
+  t.same(lessor.dueCheckpoints(1_200_000), [{ id: 1n, remainingTtlSeconds: 700 }])
+})
+
+t.test('a renewal waits for the reset of a checkpoint that is still on its way through the log', async (t) => {
+  const { lessor, rows } = primary({ checkpointIntervalMs: INTERVAL_MS })
+  lessor.grant(id(1), 301, 0, rows)
+  t.same(lessor.dueCheckpoints(300_000), [{ id: 1n, remainingTtlSeconds: 1 }])
+  t.equal(lessor.renew(id(1), 300_001).kind, 'checkpoint-first', 'the next leader would end it after a second')
+  lessor.applyCheckpoint(id(1), 1, 300_002, rows)
+  lessor.applyCheckpoint(id(1), 0, 300_002, rows)
+  t.equal(lessor.renew(id(1), 300_002).kind, 'ok')
 })
 
 t.test('a new leader continues from the remaining TTL of a checkpoint', async (t) => {

@@ -61,6 +61,8 @@ class Lease {
   deadlineMs = Infinity
   /** Whether `expired` has reported the lease. */
   reported = false
+  /** Whether a checkpoint was handed out and may still be applied. */
+  isCheckpointing = false
   /** Keys with the number of their attachment. */
   readonly keys = new Map<Key, number>()
   readonly expiry: Alarm<Lease>
@@ -174,6 +176,7 @@ export class Lessor {
     const lease = this.#leases.get(id)
     if (lease === undefined) return
     lease.remainingSeconds = remainingTtlSeconds
+    lease.isCheckpointing = false
     if (this.#options.persistCheckpoints()) putLeaseRow(rows, id, lease.ttlSeconds, remainingTtlSeconds)
     if (this.#hasDeadline(lease)) this.#scheduleCheckpoint(lease, nowMs)
   }
@@ -246,7 +249,11 @@ export class Lessor {
     if (lease === undefined) return { kind: 'not-found' }
     if (!this.#hasDeadline(lease)) this.#start(lease, Math.max(this.#deadlineOf(lease), nowMs + 1), nowMs)
     if (nowMs >= lease.deadlineMs) return { kind: 'expired-pending' }
-    if (lease.remainingSeconds > 0) return { kind: 'checkpoint-first' }
+    // The next leader would restart the lease with the checkpoint's TTL. No new one may be due while it is reset.
+    if (lease.remainingSeconds > 0 || lease.isCheckpointing) {
+      this.#scheduleCheckpoint(lease, nowMs)
+      return { kind: 'checkpoint-first' }
+    }
     this.#setDeadline(lease, nowMs + lease.ttlSeconds * 1000)
     this.#renewed.inc()
     return { kind: 'ok', ttlSeconds: lease.ttlSeconds }
@@ -275,6 +282,12 @@ export class Lessor {
     // Adding 0 turns -0 into 0.
     const ttlSeconds = Math.trunc((this.#deadlineOf(lease) - nowMs) / 1000) + 0
     return { kind: 'ok', ttlSeconds, grantedTtlSeconds: lease.ttlSeconds }
+  }
+
+  /** Reports whether a lease exists and is past its deadline; false on a secondary. */
+  isExpired(id: LeaseId, nowMs: number): boolean {
+    const lease = this.#leases.get(id)
+    return lease !== undefined && this.#hasDeadline(lease) && nowMs >= lease.deadlineMs
   }
 
   /**
@@ -312,7 +325,9 @@ export class Lessor {
       this.#checkpoints.set(alarm, nowMs + checkpointIntervalMs)
       const remainingTtlSeconds = Math.ceil((lease.deadlineMs - nowMs) / 1000)
       // A lease that was just renewed, or extended by a promotion, has its full TTL left.
-      if (remainingTtlSeconds < lease.ttlSeconds) due.push({ id: lease.id, remainingTtlSeconds })
+      if (remainingTtlSeconds >= lease.ttlSeconds) continue
+      lease.isCheckpointing = true
+      due.push({ id: lease.id, remainingTtlSeconds })
     }
     return due
   }
@@ -425,6 +440,7 @@ export class Lessor {
   #start(lease: Lease, deadlineMs: number, nowMs: number): void {
     lease.promotion = this.#promotion
     lease.reported = false
+    lease.isCheckpointing = false
     this.#setDeadline(lease, deadlineMs)
     this.#scheduleCheckpoint(lease, nowMs)
   }

@@ -3,9 +3,10 @@
 
 import type { Membership } from '../../core/apply/index.js'
 import type { MemberId } from '../../base/index.js'
-import { type Clock, Code, type Logger, type Status } from '../../env/index.js'
+import { type Clock, Code, type Logger, type Status, type Requester } from '../../env/index.js'
 import { type MemberRecord, encodeMemberJson, errors, raftpb } from '../../proto/index.js'
 import type { LeaderTracker } from '../consensus/leadership.js'
+import type { RaftDriver } from '../consensus/raft-driver.js'
 import type { ReadBarrier } from '../inflight/read-barrier.js'
 import { confChange } from '../requests.js'
 import type { ConfigProposals } from './config-proposals.js'
@@ -35,6 +36,7 @@ export interface AutomaticChangesHost {
   readonly clock: Clock
   readonly logger: Logger
   readonly leadership: Pick<LeaderTracker, 'isLeader'>
+  readonly driver: Pick<RaftDriver, 'tenure'>
   readonly barrier: Pick<ReadBarrier, 'passed'>
   readonly config: Pick<ConfigProposals, 'submit'>
   readonly etcdMembers: Pick<EtcdMembers, 'any'>
@@ -42,7 +44,8 @@ export interface AutomaticChangesHost {
 
 export class AutomaticChanges {
   readonly #host: AutomaticChangesHost
-  #isInFlight = false
+  /** Leadership under which the running change was decided; undefined while none runs. */
+  #tenure: Requester | undefined
 
   constructor(host: AutomaticChangesHost) {
     this.#host = host
@@ -53,15 +56,15 @@ export class AutomaticChanges {
    * does not lead.
    */
   async run(change: () => Promise<Status | undefined>): Promise<Status | undefined> {
-    const { leadership, etcdMembers, barrier } = this.#host
+    const { leadership, etcdMembers, barrier, driver } = this.#host
     if (!leadership.isLeader) return errors.notLeader
     if (etcdMembers.any) return BESIDE_ETCD
-    if (this.#isInFlight) return errors.tooManyRequests
-    this.#isInFlight = true
+    if (this.#tenure !== undefined) return errors.tooManyRequests
+    this.#tenure = driver.tenure()
     try {
       return (await barrier.passed()) ?? (await change())
     } finally {
-      this.#isInFlight = false
+      this.#tenure = undefined
     }
   }
 
@@ -79,7 +82,7 @@ export class AutomaticChanges {
   }
 
   async #submit(type: raftpb.ConfChangeType, id: MemberId, context: string): Promise<Status | undefined> {
-    const outcome = await this.#host.config.submit(confChange(type, id, context))
+    const outcome = await this.#host.config.submit(confChange(type, id, context), this.#tenure)
     return outcome.kind === 'ok' ? undefined : outcome.status
   }
 }

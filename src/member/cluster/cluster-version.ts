@@ -3,7 +3,8 @@
 
 import type { Membership, RowBuffer } from '../../core/apply/index.js'
 import { type MemberId, NO_MEMBER, hexId } from '../../base/index.js'
-import type { Backend, Clock, Logger, Status, Timer } from '../../env/index.js'
+import type { Backend, Clock, Logger, Status, Timer, Requester } from '../../env/index.js'
+import type { RaftDriver } from '../consensus/raft-driver.js'
 import type { LeaderTracker } from '../consensus/leadership.js'
 import type { Proposer } from '../inflight/proposer.js'
 import { errors } from '../../proto/index.js'
@@ -41,6 +42,7 @@ export interface ClusterVersionOptions {
   readonly committer: Pick<BackendCommitter, 'noteRows'>
   readonly clock: Clock
   readonly logger: Logger
+  readonly driver: Pick<RaftDriver, 'tenure'>
   readonly leadership: Pick<LeaderTracker, 'isLeader' | 'leader'>
   readonly queries: Pick<PeerQueries, 'versionsOf'>
   readonly etcdMembers: Pick<EtcdMembers, 'any' | 'check'>
@@ -124,7 +126,7 @@ export class ClusterVersion {
    * Raises a held version to the highest that all members support. Returns undefined on success, also when they support
    * no higher one.
    */
-  async raise(): Promise<Status | undefined> {
+  async raise(requester?: Requester): Promise<Status | undefined> {
     const { held, logger, membership, proposer } = this.#options
     if (!held.isHeld) return undefined
     const highest = await this.#lowestOfAll((versions) => versions.supported || versions.server, this.#own)
@@ -136,7 +138,7 @@ export class ClusterVersion {
       return undefined
     }
     logger.info('raising the cluster version that was held', fields)
-    const { status } = await proposer.submitAsync(clusterVersionRequest(highest))
+    const { status } = await proposer.submitAsync(clusterVersionRequest(highest), requester)
     held.check()
     return status
   }
@@ -189,7 +191,7 @@ export class ClusterVersion {
   }
 
   async #decide(): Promise<void> {
-    const { held, membership, logger, leadership, proposer } = this.#options
+    const { driver, held, membership, logger, leadership, proposer } = this.#options
     if (this.#closed) return
     await this.#learnHold()
     if (!leadership.isLeader) return
@@ -202,7 +204,7 @@ export class ClusterVersion {
     const fields = { 'cluster-version': shortVersion(next) }
     if (decided === undefined) logger.info('setting up initial cluster version using v3 API', fields)
     else logger.info('updating cluster version using v3 API', { from: shortVersion(decided), to: shortVersion(next) })
-    const { status: refusal } = await proposer.submitAsync(clusterVersionRequest(next))
+    const { status: refusal } = await proposer.submitAsync(clusterVersionRequest(next), driver.tenure())
     if (refusal === undefined) logger.info('cluster version is updated', fields)
     else logger.warn('failed to update cluster version', { ...fields, error: refusal.message })
   }

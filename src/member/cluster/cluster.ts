@@ -3,7 +3,16 @@
 
 import type { ConfigDecision, Membership, RowBuffer } from '../../core/apply/index.js'
 import { type ClusterId, type MemberId, NO_MEMBER, type Term } from '../../base/index.js'
-import type { Backend, Clock, EventHistory, LabelledMetrics, Logger, PeerNetwork, Status } from '../../env/index.js'
+import type {
+  Backend,
+  Clock,
+  EventHistory,
+  LabelledMetrics,
+  Logger,
+  PeerNetwork,
+  Status,
+  Requester,
+} from '../../env/index.js'
 import type { Store } from '../../core/mvcc/index.js'
 import { errors, raftpb } from '../../proto/index.js'
 import type { MemberClusterApi, JoinRequest, MemberAddOutcome, MembersOutcome, Replacement } from '../api.js'
@@ -113,6 +122,7 @@ export class Cluster implements MemberClusterApi {
     const etcdMembers = (this.etcdMembers = new EtcdMembers({ membership, network, logger }))
     const held = (this.#held = new HeldVersion({ membership, serverVersion, versionMark, logger }))
     const own = new AutomaticChanges({
+      driver,
       self,
       membership,
       links,
@@ -156,6 +166,7 @@ export class Cluster implements MemberClusterApi {
     })
     this.#removal = new Removal({ clock, logger, onRemoved: parts.onRemoved })
     this.version = new ClusterVersion({
+      driver,
       self,
       membership,
       serverVersion,
@@ -172,6 +183,7 @@ export class Cluster implements MemberClusterApi {
       onFatal: parts.onFatal,
     })
     this.downgrades = new Downgrades({
+      driver,
       self,
       membership,
       serverVersion,
@@ -232,20 +244,20 @@ export class Cluster implements MemberClusterApi {
     return this.#removal.isKnown
   }
 
-  add(peerUrls: readonly string[], isLearner: boolean): Promise<MemberAddOutcome> {
-    return this.#changes.add(peerUrls, isLearner)
+  add(peerUrls: readonly string[], isLearner: boolean, requester?: Requester): Promise<MemberAddOutcome> {
+    return this.#changes.add(peerUrls, isLearner, requester)
   }
 
-  remove(id: MemberId): Promise<MembersOutcome> {
-    return this.#changes.remove(id)
+  remove(id: MemberId, requester?: Requester): Promise<MembersOutcome> {
+    return this.#changes.remove(id, requester)
   }
 
-  update(id: MemberId, peerUrls: readonly string[]): Promise<MembersOutcome> {
-    return this.#changes.update(id, peerUrls)
+  update(id: MemberId, peerUrls: readonly string[], requester?: Requester): Promise<MembersOutcome> {
+    return this.#changes.update(id, peerUrls, requester)
   }
 
-  promote(id: MemberId, token?: string): Promise<MembersOutcome> {
-    return this.#changes.promote(id, token)
+  promote(id: MemberId, token?: string, requester?: Requester): Promise<MembersOutcome> {
+    return this.#changes.promote(id, token, requester)
   }
 
   promoteHere(id: MemberId): Promise<MembersOutcome> {

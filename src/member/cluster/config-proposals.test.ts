@@ -135,3 +135,14 @@ t.test('proposes a change again that was lost with its leader, but none that may
   await clock.settle()
   t.same(outcomes, [{ kind: 'ok', members: MEMBERS }])
 })
+
+t.test('a lost change whose requester has canceled is not proposed again', async (t) => {
+  const { sent, proposals } = setup()
+  const requester = { canceled: false, reason: errors.notLeader }
+  const outcome = proposals.submit(new raftpb.ConfChange(), requester)
+  requester.canceled = true
+  proposals.onTermStart(term(2))
+  proposals.flush()
+  t.equal(sent.length, 1)
+  t.same(await outcome, { kind: 'refused', status: errors.notLeader })
+})

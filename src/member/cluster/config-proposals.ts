@@ -3,7 +3,7 @@
 
 import type { ConfigDecision } from '../../core/apply/index.js'
 import { NO_MEMBER, NO_TERM, type Term } from '../../base/index.js'
-import type { Clock } from '../../env/index.js'
+import type { Clock, Requester } from '../../env/index.js'
 import { type MemberRecord, errors, type raftpb } from '../../proto/index.js'
 import type { LeaderTracker } from '../consensus/leadership.js'
 import type { RaftDriver } from '../consensus/raft-driver.js'
@@ -18,6 +18,7 @@ export type ConfChangeOutcome = { readonly kind: 'ok'; readonly members: readonl
 
 interface PendingChange {
   readonly change: raftpb.ConfChange
+  readonly requester: Requester | undefined
   readonly startedMs: number
   readonly settle: (outcome: ConfChangeOutcome) => void
   /** Whether consensus has accepted the change. */
@@ -57,7 +58,7 @@ export class ConfigProposals {
   }
 
   /** `change` is owned; its id is set here. Returns the members right after the change. Never rejects. */
-  submit(change: raftpb.ConfChange): Promise<ConfChangeOutcome> {
+  submit(change: raftpb.ConfChange, requester?: Requester): Promise<ConfChangeOutcome> {
     if (this.#closed) return Promise.resolve(refusedWith(errors.stopped))
     if (this.#pending.size >= CHANGES_MAX) return Promise.resolve(refusedWith(errors.tooManyRequests))
     const id = this.#options.ids.next()
@@ -65,6 +66,7 @@ export class ConfigProposals {
     return new Promise((settle) => {
       this.#pending.set(id, {
         change,
+        requester,
         startedMs: this.#options.clock.monotonicMs(),
         settle,
         taken: false,
@@ -75,11 +77,16 @@ export class ConfigProposals {
     })
   }
 
-  /** Proposes again the changes that consensus has not accepted. */
+  /** Proposes again the changes that consensus has not accepted, unless their requester has canceled. */
   flush(): void {
     if (this.#closed) return
-    for (const pending of [...this.#pending.values()]) {
+    for (const [id, pending] of [...this.#pending]) {
       if (!pending.isUnsent) continue
+      if (pending.requester?.canceled === true) {
+        this.#pending.delete(id)
+        pending.settle(refusedWith(pending.requester.reason ?? errors.contextCanceled))
+        continue
+      }
       if (this.#options.leadership.leader === NO_MEMBER) return
       const boundTo = this.#options.driver.proposeConfChange(pending.change)
       if (boundTo === undefined) continue

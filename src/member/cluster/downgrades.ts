@@ -4,9 +4,10 @@
 
 import type { Membership } from '../../core/apply/index.js'
 import type { MemberId } from '../../base/index.js'
-import type { Clock, Logger, Status, Timer } from '../../env/index.js'
+import type { Clock, Logger, Status, Timer, Requester } from '../../env/index.js'
 import { errors } from '../../proto/index.js'
 import type { DowngradeApi, DowngradeOutcome } from '../api.js'
+import type { RaftDriver } from '../consensus/raft-driver.js'
 import type { LeaderTracker } from '../consensus/leadership.js'
 import type { Proposer } from '../inflight/proposer.js'
 import type { ReadBarrier } from '../inflight/read-barrier.js'
@@ -25,6 +26,7 @@ export interface DowngradeOptions {
   readonly downgradeCheckMs: number
   readonly clock: Clock
   readonly logger: Logger
+  readonly driver: Pick<RaftDriver, 'tenure'>
   readonly leadership: Pick<LeaderTracker, 'isLeader'>
   readonly queries: Pick<PeerQueries, 'serverVersionOf'>
   readonly releases: Pick<ReleaseSupport, 'whyNot'>
@@ -56,14 +58,14 @@ export class Downgrades implements DowngradeApi {
     return this.#outcome(target === undefined ? errors.downgradeFormat : await this.#whyNot(target))
   }
 
-  async enable(text: string): Promise<DowngradeOutcome> {
+  async enable(text: string, requester?: Requester): Promise<DowngradeOutcome> {
     const { logger, releases } = this.#options
     const target = parseTargetVersion(text)
     const refusal =
       target === undefined
         ? errors.downgradeFormat
         : ((await this.#whyNot(target)) ?? (await releases.whyNot('hasDowngrades')))
-    if (refusal === undefined) return this.#outcome(await this.#propose(target))
+    if (refusal === undefined) return this.#outcome(await this.#propose(target, requester))
     logger.warn('reject downgrade request', { error: refusal.message })
     return this.#outcome(refusal)
   }
@@ -72,19 +74,19 @@ export class Downgrades implements DowngradeApi {
    * Returns to the newest version, whether a downgrade or etcd members lowered it. Differs: etcd reports success even
    * when it could not determine the state or end the downgrade.
    */
-  async cancel(): Promise<DowngradeOutcome> {
+  async cancel(requester?: Requester): Promise<DowngradeOutcome> {
     const { barrier, logger, membership, version } = this.#options
     const isLate = await barrier.passed()
     const isIdle = isLate === undefined && membership.downgradeTarget === undefined && !version.isHeld
-    const refusal = isLate ?? (isIdle ? errors.noDowngrade : await this.#end())
+    const refusal = isLate ?? (isIdle ? errors.noDowngrade : await this.#end(requester))
     if (refusal !== undefined) logger.warn('failed to cancel downgrade', { error: refusal.message })
     return this.#outcome(isIdle ? undefined : refusal)
   }
 
-  async #end(): Promise<Status | undefined> {
+  async #end(requester: Requester | undefined): Promise<Status | undefined> {
     const { membership, version } = this.#options
-    const refusal = membership.downgradeTarget === undefined ? undefined : await this.#propose(undefined)
-    return refusal ?? version.raise()
+    const refusal = membership.downgradeTarget === undefined ? undefined : await this.#propose(undefined, requester)
+    return refusal ?? version.raise(requester)
   }
 
   async #whyNot(target: string): Promise<Status | undefined> {
@@ -97,8 +99,8 @@ export class Downgrades implements DowngradeApi {
   }
 
   /** Proposes a downgrade; `target` undefined ends it. Resolves with undefined once that is applied. */
-  async #propose(target: string | undefined): Promise<Status | undefined> {
-    return (await this.#options.proposer.submitAsync(downgradeRequest(target))).status
+  async #propose(target: string | undefined, requester: Requester | undefined): Promise<Status | undefined> {
+    return (await this.#options.proposer.submitAsync(downgradeRequest(target), requester)).status
   }
 
   #outcome(refusal: Status | undefined): DowngradeOutcome {
@@ -114,7 +116,7 @@ export class Downgrades implements DowngradeApi {
 
   /** Ends a downgrade once every member runs the target version. */
   async #endIfDone(): Promise<void> {
-    const { leadership, logger, membership, queries, self, serverVersion } = this.#options
+    const { driver, leadership, logger, membership, queries, self, serverVersion } = this.#options
     const target = membership.downgradeTarget
     if (!leadership.isLeader || target === undefined || minorOf(serverVersion) !== minorOf(target)) return
     const others = membership.members().filter(({ id }) => id !== self)
@@ -123,7 +125,7 @@ export class Downgrades implements DowngradeApi {
     // Leadership or target may have changed while the members answered.
     if (!leadership.isLeader || membership.downgradeTarget !== target) return
     logger.info('the cluster has been downgraded', { 'cluster-version': target })
-    const refusal = await this.#propose(undefined)
+    const refusal = await this.#propose(undefined, driver.tenure())
     if (refusal !== undefined) logger.warn('failed to cancel downgrade', { error: refusal.message })
   }
 }

@@ -4,7 +4,7 @@
 import type { AppliedWaits } from '../inflight/applied-waits.js'
 import type { Membership } from '../../core/apply/index.js'
 import { type Index, type MemberId, hexId } from '../../base/index.js'
-import type { Clock, Counter, Logger, Status } from '../../env/index.js'
+import type { Clock, Counter, Logger, Status, Requester } from '../../env/index.js'
 import {
   type MemberRecord,
   computeMemberId,
@@ -37,7 +37,7 @@ export interface MemberChangesHost {
   readonly leaderCalls: Pick<LeaderCalls, 'ask'>
   readonly config: Pick<ConfigProposals, 'submit'>
   readonly appliedWaits: Pick<AppliedWaits, 'wait'>
-  readonly driver: Pick<RaftDriver, 'node'>
+  readonly driver: Pick<RaftDriver, 'node' | 'tenure'>
   readonly promotions: Counter
   promotionFailures(reason: string): Counter
 }
@@ -52,7 +52,7 @@ export class MemberChanges {
   /**
    * `peerUrls` are valid and sorted. The id depends on the current second, so the same URLs can be added again later.
    */
-  async add(peerUrls: readonly string[], isLearner: boolean): Promise<MemberAddOutcome> {
+  async add(peerUrls: readonly string[], isLearner: boolean, requester?: Requester): Promise<MemberAddOutcome> {
     const { strictReconfigCheck, clock } = this.#host
     const seconds = Math.floor(clock.wallMs() / 1000)
     const id = computeMemberId(peerUrls, String(seconds))
@@ -60,30 +60,31 @@ export class MemberChanges {
     const refusal = strictReconfigCheck ? mayAdd(member, this.#facts()) : undefined
     if (refusal !== undefined) return refusedWith(refusal)
     const type = isLearner ? ConfChangeAddLearnerNode : ConfChangeAddNode
-    const outcome = await this.#submit(type, id, encodeMemberJson(member))
+    const outcome = await this.#submit(type, id, encodeMemberJson(member), requester)
     if (outcome.kind === 'refused') return outcome
     return { kind: 'ok', member: memberMessage(member), members: outcome.members }
   }
 
-  async remove(id: MemberId): Promise<MembersOutcome> {
+  async remove(id: MemberId, requester?: Requester): Promise<MembersOutcome> {
     const refusal = this.#host.strictReconfigCheck ? mayRemove(id, this.#facts()) : undefined
     if (refusal !== undefined) return refusedWith(refusal)
-    return this.#submit(ConfChangeRemoveNode, id, undefined)
+    return this.#submit(ConfChangeRemoveNode, id, undefined, requester)
   }
 
   /**
    * Like etcd, does not validate the URLs. The entry repeats that a learner is one: etcd 3.5 would otherwise make it a
    * voter.
    */
-  async update(id: MemberId, peerUrls: readonly string[]): Promise<MembersOutcome> {
+  async update(id: MemberId, peerUrls: readonly string[], requester?: Requester): Promise<MembersOutcome> {
     const isLearner = this.#host.membership.get(id)?.isLearner === true
     const json = encodeMemberJson({ id, peerUrls, isLearner, name: '', clientUrls: [] })
-    return this.#submit(ConfChangeUpdateNode, id, json)
+    return this.#submit(ConfChangeUpdateNode, id, json, requester)
   }
 
-  async promote(id: MemberId, token = ''): Promise<MembersOutcome> {
+  async promote(id: MemberId, token = '', requester?: Requester): Promise<MembersOutcome> {
     const here = await this.promoteHere(id)
     if (here.kind === 'ok' || here.status !== errors.notLeader) return here
+    if (requester?.canceled === true) return refusedWith(errors.contextCanceled)
     const request = new quoratepeer.PromoteMemberRequest()
     request.id = id
     request.token = token
@@ -106,11 +107,12 @@ export class MemberChanges {
   }
 
   async #promoteHere(id: MemberId): Promise<MembersOutcome> {
-    const { strictReconfigCheck } = this.#host
+    const { strictReconfigCheck, driver } = this.#host
+    const tenure = driver.tenure()
     const refusal = (await this.#notReady(id)) ?? (strictReconfigCheck ? mayPromote(id, this.#facts()) : undefined)
     if (refusal !== undefined) return refusedWith(refusal)
-    // Byte for byte the entry that etcd logs.
-    return this.#submit(ConfChangeAddNode, id, `{"id":${id},"peerURLs":null,"isPromote":true}`)
+    // Byte for byte the entry that etcd logs. The next leader judges the learner's progress anew.
+    return this.#submit(ConfChangeAddNode, id, `{"id":${id},"peerURLs":null,"isPromote":true}`, tenure)
   }
 
   /** Checks the progress only. Applying the change checks that the member is a learner. */
@@ -127,8 +129,13 @@ export class MemberChanges {
     return match < (matchOf(this.#host.self) ?? 0) * READY_PART ? errors.learnerNotReady : undefined
   }
 
-  async #submit(type: raftpb.ConfChangeType, id: MemberId, context: string | undefined): Promise<MembersOutcome> {
-    const outcome = await this.#host.config.submit(confChange(type, id, context))
+  async #submit(
+    type: raftpb.ConfChangeType,
+    id: MemberId,
+    context: string | undefined,
+    requester: Requester | undefined,
+  ): Promise<MembersOutcome> {
+    const outcome = await this.#host.config.submit(confChange(type, id, context), requester)
     if (outcome.kind === 'refused') return outcome
     this.#host.logger.info('applied a configuration change through raft', {
       'local-member-id': hexId(this.#host.self),

@@ -54,6 +54,7 @@ export class OneLeader {
       links: { activeSinceMs: (id: MemberId) => (silent.has(id) ? undefined : clock.monotonicMs() - 6000) },
       barrier: { passed: async () => undefined },
       config: { submit },
+      driver: { tenure: () => ({ canceled: false }) },
       leadership: {
         get isLeader() {
           return state.leads

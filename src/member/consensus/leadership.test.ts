@@ -112,6 +112,7 @@ const versions = (options: VersionsOptions = {}) => {
     committer: { noteRows: () => undefined },
     clock,
     logger: silentLogger,
+    driver: { tenure: () => ({ canceled: false }) },
     leadership: {
       get isLeader() {
         return state.leads

@@ -274,3 +274,16 @@ t.test('for two seconds after a snapshot the member rests as long as each turn t
   t.same(applied, [11, 12, 13])
   t.same(fatal, [])
 })
+
+t.test('a tenure ends with its term, even if the same member leads the next one', async (t) => {
+  const setup = follower()
+  const { driver } = setup
+  const asFollower = driver.tenure()
+  await elect(setup)
+  const first = driver.tenure()
+  t.same([asFollower.canceled, first.canceled], [true, false])
+  driver.step([fromLeader(MessageType.MsgHeartbeat, { term: term(driver.node.term + 1) })])
+  t.ok(first.canceled)
+  await elect(setup)
+  t.same([first.canceled, driver.tenure().canceled], [true, false])
+})

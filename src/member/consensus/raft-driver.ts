@@ -1,9 +1,18 @@
 // Drives consensus: feeds the pure core with input and carries out its `Ready` batches. Log writes overlap with
 // everything that does not depend on them (see the write path in docs/architecture.md).
 
-import { type Index, type MemberId, type Term, asError } from '../../base/index.js'
-import type { Clock, LogEntry, LogSnapshot, LogStorage, Logger, PeerNetwork, Timer } from '../../env/index.js'
-import { raftpb } from '../../proto/index.js'
+import { type Index, type MemberId, type Term, asError, NO_TERM } from '../../base/index.js'
+import type {
+  Clock,
+  LogEntry,
+  LogSnapshot,
+  LogStorage,
+  Logger,
+  PeerNetwork,
+  Timer,
+  Requester,
+} from '../../env/index.js'
+import { raftpb, errors } from '../../proto/index.js'
 import type { Acceptance, AppendJob, RawNode, Ready } from '../../core/raft/index.js'
 import { CommitTimes } from './commit-times.js'
 import type { HeartbeatGaps } from './heartbeat-gaps.js'
@@ -86,6 +95,21 @@ export class RaftDriver {
   /** Whether consensus leads. `Leadership` learns of a change with the next `Ready`. */
   get isLeader(): boolean {
     return this.node.role === 'leader'
+  }
+
+  /**
+   * Returns the requester of what this member decides as leader: it cancels when this term of leadership ends, since
+   * the next leader may know better, even if it is the same member.
+   */
+  tenure(): Requester {
+    const { node } = this
+    const term = this.isLeader ? node.term : NO_TERM
+    return {
+      reason: errors.notLeader,
+      get canceled() {
+        return node.role !== 'leader' || node.term !== term
+      },
+    }
   }
 
   tick(): void {

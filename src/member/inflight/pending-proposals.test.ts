@@ -1,6 +1,6 @@
 import t from 'tap'
 import { NO_TERM, term } from '../../base/index.js'
-import { seededRandom } from '../../base/testing.js'
+import { seededRandom, seedsToRun } from '../../base/testing.js'
 import { errors } from '../../proto/index.js'
 import { PendingProposals } from './pending-proposals.js'
 import { Told } from '../testing.js'
@@ -10,9 +10,9 @@ const data = (text: string) => Buffer.from(text)
 const open = (countMax = 100, bytesMax = 1000, nowMs = () => 0) =>
   new PendingProposals({ timeoutMs: 100, countMax, bytesMax, nowMs })
 /** Hands over the waiting proposals and returns their texts; undefined when there were none. */
-const give = (pending: PendingProposals, accept = true, isLeader = true, boundTo = 1): string | undefined => {
+const give = (pending: PendingProposals, accept = true, boundTo = 1): string | undefined => {
   let given: string | undefined
-  pending.handOver(isLeader, (batch) => {
+  pending.handOver((batch) => {
     given = batch.map((bytes) => Buffer.from(bytes).toString()).join()
     return accept ? term(boundTo) : undefined
   })
@@ -105,8 +105,8 @@ t.test('proposals added during a hand-over wait for the next one', async (t) => 
     pending.add(2n + BigInt(batches.length), data('n'), told, 0)
     return accept ? term(1) : undefined
   }
-  pending.handOver(true, propose(false))
-  pending.handOver(true, propose(true))
+  pending.handOver(propose(false))
+  pending.handOver(propose(true))
   t.same(batches, ['a', 'a,n'])
   t.equal(give(pending), 'n')
 })
@@ -116,36 +116,101 @@ t.test('proposals lost with their leader are proposed again, but none that may b
   const told = Array.from({ length: 7 }, () => new Told())
   const add = (id: number) => pending.add(BigInt(id), data(`${id}`), told[id]!, 0)
   for (const id of [0, 1, 2]) add(id)
-  give(pending, true, true, 3)
+  give(pending, true, 3)
   add(3)
-  give(pending, true, true, NO_TERM)
+  give(pending, true, NO_TERM)
   pending.resolve(0n, OUTCOME)
   pending.onApplied(1n)
   pending.onTermStart(term(3))
   t.equal(give(pending), undefined, 'the term to which they are bound has only begun')
   add(4)
   pending.onTermStart(term(4))
-  t.equal(give(pending, true, true, 5), '2,4', 'not 1: it has been applied; not 3: nobody could tell')
+  t.equal(give(pending, true, 5), '2,4', 'not 1: it has been applied; not 3: nobody could tell')
   pending.onTermStart(term(5))
   add(5)
   pending.onInstalled()
   pending.onTermStart(term(6))
-  t.equal(give(pending, true, true, 6), '5', 'a snapshot may hold what was taken before it')
+  t.equal(give(pending, true, 6), '5', 'a snapshot may hold what was taken before it')
   pending.expire(1000, cause)
   pending.onTermStart(term(9))
   t.equal(give(pending), undefined, 'nobody waits any more')
   t.same(told[4]!.answers, ['0 true'])
 })
 
-t.test('leader-only proposals are dropped instead of forwarded', async (t) => {
+t.test('a proposal whose requester has canceled is proposed neither for the first time nor again', async (t) => {
   const pending = open()
-  const [revocation, put] = [new Told(), new Told()]
-  pending.add(1n, data('revoke'), revocation, 0, true)
-  pending.add(2n, data('put'), put, 0)
-  t.equal(give(pending, true, false), 'put')
-  t.same(revocation.answers, [errors.leaderChanged.message])
-  pending.add(3n, data('revoke'), revocation, 0, true)
-  t.equal(give(pending, true, true), 'revoke')
+  const [lost, accepted, unsent, wanted] = [new Told(), new Told(), new Told(), new Told()]
+  pending.add(1n, data('lost'), lost, 0)
+  pending.add(2n, data('accepted'), accepted, 0)
+  give(pending)
+  pending.add(3n, data('unsent'), Object.assign(unsent, { reason: errors.notLeader }), 0)
+  pending.add(4n, data('wanted'), wanted, 0)
+  lost.canceled = accepted.canceled = unsent.canceled = true
+  pending.resolve(2n, OUTCOME)
+  pending.onTermStart(term(2))
+  t.equal(give(pending), 'wanted')
+  t.same(
+    [lost, accepted, unsent, wanted].map(({ answers }) => answers),
+    [[errors.contextCanceled.message], ['ok'], [errors.notLeader.message], []],
+  )
+})
+
+t.test('the stated order holds while terms end, logs are cut and requesters cancel', async (t) => {
+  let overtaken = 0
+  for (const seed of seedsToRun(50)) {
+    const random = seededRandom(seed)
+    const pending = open(10_000, 10_000)
+    const told: Told[] = []
+    /** Applied ids, and those that the current leader has accepted. */
+    const log: number[] = []
+    let accepted: number[] = []
+    /** Length of the log when each proposal was added. */
+    const addedAt: number[] = []
+    let current = 1
+    const apply = (count: number): void => {
+      for (const id of accepted.splice(0, count))
+        if (pending.resolve(BigInt(id), OUTCOME)) log.push(id)
+        else t.fail(`seed ${seed}: ${id} is applied twice, or after it was refused`)
+    }
+    const propose = (batch: readonly Uint8Array[]) => {
+      const ids = batch.map((bytes) => Number(Buffer.from(bytes).toString()))
+      if (ids.some((id) => told[id]!.canceled)) t.fail(`seed ${seed}: a canceled proposal in ${ids.join()}`)
+      accepted.push(...ids)
+      return term(current)
+    }
+    const add = (): void => {
+      addedAt.push(log.length)
+      pending.add(BigInt(told.length), data(`${told.length}`), told[told.push(new Told()) - 1]!, 0)
+    }
+    add()
+    for (let step = 0; step < 300; step++) {
+      const kind = random.pick(['add', 'add', 'hand over', 'apply', 'cancel', 'elect'] as const)
+      if (kind === 'add') add()
+      else if (kind === 'hand over') pending.handOver(propose)
+      else if (kind === 'apply') apply(random.below(3))
+      else if (kind === 'cancel') random.pick(told.slice(-5)).canceled = true
+      else {
+        // The new leader takes proposals before its first entry is applied.
+        apply(random.below(3))
+        accepted = []
+        current++
+        if (random.chance(50)) pending.handOver(propose)
+        pending.onTermStart(term(current))
+      }
+    }
+    pending.handOver(propose)
+    apply(Infinity)
+    t.ok(
+      told.every(({ canceled }, id) => canceled || log.includes(id)),
+      `seed ${seed}: wanted proposals are applied`,
+    )
+    t.ok(
+      log.every((id, i) => i >= addedAt[id]!),
+      `seed ${seed}: after all that were applied before`,
+    )
+    overtaken += log.filter((id, i) => id < (log[i - 1] ?? 0)).length
+  }
+  t.ok(overtaken > 0, 'pending proposals do overtake each other')
 })
 
 t.test('is full by number or by bytes until a proposal completes', async (t) => {

@@ -1,18 +1,36 @@
 // Proposals on their way through the log: the waiter and deadline of each request id, and the proposals not yet
 // accepted by consensus.
+//
+// The order of a member's proposals:
+// 1. A proposal is applied at most once.
+// 2. A proposal that is added after another one was reported as applied comes after it in the log.
+// 3. A proposal whose requester has canceled is not handed to consensus, neither for the first time nor again.
+//
+// Nothing else holds. Of two pending proposals either may be applied first: one may be held, or be lost with its leader
+// and proposed again, or be delayed on its way to the leader. One that timed out may be applied at any later time. So a
+// write that the server makes on its own must be harmless whenever it is applied (design note 26).
 
 import type { KindDurations } from './request-durations.js'
-import type { ApplyOutcome } from '../../core/apply/index.js'
+import { type ApplyOutcome, refused } from '../../core/apply/index.js'
 import { NO_TERM, RingQueue, type Term } from '../../base/index.js'
-import type { Status } from '../../env/index.js'
+import type { Status, Requester } from '../../env/index.js'
 import { errors } from '../../proto/index.js'
 import type { ProposalWaiter } from '../api.js'
+
+/** Returns a waiter that reports a failure as a refusal. Without a requester the proposal is always wanted. */
+export const waiterFor = (requester: Requester | undefined, done: (outcome: ApplyOutcome) => void): ProposalWaiter => ({
+  reason: requester?.reason,
+  get canceled() {
+    return requester?.canceled === true
+  },
+  onApplied: done,
+  onFailed: (status) => done(refused(status)),
+})
 
 class Pending {
   readonly id: bigint
   readonly startedMs: number
   readonly sizeBytes: number
-  readonly leaderOnly: boolean
   readonly durations: KindDurations | undefined
   /** Receiver of the result; undefined once it has been called. */
   waiter: ProposalWaiter | undefined
@@ -30,13 +48,11 @@ class Pending {
     data: Uint8Array,
     waiter: ProposalWaiter,
     startedMs: number,
-    leaderOnly: boolean,
     durations: KindDurations | undefined,
   ) {
     this.id = id
     this.startedMs = startedMs
     this.sizeBytes = data.length
-    this.leaderOnly = leaderOnly
     this.durations = durations
     this.waiter = waiter
     this.data = data
@@ -49,8 +65,7 @@ class Pending {
  * proposal. Results mostly arrive in order too, so a lookup tries the head first. (A Map would be rebuilt every
  * thousand proposals, see net/http2/stream-table.ts.)
  *
- * A proposal abandoned before consensus accepts it is dropped and never applied. One that was lost with its leader is
- * proposed again, but never one that may be in the log: see `onTermStart`.
+ * A proposal that was lost with its leader is proposed again, but never one that may be in the log: see `onTermStart`.
  *
  * Bounds: `countMax` proposals and `bytesMax` encoded bytes; the owner refuses new ones while `full`.
  */
@@ -110,20 +125,18 @@ export class PendingProposals {
   }
 
   /**
-   * `id` is higher than all earlier ones. `leaderOnly`: drop the proposal instead of forwarding it when this member no
-   * longer leads. `data` becomes frozen. `durations` records the time until the result, and whether consensus accepted
-   * the proposal. `isHeld`: it waits for `release`, and later proposals pass it.
+   * `id` is higher than all earlier ones. `data` becomes frozen. `durations` records the time until the result, and
+   * whether consensus accepted the proposal. `isHeld`: it waits for `release`, and later proposals pass it.
    */
   add(
     id: bigint,
     data: Uint8Array,
     waiter: ProposalWaiter,
     nowMs: number,
-    leaderOnly = false,
     durations?: KindDurations,
     isHeld = false,
   ): void {
-    const pending = new Pending(id, data, waiter, nowMs, leaderOnly, durations)
+    const pending = new Pending(id, data, waiter, nowMs, durations)
     this.#byAge.push(pending)
     this.#count++
     this.#bytes += pending.sizeBytes
@@ -163,11 +176,12 @@ export class PendingProposals {
    * consensus bound the batch, NO_TERM when that is unknown, or undefined when it refused; then all of them keep
    * waiting.
    */
-  handOver(isLeader: boolean, propose: (batch: readonly Uint8Array[]) => Term | undefined): void {
+  handOver(propose: (batch: readonly Uint8Array[]) => Term | undefined): void {
     const batch: Pending[] = []
     for (const pending of this.#unsent.drain()) {
-      if (pending.data === undefined) continue
-      if (pending.leaderOnly && !isLeader) this.fail(pending.id, errors.leaderChanged)
+      const { waiter } = pending
+      if (waiter === undefined) continue
+      if (waiter.canceled === true) this.fail(pending.id, waiter.reason ?? errors.contextCanceled)
       else batch.push(pending)
     }
     if (batch.length === 0) return

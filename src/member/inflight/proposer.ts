@@ -1,16 +1,16 @@
 // Puts requests into the log: checks and encodes them, proposes one batch per turn, and passes the results to their
 // waiters.
 
-import { type ApplyOutcome, refused } from '../../core/apply/index.js'
+import type { ApplyOutcome } from '../../core/apply/index.js'
 import { type AuthStore, ROOT } from '../../core/auth/index.js'
 import { NO_MEMBER, type Term } from '../../base/index.js'
-import { type Caller, type Clock, MEMBER, type Status } from '../../env/index.js'
+import { type Caller, type Clock, MEMBER, type Status, type Requester } from '../../env/index.js'
 import { costOf, errors, etcdserverpb } from '../../proto/index.js'
 import type { MemberObserver, ProposalWaiter } from '../api.js'
 import type { LeaderTracker } from '../consensus/leadership.js'
 import type { RaftDriver } from '../consensus/raft-driver.js'
 import type { BackendCommitter } from '../state/backend-committer.js'
-import { PendingProposals } from './pending-proposals.js'
+import { PendingProposals, waiterFor } from './pending-proposals.js'
 import type { RequestDurations } from './request-durations.js'
 import type { RequestIds } from './request-ids.js'
 import type { TimeoutCauses } from './timeout-cause.js'
@@ -37,7 +37,7 @@ export interface ProposerOptions {
   /** Maximum size of all pending proposals. Default 256 MiB. */
   readonly bytesMax?: number | undefined
   readonly throttles?: readonly Throttle[]
-  readonly driver: Pick<RaftDriver, 'isLeader' | 'propose'>
+  readonly driver: Pick<RaftDriver, 'propose'>
   readonly leadership: Pick<LeaderTracker, 'leader'>
   readonly committer: Pick<BackendCommitter, 'overloaded'>
   readonly causes: Pick<TimeoutCauses, 'of'>
@@ -81,10 +81,10 @@ export class Proposer {
 
   /**
    * Proposes a request. Refusals that need no consensus are returned before the call ends. `request` is owned; its
-   * header is set here and names the caller for all members. `leaderOnly`: drop the request instead of forwarding it to
-   * another leader.
+   * header is set here and names the caller for all members. pending-proposals.ts states the order in which requests
+   * are applied.
    */
-  submit(request: etcdserverpb.InternalRaftRequest, caller: Caller, waiter: ProposalWaiter, leaderOnly = false): void {
+  submit(request: etcdserverpb.InternalRaftRequest, caller: Caller, waiter: ProposalWaiter): void {
     const { authStore, clock, ids, requestBytesMax } = this.#options
     const durations = this.#options.durations.of(request)
     if (this.#closed) return waiter.onFailed(errors.stopped)
@@ -108,15 +108,7 @@ export class Proposer {
       durations.observe(true, 0)
       return waiter.onFailed(errors.requestTooLarge)
     }
-    this.#pending.add(
-      id,
-      data,
-      waiter,
-      clock.monotonicMs(),
-      leaderOnly,
-      durations,
-      this.#mustHold(request, data.length),
-    )
+    this.#pending.add(id, data, waiter, clock.monotonicMs(), durations, this.#mustHold(request, data.length))
     for (const observer of this.#options.observers) observer.onProposed?.(id)
     this.#scheduleFlush()
   }
@@ -140,11 +132,8 @@ export class Proposer {
   }
 
   /** Like `submit`, for requests of the member itself. Never rejects. */
-  submitAsync(request: etcdserverpb.InternalRaftRequest): Promise<ApplyOutcome> {
-    return new Promise((resolve) => {
-      const onFailed = (status: Status): void => resolve(refused(status))
-      this.submit(request, MEMBER, { onApplied: resolve, onFailed })
-    })
+  submitAsync(request: etcdserverpb.InternalRaftRequest, requester?: Requester): Promise<ApplyOutcome> {
+    return new Promise((resolve) => this.submit(request, MEMBER, waiterFor(requester, resolve)))
   }
 
   /**
@@ -154,9 +143,9 @@ export class Proposer {
   flush(): void {
     this.#pending.release(this.#admits)
     if (!this.#pending.hasUnsent || this.#closed) return
-    const { committer, driver, leadership } = this.#options
+    const { committer, leadership } = this.#options
     if (leadership.leader === NO_MEMBER || committer.overloaded(this.#resume)) return
-    this.#pending.handOver(driver.isLeader, this.#send)
+    this.#pending.handOver(this.#send)
   }
 
   readonly #send = (batch: readonly Uint8Array[]): Term | undefined => this.#options.driver.propose(batch)

@@ -46,7 +46,7 @@ const setup = () => {
     requestBytesMax: 100_000,
     bytesMax: 200_000,
     throttles: [new QuotaThrottle({ store, alarms, membership: facts.members, quotaBytes: QUOTA_BYTES })],
-    driver: { isLeader: true, propose },
+    driver: { propose },
     leadership: { leader: 1n as MemberId },
     committer: { overloaded: () => false },
     causes: { of: () => errors.timeout },

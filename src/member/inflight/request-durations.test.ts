@@ -45,7 +45,7 @@ t.test('only requests that consensus never accepted count as failed', async (t) 
         return world.isOpen ? (1n as MemberId) : NO_MEMBER
       },
     },
-    driver: { isLeader: true, propose: () => NO_TERM },
+    driver: { propose: () => NO_TERM },
     committer: { overloaded: () => false },
     causes: { of: () => errors.timeout },
   })

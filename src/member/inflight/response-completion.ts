@@ -20,6 +20,10 @@ export class ResponseCompletion implements ProposalWaiter, ResultWaiter<AppliedR
     this.#waiter = waiter
   }
 
+  get canceled(): boolean {
+    return this.#waiter.canceled === true
+  }
+
   onApplied(outcome: ApplyOutcome): void {
     const { response, reads } = outcome
     if (response === undefined || reads === undefined) this.#waiter.onApplied(outcome)

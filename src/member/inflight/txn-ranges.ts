@@ -137,6 +137,10 @@ class Rejoined implements ProposalWaiter {
     this.#waiter = waiter
   }
 
+  get canceled(): boolean {
+    return this.#waiter.canceled === true
+  }
+
   onApplied(outcome: ApplyOutcome): void {
     const { response } = outcome
     const chosen = response instanceof TxnResponse ? this.#branches[response.succeeded ? 0 : 1] : undefined

@@ -4,6 +4,7 @@ import { noMetrics } from '../../env/index.js'
 import { Lessor } from '../../core/lease/index.js'
 import { RowBuffer } from '../../core/apply/index.js'
 import { errors, type etcdserverpb } from '../../proto/index.js'
+import type { ProposalWaiter } from '../api.js'
 import { LeaseKeeper } from './lease-keeper.js'
 import { HandClock } from '../../env/testing.js'
 
@@ -24,16 +25,20 @@ const setup = (options: { checkpoints?: boolean; grants?: number; ttl?: number }
   const checkpoints: (readonly etcdserverpb.LeaseCheckpoint[])[] = []
   const leading: (() => void)[] = []
   const state = { sure: true, refuse: false, most: 0 }
+  const tenure = { canceled: false }
+  const waiters: ProposalWaiter[] = []
   const keeper = new LeaseKeeper({
     lessor,
     clock,
     leaseClock: { nowMs: () => clock.monotonicMs() },
     leadership: { confirm: ({ onReady }) => void (state.sure ? onReady() : leading.push(onReady)) },
+    driver: { tenure: () => tenure },
     proposer: {
-      submit: ({ leaseCheckpoint, leaseRevoke }, _caller, { onFailed }) => {
+      submit: ({ leaseCheckpoint, leaseRevoke }, _caller, waiter) => {
+        waiters.push(waiter)
         if (leaseCheckpoint !== undefined) return void checkpoints.push(leaseCheckpoint.checkpoints)
         const { id } = leaseRevoke!
-        const done = (): void => onFailed(errors.timeout)
+        const done = (): void => waiter.onFailed(errors.timeout)
         asked.push(id)
         if (state.refuse) return done()
         open.set(id, done)
@@ -49,7 +54,7 @@ const setup = (options: { checkpoints?: boolean; grants?: number; ttl?: number }
     lessor.revoke(id as LeaseId, rows)
     done()
   }
-  return { clock, lessor, rows, asked, open, checkpoints, leading, state, keeper, apply }
+  return { clock, lessor, rows, asked, open, checkpoints, leading, state, keeper, apply, tenure, waiters }
 }
 
 t.test('expired leases are revoked within half a second after their deadline, not before', async (t) => {
@@ -147,4 +152,31 @@ t.test('does nothing on a secondary or after close', async (t) => {
   keeper.scan()
   t.same(asked, [])
   t.equal(clock.timers, 0)
+})
+
+t.test('a lease that waits for its revocation is spared once it lives again', async (t) => {
+  const { clock, lessor, rows, asked, apply } = setup({ grants: 18 })
+  await clock.advance(10_500)
+  t.equal(asked.length, 16)
+  lessor.revoke(17n as LeaseId, rows)
+  lessor.grant(17n as LeaseId, 10, clock.monotonicMs(), rows)
+  apply(1n)
+  t.same(asked.slice(16), [18n], 'its id was granted again')
+
+  const next = setup({ grants: 17 })
+  await next.clock.advance(10_500)
+  next.lessor.demote()
+  next.lessor.promote(next.clock.monotonicMs(), 1000)
+  next.apply(1n)
+  t.equal(next.asked.length, 16, 'a new term has restarted it')
+})
+
+t.test('revocations and checkpoints are withdrawn when the term ends', async (t) => {
+  const { clock, lessor, rows, tenure, waiters } = setup({ grants: 1, ttl: 300, checkpoints: true })
+  lessor.grant(2n as LeaseId, 1000, 0, rows)
+  await clock.advance(300_500)
+  const canceled = () => waiters.map((waiter) => waiter.canceled)
+  t.same(canceled(), [false, false])
+  tenure.canceled = true
+  t.same(canceled(), [true, true])
 })

@@ -1,11 +1,12 @@
 // Lease duties of the leader: revokes expired leases through the log, and logs checkpoints of the remaining TTLs of
-// long ones.
+// long ones. Both are dropped when the term ends: the next leader restarts the leases, and may renew them.
 
 import type { LeaseId } from '../../base/index.js'
 import { type Clock, MEMBER, type Timer } from '../../env/index.js'
 import { CHECKPOINTS_PER_ENTRY, EXPIRED_SCAN_MS, type Lessor } from '../../core/lease/index.js'
-import type { ProposalWaiter } from '../api.js'
 import type { LeaderTracker } from '../consensus/leadership.js'
+import type { RaftDriver } from '../consensus/raft-driver.js'
+import { waiterFor } from '../inflight/pending-proposals.js'
 import type { Proposer } from '../inflight/proposer.js'
 import { leaseCheckpointRequest, leaseRevokeRequest } from '../requests.js'
 import type { LeaseClock } from './lease-clock.js'
@@ -17,6 +18,7 @@ const CHECKPOINT_ENTRIES_PER_SCAN = 10
 export interface LeaseKeeperOptions {
   readonly lessor: Lessor
   readonly leadership: Pick<LeaderTracker, 'confirm'>
+  readonly driver: Pick<RaftDriver, 'tenure'>
   readonly proposer: Pick<Proposer, 'submit'>
   readonly clock: Clock
   readonly leaseClock: Pick<LeaseClock, 'nowMs'>
@@ -59,38 +61,41 @@ export class LeaseKeeper {
   }
 
   #scan(): void {
-    const { leaseClock, lessor, proposer } = this.#options
+    const { driver, leaseClock, lessor, proposer } = this.#options
     if (this.#closed || !lessor.primary) return
     const nowMs = leaseClock.nowMs()
     for (const id of lessor.expired(nowMs)) if (!this.#inFlight.has(id)) this.#waiting.add(id)
     this.#revokeNext()
     for (let entries = 0; entries < CHECKPOINT_ENTRIES_PER_SCAN; entries++) {
       const due = lessor.dueCheckpoints(nowMs)
-      if (due.length > 0) proposer.submit(leaseCheckpointRequest(due), MEMBER, NOBODY, true)
+      if (due.length > 0)
+        proposer.submit(
+          leaseCheckpointRequest(due),
+          MEMBER,
+          waiterFor(driver.tenure(), () => undefined),
+        )
       if (due.length < CHECKPOINTS_PER_ENTRY) break
     }
   }
 
   #revokeNext(): void {
-    const { lessor, proposer } = this.#options
+    const { driver, leaseClock, lessor, proposer } = this.#options
     if (this.#revoking) return
     this.#revoking = true
-    // Leases that expired under an earlier leadership may have been extended since.
     if (!lessor.primary) this.#waiting.clear()
     for (const id of this.#waiting) {
       if (this.#inFlight.size >= REVOKES_IN_PARALLEL) break
       this.#waiting.delete(id)
+      // A new term may have restarted the lease while it waited, or a client has revoked it and granted its id again.
+      if (!lessor.isExpired(id, leaseClock.nowMs())) continue
       this.#inFlight.add(id)
       // The lessor reports a lease again when its revocation failed.
       const done = (): void => {
         this.#inFlight.delete(id)
         this.#revokeNext()
       }
-      proposer.submit(leaseRevokeRequest(id), MEMBER, { onApplied: done, onFailed: done }, true)
+      proposer.submit(leaseRevokeRequest(id), MEMBER, waiterFor(driver.tenure(), done))
     }
     this.#revoking = false
   }
 }
-
-/** A waiter for proposals whose result shows only in the state. */
-const NOBODY: ProposalWaiter = { onApplied: () => undefined, onFailed: () => undefined }

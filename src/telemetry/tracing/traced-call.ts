@@ -9,6 +9,7 @@ import {
   type StreamCall,
   type StreamHandler,
   type UnaryCall,
+  type Requester,
 } from '../../env/index.js'
 import { noteOutcome } from './outcome.js'
 import type { Span } from './span.js'
@@ -79,6 +80,10 @@ export class TracedUnary<Res> extends TracedCall<UnaryCall<Res>> implements Unar
 
   get canceled(): boolean {
     return this.call.canceled
+  }
+
+  get requester(): Requester | undefined {
+    return this.call.requester
   }
 
   respond(message: Res): void {
