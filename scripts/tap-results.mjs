@@ -35,26 +35,6 @@ export function readTap(output) {
   return { ...counts, skipped: skipped.map(({ name, reason }) => ({ name: unescaped(name), reason })) }
 }
 
-/** Returns the titles of the failed points, at any depth, that do not merely sum up failed parts. */
-export function failuresOf(output) {
-  const failures = []
-  /** Whether a point has failed at each depth since the last point above it. */
-  const hasFailed = []
-  /** tap prints the line of a test again when it ends after its timeout. */
-  const sums = new Set()
-  for (const line of output.split('\n')) {
-    const [, indent, isFailure, text] = POINT.exec(line) ?? []
-    if (indent === undefined) continue
-    const depth = indent.length / INDENT
-    const hasFailedPart = hasFailed.splice(depth + 1).includes(true)
-    if (isFailure === undefined) continue
-    hasFailed[depth] = true
-    if (hasFailedPart) sums.add(text)
-    else if (!sums.has(text)) failures.push(unescaped(text.replace(/ # time=.*$/, '')))
-  }
-  return failures
-}
-
 function unescaped(text) {
   return text.replace(/\\([#\\])/g, '$1')
 }

@@ -1,4 +1,4 @@
-# Slow checks: all tests, the suites of etcd and Kubernetes, and advisories for the shipped packages.
+# Slow checks: all tests, new seeds, the suites of etcd and Kubernetes, and advisories for the shipped packages.
 # A missing tool fails its job.
 name: nightly
 
@@ -14,9 +14,13 @@ jobs:
   all:
     runs-on: ubuntu-24.04
     timeout-minutes: 150
+    strategy:
+      fail-fast: false
+      matrix:
+        node: [20, 26]
     # Several tools come from Debian's packages. Tests create namespaces and mounts, and start a container engine.
     container:
-      image: node:24-bookworm
+      image: node:${{ matrix.node }}-bookworm
       options: --privileged --init
     steps:
       - uses: actions/checkout@v6
@@ -37,6 +41,25 @@ jobs:
       - run: .ci/install-tools
       # The suite kubernetes-node needs control groups of version 1, which these runners lack.
       - run: npm run test:all -- --forbid-skips --without kubernetes-node
+
+  search:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 100
+    steps:
+      - uses: actions/checkout@v6
+        with:
+          persist-credentials: false
+      - uses: actions/setup-node@v6
+        with:
+          node-version: 26
+          cache: npm
+      - uses: actions/setup-go@v6
+        with:
+          go-version: stable
+          cache: false
+      - run: npm ci
+      - run: scripts/reference-etcd.sh 3.6 3.7
+      - run: npm run search -- --minutes 60
 
   upstream:
     runs-on: ubuntu-24.04

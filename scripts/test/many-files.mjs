@@ -16,6 +16,7 @@ export const currentTest = () => current
 processTap.setTimeout(0)
 register('./own-tap.mjs', import.meta.url)
 process.on('message', async ({ path, timeoutMs }) => process.send(await runFile(path, timeoutMs)))
+process.on('disconnect', () => process.exit(0))
 
 async function runFile(path, timeoutMs) {
   const before = { env: { ...process.env }, open: process.getActiveResourcesInfo() }

@@ -1,7 +1,7 @@
 // Prints results while they come in, and the summary.
 import { replayCommand } from './seed.mjs'
 
-const SLOWEST = 5
+const SLOWEST = 10
 /** Maximum number of lines shown of a failed file's output. */
 const FAILURE_LINES = 400
 /** Expected seconds of a file, to estimate the remaining time. */
@@ -12,9 +12,6 @@ export class Report {
   /** Number of skipped tests by reason. */
   #skipped = new Map()
   #results = []
-  /** Names of the files that ran twice. */
-  #repeated = []
-  #replay
   #forbidsSkips
   #startedMs = performance.now()
   #weight
@@ -22,9 +19,8 @@ export class Report {
   #count
   #done = 0
 
-  /** `files` are those that will run; `replay` is the command that repeats the run. */
-  constructor(files, replay, forbidsSkips = false) {
-    this.#replay = replay
+  /** `files` are those that will run. */
+  constructor(files, forbidsSkips = false) {
     this.#forbidsSkips = forbidsSkips
     this.#count = files.length
     this.#weight = files.reduce((sum, file) => sum + weightOf(file), 0)
@@ -38,55 +34,46 @@ export class Report {
     return this.#totals.passed
   }
 
-  start() {
-    console.log(`replay this run: ${this.#replay}`)
-  }
-
   skip(reason) {
     this.#totals[this.#forbidsSkips ? 'failed' : 'skipped']++
     this.#skipped.set(reason, (this.#skipped.get(reason) ?? 0) + 1)
   }
 
-  /** Failed checks count like failed tests. */
-  fail(count) {
-    this.#totals.failed += count
-  }
-
-  /** Shows the timeout of a first run, without counting it. */
-  timedOut(result) {
-    this.#ended(result.file)
-    this.#show('timed out', result)
+  /** Counts a check that is no test file, such as lint. Its failures count like failed tests. */
+  addCheck(name, failed, seconds) {
+    this.#totals.failed += failed
+    this.#results.push({ name, suite: name, seconds, isFailed: false })
   }
 
   /** Counts and prints the results of a file. */
   add(result) {
-    this.#ended(result.file)
-    this.#show(result.counts.failed > 0 ? 'FAILED' : 'ok    ', result)
-    this.count(result)
-  }
-
-  addSecondRun(result) {
-    this.#repeated.push(result.file.name)
-    this.#show(result.counts.failed > 0 ? 'FAILED again' : 'passed on its second run', result)
-    this.count(result)
-  }
-
-  /** Counts results that have been shown. */
-  count({ file, counts, skipped, seconds }) {
+    const { file, counts, skipped, seconds } = result
+    this.#done++
+    this.#weightDone += weightOf(file)
+    this.#show(counts.failed > 0 ? 'FAILED' : 'ok    ', result)
     for (const name of ['passed', 'failed']) this.#totals[name] += counts[name]
     for (const { name, reason } of skipped) this.skip(reason === '' ? `${file.name}: ${name}` : reason)
-    this.#results.push({ name: file.name, seconds, isFailed: counts.failed > 0 })
+    const suite = file.suite === file.group ? file.group : `${file.group}/${file.suite}`
+    this.#results.push({ name: file.name, suite, seconds, isFailed: counts.failed > 0 })
   }
 
   summary() {
     const slowest = this.#results.toSorted((a, b) => b.seconds - a.seconds).slice(0, SLOWEST)
     console.log(`slowest: ${slowest.map(({ name, seconds }) => `${name} ${seconds.toFixed(1)} s`).join(', ')}`)
+    const bySuite = new Map()
+    for (const { suite, seconds } of this.#results) bySuite.set(suite, (bySuite.get(suite) ?? 0) + seconds)
+    const minutes = (seconds) => (seconds / 60).toFixed(1)
+    console.log(`minutes by suite, of files that ran side by side in ${minutes(this.#seconds)}:`)
+    for (const [suite, seconds] of [...bySuite].sort((a, b) => b[1] - a[1]))
+      console.log(`${minutes(seconds).padStart(6)}  ${suite}`)
     const word = this.#forbidsSkips ? 'FAILED, skipped' : 'skipped'
     for (const [reason, count] of this.#skipped) console.log(`${word} ${count}: ${reason}`)
     for (const { name, isFailed } of this.#results) if (isFailed) console.log(`failed: ${replayCommand([name])}`)
-    console.log(`replay this run: ${this.#replay}`)
-    if (this.#repeated.length > 0) console.log(`repeated after a timeout: ${this.#repeated.join(', ')}`)
     console.log(countsText(this.#totals))
+  }
+
+  get #seconds() {
+    return (performance.now() - this.#startedMs) / 1000
   }
 
   #show(word, { file, counts, output, seconds }) {
@@ -96,14 +83,8 @@ export class Report {
     if (counts.failed > 0) console.log(`${failureExcerpt(output)}\nreplay: ${replayCommand([file.name])}`)
   }
 
-  #ended(file) {
-    this.#done++
-    this.#weightDone += weightOf(file)
-  }
-
   #progress() {
-    const seconds = (performance.now() - this.#startedMs) / 1000
-    const left = Math.round((seconds / this.#weightDone) * (this.#weight - this.#weightDone))
+    const left = Math.round((this.#seconds / this.#weightDone) * (this.#weight - this.#weightDone))
     const clock = `${Math.floor(left / 60)}:${String(left % 60).padStart(2, '0')}`
     return `[${this.#done}/${this.#count}, ${clock} left]`
   }
@@ -114,7 +95,7 @@ function countsText({ passed, failed, skipped }) {
 }
 
 /** Returns a failed file's output from shortly before its first failure, or the tail if it shows none. */
-function failureExcerpt(output) {
+export function failureExcerpt(output) {
   const lines = output.split('\n')
   const first = lines.findIndex((line) => /^\s*not ok/.test(line))
   if (first < 0 || first > lines.length - FAILURE_LINES) return lines.slice(-FAILURE_LINES).join('\n')

@@ -1,34 +1,32 @@
 // Runs compiled test files, each in a process of its own or, for `isShared`, with others in one (many-files.mjs).
 import { fork, spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { setPriority } from 'node:os'
 import { fileURLToPath } from 'node:url'
-import { failuresOf, readTap } from '../tap-results.mjs'
-import { seed } from './seed.mjs'
+import { readTap } from '../tap-results.mjs'
 import { root } from './suites.mjs'
 
+/** Ends a file that hangs. No test comes near it, even on a slow machine. */
 const FILE_TIMEOUT_MS = 15 * 60_000
-/** Time limit of files without their own, in seconds. tap's 30 s are too short on a busy machine. */
-const TAP_TIMEOUT_S = 180
 /** Time for tap to name the test that hangs, before the process is killed. */
 const TAP_GRACE_MS = 10_000
+const EXIT_GRACE_MS = 60_000
 const OUTPUT_GRACE_MS = 1000
-/** Niceness of tests. Lint is a single process that takes longest, so it goes first. */
-const NICENESS = 5
 
 const MANY_FILES = fileURLToPath(new URL('many-files.mjs', import.meta.url))
-const OPTIONS = { cwd: root, env: { TAP_TIMEOUT: String(TAP_TIMEOUT_S), ...process.env, SEED: seed } }
 
-/** Runs one file at a time. `close` kills the shared process. */
+/** Runs one file at a time. `close` ends the shared process. */
 export class Runner {
   #timeoutMs
+  #options
   #shared
 
-  constructor({ timeoutMs = FILE_TIMEOUT_MS } = {}) {
+  /** `env` is added to the environment of the tests. */
+  constructor({ timeoutMs = FILE_TIMEOUT_MS, env = {} } = {}) {
+    this.#options = { cwd: root, env: { TAP_TIMEOUT: String(timeoutMs / 1000), ...process.env, ...env } }
     this.#timeoutMs = timeoutMs
   }
 
-  /** Resolves with the file's counts, TAP output, failures, skipped tests and duration, even if it crashes or hangs. */
+  /** Resolves with the file's counts, TAP output, skipped tests and duration, even if it crashes or hangs. */
   async run(file, { isShared = false } = {}) {
     const started = performance.now()
     const output = await (isShared ? this.#runShared(file.path) : this.#runAlone(file.path))
@@ -38,7 +36,7 @@ export class Runner {
     // A failure may be caused by state that earlier files left behind.
     if (counts.failed > 0) await this.close()
     const seconds = (performance.now() - started) / 1000
-    return { file, counts, output, failures: failuresOf(output), skipped: results.skipped, seconds }
+    return { file, counts, output, skipped: results.skipped, seconds }
   }
 
   /** Resolves once the shared process has exited. */
@@ -46,16 +44,18 @@ export class Runner {
     const child = this.#shared
     this.#shared = undefined
     if (child === undefined || child.exitCode !== null || child.signalCode !== null) return
-    child.kill('SIGKILL')
+    // It exits by itself, which writes its coverage.
+    if (child.connected) child.disconnect()
+    const timer = setTimeout(() => child.kill('SIGKILL'), EXIT_GRACE_MS)
     await once(child, 'exit')
+    clearTimeout(timer)
   }
 
   #runAlone(path) {
     const child = spawn(process.execPath, ['--enable-source-maps', path], {
-      ...OPTIONS,
+      ...this.#options,
       stdio: ['ignore', 'pipe', 'pipe'],
     })
-    setPriority(child.pid, NICENESS)
     return collectOutput(child, path, this.#timeoutMs, (finish) => {
       onEnd(child, (code) => finish(code === 0 ? '' : `exited with code ${code}`))
     })
@@ -65,8 +65,7 @@ export class Runner {
     // It may have exited since its last file.
     if (!this.#shared?.connected) {
       const execArgv = ['--enable-source-maps']
-      this.#shared = fork(MANY_FILES, [], { ...OPTIONS, execArgv, stdio: ['ignore', 'pipe', 'pipe', 'ipc'] })
-      setPriority(this.#shared.pid, NICENESS)
+      this.#shared = fork(MANY_FILES, [], { ...this.#options, execArgv, stdio: ['ignore', 'pipe', 'pipe', 'ipc'] })
     }
     const child = this.#shared
     return collectOutput(child, path, this.#timeoutMs, (finish) => {
@@ -78,7 +77,7 @@ export class Runner {
         finish(`the process exited with ${signal ?? `code ${code}`} before the tests finished`)
       }
       child.on('message', onMessage)
-      child.send({ path, timeoutMs: Math.min(this.#timeoutMs, TAP_TIMEOUT_S * 1000) })
+      child.send({ path, timeoutMs: this.#timeoutMs })
       const unlisten = onEnd(child, onExit)
       return () => {
         child.off('message', onMessage)

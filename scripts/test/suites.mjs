@@ -53,31 +53,20 @@ const OWN_PROCESS = {
 const SMOKE = [
   'architecture/imports',
   'chaos/check/',
-  'deploy/',
+  'deploy/deploy',
   'docs/coverage',
   'docs/links',
   'docs/reference',
   'smoke/',
-  'support/',
+  'support/ledger',
+  'support/tap-results',
+  'support/tools',
 ]
 /** Simulations that `npm test` runs too. */
 const QUICK_SIMULATIONS = ['sim/client.test']
 
-/** Property, simulation, crash and chaos tests of test/. They search for rare failures, so a timeout is a finding. */
-const SEARCHING = [
-  'autopilot/',
-  'backup/model',
-  'cluster/faults',
-  'differential/',
-  'load/watchers',
-  'replay/',
-  'sim/',
-  'smoke/',
-  'snapshot/import',
-  'snapshot/received-database',
-  'ui/figures',
-]
-const SEARCHING_WORDS = /chaos|crash|fuzz|property/
+/** Files that only `npm run test:all` runs, besides the group `stress`: they need containers or Kubernetes. */
+const OUTSIDE_GATE = ['containers/', 'kubernetes/', 'kubernetes-node/']
 
 const testDirectory = join('dist-test', 'test')
 
@@ -108,12 +97,29 @@ function filesIn(directory) {
 const isOneOf = (names) => (file) => names.some((name) => file.inSuite.startsWith(name))
 
 export const isAlone = isOneOf(ALONE)
-export const isLong = isOneOf(LONG)
+const isLong = isOneOf(LONG)
 export const isShared = (file) => file.suite === 'unit' && !isOneOf(Object.keys(OWN_PROCESS))(file)
-export const isQuick = (file) =>
-  file.suite === 'unit' || isOneOf(QUICK_SIMULATIONS)(file) || (isOneOf(SMOKE)(file) && !isLong(file))
-export const isRepeatable = (file) =>
-  file.suite !== 'unit' && !SEARCHING_WORDS.test(file.name) && !isOneOf(SEARCHING)(file)
+export const isQuick = (file) => file.suite === 'unit' || isOneOf(QUICK_SIMULATIONS)(file) || isOneOf(SMOKE)(file)
+export const isInGate = (file) => isQuick(file) || (file.group !== 'stress' && !isOneOf(OUTSIDE_GATE)(file))
+
+/**
+ * Returns the files in lists that each run in one process. The lists depend on the files alone, so that a test meets
+ * the same leftovers of others on every machine. Long files come first.
+ */
+export function batchesOf(files) {
+  const batches = new Map()
+  for (const file of files) {
+    const key = isShared(file)
+      ? file.inSuite
+          .split('/')
+          .slice(0, file.inSuite.startsWith('core/') ? 2 : 1)
+          .join('/')
+      : file.name
+    batches.set(key, [...(batches.get(key) ?? []), file])
+  }
+  const rank = (batch) => (batch.some(isLong) ? Infinity : batch.length)
+  return [...batches.values()].sort((a, b) => rank(b) - rank(a) || 0)
+}
 
 /** Returns the reason why no test of a file can run here; undefined when they can. */
 export function missingFor(file) {

@@ -1,5 +1,5 @@
 import t from 'tap'
-import { runSeed, seededRandom, seedsToRun } from './testing.js'
+import { hasFixedSeeds, runSeed, seededRandom, seedsToRun } from './testing.js'
 
 t.test('a seed gives the same sequence for good', async (t) => {
   const random = seededRandom(1)
@@ -38,7 +38,15 @@ t.test('percentages and weights hold', async (t) => {
   t.throws(() => chance(0.5), /whole percentage/)
 })
 
-t.test("a list of seeds begins with the run's, and ends with the fixed ones", async (t) => {
-  const seeds = seedsToRun(3)
-  t.same([seeds[0], ...seeds.slice(-3)], [runSeed(), 1, 2, 3])
+t.test('a list of seeds is fixed, with those that ever failed, unless the run names others', async (t) => {
+  const { env } = process
+  t.teardown(() => void (process.env = env))
+  const seedsWith = (variables: Record<string, string>) => {
+    process.env = variables
+    return [seedsToRun(3, [77]), hasFixedSeeds()]
+  }
+  t.same(seedsWith({}), [[1, 2, 3, 77], true])
+  t.same(seedsWith({ SEED: '9' }), [[9, 10, 11], false])
+  t.same(seedsWith({ SEED: '1', SEEDS: '1' }), [[1], false])
+  t.throws(() => seedsWith({ SEED: '1e3' }), /SEED must be a whole number/)
 })

@@ -1,8 +1,7 @@
 // Support for all tests: polling, and their only source of randomness, with one seed for the whole run.
 //
-//   SEED=n     replays a run. The test command chooses it; a test file that is started directly draws and prints its own.
-//   SEEDS=n    number of new seeds in tests that try many (`seedsToRun`)
-import { randomInt } from 'node:crypto'
+//   SEED=n     first seed; default 1, so that the verdict depends on the commit alone. `npm run search` draws others.
+//   SEEDS=n    number of seeds in tests that try many (`seedsToRun`)
 import { setTimeout as delay } from 'node:timers/promises'
 
 /** Repeatable random numbers. Implements `Random` of env/. Its functions may be destructured. */
@@ -24,22 +23,24 @@ export interface SeededRandom {
 }
 
 /** Returns the seed of this run. Child processes inherit it. */
-export const runSeed = (): number => {
-  if (process.env['SEED'] === undefined) {
-    process.env['SEED'] = String(randomInt(2 ** 31))
-    console.log(`# replay: SEED=${process.env['SEED']} node ${process.argv.slice(1).join(' ')}`)
-  }
-  return wholeNumber('SEED')
-}
+export const runSeed = (): number => wholeNumber('SEED') ?? 1
 
 /**
- * Returns the seeds for a test that tries many: new ones, from the run's seed on, and then 1 to `fixed`.
- * A demand that something happens often enough must be met by the fixed seeds alone, so that no run fails by chance.
- * Any seed of the list is the first one of a run with that `SEED`.
+ * Reports whether the run has the fixed seeds. Only they must meet a demand that something happens often enough, or
+ * find a planted bug: other seeds may miss it by chance.
  */
-export const seedsToRun = (fixed: number, fresh = Math.ceil(fixed / 4)): number[] => {
-  const from = (first: number, length: number): number[] => Array.from({ length }, (_, i) => first + i)
-  return [...from(runSeed(), process.env['SEEDS'] === undefined ? fresh : wholeNumber('SEEDS')), ...from(1, fixed)]
+export const hasFixedSeeds = (): boolean => runSeed() === 1 && wholeNumber('SEEDS') === undefined
+
+/**
+ * Returns the seeds for a test that tries many: `count` of them from the run's seed on. The fixed seeds also include
+ * `failed`, the seeds that ever failed this test. Any seed of the list is the first one of a run with that `SEED`.
+ */
+export const seedsToRun = (count: number, failed: readonly number[] = []): number[] => {
+  const seeds = Array.from({ length: wholeNumber('SEEDS') ?? count }, (_, i) => runSeed() + i)
+  if (hasFixedSeeds()) return [...seeds, ...failed]
+  // The search counts these.
+  console.log(`# seeds: ${seeds.length}`)
+  return seeds
 }
 
 /**
@@ -98,8 +99,9 @@ export const mix32 = (value: number): number => {
   return (z ^ (z >>> 15)) >>> 0
 }
 
-const wholeNumber = (variable: string): number => {
-  const text = process.env[variable] ?? ''
+const wholeNumber = (variable: string): number | undefined => {
+  const text = process.env[variable]
+  if (text === undefined) return undefined
   if (!/^\d{1,15}$/.test(text)) throw new RangeError(`${variable} must be a whole number, not "${text}"`)
   return Number(text)
 }

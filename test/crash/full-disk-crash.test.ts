@@ -202,7 +202,7 @@ for (const [name, scene] of Object.entries(SCENES)) {
   t.test(`the disk fills at each write of a ${name}`, async (t) => {
     const problems: string[] = []
     const counts = { writes: 0, survived: 0 }
-    for (const seed of seedsToRun(0, 1)) {
+    for (const seed of seedsToRun(1)) {
       const healthy = await scene.set(seed)
       const { fs, node } = healthy.last
       const [writesBefore, linesBefore] = [fs.writes, node.logger.lines.length]

@@ -62,7 +62,7 @@ const { operations } = whole.fs
 
 async function problemsOf(fault: 'crashAt' | 'failAt'): Promise<string[]> {
   const problems: string[] = []
-  for (const seed of seedsToRun(0, 1)) {
+  for (const seed of seedsToRun(1)) {
     for (let at = 1; at <= operations; at++) {
       await check(new Disk(seed + at, { [fault]: at }), fault === 'failAt').catch((error: unknown) =>
         problems.push(`SEED=${seed}, operation ${at}: ${String(error)}`),

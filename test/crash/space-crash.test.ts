@@ -72,7 +72,7 @@ async function recover(machine: SpaceMachine): Promise<void> {
   await machine.check()
 }
 
-async function problemsOf(scene: Scene, faults: readonly ('crashAt' | 'fullAt')[], seeds = seedsToRun(0, 1)) {
+async function problemsOf(scene: Scene, faults: readonly ('crashAt' | 'fullAt')[], seeds = seedsToRun(1)) {
   const result = { problems: [] as string[], moments: 0, survived: 0 }
   for (const seed of seeds) {
     const healthy = await filled(seed, scene)

@@ -33,7 +33,7 @@ const limit = async (machine: SpaceMachine, freeBytes: number): Promise<void> =>
 
 t.test('after any history the files are within a factor of the live data, and hold no deleted value', async (t) => {
   const worst = { plain: 0, sealed: 0 }
-  for (const seed of [...seedsToRun(12), 5044, 1494934932]) {
+  for (const seed of seedsToRun(12, [5044, 1494934932])) {
     const random = seededRandom(seed)
     const kind = random.pick(['plain', 'sealed'] as const)
     const machine = await new SpaceMachine(seed, { fileBytes: FILE_BYTES, isSealed: kind === 'sealed' }).open()

@@ -208,7 +208,7 @@ for (const [name, scene] of Object.entries(SCENES)) {
     t.equal(healthy.steps.join(', '), `${scene.steps}, open`)
     const problems: string[] = []
     const counts = { moments: 0, plainAgain: 0 }
-    for (const seed of seedsToRun(0, 1)) {
+    for (const seed of seedsToRun(1)) {
       for (const fault of ['crashAt', 'fullAt'] as const) {
         for (let at = 1; at <= healthy.fs.operations; at++, counts.moments++) {
           const random = seededRandom(seed * 1000 + at)

@@ -24,7 +24,7 @@ const excessOf = ({ meter }: World): string[] =>
     .map((kind) => `${meter.worst[kind]} ${kind} in one turn`)
 
 t.test('each kind of huge request', async (t) => {
-  const world = await World.open(seedsToRun(0, 1)[0]!)
+  const world = await World.open(seedsToRun(1)[0]!)
   for (const kind of Object.keys(world.requests) as Kind[]) {
     Object.assign(world.meter.worst, { items: 0, bytes: 0, reads: 0 })
     const renewalMs = await world.run(kind)
@@ -35,7 +35,7 @@ t.test('each kind of huge request', async (t) => {
 })
 
 t.test('random huge requests at the same time', async (t) => {
-  for (const seed of [...seedsToRun(0, 1), LARGE_CATCH_UP_SEED]) {
+  for (const seed of seedsToRun(1, [LARGE_CATCH_UP_SEED])) {
     const world = await World.open(seed)
     const random = seededRandom(seed)
     const kinds = Object.keys(world.requests) as Kind[]

@@ -5,7 +5,6 @@ import { PLANTED_MISTAKES } from './formation/mistakes.js'
 import { World } from './formation/world.js'
 
 const SEEDS = 1000
-const FRESH_SEEDS = 500
 const STEPS = 400
 
 /** Events without which the run would show little. */
@@ -16,7 +15,7 @@ const EVENTS = [
 
 t.setTimeout(5 * 60_000)
 
-const seeds = seedsToRun(SEEDS, FRESH_SEEDS)
+const seeds = seedsToRun(SEEDS)
 
 t.test('never two clusters, and one in the end', async (t) => {
   const counts = new Map<string, number>()

@@ -7,7 +7,6 @@ import { type Counts, World } from './member/world.js'
 t.setTimeout(0)
 
 const FIXED = 150
-const FRESH = 20
 /** Number of seeds within which each planted bug must be found. */
 const BUG_SEEDS = 60
 
@@ -15,7 +14,7 @@ const replayWith = (seed: number): string =>
   `replay with its trace: SEED=${seed} node dist-test/test/sim/member-crash.test.js`
 
 t.test('every acknowledged write survives, every read agrees with the log, nothing is half applied', async (t) => {
-  const seeds = seedsToRun(FIXED, FRESH)
+  const seeds = seedsToRun(FIXED)
   const totals: Partial<Counts> = {}
   const problems: string[] = []
   for (const seed of seeds) {

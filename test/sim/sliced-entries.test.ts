@@ -273,7 +273,7 @@ const FAULTS: Record<string, (t: Test, scene: Scene, entry: keyof typeof ENTRIES
 
 for (const [name, fault] of Object.entries(FAULTS)) {
   t.test(name, async (t) => {
-    for (const seed of seedsToRun(3, 1)) {
+    for (const seed of seedsToRun(3)) {
       const scene = new Scene(seed)
       await scene.fill()
       await fault(t, scene, (['delete', 'revoke', 'transaction'] as const)[seed % 3]!)

@@ -18,7 +18,7 @@ const { Runner } = (await import(
   pathToFileURL(join(repositoryRoot, 'scripts/test/run-files.mjs')).href
 )) as unknown as { Runner: new (options: { timeoutMs: number }) => Runner }
 
-const TIMEOUT_MS = 20_000
+const TIMEOUT_MS = 600_000
 const GOOD = "t.test('adds', async (t) => t.equal(1 + 1, 2))"
 
 /** Lines after `import t from 'tap'`, the counts of the file, and a pattern for its output. */
@@ -42,8 +42,6 @@ const FILES: Record<string, [lines: string, passed: number, failed: number, expe
     /still open after the last test: TCP/,
   ],
 }
-
-t.setTimeout(5 * 60_000)
 
 const workbench = new Workbench(t)
 const directory = workbench.directory()

@@ -1,12 +1,10 @@
-// Runs the test command on sample files in a copy of scripts/, and checks its verdict, its seed and its second runs.
+// Runs the test commands on sample files in a copy of scripts/, and checks the verdicts and seeds of the gate and the search.
 import { spawnSync } from 'node:child_process'
-import { cpSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
+import { cpSync, existsSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import t from 'tap'
 import { repositoryRoot } from './repository.js'
 import { Workbench } from './workbench.js'
-
-t.setTimeout(5 * 60_000)
 
 const workbench = new Workbench(t)
 const urlOf = (path: string): string => JSON.stringify(new URL(path, import.meta.url).href)
@@ -18,8 +16,8 @@ const FAILS = "console.log('not ok 1 - a committed entry is never lost')"
 const TIMES_OUT = `await wait.waitFor('leader', () => false, { timeoutMs: 1 }).catch((e) => console.log('not ok 1 - ' + e.message))`
 const withTap = (body: string): string => `(await import('tap')).default.test('sample', async (t) => { ${body} })`
 
-/** Runs the command on files that do `first` in their first run, and `second` afterwards. Each run records its seed. */
-const run = (files: Record<string, readonly [first: string, second?: string]>, env = {}, ...flags: string[]) => {
+/** Runs a command on files with these bodies. Each run of a file records its seed. */
+const run = (files: Record<string, string>, env = {}, command = ['test.mjs', '.test.js']) => {
   const root = workbench.directory()
   cpSync(join(repositoryRoot, 'scripts'), join(root, 'scripts'), { recursive: true })
   writeFileSync(join(root, 'scripts/build.mjs'), '')
@@ -27,85 +25,99 @@ const run = (files: Record<string, readonly [first: string, second?: string]>, e
   symlinkSync(join(repositoryRoot, 'node_modules'), join(root, 'node_modules'))
   const pathOf = (name: string): string =>
     join(root, `${name.startsWith('dist/') ? '' : 'dist-test/test/'}${name}.test.js`)
-  for (const [name, [first, second = PASSES]] of Object.entries(files)) {
+  for (const [name, body] of Object.entries(files)) {
     const record = JSON.stringify(`${pathOf(name)}.runs`)
     mkdirSync(dirname(pathOf(name)), { recursive: true })
     writeFileSync(
       pathOf(name),
-      `import { appendFileSync, existsSync } from 'node:fs'
+      `import { appendFileSync } from 'node:fs'
       import { runSeed } from ${urlOf('../../../dist/base/testing.js')}
       import * as wait from ${urlOf('wait.js')}
-      const isFirst = !existsSync(${record})
       appendFileSync(${record}, runSeed() + ' ')
-      if (isFirst) { ${first} } else { ${second} }`,
+      ${body}`,
     )
   }
   const options = { cwd: root, env: { ...ENV, ...env }, encoding: 'utf8' } as const
-  const { status, stdout } = spawnSync(process.execPath, ['scripts/test.mjs', '.test.js', ...flags], options)
+  const { status, stdout } = spawnSync(process.execPath, [`scripts/${command[0]}`, ...command.slice(1)], options)
   const seedsOf = (name: string): string[] =>
-    readFileSync(`${pathOf(name)}.runs`, 'utf8')
-      .trim()
-      .split(' ')
-  return { status, stdout, lines: stdout.trim().split('\n'), seedsOf, pathOf }
+    existsSync(`${pathOf(name)}.runs`)
+      ? readFileSync(`${pathOf(name)}.runs`, 'utf8')
+          .trim()
+          .split(' ')
+      : []
+  return { status, stdout, lines: stdout.trim().split('\n'), seedsOf }
 }
 
-t.test('a failure counts, and so does a timeout of a unit, property, simulation, crash or chaos test', async (t) => {
-  const files = {
-    'dist/core/raft/log': [withTap("await wait.within('commit', 1, new Promise(() => {}))")],
-    'server/wrong': [FAILS],
-    'server/wrong-and-late': [`${FAILS}; ${TIMES_OUT}`],
-    'server/killed': ['process.exit(3)'],
-    'sim/raft': [TIMES_OUT],
-    'crash/kill': [TIMES_OUT],
-    'client-chaos/run': [TIMES_OUT],
-    'fuzz/requests': [TIMES_OUT],
-  } as const
-  const { status, stdout, lines, seedsOf } = run(files)
-  t.equal(status, 1)
-  t.equal(lines.at(-1), '0 passed, 9 failed', stdout)
-  t.notMatch(stdout, /timed out|repeated/)
-  const seed = /^replay this run: SEED=(\d+) node scripts\/test.mjs .test.js$/.exec(lines[0]!)?.[1]
-  for (const name of Object.keys(files)) {
-    t.same(seedsOf(name), [seed], `${name} ran once, with the seed that is printed`)
-    t.match(stdout, new RegExp(`^replay: SEED=${seed} node scripts/test.mjs \\S*${name}.test.js$`, 'm'))
+t.test('each file runs once with the fixed seed, and every failure counts', async (t) => {
+  const failing = {
+    'dist/core/raft/log': withTap("await wait.within('commit', 1, new Promise(() => {}))"),
+    'integration/server/wrong': FAILS,
+    'integration/server/late': TIMES_OUT,
+    'sim/killed': 'process.exit(3)',
   }
+  const { status, stdout, lines, seedsOf } = run({ ...failing, 'sim/fine': PASSES })
+  t.same([status, lines.at(-1)], [1, '1 passed, 4 failed'], stdout)
+  for (const name of Object.keys(failing)) {
+    t.same(seedsOf(name), ['1'], name)
+    t.match(stdout, new RegExp(`^failed: node scripts/test.mjs \\S*${name}.test.js$`, 'm'))
+  }
+  for (const suite of ['unit', 'integration/server', 'sim']) t.match(stdout, new RegExp(`^ +\\d\\.\\d  ${suite}$`, 'm'))
 })
 
-t.test('other files that only time out run again with the same seed, and are named', async (t) => {
-  const hangs = withTap('t.setTimeout(50); await wait.delay(500)')
-  const { status, stdout, lines, seedsOf } = run({ 'server/a': [PASSES], 'server/b': [hangs] }, { SEED: '77' })
-  t.equal(status, 0, stdout)
-  t.same(lines.slice(-2), ['repeated after a timeout: dist-test/test/server/b.test.js', '2 passed, 0 failed'])
-  t.same([seedsOf('server/a'), seedsOf('server/b')], [['77'], ['77', '77']])
+t.test('SEED chooses other seeds, and is part of the command that replays a failure', async (t) => {
+  const { stdout, seedsOf } = run({ 'sim/a': FAILS }, { SEED: '77' })
+  t.same(seedsOf('sim/a'), ['77'])
+  t.match(stdout, 'failed: SEED=77 node scripts/test.mjs dist-test/test/sim/a.test.js\n')
 })
 
-t.test('a second timeout counts, and so do timeouts in many files', async (t) => {
-  const twice = run({ 'server/a': [TIMES_OUT, TIMES_OUT] })
-  t.same([twice.status, twice.lines.at(-1), twice.seedsOf('server/a').length], [1, '0 passed, 1 failed', 2])
-  const many = run(Object.fromEntries(['a', 'b', 'c', 'd'].map((name) => [`server/${name}`, [TIMES_OUT]] as const)))
-  t.same([many.status, many.lines.at(-1), many.seedsOf('server/a').length], [1, '0 passed, 4 failed', 1])
+t.test(
+  'the quick tests and the rest of the gate run each file once, and leave out stress and containers',
+  async (t) => {
+    const names = ['integration/smoke/a', 'crash/b', 'stress/chaos/c', 'ecosystem/containers/d']
+    const files = Object.fromEntries(names.map((name) => [name, PASSES]))
+    const runsWith = (...flags: string[]) => {
+      const { seedsOf } = run(files, {}, ['test.mjs', ...flags])
+      return names.map((name) => seedsOf(name).length)
+    }
+    t.same(runsWith('--quick'), [1, 0, 0, 0])
+    t.same(runsWith('--gate', '--without=quick', '.test.js'), [0, 1, 0, 0])
+  },
+)
+
+t.test('the search tries new seeds until a file fails, and prints the command that replays it', async (t) => {
+  const failsInThirdRun = `const { readFileSync } = await import('node:fs')
+    if (readFileSync(process.argv[1] + '.runs', 'utf8').split(' ').length > 3) ${FAILS}; else ${PASSES}`
+  const { status, stdout, lines, seedsOf } = run({ 'sim/a': failsInThirdRun }, {}, ['search.mjs', '--minutes=10'])
+  const seeds = seedsOf('sim/a')
+  t.equal(status, 1)
+  t.ok(seeds.length >= 3 && new Set([...seeds, '1']).size === seeds.length + 1, seeds.join())
+  t.match(lines.at(-1), /^\d+ passed, 1 failed$/)
+  const seed = /^failed: SEED=(\d+) node scripts\/test.mjs dist-test\/test\/sim\/a.test.js$/m.exec(stdout)?.[1]
+  t.ok(seed !== undefined && seeds.includes(seed), stdout)
 })
 
-t.test('each run draws a new seed, and a file that is started directly prints its own', async (t) => {
-  const { seedsOf, pathOf } = run({ 'server/a': [PASSES] })
-  const { stdout } = spawnSync(process.execPath, [pathOf('server/a')], { env: ENV, encoding: 'utf8' })
-  const [first, direct] = seedsOf('server/a')
-  t.match(stdout, `# replay: SEED=${direct} node ${pathOf('server/a')}\n`)
-  t.equal(new Set([first, direct, ...run({ 'server/a': [PASSES] }).seedsOf('server/a')]).size, 3)
+t.test('the search ends when its time is over', async (t) => {
+  const { status, lines } = run({ 'sim/a': PASSES }, {}, ['search.mjs', '--minutes=0.02'])
+  t.equal(status, 0)
+  t.match(lines.at(-2), /^sim: \d+ seeds, 1 of 1 files/)
+  t.equal(run({}, {}, ['search.mjs', '--minutes=soon']).status, 2)
 })
 
 t.test('--forbid-skips fails for a missing tool and a skipped test; --without leaves a suite out', async (t) => {
   const files = {
-    'server/a': [PASSES],
-    'integration/ui/b': ["console.log('ok 1 - page # SKIP chromium is missing')"],
-    'compat/http2/c': [PASSES],
+    'server/a': PASSES,
+    'integration/ui/b': "console.log('ok 1 - page # SKIP chromium is missing')",
+    'compat/http2/c': PASSES,
   } as const
   const withoutTools = { PATH: workbench.directory() }
   const verdict = ({ status, lines }: ReturnType<typeof run>) => [status, lines.at(-1)]
   t.same(verdict(run(files, withoutTools)), [0, '1 passed, 0 failed, 2 skipped'])
-  const strict = run(files, withoutTools, '--forbid-skips')
+  const strict = run(files, withoutTools, ['test.mjs', '.test.js', '--forbid-skips'])
   t.same(verdict(strict), [1, '1 passed, 2 failed'])
   t.match(strict.stdout, 'FAILED, skipped 1: h2spec is missing (scripts/h2spec.sh gets it)\n')
   t.match(strict.stdout, 'FAILED, skipped 1: chromium is missing\n')
-  t.same(verdict(run(files, withoutTools, '--forbid-skips', '--without=ui,compat')), [0, '1 passed, 0 failed'])
+  t.same(verdict(run(files, withoutTools, ['test.mjs', '.test.js', '--forbid-skips', '--without=ui,compat'])), [
+    0,
+    '1 passed, 0 failed',
+  ])
 })

@@ -403,7 +403,7 @@ t.test('random clients: one holder at a time, in the order of their keys, and no
 
 t.test('random clients while members are cut off: still one holder at a time, and no key is left', async (t) => {
   const seen = { locked: 0, canceled: 0, failed: 0 }
-  for (const seed of seedsToRun(5, 1)) {
+  for (const seed of seedsToRun(5, [71_605_774])) {
     const random = seededRandom(seed)
     const { cluster, clock, sites, leases } = await setUp('a', 'b', 'c')
     const ids = await leases(5)

@@ -66,7 +66,7 @@ async function run(server: Server, seed: number): Promise<{ fitted: number; gone
 }
 
 t.test('as many keys fit into the quota as in etcd', { skip: missing('etcd 3.7') }, async (t) => {
-  for (const seed of seedsToRun(1, 1)) {
+  for (const seed of seedsToRun(1)) {
     const workbench = new Workbench(t)
     // etcd sees the size of its file only after a commit, and takes writes beyond the quota until then.
     const flags = [`--quota-backend-bytes=${QUOTA_BYTES}`, '--backend-batch-limit=1']

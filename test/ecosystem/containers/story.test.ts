@@ -188,7 +188,7 @@ interface Image {
 /** The engine started here cannot pull images, since it has no network access. */
 function standIn(engine: Engine): void {
   const script = join(repositoryRoot, 'test/ecosystem/containers/base-image.sh')
-  const programs = [process.env['IMAGE_NODE'] ?? process.execPath, mustFindTool('etcdctl'), mustFindTool('etcdutl')]
+  const programs = [process.execPath, mustFindTool('etcdctl'), mustFindTool('etcdutl')]
   const { status, stderr } = spawnSync(script, programs, { env: engine.env, encoding: 'utf8' })
   if (status !== 0) throw new Error(`no stand-in for the base images: ${stderr}`)
 }

@@ -115,7 +115,7 @@ for (const fault of ['crashAt', 'failAt'] satisfies (keyof SimFileSystemOptions)
   t.test(`${fault} any step: the next start has all data, and leaves no plaintext`, async (t) => {
     const problems: string[] = []
     let steps = 0
-    for (const seed of seedsToRun(0, 1)) {
+    for (const seed of seedsToRun(1)) {
       for (let step = 1, isOver = false; !isOver; step++, steps++) {
         const machine = await Machine.plain()
         const { fs } = machine

@@ -209,7 +209,7 @@ function corruptRandomly(member: string, random: SeededRandom): string[] {
 
 t.test('the snapshot and the findings account for every key', async (t) => {
   const seen = new Set<string>()
-  for (const seed of seedsToRun(8, 2)) {
+  for (const seed of seedsToRun(8)) {
     const random = seededRandom(seed)
     const plan = randomPlan(random)
     const made = await make(t, plan)

@@ -1,7 +1,7 @@
 // Runs many seeds, in parts that run in parallel.
 
 import t from 'tap'
-import { seedsToRun } from '#src/base/testing.js'
+import { hasFixedSeeds, seedsToRun } from '#src/base/testing.js'
 import { REGRESSION_SEEDS } from './regression-seeds.js'
 import { replayCommand, simulate } from './simulate.js'
 import { sweep } from './sweep.js'
@@ -9,7 +9,6 @@ import { sweep } from './sweep.js'
 const PARTS = 2
 /** Number of fixed seeds in all parts. */
 const SEEDS = 2000
-const FRESH_SEEDS = 20
 const STEPS = Number(process.env['SIM_STEPS'] ?? 5000)
 /** 5 % of the seeds run twice. */
 const REPEAT_EVERY = 20
@@ -67,17 +66,16 @@ const MUST_HAPPEN: Readonly<Record<string, number>> = {
 export const checkSeeds = (part: number): void => {
   t.setTimeout(600_000)
   const isOwn = (seed: number): boolean => seed % PARTS === part % PARTS
-  const seeds = seedsToRun(SEEDS, FRESH_SEEDS)
-  const [fresh, fixed] = [seeds.slice(0, -SEEDS).filter(isOwn), seeds.slice(-SEEDS).filter(isOwn)]
+  const seeds = seedsToRun(SEEDS).filter(isOwn)
 
-  t.test(`${fixed.length} fixed and ${fresh.length} fresh seeds keep all invariants`, async (t) => {
-    const { failures, counts, stepsPerSecond, unequal, repeated } = sweep([...fixed, ...fresh], STEPS, REPEAT_EVERY)
-    t.comment(`note: ${fixed.length + fresh.length} seeds of ${STEPS} steps, ${stepsPerSecond} steps/s`)
+  t.test(`${seeds.length} seeds keep all invariants`, async (t) => {
+    const { failures, counts, stepsPerSecond, unequal, repeated } = sweep(seeds, STEPS, REPEAT_EVERY)
+    t.comment(`note: ${seeds.length} seeds of ${STEPS} steps, ${stepsPerSecond} steps/s`)
     for (const failure of failures) t.fail(failure)
     t.same(unequal, [], `${repeated} seeds do the same twice`)
-    t.ok(repeated * REPEAT_EVERY >= fixed.length)
-    if (failures.length > 0) return
-    const scale = (fixed.length * STEPS) / (1000 * 5000)
+    if (failures.length > 0 || !hasFixedSeeds()) return
+    t.ok(repeated * REPEAT_EVERY >= seeds.length)
+    const scale = (seeds.length * STEPS) / (1000 * 5000)
     for (const [name, least] of Object.entries(MUST_HAPPEN)) {
       const count = counts.get(name) ?? 0
       t.ok(count > 0 && count >= Math.floor(least * scale), `${name} happened ${count} times`)
