@@ -1,11 +1,19 @@
 // HTTP/1.1 requests whose response is read as a whole. Redirects are not followed.
 
-import { type IncomingHttpHeaders, type IncomingMessage, request as plainRequest } from 'node:http'
+import {
+  Agent,
+  type AgentOptions,
+  type IncomingHttpHeaders,
+  type IncomingMessage,
+  request as plainRequest,
+} from 'node:http'
 import { type RequestOptions, request as secureRequest } from 'node:https'
-import { isIP } from 'node:net'
+import { type NetConnectOpts, isIP } from 'node:net'
 import { urlToHttpOptions } from 'node:url'
 import { memberAddress } from '../base/index.js'
+import type { Clock } from '../env/index.js'
 import { memberAddresses, socketLookup } from './name-lookup.js'
+import type { Sockets } from './sockets.js'
 
 export interface HttpOptions extends RequestOptions {
   readonly body?: string | Uint8Array
@@ -13,6 +21,8 @@ export interface HttpOptions extends RequestOptions {
   readonly bytesMax?: number
   /** Repeats the request if the server has just closed the connection that `agent` kept. */
   readonly retriesStale?: boolean
+  /** Clock of the timeout. Default: the system's. */
+  readonly clock?: Pick<Clock, 'after'>
 }
 
 export interface HttpResponse<Body = Buffer> {
@@ -26,6 +36,13 @@ export type TextResponse = HttpResponse<string>
 const BODY_BYTES_MAX = 8 * 1024 * 1024
 /** Errors of a kept connection that the other side has closed. */
 const STALE: ReadonlySet<unknown> = new Set(['ECONNRESET', 'EPIPE'])
+
+/** Returns an agent for plain HTTP that connects through `sockets`, by default the system's. */
+export function plainAgent(sockets: Sockets | undefined, settings?: AgentOptions): Agent {
+  const agent = new Agent(settings)
+  if (sockets === undefined) return agent
+  return Object.assign(agent, { createConnection: (target: NetConnectOpts) => sockets.connect(target) })
+}
 
 /**
  * Gets `url` on a connection of its own.
@@ -44,16 +61,16 @@ export async function requestMember(url: string, timeoutMs: number, options: Htt
 }
 
 /**
- * Gets the text at `path` from the member at `url`, on a connection of its own.
+ * Gets the text at `path` from the member at `url`, by default on a connection of its own.
  * @throws like `httpGet`
  */
 export async function getFromMember(
   url: string,
   path: string,
   timeoutMs: number,
-  options: RequestOptions = {},
+  options: HttpOptions = {},
 ): Promise<TextResponse> {
-  const response = await requestMember(url, timeoutMs, { ...options, path, agent: false })
+  const response = await requestMember(url, timeoutMs, { agent: false, ...options, path })
   return { ...response, body: response.body.toString() }
 }
 
@@ -62,7 +79,7 @@ export async function getFromMemberAfterLookup(
   url: string,
   path: string,
   timeoutMs: number,
-  options: RequestOptions,
+  options: HttpOptions,
 ): Promise<TextResponse> {
   const { socket } = memberAddress(url)
   const found = 'host' in socket && isIP(socket.host) === 0 ? await memberAddresses(socket.host) : []
@@ -71,8 +88,10 @@ export async function getFromMemberAfterLookup(
 }
 
 async function send(options: HttpOptions, timeoutMs: number, timeoutText: string): Promise<HttpResponse> {
-  const { body = '', bytesMax = BODY_BYTES_MAX, retriesStale = false } = options
-  const signal = AbortSignal.timeout(timeoutMs)
+  const { body = '', bytesMax = BODY_BYTES_MAX, retriesStale = false, clock } = options
+  const late = new AbortController()
+  const timer = clock?.after(timeoutMs, () => late.abort())
+  const signal = timer === undefined ? AbortSignal.timeout(timeoutMs) : late.signal
   const attempt = (): Promise<IncomingMessage> =>
     new Promise((resolve, reject) => {
       const request = (options.protocol === 'https:' ? secureRequest : plainRequest)({ ...options, signal }, resolve)
@@ -97,5 +116,7 @@ async function send(options: HttpOptions, timeoutMs: number, timeoutText: string
     return { status: response.statusCode ?? 0, headers: response.headers, body: Buffer.concat(parts) }
   } catch (error) {
     throw signal.aborted ? new Error(timeoutText, { cause: error }) : error
+  } finally {
+    timer?.cancel()
   }
 }

@@ -1,9 +1,10 @@
 export { type ListenSpec, listenSpecOf, listenSpecs } from './address.js'
 export { ServicePort } from './service-port.js'
+export type { Sockets } from './sockets.js'
 export { createGrpcServer } from './grpc/index.js'
 
 export type { GrpcServer, GrpcServerOptions, RequestListener } from './grpc-server.js'
-export { getFromMember, getFromMemberAfterLookup } from './http-client.js'
+export { getFromMember, getFromMemberAfterLookup, plainAgent } from './http-client.js'
 export { HttpServer } from './http1.js'
 
 export { addressOf } from './remote.js'

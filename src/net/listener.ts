@@ -2,7 +2,7 @@
 // if it is used and allowed, recognises the protocol inside, and passes the connection to the gRPC or the HTTP/1
 // server.
 
-import { type AddressInfo, type Server, type Socket, createServer } from 'node:net'
+import type { AddressInfo, Server, Socket } from 'node:net'
 import tls from 'node:tls'
 import type { TlsMaterial } from './tls/tls-files.js'
 import { errorText, invariant, joinHostPort } from '../base/index.js'
@@ -13,6 +13,7 @@ import { acceptFailure } from './tls/handshake-text.js'
 import { addressOf } from './remote.js'
 import { protocolOf } from './sniff.js'
 import { clearSocketPath } from './socket-file.js'
+import { type Sockets, systemSockets } from './sockets.js'
 import {
   INTERNAL_ERROR_ALERT,
   NOT_TLS,
@@ -32,6 +33,7 @@ export interface ProtocolServers {
 export interface ListenerOptions {
   readonly spec: ListenSpec
   readonly tls: TlsSettings | undefined
+  readonly sockets?: Sockets | undefined
   readonly clock: Clock
   readonly logger: Logger
   /** Used in the log: `rejected connection on client endpoint`. */
@@ -87,7 +89,7 @@ export class Listener {
     this.#options = options
     invariant(!options.spec.secure || options.tls !== undefined, 'a secure listener has TLS settings')
     this.#address = addressText(options.spec.address)
-    this.#server = createServer(
+    this.#server = (options.sockets ?? systemSockets).createServer(
       // Half-open connections are valid in HTTP/1; the other protocols disable them when they take over a socket.
       { allowHalfOpen: true, keepAlive: true, keepAliveInitialDelay: KEEPALIVE_MS, noDelay: true },
       (socket) => this.#onConnection(socket),

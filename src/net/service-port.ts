@@ -5,11 +5,13 @@ import type { ListenSpec } from './address.js'
 import type { GrpcServer, RequestListener } from './grpc-server.js'
 import { HttpServer } from './http1.js'
 import { Listener } from './listener.js'
+import type { Sockets } from './sockets.js'
 import type { TlsSettings } from './tls/tls-settings.js'
 
 export interface ServicePortOptions {
   readonly specs: readonly ListenSpec[]
   readonly tls: TlsSettings | undefined
+  readonly sockets?: Sockets | undefined
   readonly clock: Clock
   readonly logger: Logger
   readonly endpoint: 'client' | 'peer' | 'metrics'
@@ -39,6 +41,7 @@ export class ServicePort {
         new Listener({
           spec,
           tls: options.tls,
+          sockets: options.sockets,
           clock: options.clock,
           logger: options.logger,
           endpoint: options.endpoint,

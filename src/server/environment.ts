@@ -16,7 +16,9 @@ import type {
 } from '../env/index.js'
 import type { Directories } from '../host/index.js'
 import type { MetricsRegistry } from '../telemetry/metrics/index.js'
-import type { PeerNetworkOptions, RaftNetwork } from '../net/index.js'
+import type { PeerNetworkOptions, RaftNetwork, Sockets } from '../net/index.js'
+import type { Bcrypt } from '../core/auth/index.js'
+import type { DiskStoreOptions } from '../storage/index.js'
 import type { MemoryBudget } from './memory-budget.js'
 import type { MachineFacts } from './start-report.js'
 
@@ -63,6 +65,10 @@ export interface ServerEnvironment {
   /** Storage that replaces the files in the data directory. */
   readonly storage?: StateStorage
   readonly peers?: ProcessPeers
+  /** Replacements for the parts that have threads or a clock of their own: the network, LevelDB and bcrypt. */
+  readonly sockets?: Sockets
+  readonly openCatalogue?: DiskStoreOptions['openCatalogue']
+  readonly bcrypt?: Bcrypt
   /** Wraps the gate of the clients' calls. */
   readonly outerGate?: (gate: CallGate) => CallGate
   readonly directories: Directories

@@ -14,7 +14,7 @@ import type { ServerConfig } from './config/index.js'
 import type { LoginParts } from '../member/index.js'
 
 type LoginConfig = Pick<ServerConfig, 'authToken' | 'authTokenTtlSeconds' | 'bcryptCost' | 'tls'>
-type LoginEnvironment = Pick<ServerEnvironment, 'clock' | 'random' | 'logger' | 'fs'>
+type LoginEnvironment = Pick<ServerEnvironment, 'bcrypt' | 'clock' | 'random' | 'logger' | 'fs'>
 
 /**
  * The caller has to close the tokens. `authRevision` is called at each login, not before.
@@ -27,7 +27,7 @@ export async function openLogin(
 ): Promise<LoginParts> {
   return {
     tokens: await openTokens(config, env, authRevision),
-    hasher: new BcryptHasher(config.bcryptCost),
+    hasher: new BcryptHasher(config.bcryptCost, env.bcrypt),
     hashNow: (password) => hashNow(password, config.bcryptCost),
     certificatesNameUsers: config.tls.client.clientCertAuth,
   }

@@ -23,6 +23,7 @@ import {
   guardedQueries,
   peerFrameBytes,
   peerRequestOptions,
+  plainAgent,
 } from '../net/index.js'
 import type { Tracing } from '../telemetry/tracing/index.js'
 import type { FetchPage } from './bootstrap/existing-cluster.js'
@@ -60,6 +61,7 @@ export function networkOptions(
   tls: PeerDialTls,
 ): PeerNetworkOptions {
   return {
+    sockets: env.sockets,
     clock: env.clock,
     random: env.random,
     logger: env.logger,
@@ -83,11 +85,12 @@ export function networkOptions(
 
 /** Fetches HTTP endpoints on the peer ports of other members. */
 export const pageFetcher =
-  ({ peerLocalAddress }: ServerConfig, { peers }: ServerEnvironment, dial: PeerDialTls): FetchPage =>
+  ({ peerLocalAddress }: ServerConfig, { clock, peers, sockets }: ServerEnvironment, dial: PeerDialTls): FetchPage =>
   async (url, page, limitMs) => {
     if (peers !== undefined) throw new Error('members of one process have no peer HTTP endpoints')
     return getFromMemberAfterLookup(url, page, limitMs, {
-      ...(/^(?:https|unixs):/.test(url) ? peerRequestOptions(dial) : {}),
+      ...(/^(?:https|unixs):/.test(url) ? peerRequestOptions(dial) : { agent: plainAgent(sockets) }),
+      clock,
       localAddress: peerLocalAddress,
     })
   }

@@ -39,7 +39,7 @@ export async function openPorts(
   report: StartReport,
   resources: Resources,
 ): Promise<Ports> {
-  const { clock, logger, openFilesMax } = env
+  const { clock, logger, openFilesMax, sockets } = env
   const bind = async (
     endpoint: 'client' | 'peer' | 'metrics',
     urls: readonly ListenUrl[],
@@ -48,6 +48,7 @@ export async function openPorts(
     const port = new ServicePort({
       specs: listenSpecs(urls.map((url) => url.text)),
       tls,
+      sockets,
       clock,
       logger,
       endpoint,

@@ -78,7 +78,8 @@ export class Server {
     const rootPassword = rootPasswordFile === '' ? undefined : await readRootPassword(this.#env.fs, rootPasswordFile)
     const limits = await readLimits(given, this.#env)
     const onProgress = (): void => this.#noteProgress()
-    const dataDir = await openDataDir(given, { ...this.#env, signal }, { indexes, onProgress })
+    const { openCatalogue } = this.#env
+    const dataDir = await openDataDir(given, { ...this.#env, signal }, { indexes, onProgress, openCatalogue })
     const env = { ...this.#env, signal, fs: dataDir.fs }
     const ports = await openPorts(given, env, report, resources)
     const monitoring = this.#monitoring()

@@ -16,7 +16,7 @@ const PASSWORD_BYTES_MAX = 72
 /** Arbitrary salt and hash, to follow version and cost. */
 const NOBODY = '.'.repeat(53)
 
-type Bcrypt = Pick<typeof import('@node-rs/bcrypt'), 'hash' | 'verify'>
+export type Bcrypt = Pick<typeof import('@node-rs/bcrypt'), 'hash' | 'verify'>
 
 export class BcryptHasher implements PasswordHasher {
   readonly #cost: number
@@ -28,8 +28,9 @@ export class BcryptHasher implements PasswordHasher {
   #running = 0
   readonly #waiting = new RingQueue<() => void>()
 
-  /** `cost`: 4 to 31. */
-  constructor(cost: number) {
+  /** `cost`: 4 to 31. `bcrypt` replaces the library. */
+  constructor(cost: number, bcrypt?: Bcrypt) {
+    this.#bcrypt = bcrypt && Promise.resolve(bcrypt)
     this.#cost = cost
     this.#usualCost = cost
   }

@@ -238,8 +238,8 @@ export class DialedConnection implements StreamOwner, SenderOwner, FrameSink {
     this.#output.close()
     socket.end().unref()
     // Not on the clock: this may outlast the owner, which leaves no timers there.
-    const timer = setTimeout(() => socket.destroy(), HTTP2_LIMITS.lingerMs).unref()
-    socket.once('close', () => clearTimeout(timer))
+    const timer = this.#clock.after(HTTP2_LIMITS.lingerMs, () => socket.destroy())
+    socket.once('close', () => timer.cancel())
   }
 
   // ---- reading

@@ -69,9 +69,14 @@ export class PeerContext {
     receiveBytesMax: number = PEER_LIMITS.replyBytes,
     metadata?: readonly PreparedField[],
   ): DialedChannel {
-    const { clock, tls, localAddress } = this.options
+    const { clock, sockets, tls, localAddress } = this.options
     const turns = (this.#turns ??= new Turns(clock))
-    return new DialedChannel(url, { clock, tls, localAddress, turns, connect }, receiveBytesMax, metadata).open()
+    return new DialedChannel(
+      url,
+      { clock, sockets, tls, localAddress, turns, connect },
+      receiveBytesMax,
+      metadata,
+    ).open()
   }
 
   /** Returns the first frame of a stream on `route`. */

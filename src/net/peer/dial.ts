@@ -3,16 +3,17 @@
 // `autoSelectFamily` of Node.js would give up slow addresses, and does nothing when a local address is given.
 
 import type { LookupAddress } from 'node:dns'
-import { type NetConnectOpts, type Socket, connect, isIP } from 'node:net'
+import { type NetConnectOpts, type Socket, isIP } from 'node:net'
 import type { HostPort, MemberAddress } from '../../base/index.js'
 import type { Timer } from '../../env/index.js'
 import { DialedConnection, type DialedOwner, ProtocolError, type Turns } from '../http2/index.js'
 import { memberAddresses } from '../name-lookup.js'
+import { systemSockets } from '../sockets.js'
 import { secured } from '../tls/peer-tls.js'
 import { closedFailure, connectFailure, handshakeFailure } from './dial-failure.js'
 import type { PeerNetworkOptions } from './options.js'
 
-export interface DialOptions extends Pick<PeerNetworkOptions, 'clock' | 'tls' | 'localAddress'> {
+export interface DialOptions extends Pick<PeerNetworkOptions, 'clock' | 'sockets' | 'tls' | 'localAddress'> {
   readonly turns: Turns
   /**
    * Makes the connection instead of a dial.
@@ -109,7 +110,7 @@ export class Dial {
   async #attempt(target: NetConnectOpts): Promise<void> {
     let socket: Socket
     try {
-      socket = connect(target)
+      socket = (this.#options.sockets ?? systemSockets).connect(target)
     } catch (error) {
       // The port is out of range.
       return this.#lose(connectFailure((error as Error).message))

@@ -6,6 +6,7 @@ import type { Socket } from 'node:net'
 import type { ClusterId, MemberId } from '../../base/index.js'
 import type { Clock, LabelledMetrics, Logger, PeerNetwork, PeerReceiver, Random, Service } from '../../env/index.js'
 import type { quoratepeer, raftpb } from '../../proto/index.js'
+import type { Sockets } from '../sockets.js'
 import type { PeerDialTls } from '../tls/peer-tls.js'
 
 /** Kinds of log entries that a member applies. Releases skip entries that they do not know. */
@@ -72,6 +73,7 @@ export interface PeerNetworkOptions {
   readonly maxRequestBytes: number
   /** Lowers `PEER_LIMITS.appendQueueBytes`. */
   readonly queueBytes?: number
+  readonly sockets?: Sockets | undefined
   readonly clock: Clock
   readonly random: Random
   readonly logger: Logger

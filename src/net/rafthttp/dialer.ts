@@ -1,10 +1,10 @@
 // Requests to etcd members: HTTP/1.1, with TLS as the URL says.
 
-import { Agent, type ClientRequest, type OutgoingHttpHeaders, request as httpRequest } from 'node:http'
+import { type Agent, type ClientRequest, type OutgoingHttpHeaders, request as httpRequest } from 'node:http'
 import { Agent as SecureAgent, type RequestOptions, request as httpsRequest } from 'node:https'
 import { isIP } from 'node:net'
 import { type MemberId, hexId, memberAddress } from '../../base/index.js'
-import { type HttpResponse, requestMember } from '../http-client.js'
+import { type HttpResponse, plainAgent, requestMember } from '../http-client.js'
 import { socketLookup } from '../name-lookup.js'
 import type { PeerContext } from '../peer/context.js'
 import { connectFailure, handshakeFailure } from '../peer/dial-failure.js'
@@ -28,7 +28,10 @@ export class Dialer {
       maxSockets: 2 * ETCD_LINK_LIMITS.postsAtOnce,
     }
     // Without cached sessions each connection checks certificates again, as they are then.
-    this.#agents = { plain: new Agent(settings), secure: new SecureAgent({ ...settings, maxCachedSessions: 0 }) }
+    this.#agents = {
+      plain: plainAgent(context.options.sockets, settings),
+      secure: new SecureAgent({ ...settings, maxCachedSessions: 0 }),
+    }
   }
 
   /**
@@ -51,7 +54,8 @@ export class Dialer {
   /** Gets a short response on a kept connection. */
   async get(url: string, path: string, to: MemberId, timeoutMs: number): Promise<HttpResponse> {
     const bytesMax = ETCD_LINK_LIMITS.responseBytes
-    return requestMember(url, timeoutMs, { ...this.optionsFor(url), path, headers: this.#headers(to), bytesMax })
+    const { clock } = this.#context.options
+    return requestMember(url, timeoutMs, { ...this.optionsFor(url), path, headers: this.#headers(to), bytesMax, clock })
   }
 
   /**
