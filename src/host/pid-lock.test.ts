@@ -42,18 +42,18 @@ t.test('leaves the lock of a running process, also of a release that writes only
 
 t.test('waits for a release that has just created the file to write its pid', async (t) => {
   const path = fileWithLock(t, '')
-  writeFileSync(`${path}.lock`, '')
-  const locking = takePidLock(path)
-  // A takeover without a wait needs far fewer steps of the thread pool than these.
-  for (let i = 0; i < 10; i++) await processStart(OTHER, 'linux')
-  writeFileSync(`${path}.lock`, `${OTHER}\n`)
+  // It is the time of the file's last change.
+  t.capture(Date, 'now', () => 1000)
+  const locking = takePidLock(path, async () => writeFileSync(`${path}.lock`, `${OTHER}\n`))
   await t.rejects(locking, { name: 'FileLocked' })
 })
 
 t.test('exactly one of many takes over a stale lock', async (t) => {
+  // Pauses that are short beside the steps, as on a slow machine.
+  const pause = (): Promise<void> => new Promise((resolve) => setImmediate(resolve))
   const round = async (): Promise<void> => {
     const path = fileWithLock(t, `${OTHER} earlier\n`)
-    const results = await Promise.allSettled([1, 2, 3, 4].map(() => takePidLock(path)))
+    const results = await Promise.allSettled([1, 2, 3, 4].map(() => takePidLock(path, pause)))
     t.equal(results.filter(({ status }) => status === 'fulfilled').length, 1)
     t.same(readdirSync(dirname(path)).sort(), ['f', 'f.lock'])
   }

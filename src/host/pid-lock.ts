@@ -4,11 +4,12 @@
 // Judging and replacing that file takes several steps, so only one process does it at a time: it creates a claim,
 // `<path>.claim-PID-START-NONCE`, and goes on only if it then finds no claim of another running process. Of two
 // claimants the later one sees the earlier. The name identifies the claimant, so a claim is never incomplete, and
-// removing a stale one cannot hit its successor.
+// removing a stale one cannot hit its successor. Of claimants that meet, the one with the lowest name keeps its claim,
+// and the others claim again only when no claim is left: one of them goes on, however slow the machine is.
 //
 // Earlier releases write the PID alone, make no claims, and take a file with a START for held.
 
-import { randomBytes, randomInt } from 'node:crypto'
+import { randomBytes } from 'node:crypto'
 import { readFile, readdir, rename, rm, stat, writeFile } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -16,7 +17,7 @@ import { FileLocked } from '../env/index.js'
 import { processStart } from './process-start.js'
 
 const CLAIM_ATTEMPTS = 20
-const CLAIM_PAUSE_MAX_MS = 100
+const CLAIM_PAUSE_MS = 50
 /** Time that a process without a claim gets to fill the file that it has created. */
 const FILL_MS = 2000
 
@@ -26,21 +27,23 @@ interface Holder {
   readonly start: string
 }
 
+type Pause = (ms: number) => Promise<void>
+
 let ownStart: Promise<string> | undefined
 
 /**
  * Locks a file, and returns the function that releases it.
  * @throws FileLocked
  */
-export const takePidLock = async (path: string): Promise<() => Promise<void>> => {
+export const takePidLock = async (path: string, pause: Pause = sleep): Promise<() => Promise<void>> => {
   await stat(path)
   const self = { pid: process.pid, start: await (ownStart ??= processStart(process.pid)) }
   const lockPath = `${path}.lock`
-  const claim = await takeClaim(path, self)
+  const claim = await takeClaim(path, self, pause)
   try {
     const text = `${self.pid} ${self.start}`.trim()
     if (!(await create(lockPath, text))) {
-      await removeStale(path, lockPath, claim)
+      await removeStale(path, lockPath, claim, pause)
       if (!(await create(lockPath, text))) throw new FileLocked(path)
     }
     return () => rm(lockPath, { force: true })
@@ -53,30 +56,41 @@ export const takePidLock = async (path: string): Promise<() => Promise<void>> =>
  * Returns the path of the only claim of a running process.
  * @throws FileLocked
  */
-const takeClaim = async (path: string, { pid, start }: Holder): Promise<string> => {
+const takeClaim = async (path: string, { pid, start }: Holder, pause: Pause): Promise<string> => {
   const [directory, prefix] = [dirname(path), `${basename(path)}.claim-`]
   const own = `${prefix}${pid}-${start}-${randomBytes(4).toString('hex')}`
   const claim = join(directory, own)
-  const isAlone = async (): Promise<boolean> => {
+  /** Returns the claims of other running processes, and removes the stale ones. */
+  const rivals = async (): Promise<string[]> => {
+    const names: string[] = []
     for (const name of await readdir(directory)) {
       if (name === own || !name.startsWith(prefix)) continue
-      if (await runs(holderIn(/^(\d+)-(\w*)-/, name.slice(prefix.length)))) return false
-      await rm(join(directory, name), { force: true })
+      if (await runs(holderIn(/^(\d+)-(\w*)-/, name.slice(prefix.length)))) names.push(name)
+      else await rm(join(directory, name), { force: true })
     }
-    return true
+    return names
   }
-  for (let attempt = 0; attempt < CLAIM_ATTEMPTS; attempt++) {
-    await writeFile(claim, '', { flag: 'wx', mode: 0o600 })
-    let isTaken = false
-    try {
-      isTaken = await isAlone()
-      if (isTaken) return claim
-    } finally {
-      if (!isTaken) await rm(claim, { force: true })
+  let hasClaim = false
+  try {
+    for (let attempt = 0; attempt < CLAIM_ATTEMPTS; attempt++) {
+      let names = await rivals()
+      if (names.length === 0 && !hasClaim) {
+        await writeFile(claim, '', { flag: 'wx', mode: 0o600 })
+        hasClaim = true
+        names = await rivals()
+      }
+      if (names.length === 0) return claim
+      if (hasClaim && names.some((name) => name < own)) {
+        await rm(claim, { force: true })
+        hasClaim = false
+      }
+      await pause(CLAIM_PAUSE_MS)
     }
-    await sleep(randomInt(CLAIM_PAUSE_MAX_MS))
+    throw new FileLocked(path)
+  } catch (error) {
+    await rm(claim, { force: true })
+    throw error
   }
-  throw new FileLocked(path)
 }
 
 /** Returns false if the file exists. */
@@ -91,11 +105,11 @@ const create = async (lockPath: string, text: string): Promise<boolean> => {
 }
 
 /** @throws FileLocked unless the file is stale */
-const removeStale = async (path: string, lockPath: string, claim: string): Promise<void> => {
+const removeStale = async (path: string, lockPath: string, claim: string, pause: Pause): Promise<void> => {
   try {
     const { mtimeMs } = await stat(lockPath)
     const isFresh = Math.abs(Date.now() - mtimeMs) < FILL_MS
-    if (isFresh && (await readHolder(lockPath)) === undefined) await sleep(FILL_MS)
+    if (isFresh && (await readHolder(lockPath)) === undefined) await pause(FILL_MS)
     await mustBeStale(path, await readHolder(lockPath))
     // A process without a claim may have replaced the file meanwhile: look again at the file that is really removed.
     await rename(lockPath, claim)
