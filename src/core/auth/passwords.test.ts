@@ -1,3 +1,4 @@
+import * as bcrypt from '@node-rs/bcrypt'
 import t from 'tap'
 import { seededRandom } from '../../base/testing.js'
 import { errors } from '../../proto/index.js'
@@ -44,26 +45,17 @@ t.test('a password beyond 72 bytes gets no hash, but matches by its first 72 byt
   t.equal(await hasher.matches('x'.repeat(100), await hasher.hash('x'.repeat(72))), true)
 })
 
-t.test('an unknown user takes as much time as a wrong password, at any current cost', async (t) => {
-  const old = await new BcryptHasher(10).hash('right')
-  const hasher = new BcryptHasher(4)
-  /** Returns processor time, which includes the hashing threads and does not depend on the load of the machine. */
-  const timed = async (hash: Uint8Array | undefined): Promise<number> => {
-    const before = process.cpuUsage()
-    t.equal(await hasher.matches('wrong', hash), false)
-    const { user, system } = process.cpuUsage(before)
-    return user + system
-  }
-  await timed(old)
-  const shortest = { known: Number.POSITIVE_INFINITY, unknown: Number.POSITIVE_INFINITY, damaged: Infinity }
-  for (let i = 0; i < 4; i++) {
-    shortest.known = Math.min(shortest.known, await timed(old))
-    shortest.unknown = Math.min(shortest.unknown, await timed(undefined))
-    shortest.damaged = Math.min(shortest.damaged, await timed(bytes('no hash')))
-  }
-  // A cost of 4 would take a sixty-fourth of the time, a refused hash none.
-  t.ok(shortest.unknown > shortest.known / 4, JSON.stringify(shortest))
-  t.ok(shortest.damaged > shortest.known / 4, JSON.stringify(shortest))
+t.test('an unknown user takes as much work as a wrong password, at any current cost', async (t) => {
+  const old = await new BcryptHasher(6).hash('right')
+  const checked: string[] = []
+  const hasher = new BcryptHasher(4, async () => ({
+    hash: bcrypt.hash,
+    verify: (password, hash) => (checked.push(Buffer.from(hash).toString()), bcrypt.verify(password, hash)),
+  }))
+  for (const hash of [old, undefined, bytes('no hash')]) t.equal(await hasher.matches('wrong', hash), false)
+  t.equal(checked.length, 3)
+  // The library skips the work for a hash that it cannot parse: the last character of a salt has four unused bits.
+  for (const hash of checked) t.match(hash, /^\$2a\$06\$[./A-Za-z0-9]{21}[.Oeu][./A-Za-z0-9]{31}$/)
 })
 
 t.test('runs a few at a time, queues others, and refuses beyond the limit', async (t) => {

@@ -24,13 +24,14 @@ export class BcryptHasher implements PasswordHasher {
    * Cost of the last real hash: a check for an unknown user must take as long, also after `--bcrypt-cost` has changed.
    */
   #usualCost: number
+  readonly #load: () => Promise<Bcrypt>
   #bcrypt: Promise<Bcrypt> | undefined
   #running = 0
   readonly #waiting = new RingQueue<() => void>()
 
-  /** `cost`: 4 to 31. `bcrypt` replaces the library. */
-  constructor(cost: number, bcrypt?: Bcrypt) {
-    this.#bcrypt = bcrypt && Promise.resolve(bcrypt)
+  /** `cost`: 4 to 31. `load` is called at the first use, since most servers never need the library. */
+  constructor(cost: number, load: () => Promise<Bcrypt> = () => import('@node-rs/bcrypt')) {
+    this.#load = load
     this.#cost = cost
     this.#usualCost = cost
   }
@@ -60,8 +61,7 @@ export class BcryptHasher implements PasswordHasher {
       await new Promise<void>((resolve) => this.#waiting.push(resolve))
     } else this.#running++
     try {
-      // Imported here, since most servers never need it.
-      this.#bcrypt ??= import('@node-rs/bcrypt')
+      this.#bcrypt ??= this.#load()
       return await work(await this.#bcrypt)
     } finally {
       const next = this.#waiting.shift()
