@@ -17,6 +17,9 @@ export interface HandClockOptions {
   readonly isQuick?: boolean
 }
 
+/** A timeout that takes no part in a test: no machine is slow enough to reach it. */
+export const FAR_MS = 3_600_000
+
 /** Later than today: deadlines that libraries compare with the real time are not over. */
 const START_WALL_MS = Date.UTC(2030, 0, 1)
 /** Turns without any passing time, beyond which the work is considered endless. */

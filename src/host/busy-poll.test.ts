@@ -1,6 +1,9 @@
 import t from 'tap'
+import { until } from '../base/testing.js'
+import { FAR_MS } from '../env/testing.js'
 import { LoopBusyPoll } from './busy-poll.js'
 
+/** Waits with a timer: an immediate would look like polling. */
 const nextTurn = (): Promise<void> => new Promise((resolve) => setTimeout(resolve, 1))
 
 /** With a pending immediate the loop polls for I/O without blocking. */
@@ -17,20 +20,18 @@ const keepsPolling = async (): Promise<boolean> => {
 
 t.test('the loop polls until `end`, or until the limit', async (t) => {
   const poll = new LoopBusyPoll()
-  await nextTurn()
-  t.notOk(isPolling(), 'at first the loop sleeps')
-  poll.begin(60_000)
-  poll.begin(60_000)
+  await until(() => !isPolling())
+  poll.begin(FAR_MS)
+  poll.begin(FAR_MS)
   t.ok(await keepsPolling(), 'begun')
   poll.end()
   poll.end()
-  await nextTurn()
-  t.notOk(isPolling(), 'ended')
+  await until(() => !isPolling())
   poll.begin(1)
-  t.notOk(await keepsPolling(), 'the limit is over')
-  poll.begin(60_000)
+  await until(() => !isPolling())
+  poll.begin(FAR_MS)
   poll.end()
-  poll.begin(60_000)
+  poll.begin(FAR_MS)
   t.ok(await keepsPolling(), 'ended and begun in one turn')
   poll.end()
 })

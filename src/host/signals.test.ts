@@ -102,7 +102,7 @@ t.test('a real process ends by the signal, and its title is etcd', async (t) => 
   const child = spawn(process.execPath, ['--input-type=module', '-e', script], { stdio: ['ignore', 'pipe', 'inherit'] })
   let output = ''
   const ending = new Promise<NodeJS.Signals | null>((resolve) =>
-    child.once('exit', (_code, signal) => {
+    child.once('close', (_code, signal) => {
       resolve(signal)
     }),
   )

@@ -28,7 +28,9 @@ function largestYoungGeneration(isBounded: boolean, nodeOptions = ''): number {
     }
     turn()`
   const env = { ...process.env, NODE_OPTIONS: nodeOptions }
-  return Number(execFileSync(process.execPath, ['--input-type=module', '-e', script], { env, encoding: 'utf8' }))
+  // V8 derives the limits of both generations from this size; by default, from the memory of the machine.
+  const args = ['--max-heap-size=4096', '--input-type=module', '-e', script]
+  return Number(execFileSync(process.execPath, args, { env, encoding: 'utf8' }))
 }
 
 t.test('growth stops at the limit', async (t) => {

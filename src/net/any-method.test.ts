@@ -2,9 +2,13 @@ import { METHODS } from 'node:http'
 import { type Socket, connect, createServer } from 'node:net'
 import t, { type Test } from 'tap'
 import { seededRandom } from '../base/testing.js'
+import { FAR_MS } from '../env/testing.js'
 import type { RequestListener } from './grpc-server.js'
 import { HttpServer } from './http1.js'
 import { realClock } from './testing.js'
+
+const afterTurns = (count: number, run: () => void): void =>
+  count === 0 ? run() : void setImmediate(afterTurns, count - 1, run)
 
 /** Responds with `METHOD URL host`; below `/slow` with a delay. */
 async function serve(t: Test): Promise<number> {
@@ -15,10 +19,10 @@ async function serve(t: Test): Promise<number> {
       response.end(text)
     }
     request.resume()
-    if (request.url?.startsWith('/slow') === true) setTimeout(reply, 30)
+    if (request.url?.startsWith('/slow') === true) afterTurns(10, reply)
     else reply()
   }
-  const http = new HttpServer({ listener, clock: realClock, headerTimeoutMs: 10_000 })
+  const http = new HttpServer({ listener, clock: realClock, headerTimeoutMs: FAR_MS })
   const sockets = new Set<Socket>()
   const server = createServer((socket) => {
     sockets.add(socket)
@@ -34,25 +38,23 @@ async function serve(t: Test): Promise<number> {
   return typeof address === 'object' && address !== null ? address.port : 0
 }
 
-/** Sends the pieces one by one; returns everything received until the server closes the connection, or is silent. */
+/** Last piece of a client whose request may be incomplete: it closes after slow responses have had their turns. */
+const GIVE_UP = 'give up'
+
+/** Sends one piece in each turn; returns everything received until the connection closes. */
 const exchange = (port: number, ...pieces: string[]): Promise<string> =>
   new Promise((resolve) => {
     let text = ''
     const socket = connect(port, '127.0.0.1')
-    // The server is in this process. Counting ticks leaves out the time in which neither of the two runs.
-    let ticks = 0
-    const silence = setInterval(() => ++ticks === 100 && socket.destroy(), 10)
     socket.setNoDelay(true)
     socket.on('data', (chunk: Buffer) => (text += chunk.toString('latin1')))
     socket.on('error', () => undefined)
-    socket.on('close', () => {
-      clearInterval(silence)
-      resolve(text)
-    })
+    socket.on('close', () => resolve(text))
     const send = (): void => {
       const piece = pieces.shift()
-      if (piece === undefined || socket.destroyed) return
-      socket.write(piece, 'latin1', () => setTimeout(send, 5))
+      if (piece === undefined || !socket.writable) return
+      if (piece === GIVE_UP) afterTurns(50, () => socket.end())
+      else socket.write(piece, 'latin1', () => setImmediate(send))
     }
     send()
   })
@@ -123,7 +125,7 @@ t.test('survives random input and serves other clients', async (t) => {
       Array.from({ length: 25 }, () => {
         const text = Array.from({ length: 1 + random(4) }, any).join('')
         const cut = random(text.length)
-        return exchange(port, text.slice(0, cut), text.slice(cut), request('Z'))
+        return exchange(port, text.slice(0, cut), text.slice(cut), request('Z'), GIVE_UP)
       }),
     )
     const [reply] = responsesIn(await exchange(port, request('GET'), request('Z')))
@@ -137,11 +139,14 @@ t.test('ignores offers of other protocols than websockets', async (t) => {
     [`${method} /a HTTP/1.1`, 'Host: h', `Connection: Upgrade`, `Upgrade: ${protocol}`, ...lines, '', ''].join('\r\n')
   const h2c = offer('POST', 'h2c', 'Content-Length: 3') + 'abc'
   // Each gets a response, in order, and the connection stays open.
-  t.same(responsesIn(await exchange(port, request('GET', '/slow') + h2c + request('GET') + h2c.replace('/a', '/b'))), [
+  const last = 'GET /c HTTP/1.1\r\nHost: h\r\nConnection: close\r\n\r\n'
+  const requests = request('GET', '/slow') + h2c + request('GET') + h2c.replace('/a', '/b') + last
+  t.same(responsesIn(await exchange(port, requests)), [
     '200 GET /slow h',
     '405 POST /a h',
     '200 GET /a h',
     '405 POST /b h',
+    '200 GET /c h',
   ])
   // A handler that does not take over the socket responds as usual.
   t.same(responsesIn(await exchange(port, offer('GET', 'websocket'), request('GET', '/b'))), ['200 GET /a h'])

@@ -2,6 +2,7 @@ import { type RequestListener, createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { join } from 'node:path'
 import t from 'tap'
+import { FAR_MS } from '../env/testing.js'
 import { temporaryDirectory } from '../host/testing.js'
 import { getFromMember, httpGet } from './http-client.js'
 
@@ -12,8 +13,8 @@ t.test('gets an endpoint of a member behind a socket file', async (t) => {
   const path = join(directory, 'e.sock:1')
   await new Promise<void>((resolve) => server.listen(path, resolve))
   t.teardown(() => void server.close())
-  t.match(await getFromMember(`unix://${path}`, '/members', 10_000), { status: 200, body: 'e.sock /members' })
-  await t.rejects(getFromMember(`unix://${path}.gone`, '/members', 10_000), { code: 'ENOENT' })
+  t.match(await getFromMember(`unix://${path}`, '/members', FAR_MS), { status: 200, body: 'e.sock /members' })
+  await t.rejects(getFromMember(`unix://${path}.gone`, '/members', FAR_MS), { code: 'ENOENT' })
 })
 
 t.test('limits the time and the size of a whole response', async (t) => {
@@ -21,8 +22,8 @@ t.test('limits the time and the size of a whole response', async (t) => {
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve))
   t.teardown(() => void server.close())
   const origin = `http://127.0.0.1:${(server.address() as AddressInfo).port}`
-  t.equal((await httpGet(new URL('/a?b', origin), 10_000, { bytesMax: 4 })).body.toString(), '/a?b')
-  await t.rejects(httpGet(new URL('/a?bc', origin), 10_000, { bytesMax: 4 }), /more than 4 bytes/)
+  t.equal((await httpGet(new URL('/a?b', origin), FAR_MS, { bytesMax: 4 })).body.toString(), '/a?b')
+  await t.rejects(httpGet(new URL('/a?bc', origin), FAR_MS, { bytesMax: 4 }), /more than 4 bytes/)
   await t.rejects(httpGet(new URL('/stuck', origin), 50, {}), { message: 'no response within 50 ms' })
   await t.rejects(getFromMember(origin, '/stuck', 50), { message: 'i/o timeout' })
 })

@@ -3,7 +3,7 @@ import { type Socket, connect, createServer } from 'node:net'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
 import { HttpServer } from './http1.js'
-import { HandClock } from '../env/testing.js'
+import { FAR_MS, HandClock } from '../env/testing.js'
 import { RequestText } from './request-text.js'
 import { realClock } from './testing.js'
 
@@ -17,7 +17,7 @@ const CASES = readFileSync(join(import.meta.dirname, '../../src/net/testdata/go-
 async function serve(t: Test, clock = realClock): Promise<number> {
   const http = new HttpServer({
     clock,
-    headerTimeoutMs: 5000,
+    headerTimeoutMs: FAR_MS,
     listener: (request, response) => {
       let body = ''
       request.setEncoding('latin1')
@@ -52,7 +52,7 @@ const exchange = (port: number, pieces: readonly Buffer[]): Promise<string> =>
     const silence = setTimeout(() => {
       socket.destroy()
       reject(new Error(`no end after ${JSON.stringify(text)}`))
-    }, 20_000)
+    }, 60_000)
     socket.on('data', (chunk: Buffer) => (text += chunk.toString('latin1')))
     socket.on('error', () => undefined)
     socket.on('end', () => socket.end())
@@ -121,7 +121,7 @@ t.test('a head that never ends is given up after the header timeout, on a used c
   socket.write(second)
   await next
   const last = heard(/408 Request Timeout$/)
-  clock.tick(5000)
+  clock.tick(FAR_MS)
   await last
 })
 

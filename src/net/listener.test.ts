@@ -359,7 +359,7 @@ t.test('serves HTTP while gRPC waits for its server', async (t) => {
   const forgotten = await opened(listener!.port)
   forgotten.write('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n')
   await until(() => listener!.unclaimedCount === 2)
-  await new Promise((resolve) => setTimeout(resolve, 20))
+  t.equal(await get(livez), '200 alive', 'beside two that wait')
 
   const { service } = echoService()
   port.serve({ grpc: createGrpcServer(grpcOptions([service])), http: (_request, response) => response.end('serves') })

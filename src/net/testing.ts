@@ -16,6 +16,7 @@ import {
   streamMethod,
   unaryMethod,
 } from '../env/index.js'
+import { FAR_MS } from '../env/testing.js'
 import { type ServicePort, ServicePort as Port } from './service-port.js'
 import { createGrpcServer } from './grpc/index.js'
 import type { GrpcServer, GrpcServerOptions } from './grpc-server.js'
@@ -256,7 +257,7 @@ export async function serve(
     logger: silentLogger,
     endpoint: 'client',
     connectionsMax: overrides.connectionsMax ?? 1000,
-    headerTimeoutMs: overrides.headerTimeoutMs ?? 60_000,
+    headerTimeoutMs: overrides.headerTimeoutMs ?? FAR_MS,
   })
   await port.open()
   const grpc = createGrpcServer({ ...grpcOptions([echo.service], overrides), ...overrides })

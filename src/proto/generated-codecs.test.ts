@@ -214,7 +214,6 @@ const splice = (bytes: Uint8Array, at: number, remove: number, insert: Uint8Arra
   Buffer.concat([bytes.subarray(0, at), insert, bytes.subarray(at + remove)])
 
 t.test('decoding random bytes returns a record or throws MalformedMessage', async (t) => {
-  const started = performance.now()
   let inputs = 0
   let accepted = 0
   forEachType(({ model, codec }, random, messages) => {
@@ -238,8 +237,7 @@ t.test('decoding random bytes returns a record or throws MalformedMessage', asyn
     }
     t.same(wrong.slice(0, 1), [], model.full)
   })
-  const seconds = (performance.now() - started) / 1000
-  t.comment(`note: fuzz: ${inputs} inputs, ${accepted} accepted, ${seconds.toFixed(1)} s`)
+  t.comment(`note: fuzz: ${inputs} inputs, ${accepted} accepted`)
   t.ok(inputs >= 50_000, 'enough inputs')
   t.ok(accepted > inputs / 20 && accepted < (inputs * 19) / 20, 'inputs of both sorts')
 })

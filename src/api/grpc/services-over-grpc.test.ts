@@ -1,11 +1,13 @@
 // The services with their real codecs behind the real client port, called by a grpc-js client.
 import { until } from '../../base/testing.js'
+import { FAR_MS } from '../../env/testing.js'
+import { systemClock as clock } from '../../host/index.js'
 import { Invoker } from '../invoker/index.js'
 import { Client, Metadata, type ServiceError, credentials } from '@grpc/grpc-js'
 import t from 'tap'
 import type { LeaseId } from '../../base/index.js'
 import { parsePeerUrls } from '../../server/config/index.js'
-import { type Clock, type Codec, silentLogger } from '../../env/index.js'
+import { type Codec, silentLogger } from '../../env/index.js'
 import { errors, etcdserverpb, healthpb } from '../../proto/index.js'
 import { ServicePort, createGrpcServer, listenSpecs } from '../../net/index.js'
 import { HealthState } from './health.js'
@@ -14,22 +16,7 @@ import { createServices } from './services.js'
 import { FakeMember, bytes, make } from './testing.js'
 
 const { KVService, LeaseService, MaintenanceService, WatchService } = etcdserverpb
-
-const clock: Clock = {
-  monotonicMs: () => performance.now(),
-  wallMs: () => Date.now(),
-  after: (delayMs, callback) => {
-    const timer = setTimeout(callback, delayMs).unref()
-    return { cancel: () => clearTimeout(timer) }
-  },
-  every: (periodMs, callback) => {
-    const timer = setInterval(callback, periodMs).unref()
-    return { cancel: () => clearInterval(timer) }
-  },
-  soon: (callback) => void setImmediate(callback),
-  afterCallback: (callback) => queueMicrotask(callback),
-  yieldTurn: () => new Promise((resolve) => setImmediate(resolve)),
-}
+const { HealthService } = healthpb
 
 const MAX_REQUEST_BYTES = 1.5 * 1024 * 1024
 
@@ -216,7 +203,7 @@ t.test('a streamed range of a megabyte equals the range', async (t) => {
 })
 
 t.test('a watch stream handles requests, responses, half-close and loss of the leader', async (t) => {
-  const { member, gate, bidi, close } = await setUp()
+  const { member, gate, unary, bidi, close } = await setUp()
   t.teardown(close)
   const leader = new Metadata()
   leader.set('hasleader', 'true')
@@ -234,7 +221,8 @@ t.test('a watch stream handles requests, responses, half-close and loss of the l
   t.match(await created, { created: true, watchId: -7n, header: { revision: 1 } })
   stream.end()
   const event = next<etcdserverpb.WatchResponse>(stream)
-  await new Promise((resolve) => setTimeout(resolve, 5))
+  // The server reads this call after the half-close.
+  await unary(HealthService, HealthService.methods.check, new healthpb.HealthCheckRequest())
   watch.sink.send(make(etcdserverpb.WatchResponse, { watchId: -7n, events: [bytes('\x08\x01')] }))
   t.match(await event, { watchId: -7n, events: [{ length: 2 }] }, 'events go on after the half-close')
   t.equal(gate.watchedCount, 1)
@@ -264,7 +252,6 @@ t.test('returns status and health', async (t) => {
   t.teardown(close)
   const status = await unary(MaintenanceService, MaintenanceService.methods.status, new etcdserverpb.StatusRequest())
   t.match(status, { version: '3.7.1', leader: 0xabcn, dbSizeQuota: 2147483648 })
-  const { HealthService } = healthpb
   t.match(await unary(HealthService, HealthService.methods.check, new healthpb.HealthCheckRequest()), { status: 1 })
   t.equal(
     await unary(HealthService, HealthService.methods.check, make(healthpb.HealthCheckRequest, { service: 'x' })),
@@ -279,7 +266,7 @@ t.test('stopping ends watch streams with "server stopped", on which clients reco
   const status = statusOf(stream)
   stream.write(make(etcdserverpb.WatchRequest, { progressRequest: {} }))
   await until(() => member.watches[0]?.requests.length === 1)
-  await port.close(5000)
+  await port.close(FAR_MS)
   t.equal(await status, '14 etcdserver: server stopped')
   t.equal(member.watches[0]!.closes, 1)
 })

@@ -241,17 +241,35 @@ t.test('a union of ranges agrees with a list of ranges', async (t) => {
   t.pass('500 rounds')
 })
 
-t.test('checking the largest transactions takes less than a second of processor time', async (t) => {
+t.test('the work of checking a wide or deep transaction grows only with its size', async (t) => {
   const chain = (depth: number, ops: etcdserverpb.RequestOp[]): etcdserverpb.RequestOp[] =>
     depth === 0 ? ops : chain(depth - 1, [nested(ops), del(`d${depth}`)])
   const wide = Array.from({ length: 60 }, (_, i) =>
     nested(Array.from({ length: 60 }, (_, j) => (j % 2 === 0 ? put(`p${i}/${j}`) : del(`q${i}/${j}`, `q${i}/${j}z`)))),
   )
-  const before = process.cpuUsage()
-  t.equal(checkTxn(txn(wide), 128), undefined)
-  t.equal(checkTxn(txn(chain(40, many(40))), 128), undefined)
-  const { user, system } = process.cpuUsage(before)
-  t.ok(user + system < 1_000_000, `${user + system} µs`)
+  for (const [ops, opCount] of [
+    [wide, 3660],
+    [chain(40, many(40)), 120],
+  ] as const) {
+    // Each look at an operation counts, and each insertion of a range of deleted keys.
+    let work = 0
+    const counted = <T extends object>(target: T): T =>
+      new Proxy(target, {
+        get: (_target, name) => {
+          const value: unknown = Reflect.get(target, name)
+          if (name === 'requestPut') work++
+          return typeof value === 'object' && value !== null && !ArrayBuffer.isView(value) ? counted(value) : value
+        },
+      })
+    const { add } = Object.getOwnPropertyDescriptors(KeyRanges.prototype)
+    KeyRanges.prototype.add = function (lo, hi) {
+      work++
+      add.value!.call(this, lo, hi)
+    }
+    t.teardown(() => Object.defineProperty(KeyRanges.prototype, 'add', add))
+    t.equal(checkTxn(counted(txn(ops)), 128), undefined)
+    t.ok(work > opCount && work < 10 * opCount, `${work} steps for ${opCount} operations`)
+  }
 })
 
 t.test('read-only transactions skip the log, serializable ones the read barrier too', async (t) => {

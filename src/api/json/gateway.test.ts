@@ -1,6 +1,7 @@
 import t from 'tap'
 import { runSeed, seededRandom } from '../../base/testing.js'
 import { Code } from '../../env/index.js'
+import { FAR_MS, HandClock } from '../../env/testing.js'
 import { systemClock } from '../../host/index.js'
 import { etcdserverpb } from '../../proto/index.js'
 import { HttpServer } from '../../net/index.js'
@@ -8,7 +9,7 @@ import { REQUEST_BYTES_MAX, type HarnessDeps, GatewayHarness, requestHead } from
 
 const shell: HarnessDeps = {
   clock: systemClock,
-  serve: (listener) => new HttpServer({ listener, clock: systemClock, headerTimeoutMs: 10_000 }),
+  serve: (listener) => new HttpServer({ listener, clock: systemClock, headerTimeoutMs: FAR_MS }),
 }
 
 const SEED = runSeed()
@@ -83,7 +84,8 @@ t.test('a client that disconnects cancels its call', async (t) => {
 })
 
 t.test('refuses requests that are too large or invalid JSON', async (t) => {
-  const harness = await GatewayHarness.open(t, shell)
+  const clock = new HandClock({ turns: 'process' })
+  const harness = await GatewayHarness.open(t, { ...shell, clock })
   const refusal = async (body: string, ...headers: string[]): Promise<string> => {
     const client = harness.connect()
     client.post(PUT, body, ...headers)
@@ -102,8 +104,10 @@ t.test('refuses requests that are too large or invalid JSON', async (t) => {
   }
   t.match(await refusal('{}', 'Grpc-Timeout: soon'), /^400 \{"code":3,"message":"invalid grpc-timeout: soon"\}$/)
   t.same(harness.puts, [])
-  // Long enough for the call to reach its service on a busy machine.
-  t.equal(await refusal('{}', 'Grpc-Timeout: 1000m'), '504 {"code":4,"message":"context deadline exceeded"}')
+  const late = refusal('{}', 'Grpc-Timeout: 1000m')
+  await harness.until(() => harness.puts.length > 0)
+  clock.tick(1000)
+  t.equal(await late, '504 {"code":4,"message":"context deadline exceeded"}')
   t.same(harness.puts[0]!.canceled, ['deadline'])
 })
 
@@ -150,7 +154,9 @@ t.test('a client that does not read blocks the service, and loses nothing', asyn
   t.ok(sent < 2000, `${sent} messages of 50 KB`)
   t.ok(call.bufferedBytes < 2 * 1024 * 1024)
   client.write(chunk(create('l').repeat(3)))
-  await new Promise((resolve) => setTimeout(resolve, 50))
+  // A request that leaves later, on another connection, arrives.
+  harness.connect().post(PUT, '{}')
+  await harness.until(() => harness.puts.length > 0)
   t.same(events, ['k'], 'its requests are not read either')
   client.socket.resume()
   await harness.until(() => events.length === 5)

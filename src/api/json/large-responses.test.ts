@@ -5,6 +5,7 @@ import { type IncomingMessage, request } from 'node:http'
 import t from 'tap'
 import { WebSocket } from 'ws'
 import { type SeededRandom, seededRandom, seedsToRun, until } from '../../base/testing.js'
+import { FAR_MS } from '../../env/testing.js'
 import { ProbeSource } from '../invoker/testing.js'
 import { Code } from '../../env/index.js'
 import { systemClock } from '../../host/index.js'
@@ -16,7 +17,7 @@ import { type HarnessDeps, GatewayHarness } from './testing.js'
 const { RangeResponse, ResponseOp, TxnResponse, TxnResponseCodec, WatchResponse, WatchResponseCodec } = etcdserverpb
 const shell: HarnessDeps = {
   clock: systemClock,
-  serve: (listener) => new HttpServer({ listener, clock: systemClock, headerTimeoutMs: 10_000 }),
+  serve: (listener) => new HttpServer({ listener, clock: systemClock, headerTimeoutMs: FAR_MS }),
 }
 const COMPACTED = { code: Code.outOfRange, message: 'compacted' }
 const make = <T extends object>(Message: new () => T, fields: Partial<T>): T => Object.assign(new Message(), fields)

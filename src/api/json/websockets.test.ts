@@ -1,6 +1,7 @@
 import t from 'tap'
 import { WebSocket } from 'ws'
 import { Code } from '../../env/index.js'
+import { FAR_MS } from '../../env/testing.js'
 import { systemClock } from '../../host/index.js'
 import { etcdserverpb } from '../../proto/index.js'
 import { HttpServer } from '../../net/index.js'
@@ -8,7 +9,7 @@ import { type HarnessDeps, GatewayHarness } from './testing.js'
 
 const shell: HarnessDeps = {
   clock: systemClock,
-  serve: (listener) => new HttpServer({ listener, clock: systemClock, headerTimeoutMs: 10_000 }),
+  serve: (listener) => new HttpServer({ listener, clock: systemClock, headerTimeoutMs: FAR_MS }),
 }
 
 interface Talk {

@@ -1,5 +1,6 @@
 import t from 'tap'
 import { NO_LEASE } from '../../base/index.js'
+import { until } from '../../base/testing.js'
 import { hashBackend } from './backend-hash.js'
 import { isDeadRowKey } from './chunk.js'
 import { OPEN_END } from './key-index.js'
@@ -62,8 +63,7 @@ t.test('a compaction starts before the previous one is written; each resolves wh
   void store.compact(3).swept.then(() => over.push(3))
   void store.compact(4).swept.then(() => over.push(4))
   // Let both passes run without any commit.
-  for (let turns = 0; turns < 20; turns++) await new Promise((resolve) => setImmediate(resolve))
-  t.equal(store.counts.compactedRevisions, 2, 'both have passed')
+  await until(() => store.counts.compactedRevisions === 2)
   t.same(over, [], 'neither is written')
   await commit(store, backend)
   await new Promise((resolve) => setImmediate(resolve))
@@ -214,9 +214,8 @@ t.test('the pass waits for reads below its revision, and while too many bytes ar
   t.ok(store.pendingBytes < 12 * 1024 * 1024, `${store.pendingBytes} bytes wait when nobody commits`)
   clock.turns = 'process'
   clock.lookMs = 0
-  const turning = setInterval(() => void clock.turn(), 1)
+  await clock.turn()
   await sweep(store, backend, swept)
-  clearInterval(turning)
   t.equal((await revisions(backend)).length, Number(names(store)))
   await store.close()
 })

@@ -4,9 +4,10 @@ import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import t from 'tap'
 import { seededRandom, until } from '../../base/testing.js'
+import { HandClock } from '../../env/testing.js'
 import { HTTP2_LIMITS } from '../http2/limits.js'
 import { RawClient, frame, hex, literal, setting, uint32 } from '../http2/testing.js'
-import { framed, path, realClock, say, serve } from '../testing.js'
+import { framed, path, say, serve } from '../testing.js'
 
 const CONNECTIONS = Number(process.env.FUZZ_CONNECTIONS ?? 1000)
 const BYTES = Number(process.env.FUZZ_BYTES ?? 500_000)
@@ -112,7 +113,8 @@ function mutate(frames: Buffer[], random: Random): Buffer {
 
 t.test('survives any input, keeps serving other clients, and leaks nothing', async (t) => {
   const random = seededRandom().below
-  const served = await serve()
+  const clock = new HandClock({ turns: 'process' })
+  const served = await serve({ clock })
   t.teardown(() => served.close())
   t.equal(await say(served.client, 'Say', 'before'), 'before')
   const handles = process.getActiveResourcesInfo().length
@@ -122,7 +124,7 @@ t.test('survives any input, keeps serving other clients, and leaks nothing', asy
   let bytesSent = 0
   let done = 0
   for (; done < CONNECTIONS || bytesSent < BYTES; done += TOGETHER) {
-    if (done === SETTLED) heapBytes = await settledHeap()
+    if (done === SETTLED) heapBytes = await settledHeap(clock)
     for (const event of echo.events.all) counts.set(event, (counts.get(event) ?? 0) + 1)
     // Clear the test's own records, which would hide what the server retains.
     echo.events.all.length = echo.hanging.length = echo.streams.length = 0
@@ -136,7 +138,8 @@ t.test('survives any input, keeps serving other clients, and leaks nothing', asy
       return client
     })
     if (done % 200 === 0) t.equal(await say(served.client, 'Say', `round ${done}`), `round ${done}`)
-    for (let turn = random(6); turn >= 0; turn--) await realClock.yieldTurn()
+    for (let turn = random(6); turn >= 0; turn--) await clock.yieldTurn()
+    clock.tick(20)
     for (const client of clients) {
       if (random(2) === 0) client.socket.end()
       // Node.js cannot reset a socket that is ending.
@@ -149,7 +152,7 @@ t.test('survives any input, keeps serving other clients, and leaks nothing', asy
   await until(() => served.grpc.connectionCount === 1)
   t.equal(served.grpc.openCallCount, 0)
   await until(() => process.getActiveResourcesInfo().length <= handles + 2)
-  const growth = (await settledHeap()) - heapBytes
+  const growth = (await settledHeap(clock)) - heapBytes
   t.comment(
     `note: ${done} connections, ${bytesSent} bytes, heap ${Math.round(growth / 1024)} KiB larger than after ${SETTLED}`,
   )
@@ -169,10 +172,10 @@ setFlagsFromString('--expose-gc')
 const collectGarbage = runInNewContext('gc') as () => void
 
 /** Returns the heap size after all lingering connections have closed and garbage was collected. */
-async function settledHeap(): Promise<number> {
-  await new Promise((resolve) => setTimeout(resolve, HTTP2_LIMITS.lingerMs + 100))
+async function settledHeap(clock: HandClock): Promise<number> {
+  clock.tick(HTTP2_LIMITS.lingerMs)
   for (let turn = 0; turn < 5; turn++) {
-    await realClock.yieldTurn()
+    await clock.yieldTurn()
     collectGarbage()
   }
   const { heapUsed, external } = process.memoryUsage()

@@ -4,7 +4,7 @@ import t from 'tap'
 import { until } from '../../base/testing.js'
 import { Code } from '../../env/index.js'
 import { chat, count, echoService, ended, framed, grpcOptions, path, realClock, say, serve } from '../testing.js'
-import { HandClock } from '../../env/testing.js'
+import { FAR_MS, HandClock } from '../../env/testing.js'
 import { GRPC_LIMITS } from './limits.js'
 import { createGrpcServer } from './server.js'
 
@@ -169,20 +169,28 @@ t.test('returns the first value of repeated metadata, as UTF-8 with U+FFFD for i
 })
 
 t.test('a deadline ends a call and tells the service why', async (t) => {
-  const served = await serve()
+  const clock = new HandClock({ turns: 'process' })
+  const served = await serve({ clock })
   t.teardown(() => served.close())
   const session = http2.connect(`http://127.0.0.1:${served.tcpPort}`)
   t.teardown(() => session.destroy())
-  const reply = await raw(session, { ':path': path('Hang'), 'grpc-timeout': '20m' }, framed(Buffer.from('x')))
+  const hanging = raw(session, { ':path': path('Hang'), 'grpc-timeout': '20m' }, framed(Buffer.from('x')))
+  await served.echo.events.until('hang')
+  t.equal(served.echo.hanging[0]!.deadlineMs, 20)
+  clock.tick(19)
+  t.equal(served.echo.hanging[0]!.canceled, false)
+  clock.tick(1 + GRPC_LIMITS.deadlineTickMs)
+  const reply = await hanging
   t.match(reply.headers, { 'grpc-status': '4' })
   t.equal(decodeURIComponent(String(reply.headers['grpc-message'])), 'context deadline exceeded')
   await served.echo.events.until('hang deadline')
   t.equal(served.echo.hanging[0]!.canceled, true)
   served.echo.hanging[0]!.respond('too late')
-  const stream = await raw(session, { ':path': path('Chat'), 'grpc-timeout': '20m' }, framed(Buffer.from('stay')), true)
-  t.match(stream.trailers, { 'grpc-status': '4' })
+  const stream = raw(session, { ':path': path('Chat'), 'grpc-timeout': '20m' }, framed(Buffer.from('stay')), true)
+  await served.echo.events.until('chat stay')
+  clock.tick(20 + GRPC_LIMITS.deadlineTickMs)
+  t.match((await stream).trailers, { 'grpc-status': '4' })
   await served.echo.events.until('chat deadline')
-  t.ok(served.echo.hanging[0]!.deadlineMs! <= realClock.monotonicMs())
 })
 
 t.test('handles a cancelled call and a broken connection', async (t) => {
@@ -329,13 +337,15 @@ t.test('ten thousand cancelled calls leak nothing', async (t) => {
 })
 
 t.test('ten thousand calls with an expired deadline leak nothing', async (t) => {
-  const served = await serve()
+  const clock = new HandClock({ turns: 'process' })
+  const served = await serve({ clock })
   t.teardown(() => served.close())
   const total = 10_000
   const rounds = 10
+  const timeoutMs = 100_000
   for (let round = 0; round < rounds; round++) {
     const ended = Array.from({ length: total / rounds }, (_, i) => {
-      const options = { deadline: Date.now() + 500 }
+      const options = { deadline: Date.now() + timeoutMs }
       if (i % 2 === 0) {
         const stream = served.client.makeBidiStreamRequest(path('Chat'), sameBytes, sameBytes, options)
         stream.write(Buffer.from('stay'))
@@ -349,16 +359,15 @@ t.test('ten thousand calls with an expired deadline leak nothing', async (t) => 
         )
       })
     })
+    await until(() => served.echo.hanging.length + served.echo.streams.length === (round + 1) * ended.length)
+    clock.tick(timeoutMs + 1000)
     const codes = new Set(await Promise.all(ended))
     t.same([...codes], [Code.deadlineExceeded])
     await until(() => served.grpc.openCallCount === 0)
   }
-  // The client may give up first and reset its stream; either way every handler is told, once.
   const { events } = served.echo
-  for (const kind of ['hang', 'chat']) {
-    const opened = events.count(kind === 'hang' ? 'hang' : 'chat open')
-    t.equal(events.count(`${kind} deadline`) + events.count(`${kind} canceled`), opened, kind)
-  }
+  t.equal(events.count('chat deadline'), total / 2, 'every handler was told once')
+  t.equal(events.count('hang deadline'), total / 2)
   t.equal(await say(served.client, 'Say', 'still here'), 'still here')
   t.equal(served.grpc.connectionCount, 1)
 })
@@ -384,7 +393,7 @@ t.test('closing ends endless streams at once and waits for the rest', async (t) 
   const unary = say(served.client, 'Hang', 'x')
   await served.echo.events.until('hang')
   let closed = false
-  const closing = served.port.close(5000).then(() => (closed = true))
+  const closing = served.port.close(FAR_MS).then(() => (closed = true))
   t.equal(await endlessEnd, '14 etcdserver: server stopped')
   t.equal(served.echo.events.count('chat shutdown'), 1)
   await realClock.yieldTurn()
@@ -409,7 +418,7 @@ t.test('closing disconnects calls that do not end in time', async (t) => {
 })
 
 t.test('disconnects a client that pings too often', async (t) => {
-  const served = await serve()
+  const served = await serve({ clock: new HandClock({ turns: 'process' }) })
   t.teardown(() => served.close())
   const session = http2.connect(`http://127.0.0.1:${served.tcpPort}`)
   session.on('error', () => undefined)
@@ -459,15 +468,19 @@ t.test('handles calls that are reset, or lose their connection, as they arrive',
   resetting.resume()
   resetting.write(Buffer.concat([preface, ...calls]))
   await until(() => served.grpc.connectionCount === 1)
+  const broken: Promise<unknown>[] = []
   for (let round = 0; round < 20; round++) {
     const breaking = connect(served.tcpPort, '127.0.0.1')
     breaking.on('error', () => undefined)
     breaking.write(Buffer.concat([preface, frame(1, 4, 1, block)]), () => breaking.resetAndDestroy())
+    broken.push(new Promise((resolve) => breaking.on('close', resolve)))
   }
-  for (let i = 0; i < 10; i++) await realClock.yieldTurn()
-  await until(() => served.grpc.openCallCount === 0 && served.grpc.connectionCount <= 1)
-  resetting.destroy()
+  await Promise.all(broken)
+  // This connection is accepted after the broken ones.
   t.equal(await say(served.client, 'Say', 'alive'), 'alive')
+  const { grpc, port } = served
+  await until(() => port.listeners[0]!.unclaimedCount === 0 && grpc.openCallCount === 0 && grpc.connectionCount === 2)
+  resetting.destroy()
   const { events } = served.echo
   t.equal(events.count('chat open'), events.count('chat canceled') + events.count('chat transport'))
 })

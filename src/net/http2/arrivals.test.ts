@@ -62,8 +62,11 @@ t.test('delivers unshifted bytes first; a pause stops reading, and the end is re
   client.write('second ')
   await until(() => bytesOf(chunks) === 13)
   accepted.pause()
-  client.end('third')
-  await new Promise((resolve) => setTimeout(resolve, 30))
+  await new Promise<void>((resolve) => client.end('third', resolve))
+  // Bytes that leave later, on another connection, arrive.
+  const other = await pair(t)
+  other.client.write('later')
+  await once(other.accepted, 'data')
   t.equal(Buffer.concat(chunks).toString(), 'first second ')
   accepted.resume()
   await ended

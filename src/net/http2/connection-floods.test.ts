@@ -1,14 +1,17 @@
 import t, { type Test } from 'tap'
 import { until } from '../../base/testing.js'
-import { realClock } from '../testing.js'
+import { HandClock } from '../../env/testing.js'
 import { HTTP2_LIMITS } from './limits.js'
 import { Http2Error } from './protocol.js'
 import { type BareServer, GET, POST, RawClient, frame, hex, literal, serveBare, setting, uint32 } from './testing.js'
 
 const CALM = `GOAWAY ${Http2Error.enhanceYourCalm}`
 
+/** Time stands still, so that no allowance refills during a flood. */
+const stillClock = (): HandClock => new HandClock({ turns: 'process' })
+
 async function attack(t: Test, body: (server: BareServer, attacker: RawClient) => Promise<void>): Promise<void> {
-  const server = await serveBare(realClock)
+  const server = await serveBare(stillClock())
   t.teardown(() => server.close())
   const bystander = new RawClient(server.port)
   bystander.start(frame(1, 5, 1, GET))
@@ -51,8 +54,7 @@ t.test('floods of useless frames end with ENHANCE_YOUR_CALM', async (t) => {
 })
 
 t.test('a stream that waits for days with only pings stays open', async (t) => {
-  let offsetMs = 0
-  const clock = { ...realClock, monotonicMs: () => performance.now() + offsetMs }
+  const clock = stillClock()
   const server = await serveBare(clock)
   t.teardown(() => server.close())
   const client = new RawClient(server.port)
@@ -61,7 +63,7 @@ t.test('a stream that waits for days with only pings stays open', async (t) => {
   for (let sent = 0; sent < 3 * HTTP2_LIMITS.idleFrames; sent += 1000) {
     client.send(pings)
     await client.settled()
-    offsetMs += 1000 * 10_000 // one in ten seconds
+    clock.skip(1000 * 10_000) // one in ten seconds
   }
   client.send(frame(0, 1, 1, hex('01')))
   await client.until(({ texts }) => texts.includes('DATA 1 0 end'))
@@ -130,8 +132,7 @@ t.test('refuses a small block that decodes to a large list (HPACK bomb)', async 
 })
 
 t.test('a client that does not read holds little memory, and is disconnected', async (t) => {
-  let offsetMs = 0
-  const clock = { ...realClock, monotonicMs: () => performance.now() + offsetMs }
+  const clock = stillClock()
   const server = await serveBare(clock)
   t.teardown(() => server.close())
   const client = new RawClient(server.port)
@@ -142,11 +143,11 @@ t.test('a client that does not read holds little memory, and is disconnected', a
   for (let id = 1; id < 200; id += 2) client.send(frame(1, 5, id, ask))
   const [connection] = server.connections
   await until(() => server.streams.length === 100)
-  for (let i = 0; i < 50; i++) await clock.yieldTurn()
+  await until(() => server.sockets[0]!.writableLength > 0)
   t.ok(connection!.sender.queuedBytes > 10_000_000, 'responses wait at their streams')
   connection!.check(clock.monotonicMs())
   t.equal(server.connections.size, 1)
-  offsetMs = HTTP2_LIMITS.stalledWriteMs + 1000
+  clock.skip(HTTP2_LIMITS.stalledWriteMs + 1000)
   connection!.check(clock.monotonicMs())
   await until(() => server.connections.size === 0)
   t.equal(connection!.sender.queuedBytes, 0)
@@ -154,7 +155,7 @@ t.test('a client that does not read holds little memory, and is disconnected', a
 })
 
 t.test('stops reading from a client that pings without reading', async (t) => {
-  const server = await serveBare(realClock)
+  const server = await serveBare(stillClock())
   t.teardown(() => server.close())
   const client = new RawClient(server.port)
   client.start(frame(1, 4, 1, POST))
@@ -175,20 +176,18 @@ t.test('stops reading from a client that pings without reading', async (t) => {
     })
   }
   send()
-  let before = -1
-  while (taken !== before) {
-    before = taken
-    await new Promise((resolve) => setTimeout(resolve, 150))
-  }
+  const socket = server.sockets[0]!
+  await until(() => socket.isPaused())
+  const readBytes = socket.bytesRead
   t.ok(taken < 5000, `the server stopped reading after ${taken} bursts`)
   client.socket.resume()
-  await until(() => rounds > 5000 || taken > before + 100)
+  await until(() => socket.bytesRead > readBytes + 100 * burst.length)
   t.equal(client.isClosed, false, 'and goes on when it can')
   client.close()
 })
 
 t.test('refuses new streams while too many responses wait unread, and accepts them again later', async (t) => {
-  const server = await serveBare(realClock, 1000)
+  const server = await serveBare(stillClock(), 1000)
   t.teardown(() => server.close())
   const client = new RawClient(server.port)
   client.start(frame(4, 0, 0, setting(4, 0)))
@@ -207,7 +206,7 @@ t.test('refuses new streams while too many responses wait unread, and accepts th
 })
 
 t.test('one huge waiting response does not block other streams', async (t) => {
-  const server = await serveBare(realClock, 1000)
+  const server = await serveBare(stillClock(), 1000)
   t.teardown(() => server.close())
   const client = new RawClient(server.port)
   client.start(

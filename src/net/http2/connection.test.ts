@@ -1,6 +1,6 @@
 import t, { type Test } from 'tap'
 import { until } from '../../base/testing.js'
-import { realClock } from '../testing.js'
+import { HandClock } from '../../env/testing.js'
 import { Http2Error } from './protocol.js'
 import { HTTP2_LIMITS } from './limits.js'
 import {
@@ -44,12 +44,15 @@ const request = (...fields: Buffer[]): Buffer => frame(HEADERS, WHOLE | END, 1, 
 /** Frames of a complete response to `/`. */
 const reply = (id: number): string[] => [`HEADERS ${id}`, `DATA ${id} 44`, `DATA ${id} 0 end`]
 
+/** Time stands still: no timeout ends by itself. */
+const clock = new HandClock({ turns: 'process' })
+
 async function withServer(
   t: Test,
   body: (server: BareServer, connect: () => RawClient) => Promise<void>,
   streamsMax?: number,
 ): Promise<void> {
-  const server = await serveBare(realClock, streamsMax)
+  const server = await serveBare(clock, streamsMax)
   const clients: RawClient[] = []
   t.teardown(() => server.close())
   await body(server, () => {
@@ -274,7 +277,7 @@ t.test('bytes mean the same in chunks of any size', async (t) => {
     ])
     for (const byte of bytes) {
       client.send(Buffer.of(byte))
-      await realClock.yieldTurn()
+      await clock.yieldTurn()
     }
     await client.until(({ texts }) => texts.includes('DATA 3 0 end'))
     t.same(client.texts, [...reply(1), ...reply(3)])
@@ -306,7 +309,7 @@ t.test("respects the client's windows and frame size", async (t) => {
     client.send(frame(SETTINGS_TYPE, 0, 0, setting(4, 2 ** 31 - 1)))
     await client.until(({ frames }) => bodyBytes(frames, 1) === 65_535 - HTTP2_LIMITS.reservedWindowBytes)
     // A client that returns no credit gets the reserved part too.
-    for (const connection of [...server.connections, ...server.connections]) connection.check(realClock.monotonicMs())
+    for (const connection of [...server.connections, ...server.connections]) connection.check(clock.monotonicMs())
     await client.until(({ frames }) => bodyBytes(frames, 1) === 65_535)
     await client.settled()
     t.equal(bodyBytes(client.frames, 1), 65_535, 'the window of the connection')
@@ -476,15 +479,14 @@ t.test('ends connections without SETTINGS, or with an unfinished header block, a
     cut.start(frame(HEADERS, 0, 1, GET))
     fine.start(post(1))
     await fine.settled()
-    await until(() => server.connections.size === 3)
-    await new Promise((resolve) => setTimeout(resolve, 20))
+    await until(() => server.sockets.filter(({ bytesRead }) => bytesRead > 0).length === 3)
     const check = (afterMs: number): void => {
-      for (const connection of server.connections) connection.check(realClock.monotonicMs() + afterMs)
+      for (const connection of server.connections) connection.check(clock.monotonicMs() + afterMs)
     }
-    check(HTTP2_LIMITS.settingsTimeoutMs - 1000)
+    check(HTTP2_LIMITS.settingsTimeoutMs - 1)
     await fine.settled()
     t.equal(server.connections.size, 3)
-    check(HTTP2_LIMITS.settingsTimeoutMs)
+    check(HTTP2_LIMITS.settingsTimeoutMs + 1)
     await Promise.all([silent.untilClosed(), cut.untilClosed()])
     await fine.settled()
     t.equal(fine.isClosed, false)

@@ -64,6 +64,9 @@ function frameText({ type, flags, id, payload }: Frame): string {
   return `${name}${(flags & 1) !== 0 ? ' ack' : ''}`
 }
 
+/** Ends a wait that hangs. */
+const HANG_MS = 60_000
+
 export class RawClient {
   readonly socket: Socket
   readonly frames: Frame[] = []
@@ -106,29 +109,23 @@ export class RawClient {
       .map(({ name, value }) => `${name}: ${value}`)
   }
 
-  /** Waits until `condition` holds; fails after five seconds. */
+  /** Waits until `condition` holds; fails when the connection closes before. */
   async until(condition: (client: RawClient) => boolean): Promise<void> {
-    const deadlineMs = performance.now() + 5000
-    while (!condition(this)) {
-      if (performance.now() > deadlineMs)
-        throw new Error(`never: ${condition.toString()}; got ${this.texts.join(', ')}`)
-      if (this.isClosed) throw new Error(`closed before: ${condition.toString()}; got ${this.texts.join(', ')}`)
-      await new Promise<void>((resolve) => {
-        this.#waiting.push(resolve)
-        setTimeout(resolve, 100).unref()
-      })
+    let isLate = false
+    const limit = setTimeout(() => {
+      isLate = true
+      this.#wake()
+    }, HANG_MS)
+    while (!condition(this) && !this.isClosed && !isLate) {
+      await new Promise<void>((resolve) => this.#waiting.push(resolve))
     }
+    clearTimeout(limit)
+    if (condition(this)) return
+    throw new Error(`${isLate ? 'never' : 'closed before'}: ${condition.toString()}; got ${this.texts.join(', ')}`)
   }
 
-  async untilClosed(): Promise<void> {
-    const deadlineMs = performance.now() + 5000
-    while (!this.isClosed) {
-      if (performance.now() > deadlineMs) throw new Error(`never closed; got ${this.texts.join(', ')}`)
-      await new Promise<void>((resolve) => {
-        this.#waiting.push(resolve)
-        setTimeout(resolve, 100).unref()
-      })
-    }
+  untilClosed(): Promise<void> {
+    return this.until(({ isClosed }) => isClosed)
   }
 
   /** Waits until the server has processed everything sent: a ping is acknowledged, or the connection is closed. */
@@ -176,6 +173,8 @@ const TRAILERS = [new PreparedField('x-end', 'yes')]
 export interface BareServer {
   readonly port: number
   readonly connections: ReadonlySet<Http2Connection>
+  /** The server's ends of all connections, in order of arrival. */
+  readonly sockets: readonly Socket[]
   /** Events of the streams, as text. */
   readonly events: string[]
   /** Streams in order of arrival. */
@@ -191,6 +190,7 @@ const HUGE_BYTES = HTTP2_LIMITS.queuedBytes + 1_000_000
  */
 export async function serveBare(clock: Clock, concurrentStreamsMax = 100): Promise<BareServer> {
   const connections = new Set<Http2Connection>()
+  const sockets: Socket[] = []
   const events: string[] = []
   const streams: Http2Stream[] = []
   const turns = new Turns(clock)
@@ -221,6 +221,7 @@ export async function serveBare(clock: Clock, concurrentStreamsMax = 100): Promi
   const server: Server = createServer({ noDelay: true }, (socket) => {
     const connection = new Http2Connection({ socket, clock, turns, owner, concurrentStreamsMax })
     connections.add(connection)
+    sockets.push(socket)
     connection.open()
   })
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve))
@@ -228,6 +229,7 @@ export async function serveBare(clock: Clock, concurrentStreamsMax = 100): Promi
   return {
     port: typeof address === 'object' && address !== null ? address.port : 0,
     connections,
+    sockets,
     events,
     streams,
     close: () => {

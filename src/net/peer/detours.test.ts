@@ -4,7 +4,7 @@ import t, { type Test } from 'tap'
 import { index } from '../../base/index.js'
 import { seededRandom, until } from '../../base/testing.js'
 import { type UnaryCall, unaryMethod } from '../../env/index.js'
-import { HandClock } from '../../env/testing.js'
+import { FAR_MS, HandClock } from '../../env/testing.js'
 import { quoratepeer, raftpb } from '../../proto/index.js'
 import { PeerContext } from './context.js'
 import { DialedCall } from './dialed-call.js'
@@ -98,7 +98,7 @@ t.test('callbacks carry messages, queries and snapshots of the member that canno
   await until(() => a.receiver.messages.length === appends.length)
   t.ok(a.receiver.messages.every((got, i) => Buffer.from(got.entries[0]!.data).equals(appends[i]!.entries[0]!.data)))
 
-  const ask = () => b.network.query(a.id, QueryService.methods.version, new quoratepeer.VersionRequest(), 10_000)
+  const ask = () => b.network.query(a.id, QueryService.methods.version, new quoratepeer.VersionRequest(), FAR_MS)
   t.equal((await ask()).server, 'of a')
   // More snapshots than there may be tunnels: each gives its own back.
   for (let i = 0; i <= PEER_LIMITS.tunnels; i++) {

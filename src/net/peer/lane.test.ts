@@ -9,7 +9,7 @@ import { quoratepeer, raftpb } from '../../proto/index.js'
 import { listenSpecs } from '../address.js'
 import { ServicePort } from '../service-port.js'
 import { createGrpcServer } from '../grpc/index.js'
-import { grpcOptions, realClock } from '../testing.js'
+import { exchange, grpcOptions, realClock } from '../testing.js'
 import { ReceivedBatch, type ReceivedFrame, receivedFrameCodec } from './frames.js'
 import { PEER_LIMITS } from './limits.js'
 import { CLUSTER, TestLog, type TestMember, entries, message, startMember } from './testing.js'
@@ -121,16 +121,22 @@ async function setup(t: { teardown(run: () => unknown): void }) {
     await until(() => found().length >= nth)
     return found()[nth - 1]!
   }
-  return { a, b, clock, streams, stream }
+  /** Resolves once a new connection has come and gone without any message on the lanes. */
+  const quiet = async (): Promise<void> => {
+    const count = (): number => streams.reduce((sum, { messages }) => sum + messages.length, 0)
+    for (let before = -1; before !== count();) {
+      before = count()
+      await exchange(port.listeners[0]!.port, 'no protocol')
+    }
+  }
+  return { a, b, clock, streams, stream, quiet }
 }
 const mustBeIdle = (clock: HandClock): void => {
   if (clock.timers > 0) throw new Error(`${clock.timers} timers are left`)
 }
 
+const openLanes = ({ log }: TestMember): number => log.count('established TCP streaming connection with remote peer')
 const isActive = (a: TestMember, b: TestMember['id']) => () => a.network.activeSinceMs(b) !== undefined
-const turns = async (n: number): Promise<void> => {
-  for (let i = 0; i < n; i++) await new Promise((resolve) => setImmediate(resolve))
-}
 
 t.test('the handshake identifies the dialer', async (t) => {
   const { a, b, stream, streams } = await setup(t)
@@ -173,14 +179,14 @@ t.test('refuses the response of another member or cluster', async (t) => {
 })
 
 t.test('pings a silent lane, and breaks it without a pong', async (t) => {
-  const { a, b, clock, stream } = await setup(t)
+  const { a, b, clock, stream, quiet } = await setup(t)
   const control = await stream('Control')
   control.ack()
   const append = await stream('Append')
   append.ack()
   await until(isActive(a, b))
   const since = a.network.activeSinceMs(b)
-  await turns(20)
+  await until(() => openLanes(a) === 2)
   clock.tick(PEER_LIMITS.pingMs)
   await until(() => control.pings.length === 1 && append.pings.length === 1)
   clock.tick(40)
@@ -194,7 +200,7 @@ t.test('pings a silent lane, and breaks it without a pong', async (t) => {
     await until(() => control.pings.length === i + 2)
     control.credit(1)
     append.credit(1)
-    await turns(20)
+    await quiet()
   }
   t.equal(a.network.activeSinceMs(b), since, 'active without a break')
   for (let ms = 0; ms < PEER_LIMITS.silenceMs + 400; ms += 200) clock.tick(200)
@@ -282,7 +288,7 @@ t.test("respects the other member's retry time, within limits", async (t) => {
 })
 
 t.test('appends wait for credit', async (t) => {
-  const { a, b, stream } = await setup(t)
+  const { a, b, stream, quiet } = await setup(t)
   ;(await stream('Control')).ack()
   const append = await stream('Append')
   append.ack({ creditBytes: 500_000 })
@@ -290,20 +296,20 @@ t.test('appends wait for credit', async (t) => {
     a.network.send([message(MessageType.MsgApp, a, b)])
     return append.messages.length > 0
   })
-  await turns(50)
+  await quiet()
   append.messages.length = append.batchBytes.length = 0
   const all = Array.from({ length: 40 }, (_, i) =>
     message(MessageType.MsgApp, a, b, { index: index(i), entries: entries(i, 1, 100_000) }),
   )
   a.network.send(all)
   await until(() => append.messages.length >= 4)
-  await turns(50)
+  await quiet()
   const first = append.messages.length
   t.ok(first < 10, `${first} messages for 500,000 bytes`)
   t.ok(Math.max(...append.batchBytes) <= PEER_LIMITS.batchBytes + 1000)
   append.credit(1_000_000)
   await until(() => append.messages.length >= first + 8)
-  await turns(50)
+  await quiet()
   t.ok(append.messages.length < first + 16)
   append.credit(10_000_000)
   await until(() => append.messages.length === 40)
@@ -314,7 +320,7 @@ t.test('appends wait for credit', async (t) => {
 })
 
 t.test('heartbeats and votes do not wait for credit', async (t) => {
-  const { a, b, stream } = await setup(t)
+  const { a, b, stream, quiet } = await setup(t)
   const control = await stream('Control')
   control.ack({ creditBytes: 1 })
   await until(isActive(a, b))
@@ -326,7 +332,7 @@ t.test('heartbeats and votes do not wait for credit', async (t) => {
     message(MessageType.MsgVote, a, b, { index: index(4) }),
   ])
   await until(() => control.messages.length === 3)
-  await turns(50)
+  await quiet()
   t.same(
     control.messages.map((m) => m.index),
     [0, 3, 4],

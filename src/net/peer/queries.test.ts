@@ -7,7 +7,7 @@ import { quoratepeer } from '../../proto/index.js'
 import { PEER_LIMITS } from './limits.js'
 import { guardedQueries } from './queries.js'
 import { CLUSTER, type TestMember, connected, join, startMember } from './testing.js'
-import { HandClock } from '../../env/testing.js'
+import { FAR_MS, HandClock } from '../../env/testing.js'
 
 const { QueryService } = quoratepeer
 const { version, leaseRenew } = QueryService.methods
@@ -49,8 +49,8 @@ const asked = async (t: { teardown(run: () => unknown): void }, clock?: HandCloc
 }
 
 const ask = (from: TestMember, to: TestMember) =>
-  from.network.query(to.id, version, new quoratepeer.VersionRequest(), 5000)
-const renew = (from: TestMember, to: TestMember, timeoutMs = 5000) =>
+  from.network.query(to.id, version, new quoratepeer.VersionRequest(), FAR_MS)
+const renew = (from: TestMember, to: TestMember, timeoutMs = FAR_MS) =>
   from.network.query(to.id, leaseRenew, new quoratepeer.LeaseRenewRequest(), timeoutMs)
 
 t.test('responds to a query', async (t) => {

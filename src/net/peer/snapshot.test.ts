@@ -58,14 +58,18 @@ t.test('delivers an empty snapshot', async (t) => {
 })
 
 t.test('a slow receiver slows the sender down', async (t) => {
-  const { a, receipt, snapshot } = await setup(t)
+  const { a, b, receipt, snapshot } = await setup(t)
   let release = (): void => undefined
   receipt.gate = new Promise((resolve) => (release = resolve))
   const source = new Source(Array.from({ length: 64 }, () => MIB))
   const sending = a.network.sendSnapshot(snapshot, source, never())
   await until(() => receipt.writes === 1 && source.givenBytes >= PEER_LIMITS.snapshotWindowBytes)
-  // Long enough to send everything without flow control; the other lanes keep working meanwhile.
-  for (let i = 0; i < 50; i++) await new Promise((resolve) => setImmediate(resolve))
+  await until(() => a.metrics.of('etcd_network_peer_sent_bytes_total', '2') >= PEER_LIMITS.snapshotWindowBytes)
+  // The other lanes keep working meanwhile. Without flow control the transfer would go on in each of these rounds.
+  for (let i = 1; i <= 20; i++) {
+    a.network.send([message(MessageType.MsgHeartbeat, a, b)])
+    await until(() => b.receiver.messages.length === i)
+  }
   t.ok(source.givenBytes <= PEER_LIMITS.snapshotWindowBytes + 2 * MIB, `${source.givenBytes} bytes were asked for`)
   t.equal(receipt.writes, 1)
   release()

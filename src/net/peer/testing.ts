@@ -11,6 +11,7 @@ import {
   type Service,
   type SnapshotReceipt,
 } from '../../env/index.js'
+import { FAR_MS } from '../../env/testing.js'
 import { raftpb } from '../../proto/index.js'
 import { listenSpecs } from '../address.js'
 import { ServicePort } from '../service-port.js'
@@ -104,6 +105,7 @@ export interface TestMember {
 
 export const CLUSTER = clusterId(0xc1n)
 const PORT_GRACE_MS = 200
+const FAR_TIMEOUTS = { dialTimeoutMs: FAR_MS, readTimeoutMs: FAR_MS, writeTimeoutMs: FAR_MS }
 
 /** Starts a member that listens, with an open network and an empty member list. */
 export async function startMember(
@@ -139,7 +141,8 @@ export async function startMember(
     serverVersion: '3.7.0',
     minClusterVersion: '3.0.0',
     peerUrls: [url],
-    dialTimeoutMs: 2000,
+    // Timeouts end only on a clock that the test moves.
+    ...(clock === realClock ? FAR_TIMEOUTS : { dialTimeoutMs: 2000 }),
     maxRequestBytes,
     clock,
     random: seededRandom(id),

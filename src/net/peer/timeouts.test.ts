@@ -66,9 +66,8 @@ t.test('a blocked link is broken after the write timeout', async (t) => {
   for (let i = 1; i <= 12; i++) {
     a.network.send([message(raftpb.MessageType.MsgApp, a, b, { entries: entries(i, 1, 1_000_000) })])
   }
-  // Wait until the system's buffers and the receiver's window are full, before time passes.
-  await until(() => a.metrics.of('etcd_network_peer_sent_bytes_total', '2') > 0)
-  await new Promise((resolve) => setTimeout(resolve, 100))
+  // The receiver's window has no room for the whole second message.
+  await until(() => a.metrics.of('etcd_network_peer_sent_bytes_total', '2') > 2_000_000)
   advance(7_800)
   t.same(lossesOf(a), [])
   advance(600)

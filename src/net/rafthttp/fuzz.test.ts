@@ -63,18 +63,16 @@ t.test('survives mutated requests and streams', async (t) => {
   }
 
   const statuses = new Map<number, number>()
-  const hasSeenAll = (): boolean => STATUSES.every((status) => statuses.has(status))
+  const hasSeenAll = (): boolean => begun > 0 && STATUSES.every((status) => statuses.has(status))
   let rounds = 0
   for (; rounds < ROUNDS || (!hasSeenAll() && rounds < 20 * ROUNDS); rounds++) {
     const path = pick(PATHS)
     const headers = random.below(3) === 0 ? { [pick(NAMES)]: pick(VALUES) } : {}
     const asked = etcd.ask(member, pick(['GET', 'POST', 'POST']), path, headers, bodyFor(path))
-    const hangUp = setTimeout(() => etcd.hangUp(), 50)
     const status = await asked.then(
       (reply) => reply.status,
       () => 0,
     )
-    clearTimeout(hangUp)
     statuses.set(status, (statuses.get(status) ?? 0) + 1)
     etcd.babble(pick(['message', 'msgapp']), mutated(bodyFor('/raft/snapshot')))
     friend.network.send([message(MessageType.MsgHeartbeat, friend, member, { commit: index(rounds) })])
@@ -90,6 +88,5 @@ t.test('survives mutated requests and streams', async (t) => {
   t.notOk(statuses.has(410), `${hexId(etcd.id)} was not removed`)
   t.ok(hasSeenAll(), JSON.stringify([...statuses]))
   await until(() => begun === ended)
-  t.ok(begun > 0)
   await until(() => etcd.isHeard('message') && etcd.isHeard('msgapp'))
 })

@@ -4,8 +4,10 @@ import t, { type Test } from 'tap'
 import { until } from '../../base/testing.js'
 import { hexId, index, memberId, term } from '../../base/index.js'
 import { PeerUnavailable } from '../../env/index.js'
+import { FAR_MS, HandClock } from '../../env/testing.js'
 import { quoratepeer, raftpb } from '../../proto/index.js'
 import { type TestMember, connected, entries, join, message, startMember } from '../peer/testing.js'
+import { ETCD_LINK_LIMITS } from './limits.js'
 import { FakeEtcd, startSwitched } from './testing.js'
 
 const { MessageType } = raftpb
@@ -73,44 +75,56 @@ t.test(
 )
 
 t.test('a member that changes its protocol in place is followed, in both directions', async (t) => {
-  const [member, other] = [await startSwitched(1), await FakeEtcd.start(2)]
+  const clock = new HandClock({ turns: 'process' })
+  const options = { clock, dialTimeoutMs: FAR_MS, readTimeoutMs: FAR_MS }
+  const [member, other] = [await startSwitched(1, options), await FakeEtcd.start(2)]
+  const passing = (condition: () => boolean): Promise<void> => until(() => (clock.tick(20), condition()))
   t.teardown(() => member.close())
   const { port, id, url } = other
   const { network, receiver } = member
   network.setPeers([{ id, urls: [url] }], [])
-  await until(() => other.isHeard('message'))
+  await passing(() => other.isHeard('message'))
   await other.close()
-  await until(() => network.activeSinceMs(id) === undefined)
+  await passing(() => network.activeSinceMs(id) === undefined)
 
   const quorate = await startSwitched(2, { port })
   quorate.network.setPeers([{ id: member.id, urls: [member.url] }], [])
-  await connected(member, quorate)
+  await passing(() => network.activeSinceMs(id) !== undefined && quorate.network.activeSinceMs(member.id) !== undefined)
   t.notOk(network.isEtcd(id))
   t.notOk(quorate.network.isEtcd(member.id))
   quorate.network.send([message(MessageType.MsgVote, quorate, member)])
   network.send([message(MessageType.MsgVoteResp, member, quorate)])
-  await until(() => receiver.messages.length === 1 && quorate.receiver.messages.length === 1)
+  await passing(() => receiver.messages.length === 1 && quorate.receiver.messages.length === 1)
   await quorate.close()
 
   const again = await FakeEtcd.start(2, port)
   t.teardown(() => again.close())
-  await until(() => again.isHeard('message') && again.isHeard('msgapp'))
+  await passing(() => again.isHeard('message') && again.isHeard('msgapp'))
   t.ok(network.isEtcd(id))
   const since = network.activeSinceMs(id)
-  await new Promise((resolve) => setTimeout(resolve, 500))
+  clock.tick(2 * ETCD_LINK_LIMITS.trialMs)
+  again.say('message', message(MessageType.MsgVote, id, member))
+  await until(() => receiver.messages.length === 2)
   t.equal(network.activeSinceMs(id), since, 'and stays')
 })
 
 t.test('quorate members keep their own protocol, also with releases that do not know etcd’s', async (t) => {
-  const members = [await startSwitched(1), await startSwitched(2), await startMember(3)]
+  const clock = new HandClock({ turns: 'process' })
+  const members = [
+    await startSwitched(1, { clock }),
+    await startSwitched(2, { clock }),
+    await startMember(3, { clock }),
+  ]
   t.teardown(() => Promise.all(members.map((member) => member.close())))
   join(...members)
-  await connected(...members)
-  // Longer than the interval at which unknown members are tried.
-  await new Promise((resolve) => setTimeout(resolve, 700))
+  const established = 'established TCP streaming connection with remote peer'
+  await until(() => members.every(({ log }) => log.count(established) === 4))
+  clock.tick(2 * ETCD_LINK_LIMITS.trialMs)
+  // These dials get their responses after any trial of etcd's protocol.
+  for (const { network } of members) for (const { url } of members) await network.survey!.occupantOf(url)
   for (const { network, log } of members) {
     t.notOk(members.some(({ id }) => network.isEtcd(id)))
-    t.equal(log.count('established TCP streaming connection with remote peer'), 4)
+    t.equal(log.count(established), 4)
   }
 })
 

@@ -4,6 +4,7 @@ import t, { type Test } from 'tap'
 import { clusterId, leaseId, memberId } from '../../base/index.js'
 import { seededRandom } from '../../base/testing.js'
 import { PeerUnavailable, type QueryMethod } from '../../env/index.js'
+import { FAR_MS } from '../../env/testing.js'
 import { errors, quoratepeer } from '../../proto/index.js'
 import { queryEtcd } from './queries.js'
 
@@ -47,8 +48,7 @@ const ask = <Req extends object, Res>(
   method: QueryMethod<Req, Res>,
   request: new () => Req,
   fields: Partial<Req> = {},
-  timeoutMs = 10_000,
-): Promise<Res> => queryEtcd(asker, urls, method, Object.assign(new request(), fields), timeoutMs)
+): Promise<Res> => queryEtcd(asker, urls, method, Object.assign(new request(), fields), FAR_MS)
 
 const LEASE = { id: leaseId(0x1f90a2a755415004n) }
 const hex = (text: string): Canned => ({ body: Buffer.from(text, 'hex') })
@@ -140,17 +140,19 @@ t.test('refusals keep their meaning', async (t) => {
 
 t.test('tries each address, and leaves time for the later ones', async (t) => {
   const { url } = await serve(t, () => ({ body: '{"etcdserver":"3.7.1","etcdcluster":"3.7.0"}' }))
-  const silent = createServer(() => undefined)
+  // The time for an address ends when the silent server has the request.
+  let timeout = new AbortController()
+  const sharesMs: number[] = []
+  t.capture(AbortSignal, 'timeout', (ms: number) => (sharesMs.push(ms), (timeout = new AbortController()).signal))
+  const silent = createServer(() => timeout.abort())
   await new Promise<void>((resolve) => silent.listen(0, '127.0.0.1', resolve))
   t.teardown(() => silent.close())
   t.teardown(() => silent.closeAllConnections())
   const silentUrl = `http://127.0.0.1:${(silent.address() as AddressInfo).port}`
-  const version = await ask(['no address', silentUrl, url], methods.version, quoratepeer.VersionRequest, {}, 1500)
+  const version = await ask(['no address', silentUrl, url], methods.version, quoratepeer.VersionRequest)
   t.equal(version.server, '3.7.1')
-  await t.rejects(
-    ask([silentUrl], methods.version, quoratepeer.VersionRequest, {}, 50),
-    new PeerUnavailable('i/o timeout'),
-  )
+  t.ok(sharesMs.at(-2)! > FAR_MS / 3 && sharesMs.at(-2)! <= FAR_MS / 2, 'half of the time for the last but one')
+  await t.rejects(ask([silentUrl], methods.version, quoratepeer.VersionRequest), new PeerUnavailable('i/o timeout'))
   await t.rejects(ask([], methods.version, quoratepeer.VersionRequest), new PeerUnavailable('no address'))
   await t.rejects(ask([url], methods.rebuild, quoratepeer.RebuildRequest), PeerUnavailable, 'etcd has no such query')
 })
@@ -172,7 +174,7 @@ t.test('repeats a request that met a closed connection', async (t) => {
   t.teardown(() => agent.destroy())
   const kept = { clusterId: CLUSTER, optionsFor: () => ({ agent }) }
   for (let i = 0; i < 4; i++) {
-    const { server } = await queryEtcd(kept, [url], methods.version, new quoratepeer.VersionRequest(), 10_000)
+    const { server } = await queryEtcd(kept, [url], methods.version, new quoratepeer.VersionRequest(), FAR_MS)
     t.equal(server, '3.7.1')
   }
   t.equal(closed, 3)

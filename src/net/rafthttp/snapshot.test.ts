@@ -56,7 +56,7 @@ t.test('ends a transfer when it is aborted, or the network is closed', async (t)
   const endless = async function* (): AsyncGenerator<Uint8Array> {
     for (;;) {
       yield databaseHead()
-      await new Promise((resolve) => setTimeout(resolve, 5))
+      await new Promise(setImmediate)
     }
   }
   const abort = new AbortController()

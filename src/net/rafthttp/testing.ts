@@ -126,7 +126,7 @@ export class FakeEtcd {
     for (const request of this.#requests) request.destroy()
   }
 
-  /** Sends one request with the headers of a member; an empty text leaves a header out. */
+  /** Sends one request with the headers of a member; an empty text leaves a header out. Hangs up on a stream. */
   async ask(
     to: TestMember,
     method: string,
@@ -134,7 +134,10 @@ export class FakeEtcd {
     headers: Record<string, string> = {},
     body?: Uint8Array,
   ): Promise<EtcdReply> {
-    return replyOf(await this.#ask(to, method, path, headers, body))
+    const response = await this.#ask(to, method, path, headers, body)
+    if (response.statusCode !== 200 || !path.startsWith('/raft/stream/')) return replyOf(response)
+    response.destroy()
+    return { status: 200, headers: response.headers, text: '' }
   }
 
   #ask(

@@ -1,5 +1,5 @@
 // Streams with an etcd member that stalls, or that a clock of the test ends.
-import { type AddressInfo, type Socket, createServer } from 'node:net'
+import { type AddressInfo, type Socket, connect, createServer } from 'node:net'
 import t, { type Test } from 'tap'
 import { until } from '../../base/testing.js'
 import { HandClock } from '../../env/testing.js'
@@ -46,7 +46,7 @@ t.test('link heartbeats keep streams open on both kinds, and a blocked one ends 
   for (let i = 1; i <= 12; i++) {
     member.network.send([message(raftpb.MessageType.MsgApp, member, etcd.id, { entries: entries(i, 1, 1_000_000) })])
   }
-  await new Promise((resolve) => setTimeout(resolve, 100))
+  await until(() => member.metrics.of('etcd_network_peer_sent_bytes_total', '2') > 12_000_000)
   advance(7_600)
   t.equal(lost(), 0)
   advance(800)
@@ -56,7 +56,7 @@ t.test('link heartbeats keep streams open on both kinds, and a blocked one ends 
 
 t.test('a member that takes connections may respond until the read timeout, in both protocols', async (t) => {
   const sockets: Socket[] = []
-  const server = createServer((socket) => sockets.push(socket.on('error', () => undefined)))
+  const server = createServer((socket) => sockets.push(socket.on('error', () => undefined).resume()))
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve))
   const clock = new HandClock({ turns: 'process' })
   const member = await startMember(1, { clock, create: createPeerNetwork })
@@ -67,16 +67,15 @@ t.test('a member that takes connections may respond until the read timeout, in b
   })
   const { port } = server.address() as AddressInfo
   member.network.setPeers([{ id: memberId(2n), urls: [`http://127.0.0.1:${port}`] }], [])
-  const advance = async (ms: number): Promise<void> => {
-    for (let passed = 0; passed < ms; passed += 200) {
-      clock.tick(200)
-      await new Promise((resolve) => setTimeout(resolve, 5))
-    }
-  }
-  await advance(400)
-  await until(() => sockets.length === 2)
-  await advance(4000)
-  t.equal(sockets.length, 2, 'the lanes and a stream wait')
-  await advance(2000)
-  await until(() => sockets.length === 4)
+  const requestCount = (): number => sockets.filter(({ bytesRead }) => bytesRead > 0).length
+  clock.tick(400)
+  await until(() => requestCount() === 2)
+  clock.tick(4000)
+  // This connection is accepted after any that the member has dialled.
+  await clock.yieldTurn()
+  const last = connect(port, '127.0.0.1').on('error', () => undefined)
+  await until(() => sockets.some(({ remotePort }) => remotePort === last.localPort))
+  t.equal(sockets.length, 3, 'the lanes and a stream wait')
+  clock.tick(2000)
+  await until(() => requestCount() === 4)
 })

@@ -15,7 +15,7 @@ const skip = missingOpenssl === false ? {} : { skip: missingOpenssl }
 const setup = async (
   t: Test,
   overrides: Partial<PeerDialTls> = {},
-): Promise<{ lab: CertificateLab; member: TestMember; etcd: FakeEtcd }> => {
+): Promise<{ lab: CertificateLab; member: TestMember; etcd: FakeEtcd; dialCount: () => number }> => {
   const lab = new CertificateLab()
   t.teardown(() => lab.close())
   lab.createCa('ca')
@@ -36,10 +36,11 @@ const setup = async (
   }
   const [ca, cert, key] = ['ca.crt', 'server.crt', 'server.key'].map((name) => lab.read(name))
   const etcd = await FakeEtcd.start(2, 0, { ca, cert, key, requestCert: true })
-  const member = await startSwitched(1, { requestOptions: () => peerRequestOptions(tls) })
+  let dials = 0
+  const member = await startSwitched(1, { requestOptions: () => (dials++, peerRequestOptions(tls)) })
   t.teardown(() => Promise.all([member.close(), etcd.close()]))
   member.network.setPeers([{ id: etcd.id, urls: [etcd.url] }], [])
-  return { lab, member, etcd }
+  return { lab, member, etcd, dialCount: () => dials }
 }
 
 t.test('replaced certificates are used for new connections', skip, async (t) => {
@@ -54,8 +55,9 @@ t.test('replaced certificates are used for new connections', skip, async (t) => 
 })
 
 t.test('a member without an allowed name is not trusted', skip, async (t) => {
-  const { member, etcd } = await setup(t, { allowedCommonNames: ['peer'] })
-  await new Promise((resolve) => setTimeout(resolve, 1000))
+  const { member, etcd, dialCount } = await setup(t, { allowedCommonNames: ['peer'] })
+  // A dial begins only when the one before has an outcome.
+  await until(() => dialCount() >= 2)
   t.notOk(member.network.isEtcd(etcd.id))
   t.same(etcd.paths, [], 'nothing was said to it')
 })

@@ -197,10 +197,11 @@ t.test('replaced files are used for the next connection of the same channel', sk
   rmSync(lab.path('own.key'))
   t.match(await say(client), /^14 /)
   for (const end of ['crt', 'key']) copyFileSync(lab.path(`two.${end}`), lab.path(`own.${end}`))
+  // The channel dials again after its backoff. The limit only ends a hang.
   for (let attempt = 0; ; attempt++) {
     const response = await say(client)
     if (response === 'hello') break
-    if (attempt === 500) throw new Error(response)
+    if (attempt === 6000) throw new Error(response)
     await new Promise((resolve) => setTimeout(resolve, 10))
   }
   t.throws(() => peerRequestOptions(dialing({ material: pair('none') })), /open .*none\.crt: no such file or directory/)

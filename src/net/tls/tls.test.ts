@@ -9,6 +9,7 @@ import t from 'tap'
 import { until } from '../../base/testing.js'
 import type { LogFields, Logger } from '../../env/index.js'
 import { silentLogger } from '../../env/index.js'
+import { FAR_MS } from '../../env/testing.js'
 import { listenSpecs } from '../address.js'
 import { ServicePort } from '../service-port.js'
 import { createGrpcServer } from '../grpc/index.js'
@@ -138,7 +139,7 @@ t.test('closing lets calls over TLS finish, and aborts handshakes', skip, async 
   shaking.on('error', () => undefined)
   shaking.resume()
   await until(() => served.port.listeners[0]!.unclaimedCount === 1)
-  const closing = served.port.close(5000)
+  const closing = served.port.close(FAR_MS)
   await broken
   served.echo.hanging[0]!.respond('done')
   t.equal(await unary, 'done')

@@ -82,7 +82,8 @@ const world = (size: string | undefined, ...registered: [id: string, value: stri
   return { service, clock, lines, join, messages: () => lines.map(({ message }) => message) }
 }
 
-const settled = (): Promise<void> => new Promise((resolve) => setTimeout(resolve, 5))
+/** The registry does no I/O, so one turn runs all that can run. */
+const settled = (): Promise<void> => new Promise((resolve) => setImmediate(resolve))
 
 t.test('members wait for each other and agree on the order of registration', async (t) => {
   const { join, service, lines } = world('3')

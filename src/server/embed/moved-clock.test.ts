@@ -1,9 +1,10 @@
 import t from 'tap'
+import { HandClock } from '../../env/testing.js'
 import { systemClock } from '../../host/index.js'
 import { MovedClock } from './moved-clock.js'
 
 t.test('timers that become due fire in order and once, and the others move closer', async (t) => {
-  const clock = new MovedClock(systemClock)
+  const clock = new MovedClock(new HandClock({ turns: 'process' }))
   const fired: string[] = []
   const beforeMs = clock.monotonicMs()
   clock.after(3_600_000, () => fired.push('hour'))

@@ -273,7 +273,7 @@ t.test('process metrics have plausible values', async (t) => {
   t.ok(valueOf('process_virtual_memory_max_bytes') >= valueOf('process_virtual_memory_bytes'))
   for (const way of ['receive', 'transmit']) t.ok(valueOf(`process_network_${way}_bytes_total`) >= 0, way)
   t.ok(valueOf('process_cpu_seconds_total') > 0)
-  t.ok(Math.abs(valueOf('process_start_time_seconds') - Date.now() / 1000) < 600)
+  t.ok(Math.abs(valueOf('process_start_time_seconds') - performance.timeOrigin / 1000) < 600)
   t.equal(valueOf('process_open_fds'), 5)
   t.equal(valueOf('os_fd_limit'), 20)
   t.ok(valueOf('nodejs_eventloop_lag_p99_seconds') >= 0)

@@ -36,7 +36,11 @@ interface Output {
 
 const run = async (args: readonly string[], options: HealthCommandOptions = {}): Promise<Output> => {
   const texts = { stdout: '', stderr: '' }
-  const code = await health(args, { env: {}, ...options, print: (text, stream) => (texts[stream] += text) })
+  const code = await health(['--command-timeout=1h', ...args], {
+    env: {},
+    ...options,
+    print: (text, stream) => (texts[stream] += text),
+  })
   return { code, ...texts }
 }
 

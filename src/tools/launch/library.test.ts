@@ -3,14 +3,14 @@ import { createRequire } from 'node:module'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import t from 'tap'
+import { until } from '../../base/testing.js'
 import { temporaryDirectory } from '../../host/testing.js'
+import { loadScript } from './cached-script.js'
 import { loadLibrary } from './library.js'
 
 const SOURCE = `const { join } = require('node:path')
 exports.startIt = async (a, b) => [a + b, join(__dirname, 'x')]
 exports.other = () => new Error('here')`
-
-const pause = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms))
 
 t.test(
   'keeps compiled code after a start, uses it in the next process, and replaces it when it is damaged',
@@ -31,7 +31,7 @@ t.test(
       t.match(other().stack, /library\.cjs:3:/, 'lines are those of the file')
     }
     const filesAfter = async (count: number): Promise<string[]> => {
-      while (readdirSync(cache).filter((name) => !/\.\d+$/.test(name)).length < count) await pause(5)
+      await until(() => readdirSync(cache).filter((name) => !/\.\d+$/.test(name)).length >= count)
       return readdirSync(cache)
     }
 
@@ -42,13 +42,12 @@ t.test(
     const path = join(cache, name!)
     const kept = readFileSync(path)
     await start()
-    await pause(100)
-    t.same(readFileSync(path), kept, 'nothing is written again')
+    t.equal(loadScript(join(directory, 'library.cjs'), 'used', env).keep, undefined, 'nothing is written again')
 
     const damaged = Buffer.from(kept)
     damaged.fill(0, damaged.length >> 1)
     writeFileSync(path, damaged)
     await start()
-    while (readFileSync(path).equals(damaged)) await pause(5)
+    await until(() => !readFileSync(path).equals(damaged))
   },
 )

@@ -1,8 +1,10 @@
 import { type AddressInfo, type Server, type Socket, connect, createServer } from 'node:net'
 import { text } from 'node:stream/consumers'
 import t, { type Test } from 'tap'
+import { seededRandom } from '../../../base/testing.js'
 import type { Clock, Logger } from '../../../env/index.js'
-import { systemClock, systemRandom } from '../../../host/index.js'
+import { FAR_MS } from '../../../env/testing.js'
+import { systemClock } from '../../../host/index.js'
 import { EndpointPool, PooledEndpoint } from './endpoint-pool.js'
 import { TcpProxy } from './tcp-proxy.js'
 
@@ -50,10 +52,10 @@ const start = async (t: Test, ports: readonly number[], connectionsMax = 100) =>
   const logger = { info: log, warn: log } as unknown as Logger
   const pool = new EndpointPool(
     ports.map((port) => new PooledEndpoint('127.0.0.1', port, `127.0.0.1:${port}`)),
-    systemRandom,
+    seededRandom(1),
   )
   const { clock, tick } = stoppedClock()
-  const options = { pool, retryDelayMs: 1000, dialTimeoutMs: 2000, connectionsMax, clock, logger, interval: '1s' }
+  const options = { pool, retryDelayMs: 1000, dialTimeoutMs: FAR_MS, connectionsMax, clock, logger, interval: '1s' }
   const proxy = new TcpProxy(options)
   const port = await proxy.open('127.0.0.1', 0)
   t.teardown(() => proxy.close())
