@@ -225,10 +225,10 @@ export interface Served {
   close(): Promise<void>
 }
 
-type Hooks = Omit<InvokerOptions, 'services' | 'clock'>
+type Hooks = Partial<Omit<InvokerOptions, 'services'>>
 
 export const grpcOptions = (services: readonly Service[], hooks: Hooks = {}): GrpcServerOptions => ({
-  invoker: new Invoker({ ...hooks, services, clock: realClock }),
+  invoker: new Invoker({ clock: realClock, ...hooks, services }),
   clock: realClock,
   receiveBytesMax: 1000,
   concurrentStreamsMax: 2 ** 32 - 1,

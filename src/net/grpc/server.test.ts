@@ -3,6 +3,7 @@ import { connect } from 'node:net'
 import t from 'tap'
 import { until } from '../../base/testing.js'
 import { Code } from '../../env/index.js'
+import { RawClient, frame, hex, literal, uint32 } from '../http2/testing.js'
 import { chat, count, echoService, ended, framed, grpcOptions, path, realClock, say, serve } from '../testing.js'
 import { FAR_MS, HandClock } from '../../env/testing.js'
 import { GRPC_LIMITS } from './limits.js'
@@ -306,73 +307,60 @@ t.test('stops reading from a client that sends requests without reading response
   t.equal(served.echo.events.count('chat long'), total)
 })
 
-t.test('ten thousand cancelled calls leak nothing', async (t) => {
-  const served = await serve()
-  t.teardown(() => served.close())
-  const total = 10_000
-  for (let round = 0; round < 10; round++) {
-    const calls = Array.from({ length: total / 10 }, (_, i) => {
-      if (i % 2 === 0) {
-        const stream = chat(served.client)
-        stream.on('error', () => undefined)
-        stream.write(Buffer.from('stay'))
-        return stream
-      }
-      return served.client.makeUnaryRequest(
-        path('Hang'),
-        (b: Buffer) => b,
-        (b: Buffer) => b,
-        Buffer.from('x'),
-        () => undefined,
-      )
-    })
-    await until(() => served.grpc.openCallCount === calls.length)
-    for (const call of calls) call.cancel()
-    await until(() => served.grpc.openCallCount === 0)
-  }
-  t.equal(served.echo.events.count('chat canceled'), total / 2, 'every handler was told once')
-  t.equal(served.echo.events.count('hang canceled'), total / 2)
-  t.equal(await say(served.client, 'Say', 'still here'), 'still here')
-  t.equal(served.grpc.connectionCount, 1)
-})
+const CALLS_PER_ROUND = 1000
+const cancel = (id: number): Buffer => frame(3, 0, id, uint32(8))
 
-t.test('ten thousand calls with an expired deadline leak nothing', async (t) => {
-  const clock = new HandClock({ turns: 'process' })
-  const served = await serve({ clock })
-  t.teardown(() => served.close())
-  const total = 10_000
-  const rounds = 10
-  const timeoutMs = 100_000
-  for (let round = 0; round < rounds; round++) {
-    const ended = Array.from({ length: total / rounds }, (_, i) => {
-      const options = { deadline: Date.now() + timeoutMs }
-      if (i % 2 === 0) {
-        const stream = served.client.makeBidiStreamRequest(path('Chat'), sameBytes, sameBytes, options)
-        stream.write(Buffer.from('stay'))
-        stream.resume()
-        return new Promise<number>((resolve) => stream.on('error', ({ code }: { code: number }) => resolve(code)))
-      }
-      const request = Buffer.from('x')
-      return new Promise<number>((resolve) => {
-        served.client.makeUnaryRequest(path('Hang'), sameBytes, sameBytes, request, options, (error) =>
-          resolve(error?.code ?? Code.ok),
-        )
-      })
-    })
-    await until(() => served.echo.hanging.length + served.echo.streams.length === (round + 1) * ended.length)
-    clock.tick(timeoutMs + 1000)
-    const codes = new Set(await Promise.all(ended))
-    t.same([...codes], [Code.deadlineExceeded])
-    await until(() => served.grpc.openCallCount === 0)
-  }
-  const { events } = served.echo
-  t.equal(events.count('chat deadline'), total / 2, 'every handler was told once')
-  t.equal(events.count('hang deadline'), total / 2)
-  t.equal(await say(served.client, 'Say', 'still here'), 'still here')
-  t.equal(served.grpc.connectionCount, 1)
-})
+/** Returns the HEADERS frame of a call. */
+const opening = (id: number, method: string, ...fields: Buffer[]): Buffer =>
+  frame(
+    1,
+    4,
+    id,
+    Buffer.concat([
+      hex('83 86'), // POST, http
+      literal(':path', path(method)),
+      literal(':authority', 'test'),
+      literal('content-type', 'application/grpc'),
+      literal('te', 'trailers'),
+      ...fields,
+    ]),
+  )
 
-const sameBytes = (bytes: Buffer): Buffer => bytes
+for (const cause of ['canceled', 'deadline'] as const) {
+  t.test(`ten thousand calls that end as "${cause}" leak nothing`, async (t) => {
+    const clock = new HandClock({ turns: 'process' })
+    const served = await serve({ clock })
+    t.teardown(() => served.close())
+    const { echo, grpc } = served
+    const client = new RawClient(served.tcpPort)
+    t.teardown(() => client.close())
+    client.start(frame(8, 0, 0, uint32(2 ** 30)))
+    const [timeout, request] = [literal('grpc-timeout', '500m'), framed(Buffer.from('stay'))]
+    for (let round = 0; round < 10; round++) {
+      const ids = Array.from({ length: CALLS_PER_ROUND }, (_, i) => 2 * (round * CALLS_PER_ROUND + i) + 1)
+      for (const [i, id] of ids.entries()) {
+        const isUnary = i % 2 === 0
+        client.send(opening(id, isUnary ? 'Hang' : 'Chat', timeout), frame(0, Number(isUnary), id, request))
+      }
+      await until(() => echo.hanging.length + echo.streams.length === (round + 1) * CALLS_PER_ROUND)
+      t.equal(grpc.openCallCount, CALLS_PER_ROUND)
+      if (cause === 'canceled') client.send(...ids.map(cancel))
+      else clock.tick(1000)
+      await until(() => grpc.openCallCount === 0)
+    }
+    t.equal(echo.events.count(`chat ${cause}`), 5000, 'every handler was told once')
+    t.equal(echo.events.count(`hang ${cause}`), 5000)
+    await client.settled()
+    t.equal(client.isClosed, false)
+    if (cause === 'deadline') {
+      const ends = (): number => client.frames.filter(({ type, flags }) => type === 1 && (flags & 1) !== 0).length
+      await until(() => ends() === 10_000)
+      const fields = client.frames.flatMap((received) => (received.type === 1 ? client.fieldsOf(received) : []))
+      t.equal(fields.filter((field) => field === `grpc-status: ${Code.deadlineExceeded}`).length, 10_000)
+    }
+    t.equal(await say(served.client, 'Say', 'still here'), 'still here')
+  })
+}
 
 t.test('streams beyond the limit wait or are refused', async (t) => {
   const served = await serve({ concurrentStreamsMax: 2 })
@@ -436,34 +424,8 @@ t.test('disconnects a client that pings too often', async (t) => {
 t.test('handles calls that are reset, or lose their connection, as they arrive', async (t) => {
   const served = await serve()
   t.teardown(() => served.close())
-  // HEADERS as a raw block: indexed and literal fields without Huffman coding.
-  const literal = (name: string, value: string): Buffer =>
-    Buffer.concat([
-      Buffer.from([0x00, name.length]),
-      Buffer.from(name),
-      Buffer.from([value.length]),
-      Buffer.from(value),
-    ])
-  const block = Buffer.concat([
-    Buffer.from([0x83, 0x86]), // POST, http
-    literal(':path', path('Chat')),
-    literal(':authority', 'test'),
-    literal('content-type', 'application/grpc'),
-    literal('te', 'trailers'),
-  ])
-  const frame = (type: number, flags: number, id: number, payload: Buffer): Buffer => {
-    const head = Buffer.alloc(9)
-    head.writeUIntBE(payload.length, 0, 3)
-    head[3] = type
-    head[4] = flags
-    head.writeUInt32BE(id, 5)
-    return Buffer.concat([head, payload])
-  }
   const preface = Buffer.concat([Buffer.from('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n'), frame(4, 0, 0, Buffer.alloc(0))])
-  const cancel = Buffer.from([0, 0, 0, 8])
-  const calls = Array.from({ length: 50 }, (_, i) =>
-    Buffer.concat([frame(1, 4, 2 * i + 1, block), frame(3, 0, 2 * i + 1, cancel)]),
-  )
+  const calls = Array.from({ length: 50 }, (_, i) => Buffer.concat([opening(2 * i + 1, 'Chat'), cancel(2 * i + 1)]))
   const resetting = connect(served.tcpPort, '127.0.0.1')
   resetting.resume()
   resetting.write(Buffer.concat([preface, ...calls]))
@@ -472,7 +434,7 @@ t.test('handles calls that are reset, or lose their connection, as they arrive',
   for (let round = 0; round < 20; round++) {
     const breaking = connect(served.tcpPort, '127.0.0.1')
     breaking.on('error', () => undefined)
-    breaking.write(Buffer.concat([preface, frame(1, 4, 1, block)]), () => breaking.resetAndDestroy())
+    breaking.write(Buffer.concat([preface, opening(1, 'Chat')]), () => breaking.resetAndDestroy())
     broken.push(new Promise((resolve) => breaking.on('close', resolve)))
   }
   await Promise.all(broken)
