@@ -287,14 +287,13 @@ const asIs = (bytes: Buffer): Buffer => bytes
 export const path = (method: string): string => `/test.Echo/${method}`
 
 /** One unary call; returns the response or `code text`. */
-export function say(client: Client, method: string, request: string | Buffer, deadlineMs?: number): Promise<string> {
+export function say(client: Client, method: string, request: string | Buffer): Promise<string> {
   return new Promise((resolve) => {
     client.makeUnaryRequest(
       method.startsWith('/') ? method : path(method),
       asIs,
       asIs,
       Buffer.from(request as string),
-      deadlineMs === undefined ? {} : { deadline: Date.now() + deadlineMs },
       (error: ServiceError | null, response?: Buffer) =>
         resolve(error === null ? (response ?? Buffer.alloc(0)).toString() : `${error.code} ${error.details}`),
     )

@@ -14,14 +14,14 @@ t.test('text of UTF-8 is that text, and other bytes survive', async (t) => {
   // Parts of characters of each size, and bytes that are in none.
   const bytes = [0x41, 0x80, 0xbf, 0xc3, 0xa9, 0xe2, 0x82, 0xed, 0xa0, 0xf0, 0x9f, 0x98, 0xff]
   const texts = new Map<string, string>()
-  for (let i = 0; i < 20_000; i++) {
+  for (let i = 0; i < 30_000 && texts.size < 10_000; i++) {
     const name = Buffer.from(Array.from({ length: random.below(7) }, () => bytes[random.below(bytes.length)]!))
     const text = textOf(name)
     const hex = name.toString('hex')
     if (!bytesOfText(text).equals(name) || (texts.get(text) ?? hex) !== hex) t.fail(`${hex}, ${texts.get(text)}`)
     texts.set(text, hex)
   }
-  t.ok(texts.size > 10_000)
+  t.equal(texts.size, 10_000)
 })
 
 t.test('entries of the log and stored users keep such names', async (t) => {

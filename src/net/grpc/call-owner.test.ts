@@ -12,6 +12,7 @@ import {
   type RequestWatcher,
   type WatchedCall,
 } from '../../env/index.js'
+import { HandClock } from '../../env/testing.js'
 import { chat, count, ended, framed, path, say, serve } from '../testing.js'
 
 t.test('the gate refuses calls, and may end streams later', async (t) => {
@@ -62,11 +63,12 @@ t.test('the observer counts the calls that reach services', async (t) => {
   const seen: string[] = []
   const name = ({ method }: MethodInfo): string => method
   const served = await serve({
+    clock: new HandClock({ turns: 'process' }),
     observer: {
       started: (m) => seen.push(`started ${name(m)}`),
       received: (m, bytes) => seen.push(`received ${name(m)} ${bytes}`),
       sent: (m, bytes) => seen.push(`sent ${name(m)} ${bytes}`),
-      handled: (m, code, seconds) => seen.push(`handled ${name(m)} ${code} ${seconds >= 0 && seconds < 60}`),
+      handled: (m, code, seconds) => seen.push(`handled ${name(m)} ${code} ${seconds === 0}`),
     },
   })
   t.teardown(() => served.close())
@@ -179,8 +181,11 @@ t.test('reports a response once, even when the client is gone', async (t) => {
   const { requests, seen } = watching()
   const served = await serve({ requests })
   t.teardown(() => served.close())
-  await say(served.client, 'Hang', 'late', 50)
-  await until(() => served.echo.events.all.some((event) => /^hang (deadline|canceled)$/.test(event)))
+  const asIs = (bytes: Buffer): Buffer => bytes
+  const asked = served.client.makeUnaryRequest(path('Hang'), asIs, asIs, Buffer.from('late'), () => undefined)
+  await served.echo.events.until('hang')
+  asked.cancel()
+  await served.echo.events.until('hang canceled')
   t.equal(seen.length, 0)
   const [call] = served.echo.hanging
   call!.respond('too late')

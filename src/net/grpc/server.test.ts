@@ -391,7 +391,7 @@ t.test('closing ends endless streams at once and waits for the rest', async (t) 
   await closing
   t.equal(served.grpc.connectionCount, 0)
   t.equal(served.grpc.openCallCount, 0)
-  t.match(await say(served.client, 'Say', 'x', 200), /^(4|14) /, 'nobody listens any more')
+  t.match(await say(served.client, 'Say', 'x'), /^14 /, 'nobody listens any more')
 })
 
 t.test('closing disconnects calls that do not end in time', async (t) => {

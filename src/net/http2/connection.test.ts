@@ -456,6 +456,8 @@ t.test("an idle connection closes without the client's help", async (t) => {
     await client.settled()
     const [connection] = server.connections
     connection!.leave()
+    await client.until(({ texts }) => texts.includes('PING'))
+    clock.tick(HTTP2_LIMITS.goAwayProbeMs)
     await client.untilClosed()
     t.same(client.texts, ['PING ack', 'GOAWAY 0', 'PING', 'GOAWAY 0'])
   })

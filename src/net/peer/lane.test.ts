@@ -126,7 +126,7 @@ async function setup(t: { teardown(run: () => unknown): void }) {
     const count = (): number => streams.reduce((sum, { messages }) => sum + messages.length, 0)
     for (let before = -1; before !== count();) {
       before = count()
-      await exchange(port.listeners[0]!.port, 'no protocol')
+      await exchange(port.listeners[0]!.port, '\0\0\0\0')
     }
   }
   return { a, b, clock, streams, stream, quiet }

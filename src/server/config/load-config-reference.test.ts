@@ -30,7 +30,7 @@ t.teardown(() => {
 
 const runReference = (argv: readonly string[], env: Readonly<Record<string, string>>): Promise<Ending> =>
   new Promise((resolve) => {
-    execFile(etcd, argv, { env, cwd: directory, timeout: 120_000, killSignal: 'SIGKILL' }, (error, _stdout, stderr) => {
+    execFile(etcd, argv, { env, cwd: directory, timeout: 20_000, killSignal: 'SIGKILL' }, (error, _stdout, stderr) => {
       const rows = stderr.split('\n').filter((row) => row !== '')
       const json = rows.filter((row) => row.startsWith('{')).map((row) => JSON.parse(row) as Record<string, string>)
       const lines = json
