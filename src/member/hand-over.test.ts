@@ -1,6 +1,6 @@
 // Writes through every member while the leadership moves: no write is lost with the old leader, and none is applied
 // twice.
-import { seededRandom } from '../base/testing.js'
+import { seededRandom, seedsToRun } from '../base/testing.js'
 import { MEMBER } from '../env/index.js'
 import t from 'tap'
 import { NO_INDEX, NO_TERM, keyOf } from '../base/index.js'
@@ -163,10 +163,10 @@ const forgetBinding = (message: raftpb.Message): void => {
 
 for (const release of ['this release', 'an earlier release'])
   t.test(`late messages, lost links and new leaders, those of ${release}: no write happens twice`, async (t) => {
-    const random = seededRandom()
     let acknowledged = 0
     let again = 0
-    for (let run = 0; run < 2; run++) {
+    for (const seed of seedsToRun(2, 1)) {
+      const random = seededRandom(seed)
       const seen = new Set<string>()
       const { cluster, clock } = await booted((message) => {
         if (release !== 'this release') forgetBinding(message)
@@ -192,7 +192,7 @@ for (const release of ['this release', 'an earlier release'])
       }
       load.stop()
       await clock.advance(15_000)
-      for (const node of cluster.nodes.values()) t.same(wrongIn(node, load.writes), [], `run ${run}`)
+      for (const node of cluster.nodes.values()) t.same(wrongIn(node, load.writes), [], `seed ${seed}`)
       acknowledged += load.writes.filter(({ answer }) => answer === 'ok').length
       for (const { member } of [...cluster.nodes.values()]) void member.close()
       await clock.advance(20_000)

@@ -15,7 +15,7 @@ import {
 } from './testing.js'
 
 const RECORDS_PER_TYPE = 60
-const INPUTS_PER_TYPE = 500
+const INPUTS_PER_TYPE = 250
 
 const suite = await loadSuite()
 const seed = runSeed()

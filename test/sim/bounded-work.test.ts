@@ -53,8 +53,9 @@ t.test('random huge requests at the same time', async (t) => {
 })
 
 t.test('detects each place where slicing is disabled', async (t) => {
+  const world = await World.open(1)
   for (const [name, [kind, plant]] of Object.entries(UNSLICED)) {
-    const world = await World.open(1)
+    Object.assign(world.meter.worst, { items: 0, bytes: 0, reads: 0 })
     const undo = plant()
     await world.run(kind).finally(undo)
     t.ok(excessOf(world).length > 0, `${name}: ${excessOf(world).join(', ')}`)

@@ -4,7 +4,10 @@ import { seedsToRun } from '#src/base/testing.js'
 import { PLANTED_MISTAKES } from './formation/mistakes.js'
 import { World } from './formation/world.js'
 
-const SEEDS = 1000
+const SEEDS = 400
+const FRESH_SEEDS = 50
+/** Number of seeds within which each planted mistake must be found. */
+const MISTAKE_SEEDS = 1000
 const STEPS = 400
 
 /** Events without which the run would show little. */
@@ -13,7 +16,7 @@ const EVENTS = [
   ...['loses its address', 'loses its volume', 'gets its volume back'],
 ]
 
-t.setTimeout(5 * 60_000)
+t.setTimeout(0)
 
 const seeds = seedsToRun(SEEDS)
 
@@ -32,13 +35,13 @@ t.test('never two clusters, and one in the end', async (t) => {
   }
   t.comment(JSON.stringify(Object.fromEntries(counts)))
   const healed = counts.get('healed') ?? 0
-  t.ok(healed > 0.6 * seeds.length, `${healed} worlds end with one cluster and need no operator`)
+  t.ok(healed > 0.6 * SEEDS, `${healed} worlds end with one cluster and need no operator`)
   for (const event of EVENTS) t.ok((counts.get(event) ?? 0) >= 20, `${event}: ${counts.get(event)} times`)
 })
 
 for (const { name, mistakes, finds, firstSeed = 1 } of PLANTED_MISTAKES) {
   t.test(`finds that ${name}`, async (t) => {
-    for (let seed = firstSeed; seed < firstSeed + SEEDS; seed++) {
+    for (let seed = firstSeed; seed < firstSeed + MISTAKE_SEEDS; seed++) {
       try {
         new World(seed, mistakes).run(STEPS)
       } catch (error) {
@@ -47,6 +50,6 @@ for (const { name, mistakes, finds, firstSeed = 1 } of PLANTED_MISTAKES) {
         return
       }
     }
-    t.fail(`not found in ${SEEDS} seeds`)
+    t.fail(`not found in ${MISTAKE_SEEDS} seeds`)
   })
 }

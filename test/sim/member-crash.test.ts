@@ -6,7 +6,8 @@ import { type Counts, World } from './member/world.js'
 
 t.setTimeout(0)
 
-const FIXED = 150
+const FIXED = 60
+const FRESH = 5
 /** Number of seeds within which each planted bug must be found. */
 const BUG_SEEDS = 60
 

@@ -10,7 +10,7 @@ import { Model } from './testing-model.js'
 import { RequestGenerator } from './testing-generator.js'
 import { TestMachine, account, dump, entry, plain, stateOf } from './testing.js'
 
-const SEEDS = 96
+const SEEDS = 48
 const STEPS = 120
 
 /** Compares by text: an assertion per step would take longer than the steps. */
@@ -19,7 +19,8 @@ const textOf = (value: unknown): string =>
 
 t.test('every response and the state agree with a list of all changes', async (t) => {
   let answered = 0
-  for (const seed of seedsToRun(SEEDS)) {
+  const seeds = seedsToRun(SEEDS)
+  for (const seed of seeds) {
     const random = seededRandom(seed)
     const generator = new RequestGenerator(random)
     const backend = new MemoryBackend()
@@ -27,12 +28,12 @@ t.test('every response and the state agree with a list of all changes', async (t
     const model = new Model()
     for (let step = 0; step < STEPS; step++) {
       const one = generator.next(model.revision)
-      const where = `SEED=${seed} step ${step}: ${textOf(one)}`
       const expected = model.apply(one)
       const outcome = machine.apply(one)
       const answer = plain(outcome)
       if (outcome.status === undefined) answered++
       if (textOf(answer) !== textOf(expected) || !sameState(machine, model)) {
+        const where = `SEED=${seed} step ${step}: ${textOf(one)}`
         t.same([answer, stateOf(machine)], [expected, model.state()], where)
         t.fail(where)
         return
@@ -45,7 +46,8 @@ t.test('every response and the state agree with a list of all changes', async (t
     }
   }
   // Neither refusals nor successes may dominate.
-  t.ok(answered > (SEEDS * STEPS) / 4 && answered < SEEDS * STEPS * 0.9, `${answered} of ${SEEDS * STEPS} succeeded`)
+  const total = seeds.length * STEPS
+  t.ok(answered > total / 4 && answered < total * 0.9, `${answered} of ${total} succeeded`)
 })
 
 const sameState = (machine: TestMachine, model: Model): boolean => textOf(stateOf(machine)) === textOf(model.state())

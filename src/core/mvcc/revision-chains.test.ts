@@ -69,8 +69,10 @@ for (const seed of seedsToRun(4))
         if (chains.has(other.chain, main, sub) !== holds(other, main, sub))
           t.fail(`step ${step}: has ${main}.${sub}, expected ${holds(other, main, sub)}`)
       if (step % 50 === 0)
-        for (const { chain, pairs } of all)
-          t.equal(chains.triples(chain).join(), pairs.map((pair) => [...pair, pair[0] % 1000]).join())
+        t.equal(
+          all.map(({ chain }) => chains.triples(chain).join()).join(' '),
+          all.map(({ pairs }) => pairs.map((pair) => [...pair, pair[0] % 1000]).join()).join(' '),
+        )
     }
   })
 

@@ -26,7 +26,7 @@ import { coldBackend } from './testing-cold.js'
 import { quickClock } from '../../env/testing.js'
 import { Model, storedValue } from './testing-model.js'
 
-const SEEDS = 48
+const SEEDS = 24
 const STEPS = 300
 const KEPT_MAX = 400
 

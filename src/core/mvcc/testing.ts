@@ -53,8 +53,7 @@ export class MemoryBackend implements Backend {
   get(bucket: Bucket, key: Uint8Array, scratch?: Uint8Array): Uint8Array | undefined {
     this.reads++
     const value = this.#rows.get(prefix(bucket) + keyOf(key))
-    if (value === undefined || scratch === undefined || value.length > scratch.length)
-      return value && Uint8Array.from(value)
+    if (value === undefined || scratch === undefined || value.length > scratch.length) return value && copyBytes(value)
     this.scratchReads++
     scratch.set(value)
     return scratch.subarray(0, value.length)
@@ -70,7 +69,8 @@ export class MemoryBackend implements Backend {
   }
 
   view(): BackendView {
-    const copy = this.crashed(this.batches.length)
+    const copy = new MemoryBackend()
+    for (const [id, value] of this.#rows) copy.#rows.set(id, value)
     return { scan: (bucket, lo, hi) => copy.scan(bucket, lo, hi), close: async () => undefined }
   }
 

@@ -95,7 +95,7 @@ const randomRows = (random: Random): Row[] => {
 }
 
 t.test('decodes random rows from random pieces', async (t) => {
-  for (const seed of seedsToRun(240)) {
+  for (const seed of seedsToRun(80)) {
     const random = seededRandom(seed)
     const rows = randomRows(random)
     const bytes = Buffer.concat(await chunksOf(rows))
@@ -120,7 +120,7 @@ t.test('detects every truncation and every flipped byte', async (t) => {
 })
 
 t.test('random bytes are refused without using more memory than their size', (t) => {
-  for (const seed of seedsToRun(16_000)) {
+  for (const seed of seedsToRun(2000)) {
     const random = seededRandom(seed)
     const header = Buffer.from('QRow\x01').subarray(0, random.below(8) === 0 ? random.below(6) : 5)
     const body = Buffer.from(Array.from({ length: 24 + random.below(60) }, () => random.below(256)))

@@ -1,3 +1,4 @@
+import { isDeepStrictEqual } from 'node:util'
 import t from 'tap'
 import { runSeed, seededRandom } from '../../base/testing.js'
 import { FLAG_NAMES, rowOf, variableOf } from './flag-table.js'
@@ -122,8 +123,10 @@ t.test('property: flag and variable accept the same values with the same result'
         const error = errorOf({ env: { [variableOf(name)]: value } })
         t.ok(String(error).startsWith(prefix), note)
         t.ok(byFlag.stderr.includes(String(error).slice(prefix.length)), note)
-      } else if (byFlag.kind === 'run' && byVariable.kind === 'run') t.same(byVariable.config, byFlag.config, note)
-      else t.same([byVariable.kind, lastLine(byVariable)], [byFlag.kind, lastLine(byFlag)], note)
+      } else if (byFlag.kind === 'run' && byVariable.kind === 'run') {
+        // tap takes far longer to compare two configurations.
+        if (!isDeepStrictEqual(byVariable.config, byFlag.config)) t.same(byVariable.config, byFlag.config, note)
+      } else t.same([byVariable.kind, lastLine(byVariable)], [byFlag.kind, lastLine(byFlag)], note)
       compared++
     }
   }

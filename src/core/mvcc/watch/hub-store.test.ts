@@ -56,6 +56,7 @@ t.test('delivers a tombstone at the compact revision', async (t) => {
 })
 
 t.test('watchers from any revision receive the changes of the transactions', async (t) => {
+  let watcherCount = 0
   for (const seed of seedsToRun(12)) {
     const random = seededRandom(seed)
     const backend = new MemoryBackend()
@@ -109,18 +110,18 @@ t.test('watchers from any revision receive the changes of the transactions', asy
         plain,
         `seed ${seed}, from ${watcher.from}`,
       )
-      watcher.got.forEach((text, i) => {
+      const wrong = watcher.got.filter((text, i) => {
         const before = text.split('<')[1]
         const { key: changed, main } = wanted[i]!
-        if (before !== undefined) t.equal(Number(before), liveAt(changed, main - 1), `seed ${seed}: ${text}`)
-        else if (watcher.prevKv && main - 1 >= store.compactRevision) {
-          t.equal(liveAt(changed, main - 1), undefined, `seed ${seed}: ${text} lacks its previous state`)
-        }
+        if (before !== undefined) return Number(before) !== liveAt(changed, main - 1)
+        return watcher.prevKv && main - 1 >= store.compactRevision && liveAt(changed, main - 1) !== undefined
       })
+      t.same(wrong, [], `seed ${seed}: previous states`)
     }
-    t.ok(watchers.length > 5)
+    watcherCount += watchers.length
     await store.close()
   }
+  t.ok(watcherCount > 12 * 5, `${watcherCount} watchers`)
 })
 
 t.test('reads cold rows asynchronously, shows no open transaction, and outlasts a compaction', async (t) => {
