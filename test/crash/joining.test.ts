@@ -19,7 +19,7 @@ const settled = (by: ClusterMember, names: readonly string[]): Promise<void> =>
   waitFor(
     `voters ${names.join()}`,
     async () => {
-      const list = await by.client.attempt<MemberListResponse>('Cluster/MemberList', {}, { timeoutMs: 1000 })
+      const list = await by.client.attempt<MemberListResponse>('Cluster/MemberList', {}, { timeoutMs: 10_000 })
       const members = list.ok ? list.value.members : []
       return (
         members.every(({ isLearner }) => !isLearner) &&

@@ -18,8 +18,8 @@ const WRITERS = 8
 /** Number of concurrent writes per writer, on separate keys. */
 const LANES_PER_WRITER = 4
 const CONNECTIONS = 4
-/** Interval of rounds whose load lasts longer than the pause between two removals of old log files. */
 const WRITES_PER_ROUND = 10
+/** Interval of rounds whose load lasts longer than the pause between two removals of old log files. */
 const LONG_ROUND_EVERY = 60
 const LONG_ROUND_MS = 33_000
 /** Some errors only stop background work; then the server is killed after this time. */
@@ -127,10 +127,10 @@ export class KillRun {
    */
   async #loaded(round: number): Promise<void> {
     await delay(this.#loadMs(round))
-    if (round % 2 === 0)
-      await waitFor('acknowledged writes', () => this.ledger.acknowledged > (round + 2) * WRITES_PER_ROUND, {
-        timeoutMs: 60_000,
-      })
+    if (round % 2 !== 0) return
+    const hasWritten = (): boolean =>
+      this.ledger.acknowledged > (round + 2) * WRITES_PER_ROUND && this.#authentication?.acknowledged !== 0
+    await waitFor('acknowledged writes', hasWritten, { timeoutMs: 60_000 })
   }
 
   #loadMs(round: number): number {

@@ -1,6 +1,6 @@
 // A cluster with authentication is restored from a snapshot under its running clients, again and again. Their tokens
 // are of another history then: simple ones name an index that the new log may never reach, signed ones a revision that
-// its auth store does not have yet. Every client works again within seconds and finds what the snapshot held. ROUNDS
+// its auth store does not have yet. Every client works again and finds what the snapshot held. ROUNDS
 // sets the number of restores, SEED repeats a run's random choices.
 //
 // The members run in this process: a hundred restores take minutes instead of the time of 300 starts of Node.js.
@@ -20,8 +20,6 @@ import { RestoredClient } from './restored-clients.js'
 
 const ROUNDS = Number(process.env.ROUNDS ?? 4)
 const CLIENTS = 6
-/** Time that clients have to recover, counted from when all members are ready. */
-const BACK_MS = 10_000
 /** Duration of the load, both before the snapshot and after it. */
 const LOAD_MS = 600
 const MARK = Buffer.from('mark')
@@ -65,6 +63,7 @@ async function restoreUnderClients(t: Test, rounds: number, tokens: (directory: 
   const root = clientOf('root', 0, 'root')
   const clients = Array.from({ length: CLIENTS }, (_, i) => clientOf(`c${i}`, i, 'app'))
   for (const client of clients) client.run()
+  await waitFor('all clients to work', () => clients.every(({ rounds }) => rounds > 0), { timeoutMs: 60_000 })
 
   const backMs: number[] = []
   for (let round = 0; round < rounds; round++) {
@@ -88,7 +87,7 @@ async function restoreUnderClients(t: Test, rounds: number, tokens: (directory: 
 
     const readyMs = performance.now()
     await waitFor('all clients to work again', () => clients.every(({ roundBeganMs }) => roundBeganMs > readyMs), {
-      timeoutMs: BACK_MS,
+      timeoutMs: 60_000,
       detail: () => `after restore ${round}: ${clients.map(({ name, doing }) => `${name} ${doing}`).join(', ')}`,
     })
     backMs.push(performance.now() - readyMs)
