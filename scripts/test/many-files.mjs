@@ -26,6 +26,7 @@ async function runFile(path, timeoutMs) {
   current = new Test({ name: path, timeout: timeoutMs, cb: () => import(pathToFileURL(path).href) })
   current.on('data', (chunk) => (output += chunk))
   await new Promise((resolve) => current.runMain(resolve))
+  current.setTimeout(0)
   // tap no longer listens: without a listener the process would end, and the results with it.
   const onError = (error) => (output += `not ok - thrown after the last test: ${error?.stack ?? error}\n`)
   process.on('uncaughtException', onError)

@@ -25,7 +25,7 @@ const NEEDS = {
   'patroni/': ['patroni', 'initdb'],
 }
 /** Files that measure time or need the whole machine run alone. */
-const ALONE = ['cluster/faults', 'floods/', 'kubernetes/', 'kubernetes-node/', 'load/', 'patroni/']
+const ALONE = ['floods/', 'kubernetes/', 'kubernetes-node/', 'load/', 'patroni/']
 /** Files that take a minute or more start first, so that none is left for the end. */
 const LONG = [
   'containers/',
@@ -47,8 +47,12 @@ const LONG = [
 ]
 /** Unit tests that cannot share a process, with the reason. */
 const OWN_PROCESS = {
-  'api/grpc/coordination': 'reaches its time limit beside what other files have left in memory',
+  'api/grpc/coordination': 'takes long',
+  'core/mvcc/index-size': 'measures the heap',
+  'net/grpc/server-fuzz': 'measures the heap',
 }
+/** Unit tests that `npm test` leaves to the rest of the gate, which has the programs that they need. */
+const NOT_QUICK = ['server/config/load-config-reference']
 /** Files of test/ that `npm test` runs beside the unit tests: they take seconds and need no other program. */
 const SMOKE = [
   'architecture/imports',
@@ -99,7 +103,8 @@ const isOneOf = (names) => (file) => names.some((name) => file.inSuite.startsWit
 export const isAlone = isOneOf(ALONE)
 const isLong = isOneOf(LONG)
 export const isShared = (file) => file.suite === 'unit' && !isOneOf(Object.keys(OWN_PROCESS))(file)
-export const isQuick = (file) => file.suite === 'unit' || isOneOf(QUICK_SIMULATIONS)(file) || isOneOf(SMOKE)(file)
+export const isQuick = (file) =>
+  (file.suite === 'unit' && !isOneOf(NOT_QUICK)(file)) || isOneOf(QUICK_SIMULATIONS)(file) || isOneOf(SMOKE)(file)
 export const isInGate = (file) => isQuick(file) || (file.group !== 'stress' && !isOneOf(OUTSIDE_GATE)(file))
 
 /**

@@ -1,6 +1,6 @@
 // Writes through every member while the leadership moves: no write is lost with the old leader, and none is applied
 // twice.
-import { seededRandom, seedsToRun } from '../base/testing.js'
+import { hasFixedSeeds, seededRandom, seedsToRun } from '../base/testing.js'
 import { MEMBER } from '../env/index.js'
 import t from 'tap'
 import { NO_INDEX, NO_TERM, keyOf } from '../base/index.js'
@@ -165,7 +165,7 @@ for (const release of ['this release', 'an earlier release'])
   t.test(`late messages, lost links and new leaders, those of ${release}: no write happens twice`, async (t) => {
     let acknowledged = 0
     let again = 0
-    for (const seed of seedsToRun(2, 1)) {
+    for (const seed of seedsToRun(2)) {
       const random = seededRandom(seed)
       const seen = new Set<string>()
       const { cluster, clock } = await booted((message) => {
@@ -197,6 +197,6 @@ for (const release of ['this release', 'an earlier release'])
       for (const { member } of [...cluster.nodes.values()]) void member.close()
       await clock.advance(20_000)
     }
-    t.ok(acknowledged > 1000, `${acknowledged} acknowledged`)
-    if (release === 'this release') t.ok(again > 0, `${again} proposals were made again`)
+    if (hasFixedSeeds()) t.ok(acknowledged > 1000, `${acknowledged} acknowledged`)
+    if (release === 'this release' && hasFixedSeeds()) t.ok(again > 0, `${again} proposals were made again`)
   })

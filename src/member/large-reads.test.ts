@@ -2,7 +2,7 @@
 import t from 'tap'
 import { rangeQuery, type ResponseRead } from '../core/apply/index.js'
 import { BLOCK_BYTES, type Key, type LentBytes, leaseId, NO_LEASE } from '../base/index.js'
-import { type SeededRandom, seededRandom, seedsToRun } from '../base/testing.js'
+import { type SeededRandom, hasFixedSeeds, seededRandom, seedsToRun } from '../base/testing.js'
 import { ANONYMOUS, type Codec, type MessageSource, noMetrics, silentLogger, type Status } from '../env/index.js'
 import { HandClock } from '../env/testing.js'
 import { finish, RangeQuery, Restore, type Store } from '../core/mvcc/index.js'
@@ -336,7 +336,7 @@ t.test('responses have the bytes of the model, through writes, compactions, rest
     }
     seen.fetches += backend.fetches
   }
-  t.ok(seen.lazy > 30 && seen.queued > 30 && seen.fetches > 300, JSON.stringify(seen))
+  if (hasFixedSeeds()) t.ok(seen.lazy > 30 && seen.queued > 30 && seen.fetches > 300, JSON.stringify(seen))
 })
 
 t.test('sorts thousands of keys as the model does, and keeps only the best for a limit', async (t) => {

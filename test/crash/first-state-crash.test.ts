@@ -2,7 +2,7 @@
 // point, a start finds either no log and no row of the backup, or the log and the whole state.
 import t from 'tap'
 import { EMPTY_BYTES, NO_LEASE, keyOf } from '#src/base/index.js'
-import { seededRandom, seedsToRun } from '#src/base/testing.js'
+import { hasFixedSeeds, seededRandom, seedsToRun } from '#src/base/testing.js'
 import { BUCKETS, type Backend, silentLogger } from '#src/env/index.js'
 import { quickClock } from '#src/env/testing.js'
 import { type FirstStart, startLog } from '#src/member/index.js'
@@ -154,6 +154,6 @@ for (const walDir of [undefined, '/log/m1']) {
       }
     }
     t.same(problems.slice(0, 10), [])
-    t.ok(found.nothing > 20 && found.whole > 20, JSON.stringify(found))
+    if (hasFixedSeeds()) t.ok(found.nothing > 20 && found.whole > 20, JSON.stringify(found))
   })
 }

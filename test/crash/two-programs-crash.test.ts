@@ -7,7 +7,7 @@
 // start.
 import t from 'tap'
 import { EMPTY_BYTES, type Index, index, term } from '#src/base/index.js'
-import { seededRandom, type SeededRandom, seedsToRun } from '#src/base/testing.js'
+import { hasFixedSeeds, seededRandom, type SeededRandom, seedsToRun } from '#src/base/testing.js'
 import { type Backend, type LogSnapshot, silentLogger } from '#src/env/index.js'
 import { quickClock } from '#src/env/testing.js'
 import { leaveDatabase } from '#src/member/index.js'
@@ -212,5 +212,5 @@ t.test('no order of programs and kills loses an entry, or mixes two states', asy
     }
   }
   t.same(problems.slice(0, 5), [], `${problems.length} problems`)
-  t.ok(counts.kills > SEEDS && counts.refusals > 0, JSON.stringify(counts))
+  if (hasFixedSeeds()) t.ok(counts.kills > SEEDS && counts.refusals > 0, JSON.stringify(counts))
 })

@@ -2,7 +2,7 @@
 // and corruption of each kind of its files. SEEDS sets the number of new histories.
 import t from 'tap'
 import { EMPTY_BYTES } from '#src/base/index.js'
-import { seededRandom, type SeededRandom, seedsToRun } from '#src/base/testing.js'
+import { hasFixedSeeds, seededRandom, type SeededRandom, seedsToRun } from '#src/base/testing.js'
 import { type Backend, type BackendRow, type RowSource, silentLogger, StoreFileCorrupt } from '#src/env/index.js'
 import { HandClock } from '#src/env/testing.js'
 import { MemoryBackend } from '#src/core/mvcc/testing.js'
@@ -170,7 +170,7 @@ t.test('keeps every completed batch, and the interrupted one whole or not at all
       await store?.close()
     }
   }
-  t.ok(outcomes.kept > 0 && outcomes.lost > 0, JSON.stringify(outcomes))
+  if (hasFixedSeeds()) t.ok(outcomes.kept > 0 && outcomes.lost > 0, JSON.stringify(outcomes))
 })
 
 t.test('opens in the state of any batch to which a repair of the catalogue can return', async (t) => {

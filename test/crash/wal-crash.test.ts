@@ -2,7 +2,7 @@
 // that was not appended.
 import t from 'tap'
 import { index, term, type ClusterId, type MemberId, type Term } from '#src/base/index.js'
-import { seededRandom, seedsToRun } from '#src/base/testing.js'
+import { hasFixedSeeds, seededRandom, seedsToRun } from '#src/base/testing.js'
 import {
   silentLogger,
   WalFailed,
@@ -316,7 +316,7 @@ t.test('after a crash at any operation the log has every acknowledged entry and 
     installs += expected.installs
   }
   t.same(problems.slice(0, 5), [], `${problems.length} problems`)
-  t.ok(installs > fixed / 2, `${installs} snapshots of a leader`)
+  if (hasFixedSeeds()) t.ok(installs > fixed / 2, `${installs} snapshots of a leader`)
 })
 
 const hidden = (path: string): string => path.replace(/\.wal\.tmp$/, '.wal')

@@ -1,6 +1,6 @@
 // The client under faults of every message, member and history (client/world.ts). `SEEDS=100000` makes a long run.
 import t from 'tap'
-import { seedsToRun } from '#src/base/testing.js'
+import { hasFixedSeeds, seedsToRun } from '#src/base/testing.js'
 import { sweep } from './client/sweep.js'
 
 /** Cases that the fixed seeds must reach, so that a change cannot make the simulation harmless. */
@@ -27,9 +27,10 @@ const seeds = seedsToRun(150, RARE)
 const { violations, counts, unequal } = (await sweep([{ seeds }]))[0]!
 t.same(violations.slice(0, 10), [], `${seeds.length} seeds without a violation`)
 t.same(unequal, [], 'a seed repeats its run')
-t.same(
-  REACHED.filter((name) => !counts.has(name)),
-  [],
-  'the runs reach every case',
-)
+if (hasFixedSeeds())
+  t.same(
+    REACHED.filter((name) => !counts.has(name)),
+    [],
+    'the runs reach every case',
+  )
 t.comment([...counts].map(([name, count]) => `${name} ${count}`).join(', '))

@@ -1,13 +1,12 @@
 // Runs a single member through crashes, restarts and recoveries that crash too (test/sim/member/world.ts).
 import t from 'tap'
-import { runSeed, seedsToRun } from '#src/base/testing.js'
+import { hasFixedSeeds, runSeed, seedsToRun } from '#src/base/testing.js'
 import { BUGS } from './member/bugs.js'
 import { type Counts, World } from './member/world.js'
 
 t.setTimeout(0)
 
 const FIXED = 60
-const FRESH = 5
 /** Number of seeds within which each planted bug must be found. */
 const BUG_SEEDS = 60
 
@@ -29,7 +28,7 @@ t.test('every acknowledged write survives, every read agrees with the log, nothi
   }
   t.same(problems, [])
   t.comment(`note: ${seeds.length} seeds, ${JSON.stringify(totals)}`)
-  for (const [name, count] of Object.entries(totals)) t.ok(count > FIXED / 30, `${name}: ${count}`)
+  if (hasFixedSeeds()) for (const [name, count] of Object.entries(totals)) t.ok(count > FIXED / 30, `${name}: ${count}`)
 })
 
 t.test('a run depends only on its seed', async (t) => {

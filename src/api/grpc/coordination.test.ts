@@ -1,7 +1,7 @@
 // Lock and Election on members that share one process and a clock that the tests advance.
 import t from 'tap'
 import type { LeaseId } from '../../base/index.js'
-import { seededRandom, seedsToRun } from '../../base/testing.js'
+import { hasFixedSeeds, seededRandom, seedsToRun } from '../../base/testing.js'
 import { CallFailed, Invoker, type LocalCallOptions, LocalChannel } from '../invoker/index.js'
 import { MEMBER, type ServerCall } from '../../env/index.js'
 import { type ClusterNode, SimCluster } from '../../member/testing-cluster.js'
@@ -397,7 +397,7 @@ t.test('random clients: one holder at a time, in the order of their keys, and no
     await clock.advance(100)
     t.same(problems, [], `seed ${seed}`)
     t.same(await cluster.drive(sites[0]!.keys()), [], `seed ${seed}: no key is left`)
-    t.ok(seen.locked > 20 && seen.canceled > 20, `${seen.locked} locks, ${seen.canceled} canceled`)
+    if (hasFixedSeeds()) t.ok(seen.locked > 20 && seen.canceled > 20, `${seen.locked} locks, ${seen.canceled} canceled`)
   }
 })
 
@@ -451,7 +451,7 @@ t.test('random clients while members are cut off: still one holder at a time, an
     t.same(problems, [], `seed ${seed}`)
     t.same(await cluster.drive(sites[0]!.keys()), [], `seed ${seed}: no key is left`)
   }
-  t.ok(seen.locked > 20 && seen.canceled > 5 && seen.failed > 5, JSON.stringify(seen))
+  if (hasFixedSeeds()) t.ok(seen.locked > 20 && seen.canceled > 5 && seen.failed > 5, JSON.stringify(seen))
 })
 
 /** Returns undefined on success. */

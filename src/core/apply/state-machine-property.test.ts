@@ -1,7 +1,7 @@
 // Compares the state machine with a list of all changes over random requests. The same entries must also give the same
 // state wherever commits, crashes and restarts fall between them.
 import t from 'tap'
-import { seededRandom, seedsToRun } from '../../base/testing.js'
+import { hasFixedSeeds, seededRandom, seedsToRun } from '../../base/testing.js'
 import type { Random } from '../../env/index.js'
 import { MemoryBackend, sweep } from '../mvcc/testing.js'
 import { quickClock } from '../../env/testing.js'
@@ -47,7 +47,7 @@ t.test('every response and the state agree with a list of all changes', async (t
   }
   // Neither refusals nor successes may dominate.
   const total = seeds.length * STEPS
-  t.ok(answered > total / 4 && answered < total * 0.9, `${answered} of ${total} succeeded`)
+  if (hasFixedSeeds()) t.ok(answered > total / 4 && answered < total * 0.9, `${answered} of ${total} succeeded`)
 })
 
 const sameState = (machine: TestMachine, model: Model): boolean => textOf(stateOf(machine)) === textOf(model.state())
@@ -97,7 +97,7 @@ t.test('a transaction does the same however deep it lies in others', async (t) =
       return
     }
   }
-  t.ok(refused > SEEDS / 30, `${refused} refused`)
+  if (hasFixedSeeds()) t.ok(refused > SEEDS / 30, `${refused} refused`)
 })
 
 /** Applies the entries with random commits, restarts, and crashes that keep some of the batches. */
@@ -198,5 +198,5 @@ t.test('the same entries give the same rows and hashes, whatever happens between
     if (!t.same(found[0], found[1], `SEED=${seed}`)) return
     t.same((found[0] as { state: unknown }).state, model.state(), `SEED=${seed}`)
   }
-  t.ok(crashes > SEEDS / 3, `${crashes} crashes`)
+  if (hasFixedSeeds()) t.ok(crashes > SEEDS / 3, `${crashes} crashes`)
 })

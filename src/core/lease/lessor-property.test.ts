@@ -2,7 +2,7 @@
 // checkpoints, leadership changes and restarts.
 import t from 'tap'
 import { type Key, type LeaseId, leaseId, NO_LEASE } from '../../base/index.js'
-import { seededRandom, seedsToRun } from '../../base/testing.js'
+import { hasFixedSeeds, seededRandom, seedsToRun } from '../../base/testing.js'
 import { noMetrics, type Random } from '../../env/index.js'
 import { Lessor } from './lessor.js'
 import { MemoryRows, resultOf, revoke } from './testing.js'
@@ -257,5 +257,5 @@ t.test('agrees with the model', async (t) => {
     for (const [name, count] of Object.entries(run.counts)) totals.set(name, (totals.get(name) ?? 0) + count)
   }
   t.comment(`note: ${JSON.stringify(Object.fromEntries(totals))}`)
-  for (const [name, count] of totals) t.ok(count > SEEDS / 2, `${name} happened`)
+  if (hasFixedSeeds()) for (const [name, count] of totals) t.ok(count > SEEDS / 2, `${name} happened`)
 })

@@ -1,6 +1,6 @@
 import t from 'tap'
 import type { Key } from '../../base/index.js'
-import { seededRandom, seedsToRun } from '../../base/testing.js'
+import { hasFixedSeeds, seededRandom, seedsToRun } from '../../base/testing.js'
 import { HandClock } from '../../env/testing.js'
 import type { PrefixMeter } from './prefix-meters.js'
 import { RandomHistory } from './testing-histories.js'
@@ -52,5 +52,5 @@ t.test('meters equal a naive sum, whenever writes, new prefixes and snapshots co
       )
     }
   }
-  t.ok(writesAmidCounts > 50, `${writesAmidCounts} writes amid counts`)
+  if (hasFixedSeeds()) t.ok(writesAmidCounts > 50, `${writesAmidCounts} writes amid counts`)
 })

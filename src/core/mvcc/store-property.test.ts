@@ -2,7 +2,7 @@
 // compactions in any state of progress, hashes, commits, crashes and restarts.
 import t from 'tap'
 import { EMPTY_BYTES, type Key, type LeaseId, leaseId, NO_LEASE } from '../../base/index.js'
-import { seededRandom, seedsToRun } from '../../base/testing.js'
+import { hasFixedSeeds, seededRandom, seedsToRun } from '../../base/testing.js'
 import { type Backend, type BackendRow, type BackendSlice, type Random, silentLogger } from '../../env/index.js'
 import type { StoredChange } from './change.js'
 import { isDeadRowKey } from './chunk.js'
@@ -496,5 +496,5 @@ t.test('the store agrees with a list of all changes, through compactions, defrag
     Object.values(steps).every((count) => count > SEEDS),
     'every kind of step was taken',
   )
-  t.ok(lost > 0, 'some puts were lost')
+  if (hasFixedSeeds()) t.ok(lost > 0, 'some puts were lost')
 })

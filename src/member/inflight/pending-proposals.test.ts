@@ -1,6 +1,6 @@
 import t from 'tap'
 import { NO_TERM, term } from '../../base/index.js'
-import { seededRandom, seedsToRun } from '../../base/testing.js'
+import { hasFixedSeeds, seededRandom, seedsToRun } from '../../base/testing.js'
 import { errors } from '../../proto/index.js'
 import { PendingProposals } from './pending-proposals.js'
 import { Told } from '../testing.js'
@@ -210,7 +210,7 @@ t.test('the stated order holds while terms end, logs are cut and requesters canc
     )
     overtaken += log.filter((id, i) => id < (log[i - 1] ?? 0)).length
   }
-  t.ok(overtaken > 0, 'pending proposals do overtake each other')
+  if (hasFixedSeeds()) t.ok(overtaken > 0, 'pending proposals do overtake each other')
 })
 
 t.test('is full by number or by bytes until a proposal completes', async (t) => {

@@ -3,7 +3,7 @@ import t from 'tap'
 import { type ApplyOutcome, NEWEST_RELEASE } from '../../core/apply/index.js'
 import { RequestGenerator } from '../../core/apply/testing-generator.js'
 import { TestMachine, account, make, op, plain, request, stateOf } from '../../core/apply/testing.js'
-import { seededRandom, seedsToRun } from '../../base/testing.js'
+import { hasFixedSeeds, seededRandom, seedsToRun } from '../../base/testing.js'
 import { ANONYMOUS, type Caller, noMetrics, type Status } from '../../env/index.js'
 import { HandClock, quickClock } from '../../env/testing.js'
 import { finish } from '../../core/mvcc/index.js'
@@ -82,7 +82,8 @@ t.test('clients see no difference between releases', async (t) => {
       return
     }
   }
-  t.ok(answered > SEEDS && refused > SEEDS && shortened > SEEDS, `${answered}, ${refused}, ${shortened}`)
+  if (hasFixedSeeds())
+    t.ok(answered > SEEDS && refused > SEEDS && shortened > SEEDS, `${answered}, ${refused}, ${shortened}`)
 })
 
 t.test('a revision that is compacted before the entry applies is answered all the same', async (t) => {

@@ -1,6 +1,6 @@
 import t from 'tap'
 import { index } from '../../base/index.js'
-import { seededRandom, seedsToRun } from '../../base/testing.js'
+import { hasFixedSeeds, seededRandom, seedsToRun } from '../../base/testing.js'
 import { MalformedMessage, quoratepeer, raftpb } from '../../proto/index.js'
 import { BatchWriter, ReceivedBatch, helloFrame, messageBytes, pingFrame, receivedFrameCodec } from './frames.js'
 import { entries, message } from './testing.js'
@@ -110,6 +110,6 @@ t.test('mutated batches decode or throw MalformedMessage', (t) => {
       malformed++
     }
   }
-  t.ok(malformed > 500, `${malformed} were malformed`)
+  if (hasFixedSeeds()) t.ok(malformed > 500, `${malformed} were malformed`)
   t.end()
 })

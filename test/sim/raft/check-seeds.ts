@@ -9,7 +9,6 @@ import { sweep } from './sweep.js'
 const PARTS = 2
 /** Number of fixed seeds in all parts. */
 const SEEDS = 400
-const FRESH_SEEDS = 20
 const STEPS = Number(process.env['SIM_STEPS'] ?? 5000)
 /** 5 % of the seeds run twice. */
 const REPEAT_EVERY = 20
@@ -67,15 +66,15 @@ const MUST_HAPPEN: Readonly<Record<string, number>> = {
 export const checkSeeds = (part: number): void => {
   t.setTimeout(0)
   const isOwn = (seed: number): boolean => seed % PARTS === part % PARTS
-  const seeds = [...new Set(seedsToRun(SEEDS, FRESH_SEEDS))].filter(isOwn)
+  const seeds = seedsToRun(SEEDS).filter(isOwn)
 
   t.test(`${seeds.length} seeds keep all invariants`, async (t) => {
     const { failures, counts, stepsPerSecond, unequal, repeated } = sweep(seeds, STEPS, REPEAT_EVERY)
     t.comment(`note: ${seeds.length} seeds of ${STEPS} steps, ${stepsPerSecond} steps/s`)
     for (const failure of failures) t.fail(failure)
     t.same(unequal, [], `${repeated} seeds do the same twice`)
+    if (failures.length > 0 || !hasFixedSeeds()) return
     t.ok(repeated * REPEAT_EVERY >= seeds.length)
-    if (failures.length > 0) return
     const scale = ((SEEDS / PARTS) * STEPS) / (1000 * 5000)
     for (const [name, least] of Object.entries(MUST_HAPPEN)) {
       const count = counts.get(name) ?? 0

@@ -3,7 +3,7 @@
 // exactly its events, once, in order, in whole revisions; progress notices must never be early; the buffer of a slow
 // reader must stay bounded; and no byte or pin may be left at the end.
 import t from 'tap'
-import { seededRandom, seedsToRun } from '../../../base/testing.js'
+import { hasFixedSeeds, seededRandom, seedsToRun } from '../../../base/testing.js'
 import type { Random } from '../../../env/index.js'
 import { WatchHub } from './hub.js'
 import type { etcdserverpb } from '../../../proto/index.js'
@@ -394,8 +394,8 @@ t.test('every watcher receives exactly its events through random operations', as
     for (const name of Object.keys(totals) as (keyof typeof totals)[]) totals[name] += run[name]
   }
   t.comment(`note: ${JSON.stringify(totals)}`)
-  t.ok(totals.events > 100 * SEEDS, 'events were delivered')
-  t.ok(totals.progress > SEEDS && totals.live > SEEDS, 'progress and live events happened')
-  t.ok(totals.compactions > SEEDS / 5, 'compaction overtook watchers')
-  t.ok(totals.large > SEEDS && totals.fetches > SEEDS, 'large responses and fetches happened')
+  if (hasFixedSeeds()) t.ok(totals.events > 100 * SEEDS, 'events were delivered')
+  if (hasFixedSeeds()) t.ok(totals.progress > SEEDS && totals.live > SEEDS, 'progress and live events happened')
+  if (hasFixedSeeds()) t.ok(totals.compactions > SEEDS / 5, 'compaction overtook watchers')
+  if (hasFixedSeeds()) t.ok(totals.large > SEEDS && totals.fetches > SEEDS, 'large responses and fetches happened')
 })

@@ -2,7 +2,7 @@
 import { setImmediate } from 'node:timers/promises'
 import t from 'tap'
 import { type Key, NO_LEASE } from '../../../base/index.js'
-import { seededRandom, seedsToRun } from '../../../base/testing.js'
+import { hasFixedSeeds, seededRandom, seedsToRun } from '../../../base/testing.js'
 import { HandClock } from '../../../env/testing.js'
 import { MemoryBackend, commit, openStore, sweep } from '../testing.js'
 import { coldBackend } from '../testing-cold.js'
@@ -121,7 +121,7 @@ t.test('watchers from any revision receive the changes of the transactions', asy
     watcherCount += watchers.length
     await store.close()
   }
-  t.ok(watcherCount > 12 * 5, `${watcherCount} watchers`)
+  if (hasFixedSeeds()) t.ok(watcherCount > 12 * 5, `${watcherCount} watchers`)
 })
 
 t.test('reads cold rows asynchronously, shows no open transaction, and outlasts a compaction', async (t) => {

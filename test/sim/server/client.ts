@@ -1,0 +1,153 @@
+// A client of the simulated cluster: gRPC over simulated sockets, without retries of its own.
+
+import type { MethodDescriptor } from '#src/api/invoker/index.js'
+import { Code, type MemberCall, type Status } from '#src/env/index.js'
+import { PreparedField } from '#src/net/hpack/index.js'
+import { Turns } from '#src/net/http2/index.js'
+import type { DialOptions } from '#src/net/peer/dial.js'
+import { DialedChannel } from '#src/net/peer/dialed-channel.js'
+import { RelayedCall } from '#src/net/peer/relayed-call.js'
+import { etcdserverpb, messageOf } from '#src/proto/index.js'
+import type { ProcessClock } from '../client/clock.js'
+import { type Machine, ROOT_PASSWORD } from './machine.js'
+import type { World } from './world.js'
+
+const CLIENT_HOST = '10.0.1.1'
+const GAVE_UP: Status = { code: Code.canceled, message: 'the client gave up' }
+
+/** A method with its service. */
+export interface Rpc<Req, Res> {
+  readonly path: string
+  readonly method: MethodDescriptor<Req, Res>
+}
+
+/** Returns the methods of a generated service. */
+export const rpcsOf = <Methods extends Record<string, { readonly name: string }>>(service: {
+  name: string
+  methods: Methods
+}) =>
+  Object.fromEntries(
+    Object.entries(service.methods).map(([key, method]) => [key, { path: `/${service.name}/${method.name}`, method }]),
+  ) as { [Key in keyof Methods]: { path: string; method: Methods[Key] } }
+
+export const KV = rpcsOf(etcdserverpb.KVService)
+export const LEASE = rpcsOf(etcdserverpb.LeaseService)
+export const MAINTENANCE = rpcsOf(etcdserverpb.MaintenanceService)
+const AUTH = rpcsOf(etcdserverpb.AuthService)
+
+/** The response, or the text of the error. */
+export type Outcome<Res> = Res | string
+
+export interface CallOptions {
+  /** Time after which the client cancels. */
+  readonly patienceMs?: number
+  /** Time for which it reads nothing. */
+  readonly stallMs?: number
+}
+
+export class Client {
+  readonly name: string
+  readonly #world: World
+  readonly #clock: ProcessClock
+  readonly #dial: DialOptions
+  readonly #channels = new Map<Machine, DialedChannel>()
+  #token: string | undefined
+
+  constructor(world: World, clock: ProcessClock, name: string) {
+    this.name = name
+    this.#world = world
+    this.#clock = clock
+    const sockets = world.network.socketsOf(CLIENT_HOST, clock)
+    this.#dial = { clock, sockets, turns: new Turns(clock), windowBytes: 65_535 }
+  }
+
+  sleep(ms: number): Promise<void> {
+    return new Promise((resolve) => this.#clock.after(ms, resolve))
+  }
+
+  /** Resolves with the first response. */
+  async call<Req, Res>(
+    to: Machine,
+    rpc: Rpc<Req, Res>,
+    request: Req,
+    options: CallOptions = {},
+  ): Promise<Outcome<Res>> {
+    let response: Res | undefined
+    const end = await this.stream(to, rpc, request, options, (message) => {
+      response = message
+      return rpc.method.kind === 'unary'
+    })
+    return response ?? end
+  }
+
+  /** Passes responses to `onMessage` until it returns false. Resolves with the reason of the end; empty for success. */
+  async stream<Req, Res>(
+    to: Machine,
+    rpc: Rpc<Req, Res>,
+    request: Req,
+    options: CallOptions,
+    onMessage: (message: Res, send: (request: Req) => void) => boolean,
+  ): Promise<string> {
+    if (this.#world.scenario.hasAuth && this.#token === undefined && rpc.path !== AUTH.authenticate.path) {
+      const login = messageOf(etcdserverpb.AuthenticateRequest, { name: 'root', password: ROOT_PASSWORD })
+      const outcome = await this.call(to, AUTH.authenticate, login, options)
+      if (typeof outcome === 'string') return `login: ${outcome}`
+      this.#token = outcome.token
+    }
+    const { message } = await this.#exchange(to, rpc, request, options, onMessage)
+    if (/invalid auth token|revision of auth store is old/.test(message)) this.forgetToken()
+    if (message !== '') this.#world.onRefusal(message)
+    return message
+  }
+
+  forgetToken(): void {
+    this.#token = undefined
+  }
+
+  #exchange<Req, Res>(
+    to: Machine,
+    { path, method }: Rpc<Req, Res>,
+    request: Req,
+    { patienceMs = 10_000, stallMs }: CallOptions,
+    onMessage: (message: Res, send: (request: Req) => void) => boolean,
+  ): Promise<Status> {
+    const channel = this.#channelTo(to)
+    const token = this.#token === undefined ? [] : [new PreparedField('token', this.#token)]
+    return new Promise((resolve) => {
+      const end = (status: Status): void => {
+        timer.cancel()
+        resolve(status)
+      }
+      const reads = channel.connection?.reads
+      const timer = this.#clock.after(patienceMs, () => {
+        call.cancel()
+        // A connection that stays silent may lead to a host that has lost it.
+        if (patienceMs >= 2000 && channel.connection?.reads === reads) {
+          channel.cut()
+          channel.onLost(GAVE_UP.message)
+        }
+        end(GAVE_UP)
+      })
+      const send = (next: Req): void => call.write(method.request.encode(next), method.kind !== 'bidi_stream')
+      const call: MemberCall = new RelayedCall(channel, [...channel.fieldsOf(path), ...token], Infinity, {
+        onMessage: (frozen) => {
+          if (onMessage(method.response.decode(Buffer.from(frozen), 0, frozen.length), send)) return
+          call.cancel()
+          end({ code: Code.ok, message: '' })
+        },
+        onEnd: end,
+      })
+      send(request)
+      if (stallMs === undefined) return
+      call.hold()
+      this.#clock.after(stallMs, () => call.release())
+    })
+  }
+
+  #channelTo(to: Machine): DialedChannel {
+    let channel = this.#channels.get(to)
+    if (channel?.isSpent !== false)
+      this.#channels.set(to, (channel = new DialedChannel(`http://${to.host}:2379`, this.#dial, Infinity).open()))
+    return channel
+  }
+}

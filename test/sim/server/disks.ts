@@ -1,0 +1,108 @@
+// The disks of a simulated machine, as one process sees them: every operation takes time, and none ends once the
+// process has.
+
+import type { SeededRandom } from '#src/base/testing.js'
+import type { Backend, FileHandle, FileSystem } from '#src/env/index.js'
+import type { Directories } from '#src/host/index.js'
+import { simCatalogues } from '../../support/sim-catalogues.js'
+import { SimFileSystem } from '../../support/sim-file-system.js'
+import type { ProcessClock } from '../client/clock.js'
+
+export const DATA_DIR = '/data'
+export const WAL_DIR = '/log/wal'
+
+export class Disks {
+  readonly data: SimFileSystem
+  /** Disk of `WAL_DIR`, which may be the same. */
+  readonly log: SimFileSystem
+  /** Longest time of a sync; other operations take a tenth. */
+  syncMs = 2
+  readonly #random: SeededRandom
+  readonly #openCatalogue: (directory: string) => Promise<Backend>
+
+  constructor(random: SeededRandom, capacityBytes: number, hasLogDisk: boolean) {
+    const disk = (): SimFileSystem => Object.assign(new SimFileSystem({ random }), { capacityBytes })
+    this.#random = random
+    this.data = disk()
+    this.log = hasLogDisk ? disk() : this.data
+    this.#openCatalogue = simCatalogues(this.data)
+  }
+
+  get all(): readonly SimFileSystem[] {
+    return [...new Set([this.data, this.log])]
+  }
+
+  of(path: string): SimFileSystem {
+    return path.startsWith('/log') ? this.log : this.data
+  }
+
+  /** Returns the parts of a server's environment for the process with this clock. */
+  mount(clock: ProcessClock): {
+    fs: FileSystem
+    directories: Directories
+    openCatalogue: (path: string) => Promise<Backend>
+  } {
+    const wait = (share: number): Promise<void> =>
+      new Promise((resolve) => clock.after(this.#random.fraction() * this.syncMs * share, resolve))
+    const slow = <T>(work: () => Promise<T>, share = 0.1): Promise<T> => wait(share).then(work)
+    const handleOf = (file: FileHandle): FileHandle => ({
+      write: (bytes, position) => slow(() => file.write(bytes, position)),
+      // The bytes are in the cache before they are durable, so a power loss can tear them.
+      writeDurably: (bytes, position) =>
+        slow(() => file.write(bytes, position)).then(() => slow(() => file.writeDurably(bytes, position), 1)),
+      read: (position, length) => slow(() => file.read(position, length)),
+      readNow: (target, position) => (clock.isEnded ? 0 : file.readNow(target, position)),
+      syncData: () => slow(() => file.syncData(), 1),
+      truncate: (sizeBytes) => slow(() => file.truncate(sizeBytes)),
+      preallocate: (sizeBytes) => slow(() => file.preallocate(sizeBytes)),
+      sizeBytes: () => slow(() => file.sizeBytes()),
+      linkCount: () => slow(() => file.linkCount()),
+      close: () => slow(() => file.close()),
+    })
+    const onOneDisk = (from: string, to: string): SimFileSystem => {
+      if (this.of(from) === this.of(to)) return this.of(from)
+      throw Object.assign(new Error(`EXDEV: ${from} and ${to} are on different disks`), { code: 'EXDEV' })
+    }
+    const fs: FileSystem = {
+      makeDirectory: (path) => slow(() => this.of(path).makeDirectory(path), 1),
+      list: (path) => slow(() => this.of(path).list(path)),
+      exists: (path) => slow(() => this.of(path).exists(path)),
+      readFile: (path) => slow(() => this.of(path).readFile(path)),
+      open: (path, how) => slow(() => this.of(path).open(path, how)).then(handleOf),
+      touchNow: (path) => void (clock.isEnded || this.of(path).touchNow(path)),
+      rename: (from, to) => slow(() => onOneDisk(from, to).rename(from, to)),
+      remove: (path) => slow(() => this.of(path).remove(path)),
+      removeTree: (path) => slow(() => this.of(path).removeTree(path)),
+      copy: (from, to) => slow(async () => this.put(to, await this.of(from).readFile(from)), 1),
+      syncDirectory: (path) => slow(() => this.of(path).syncDirectory(path), 1),
+      lock: (path) => slow(() => this.of(path).lock(path)),
+    }
+    const directories: Directories = {
+      ...this.data.directories,
+      freeBytes: (path) => slow(() => this.of(path).directories.freeBytes(path)),
+      disk: (path) =>
+        slow(async () => ({
+          ...(await this.of(path).directories.disk(path)),
+          device: this.all.indexOf(this.of(path)),
+        })),
+      files: (path) => this.of(path).directories.files(path),
+    }
+    const openCatalogue = async (path: string): Promise<Backend> => {
+      const catalogue = await slow(() => this.#openCatalogue(path), 1)
+      return {
+        ...catalogue,
+        write: (rows) => slow(() => catalogue.write(rows), 1),
+        sync: () => slow(catalogue.sync, 1),
+      }
+    }
+    return { fs, directories, openCatalogue }
+  }
+
+  /** Creates or replaces a file at once. Its content is durable, its name not yet. */
+  async put(path: string, bytes: Uint8Array): Promise<void> {
+    await this.of(path).remove(path)
+    const file = await this.of(path).open(path, 'create')
+    await file.writeDurably(bytes, 0)
+    await file.close()
+  }
+}

@@ -1,0 +1,116 @@
+// Faults that pass by themselves and destroy no durable data, so any number of them may overlap. Those that need an
+// operator are in operator.ts.
+
+import type { Machine } from './machine.js'
+import type { Fault } from './scenario.js'
+import type { World } from './world.js'
+
+/** Begins a fault, and returns the function that ends it. */
+type Begin = (world: World, victim: Machine) => (() => void) | undefined
+
+const cutLinks = (world: World, links: Set<string>, pairs: readonly (readonly [Machine, Machine])[]): (() => void) => {
+  const names = pairs.map(([from, to]) => `${from.host}>${to.host}`)
+  for (const name of names) links.add(name)
+  return () => {
+    for (const name of names) links.delete(name)
+    world.network.retransmit()
+  }
+}
+
+/** Returns the links from a machine to some or all others. */
+const linksFrom = ({ machines, random }: World, victim: Machine): (readonly [Machine, Machine])[] => {
+  const percent = random.pick([50, 100, 100])
+  return machines.filter((other) => other !== victim && random.chance(percent)).map((other) => [victim, other] as const)
+}
+
+const reversed = (links: readonly (readonly [Machine, Machine])[]) => links.map(([from, to]) => [to, from] as const)
+
+function stop(world: World, victim: Machine, how: () => void): undefined {
+  if (victim.hasServed || world.isBootstrapping || world.scenario.features.has('stop while joining')) how()
+}
+
+const FAULTS: Readonly<Record<Fault, Begin>> = {
+  partition: (world, victim) => {
+    const side = [victim, ...world.machines.filter(() => world.random.chance(15))]
+    const links = side.flatMap((one) => linksFrom(world, one)).filter(([, to]) => !side.includes(to))
+    return cutLinks(world, world.network.cut, [...links, ...reversed(links)])
+  },
+  'one-way link': (world, victim) => {
+    const links = linksFrom(world, victim)
+    return cutLinks(world, world.network.cut, world.random.chance(50) ? links : reversed(links))
+  },
+  firewall: (world, victim) => {
+    const end = cutLinks(world, world.network.filtered, reversed(linksFrom(world, victim)))
+    FAULTS.resets(world, victim)
+    return end
+  },
+  resets: ({ network, random }, victim) => {
+    for (const socket of [...network.sockets])
+      if (socket.localAddress === victim.host && random.chance(70)) socket.reset()
+    return undefined
+  },
+  delay: ({ network, random }) => {
+    network.delayMs = { min: 0.1, max: random.pick([20, 200, 800]) }
+    return () => (network.delayMs = { min: 0.1, max: 1 })
+  },
+  pause: (_, { process }) => {
+    process?.clock.hang()
+    return () => process?.clock.resume()
+  },
+  'clock jump': ({ random }, victim) => void victim.skewClock(random.pick([-1, 1]) * random.pick([2000, 3_600_000])),
+  kill: (world, victim) => stop(world, victim, () => victim.kill()),
+  restart: (world, victim) => stop(world, victim, () => victim.terminate()),
+  'power loss': (world, victim) => {
+    for (const each of world.random.chance(20) ? world.machines : [victim])
+      stop(world, each, () => each.cutPower(world.random.below(5000)))
+    return undefined
+  },
+  // Cuts the power during each start.
+  'crash loop': (world, victim) => {
+    const { random, timeline } = world
+    let isOver = false
+    void (async () => {
+      while (!isOver) {
+        stop(world, victim, () => victim.cutPower(10))
+        await timeline.until(() => victim.process !== undefined, 5000)
+        await timeline.sleep(random.below(random.pick([30, 1500])))
+      }
+    })()
+    return () => (isOver = true)
+  },
+  'slow disk': ({ random }, { disks }) => {
+    disks.syncMs = random.pick([30, 300, 2000])
+    return () => (disks.syncMs = 2)
+  },
+  'foreign files': ({ random }, victim) => {
+    const disk = random.pick(victim.disks.all)
+    victim.suffered.add('foreign files')
+    disk.fill(random.pick([0, 100_000, 2_000_000]))
+    return () => disk.unfill()
+  },
+}
+
+/** Injects the faults of the scenario while `world.hasFaults`. Resolves when all have ended. */
+export async function injectFaults(world: World): Promise<void> {
+  const { random, scenario, timeline } = world
+  const running: Promise<void>[] = []
+  const pauseMs = random.pick([3000, 10_000, 20_000])
+  while (scenario.faults.length > 0) {
+    await timeline.until(() => !world.hasFaults, random.below(pauseMs))
+    if (!world.hasFaults) break
+    const fault = random.pick(scenario.faults)
+    const leader = world.machines.find(({ process }) => process?.server.isLeader === true)
+    const joiner = world.machines.find(({ hasServed }) => !hasServed)
+    const victim = random.pick([leader, joiner, undefined]) ?? random.pick(world.machines)
+    world.note('fault', `${fault} at ${victim.name}`)
+    world.count(fault)
+    const end = FAULTS[fault](world, victim)
+    if (end === undefined) continue
+    const lasting = timeline.sleep(random.below(random.pick([1000, 5000, 15_000]))).then(() => {
+      world.note('fault', `${fault} at ${victim.name} ends`)
+      end()
+    })
+    running.push(lasting)
+  }
+  await Promise.all(running)
+}

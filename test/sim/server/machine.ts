@@ -1,0 +1,250 @@
+// A simulated machine: its disks, the process of a real server on them, and a supervisor that restarts what exits.
+
+import { hashSync, verifySync } from '@node-rs/bcrypt'
+import { EMPTY_BYTES } from '#src/base/index.js'
+import type { SeededRandom } from '#src/base/testing.js'
+import type { LogFields, Logger } from '#src/env/index.js'
+import { loadConfig } from '#src/server/config/index.js'
+import { MemoryBudget, Server, type ServerEnvironment, startFailure } from '#src/server/index.js'
+import { MetricsRegistry } from '#src/telemetry/metrics/index.js'
+import { ProcessClock } from '../client/clock.js'
+import { DATA_DIR, Disks, WAL_DIR } from './disks.js'
+import type { World } from './world.js'
+
+export const ROOT_PASSWORD = 'secret'
+const GIB = 2 ** 30
+const SALT = 'sixteen bytes...'
+
+/** Files that flags name. */
+const FILES = {
+  '/etc/keys': `k1: ${Buffer.alloc(32, 7).toString('base64')}\n`,
+  '/etc/password': ROOT_PASSWORD,
+  '/etc/limits': 'values:\n  prefix: k/\n  bytes: { hard: 200KiB }\nbulk:\n  prefix: bulk/\n  keys: { hard: 1000 }\n',
+}
+
+interface Process {
+  readonly clock: ProcessClock
+  readonly server: Server
+  readonly memory: MemoryBudget
+}
+
+export class Machine {
+  readonly name: string
+  readonly host: string
+  disks: Disks
+  /** Flags of the next start, besides those of the scenario. */
+  flags: readonly string[] = []
+  /** Whether it stays a learner. */
+  isReplica = false
+  /** Counts starts. */
+  incarnation = 0
+  /** Causes of the exits since it last served, with the remedies that it logged. */
+  exits: string[] = []
+  /** Faults that it has suffered, and that excuse an exit. */
+  readonly suffered = new Set<'corruption' | 'foreign files' | 'removal'>()
+  /** Whether it has served with its present data. */
+  hasServed = false
+  process: Process | undefined
+  readonly #world: World
+  readonly #random: SeededRandom
+  #isWanted = false
+  #skewMs = 0
+
+  constructor(world: World, number: number) {
+    this.#world = world
+    this.#random = world.random.fork()
+    this.name = `m${number}`
+    this.host = `10.0.0.${number}`
+    this.disks = this.#newDisks()
+  }
+
+  get peerUrl(): string {
+    return `http://${this.host}:2380`
+  }
+
+  get isServing(): boolean {
+    return this.process?.server.isServing === true && !this.process.server.isClosing
+  }
+
+  /** Starts the member, and lets the supervisor keep it running. */
+  start(flags = this.flags): void {
+    this.flags = flags
+    this.#isWanted = true
+    this.exits = []
+    this.#launchAfter(0)
+  }
+
+  /** Stops the member for good, by SIGTERM and after half a minute by SIGKILL. */
+  async stop(): Promise<void> {
+    this.#isWanted = false
+    this.terminate()
+    if (!(await this.#world.timeline.until(() => this.process === undefined, 30_000))) this.kill()
+  }
+
+  terminate(): void {
+    const { process } = this
+    process?.clock.run(() => void process.server.close().then(() => this.#end(process)))
+  }
+
+  kill(): void {
+    if (this.process !== undefined) this.#end(this.process)
+  }
+
+  /** Loses unsynced data. The machine is back after `darkMs`. */
+  cutPower(darkMs: number): void {
+    const { network, timeline } = this.#world
+    network.dark.add(this.host)
+    this.kill()
+    for (const disk of this.disks.all) disk.crash({ random: this.#random })
+    timeline.after(darkMs, () => {
+      network.dark.delete(this.host)
+      network.retransmit()
+    })
+  }
+
+  /** Kills the member for good, and gives the machine empty disks. */
+  wipe(): void {
+    this.#isWanted = false
+    this.kill()
+    this.disks = this.#newDisks()
+    this.hasServed = false
+    this.suffered.delete('corruption')
+  }
+
+  skewClock(ms: number): void {
+    this.#skewMs = ms
+    if (this.process !== undefined) this.process.clock.skewMs = ms
+  }
+
+  #newDisks(): Disks {
+    const { diskBytes, log } = this.#world.scenario
+    return new Disks(this.#random, diskBytes, log === 'own disk')
+  }
+
+  #launchAfter(delayMs: number): void {
+    const { timeline, network } = this.#world
+    timeline.after(delayMs, () => {
+      if (!this.#isWanted || this.process !== undefined) return
+      if (network.dark.has(this.host)) this.#launchAfter(500)
+      else this.#launch()
+    })
+  }
+
+  #launch(): void {
+    const world = this.#world
+    const { scenario } = world
+    const clientUrl = `http://${this.host}:2379`
+    const words = [
+      ...[
+        `--name=${this.name}`,
+        `--data-dir=${DATA_DIR}`,
+        ...(scenario.log === 'usual' ? [] : [`--wal-dir=${WAL_DIR}`]),
+      ],
+      ...[`--listen-peer-urls=${this.peerUrl}`, `--initial-advertise-peer-urls=${this.peerUrl}`],
+      ...[`--listen-client-urls=${clientUrl}`, `--advertise-client-urls=${clientUrl}`],
+      ...scenario.flags,
+      ...this.flags,
+    ]
+    const loaded = loadConfig(words, {}, () => EMPTY_BYTES)
+    if (loaded.kind !== 'run')
+      throw new Error(`wrong flags ${words.join(' ')}: ${loaded.stderr} ${JSON.stringify(loaded.lines)}`)
+    this.incarnation++
+    world.note(this.name, `starts ${this.flags.join(' ')}`)
+    const clock = Object.assign(new ProcessClock(world.timeline), { skewMs: this.#skewMs, lookMs: scenario.lookMs })
+    const memory = new MemoryBudget(loaded.config, {
+      availableBytes: 4 * GIB,
+      source: 'machine',
+      heapLimitBytes: scenario.heapBytes,
+      share: 1,
+      residentBytes: () => 0,
+    })
+    let remedy = ''
+    const logger = this.#logger(clock, (text) => (remedy = `; remedy: ${text}`))
+    const exit = (cause: string): void => this.#end(process, cause + remedy)
+    clock.onUncaught = (error) => exit(`uncaught: ${error instanceof Error ? error.stack : String(error)}`)
+    const server = new Server(loaded.config, {
+      ...this.#host(clock),
+      memory,
+      logger,
+      onFatal: (error) => exit(textOf(error)),
+      onRemoved: () => void server.close().finally(() => exit('removed')),
+    })
+    const process = (this.process = { clock, server, memory })
+    server.open().then(
+      () => {
+        if (!server.isServing || clock.isEnded) return
+        this.exits = []
+        this.hasServed = true
+        world.note(this.name, 'serves')
+      },
+      (error: unknown) => {
+        const { message, fields } = startFailure(error)
+        exit(`${message}: ${textOf(fields['error'] ?? '')}`)
+      },
+    )
+  }
+
+  #host(clock: ProcessClock): Omit<ServerEnvironment, 'memory' | 'logger' | 'onFatal' | 'onRemoved'> {
+    const { fs, ...disks } = this.disks.mount(clock)
+    const etc = new Disks(this.#random, Infinity, false)
+    const isReady = etc.data.makeDirectory('/etc').then(async () => {
+      for (const [path, text] of Object.entries(FILES)) await etc.put(path, Buffer.from(text))
+    })
+    const fsOf = async (path: string) => (path in FILES ? isReady.then(() => etc.data) : fs)
+    const noName = (): Promise<never> => Promise.reject(new Error('no such host'))
+    const later = <T>(result: T): Promise<T> => new Promise((resolve) => clock.after(20, () => resolve(result)))
+    return {
+      ...disks,
+      fs: {
+        ...fs,
+        open: async (path, how) => (await fsOf(path)).open(path, how),
+        readFile: async (path) => (await fsOf(path)).readFile(path),
+      },
+      clock,
+      random: this.#random.fork(),
+      sockets: this.#world.network.socketsOf(this.host, clock),
+      bcrypt: {
+        hash: (password, cost) => later(hashSync(password, cost, SALT)),
+        verify: (password, hash) => later(verifySync(password, hash)),
+      },
+      busyPoll: { begin: () => undefined, end: () => undefined },
+      lookup: async (host) => host,
+      resolver: { addresses: noName, services: noName },
+      machine: { nodeVersion: '', os: 'linux', arch: 'amd64', processors: { usable: 1, present: 1 } },
+      metrics: new MetricsRegistry(),
+      openFilesMax: 20_000,
+    }
+  }
+
+  #logger(clock: ProcessClock, onRemedy: (text: string) => void): Logger {
+    const at =
+      (level: string) =>
+      (message: string, fields: LogFields = {}): void => {
+        if (clock.isEnded) return
+        if (level === 'error' && typeof fields['remedy'] === 'string') onRemedy(fields['remedy'])
+        this.#world.onLog(this.name, level, message, fields)
+      }
+    return { debugEnabled: false, debug: () => undefined, info: at('info'), warn: at('warn'), error: at('error') }
+  }
+
+  /** Ends the process. `cause`: it has exited by itself. */
+  #end(process: Process, cause?: string): void {
+    if (this.process !== process) return
+    this.process = undefined
+    process.clock.end()
+    this.#world.network.release(process.clock)
+    for (const disk of this.disks.all) disk.endProcess()
+    if (cause !== undefined) {
+      this.exits.push(cause)
+      this.#world.onExit(this, cause)
+    }
+    this.#launchAfter(this.#random.pick([10, 300, 2000]) + 1000 * Math.min(5, this.exits.length))
+  }
+}
+
+/** Returns the message of an error with those of its causes. */
+export const textOf = (error: unknown): string => {
+  if (!(error instanceof Error)) return String(error)
+  const cause = error.cause === undefined ? '' : textOf(error.cause)
+  return error.message.includes(cause) ? error.message : `${error.message}: ${cause}`
+}

@@ -1,0 +1,270 @@
+// TCP between simulated hosts. Each direction of a connection is a queue of segments with a delay and a window.
+//
+// As in TCP, a connection loses and reorders nothing: segments wait while their link is cut, and connections overtake
+// each other. A process that ends closes its sockets. A host that loses power says nothing, and resets its old
+// connections once it is back and receives a segment.
+
+import { EventEmitter } from 'node:events'
+import type { Server, Socket, TcpNetConnectOpts } from 'node:net'
+import { Duplex } from 'node:stream'
+import type { SeededRandom } from '#src/base/testing.js'
+import type { Sockets } from '#src/net/index.js'
+import type { ProcessClock, Timeline } from '../client/clock.js'
+
+/** Bytes that a sender may be ahead of its reader. */
+const WINDOW_BYTES = 256 * 1024
+
+type Segment = Buffer | 'syn' | 'ack' | 'fin' | 'rst'
+
+export class Network {
+  readonly timeline: Timeline
+  readonly random: SeededRandom
+  /** Range of the one-way delay. */
+  delayMs = { min: 0.1, max: 1 }
+  /** Hosts without power. */
+  readonly dark = new Set<string>()
+  /** Directions, as `from>to`, that drop all packets, and that drop only new connections as a firewall does. */
+  readonly cut = new Set<string>()
+  readonly filtered = new Set<string>()
+  readonly listeners = new Map<string, SimListener>()
+  readonly sockets = new Set<SimSocket>()
+  /** Sockets with segments that wait for their link. */
+  readonly stalled = new Set<SimSocket>()
+  nextPort = 30_000
+
+  constructor(timeline: Timeline, random: SeededRandom) {
+    this.timeline = timeline
+    this.random = random
+  }
+
+  /** Returns the sockets of one process on `host`. */
+  socketsOf(host: string, clock: ProcessClock): Sockets {
+    return {
+      createServer: (_, onConnection) => new SimListener(this, host, clock, onConnection) as EventEmitter as Server,
+      connect: (target) => new SimSocket(this, host, clock).dial(target as TcpNetConnectOpts),
+    }
+  }
+
+  /** Closes the sockets of a process that has ended; silently if its host is dark. */
+  release(clock: ProcessClock): void {
+    for (const [address, listener] of this.listeners) if (listener.clock === clock) this.listeners.delete(address)
+    for (const socket of this.sockets) if (socket.clock === clock) socket.abandon()
+  }
+
+  /** Retransmits what waited for a link. */
+  retransmit(): void {
+    for (const socket of this.stalled) this.timeline.after(this.random.below(300), () => socket.deliver())
+    this.stalled.clear()
+  }
+
+  heal(): void {
+    this.cut.clear()
+    this.filtered.clear()
+    this.retransmit()
+  }
+}
+
+class SimListener extends EventEmitter {
+  readonly clock: ProcessClock
+  readonly onConnection: (socket: Socket) => void
+  listening = false
+  readonly #network: Network
+  readonly #host: string
+  #port = 0
+
+  constructor(network: Network, host: string, clock: ProcessClock, onConnection: (socket: Socket) => void) {
+    super()
+    this.#network = network
+    this.#host = host
+    this.clock = clock
+    this.onConnection = onConnection
+  }
+
+  listen({ port }: { readonly port: number }, done: () => void): void {
+    this.#port = port
+    this.clock.soon(() => {
+      this.listening = true
+      this.#network.listeners.set(`${this.#host}:${port}`, this)
+      done()
+    })
+  }
+
+  address(): { address: string; port: number } {
+    return { address: this.#host, port: this.#port }
+  }
+
+  close(): void {
+    this.listening = false
+    if (!this.clock.isEnded) this.#network.listeners.delete(`${this.#host}:${this.#port}`)
+  }
+}
+
+class SimSocket extends Duplex {
+  readonly clock: ProcessClock
+  readonly localAddress: string
+  localPort = 0
+  remoteAddress = ''
+  remotePort = 0
+  connecting = false
+  /** Set by Node's HTTP server, whose real timer would keep a killed process in memory. */
+  declare server?: Server | null
+  readonly #network: Network
+  #peer: SimSocket | undefined
+  /** Segments that have had their delay, and the time at which the last one is due. */
+  readonly #arrived: Segment[] = []
+  #lastDueMs = 0
+  /** Bytes that the peer has not read, and the write that waits for it. */
+  #unreadBytes = 0
+  #blocked: (() => void) | undefined
+  /** Bytes that the reader has not asked for. */
+  #bufferedBytes = 0
+  #isClosed = false
+
+  constructor(network: Network, host: string, clock: ProcessClock) {
+    super({ allowHalfOpen: false })
+    this.#network = network
+    this.localAddress = host
+    this.clock = clock
+    if (clock.isEnded) this.#isClosed = true
+    else network.sockets.add(this)
+  }
+
+  dial({ host = '', port }: TcpNetConnectOpts): Socket {
+    this.remoteAddress = host
+    this.remotePort = Number(port)
+    this.localPort = this.#network.nextPort++
+    this.connecting = true
+    this.#send('syn')
+    return this as Duplex as Socket
+  }
+
+  /** Resets the connection, as a router that has lost its state. */
+  reset(): void {
+    this.#send('rst')
+    this.#receive('rst')
+  }
+
+  abandon(): void {
+    if (!this.#network.dark.has(this.localAddress)) this.#send('fin')
+    this.#close()
+    this.server?.close(() => undefined)
+  }
+
+  /** Passes arrived segments to the other side, unless the link is down. */
+  deliver(): void {
+    const { cut, dark, filtered, stalled } = this.#network
+    const link = `${this.localAddress}>${this.remoteAddress}`
+    for (let segment = this.#arrived[0]; segment !== undefined; segment = this.#arrived[0]) {
+      if (cut.has(link) || dark.has(this.remoteAddress) || (segment === 'syn' && filtered.has(link)))
+        return void stalled.add(this)
+      this.#arrived.shift()
+      if (segment === 'syn') this.#accept()
+      else if (this.#peer === undefined) continue
+      else if (!this.#peer.#isClosed) this.#peer.#receive(segment)
+      else if (typeof segment !== 'string') this.#peer.#transmit('rst')
+    }
+  }
+
+  #accept(): void {
+    const listener = this.#network.listeners.get(`${this.remoteAddress}:${this.remotePort}`)
+    if (this.#isClosed) return
+    if (listener === undefined) return this.#receive('rst')
+    const peer = (this.#peer = new SimSocket(this.#network, this.remoteAddress, listener.clock))
+    peer.#peer = this
+    peer.allowHalfOpen = true
+    peer.remoteAddress = this.localAddress
+    peer.remotePort = this.localPort
+    peer.#send('ack')
+    listener.clock.run(() => (listener.listening ? listener.onConnection(peer as Duplex as Socket) : peer.destroy()))
+  }
+
+  #send(segment: Segment): void {
+    if (!this.#isClosed) this.#transmit(segment)
+  }
+
+  #transmit(segment: Segment): void {
+    const { timeline, random, delayMs } = this.#network
+    const dueMs = timeline.nowMs + delayMs.min + random.fraction() * (delayMs.max - delayMs.min)
+    // A margin keeps the order in spite of rounding.
+    this.#lastDueMs = Math.max(this.#lastDueMs + 1e-6, dueMs)
+    timeline.after(this.#lastDueMs - timeline.nowMs, () => {
+      this.#arrived.push(segment)
+      this.deliver()
+    })
+  }
+
+  #receive(segment: Segment): void {
+    this.clock.run(() => {
+      if (this.#isClosed) return
+      if (segment === 'ack') {
+        this.connecting = false
+        this.emit('connect')
+      } else if (segment === 'fin') this.push(null)
+      else if (typeof segment === 'string') {
+        const code = this.connecting ? 'ECONNREFUSED' : 'ECONNRESET'
+        const text = this.connecting ? `connect ${code} ${this.remoteAddress}:${this.remotePort}` : `read ${code}`
+        this.destroy(Object.assign(new Error(text), { code }))
+      } else {
+        this.#bufferedBytes += segment.length
+        if (this.push(segment)) this._read()
+      }
+    })
+  }
+
+  override _read(): void {
+    const peer = this.#peer
+    if (peer === undefined) return
+    peer.#unreadBytes -= this.#bufferedBytes
+    this.#bufferedBytes = 0
+    const done = peer.#blocked
+    if (done === undefined || peer.#unreadBytes > WINDOW_BYTES) return
+    peer.#blocked = undefined
+    peer.clock.soon(done)
+  }
+
+  override _write(data: Buffer, _encoding: string, done: () => void): void {
+    const { random } = this.#network
+    const cut = data.length > 1 && random.chance(2) ? 1 + random.below(data.length - 1) : 0
+    if (cut > 0) this.#send(Buffer.from(data.subarray(0, cut)))
+    if (data.length > 0) this.#send(Buffer.from(data.subarray(cut)))
+    this.#unreadBytes += data.length
+    if (this.#unreadBytes <= WINDOW_BYTES) done()
+    else this.#blocked = done
+  }
+
+  override _final(done: () => void): void {
+    this.#send('fin')
+    done()
+  }
+
+  override _destroy(error: Error | null, done: (error: Error | null) => void): void {
+    if (!this.writableFinished || this.#bufferedBytes > 0) this.#send(this.#bufferedBytes > 0 ? 'rst' : 'fin')
+    this.#close()
+    done(error)
+  }
+
+  #close(): void {
+    this.#isClosed = true
+    this.#network.sockets.delete(this)
+  }
+
+  setNoDelay(): this {
+    return this
+  }
+
+  setKeepAlive(): this {
+    return this
+  }
+
+  setTimeout(): this {
+    return this
+  }
+
+  ref(): this {
+    return this
+  }
+
+  unref(): this {
+    return this
+  }
+}

@@ -1,0 +1,411 @@
+// The operator: follows the runbooks of the manual, and applies the remedy that an error names. It destroys data only
+// while the cluster is whole, as the guarantees demand, and otherwise knows nothing of the faults.
+
+import { restoreSnapshot } from '#src/backup/snapshot/index.js'
+import type { MemberId } from '#src/base/index.js'
+import { silentLogger } from '#src/env/index.js'
+import { etcdserverpb, messageOf } from '#src/proto/index.js'
+import { ProcessClock } from '../client/clock.js'
+import { Client, KV, MAINTENANCE, type Outcome, type Rpc, rpcsOf } from './client.js'
+import { DATA_DIR, WAL_DIR } from './disks.js'
+import { execute, get, prefix, put, remove } from './kv.js'
+import type { Heritage } from './ledger.js'
+import { Machine } from './machine.js'
+import type { Feature } from './scenario.js'
+import type { World } from './world.js'
+
+const CLUSTER = rpcsOf(etcdserverpb.ClusterService)
+const TOKEN = 'etcd-cluster'
+/** Exits in a row after which the operator looks at a member. */
+const EXITS_MAX = 3
+const REFUSED_WRITE = /space exceeded|no memory|limit ".*" exceeded/
+
+interface Backup extends Heritage {
+  readonly file: Uint8Array
+}
+
+export class Operator {
+  /** What it waits for. */
+  task = ''
+  readonly #world: World
+  readonly #client: Client
+  #backup: Backup | undefined
+  #machinesMade = 0
+
+  constructor(world: World) {
+    this.#world = world
+    this.#client = new Client(world, new ProcessClock(world.timeline), 'operator')
+  }
+
+  /** Resolves when a new cluster serves. */
+  async bootstrap(): Promise<void> {
+    const { machines, scenario, random, timeline } = this.#world
+    while (machines.length < scenario.members) this.#newMachine()
+    const flags = this.#flags(scenario.state === 'new' ? 'new' : 'auto')
+    for (const machine of machines) timeline.after(random.below(2000), () => machine.start(flags))
+    await this.#until('all members to serve', () => machines.every(({ hasServed }) => hasServed))
+    if (scenario.state === 'join') for (const machine of machines) machine.flags = this.#flags('join')
+  }
+
+  /** Follows runbooks while there are faults. Resolves when the cluster is whole after them. */
+  async run(): Promise<void> {
+    const world = this.#world
+    const { random, scenario, timeline } = world
+    const runbooks: Partial<Record<Feature, () => Promise<void>>> = {
+      replace: () => this.#loseDisk(),
+      scale: () => this.#scale(),
+      'lost majority': () => this.#loseMajority(),
+      restore: () =>
+        this.#saveBackup()
+          .then(() => this.#dawdle())
+          .then(() => this.#restore()),
+      'corrupt store': () => this.#corrupt(`${DATA_DIR}/member`, /^store[^/]*\/.*\d/),
+      'corrupt log': () => this.#corrupt(scenario.log === 'usual' ? `${DATA_DIR}/member/wal` : WAL_DIR, /\.wal$/),
+      'force beside a majority': () => this.#forceLate(),
+    }
+    const names = [...scenario.features].filter((name) => name in runbooks)
+    while (world.hasFaults) {
+      await timeline.until(() => !world.hasFaults, random.below(20_000))
+      await this.#repair()
+      if (!world.hasFaults || names.length === 0) continue
+      const name = random.pick(names)
+      world.note('operator', name)
+      await runbooks[name]!()
+    }
+    await this.#until('the end of the faults', () => world.isCalm)
+    await this.#repair()
+  }
+
+  /** Resolves when every member is listed in its role and serves, and writes succeed. */
+  async #repair(): Promise<void> {
+    const world = this.#world
+    for (let problem = await this.#findProblem(); problem !== undefined; problem = await this.#findProblem()) {
+      this.task = problem
+      await this.#tend()
+      if (REFUSED_WRITE.test(problem)) await this.#freeSpace()
+      await world.timeline.sleep(1000)
+    }
+  }
+
+  async #findProblem(): Promise<string | undefined> {
+    const world = this.#world
+    const down = world.machines.find(({ isServing }) => !isServing)
+    if (down !== undefined) return `${down.name} to serve`
+    const members = await this.#members()
+    if (typeof members === 'string') return `the member list: ${members}`
+    if (members.length !== world.machines.length) return `${world.machines.length} members, not ${members.length}`
+    for (const machine of world.machines) {
+      const { isLearner } = members.find(({ id }) => id === machine.process?.server.memberId) ?? {}
+      if (isLearner !== machine.isReplica) return `${machine.name} to be listed in its role`
+      const step = machine.isReplica ? get({ key: 'k/probe' }) : put(world, 'k/probe')
+      const outcome = await execute(world, this.#client, machine, { steps: [step] })
+      if (typeof outcome === 'string') return `a ${step.type} at ${machine.name}: ${outcome}`
+    }
+    return undefined
+  }
+
+  /** Applies the remedies of members that keep exiting. */
+  async #tend(): Promise<void> {
+    const world = this.#world
+    for (const machine of [...world.machines]) {
+      const cause = machine.exits.at(-1)
+      if (cause === undefined || machine.exits.length < EXITS_MAX) continue
+      machine.exits = []
+      if (/not enough disk space|ENOSPC/.test(cause)) this.#enlargeDisks(machine)
+      else if (!/remedy: put back a copy|^removed|permanently removed/.test(cause)) continue
+      else if (machine.isReplica || this.#voters.length >= 3) await this.#replaceByHand(machine)
+      else return this.#restore()
+    }
+  }
+
+  #enlargeDisks(machine: Machine): void {
+    this.#world.note('operator', `enlarges the disks of ${machine.name}`)
+    for (const disk of machine.disks.all) disk.capacityBytes *= 2
+  }
+
+  /** docs/operating/space.md, "Out of space". */
+  async #freeSpace(): Promise<void> {
+    const world = this.#world
+    world.note('operator', 'frees space')
+    world.count('runbook: free space')
+    for (const keys of ['k/many/', 'bulk/'])
+      await execute(world, this.#client, this.#anyVoter, { steps: [remove(prefix(keys))] })
+    for (let i = 0; i < 6; i++)
+      await execute(world, this.#client, this.#anyVoter, { steps: [remove({ key: `k/one/${i}` })] })
+    const revision = await this.#recorded(this.#anyVoter)
+    if (revision === undefined) return
+    world.hasCompacted = true
+    await this.#ask(KV.compact, messageOf(etcdserverpb.CompactionRequest, { revision, physical: true }))
+    for (const machine of world.machines)
+      await this.#client.call(machine, MAINTENANCE.defragment, new etcdserverpb.DefragmentRequest())
+    const list = await this.#ask(MAINTENANCE.alarm, new etcdserverpb.AlarmRequest())
+    for (const { memberId, alarm } of typeof list === 'string' ? [] : list.alarms) {
+      const action = etcdserverpb.AlarmAction.DEACTIVATE
+      await this.#ask(MAINTENANCE.alarm, messageOf(etcdserverpb.AlarmRequest, { action, memberId, alarm }))
+    }
+  }
+
+  /** docs/operating/cluster.md, "Replace a member". */
+  async #loseDisk(): Promise<void> {
+    const world = this.#world
+    if (this.#voters.length < 3) return
+    const machine = world.random.pick(world.machines)
+    world.count('runbook: replace')
+    machine.suffered.add('removal')
+    machine.wipe()
+    await this.#dawdle()
+    // With `auto`, an empty member may bootstrap only together with all others.
+    if (world.scenario.state === 'new') await this.#replaceByHand(machine)
+    else machine.start(this.#flags(world.scenario.state, machine))
+  }
+
+  async #replaceByHand(machine: Machine): Promise<void> {
+    this.#world.note('operator', `replaces ${machine.name}`)
+    machine.suffered.add('removal')
+    machine.wipe()
+    await this.#remove(machine)
+    await this.#add(machine)
+  }
+
+  async #remove(machine: Machine): Promise<void> {
+    await this.#until(`the removal of ${machine.name}`, async () => {
+      const listed = await this.#listed(machine)
+      if (typeof listed === 'object')
+        await this.#ask(CLUSTER.memberRemove, messageOf(etcdserverpb.MemberRemoveRequest, { id: listed.id }))
+      return listed === undefined
+    })
+  }
+
+  /** Adds a member with an empty disk, and waits until it has its role. */
+  async #add(machine: Machine): Promise<void> {
+    const world = this.#world
+    if (world.scenario.state !== 'new') return machine.start(this.#flags('join', machine))
+    const isLearner = machine.isReplica || world.random.chance(50)
+    const request = messageOf(etcdserverpb.MemberAddRequest, { peerUrls: [machine.peerUrl], isLearner })
+    let listed: etcdserverpb.Member[] = []
+    // A second voter ends the quorum until it runs, so the list comes from the member that added it.
+    await this.#until(`the addition of ${machine.name}`, async () => {
+      const to = this.#anyVoter
+      await this.#client.call(to, CLUSTER.memberAdd, request)
+      const list = await this.#client.call(to, CLUSTER.memberList, new etcdserverpb.MemberListRequest())
+      listed = typeof list === 'string' ? [] : list.members
+      return listed.some(({ peerUrls, name }) => peerUrls.includes(machine.peerUrl) && name === '')
+    })
+    const isListed = ({ peerUrl }: Machine): boolean => listed.some(({ peerUrls }) => peerUrls.includes(peerUrl))
+    machine.start(this.#flags('existing', machine, world.machines.filter(isListed)))
+    await this.#until(`${machine.name} to join`, async () => {
+      const own = machine.hasServed ? await this.#listed(machine) : undefined
+      if (typeof own !== 'object') return false
+      if (own.isLearner === machine.isReplica) return true
+      await this.#ask(CLUSTER.memberPromote, messageOf(etcdserverpb.MemberPromoteRequest, { id: own.id }))
+      return false
+    })
+  }
+
+  async #scale(): Promise<void> {
+    const world = this.#world
+    const { machines, random } = world
+    if (machines.length === 1 || (machines.length < 5 && random.chance(50))) {
+      const machine = this.#newMachine()
+      machine.isReplica = machines.length - this.#voters.length < 2 && random.chance(30)
+      world.count(machine.isReplica ? 'runbook: add a replica' : 'runbook: add a member')
+      return this.#add(machine)
+    }
+    const machine = random.pick(machines)
+    if (this.#voters.length === 1 && !machine.isReplica) return
+    world.count('runbook: remove a member')
+    machine.suffered.add('removal')
+    // `quorate leave` comes with a stop: a member with `auto` or `join` would join again at its next start.
+    machine.flags = this.#flags('existing', machine)
+    await this.#remove(machine)
+    machine.wipe()
+    machines.splice(machines.indexOf(machine), 1)
+  }
+
+  /** docs/operating/lost-majority.md, "With the data of one member". */
+  async #loseMajority(): Promise<void> {
+    const world = this.#world
+    if (this.#voters.length < 2) return
+    world.count('runbook: lost majority')
+    const survivor = world.random.pick(this.#voters)
+    const lost = world.machines.filter((machine) => machine !== survivor)
+    for (const machine of lost) machine.wipe()
+    await this.#dawdle()
+    await survivor.stop()
+    const { changes } = world.ledger
+    const heritage = { changes, keptRevision: Math.min(world.ledger.revision, world.ledger.reportedBy(survivor.name)) }
+    world.endLedger()
+    world.machines.splice(0, Infinity, survivor)
+    for (let times = world.random.pick([1, 1, 2]); times > 0; times--) await this.#force(survivor)
+    await this.#resume(heritage)
+    for (const machine of lost.toSorted((a, b) => Number(a.isReplica) - Number(b.isReplica))) {
+      world.machines.push(machine)
+      await this.#add(machine)
+      await this.#repair()
+    }
+  }
+
+  async #force(machine: Machine): Promise<void> {
+    const usual = machine.flags
+    machine.start([...usual, '--force-new-cluster'])
+    await this.#until(`${machine.name} to serve alone`, () => machine.isServing)
+    await machine.stop()
+    machine.start(usual)
+  }
+
+  /** Follows the runbook for a lost majority on a member that was down, although the others serve. */
+  async #forceLate(): Promise<void> {
+    const world = this.#world
+    if (this.#voters.length < 3 || world.scenario.state === 'new') return
+    const machine = world.random.pick(this.#voters)
+    await machine.stop()
+    await this.#dawdle()
+    for (const each of world.machines) each.suffered.add('removal')
+    await this.#force(machine)
+    await world.timeline.sleep(20_000)
+  }
+
+  async #saveBackup(): Promise<void> {
+    await this.#until('a snapshot', async () => {
+      const from = this.#anyVoter
+      const blobs: Uint8Array[] = []
+      const keptRevision = await this.#recorded(from)
+      const end = await this.#client.stream(
+        from,
+        MAINTENANCE.snapshot,
+        new etcdserverpb.SnapshotRequest(),
+        { patienceMs: 60_000 },
+        ({ blob }) => blobs.push(blob) > 0,
+      )
+      if (keptRevision === undefined || end !== '' || (await this.#recorded(from)) === undefined) return false
+      this.#backup = { file: Buffer.concat(blobs), keptRevision, changes: [...this.#world.ledger.changes] }
+      return true
+    })
+  }
+
+  /** docs/operating/snapshots.md, "Restore a cluster". */
+  async #restore(): Promise<void> {
+    const world = this.#world
+    const { machines, scenario } = world
+    const backup = this.#backup!
+    world.note('operator', 'restores the cluster')
+    world.count('runbook: restore')
+    world.endLedger()
+    for (const machine of machines) machine.wipe()
+    machines.splice(0, Infinity, ...this.#voters)
+    for (const machine of machines) {
+      const { name, disks } = machine
+      const clock = new ProcessClock(world.timeline)
+      for (const disk of disks.all) disk.capacityBytes += 4 * backup.file.length
+      await disks.put('/snapshot.db', backup.file)
+      await restoreSnapshot({
+        ...{ fs: disks.mount(clock).fs, clock, logger: silentLogger, name, token: TOKEN, bumpRevision: 0 },
+        ...{ path: '/snapshot.db', skipHashCheck: false, dataDir: DATA_DIR, segmentBytes: 256 * 1024 },
+        walDir: scenario.log === 'usual' ? undefined : WAL_DIR,
+        initial: machines.map(({ name, peerUrl }) => ({ name, peerUrls: [peerUrl] })),
+      }).catch(() => this.#world.violate('runbook', `the restore of ${name} has failed`))
+      machine.hasServed = true
+    }
+    for (const machine of machines) machine.start(this.#flags(scenario.state))
+    await this.#resume(backup)
+  }
+
+  /** Lets clients return after a runbook that may have lost writes. */
+  async #resume(heritage: Heritage): Promise<void> {
+    this.#client.forgetToken()
+    let revision = 0
+    await this.#until('the recovered cluster to serve', async () => {
+      const read = await this.#ask(KV.range, messageOf(etcdserverpb.RangeRequest, { key: Uint8Array.of(1) }))
+      revision = typeof read === 'string' ? 0 : read.header!.revision
+      return revision > 0
+    })
+    this.#world.beginLedger(heritage, revision)
+  }
+
+  /** Flips a bit in a file below `directory`, in data that later writes have followed. */
+  async #corrupt(directory: string, names: RegExp): Promise<void> {
+    const world = this.#world
+    const { random } = world
+    await this.#saveBackup()
+    const machine = random.pick(world.machines)
+    const disk = machine.disks.of(directory)
+    const paths: string[] = []
+    for await (const { path } of disk.directories.files(directory))
+      if (names.test(path)) paths.push(`${directory}/${path}`)
+    const path = random.pick([paths.sort().at(-1), paths[random.below(paths.length + 1)]])
+    const end = path === undefined ? 0 : disk.content(path).findLastIndex((byte) => byte !== 0)
+    await this.#repair()
+    await this.#repair()
+    if (path === undefined || end <= 0 || machine.disks.of(directory) !== disk || !(await disk.exists(path))) return
+    const position = end - random.below(Math.min(end, random.pick([5000, end])))
+    if (position >= disk.content(path).length) return
+    world.note('fault', `a bit flips at byte ${position} of ${path} on ${machine.name}`)
+    world.count('bit flip')
+    machine.suffered.add('corruption').add('removal')
+    disk.content(path)[position]! ^= 1 << random.below(8)
+    machine.kill()
+    // A second member may be corrupted only when this one is known to be intact again.
+    await this.#until(`${machine.name} to read all its data`, async () => {
+      const hash = await this.#client.call(machine, MAINTENANCE.hashKv, new etcdserverpb.HashKVRequest())
+      return typeof hash !== 'string'
+    })
+  }
+
+  /** Returns the revision of a member once the recorder has seen it; undefined if either fails. */
+  async #recorded(machine: Machine): Promise<number | undefined> {
+    const world = this.#world
+    const read = await execute(world, this.#client, machine, { steps: [get({ key: 'k/probe' })] })
+    if (typeof read === 'string') return undefined
+    return (await world.timeline.until(() => world.ledger.revision >= read.revision, 20_000))
+      ? read.revision
+      : undefined
+  }
+
+  async #until(task: string, isDone: () => boolean | Promise<boolean>): Promise<void> {
+    for (this.task = task; !(await isDone()); this.task = task) {
+      await this.#tend()
+      await this.#world.timeline.sleep(500)
+    }
+  }
+
+  #dawdle(): Promise<void> {
+    const { random, timeline } = this.#world
+    return timeline.sleep(random.below(random.pick([500, 15_000])))
+  }
+
+  #newMachine(): Machine {
+    const machine = new Machine(this.#world, ++this.#machinesMade)
+    this.#world.machines.push(machine)
+    return machine
+  }
+
+  #flags(state: string, own?: Machine, listed = state === 'existing' ? this.#world.machines : this.#voters): string[] {
+    return [
+      `--initial-cluster=${listed.map(({ name, peerUrl }) => `${name}=${peerUrl}`).join()}`,
+      `--initial-cluster-state=${state}`,
+      ...(own?.isReplica === true ? ['--quorate-learner-reads'] : []),
+    ]
+  }
+
+  get #voters(): Machine[] {
+    return this.#world.machines.filter(({ isReplica }) => !isReplica)
+  }
+
+  get #anyVoter(): Machine {
+    return this.#world.random.pick(this.#voters)
+  }
+
+  #ask<Req, Res>(rpc: Rpc<Req, Res>, request: Req): Promise<Outcome<Res>> {
+    return this.#client.call(this.#anyVoter, rpc, request)
+  }
+
+  async #members(): Promise<Outcome<{ id: MemberId; peerUrls: string[]; isLearner: boolean }[]>> {
+    const list = await this.#ask(CLUSTER.memberList, messageOf(etcdserverpb.MemberListRequest, { linearizable: true }))
+    return typeof list === 'string' ? list : list.members
+  }
+
+  async #listed(machine: Machine): Promise<Outcome<{ id: MemberId; isLearner: boolean } | undefined>> {
+    const members = await this.#members()
+    return typeof members === 'string' ? members : members.find(({ peerUrls }) => peerUrls.includes(machine.peerUrl))
+  }
+}

@@ -1,0 +1,115 @@
+// Draws the configuration, the workloads and the faults of a seed. Each is on in about half of the seeds (swarm
+// testing): a run with few of them reaches deeper states than one with all.
+
+import type { SeededRandom } from '#src/base/testing.js'
+
+const MIB = 1024 * 1024
+
+const WORKLOADS = [
+  'large values',
+  'lists',
+  'watches',
+  'leases',
+  'locks',
+  'elections',
+  'compaction',
+  'defragmentation',
+  'bulk load',
+  'impatience',
+  'slow readers',
+] as const
+const FAULTS = [
+  'partition',
+  'one-way link',
+  'firewall',
+  'resets',
+  'delay',
+  'pause',
+  'clock jump',
+  'kill',
+  'power loss',
+  'restart',
+  'crash loop',
+  'slow disk',
+  'foreign files',
+] as const
+const RUNBOOKS = ['replace', 'scale', 'lost majority', 'restore', 'corrupt store'] as const
+
+/** Scenarios with faults of the product that are known and not mended yet. They are drawn only if a run names them. */
+export const UNMENDED = [
+  // A majority with `auto` or `join` gives up its data for a stale member that was forced.
+  'force beside a majority',
+  // A member that is stopped during its first snapshot never starts again.
+  'stop while joining',
+  // A corrupt record with a sector of zeros is taken for a torn tail.
+  'corrupt log',
+  // Deleting and compacting does not make room in a full key index.
+  'full key index',
+  // The tombstones of a full disk need more than its reserve.
+  'full disk',
+] as const
+
+export type Fault = (typeof FAULTS)[number]
+export type Unmended = (typeof UNMENDED)[number]
+export type Feature = (typeof WORKLOADS)[number] | Fault | (typeof RUNBOOKS)[number] | Unmended
+
+export interface Scenario {
+  readonly members: number
+  /** `join`: bootstrapped with `auto`, as the manual recommends. */
+  readonly state: 'new' | 'auto' | 'join'
+  readonly log: 'usual' | 'own directory' | 'own disk'
+  readonly hasAuth: boolean
+  readonly diskBytes: number
+  /** V8's heap limit. The key index may take a part of it, so a small one is reached with a few thousand keys. */
+  readonly heapBytes: number
+  /** See `ProcessClock.lookMs`. */
+  readonly lookMs: number
+  readonly flags: readonly string[]
+  readonly features: ReadonlySet<Feature>
+  readonly faults: readonly Fault[]
+  /** Time with faults. */
+  readonly durationMs: number
+}
+
+export function drawScenario(random: SeededRandom, unmended: readonly Unmended[]): Scenario {
+  const some = <T>(items: readonly T[], percent: number): T[] => items.filter(() => random.chance(percent))
+  const maybe = (percent: number, ...flags: string[]): string[] => (random.chance(percent) ? flags : [])
+  const faults = some(FAULTS, random.pick([15, 30, 60]))
+  const known = some(UNMENDED, 50).filter((name) => unmended.includes(name))
+  const features = new Set<Feature>([...some(WORKLOADS, 50), ...faults, ...some(RUNBOOKS, 25), ...known])
+  if (features.has('full disk') || features.has('full key index')) features.add('bulk load')
+  const hasAuth = random.chance(25)
+  const flags = [
+    ...['--bcrypt-cost=4', '--max-learners=3', '--quorate-memory-limit=192MiB', '--watch-progress-notify-interval=2s'],
+    ...(hasAuth ? ['--quorate-root-password-file=/etc/password'] : []),
+    ...random.pick([[], [], ['--quorate-encryption-keys=/etc/keys'], ['--quorate-etcd-database=10s']]),
+    ...maybe(70, `--snapshot-count=${random.pick([20, 200])}`, `--snapshot-catchup-entries=${random.pick([2, 20])}`),
+    ...maybe(25, `--quota-backend-bytes=${random.pick([1, 4]) * MIB}`),
+    ...maybe(20, '--quorate-limits-file=/etc/limits'),
+    ...maybe(30, '--quorate-auto-disarm'),
+    ...maybe(20, '--pre-vote=false'),
+    ...maybe(30, '--corrupt-check-time=10s'),
+    ...maybe(30, '--compaction-batch-limit=10'),
+  ]
+  const smallDisk = random.pick([8, 16]) * MIB
+  const smallHeap = random.pick([1, 2]) * MIB
+  return {
+    members: random.weighted([
+      [2, 1],
+      [1, 2],
+      [6, 3],
+      [1, 4],
+      [2, 5],
+    ]),
+    state: random.pick(['new', 'auto', 'join'] as const),
+    log: random.pick(['usual', 'usual', 'own directory', 'own disk'] as const),
+    hasAuth,
+    diskBytes: features.has('full disk') ? smallDisk : 64 * MIB,
+    heapBytes: features.has('full key index') ? smallHeap : 1024 * MIB,
+    lookMs: random.pick([0, 0, 0.002, 0.02]),
+    flags,
+    features,
+    faults,
+    durationMs: random.pick([30_000, 60_000, 120_000]),
+  }
+}

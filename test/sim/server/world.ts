@@ -1,0 +1,223 @@
+// One run of the simulated cluster: real servers with their own wiring, on a simulated clock, disk and network.
+//
+//   bootstrap -> clients, faults and runbooks together -> the faults end -> the operator repairs -> final checks
+//
+// All choices come from the seed, and no real time, thread or socket takes part, so a seed repeats its run exactly.
+// docs/guarantees.md names the rules that are checked.
+
+import { createHash } from 'node:crypto'
+import { type SeededRandom, seededRandom } from '#src/base/testing.js'
+import type { LogFields } from '#src/env/index.js'
+import { etcdserverpb, messageOf } from '#src/proto/index.js'
+import { type Operation, describeOperation } from '../../stress/chaos/history.js'
+import { Timeline } from '../client/clock.js'
+import { Client, MAINTENANCE } from './client.js'
+import { injectFaults } from './faults.js'
+import { execute, get } from './kv.js'
+import { ALL_KEYS, type Heritage, Ledger } from './ledger.js'
+import { type Machine, textOf } from './machine.js'
+import { Network } from './network.js'
+import { Operator } from './operator.js'
+import { type Scenario, type Unmended, drawScenario } from './scenario.js'
+import { Workloads } from './workloads.js'
+
+/** Time after the faults within which the cluster must be whole again. */
+const RECOVERY_MS = 10 * 60_000
+
+/** Exits that a fault explains. Any other one is a finding. */
+const EXCUSED_EXITS = [
+  ['corruption', /./],
+  ['foreign files', /ENOSPC|not enough disk space/],
+  ['removal', /removed/],
+] as const
+/** A joining member of etcd's kind gives up when it reaches nobody, or a member that lags. */
+const JOIN_FAILED =
+  /cannot fetch cluster info|error validating peerURLs|incompatible with current running cluster|not enough disk space: the step/
+
+export interface RunOptions {
+  readonly unmended?: readonly Unmended[]
+  /** Receives the timeline. */
+  readonly print?: (line: string, kind: 'event' | 'detail') => void
+}
+
+export class World {
+  readonly timeline = new Timeline()
+  readonly random: SeededRandom
+  readonly scenario: Scenario
+  readonly network: Network
+  /** Machines that should be members. */
+  readonly machines: Machine[] = []
+  ledger!: Ledger
+  isBootstrapping = true
+  hasFaults = true
+  /** Whether the last fault has ended. */
+  isCalm = false
+  hasCompacted = false
+  readonly violations: string[] = []
+  /** Number of times that each rare path was reached. */
+  readonly counts = new Map<string, number>()
+  readonly #options: RunOptions
+  readonly #trace = createHash('sha256')
+  #lastId = 0
+  #abort = (): void => undefined
+
+  constructor(seed: number, options: RunOptions) {
+    this.random = seededRandom(seed)
+    this.scenario = drawScenario(this.random.fork(), options.unmended ?? [])
+    this.network = new Network(this.timeline, this.random.fork())
+    this.#options = options
+  }
+
+  /** Ends at the first violation. Resolves with the hash of the trace. */
+  async run(): Promise<string> {
+    const fail = (error: unknown): void =>
+      this.violate('exception', error instanceof Error ? (error.stack ?? '') : String(error))
+    const onError = (error: unknown): void => (this.timeline.running?.onUncaught ?? fail)(error)
+    const aborted = new Promise<void>((resolve) => (this.#abort = resolve))
+    process.on('unhandledRejection', onError).setUncaughtExceptionCaptureCallback(onError)
+    await this.timeline.run(Promise.race([this.#run(), aborted]), Infinity).catch(fail)
+    process.off('unhandledRejection', onError).setUncaughtExceptionCaptureCallback(null)
+    for (const machine of this.machines) machine.wipe()
+    return this.#trace.digest('hex').slice(0, 16)
+  }
+
+  async #run(): Promise<void> {
+    const { scenario, timeline } = this
+    const { members, state, log, diskBytes, flags, features, durationMs } = scenario
+    this.note('scenario', `${members} members, ${state}, log: ${log}, disks of ${diskBytes} bytes, ${flags.join(' ')}`)
+    this.note('scenario', `${durationMs / 1000} s with ${[...features].join(', ')}`)
+    const operator = new Operator(this)
+    const bootstrapped = operator.bootstrap()
+    timeline.after(durationMs, () => (this.hasFaults = false))
+    timeline.after(durationMs + RECOVERY_MS, () => {
+      const exits = this.machines.flatMap(({ name, exits }) =>
+        exits.slice(-1).map((cause) => `; ${name} exits: ${cause}`),
+      )
+      this.violate('liveness', `the operator still waits for ${operator.task}${exits.join('')}`)
+    })
+    void injectFaults(this)
+      .then(() => timeline.until(() => !this.hasFaults, Infinity))
+      .then(() => (this.isCalm = true))
+    void this.#checkMemory()
+    await bootstrapped
+    this.isBootstrapping = false
+    this.beginLedger(undefined, 1)
+    await operator.run()
+    operator.task = 'the final checks'
+    await this.#checkEnd()
+  }
+
+  beginLedger(heritage: Heritage | undefined, revision: number): void {
+    this.ledger = new Ledger(this, heritage)
+    this.ledger.startRevision = revision
+    Workloads.start(this)
+  }
+
+  endLedger(): void {
+    this.ledger.close(false)
+  }
+
+  /** Reads all keys from every member, and compares the hashes of their histories. */
+  async #checkEnd(): Promise<void> {
+    const client = new Client(this, this.ledger.clock, 'auditor')
+    const retried = async <T>(attempt: () => Promise<T | string>): Promise<T> => {
+      for (;;) {
+        const outcome = await attempt()
+        if (typeof outcome !== 'string') return outcome
+        await client.sleep(500)
+      }
+    }
+    let revision = 0
+    for (const machine of this.machines)
+      ({ revision } = await retried(() =>
+        execute(this, client, machine, { steps: [get(ALL_KEYS)] }, { patienceMs: 60_000 }),
+      ))
+    const hashes = await retried(async () => {
+      const found = []
+      const read = await execute(this, client, this.machines[0]!, { steps: [get({ key: 'k/probe' })] })
+      if (typeof read === 'string') return read
+      for (const machine of this.machines) {
+        const response = await client.call(
+          machine,
+          MAINTENANCE.hashKv,
+          messageOf(etcdserverpb.HashKVRequest, { revision: read.revision }),
+        )
+        if (typeof response === 'string') return response
+        found.push(response)
+      }
+      return new Set(found.map(({ compactRevision }) => compactRevision)).size === 1
+        ? found
+        : 'a compaction is under way'
+    })
+    if (new Set(hashes.map(({ hash }) => hash)).size > 1)
+      this.violate('hash', hashes.map(({ hash }) => hash).join(', '))
+    if (new Set(hashes.map(({ header }) => header!.clusterId)).size > 1)
+      this.violate('two clusters', 'the members have different cluster IDs')
+    // Clients may still be writing.
+    const isRecorded = (): boolean =>
+      this.ledger.operations.every(({ answer }) => (answer?.revision ?? revision) <= this.ledger.revision) &&
+      this.ledger.segments.every(({ messages }) => (messages.at(-1)?.revision ?? 0) <= this.ledger.revision)
+    await this.timeline.until(isRecorded, 60_000)
+    this.ledger.close(true)
+  }
+
+  async #checkMemory(): Promise<never> {
+    for (;;) {
+      await this.timeline.sleep(250)
+      for (const { name, process } of this.machines) {
+        if (process === undefined) continue
+        const { memory } = process
+        const heldBytes = [...memory.held().values()].reduce((sum, bytes) => sum + bytes, memory.shares.runtime)
+        if (heldBytes > memory.limitBytes) this.violate('memory', `${name} holds ${heldBytes} bytes`)
+      }
+    }
+  }
+
+  nextId(): number {
+    return ++this.#lastId
+  }
+
+  count(name: string): void {
+    this.counts.set(name, (this.counts.get(name) ?? 0) + 1)
+  }
+
+  violate(rule: string, text: string): void {
+    const short = text.length > 1500 ? `${text.slice(0, 1000)} ... ${text.slice(-400)}` : text
+    this.violations.push(`${rule}: ${short}`)
+    this.note('VIOLATION', `${rule}: ${short}`)
+    this.#abort()
+  }
+
+  /** Adds a line to the timeline. */
+  note(who: string, text: string, kind: 'event' | 'detail' = 'event'): void {
+    const line = `${(this.timeline.nowMs / 1000).toFixed(4).padStart(9)} ${who.padEnd(10)} ${text}`
+    this.#trace.update(line)
+    this.#options.print?.(line, kind)
+  }
+
+  onLog(who: string, level: string, message: string, fields: LogFields): void {
+    this.count(`log: ${message.replace(/\b[\da-f]*\d[\da-f]*\b/g, 'N')}`)
+    const cause = fields['error'] ?? fields['reason']
+    const isEvent =
+      level === 'error' || /elected leader|snapshot|rebuil|alarm|joined|added member|removed member/.test(message)
+    this.note(
+      who,
+      `${level}: ${message}${cause === undefined ? '' : `: ${textOf(cause)}`}`,
+      isEvent ? 'event' : 'detail',
+    )
+  }
+
+  onOperation(operation: Operation): void {
+    this.note(operation.client, describeOperation(operation).slice(0, 300), 'detail')
+  }
+
+  onRefusal(message: string): void {
+    this.count(`error: ${message.replace(/\d+/g, 'N')}`)
+  }
+
+  onExit(machine: Machine, cause: string): void {
+    this.note(machine.name, `exits: ${cause}`)
+    const isExcused = EXCUSED_EXITS.some(([fault, causes]) => machine.suffered.has(fault) && causes.test(cause))
+    if (!isExcused && !JOIN_FAILED.test(cause)) this.violate('exit', `${machine.name}: ${cause}`)
+  }
+}
