@@ -68,7 +68,7 @@ export interface ServerEnvironment {
   /** Replacements for the parts that have threads or a clock of their own: the network, LevelDB and bcrypt. */
   readonly sockets?: Sockets
   readonly openCatalogue?: DiskStoreOptions['openCatalogue']
-  readonly bcrypt?: Bcrypt
+  readonly bcrypt?: () => Promise<Bcrypt>
   /** Wraps the gate of the clients' calls. */
   readonly outerGate?: (gate: CallGate) => CallGate
   readonly directories: Directories
