@@ -99,7 +99,7 @@ export class Browser {
   async waitForText(pattern: RegExp): Promise<string> {
     let text = ''
     const found = async (): Promise<boolean> => pattern.test((text = await this.text()))
-    await waitFor(String(pattern), found, { timeoutMs: 30_000, intervalMs: 50, detail: () => `\n${text}` })
+    await waitFor(String(pattern), found, { intervalMs: 50, detail: () => `\n${text}` })
     return text
   }
 

@@ -4,7 +4,7 @@ import { createWriteStream, existsSync } from 'node:fs'
 
 /** Maximum output kept per stream; older output is dropped. */
 const OUTPUT_MAX_BYTES = 4 * 1024 * 1024
-const TERMINATE_GRACE_MS = 20_000
+const TERMINATE_GRACE_MS = 60_000
 /** Makes the kernel end the child when this process is killed without running any code (SIGKILL). Linux only. */
 const SETPRIV = ['/usr/bin/setpriv', '/bin/setpriv'].find((path) => existsSync(path))
 
@@ -22,10 +22,14 @@ export interface ChildOptions {
   readonly logPath?: string
 }
 
-/** Returns this process' environment without variables that affect the tools. */
+/**
+ * Returns this process' environment without variables that affect the tools. With NODE_EXTRA_CA_CERTS, every start of
+ * Node.js would parse all root certificates.
+ */
 export const cleanEnvironment = (): Record<string, string> => {
   const entries = Object.entries(process.env).filter(
-    (entry): entry is [string, string] => entry[1] !== undefined && !/^(ETCD|QUORATE|NODE_OPTIONS|TAP)/.test(entry[0]),
+    (entry): entry is [string, string] =>
+      entry[1] !== undefined && !/^(ETCD|QUORATE|NODE_OPTIONS|NODE_EXTRA_CA_CERTS|TAP)/.test(entry[0]),
   )
   return { ...Object.fromEntries(entries), TZ: 'UTC' }
 }

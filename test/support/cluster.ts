@@ -7,12 +7,13 @@ import { GrpcClient, type GrpcClientOptions } from './grpc-client.js'
 import type { HashKVResponse, StatusResponse } from './messages.js'
 import { freePort } from './ports.js'
 import { READY_LINE, serverCommand, type ServerKind } from './server.js'
-import { waitFor } from './wait.js'
+import { HANG_MS, waitFor } from './wait.js'
 
-const START_TIMEOUT_MS = 60_000
 const START_ATTEMPTS = 3
-const LEADER_TIMEOUT_MS = 30_000
 const STATUS_TIMEOUT_MS = 1_000
+
+/** Flags for tests that an election would fail: the leader outlasts the stalls of a busy machine. */
+export const STEADY_LEADER = ['--heartbeat-interval=300', '--election-timeout=3000'] as const
 
 /** Ports of a member on 127.0.0.1. */
 export interface Address {
@@ -171,7 +172,7 @@ export class ClusterMember {
    * Resolves once the process reports that it is ready, which needs a quorum.
    * @throws when it ends instead.
    */
-  async ready(timeoutMs = START_TIMEOUT_MS): Promise<void> {
+  async ready(timeoutMs = HANG_MS): Promise<void> {
     await waitFor(`"${READY_LINE}" from ${this.name}`, () => this.isReady || !this.running, {
       timeoutMs,
       detail: () => `\n${this.log.slice(-4000)}`,
@@ -224,7 +225,7 @@ export class ClusterMember {
 
   /** Returns the member id as a decimal number; known once it serves. */
   async id(): Promise<string> {
-    const status = await waitFor(`the status of ${this.name}`, () => this.status(), { timeoutMs: LEADER_TIMEOUT_MS })
+    const status = await waitFor(`the status of ${this.name}`, () => this.status())
     return status.header.member_id
   }
 
@@ -326,7 +327,7 @@ export class Cluster {
         if (!added.ok && !/unhealthy cluster/.test(added.failure.details)) throw added.failure
         return added.ok
       },
-      { timeoutMs: START_TIMEOUT_MS, intervalMs: 200 },
+      { intervalMs: 200 },
     )
     member.useFlags({ initialCluster: this.initialCluster([...old, member]), state: 'existing' })
     return member
@@ -350,7 +351,7 @@ export class Cluster {
         if (!statuses.every((status) => status?.leader === leader)) return undefined
         return among.find((_, i) => statuses[i]?.header.member_id === leader)
       },
-      { timeoutMs: LEADER_TIMEOUT_MS, intervalMs: 20, detail: () => this.#logs() },
+      { intervalMs: 20, detail: () => this.#logs() },
     )
   }
 
@@ -365,7 +366,7 @@ export class Cluster {
         await leader.client.attempt('Maintenance/MoveLeader', { targetID }, { timeoutMs: 5_000 })
         return undefined
       },
-      { timeoutMs: LEADER_TIMEOUT_MS, intervalMs: 50 },
+      { intervalMs: 50 },
     )
   }
 
@@ -377,7 +378,7 @@ export class Cluster {
         const statuses = await Promise.all(among.map((member) => member.status()))
         return statuses.every((status) => status?.leader === '0')
       },
-      { timeoutMs: LEADER_TIMEOUT_MS, intervalMs: 20 },
+      { intervalMs: 20 },
     )
   }
 
@@ -393,7 +394,7 @@ export class Cluster {
         const same = new Set(hashes.map(({ header, compact_revision }) => `${header.revision} ${compact_revision}`))
         return hashes.length === among.length && same.size === 1 && hashes
       },
-      { timeoutMs: START_TIMEOUT_MS, intervalMs: 100, detail: () => this.#logs() },
+      { intervalMs: 100, detail: () => this.#logs() },
     )
   }
 

@@ -2,9 +2,8 @@
 // store must hold that write at that revision. A write without a response may or may not be there.
 import type { ClusterMember } from './cluster.js'
 import type { PutResponse, RangeResponse } from './messages.js'
-import { delay, waitFor } from './wait.js'
+import { HANG_MS, delay, waitFor } from './wait.js'
 
-const PATIENCE_MS = 60_000
 const PAUSE_AFTER_FAILURE_MS = 10
 
 /** Acknowledged writes of any kind, by revision. */
@@ -127,7 +126,7 @@ export class Ledger {
   /** Resolves once `count` more puts have been acknowledged. */
   async progress(count: number): Promise<void> {
     const goal = this.size + count
-    await waitFor(`${count} more writes`, () => this.size >= goal, { timeoutMs: PATIENCE_MS, intervalMs: 1 })
+    await waitFor(`${count} more writes`, () => this.size >= goal, { intervalMs: 1 })
   }
 
   /** Describes each acknowledged put that `stored` lacks. */
@@ -145,7 +144,7 @@ export class Ledger {
     const client = member.dial()
     const range = { key: Buffer.of(0), range_end: Buffer.of(0), serializable }
     const { kvs } = await client
-      .call<RangeResponse>('KV/Range', range, { timeoutMs: PATIENCE_MS })
+      .call<RangeResponse>('KV/Range', range, { timeoutMs: HANG_MS })
       .finally(() => client.close())
     return this.lostIn(
       kvs.map((kv) => ({ key: String(kv.key), value: String(kv.value), modRevision: Number(kv.mod_revision) })),

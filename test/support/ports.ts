@@ -2,7 +2,7 @@
 // eslint-disable-next-line no-restricted-syntax -- files of one run must not choose the same ports
 import { randomInt } from 'node:crypto'
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
-import { createServer } from 'node:net'
+import { connect, createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 
@@ -29,6 +29,17 @@ export const freePort = async (): Promise<number> => {
   }
   throw new Error('no free port on 127.0.0.1')
 }
+
+/** Returns whether a port of 127.0.0.1 accepts a connection. */
+export const isListening = (port: number): Promise<boolean> =>
+  new Promise((resolve) => {
+    const socket = connect({ host: '127.0.0.1', port })
+    const settle = (isOpen: boolean) => (): void => {
+      socket.destroy()
+      resolve(isOpen)
+    }
+    socket.once('connect', settle(true)).once('error', settle(false))
+  })
 
 const claimOf = (port: number): string => join(CLAIMS, String(port))
 

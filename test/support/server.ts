@@ -15,7 +15,8 @@ export type ServerKind = 'reference' | 'quorate'
 export const subjectKind: ServerKind = process.env.QUORATE_SUBJECT === 'reference' ? 'reference' : 'quorate'
 
 export const READY_LINE = 'ready to serve client requests'
-const START_TIMEOUT_MS = 30_000
+/** Raises the server's limit for a request from 7 s to 105 s. A single member still elects itself at once. */
+export const LONG_REQUEST_TIMEOUT = ['--heartbeat-interval=1000', '--election-timeout=50000'] as const
 const START_ATTEMPTS = 3
 /** Equal on all servers, so that member and cluster ids, which are hashes of it, are equal too. It is never dialled. */
 const ADVERTISED_PEER_URL = 'http://127.0.0.1:2380'
@@ -126,7 +127,6 @@ export class Server {
 
   async #ready(): Promise<void> {
     await waitFor(`"${READY_LINE}" from ${this.kind}`, () => this.log.includes(READY_LINE) || !this.running, {
-      timeoutMs: START_TIMEOUT_MS,
       intervalMs: 5,
       detail: () => `\n${this.log.slice(-4000)}`,
     })

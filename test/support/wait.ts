@@ -3,6 +3,9 @@ import { setTimeout as delay } from 'node:timers/promises'
 
 export { delay }
 
+/** Limit that only ends a hang: no machine is so slow that a step of a test takes this long. */
+export const HANG_MS = 120_000
+
 export interface WaitOptions {
   readonly timeoutMs?: number
   readonly intervalMs?: number
@@ -17,7 +20,7 @@ export interface WaitOptions {
 export const waitFor = async <T>(
   what: string,
   probe: () => T | undefined | false | Promise<T | undefined | false>,
-  { timeoutMs = 10_000, intervalMs = 10, detail = () => '' }: WaitOptions = {},
+  { timeoutMs = HANG_MS, intervalMs = 10, detail = () => '' }: WaitOptions = {},
 ): Promise<T> => {
   const deadline = Date.now() + timeoutMs
   for (;;) {
@@ -32,7 +35,7 @@ export const waitFor = async <T>(
 export const waitForLog = (
   process: { readonly log: string },
   text: string | RegExp,
-  timeoutMs = 60_000,
+  timeoutMs = HANG_MS,
 ): Promise<boolean> =>
   waitFor(
     `"${text}" in the log`,

@@ -13,16 +13,18 @@ import { waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 import { testPrograms } from './programs.js'
 
-const NPM_TIMEOUT_MS = 120_000
+const NPM_TIMEOUT_MS = 10 * 60_000
 const UNREACHABLE = /ENOTFOUND|ECONNREFUSED|ECONNRESET|EAI_AGAIN|ETIMEDOUT|ENETUNREACH|ENOTCACHED/
 
 const [INSTALL, START] = example('docs/getting-started.md', 'npm install').split('\n') as [string, string]
 const page = example('docs/node/embedding.md', 'npm install')
 const wordsOf = (line: string): string[] => line.replace(/#.*/, '').trim().split(/ +/)
 
-/** Environment without the variables of the npm that started the tests. */
+/** Environment without the variables of the npm that started the tests. The registry may need the extra CAs. */
 const npmEnvironment = Object.fromEntries(
-  Object.entries(cleanEnvironment()).filter(([name]) => !/^npm_/i.test(name) || name === 'npm_config_registry'),
+  Object.entries({ ...cleanEnvironment(), NODE_EXTRA_CA_CERTS: process.env.NODE_EXTRA_CA_CERTS }).filter(
+    ([name]) => !/^npm_/i.test(name) || name === 'npm_config_registry',
+  ),
 )
 const npm = (cwd: string, ...args: string[]) =>
   spawnSync('npm', args, { cwd, encoding: 'utf8', env: npmEnvironment, timeout: NPM_TIMEOUT_MS })
@@ -121,7 +123,7 @@ t.test('packed from the sources and installed without scripts, `etcd` serves etc
     // A separate home directory receives the compiled code.
     { cwd: directory, env: { ...cleanEnvironment(), HOME: directory, XDG_CACHE_HOME: '' } },
   )
-  await waitFor('the ready line', () => server.stderr.includes(READY_LINE) || !server.running, { timeoutMs: 30_000 })
+  await waitFor('the ready line', () => server.stderr.includes(READY_LINE) || !server.running)
   t.equal((await etcdctl(`127.0.0.1:${client}`, ['put', 'greeting', 'hello'])).stdout, 'OK\n', server.stderr)
   t.equal((await etcdctl(`127.0.0.1:${client}`, ['get', 'greeting'])).stdout, 'greeting\nhello\n')
   t.match(server.stderr, /"caller":"server\/start-report\.ts:\d+"/, 'lines of the log name the sources')
