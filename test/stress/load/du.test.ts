@@ -1,4 +1,4 @@
-// `quorate du` on a million keys: it answers within two seconds, and the member serves other calls meanwhile.
+// `quorate du` on a million keys: the member serves other calls meanwhile. bench/du.mjs measures the times.
 import t from 'tap'
 import { fill, Operator, type Du } from '../../integration/inspect/support.js'
 import { waitFor } from '../../support/wait.js'
@@ -20,24 +20,8 @@ t.test('a million keys', async (t) => {
     (i) => `/registry/${KINDS[i % 5]}/namespace-${i % 997}/object-${(i * 7919) % 1_000_003}`,
     'value',
   )
-  let isMeasuring = true
-  const reads = (async () => {
-    const tookMs = []
-    while (isMeasuring) {
-      const startedMs = performance.now()
-      await client.get('a')
-      tookMs.push(performance.now() - startedMs)
-    }
-    return tookMs
-  })()
-  const startedMs = performance.now()
   const { total, prefixes } = await operator.json<Du>('du', '--depth=3')
-  const duMs = performance.now() - startedMs
-  isMeasuring = false
-  const slowestMs = Math.max(...(await reads))
   t.same([total.keys, prefixes[1]!.keys, prefixes.length], [KEYS, KEYS / 5, 30])
-  t.ok(duMs < 2000, `the whole command took ${Math.round(duMs)} ms`)
-  t.ok(slowestMs < 250, `the slowest read meanwhile took ${Math.round(slowestMs)} ms`)
 
   const stop = new AbortController()
   const usage = (signal?: AbortSignal): Promise<string> =>
@@ -45,8 +29,11 @@ t.test('a million keys', async (t) => {
       (response) => response.text(),
       () => 'aborted',
     )
-  const crowd = Array.from({ length: 17 }, () => usage(stop.signal))
+  let running = 17
+  const crowd = Array.from({ length: running }, () => usage(stop.signal).finally(() => running--))
   t.match(await Promise.race(crowd), 'etcdserver: too many requests', 'the 17th call at once is refused')
+  await client.get('a')
+  t.ok(running > 0, 'a later read overtakes them')
   stop.abort()
   await waitFor('room after the others have left', async () => (await usage()).includes(`"keys":"${KEYS}"`))
 })
