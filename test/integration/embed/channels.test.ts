@@ -6,17 +6,20 @@ import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { promisify } from 'node:util'
 import t, { type Test } from 'tap'
-import { Client, connectWith } from '#src/client/index.js'
-import { nodeFileSystem, stayAwake, systemClock, systemRandom } from '#src/host/index.js'
-import { connect, startEtcd } from '#src/index.js'
+import { Client } from '#src/client/index.js'
+import { HandClock } from '#src/env/testing.js'
+import { systemClock } from '#src/host/index.js'
+import { type ClientEvent, connect, startEtcd } from '#src/index.js'
 import { etcdserverpb } from '#src/proto/index.js'
 import { CertificateLab, missingOpenssl } from '#src/net/tls/testing-certificates.js'
 import { repositoryRoot } from '../../support/repository.js'
+import { waitFor, HANG_MS } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
+import { connectOn } from './hand-client.js'
 import { relayAt, relayTo } from './relay.js'
 
-const timeoutMs = 30_000
-t.setTimeout(120_000)
+const timeoutMs = HANG_MS
+t.setTimeout(5 * 60_000)
 
 const skipNames = missingOpenssl || (process.platform !== 'linux' && 'only Linux has 127.0.0.2')
 t.test('each address behind a name is tried, and TLS verifies the name', { skip: skipNames }, async (t) => {
@@ -29,15 +32,14 @@ t.test('each address behind a name is tried, and TLS verifies the name', { skip:
   const first = workbench.own(await relayTo(etcd.endpoint))
   const { port } = new URL(first.endpoint)
   workbench.own(await relayAt('127.0.0.2', Number(port), etcd.endpoint))
-  const env = {
-    clock: systemClock,
-    random: systemRandom,
-    stayAwake,
-    readFile: (path: string) => nodeFileSystem().readFile(path),
-    lookup: () => Promise.resolve(['127.0.0.1', '127.0.0.2']),
-  }
+  const clock = new HandClock()
+  const events: string[] = []
+  const onEvent = ({ type }: ClientEvent): void => void events.push(type)
   const open = (host: string) =>
-    connectWith(env, { endpoints: `https://${host}:${port}`, tls: { caFile: lab.path('ca.crt') }, timeoutMs })
+    connectOn(clock, { endpoints: `https://${host}:${port}`, tls: { caFile: lab.path('ca.crt') }, onEvent }, [
+      '127.0.0.1',
+      '127.0.0.2',
+    ])
   await t.rejects(open('other.localhost'), { code: 'UNAVAILABLE', message: /other\.localhost.*not in the cert/ })
 
   const client = workbench.own(await open('etcd.localhost'))
@@ -45,9 +47,15 @@ t.test('each address behind a name is tried, and TLS verifies the name', { skip:
   await watch.ready
   first.hang()
   await etcd.client.put('a', '1')
-  // gRPC's keepalive would find the hang after 15 s.
-  t.equal((await client.get('a', { timeoutMs: 9000 }))?.value, '1')
-  t.match(await watch.next(), { value: { value: '1' } })
+  events.length = 0
+  const found = client.get('a')
+  await clock.advance(400)
+  t.equal((await found)?.value, '1')
+  t.equal(events[0], 'retry', "before gRPC's keepalive ends the connection")
+  let event: unknown
+  void watch.next().then(({ value }) => (event = value))
+  await waitFor('the event', () => (clock.tick(50), event !== undefined))
+  t.match(event, { value: '1' })
 })
 
 /**
@@ -110,11 +118,9 @@ t.test('6 MB take few round trips, for the client and for the archiver', async (
   }
   for (const [name, transfer] of Object.entries(transfers)) {
     way.roundTrips = 0
-    const startMs = performance.now()
     t.ok((await transfer()) >= 6e6)
     // HTTP/2's default window needs 92 or more.
     t.ok(way.roundTrips <= 20, `${name}: ${way.roundTrips} round trips`)
-    t.comment(`${name}: ${way.roundTrips} round trips, ${Math.round(performance.now() - startMs)} ms`)
   }
 })
 
@@ -134,7 +140,7 @@ t.test('renewals and held locks do not keep the process alive, but other calls d
     watch.close()`
   const watch = etcd.client.watch('ready')
   await watch.ready
-  const exited = promisify(execFile)(process.execPath, ['--input-type=module', '-e', program], { timeout: 60_000 })
+  const exited = promisify(execFile)(process.execPath, ['--input-type=module', '-e', program], { timeout: HANG_MS })
   await Promise.race([watch.next(), exited])
   await etcd.client.put('a', '2')
   t.equal((await exited).stdout, '2\n')

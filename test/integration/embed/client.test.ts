@@ -7,6 +7,7 @@ import { everyday } from './everyday.js'
 import { sharedState } from './shared-state.js'
 import { SUBJECTS, eventsOf, repeated, revokeBehindItsBack } from './subjects.js'
 
+t.setTimeout(10 * 60_000)
 t.jobs = SUBJECTS.length
 for (const [name, open, skip] of SUBJECTS) {
   t.test(name, { skip, buffered: true }, async (t) => {
@@ -120,11 +121,11 @@ for (const [name, open, skip] of SUBJECTS) {
     })
 
     t.test('keeps a lease alive, and reports its loss', async (t) => {
-      const lease = await client.lease(2)
+      const lease = await client.lease(10)
       await client.put('l', '1', { lease })
-      const idle = await client.lease(2, { keepAlive: false })
-      await client.put('idle', '1', { lease: idle })
-      await eventsOf(client.watch('idle', { from: (await client.get('idle'))!.modRevision + 1 }), 1)
+      const idle = await client.lease(10, { keepAlive: false })
+      const { revision } = await client.put('idle', '1', { lease: idle })
+      await eventsOf(client.watch('idle', { from: revision + 1 }), 1)
       t.equal((await client.get('l'))?.lease, lease.id, 'it lives longer than it was granted for')
       t.notOk(lease.signal.aborted)
       const lost = new Promise((resolve) => lease.signal.addEventListener('abort', resolve))
@@ -144,7 +145,7 @@ for (const [name, open, skip] of SUBJECTS) {
       await waitFor('3 keys in the queue', async () => (await client.getAll('job/')).length >= 3)
       gaveUp.abort(new Error('enough'))
       await t.rejects(given, new Error('enough'))
-      t.equal((await client.getAll('job/')).length, 2, 'an aborted wait leaves no key')
+      await waitFor('the end of the aborted wait', async () => (await client.count('job/')) === 2)
 
       await subject.killLeader()
       await repeated(() => leader.proclaim('c'))

@@ -43,7 +43,7 @@ t.test('reports connections and failed attempts', async (t) => {
   await etcd.close()
 })
 
-t.setTimeout(60_000)
+t.setTimeout(5 * 60_000)
 t.test('a hook runs around each call', async (t) => {
   const etcd = await startEtcd()
   const calls: string[] = []
@@ -122,6 +122,7 @@ t.test('discovers the members, balances over them, and follows membership change
       discoverMembers: true,
       onEvent: (event) => events.push(event),
     })
+    await waitFor('the members', () => events.some(({ type }) => type === 'members'))
     t.match(
       events.filter(({ type }) => type === 'members'),
       [{ endpoints: [...cluster.endpoints].sort() }],

@@ -14,7 +14,7 @@ t.test('one member in memory serves, loses its data, and leaves nothing open', a
   const lease = client.lease(60, { autoKeepAlive: false })
   await lease.put('short').value('lived')
   await etcd.clock.advance(61_000)
-  await waitFor('expiry', async () => (await client.get('short').string()) === null, { timeoutMs: 4000 })
+  await waitFor('expiry', async () => (await client.get('short').string()) === null)
   t.equal(await client.get('short').string(), null, 'a minute later the lease is over')
   client.close()
   await etcd.close()

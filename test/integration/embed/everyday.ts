@@ -1,7 +1,7 @@
 // Everyday uses of the client besides pairs, watches and locks.
 import type { Test } from 'tap'
 import type { EtcdClient, KeyValue } from '#src/index.js'
-import { delay, waitFor } from '../../support/wait.js'
+import { waitFor } from '../../support/wait.js'
 import { type Subject, eventsOf, revokeBehindItsBack } from './subjects.js'
 
 /** Adds its tests to `t`. */
@@ -91,7 +91,7 @@ export const everyday = (t: Test, subject: Subject): void => {
     const sent = client.txn({
       if: [{ key: 'whole', exists: false }],
       then: [{ put: 'whole', value: '1' }],
-      timeoutMs: 5000,
+      timeoutMs: 60_000,
     })
     t.ok(sent instanceof Promise)
     await waitFor('the key', () => client.get('whole'))
@@ -115,13 +115,13 @@ export const everyday = (t: Test, subject: Subject): void => {
   })
 
   t.test('a lease can be renewed manually', async (t) => {
-    const lease = await client.lease(4, { keepAlive: false })
+    const lease = await client.lease(600, { keepAlive: false })
     await client.put('leased', '1', { lease })
-    for (let i = 0; i < 3; i++) {
-      await delay(1500)
-      await lease.renew()
-    }
-    t.equal((await client.get('leased'))?.value, '1', 'it lives longer than it was granted for')
+    const remaining = async (): Promise<number> => (await client.leaseStatus(lease))!.remaining
+    await waitFor('three seconds of its life', async () => (await remaining()) < 597, { intervalMs: 200 })
+    const startMs = performance.now()
+    await lease.renew()
+    t.ok((await remaining()) >= Math.floor(600 - (performance.now() - startMs) / 1000), 'its life begins anew')
     await revokeBehindItsBack(client, lease.id)
     t.equal(await client.get('leased'), undefined)
     await t.rejects(lease.renew(), { code: 'NOT_FOUND', message: 'etcdserver: requested lease not found' })
@@ -134,7 +134,7 @@ export const everyday = (t: Test, subject: Subject): void => {
       code: 'DEADLINE_EXCEEDED',
       message: 'no answer within 100 ms',
     })
-    t.equal(await client.count('busy/'), 1)
+    await waitFor('the end of the wait', async () => (await client.count('busy/')) === 1)
     await lock.release()
     await t.rejects(client.get('a', { timeoutMs: -1 }), RangeError)
 

@@ -4,6 +4,7 @@ import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import t from 'tap'
 import { repositoryRoot } from '../../support/repository.js'
+import { HANG_MS, within } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 
 const LIBRARY = pathToFileURL(join(repositoryRoot, 'bundle/index.js')).href
@@ -37,8 +38,6 @@ t.test('fake timers', async (t) => {
   const file = join(workbench.directory(), 'program.mjs')
   writeFileSync(file, PROGRAM)
   const child = workbench.spawn(process.execPath, [file])
-  const late = setTimeout(() => child.kill(), 20_000)
-  const { code } = await child.exited
-  clearTimeout(late)
+  const { code } = await within('the end of the program', HANG_MS, child.exited)
   t.same([code, child.stdout, child.stderr], [0, 'DEADLINE_EXCEEDED\ndone\n', ''])
 })

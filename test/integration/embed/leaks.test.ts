@@ -6,7 +6,7 @@ import { cleanEnvironment } from '../../support/child.js'
 
 /** Each server held a value of 100 kB, so that a single leaked one shows in the average of ten. */
 const ROUND_BYTES_MAX = 10_000
-const TIMEOUT_MS = 120_000
+const TIMEOUT_MS = 10 * 60_000
 /** After everything was opened a hundred times more. */
 const GROWTH_BYTES_MAX = 100_000
 

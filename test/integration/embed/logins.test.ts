@@ -2,10 +2,12 @@
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
+import { HandClock } from '#src/env/testing.js'
 import { type ConnectOptions, type EtcdClient, connect } from '#src/index.js'
 import { missingReference } from '../../support/reference-etcd.js'
 import { waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
+import { connectOn } from './hand-client.js'
 import { relayTo } from './relay.js'
 
 const timeoutMs = 30_000
@@ -84,7 +86,8 @@ for (const [name, server, skip] of SERVERS) {
         throw new Error('sealed')
       },
     }
-    await t.rejects(connect({ endpoints: clientUrl, user: failing, timeoutMs: 3000 }), {
+    const quick = new HandClock({ turns: 'process', isQuick: true })
+    await t.rejects(connectOn(quick, { endpoints: clientUrl, user: failing }), {
       code: 'UNAVAILABLE',
       message: 'the password function failed: sealed',
     })

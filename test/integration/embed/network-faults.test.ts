@@ -10,11 +10,15 @@ import {
 } from 'node:http2'
 import type { AddressInfo } from 'node:net'
 import t from 'tap'
+import { HandClock } from '#src/env/testing.js'
 import { type ClientEvent, type ConnectOptions, type Etcd, type EtcdClient, connect, startEtcd } from '#src/index.js'
 import { CertificateLab, missingOpenssl } from '#src/net/tls/testing-certificates.js'
-import { delay, waitFor, within } from '../../support/wait.js'
+import { HANG_MS, waitFor, within } from '../../support/wait.js'
+import { connectOn } from './hand-client.js'
 import { type Relay, relayTo } from './relay.js'
 import { eventsOf } from './subjects.js'
+
+t.setTimeout(5 * 60_000)
 
 type End = (stream: ServerHttp2Stream, status: (code: number) => void) => void
 
@@ -83,14 +87,15 @@ t.test('a watch resumes however a proxy ends its stream', async (t) => {
     const client = await connect({ endpoints: proxy.endpoint })
     const watch = client.watchAll(`${name}/`)
     await watch.ready
-    const seen = eventsOf(watch, 9)
-    for (let i = 0; i < 9; i++) {
+    const values: unknown[] = []
+    for (let i = 0; i < 12; i++) {
       await etcd.client.put(`${name}/${i}`, String(i))
-      if (i % 3 === 2) await delay(20)
-      if (i % 3 === 2) proxy.endAll()
+      if (i % 3 !== 2) continue
+      // Once the events have arrived, there is a stream to end.
+      while (values.length <= i) values.push((await within(name, HANG_MS, watch.next())).value?.value)
+      if (i < 11) proxy.endAll()
     }
-    const values = (await within(name, 5000, seen)).map(({ value }) => value)
-    t.equal(values.join(''), '012345678', name)
+    t.equal(values.join(''), '01234567891011', name)
     await client.close()
     proxy.close()
   }
@@ -137,9 +142,13 @@ t.test('calls in flight get their responses when the client is closed', async (t
 
 t.test('lock() uses the default call timeout', async (t) => {
   const etcd = await startEtcd()
-  const client = await connect({ endpoints: etcd.endpoint, timeoutMs: 1000 })
-  const held = await client.lock('job')
-  await t.rejects(client.lock('job'), { code: 'DEADLINE_EXCEEDED' })
+  const clock = new HandClock()
+  const client = await connectOn(clock, { endpoints: etcd.endpoint, timeoutMs: 1000 })
+  const held = await client.lock('job', { ttl: 600 })
+  const refused = t.rejects(client.lock('job', { ttl: 600 }), { code: 'DEADLINE_EXCEEDED' })
+  await waitFor('2 keys in the queue', async () => (await etcd.client.count('job/')) === 2)
+  clock.tick(1000)
+  await refused
   await held.release()
   await client.close()
   await etcd.close()
@@ -153,7 +162,6 @@ t.test('slow member discovery does not delay a new client, and continues in the 
   const client = await connect({
     endpoints: relay.endpoint,
     discoverMembers: true,
-    timeoutMs: 2000,
     onEvent: (event) => event.type === 'members' && found.push(event),
     // Holds the call, as a cluster without a quorum does.
     onCall: async (call, run) => {
@@ -172,75 +180,83 @@ t.test('slow member discovery does not delay a new client, and continues in the 
   await etcd.close()
 })
 
+/** Time after which the client tries another server too. */
+const ATTEMPT_MS = 400
+
 const relaysTo = (etcd: Etcd, count: number): Promise<Relay[]> =>
   Promise.all(Array.from({ length: count }, () => relayTo(etcd.endpoint)))
 
-t.test('when one server hangs, the others respond within a second, and the client avoids it', async (t) => {
-  const lab = new CertificateLab()
-  const subjects: [string, number, Parameters<typeof startEtcd>[0], ConnectOptions['tls']][] = [
-    ['of three', 3, {}, undefined],
-    ['of five', 5, {}, undefined],
-  ]
-  if (missingOpenssl === false) {
-    lab.createCa('ca')
-    lab.certificate('ca', 'server')
-    const options = {
-      listenClientUrls: 'https://127.0.0.1:0',
-      certFile: lab.path('server.crt'),
-      keyFile: lab.path('server.key'),
+t.test(
+  'when one server hangs, the others respond within a second of its clock, and the client avoids it',
+  async (t) => {
+    const lab = new CertificateLab()
+    const subjects: [string, number, Parameters<typeof startEtcd>[0], ConnectOptions['tls']][] = [
+      ['of three', 3, {}, undefined],
+      ['of five', 5, {}, undefined],
+    ]
+    if (missingOpenssl === false) {
+      lab.createCa('ca')
+      lab.certificate('ca', 'server')
+      const options = {
+        listenClientUrls: 'https://127.0.0.1:0',
+        certFile: lab.path('server.crt'),
+        keyFile: lab.path('server.key'),
+      }
+      subjects.push(['of three, with TLS', 3, options, { caFile: lab.path('ca.crt') }])
     }
-    subjects.push(['of three, with TLS', 3, options, { caFile: lab.path('ca.crt') }])
-  }
-  t.teardown(() => lab.close())
-  for (const [name, count, options, tls] of subjects) {
-    const etcd = await startEtcd(options)
-    const relays = await relaysTo(etcd, count)
-    const scheme = new URL(etcd.endpoint).protocol
-    const endpoints = relays.map(({ endpoint }) => endpoint.replace('http:', scheme))
-    const client = await connect({ endpoints, tls })
-    const lease = await client.lease(3)
-    await client.put('a', '1', { lease })
-    relays[0]!.hang()
-    const slowestMs = { get: 0, put: 0, watch: 0 }
-    const measure = async (call: keyof typeof slowestMs, run: () => Promise<unknown>): Promise<void> => {
-      const startMs = performance.now()
-      await run()
-      slowestMs[call] = Math.max(slowestMs[call], performance.now() - startMs)
-    }
-    await Promise.all(Array.from({ length: 5 }, () => measure('get', () => client.get('a'))))
-    for (let i = 0; i < 20; i++) {
-      await measure('get', () => client.get('a'))
-      await measure('put', () => client.put('b', '1'))
-      await measure('watch', () => client.watch('a').ready)
-    }
-    t.ok(Math.max(...Object.values(slowestMs)) < 1000, `${name}: ${JSON.stringify(slowestMs)}`)
-    // Longer than the TTL of the lease.
-    await delay(3500)
-    t.notOk(lease.signal.aborted, 'leases are kept alive by the others')
-    for (const relay of relays) relay.close()
-    await client.close()
+    t.teardown(() => lab.close())
+    for (const [name, count, options, tls] of subjects) {
+      const etcd = await startEtcd(options)
+      const relays = await relaysTo(etcd, count)
+      const scheme = new URL(etcd.endpoint).protocol
+      const endpoints = relays.map(({ endpoint }) => endpoint.replace('http:', scheme))
+      const clock = new HandClock()
+      const client = await connectOn(clock, { endpoints, tls })
+      const lease = await client.lease(600)
+      await client.put('a', '1', { lease })
+      await lease.renew()
+      relays[0]!.hang()
+      const gets = Promise.all(Array.from({ length: 5 }, () => client.get('a')))
+      await clock.advance(ATTEMPT_MS)
+      t.match(await gets, Array(5).fill({ value: '1' }), name)
+      await clock.advance(ATTEMPT_MS)
+      // The clock stands still from here on: a call that went to the hanging server would never end.
+      for (let i = 0; i < 20; i++) {
+        await client.get('a')
+        await client.put('b', '1')
+        await client.watch('a').ready
+      }
+      await t.resolves(lease.renew(), 'leases are renewed by the others')
+      for (const relay of relays) relay.close()
+      await client.close()
 
-    // Also the first connection, with a server that accepts it and says nothing.
-    const others = await relaysTo(etcd, count)
-    others[0]!.hang()
-    const startMs = performance.now()
-    const own = others.map(({ endpoint }) => endpoint.replace('http:', scheme))
-    const second = await connect({ endpoints: own, tls })
-    await second.put('b', '2')
-    t.ok(performance.now() - startMs < 1500, `${name}: connected`)
-    await second.close()
-    for (const relay of others) relay.close()
-    await etcd.close()
-  }
-})
+      // Also the first connection, with a server that accepts it and says nothing.
+      const others = await relaysTo(etcd, count)
+      others[0]!.hang()
+      const own = others.map(({ endpoint }) => endpoint.replace('http:', scheme))
+      const connecting = connectOn(clock, { endpoints: own, tls })
+      await waitFor('the dial', () => others[0]!.accepted() > 0)
+      await clock.advance(ATTEMPT_MS)
+      const second = await connecting
+      await t.resolves(second.put('b', '2'), `${name}: connected`)
+      await second.close()
+      for (const relay of others) relay.close()
+      await etcd.close()
+    }
+  },
+)
 
 t.test('a lost lease reports why it was not renewed', async (t) => {
   const etcd = await startEtcd()
   const relay = await relayTo(etcd.endpoint)
-  const client = await connect({ endpoints: relay.endpoint })
-  const lock = await client.lock('job', { ttl: 2 })
+  const clock = new HandClock()
+  const events: ClientEvent[] = []
+  const client = await connectOn(clock, { endpoints: relay.endpoint, onEvent: (event) => events.push(event) })
+  const lock = await client.lock('job', { ttl: 60 })
   relay.close()
-  await once(lock.signal, 'abort')
+  const isRefused = (event: ClientEvent): boolean => event.type === 'retry' && /ECONNREFUSED/.test(event.error.message)
+  await waitFor('a refused dial', () => (clock.tick(1), events.some(isRefused)))
+  await waitFor('the loss', () => (clock.tick(250), lock.signal.aborted), { intervalMs: 1 })
   t.match(lock.signal.reason, { code: 'UNAVAILABLE', message: /no connection to .*ECONNREFUSED/ })
   await client.close()
   await etcd.close()
@@ -267,7 +283,7 @@ t.test('an idle watch resumes after a compaction and a lost connection', async (
   relay!.cut()
   const last = await busy()
   // The watch asks by itself how far the store is.
-  await waitFor(`revision ${last}`, () => watch.revision >= last, { timeoutMs: 30_000 })
+  await waitFor(`revision ${last}`, () => watch.revision >= last)
   await etcd.client.compact(last)
   relay!.cut()
   await busy()
@@ -279,7 +295,7 @@ t.test('gives up a dial that a load balancer has sent to a vanished server', asy
   const etcd = await startEtcd()
   const relay = await relayTo(etcd.endpoint)
   const events: string[] = []
-  const client = await connect({ endpoints: relay.endpoint, timeoutMs: 2000, onEvent: ({ type }) => events.push(type) })
+  const client = await connect({ endpoints: relay.endpoint, onEvent: ({ type }) => events.push(type) })
   t.teardown(() => client.close().then(() => (relay.close(), etcd.close())))
   await client.put('a', '1')
   relay.hang()
@@ -288,6 +304,6 @@ t.test('gives up a dial that a load balancer has sent to a vanished server', asy
   // A timeout of the call itself would end at the same time as the wait for the dial, with another code.
   await t.rejects(client.get('a'), { code: 'UNAVAILABLE', message: /no connection to .*: no answer/ })
   relay.admit()
-  t.equal((await client.get('a', { timeoutMs: 10_000 }))?.value, '1')
+  t.equal((await client.get('a', { timeoutMs: HANG_MS }))?.value, '1')
   t.same(events.filter((type) => type.endsWith('connected')).slice(-2), ['disconnected', 'connected'])
 })

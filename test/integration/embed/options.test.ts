@@ -11,7 +11,7 @@ t.test('options', async (t) => {
     for await (const _ of values) return
   }
   /** Each call, with all its options and a value for each. */
-  const call = { signal: new AbortController().signal, timeoutMs: 5000 }
+  const call = { signal: new AbortController().signal, timeoutMs: 60_000 }
   const get = { ...call, revision: 0, serializable: true }
   const { auth, cluster } = client
   const calls: Record<string, [(options: never) => unknown, Record<string, unknown>]> = {
@@ -44,10 +44,10 @@ t.test('options', async (t) => {
       { signal: call.signal, from: 1, previous: true, only: 'put' },
     ],
     watchAll: [(options) => client.watchAll('a', options).close(), { signal: call.signal, from: 1, previous: true }],
-    lease: [async (options) => (await client.lease(5, options)).revoke(), { ...call, keepAlive: true }],
-    lock: [async (options) => (await client.lock('l', options)).release(), { ...call, ttl: 5 }],
-    tryLock: [async (options) => (await client.tryLock('l', options))?.release(), { ...call, ttl: 5 }],
-    elect: [async (options) => (await client.elect('e', '1', options)).resign(), { ...call, ttl: 5 }],
+    lease: [async (options) => (await client.lease(60, options)).revoke(), { ...call, keepAlive: true }],
+    lock: [async (options) => (await client.lock('l', options)).release(), { ...call, ttl: 60 }],
+    tryLock: [async (options) => (await client.tryLock('l', options))?.release(), { ...call, ttl: 60 }],
+    elect: [async (options) => (await client.elect('e', '1', options)).resign(), { ...call, ttl: 60 }],
     leader: [(options) => client.leader('e', options), call],
     observe: [(options) => void client.observe('e', options).return(), { signal: call.signal }],
     compact: [(options) => client.compact(1, options).catch(onlyEtcds), call],
@@ -77,7 +77,7 @@ t.test('options', async (t) => {
     t.equal(await problemOf(options), '', `${name} takes all of its options`)
     const none = Object.fromEntries(Object.keys(options).map((option) => [option, undefined]))
     t.equal(await problemOf(none), '', `${name} takes undefined for none`)
-    const foreign = Object.entries({ timeoutMs: 5000, pageSize: NaN, isLearner: 'x', keys: 1 })
+    const foreign = Object.entries({ timeoutMs: 60_000, pageSize: NaN, isLearner: 'x', keys: 1 })
     const shared = { ...Object.fromEntries(foreign), ...options }
     t.equal(await problemOf(shared), '', `${name} ignores the options of other calls`)
     if (name !== 'txn') for (const index of [0, 'key']) t.equal(await problemOf(index), '', `${name} as a callback`)

@@ -1,8 +1,11 @@
 // Forwards connections to a server, and can cut them.
 import { type AddressInfo, type Socket, connect, createServer } from 'node:net'
+import { Transform } from 'node:stream'
 
 export interface Relay {
   readonly endpoint: string
+  /** Number of connections that it has accepted. */
+  readonly accepted: () => number
   /** Closes every connection; new ones are accepted. */
   cut(): void
   /** Takes new connections to another server. */
@@ -11,6 +14,8 @@ export interface Relay {
   hang(): void
   /** Lets new connections through, and leaves the others hanging. */
   admit(): void
+  /** Resolves when a client sends `text`. Those bytes and later ones wait until the result is called. */
+  holdAt(text: string): Promise<() => void>
   /** Ends what hangs, and lets new connections through. */
   heal(): void
   close(): void
@@ -25,7 +30,19 @@ export const relayAt = async (host: string, port: number, endpoint: string): Pro
     for (const socket of sockets) socket.destroy()
   }
   let isHanging = false
+  let accepted = 0
+  let hold: { readonly text: string; readonly resolve: (release: () => void) => void } | undefined
+  const holdAt = (text: string): Promise<() => void> => new Promise((resolve) => (hold = { text, resolve }))
+  const gate = (): Transform =>
+    new Transform({
+      transform: (bytes: Buffer, _, pass) => {
+        if (hold === undefined || !bytes.includes(hold.text)) return pass(null, bytes)
+        hold.resolve(() => pass(null, bytes))
+        hold = undefined
+      },
+    })
   const server = createServer((from) => {
+    accepted++
     if (isHanging) return void sockets.add(from.on('error', () => undefined))
     const to = connect(Number(target.port), target.hostname)
     for (const [socket, other] of [
@@ -39,8 +56,8 @@ export const relayAt = async (host: string, port: number, endpoint: string): Pro
       })
       // A stopped member refuses the connection, so the client's is closed too.
       socket.on('error', () => other.destroy())
-      socket.pipe(other)
     }
+    from.pipe(gate()).pipe(to).pipe(from)
   })
   await new Promise<void>((resolve) => server.listen(port, host, resolve))
   const close = (): void => {
@@ -57,5 +74,15 @@ export const relayAt = async (host: string, port: number, endpoint: string): Pro
   }
   const admit = (): void => void (isHanging = false)
   const lead = (other: string): void => void (target = new URL(other))
-  return { endpoint: `http://${host}:${(server.address() as AddressInfo).port}`, cut, lead, hang, admit, heal, close }
+  return {
+    endpoint: `http://${host}:${(server.address() as AddressInfo).port}`,
+    accepted: () => accepted,
+    cut,
+    lead,
+    holdAt,
+    hang,
+    admit,
+    heal,
+    close,
+  }
 }

@@ -2,7 +2,7 @@
 // lease for many locks, and parts of the store.
 import type { Test } from 'tap'
 import { type LiveMap, type WatchEvent, EtcdError } from '#src/index.js'
-import { delay, waitFor } from '../../support/wait.js'
+import { waitFor } from '../../support/wait.js'
 import { type Subject, eventsOf, repeated } from './subjects.js'
 
 const valuesIn = (map: LiveMap): Record<string, string> =>
@@ -143,14 +143,14 @@ export const sharedState = (t: Test, subject: Subject): void => {
     t.ok(config.has('config/y'), 'changes of one transaction come together')
     config.close()
     t.match(config.signal.reason, { code: 'CANCELLED' })
-    await client.put('config/a', '3')
-    await delay(50)
+    const { revision: last } = await client.put('config/a', '3')
+    await eventsOf(client.watch('config/a', { from: last }), 1)
     t.equal(config.get('config/a')?.value, '2')
     await client.deletePrefix('config/')
   })
 
   t.test('one lease serves many locks and elections', async (t) => {
-    const lease = await client.lease(10)
+    const lease = await client.lease(60)
     const [first, second] = [await client.lock('shared/1', { lease }), await client.lock('shared/2', { lease })]
     const leader = await client.elect('shared/3', 'me', { lease })
     await t.rejects(client.lock('shared/1', { lease }), { code: 'FAILED_PRECONDITION', message: /already/ })
@@ -212,7 +212,7 @@ export const sharedState = (t: Test, subject: Subject): void => {
     t.equal(taken.filter((lock) => lock !== undefined).length, 1)
     await taken.find((lock) => lock !== undefined)!.release()
     t.equal(await client.count('try/'), 0)
-    const lease = await client.lease(10)
+    const lease = await client.lease(60)
     const locks = [await client.tryLock('try', { lease }), await client.tryLock('other', { lease })]
     await Promise.all(locks.map((lock) => lock!.release()))
     t.notOk(lease.signal.aborted)
@@ -287,13 +287,14 @@ export const sharedState = (t: Test, subject: Subject): void => {
   })
 
   t.test('leases of all clients are listed, described and revoked', async (t) => {
+    const startMs = performance.now()
     const lease = await client.lease(100)
     await client.put('leased/é', '1', { lease })
     await client.put(Uint8Array.of(255), '1', { lease })
     t.ok((await client.leases()).includes(lease.id))
     const status = await client.leaseStatus(lease.id, { keys: true })
     t.match(status, { id: lease.id, ttl: 100 })
-    t.ok(status!.remaining > 90 && status!.remaining <= 100)
+    t.ok(status!.remaining >= Math.floor(100 - (performance.now() - startMs) / 1000) && status!.remaining <= 100)
     // etcd lists them in any order.
     t.same(new Set(status!.keys), new Set(['leased/é', Uint8Array.of(255)]))
     t.same((await client.leaseStatus(lease))?.keys, [])

@@ -52,14 +52,12 @@ t.test('TLS', { skip: missingOpenssl }, async (t) => {
     relay.close()
   })
 
-  t.test('options that can never work fail at once', async (t) => {
+  t.test('options that can never work fail without waiting for the timeout', async (t) => {
     install('old')
-    const startMs = performance.now()
-    await t.rejects(connect({ endpoints: [after.endpoint, after.endpoint], tls }), {
+    await t.rejects(connect({ endpoints: [after.endpoint, after.endpoint], tls, timeoutMs: 3_600_000 }), {
       code: 'UNAVAILABLE',
       message: /^no connection to https:.*certificate/,
     })
-    t.ok(performance.now() - startMs < 3000)
     writeFileSync(tls.caFile, '-----BEGIN CERTIFICATE-----\nYQ==\n-----END CERTIFICATE-----\n')
     for (const [options, name] of [
       [tls, `tls.caFile: ${tls.caFile}`],

@@ -3,11 +3,13 @@ import { type AddressInfo, type Socket, createServer } from 'node:net'
 import { Etcd3 } from 'etcd3'
 import t from 'tap'
 import { Client } from '#src/client/index.js'
+import { HandClock } from '#src/env/testing.js'
 import { systemClock } from '#src/host/index.js'
 import { connect, startCluster, startEtcd } from '#src/index.js'
 import { etcdserverpb } from '#src/proto/index.js'
 import { freePort } from '../../support/ports.js'
-import { waitFor } from '../../support/wait.js'
+import { HANG_MS, waitFor } from '../../support/wait.js'
+import { connectOn } from './hand-client.js'
 
 t.test('uses one server for many tests', async (t) => {
   const etcd = await startEtcd()
@@ -102,10 +104,10 @@ t.test('uses one server for many tests', async (t) => {
   })
 
   t.test('advancing the clock expires leases and locks, and notifies their holders', async (t) => {
-    const lock = await client.lock('job', { ttl: 10 })
-    const waiting = client.lock('job', { ttl: 100 })
+    const lock = await client.lock('job', { ttl: 100 })
+    const waiting = client.lock('job', { ttl: 1000 })
     await waitFor('2 keys in the queue', async () => (await client.getAll('job/')).length >= 2)
-    await etcd.clock.advance(11_000)
+    await etcd.clock.advance(101_000)
     const next = await waiting
     t.ok(lock.signal.aborted)
     t.notOk(next.signal.aborted)
@@ -129,14 +131,18 @@ t.test('a client skips servers that refuse or do not respond, and explains why n
   const client = await connect({ endpoints: [mute, refusing, etcd.endpoint] })
   await client.put('a', '1')
   await client.close()
-  const startMs = performance.now()
-  await t.rejects(connect({ endpoints: mute, timeoutMs: 300 }), { code: /^(UNAVAILABLE|DEADLINE_EXCEEDED)$/ })
-  t.ok(performance.now() - startMs < 2_000, 'not longer than it may take')
+  const ended: number[] = []
+  const giveUp = async (timeoutMs: number): Promise<void> => {
+    await t.rejects(connect({ endpoints: mute, timeoutMs }), { code: /^(UNAVAILABLE|DEADLINE_EXCEEDED)$/ })
+    ended.push(timeoutMs)
+  }
+  await Promise.all([giveUp(2000), giveUp(300)])
+  t.same(ended, [300, 2000], 'the shorter timeout ends first, although it began later')
   await t.rejects(
     connect({ endpoint: mute } as never),
     new TypeError('there is no option endpoint; did you mean endpoints?'),
   )
-  await t.rejects(connect({ endpoints: refusing, timeoutMs: 5000 }), {
+  await t.rejects(connectOn(new HandClock({ turns: 'process', isQuick: true }), { endpoints: refusing }), {
     code: 'UNAVAILABLE',
     message: `no connection to ${refusing}: connect ECONNREFUSED ${refusing.slice(7)}`,
   })
@@ -181,7 +187,7 @@ t.test('users and roles survive a restart, tokens do not, and clients continue',
     endpoint: cluster.endpoints[0]!,
     user,
     clock: systemClock,
-    dialTimeoutMs: 5_000,
+    dialTimeoutMs: HANG_MS,
   })
   t.teardown(() => plain.close())
   const watch = client.watch('a')
@@ -192,7 +198,7 @@ t.test('users and roles survive a restart, tokens do not, and clients continue',
   await member!.start()
   const { KVService, RangeRequest, MaintenanceService, SnapshotRequest } = etcdserverpb
   const all = Object.assign(new RangeRequest(), { key: Uint8Array.of(0), rangeEnd: Uint8Array.of(0) })
-  t.equal((await plain.unary(KVService.name, KVService.methods.range, all, 5_000)).count, 0)
+  t.equal((await plain.unary(KVService.name, KVService.methods.range, all, HANG_MS)).count, 0)
   await client.put('a', '1')
   t.match(await watch.next(), { value: { value: '1' } })
   await client.auth.addRole('changes everything')

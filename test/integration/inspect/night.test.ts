@@ -3,13 +3,13 @@ import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import type { ClusterActivity } from '#src/tools/cli/keys/top-merge.js'
-import type { ClusterMember } from '../../support/cluster.js'
+import { STEADY_LEADER, type ClusterMember } from '../../support/cluster.js'
 import { delay, waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 import { AUTH_FLAGS, type Du, Operator, enableUsers, fill } from './support.js'
 
 t.setTimeout(5 * 60_000)
-const PATIENT = { timeoutMs: 60_000, intervalMs: 200 }
+const PATIENT = { intervalMs: 200 }
 const PODS = 300
 const WRITERS = 32
 const podAt = (i: number): string => `/registry/pods/ns-${i % 5}/pod-${i}`
@@ -20,7 +20,7 @@ writeFileSync(limits, '')
 const cluster = await workbench.startCluster({
   kind: 'quorate',
   size: 3,
-  flags: [...AUTH_FLAGS, `--quorate-limits-file=${limits}`],
+  flags: [...AUTH_FLAGS, ...STEADY_LEADER, `--quorate-limits-file=${limits}`],
 })
 const [first, second, third] = cluster.members as [ClusterMember, ClusterMember, ClusterMember]
 const anonymous = new Operator(workbench, first.endpoint)
@@ -144,9 +144,9 @@ await t.test('undelete brings a wrongly deleted prefix back', async (t) => {
 })
 
 await t.test('the others saw no error', async (t) => {
+  await waitFor('a hundred calls of the others', () => others.calls > 100)
   isNight = false
   await Promise.all(traffic)
   t.same(others.errors, [])
-  t.ok(others.calls > 100, `${others.calls} calls`)
   t.equal(pods.size, PODS)
 })

@@ -4,6 +4,7 @@ import { seededRandom } from '#src/base/testing.js'
 import { waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 import { Archivers } from '../backup/archivers.js'
+import { relayTo } from '../embed/relay.js'
 import { Operator, fill } from './support.js'
 
 t.setTimeout(5 * 60_000)
@@ -46,17 +47,18 @@ t.test('a key keeps its lease, and stays deleted if that has ended', async (t) =
 
 t.test('never overwrites a key that is written while it runs', async (t) => {
   const keyAt = (i: number): string => `race/${String(i).padStart(4, '0')}`
-  await fill(client, 2500, keyAt, 'old')
+  await fill(client, 2500, keyAt, 'restored')
   await client.deletePrefix('race/')
-  const undelete = operator.spawn(['undelete', '--prefix', 'race/', '--apply'])
-  await waitFor('the first keys', () => undelete.stdout !== '', { timeoutMs: 60_000, intervalMs: 1 })
-  // The first page of its plan has the keys up to 999.
-  undelete.signal('SIGSTOP')
+  const relay = workbench.own(await relayTo(server.url))
+  // The first write follows the first page of its plan, which has the keys up to 999.
+  const held = relay.holdAt('restored')
+  const undelete = new Operator(workbench, relay.endpoint).spawn(['undelete', '--prefix', 'race/', '--apply'])
+  const release = await held
   await fill(client, 1000, (i) => keyAt(500 + i), 'newer')
-  undelete.signal('SIGCONT')
+  release()
   t.equal((await undelete.exited).code, 0)
   t.match(undelete.stdout, /^skip race\/0999 \(exists\)$/m)
-  const expected = Array.from({ length: 2500 }, (_, i) => [keyAt(i), i >= 500 && i < 1500 ? 'newer' : 'old', 0n])
+  const expected = Array.from({ length: 2500 }, (_, i) => [keyAt(i), i >= 500 && i < 1500 ? 'newer' : 'restored', 0n])
   t.same(await stateOf('race/'), expected)
 })
 
