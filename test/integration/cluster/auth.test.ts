@@ -10,6 +10,7 @@ import { Workbench } from '../../support/workbench.js'
 t.setTimeout(5 * 60_000)
 
 const MISSED_WRITES = 400
+const WRITES_AT_ONCE = 20
 const FLAGS = ['--bcrypt-cost=4', '--snapshot-count=100', '--experimental-snapshot-catchup-entries=20']
 
 const login = async ({ client }: ClusterMember, name: string): Promise<{ metadata: { token: string } }> => {
@@ -71,10 +72,11 @@ t.test('all members agree after elections, restarts and snapshots', async (t) =>
 
   await third.kill()
   const value = Buffer.alloc(1000)
-  for (let i = 0; i < MISSED_WRITES; i++) await first.client.call('KV/Put', { key: Buffer.from('k'), value }, root)
+  const put = () => first.client.call('KV/Put', { key: Buffer.from('k'), value }, root)
+  for (let i = 0; i < MISSED_WRITES; i += WRITES_AT_ONCE) await Promise.all(Array.from({ length: WRITES_AT_ONCE }, put))
   await first.client.call('Auth/UserAdd', { name: 'late', password: 'late' }, root)
   await third.start()
-  await waitFor('the snapshot', () => third.log.includes('applied snapshot'), { timeoutMs: 30_000 })
+  await waitFor('the snapshot', () => third.log.includes('applied snapshot'))
   const later = { ...expected, authRevision: '8', users: ['ann', 'late', 'root'] }
   t.same(await seenBy(third), later, 'a snapshot includes users and roles')
 

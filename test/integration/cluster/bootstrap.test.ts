@@ -2,10 +2,10 @@
 // (docs/operating/autopilot.md).
 import t, { type Test } from 'tap'
 import type { Cluster, ClusterMember } from '../../support/cluster.js'
-import { waitFor, waitForLog } from '../../support/wait.js'
+import { HANG_MS, waitFor, waitForLog } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 
-t.setTimeout(3 * 60_000)
+t.setTimeout(5 * 60_000)
 
 /** Prepares members that all get the same flags. */
 const makeCluster = async (t: Test, size: number, ...flags: string[]): Promise<Cluster> => {
@@ -15,7 +15,7 @@ const makeCluster = async (t: Test, size: number, ...flags: string[]): Promise<C
 }
 
 const clusterIds = async (members: readonly ClusterMember[]): Promise<unknown[]> => {
-  const statuses = await Promise.all(members.map((member) => member.status()))
+  const statuses = await Promise.all(members.map((member) => member.status(HANG_MS)))
   return [...new Set(statuses.map((status) => status?.header.cluster_id))]
 }
 
@@ -30,7 +30,7 @@ t.test('bootstrap waits for all members, survives failures, and creates one clus
   const cluster = await makeCluster(t, 3)
   const [one, two, three] = cluster.members as [ClusterMember, ClusterMember, ClusterMember]
   three.launch()
-  await waitForLog(three, /m1.*is not there|127.0.0.1:\d+ is not there/, 30_000)
+  await waitForLog(three, /m1.*is not there|127.0.0.1:\d+ is not there/)
   one.launch()
   await one.kill()
   one.wipe()

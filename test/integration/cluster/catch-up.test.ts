@@ -4,26 +4,26 @@
 //   QUORATE_SUBJECT=reference    tests the suite itself with real etcd
 import t, { type Test } from 'tap'
 import { seededRandom } from '#src/base/testing.js'
-import type { Cluster, ClusterMember } from '../../support/cluster.js'
+import { STEADY_LEADER, type Cluster, type ClusterMember } from '../../support/cluster.js'
 import type { Stream } from '../../support/grpc-client.js'
 import type { PutResponse, WatchResponse } from '../../support/messages.js'
-import { waitFor } from '../../support/wait.js'
+import { HANG_MS, waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
-import { QUICK } from './scenario.js'
 
 /** Flag names that both etcd 3.5 and quorate know. */
 const SHORT_LOG = ['--snapshot-count=100', '--experimental-snapshot-catchup-entries=20']
 const VALUE = seededRandom().bytes(2048)
-/** More than may be in flight to a paused member, and more than the log keeps for it. */
-const WRITES = 2500
-const AT_ONCE = 2
+/** More than the log keeps for a member, and a value for every key. */
+const WRITES = 600
+/** More than may be in flight to a paused member, if few of them share a message. */
+const WRITES_IN_PAUSE = 2500
 const KEYS = 500
-const CATCH_UP_TIMEOUT_MS = 30_000
 
-t.setTimeout(5 * 60_000)
+t.setTimeout(10 * 60_000)
+t.jobs = 3
 
 /** Writes puts, deletes and a compaction; returns the last revision. */
-const write = async (member: ClusterMember, count: number): Promise<number> => {
+const write = async (member: ClusterMember, count: number, lanes = 16): Promise<number> => {
   let revision = 0
   let next = 0
   const lane = async (): Promise<void> => {
@@ -36,7 +36,7 @@ const write = async (member: ClusterMember, count: number): Promise<number> => {
       revision = Math.max(revision, Number(header.revision))
     }
   }
-  await Promise.all(Array.from({ length: AT_ONCE }, lane))
+  await Promise.all(Array.from({ length: lanes }, lane))
   return revision
 }
 
@@ -52,7 +52,7 @@ const sameOn = async (t: Test, cluster: Cluster, revision: number, among = clust
 const revisionsUpTo = async (stream: Stream<WatchResponse>, last: number): Promise<number[]> => {
   const revisions: number[] = []
   while ((revisions.at(-1) ?? 0) < last) {
-    const message = await stream.next(CATCH_UP_TIMEOUT_MS)
+    const message = await stream.next(HANG_MS)
     if (message === undefined || message.canceled) throw new Error(`the watch ended: ${message?.cancel_reason}`)
     for (const { kv } of message.events) revisions.push(Number(kv.mod_revision))
   }
@@ -72,7 +72,7 @@ const range = (from: number, to: number): number[] => Array.from({ length: to - 
 
 t.test('a member that was stopped gets a snapshot and then the log', async (t) => {
   const workbench = new Workbench(t)
-  const cluster = await workbench.startCluster({ size: 3, flags: [...QUICK, ...SHORT_LOG] })
+  const cluster = await workbench.startCluster({ size: 3, flags: [...STEADY_LEADER, ...SHORT_LOG] })
   const [first, lagging] = [cluster.member('m1'), cluster.member('m3')]
   await cluster.lead(first)
   const before = await write(first, 50)
@@ -97,7 +97,7 @@ t.test('a member that was stopped gets a snapshot and then the log', async (t) =
 
 t.test('a new and empty member gets a snapshot', async (t) => {
   const workbench = new Workbench(t)
-  const cluster = await workbench.startCluster({ size: 3, flags: [...QUICK, ...SHORT_LOG] })
+  const cluster = await workbench.startCluster({ size: 3, flags: [...STEADY_LEADER, ...SHORT_LOG] })
   const first = cluster.member('m1')
   await cluster.lead(first)
   await write(first, WRITES)
@@ -106,7 +106,7 @@ t.test('a new and empty member gets a snapshot', async (t) => {
   const last = await write(first, 50)
   await sameOn(t, cluster, last, [...old, voter])
   t.ok(installed(voter), 'the voter got a snapshot')
-  t.equal((await learner.status())?.isLearner, true)
+  t.equal((await learner.status(HANG_MS))?.isLearner, true)
   // A learner returns no hash.
   const ID = await learner.id()
   await waitFor('the promotion', async () => (await first.client.attempt('Cluster/MemberPromote', { ID })).ok)
@@ -122,7 +122,7 @@ const joinAsLearner = (cluster: Cluster, by: ClusterMember, old: readonly Cluste
 
 t.test('watchers of a paused member see every revision once', async (t) => {
   const workbench = new Workbench(t)
-  const cluster = await workbench.startCluster({ size: 3, flags: [...QUICK, ...SHORT_LOG] })
+  const cluster = await workbench.startCluster({ size: 3, flags: [...STEADY_LEADER, ...SHORT_LOG] })
   const [first, still] = [cluster.member('m1'), cluster.member('m3')]
   await cluster.lead(first)
   const before = await write(first, 50)
@@ -134,7 +134,7 @@ t.test('watchers of a paused member see every revision once', async (t) => {
   ] as const
   t.same(await revisionsUpTo(past, before), range(2, before))
   still.pause()
-  const last = await write(first, WRITES)
+  const last = await write(first, WRITES_IN_PAUSE, 2)
   still.resume()
   t.same(await revisionsUpTo(live, last), range(before + 1, last), 'the live watch')
   t.same(await revisionsUpTo(past, last), range(before + 1, last), 'the one that started in the past')

@@ -3,12 +3,12 @@
 //   QUORATE_SUBJECT=reference    tests the expectations with real etcd
 import t, { type Test } from 'tap'
 import { status } from '@grpc/grpc-js'
-import type { Cluster, ClusterMember } from '../../support/cluster.js'
+import { STEADY_LEADER, type Cluster, type ClusterMember } from '../../support/cluster.js'
 import type { CallFailure, CallOptions, Stream } from '../../support/grpc-client.js'
 import { Ledger } from '../../support/ledger.js'
 import type { LeaseGrantResponse, RangeResponse, StatusResponse, WatchResponse } from '../../support/messages.js'
+import { HANG_MS } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
-import { QUICK } from './scenario.js'
 
 const SIZES = [
   { size: 1, tolerated: 0 },
@@ -21,23 +21,23 @@ const SIZES = [
 const REQUIRE_LEADER = { metadata: { hasleader: 'true' } } as const
 const KEY = { key: Buffer.from('some') }
 const PUT = { ...KEY, value: Buffer.from('v') }
-/** Longer than the server's own limit for a request. */
-const PATIENT_MS = 20_000
 const OWN_STORE = { serializable: true }
 const WRITES = 10
 
 t.setTimeout(10 * 60_000)
+// Most of the time is spent waiting for elections and for the server's limit of a request.
+t.jobs = SIZES.length
 
 /** Returns `ok`, or code and text of the error. */
 const seen = async (member: ClusterMember, method: string, request: object, options: CallOptions = {}) => {
-  const outcome = await member.client.attempt(method, request, { timeoutMs: PATIENT_MS, ...options })
+  const outcome = await member.client.attempt(method, request, { timeoutMs: HANG_MS, ...options })
   return outcome.ok ? 'ok' : `${status[outcome.failure.code]} ${outcome.failure.details}`
 }
 
 /** Reads a stream to its end, and returns the status with which the server ended it. */
 const endOf = async (stream: Stream<unknown>): Promise<string> => {
   try {
-    while ((await stream.next(PATIENT_MS)) !== undefined);
+    while ((await stream.next(HANG_MS)) !== undefined);
     return 'ended well'
   } catch (error) {
     const { code, details } = error as CallFailure
@@ -110,7 +110,7 @@ const withoutQuorum = async (t: Test, cluster: Cluster, ledger: Ledger): Promise
 for (const { size, tolerated } of SIZES) {
   t.test(`${size} members tolerate ${tolerated} stopped ones`, async (t) => {
     const workbench = new Workbench(t)
-    const cluster = await workbench.startCluster({ size, flags: QUICK })
+    const cluster = await workbench.startCluster({ size, flags: STEADY_LEADER })
     const ledger = new Ledger()
     await (await cluster.leader()).client.call('KV/Put', PUT)
     await writesGoOn(t, cluster, ledger)

@@ -15,6 +15,9 @@ import { Workbench } from '../../support/workbench.js'
 
 t.setTimeout(5 * 60_000)
 
+/** The defaults are for a machine without other load. */
+const LEAVE = ['leave', '--dial-timeout=10s', '--command-timeout=60s']
+
 const namesAt = async (member: ClusterMember): Promise<string[]> => {
   const { members } = await member.client.call<MemberListResponse>('Cluster/MemberList', {})
   return members.map(({ name }) => name).sort()
@@ -25,7 +28,7 @@ t.test('members leave until one is left, the leader too', async (t) => {
   const cluster = await workbench.startCluster({ size: 3 })
   const [m1, m2, m3] = cluster.members as [ClusterMember, ClusterMember, ClusterMember]
   await cluster.lead(m1)
-  const left = await quorateCommand(workbench, ['leave', `--endpoints=${m1.endpoint}`])
+  const left = await quorateCommand(workbench, [...LEAVE, `--endpoints=${m1.endpoint}`])
   t.match(left, { code: 0, stdout: 'm1 has left the cluster\n', stderr: '' })
   t.same(await namesAt(m2), ['m2', 'm3'], 'gone from the list when the command returns')
   t.match(await m1.exited, { code: 0 }, 'its process ends by itself')
@@ -33,10 +36,10 @@ t.test('members leave until one is left, the leader too', async (t) => {
 
   // The variables that the server's environment would have.
   const env = { ETCD_LISTEN_CLIENT_URLS: m2.clientUrl }
-  t.match(await quorateCommand(workbench, ['leave'], env), { code: 0 })
+  t.match(await quorateCommand(workbench, LEAVE, env), { code: 0 })
   t.match(await m2.exited, { code: 0 })
   t.same(await namesAt(m3), ['m3'])
-  const last = await quorateCommand(workbench, ['leave', `--endpoints=${m3.endpoint}`])
+  const last = await quorateCommand(workbench, [...LEAVE, `--endpoints=${m3.endpoint}`])
   t.match(last, { code: 1, stderr: /^Error: this is the only voting member: without it there is no cluster/ })
   t.ok(m3.running)
 })
@@ -45,7 +48,7 @@ t.test('a member stays when the others would have no quorum', async (t) => {
   const workbench = new Workbench(t)
   const cluster = await workbench.startCluster({ size: 3 })
   await cluster.member('m3').kill()
-  const refused = await quorateCommand(workbench, ['leave', `--endpoints=${cluster.member('m1').endpoint}`])
+  const refused = await quorateCommand(workbench, [...LEAVE, `--endpoints=${cluster.member('m1').endpoint}`])
   t.match(refused, { code: 1, stderr: /could lose its quorum without this member: no answer from m3$/m })
   t.same(await namesAt(cluster.member('m1')), ['m1', 'm2', 'm3'])
 })
@@ -71,12 +74,12 @@ t.test('two of four members leave at once, and a learner, with authentication', 
     string,
   ]
   const env = { ETCDCTL_CACERT: ca, ETCDCTL_CERT: cert, ETCDCTL_KEY: key }
-  const nobody = await quorateCommand(workbench, ['leave', `--endpoints=${m3.endpoint}`], env)
+  const nobody = await quorateCommand(workbench, [...LEAVE, `--endpoints=${m3.endpoint}`], env)
   t.match(nobody, { code: 1, stderr: /^Error: etcdserver: user name not found/ })
   const leaving = [m3, m4, learner]
   const results = await Promise.all(
     leaving.map(({ endpoint }) =>
-      quorateCommand(workbench, ['leave', `--endpoints=${endpoint}`, '--user=root:pass', '--command-timeout=60s'], env),
+      quorateCommand(workbench, [...LEAVE, `--endpoints=${endpoint}`, '--user=root:pass'], env),
     ),
   )
   for (const result of results) t.match(result, { code: 0, stderr: '' })
@@ -118,7 +121,7 @@ t.test('the member of a pod leaves once its StatefulSet is scaled down', { skip:
   slownessMs = 5_500
   await m3.kill()
   const leaving = preStop()
-  await waitFor('refusals', () => m2.log.split('rejecting member remove').length > 32, { timeoutMs: 90_000 })
+  await waitFor('refusals', () => m2.log.split('rejecting member remove').length > 32)
   await m3.start()
   t.equal(await leaving, 0)
   t.same(await namesAt(m3), ['m1', 'm3'])

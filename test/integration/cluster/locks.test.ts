@@ -4,15 +4,13 @@ import t from 'tap'
 import type { ClusterMember } from '../../support/cluster.js'
 import { CallFailure, type Stream } from '../../support/grpc-client.js'
 import type { KeyValue, RangeResponse } from '../../support/messages.js'
-import { waitFor } from '../../support/wait.js'
+import { HANG_MS, waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
-import { QUICK } from './scenario.js'
 
 t.setTimeout(5 * 60_000)
 
 const bytes = (text: string): Buffer => Buffer.from(text, 'latin1')
 const LOCK = 'v3lockpb.Lock/Lock'
-const WAIT_MS = 30_000
 
 interface Locked {
   readonly key: Buffer
@@ -31,7 +29,7 @@ const start = <T>(member: ClusterMember, method: string, request: object): Strea
  */
 const lockAgain = async (member: ClusterMember, lease: number): Promise<Locked> => {
   for (;;) {
-    const outcome = await member.client.attempt<Locked>(LOCK, { name: bytes('m'), lease }, { timeoutMs: WAIT_MS })
+    const outcome = await member.client.attempt<Locked>(LOCK, { name: bytes('m'), lease }, { timeoutMs: HANG_MS })
     if (outcome.ok) return outcome.value
     if (!outcome.failure.details.includes('etcdserver: request timed out')) throw outcome.failure
   }
@@ -45,7 +43,7 @@ const keysOf = async (member: ClusterMember, prefix: string): Promise<string[]> 
 
 t.test('locks and their order survive the death of the leader', async (t) => {
   const workbench = new Workbench(t)
-  const cluster = await workbench.startCluster({ size: 3, flags: QUICK })
+  const cluster = await workbench.startCluster({ size: 3 })
   const leader = await cluster.leader()
   const [left, right] = cluster.members.filter((member) => member !== leader) as [ClusterMember, ClusterMember]
   for (let ID = 1; ID <= 6; ID++) await left.client.call('Lease/LeaseGrant', { ID, TTL: 600 })
@@ -78,9 +76,7 @@ t.test('locks and their order survive the death of the leader', async (t) => {
   fifth.next().catch(() => undefined)
   fifth.cancel()
   await cluster.leader()
-  await waitFor('the end of the key that was left', async () => !(await keysOf(left, 'm')).includes('m/5'), {
-    timeoutMs: WAIT_MS,
-  })
+  await waitFor('the end of the key that was left', async () => !(await keysOf(left, 'm')).includes('m/5'))
   t.same(await keysOf(right, 'm'), ['m/1', 'm/2', 'm/3', 'm/4', 'm/6'])
   t.notOk(isResumed)
   t.same(
@@ -93,15 +89,15 @@ t.test('locks and their order survive the death of the leader', async (t) => {
   const turns = [second, third, resumed, sixth]
   for (const turn of turns) {
     await right.client.call('v3lockpb.Lock/Unlock', { key })
-    const locked = await ('next' in turn ? turn.next(WAIT_MS) : turn)
+    const locked = await ('next' in turn ? turn.next(HANG_MS) : turn)
     key = locked!.key
     t.equal(key.toString(), (await keysOf(left, 'm'))[0], 'the oldest key has the lock')
   }
   t.same(await keysOf(left, 'm'), ['m/6'])
 
   await left.client.call('Lease/LeaseRevoke', { ID: 1 })
-  await candidate.next(WAIT_MS)
-  t.equal((await observed.next(WAIT_MS))?.kv.value.toString(), 'two')
+  await candidate.next(HANG_MS)
+  t.equal((await observed.next(HANG_MS))?.kv.value.toString(), 'two')
   observed.next().catch(() => undefined)
   observed.cancel()
 })

@@ -4,18 +4,20 @@ import { execFile } from 'node:child_process'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import t from 'tap'
-import type { ClusterMember } from '../../support/cluster.js'
+import { STEADY_LEADER, type ClusterMember } from '../../support/cluster.js'
 import type { RangeResponse } from '../../support/messages.js'
 import { repositoryRoot } from '../../support/repository.js'
 import { subjectKind } from '../../support/server.js'
+import { waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 
 t.setTimeout(5 * 60_000)
+t.jobs = 2
 
 const run = promisify(execFile)
 
-const put = (member: ClusterMember, name: string, timeoutMs = 10_000): Promise<unknown> =>
-  member.client.call('KV/Put', { key: Buffer.from(name), value: Buffer.from('x') }, { timeoutMs })
+const put = (member: ClusterMember, name: string): Promise<unknown> =>
+  member.client.call('KV/Put', { key: Buffer.from(name), value: Buffer.from('x') })
 
 const keysOf = async (member: ClusterMember): Promise<string[]> => {
   const everything = { key: Buffer.from([0]), range_end: Buffer.from([0]) }
@@ -31,16 +33,22 @@ const membersOf = async (member: ClusterMember): Promise<string[]> => {
 for (const kind of new Set([subjectKind, 'reference'] as const)) {
   t.test(`recovers from a lost majority with ${kind}`, async (t) => {
     const workbench = new Workbench(t)
-    const cluster = await workbench.startCluster({ kind, size: 3 })
+    const cluster = await workbench.startCluster({ kind, size: 3, flags: STEADY_LEADER })
     const [m1, m2, m3] = cluster.members as [ClusterMember, ClusterMember, ClusterMember]
     await cluster.lead(m1)
     await put(m1, 'acknowledged')
     await Promise.all([m2.kill(), m3.kill()])
-    await t.rejects(put(m1, 'unanswered', 1000))
+    const unanswered = put(m1, 'unanswered').then(
+      () => false,
+      () => true,
+    )
+    const metrics = async (): Promise<string> => (await fetch(`${m1.clientUrl}/metrics`)).text()
+    await waitFor('the proposal', async () => (await metrics()).includes('\netcd_server_proposals_pending 1\n'))
     const dirs = [m2, m3].flatMap(({ dataDir }) => ['--data-dir', dataDir])
     const verified = await run(process.execPath, [join(repositoryRoot, 'dist/main.js'), 'verify', ...dirs])
     t.match(verified.stdout, /^.*m2: log: ok .*lastTerm \d+[^]*^.*m3: log: ok [^]*^keep .*m[23].* furthest\n$/m)
     for (const lost of [m2, m3]) lost.wipe()
+    t.ok(await unanswered, 'a put without a quorum fails')
     await m1.kill()
 
     await m1.start({ extra: ['--force-new-cluster'] })

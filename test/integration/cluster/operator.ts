@@ -7,7 +7,7 @@ import type { Cluster, ClusterMember } from '../../support/cluster.js'
 import type { Exit } from '../../support/child.js'
 import { etcdctl, EtcdctlSession, type CommandResult, type EtcdctlVersion } from '../../support/etcdctl.js'
 import { CallFailure, type CallOptions, type Outcome } from '../../support/grpc-client.js'
-import { delay } from '../../support/wait.js'
+import { HANG_MS, delay } from '../../support/wait.js'
 
 export interface Recorded {
   readonly title: string
@@ -32,14 +32,11 @@ export interface RawCallOptions extends CallOptions {
   readonly whileShown?: RegExp
 }
 
-/** Longer than a server's own limit for a request. */
-const CALL_TIMEOUT_MS = 20_000
+/** etcdctl's own are 2 s and 5 s. A command that must time out names a shorter one, which wins. */
+const TIMEOUTS = ['--dial-timeout=25s', '--command-timeout=25s']
 /** Maximum time by which the server may end a call before the client's deadline. */
 const DEADLINE_SLACK_MS = 100
 const RETRY_PAUSE_MS = 200
-const RETRIES_TIMEOUT_MS = 30_000
-/** Time limit for a process that should end by itself. */
-const EXIT_TIMEOUT_MS = 20_000
 
 export class Operator {
   readonly cluster: Cluster
@@ -68,7 +65,7 @@ export class Operator {
     const { at = 'm1', save = {}, anyOrder = false, whileShown } = options
     const words = this.#words(line)
     if (line.includes('lease grant')) this.#firstGrantMs ??= performance.now()
-    const deadline = Date.now() + RETRIES_TIMEOUT_MS
+    const deadline = Date.now() + HANG_MS
     let result: CommandResult
     for (;;) {
       result = await etcdctl(this.#endpoints(at), words, { version: this.#version })
@@ -91,9 +88,9 @@ export class Operator {
   /** Makes one call without etcdctl, and records its gRPC code and text. */
   async call(method: string, request: object, options: RawCallOptions = {}): Promise<Observation> {
     const { at = 'm1', whileShown, ...callOptions } = options
-    const deadline = Date.now() + RETRIES_TIMEOUT_MS
+    const deadline = Date.now() + HANG_MS
     for (;;) {
-      const { timeoutMs = CALL_TIMEOUT_MS } = callOptions
+      const { timeoutMs = HANG_MS } = callOptions
       const startedMs = performance.now()
       const found = await this.member(at).client.attempt(method, request, { ...callOptions, timeoutMs })
       const outcome = performance.now() - startedMs >= timeoutMs - DEADLINE_SLACK_MS ? endedByDeadline(found) : found
@@ -111,11 +108,11 @@ export class Operator {
     }
   }
 
-  /** Makes calls concurrently, and records them in the given order: for those that take long to fail. */
-  async callAll(calls: readonly (readonly [string, object, RawCallOptions?])[]): Promise<void> {
-    const performed = calls.map(async ([method, request, options]) => {
+  /** Runs steps concurrently, and records them in the given order: for those that take long to fail. */
+  async together(...steps: ((operator: Operator) => Promise<unknown>)[]): Promise<void> {
+    const performed = steps.map(async (step) => {
       const alone = new Operator(this.cluster, this.#version, this.#saved)
-      await alone.call(method, request, options)
+      await step(alone)
       return alone.recorded
     })
     for (const recorded of await Promise.all(performed)) this.recorded.push(...recorded)
@@ -137,7 +134,7 @@ export class Operator {
 
   /** Records how a member's process exits by itself; if it does not, kills it and records that. */
   async noteExit(member: ClusterMember): Promise<Exit> {
-    const timer = setTimeout(() => void member.kill(), EXIT_TIMEOUT_MS)
+    const timer = setTimeout(() => void member.kill(), HANG_MS)
     const exit = await member.exited
     clearTimeout(timer)
     this.note(`end of ${member.name}`, `code ${exit.code}, signal ${exit.signal}`)
@@ -178,7 +175,7 @@ export class Operator {
     const replaced = line.replace(/\$(\w+)(-PEER)?/g, (_, name: string, peer?: string) =>
       peer === undefined ? this.saved(name) : this.member(name.toLowerCase()).peerUrl,
     )
-    return splitWords(replaced)
+    return [...TIMEOUTS, ...splitWords(replaced)]
   }
 
   #normalise(text: string): string {

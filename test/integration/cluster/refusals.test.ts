@@ -4,22 +4,23 @@
 //   TRANSCRIPT=1                 prints the output of real etcd
 import t from 'tap'
 import { status } from '@grpc/grpc-js'
-import type { Cluster } from '../../support/cluster.js'
+import { STEADY_LEADER, type Cluster } from '../../support/cluster.js'
 import type { CallFailure, Stream } from '../../support/grpc-client.js'
 import type { LeaseGrantResponse } from '../../support/messages.js'
-import { waitFor } from '../../support/wait.js'
-import type { Operator } from './operator.js'
+import { HANG_MS, waitFor } from '../../support/wait.js'
+import { type RawCallOptions, type Operator } from './operator.js'
 import { compareScenario, tellAllowed } from './scenario.js'
 
 const UNHEALTHY = /unhealthy cluster/
 const KEY = { key: Buffer.from('some') }
 const PUT = { ...KEY, value: Buffer.from('v') }
 const REQUIRE_LEADER = { metadata: { hasleader: 'true' } } as const
-const CALL_TIMEOUT_MS = 20_000
-/** Longer than the server's own limit, for calls that have none on real etcd. */
-const LONG_ENOUGH = { timeoutMs: 8_000 }
+/** Longer than the server's own limit of 11 s, for calls that have none on real etcd. */
+const LONG_ENOUGH = { timeoutMs: 13_000 }
 
 t.setTimeout(10 * 60_000)
+// Most of the time is spent waiting for the servers' timeouts.
+t.jobs = 2
 
 const ids = async (cluster: Cluster, name: string): Promise<string> => cluster.member(name).id()
 
@@ -35,7 +36,7 @@ const noticed = async (cluster: Cluster, at: readonly string[], gone: string): P
 }
 
 t.test('refuses changes of members like etcd', (t) =>
-  compareScenario(t, { size: 3, spare: 1 }, async (operator, cluster, spare) => {
+  compareScenario(t, { size: 3, spare: 1, flags: STEADY_LEADER }, async (operator, cluster, spare) => {
     const [m1, m2, m3] = await Promise.all(['m1', 'm2', 'm3'].map((name) => ids(cluster, name)))
     await operator.learnIds()
     await cluster.lead(operator.member('m1'))
@@ -151,7 +152,7 @@ const unstartedVoter = async (operator: Operator, cluster: Cluster): Promise<voi
 
 const endOf = async (stream: Stream<unknown>): Promise<string> => {
   try {
-    while ((await stream.next(CALL_TIMEOUT_MS)) !== undefined);
+    while ((await stream.next(HANG_MS)) !== undefined);
     return 'ended well'
   } catch (error) {
     const { code, details } = error as CallFailure
@@ -160,7 +161,7 @@ const endOf = async (stream: Stream<unknown>): Promise<string> => {
 }
 
 t.test('calls without a quorum fail like in etcd', (t) =>
-  compareScenario(t, { size: 3 }, async (operator, cluster) => {
+  compareScenario(t, { size: 3, flags: STEADY_LEADER }, async (operator, cluster) => {
     await operator.learnIds()
     await cluster.lead(operator.member('m1'))
     const m1 = operator.member('m1')
@@ -170,11 +171,9 @@ t.test('calls without a quorum fail like in etcd', (t) =>
     await cluster.hashes()
     await Promise.all(['m2', 'm3'].map((name) => operator.member(name).kill()))
     // The leader still accepts these, and steps down while they wait.
-    await Promise.all([
-      operator.call('KV/Put', { ...PUT, key: Buffer.from('other') }, { timeoutMs: CALL_TIMEOUT_MS }),
-      cluster.leaderless(),
-    ])
-    await operator.callAll([
+    const accepted = operator.call('KV/Put', { ...PUT, key: Buffer.from('other') })
+    await cluster.leaderless()
+    const calls: [string, object, RawCallOptions?][] = [
       ['KV/Put', PUT],
       ['KV/DeleteRange', KEY],
       ['KV/Range', KEY],
@@ -206,17 +205,22 @@ t.test('calls without a quorum fail like in etcd', (t) =>
       ['Maintenance/Status', {}, REQUIRE_LEADER],
       ['KV/Put', PUT, { timeoutMs: 1_000 }],
       ['KV/Range', KEY, { timeoutMs: 1_000 }],
-    ])
+    ]
     const keepAlive = m1.client.stream('Lease/LeaseKeepAlive')
     keepAlive.send({ ID })
-    operator.note('a keep-alive without quorum', await endOf(keepAlive))
+    await operator.together(
+      () => accepted,
+      ...calls.map((call) => (alone: Operator) => alone.call(...call)),
+      async (alone) => alone.note('a keep-alive without quorum', await endOf(keepAlive)),
+      // etcdctl repeats a read until its own timeout, but not a write.
+      (alone) => alone.ctl('get some --command-timeout=13s'),
+      (alone) => alone.ctl('put some w'),
+      (alone) => alone.ctl('endpoint health --command-timeout=1s'),
+    )
     for (const method of ['Watch/Watch', 'Lease/LeaseKeepAlive']) {
       operator.note(`${method} that requires a leader`, await endOf(m1.client.stream(method, REQUIRE_LEADER)))
     }
     await operator.ctl('get some --consistency=s')
-    await operator.ctl('get some --command-timeout=8s')
-    await operator.ctl('put some w --command-timeout=8s')
-    await operator.ctl('endpoint health --command-timeout=1s')
     await operator.ctl('endpoint status')
     await Promise.all(['m2', 'm3'].map((name) => operator.member(name).start()))
     await cluster.leader()

@@ -103,7 +103,7 @@ t.test('life cycle of a read replica that joins automatically', { skip }, async 
 
   await t.test('refuses reads and ends watches beyond its maximum lag', async (t) => {
     await replica.kill()
-    await replica.start({ extra: [...extra, '--quorate-learner-max-lag=2s'] })
+    await replica.start({ extra: [...extra, '--quorate-learner-max-lag=6s'] })
     const isReady = async (): Promise<boolean> => (await page(replica, '/readyz')).startsWith('200')
     await waitFor('readiness', isReady, PATIENT)
     // etcdctl requires a leader for its watches.
@@ -123,7 +123,7 @@ t.test('life cycle of a read replica that joins automatically', { skip }, async 
     })
     await waitFor('the end of the watch', () => requiring.stderr.includes('etcdserver: no leader'), PATIENT)
     await requiring.close()
-    t.ok((await lagOf(replica)) > 2)
+    t.ok((await lagOf(replica)) > 6)
     t.match(await page(replica, '/readyz'), LAGS)
     t.match(await page(replica, '/health'), /^503/)
     t.match(await page(replica, '/livez'), /^200/)

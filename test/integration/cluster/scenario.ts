@@ -27,9 +27,6 @@ export type Spare = readonly Address[]
 
 export type Play = (operator: Operator, cluster: Cluster, spare: Spare) => Promise<void>
 
-/** Elections within half a second, which is still enough for a busy machine. */
-export const QUICK = ['--heartbeat-interval=50', '--election-timeout=500'] as const
-
 export const compareScenario = async (t: Test, options: ScenarioOptions, play: Play): Promise<void> => {
   const { size, spare = 0 } = options
   const addresses: Address[] = []
@@ -80,7 +77,7 @@ interface Performance {
 
 const perform = async (
   kind: ServerKind,
-  { size, client, flags = QUICK }: ScenarioOptions,
+  { size, client, flags = [] }: ScenarioOptions,
   addresses: readonly Address[],
   play: Play,
 ): Promise<Performance> => {

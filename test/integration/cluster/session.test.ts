@@ -3,20 +3,21 @@
 //   QUORATE_SUBJECT=reference    real etcd on both sides: tests the suite itself
 //   TRANSCRIPT=1                 prints the output of real etcd
 import t from 'tap'
-import type { Cluster } from '../../support/cluster.js'
+import { STEADY_LEADER, type Cluster } from '../../support/cluster.js'
 import type { EtcdctlVersion } from '../../support/etcdctl.js'
 import { missing } from '../../support/repository.js'
+import { HANG_MS } from '../../support/wait.js'
 import type { Operator } from './operator.js'
 import { compareScenario, tellAllowed, type Spare } from './scenario.js'
 
 const CLIENTS: readonly EtcdctlVersion[] = ['3.5', '3.4']
 const ALL = 'm1,m2,m3'
-/** Elections are short enough to wait for, and long enough for watches to survive them. */
-const FLAGS = ['--heartbeat-interval=100', '--election-timeout=1000']
 /** Changes of members are refused until all have been connected for five seconds. */
 const UNHEALTHY = /unhealthy cluster/
 
 t.setTimeout(10 * 60_000)
+// Most of the time is spent waiting for elections and for connections to age.
+t.jobs = CLIENTS.length
 
 const listings = async (operator: Operator): Promise<void> => {
   for (const line of ['member list', 'member list -w table', 'member list -w json', 'member list -w fields']) {
@@ -76,16 +77,19 @@ const leasesOfAFollower = async (operator: Operator): Promise<void> => {
 const lossOfTheLeader = async (operator: Operator, cluster: Cluster): Promise<void> => {
   const watch = operator.session('watch seen --prefix --rev=7', 'm2,m3')
   await operator.ctl('put seen/1 before')
-  await watch.expect(/before/)
+  await watch.expect(/before/, HANG_MS)
   await operator.member('m1').kill()
   await cluster.leader()
   await operator.ctl('put seen/2 without', { at: 'm2,m3' })
   await operator.ctl('get seen --prefix', { at: 'm3' })
   await operator.ctl('get seen --prefix', { at: 'm2' })
-  await watch.expect(/without/)
-  await operator.ctl('endpoint health --command-timeout=1s', { at: ALL, anyOrder: true })
-  await operator.ctl('member list', { at: 'm3' })
-  await operator.ctl('get seen/1 --command-timeout=1s', { at: 'm1' })
+  await watch.expect(/without/, HANG_MS)
+  await operator.together(
+    // Waits this long for the member that is down.
+    (alone) => alone.ctl('endpoint health --command-timeout=8s', { at: ALL, anyOrder: true }),
+    (alone) => alone.ctl('member list', { at: 'm3' }),
+    (alone) => alone.ctl('get seen/1 --command-timeout=1s', { at: 'm1' }),
+  )
   await operator.member('m1').start()
   await cluster.leader()
   await operator.ctl('get seen/2')
@@ -99,7 +103,7 @@ const lossOfTheLeader = async (operator: Operator, cluster: Cluster): Promise<vo
     await operator.ctl(`put seen/without-${name} v`)
     await operator.member(name).start()
     await cluster.leader()
-    await watch.expect(new RegExp(`without-${name}`), 20_000)
+    await watch.expect(new RegExp(`without-${name}`), HANG_MS)
   }
   await operator.endSession('watch seen', watch)
   await cluster.lead(operator.member('m1'))
@@ -174,7 +178,7 @@ const maintenance = async (operator: Operator, cluster: Cluster): Promise<void> 
 for (const client of CLIENTS) {
   const skip = missing(`etcdctl ${client}`)
   t.test(`compares an operator's session (etcdctl ${client})`, { skip }, (t) =>
-    compareScenario(t, { size: 3, spare: 2, client, flags: FLAGS }, async (operator, cluster, spare) => {
+    compareScenario(t, { size: 3, spare: 2, client, flags: STEADY_LEADER }, async (operator, cluster, spare) => {
       operator.save('M5PORT', String(spare[1]?.peer))
       await operator.learnIds()
       await cluster.lead(operator.member('m1'))

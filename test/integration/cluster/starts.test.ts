@@ -13,6 +13,8 @@ const MISMATCH = 'cluster ID mismatch'
 const REMOVED = 'the member has been permanently removed from the cluster'
 
 t.setTimeout(10 * 60_000)
+// Much of the time is spent waiting for connections to age.
+t.jobs = 3
 
 /** Returns the reason in the last line of the log that has one. */
 const lastError = (log: string): string => {
@@ -116,7 +118,7 @@ t.test('refuses the data directory of another cluster', (t) =>
     })
     foreign.launch({ state: 'existing', initialCluster: cluster.initialCluster() })
     await foreign.ready()
-    operator.note('the members say', await waitForLog(operator.member('m1'), MISMATCH, 30_000))
+    operator.note('the members say', await waitForLog(operator.member('m1'), MISMATCH))
     operator.note('it runs on', foreign.running)
     await operator.ctl('member list', { at: 'm4' })
     await operator.ctl('put still works')
@@ -133,7 +135,7 @@ t.test('refuses members with different tokens', (t) =>
     for (const member of [m1, m2]) member.launch({ state: 'new', initialCluster })
     odd.launch({ state: 'new', initialCluster, token: 'odd' })
     await Promise.all([m1.ready(), m2.ready()])
-    operator.note('one of them says', await waitForLog(odd, MISMATCH, 30_000))
+    operator.note('one of them says', await waitForLog(odd, MISMATCH))
     operator.note('it runs', odd.running)
     operator.note('it is not ready', !odd.isReady)
     await operator.ctl('put two suffice')

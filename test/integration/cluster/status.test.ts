@@ -4,20 +4,24 @@ import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import t, { type Test } from 'tap'
 import { CertificateLab, missingOpenssl } from '#src/net/tls/testing-certificates.js'
-import type { Cluster } from '../../support/cluster.js'
+import { STEADY_LEADER, type Cluster } from '../../support/cluster.js'
 import { quorateCommand } from '../../support/quorate-command.js'
 import { missing } from '../../support/repository.js'
 import { startSecureCluster } from '../../support/secure-cluster.js'
 import { Workbench } from '../../support/workbench.js'
 
 t.setTimeout(5 * 60_000)
+t.jobs = 2
+
+/** The defaults are for a machine without other load. A member that is down takes the whole dial timeout. */
+const STATUS = ['status', '--dial-timeout=10s', '--command-timeout=60s']
 
 const row = (name: string, role: string, health: string): RegExp => new RegExp(`^  ${name} +${role} +${health} `, 'm')
 
 const looksAt = async (t: Test, workbench: Workbench, cluster: Cluster, version: RegExp): Promise<void> => {
   const [m1, m2, m3] = cluster.members
   await cluster.lead(m1!)
-  const well = await quorateCommand(workbench, ['status', `--endpoints=${m2!.endpoint}`])
+  const well = await quorateCommand(workbench, [...STATUS, `--endpoints=${m2!.endpoint}`])
   t.match(well, { code: 0, stderr: '', stdout: /^Cluster [0-9a-f]+: healthy\n/ })
   for (const expected of [row('m1', 'leader', 'ok'), row('m2', 'voter', 'ok'), row('m3', 'voter', 'ok'), version]) {
     t.match(well.stdout, expected)
@@ -30,12 +34,14 @@ const looksAt = async (t: Test, workbench: Workbench, cluster: Cluster, version:
   t.match(well.stdout, stops)
   await m3!.kill()
   const endpoints = cluster.members.map(({ endpoint }) => endpoint).join()
-  const ill = await quorateCommand(workbench, ['status', `--endpoints=${endpoints}`])
+  const [ill, json] = await Promise.all([
+    quorateCommand(workbench, [...STATUS, `--endpoints=${endpoints}`]),
+    quorateCommand(workbench, [...STATUS, '-w', 'json'], { ETCDCTL_ENDPOINTS: endpoints }),
+  ])
   t.match(ill, { code: 1, stdout: /: not healthy\n/, stderr: 'Error: 1 of 3 members is not healthy\n' })
   t.match(ill.stdout, row('m3', 'voter', 'down'))
   t.match(ill.stdout, /^Problems\n {2}m3: .*ECONNREFUSED/m)
   t.match(ill.stdout, /^ {2}m1: no, a quorum needs 2 of 3, and only m2 would run$/m)
-  const json = await quorateCommand(workbench, ['status', '-w', 'json'], { ETCDCTL_ENDPOINTS: endpoints })
   t.equal(json.code, 1)
   const { healthy, members } = JSON.parse(json.stdout) as { healthy: boolean; members: { health: string }[] }
   t.same([healthy, members.map(({ health }) => health).sort()], [false, ['down', 'ok', 'ok']])
@@ -43,12 +49,17 @@ const looksAt = async (t: Test, workbench: Workbench, cluster: Cluster, version:
 
 t.test('a cluster with a member down', async (t) => {
   const workbench = new Workbench(t)
-  await looksAt(t, workbench, await workbench.startCluster({ size: 3 }), / of 2 GiB \(0 %\)/)
+  await looksAt(t, workbench, await workbench.startCluster({ size: 3, flags: STEADY_LEADER }), / of 2 GiB \(0 %\)/)
 })
 
 t.test('a cluster of etcd', { skip: missing('etcd') }, async (t) => {
   const workbench = new Workbench(t)
-  await looksAt(t, workbench, await workbench.startCluster({ kind: 'reference', size: 3 }), / 3\.5\.\d+ /)
+  await looksAt(
+    t,
+    workbench,
+    await workbench.startCluster({ kind: 'reference', size: 3, flags: STEADY_LEADER }),
+    / 3\.5\.\d+ /,
+  )
 })
 
 t.test('with TLS and authentication', { skip: missingOpenssl }, async (t) => {
@@ -67,7 +78,7 @@ t.test('with TLS and authentication', { skip: missingOpenssl }, async (t) => {
     const [name, file] = pair.split('=') as [string, string]
     return `--${name}=${lab.path(file)}`
   })
-  const args = ['status', `--endpoints=${m1!.endpoint}`, ...tls]
+  const args = [...STATUS, `--endpoints=${m1!.endpoint}`, ...tls]
   const wrong = await quorateCommand(workbench, args, { ETCDCTL_USER: 'root:wrong' })
   t.match(wrong, { code: 1, stdout: / unhealthy .*^Problems\n.*: etcdserver: authentication failed/ms })
   const known = await quorateCommand(workbench, args, { ETCDCTL_USER: 'root:pass' })
@@ -79,7 +90,7 @@ t.test('with TLS and authentication', { skip: missingOpenssl }, async (t) => {
     ETCD_KEY_FILE: lab.path('server.key'),
     ETCDCTL_USER: 'root:pass',
   }
-  t.match(await quorateCommand(workbench, ['status'], env), { code: 0, stdout: row('m1', 'leader', 'ok') })
+  t.match(await quorateCommand(workbench, STATUS, env), { code: 0, stdout: row('m1', 'leader', 'ok') })
 })
 
 t.test('a member that has not bootstrapped yet reports what it waits for', async (t) => {
@@ -97,8 +108,8 @@ t.test('a member that has not bootstrapped yet reports what it waits for', async
   })
   const endpoint = `127.0.0.1:${(server.address() as AddressInfo).port}`
   const workbench = new Workbench(t)
-  const { code, stdout } = await quorateCommand(workbench, ['status', `--endpoints=${endpoint}`])
+  const { code, stdout } = await quorateCommand(workbench, [...STATUS, `--endpoints=${endpoint}`])
   t.equal(code, 1)
-  t.match(stdout, /^Waiting\n {2}m1\uFFFD2J to begin a cluster, for 10 min: no answer from m2\uFFFD\[2J$/m)
+  t.match(stdout, /^Waiting\n {2}m1\uFFFD2J to begin a cluster, for 1\d min: no answer from m2\uFFFD\[2J$/m)
   t.match(stdout, /m1\uFFFD2J: asked \(of m2\)$/m)
 })

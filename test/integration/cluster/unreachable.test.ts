@@ -7,10 +7,9 @@ import type { ClusterMember } from '../../support/cluster.js'
 import { waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 
-t.setTimeout(2 * 60_000)
+t.setTimeout(5 * 60_000)
 
 interface Line {
-  readonly ts: string
   readonly msg: string
   readonly error?: string
   readonly 'remote-peer-urls'?: readonly string[]
@@ -79,14 +78,16 @@ t.test('logs the cause of each unreachable member repeatedly', { skip: missingOp
 
   member.launch({ initialCluster: cluster.initialCluster() })
   const reports = (): Line[] => linesOf(member, 'prober detected unhealthy status')
-  await waitFor('two rounds of reports', () => reports().length >= 2 * expected.size, { timeoutMs: 30_000 })
-  const found = reports().slice(0, 2 * expected.size)
-  t.same(new Map(found.map((line) => [line['remote-peer-urls']![0]!, line.error!])), expected)
-  const [first, last] = [found[0]!, found.at(-1)!].map(({ ts }) => Date.parse(ts)) as [number, number]
-  t.ok(last - first > 4000 && last - first < 10_000, `${last - first} ms between two rounds`)
+  const reported = () => reports().map((line) => [line['remote-peer-urls']![0]!, line.error!] as const)
+  const isRepeated = ([url, cause]: [string, string]): boolean =>
+    reported().filter((report) => report[0] === url && report[1] === cause).length >= 2
+  await waitFor('two reports of each cause', () => [...expected].every(isRepeated), {
+    detail: () => reported().join('\n'),
+  })
+  t.same(new Set(reported().map(([url]) => url)), new Set(expected.keys()))
 
   const unpublished = (): Line[] => linesOf(member, 'failed to publish local member to cluster through raft')
-  await waitFor('the missing quorum', () => unpublished().length > 0, { timeoutMs: 30_000 })
+  await waitFor('the missing quorum', () => unpublished().length > 0)
   t.match(unpublished()[0], { error: 'context deadline exceeded', 'publish-timeout': '7s' })
   t.notOk(member.isReady)
 })

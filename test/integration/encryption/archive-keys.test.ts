@@ -8,7 +8,6 @@ import { testKey } from '#src/storage/encryption/testing.js'
 import { silentLogger } from '#src/env/index.js'
 import { nodeFileSystem } from '#src/host/index.js'
 import { Archivers } from '../backup/archivers.js'
-import { QUICK } from '../cluster/scenario.js'
 import { freePort } from '../../support/ports.js'
 import { quorateCommand } from '../../support/quorate-command.js'
 import { waitFor, waitForLog } from '../../support/wait.js'
@@ -20,7 +19,7 @@ t.setTimeout(10 * 60_000)
 const workbench = new Workbench(t)
 const [secrets, directory] = [secretLedger(), workbench.directory()]
 const flag = keysFlag(directory, 'first')
-const member = (await workbench.startCluster({ size: 1, flags: QUICK })).members[0]!
+const member = (await workbench.startCluster({ size: 1 })).members[0]!
 const metrics = `127.0.0.1:${await freePort()}`
 const flags = [flag, '--full-every=1h', `--metrics-listen=${metrics}`]
 const archivers = new Archivers(workbench, member.endpoint, seededRandom(1), flags)

@@ -4,7 +4,6 @@ import { join } from 'node:path'
 import t from 'tap'
 import { seededRandom } from '#src/base/testing.js'
 import { Archivers } from '../backup/archivers.js'
-import { QUICK } from '../cluster/scenario.js'
 import type { CommandResult } from '../../support/etcdctl.js'
 import { quorateCommand } from '../../support/quorate-command.js'
 import { missing, mustFindTool } from '../../support/repository.js'
@@ -18,7 +17,7 @@ const workbench = new Workbench(t)
 const run = (...args: string[]): Promise<CommandResult> => quorateCommand(workbench, args)
 const [secrets, directory] = [secretLedger(), workbench.directory()]
 const flag = keysFlag(directory, 'old')
-const member = (await workbench.startCluster({ size: 1, flags: [...QUICK, flag] })).members[0]!
+const member = (await workbench.startCluster({ size: 1, flags: [flag] })).members[0]!
 const archivers = new Archivers(workbench, member.endpoint, seededRandom(1), [flag, '--full-every=1h'])
 const from = `--from=${archivers.directory}`
 const snapshot = join(directory, 'snapshot.db')

@@ -3,7 +3,6 @@ import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { waitForLog } from '../../support/wait.js'
-import { QUICK } from '../cluster/scenario.js'
 import type { ClusterMember } from '../../support/cluster.js'
 import { missing } from '../../support/repository.js'
 import { Workbench } from '../../support/workbench.js'
@@ -11,7 +10,7 @@ import { filesIn, keysFlag, plainFiles, stampOf, addSecretUsers, secretLedger } 
 
 t.setTimeout(10 * 60_000)
 
-const flags = [...QUICK, '--snapshot-count=50', '--experimental-snapshot-catchup-entries=10']
+const flags = ['--snapshot-count=50', '--experimental-snapshot-catchup-entries=10']
 
 t.test('a wrong key is refused, while corruption is healed', async (t) => {
   const workbench = new Workbench(t)

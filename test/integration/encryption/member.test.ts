@@ -3,7 +3,6 @@ import { execFileSync } from 'node:child_process'
 import { readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import { QUICK } from '../cluster/scenario.js'
 import { example } from '../../docs/examples.js'
 import { quorateCommand } from '../../support/quorate-command.js'
 import { missing } from '../../support/repository.js'
@@ -13,7 +12,7 @@ import { SECRET, filesIn, keysFlag, plainFiles, stampOf, addSecretUsers, secretL
 
 t.setTimeout(10 * 60_000)
 
-const flags = [...QUICK, '--snapshot-count=50', '--backend-batch-interval=20ms']
+const flags = ['--snapshot-count=50', '--backend-batch-interval=20ms']
 const KILLS = Number(process.env.QUORATE_ENCRYPTION_KILLS ?? 2)
 
 t.test('an unencrypted member is encrypted, and survives kills under load and key rotation', async (t) => {
@@ -105,7 +104,7 @@ t.test('a log or a store without its keyring is refused', async (t) => {
 
 t.test("etcd's data is encrypted, and etcd refuses the result", { skip: missing('etcd') }, async (t) => {
   const workbench = new Workbench(t)
-  const member = (await workbench.startCluster({ size: 1, kind: 'reference', flags: QUICK })).members[0]!
+  const member = (await workbench.startCluster({ size: 1, kind: 'reference' })).members[0]!
   const { dataDir } = member
   const [secrets, flag] = [secretLedger(), keysFlag(workbench.directory(), 'a')]
   await secrets.write(member, 50)

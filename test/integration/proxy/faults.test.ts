@@ -116,10 +116,7 @@ t.test("no user gets another's data", async (t) => {
 
 t.test('the proxy follows the members of a cluster', async (t) => {
   const workbench = new Workbench(t)
-  const cluster = await workbench.startCluster({
-    size: 3,
-    flags: ['--election-timeout=500', '--heartbeat-interval=50'],
-  })
+  const cluster = await workbench.startCluster({ size: 3 })
   const leader = await cluster.leader()
   const [first, other] = cluster.members.filter((member) => member !== leader)
   const flags = ['--endpoints-auto-sync-interval=100ms', '--resolver-prefix=p', '--resolver-ttl=2']

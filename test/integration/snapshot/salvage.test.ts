@@ -3,7 +3,6 @@ import { execFileSync } from 'node:child_process'
 import { existsSync, readFileSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import { QUICK } from '../cluster/scenario.js'
 import { example } from '../../docs/examples.js'
 import { keysFlag, stampOf } from '../encryption/secrets.js'
 import type { ClusterMember } from '../../support/cluster.js'
@@ -15,7 +14,7 @@ import { Workbench } from '../../support/workbench.js'
 t.setTimeout(10 * 60_000)
 
 const workbench = new Workbench(t)
-const member = (await workbench.startCluster({ size: 1, flags: QUICK })).members[0]!
+const member = (await workbench.startCluster({ size: 1 })).members[0]!
 const { dataDir, name, peerUrl } = member
 const cluster = [`--name=${name}`, `--initial-cluster=${name}=${peerUrl}`, `--initial-advertise-peer-urls=${peerUrl}`]
 const directory = workbench.directory()
