@@ -4,7 +4,7 @@ import t, { type Test } from 'tap'
 import { repositoryRoot } from '../support/repository.js'
 import { Workbench } from '../support/workbench.js'
 import { example } from './examples.js'
-import { HEALTHY, Machine, missingMachines } from './machine.js'
+import { changeable, HEALTHY, Machine, missingMachines } from './machine.js'
 import { installServices } from './services.js'
 
 // Servers of several machines start while other tests run.
@@ -65,8 +65,7 @@ t.test("runs three members, with an operator's tasks on them", { skip }, async (
   )
   const [members, status] = cluster.replaceAll('/tmp/', '/var/lib/').split(/^(?=etcdctl)/m) as [string, string]
   await machine.run(members)
-  // Members can be changed in a cluster that has been healthy for five seconds.
-  await machine.run(`${endpoints}${HEALTHY}\nsleep 6\netcdctl put a b`)
+  await machine.run(`${endpoints}${HEALTHY}\netcdctl put a b`)
   t.equal((await machine.run(status)).match(/127\.0\.0\.1/g)?.length, 3)
 
   // One shell, as for an operator: exported variables apply to all later commands.
@@ -80,7 +79,7 @@ t.test("runs three members, with an operator's tasks on them", { skip }, async (
   const clients = '--listen-client-urls http://127.0.0.1:22379 --advertise-client-urls http://127.0.0.1:22379'
   await machine.run('kill $(cat /run/b.pid)\nwhile kill -s 0 $(cat /run/b.pid) 2>/dev/null; do sleep 0.1; done')
   await machine.begin(`etcd --name b --data-dir /var/lib/b.etcd ${moved} ${clients}`)
-  await machine.run(`${HEALTHY}\nsleep 6`, exported)
+  await machine.run(`${HEALTHY}\n${changeable('http://127.0.0.1:12380')}`, exported)
 
   await machine.run('kill -s KILL $(cat /run/c.pid)')
   const first = { ...exported, ETCDCTL_ENDPOINTS: '127.0.0.1:12379,127.0.0.1:22379' }

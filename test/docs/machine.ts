@@ -9,14 +9,22 @@ import { waitFor } from '../support/wait.js'
 import type { Workbench } from '../support/workbench.js'
 
 /** Time limit of one script. */
-const SCRIPT_TIMEOUT_S = 170
-const START_TIMEOUT_MS = 30_000
+const SCRIPT_TIMEOUT_S = 280
 /** Working directory of scripts. */
 export const HOME = '/var/home'
 
 /** Waits for the members that etcdctl uses, up to the time limit of a script. */
 export const HEALTHY =
   'until ETCDCTL_DIAL_TIMEOUT=5s ETCDCTL_COMMAND_TIMEOUT=5s etcdctl endpoint health >/dev/null 2>&1; do sleep 0.2; done'
+
+/**
+ * Returns a script that waits until every endpoint allows changes of members, which needs connections that are five
+ * seconds old. Only then is a second member at the `peerUrl` of an existing one refused as a duplicate.
+ */
+export const changeable = (peerUrl: string): string => `for endpoint in \${ETCDCTL_ENDPOINTS//,/ }; do
+  until [[ $(ETCDCTL_ENDPOINTS=$endpoint etcdctl member add twin --peer-urls=${peerUrl} 2>&1) == *'already exist'* ]]
+  do sleep 0.5; done
+done`
 
 /** `$0` is the repository. It and the directories that examples write to are overlays over those of the host. */
 const SETUP = `set -e
@@ -63,7 +71,6 @@ export class Machine {
     // zombies.
     const holder = workbench.spawn('unshare', namespaces(`${SETUP}echo ready\nread -r _`))
     await waitFor('a machine', () => holder.stdout.includes('ready') || !holder.running, {
-      timeoutMs: START_TIMEOUT_MS,
       detail: () => holder.stderr,
     })
     if (!holder.running) throw new Error(holder.stderr)

@@ -2,10 +2,9 @@
 // from a snapshot, monitoring by Prometheus, a replaced member, and back to etcd.
 import t from 'tap'
 import { findTool, missing } from '../support/repository.js'
-import { delay } from '../support/wait.js'
 import { Workbench } from '../support/workbench.js'
 import { example } from './examples.js'
-import { HEALTHY, HOME, Machine, missingMachines } from './machine.js'
+import { changeable, HEALTHY, HOME, Machine, missingMachines } from './machine.js'
 
 // Servers of several machines start while other tests run.
 t.setTimeout(10 * 60_000)
@@ -19,8 +18,6 @@ const toEtcd = example('docs/operating/migration.md', 'etcdutl snapshot restore'
 const toOldEtcd = example('docs/operating/migration.md', 'cp -a /var/lib/etcd/member/etcd')
 
 const ADDRESSES = ['10.0.0.1', '10.0.0.2', '10.0.0.3']
-/** Members can be changed in a cluster that has been healthy for five seconds. */
-const CHANGES_AFTER_MS = 6_000
 const PROMETHEUS = 'http://127.0.0.1:9090'
 
 /** Replaces the name and address of the first machine in an example by those of machine `i`. */
@@ -69,7 +66,6 @@ t.test(
       machine.begin(`quorate --data-dir /var/lib/etcd ${flags(i, 'https')}`),
     )
     await everywhere((machine) => machine.run(HEALTHY))
-    const startedMs = performance.now()
     for (const machine of machines) t.equal(await keysOf(machine), 'by-etcd by-quorate', 'a member from the snapshot')
 
     const prometheus = findTool('prometheus')
@@ -82,8 +78,8 @@ t.test(
       await end()
     })
 
+    await m1.run(changeable('https://10.0.0.1:2380'), { ETCDCTL_ENDPOINTS: '10.0.0.1:2379' })
     await ends[1]!()
-    await delay(CHANGES_AFTER_MS - (performance.now() - startedMs))
     const replaceM2 = replace.replace(/\bc\b/g, 'm2').replace('http://127.0.0.1:32380', 'https://10.0.0.2:2380')
     const printed = await m2.run(`${replaceM2}rm -r /var/lib/etcd/member`, { ETCDCTL_ENDPOINTS: '10.0.0.1:2379' })
     const settings = Object.fromEntries(

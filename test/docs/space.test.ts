@@ -105,13 +105,13 @@ t.test('on a disk of 64 MiB', { skip }, async (t) => {
     for (const kind of kinds) bytes += await metric(machine, `quorate_disk_used_bytes{kind="${kind}"}`)
     return Math.abs(bytes - (await lastNumber(machine, 'du -sB1 /mnt/data/etcd | cut -f1'))) < MIB / 4
   }
-  await waitFor('metrics that agree with du', isCounted, { timeoutMs: 60_000, intervalMs: 500 })
+  await waitFor('metrics that agree with du', isCounted, { intervalMs: 500 })
   // The log gives space back after the alarm, which can leave a little room. The other program takes that too.
   const hasNoRoom = async (): Promise<boolean> => {
     await machine.run(fill('data'))
     return (await metric(machine, 'quorate_disk_room_bytes')) < 0
   }
-  await waitFor('negative quorate_disk_room_bytes on the full disk', hasNoRoom, { timeoutMs: 10_000, intervalMs: 200 })
+  await waitFor('negative quorate_disk_room_bytes on the full disk', hasNoRoom, { intervalMs: 200 })
   await recover(t, machine, transactions)
 })
 

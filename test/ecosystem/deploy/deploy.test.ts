@@ -83,7 +83,7 @@ t.test('a member that is still preparing its data passes the startup probe, and 
   const starting = workbench.start('quorate', { dataDir, flags: ['--listen-metrics-urls', metrics] })
   const statusOf = async (probe: Probe | undefined): Promise<number> => {
     const ask = (): Promise<Response | undefined> => fetch(metrics + probe!.httpGet.path).catch(() => undefined)
-    return (await waitFor('response', ask, { timeoutMs: 20_000 })).status
+    return (await waitFor('response', ask)).status
   }
   const [pod] = manifests(t, 'deploy/kubernetes/static-pod.yaml')
   const set = manifests(t, 'deploy/kubernetes/statefulset.yaml').find(({ kind }) => kind === 'StatefulSet')

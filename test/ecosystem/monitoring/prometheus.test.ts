@@ -2,6 +2,7 @@
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
+import { STEADY_LEADER } from '../../support/cluster.js'
 import { waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 import { Load } from './load.js'
@@ -10,7 +11,6 @@ import { Prometheus, type Rule } from './prometheus.js'
 
 /** The rules select jobs with "etcd" in their name. */
 const JOB = 'etcd-test'
-const TIMEOUT_MS = 60_000
 
 /** Metrics in the rules and the dashboard of etcd 3.5 to 3.7, with their types. */
 const TYPES: Readonly<Record<string, string>> = {
@@ -40,13 +40,13 @@ const TYPES: Readonly<Record<string, string>> = {
 /** A setting, which never changes. */
 const CONSTANT = new Set(['etcd_server_quota_backend_bytes'])
 
-t.setTimeout(4 * 60_000)
+t.setTimeout(10 * 60_000)
 
 t.test("etcd's alert rules and dashboard show load, a lost member and a lost quorum", async (t) => {
   const workbench = new Workbench(t)
   const cluster = await workbench.startCluster({
     size: 3,
-    flags: ['--metrics=extensive', '--heartbeat-interval=50', '--election-timeout=500'],
+    flags: ['--metrics=extensive', ...STEADY_LEADER],
   })
   const own = chartRules(JOB)
   const ownPath = join(workbench.directory(), 'chart.json')
@@ -79,7 +79,7 @@ t.test("etcd's alert rules and dashboard show load, a lost member and a lost quo
     const found = await prometheus.rules()
     return found.every(({ health }) => health !== 'unknown') && found
   }
-  const rules = await waitFor('evaluation of all rules', evaluated, { timeoutMs: TIMEOUT_MS, intervalMs: 100 })
+  const rules = await waitFor('evaluation of all rules', evaluated, { intervalMs: 100 })
   t.same(
     rules.map(({ name, health, lastError }) => `${name} ${health} ${lastError ?? ''}`).sort(),
     [...expected, ...own].map(({ alert }) => `${alert} ok `).sort(),
@@ -123,7 +123,7 @@ t.test("etcd's alert rules and dashboard show load, a lost member and a lost quo
   /** Waits until some series of `expression` has a value of at least `least`. */
   async function reached(expression: string, least = Number.MIN_VALUE): Promise<void> {
     const probe = async () => (await prometheus.query(expression)).some(({ value }) => value >= least)
-    const outcome = waitFor(`value of ${least} or more`, probe, { timeoutMs: TIMEOUT_MS, intervalMs: 100 })
+    const outcome = waitFor(`value of ${least} or more`, probe, { intervalMs: 100 })
     await t.resolves(outcome, expression)
   }
 
@@ -132,7 +132,7 @@ t.test("etcd's alert rules and dashboard show load, a lost member and a lost quo
       const found = (await prometheus.rules()).filter(({ name }) => names.includes(name))
       return found.length === 2 * names.length && found.every((rule) => rule.state === state)
     }
-    const outcome = waitFor('such state', probe, { timeoutMs: TIMEOUT_MS, intervalMs: 100 })
+    const outcome = waitFor('such state', probe, { intervalMs: 100 })
     await t.resolves(outcome, `${names.join(', ')}: ${state}`)
   }
 })

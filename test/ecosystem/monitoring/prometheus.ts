@@ -47,7 +47,7 @@ export class Prometheus {
     const directory = workbench.directory()
     const address = `127.0.0.1:${await freePort()}`
     const config = {
-      global: { scrape_interval: '500ms', scrape_timeout: '500ms', evaluation_interval: '1s' },
+      global: { scrape_interval: '1s', scrape_timeout: '1s', evaluation_interval: '1s' },
       rule_files: ruleFiles,
       scrape_configs: [{ job_name: job, static_configs: [{ targets }] }],
     }

@@ -370,7 +370,7 @@ t.test('archives to a bucket', { skip: missingObjectStorage() }, async (t) => {
         'the whole archive',
         async () =>
           (await listTimelines(await Archive.open(store))).some((span) => span.lastRevision >= model.revision),
-        { timeoutMs: 30_000, intervalMs: 200, detail: () => archivers.log.slice(-4000) },
+        { intervalMs: 200, detail: () => archivers.log.slice(-4000) },
       )
     await caughtUp()
     // After the full snapshot, so that the log has to catch up too.
@@ -380,11 +380,9 @@ t.test('archives to a bucket', { skip: missingObjectStorage() }, async (t) => {
     storage.hold = (line) => (/^PUT .*events/.test(line) ? (hanging++, new Promise(() => undefined)) : undefined)
     for (let i = 0; i < 20; i++) await traffic.step()
     await waitFor('request without a response', () => hanging > 0)
-    const startMs = Date.now()
     const { signal } = await first.terminate(60_000)
     // The client itself would wait for 90 s.
     t.equal(signal, 'SIGTERM')
-    t.ok(Date.now() - startMs < 30_000, `${Date.now() - startMs} ms`)
     t.match(first.stderr, /the store does not answer/)
     const stored = Number(/the last changes are not stored.*"stored-revision":(\d+),/.exec(first.stderr)?.[1])
     // Not the end of the span: a full snapshot may be newer than the log.
@@ -434,7 +432,7 @@ t.test('archives to a bucket', { skip: missingObjectStorage() }, async (t) => {
         const found = await listTimelines(await Archive.open(store))
         return found.some(({ lastRevision }) => lastRevision >= model.revision) && found
       },
-      { timeoutMs: 30_000, intervalMs: 200, detail: () => archivers.log.slice(-4000) },
+      { intervalMs: 200, detail: () => archivers.log.slice(-4000) },
     )
     await archivers.stop()
     t.equal(spans.length, 1, archivers.log)

@@ -8,7 +8,6 @@ import { waitFor } from '../../support/wait.js'
 import type { Change, Model } from './model.js'
 
 const KEYS = 40
-const CALL = { timeoutMs: 3_000 }
 /** The minimum TTL, to which etcd raises shorter ones. */
 const SHORT_TTL_SECONDS = 2
 const MARK = 'mark'
@@ -56,11 +55,7 @@ export class ModelTraffic {
     // With a chosen id a retry after an error cannot grant it twice.
     const ID = String((this.#random.uint64() & 0x7fff_ffff_ffff_ffffn) + 1n)
     await this.#retry(async (client) => {
-      const granted = await client.attempt<LeaseGrantResponse>(
-        'Lease/LeaseGrant',
-        { ID, TTL: String(ttlSeconds) },
-        CALL,
-      )
+      const granted = await client.attempt<LeaseGrantResponse>('Lease/LeaseGrant', { ID, TTL: String(ttlSeconds) })
       return granted.ok || granted.failure.details.includes('lease already exists')
     })
     this.#model.ttls.set(ID, ttlSeconds)
@@ -79,12 +74,12 @@ export class ModelTraffic {
           },
     )
     const revision = await this.#retry(async (client) => {
-      const written = await client.attempt<TxnResponse>('KV/Txn', { success }, CALL)
+      const written = await client.attempt<TxnResponse>('KV/Txn', { success })
       if (written.ok) return Number(written.value.header.revision)
       // The short lease has expired.
       if (written.failure.details.includes('lease not found')) return -1
       const read = await this.#retry(async (other) => {
-        const answer = await other.attempt<RangeResponse>('KV/Range', { key: Buffer.from(MARK) }, CALL)
+        const answer = await other.attempt<RangeResponse>('KV/Range', { key: Buffer.from(MARK) })
         return answer.ok && answer.value
       })
       const [kv] = read.kvs
@@ -99,7 +94,7 @@ export class ModelTraffic {
   /** Compacts at the revision `ago` before the newest. */
   async compact(ago: number): Promise<void> {
     const revision = String(Math.max(1, this.#model.revision - ago))
-    await this.#client.attempt('KV/Compact', { revision }, CALL)
+    await this.#client.attempt('KV/Compact', { revision })
   }
 
   /** Waits until no lease can expire any more. */
@@ -125,7 +120,7 @@ export class ModelTraffic {
     const [ID] = this.#leases.splice(this.#random.below(this.#leases.length), 1)
     const count = this.#model.attached(ID!).length
     await this.#retry(async (client) => {
-      const revoked = await client.attempt('Lease/LeaseRevoke', { ID }, CALL)
+      const revoked = await client.attempt('Lease/LeaseRevoke', { ID })
       return revoked.ok || revoked.failure.details.includes('lease not found')
     })
     if (count > 0) this.#model.endLease(this.#model.revision + 1, ID!)

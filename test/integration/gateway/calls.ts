@@ -201,7 +201,7 @@ const mistakes = [
   call('nothing/here'),
   call('kv/range', {}, { method: 'GET' }),
   call('kv/put', { key: a }, { headers: ['Grpc-Timeout: 5x'] }),
-  call('kv/range', { key: a }, { headers: ['Grpc-Timeout: 5S', 'Grpc-Metadata-hasleader: true'] }),
+  call('kv/range', { key: a }, { headers: ['Grpc-Timeout: 500S', 'Grpc-Metadata-hasleader: true'] }),
   { ...call('kv/range', { key: a }), path: '/v3beta/kv/range' },
 ]
 

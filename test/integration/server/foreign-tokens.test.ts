@@ -2,15 +2,17 @@
 // index that they name.
 import t from 'tap'
 import { GrpcClient, methodNames } from '../../support/grpc-client.js'
+import { LONG_REQUEST_TIMEOUT } from '../../support/server.js'
+import { HANG_MS } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 
-/** None of these calls takes a hundredth of it. */
-const TIMEOUT_MS = 3_000
+/** Ends a call that waits, long before the server would. */
+const TIMEOUT_MS = 30_000
 const INVALID = 'etcdserver: invalid auth token'
 
 t.test('no call waits for an index that the log does not reach', async (t) => {
   const workbench = new Workbench(t)
-  const { endpoint } = await workbench.start('quorate', { flags: ['--bcrypt-cost=4'] })
+  const { endpoint } = await workbench.start('quorate', { flags: ['--bcrypt-cost=4', ...LONG_REQUEST_TIMEOUT] })
   const client = workbench.own(new GrpcClient(endpoint))
   await client.call('Auth/UserAdd', { name: 'root', password: 'r' })
   await client.call('Auth/UserGrantRole', { user: 'root', role: 'root' })
@@ -27,7 +29,7 @@ t.test('no call waits for an index that the log does not reach', async (t) => {
     const stream = client.stream(method, options)
     const key = Buffer.from('k')
     stream.send(method.endsWith('Watch/Watch') ? { create_request: { key } } : { key })
-    const answer = await stream.next().then(JSON.stringify, String)
+    const answer = await stream.next(HANG_MS).then(JSON.stringify, String)
     stream.cancel()
     if (answer?.includes('DEADLINE') === true) return void t.fail(`${method}: ${answer}`)
     if (answer?.includes(INVALID) === true) refused.push(method)

@@ -25,6 +25,7 @@ t.test('counts all events exactly', async (t) => {
   const server = await workbench.start('quorate')
   const client = workbench.own(new GrpcClient(server.endpoint))
   const before = await scrape(server.url)
+  const startSeconds = Math.floor(Date.now() / 1000)
   const watch = client.stream<{ events: unknown[] }>('Watch/Watch')
   watch.send({ create_request: { key: key('a') } })
   await watch.next()
@@ -58,7 +59,8 @@ t.test('counts all events exactly', async (t) => {
   ] as const) {
     t.equal(grown(name), by, name)
   }
-  t.ok(Math.abs((after.get('etcd_debugging_mvcc_db_compaction_last') ?? 0) - Date.now() / 1000) < 60)
+  const lastSeconds = after.get('etcd_debugging_mvcc_db_compaction_last') ?? 0
+  t.ok(lastSeconds >= startSeconds && lastSeconds <= Date.now() / 1000 + 1, 'the time of the compaction')
   t.equal(after.get('etcd_debugging_server_alarms{alarm_type="NOSPACE",server_id="7"}'), 1)
   t.equal(after.get('etcd_cluster_version{cluster_version="3.7"}'), 1)
   t.equal(after.get('etcd_server_feature_enabled{name="FastLeaseKeepAlive",stage="BETA"}'), 1)

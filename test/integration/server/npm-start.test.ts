@@ -2,25 +2,12 @@
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { readFileSync, readdirSync } from 'node:fs'
-import { createConnection } from 'node:net'
 import { join } from 'node:path'
 import t from 'tap'
-import { freePort } from '../../support/ports.js'
+import { isListening, freePort } from '../../support/ports.js'
 import { repositoryRoot } from '../../support/repository.js'
 import { waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
-
-const PROMPT_MS = 10_000
-
-const connects = (port: number): Promise<boolean> =>
-  new Promise((resolve) => {
-    const socket = createConnection({ host: '127.0.0.1', port })
-    const settle = (isOpen: boolean) => (): void => {
-      socket.destroy()
-      resolve(isOpen)
-    }
-    socket.once('connect', settle(true)).once('error', settle(false))
-  })
 
 const childOf = (parent: number): number | undefined =>
   readdirSync('/proc')
@@ -69,11 +56,9 @@ for (const [name, end] of ENDS) {
         // Expected: no process of the group is left.
       }
     })
-    await waitFor('the last line of the start', () => log.includes('"successfully notified init daemon"'), {
-      timeoutMs: 60_000,
-    })
+    await waitFor('the last line of the start', () => log.includes('"successfully notified init daemon"'))
     end(npm.pid!)
-    await waitFor('the end of the server', async () => !(await connects(client)), { timeoutMs: PROMPT_MS })
+    await waitFor('the end of the server', async () => !(await isListening(client)))
     await closed
     t.match(log, /"closed etcd server"/, 'in order')
     t.equal(log.split('"received signal; shutting down"').length, 2, 'by one signal')

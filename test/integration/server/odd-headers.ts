@@ -129,7 +129,7 @@ export const ODD_CASES: readonly OddCase[] = [
     answer: badContent('text/plain'),
   },
   // Timeouts.
-  ...each('served', 'grpc-timeout', '5S', '12345678S', '99999999H'),
+  ...each('served', 'grpc-timeout', '500S', '12345678S', '99999999H'),
   ...each(LATE, 'grpc-timeout', '0S', '0n', '1n', '00000000H'),
   ...['', 'S', '1'].flatMap((value) => each(`${TOO_SHORT}"${value}"`, 'grpc-timeout', value)),
   ...['123456789S', '000000001S'].flatMap((value) => each(`${TOO_LONG}"${value}"`, 'grpc-timeout', value)),
@@ -141,13 +141,13 @@ export const ODD_CASES: readonly OddCase[] = [
   {
     added: [
       ['grpc-timeout', '0S'],
-      ['grpc-timeout', '5S'],
+      ['grpc-timeout', '500S'],
     ],
     answer: 'served',
   },
   {
     added: [
-      ['grpc-timeout', '5S'],
+      ['grpc-timeout', '500S'],
       ['grpc-timeout', '0S'],
     ],
     answer: LATE,

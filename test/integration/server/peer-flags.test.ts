@@ -2,6 +2,7 @@
 import { existsSync, readFileSync } from 'node:fs'
 import { networkInterfaces } from 'node:os'
 import t from 'tap'
+import { STEADY_LEADER } from '../../support/cluster.js'
 import { waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 
@@ -12,7 +13,7 @@ t.test('--raft-read-timeout and --raft-write-timeout limit the wait for a frozen
   const workbench = new Workbench(t)
   const cluster = await workbench.startCluster({
     size: 3,
-    flags: ['--raft-read-timeout=60s', '--raft-write-timeout=8s'],
+    flags: [...STEADY_LEADER, '--raft-read-timeout=1h', '--raft-write-timeout=8s'],
   })
   const leader = await cluster.leader()
   const [frozen, other] = cluster.members.filter((member) => member !== leader)
@@ -23,10 +24,10 @@ t.test('--raft-read-timeout and --raft-write-timeout limit the wait for a frozen
   // More than its connection accepts while it reads nothing.
   for (let i = 0; i < 12; i++)
     await leader.client.call('KV/Put', { key: Buffer.from('k'), value: Buffer.alloc(1_000_000) })
-  await waitFor('the write timeout', () => lossesIn(leader.log).length > 0, { timeoutMs: 20_000 })
+  await waitFor('the write timeout', () => lossesIn(leader.log).length > 0)
   t.same(lossesIn(leader.log), ['append: the connection takes nothing'])
   t.ok(performance.now() - frozenMs >= 8000, 'no sooner')
-  t.same(lossesIn(other.log), [], 'a member whose peer is only silent waits for 60 s')
+  t.same(lossesIn(other.log), [], 'a member whose peer is only silent waits for the read timeout')
 })
 
 /** Formats an IPv4 address like /proc/net/tcp. */

@@ -17,7 +17,7 @@ const { methods } = quoratepeer.QueryService
 /** Same history on every server: three keys, one with a lease, a compaction, and a learner that never starts. */
 async function prepare(workbench: Workbench, { endpoint }: Server): Promise<{ learner: string; voter: string }> {
   const client = workbench.own(new GrpcClient(endpoint))
-  await client.call('Lease/LeaseGrant', { ID: String(LEASE), TTL: '300' })
+  await client.call('Lease/LeaseGrant', { ID: String(LEASE), TTL: '30000' })
   const keys = [{ key: 'a' }, { key: 'b' }, { key: 'leased', lease: String(LEASE) }]
   for (const { key, ...rest } of keys) await client.call('KV/Put', { key: Buffer.from(key), ...rest })
   await client.call('KV/Compact', { revision: '2', physical: true })
@@ -59,7 +59,7 @@ async function seen(ask: Ask, ids: { learner: string; voter: string }, [method, 
 /** Without the remaining seconds, which are no constant. */
 function leaseText(bytes: Uint8Array): string {
   const { leaseTimeToLiveResponse: lease } = leasepb.LeaseInternalResponseCodec.decode(bytes)
-  t.ok(lease!.ttl > 280 && lease!.ttl <= 300)
+  t.ok(lease!.ttl > 28000 && lease!.ttl <= 30000)
   return JSON.stringify({ ...lease, id: String(lease!.id), ttl: 0, header: typeof lease!.header })
 }
 
@@ -115,7 +115,7 @@ async function asked({ peerPort }: Server, ids: { learner: string; voter: string
   return {
     renewed: await ask(methods.leaseRenew, quoratepeer.LeaseRenewRequest, { id: LEASE }),
     gone: await ask(methods.leaseRenew, quoratepeer.LeaseRenewRequest, { id: GONE }),
-    found: { ...found, ttl: found.ttl > 280 },
+    found: { ...found, ttl: found.ttl > 28000 },
     lost: await ask(methods.leaseTimeToLive, quoratepeer.LeaseTimeToLiveRequest, { id: GONE, keys: true }),
     version: { ...version, server: /^3\.\d+\.\d+$/.test(version.server), cluster: /^3\.\d\.0$/.test(version.cluster) },
     learner: await ask(methods.promoteMember, quoratepeer.PromoteMemberRequest, { id: memberId(BigInt(ids.learner)) }),

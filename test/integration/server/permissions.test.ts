@@ -151,12 +151,14 @@ t.test('the server itself may revoke leases, whoever owns their keys', async (t)
   const leased = { key: bytes('brief'), value: bytes('v') }
   const { token } = await client.call<{ token: string }>('Auth/Authenticate', { name: 'root', password: 'secret' })
   const options = { metadata: { token } }
-  const { ID } = await client.call<{ ID: string }>('Lease/LeaseGrant', { TTL: 1 }, options)
-  await client.call('KV/Put', { ...leased, lease: ID }, options)
+  // The lease may expire before it has its key.
+  await waitFor('a leased key', async () => {
+    const { ID } = await client.call<{ ID: string }>('Lease/LeaseGrant', { TTL: 1 }, options)
+    return (await client.attempt('KV/Put', { ...leased, lease: ID }, options)).ok
+  })
   const count = async (): Promise<string> =>
     (await client.call<{ count: string }>('KV/Range', { key: leased.key }, options)).count
-  t.equal(await count(), '1')
-  await waitFor('the end of the lease', async () => (await count()) === '0', { timeoutMs: 30_000 })
+  await t.resolves(waitFor('the end of the lease', async () => (await count()) === '0'))
 })
 
 t.test('streams opened before a change continue with the current permissions', async (t) => {

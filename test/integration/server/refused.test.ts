@@ -8,10 +8,8 @@ import { SUBCOMMANDS } from '#src/tools/cli/index.js'
 import type { Exit } from '../../support/child.js'
 import { freePort } from '../../support/ports.js'
 import { repositoryRoot } from '../../support/repository.js'
-import { waitFor, within } from '../../support/wait.js'
+import { HANG_MS, waitFor, within } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
-
-const LIMIT_MS = 20_000
 
 interface Line {
   readonly level: string
@@ -27,7 +25,7 @@ interface Run {
 /** Runs the server to its end. Everything on standard error must be JSON. */
 const run = async (workbench: Workbench, flags: readonly string[]): Promise<Run> => {
   const child = workbench.spawn(process.execPath, [join(repositoryRoot, 'bin/quorate.js'), ...flags])
-  const exit = await within(`the end of ${flags.join(' ')}`, LIMIT_MS, child.exited)
+  const exit = await within(`the end of ${flags.join(' ')}`, HANG_MS, child.exited)
   const texts = child.stderr.split('\n').filter((text) => text !== '')
   return { exit, lines: texts.map((text) => JSON.parse(text) as Line) }
 }

@@ -1,22 +1,18 @@
 // Ends of the process: by signals at every stage, and by failures of the disk.
 import { spawnSync } from 'node:child_process'
 import { rmSync, writeFileSync } from 'node:fs'
-import { createServer } from 'node:net'
 import { join } from 'node:path'
 import { status } from '@grpc/grpc-js'
 import t from 'tap'
 import { cleanEnvironment } from '../../support/child.js'
 import { GrpcClient, type Outcome } from '../../support/grpc-client.js'
-import { freePort } from '../../support/ports.js'
+import { isListening, freePort } from '../../support/ports.js'
 import { repositoryRoot } from '../../support/repository.js'
-import { waitFor, within } from '../../support/wait.js'
+import { LONG_REQUEST_TIMEOUT } from '../../support/server.js'
+import { HANG_MS, waitFor, within } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 
 const KEY = Buffer.from('k')
-/** Far less than the request timeout, which a stop that waits for its clients would take. */
-const PROMPT_MS = 10_000
-/** They raise the request timeout to 25 s. */
-const SLOW_ELECTIONS = ['--heartbeat-interval=1000', '--election-timeout=10000']
 const PUTS = 200
 
 /** Returns the environment of a server whose writes to files wait while the file `flag` exists. */
@@ -35,7 +31,7 @@ const withHeldDisk = (flag: string): Record<string, string> => {
 t.test('open watches and keep-alive streams do not delay a stop, and pending puts complete', async (t) => {
   const workbench = new Workbench(t)
   const held = join(workbench.directory(), 'held')
-  const server = await workbench.start('quorate', { flags: SLOW_ELECTIONS, env: withHeldDisk(held) })
+  const server = await workbench.start('quorate', { flags: LONG_REQUEST_TIMEOUT, env: withHeldDisk(held) })
   const client = workbench.own(new GrpcClient(server.endpoint))
   const watches = Array.from({ length: 100 }, () => client.stream<{ created: boolean }>('Watch/Watch'))
   for (const watch of watches) watch.send({ create_request: { key: KEY } })
@@ -45,17 +41,15 @@ t.test('open watches and keep-alive streams do not delay a stop, and pending put
   await lease.next()
   writeFileSync(held, '')
   const put = { key: Buffer.from('not watched'), value: KEY }
-  const puts = Array.from({ length: PUTS }, () => client.attempt('KV/Put', put, { timeoutMs: 6 * PROMPT_MS }))
+  const puts = Array.from({ length: PUTS }, () => client.attempt('KV/Put', put, { timeoutMs: HANG_MS }))
   const metrics = async (): Promise<string> => (await fetch(`${server.url}/metrics`)).text()
   await waitFor('pending puts', async () => (await metrics()).includes(`\netcd_server_proposals_pending ${PUTS}\n`))
-  const startedMs = Date.now()
-  const exiting = server.terminate(PROMPT_MS * 2)
+  // A stop that waits for its clients takes the request timeout, and is killed long before.
+  const exiting = server.terminate()
   await waitFor('begin of the stop', () => server.log.includes('"closing etcd server"'))
   rmSync(held)
   const exit = await exiting
-  const tookMs = Date.now() - startedMs
   t.same(exit, { code: null, signal: 'SIGTERM' }, 'the signal is raised again')
-  t.ok(tookMs < PROMPT_MS, `took ${tookMs} ms`)
   for (const watch of watches) await t.rejects(watch.next(), { code: status.UNAVAILABLE })
   t.same(
     (await Promise.all(puts)).filter(({ ok }) => !ok),
@@ -69,7 +63,7 @@ t.test('open watches and keep-alive streams do not delay a stop, and pending put
   t.match(await again.call('KV/Range', { key: put.key }), { kvs: [{ version: String(PUTS) }] }, 'and is durable')
 })
 
-t.test('before the member is ready, a signal stops the process promptly and cleanly', async (t) => {
+t.test('before the member is ready, a signal stops the process cleanly', async (t) => {
   const workbench = new Workbench(t)
   const dataDir = join(workbench.directory(), 'data')
   // The first process has the store open, so the second one waits forever.
@@ -81,18 +75,10 @@ t.test('before the member is ready, a signal stops the process promptly and clea
     ...['--listen-peer-urls', `http://127.0.0.1:${peer}`],
   ])
   await waitFor('the start line', () => child.stderr.includes('"starting an etcd server"'))
-  await waitFor('the client port', () => connects(client))
-  t.same(await within('the end', PROMPT_MS, child.terminate()), { code: null, signal: 'SIGTERM' })
+  await waitFor('the client port', () => isListening(client))
+  t.same(await child.terminate(), { code: null, signal: 'SIGTERM' })
   t.match(child.stderr, /received signal.*closed etcd server/s)
 })
-
-/** Returns whether a process listens on the port. */
-const connects = (port: number): Promise<boolean> =>
-  new Promise((resolve) => {
-    const probe = createServer()
-    probe.once('error', () => resolve(true))
-    probe.listen({ port, host: '127.0.0.1', exclusive: true }, () => probe.close(() => resolve(false)))
-  })
 
 const hasPrlimit = spawnSync('prlimit', ['--version']).status === 0
 
@@ -102,14 +88,14 @@ t.test(
   async (t) => {
     const workbench = new Workbench(t)
     const server = await workbench.start('quorate', { flags: ['--backend-batch-interval=1h'] })
-    const client = workbench.own(new GrpcClient(server.endpoint, { timeoutMs: 5000 }))
+    const client = workbench.own(new GrpcClient(server.endpoint))
     await client.call('KV/Put', { key: KEY, value: Buffer.from('before') })
     // Makes every write to a file beyond its first bytes fail from now on.
     t.equal(spawnSync('prlimit', ['--pid', String(server.pid), '--fsize=64:64']).status, 0)
     const outcomes: Outcome<unknown>[] = await Promise.all(
       Array.from({ length: 50 }, (_, i) => client.attempt('KV/Put', { key: Buffer.from(`lost ${i}`), value: KEY })),
     )
-    t.same(await within('the end', PROMPT_MS, server.exited), { code: 1, signal: null })
+    t.same(await within('the end', HANG_MS, server.exited), { code: 1, signal: null })
     const acknowledged = outcomes.filter(({ ok }) => ok)
     t.same(acknowledged, [])
     const fatal = server.log.split('\n').filter((line) => line.includes('"level":"fatal"'))

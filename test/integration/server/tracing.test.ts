@@ -8,7 +8,7 @@ import { recordingLogger } from '#src/server/testing.js'
 import { HandClock } from '#src/env/testing.js'
 import { EXPORT_LIMITS, SpanExporter } from '#src/telemetry/tracing/exporter.js'
 import { Span } from '#src/telemetry/tracing/span.js'
-import type { Cluster, ClusterMember } from '../../support/cluster.js'
+import { STEADY_LEADER, type Cluster, type ClusterMember } from '../../support/cluster.js'
 import { freePort } from '../../support/ports.js'
 import { repositoryRoot } from '../../support/repository.js'
 import { GrpcClient } from '../../support/grpc-client.js'
@@ -40,15 +40,22 @@ const PUT = { key: Buffer.from('k'), value: Buffer.from('v') }
 /** While the others are paused, nothing is committed and no read continues. */
 const slowCalls = async (t: Test, leader: ClusterMember, { members }: Cluster): Promise<void> => {
   const others = members.filter((member) => member !== leader)
+  const started = async (method: string): Promise<string | undefined> =>
+    (await (await fetch(`${leader.clientUrl}/metrics`)).text())
+      .split('\n')
+      .find((line) => line.startsWith(`grpc_server_started_total{grpc_method="${method}"`))
   const slowly = async (method: string): Promise<void> => {
+    const before = await started(method)
     for (const member of others) member.pause()
-    const answer = leader.client.call(method, PUT)
+    const answer = leader.client.call(`KV/${method}`, PUT)
+    await waitFor('the arrival of the call', async () => (await started(method)) !== before)
+    // Calls of more than 100 ms are logged.
     await delay(150)
     for (const member of others) member.resume()
     await answer
   }
-  await slowly('KV/Put')
-  await slowly('KV/Range')
+  await slowly('Put')
+  await slowly('Range')
   const lines = (): Record<string, unknown>[] =>
     leader.log
       .split('\n')
@@ -67,7 +74,7 @@ t.test('a put is one trace across three members, whichever leads', async (t) => 
   const bench = new Workbench(t)
   const collector = await TraceCollector.start()
   t.teardown(() => collector.close())
-  const cluster = await bench.startCluster({ size: 3, flags: flagsFor(collector.address, 0) })
+  const cluster = await bench.startCluster({ size: 3, flags: [...STEADY_LEADER, ...flagsFor(collector.address, 0)] })
   const leader = await cluster.leader()
   // Followers announce traces to each other too, on links that a cluster can start without.
   const isLinked = ({ log }: { readonly log: string }): boolean => log.split('"stream-writer-type":"append"').length > 2
@@ -206,18 +213,18 @@ t.test(
     const collector = await TraceCollector.start()
     t.teardown(() => collector.close())
     const clock = new HandClock()
-    const { logger } = recordingLogger()
+    const { logger, lines } = recordingLogger()
     const { address } = collector
     const exporter = new SpanExporter({ address, clock, logger, resource: [], scope: { name: 's', version: '1' } })
     t.teardown(() => exporter.close())
     let asked: number[] = []
     const exhausted = { code: status.RESOURCE_EXHAUSTED }
+    const add = (name: string): void =>
+      exporter.add(new Span(new Uint8Array(16).fill(1), new Uint8Array(8).fill(2), undefined, name, 1, 5, []))
     const send = async (name: string, count: number, refuse: TraceCollector['refuse']): Promise<void> => {
       asked = []
       collector.refuse = (spans) => (asked.push(spans), refuse(spans))
-      for (let i = 0; i < count; i++) {
-        exporter.add(new Span(new Uint8Array(16).fill(1), new Uint8Array(8).fill(2), undefined, name, 1, 5, []))
-      }
+      for (let i = 0; i < count; i++) add(name)
       // The exporter may still be busy with the response to the previous request.
       await waitFor('a request', () => {
         if (asked.length === 0) clock.tick(EXPORT_LIMITS.delayMs)
@@ -225,23 +232,23 @@ t.test(
       })
     }
     const namesOf = (): string[] => collector.spans.map(({ name }) => name)
-    /** Leaves the exporter time to set a timer, if it is going to. */
-    const settled = (): Promise<void> => delay(100)
+    /** The exporter logs the first of a series of failures, and sets its timer in the same turn. */
+    const failures = (count: number): Promise<boolean> => waitFor('the failure', () => lines.length === count)
 
     await send('dropped', 3, () => exhausted)
-    await settled()
+    await failures(1)
     t.equal(clock.timers, 0, 'nothing waits')
     await send('taken', 2, () => undefined)
     await waitFor('the spans behind it', () => collector.spans.length === 2)
     t.same(namesOf(), ['taken', 'taken'])
 
     await send('later', 1, () => (asked.length === 1 ? { ...exhausted, metadata: retryInfo(30) } : undefined))
-    await waitFor('a timer', () => clock.timers > 0)
+    await failures(2)
     clock.tick(29_000)
-    await settled()
-    t.equal(asked.length, 1)
+    add('meanwhile')
     clock.tick(1_000)
     await waitFor('the second try', () => namesOf().includes('later'))
+    t.same(asked, [1, 2], 'the second try began after the last span was added')
 
     const details = 'grpc: received message larger than max (5000000 vs. 4194304)'
     await send('large', 8, (spans) => (spans > 3 ? { ...exhausted, details } : undefined))
@@ -251,7 +258,7 @@ t.test(
     })
     t.same(asked, [8, 4, 2, 2, 2, 2])
     await send('too large', 1, () => ({ ...exhausted, details }))
-    await settled()
+    await failures(4)
     t.equal(clock.timers, 0)
   },
 )

@@ -139,8 +139,10 @@ const liveKeys = async (database: EtcdDatabase): Promise<Map<string, string>> =>
   return live
 }
 
-/** False when the tool runs. Go downloads it if it is missing. */
-const missingBbolt = await run('go', ['run', BBOLT, 'version'], { timeout: 120_000 }).then(
+const GOBIN = directory(t)
+const bbolt = join(GOBIN, 'bbolt')
+/** False when the tool is built. Go downloads it if it is missing. */
+const missingBbolt = await run('go', ['install', BBOLT], { env: { ...process.env, GOBIN }, timeout: 10 * 60_000 }).then(
   () => false as const,
   () => "Go, or its module proxy for go.etcd.io/bbolt, can't be reached",
 )
@@ -158,9 +160,9 @@ t.test("Go's bbolt reports no error", { skip: missingBbolt }, async (t) => {
   for (const { count, valueBytes, pageBytes } of cases) {
     const rows = buckets(count, 1000, valueBytes)
     await save(path, writeDatabase(await planDatabase(rows, pageBytes), rows))
-    const { stdout } = await run('go', ['run', BBOLT, 'check', path])
+    const { stdout } = await run(bbolt, ['check', path])
     t.equal(stdout.trim(), 'OK', `${count} revisions, pages of ${pageBytes} bytes`)
-    const stats = (await run('go', ['run', BBOLT, 'stats', path])).stdout
+    const stats = (await run(bbolt, ['stats', path])).stdout
     t.match(stats, new RegExp(`Number of keys/value pairs: ${count + 4}\n`))
     rmSync(path)
   }

@@ -17,7 +17,7 @@ import { freePort } from '../../support/ports.js'
 import { missingReference, ReferenceEtcd } from '../../support/reference-etcd.js'
 import { findTool, repositoryRoot } from '../../support/repository.js'
 import type { Server } from '../../support/server.js'
-import { waitFor } from '../../support/wait.js'
+import { HANG_MS, waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 
 t.setTimeout(5 * 60_000)
@@ -156,7 +156,7 @@ t.test('saves under load with each client, restores with each tool, serves with 
 
 t.test('etcd completes a compaction that was running during the snapshot', { skip }, async (t) => {
   const workbench = new Workbench(t)
-  const flags = ['--experimental-compaction-batch-limit=100', '--experimental-compaction-sleep-interval=500ms']
+  const flags = ['--experimental-compaction-batch-limit=100', '--experimental-compaction-sleep-interval=1h']
   const server = await workbench.start('quorate', { flags })
   const client = workbench.own(new GrpcClient(server.endpoint))
   for (let i = 0; i < 3000; i += 100) {
@@ -198,7 +198,7 @@ t.test('followers and learners serve snapshots too', { skip }, async (t) => {
   await cluster.lead(leader)
   const learner = await cluster.join(leader, [leader, follower], true)
   await leader.client.call('KV/Put', { key: Buffer.from('k'), value: Buffer.from('v') })
-  const applied = Number((await leader.status())?.raftAppliedIndex)
+  const applied = Number((await leader.status(HANG_MS))?.raftAppliedIndex)
   for (const member of [follower, learner]) {
     await waitFor('the put', async () => Number((await member.status())?.raftAppliedIndex) >= applied)
     const file = join(workbench.directory(), `${member.name}.db`)

@@ -33,8 +33,14 @@ const RECORD = `
   const ask = window.fetch
   window.fetch = async (url, options) => {
     if (url === 'quorate/journal') return new Response(${JSON.stringify(JSON.stringify(EVENT_HISTORY))})
+    if (url !== 'metrics') return ask(url, options)
+    // The page asks again only after it has shown the last reading.
+    const rows = [...document.querySelectorAll('tr, #facts div')]
+    window.settled = [[...seen], Object.fromEntries(rows.map((row) => [...row.children].slice(0, 2).map((cell) => cell.textContent)))]
     const response = await ask(url, options)
-    if (url === 'metrics') seen.push({ atMs: Date.now(), text: await response.clone().text() })
+    const text = await response.text()
+    // The page reads its clock in the same turn.
+    response.text = async () => (seen.push({ atMs: Date.now(), text }), text)
     return response
   }`
 
@@ -70,19 +76,10 @@ t.test('shows the status page', { skip: missingBrowser || missingOpenssl }, asyn
     }
     const loads = Promise.all([load(), load()])
     await browser.waitForText(/3 members up\. m\d is the leader[^]*\bPut\s/)
-    await waitFor('some readings', async () => Number(await browser.read('seen.length')) >= 3, { timeoutMs: 30_000 })
+    await waitFor('some readings', async () => Number(await browser.read('settled[0].length')) >= 3)
+    const [seen, shown] = (await browser.read('settled')) as [readonly Seen[], Readonly<Record<string, string>>]
     isLoading = false
     await loads
-    // Reads the page and its data between two updates.
-    const [seen, shown] = (await browser.read(`new Promise((resolve) => {
-      const before = seen.length
-      const timer = setInterval(() => {
-        if (seen.length === before) return
-        clearInterval(timer)
-        setTimeout(() => resolve([seen, Object.fromEntries([...document.querySelectorAll('tr, #facts div')].map(
-          (row) => [row.children[0].textContent, row.children[1].textContent]))]), 500)
-      }, 20)
-    })`)) as [readonly Seen[], Readonly<Record<string, string>>]
     const last = seen.at(-1)!
     const earlier = seen.findLast(({ atMs }) => atMs <= last.atMs - 10_000) ?? seen[0]!
     for (const [kind, name] of [
@@ -115,7 +112,7 @@ t.test('shows the status page', { skip: missingBrowser || missingOpenssl }, asyn
     await browser.waitForText(/m1 has stopped or is unreachable[^]*m2 and m3 still respond/)
     await first.start({ extra: ['--name', ODD] })
     await browser.waitForText(/Healthy|Needs attention/)
-    await waitFor('the new name', async () => String(await browser.text()).includes(ODD), { timeoutMs: 30_000 })
+    await waitFor('the new name', async () => String(await browser.text()).includes(ODD))
     t.equal(await browser.read('document.images.length'), 0)
     t.equal(await browser.read('window.hurt'), undefined)
   })
