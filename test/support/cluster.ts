@@ -351,7 +351,7 @@ export class Cluster {
         if (!statuses.every((status) => status?.leader === leader)) return undefined
         return among.find((_, i) => statuses[i]?.header.member_id === leader)
       },
-      { intervalMs: 20, detail: () => this.#logs() },
+      { intervalMs: 100, detail: () => this.#logs() },
     )
   }
 
@@ -378,7 +378,7 @@ export class Cluster {
         const statuses = await Promise.all(among.map((member) => member.status()))
         return statuses.every((status) => status?.leader === '0')
       },
-      { intervalMs: 20 },
+      { intervalMs: 100 },
     )
   }
 

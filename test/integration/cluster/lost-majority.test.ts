@@ -45,7 +45,7 @@ for (const kind of new Set([subjectKind, 'reference'] as const)) {
     const metrics = async (): Promise<string> => (await fetch(`${m1.clientUrl}/metrics`)).text()
     await waitFor('the proposal', async () => (await metrics()).includes('\netcd_server_proposals_pending 1\n'))
     const dirs = [m2, m3].flatMap(({ dataDir }) => ['--data-dir', dataDir])
-    const verified = await run(process.execPath, [join(repositoryRoot, 'dist/main.js'), 'verify', ...dirs])
+    const verified = await run(process.execPath, [join(repositoryRoot, 'bin/quorate.js'), 'verify', ...dirs])
     t.match(verified.stdout, /^.*m2: log: ok .*lastTerm \d+[^]*^.*m3: log: ok [^]*^keep .*m[23].* furthest\n$/m)
     for (const lost of [m2, m3]) lost.wipe()
     t.ok(await unanswered, 'a put without a quorum fails')

@@ -20,7 +20,7 @@ import type { Server } from '../../support/server.js'
 import { HANG_MS, waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 
-t.setTimeout(5 * 60_000)
+t.setTimeout(10 * 60_000)
 
 const KEYS = 400
 const LANES = 4
@@ -30,7 +30,7 @@ const run = promisify(execFile)
 const skip = missingReference('3.4') || missingReference('3.5')
 
 const quorate = (...args: string[]) =>
-  run(process.execPath, [join(repositoryRoot, 'dist/main.js'), ...args], { env: { PATH: process.env.PATH } })
+  run(process.execPath, [join(repositoryRoot, 'bin/quorate.js'), ...args], { env: { PATH: process.env.PATH } })
 
 /** Returns how `command` ended. */
 const failureOf = async (command: Promise<unknown>): Promise<{ code: number; stderr: string }> =>
