@@ -73,7 +73,10 @@ for (let i = 0; i < WRITERS; i++) {
   )
 }
 t.teardown(() => void (isNight = false))
-await waitFor('a flood', () => flood.written > 6000, PATIENT)
+await waitFor('a flood', () => flood.written > 1200, {
+  ...PATIENT,
+  detail: () => [flood.written, ...flood.refusals].join(),
+})
 
 await t.test('top and du name the flood first', async (t) => {
   const top = await operator.json<ClusterActivity>('top', '--once')
@@ -107,12 +110,12 @@ const allRefused = async (): Promise<void> => {
 }
 
 await t.test('a limit stops it', async (t) => {
-  writeFileSync(limits, 'events:\n  prefix: /registry/events/\n  keys: { soft: 1000, hard: 5000 }\n')
+  writeFileSync(limits, 'events:\n  prefix: /registry/events/\n  keys: { soft: 200, hard: 1000 }\n')
   await allRefused()
   const [written, calls] = [flood.written, others.calls]
   await waitFor('more calls of the others', () => others.calls > calls + 30, PATIENT)
   t.equal(flood.written, written)
-  t.same([...flood.refusals], ['RESOURCE_EXHAUSTED etcdserver: limit "events" exceeded: at most 5000 keys'])
+  t.same([...flood.refusals], ['RESOURCE_EXHAUSTED etcdserver: limit "events" exceeded: at most 1000 keys'])
   t.match(third.log, /"a hard limit refuses requests","rule":"events"/)
   const metrics = await (await fetch(`${third.clientUrl}/metrics`)).text()
   t.match(metrics, `quorate_limit_used{resource="keys",rule="events"} ${written}\n`)
@@ -120,10 +123,10 @@ await t.test('a limit stops it', async (t) => {
 
   // The offender's own deletion passes. The flood then fills the prefix again, and overshoots by its writes in flight.
   await controller.deletePrefix('/registry/events/')
-  await waitFor('a full prefix', () => flood.written >= written + 5000, PATIENT)
+  await waitFor('a full prefix', () => flood.written >= written + 1000, PATIENT)
   await allRefused()
   const { keys } = (await operator.json<Du>('du', '/registry/events/')).total
-  t.ok(keys >= 5000 && keys < 5000 + WRITERS, `${keys} events`)
+  t.ok(keys >= 1000 && keys < 1000 + WRITERS, `${keys} events`)
 })
 
 await t.test('undelete brings a wrongly deleted prefix back', async (t) => {
