@@ -149,7 +149,7 @@ spec:
               app.kubernetes.io/name: etcd
       containers:
         - name: etcd
-          image: registry.example/quorate:0.2.0
+          image: registry.example/quorate:0.3.0
           imagePullPolicy: IfNotPresent
           command:
             - etcd

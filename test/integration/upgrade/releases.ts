@@ -1,5 +1,6 @@
 // Released commits that the current build must be able to replace. Add a row for each new release, and a data directory
-// in testdata/ when its format has changed.
+// in testdata/ when its format has changed. Fill its `member/reserve`, which is never read, with zeros: random bytes do
+// not compress.
 
 /** Responses of the release to a client, recorded with its data directory. */
 export interface StoredValues {
@@ -93,6 +94,36 @@ export const RELEASES: readonly Release[] = [
       },
       member: '99bca5ffd3b6b513, started, keeper, http://127.0.0.1:27380, http://127.0.0.1:29379, false',
       lease: { id: '3513a2b02cb848b1', keys: ['leased/one'] },
+      authStore: { users: ['ann', 'root'], roles: ['app'] },
+    },
+  },
+  {
+    commit: '4626e09',
+    dataVersion: 2,
+    hasAuth: true,
+    hasArchive: true,
+    stored: {
+      revision: 217,
+      hash: 4254053414,
+      compactRevision: 100,
+      contents: {
+        180: '5685015bd756c8addd8717c88f0b166b34004de8a057de7eeeda82b117f76b47',
+        217: '9e2ad3068bb0eeb169a88aa905ec54feff1305c26967d985f238c8d417e5f1ed',
+      },
+      member: '99bca5ffd3b6b513, started, keeper, http://127.0.0.1:27380, http://127.0.0.1:29379, false',
+      lease: { id: '3513a2b6d0ee8da9', keys: ['leased/one'] },
+      authStore: { users: ['ann', 'root'], roles: ['app'] },
+    },
+    encrypted: {
+      revision: 217,
+      hash: 563931544,
+      compactRevision: 100,
+      contents: {
+        180: '50f2822fa25938d24d8e8695b41cd562035dc4207c3e65c8aa35a2e9d895147c',
+        217: 'cb51d6b21cd0f9cc0abc34efd283006bd02c108988b59069715c7cb32dd1c064',
+      },
+      member: '99bca5ffd3b6b513, started, keeper, http://127.0.0.1:27380, http://127.0.0.1:29379, false',
+      lease: { id: '3513a2b6d2e4f9a9', keys: ['leased/one'] },
       authStore: { users: ['ann', 'root'], roles: ['app'] },
     },
   },
