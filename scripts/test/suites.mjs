@@ -8,14 +8,14 @@ export const root = join(dirname(fileURLToPath(import.meta.url)), '../..')
 
 /** Programs that all tests of these files need; suites end with a slash. Single tests use `missing` instead. */
 const NEEDS = {
-  'conformance/': ['etcd', 'etcdctl'],
+  'conformance/': ['etcd 3.7', 'etcdctl 3.7', 'etcdutl 3.7'],
   'containers/': ['container engine', 'etcdctl', 'etcdutl'],
   'cluster/discovery': ['etcd', 'etcdctl'],
   'cluster/lost-majority': ['etcd', 'etcdctl', 'etcdutl'],
   'cluster/refusals': ['etcd', 'etcdctl'],
   'cluster/session': ['etcd', 'etcdctl'],
   'cluster/starts': ['etcd', 'etcdctl'],
-  'differential/': ['etcd'],
+  'differential/': ['etcd 3.7'],
   'http2/': ['h2spec'],
   'kubernetes/api-server': ['kube-apiserver', 'etcdctl'],
   'kubernetes/chart-': ['kube-apiserver', 'helm'],

@@ -3,7 +3,7 @@ import { Child, cleanEnvironment } from './child.js'
 import { mustFindTool } from './repository.js'
 import { waitFor, delay } from './wait.js'
 
-export type EtcdctlVersion = '3.4' | '3.5'
+export type EtcdctlVersion = '3.4' | '3.5' | '3.7'
 
 export interface CommandResult {
   readonly stdout: string

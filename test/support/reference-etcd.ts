@@ -13,6 +13,9 @@ export type ReferenceVersion = '3.4' | '3.5' | '3.6' | '3.7'
 export const missingReference = (version: ReferenceVersion): string | false =>
   missing(`etcd ${version}`, `etcdctl ${version}`)
 
+/** Flags for a cluster of one member: etcd waits for an election timeout before it leads. */
+export const QUICK_START = ['--heartbeat-interval=20', '--election-timeout=200']
+
 export class ReferenceEtcd {
   readonly #version: ReferenceVersion
   readonly #server: Server

@@ -1,4 +1,4 @@
-// All cases in which our output may differ from etcd 3.5.30, with the reason. Each entry converts the reference's
+// All cases in which our output may differ from etcd 3.7.1, with the reason. Each entry converts the reference's
 // output to ours; those in use are printed at the end of the run. No other difference is allowed.
 import type { Observation } from './observation.js'
 
@@ -20,12 +20,14 @@ const failsInstead =
   (reference: Observation): Observation =>
     reference.stdout === theirs ? { ...reference, stdout: text, code: reference.code === 0 ? 0 : code } : reference
 
-export const allowedDifferences: readonly AllowedDifference[] = [
+export const deliberateDifferences: readonly AllowedDifference[] = [
   {
-    what: 'endpoint status shows version 3.7.1',
-    why: 'we answer as etcd 3.7, the reference at hand is 3.5.30',
-    commands: /^endpoint status/,
-    ours: inStdout((text) => text.replaceAll('3.5.30', '3.7.1')),
+    what: 'keys-only reads show the lease',
+    why: 'etcd returns 0 unless it sorts by value, so the key would seem to have no lease',
+    commands: /^get leased\/ --prefix --keys-only/,
+    ours: inStdout((text) =>
+      text.replace(/("version":\d+)\}/g, '$1,"lease":<LEASE>}').replaceAll('"Lease" : 0', '"Lease" : <LEASE>'),
+    ),
   },
   {
     what: 'narrowing a permission removes the wider one',
@@ -34,6 +36,28 @@ export const allowedDifferences: readonly AllowedDifference[] = [
     ours: inStdout((text) =>
       text.replace('\t[k, l) (prefix k)\n', '').replace(/(?<=KV Write:\n)\t\[k, l\) \(prefix k\)\n/, ''),
     ),
+  },
+  {
+    what: 'a learner lists the members',
+    why: '`quorate leave` needs the list to end the membership of a learner',
+    commands: /^Cluster\/MemberList /,
+    ours: failsInstead('FAILED_PRECONDITION: etcdserver: rpc not supported for learner', 'answered', 0),
+  },
+  {
+    what: 'a change of the members without a leader ends after the request timeout',
+    why: 'etcd answers never: only the client gives up',
+    commands: /^Cluster\/Member(Remove|Update) /,
+    ours: failsInstead('DEADLINE_EXCEEDED: no answer in time', 'DEADLINE_EXCEEDED: context deadline exceeded', 4),
+  },
+]
+
+/** For the scenarios of test/integration/cluster/, whose reference is etcd 3.5. */
+export const allowedDifferences: readonly AllowedDifference[] = [
+  {
+    what: 'endpoint status shows version 3.7.1',
+    why: 'we answer as etcd 3.7, the reference at hand is 3.5.30',
+    commands: /^endpoint status/,
+    ours: inStdout((text) => text.replaceAll('3.5.30', '3.7.1')),
   },
   {
     what: 'an alarm in endpoint status has no blank at its end',
@@ -51,37 +75,16 @@ export const allowedDifferences: readonly AllowedDifference[] = [
       9,
     ),
   },
-  {
-    what: 'a learner lists the members',
-    why: '`quorate leave` needs the list to end the membership of a learner',
-    commands: /^Cluster\/MemberList /,
-    ours: failsInstead('FAILED_PRECONDITION: etcdserver: rpc not supported for learner', 'answered', 0),
-  },
-  {
-    what: 'who may not defragment is refused as PERMISSION_DENIED',
-    why: '3.6 gave refusals of maintenance calls the codes and texts of the others',
-    commands: /defrag/,
-    ours: (reference) => ({
-      ...reference,
-      stderr: reference.stderr
-        .replace('(rpc error: code = Unknown desc = auth: permission denied)', '(etcdserver: permission denied)')
-        .replace('Unknown desc = auth: permission denied', 'PermissionDenied desc = etcdserver: permission denied'),
-    }),
-  },
-  {
-    what: 'a change of the members without a leader ends after the request timeout',
-    why: 'etcd answers never: only the client gives up',
-    commands: /^Cluster\/Member(Remove|Update) /,
-    ours: failsInstead('DEADLINE_EXCEEDED: no answer in time', 'DEADLINE_EXCEEDED: context deadline exceeded', 4),
-  },
+  ...deliberateDifferences,
 ]
 
 /** Returns the expected output for a reference output, and the allowed differences that were applied. */
 export const translate = (
   title: string,
   expected: Observation,
+  allowed = allowedDifferences,
 ): { readonly expected: Observation; readonly used: readonly AllowedDifference[] } => {
-  const meant = allowedDifferences.filter(({ commands }) => commands.test(title))
+  const meant = allowed.filter(({ commands }) => commands.test(title))
   return {
     expected: meant.reduce((observation, { ours }) => ours(observation), expected),
     used: meant.filter(({ ours }) => !same(ours(expected), expected)),

@@ -1,27 +1,31 @@
-// Compares the Lock and Election services over gRPC with real etcd: the same calls must give equal responses.
+// Compares the Lock and Election services over gRPC with etcd 3.7: the same calls must give equal responses.
 //
-//   REFERENCE=3.7                another version of etcd in .reference/
 //   QUORATE_SUBJECT=reference    real etcd on both sides: tests the suite itself
 import t from 'tap'
 import { CallFailure, GrpcClient, type Stream } from '../../support/grpc-client.js'
 import type { Header, LeaseGrantResponse, RangeResponse } from '../../support/messages.js'
-import { delay, waitFor } from '../../support/wait.js'
+import { QUICK_START } from '../../support/reference-etcd.js'
+import { waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 
 t.setTimeout(3 * 60_000)
+t.jobs = 3
 
 const bytes = (text: string): Buffer => Buffer.from(text, 'latin1')
-/** Long enough for a call to start waiting. */
-const SETTLE_MS = 150
+const PATIENCE = { timeoutMs: 30_000 }
+/** Deadline of calls that wait until it passes. They must have entered the queue by then. */
+const DEADLINE_MS = 3000
 
 /** One server with the results of its scenario. The scenario chooses the lease ids, so keys are equal on both sides. */
 class Party {
   readonly client: GrpcClient
   readonly shown: unknown[] = []
+  readonly #url: string
   /** Ids chosen by the server, as decimal text. */
   readonly #chosen: string[] = []
 
-  constructor(client: GrpcClient) {
+  constructor(client: GrpcClient, url: string) {
+    this.#url = url
     this.client = client
   }
 
@@ -39,7 +43,7 @@ class Party {
   }
 
   async answer({ method, stream }: Waiting): Promise<void> {
-    const message = await stream.next(5000).catch(failureText)
+    const message = await stream.next(PATIENCE.timeoutMs).catch(failureText)
     this.note(method, message)
   }
 
@@ -61,21 +65,41 @@ class Party {
   async showKeys(count: number): Promise<void> {
     let keys: string[] = []
     await waitFor(`${count} keys`, async () => (keys = await this.keys()).length === count, {
+      ...PATIENCE,
       detail: () => keys.join(),
     })
     this.note('keys', keys)
   }
 
-  /** Gives a call that was just started time to enter the queue. */
-  async settle(): Promise<void> {
-    await delay(SETTLE_MS)
+  /** Starts a Lock or Campaign, and resolves once its key is in the queue. */
+  async enqueue(method: string, request: object): Promise<Waiting> {
+    const count = (await this.keys()).length
+    const waiting = this.start(method, request)
+    await this.showKeys(count + 1)
+    return waiting
+  }
+
+  /**
+   * Runs `action`, and resolves once the store has served `count` reads since. An observer without a leader reads the
+   * queue, then watches it from that revision.
+   */
+  async untilRead<T>(count: number, action: () => T | Promise<T>): Promise<T> {
+    const goal = (await this.#reads()) + count
+    const result = await action()
+    await waitFor(`${count} reads`, async () => (await this.#reads()) >= goal, PATIENCE)
+    return result
   }
 
   note(what: string, value: unknown): void {
     this.shown.push([what, this.#plain(value)])
   }
 
-  async #outcome(method: string, request: object, timeoutMs = 5000): Promise<unknown> {
+  async #reads(): Promise<number> {
+    const metrics = await (await fetch(`${this.#url}/metrics`)).text()
+    return Number(/^etcd_mvcc_range_total (\d+)$/m.exec(metrics)?.[1])
+  }
+
+  async #outcome(method: string, request: object, timeoutMs = PATIENCE.timeoutMs): Promise<unknown> {
     return this.client.call<object>(method, request, { timeoutMs }).catch(failureText)
   }
 
@@ -153,7 +177,7 @@ const scenarios: Readonly<Record<string, (party: Party) => Promise<void>>> = {
     await party.call(UNLOCK, { key: bytes('m/a1') })
     await party.call(UNLOCK, {})
     // The key of m/n belongs to the queue of m.
-    await party.call(LOCK, lockOf('m', 0xa1), 300)
+    await party.call(LOCK, lockOf('m', 0xa1), DEADLINE_MS)
     await party.showKeys(2)
     await party.call(UNLOCK, { key: bytes('m/n/a2') })
     await party.call(LOCK, lockOf('m', 0xa1))
@@ -174,10 +198,7 @@ const scenarios: Readonly<Record<string, (party: Party) => Promise<void>>> = {
     await party.grant(...leases)
     await party.call(LOCK, lockOf('m', 1))
     const waiting: Waiting[] = []
-    for (const lease of leases.slice(1)) {
-      waiting.push(party.start(LOCK, lockOf('m', lease)))
-      await party.settle()
-    }
+    for (const lease of leases.slice(1)) waiting.push(await party.enqueue(LOCK, lockOf('m', lease)))
     for (const [i, next] of waiting.entries()) {
       party.note(
         'answers',
@@ -195,26 +216,25 @@ const scenarios: Readonly<Record<string, (party: Party) => Promise<void>>> = {
     await party.showKeys(2)
     left.cancel()
     await party.showKeys(1)
-    await party.call(LOCK, lockOf('m', 3), 300)
+    await party.call(LOCK, lockOf('m', 3), DEADLINE_MS)
     await party.showKeys(1)
     await party.call(CAMPAIGN, campaignOf(1, 'one'))
     const candidate = party.start(CAMPAIGN, campaignOf(2, 'two'))
     await party.showKeys(3)
     candidate.cancel()
     await party.showKeys(2)
-    await party.call(CAMPAIGN, campaignOf(3, 'three'), 300)
+    await party.call(CAMPAIGN, campaignOf(3, 'three'), DEADLINE_MS)
     await party.showKeys(2)
   },
 
   async 'a lease that ends while its lock waits'(party) {
     await party.grant(1, 2, 3)
     await party.call(LOCK, lockOf('m', 1))
-    const second = party.start(LOCK, lockOf('m', 2))
-    await party.settle()
-    const third = party.start(LOCK, lockOf('m', 3))
-    await party.settle()
+    const second = await party.enqueue(LOCK, lockOf('m', 2))
+    const third = await party.enqueue(LOCK, lockOf('m', 3))
     await party.call('Lease/LeaseRevoke', { ID: 2 })
-    await party.settle()
+    await party.showKeys(2)
+    // A lock that was granted too early also shows in the revision of its response.
     party.note('still waiting', [second.stream.waiting, third.stream.waiting])
     await party.call('Lease/LeaseRevoke', { ID: 1 })
     await party.answer(second)
@@ -229,8 +249,7 @@ const scenarios: Readonly<Record<string, (party: Party) => Promise<void>>> = {
     await party.call(CAMPAIGN, campaignOf(1, 'one'))
     await party.call(CAMPAIGN, campaignOf(1, 'uno'))
     await party.call(LEADER, { name: bytes('e') })
-    const second = party.start(CAMPAIGN, campaignOf(2, 'two'))
-    await party.settle()
+    const second = await party.enqueue(CAMPAIGN, campaignOf(2, 'two'))
     await party.call(PROCLAIM, { leader: leaderOf(1, 2), value: bytes('eins') })
     await party.call(LEADER, { name: bytes('e') })
     await party.call(PROCLAIM, { leader: leaderOf(1, 3), value: bytes('no') })
@@ -259,8 +278,7 @@ const scenarios: Readonly<Record<string, (party: Party) => Promise<void>>> = {
   async 'observing leaders come and go'(party) {
     await party.grant(1, 2)
     await party.client.call('KV/Put', { key: bytes('e0'), value: bytes('no candidate') })
-    const early = party.start(OBSERVE, { name: bytes('e') })
-    await party.settle()
+    const early = await party.untilRead(1, () => party.start(OBSERVE, { name: bytes('e') }))
     await party.call(CAMPAIGN, campaignOf(1, 'one'))
     await party.answer(early)
     const late = party.start(OBSERVE, { name: bytes('e') })
@@ -271,14 +289,13 @@ const scenarios: Readonly<Record<string, (party: Party) => Promise<void>>> = {
     }
     await party.call(PROCLAIM, { leader: leaderOf(1, 3), value: bytes('uno') })
     await both()
-    const next = party.start(CAMPAIGN, campaignOf(2, 'two'))
-    await party.settle()
+    const next = await party.enqueue(CAMPAIGN, campaignOf(2, 'two'))
     await party.client.call('KV/Put', { key: bytes('other'), value: bytes('v') })
     await party.call(RESIGN, { leader: leaderOf(1, 3) })
     await party.answer(next)
     await both()
-    await party.call(RESIGN, { leader: leaderOf(2, 5) })
-    await party.settle()
+    // The comparison in Resign is a read too.
+    await party.untilRead(3, () => party.call(RESIGN, { leader: leaderOf(2, 5) }))
     const { revision } = (await party.client.call<RangeResponse>('KV/Range', { key: bytes('x') })).header
     await party.client.call('KV/Compact', { revision, physical: true })
     await party.call(CAMPAIGN, campaignOf(1, 'again'))
@@ -289,29 +306,25 @@ const scenarios: Readonly<Record<string, (party: Party) => Promise<void>>> = {
   },
 
   async 'several candidates put in one transaction'(party) {
-    const seen = party.start(OBSERVE, { name: bytes('e') })
-    await party.settle()
+    const seen = await party.untilRead(1, () => party.start(OBSERVE, { name: bytes('e') }))
     const put = (key: string): object => ({ request_put: { key: bytes(key), value: bytes(key) } })
     await party.client.call('KV/Txn', { success: [put('e/b'), put('e/a')] })
     await party.answer(seen)
     await party.client.call('KV/DeleteRange', { key: bytes('e/a') })
-    await party.client.call('KV/DeleteRange', { key: bytes('e/b') })
-    await party.settle()
+    await party.untilRead(1, () => party.client.call('KV/DeleteRange', { key: bytes('e/b') }))
     await party.client.call('KV/Txn', { success: [put('e/d'), put('e/c')] })
     await party.answer(seen)
     seen.cancel()
   },
 }
 
-const reference = process.env.REFERENCE ?? '3.5'
-
 for (const [name, scenario] of Object.entries(scenarios)) {
   t.test(name, async (t) => {
     const workbench = new Workbench(t)
+    const { reference, subject } = await workbench.startBoth({ version: '3.7', flags: QUICK_START })
     const [expected, found] = await Promise.all(
-      (['reference', undefined] as const).map(async (kind) => {
-        const server = await workbench.start(kind, kind === undefined ? {} : { version: reference })
-        const party = new Party(workbench.own(new GrpcClient(server.endpoint)))
+      [reference, subject].map(async ({ endpoint, url }) => {
+        const party = new Party(workbench.own(new GrpcClient(endpoint)), url)
         await scenario(party)
         return party.shown
       }),

@@ -1,14 +1,15 @@
-// Compares output and exit codes of real etcdctl with real etcd and with quorate.
+// Compares output and exit codes of real etcdctl with etcd 3.7 and with quorate.
 //
 //   TOPIC=watch                  only topics whose name contains the word
 //   QUORATE_SUBJECT=reference    real etcd on both sides: tests the suite itself
 import { mkdirSync } from 'node:fs'
 import t from 'tap'
 import type { EtcdctlVersion } from '../../support/etcdctl.js'
+import { QUICK_START } from '../../support/reference-etcd.js'
 import { missing } from '../../support/repository.js'
 import { subjectKind } from '../../support/server.js'
 import { Workbench } from '../../support/workbench.js'
-import { allowedDifferences } from './allowed-differences.js'
+import { deliberateDifferences } from './allowed-differences.js'
 import { compareSteps, partyDirectory, Party } from './runner.js'
 import type { Topic } from './step.js'
 import { authTopics } from './topics/auth.js'
@@ -29,7 +30,7 @@ const topics: readonly Topic[] = [
   ...authTopics,
 ]
 
-const DEFAULT_CLIENTS: readonly EtcdctlVersion[] = ['3.5']
+const DEFAULT_CLIENTS: readonly EtcdctlVersion[] = ['3.7']
 
 t.setTimeout(14 * 60_000)
 
@@ -42,7 +43,7 @@ for (const { name, steps, clients = DEFAULT_CLIENTS, flags = [] } of topics) {
     const skip = missing(`etcdctl ${version}`)
     t.test(`${name} (etcdctl ${version})`, { skip }, async (t) => {
       const workbench = new Workbench(t)
-      const servers = await workbench.startBoth({ flags })
+      const servers = await workbench.startBoth({ version: '3.7', flags: [...QUICK_START, ...flags] })
       const directory = workbench.directory()
       const party = (side: 'reference' | 'subject'): Party => {
         const own = partyDirectory(directory, side)
@@ -60,7 +61,7 @@ for (const { name, steps, clients = DEFAULT_CLIENTS, flags = [] } of topics) {
 }
 
 t.teardown(() => {
-  for (const { what, why } of allowedDifferences) {
+  for (const { what, why } of deliberateDifferences) {
     if (used.has(what)) console.log(`# note: allowed difference (${used.get(what)} times): ${what}, since ${why}`)
   }
   console.log(`# note: ${compared} steps compared, subject ${subjectKind}`)

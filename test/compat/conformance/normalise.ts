@@ -26,10 +26,13 @@ const RULES: readonly (readonly [RegExp, string])[] = [
   // endpoint status: sizes of two different stores, and the log index, which includes internal entries.
   [/("dbSize(?:InUse)?":|"DBSize(?:InUse)?" : )\d+/g, '$1<size>'],
   [/\b\d+(\.\d+)? [kM]B\b/g, '<size>'],
+  [/(<size>(?:,| +│)) +\d+%/g, '$1 <share not in use>'],
   [/("raft(?:Applied)?Index":|"Raft(?:Applied)?Index" : )\d+/gi, '$1<index>'],
   [/(true|false), (\d+), \d+, \d+,/g, '$1, $2, <index>, <index>,'],
   [/((?:true|false) │ +(?:true|false) │ +\d+ │) +\d+ │ +\d+ │/g, '$1 <index> │ <index> │'],
   [/((?:true|false) \| +(?:true|false) \| +\d+ \|) +\d+ \| +\d+ \|/g, '$1 <index> | <index> |'],
+  // etcdutl logs the address of its logger.
+  [/Logger: 0x[0-9a-f]+/g, 'Logger: <address>'],
   [/\b\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ/g, '<time>'],
   [/\b\d+(\.\d+)?(µs|ms)\b/g, '<duration>'],
   [/\btook(:| =)? \d+(\.\d+)?s\b/g, 'took$1 <duration>'],

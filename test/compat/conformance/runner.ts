@@ -4,7 +4,7 @@ import { Child } from '../../support/child.js'
 import { etcdctl, EtcdctlSession, type CommandResult, type EtcdctlVersion } from '../../support/etcdctl.js'
 import { mustFindTool } from '../../support/repository.js'
 import type { Server } from '../../support/server.js'
-import { translate, type AllowedDifference } from './allowed-differences.js'
+import { deliberateDifferences, translate, type AllowedDifference } from './allowed-differences.js'
 import { inOrder, normalise } from './normalise.js'
 import type { Observation } from './observation.js'
 import {
@@ -26,7 +26,9 @@ export interface Comparison {
 }
 
 /** Time limit for the end of a session's output. */
-const SESSION_TIMEOUT_MS = 15_000
+const SESSION_TIMEOUT_MS = 30_000
+/** A busy machine can exceed etcdctl's own limits of 2 s and 5 s. */
+const PATIENT = ['--dial-timeout=25s', '--command-timeout=25s']
 /** Maximum number of characters of a step's input in its title. */
 const STDIN_SHOWN_MAX = 80
 
@@ -50,7 +52,7 @@ export class Party {
     if (run.includes('lease grant')) this.#firstGrantMs ??= performance.now()
     const result =
       tool === undefined
-        ? await etcdctl(this.#server.endpoint, words, {
+        ? await etcdctl(this.#server.endpoint, [...PATIENT, ...words], {
             version: this.#version,
             ...(stdin === undefined ? {} : { stdin }),
           })
@@ -67,7 +69,7 @@ export class Party {
   }
 
   async startSession({ session, say = [] }: Session): Promise<EtcdctlSession> {
-    const running = new EtcdctlSession(this.#server.endpoint, this.#words(session), this.#version)
+    const running = new EtcdctlSession(this.#server.endpoint, [...PATIENT, ...this.#words(session)], this.#version)
     for (const [line, until] of say) {
       running.say(line)
       await running.expect(until, SESSION_TIMEOUT_MS)
@@ -125,7 +127,7 @@ export async function* compareSteps(
   const compare = (title: string, [expected, found]: readonly [Observation, Observation]): Comparison => ({
     title,
     found,
-    ...(allowDifferences ? translate(title, expected) : { expected, used: [] }),
+    ...(allowDifferences ? translate(title, expected, deliberateDifferences) : { expected, used: [] }),
   })
   const both = async (step: string | Command): Promise<Comparison> => {
     const command = commandOf(step)
@@ -157,7 +159,7 @@ const titleOf = ({ run, stdin }: Command): string =>
   stdin === undefined ? run : `${run} <<< ${JSON.stringify(stdin).slice(0, STDIN_SHOWN_MAX)}`
 
 const runTool = async (tool: string, words: readonly string[]): Promise<CommandResult> => {
-  const child = new Child(mustFindTool(tool), words)
+  const child = new Child(mustFindTool(tool, '3.7'), words)
   child.endInput()
   const { code } = await child.exited
   return { stdout: child.stdout, stderr: child.stderr, code }

@@ -27,7 +27,7 @@ export interface Session {
    * response, first.
    */
   readonly meanwhile?: readonly (string | Command)[]
-  /** The session is interrupted once its output matches this; without it, it must end by itself. */
+  /** The session is interrupted once this matches the end of its output; without it, it must end by itself. */
   readonly until?: RegExp
 }
 
@@ -44,7 +44,7 @@ export type Step = string | Command | Session | Repetition
 export interface Topic {
   readonly name: string
   readonly steps: readonly Step[]
-  /** Clients that run the topic, each on fresh servers; default: only 3.5. */
+  /** Clients that run the topic, each on fresh servers; default: only 3.7. */
   readonly clients?: readonly EtcdctlVersion[]
   readonly flags?: readonly string[]
 }

@@ -16,7 +16,7 @@ const pairsOf = async (client: GrpcClient): Promise<string[]> =>
 
 t.test('make-mirror copies existing and new keys in both directions', async (t) => {
   const workbench = new Workbench(t)
-  const { reference, subject } = await workbench.startBoth()
+  const { reference, subject } = await workbench.startBoth({ version: '3.7' })
   for (const [from, to] of [
     [subject, reference],
     [reference, subject],
@@ -28,7 +28,7 @@ t.test('make-mirror copies existing and new keys in both directions', async (t) 
     await target.call('KV/DeleteRange', ALL)
     for (let i = 0; i < 50; i++)
       await source.call('KV/Put', { key: Buffer.from(`k${i}`), value: Buffer.from(from.kind) })
-    const mirror = workbench.own(new EtcdctlSession(from.endpoint, ['make-mirror', to.endpoint]))
+    const mirror = workbench.own(new EtcdctlSession(from.endpoint, ['make-mirror', to.endpoint], '3.7'))
     const isEqual = async (): Promise<boolean> =>
       JSON.stringify(await pairsOf(target)) === JSON.stringify(await pairsOf(source))
     await waitFor('the mirror', isEqual, { detail: () => mirror.stderr })
@@ -42,9 +42,9 @@ t.test('make-mirror copies existing and new keys in both directions', async (t) 
 
 t.test('check datascale fills, measures and empties the store', async (t) => {
   const workbench = new Workbench(t)
-  const { endpoint } = await workbench.start()
+  const { endpoint } = await workbench.start(undefined, { version: '3.7' })
   const args = ['check', 'datascale', '--load=s', '--auto-compact', '--auto-defrag']
-  const { stdout, stderr, code } = await etcdctl(endpoint, args, { timeoutMs: 4 * 60_000 })
+  const { stdout, stderr, code } = await etcdctl(endpoint, args, { version: '3.7', timeoutMs: 4 * 60_000 })
   t.match(stdout, /PASS: Approximate system memory used/, stderr)
   t.equal(code, 0)
   t.same(await pairsOf(workbench.own(new GrpcClient(endpoint))), [])

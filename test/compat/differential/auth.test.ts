@@ -1,4 +1,4 @@
-// Compares random histories of several users, whose permissions change meanwhile, with real etcd: every response must
+// Compares random histories of several users, whose permissions change meanwhile, with etcd 3.7: every response must
 // be equal, and each call must have exactly its line in the audit log.
 //
 //   OPERATIONS=20000 SEED=1   number of operations, and first seed
@@ -7,17 +7,18 @@ import { runSeed, seededRandom } from '#src/base/testing.js'
 import { AuditFile } from '../../support/audit-log.js'
 import type { CallOptions, GrpcClient, Outcome } from '../../support/grpc-client.js'
 import { CallFailure, GrpcClient as Client } from '../../support/grpc-client.js'
+import { QUICK_START } from '../../support/reference-etcd.js'
 import { subjectKind } from '../../support/server.js'
 import { Workbench } from '../../support/workbench.js'
 import { AuditModel, factsOf } from './audit-model.js'
 import { Generator, newWorld, type World } from './generator.js'
 import { runHistory, type Side } from './history.js'
-import { as37 } from './known-deltas.js'
+import { withoutKeysOnlyLeases } from './known-deltas.js'
 import { showOperation, write, type Operation } from './operation.js'
 
 const operationCount = Number(process.env.OPERATIONS ?? 3000)
 const seed = runSeed()
-const FLAGS = ['--unsafe-no-fsync', '--heartbeat-interval=20', '--election-timeout=200', '--bcrypt-cost=4']
+const FLAGS = ['--unsafe-no-fsync', ...QUICK_START, '--bcrypt-cost=4']
 const USERS = ['root', 'ann', 'bob', 'nobody'] as const
 const ROLES = ['r1', 'r2', 'r3'] as const
 
@@ -79,7 +80,7 @@ const prepare = async (client: GrpcClient): Promise<void> => {
 
 function* drawn(world: World): globalThis.Generator<Operation, undefined> {
   const random = seededRandom(seed)
-  const generator = new Generator(random, world)
+  const generator = new Generator(random, world, { isFor37: true })
   const change = (): Operation => {
     const [key, range_end] = random.pick(RANGES).map((text) => Buffer.from(text)) as [Buffer, Buffer]
     const role = random.pick(ROLES)
@@ -97,22 +98,11 @@ function* drawn(world: World): globalThis.Generator<Operation, undefined> {
   }
   for (let i = 0; i < operationCount; i++) {
     const operation = random.chance(8) ? change() : generator.next()
-    // 3.5 has other texts for maintenance calls, and random results for reversed ranges.
-    if (operation.method.startsWith('Maintenance/') || isTurnedAround(operation.request)) continue
     const isChange = operation.method.startsWith('Auth/')
     callers.set(operation, isChange && random.chance(90) ? 'root' : random.pick(USERS))
     yield operation
   }
   return undefined
-}
-
-function isTurnedAround(request: unknown): boolean {
-  if (typeof request !== 'object' || request === null || Buffer.isBuffer(request)) return false
-  const { key, range_end: end } = request as { readonly key?: unknown; readonly range_end?: unknown }
-  const isOpen = Buffer.isBuffer(end) && end.length === 1 && end[0] === 0
-  if (Buffer.isBuffer(key) && Buffer.isBuffer(end) && end.length > 0 && !isOpen && Buffer.compare(key, end) >= 0)
-    return true
-  return Object.values(request).some(isTurnedAround)
 }
 
 t.test(`${operationCount} calls of several users, seed ${seed}`, async (t) => {
@@ -121,8 +111,11 @@ t.test(`${operationCount} calls of several users, seed ${seed}`, async (t) => {
   const model = new AuditModel()
   const isAudited = subjectKind === 'quorate'
   const servers = await Promise.all([
-    workbench.start('reference', { flags: FLAGS }),
-    workbench.start(subjectKind, { flags: isAudited ? [...FLAGS, audit.flag, '--quorate-audit-kinds=all'] : FLAGS }),
+    workbench.start('reference', { version: '3.7', flags: FLAGS }),
+    workbench.start(subjectKind, {
+      version: '3.7',
+      flags: isAudited ? [...FLAGS, audit.flag, '--quorate-audit-kinds=all'] : FLAGS,
+    }),
   ])
   const sideOf = async (endpoint: string): Promise<UserSide> => {
     const client = workbench.own(new Client(endpoint))
@@ -144,8 +137,7 @@ t.test(`${operationCount} calls of several users, seed ${seed}`, async (t) => {
     },
   }
   const world = newWorld()
-  const translate = subjectKind === 'reference' ? (_: Operation, outcome: Outcome<object>) => outcome : as37
-  const divergence = await runHistory(reference, counted, drawn(world), translate, world)
+  const divergence = await runHistory(reference, counted, drawn(world), withoutKeysOnlyLeases, world)
   const last = divergence?.operations.at(-1)
   t.equal(
     divergence?.difference,

@@ -2,7 +2,6 @@
 import { isDeepStrictEqual } from 'node:util'
 import { CallFailure, type Outcome } from '../../support/grpc-client.js'
 import type { Header, LeaseLeasesResponse, LeaseTimeToLiveResponse } from '../../support/messages.js'
-import { differOnlyInOrderOfChecks } from './known-deltas.js'
 import { show } from '../../support/show.js'
 import type { Operation } from './operation.js'
 import { orderTies, rangesOf } from './sort-ties.js'
@@ -22,9 +21,6 @@ export const difference = (
   const [expected, found] = [reference, subject].map((outcome) => essence(operation, outcome, reference))
   const apart = firstDifference(expected, found)
   if (apart === undefined) return undefined
-  if (!reference.ok && !subject.ok && differOnlyInOrderOfChecks(operation, reference.failure, subject.failure)) {
-    return undefined
-  }
   return `at ${apart.path || 'the whole'}\nreference: ${show(apart.expected)}\nsubject:   ${show(apart.found)}`
 }
 

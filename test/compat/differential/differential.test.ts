@@ -1,4 +1,4 @@
-// Compares random histories with real etcd, in the same order: every response must be equal.
+// Compares random histories with etcd 3.7, in the same order: every response must be equal.
 //
 //   SEEDS=2 OPERATIONS=2000   number of new histories, and of operations in each
 //   SHRINK_SECONDS=60                       time limit for shrinking a history with a difference
@@ -9,32 +9,31 @@ import { seededRandom, seedsToRun } from '#src/base/testing.js'
 import { GrpcClient, type Outcome } from '../../support/grpc-client.js'
 import type { RangeResponse } from '../../support/messages.js'
 import { show } from '../../support/show.js'
+import { QUICK_START } from '../../support/reference-etcd.js'
 import { subjectKind } from '../../support/server.js'
 import { Workbench } from '../../support/workbench.js'
 import { difference } from './compare.js'
 import { eventHistory } from './event-history.js'
 import { Generator, newWorld, type World } from './generator.js'
-import { GrpcSide, runHistory, type Divergence, type Side, type Translate } from './history.js'
-import { as37 } from './known-deltas.js'
+import { GrpcSide, runHistory, type Divergence, type Side } from './history.js'
+import { withoutKeysOnlyLeases } from './known-deltas.js'
 import { showOperation, write, type Operation } from './operation.js'
 import { shrink } from './shrink.js'
 
 const operationCount = Number(process.env.OPERATIONS ?? 2000)
-const seeds = seedsToRun(6)
+const seeds = [...new Set(seedsToRun(6))]
 const shrinkMs = Number(process.env.SHRINK_SECONDS ?? 60) * 1000
 const HASH_POINTS = 20
 /** Maximum number of printed calls of a shrunk history. */
 const SHOWN_MAX = 40
 /** Fast elections, and no fsync: the histories need neither. */
-const FLAGS = ['--unsafe-no-fsync', '--heartbeat-interval=20', '--election-timeout=200']
-
-const translate: Translate = subjectKind === 'reference' ? (_, outcome) => outcome : as37
+const FLAGS = ['--unsafe-no-fsync', ...QUICK_START]
 
 t.setTimeout(14 * 60_000)
 
 /** Starts a pair of fresh servers with a client each. */
 const openPair = async (workbench: Workbench) => {
-  const { reference, subject } = await workbench.startBoth({ flags: FLAGS })
+  const { reference, subject } = await workbench.startBoth({ version: '3.7', flags: FLAGS })
   return {
     reference: workbench.own(new GrpcClient(reference.endpoint)),
     subject: workbench.own(new GrpcClient(subject.endpoint)),
@@ -42,7 +41,7 @@ const openPair = async (workbench: Workbench) => {
 }
 
 function* drawn(seed: number, world: World): Generator_ {
-  const generator = new Generator(seededRandom(seed), world)
+  const generator = new Generator(seededRandom(seed), world, { isFor37: true })
   for (let i = 1; i <= operationCount; i++) {
     yield generator.next()
     if (i % Math.ceil(operationCount / HASH_POINTS) === 0) yield generator.hashKv('0')
@@ -61,7 +60,13 @@ const replay = async (
   try {
     const pair = await openPair(workbench)
     const list = operations.values() as unknown as Generator_
-    return await runHistory(new GrpcSide(pair.reference), wrap(new GrpcSide(pair.subject)), list, translate, newWorld())
+    return await runHistory(
+      new GrpcSide(pair.reference),
+      wrap(new GrpcSide(pair.subject)),
+      list,
+      withoutKeysOnlyLeases,
+      newWorld(),
+    )
   } finally {
     await workbench.close()
   }
@@ -86,7 +91,13 @@ for (const seed of seeds) {
     const { reference, subject } = await openPair(workbench)
     const world = newWorld()
     const operations = drawn(seed, world)
-    const found = await runHistory(new GrpcSide(reference), new GrpcSide(subject), operations, translate, world)
+    const found = await runHistory(
+      new GrpcSide(reference),
+      new GrpcSide(subject),
+      operations,
+      withoutKeysOnlyLeases,
+      world,
+    )
     if (found !== undefined) {
       await workbench.close()
       t.fail(`call ${found.operations.length} was answered differently (again: SEED=${seed})`)

@@ -37,8 +37,11 @@ export class Generator {
   readonly #random: SeededRandom
   readonly #world: World
   readonly #txns: TxnGenerator
+  readonly #isFor37: boolean
 
-  constructor(random: SeededRandom, world: World) {
+  /** `isFor37` adds requests that earlier versions of etcd misread or crash on: bad sort options, empty range ends. */
+  constructor(random: SeededRandom, world: World, { isFor37 = false } = {}) {
+    this.#isFor37 = isFor37
     this.#random = random
     this.#world = world
     this.#txns = new TxnGenerator(random, this)
@@ -47,7 +50,7 @@ export class Generator {
   next(): Operation {
     const kind = this.#random.weighted<() => Operation>([
       [30, () => write('KV/Put', this.put())],
-      [26, () => read('KV/Range', this.#random.chance(2) ? this.#badlySorted() : this.range())],
+      [26, () => read('KV/Range', this.range())],
       [8, () => write('KV/DeleteRange', this.deleteRange())],
       [22, () => write('KV/Txn', this.#txns.txn())],
       [3, () => write('Lease/LeaseGrant', this.#grant())],
@@ -96,12 +99,12 @@ export class Generator {
       max_mod_revision: bound(),
       min_create_revision: bound(),
       max_create_revision: bound(),
+      ...(this.#isFor37 && random.chance(2) && this.#badSort()),
     }
   }
 
-  /** Only in plain ranges: see known-deltas. */
-  #badlySorted(): object {
-    return { ...this.range(), sort_order: this.#random.pick([3, -1, 2147483647]) }
+  #badSort(): object {
+    return { [this.#random.pick(['sort_order', 'sort_target'])]: this.#random.pick([5, -1, 2147483647]) }
   }
 
   deleteRange({ openEnds = true } = {}): object {
@@ -123,7 +126,9 @@ export class Generator {
     ])
     // One of the keys is the open end.
     const isSingle = rangeEnd.length === 0 || (!openEnds && rangeEnd.equals(OPEN_END))
-    return isSingle ? { key } : { key, range_end: rangeEnd }
+    if (!isSingle) return { key, range_end: rangeEnd }
+    // Most encoders leave an empty field out, but protobufjs sends it.
+    return this.#isFor37 && this.#random.chance(10) ? { key, range_end: NO_BYTES } : { key }
   }
 
   key(): Buffer {
@@ -159,9 +164,8 @@ export class Generator {
   }
 
   hashKv(revision: string): Operation {
-    // HashKV treats negatives as the newest and returns that in a field that 3.5 does not have, so it cannot be
-    // compared.
-    return read('Maintenance/HashKV', { revision: revision.startsWith('-') ? '0' : revision })
+    // See known-deltas.
+    return read('Maintenance/HashKV', { revision: Number(revision) < Number.MIN_SAFE_INTEGER ? '-1' : revision })
   }
 
   /** A number for compares, near those in use. */

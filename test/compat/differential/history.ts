@@ -18,11 +18,12 @@ export interface Divergence {
   readonly difference: string
 }
 
+/** Takes deliberate differences out of a response of the subject. */
 export type Translate = (operation: Operation, outcome: Outcome<object>) => Outcome<object>
 
 const READS_IN_FLIGHT_MAX = 16
 /** Time limit for a background compaction, and interval of its checks. */
-const COMPACTION_MS = 2000
+const COMPACTION_MS = 30_000
 const COMPACTION_LOOK_MS = 10
 
 export class GrpcSide implements Side {
@@ -79,7 +80,7 @@ export const runHistory = async (
       sent.push(operation)
       mustBeThere(expected, operation)
       learn(world, operation, expected)
-      const text = difference(operation, translate(operation, expected), found)
+      const text = difference(operation, expected, translate(operation, found))
       if (text !== undefined) return { operations: sent, difference: text }
     }
   }

@@ -4,7 +4,6 @@ import { readFileSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { seededRandom, seedsToRun } from '#src/base/testing.js'
-import { missing } from '../../support/repository.js'
 import type { Server } from '../../support/server.js'
 import { Workbench } from '../../support/workbench.js'
 
@@ -65,7 +64,7 @@ async function run(server: Server, seed: number): Promise<{ fitted: number; gone
   }
 }
 
-t.test('as many keys fit into the quota as in etcd', { skip: missing('etcd 3.7') }, async (t) => {
+t.test('as many keys fit into the quota as in etcd', async (t) => {
   for (const seed of seedsToRun(1)) {
     const workbench = new Workbench(t)
     // etcd sees the size of its file only after a commit, and takes writes beyond the quota until then.

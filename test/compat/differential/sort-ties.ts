@@ -22,7 +22,7 @@ interface OperationFields {
 
 /** Go sorts lists up to this size by insertion, which keeps the order. */
 const STABLE_MAX = 12
-const VALUE = 4
+export const SORT_BY_VALUE = 4
 
 /** Returns every range in the call, with its response. */
 export const rangesOf = ({ method, request }: Operation, answer: object): [RangeFields, RangeResponse][] => {
@@ -34,7 +34,7 @@ export const orderTies = (request: RangeFields, response: RangeResponse): void =
   const { sort_target: target = 0, keys_only: keysOnly = false } = request
   if (target === 0 || Number(response.count) <= STABLE_MAX) return
   const sortValue = (pair: KeyValue): string => {
-    if (target !== VALUE) return [pair.version, pair.create_revision, pair.mod_revision][target - 1] ?? ''
+    if (target !== SORT_BY_VALUE) return [pair.version, pair.create_revision, pair.mod_revision][target - 1] ?? ''
     // The values are left out of the response, so ties cannot be determined, and all pairs count as tied.
     return keysOnly ? '' : pair.value.toString('latin1')
   }

@@ -9,15 +9,18 @@ import { type JwtOptions, openJwtTokens } from '#src/core/auth/tokens/index.js'
 import { silentLogger } from '#src/env/index.js'
 import { systemClock } from '#src/host/index.js'
 import { GrpcClient } from '../../support/grpc-client.js'
+import { QUICK_START } from '../../support/reference-etcd.js'
 import { Workbench } from '../../support/workbench.js'
 
-const FAST = ['--bcrypt-cost=4', '--unsafe-no-fsync', '--heartbeat-interval=20', '--election-timeout=200']
+t.setTimeout(3 * 60_000)
+
+const FAST = ['--bcrypt-cost=4', '--unsafe-no-fsync', ...QUICK_START]
 /** Auth revision after `root` was added, given a role, and authentication was enabled. */
 const AUTH_REVISION = 3
 
 /** Starts real etcd with user `root`, password `r`, and authentication on. */
 const startWithAuth = async (workbench: Workbench, flags: readonly string[]): Promise<GrpcClient> => {
-  const server = await workbench.start('reference', { flags: [...FAST, ...flags] })
+  const server = await workbench.start('reference', { version: '3.7', flags: [...FAST, ...flags] })
   const client = workbench.own(new GrpcClient(server.endpoint))
   await client.call('Auth/UserAdd', { name: 'root', password: 'r' })
   await client.call('Auth/UserGrantRole', { user: 'root', role: 'root' })
@@ -35,10 +38,11 @@ const KEYS = [
   ['ES256', curve('prime256v1')],
   ['ES384', curve('secp384r1')],
   ['ES512', curve('secp521r1')],
+  ['EdDSA', generateKeyPairSync('ed25519')],
   ...(['HS256', 'HS384', 'HS512'] as const).map((method) => [method, undefined] as const),
 ] as const
 
-t.test('signed tokens are valid in both directions, with every method of etcd 3.5', async (t) => {
+t.test('signed tokens are valid in both directions, with every method of etcd', async (t) => {
   const workbench = new Workbench(t)
   const directory = workbench.directory()
   const secret = join(directory, 'secret')

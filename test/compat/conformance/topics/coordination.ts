@@ -5,11 +5,11 @@ import type { Topic } from '../step.js'
 export const coordinationTopics: readonly Topic[] = [
   {
     name: 'lock and elect',
-    clients: ['3.5', '3.4'],
+    clients: ['3.7', '3.4'],
     steps: [
       'lock mutex echo locked',
       "lock mutex sh -c 'exit 7'",
-      { session: 'lock mutex --ttl=30', until: /mutex\/\w+\n/, save: { LOCK: /mutex\/(\w+)/ } },
+      { session: 'lock mutex --ttl=30', until: /mutex\/\w+\n\n/, save: { LOCK: /mutex\/(\w+)/ } },
       'get mutex --prefix --keys-only',
       'lock',
       { session: 'elect race winner', until: /race\/\w+\nwinner\n/, save: { CANDIDATE: /race\/(\w+)/ } },
@@ -23,7 +23,7 @@ export const coordinationTopics: readonly Topic[] = [
   },
   {
     name: 'mirror and check without work',
-    clients: ['3.5', '3.4'],
+    clients: ['3.7', '3.4'],
     steps: ['make-mirror', 'check perf --load=none', 'check datascale --load=none', 'check'],
   },
 ]

@@ -1,7 +1,7 @@
 // put, get and del with every option.
 import type { Topic } from '../step.js'
 
-const BOTH = ['3.5', '3.4'] as const
+const BOTH = ['3.7', '3.4'] as const
 
 const fill = ['put a 1', 'put b 2', 'put c 3', 'put b 4', 'put d/1 z', 'put d/2 y', 'put d/10 x', 'put a 5']
 
@@ -122,16 +122,16 @@ export const kvTopics: readonly Topic[] = [
     name: 'keys of leases, keys only',
     steps: [
       { run: 'lease grant 1000', save: { LEASE: /lease (\w+) granted/ } },
-      'put k1 v1 --lease=$LEASE',
-      'put k2 v2 --lease=$LEASE',
-      'get k --prefix -w json',
-      'get k --prefix --keys-only -w json',
-      'get k --prefix --keys-only -w fields',
-      'get k --prefix --keys-only --sort-by=VALUE -w json',
-      'get k --prefix --keys-only --sort-by=CREATE -w json',
-      'put k1 v3 --ignore-lease',
-      'put k2 --ignore-value',
-      'get k --prefix -w json',
+      'put leased/1 v1 --lease=$LEASE',
+      'put leased/2 v2 --lease=$LEASE',
+      'get leased/ --prefix -w json',
+      'get leased/ --prefix --keys-only -w json',
+      'get leased/ --prefix --keys-only -w fields',
+      'get leased/ --prefix --keys-only --sort-by=VALUE -w json',
+      'get leased/ --prefix --keys-only --sort-by=CREATE -w json',
+      'put leased/1 v3 --ignore-lease',
+      'put leased/2 --ignore-value',
+      'get leased/ --prefix -w json',
     ],
   },
   {

@@ -9,7 +9,7 @@ const grant = (name: string, ttl: number | string, options = '') => ({
 export const leaseTopics: readonly Topic[] = [
   {
     name: 'lease',
-    clients: ['3.5', '3.4'],
+    clients: ['3.7', '3.4'],
     steps: [
       'lease list',
       grant('FIRST', 1000),
@@ -28,7 +28,7 @@ export const leaseTopics: readonly Topic[] = [
       'lease timetolive $FIRST -w json',
       'lease keep-alive --once $FIRST',
       'lease keep-alive --once $FIRST -w json',
-      { session: 'lease keep-alive $FIRST', until: /keepalived/ },
+      { session: 'lease keep-alive $FIRST', until: /keepalived.*\n/ },
       'lease revoke $FIRST',
       'get k --prefix -w json',
       'lease revoke $FIRST',

@@ -6,7 +6,7 @@ const writes = ['put a 1', 'put a 2', 'put b 1', 'del b', 'put a 3', 'put c x']
 export const maintenanceTopics: readonly Topic[] = [
   {
     name: 'compact',
-    clients: ['3.5', '3.4'],
+    clients: ['3.7', '3.4'],
     steps: [
       ...writes,
       'compact 3',
@@ -62,7 +62,7 @@ export const maintenanceTopics: readonly Topic[] = [
   },
   {
     name: 'alarms and defrag',
-    clients: ['3.5', '3.4'],
+    clients: ['3.7', '3.4'],
     steps: [
       ...writes,
       'alarm list',
@@ -100,7 +100,7 @@ export const maintenanceTopics: readonly Topic[] = [
   },
   {
     name: 'members',
-    clients: ['3.5', '3.4'],
+    clients: ['3.7', '3.4'],
     steps: [
       'member list',
       'member list -w json',
@@ -119,7 +119,7 @@ export const maintenanceTopics: readonly Topic[] = [
   },
   {
     name: 'changes of members',
-    clients: ['3.5', '3.4'],
+    clients: ['3.7', '3.4'],
     steps: [
       'member remove 1234',
       'member promote 1234',

@@ -5,7 +5,7 @@ import { txn, type Topic } from '../step.js'
 export const txnTopics: readonly Topic[] = [
   {
     name: 'txn',
-    clients: ['3.5', '3.4'],
+    clients: ['3.7', '3.4'],
     steps: [
       txn('', [], ['put a 1', 'get a'], []),
       txn('', ['value("a") = "1"'], ['put a 2', 'put b 3'], ['put c 4']),

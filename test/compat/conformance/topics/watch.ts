@@ -14,12 +14,15 @@ const history = [
 ]
 
 /** Watches from the first revision until the last key arrives. */
-const fromHistory = (options: string, until: RegExp = /\nend\n/): Session => ({ session: `watch ${options}`, until })
+const fromHistory = (options: string, until: RegExp = /\nend\n\.\n/): Session => ({
+  session: `watch ${options}`,
+  until,
+})
 
 export const watchTopics: readonly Topic[] = [
   {
     name: 'watch history',
-    clients: ['3.5', '3.4'],
+    clients: ['3.7', '3.4'],
     steps: [
       ...history,
       fromHistory("'' --prefix --rev=1"),
@@ -28,9 +31,9 @@ export const watchTopics: readonly Topic[] = [
       fromHistory('a z --rev=2'),
       fromHistory('a --rev=2', /PUT\na\n3\n/),
       fromHistory('a --rev=2 --prev-kv', /PUT\na\n3\n/),
-      fromHistory('p/ --prefix --rev=1', /DELETE\np\/1\n\nDELETE\np\/2\n/),
-      fromHistory("'' --prefix --rev=1 -w json", /"ZW5k"/),
-      fromHistory("'' --prefix --rev=1 -w fields", /"Key" : "end"/),
+      fromHistory('p/ --prefix --rev=1', /DELETE\np\/1\n\nDELETE\np\/2\n\n/),
+      fromHistory("'' --prefix --rev=1 -w json", /"ZW5k".*\n/),
+      fromHistory("'' --prefix --rev=1 -w fields", /"Key" : "end"[^]*"Lease" : 0\n/),
       { session: '--hex watch a --rev=2', until: /PUT\n\\x61\n\\x33\n/ },
       { session: 'watch end --rev=1 -- echo noticed', until: /noticed\n/ },
       { session: "watch end --rev=1 -- sh -c 'echo $ETCD_WATCH_KEY'", until: /\n"end"\n/ },
@@ -59,7 +62,7 @@ export const watchTopics: readonly Topic[] = [
           ['progress', /progress notify: 2\n/],
         ],
         meanwhile: ['put k1 a', 'put k2 b', 'put other c', 'put k1 d', 'del k --prefix', 'put k-end .'],
-        until: /PUT\n\n\n?k-end\n|PUT\nk-end\n/,
+        until: /\nk-end\n\.\n/,
       },
       // One transaction makes one revision. (Events of two watches in one session would come in random order.)
       {
@@ -69,7 +72,7 @@ export const watchTopics: readonly Topic[] = [
           ['progress', /progress notify: 8\n/],
         ],
         meanwhile: [txn('', [], ['put two 2', 'put one 1', 'del k', 'put three 3'], []), 'del one'],
-        until: /DELETE\none\n/,
+        until: /DELETE\none\n\n/,
       },
       { session: 'watch -i', say: [['nonsense', /^/]] },
       { session: 'watch' },
