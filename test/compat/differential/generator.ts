@@ -39,7 +39,7 @@ export class Generator {
   readonly #txns: TxnGenerator
   readonly #isFor37: boolean
 
-  /** `isFor37` adds requests that earlier versions of etcd misread or crash on: bad sort options, empty range ends. */
+  /** `isFor37` adds requests that earlier versions of etcd misread or crash on, such as a bad sort target. */
   constructor(random: SeededRandom, world: World, { isFor37 = false } = {}) {
     this.#isFor37 = isFor37
     this.#random = random
@@ -50,7 +50,7 @@ export class Generator {
   next(): Operation {
     const kind = this.#random.weighted<() => Operation>([
       [30, () => write('KV/Put', this.put())],
-      [26, () => read('KV/Range', this.range())],
+      [26, () => read('KV/Range', this.#plainRange())],
       [8, () => write('KV/DeleteRange', this.deleteRange())],
       [22, () => write('KV/Txn', this.#txns.txn())],
       [3, () => write('Lease/LeaseGrant', this.#grant())],
@@ -101,6 +101,12 @@ export class Generator {
       max_create_revision: bound(),
       ...(this.#isFor37 && random.chance(2) && this.#badSort()),
     }
+  }
+
+  /** Earlier versions accept a bad sort order, so there it stays out of transactions. */
+  #plainRange(): object {
+    if (this.#isFor37 || !this.#random.chance(2)) return this.range()
+    return { ...this.range(), sort_order: this.#random.pick([3, -1, 2147483647]) }
   }
 
   #badSort(): object {
@@ -164,6 +170,7 @@ export class Generator {
   }
 
   hashKv(revision: string): Operation {
+    if (!this.#isFor37 && revision.startsWith('-')) return read('Maintenance/HashKV', { revision: '0' })
     // See known-deltas.
     return read('Maintenance/HashKV', { revision: Number(revision) < Number.MIN_SAFE_INTEGER ? '-1' : revision })
   }
