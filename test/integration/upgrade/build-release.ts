@@ -1,10 +1,23 @@
 // Builds a released commit from the repository's history, beside the current build.
 import { spawnSync, type SpawnSyncReturns } from 'node:child_process'
-import { existsSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
+import { createHash } from 'node:crypto'
+import {
+  cpSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs'
 import { join } from 'node:path'
 import { missing, repositoryRoot } from '../../support/repository.js'
 
-const SOURCES = ['src', 'proto', 'package.json', 'package-lock.json', 'tsconfig.json', 'tsconfig.base.json']
+/** Programs of releases, which all test files share. */
+const BUILT = join(repositoryRoot, 'dist-test/releases')
+const PROGRAM_FILES = ['bin', 'bundle', 'dist', 'node_modules', 'package.json']
 /** Types were checked when the commit was made. */
 const PRODUCT_ONLY = {
   extends: './tsconfig.json',
@@ -31,26 +44,52 @@ export const cannotBuild = (commit: string): string | false => {
  * @throws with the output of the failed step
  */
 export const buildPackage = (commit: string, directory: string): void => {
-  unpack(commit, directory, [])
+  unpack(commit, directory)
   run(process.execPath, ['scripts/build.mjs'], directory)
 }
 
 /**
- * Returns the path of the release's `main.js`; `directory` must be empty.
+ * Returns the path of the release's program. The first call builds it in the empty `directory`.
  * @throws with the output of the failed step.
  */
 export const buildRelease = (commit: string, directory: string): string => {
-  unpack(commit, directory, SOURCES)
-  const installed = join(repositoryRoot, 'node_modules')
-  writeFileSync(join(directory, 'tsconfig.release.json'), JSON.stringify(PRODUCT_ONLY))
-  run(process.execPath, [join(installed, 'typescript-native/bin/tsc'), '-p', 'tsconfig.release.json'], directory)
-  return join(directory, 'dist/main.js')
+  // The build uses the packages that are installed here.
+  const lock = createHash('sha256').update(readFileSync(join(repositoryRoot, 'package-lock.json')))
+  const built = join(BUILT, `${commit}-${lock.digest('hex').slice(0, 8)}`)
+  if (!existsSync(built)) {
+    unpack(commit, directory)
+    compile(directory)
+    keep(directory, built)
+  }
+  return join(built, existsSync(join(built, 'bundle')) ? 'bin/quorate.js' : 'dist/main.js')
 }
 
-/** `paths`: all when empty. */
-const unpack = (commit: string, directory: string, paths: readonly string[]): void => {
+/** Makes the bundle if the release has one: it starts in half the time. */
+const compile = (directory: string): void => {
+  if (existsSync(join(directory, 'scripts/bundle.mjs'))) return run(process.execPath, ['scripts/bundle.mjs'], directory)
+  writeFileSync(join(directory, 'tsconfig.release.json'), JSON.stringify(PRODUCT_ONLY))
+  const tsc = join(repositoryRoot, 'node_modules/typescript-native/bin/tsc')
+  run(process.execPath, [tsc, '-p', 'tsconfig.release.json'], directory)
+}
+
+/** Copies the program to `built`, which appears complete or not at all. */
+const keep = (directory: string, built: string): void => {
+  mkdirSync(BUILT, { recursive: true })
+  const copy = mkdtempSync(`${built}.`)
+  try {
+    for (const name of PROGRAM_FILES.filter((name) => existsSync(join(directory, name))))
+      cpSync(join(directory, name), join(copy, name), { recursive: true, verbatimSymlinks: true })
+    renameSync(copy, built)
+  } catch (error) {
+    rmSync(copy, { recursive: true })
+    // Another test file may have been faster.
+    if (!existsSync(built)) throw error
+  }
+}
+
+const unpack = (commit: string, directory: string): void => {
   const archive = join(directory, 'sources.tar')
-  run('git', ['archive', '--format=tar', '-o', archive, commit, ...paths], repositoryRoot)
+  run('git', ['archive', '--format=tar', '-o', archive, commit], repositoryRoot)
   run('tar', ['-x', '-f', archive], directory)
   if (hasPackagesOf(join(directory, 'package-lock.json')))
     symlinkSync(join(repositoryRoot, 'node_modules'), join(directory, 'node_modules'))

@@ -19,7 +19,8 @@ const SHORT_LOG = ['--snapshot-count=100', '--experimental-snapshot-catchup-entr
 /** More than the log keeps for a member that is away. */
 const MISSED_WRITES = 600
 const WRITES_PER_STAGE = 50
-const TTL_SECONDS = 60
+const LANES = 10
+const TTL_SECONDS = 600
 /** Value of `mainPath`. */
 const TODAY = undefined
 
@@ -33,7 +34,11 @@ const sameHashes = async (t: Test, cluster: Cluster): Promise<void> => {
 
 const write = async ({ client }: ClusterMember, count: number): Promise<void> => {
   const value = seededRandom().bytes(1024)
-  for (let i = 0; i < count; i++) await client.call('KV/Put', { key: Buffer.from(`key/${i % 100}`), value })
+  const lane = async (first: number): Promise<void> => {
+    for (let i = first; i < count; i += LANES)
+      await client.call('KV/Put', { key: Buffer.from(`key/${i % 100}`), value })
+  }
+  await Promise.all(Array.from({ length: LANES }, (_, i) => lane(i)))
 }
 
 const replaceOneByOne = async (t: Test, released: string): Promise<void> => {
@@ -127,10 +132,12 @@ const goBack = async (t: Test, released: string, dataVersion: number): Promise<v
 for (const { commit, dataVersion } of RELEASES) {
   t.test(`clusters with members of ${commit} and the current build`, { skip: cannotBuild(commit) }, async (t) => {
     const released = buildRelease(commit, new Workbench(t).directory())
-    await t.test('replaces three members one by one', (t) => replaceOneByOne(t, released))
-    await t.test('released members get a snapshot from a current leader', (t) => catchUp(t, TODAY, released))
-    await t.test('current members get a snapshot from a released leader', (t) => catchUp(t, released, TODAY))
+    // A new member is refused for five seconds after a start, so these mostly wait.
+    t.jobs = 2
+    t.test('replaces three members one by one', (t) => replaceOneByOne(t, released))
+    t.test('released members get a snapshot from a current leader', (t) => catchUp(t, TODAY, released))
+    t.test('current members get a snapshot from a released leader', (t) => catchUp(t, released, TODAY))
     if (commit === RELEASES.findLast((release) => release.dataVersion === dataVersion)!.commit)
-      await t.test('a member rolls back to the release', (t) => goBack(t, released, dataVersion))
+      t.test('a member rolls back to the release', (t) => goBack(t, released, dataVersion))
   })
 }

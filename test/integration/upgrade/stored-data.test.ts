@@ -23,6 +23,8 @@ import { missing, repositoryRoot } from '../../support/repository.js'
 import { Workbench } from '../../support/workbench.js'
 import { RELEASES, type StoredValues } from './releases.js'
 
+t.setTimeout(5 * 60_000)
+
 const WRITES = 300
 /** All keys, as requested by `etcdctl get "" --prefix`. */
 const EVERYTHING = { key: Buffer.of(0), range_end: Buffer.of(0) }

@@ -1,13 +1,15 @@
 // Writers and watchers that continue while their members are replaced.
 import type { Cluster, ClusterMember } from '../../support/cluster.js'
 import { CallFailure, type Stream } from '../../support/grpc-client.js'
-import { type BackgroundWriter, Ledger } from '../../support/ledger.js'
-import type { KeyValue, RangeResponse, WatchResponse } from '../../support/messages.js'
+import { type BackgroundWriter, Ledger, type Pair } from '../../support/ledger.js'
+import type { KeyValue, PutResponse, RangeResponse, WatchResponse } from '../../support/messages.js'
 import { delay, waitFor } from '../../support/wait.js'
 
 const CALL_TIMEOUT_MS = 10_000
 const PAUSE_AFTER_FAILURE_MS = 50
-const PROGRESS_TIMEOUT_MS = 30_000
+/** Writers slow down while a member starts, which would otherwise compete with them for the processor. */
+const PAUSE_DURING_START_MS = 100
+const PROGRESS_TIMEOUT_MS = 60_000
 const EVERYTHING = { key: Buffer.of(0), range_end: Buffer.of(0) }
 
 /** Formats one change: every key is written once, so keys, revisions and changes correspond. */
@@ -16,7 +18,7 @@ const changeOf = ({ key, value, mod_revision }: KeyValue): string =>
 
 export class Traffic {
   readonly #cluster: Cluster
-  readonly #ledger = new Ledger({ lanes: 2, timeoutMs: CALL_TIMEOUT_MS, pauseMs: 5 })
+  readonly #ledger = new Ledger({ lanes: 2, pauseMs: 5 })
   readonly #watchers: Watcher[]
   readonly #writers: ReadonlyMap<ClusterMember, BackgroundWriter>
 
@@ -24,15 +26,13 @@ export class Traffic {
   constructor(cluster: Cluster) {
     this.#cluster = cluster
     this.#watchers = cluster.members.map((_, i) => new Watcher(cluster, i))
-    this.#writers = new Map(cluster.members.map((member) => [member, this.#ledger.startWriting([member])]))
+    this.#writers = new Map(
+      cluster.members.map((member) => [member, this.#ledger.startWritingWith((pair) => this.#put(member, pair))]),
+    )
   }
 
   get writes(): number {
     return this.#ledger.size
-  }
-
-  get longestPauseMs(): number {
-    return this.#ledger.longestPauseMs
   }
 
   /** Resolves once each of `members` has acknowledged `count` more writes. */
@@ -57,6 +57,14 @@ export class Traffic {
       ...contents.flatMap((found, i) => differences(`contents of m${i + 1}`, found, changes)),
       ...this.#watchers.flatMap(({ name, changes: found }) => differences(name, found, changes)),
     ]
+  }
+
+  async #put(member: ClusterMember, { key, value }: Pair): Promise<number | undefined> {
+    if (this.#cluster.running.some(({ isReady }) => !isReady)) await delay(PAUSE_DURING_START_MS)
+    if (!member.running) return undefined
+    const request = { key: Buffer.from(key), value: Buffer.from(value) }
+    const outcome = await member.client.attempt<PutResponse>('KV/Put', request, { timeoutMs: CALL_TIMEOUT_MS })
+    return outcome.ok ? Number(outcome.value.header.revision) : undefined
   }
 
   #countOf(member: ClusterMember): number {
