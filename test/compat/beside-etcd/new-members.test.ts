@@ -14,6 +14,8 @@ const VERSIONS = (process.env.VERSIONS ?? '3.7').split(',') as ReferenceVersion[
 /** Newcomers need a snapshot, since the log no longer begins with its first entry. */
 const FLAGS = ['--snapshot-count=100']
 const FIRST_WRITES = 400
+/** Writes go on for a minute, mostly while a change of the members is still refused. */
+const WRITE_PAUSE_MS = 20
 const TIMEOUT_MS = 60_000
 
 t.setTimeout(10 * 60_000)
@@ -52,7 +54,7 @@ for (const version of VERSIONS) {
       const workbench = new Workbench(t)
       const cluster = await workbench.startCluster({ kind: 'reference', version, size: 3, flags: FLAGS })
       const current = [...cluster.members]
-      const ledger = new Ledger({ timeoutMs: 3000 })
+      const ledger = new Ledger({ lanes: 2, pauseMs: WRITE_PAUSE_MS, timeoutMs: 3000 })
       const writer = workbench.own(ledger.startWriting(current))
       await ledger.progress(FIRST_WRITES)
       await t.test('to quorate', (t) => replaceAll(t, cluster, current, subjectKind))

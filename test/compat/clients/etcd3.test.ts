@@ -1,8 +1,10 @@
 // The npm client `etcd3`, unmodified, on our server: typical uses in Node.js programs.
 import { Etcd3, type IOptions } from 'etcd3'
 import t, { type Test } from 'tap'
-import { waitFor, delay } from '../../support/wait.js'
+import { waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
+
+t.setTimeout(3 * 60_000)
 
 const open = async (t: Test, options: Partial<IOptions> = {}) => {
   const workbench = new Workbench(t)
@@ -81,24 +83,26 @@ t.test('a watcher continues through a restart of the server and misses nothing',
 
 t.test('keys exist while their lease is kept alive, and are deleted when it is revoked', async (t) => {
   const { client } = await open(t)
-  const lease = client.lease(2)
+  const lease = client.lease(5)
   await lease.put('leased').value('x')
-  await delay(4000)
+  // This lease is younger, so it expires later unless the first is renewed.
+  await client.lease(5, { autoKeepAlive: false }).put('short').value('x')
+  await waitFor('expiry', async () => (await client.get('short').string()) === null, {
+    timeoutMs: 60_000,
+    intervalMs: 100,
+  })
   t.equal(await client.get('leased').string(), 'x', 'kept alive beyond its TTL')
   await lease.revoke()
   t.equal(await client.get('leased').string(), null)
-  const short = client.lease(2, { autoKeepAlive: false })
-  await short.put('short').value('x')
-  await waitFor('expiry', async () => (await client.get('short').string()) === null)
 })
 
 t.test('a lock has one holder and is passed on', async (t) => {
   const { client } = await open(t)
-  const first = client.lock('resource').ttl(5)
+  const first = client.lock('resource').ttl(60)
   await first.acquire()
-  await t.rejects(client.lock('resource').ttl(5).acquire(), /lock/i)
+  await t.rejects(client.lock('resource').ttl(60).acquire(), /lock/i)
   await first.release()
-  const second = client.lock('resource').ttl(5)
+  const second = client.lock('resource').ttl(60)
   await second.acquire()
   await second.release()
   t.equal(await client.getAll().count(), 0, 'nothing is left behind')
@@ -106,7 +110,7 @@ t.test('a lock has one holder and is passed on', async (t) => {
 
 t.test('an election has one leader, and the next candidate follows', async (t) => {
   const { client } = await open(t)
-  const election = client.election('job', 5)
+  const election = client.election('job', 60)
   const first = election.campaign('one')
   await new Promise<void>((resolve, reject) => first.on('elected', resolve).on('error', reject))
   const second = election.campaign('two')

@@ -55,6 +55,7 @@ for (const version of ['3.4', '3.5'] as const satisfies readonly EtcdctlVersion[
     const health = await etcdctl(endpoint, ['endpoint', 'health'], { version })
     t.match(health.stdout + health.stderr, /is healthy/, 'on one of the two, depending on its version')
     t.match(await run('member', 'list'), /started, default/)
+    await watch.expect(/PUT\ngreeting\nagain\n/)
     t.match((await watch.interrupt()).stdout, /^(PUT\ngreeting\nagain\n)$/m)
   })
 }

@@ -1,6 +1,7 @@
 // One server with three kinds of client connections: plain, TLS, and TLS with client certificates.
-import type { Test } from 'tap'
+import tap, { type Test } from 'tap'
 import { CertificateLab } from '#src/net/tls/testing-certificates.js'
+import { QUICK_START } from '../../support/reference-etcd.js'
 import { mustFindTool } from '../../support/repository.js'
 import { type Server, type ServerKind, subjectKind } from '../../support/server.js'
 import { within } from '../../support/wait.js'
@@ -17,21 +18,29 @@ export interface Result {
   readonly stderr: string
 }
 
+let sharedLab: CertificateLab | undefined
+tap.teardown(() => sharedLab?.close())
+
+/** Creates the certificates, once for all tests of a file. */
+const createLab = (): CertificateLab => {
+  const lab = new CertificateLab()
+  lab.createCa('ca')
+  lab.createCa('other-ca')
+  lab.certificate('ca', 'server')
+  lab.certificate('ca', 'elsewhere', { names: 'DNS:elsewhere.example' })
+  lab.certificate('ca', 'client', { usage: 'clientAuth' })
+  lab.certificate('ca', 'revoked', { usage: 'clientAuth' })
+  lab.certificate('other-ca', 'stranger', { usage: 'clientAuth' })
+  lab.revoke('ca', 'revoked')
+  return lab
+}
+
 export class Site {
   readonly workbench: Workbench
-  readonly lab = new CertificateLab()
+  readonly lab = (sharedLab ??= createLab())
 
   constructor(t: Test) {
     this.workbench = new Workbench(t)
-    this.workbench.own(this.lab)
-    this.lab.createCa('ca')
-    this.lab.createCa('other-ca')
-    this.lab.certificate('ca', 'server')
-    this.lab.certificate('ca', 'elsewhere', { names: 'DNS:elsewhere.example' })
-    this.lab.certificate('ca', 'client', { usage: 'clientAuth' })
-    this.lab.certificate('ca', 'revoked', { usage: 'clientAuth' })
-    this.lab.certificate('other-ca', 'stranger', { usage: 'clientAuth' })
-    this.lab.revoke('ca', 'revoked')
   }
 
   path(name: string): string {
@@ -44,7 +53,7 @@ export class Site {
     const mutual = ['--client-cert-auth', '--trusted-ca-file', this.path('ca.crt')]
     return this.workbench.start(kind, {
       clientScheme: mode === 'clear' ? 'http' : 'https',
-      flags: [...(mode === 'clear' ? [] : secure), ...(mode === 'mutual' ? mutual : []), ...flags],
+      flags: [...QUICK_START, ...(mode === 'clear' ? [] : secure), ...(mode === 'mutual' ? mutual : []), ...flags],
     })
   }
 

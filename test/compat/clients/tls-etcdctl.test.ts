@@ -90,22 +90,27 @@ t.test('fails as it does against etcd', { skip }, async (t) => {
       cases: { 'an allowed name': [...ca, ...as('revoked')], 'no allowed name': [...ca, ...as('client')] },
     },
   ]
-  for (const { mode, pair, flags = [], extra, cases } of groups) {
+  const compareGroup = async ({ mode, pair, flags = [], extra, cases }: (typeof groups)[number]): Promise<void> => {
     const startAs = (kind: ServerKind) =>
       site.start(mode, {
         kind,
         ...(pair !== undefined && { pair }),
         flags: [...flags, ...(flagsOf[extra ?? '']?.(kind) ?? [])],
       })
-    const [reference, subject] = [await startAs('reference'), await startAs('quorate')]
-    for (const [rule, args] of Object.entries(cases)) {
-      const command = [...args, '--command-timeout=2s', '--dial-timeout=2s', 'put', 'k', 'v']
+    const [reference, subject] = await Promise.all([startAs('reference'), startAs('quorate')])
+    const compare = async ([rule, args]: [string, string[]]): Promise<void> => {
+      const works = /^(works|an allowed|another name, unv)/.test(rule)
+      // etcdctl reports a refusal only when its time is up.
+      const timeout = works ? '25s' : '4s'
+      const command = [...args, `--command-timeout=${timeout}`, `--dial-timeout=${timeout}`, 'put', 'k', 'v']
       const [expected, found] = await Promise.all([reference.url, subject.url].map((url) => etcdctl(url, command)))
       t.same(reasons(found!), reasons(expected!), rule)
-      t.equal(found!.code === 0, /^(works|an allowed|another name, unv)/.test(rule), rule)
+      t.equal(found!.code === 0, works, rule)
     }
+    await Promise.all(Object.entries(cases).map(compare))
     await Promise.all([reference.kill(), subject.kill()])
   }
+  await Promise.all(groups.map(compareGroup))
 })
 
 const rename = ({ ca, cert, key }: { ca?: string; cert?: string; key?: string }): Record<string, string> => ({

@@ -8,14 +8,14 @@ import { BboltCorrupt, EtcdDatabase, type EtcdMeta, memorySource } from '#src/st
 import { Child } from '../../support/child.js'
 import { mustFindTool } from '../../support/repository.js'
 import type { ReferenceVersion } from '../../support/reference-etcd.js'
-import { delay } from '../../support/wait.js'
+import { delay, within } from '../../support/wait.js'
 import { type Log, writeLog } from './log.js'
 import { ENDED, readState, type State } from './state.js'
 
 const REPLAY_TIMEOUT_MS = 60_000
 const LOOK_MS = 5
-/** Time that a server takes to exit after its last response. */
-const END_MS = 200
+/** Time limit for the exit of a server that has stopped responding. */
+const END_TIMEOUT_MS = 10_000
 
 export interface Ports {
   readonly client: number
@@ -62,7 +62,7 @@ const run = async (
     const state = await readState((bucket) => file.bucket(bucket)?.scan() ?? noRows())
     return new Map([...state, ...hashes])
   } catch (error) {
-    await delay(END_MS)
+    await within('the end of etcd', END_TIMEOUT_MS, etcd.exited).catch(() => undefined)
     if (etcd.running) throw error
     return new Map([[ENDED, reasonOf(etcd.stderr)]])
   } finally {
