@@ -298,5 +298,6 @@ t.test('in a cluster with an etcd member', { skip: missing('etcd') }, async (t) 
   const [late] = await audit.next(1)
   t.has(late, { call: 'DeleteRange', via: 'grpc' })
   // The election may take longer than the request waits.
-  t.match(late!.deleted?.[0] ?? late!['error'], /^c$|timed out/, 'a write whose client has left gets its result')
+  t.match(late!['error'], /context canceled|timed out/, 'a write whose client has left gets its result')
+  t.equal((await client.call<{ count: string }>('KV/Range', { key: bytes('c') })).count, '1', 'it was never proposed')
 })
