@@ -1,61 +1,79 @@
-// Replays simulated raft clusters.
+// Replays the simulated cluster of real servers (test/sim/server/), or with --raft that of consensus alone.
 //
-//   npm run sim -- --seed 7                  one seed, every event printed, then the members' state
-//   npm run sim -- --seed 1 --count 5000     many seeds, failures only
-//   --options '{"crashes":0}'                overrides what the seed draws (test/sim/raft/options.ts)
-//   --steps N                                events before the faults end (5000, as in the tests)
-import { spawnSync } from 'node:child_process'
-import { dirname, join } from 'node:path'
-import { fileURLToPath } from 'node:url'
+//   npm run sim -- --seed 7                  one seed, with its timeline
+//   npm run sim -- --seed 1 --count 500      many seeds: failures only, and how often each rare path was reached
+//   --verbose                                every call and log line in the timeline
+//   --unmended 'full disk,corrupt log'       draws these scenarios too (test/sim/server/scenario.ts)
+//   --bug NAME                               plants a bug (test/sim/server/simulate.ts)
+//
+//   --raft --options '{"crashes":0}'         overrides what the seed draws (test/sim/raft/options.ts)
+//   --raft --steps N                         events before the faults end (5000, as in the tests)
 import { parseArgs } from 'node:util'
+import { build } from './test/build.mjs'
 
-const root = join(dirname(fileURLToPath(import.meta.url)), '..')
 const { values } = parseArgs({
   options: {
     seed: { type: 'string', default: '1' },
     count: { type: 'string', default: '1' },
+    verbose: { type: 'boolean' },
+    unmended: { type: 'string' },
+    bug: { type: 'string' },
+    raft: { type: 'boolean' },
     options: { type: 'string', default: '{}' },
     steps: { type: 'string', default: '5000' },
   },
 })
-const [seed, count, steps] = [values.seed, values.count, values.steps].map(Number)
-if (![seed, count, steps].every((value) => Number.isSafeInteger(value) && value >= 0)) {
-  console.error('--seed, --count and --steps take whole numbers')
+const [first, count, steps] = [values.seed, values.count, values.steps].map(Number)
+if (![first, count, steps].every((value) => Number.isSafeInteger(value) && value >= 0))
+  refuse('--seed, --count and --steps take whole numbers')
+const seeds = Array.from({ length: count }, (_, i) => first + i)
+
+build()
+const failures = await (values.raft ? runRaft() : runServers())
+console.log(`${failures} of ${count} seeds failed`)
+process.exit(failures === 0 ? 0 : 1)
+
+async function runServers() {
+  const { UNMENDED } = await import('../dist-test/test/sim/server/scenario.js')
+  const { BUGS, RARE_PATHS, replayCommand, sweep } = await import('../dist-test/test/sim/server/simulate.js')
+  const { bug, verbose } = values
+  const unmended = values.unmended?.split(',') ?? []
+  if (!unmended.every((name) => UNMENDED.includes(name))) refuse(`--unmended takes: ${UNMENDED.join(',')}`)
+  if (bug !== undefined && !(bug in BUGS)) refuse(`--bug takes one of: ${Object.keys(BUGS).join(', ')}`)
+  const print = (line, kind) => (kind === 'event' || verbose) && console.log(line)
+  const options = { unmended, bug, ...(count === 1 && { print }) }
+  const { failed, reached, simulatedMs } = await sweep(seeds, options, (seed, { violations, traceHash }) => {
+    if (count === 1) console.log(`trace hash ${traceHash}`)
+    else if (violations.length > 0) console.log(`${replayCommand(seed, options)}\n  ${violations[0]}`)
+  })
+  if (count > 1)
+    for (const name of Object.keys(RARE_PATHS)) console.log(`${String(reached.get(name) ?? 0).padStart(8)}  ${name}`)
+  const { user, system } = process.cpuUsage()
+  console.log(`${((simulatedMs * 1000) / (user + system)).toFixed(1)} simulated minutes per CPU minute`)
+  return failed.length
+}
+
+async function runRaft() {
+  const { replayCommand, simulate } = await import('../dist-test/test/sim/raft/simulate.js')
+  const options = JSON.parse(values.options)
+  return seeds.filter((seed) => {
+    const { world, error } = simulate(seed, steps, { options }, count === 1 ? (line) => console.log(line) : undefined)
+    if (count === 1) {
+      for (const member of world.members.values()) {
+        const { id, role, term, commit, applied, lastIndex } = member.node.status()
+        console.log(
+          `${id}: ${member.up ? role : 'down'} term=${term} commit=${commit} applied=${applied} last=${lastIndex}`,
+        )
+      }
+      console.log(`trace hash ${world.traceHash.toString(16)}`)
+    }
+    if (error !== undefined)
+      console.log(`${replayCommand(seed, steps, options)}: step ${world.steps}: ${error.stack ?? error}`)
+    return error !== undefined
+  }).length
+}
+
+function refuse(text) {
+  console.error(text)
   process.exit(2)
-}
-
-const hooks = { options: JSON.parse(values.options) }
-
-const build = spawnSync(process.execPath, [join(root, 'scripts/build.mjs')], { stdio: 'inherit' })
-if (build.status !== 0) process.exit(build.status ?? 1)
-const { simulate } = await import('../dist-test/test/sim/raft/simulate.js')
-
-process.exit(count === 1 ? replay() : sweep())
-
-function replay() {
-  const { world, error } = simulate(seed, steps, hooks, (line) => console.log(line))
-  for (const member of world.members.values()) {
-    const { id, role, term, commit, applied, lastIndex } = member.node.status()
-    const state = member.up ? role : 'down'
-    console.log(`${id}: ${state} term=${term} commit=${commit} applied=${applied} last=${lastIndex}`)
-  }
-  console.log(`trace hash ${world.traceHash.toString(16)}`)
-  console.log(error === undefined ? 'no invariant was violated' : (error.stack ?? error))
-  return error === undefined ? 0 : 1
-}
-
-function sweep() {
-  const started = performance.now()
-  let failures = 0
-  let done = 0
-  for (let next = seed; next < seed + count; next++) {
-    const { world, error } = simulate(next, steps, hooks)
-    done += world.steps
-    if (error === undefined) continue
-    failures++
-    console.log(`npm run sim -- --seed ${next} --steps ${steps}: step ${world.steps}: ${error}`)
-  }
-  const seconds = (performance.now() - started) / 1000
-  console.log(`${failures} of ${count} seeds failed; ${Math.round(done / seconds)} steps/s`)
-  return failures === 0 ? 0 : 1
 }

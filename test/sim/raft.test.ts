@@ -40,7 +40,7 @@ t.test('shrinks a failing seed to a smaller run that fails', async (t) => {
 t.test('a report has the seed, the replay command, the options and the last events', async (t) => {
   const report = failureReport(5, 400, new Error('as an example'))
   t.match(report, /as an example/)
-  t.match(report, /npm run sim -- --seed 5 --steps 400/)
+  t.match(report, /npm run sim -- --raft --seed 5 --steps 400/)
   t.match(report, /"electionTicks"/)
   t.ok(report.split('\n').length > 100)
 })

@@ -36,13 +36,17 @@ export const untilCrash = (work: Promise<unknown>): Promise<boolean> =>
 
 const SECTOR = 512
 const BLOCK = 1024
+const ZEROS = Buffer.alloc(SECTOR)
+
+type Sector = Uint8Array | undefined
 
 class SimFile {
   bytes = new Uint8Array(0)
-  /** Content at the last sync, and every state of each sector since; undefined without changes since. */
-  durable = new Uint8Array(0)
-  readonly versions = new Map<number, Uint8Array[]>()
-  sizes: number[] = []
+  /** Size at the last sync, and every size since. */
+  #durableSize = 0
+  #sizes: number[] = []
+  /** Sectors that changed since their last sync: the content then, and every state since. Undefined stands for zeros. */
+  readonly #changed = new Map<number, { durable: Sector; readonly versions: Sector[] }>()
   /** Blocks that take space. */
   readonly blocks = new Set<number>()
 
@@ -55,83 +59,78 @@ class SimFile {
     return added
   }
 
-  dropBlocksBeyondEnd(): void {
-    for (const block of this.blocks) if (block * BLOCK >= this.bytes.length) this.blocks.delete(block)
+  /** Replaces the content durably. */
+  replace(bytes: Uint8Array): void {
+    this.bytes = Uint8Array.from(bytes)
+    this.#dropBlocksBeyondEnd()
+    this.sync()
   }
 
   resize(size: number): void {
-    const next = new Uint8Array(size)
-    next.set(this.bytes.subarray(0, size))
-    const firstChanged = Math.floor(Math.min(size, this.bytes.length) / SECTOR)
-    const lastChanged = Math.ceil(this.bytes.length / SECTOR)
-    const isShorter = size < this.bytes.length
-    this.bytes = next
-    if (isShorter) this.dropBlocksBeyondEnd()
-    this.sizes.push(size)
+    const before = this.bytes.length
     // The part that is cut off reads as zeros if the size grows again.
-    for (let sector = firstChanged; sector < lastChanged; sector++) this.#remember(sector)
+    this.#change(Math.floor(Math.min(size, before) / SECTOR), Math.ceil(before / SECTOR), () => this.#setSize(size))
+    this.#sizes.push(size)
   }
 
   write(data: Uint8Array, position: number): void {
     if (data.length === 0) return
-    if (position + data.length > this.bytes.length) this.resize(position + data.length)
-    this.bytes.set(data, position)
+    const end = position + data.length
+    if (end > this.bytes.length) this.resize(end)
     for (const block of this.newBlocks(position, data.length)) this.blocks.add(block)
-    const last = Math.floor((position + data.length - 1) / SECTOR)
-    for (let sector = Math.floor(position / SECTOR); sector <= last; sector++) this.#remember(sector)
+    this.#change(Math.floor(position / SECTOR), Math.ceil(end / SECTOR), () => this.bytes.set(data, position))
   }
 
   sync(): void {
-    this.durable = this.bytes.slice()
-    this.versions.clear()
-    this.sizes = []
+    this.#durableSize = this.bytes.length
+    this.#changed.clear()
+    this.#sizes = []
   }
 
   /** Makes only `[start, end)` durable, and the size if it must grow to hold that. */
   syncRange(start: number, end: number): void {
-    const first = Math.floor(start / SECTOR)
-    const last = Math.floor((end - 1) / SECTOR)
-    if (this.durable.length < end) {
-      const grown = new Uint8Array(end)
-      grown.set(this.durable)
-      this.durable = grown
-    }
-    this.sizes = this.sizes.filter((size) => size >= end)
-    for (let sector = first; sector <= last; sector++) {
-      this.durable.set(
-        this.#sectorOf(this.bytes, sector).subarray(0, this.durable.length - sector * SECTOR),
-        sector * SECTOR,
-      )
-      this.versions.delete(sector)
-    }
+    this.#durableSize = Math.max(this.#durableSize, end)
+    this.#sizes = this.#sizes.filter((size) => size >= end)
+    for (let sector = Math.floor(start / SECTOR); sector * SECTOR < end; sector++) this.#changed.delete(sector)
   }
 
   crash(random: Random): void {
-    const sizes = [this.durable.length, ...this.sizes]
-    const next = new Uint8Array(sizes[random.below(sizes.length)]!)
-    next.set(this.durable.subarray(0, next.length))
-    for (const [sector, versions] of this.versions) {
-      const pick = random.below(versions.length + 1)
-      const start = sector * SECTOR
-      if (pick < versions.length && start < next.length)
-        next.set(versions[pick]!.subarray(0, next.length - start), start)
+    const sizes = [this.#durableSize, ...this.#sizes]
+    this.#setSize(sizes[random.below(sizes.length)]!)
+    for (const [sector, { durable, versions }] of this.#changed) {
+      const kept = [...versions, durable][random.below(versions.length + 1)]
+      const target = this.bytes.subarray(sector * SECTOR, (sector + 1) * SECTOR)
+      target.fill(0).set(kept?.subarray(0, target.length) ?? [])
     }
-    this.bytes = next
-    this.dropBlocksBeyondEnd()
     this.sync()
   }
 
-  #remember(sector: number): void {
-    const version = this.#sectorOf(this.bytes, sector)
-    const versions = this.versions.get(sector)
-    if (versions === undefined) this.versions.set(sector, [version])
-    else versions.push(version)
+  /** Runs `work`, which changes the sectors `[first, end)`. */
+  #change(first: number, end: number, work: () => void): void {
+    for (let sector = first; sector < end; sector++)
+      if (!this.#changed.has(sector)) this.#changed.set(sector, { durable: this.#copyOf(sector), versions: [] })
+    work()
+    for (let sector = first; sector < end; sector++) this.#changed.get(sector)!.versions.push(this.#copyOf(sector))
   }
 
-  #sectorOf(bytes: Uint8Array, sector: number): Uint8Array {
-    const copy = new Uint8Array(SECTOR)
-    copy.set(bytes.subarray(sector * SECTOR, Math.min(bytes.length, (sector + 1) * SECTOR)))
-    return copy
+  #copyOf(sector: number): Sector {
+    const bytes = this.bytes.subarray(sector * SECTOR, (sector + 1) * SECTOR)
+    return ZEROS.compare(bytes, 0, bytes.length, 0, bytes.length) === 0 ? undefined : Buffer.from(bytes)
+  }
+
+  /** Invariant: the memory beyond the end holds zeros. */
+  #setSize(size: number): void {
+    const { bytes } = this
+    if (size > bytes.buffer.byteLength) {
+      this.bytes = new Uint8Array(new ArrayBuffer(Math.max(size, 2 * bytes.length)), 0, size)
+      return this.bytes.set(bytes)
+    }
+    this.bytes = new Uint8Array(bytes.fill(0, size).buffer, 0, size)
+    if (size < bytes.length) this.#dropBlocksBeyondEnd()
+  }
+
+  #dropBlocksBeyondEnd(): void {
+    for (const block of this.blocks) if (block * BLOCK >= this.bytes.length) this.blocks.delete(block)
   }
 }
 
@@ -221,9 +220,7 @@ export class SimFileSystem implements FileSystem {
   }
 
   get usedBytes(): number {
-    let bytes = 0
-    for (const file of filesOf(this.#root).values()) bytes += file.blocks.size * BLOCK
-    return bytes
+    return blocksOf(this.#root) * BLOCK
   }
 
   get freeBytes(): number {
@@ -234,6 +231,11 @@ export class SimFileSystem implements FileSystem {
   /** Another program takes the free space, except `leftBytes`. */
   fill(leftBytes = 0): void {
     this.#foreignBytes += Math.max(0, this.freeBytes - leftBytes)
+  }
+
+  /** The other programs give their space back. */
+  unfill(): void {
+    this.#foreignBytes = 0
   }
 
   /** Directory checks for this disk. Every directory counts as missing, so a start creates it. */
@@ -275,6 +277,11 @@ export class SimFileSystem implements FileSystem {
     }
     visit(this.#root)
     this.#options = options
+    this.endProcess()
+  }
+
+  /** Ends the process that uses the disk. Unsynced data stays in the system's cache. */
+  endProcess(): void {
     this.#locks.clear()
     this.#life++
     this.#stopped = false
@@ -288,10 +295,7 @@ export class SimFileSystem implements FileSystem {
   }
 
   replace(path: string, bytes: Uint8Array): void {
-    const file = this.#file(path)
-    file.bytes = bytes.slice()
-    file.dropBlocksBeyondEnd()
-    file.sync()
+    this.#file(path).replace(bytes)
   }
 
   async makeDirectory(path: string): Promise<void> {
@@ -535,6 +539,13 @@ const linksTo = (file: SimFile, node: SimNode): number =>
   node instanceof SimFile
     ? Number(node === file)
     : [...node.names.values()].reduce((sum, child) => sum + linksTo(file, child), 0)
+
+function blocksOf(node: SimNode): number {
+  if (node instanceof SimFile) return node.blocks.size
+  let blocks = 0
+  for (const child of node.names.values()) blocks += blocksOf(child)
+  return blocks
+}
 
 /** Returns the files below a directory by their relative paths. */
 function filesOf(node: SimNode | undefined, prefix = '', files = new Map<string, SimFile>()): Map<string, SimFile> {

@@ -1,7 +1,7 @@
 // Simulated time: a queue of events, and a clock for each simulated process.
 //
-// `HandClock` spends two iterations of the real event loop on each timer. This queue only drains the promises between
-// two events, which is what makes thousands of seeds affordable.
+// `HandClock` spends two iterations of the real event loop on each timer. This queue runs many events in one,
+// each in an immediate of its own: Node.js drains promises and ticks between them.
 
 import type { Clock, Timer } from '#src/env/index.js'
 
@@ -14,19 +14,25 @@ const START_WALL_MS = Date.UTC(2030, 0, 1)
 /** Events at one instant, above which the work is considered endless. */
 const EVENTS_AT_ONCE_MAX = 200_000
 
-/** A tick that is requested by a microtask runs when no microtask is left. */
-const drained = (): Promise<void> => new Promise((resolve) => process.nextTick(resolve))
+/** Events in one iteration of the real event loop. */
+const EVENTS_PER_ITERATION = 256
 
 export class Timeline {
   nowMs = 0
+  /** The process whose code runs in the current event. */
+  running: ProcessClock | undefined
   /** The next event is the last one. Events of one instant run in the order in which they were added. */
   readonly #events: Event[] = []
 
   after(delayMs: number, run: () => void): Timer {
     const event: Event = { dueMs: this.nowMs + Math.max(0, delayMs), run }
     const events = this.#events
-    let at = events.length
-    while (at > 0 && events[at - 1]!.dueMs <= event.dueMs) at--
+    let at = 0
+    for (let end = events.length; at < end;) {
+      const middle = (at + end) >> 1
+      if (events[middle]!.dueMs > event.dueMs) at = middle + 1
+      else end = middle
+    }
     events.splice(at, 0, event)
     return { cancel: () => void (event.run = undefined) }
   }
@@ -50,22 +56,31 @@ export class Timeline {
    * @throws Error after `limitMs`
    */
   async run(work: Promise<void>, limitMs: number): Promise<void> {
-    const state = { isOver: false }
+    const state: { isOver: boolean; failure?: Error } = { isOver: false }
     const ended = work.finally(() => (state.isOver = true))
     ended.catch(() => undefined)
-    await Promise.resolve()
-    await drained()
-    for (let atOnce = 0; !state.isOver;) {
-      const event = this.#events.pop()
-      if (event === undefined || event.dueMs > limitMs) throw new Error('the simulation does not end')
-      if (event.run === undefined) continue
-      atOnce = event.dueMs === this.nowMs ? atOnce + 1 : 0
-      if (atOnce > EVENTS_AT_ONCE_MAX) throw new Error('work that never ends')
-      this.nowMs = event.dueMs
-      event.run()
-      await drained()
+    let atOnce = 0
+    const step = (): void => {
+      if (state.isOver) return
+      try {
+        let event = this.#events.pop()
+        while (event !== undefined && event.run === undefined) event = this.#events.pop()
+        if (event === undefined || event.dueMs > limitMs) throw new Error('the simulation does not end')
+        atOnce = event.dueMs === this.nowMs ? atOnce + 1 : 0
+        if (atOnce > EVENTS_AT_ONCE_MAX) throw new Error('work that never ends')
+        this.nowMs = Math.max(this.nowMs, event.dueMs)
+        this.running = undefined
+        event.run!()
+      } catch (error) {
+        state.isOver = true
+        state.failure = error as Error
+      }
     }
-    return ended
+    while (!state.isOver) {
+      for (let i = 0; i < EVENTS_PER_ITERATION; i++) setImmediate(step)
+      await new Promise((resolve) => setImmediate(resolve))
+    }
+    return state.failure === undefined ? ended : Promise.reject(state.failure)
   }
 }
 
@@ -73,6 +88,12 @@ export class Timeline {
 export class ProcessClock implements Clock {
   /** Number of timers that are set. */
   timers = 0
+  /** Error of the wall clock. */
+  skewMs = 0
+  /** Time that each look at the clock takes, so that long work ends its slices. */
+  lookMs = 0
+  /** Receives what the process does not catch. Without it that ends the simulation. */
+  onUncaught: ((error: unknown) => void) | undefined
   readonly #timeline: Timeline
   #state: 'running' | 'hung' | 'ended' = 'running'
   #held: (() => void)[] = []
@@ -81,9 +102,13 @@ export class ProcessClock implements Clock {
     this.#timeline = timeline
   }
 
+  get isEnded(): boolean {
+    return this.#state === 'ended'
+  }
+
   /** Runs `work` now, or after all that was held while the process hung. */
   run(work: () => void): void {
-    if (this.#state === 'running' && this.#held.length === 0) work()
+    if (this.#state === 'running' && this.#held.length === 0) this.#execute(work)
     else if (this.#state !== 'ended') this.#held.push(work)
   }
 
@@ -102,8 +127,18 @@ export class ProcessClock implements Clock {
       if (this.#state !== 'running') return
       const work = this.#held.shift()
       if (this.#held.length > 0) this.#runHeld()
-      work?.()
+      if (work !== undefined) this.#execute(work)
     })
+  }
+
+  #execute(work: () => void): void {
+    this.#timeline.running = this
+    try {
+      work()
+    } catch (error) {
+      if (this.onUncaught === undefined) throw error
+      this.onUncaught(error)
+    }
   }
 
   end(): void {
@@ -112,11 +147,11 @@ export class ProcessClock implements Clock {
   }
 
   monotonicMs(): number {
-    return this.#timeline.nowMs
+    return (this.#timeline.nowMs += this.lookMs)
   }
 
   wallMs(): number {
-    return START_WALL_MS + this.#timeline.nowMs
+    return Math.floor(START_WALL_MS + this.skewMs + this.#timeline.nowMs)
   }
 
   after(delayMs: number, callback: () => void): Timer {

@@ -30,7 +30,7 @@ export const simulate = (
 
 export const replayCommand = (seed: number, steps: number, options: Partial<SimOptions> = {}): string => {
   const changed = Object.keys(options).length === 0 ? '' : ` --options '${JSON.stringify(options)}'`
-  return `npm run sim -- --seed ${seed} --steps ${steps}${changed}`
+  return `npm run sim -- --raft --seed ${seed} --steps ${steps}${changed}`
 }
 
 export interface Shrunk {

@@ -203,10 +203,10 @@ export class Machine {
       clock,
       random: this.#random.fork(),
       sockets: this.#world.network.socketsOf(this.host, clock),
-      bcrypt: {
+      bcrypt: async () => ({
         hash: (password, cost) => later(hashSync(password, cost, SALT)),
         verify: (password, hash) => later(verifySync(password, hash)),
-      },
+      }),
       busyPoll: { begin: () => undefined, end: () => undefined },
       lookup: async (host) => host,
       resolver: { addresses: noName, services: noName },

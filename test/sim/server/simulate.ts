@@ -31,6 +31,10 @@ export const BUGS = {
   'a lock key is taken over without a write': () => patch(KeysInUse.prototype, 'isKept', () => () => true),
 }
 
+export interface SimulateOptions extends RunOptions {
+  readonly bug?: keyof typeof BUGS | undefined
+}
+
 export interface Simulated {
   readonly violations: readonly string[]
   readonly counts: ReadonlyMap<string, number>
@@ -38,10 +42,7 @@ export interface Simulated {
   readonly simulatedMs: number
 }
 
-export async function simulate(
-  seed: number,
-  options: RunOptions & { readonly bug?: keyof typeof BUGS | undefined } = {},
-): Promise<Simulated> {
+export async function simulate(seed: number, options: SimulateOptions = {}): Promise<Simulated> {
   const world = new World(seed, options)
   const secrets = seededRandom(seed)
   const restores = [
@@ -65,4 +66,53 @@ export async function simulate(
   } finally {
     for (const restore of restores) restore()
   }
+}
+
+/** Paths that the fixed seeds must reach, with the log lines, errors or events that show them. */
+export const RARE_PATHS: Readonly<Record<string, RegExp>> = {
+  'snapshot installed': /^log: applied snapshot/,
+  'proposal repeated': /^proposal repeated/,
+  'tail cut': /^log: repair/,
+  'member rebuilt': /^log: rebuilt this member/,
+  'lock held': /^lock held/,
+  'lease expired': /^lease expired/,
+  'refused: no space': /^error: .*database space exceeded/,
+  'refused: prefix limit': /^error: .*limit ".*" exceeded/,
+  'refused: compacted': /^error: .*has been compacted/,
+  'timed out': /^error: .*request timed out/,
+  'member replaced': /^runbook: replace/,
+  'member added': /^runbook: add a member/,
+  'replica added': /^runbook: add a replica/,
+  'member removed': /^runbook: remove a member/,
+  'cluster forced': /^runbook: lost majority/,
+  'cluster restored': /^runbook: restore/,
+  'space freed': /^runbook: free space/,
+}
+
+export const replayCommand = (seed: number, { unmended = [], bug }: SimulateOptions = {}): string =>
+  [
+    `npm run sim -- --seed ${seed}`,
+    ...(unmended.length > 0 ? [`--unmended '${unmended.join()}'`] : []),
+    ...(bug === undefined ? [] : [`--bug '${bug}'`]),
+  ].join(' ')
+
+/** Runs the seeds in turn. Returns the failures, each with its command, and how often each rare path was reached. */
+export async function sweep(
+  seeds: readonly number[],
+  options: SimulateOptions = {},
+  onRun?: (seed: number, run: Simulated) => void,
+) {
+  const failed: string[] = []
+  const reached = new Map<string, number>()
+  let simulatedMs = 0
+  for (const seed of seeds) {
+    const run = await simulate(seed, options)
+    onRun?.(seed, run)
+    if (run.violations.length > 0) failed.push(`${replayCommand(seed, options)}: ${run.violations[0]}`)
+    simulatedMs += run.simulatedMs
+    for (const [name, pattern] of Object.entries(RARE_PATHS))
+      for (const [event, count] of run.counts)
+        if (pattern.test(event)) reached.set(name, (reached.get(name) ?? 0) + count)
+  }
+  return { failed, reached, simulatedMs }
 }

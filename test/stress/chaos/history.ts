@@ -17,7 +17,7 @@ export interface KeyRange {
 
 export type Action =
   | { readonly type: 'put'; readonly key: string; readonly value: string }
-  | { readonly type: 'delete'; readonly key: string }
+  | ({ readonly type: 'delete' } & KeyRange)
   /** `revision` 0 means the newest. */
   | ({ readonly type: 'get'; readonly revision: number } & KeyRange)
 
@@ -121,7 +121,7 @@ const describeAction = (action: Action): string => {
     case 'put':
       return `put ${action.key}=${action.value}`
     case 'delete':
-      return `delete ${action.key}`
+      return action.end === undefined ? `delete ${action.key}` : `delete [${action.key}, ${action.end})`
     case 'get': {
       const range = action.end === undefined ? action.key : `[${action.key}, ${action.end})`
       return action.revision === 0 ? `get ${range}` : `get ${range} at ${action.revision}`

@@ -1,5 +1,4 @@
-// Invalid requests: each must be refused with etcd's code and text, without any effect. The table is for etcd 3.7;
-// test/compat/differential/known-deltas.ts has the differences to 3.5.
+// Invalid requests: each must be refused with the code and text of etcd 3.7, without any effect.
 import { status } from '@grpc/grpc-js'
 import t from 'tap'
 import { GrpcClient } from '../../support/grpc-client.js'

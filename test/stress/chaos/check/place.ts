@@ -4,7 +4,8 @@
 // response. So a position is a revision, and no search is needed: writes without a response are found by their unique
 // values, and deletes without a response are matched with the remaining deletions, earliest call first. (Any call that
 // began before everything later in the order had returned is good for a deletion, and that bound only grows with the
-// revision: taking the earliest call leaves no other deletion worse off.)
+// revision: taking the earliest call leaves no other deletion worse off, as long as the ranges of
+// deletes are equal or disjoint.)
 import { describeOperation, isWriteRequest, type KvResponse, type Operation } from '../history.js'
 import { describeAnswer, describeChanges, sameAnswer, sameChanges, type Truth } from './truth.js'
 import { violation, type Violation } from './violation.js'
@@ -27,11 +28,16 @@ export interface Placement {
   readonly unansweredApplied: number
 }
 
-export const placeOperations = (operations: readonly Operation[], truth: Truth): Placement => {
+/** `isExplained` tells whether a revision has another cause than these operations, such as the end of a lease. */
+export const placeOperations = (
+  operations: readonly Operation[],
+  truth: Truth,
+  isExplained = (_revision: number) => false,
+): Placement => {
   const placing = new Placing(truth)
   for (const operation of operations) if (operation.answer !== undefined) placing.answered(operation, operation.answer)
   for (const operation of operations) if (operation.answer === undefined) placing.unanswered(operation)
-  placing.rest()
+  placing.rest(isExplained)
   return placing
 }
 
@@ -44,8 +50,8 @@ class Placing implements Placement {
   readonly #truth: Truth
   /** The operation that made each revision. */
   readonly #owners = new Map<number, Operation>()
-  /** Deletes without a response, by key. */
-  readonly #openDeletes = new Map<string, Operation[]>()
+  /** Deletes without a response. */
+  readonly #openDeletes: Operation[] = []
 
   constructor(truth: Truth) {
     this.#truth = truth
@@ -105,7 +111,7 @@ class Placing implements Placement {
     if (values.length === 0) {
       if (onlyAction?.type !== 'delete' || request.then.length !== 1 || request.compare !== undefined)
         throw new Error(`a write without a unique value must be one delete: ${describeOperation(operation)}`)
-      this.#openDeletes.set(onlyAction.key, [...(this.#openDeletes.get(onlyAction.key) ?? []), operation])
+      this.#openDeletes.push(operation)
       return
     }
     const revision = this.#truth.revisionsOf(values[0]!)[0]
@@ -120,20 +126,21 @@ class Placing implements Placement {
   }
 
   /** Assigns the remaining revisions to deletes without a response, or reports them. */
-  rest(): void {
-    for (const list of this.#openDeletes.values()) list.sort((a, b) => a.invokedMs - b.invokedMs)
+  rest(isExplained: (revision: number) => boolean): void {
+    const open = this.#openDeletes.sort((a, b) => a.invokedMs - b.invokedMs)
     for (let revision = 2; revision <= this.#truth.revision; revision++) {
-      if (this.#owners.has(revision)) continue
+      if (this.#owners.has(revision) || isExplained(revision)) continue
       const changes = this.#truth.changesAt(revision)
       if (changes.length === 0) continue // a gap, reported by checkTruth
-      const [first] = changes
-      const operation =
-        changes.length === 1 && first?.type === 'delete' ? this.#openDeletes.get(first.kv.key)?.shift() : undefined
+      const fits = ({ request }: Operation): boolean =>
+        sameChanges(this.#truth.execute(request, revision - 1).changes, changes)
+      const operation = open.find(fits)
       if (operation === undefined) {
         const text = `revision ${revision}, ${describeChanges(changes)}, is of no operation`
         this.violations.push(violation('phantom', text))
         continue
       }
+      open.splice(open.indexOf(operation), 1)
       this.unansweredApplied++
       this.#claim(operation, revision)
     }

@@ -33,6 +33,7 @@ export class Truth {
   readonly #changes = new Map<number, Change[]>()
   /** Changes by key, oldest first. */
   readonly #keys = new Map<string, Change[]>()
+  readonly #sortedKeys: readonly string[]
   readonly #revisionsOfValue = new Map<string, number[]>()
 
   /** `changes` are ordered by revision. */
@@ -46,6 +47,7 @@ export class Truth {
         this.#revisionsOfValue.set(change.kv.value, revisions)
       }
     }
+    this.#sortedKeys = [...this.#keys.keys()].sort()
     this.revision = changes.at(-1)?.kv.modRevision ?? FIRST_REVISION
   }
 
@@ -74,11 +76,14 @@ export class Truth {
 
   /** Returns the keys of the range at a revision, in key order. */
   range(range: KeyRange, revision: number): KeyValue[] {
-    return [...this.#keys.keys()]
-      .filter((key) => inRange(range, key))
-      .sort()
+    return this.#keysIn(range)
       .map((key) => this.at(key, revision))
       .filter((kv) => kv !== undefined)
+  }
+
+  /** Returns the keys that a range ever had, in order. */
+  #keysIn(range: KeyRange): string[] {
+    return range.end === undefined ? [range.key] : this.#sortedKeys.filter((key) => inRange(range, key))
   }
 
   /** Executes `request` on the state at `revision`: its changes get the next revision. */
@@ -98,13 +103,14 @@ export class Truth {
       if (own === undefined) return this.at(key, revision)
       return own.type === 'put' ? own.kv : undefined
     }
+    const currentIn = (range: KeyRange): KeyValue[] => {
+      const own = changes.map(({ kv }) => kv.key).filter((key) => inRange(range, key))
+      const keys = [...new Set([...this.#keysIn(range), ...own])].sort()
+      return keys.map(current).filter((kv) => kv !== undefined)
+    }
     switch (action.type) {
-      case 'get': {
-        if (action.revision !== 0) return this.range(action, action.revision)
-        const keys = new Set([...this.#keys.keys(), ...changes.map(({ kv }) => kv.key)])
-        const found = [...keys].filter((key) => inRange(action, key)).sort()
-        return found.map(current).filter((kv) => kv !== undefined)
-      }
+      case 'get':
+        return action.revision === 0 ? currentIn(action) : this.range(action, action.revision)
       case 'put': {
         const before = current(action.key)
         const modRevision = revision + 1
@@ -117,10 +123,9 @@ export class Truth {
         return before === undefined ? [] : [before]
       }
       case 'delete': {
-        const before = current(action.key)
-        if (before === undefined) return []
-        changes.push({ type: 'delete', kv: tombstone(action.key, revision + 1) })
-        return [before]
+        const before = currentIn(action)
+        for (const { key } of before) changes.push({ type: 'delete', kv: tombstone(key, revision + 1) })
+        return before
       }
     }
   }
