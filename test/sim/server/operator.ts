@@ -261,8 +261,11 @@ export class Operator {
     await machine.stop()
     await this.#dawdle()
     for (const each of world.machines) each.suffered.add('removal')
+    // Clients that wrote to it would have two histories, as with etcd.
+    world.machines.splice(world.machines.indexOf(machine), 1)
     await this.#force(machine)
     await world.timeline.sleep(20_000)
+    world.machines.push(machine)
   }
 
   async #saveBackup(): Promise<void> {
@@ -299,8 +302,8 @@ export class Operator {
       for (const disk of disks.all) disk.capacityBytes += 4 * backup.file.length
       await disks.put('/snapshot.db', backup.file)
       await restoreSnapshot({
-        ...{ fs: disks.mount(clock).fs, clock, logger: silentLogger, name, token: TOKEN, bumpRevision: 0 },
-        ...{ path: '/snapshot.db', skipHashCheck: false, dataDir: DATA_DIR, segmentBytes: 256 * 1024 },
+        fs: disks.mount(clock).fs, clock, logger: silentLogger, name, token: TOKEN, bumpRevision: 0,
+        path: '/snapshot.db', skipHashCheck: false, dataDir: DATA_DIR, segmentBytes: 256 * 1024,
         walDir: scenario.log === 'usual' ? undefined : WAL_DIR,
         initial: machines.map(({ name, peerUrl }) => ({ name, peerUrls: [peerUrl] })),
       }).catch(() => this.#world.violate('runbook', `the restore of ${name} has failed`))
