@@ -12,6 +12,7 @@ export default {
     '{scripts,bench}/*.mjs',
     // Programs that tests and benchmarks start by their path.
     'bench/support/load-keys.mjs',
+    'scripts/coverage/record.cjs',
     'scripts/test/current-tap.mjs',
     'test/integration/embed/{rounds,client-rounds}.ts',
     'test/stress/floods/attacker.ts',
