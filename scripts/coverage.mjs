@@ -47,6 +47,8 @@ async function runTests(args) {
   const preload = join(root, 'scripts/coverage/record.cjs')
   const tests = spawn(process.execPath, ['--require', preload, join(root, 'scripts/test.mjs'), ...args], {
     stdio: 'inherit',
+    // The test of this command may be measured itself, and a process can record for only one run.
+    env: { ...process.env, NODE_OPTIONS: undefined },
   })
   const timer = setInterval(mergeRecords, MERGE_INTERVAL_MS)
   const [code] = await once(tests, 'exit')
