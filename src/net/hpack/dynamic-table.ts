@@ -15,18 +15,6 @@ export class DynamicTable {
     this.#maxBytes = maxBytes
   }
 
-  get count(): number {
-    return this.#count
-  }
-
-  get sizeBytes(): number {
-    return this.#sizeBytes
-  }
-
-  get maxBytes(): number {
-    return this.#maxBytes
-  }
-
   /** `age` 0 is the newest entry; undefined beyond the oldest. */
   at(age: number): HeaderField | undefined {
     return age < this.#count ? this.#slots[(this.#newest - age) & (this.#slots.length - 1)] : undefined
