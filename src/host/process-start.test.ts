@@ -1,0 +1,22 @@
+import { writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import t from 'tap'
+import { processStart } from './process-start.js'
+import { temporaryDirectory } from './testing.js'
+
+const skip = process.platform === 'win32' && 'the stand-in for PowerShell is a shell script'
+
+t.test('asks PowerShell on Windows, and has no answer when that fails', { skip }, async (t) => {
+  const directory = temporaryDirectory(t)
+  const script = `#!/bin/sh\ncase "$4" in *"'ProcessId=42'"*) printf '07123456\\r\\n';; *) echo error; exit 1;; esac\n`
+  writeFileSync(join(directory, 'powershell.exe'), script, { mode: 0o755 })
+  const { PATH } = process.env
+  process.env['PATH'] = directory
+  t.teardown(() => void (process.env['PATH'] = PATH))
+  t.equal(await processStart(42, 'win32'), '07123456')
+  t.equal(await processStart(43, 'win32'), '')
+})
+
+t.test('has no answer on systems that derive the start time from the clock', async (t) => {
+  t.equal(await processStart(process.pid, 'freebsd'), '')
+})

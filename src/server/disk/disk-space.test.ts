@@ -1,0 +1,55 @@
+// Writes that find the disk full.
+
+import { statSync } from 'node:fs'
+import t, { type Test } from 'tap'
+import { type FileSystem, RESERVE_FILE, silentLogger } from '../../env/index.js'
+import { nodeFileSystem, unsyncedFileSystem } from '../../host/index.js'
+import { temporaryDirectory } from '../../host/testing.js'
+import { DiskSpace } from './disk-space.js'
+
+const MIB = 2 ** 20
+
+/** A disk with a reserve, on which `rename` fails with the code that `failure` returns for the size of the reserve. */
+async function spaceWith(t: Test, failure: (reserveBytes: number) => string | undefined) {
+  const memberDir = temporaryDirectory(t)
+  const reserveBytes = (): number => statSync(`${memberDir}/${RESERVE_FILE}`, { throwIfNoEntry: false })?.size ?? 0
+  const rename = async (): Promise<void> => {
+    const code = failure(reserveBytes())
+    if (code !== undefined) throw Object.assign(new Error(code), { code })
+  }
+  const fs = Object.assign(Object.create(unsyncedFileSystem(nodeFileSystem())) as FileSystem, { rename })
+  const disk = async () => ({ totalBytes: 64 * MIB, freeBytes: 40 * MIB, device: 1, fileBytes: reserveBytes() })
+  const space = new DiskSpace(
+    { memberDir, walDir: `${memberDir}/wal` },
+    { fs, directories: { disk }, logger: silentLogger },
+  )
+  await space.open()
+  await space.refill(0)
+  t.equal(reserveBytes(), MIB)
+  return { space, reserveBytes, rename: () => space.fs.rename('old', 'new') }
+}
+
+t.test('a write is repeated with space from the reserve', async (t) => {
+  const { rename, reserveBytes } = await spaceWith(t, (bytes) => (bytes === MIB ? 'ENOSPC' : undefined))
+  await rename()
+  t.ok(reserveBytes() < MIB)
+})
+
+t.test('the error says so when the whole reserve does not suffice, and keeps its code', async (t) => {
+  const { rename, reserveBytes } = await spaceWith(t, () => 'ENOSPC')
+  await t.rejects(rename(), {
+    code: 'ENOSPC',
+    message: /^ENOSPC: new needs 16384 bytes, .* are free, and the reserve does not suffice$/,
+  })
+  t.equal(reserveBytes(), 0)
+})
+
+t.test('other errors, and writes after the close, leave the reserve alone', async (t) => {
+  let code = 'EIO'
+  const { space, rename, reserveBytes } = await spaceWith(t, () => code)
+  await t.rejects(rename(), { code, message: new RegExp(`^${code}$`) })
+  await space.close()
+  code = 'ENOSPC'
+  await t.rejects(rename(), { code, message: new RegExp(`^${code}$`) })
+  t.equal(reserveBytes(), MIB)
+})

@@ -1,0 +1,34 @@
+import t from 'tap'
+import { NO_MEMBER, clusterId, index, memberId, term } from '../../base/index.js'
+import { type LogEntry, WalFailed } from '../../env/index.js'
+import { HandClock } from '../../env/testing.js'
+import { MemoryDisk } from './memory-disk.js'
+import { MemoryLogs } from './memory-log.js'
+
+const entry = (at: number, entryTerm: number): LogEntry => ({
+  type: 0,
+  term: term(entryTerm),
+  index: index(at),
+  data: Buffer.of(at),
+})
+
+t.test('an installed snapshot replaces all entries, also later ones, and survives a restart', async (t) => {
+  const logs = new MemoryLogs(new MemoryDisk(new HandClock()))
+  const log = await logs.create({ memberId: memberId(1n), clusterId: clusterId(2n) })
+  await log.append(
+    undefined,
+    [1, 2, 3, 4].map((at) => entry(at, 1)),
+  )
+  const confState = { voters: [], learners: [], votersOutgoing: [], learnersNext: [], autoLeave: false }
+  const snapshot = { index: index(2), term: term(2), confState, data: Buffer.of() }
+  const hardState = { term: term(2), vote: NO_MEMBER, commit: index(2) }
+  await log.install(snapshot, hardState, [])
+  await log.close()
+  await t.rejects(log.install(snapshot, hardState, []), WalFailed)
+
+  const { log: again, recovered } = await logs.open()
+  t.same(recovered, { memberId: 1n, clusterId: 2n, hardState, snapshot, entries: [] })
+  await again.install({ ...snapshot, index: index(9) }, undefined, [entry(10, 2)])
+  await again.append(undefined, [entry(11, 2)])
+  t.same((await logs.open()).recovered.entries, [entry(10, 2), entry(11, 2)])
+})

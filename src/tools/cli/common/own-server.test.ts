@@ -1,0 +1,52 @@
+import { writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import t from 'tap'
+import { HandClock } from '../../../env/testing.js'
+import { temporaryDirectory } from '../../../host/testing.js'
+import { CONNECTION_FLAGS } from './connection.js'
+import { parseFlags } from './flags.js'
+import { ownServer } from './own-server.js'
+
+const directory = temporaryDirectory(t)
+const fileOf = (name: string): string => {
+  writeFileSync(join(directory, name), name)
+  return join(directory, name)
+}
+const ENV = {
+  ETCD_LISTEN_CLIENT_URLS: 'https://0.0.0.0:1',
+  ETCD_CERT_FILE: fileOf('cert'),
+  ETCD_KEY_FILE: fileOf('key'),
+}
+const pair = { cert: Buffer.from('cert'), key: Buffer.from('key') }
+const user = { name: 'root', password: 'secret' }
+const given = {
+  clock: new HandClock(),
+  tls: undefined,
+  user,
+  dialTimeoutMs: 1,
+  keepaliveTimeMs: 1,
+  keepaliveTimeoutMs: 1,
+}
+
+function serverOf(env: Record<string, string>, ...args: string[]) {
+  const parsed = parseFlags(CONNECTION_FLAGS, args)
+  if (!('flags' in parsed)) throw new Error('wrong flags')
+  return ownServer(given, parsed.flags, env)
+}
+
+t.test("presents the server's certificate, and verifies the other members with its CA", async (t) => {
+  const { own, others, isAnonymous } = serverOf({ ...ENV, ETCD_TRUSTED_CA_FILE: fileOf('ca') })
+  t.same([own.endpoint, own.tls, own.user], ['https://127.0.0.1:1', { ...pair, skipVerify: true }, user])
+  t.same([others.tls, others.user, isAnonymous], [{ ...pair, ca: Buffer.from('ca') }, user, false])
+})
+
+t.test('sends no password to members that no CA can verify', async (t) => {
+  const { own, others, isAnonymous } = serverOf(ENV)
+  t.same([own.user, others.user, others.tls, isAnonymous], [user, undefined, { ...pair, skipVerify: true }, true])
+})
+
+t.test("a TLS flag turns the server's files off", async (t) => {
+  const { own, others } = serverOf(ENV, '--cacert=other')
+  t.equal(own.tls, given.tls)
+  t.equal(others, given)
+})
