@@ -31,7 +31,15 @@ async function open(t: Test, method: string, http: RequestListener): Promise<Cli
 
 t.test('passes a request body, and a response that exceeds the queue of its stream', async (t) => {
   const body = Buffer.alloc(2_000_000, 'abcdefg')
-  const stream = await open(t, 'POST', (request, response) => void buffer(request).then((all) => response.end(all)))
+  const stream = await open(
+    t,
+    'POST',
+    (request, response) =>
+      void buffer(request).then((all) => {
+        for (let at = 0; at < all.length; at += 100_000) response.write(all.subarray(at, at + 100_000))
+        response.end()
+      }),
+  )
   stream.end(body)
   t.ok(body.equals(await buffer(stream)))
 })
