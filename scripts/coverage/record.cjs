@@ -17,8 +17,8 @@ const { fileURLToPath } = require('url')
 const root = join(__dirname, '../..')
 const records = join(root, '.coverage/records')
 const PRELOAD = `--require ${JSON.stringify(__filename)}`
-/** Time limit for a process to write its record before it is killed. It may be frozen, or in an endless loop. */
-const WRITE_TIMEOUT_MS = 5000
+/** Time limit for a process to write its record before it is killed. It may be in an endless loop. */
+const WRITE_TIMEOUT_MS = 30000
 /** Marks NODE_DISABLE_COMPILE_CACHE as set here, and not by a test. */
 const OURS = 'coverage'
 /** Programs that start no test. A nested coverage command needs its processes for itself. */
@@ -130,7 +130,7 @@ function warnBeforeKilling() {
       return false
     }
     const pause = new Int32Array(new SharedArrayBuffer(4))
-    for (let ms = 0; ms < WRITE_TIMEOUT_MS && isRecording(); ms += 5) Atomics.wait(pause, 0, 0, 5)
+    for (let ms = 0; ms < WRITE_TIMEOUT_MS && isRecording() && !isHalted(pid); ms += 5) Atomics.wait(pause, 0, 0, 5)
     const isWritten = !isRecording()
     fs.rmSync(join(records, String(pid)), { force: true })
     return isWritten
@@ -140,5 +140,14 @@ function warnBeforeKilling() {
   childProcess.ChildProcess.prototype.kill = function (signal) {
     warn(this.pid, signal)
     return killChild.call(this, signal)
+  }
+}
+
+/** Returns whether a process is frozen or has ended; false where /proc does not show it. */
+function isHalted(pid) {
+  try {
+    return /\) [TZ] /.test(fs.readFileSync(`/proc/${pid}/stat`, 'latin1'))
+  } catch (error) {
+    return fs.existsSync('/proc/self')
   }
 }
