@@ -12,8 +12,8 @@
 // lines between a call that throws and the next branch. These are not measured:
 // - browsers, containers, Bun, Deno, worker threads, and copies of the package outside of the repository;
 // - the bundles of the library and the client, which have no positions (their tests mostly use dist/);
-// - a process that crashes, that a signal ends without a handler, or that is killed while frozen or busy for 30 s,
-//   with its group, or by another program than Node.js.
+// - a process that crashes, that has no handler for another process' stop signal, or that is killed while frozen or
+//   busy for 30 s, with its group, or by another program than Node.js.
 // The code cache is off, and a killed process first ends its turn of the event loop.
 import { spawn } from 'node:child_process'
 import { createHash } from 'node:crypto'

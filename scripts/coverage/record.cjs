@@ -79,8 +79,10 @@ function record() {
     kill(process.pid, 'SIGKILL')
   })
   tolerantly(() => writeFileSync(marker, ''))
+  // After an orderly stop, a server raises its signal again without a listener.
   process.kill = (pid, signal) => {
-    if (pid === process.pid && signal === 'SIGKILL') write()
+    if (pid === process.pid && /^SIG(KILL|TERM|INT|HUP|QUIT)$/.test(signal) && process.listenerCount(signal) === 0)
+      write()
     return kill(pid, signal)
   }
 }

@@ -49,10 +49,10 @@ for (const [how, n] of args.map((arg) => arg.split('='))) {
   if (how === 'fail') process.exitCode = 3
   if (how === 'dist') (await import('../dist/sample.js')).sign(Number(n))
   if (how === 'module') spawnSync(process.execPath, ['run.js', 'module', n], { env })
-  if (how === 'killed') {
+  if (how.startsWith('SIG')) {
     const child = spawn(process.execPath, ['run.js', 'script', n, 'stay'], { env })
     await once(child.stdout, 'data')
-    child.kill('SIGKILL')
+    child.kill(how)
     console.log('ended by', (await once(child, 'exit'))[1])
   }
 }`
@@ -61,6 +61,7 @@ const RUN = `import { resolve } from 'node:path'
 import { loadScript } from ${JSON.stringify(pathToFileURL(join(repositoryRoot, 'dist/tools/launch/cached-script.js')))}
 const [kind, n, stay] = process.argv.slice(2)
 const { sign } = kind === 'module' ? await import('./bundle/module.js') : loadScript(resolve('bundle/script.cjs'), 'whole').exports
+process.once('SIGTERM', () => process.kill(process.pid, 'SIGTERM'))
 console.log(sign(Number(n)))
 if (stay) process.stdin.resume()`
 
@@ -131,7 +132,11 @@ t.test('measures a module of the bundle in a child with a reduced environment', 
 t.test('measures a script of the bundle that has a code cache, in a child that is killed', async (t) => {
   const env = { XDG_CACHE_HOME: root }
   execFileSync(process.execPath, ['run.js', 'script', '1'], { cwd: root, env })
-  t.match(coverage('killed=1'), { gaps: /^10-13, 18, 25$/, stdout: 'ended by SIGKILL' })
+  t.match(coverage('SIGKILL=1'), { gaps: /^10-13, 18, 25$/, stdout: 'ended by SIGKILL' })
+})
+
+t.test('measures a child that raises its stop signal again, as a server does', async (t) => {
+  t.match(coverage('SIGTERM=1'), { gaps: /^10-13, 18, 25$/, stdout: 'ended by SIGTERM' })
 })
 
 t.test('adds up processes and runs, and forgets the lines of a file that has changed', async (t) => {
