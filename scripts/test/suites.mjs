@@ -43,7 +43,7 @@ const LONG = [
   'cluster/catch-up',
   'crash/disk-errors',
   'api/grpc/coordination',
-  'support/run-files',
+  'upgrade/rolling',
 ]
 /** Unit tests that cannot share a process, with the reason. */
 const OWN_PROCESS = {

@@ -111,7 +111,8 @@ async function setup(t: { teardown(run: () => unknown): void }) {
   const a = await startMember(1, { clock })
   t.teardown(async () => {
     await a.close()
-    mustBeIdle(clock)
+    // The last timers end with their sockets, although no time passes.
+    await until(() => clock.timers === 0)
     await port.close(100)
   })
   const b = 2n as TestMember['id']
@@ -131,10 +132,6 @@ async function setup(t: { teardown(run: () => unknown): void }) {
   }
   return { a, b, clock, streams, stream, quiet }
 }
-const mustBeIdle = (clock: HandClock): void => {
-  if (clock.timers > 0) throw new Error(`${clock.timers} timers are left`)
-}
-
 const openLanes = ({ log }: TestMember): number => log.count('established TCP streaming connection with remote peer')
 const isActive = (a: TestMember, b: TestMember['id']) => () => a.network.activeSinceMs(b) !== undefined
 

@@ -72,7 +72,7 @@ export async function simulate(seed: number, options: SimulateOptions = {}): Pro
 export const RARE_PATHS: Readonly<Record<string, RegExp>> = {
   'snapshot installed': /^log: applied snapshot/,
   'proposal repeated': /^proposal repeated/,
-  'tail cut': /^log: repair/,
+  'tail cut': /^log: repaired WAL/,
   'member rebuilt': /^log: rebuilt this member/,
   'lock held': /^lock held/,
   'lease expired': /^lease expired/,
