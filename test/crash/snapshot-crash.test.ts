@@ -2,7 +2,7 @@
 // crash at any point, and a second one during recovery, the member has the state before or after, with a matching log.
 import t from 'tap'
 import { type ClusterId, type Index, type MemberId, index, term } from '#src/base/index.js'
-import { seededRandom, seedsToRun } from '#src/base/testing.js'
+import { hasFixedSeeds, seededRandom, seedsToRun } from '#src/base/testing.js'
 import { type Backend, type BackendDirectories, type BackendRow, BUCKETS, silentLogger } from '#src/env/index.js'
 import { appliedIndexOf, catchUpStore, discard, openNewest, otherDirectory } from '#src/member/snapshot/stores.js'
 import { PeerSnapshotReceiver } from '#src/member/snapshot/receiver.js'
@@ -173,7 +173,7 @@ const run = async (seed: number, crashAt: number, again: number | undefined, pla
 t.test('a crash at any step, and another one in the recovery, leave the state before or after', async (t) => {
   const problems: string[] = []
   let steps = 0
-  for (const seed of seedsToRun(5)) {
+  for (const seed of seedsToRun(7)) {
     let over = false
     for (let crashAt = 1; !over; crashAt++) {
       const again = seed % 2 === 0 ? 1 + ((crashAt * 7 + seed) % 40) : undefined
@@ -184,7 +184,7 @@ t.test('a crash at any step, and another one in the recovery, leave the state be
     }
   }
   t.same(problems, [])
-  t.ok(steps > 200, `${steps} moments`)
+  if (hasFixedSeeds()) t.ok(steps > 200, `${steps} moments`)
 })
 
 const MISTAKES: Readonly<Record<string, Plants>> = {
