@@ -104,7 +104,7 @@ metadata:
   # The checks of the next upgrade read these.
   annotations:
     quorate/chart: quorate
-    quorate/pod-template: "93602da72b391991d4c6cb2cb9ffa56bbe6a3f6fd410170ab859ac47e452d1ab"
+    quorate/pod-template: "fb46a55532181a90e441b014cf00c983edcc248f064c4e87b0e86dd751df4fa0"
 spec:
   serviceName: etcd
   replicas: 3
