@@ -2,10 +2,10 @@
 import { hasFixedSeeds, seedsToRun } from '#src/base/testing.js'
 import { RARE_PATHS, simulate, sweep } from './server/simulate.js'
 
-/** These reach the rare paths that the first seeds miss. */
-const RARE: number[] = []
+/** These reach the rare paths that the first seed misses. */
+const RARE = [30, 48, 77, 122, 358, 123]
 
-const seeds = seedsToRun(4, RARE)
+const seeds = seedsToRun(1, RARE)
 const traces = new Map<number, string>()
 const { failed, reached } = await sweep(seeds, {}, (seed, { traceHash }) => traces.set(seed, traceHash))
 const again = await simulate(seeds.at(-1)!)

@@ -17,6 +17,8 @@ export class Disks {
   readonly log: SimFileSystem
   /** Longest time of a sync; other operations take a tenth. */
   syncMs = 2
+  /** Called while a write of several sectors is in the cache and not durable yet. */
+  onLongWrite: (() => void) | undefined
   readonly #random: SeededRandom
   readonly #openCatalogue: (directory: string) => Promise<Backend>
 
@@ -49,7 +51,10 @@ export class Disks {
       write: (bytes, position) => slow(() => file.write(bytes, position)),
       // The bytes are in the cache before they are durable, so a power loss can tear them.
       writeDurably: (bytes, position) =>
-        slow(() => file.write(bytes, position)).then(() => slow(() => file.writeDurably(bytes, position), 1)),
+        slow(() => file.write(bytes, position)).then(() => {
+          if (bytes.length > 1024) this.onLongWrite?.()
+          return slow(() => file.writeDurably(bytes, position), 1)
+        }),
       read: (position, length) => slow(() => file.read(position, length)),
       readNow: (target, position) => (clock.isEnded ? 0 : file.readNow(target, position)),
       syncData: () => slow(() => file.syncData(), 1),

@@ -61,9 +61,15 @@ const FAULTS: Readonly<Record<Fault, Begin>> = {
   kill: (world, victim) => stop(world, victim, () => victim.kill()),
   restart: (world, victim) => stop(world, victim, () => victim.terminate()),
   'power loss': (world, victim) => {
-    for (const each of world.random.chance(20) ? world.machines : [victim])
-      stop(world, each, () => each.cutPower(world.random.below(5000)))
-    return undefined
+    const { disks } = victim
+    const cut = (): undefined => {
+      disks.onLongWrite = undefined
+      for (const each of world.random.chance(20) ? world.machines : [victim])
+        stop(world, each, () => each.cutPower(world.random.below(5000)))
+    }
+    if (!world.scenario.tearsWrites) return cut()
+    disks.onLongWrite = cut
+    return () => (disks.onLongWrite = undefined)
   },
   // Cuts the power during each start.
   'crash loop': (world, victim) => {

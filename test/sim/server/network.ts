@@ -30,6 +30,8 @@ export class Network {
   readonly sockets = new Set<SimSocket>()
   /** Sockets with segments that wait for their link. */
   readonly stalled = new Set<SimSocket>()
+  /** Their real timers would keep a killed process in memory. */
+  readonly httpServers = new Map<Server, ProcessClock>()
   nextPort = 30_000
 
   constructor(timeline: Timeline, random: SeededRandom) {
@@ -49,6 +51,11 @@ export class Network {
   release(clock: ProcessClock): void {
     for (const [address, listener] of this.listeners) if (listener.clock === clock) this.listeners.delete(address)
     for (const socket of this.sockets) if (socket.clock === clock) socket.abandon()
+    for (const [server, owner] of this.httpServers) {
+      if (owner !== clock) continue
+      server.close(() => undefined)
+      this.httpServers.delete(server)
+    }
   }
 
   /** Retransmits what waited for a link. */
@@ -106,7 +113,7 @@ class SimSocket extends Duplex {
   remoteAddress = ''
   remotePort = 0
   connecting = false
-  /** Set by Node's HTTP server, whose real timer would keep a killed process in memory. */
+  /** Set by Node's HTTP server. */
   declare server?: Server | null
   readonly #network: Network
   #peer: SimSocket | undefined
@@ -147,7 +154,6 @@ class SimSocket extends Duplex {
   abandon(): void {
     if (!this.#network.dark.has(this.localAddress)) this.#send('fin')
     this.#close()
-    this.server?.close(() => undefined)
   }
 
   /** Passes arrived segments to the other side, unless the link is down. */
@@ -246,6 +252,7 @@ class SimSocket extends Duplex {
   #close(): void {
     this.#isClosed = true
     this.#network.sockets.delete(this)
+    if (this.server) this.#network.httpServers.set(this.server, this.clock)
   }
 
   setNoDelay(): this {

@@ -149,7 +149,7 @@ export class Operator {
   async #loseDisk(): Promise<void> {
     const world = this.#world
     if (this.#voters.length < 3) return
-    const machine = world.random.pick(world.machines)
+    const machine = this.#damaged ?? world.random.pick(world.machines)
     world.count('runbook: replace')
     machine.suffered.add('removal')
     machine.wipe()
@@ -205,13 +205,14 @@ export class Operator {
   async #scale(): Promise<void> {
     const world = this.#world
     const { machines, random } = world
+    if (this.#damaged !== undefined && this.#voters.length < 4) return
     if (machines.length === 1 || (machines.length < 5 && random.chance(50))) {
       const machine = this.#newMachine()
       machine.isReplica = machines.length - this.#voters.length < 2 && random.chance(30)
       world.count(machine.isReplica ? 'runbook: add a replica' : 'runbook: add a member')
       return this.#add(machine)
     }
-    const machine = random.pick(machines)
+    const machine = this.#damaged ?? random.pick(machines)
     if (this.#voters.length === 1 && !machine.isReplica) return
     world.count('runbook: remove a member')
     machine.suffered.add('removal')
@@ -227,7 +228,7 @@ export class Operator {
     const world = this.#world
     if (this.#voters.length < 2) return
     world.count('runbook: lost majority')
-    const survivor = world.random.pick(this.#voters)
+    const survivor = world.random.pick(this.#voters.filter((machine) => machine !== this.#damaged))
     const lost = world.machines.filter((machine) => machine !== survivor)
     for (const machine of lost) machine.wipe()
     await this.#dawdle()
@@ -256,7 +257,7 @@ export class Operator {
   /** Follows the runbook for a lost majority on a member that was down, although the others serve. */
   async #forceLate(): Promise<void> {
     const world = this.#world
-    if (this.#voters.length < 3 || world.scenario.state === 'new') return
+    if (this.#voters.length < 3 || world.scenario.state === 'new' || this.#damaged !== undefined) return
     const machine = world.random.pick(this.#voters)
     await machine.stop()
     await this.#dawdle()
@@ -302,8 +303,16 @@ export class Operator {
       for (const disk of disks.all) disk.capacityBytes += 4 * backup.file.length
       await disks.put('/snapshot.db', backup.file)
       await restoreSnapshot({
-        fs: disks.mount(clock).fs, clock, logger: silentLogger, name, token: TOKEN, bumpRevision: 0,
-        path: '/snapshot.db', skipHashCheck: false, dataDir: DATA_DIR, segmentBytes: 256 * 1024,
+        fs: disks.mount(clock).fs,
+        clock,
+        logger: silentLogger,
+        name,
+        token: TOKEN,
+        bumpRevision: 0,
+        path: '/snapshot.db',
+        skipHashCheck: false,
+        dataDir: DATA_DIR,
+        segmentBytes: 256 * 1024,
         walDir: scenario.log === 'usual' ? undefined : WAL_DIR,
         initial: machines.map(({ name, peerUrl }) => ({ name, peerUrls: [peerUrl] })),
       }).catch(() => this.#world.violate('runbook', `the restore of ${name} has failed`))
@@ -330,7 +339,7 @@ export class Operator {
     const world = this.#world
     const { random } = world
     await this.#saveBackup()
-    const machine = random.pick(world.machines)
+    const machine = this.#damaged ?? random.pick(world.machines)
     const disk = machine.disks.of(directory)
     const paths: string[] = []
     for await (const { path } of disk.directories.files(directory))
@@ -347,7 +356,6 @@ export class Operator {
     machine.suffered.add('corruption').add('removal')
     disk.content(path)[position]! ^= 1 << random.below(8)
     machine.kill()
-    // A second member may be corrupted only when this one is known to be intact again.
     await this.#until(`${machine.name} to read all its data`, async () => {
       const hash = await this.#client.call(machine, MAINTENANCE.hashKv, new etcdserverpb.HashKVRequest())
       return typeof hash !== 'string'
@@ -388,6 +396,11 @@ export class Operator {
       `--initial-cluster-state=${state}`,
       ...(own?.isReplica === true ? ['--quorate-learner-reads'] : []),
     ]
+  }
+
+  /** The member that may have corrupt data, which it notices only when it reads them. No other one may lose data. */
+  get #damaged(): Machine | undefined {
+    return this.#world.machines.find(({ suffered }) => suffered.has('corruption'))
   }
 
   get #voters(): Machine[] {

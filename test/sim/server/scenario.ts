@@ -69,6 +69,8 @@ export interface Scenario {
   readonly faults: readonly Fault[]
   /** Time with faults. */
   readonly durationMs: number
+  /** A power loss waits for a write of several sectors, which a random moment hardly ever meets. */
+  readonly tearsWrites: boolean
 }
 
 export function drawScenario(random: SeededRandom, unmended: readonly Unmended[]): Scenario {
@@ -111,5 +113,6 @@ export function drawScenario(random: SeededRandom, unmended: readonly Unmended[]
     features,
     faults,
     durationMs: random.pick([30_000, 60_000, 120_000]),
+    tearsWrites: random.chance(25),
   }
 }

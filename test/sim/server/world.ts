@@ -199,7 +199,10 @@ export class World {
     this.count(`log: ${message.replace(/\b[\da-f]*\d[\da-f]*\b/g, 'N')}`)
     const cause = fields['error'] ?? fields['reason']
     const isEvent =
-      level === 'error' || /elected leader|(sending|applied) .*snapshot|repaired|rebuil(t|ding) this|alarm|joined|added member|removed member/.test(message)
+      level === 'error' ||
+      /elected leader|(sending|applied) .*snapshot|repaired|rebuil(t|ding) this|alarm|joined|added member|removed member/.test(
+        message,
+      )
     this.note(
       who,
       `${level}: ${message}${cause === undefined ? '' : `: ${textOf(cause)}`}`,
