@@ -24,8 +24,8 @@ import { Report } from './test/report.mjs'
 import { Runner } from './test/run-files.mjs'
 import { batchesOf, isAlone, isInGate, isQuick, isShared, missingFor, testFiles } from './test/suites.mjs'
 
-/** One process more than there are processors, because tests spend much time waiting. */
-const MORE_WORKERS = 1
+/** More processes than processors, because tests spend much time waiting. */
+const MORE_WORKERS = 2
 
 const { values, positionals } = parseArgs({
   allowPositionals: true,

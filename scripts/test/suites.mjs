@@ -44,6 +44,7 @@ const LONG = [
   'crash/disk-errors',
   'api/grpc/coordination',
   'upgrade/rolling',
+  'upgrade/stored-data',
 ]
 /** Unit tests that cannot share a process, with the reason. */
 const OWN_PROCESS = {
@@ -69,8 +70,8 @@ const SMOKE = [
 /** Simulations that `npm test` runs too. */
 const QUICK_SIMULATIONS = ['sim/client.test']
 
-/** Files that only `npm run test:all` runs, besides the group `stress`: they need containers or Kubernetes. */
-const OUTSIDE_GATE = ['containers/', 'kubernetes/', 'kubernetes-node/']
+/** Files that only `npm run test:all` runs, besides the group `stress`: they need containers or a whole machine. */
+const OUTSIDE_GATE = ['containers/', 'kubernetes/', 'kubernetes-node/', 'patroni/']
 
 const testDirectory = join('dist-test', 'test')
 
