@@ -7,7 +7,8 @@ import t from 'tap'
 import type { EtcdctlVersion } from '../../support/etcdctl.js'
 import { QUICK_START } from '../../support/reference-etcd.js'
 import { missing } from '../../support/repository.js'
-import { subjectKind } from '../../support/server.js'
+import { type Server, subjectKind } from '../../support/server.js'
+import { waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 import { deliberateDifferences } from './allowed-differences.js'
 import { compareSteps, partyDirectory, Party } from './runner.js'
@@ -34,6 +35,13 @@ const DEFAULT_CLIENTS: readonly EtcdctlVersion[] = ['3.7']
 
 t.setTimeout(14 * 60_000)
 
+/** etcd serves before it has stored this version, which its status and its snapshots show. */
+const storageVersionSet = ({ url }: Server): Promise<unknown> =>
+  waitFor('storage version', async () => {
+    const response = await fetch(`${url}/v3/maintenance/status`, { method: 'POST', body: '{}' })
+    return ((await response.json()) as { storageVersion?: string }).storageVersion === '3.7.0'
+  })
+
 let compared = 0
 const used = new Map<string, number>()
 
@@ -44,6 +52,7 @@ for (const { name, steps, clients = DEFAULT_CLIENTS, flags = [] } of topics) {
     t.test(`${name} (etcdctl ${version})`, { skip }, async (t) => {
       const workbench = new Workbench(t)
       const servers = await workbench.startBoth({ version: '3.7', flags: [...QUICK_START, ...flags] })
+      await Promise.all(Object.values(servers).map(storageVersionSet))
       const directory = workbench.directory()
       const party = (side: 'reference' | 'subject'): Party => {
         const own = partyDirectory(directory, side)
