@@ -147,7 +147,10 @@ export class ChaosCluster {
    */
   async waitHealthy(): Promise<void> {
     let last = ''
-    await waitFor('healthy cluster', async () => (last = await this.#unhealthy()) === '', {
+    const startMs = performance.now()
+    // Short probes time a quick recovery exactly, but members on a busy machine never answer them all at once.
+    const probeMs = (): number => Math.max(PROBE_TIMEOUT_MS, Math.round((performance.now() - startMs) / 2))
+    await waitFor('healthy cluster', async () => (last = await this.#unhealthy(probeMs())) === '', {
       timeoutMs: HEALTHY_TIMEOUT_MS,
       intervalMs: 50,
       detail: () => `(${last})`,
@@ -252,21 +255,18 @@ export class ChaosCluster {
   }
 
   /** Describes the first problem; '' when all members are healthy. */
-  async #unhealthy(): Promise<string> {
+  async #unhealthy(timeoutMs: number): Promise<string> {
     const leaders = new Set<string>()
     for (const member of this.#members) {
-      const status = await quickStatus(member)
-      if (status === undefined || status.leader === '0') return `${member.name} knows no leader`
+      const status = await statusWithin(member, timeoutMs)
+      if (status === undefined) return `${member.name} does not answer`
+      if (status.leader === '0') return `${member.name} knows no leader`
       leaders.add(`${status.leader} in term ${status.raftTerm}`)
     }
     if (leaders.size > 1) return `leaders ${[...leaders].join(' and ')}`
     const reads = await Promise.all(
       this.#members.map(async (member) => {
-        const read = await member.client.attempt(
-          'KV/Range',
-          { key: Buffer.from('health') },
-          { timeoutMs: PROBE_TIMEOUT_MS },
-        )
+        const read = await member.client.attempt('KV/Range', { key: Buffer.from('health') }, { timeoutMs })
         return read.ok || (read.failure.details === LEARNER_REFUSAL && !this.isReplica(member))
           ? ''
           : `${member.name}: ${read.failure.message}`
@@ -308,8 +308,11 @@ export class ChaosCluster {
 }
 
 /** Returns undefined without a response in time, and at once for a member that cannot respond. */
-export const quickStatus = async (member: ClusterMember): Promise<StatusResponse | undefined> =>
-  member.running && !member.isPaused ? member.status(PROBE_TIMEOUT_MS) : undefined
+export const quickStatus = (member: ClusterMember): Promise<StatusResponse | undefined> =>
+  statusWithin(member, PROBE_TIMEOUT_MS)
+
+const statusWithin = async (member: ClusterMember, timeoutMs: number): Promise<StatusResponse | undefined> =>
+  member.running && !member.isPaused ? member.status(timeoutMs) : undefined
 
 /** etcd 3.6 renamed these flags, and 3.7 does not know the old names. */
 const withoutExperimental = (flag: string): string => flag.replace(/^--experimental-/, '--')
