@@ -45,7 +45,11 @@ export interface Simulated {
 export async function simulate(seed: number, options: SimulateOptions = {}): Promise<Simulated> {
   const world = new World(seed, options)
   const secrets = seededRandom(seed)
+  const hashKeys = seededRandom(seed)
   const restores = [
+    // The keys of hash tables decide the order in which the streams of a lost connection end.
+    patch(Math, 'random', () => hashKeys.fraction),
+    patch(crypto, 'randomInt', () => hashKeys.below as typeof crypto.randomInt),
     // Salts and keys decide which bytes are zero, and so what a torn write looks like.
     patch(crypto, 'randomBytes', () => secrets.bytes as typeof crypto.randomBytes),
     patch(
