@@ -3,7 +3,7 @@ import { hasFixedSeeds, seedsToRun } from '#src/base/testing.js'
 import { RARE_PATHS, simulate, sweep } from './server/simulate.js'
 
 /** These reach the rare paths that the first seed misses. */
-const RARE = [30, 48, 77, 123, 191, 358]
+const RARE = [30, 48, 77, 123, 149, 191, 358]
 
 const seeds = seedsToRun(1, RARE)
 const traces = new Map<number, string>()

@@ -49,7 +49,7 @@ export async function simulate(seed: number, options: SimulateOptions = {}): Pro
   const restores = [
     // The keys of hash tables decide the order in which the streams of a lost connection end.
     patch(Math, 'random', () => hashKeys.fraction),
-    patch(crypto, 'randomInt', () => hashKeys.below as typeof crypto.randomInt),
+    patch(crypto, 'randomInt', () => hashKeys.below),
     // Salts and keys decide which bytes are zero, and so what a torn write looks like.
     patch(crypto, 'randomBytes', () => secrets.bytes as typeof crypto.randomBytes),
     patch(
