@@ -63,14 +63,15 @@ export class Dialer {
    * @throws like `optionsFor`
    */
   request(url: string, path: string, method: 'GET' | 'POST', to: MemberId, isAlone: boolean): ClientRequest {
+    const { secure } = memberAddress(url)
     const options = {
       ...this.optionsFor(url),
-      ...(isAlone && { agent: false }),
+      ...(isAlone && { agent: !secure && plainAgent(this.#context.options.sockets) }),
       path,
       method,
       headers: this.#headers(to),
     }
-    return memberAddress(url).secure ? httpsRequest(options) : httpRequest(options)
+    return secure ? httpsRequest(options) : httpRequest(options)
   }
 
   #headers(to: MemberId): OutgoingHttpHeaders {

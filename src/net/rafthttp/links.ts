@@ -107,7 +107,8 @@ export class EtcdLinks implements PeerEvents, EndpointOwner, TurnsOwner {
     const peer = this.#peers.get(to)
     if (peer === undefined) throw new PeerUnavailable('no such peer')
     const { context, dialer } = this.#parts
-    const querier = { clusterId: context.options.clusterId, optionsFor: (url: string) => dialer.optionsFor(url) }
+    const { clusterId, clock } = context.options
+    const querier = { clusterId, clock, optionsFor: (url: string) => dialer.optionsFor(url) }
     return queryEtcd(querier, peer.urls.all, method, request, timeoutMs)
   }
 

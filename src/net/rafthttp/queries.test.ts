@@ -4,7 +4,7 @@ import t, { type Test } from 'tap'
 import { clusterId, leaseId, memberId } from '../../base/index.js'
 import { seededRandom } from '../../base/testing.js'
 import { PeerUnavailable, type QueryMethod } from '../../env/index.js'
-import { FAR_MS } from '../../env/testing.js'
+import { FAR_MS, HandClock } from '../../env/testing.js'
 import { errors, quoratepeer } from '../../proto/index.js'
 import { queryEtcd } from './queries.js'
 
@@ -41,7 +41,7 @@ const serve = async (t: Test, reply: () => Canned, onRequestOf: (socket: Socket)
   return { requests, url: `http://127.0.0.1:${(server.address() as AddressInfo).port}` }
 }
 
-const asker = { clusterId: CLUSTER, optionsFor: () => ({}) }
+const asker = { clusterId: CLUSTER, clock: new HandClock(), optionsFor: () => ({}) }
 
 const ask = <Req extends object, Res>(
   urls: readonly string[],
@@ -172,7 +172,7 @@ t.test('repeats a request that met a closed connection', async (t) => {
   )
   const agent = new Agent({ keepAlive: true })
   t.teardown(() => agent.destroy())
-  const kept = { clusterId: CLUSTER, optionsFor: () => ({ agent }) }
+  const kept = { clusterId: CLUSTER, clock: new HandClock(), optionsFor: () => ({ agent }) }
   for (let i = 0; i < 4; i++) {
     const { server } = await queryEtcd(kept, [url], methods.version, new quoratepeer.VersionRequest(), FAR_MS)
     t.equal(server, '3.7.1')

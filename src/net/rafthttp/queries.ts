@@ -3,7 +3,7 @@
 
 import type { RequestOptions } from 'node:https'
 import { type ClusterId, hexId } from '../../base/index.js'
-import { PeerUnavailable, type QueryMethod, type Status } from '../../env/index.js'
+import { type Clock, PeerUnavailable, type QueryMethod, type Status } from '../../env/index.js'
 import {
   type MemberRecord,
   decodeMemberListJson,
@@ -20,6 +20,7 @@ const { methods } = QueryService
 
 export interface EtcdQuerier {
   readonly clusterId: ClusterId
+  readonly clock: Clock
   /** Returns the agent, the local address and, for https, the options of TLS for a request to `url`. */
   readonly optionsFor: (url: string) => RequestOptions
 }
@@ -43,11 +44,12 @@ export async function queryEtcd<Req, Res>(
   if (translation === undefined) throw new PeerUnavailable(`etcd members have no ${method.name}`)
   const { read, ...query } = translation(method.request.encode(request))
   const headers = { ...query.headers, 'X-Etcd-Cluster-ID': hexId(querier.clusterId) }
-  const deadlineMs = performance.now() + timeoutMs
+  const { clock } = querier
+  const deadlineMs = clock.monotonicMs() + timeoutMs
   let cause: unknown
   for (const [i, url] of urls.entries()) {
     // An address that swallows packets leaves time for the others.
-    const shareMs = Math.max(1, Math.ceil((deadlineMs - performance.now()) / (urls.length - i)))
+    const shareMs = Math.max(1, Math.ceil((deadlineMs - clock.monotonicMs()) / (urls.length - i)))
     try {
       const options = {
         ...querier.optionsFor(url),
@@ -55,6 +57,7 @@ export async function queryEtcd<Req, Res>(
         headers,
         bytesMax: RESPONSE_BYTES_MAX,
         retriesStale: true,
+        clock,
       }
       const bytes = read(await requestMember(url, shareMs, options))
       return method.response.decode(bytes, 0, bytes.length)

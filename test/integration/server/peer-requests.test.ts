@@ -2,6 +2,7 @@
 // responses of both alike.
 import t, { type Test } from 'tap'
 import { type LeaseId, clusterId, leaseId, memberId } from '#src/base/index.js'
+import { systemClock } from '#src/host/index.js'
 import { etcdserverpb, leasepb, quoratepeer } from '#src/proto/index.js'
 import { type EtcdQuerier, queryEtcd } from '#src/net/rafthttp/queries.js'
 import { type Ask, askPort } from '#src/api/http/testing.js'
@@ -103,7 +104,7 @@ async function asked({ peerPort }: Server, ids: { learner: string; voter: string
   const url = `http://127.0.0.1:${peerPort}`
   const { headers } = await askPort(peerPort)('GET', '/members')
   const cluster = clusterId(BigInt(`0x${String(headers['x-etcd-cluster-id'])}`))
-  const asker: EtcdQuerier = { clusterId: cluster, optionsFor: () => ({}) }
+  const asker: EtcdQuerier = { clusterId: cluster, clock: systemClock, optionsFor: () => ({}) }
   // The first address is dead.
   const ask = <Req extends object, Res>(
     method: { name: string; request: { encode(r: Req): Uint8Array }; response: { decode(b: Uint8Array): Res } },

@@ -5,6 +5,7 @@
 // connections once it is back and receives a segment.
 
 import { EventEmitter } from 'node:events'
+import type { Server as HttpServer } from 'node:http'
 import type { Server, Socket, TcpNetConnectOpts } from 'node:net'
 import { Duplex } from 'node:stream'
 import type { SeededRandom } from '#src/base/testing.js'
@@ -114,7 +115,7 @@ class SimSocket extends Duplex {
   remotePort = 0
   connecting = false
   /** Set by Node's HTTP server. */
-  declare server?: Server | null
+  declare server?: HttpServer | null
   readonly #network: Network
   #peer: SimSocket | undefined
   /** Segments that have had their delay, and the time at which the last one is due. */
@@ -200,6 +201,8 @@ class SimSocket extends Duplex {
   }
 
   #receive(segment: Segment): void {
+    // Node.js measures this timeout in real time.
+    if (this.server) this.server.headersTimeout = 0
     this.clock.run(() => {
       if (this.#isClosed) return
       if (segment === 'ack') {

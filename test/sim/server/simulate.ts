@@ -2,6 +2,7 @@
 
 import crypto from 'node:crypto'
 import { syncBuiltinESMExports } from 'node:module'
+import { Socket } from 'node:net'
 import { KeysInUse } from '#src/api/grpc/keys-in-use.js'
 import { seededRandom } from '#src/base/testing.js'
 import { PendingProposals } from '#src/member/inflight/pending-proposals.js'
@@ -47,6 +48,12 @@ export async function simulate(seed: number, options: SimulateOptions = {}): Pro
   const secrets = seededRandom(seed)
   const hashKeys = seededRandom(seed)
   const restores = [
+    // The addresses of the simulated machines may exist in the real network.
+    patch(Socket.prototype, 'connect', () => () => {
+      const error = new Error('a connection bypasses the simulated network')
+      world.violate('real socket', error.stack ?? '')
+      throw error
+    }),
     // The keys of hash tables decide the order in which the streams of a lost connection end.
     patch(Math, 'random', () => hashKeys.fraction),
     patch(crypto, 'randomInt', () => hashKeys.below),
