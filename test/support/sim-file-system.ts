@@ -36,17 +36,21 @@ export const untilCrash = (work: Promise<unknown>): Promise<boolean> =>
 
 const SECTOR = 512
 const BLOCK = 1024
-const ZEROS = Buffer.alloc(SECTOR)
 
-type Sector = Uint8Array | undefined
+/** The sectors `[first, end)` as they were before a change. Those beyond `before` held zeros. */
+interface Undo {
+  readonly first: number
+  readonly end: number
+  readonly before: Uint8Array
+}
 
 class SimFile {
   bytes = new Uint8Array(0)
   /** Size at the last sync, and every size since. */
   #durableSize = 0
   #sizes: number[] = []
-  /** Sectors that changed since their last sync: the content then, and every state since. Undefined stands for zeros. */
-  readonly #changed = new Map<number, { durable: Sector; readonly versions: Sector[] }>()
+  /** Changes that are not durable, oldest first. */
+  #undo: Undo[] = []
   /** Blocks that take space. */
   readonly blocks = new Set<number>()
 
@@ -69,7 +73,8 @@ class SimFile {
   resize(size: number): void {
     const before = this.bytes.length
     // The part that is cut off reads as zeros if the size grows again.
-    this.#change(Math.floor(Math.min(size, before) / SECTOR), Math.ceil(before / SECTOR), () => this.#setSize(size))
+    this.#remember(Math.min(size, before), before)
+    this.#setSize(size)
     this.#sizes.push(size)
   }
 
@@ -78,12 +83,13 @@ class SimFile {
     const end = position + data.length
     if (end > this.bytes.length) this.resize(end)
     for (const block of this.newBlocks(position, data.length)) this.blocks.add(block)
-    this.#change(Math.floor(position / SECTOR), Math.ceil(end / SECTOR), () => this.bytes.set(data, position))
+    this.#remember(position, end)
+    this.bytes.set(data, position)
   }
 
   sync(): void {
     this.#durableSize = this.bytes.length
-    this.#changed.clear()
+    this.#undo = []
     this.#sizes = []
   }
 
@@ -91,31 +97,35 @@ class SimFile {
   syncRange(start: number, end: number): void {
     this.#durableSize = Math.max(this.#durableSize, end)
     this.#sizes = this.#sizes.filter((size) => size >= end)
-    for (let sector = Math.floor(start / SECTOR); sector * SECTOR < end; sector++) this.#changed.delete(sector)
+    const [from, to] = [Math.floor(start / SECTOR), Math.ceil(end / SECTOR)]
+    this.#undo = this.#undo.flatMap(({ first, end, before }) => [
+      ...(first < from ? [{ first, end: Math.min(end, from), before }] : []),
+      ...(end > to
+        ? [{ first: Math.max(first, to), end, before: before.subarray(Math.max(0, to - first) * SECTOR) }]
+        : []),
+    ])
   }
 
   crash(random: Random): void {
+    const sectorOf = (bytes: Uint8Array, n: number): Uint8Array => bytes.subarray(n * SECTOR, (n + 1) * SECTOR)
+    const states = new Map<number, Uint8Array[]>()
+    for (const { first, end, before } of this.#undo)
+      for (let sector = first; sector < end; sector++)
+        states.set(sector, [...(states.get(sector) ?? []), sectorOf(before, sector - first)])
+    for (const [sector, earlier] of states) earlier.push(sectorOf(this.bytes, sector).slice(), earlier.shift()!)
     const sizes = [this.#durableSize, ...this.#sizes]
     this.#setSize(sizes[random.below(sizes.length)]!)
-    for (const [sector, { durable, versions }] of this.#changed) {
-      const kept = [...versions, durable][random.below(versions.length + 1)]
-      const target = this.bytes.subarray(sector * SECTOR, (sector + 1) * SECTOR)
-      target.fill(0).set(kept?.subarray(0, target.length) ?? [])
+    for (const [sector, all] of states) {
+      const target = sectorOf(this.bytes, sector)
+      target.fill(0).set(all[random.below(all.length)]!.subarray(0, target.length))
     }
     this.sync()
   }
 
-  /** Runs `work`, which changes the sectors `[first, end)`. */
-  #change(first: number, end: number, work: () => void): void {
-    for (let sector = first; sector < end; sector++)
-      if (!this.#changed.has(sector)) this.#changed.set(sector, { durable: this.#copyOf(sector), versions: [] })
-    work()
-    for (let sector = first; sector < end; sector++) this.#changed.get(sector)!.versions.push(this.#copyOf(sector))
-  }
-
-  #copyOf(sector: number): Sector {
-    const bytes = this.bytes.subarray(sector * SECTOR, (sector + 1) * SECTOR)
-    return ZEROS.compare(bytes, 0, bytes.length, 0, bytes.length) === 0 ? undefined : Buffer.from(bytes)
+  /** Saves the sectors of `[start, end)`, which are about to change. */
+  #remember(start: number, end: number): void {
+    const [first, last] = [Math.floor(start / SECTOR), Math.ceil(end / SECTOR)]
+    if (first < last) this.#undo.push({ first, end: last, before: this.bytes.slice(first * SECTOR, last * SECTOR) })
   }
 
   /** Invariant: the memory beyond the end holds zeros. */
