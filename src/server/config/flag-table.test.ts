@@ -48,6 +48,9 @@ const OWN = [
   'quorate-restore-from',
   'quorate-restore-max-age',
   'quorate-restore-to-time',
+  'quorate-restore-id',
+  'quorate-force-once',
+  'quorate-accept-loss',
 ]
 
 const IGNORED =

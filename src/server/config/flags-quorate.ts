@@ -82,6 +82,24 @@ export const quorateFlags = {
     WORKS,
     'Restore the archive as of this time, such as 2026-01-31T18:00:00Z, instead of its newest state.',
   ),
+  'quorate-restore-id': row(
+    'string',
+    '',
+    WORKS,
+    'ID of the order to restore to that time. The archive records it, and the order is not carried out again.',
+  ),
+  'quorate-force-once': row(
+    'string',
+    '',
+    WORKS,
+    'Like --force-new-cluster, but only at the first start with this ID, which the member records.',
+  ),
+  'quorate-accept-loss': row(
+    'list',
+    '',
+    WORKS,
+    'IDs of removed members that may give up their data and rejoin, although the cluster may lack some of it.',
+  ),
   'quorate-encryption-keys': row(
     'string',
     '',

@@ -184,6 +184,12 @@ export interface ServerConfig {
   readonly restoreFrom: string
   /** Age above which that archive is not restored; 0 is no limit. */
   readonly restoreMaxAgeMs: number
+  /** ID of the order to restore to a time; empty for none. */
+  readonly restoreId: string
+  /** ID of the order to force a new cluster; empty for none. */
+  readonly forceId: string
+  /** Hex IDs of the members whose data may be given up without proof that their cluster has it. */
+  readonly acceptsLossOf: readonly string[]
   /** Point in time to restore, in milliseconds since 1970; undefined for the newest state. */
   readonly restoreToTimeMs: number | undefined
   /** Path of the key file; empty for no encryption at rest. */

@@ -120,6 +120,14 @@ const expectationRule = (settings: Settings): string | undefined => {
 
 const restoreRule = (settings: Settings): string | undefined => {
   const from = settings.get('quorate-restore-from')
+  for (const flag of ['quorate-restore-id', 'quorate-force-once'] as const) {
+    // The ID becomes part of a file name.
+    if (!/^[\w.:+-]{0,100}$/.test(settings.get(flag))) return `--${flag} takes up to 100 letters, digits and _ . : + -`
+  }
+  if (settings.get('quorate-restore-id') !== '' && settings.get('quorate-restore-to-time') === '')
+    return '--quorate-restore-id needs --quorate-restore-to-time'
+  if (!settings.get('quorate-accept-loss').every((id) => /^[0-9a-f]{1,16}$/.test(id)))
+    return '--quorate-accept-loss takes member IDs in hex'
   if (settings.get('quorate-restore-max-age') < 0) return '--quorate-restore-max-age must not be negative'
   const time = settings.get('quorate-restore-to-time')
   if (time !== '') {
