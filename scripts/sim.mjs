@@ -5,6 +5,7 @@
 //   --verbose                                every call and log line in the timeline
 //   --unmended 'full disk,corrupt log'       draws these scenarios too (test/sim/server/scenario.ts)
 //   --bug NAME                               plants a bug (test/sim/server/simulate.ts)
+//   --options '{"members":1}'                overrides what the seed draws (test/sim/server/scenario.ts)
 //
 //   --raft --options '{"crashes":0}'         overrides what the seed draws (test/sim/raft/options.ts)
 //   --raft --steps N                         events before the faults end (5000, as in the tests)
@@ -19,7 +20,7 @@ const { values } = parseArgs({
     unmended: { type: 'string' },
     bug: { type: 'string' },
     raft: { type: 'boolean' },
-    options: { type: 'string', default: '{}' },
+    options: { type: 'string' },
     steps: { type: 'string', default: '5000' },
   },
 })
@@ -41,7 +42,8 @@ async function runServers() {
   if (!unmended.every((name) => UNMENDED.includes(name))) refuse(`--unmended takes: ${UNMENDED.join(',')}`)
   if (bug !== undefined && !(bug in BUGS)) refuse(`--bug takes one of: ${Object.keys(BUGS).join(', ')}`)
   const print = (line, kind) => (kind === 'event' || verbose) && console.log(line)
-  const options = { unmended, bug, ...(count === 1 && { print }) }
+  const scenario = values.options && JSON.parse(values.options)
+  const options = { unmended, bug, scenario, ...(count === 1 && { print }) }
   const { failed, reached, simulatedMs } = await sweep(seeds, options, (seed, { violations, traceHash }) => {
     if (count === 1) console.log(`trace hash ${traceHash}`)
     else if (violations.length > 0) console.log(`${replayCommand(seed, options)}\n  ${violations[0]}`)
@@ -55,7 +57,7 @@ async function runServers() {
 
 async function runRaft() {
   const { replayCommand, simulate } = await import('../dist-test/test/sim/raft/simulate.js')
-  const options = JSON.parse(values.options)
+  const options = JSON.parse(values.options ?? '{}')
   return seeds.filter((seed) => {
     const { world, error } = simulate(seed, steps, { options }, count === 1 ? (line) => console.log(line) : undefined)
     if (count === 1) {

@@ -238,6 +238,12 @@ export interface FlagOptions {
   readonly quorateRestoreMaxAge?: number | string | undefined
   /** Restore the archive as of this time, such as 2026-01-31T18:00:00Z, instead of its newest state. */
   readonly quorateRestoreToTime?: string | undefined
+  /** ID of the order to restore to that time. The archive records it, and the order is not carried out again. */
+  readonly quorateRestoreId?: string | undefined
+  /** Like --force-new-cluster, but only at the first start with this ID, which the member records. */
+  readonly quorateForceOnce?: string | undefined
+  /** IDs of removed members that may give up their data and rejoin, although the cluster may lack some of it. */
+  readonly quorateAcceptLoss?: string | readonly string[] | undefined
   /** Encrypt the data directory with the keys in this file, which is reloaded when it changes. */
   readonly quorateEncryptionKeys?: string | undefined
   /** Keep etcd's file member/snap/db at most this old, such as 5m. 0s removes it; auto keeps it while a rollback to etcd is possible. Default: `auto`. */

@@ -73,16 +73,28 @@ export interface Scenario {
   readonly tearsWrites: boolean
 }
 
-export function drawScenario(random: SeededRandom, unmended: readonly Unmended[]): Scenario {
+/** Parts of a scenario that a run does not draw. `features` includes the faults. */
+export type FixedScenario = Partial<Omit<Scenario, 'features' | 'faults'>> & { readonly features?: readonly Feature[] }
+
+export const BASE_FLAGS = [
+  '--bcrypt-cost=4',
+  '--max-learners=3',
+  '--quorate-memory-limit=192MiB',
+  '--watch-progress-notify-interval=2s',
+]
+
+export function drawScenario(random: SeededRandom, unmended: readonly Unmended[], fixed: FixedScenario = {}): Scenario {
   const some = <T>(items: readonly T[], percent: number): T[] => items.filter(() => random.chance(percent))
   const maybe = (percent: number, ...flags: string[]): string[] => (random.chance(percent) ? flags : [])
   const faults = some(FAULTS, random.pick([15, 30, 60]))
   const known = some(UNMENDED, 50).filter((name) => unmended.includes(name))
-  const features = new Set<Feature>([...some(WORKLOADS, 50), ...faults, ...some(RUNBOOKS, 25), ...known])
+  const features = new Set<Feature>(
+    fixed.features ?? [...some(WORKLOADS, 50), ...faults, ...some(RUNBOOKS, 25), ...known],
+  )
   if (features.has('full disk') || features.has('full key index')) features.add('bulk load')
-  const hasAuth = random.chance(25)
+  const hasAuth = fixed.hasAuth ?? random.chance(25)
   const flags = [
-    ...['--bcrypt-cost=4', '--max-learners=3', '--quorate-memory-limit=192MiB', '--watch-progress-notify-interval=2s'],
+    ...BASE_FLAGS,
     ...(hasAuth ? ['--quorate-root-password-file=/etc/password'] : []),
     ...random.pick([[], [], ['--quorate-encryption-keys=/etc/keys'], ['--quorate-etcd-database=10s']]),
     ...maybe(70, `--snapshot-count=${random.pick([20, 200])}`, `--snapshot-catchup-entries=${random.pick([2, 20])}`),
@@ -110,9 +122,10 @@ export function drawScenario(random: SeededRandom, unmended: readonly Unmended[]
     heapBytes: features.has('full key index') ? smallHeap : 1024 * MIB,
     lookMs: random.pick([0, 0, 0.002, 0.02]),
     flags,
-    features,
-    faults,
     durationMs: random.pick([30_000, 60_000, 120_000]),
     tearsWrites: random.chance(25),
+    ...fixed,
+    features,
+    faults: FAULTS.filter((fault) => features.has(fault)),
   }
 }

@@ -1,7 +1,6 @@
 // Runs seeds of the simulated cluster, with what the process around it has to provide.
 
 import crypto from 'node:crypto'
-import { syncBuiltinESMExports } from 'node:module'
 import { Socket } from 'node:net'
 import { KeysInUse } from '#src/api/grpc/keys-in-use.js'
 import { seededRandom } from '#src/base/testing.js'
@@ -10,22 +9,8 @@ import { PendingProposals } from '#src/member/inflight/pending-proposals.js'
 import '#src/server/limits/index.js'
 import '#src/storage/encryption/index.js'
 import '#src/storage/values/sealed-store.js'
+import { patch } from './patch.js'
 import { type RunOptions, World } from './world.js'
-
-/** Replaces a method until the returned function is called. */
-function patch<T extends object, Name extends keyof T>(
-  owner: T,
-  name: Name,
-  wrap: (original: T[Name]) => T[Name],
-): () => void {
-  const original = owner[name]
-  owner[name] = wrap(original)
-  syncBuiltinESMExports()
-  return () => {
-    owner[name] = original
-    syncBuiltinESMExports()
-  }
-}
 
 /** Faults that the product once had, and that the simulation must find again. */
 export const BUGS = {
@@ -100,11 +85,12 @@ export const RARE_PATHS: Readonly<Record<string, RegExp>> = {
   'space freed': /^runbook: free space/,
 }
 
-export const replayCommand = (seed: number, { unmended = [], bug }: SimulateOptions = {}): string =>
+export const replayCommand = (seed: number, { unmended = [], bug, scenario }: SimulateOptions = {}): string =>
   [
     `npm run sim -- --seed ${seed}`,
     ...(unmended.length > 0 ? [`--unmended '${unmended.join()}'`] : []),
     ...(bug === undefined ? [] : [`--bug '${bug}'`]),
+    ...(scenario === undefined ? [] : [`--options '${JSON.stringify(scenario)}'`]),
   ].join(' ')
 
 /** Runs the seeds in turn. Returns the failures, each with its command, and how often each rare path was reached. */

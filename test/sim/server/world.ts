@@ -18,7 +18,7 @@ import { ALL_KEYS, type Heritage, Ledger } from './ledger.js'
 import { type Machine, textOf } from './machine.js'
 import { Network } from './network.js'
 import { Operator } from './operator.js'
-import { type Scenario, type Unmended, drawScenario } from './scenario.js'
+import { type FixedScenario, type Scenario, type Unmended, drawScenario } from './scenario.js'
 import { Workloads } from './workloads.js'
 
 /** Time after the faults within which the cluster must be whole again. */
@@ -36,6 +36,10 @@ const JOIN_FAILED =
 
 export interface RunOptions {
   readonly unmended?: readonly Unmended[]
+  /** Replaces parts of what the seed draws. */
+  readonly scenario?: FixedScenario | undefined
+  /** Replaces the operator, the clients, the faults and their checks (stage.ts). */
+  readonly script?: (world: World) => Promise<void>
   /** Receives the timeline. */
   readonly print?: (line: string, kind: 'event' | 'detail') => void
 }
@@ -63,7 +67,7 @@ export class World {
 
   constructor(seed: number, options: RunOptions) {
     this.random = seededRandom(seed)
-    this.scenario = drawScenario(this.random.fork(), options.unmended ?? [])
+    this.scenario = drawScenario(this.random.fork(), options.unmended ?? [], options.scenario)
     this.network = new Network(this.timeline, this.random.fork())
     this.#options = options
   }
@@ -75,7 +79,7 @@ export class World {
     const onError = (error: unknown): void => (this.timeline.running?.onUncaught ?? fail)(error)
     const aborted = new Promise<void>((resolve) => (this.#abort = resolve))
     process.on('unhandledRejection', onError).setUncaughtExceptionCaptureCallback(onError)
-    await this.timeline.run(Promise.race([this.#run(), aborted]), Infinity).catch(fail)
+    await this.timeline.run(Promise.race([this.#options.script?.(this) ?? this.#run(), aborted]), Infinity).catch(fail)
     process.off('unhandledRejection', onError).setUncaughtExceptionCaptureCallback(null)
     for (const machine of this.machines) machine.wipe()
     return this.#trace.digest('hex').slice(0, 16)
@@ -221,6 +225,7 @@ export class World {
   onExit(machine: Machine, cause: string): void {
     this.note(machine.name, `exits: ${cause}`)
     const isExcused = EXCUSED_EXITS.some(([fault, causes]) => machine.suffered.has(fault) && causes.test(cause))
-    if (!isExcused && !JOIN_FAILED.test(cause)) this.violate('exit', `${machine.name}: ${cause}`)
+    if (!isExcused && !JOIN_FAILED.test(cause) && this.#options.script === undefined)
+      this.violate('exit', `${machine.name}: ${cause}`)
   }
 }
