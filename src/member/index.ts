@@ -66,6 +66,7 @@ export {
   receivedPointOf,
 } from './snapshot/stores.js'
 export { SwitchedBackend } from './snapshot/switched-backend.js'
-export type { ClusterFacts } from './cluster/cluster-facts.js'
+export type { ClusterFacts, KeptLog, RemovalCause } from './cluster/cluster-facts.js'
 export type { DiskRoom, DiskShortage } from './space-guard.js'
 export { SnapshotSpace } from './snapshot/snapshot-space.js'
+export { type LogEnd, asLogEnd, covers, logEndOf } from './state/log-end.js'

@@ -15,7 +15,10 @@ type Check = Steps<Status | undefined>
  * Returns undefined without a limits file; the code of limits is then not loaded.
  * @throws StartFailed
  */
-export async function readLimits({ limitsFile }: ServerConfig, env: ServerEnvironment): Promise<Limits | undefined> {
+export async function readLimits(
+  { limitsFile }: ServerConfig,
+  env: Pick<ServerEnvironment, 'clock' | 'fs' | 'logger' | 'metrics'>,
+): Promise<Limits | undefined> {
   if (limitsFile === '') return undefined
   const { Limits } = await import('./limits/index.js')
   const limits = await Limits.read(limitsFile, env)

@@ -7,7 +7,8 @@ export { NO_VOLUME, type StoreSurvey, type StoreVolume, storeBytesOf, surveyStor
 
 // etcd's log and snapshot files.
 export { WalCorrupt, MalformedRecord } from './format/errors.js'
-export { createWal, hasWal, openWal, readWal } from './wal/open.js'
+export { createWal, cutTail, hasWal, inspectWal, openWal, readWal } from './wal/open.js'
+export type { TornTail } from './wal/recover.js'
 export { salvageLog, visitEntries } from './wal/salvage.js'
 export { sealLog } from './wal/seal-log.js'
 export { surveyLog } from './wal/survey.js'

@@ -84,7 +84,7 @@ t.test('a crash at any write never loses the record of a known cluster', async (
     if (hasSeen) {
       await known.adopt(OWN)
       await known.keep()
-      known.noteRemoval(7n as MemberId, true)
+      known.noteRemoval(7n as MemberId, { isAutomatic: true, kept: 'all' })
       await known.close()
     } else t.equal(known.seenId, undefined, 'the member does not act on what is not durable')
     isDone = fs.operations < crashAt
@@ -201,7 +201,8 @@ t.test('only the newest removals are kept', async (t) => {
   const fs = await newDisk()
   const { known } = start(fs, 'prod')
   await known.adopt(OWN)
-  for (let id = 1; id <= REMOVALS_MAX + 1; id++) known.noteRemoval(BigInt(id) as MemberId, true)
+  for (let id = 1; id <= REMOVALS_MAX + 1; id++)
+    known.noteRemoval(BigInt(id) as MemberId, { isAutomatic: true, kept: 'all' })
   await known.close()
   const { removals } = (await readClusterRecord(fs, DIR))!
   t.same([removals.size, removals.has('1')], [REMOVALS_MAX, false])

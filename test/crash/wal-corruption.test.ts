@@ -4,7 +4,7 @@ import { index, term, type ClusterId, type MemberId } from '#src/base/index.js'
 import { runSeed, seededRandom } from '#src/base/testing.js'
 import { silentLogger, type LogEntry } from '#src/env/index.js'
 import { createWal, openWal, readWal, WalCorrupt, type WalOptions } from '#src/storage/index.js'
-import { paddingOf, readLengthWord, RecordView } from '#src/storage/wal/frame.js'
+import { paddingOf, readLengthWord, RecordType, RecordView } from '#src/storage/wal/frame.js'
 import { SimFileSystem } from '../support/sim-file-system.js'
 
 t.setTimeout(0)
@@ -114,21 +114,70 @@ t.test('a repaired log keeps a copy, continues, and needs no second repair', asy
   }
 })
 
-t.test('an unwritten sector of the last write is a torn tail', async (t) => {
-  const fs = await makeLog(3, 40, 64_000)
+/** Writes 12 entries with 2 KiB of zeros each. Returns the content of the segment. */
+const writeZeros = async (fs: SimFileSystem, perWrite: number, isMarked: boolean): Promise<[string, Uint8Array]> => {
+  const wal = await createWal(fs, DIR, SNAP, IDENTITY, options(64_000))
+  for (let first = 1; first <= 12; first += perWrite) {
+    const writes = Array.from({ length: perWrite }, (_, i) => {
+      const data = Buffer.concat([Buffer.from('MARKER'), Buffer.alloc(2048), Buffer.from('end')])
+      const state = { term: term(2), vote: IDENTITY.memberId, commit: index(first - 1) }
+      return wal.append(state, [{ type: 0, term: term(2), index: index(first + i), data }])
+    })
+    await Promise.all(writes)
+  }
   const path = (await segments(fs))[0]!
   const whole = fs.content(path).slice()
-  const frames = framesOf(whole)
-  for (const frame of frames.filter(({ offset, end }) => end - offset > 100).slice(-10)) {
-    for (let sector = Math.ceil((frame.offset + 8) / 512); sector * 512 < frame.end; sector++) {
-      const damaged = whole.slice()
-      damaged.fill(0, sector * 512, (sector + 1) * 512)
-      fs.replace(path, damaged)
-      const { entries } = await read(fs)
-      t.equal(entries.length, frames.filter(({ type, end }) => type === 2 && end <= frame.offset).length)
+  await wal.close()
+  if (isMarked) return [path, whole]
+  const unmarked = framesOf(whole).filter(({ type, offset }) => type !== RecordType.crc || offset === 0)
+  return [
+    path,
+    Uint8Array.from(
+      Buffer.concat(
+        unmarked.map(({ offset, end }) => whole.subarray(offset, end)),
+        whole.length,
+      ),
+    ),
+  ]
+}
+
+for (const isMarked of [true, false]) {
+  const writer = isMarked ? 'with sync marks' : 'of etcd or an earlier release'
+
+  t.test(`unwritten sectors of the last write are a torn tail, in a log ${writer}`, async (t) => {
+    const fs = new SimFileSystem({ random: seededRandom(1) })
+    const [path, whole] = await writeZeros(fs, 6, isMarked)
+    const entries = framesOf(whole).filter(({ type }) => type === RecordType.entry)
+    for (const [i, { end }] of entries.entries()) {
+      if (i < 6) continue
+      const sector = Buffer.from(whole).lastIndexOf('end', end - 3) & ~511
+      fs.replace(path, whole.slice().fill(0, sector, sector + 512))
+      const { wal, recovered } = await openWal(fs, DIR, SNAP, options(64_000))
+      await wal.close()
+      t.ok(recovered.entries.length === i && (await fs.exists(`${path}.broken`)), `entry ${i + 1}`)
+      await fs.remove(`${path}.broken`)
     }
-  }
-})
+  })
+
+  t.test(`records of later writes behind a bad one are corruption, in a log ${writer}`, async (t) => {
+    const fs = new SimFileSystem({ random: seededRandom(1) })
+    const [path, whole] = await writeZeros(fs, 1, isMarked)
+    // Without marks, the proof is an entry, the commit of that entry, and one more.
+    const entries = framesOf(whole)
+      .filter(({ type }) => type === RecordType.entry)
+      .slice(1, isMarked ? -1 : -4)
+    for (const { offset } of entries) {
+      const flipped = whole.slice()
+      flipped[Buffer.from(whole).indexOf('MARKER', offset)]! ^= 1
+      const zeroed = whole.slice().fill(0, offset & ~511, (offset & ~511) + 512)
+      for (const bytes of [flipped, zeroed, whole.slice().fill(0, offset, offset + 1024)]) {
+        fs.replace(path, bytes)
+        await t.rejects(openWal(fs, DIR, SNAP, options(64_000)), WalCorrupt)
+        t.ok(Buffer.from(bytes).equals(fs.content(path)), 'and nothing is changed')
+      }
+    }
+  })
+}
 
 t.test('a corrupt record that ends in zeros just after a sector boundary is not a torn tail', async (t) => {
   const fs = new SimFileSystem({ random: seededRandom(1) })
@@ -215,7 +264,7 @@ t.test('refuses a corrupt segment before the last one, even if it looks torn', a
   const [first] = await segments(fs)
   const whole = fs.content(first!).slice()
   const { offset } = framesOf(whole).at(-1)!
-  for (const cut of [offset + 3, offset + 20, whole.length - 1]) {
+  for (const cut of [offset + 3, offset + 10, whole.length - 1]) {
     fs.replace(first!, whole.subarray(0, cut))
     await t.rejects(read(fs), new RegExp(`${first}: .* at offset ${offset}$`))
   }

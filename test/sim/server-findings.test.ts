@@ -1,15 +1,41 @@
-// The checks of the simulated cluster can fail: each of these runs has a fault of the product, and must report it.
+// The checks of the simulated cluster can fail: each of these searches has a fault of the product, and must report it.
+// They fix the features that the fault needs, to be short, and try seeds in order, to survive changes of timing.
 import { type SimulateOptions, replayCommand, simulate } from './server/simulate.js'
 
-const RUNS: readonly { seed: number; options: SimulateOptions; finding: RegExp }[] = [
-  { seed: 25, options: { bug: 'a lock key is taken over without a write' }, finding: /^two holders/ },
-  { seed: 110, options: { unmended: ['force beside a majority'] }, finding: /^lost write/ },
-  { seed: 5, options: { unmended: ['full disk'] }, finding: /^exit: .*ENOSPC/ },
+const SEEDS_MAX = 40
+const SHORT = { durationMs: 30_000, hasAuth: false }
+
+const SEARCHES: readonly (SimulateOptions & { finding: RegExp })[] = [
+  {
+    bug: 'a lock key is taken over without a write',
+    scenario: { ...SHORT, members: 3, features: ['locks', 'elections', 'partition'] },
+    finding: /^two holders/,
+  },
+  {
+    bug: 'a removed member gives up its data without proof',
+    scenario: { ...SHORT, members: 3, state: 'join', features: ['force beside a majority'] },
+    finding: /^lost write/,
+  },
+  {
+    bug: 'an unfinished join is taken for a bootstrap',
+    scenario: { ...SHORT, members: 1, state: 'new', features: ['scale', 'crash loop', 'delay'] },
+    finding: /^exit: .*never completed/,
+  },
+  {
+    bug: 'records behind a bad one are ignored',
+    scenario: { ...SHORT, members: 1, features: ['corrupt log', 'large values'] },
+    finding: /^(?!exit|exception|liveness)/,
+  },
+  { scenario: { ...SHORT, members: 1, features: ['full disk'] }, finding: /^exit: .*ENOSPC/ },
 ]
 
-const found: string[] = []
-for (const { seed, options } of RUNS) found.push((await simulate(seed, options)).violations[0] ?? 'nothing')
+const found: [string, string][] = []
+for (const options of SEARCHES) {
+  let [seed, violation] = [0, undefined as string | undefined]
+  while (violation === undefined && seed < SEEDS_MAX) violation = (await simulate(++seed, options)).violations[0]
+  found.push([replayCommand(seed, options), violation ?? 'exception: nothing was found'])
+}
 
 // Loaded last, as in server.test.ts.
 const { default: t } = await import('tap')
-for (const [i, { seed, options, finding }] of RUNS.entries()) t.match(found[i], finding, replayCommand(seed, options))
+for (const [i, [command, violation]] of found.entries()) t.match(violation, SEARCHES[i]!.finding, command)

@@ -4,7 +4,7 @@ import { FileLocked } from '#src/env/index.js'
 import { foresee } from '#src/server/bootstrap/forecast.js'
 import { type Intent, type Learnt, type StartStep, seals } from '#src/server/bootstrap/plan.js'
 import type { DirectorySurvey } from '#src/server/bootstrap/survey.js'
-import { DATABASES, PLAIN_FLAGS, STORES, recordOf } from '#src/server/bootstrap/testing.js'
+import { DATABASES, LOGS, PLAIN_FLAGS, STORES, recordOf } from '#src/server/bootstrap/testing.js'
 
 t.setTimeout(0)
 // Most of the time would go into the stacks of refusals.
@@ -22,14 +22,14 @@ function product<T>(fields: { [K in keyof T]: readonly T[K][] }): T[] {
   return all as T[]
 }
 
-const INTENTS = product<Omit<Intent, 'memberDir' | 'snapDir' | 'walDir' | 'nowMs'>>({
+const INTENTS = product<Omit<Intent, 'memberDir' | 'snapDir' | 'walDir' | 'nowMs' | 'forceOrder'>>({
   initialClusterState: ['new', 'existing', 'auto', 'join'],
   forceNewCluster: BOTH,
   selfHealing: BOTH,
   hasKeys: BOTH,
   restores: BOTH,
   canBeReplaced: BOTH,
-}).map((flags): Intent => ({ ...PLAIN_FLAGS, ...flags }))
+}).map((flags, i): Intent => ({ ...PLAIN_FLAGS, ...flags, forceOrder: i % 3 === 0 ? 'order.1' : undefined }))
 
 /** Leaves out what no survey reports. */
 function isPossible({ log, store, database, keyring, isImportUnfinished }: DirectorySurvey): boolean {
@@ -41,7 +41,11 @@ function isPossible({ log, store, database, keyring, isImportUnfinished }: Direc
   return keyring !== 'complete' || store.kind !== 'found'
 }
 
-const SURVEYS = product<DirectorySurvey>({
+const STATES = product<DirectorySurvey>({
+  wal: [undefined],
+  otherWal: [undefined],
+  receivedIndex: [undefined],
+  orders: [[]],
   inUse: [undefined, new FileLocked('/wal/0.wal')],
   hasLeftovers: BOTH,
   keyring: ['missing', 'unused', 'converting', 'complete'],
@@ -57,6 +61,17 @@ const SURVEYS = product<DirectorySurvey>({
   ],
 }).filter(isPossible)
 
+/** Each state gets a whole log. Those that the first rule lets pass get the other logs too, in turn. */
+const SURVEYS = STATES.flatMap((state, i): DirectorySurvey[] => {
+  if (state.log !== 'present') return [state]
+  if (state.database.kind === 'unknown') return [{ ...state, wal: LOGS.corrupt }]
+  const others =
+    state.inUse !== undefined || state.hasLeftovers || state.database.kind !== 'missing' || state.isImportUnfinished
+      ? []
+      : Object.values(LOGS)
+  return [LOGS.whole, ...others.filter((_, n) => (n + i) % 2 === 0)].map((wal) => ({ ...state, wal }))
+})
+
 const FAILURES: readonly Learnt[] = [
   {},
   { corruption: STORES.corrupt.error },
@@ -65,14 +80,14 @@ const FAILURES: readonly Learnt[] = [
 ]
 
 const REMEDY = /: start |; start |needs the --wal-dir|start it with that --wal-dir|Move one of them away/
-const CONVERSIONS: readonly StartStep['kind'][] = ['create keyring', 'import', 'upgrade', 'encrypt']
+const CONVERSIONS: readonly StartStep['kind'][] = ['create keyring', 'import', 'cut tail', 'upgrade', 'encrypt']
 
 /** Returns the first rule that the plan breaks. */
 function problemOf(intent: Intent, first: DirectorySurvey, learnt: Learnt, seen: Set<string>): string | undefined {
   const kinds: StartStep['kind'][] = []
   for (const { step, survey } of foresee(intent, first, learnt)) {
     const { kind } = step
-    const { store, database, log, keyring, record } = survey
+    const { store, database, log, wal, keyring, record } = survey
     seen.add(kind)
     if (kinds.push(kind) > STEPS_MAX) return `no end: ${kinds.join(', ')}`
     if (kind === 'refuse') {
@@ -94,6 +109,9 @@ function problemOf(intent: Intent, first: DirectorySurvey, learnt: Learnt, seen:
     const beginsAnew = ['bootstrap', 'join', 'find cluster', 'restore'].includes(kind)
     if ((beginsAnew || (kind === 'open' && log !== 'present')) && hasData) return 'starts from scratch beside data'
     if (kind !== 'open') continue
+    if (wal?.kind === 'corrupt' || wal?.tail !== undefined) return 'opens a log that was not judged'
+    if (store.kind === 'found' && wal !== undefined && wal.end.index < store.index) return 'opens a short log'
+    if (step.order !== undefined && !step.isForced) return 'leaves an order for a later start'
     if (log !== 'present' && step.start === undefined) return 'opens without an identity'
     if (survey.hasLeftovers || survey.isImportUnfinished) return 'opens an unfinished directory'
     if (store.kind !== 'corrupt' && !['missing', 'older'].includes(database.kind)) return 'opens a stale store'
@@ -116,5 +134,5 @@ t.test('each pair of a disk state and flags has safe steps, or a refusal with it
     }
   }
   t.same([...examples], [], `${SURVEYS.length} disk states with ${INTENTS.length} sets of flags`)
-  t.equal(seen.size, 20, 'every kind of step occurs')
+  t.equal(seen.size, 22, 'every kind of step occurs')
 })

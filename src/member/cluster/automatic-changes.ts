@@ -11,6 +11,7 @@ import type { ReadBarrier } from '../inflight/read-barrier.js'
 import { confChange } from '../requests.js'
 import type { ConfigProposals } from './config-proposals.js'
 import type { LinkActivity } from '../consensus/connectivity.js'
+import { AUTOMATIC_REMOVAL } from './cluster-facts.js'
 import type { EtcdMembers } from './etcd-members.js'
 import type { ReconfigFacts } from './reconfig-checks.js'
 
@@ -20,14 +21,6 @@ const BESIDE_ETCD: Status = {
   code: Code.failedPrecondition,
   message: 'etcd members take part in this cluster, so an operator has to replace the member',
 }
-
-/**
- * Context of a removal that no operator asked for. No state machine reads the context of a removal, etcd's included.
- */
-const AUTOMATIC = '{"automatic":true}'
-
-export const isAutomaticRemoval = ({ context }: raftpb.ConfChange): boolean =>
-  Buffer.from(context).toString() === AUTOMATIC
 
 export interface AutomaticChangesHost {
   readonly self: MemberId
@@ -69,7 +62,7 @@ export class AutomaticChanges {
   }
 
   remove(id: MemberId): Promise<Status | undefined> {
-    return this.#submit(ConfChangeRemoveNode, id, AUTOMATIC)
+    return this.#submit(ConfChangeRemoveNode, id, AUTOMATIC_REMOVAL)
   }
 
   addLearner(member: MemberRecord): Promise<Status | undefined> {

@@ -1,6 +1,20 @@
 // Facts about the cluster that are not in the replicated state, which equals etcd's. The member's owner keeps them.
 
 import type { MemberId } from '../../base/index.js'
+import type { raftpb } from '../../proto/index.js'
+import { type LogEnd, asLogEnd } from '../state/log-end.js'
+
+/**
+ * The part of a removed member's log that its cluster has. `all`: a quorum committed the removal. Otherwise a member
+ * was forced, and its log ended there; `unknown` if etcd or an earlier release did that.
+ */
+export type KeptLog = 'all' | 'unknown' | LogEnd
+
+export interface RemovalCause {
+  /** False for a removal that an operator asked for. */
+  readonly isAutomatic: boolean
+  readonly kept: KeptLog
+}
 
 export interface ClusterFacts {
   /**
@@ -8,6 +22,21 @@ export interface ClusterFacts {
    * other member. Never rejects.
    */
   whyNotToken(token: string, others: readonly (readonly string[])[]): Promise<string | undefined>
-  /** Called when the removal of a member is applied, also in a replay. `isAutomatic` is false for an operator's. */
-  noteRemoval(id: MemberId, isAutomatic: boolean): void
+  /** Called when the removal of a member is applied, also in a replay. */
+  noteRemoval(id: MemberId, cause: RemovalCause): void
+}
+
+/** Contexts of removals. No state machine reads the context of a removal, etcd's included. */
+export const AUTOMATIC_REMOVAL = '{"automatic":true}'
+export const forcedRemoval = (end: LogEnd): string => JSON.stringify(end)
+
+export function causeOf({ id, context }: raftpb.ConfChange): RemovalCause {
+  const text = Buffer.from(context).toString()
+  // Proposals have a request ID.
+  if (id !== 0n) return { isAutomatic: text === AUTOMATIC_REMOVAL, kept: 'all' }
+  try {
+    return { isAutomatic: false, kept: asLogEnd(JSON.parse(text)) ?? 'unknown' }
+  } catch {
+    return { isAutomatic: false, kept: 'unknown' }
+  }
 }

@@ -25,7 +25,7 @@ import type { RequestIds } from '../inflight/request-ids.js'
 import type { TimeoutCauses } from '../inflight/timeout-cause.js'
 import type { BackendCommitter } from '../state/backend-committer.js'
 import { Absences } from './absences.js'
-import type { ClusterFacts } from './cluster-facts.js'
+import { type ClusterFacts, causeOf } from './cluster-facts.js'
 import { ClusterVersion } from './cluster-version.js'
 import { ConfigProposals } from './config-proposals.js'
 import { CorruptionChecks, type CorruptionOptions } from './corruption-checks.js'
@@ -36,7 +36,7 @@ import { Joins } from './joins.js'
 import { LeaderCalls } from './leader-calls.js'
 import { LeaderTransfer } from './leader-transfer.js'
 import { MemberChanges } from './member-changes.js'
-import { AutomaticChanges, isAutomaticRemoval } from './automatic-changes.js'
+import { AutomaticChanges } from './automatic-changes.js'
 import { Publisher } from './publisher.js'
 import { PeerQueries } from './peer-queries.js'
 import { type ReleaseFeature, ReleaseSupport } from './release-support.js'
@@ -307,7 +307,7 @@ export class Cluster implements MemberClusterApi {
     this.#config.onDecided(change, decision, membership.members())
     const isRemoval = change.type === raftpb.ConfChangeType.ConfChangeRemoveNode
     if (decision.kind !== 'accepted' || !isRemoval) return
-    clusterFacts?.noteRemoval(decision.member, isAutomaticRemoval(change))
+    clusterFacts?.noteRemoval(decision.member, causeOf(change))
     if (decision.member !== self) return
     this.#removal.onApplied()
     this.#transfer.onRemoved()

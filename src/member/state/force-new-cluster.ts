@@ -5,9 +5,11 @@ import { Membership, RowBuffer, replayMembership } from '../../core/apply/index.
 import { EMPTY_BYTES, type Index, type MemberId, type Term, hexId, index, term } from '../../base/index.js'
 import { type LogEntry, type LogHardState, type Logger, silentLogger } from '../../env/index.js'
 import { type MemberRecord, encodeMemberJson, raftpb } from '../../proto/index.js'
+import { forcedRemoval } from '../cluster/cluster-facts.js'
 import { confChange } from '../requests.js'
 import { type Started, recoveredCommit } from './bootstrap.js'
 import type { LoadedState } from './load-state.js'
+import { type LogEnd, logEndOf } from './log-end.js'
 
 /** This member cannot form a cluster. */
 class CannotStandAlone extends Error {
@@ -35,7 +37,7 @@ export async function forceNewCluster(
     membership,
     kept.filter((entry) => entry.index > applied.index),
   )
-  const changes = changesFor(memberId, members)
+  const changes = changesFor(memberId, members, logEndOf(recovered, commit))
   const last = kept.at(-1)?.index ?? commit
   logger.info('forcing restart member', {
     'cluster-id': hexId(clusterId),
@@ -105,8 +107,8 @@ function membersAt(membership: Membership, entries: readonly LogEntry[]): readon
   return copy.members()
 }
 
-/** Orders the changes so that there is a voter at every step. */
-function changesFor(own: MemberId, members: readonly MemberRecord[]): raftpb.ConfChange[] {
+/** Orders the changes so that there is a voter at every step. The removals tell the others where this log ended. */
+function changesFor(own: MemberId, members: readonly MemberRecord[], end: LogEnd): raftpb.ConfChange[] {
   const self = members.find(({ id }) => id === own)
   if (self === undefined) {
     throw new CannotStandAlone(
@@ -115,7 +117,9 @@ function changesFor(own: MemberId, members: readonly MemberRecord[]): raftpb.Con
     )
   }
   const { ConfChangeAddNode, ConfChangeRemoveNode } = raftpb.ConfChangeType
-  const removals = members.flatMap(({ id }) => (id === own ? [] : [confChange(ConfChangeRemoveNode, id)]))
+  const removals = members.flatMap(({ id }) =>
+    id === own ? [] : [confChange(ConfChangeRemoveNode, id, forcedRemoval(end))],
+  )
   if (!self.isLearner) return removals
   // Differs: etcd removes all voters in this case, and panics.
   const promotion = `${encodeMemberJson({ ...self, isLearner: false }).slice(0, -1)},"isPromote":true}`

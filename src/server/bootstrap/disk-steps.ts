@@ -14,7 +14,16 @@ import {
   sourceOf,
   moveLog,
 } from '../import/index.js'
-import { finishSealing, hasWal, removeKeyring, storeBytesOf, withSource } from '../../storage/index.js'
+import {
+  BboltCorrupt,
+  cutTail,
+  finishSealing,
+  hasWal,
+  removeKeyring,
+  storeBytesOf,
+  withSource,
+  writeWhole,
+} from '../../storage/index.js'
 import type { DiskStep, StartStep } from './plan.js'
 import { FIRST_STATE_FILE } from './formation/first-state.js'
 import { removeRecord } from './rebuild-record.js'
@@ -29,8 +38,8 @@ export interface DiskParts extends Omit<ImportParts, 'serverVersion'> {
 }
 
 export async function runDiskStep(
-  { kind }: DiskStep,
-  { store, database }: DirectorySurvey,
+  step: DiskStep,
+  { store, database, wal }: DirectorySurvey,
   directory: EtcdDirectory,
   parts: DiskParts,
 ): Promise<void> {
@@ -48,7 +57,11 @@ export async function runDiskStep(
     serverVersion,
     ...(indexes && { indexes }),
   }
-  switch (kind) {
+  switch (step.kind) {
+    case 'record order':
+      return writeWhole(fs, memberDir, step.name, '')
+    case 'cut tail':
+      return wal?.kind === 'read' && wal.tail !== undefined ? cutTail(fs, wal.tail, parts) : undefined
     case 'clean up':
       for (const name of (await fs.list(snapDir)).filter(isTemporary)) await fs.removeTree(`${snapDir}/${name}`)
       for (const dir of STORE_DIRECTORIES) await finishSealing(fs, `${memberDir}/${dir}`)
@@ -117,7 +130,7 @@ const withSlack = (bytes: number): number => Math.ceil(bytes * 1.02) + 1024 * 10
  */
 export async function needsOf(
   { kind }: StartStep,
-  { store, database, log }: DirectorySurvey,
+  { store, database, log, inUse }: DirectorySurvey,
   directory: EtcdDirectory,
   { fs, encryption, keepsDatabase, onProgress }: Pick<DiskParts, 'fs' | 'encryption' | 'keepsDatabase' | 'onProgress'>,
 ): Promise<Needs | undefined> {
@@ -129,8 +142,15 @@ export async function needsOf(
       log === 'moving' ? `${memberDir}/wal.moving` : (await hasWal(fs, walDir)) ? walDir : `${memberDir}/wal`,
       /\.wal$/,
     )
-  const newStoreBytes = async (source: string): Promise<number> =>
-    storeBytesOf(await measureDatabase(fs, source, onProgress), encryption !== undefined)
+  const newStoreBytes = (source: string): Promise<number> =>
+    measureDatabase(fs, source, onProgress).then(
+      (volume) => storeBytesOf(volume, encryption !== undefined),
+      (error: unknown) => {
+        if (!(error instanceof BboltCorrupt) || inUse === undefined) throw error
+        // A running etcd reuses pages while they are read. The size of its file is an upper bound.
+        return withSource(fs, source, async ({ sizeBytes }) => sizeBytes)
+      },
+    )
   const needs = (spaceBytes: number, workBytes: number, path = memberDir): Needs => ({
     path,
     spaceBytes: withSlack(spaceBytes),

@@ -1,14 +1,21 @@
 // Predicts the steps of the next start, for `quorate verify --plan`. It surveys once, and assumes that each step
 // succeeds.
 
-import { NO_INDEX, NO_MEMBER, clusterId } from '../../base/index.js'
-import type { ServerConfig } from '../config/index.js'
+import { NO_INDEX, NO_MEMBER, clusterId, errorText } from '../../base/index.js'
+import { type LookupHost, type ServerConfig, joinProblem, newClusterProblem } from '../config/index.js'
+import { readRootPassword } from '../initial-auth.js'
+import { readLimits } from '../limits-wiring.js'
+import { openClientTls, openPeerTls } from '../tls-wiring.js'
+import { startFailure } from '../start-failed.js'
 import type { FirstStart } from '../../member/index.js'
-import { NO_VOLUME, openLevelCopy } from '../../storage/index.js'
+import { NO_VOLUME, openLevelCopy, surveyLog } from '../../storage/index.js'
 import { DiskDataDir, type DiskEnvironment } from './disk-data-dir.js'
 import { bytesIn } from './disk-steps.js'
 import { whyNoBootstrap } from './formation/decide.js'
 import { readSeenCluster } from './formation/cluster-record.js'
+import { KnownCluster } from './formation/known-cluster.js'
+import { plannedClusterId, seenBefore } from './new-member.js'
+import { urlsBeside } from './replace/replace.js'
 import { type Intent, type Learnt, type StartStep, intentOf, nextStep } from './plan.js'
 import type { RebuildRecord } from './rebuild-record.js'
 import { EMPTY_DIRECTORY, type DirectorySurvey } from './survey.js'
@@ -32,19 +39,36 @@ export interface Forecast {
 /** Bytes a second at which a store is built, and at which a start reads indexes and log. */
 const BUILD_RATE = 20e6
 const LOAD_RATE = 30e6
+/** Surveys of a directory in use that must all end in a refusal: its server changes files while they are read. */
+const LIVE_SURVEYS = 10
+
+type Environment = DiskEnvironment & { readonly lookup: LookupHost }
 
 /**
  * Changes nothing.
  * @throws KeyRefused for wrong keys, and errors of the disk
  */
-export async function forecastStart(config: ServerConfig, env: DiskEnvironment): Promise<Forecast> {
+export async function forecastStart(config: ServerConfig, env: Environment): Promise<Forecast> {
   const dataDir = await DiskDataDir.open(config, env, { onProgress: () => undefined, openCatalogue: openLevelCopy })
-  const found = await dataDir.survey()
+  const intent = intentOf(config, true, env.clock.wallMs())
+  const found = await steadySurvey(dataDir, intent)
   const seen = await readSeenCluster(dataDir.fs, config.memberDir, config.initialClusterToken)
   const noBootstrap = whyNoBootstrap({ remembers: seen?.clusterId, onlyJoins: config.initialClusterState === 'join' })
   const steps: ForecastStep[] = []
-  for (const { step, survey } of foresee(intentOf(config, true, env.clock.wallMs()), { ...found, inUse: undefined })) {
-    const needs = await dataDir.needs(step, survey)
+  const isInUse = found.inUse !== undefined
+  const refused = (description: string): Forecast => ({
+    isInUse,
+    steps: [...steps, { kind: 'refuse', description, space: undefined, seconds: 0 }],
+  })
+  const wrongFile = await fileProblem(config, env)
+  if (wrongFile !== undefined) return refused(wrongFile)
+  const isAlone = async (): Promise<boolean> =>
+    urlsBeside((await surveyLog(dataDir.fs, config.walDir, config.snapDir)).peerUrls, config).length === 0
+  const learnt: Learnt = isTroubled(intent, found) && (await isAlone()) ? { replacement: 'refused' } : {}
+  for (const { step, survey } of foresee(intent, { ...found, inUse: undefined }, learnt)) {
+    const problem = await clusterProblem(step, config, { ...env, fs: dataDir.fs })
+    if (problem !== undefined) return refused(problem)
+    const needs = await dataDir.needs(step, { ...survey, inUse: found.inUse })
     const { store } = survey
     const opens = step.kind === 'open' && store.kind === 'found'
     const loadBytes = opens ? await bytesIn(env.fs, `${config.memberDir}/${store.directory}`, /\.idx$/) : 0
@@ -59,7 +83,55 @@ export async function forecastStart(config: ServerConfig, env: DiskEnvironment):
       seconds: ASKS_OTHERS.includes(step.kind) ? undefined : Math.max(1, Math.round(seconds)),
     })
   }
-  return { isInUse: found.inUse !== undefined, steps }
+  return { isInUse, steps }
+}
+
+const isTroubled = (intent: Intent, survey: DirectorySurvey): boolean =>
+  survey.database.kind === 'corrupt' ||
+  [...foresee(intent, { ...survey, inUse: undefined })].some(({ step }) =>
+    ['refuse', 'begin replacement'].includes(step.kind),
+  )
+
+async function steadySurvey(dataDir: DiskDataDir, intent: Intent): Promise<DirectorySurvey> {
+  for (let left = LIVE_SURVEYS; ; left--) {
+    try {
+      const survey = await dataDir.survey()
+      if (left === 1 || survey.inUse === undefined || !isTroubled(intent, survey)) return survey
+    } catch (error) {
+      if (left === 1 || (error as NodeJS.ErrnoException).code !== 'ENOENT') throw error
+    }
+  }
+}
+
+/** Returns why a start would refuse a file that the flags name. */
+async function fileProblem(config: ServerConfig, env: Environment): Promise<string | undefined> {
+  const { client, peer } = config.tls
+  try {
+    if (config.rootPasswordFile !== '') await readRootPassword(env.fs, config.rootPasswordFile)
+    await readLimits(config, env)
+    // Automatic TLS would create files.
+    if (!peer.autoTls) await openPeerTls(config, env)
+    if (!client.autoTls) await openClientTls(config, env)
+    return undefined
+  } catch (error) {
+    const { message, fields } = startFailure(error)
+    return fields['error'] === undefined ? message : errorText(fields['error'])
+  }
+}
+
+/** Returns why a first start would refuse its list of members. Discovery gives the list only then. */
+async function clusterProblem(
+  { kind }: StartStep,
+  config: ServerConfig,
+  env: Environment,
+): Promise<string | undefined> {
+  if (config.discovery.srvDomain !== '' || config.discovery.endpoints.length > 0) return undefined
+  if (kind === 'join') return joinProblem(config)
+  if (kind !== 'bootstrap') return undefined
+  const known = new KnownCluster(config, env, () => Promise.reject(new Error('a forecast asks no member')))
+  // A name that does not resolve yet may do so at the start.
+  const lookup: LookupHost = (host) => env.lookup(host).catch(() => host)
+  return (await newClusterProblem(config, lookup)) ?? (await seenBefore(config, plannedClusterId(config), known))
 }
 
 const ASKS_OTHERS: readonly StartStep['kind'][] = [
@@ -108,7 +180,7 @@ function effectOf(
   survey: DirectorySurvey,
   intent: Intent,
 ): { survey?: Partial<DirectorySurvey>; learnt?: Learnt } {
-  const { store, database, record } = survey
+  const { store, database, record, wal, orders } = survey
   const isSealed = intent.hasKeys
   const converted = store.kind === 'found' ? { ...store, needsUpgrade: false, isSealed } : store
   const index = 'index' in database ? database.index : NO_INDEX
@@ -116,6 +188,10 @@ function effectOf(
   switch (step.kind) {
     case 'clean up':
       return { survey: { hasLeftovers: false } }
+    case 'record order':
+      return { survey: { orders: [...orders, step.name] } }
+    case 'cut tail':
+      return { survey: { wal: wal?.kind === 'read' ? { ...wal, tail: undefined } : wal } }
     case 'create keyring':
       return { survey: { keyring: 'unused' } }
     case 'remove keyring':
@@ -127,12 +203,15 @@ function effectOf(
     case 'move log': {
       // Without its log, the survey could not relate the database to it.
       const isState = database.kind === 'unrelated'
-      return { survey: { log: 'present', database: isState ? { kind: 'newer', index, isInLog: true } : database } }
+      const logs = { log: 'present', wal: survey.otherWal, otherWal: undefined } as const
+      return { survey: { ...logs, database: isState ? { kind: 'newer', index, isInLog: true } : database } }
     }
     case 'import':
     case 'finish import': {
       const next = { store: built, database: { kind: 'missing' }, isImportUnfinished: false } as const
-      return { survey: next, learnt: { isImported: true, corruption: undefined } }
+      // The new store is where the log begins, or later.
+      const continued = wal?.kind === 'read' ? { ...wal, first: NO_INDEX } : wal
+      return { survey: { ...next, wal: continued }, learnt: { isImported: true, corruption: undefined } }
     }
     case 'upgrade':
       return { survey: { store: converted } }
@@ -147,7 +226,7 @@ function effectOf(
       const stage = step.record?.reason === 'empty' ? 'done' : 'joining'
       const next = step.record === undefined ? record : ({ ...step.record, stage } as const)
       const learnt = { corruption: undefined, start: undefined, isBootstrapLost: false }
-      return { survey: { ...EMPTY_DIRECTORY, keyring: survey.keyring, record: next }, learnt }
+      return { survey: { ...EMPTY_DIRECTORY, keyring: survey.keyring, record: next, orders }, learnt }
     }
     case 'bootstrap':
     case 'find cluster':
@@ -162,11 +241,15 @@ function effectOf(
   }
 }
 
-function describe(step: StartStep, { store, database, log }: DirectorySurvey, config: ServerConfig): string {
+function describe(step: StartStep, { store, database, log, wal }: DirectorySurvey, config: ServerConfig): string {
   const { memberDir, snapDir, walDir } = config
   switch (step.kind) {
     case 'clean up':
       return 'remove temporary files that an interrupted process has left'
+    case 'record order':
+      return `record the order ${config.forceId} as done: this member has no data to force`
+    case 'cut tail':
+      return `cut a torn write off the log in ${walDir}, and keep a copy as *.broken`
     case 'create keyring':
       return `create ${memberDir}/keyring; once data is encrypted, every start needs the keys`
     case 'remove keyring':
@@ -187,7 +270,7 @@ function describe(step: StartStep, { store, database, log }: DirectorySurvey, co
     case 'encrypt':
       return 'replace store, log and kept files by encrypted copies, which etcd cannot open'
     case 'check membership':
-      return 'ask the other members whether this one was removed; if so, set its data aside and join anew'
+      return 'ask the other members whether this one was removed; if so, join anew, or refuse if they may lack its data'
     case 'begin replacement':
       return `ask the other members to replace this one, whose data is corrupt (${step.corruption.message})`
     case 'replace':
@@ -204,9 +287,11 @@ function describe(step: StartStep, { store, database, log }: DirectorySurvey, co
       return `if the cluster is new, give it the newest state of ${config.restoreFrom}`
     case 'open': {
       if (log !== 'present') return 'create the log, and serve'
+      if (step.start?.kind === 'join' && wal?.kind === 'read' && wal.stage !== 'member')
+        return 'go on joining, and serve'
       const from = store.kind === 'found' ? `after entry ${store.index}` : 'from its beginning'
       const repair = store.kind === 'corrupt' ? `set the corrupt store aside (${store.error.message}), ` : ''
-      const forced = config.forceNewCluster ? ', remove all other members' : ''
+      const forced = step.isForced ? ', remove all other members' : ''
       return `${repair}replay the log ${from}${forced}, and serve`
     }
     case 'refuse':

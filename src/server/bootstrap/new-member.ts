@@ -1,6 +1,6 @@
 // Checks the flags of a member that starts with --initial-cluster-state=new or existing, as etcd does.
 
-import { type MemberId, hexId, errorText } from '../../base/index.js'
+import { type ClusterId, type MemberId, hexId, errorText } from '../../base/index.js'
 import {
   type LookupHost,
   SERVER_VERSION,
@@ -22,6 +22,7 @@ import {
   downgradeFrom,
 } from './existing-cluster.js'
 import type { ServerEnvironment } from '../environment.js'
+import type { KnownCluster } from './formation/known-cluster.js'
 import { registeredMembers } from './found-members.js'
 
 export interface StartCheckParts extends Pick<ServerEnvironment, 'clock' | 'logger' | 'lookup' | 'signal'> {
@@ -62,7 +63,11 @@ const listOf = (cluster: ServerConfig['initialCluster']): InitialMember[] =>
  * Plans the first start of a member of a new cluster.
  * @throws Error with the reason why it must not start
  */
-export async function planNew(config: ServerConfig, parts: StartCheckParts): Promise<FirstStart> {
+export async function planNew(
+  config: ServerConfig,
+  parts: StartCheckParts,
+  memory?: Pick<KnownCluster, 'recallFor' | 'remember'>,
+): Promise<FirstStart> {
   const problem = await newClusterProblem(config, patientLookup(parts))
   if (problem !== undefined) throw new Error(problem)
   const plan = newClusterOf(config)
@@ -71,15 +76,39 @@ export async function planNew(config: ServerConfig, parts: StartCheckParts): Pro
   // A member that has lost its data must not return under the same id, as it may vote twice. A rebuilt member has a new
   // id by now.
   const known = await clusterFrom(otherUrls(config), KNOWN_LIMIT_MS, parts.fetch, undefined).catch(() => undefined)
-  const isSame = known?.clusterId === computeClusterId(initial.map(({ id }) => id))
+  const planned = plannedClusterId(config)
+  const isSame = known?.clusterId === planned
   const isTwin = ({ id, peerUrls }: MemberRecord): boolean =>
     id === own.id || (isSame && peerUrls.some((url) => own.peerUrls.includes(url)))
   const twin = known?.members.find(isTwin)
   if (twin !== undefined && twin.clientUrls.length > 0) {
+    await memory?.remember(hexId(known!.clusterId), undefined)
     throw new Error(`member ${hexId(twin.id)} has already been bootstrapped`)
   }
+  const seen = memory && (await seenBefore(config, planned, memory))
+  if (seen !== undefined) throw new Error(seen)
   if (config.discovery.endpoints.length === 0) return plan
   return { ...plan, initial: listOf(await registeredMembers(config, own.id, parts)) }
+}
+
+export const plannedClusterId = ({ initialCluster, initialClusterToken }: ServerConfig): ClusterId =>
+  computeClusterId(initialMembers(listOf(initialCluster), initialClusterToken).map(({ id }) => id))
+
+/**
+ * Returns the refusal for a member that has seen its cluster running. Differs: etcd bootstraps an empty cluster once
+ * the other members are stopped.
+ */
+export async function seenBefore(
+  { dataDir }: ServerConfig,
+  planned: ClusterId,
+  memory: Pick<KnownCluster, 'recallFor'>,
+): Promise<string | undefined> {
+  const seen = await memory.recallFor(hexId(planned))
+  if (seen === undefined) return undefined
+  return (
+    `this member has already been bootstrapped: it has seen cluster ${seen} running, and has no data. Add it to that ` +
+    `cluster again; to start an empty one, delete ${dataDir} or choose another --initial-cluster-token`
+  )
 }
 
 /**

@@ -32,7 +32,6 @@ import type { Resources } from '../resources.js'
 import type { StartReport } from '../start-report.js'
 import type { StoreMemory } from '../store-memory.js'
 import type { DataDir } from './data-dir.js'
-import { SAME_WAL_DIR } from './plan.js'
 
 export interface OpenData {
   readonly store: OpenStore
@@ -129,7 +128,7 @@ export function checkRecovered({ recovered }: Started, { applied }: LoadedState)
   const last = recovered.entries.at(-1)?.index ?? first
   const has = `the store holds everything up to index ${applied.index}`
   if (applied.index < first) throw new Error(`${has}, but the log starts after index ${first}`)
-  if (applied.index > last) throw new Error(`${has}, but the log ends at index ${last}; ${SAME_WAL_DIR}`)
+  if (applied.index > last) throw new Error(`${has}, but the log ends at index ${last}`)
 }
 
 /** Adds the kept files and the remedies to the error of a lost state. Returns other errors unchanged. */

@@ -4,10 +4,11 @@ import { FileLocked } from '../../env/index.js'
 import { foresee } from './forecast.js'
 import type { Intent, Learnt } from './plan.js'
 import { EMPTY_DIRECTORY, type DirectorySurvey } from './survey.js'
-import { DATABASES, PLAIN_FLAGS, STORES, recordOf } from './testing.js'
+import { DATABASES, LOGS, PLAIN_FLAGS, STORES, recordOf } from './testing.js'
 
-const MEMBER: Partial<DirectorySurvey> = { log: 'present', store: STORES.plain }
-const ETCD: Partial<DirectorySurvey> = { log: 'present', database: DATABASES.newer }
+const MEMBER: Partial<DirectorySurvey> = { log: 'present', wal: LOGS.whole, store: STORES.plain }
+const ETCD: Partial<DirectorySurvey> = { log: 'present', wal: LOGS.whole, database: DATABASES.newer }
+const ORDER = { forceOrder: 'order.1' }
 const KEYS = { hasKeys: true }
 const AUTO = { initialClusterState: 'auto' } as const
 const CORRUPT: Learnt = { corruption: STORES.corrupt.error }
@@ -43,6 +44,35 @@ const CASES: readonly [string, Partial<DirectorySurvey>, Partial<Intent>, string
   ['a log that --wal-dir does not name', { log: 'misplaced' }, {}, /^refuse: .*start without --wal-dir/],
   ['a failed first start with keys', { ...MEMBER, keyring: 'unused' }, {}, 'remove keyring, open'],
   ['an encrypted member without keys', { keyring: 'converting' }, {}, /^refuse: .*is encrypted/],
+  ['a torn tail', { ...MEMBER, wal: LOGS.torn }, KEYS, 'cut tail, create keyring, encrypt, open'],
+  ['a corrupt log', { ...MEMBER, wal: LOGS.corrupt }, {}, 'begin replacement, set data aside, open'],
+  ['a log that ends before the store', { ...MEMBER, wal: LOGS.short }, {}, /^begin replacement/],
+  [
+    'a torn tail before the store',
+    { ...MEMBER, wal: { ...LOGS.short, tail: LOGS.torn.tail } },
+    { selfHealing: false },
+    /^refuse: .*ends at index 7/,
+  ],
+  [
+    'a log that begins after the store',
+    { ...MEMBER, wal: LOGS.late },
+    { selfHealing: false },
+    /^refuse: .*after index 15/,
+  ],
+  ['a received store', { ...MEMBER, wal: LOGS.late, receivedIndex: LOGS.late.first }, {}, 'open'],
+  [
+    'a restore beside the old log',
+    { ...ETCD, otherWal: LOGS.restored },
+    AUTO,
+    /^refuse: two logs: .*\/d\/member\/wal.*\/wal holds/,
+  ],
+  ['an outdated --wal-dir', { ...MEMBER, wal: LOGS.short, otherWal: LOGS.whole }, {}, /^refuse: two logs/],
+  ['a log that was copied to --wal-dir', { ...MEMBER, otherWal: LOGS.short }, {}, 'open'],
+  ['--wal-dir as a link to member/wal', { ...ETCD, otherWal: LOGS.whole }, {}, 'import, open'],
+  ['a forced joiner', { log: 'present', wal: LOGS.joining }, { forceNewCluster: true }, /needs the data of a member/],
+  ['an order', MEMBER, { ...AUTO, ...ORDER }, 'open'],
+  ['an order that is done', { ...MEMBER, orders: ['order.1'] }, { ...AUTO, ...ORDER }, 'check membership, open'],
+  ['an order without data', {}, { ...AUTO, ...ORDER }, 'record order, find cluster, open'],
   ['a corrupt store', MEMBER, {}, 'begin replacement, set data aside, open', CORRUPT],
   ['a corrupt store beside a database', { ...MEMBER, database: DATABASES.older }, {}, 'import, open', CORRUPT],
   ['a corrupt store without self-healing', MEMBER, { selfHealing: false }, /^refuse: .*CURRENT/, CORRUPT],

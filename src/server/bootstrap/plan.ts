@@ -3,8 +3,11 @@
 
 import type { ServerConfig } from '../config/index.js'
 import { KeyRefused, StoreFileCorrupt } from '../../env/index.js'
-import type { FirstStart } from '../../member/index.js'
+import { NO_INDEX, hexId } from '../../base/index.js'
+import { type FirstStart, SnapshotLost } from '../../member/index.js'
+import { WalCorrupt } from '../../storage/index.js'
 import { ImportRefused } from '../import/index.js'
+import type { FoundLog } from './log-survey.js'
 import type { RebuildRecord } from './rebuild-record.js'
 import type { DirectorySurvey } from './survey.js'
 
@@ -13,6 +16,8 @@ export interface Intent extends Pick<
   ServerConfig,
   'initialClusterState' | 'forceNewCluster' | 'selfHealing' | 'memberDir' | 'snapDir' | 'walDir'
 > {
+  /** Name of the file that records the order of `--quorate-force-once`. */
+  readonly forceOrder?: string | undefined
   readonly hasKeys: boolean
   /** The flags have `--quorate-restore-from`. */
   readonly restores: boolean
@@ -28,6 +33,7 @@ export function intentOf(config: ServerConfig, canBeReplaced: boolean, nowMs: nu
   return {
     initialClusterState,
     forceNewCluster,
+    forceOrder: config.forceId === '' ? undefined : `order.force.${config.forceId}.done`,
     selfHealing,
     memberDir,
     snapDir,
@@ -45,6 +51,8 @@ export interface Learnt {
   readonly corruption?: Error | undefined
   /** `not begun`: the cluster still has the old member. `forbidden`: refused, and the old log must not vote. */
   readonly replacement?: 'not begun' | 'refused' | 'forbidden' | undefined
+  /** The member was removed from a cluster that may lack some of its data. */
+  readonly loss?: Error | undefined
   /** The cluster was asked whether it still has this member. */
   readonly isMember?: boolean
   /** The log belongs to a bootstrap that can never have a leader. */
@@ -57,19 +65,22 @@ export interface Learnt {
 }
 
 /** Steps that work on the data directory alone. */
-export type DiskStep = {
-  readonly kind:
-    | 'clean up'
-    | 'create keyring'
-    | 'remove keyring'
-    | 'cancel replacement'
-    | 'set database aside'
-    | 'move log'
-    | 'import'
-    | 'finish import'
-    | 'upgrade'
-    | 'encrypt'
-}
+export type DiskStep =
+  | { readonly kind: 'record order'; readonly name: string }
+  | {
+      readonly kind:
+        | 'clean up'
+        | 'create keyring'
+        | 'remove keyring'
+        | 'cancel replacement'
+        | 'set database aside'
+        | 'move log'
+        | 'import'
+        | 'finish import'
+        | 'cut tail'
+        | 'upgrade'
+        | 'encrypt'
+    }
 
 export type StartStep =
   | DiskStep
@@ -80,19 +91,27 @@ export type StartStep =
   /** `record`: undefined for the log of a lost bootstrap. */
   | { readonly kind: 'set data aside'; readonly record: RebuildRecord | undefined }
   | { readonly kind: 'restore'; readonly start: FirstStart & { readonly kind: 'new' } }
-  /** `start`: undefined for a member with a log that is not joining. */
-  | { readonly kind: 'open'; readonly start: FirstStart | undefined }
+  /** `start`: undefined for a member with a log that is not joining. `order` is recorded once the member is forced. */
+  | {
+      readonly kind: 'open'
+      readonly start: FirstStart | undefined
+      readonly isForced: boolean
+      readonly order: string | undefined
+    }
   /** `remedy` is left out where the error names it. `isRepeat`: corruption came back soon after a replacement. */
   | { readonly kind: 'refuse'; readonly error: Error; readonly remedy?: string; readonly isRepeat?: boolean }
 
 type Rule = (intent: Intent, survey: DirectorySurvey, learnt: Learnt) => StartStep | undefined
 
-const RULES: readonly Rule[] = [access, replacement, etcdFiles, consistency, conversion, firstStart]
+const RULES: readonly Rule[] = [access, twoLogs, replacement, etcdFiles, consistency, conversion, voidOrder, firstStart]
 
-export function nextStep(intent: Intent, survey: DirectorySurvey, learnt: Learnt = {}): StartStep {
+export function nextStep(flags: Intent, survey: DirectorySurvey, learnt: Learnt = {}): StartStep {
+  const order = openOrder(flags, survey)
+  const intent = order !== undefined && hasHistory(survey) ? { ...flags, forceNewCluster: true } : flags
   let step: StartStep | undefined
   for (const rule of RULES) step ??= rule(intent, survey, learnt)
-  step ??= { kind: 'open', start: joinOf(intent, survey) ?? learnt.start }
+  const start = joinOf(intent, survey) ?? learnt.start ?? unfinishedJoin(intent, survey)
+  step ??= { kind: 'open', start, isForced: intent.forceNewCluster, order }
   // The keyring comes as late as possible, so that a start which is refused or waits leaves a plain member plain.
   return intent.hasKeys && survey.keyring === 'missing' && seals(intent, step) ? { kind: 'create keyring' } : step
 }
@@ -109,7 +128,15 @@ export const findsCluster = ({ initialClusterState: state }: Pick<Intent, 'initi
 const refuse = (error: Error, remedy?: string): StartStep => ({ kind: 'refuse', error, ...(remedy && { remedy }) })
 
 const REPLACE_BY_HAND =
-  'put back a copy of the data directory, restore a snapshot, or remove the member from its cluster and add it again'
+  'put back a copy of the data directory, or remove the member from its cluster and add it again; ' +
+  'restore a snapshot only on a single member, or on all members together'
+
+const openOrder = ({ forceOrder }: Intent, { orders }: DirectorySurvey): string | undefined =>
+  forceOrder === undefined || orders.includes(forceOrder) ? undefined : forceOrder
+
+/** Tells whether the member has a log in which something may be committed. */
+const hasHistory = ({ log, wal }: DirectorySurvey): boolean =>
+  log !== 'missing' && (wal?.kind !== 'read' || wal.stage === 'member')
 
 /** Rule: the directory must be free, readable with the given keys, and without leftovers. */
 function access(
@@ -124,8 +151,35 @@ function access(
   return hasLeftovers ? { kind: 'clean up' } : undefined
 }
 
+/** Rule: the log in `--wal-dir` is never replayed over a state that belongs to the one in `member/wal`. */
+function twoLogs(
+  { memberDir, walDir }: Intent,
+  { wal, otherWal, store, database }: DirectorySurvey,
+): StartStep | undefined {
+  if (wal === undefined || otherWal?.kind !== 'read' || logText(wal) === logText(otherWal)) return undefined
+  const reaches = (log: FoundLog, index: number): boolean => log.kind === 'read' && log.end.index >= index
+  const belongsToOther =
+    store.kind === 'found'
+      ? wal.kind === 'read' && !reaches(wal, store.index) && reaches(otherWal, store.index)
+      : database.kind === 'unknown' || ('index' in database && reaches(otherWal, database.index))
+  if (!belongsToOther) return undefined
+  const usual = `${memberDir}/wal`
+  return refuse(
+    new Error(
+      `two logs: the data belongs to ${usual} (${logText(otherWal)}), but --wal-dir ${walDir} holds another ` +
+        `(${logText(wal)}). After a restore, move the old files out of ${walDir} and start again`,
+    ),
+  )
+}
+
+const logText = (log: FoundLog): string =>
+  log.kind === 'corrupt'
+    ? 'corrupt'
+    : `member ${hexId(log.memberId)} of cluster ${hexId(log.clusterId)}, up to index ${log.end.index} of term ${log.end.term}`
+
 /** Rule: a replacement that has begun continues before any data is touched (replace/record.ts has its stages). */
 function replacement(intent: Intent, { record, log }: DirectorySurvey, learnt: Learnt): StartStep | undefined {
+  if (learnt.loss !== undefined) return refuse(learnt.loss)
   if (learnt.isBootstrapLost === true) return { kind: 'set data aside', record: undefined }
   // A forced cluster continues with the data as it is.
   if (intent.forceNewCluster) return record?.stage === 'replacing' ? { kind: 'cancel replacement' } : undefined
@@ -183,14 +237,9 @@ export const isRepeat = (record: RebuildRecord | undefined, nowMs: number): bool
   nowMs - record.beganMs < REPEAT_MS
 
 /** Rule: a corrupt member is replaced if it can be, and a member never starts from scratch beside its own data. */
-function consistency(
-  intent: Intent,
-  { store, database, log, record }: DirectorySurvey,
-  learnt: Learnt,
-): StartStep | undefined {
-  // Opening makes a corrupt store again from the log, if that reaches back far enough.
-  const withoutLog = store.kind === 'corrupt' && log !== 'present' ? store.error : undefined
-  const corruption = learnt.corruption ?? (database.kind === 'unknown' ? database.error : withoutLog)
+function consistency(intent: Intent, survey: DirectorySurvey, learnt: Learnt): StartStep | undefined {
+  const { store, log, record } = survey
+  const corruption = learnt.corruption ?? corruptionIn(intent, survey)
   if (corruption !== undefined) {
     const heals = intent.selfHealing && intent.canBeReplaced && !intent.forceNewCluster
     if (!heals || learnt.replacement === 'refused') return refuse(corruption, REPLACE_BY_HAND)
@@ -204,32 +253,68 @@ function consistency(
     store.kind === 'found' ? `the store in ${memberDir} holds everything up to index ${store.index}, but ` : ''
   const advice =
     log === 'missing'
-      ? SAME_WAL_DIR
+      ? 'a member needs the --wal-dir that it was started with before'
       : `there is one in ${memberDir}/wal: start without --wal-dir, or move its files to ${walDir} first`
   return refuse(new Error(`${has}there is no log in ${walDir}; ${advice}`))
 }
 
-export const SAME_WAL_DIR = 'a member needs the --wal-dir that it was started with before'
+/** Returns the reason why the log does not continue the store, or cannot build it again. */
+function corruptionIn(
+  { walDir }: Intent,
+  { store, database, log, wal, receivedIndex }: DirectorySurvey,
+): Error | undefined {
+  if (database.kind === 'unknown') return database.error
+  if (wal === undefined) return store.kind === 'corrupt' && log !== 'present' ? store.error : undefined
+  if (wal.kind === 'corrupt') return wal.error
+  const applied = store.kind === 'found' ? store.index : NO_INDEX
+  if (applied > wal.end.index) {
+    return new WalCorrupt(
+      walDir,
+      `the store holds everything up to index ${applied}, but the log ends at index ${wal.end.index}`,
+    )
+  }
+  // Without a store, the log was read for the database, and may reach further back.
+  const isExact = store.kind === 'found' || database.kind === 'missing'
+  if (!isExact || wal.first <= applied || wal.first === receivedIndex) return undefined
+  return store.kind === 'corrupt' ? store.error : new SnapshotLost(applied, wal.first)
+}
 
 /** Rule: data is converted only when nothing refuses the start. The encrypted copy has the current format. */
 function conversion(
   { hasKeys }: Intent,
-  { store, log, keyring }: DirectorySurvey,
+  { store, log, wal, keyring }: DirectorySurvey,
   { isEncrypted }: Learnt,
 ): StartStep | undefined {
+  if (wal?.kind === 'read' && wal.tail !== undefined) return { kind: 'cut tail' }
   if (hasKeys && keyring !== 'complete' && log === 'present' && isEncrypted !== true) return { kind: 'encrypt' }
   return store.kind === 'found' && store.needsUpgrade ? { kind: 'upgrade' } : undefined
 }
 
+/** Rule: a member with nothing to force records the order at once, so that it does not carry it out after joining. */
+function voidOrder(intent: Intent, survey: DirectorySurvey): StartStep | undefined {
+  const name = openOrder(intent, survey)
+  return name === undefined || hasHistory(survey) ? undefined : { kind: 'record order', name }
+}
+
+const NOTHING_TO_FORCE = '--force-new-cluster needs the data of a member: start without it, or on that data'
+
 /** Rule: a member without a log gets its identity from the flags, or from other members. */
 function firstStart(intent: Intent, survey: DirectorySurvey, { start, isRestored }: Learnt): StartStep | undefined {
+  if (intent.forceNewCluster && unfinishedJoin(intent, survey) !== undefined) return refuse(new Error(NOTHING_TO_FORCE))
   if (survey.log === 'present' || joinOf(intent, survey) !== undefined) return undefined
   if (start !== undefined) {
     return start.kind === 'new' && intent.restores && isRestored !== true ? { kind: 'restore', start } : undefined
   }
   if (!findsCluster(intent)) return { kind: intent.initialClusterState === 'new' ? 'bootstrap' : 'join' }
   if (!intent.forceNewCluster) return { kind: 'find cluster' }
-  return refuse(new Error('--force-new-cluster needs the data of a member: start without it, or on that data'))
+  return refuse(new Error(NOTHING_TO_FORCE))
+}
+
+/** Returns the identity in the log of a member that an operator has added. The other members dial it. */
+function unfinishedJoin({ initialClusterState }: Intent, { wal }: DirectorySurvey): FirstStart | undefined {
+  if (wal?.kind !== 'read') return undefined
+  const isJoin = wal.stage === 'joining' || (wal.stage === 'blank' && initialClusterState === 'existing')
+  return isJoin ? { kind: 'join', memberId: wal.memberId, clusterId: wal.clusterId, remotes: [] } : undefined
 }
 
 /** Returns the identity that a cluster has given to this member. */

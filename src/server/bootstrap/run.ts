@@ -4,7 +4,7 @@
 import { untilAborted } from '../../base/index.js'
 import { type ServerConfig, humanBytes } from '../config/index.js'
 import { StoreFileCorrupt, isDiskFull } from '../../env/index.js'
-import { type FirstStart, SnapshotLost } from '../../member/index.js'
+import { SnapshotLost } from '../../member/index.js'
 import { CorruptStore } from '../../core/mvcc/index.js'
 import { WalCorrupt } from '../../storage/index.js'
 import type { ServerEnvironment } from '../environment.js'
@@ -15,6 +15,7 @@ import type { FetchPage } from './existing-cluster.js'
 import { UNREAD } from './formation/decide.js'
 import type { FirstState } from './formation/first-state.js'
 import { BootstrapLost, type Formation } from './formation/formation.js'
+import type { KnownCluster } from './formation/known-cluster.js'
 import { planJoin, planNew, planRestart } from './new-member.js'
 import { type OpenData, type OpenParts, openData, withRemedies } from './open-data.js'
 import { type Learnt, type StartStep, intentOf, nextStep, seals } from './plan.js'
@@ -25,6 +26,7 @@ import type { DirectorySurvey } from './survey.js'
 export interface BootstrapParts extends OpenParts {
   readonly fetch: FetchPage
   readonly rebuild: Rebuild
+  readonly known?: KnownCluster
   /** Cluster formation of a member that finds its cluster by itself. */
   readonly formation: Formation | undefined
   /** Archive of `--quorate-restore-from`, if the flag is given. */
@@ -96,12 +98,19 @@ async function run(
   const { dataDir, fetch, firstState, formation, rebuild } = parts
   const { clock, logger, lookup, signal } = env
   switch (step.kind) {
-    case 'check membership':
-      return { learnt: { isMember: true }, isUnchanged: !(await rebuild.checkRemoved()) }
+    case 'check membership': {
+      const removed = await rebuild.checkRemoved(survey.wal)
+      return {
+        learnt: removed instanceof Error ? { loss: removed } : { isMember: true },
+        isUnchanged: removed !== true,
+      }
+    }
     case 'begin replacement':
       return { learnt: { replacement: await rebuild.begin(step.corruption) } }
-    case 'replace':
-      return { learnt: { replacement: await rebuild.resume(step.record) } }
+    case 'replace': {
+      const outcome = await rebuild.resume(step.record, survey.wal)
+      return { learnt: outcome instanceof Error ? { loss: outcome } : { replacement: outcome } }
+    }
     case 'set data aside':
       await (step.record === undefined ? setOldDataAside(config, env) : rebuild.setAside(step.record))
       await env.fs.makeDirectory(config.snapDir)
@@ -109,7 +118,7 @@ async function run(
     case 'bootstrap':
     case 'join': {
       const plan = step.kind === 'bootstrap' ? planNew : planJoin
-      const start = await untilAborted(signal, plan(config, { clock, logger, lookup, fetch, signal }))
+      const start = await untilAborted(signal, plan(config, { clock, logger, lookup, fetch, signal }, parts.known))
       // Nobody else bootstraps a cluster of one member, so it reads the archive by itself.
       while (start.kind === 'new' && (await firstState?.describe()) === UNREAD) {
         await untilAborted(signal, firstState!.read('bootstrap a cluster'))
@@ -126,7 +135,7 @@ async function run(
       await firstState!.restore(step.start)
       return { learnt: { isRestored: true, isEncrypted: true } }
     case 'open':
-      return { data: await resources.attempt((own) => open(step.start, config, env, parts, own)) }
+      return { data: await resources.attempt((own) => open(step, survey, config, env, parts, own)) }
     default:
       await dataDir.change(step, survey)
       if (step.kind === 'import') return { learnt: { isImported: true, corruption: undefined } }
@@ -135,7 +144,8 @@ async function run(
 }
 
 async function open(
-  first: FirstStart | undefined,
+  { start: first, isForced, order }: StartStep & { kind: 'open' },
+  survey: DirectorySurvey,
   config: ServerConfig,
   env: Environment,
   parts: BootstrapParts,
@@ -146,11 +156,14 @@ async function open(
   if (first === undefined) await formation?.recall()
   const data = await openData(
     first ?? formation?.start ?? planRestart(config, env.logger),
-    config,
+    { ...config, forceNewCluster: isForced },
     env,
     parts,
     resources,
   )
+  // No member can join before this, so a crash in between repeats the order without harm.
+  if (order !== undefined) await dataDir.change({ kind: 'record order', name: order }, survey)
+  else if (config.forceId !== '') env.logger.info('the order to force a new cluster is done', { id: config.forceId })
   await formation?.settle(data.started)
   await dataDir.watchKeys(resources)
   report.step('bootstrap successfully')

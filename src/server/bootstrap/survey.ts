@@ -2,7 +2,7 @@
 // nothing.
 
 import { type AppliedPoint, readAppliedPoint } from '../../core/apply/index.js'
-import type { Index } from '../../base/index.js'
+import { type Index, NO_INDEX } from '../../base/index.js'
 import {
   FileLocked,
   type FileSystem,
@@ -12,9 +12,17 @@ import {
   type StoreDirectory,
 } from '../../env/index.js'
 import { receivedPointOf } from '../../member/index.js'
-import { type DatabaseSurvey, type EtcdDirectory, Original, surveyDatabase } from '../import/index.js'
+import { type DatabaseSurvey, type EtcdDirectory, Original, findDatabase, surveyDatabase } from '../import/index.js'
 import { CorruptStore } from '../../core/mvcc/index.js'
-import { type StoreSurvey, type StoreVolume, WalCorrupt, hasWal, isEncrypted, surveyLog } from '../../storage/index.js'
+import {
+  type StoreSurvey,
+  type StoreVolume,
+  type WalCorrupt,
+  hasWal,
+  isEncrypted,
+  surveyLog,
+} from '../../storage/index.js'
+import { type FoundLog, findLog } from './log-survey.js'
 import { type RebuildRecord, readRecord } from './rebuild-record.js'
 
 export interface DirectorySurvey {
@@ -28,12 +36,20 @@ export interface DirectorySurvey {
   readonly keyring: 'missing' | 'unused' | 'converting' | 'complete'
   /** `misplaced`: it is in `member/wal`, and `--wal-dir` names another directory. `moving`: see log-move.ts. */
   readonly log: 'missing' | 'present' | 'misplaced' | 'moving'
+  /** The log in `--wal-dir`, while `log` is `present`. */
+  readonly wal: FoundLog | undefined
+  /** A log in `member/wal`, while `--wal-dir` names another directory. */
+  readonly otherWal: FoundLog | undefined
   readonly store: StoreState
+  /** Index of a snapshot whose store was received, and waits for the log to begin with it. */
+  readonly receivedIndex: Index | undefined
   /** `unknown`: the log, which tells how the database relates to the store, is corrupt. */
   readonly database: DatabaseSurvey | { readonly kind: 'unknown'; readonly error: WalCorrupt }
   /** An import has kept etcd's files and was interrupted before its end. */
   readonly isImportUnfinished: boolean
   readonly record: RebuildRecord | undefined
+  /** Names of the files that record orders. */
+  readonly orders: readonly string[]
 }
 
 type StoreState =
@@ -54,10 +70,14 @@ export const EMPTY_DIRECTORY: DirectorySurvey = {
   hasLeftovers: false,
   keyring: 'missing',
   log: 'missing',
+  wal: undefined,
+  otherWal: undefined,
   store: { kind: 'empty' },
+  receivedIndex: undefined,
   database: { kind: 'missing' },
   isImportUnfinished: false,
   record: undefined,
+  orders: [],
 }
 
 export interface SurveyParts {
@@ -86,17 +106,14 @@ export async function surveyDirectory(directory: EtcdDirectory, parts: SurveyPar
   // The process that had the store open may have changed the keyring.
   await encryption?.reread()
   const fs = readOnly(encryption?.fs ?? parts.fs)
-  const database = await surveyDatabase(fs, directory, stores).catch((error: unknown) => {
-    if (error instanceof WalCorrupt) return { kind: 'unknown' as const, error }
-    throw error
-  })
   const survey: DirectorySurvey = {
+    ...(await surveyLogs(fs, directory, stores)),
     inUse: await holderOf(fs, walDir),
     hasLeftovers: (await fs.list(snapDir)).some(isTemporary) || (await hasPlainStore(fs, memberDir)),
     keyring: 'missing',
-    log: await logStateOf(fs, directory),
     store: stores.state,
-    database,
+    receivedIndex: stores.received?.index,
+    orders: (await fs.list(memberDir)).filter((name) => name.startsWith('order.')),
     isImportUnfinished: await new Original(fs, directory).isTaken(),
     record: await readRecord(fs, memberDir),
   }
@@ -104,6 +121,27 @@ export async function surveyDirectory(directory: EtcdDirectory, parts: SurveyPar
   if (encryption?.isConverted === true) return { ...survey, keyring: 'complete' }
   const isUsed = stores.maySeal || (await hasSealedFiles(plain, directory, survey))
   return { ...survey, keyring: isUsed ? 'converting' : 'unused' }
+}
+
+/** Reads the logs last: beside a running server they then reach at least as far as the states. */
+async function surveyLogs(
+  fs: FileSystem,
+  directory: EtcdDirectory,
+  stores: Stores,
+): Promise<Pick<DirectorySurvey, 'log' | 'wal' | 'otherWal' | 'database'>> {
+  const { memberDir, snapDir, walDir } = directory
+  const file = await findDatabase(fs, directory)
+  const there = typeof file === 'object' && !(file instanceof Error) ? file : undefined
+  const isWaiting = file === undefined && stores.received !== undefined
+  const applied = isWaiting ? (Infinity as Index) : ((stores.applied ?? there)?.index ?? NO_INDEX)
+  const log = await logStateOf(fs, directory)
+  const { found, recovered } = (await findLog(fs, walDir, snapDir, applied)) ?? {}
+  const usual = `${memberDir}/wal`
+  const other = usual === walDir ? undefined : await findLog(fs, usual, snapDir, applied)
+  const logs = { log, wal: log === 'present' ? found : undefined, otherWal: other?.found }
+  if (file === undefined) return { ...logs, database: { kind: 'missing' } }
+  if (logs.wal?.kind === 'corrupt') return { ...logs, database: { kind: 'unknown', error: logs.wal.error } }
+  return { ...logs, database: await surveyDatabase(fs, directory, file, recovered, stores) }
 }
 
 /** Every etcd too removes these files from the snapshot directory when it starts. */

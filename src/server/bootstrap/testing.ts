@@ -54,6 +54,27 @@ export const DATABASES = {
   unknown: { kind: 'unknown', error: new WalCorrupt('/wal/0.wal', 'crc mismatch') },
 } as const satisfies Record<string, DirectorySurvey['database']>
 
+const read = {
+  kind: 'read',
+  clusterId: clusterId(1n),
+  memberId: NO_MEMBER,
+  first: index(0),
+  end: { index: 20, term: 2, commit: 20 },
+  stage: 'member',
+  tail: undefined,
+} as const
+
+export const LOGS = {
+  whole: read,
+  torn: { ...read, tail: { path: '/wal/0.wal', offset: 512, reason: 'zeros' } },
+  short: { ...read, end: { index: 7, term: 2, commit: 7 } },
+  late: { ...read, first: index(15) },
+  restored: { ...read, first: index(12), end: { index: 12, term: 1, commit: 12 } },
+  joining: { ...read, stage: 'joining', end: { index: 0, term: 0, commit: 0 } },
+  blank: { ...read, stage: 'blank', end: { index: 0, term: 0, commit: 0 } },
+  corrupt: { kind: 'corrupt', error: DATABASES.unknown.error },
+} as const satisfies Record<string, DirectorySurvey['wal']>
+
 export const recordOf = (stage: RebuildRecord['stage'], reason: RebuildRecord['reason'], ageMs = 0): RebuildRecord => ({
   stage,
   reason,

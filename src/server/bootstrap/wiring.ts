@@ -51,6 +51,7 @@ export async function openDataDir(
   }
   if (storage !== undefined) {
     if (config.encryptionKeys !== '') throw new KeyRefused('--quorate-encryption-keys needs a data directory')
+    if (config.forceId !== '') throw new Error('--quorate-force-once needs a data directory')
     return memoryDataDir(fs, storage)
   }
   await identifyDataDir(config, env)
@@ -105,7 +106,7 @@ export async function bootstrapMember(context: StartContext, onRows: () => void)
     ask: (as, to, method, request, timeoutMs) =>
       queryPeer(networkOptions(config, env, as, dial), to, method, request, timeoutMs),
   })
-  const parts = { dataDir, report, indexes, onRows, fetch, rebuild, formation, firstState }
+  const parts = { dataDir, report, indexes, onRows, fetch, rebuild, known, formation, firstState }
   const data = await bootstrap(config, env, parts, resources)
   await known.adopt(data.started)
   const canRebuild = dataDir.isOnDisk && env.peers === undefined && !config.forceNewCluster

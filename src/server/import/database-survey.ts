@@ -2,7 +2,7 @@
 
 import type { AppliedPoint } from '../../core/apply/index.js'
 import { type Index, NO_INDEX } from '../../base/index.js'
-import { type FileSystem, silentLogger } from '../../env/index.js'
+import type { FileSystem, RecoveredLog } from '../../env/index.js'
 import { isSamePoint } from '../../member/index.js'
 import { KeyValueView } from '../../proto/index.js'
 import {
@@ -10,9 +10,7 @@ import {
   BboltReader,
   EtcdDatabase,
   type StoreVolume,
-  hasWal,
   listSnapFiles,
-  readWal,
   receivedDatabaseName,
   withSource,
 } from '../../storage/index.js'
@@ -43,28 +41,33 @@ const CHUNK_ENTRY_BYTES = 22
 const HINT_ENTRY_BYTES = 12
 const CHUNK_BYTES = 16 * 1024
 
-/**
- * `fs` must not rename: reading the log sets corrupt snapshot files aside.
- * @throws WalCorrupt, KeyRefused
- */
-export async function surveyDatabase(
-  fs: FileSystem,
-  { snapDir, walDir }: EtcdDirectory,
-  { applied, received }: StorePoints,
-): Promise<DatabaseSurvey> {
+/** Position of a database, or the reason why it has none. */
+type FoundDatabase = Awaited<ReturnType<typeof readPoint>> | BboltCorrupt
+
+/** Returns undefined if there is no database. */
+export async function findDatabase(fs: FileSystem, { snapDir }: EtcdDirectory): Promise<FoundDatabase | undefined> {
   const path = `${snapDir}/db`
-  if (!(await fs.exists(path))) return { kind: 'missing' }
-  const found = await readPoint(fs, path).catch((error: unknown) => {
+  if (!(await fs.exists(path))) return undefined
+  return readPoint(fs, path).catch((error: unknown) => {
     if (error instanceof BboltCorrupt) return error
     throw error
   })
+}
+
+/** Relates the database to the log, if there is one, and to the stores. */
+export async function surveyDatabase(
+  fs: FileSystem,
+  { snapDir }: EtcdDirectory,
+  found: FoundDatabase,
+  log: RecoveredLog | undefined,
+  { applied, received }: StorePoints,
+): Promise<DatabaseSurvey> {
   const there = typeof found === 'string' || found instanceof Error ? undefined : found
   const index = there?.index ?? NO_INDEX
-  if (!(await hasWal(fs, walDir))) {
+  if (log === undefined) {
     if (found instanceof Error) return { kind: 'corrupt', error: found, isSpare: false }
     return there === undefined ? { kind: 'unused' } : { kind: 'unrelated', index }
   }
-  const log = await readWal(fs, walDir, snapDir, { logger: silentLogger }, (applied ?? there)?.index)
   const { snapshot } = log
   const hasReceived = snapshot !== undefined && (await fs.exists(`${snapDir}/${receivedDatabaseName(snapshot.index)}`))
   // Opening completes a store that another member has sent. One that an interrupted import has left is built again.

@@ -1,4 +1,4 @@
-export { type DatabaseSurvey, measureDatabase, surveyDatabase } from './database-survey.js'
+export { type DatabaseSurvey, measureDatabase, findDatabase, surveyDatabase } from './database-survey.js'
 export { type ImportParts, finishImport, importEtcd, sourceOf } from './import-etcd.js'
 export { type DatabaseWish, KeptDatabase } from './kept-database.js'
 export { moveLog } from './log-move.js'

@@ -16,7 +16,7 @@ import { WalCorrupt } from '../format/errors.js'
 import { RecordType } from './frame.js'
 import { EMPTY_HARD_STATE, encodeMetadata, encodeSnapshotRecord, type Metadata } from '../format/messages.js'
 import { RecordBuffer } from './record-buffer.js'
-import { recover, recoverFromSnapshot, type Recovery } from './recover.js'
+import { recover, recoverFromSnapshot, type Recovery, type TornTail } from './recover.js'
 import { newestRun, segmentName, segmentsOf, type SegmentName } from '../format/segment-name.js'
 import { SEGMENT_BYTES, Wal, type LockedSegment, type WalOptions } from './wal.js'
 
@@ -115,7 +115,7 @@ export const openWal = async (
     for (const name of left) await fs.remove(`${directory}/${name}`)
     const recovery = await recoverFromSnapshot(fs, directory, segments, snapDirectory, options.logger, startMax)
     const lastPath = `${directory}/${segments.at(-1)!.name}`
-    if (recovery.torn !== undefined) await keepBroken(fs, lastPath, recovery, options)
+    if (recovery.tail !== undefined) await keepBroken(fs, recovery.tail, options)
     file = await fs.open(lastPath, 'edit')
     await clearTail(file, recovery.endOffset, options)
     const { log, metadata, lastIndex, crc, endOffset: offset } = recovery
@@ -150,17 +150,39 @@ export const openWal = async (
  * what `openWal` would. Without, it reads all segments and ignores checkpoints, as etcd does.
  * @throws WalCorrupt
  */
-export const readWal = async (
+export const inspectWal = async (
   fs: FileSystem,
   directory: string,
   snapDirectory: string,
   options: Pick<WalOptions, 'logger'>,
   startMax?: Index,
-): Promise<RecoveredLog<raftpb.Entry>> => {
+): Promise<Pick<Recovery, 'log' | 'tail'>> => {
   const segments = newestRun(segmentsOf(await fs.list(directory)))
   if (segments.length === 0) throw new WalCorrupt(directory, 'no log segments')
   const read = startMax === undefined ? recover : recoverFromSnapshot
-  return (await read(fs, directory, segments, snapDirectory, options.logger, startMax)).log
+  return read(fs, directory, segments, snapDirectory, options.logger, startMax)
+}
+
+/** Returns the log of `inspectWal`. */
+export const readWal = async (...args: Parameters<typeof inspectWal>): Promise<RecoveredLog<raftpb.Entry>> =>
+  (await inspectWal(...args)).log
+
+/**
+ * Cuts off a torn tail, and keeps a copy in `<segment>.broken`. Durable when it resolves.
+ * @throws FileLocked
+ */
+export async function cutTail(fs: FileSystem, tail: TornTail, options: Pick<WalOptions, 'logger'>): Promise<void> {
+  const lock = await fs.lock(tail.path)
+  let file: FileHandle | undefined
+  try {
+    await keepBroken(fs, tail, options)
+    file = await fs.open(tail.path, 'edit')
+    await file.truncate(tail.offset)
+    await file.syncData()
+  } finally {
+    await file?.close()
+    await lock.release()
+  }
 }
 
 const lockAll = async (
@@ -178,16 +200,21 @@ const lockAll = async (
   }
 }
 
-const keepBroken = async (fs: FileSystem, path: string, recovery: Recovery, { logger }: WalOptions): Promise<void> => {
+const keepBroken = async (
+  fs: FileSystem,
+  { path, offset, reason }: TornTail,
+  { logger }: Pick<WalOptions, 'logger'>,
+): Promise<void> => {
   try {
     await fs.copy(path, `${path}.broken`)
+    await fs.syncDirectory(dirname(path))
   } catch (error) {
     if (!isDiskFull(error)) throw error
     // A full disk tears writes itself, and the torn part was never acknowledged.
     await fs.remove(`${path}.broken`)
     logger.warn('no disk space for a copy of the torn WAL segment', { path, error })
   }
-  logger.info('repaired WAL', { path, offset: recovery.endOffset, error: recovery.torn })
+  logger.info('repaired WAL', { path, offset, error: reason })
 }
 
 /**

@@ -63,7 +63,7 @@ export class RecordBuffer {
     this.#finish(type, dataStart, data.length)
   }
 
-  /** Adds the record at the head of a segment from which a reader continues the checksum. */
+  /** Adds a record from which a reader continues the checksum: the head of a segment, or a sync mark (tail.ts). */
   addCrc(): void {
     this.addRaw(RecordType.crc, EMPTY_BYTES)
   }

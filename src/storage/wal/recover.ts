@@ -33,6 +33,13 @@ import {
 import { type SegmentName, segmentsFrom } from '../format/segment-name.js'
 import { readSegment } from './segment-reader.js'
 
+/** Remains of a torn write, from `offset` of the last segment on. */
+export interface TornTail {
+  readonly path: string
+  readonly offset: number
+  readonly reason: string
+}
+
 export interface Recovery {
   readonly log: RecoveredLog<raftpb.Entry>
   /** Encoded, to be repeated unchanged in later segments. */
@@ -42,8 +49,7 @@ export interface Recovery {
   /** End of the valid records in the last segment, and the running CRC there. */
   readonly endOffset: number
   readonly crc: number
-  /** Reason why the bytes after the end are not a record; undefined after a clean end. */
-  readonly torn: string | undefined
+  readonly tail: TornTail | undefined
 }
 
 /**
@@ -75,7 +81,8 @@ export const recover = async (
     if (!scan.isWholeBehind(snapshot?.index ?? 0)) return recover(fs, directory, segments, snapDirectory, logger)
     const log = scan.finish(lastPath, snapshot, start)
     const lastIndex = log.entries.at(-1)?.index ?? log.snapshot?.index ?? index(0)
-    return { log, metadata: scan.metadata!, lastIndex, endOffset: end.offset, crc: end.crc, torn: end.torn }
+    const tail = end.torn === undefined ? undefined : { path: lastPath, offset: end.offset, reason: end.torn }
+    return { log, metadata: scan.metadata!, lastIndex, endOffset: end.offset, crc: end.crc, tail }
   }
 }
 

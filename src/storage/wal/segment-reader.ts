@@ -8,7 +8,8 @@
 //   - a zero length word with data after it in the same sector,
 //   - a length word that the intact head of its record contradicts (etcd takes a corrupt length word for the end of the
 //     log and drops what follows, even if it was acknowledged),
-//   - a length word whose padding bits do not fit its length.
+//   - a length word whose padding bits do not fit its length,
+//   - anything that looks torn, or like the end, before records of a later write (tail.ts).
 // Differs: etcd repairs the second; here it is refused, because entries that a client saw acknowledged may follow it.
 
 import { crc32c } from '@node-rs/crc32'
@@ -27,6 +28,7 @@ import {
   SECTOR_SIZE,
 } from './frame.js'
 import { unsealing } from './sealed-entries.js'
+import { hasLaterWrite, readRemains } from './tail.js'
 
 /** Bytes read at once. Entries are views into such blocks; adjacent entries are usually released together. */
 const BLOCK_SIZE = 1024 * 1024
@@ -53,21 +55,25 @@ export const readSegment = async (
 ): Promise<SegmentEnd> => {
   const file = await fs.open(path, 'read')
   try {
-    return await new SegmentReader(path, file, await file.sizeBytes(), isLast, crc).read(
-      unsealing(visitor, fs.sealer, path),
-    )
+    const unseal = (inner: RecordVisitor): RecordVisitor => unsealing(inner, fs.sealer, path)
+    const reader = new SegmentReader(path, file, await file.sizeBytes(), isLast, crc)
+    const end = await reader.read(unseal(visitor))
+    // The checksum at the head of the next segment shows whether an earlier one is whole.
+    return isLast ? await reader.checkRest(end, unseal) : end
   } finally {
     await file.close()
   }
 }
 
-class SegmentReader {
+export class SegmentReader {
   readonly #path: string
   readonly #file: FileHandle
   readonly #fileSize: number
   readonly #isLast: boolean
   readonly #record = new RecordView()
   #crc: number
+  /** Whether a sync mark was read. */
+  #isMarked = false
   #block: Uint8Array = new Uint8Array(0)
   /** File offset of the block's first byte. */
   #blockOffset = 0
@@ -99,6 +105,15 @@ class SegmentReader {
     }
   }
 
+  /** Reads what follows the end, which is torn unless that is all zeros. */
+  async checkRest(end: SegmentEnd, unseal: (visitor: RecordVisitor) => RecordVisitor): Promise<SegmentEnd> {
+    const remains = await readRemains(this.#file, end.offset, this.#fileSize)
+    if (remains.length === 0) return end
+    const torn = end.torn ?? 'zeros'
+    if (!hasLaterWrite(remains, this.#isMarked, unseal)) return { ...end, torn }
+    throw this.#corrupt(end.offset, `${torn}, before records of later writes,`)
+  }
+
   /** Checks one record and passes it to the visitor; returns the problem if a torn write could have caused it. */
   #take(offset: number, size: number, visitor: RecordVisitor): string | undefined {
     const record = this.#record
@@ -114,6 +129,7 @@ class SegmentReader {
       if (dataEnd > dataStart) throw this.#corrupt(offset, 'CRC record with data')
       if (this.#crc !== 0 && record.crc !== this.#crc) return 'CRC mismatch'
       this.#crc = record.crc
+      this.#isMarked ||= offset > 0
     } else {
       const crc = dataEnd === dataStart ? this.#crc : crc32c(this.#block.subarray(dataStart, dataEnd), this.#crc)
       if (crc !== record.crc) return 'CRC mismatch'

@@ -1,7 +1,8 @@
 // Salvages the identity and the peer URLs from a corrupt log and its snapshots.
 
+import type { MemberId } from '../../base/index.js'
 import type { FileSystem } from '../../env/index.js'
-import { MalformedMember, MalformedMessage, decodeMemberJson, raftpb } from '../../proto/index.js'
+import { MalformedMember, type MemberRecord, MalformedMessage, decodeMemberJson, raftpb } from '../../proto/index.js'
 import { listSnapFiles, readSnapFile } from '../snap/snap-directory.js'
 import { decodeV2Store } from '../snap/v2-store.js'
 import { MalformedRecord, WalCorrupt } from '../format/errors.js'
@@ -15,16 +16,17 @@ export interface LogSurvey {
   readonly identity: Metadata | undefined
   /** Peer URLs of past and present members, this one included; newest first. */
   readonly peerUrls: readonly string[]
+  readonly memberIds: readonly MemberId[]
 }
 
 /** Reads each file up to its first corruption; of the segments only those that the newest good snapshot needs. */
 export async function surveyLog(fs: FileSystem, directory: string, snapDirectory: string): Promise<LogSurvey> {
   let identity: Metadata | undefined
-  const urls: string[] = []
+  const members: Pick<MemberRecord, 'id' | 'peerUrls'>[] = []
   const visitor = {
     visit: (type: number, bytes: Uint8Array, start: number, end: number): void => {
       if (type === RecordType.metadata) identity ??= decodeMetadata(bytes.subarray(start, end))
-      if (type === RecordType.entry) urls.unshift(...urlsOfChange(decodeEntry(bytes, start, end)))
+      if (type === RecordType.entry) members.unshift(...membersOfChange(decodeEntry(bytes, start, end)))
     },
   }
   let snapshotIndex = 0
@@ -33,21 +35,24 @@ export async function surveyLog(fs: FileSystem, directory: string, snapDirectory
       decodeV2Store((await readSnapFile(fs, `${snapDirectory}/${name}`)).data),
     )
     if (snapshot === undefined || snapshot.members.length === 0) continue
-    urls.unshift(...snapshot.members.flatMap(({ peerUrls }) => peerUrls))
+    members.unshift(...snapshot.members)
     snapshotIndex = index
   }
   const read = ({ name }: SegmentName): Promise<unknown> =>
-    tolerant(() => readSegment(fs, `${directory}/${name}`, true, 0, visitor))
+    tolerant(() => readSegment(fs, `${directory}/${name}`, false, 0, visitor))
   const segments = segmentsOf(await fs.list(directory))
   for (const segment of segmentsFrom(segments, snapshotIndex)) await read(segment)
   for (const segment of segments) if (identity === undefined) await read(segment)
-  return { identity, peerUrls: [...new Set(urls)] }
+  const peerUrls = [...new Set(members.flatMap(({ peerUrls }) => peerUrls))]
+  return { identity, peerUrls, memberIds: members.map(({ id }) => id) }
 }
 
-function urlsOfChange({ type, data }: raftpb.Entry): readonly string[] {
+function membersOfChange({ type, data }: raftpb.Entry): readonly MemberRecord[] {
   if (type !== raftpb.EntryType.EntryConfChange) return []
-  const { context } = raftpb.ConfChangeCodec.decode(data, 0, data.length)
-  return context.length === 0 ? [] : decodeMemberJson(Buffer.from(context).toString()).peerUrls
+  const change = raftpb.ConfChangeCodec.decode(data, 0, data.length)
+  // The context of a removal is no member.
+  if (change.type === raftpb.ConfChangeType.ConfChangeRemoveNode || change.context.length === 0) return []
+  return [decodeMemberJson(Buffer.from(change.context).toString())]
 }
 
 /** Returns undefined for malformed bytes. */

@@ -57,7 +57,7 @@ export interface LockedSegment extends SegmentName {
   readonly lock: FileLock
 }
 
-/** State of `Wal` at the end of a log. */
+/** State of `Wal` at the end of a log, which is durable. */
 export interface WalState {
   readonly fs: FileSystem
   readonly directory: string
@@ -106,7 +106,8 @@ const isPlain = (batch: readonly Job[]): boolean => {
  *
  * Invariant: `#records` holds exactly the bytes that follow in the file at `#flushedTo`; they are not written yet. A
  * state that only moves the commit index waits there for the next durable write: a write of its own would be a trip
- * through the thread pool for data that may be lost anyway.
+ * through the thread pool for data that may be lost anyway. So does the sync mark (tail.ts), which is added only when
+ * all bytes before it are durable.
  */
 export class Wal implements LogStorage {
   readonly #fs: FileSystem
@@ -158,6 +159,7 @@ export class Wal implements LogStorage {
     this.#options = options
     this.#segmentBytes = options.segmentBytes ?? SEGMENT_BYTES
     this.#records = new RecordBuffer(state.crc)
+    this.#records.addCrc()
     this.#sealed = state.fs.sealer && new SealedEntries(state.fs.sealer, this.#records)
     this.#segments = [...state.segments]
     this.#file = state.file
@@ -425,6 +427,7 @@ export class Wal implements LogStorage {
   readonly #onDurable = (): void => {
     const { clock, onSync, logger } = this.#options
     this.#forgetWritten()
+    this.#records.addCrc()
     const tookMs = clock.monotonicMs() - this.#syncStartedMs
     this.#lastSyncBytes = this.#bytesSinceSync
     onSync?.(tookMs, this.#bytesSinceSync)

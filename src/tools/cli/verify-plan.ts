@@ -3,7 +3,7 @@
 import { formatMs, errorText } from '../../base/index.js'
 import { type ExitOutcome, humanBytes } from '../../server/config/index.js'
 import { silentLogger } from '../../env/index.js'
-import { nodeFileSystem, nodeDirectories, processMemory, systemClock } from '../../host/index.js'
+import { lookupHost, nodeFileSystem, nodeDirectories, processMemory, systemClock } from '../../host/index.js'
 import { MetricsRegistry } from '../../telemetry/metrics/index.js'
 import { type Forecast, type ForecastStep, MemoryBudget, forecastStart } from '../../server/index.js'
 import { Exit } from './common/run.js'
@@ -20,6 +20,7 @@ export async function verifyPlan(words: readonly string[]): Promise<number> {
       directories: nodeDirectories,
       fs: nodeFileSystem(),
       logger: silentLogger,
+      lookup: lookupHost,
       memory: new MemoryBudget(config, processMemory()),
       metrics: new MetricsRegistry(),
       onFatal: () => undefined,

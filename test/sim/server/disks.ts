@@ -103,6 +103,17 @@ export class Disks {
     return { fs, directories, openCatalogue }
   }
 
+  /** Copies the segments in `WAL_DIR` of other disks, durably. */
+  async takeLog({ log }: Disks): Promise<void> {
+    await this.log.makeDirectory(WAL_DIR)
+    for (const name of (await log.list(WAL_DIR)).filter((name) => name.endsWith('.wal'))) {
+      const bytes = log.content(`${WAL_DIR}/${name}`)
+      this.log.capacityBytes += bytes.length
+      await this.put(`${WAL_DIR}/${name}`, bytes)
+    }
+    await this.log.syncDirectory(WAL_DIR)
+  }
+
   /** Creates or replaces a file at once. Its content is durable, its name not yet. */
   async put(path: string, bytes: Uint8Array): Promise<void> {
     await this.of(path).remove(path)

@@ -25,10 +25,6 @@ const linksFrom = ({ machines, random }: World, victim: Machine): (readonly [Mac
 
 const reversed = (links: readonly (readonly [Machine, Machine])[]) => links.map(([from, to]) => [to, from] as const)
 
-function stop(world: World, victim: Machine, how: () => void): undefined {
-  if (victim.hasServed || world.isBootstrapping || world.scenario.features.has('stop while joining')) how()
-}
-
 const FAULTS: Readonly<Record<Fault, Begin>> = {
   partition: (world, victim) => {
     const side = [victim, ...world.machines.filter(() => world.random.chance(15))]
@@ -58,14 +54,13 @@ const FAULTS: Readonly<Record<Fault, Begin>> = {
     return () => process?.clock.resume()
   },
   'clock jump': ({ random }, victim) => void victim.skewClock(random.pick([-1, 1]) * random.pick([2000, 3_600_000])),
-  kill: (world, victim) => stop(world, victim, () => victim.kill()),
-  restart: (world, victim) => stop(world, victim, () => victim.terminate()),
+  kill: (_, victim) => void victim.kill(),
+  restart: (_, victim) => void victim.terminate(),
   'power loss': (world, victim) => {
     const { disks } = victim
     const cut = (): undefined => {
       disks.onLongWrite = undefined
-      for (const each of world.random.chance(20) ? world.machines : [victim])
-        stop(world, each, () => each.cutPower(world.random.below(5000)))
+      for (const each of world.random.chance(20) ? world.machines : [victim]) each.cutPower(world.random.below(5000))
     }
     if (!world.scenario.tearsWrites) return cut()
     disks.onLongWrite = cut
@@ -77,7 +72,7 @@ const FAULTS: Readonly<Record<Fault, Begin>> = {
     let isOver = false
     void (async () => {
       while (!isOver) {
-        stop(world, victim, () => victim.cutPower(10))
+        victim.cutPower(10)
         await timeline.until(() => victim.process !== undefined, 5000)
         await timeline.sleep(random.below(random.pick([30, 1500])))
       }

@@ -41,7 +41,7 @@ export class Machine {
   /** Causes of the exits since it last served, with the remedies that it logged. */
   exits: string[] = []
   /** Faults that it has suffered, and that excuse an exit. */
-  readonly suffered = new Set<'corruption' | 'foreign files' | 'removal'>()
+  readonly suffered = new Set<'corruption' | 'foreign files' | 'removal' | 'old log'>()
   /** Whether it has served with its present data. */
   hasServed = false
   process: Process | undefined

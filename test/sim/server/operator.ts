@@ -5,6 +5,7 @@ import { restoreSnapshot } from '#src/backup/snapshot/index.js'
 import type { MemberId } from '#src/base/index.js'
 import { silentLogger } from '#src/env/index.js'
 import { etcdserverpb, messageOf } from '#src/proto/index.js'
+import { readRecord } from '#src/server/bootstrap/rebuild-record.js'
 import { ProcessClock } from '../client/clock.js'
 import { Client, KV, MAINTENANCE, type Outcome, type Rpc, rpcsOf } from './client.js'
 import { DATA_DIR, WAL_DIR } from './disks.js'
@@ -112,6 +113,8 @@ export class Operator {
       if (cause === undefined || machine.exits.length < EXITS_MAX) continue
       machine.exits = []
       if (/not enough disk space|ENOSPC/.test(cause)) this.#enlargeDisks(machine)
+      else if (/two logs/.test(cause)) await machine.disks.log.removeTree(WAL_DIR)
+      else if (/--quorate-accept-loss=/.test(cause)) machine.start([...machine.flags, cause.split(' ').at(-1)!])
       else if (!/remedy: put back a copy|^removed|permanently removed/.test(cause)) continue
       else if (machine.isReplica || this.#voters.length >= 3) await this.#replaceByHand(machine)
       else return this.#restore()
@@ -237,7 +240,10 @@ export class Operator {
     const heritage = { changes, keptRevision: Math.min(world.ledger.revision, world.ledger.reportedBy(survivor.name)) }
     world.endLedger()
     world.machines.splice(0, Infinity, survivor)
-    for (let times = world.random.pick([1, 1, 2]); times > 0; times--) await this.#force(survivor)
+    for (let times = world.random.pick([1, 1, 2]); times > 0; times--) {
+      await survivor.stop()
+      await this.#force(survivor)
+    }
     await this.#resume(heritage)
     for (const machine of lost.toSorted((a, b) => Number(a.isReplica) - Number(b.isReplica))) {
       world.machines.push(machine)
@@ -248,6 +254,11 @@ export class Operator {
 
   async #force(machine: Machine): Promise<void> {
     const usual = machine.flags
+    if (this.#world.random.chance(50)) {
+      // The order stays in the flags, through all later restarts.
+      machine.start([...usual, `--quorate-force-once=${this.#world.nextId()}`])
+      return this.#until(`${machine.name} to serve alone`, () => machine.isServing)
+    }
     machine.start([...usual, '--force-new-cluster'])
     await this.#until(`${machine.name} to serve alone`, () => machine.isServing)
     await machine.stop()
@@ -261,12 +272,30 @@ export class Operator {
     const machine = world.random.pick(this.#voters)
     await machine.stop()
     await this.#dawdle()
-    for (const each of world.machines) each.suffered.add('removal')
-    // Clients that wrote to it would have two histories, as with etcd.
-    world.machines.splice(world.machines.indexOf(machine), 1)
+    // Clients that wrote now would have two histories, as with etcd.
+    const heritage = { changes: world.ledger.changes, keptRevision: world.ledger.revision }
+    world.endLedger()
+    const all = world.machines.splice(0, Infinity, machine)
+    const others = all.filter((each) => each !== machine)
+    const rebuildOf = async ({ disks }: Machine) => (await readRecord(disks.data, `${DATA_DIR}/member`))?.beganMs
+    const before = await Promise.all(others.map(rebuildOf))
+    for (const each of all) each.suffered.add('removal')
     await this.#force(machine)
     await world.timeline.sleep(20_000)
-    world.machines.push(machine)
+    await Promise.all(all.map((each) => each.stop()))
+    const after = await Promise.all(others.map(rebuildOf))
+    const loyal = others.filter((_, i) => before[i] === after[i])
+    world.machines.splice(0, Infinity, ...all)
+    // Without a quorum of the old cluster, one of those that left it has every acknowledged write.
+    const hasQuorum = loyal.filter(({ isReplica }) => !isReplica).length > this.#voters.length / 2
+    for (const each of all) {
+      if (!hasQuorum || loyal.includes(each)) each.start()
+      else {
+        each.wipe()
+        each.start(this.#flags('join', each))
+      }
+    }
+    await this.#resume(heritage)
   }
 
   async #saveBackup(): Promise<void> {
@@ -295,6 +324,7 @@ export class Operator {
     world.note('operator', 'restores the cluster')
     world.count('runbook: restore')
     world.endLedger()
+    const oldDisks = new Map(machines.map((machine) => [machine, machine.disks]))
     for (const machine of machines) machine.wipe()
     machines.splice(0, Infinity, ...this.#voters)
     for (const machine of machines) {
@@ -302,6 +332,10 @@ export class Operator {
       const clock = new ProcessClock(world.timeline)
       for (const disk of disks.all) disk.capacityBytes += 4 * backup.file.length
       await disks.put('/snapshot.db', backup.file)
+      const isPlain = !scenario.flags.join().includes('encryption')
+      const forgetsLog = scenario.log !== 'usual' && isPlain && world.random.chance(40)
+      if (forgetsLog) await disks.takeLog(oldDisks.get(machine)!)
+      if (forgetsLog) machine.suffered.add('old log')
       await restoreSnapshot({
         fs: disks.mount(clock).fs,
         clock,
@@ -313,7 +347,7 @@ export class Operator {
         skipHashCheck: false,
         dataDir: DATA_DIR,
         segmentBytes: 256 * 1024,
-        walDir: scenario.log === 'usual' ? undefined : WAL_DIR,
+        walDir: scenario.log === 'usual' || forgetsLog ? undefined : WAL_DIR,
         initial: machines.map(({ name, peerUrl }) => ({ name, peerUrls: [peerUrl] })),
       }).catch(() => this.#world.violate('runbook', `the restore of ${name} has failed`))
       machine.hasServed = true
@@ -334,7 +368,7 @@ export class Operator {
     this.#world.beginLedger(heritage, revision)
   }
 
-  /** Flips a bit in a file below `directory`, in data that later writes have followed. */
+  /** Flips a bit, or zeroes a sector of a log, in a file below `directory`, in data that later writes have followed. */
   async #corrupt(directory: string, names: RegExp): Promise<void> {
     const world = this.#world
     const { random } = world
@@ -350,11 +384,17 @@ export class Operator {
     await this.#repair()
     if (path === undefined || end <= 0 || machine.disks.of(directory) !== disk || !(await disk.exists(path))) return
     const position = end - random.below(Math.min(end, random.pick([5000, end])))
-    if (position >= disk.content(path).length) return
-    world.note('fault', `a bit flips at byte ${position} of ${path} on ${machine.name}`)
-    world.count('bit flip')
+    const content = disk.content(path)
+    if (position >= content.length) return
+    const sector = position - (position % 512)
+    const zeroes = path.endsWith('.wal') && sector + 512 <= end && random.chance(30)
+    world.note(
+      'fault',
+      `${zeroes ? 'a sector is zeroed' : 'a bit flips'} at byte ${position} of ${path} on ${machine.name}`,
+    )
     machine.suffered.add('corruption').add('removal')
-    disk.content(path)[position]! ^= 1 << random.below(8)
+    if (zeroes) content.fill(0, sector, sector + 512)
+    else content[position]! ^= 1 << random.below(8)
     machine.kill()
     await this.#until(`${machine.name} to read all its data`, async () => {
       const hash = await this.#client.call(machine, MAINTENANCE.hashKv, new etcdserverpb.HashKVRequest())

@@ -33,16 +33,18 @@ const FAULTS = [
   'slow disk',
   'foreign files',
 ] as const
-const RUNBOOKS = ['replace', 'scale', 'lost majority', 'restore', 'corrupt store'] as const
+const RUNBOOKS = [
+  'replace',
+  'scale',
+  'lost majority',
+  'restore',
+  'corrupt store',
+  'corrupt log',
+  'force beside a majority',
+] as const
 
 /** Scenarios with faults of the product that are known and not mended yet. They are drawn only if a run names them. */
 export const UNMENDED = [
-  // A majority with `auto` or `join` gives up its data for a stale member that was forced.
-  'force beside a majority',
-  // A member that is stopped during its first snapshot never starts again.
-  'stop while joining',
-  // A corrupt record with a sector of zeros is taken for a torn tail.
-  'corrupt log',
   // Deleting and compacting does not make room in a full key index.
   'full key index',
   // The tombstones of a full disk need more than its reserve.
@@ -89,7 +91,7 @@ export function drawScenario(random: SeededRandom, unmended: readonly Unmended[]
   const faults = some(FAULTS, random.pick([15, 30, 60]))
   const known = some(UNMENDED, 50).filter((name) => unmended.includes(name))
   const features = new Set<Feature>(
-    fixed.features ?? [...some(WORKLOADS, 50), ...faults, ...some(RUNBOOKS, 25), ...known],
+    fixed.features ?? [...some(WORKLOADS, 50), ...faults, ...some(RUNBOOKS, 20), ...known],
   )
   if (features.has('full disk') || features.has('full key index')) features.add('bulk load')
   const hasAuth = fixed.hasAuth ?? random.chance(25)

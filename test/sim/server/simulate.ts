@@ -9,12 +9,35 @@ import { PendingProposals } from '#src/member/inflight/pending-proposals.js'
 import '#src/server/limits/index.js'
 import '#src/storage/encryption/index.js'
 import '#src/storage/values/sealed-store.js'
+import { DiskDataDir } from '#src/server/bootstrap/disk-data-dir.js'
+import { Rebuild } from '#src/server/bootstrap/replace/rebuild.js'
+import { SegmentReader } from '#src/storage/wal/segment-reader.js'
 import { patch } from './patch.js'
 import { type RunOptions, World } from './world.js'
 
 /** Faults that the product once had, and that the simulation must find again. */
 export const BUGS = {
   'a lock key is taken over without a write': () => patch(KeysInUse.prototype, 'isKept', () => () => true),
+  'a removed member gives up its data without proof': () =>
+    patch(
+      Rebuild.prototype,
+      'checkRemoved',
+      (original) =>
+        function (this: Rebuild) {
+          return original.call(this, undefined)
+        },
+    ),
+  'an unfinished join is taken for a bootstrap': () =>
+    patch(
+      DiskDataDir.prototype,
+      'survey',
+      (original) =>
+        async function (this: DiskDataDir) {
+          const found = await original.call(this)
+          return found.wal?.kind === 'read' ? { ...found, wal: { ...found.wal, stage: 'member' } } : found
+        },
+    ),
+  'records behind a bad one are ignored': () => patch(SegmentReader.prototype, 'checkRest', () => async (end) => end),
 }
 
 export interface SimulateOptions extends RunOptions {
@@ -82,6 +105,10 @@ export const RARE_PATHS: Readonly<Record<string, RegExp>> = {
   'member removed': /^runbook: remove a member/,
   'cluster forced': /^runbook: lost majority/,
   'cluster restored': /^runbook: restore/,
+  'refused: two logs': /^exit: .*two logs/,
+  'refused: loss of data': /^exit: .*--quorate-accept-loss/,
+  'refused: corruption': /^exit: .*remedy: put back/,
+  'order ignored': /^log: the order to force a new cluster is done/,
   'space freed': /^runbook: free space/,
 }
 

@@ -29,6 +29,7 @@ const EXCUSED_EXITS = [
   ['corruption', /./],
   ['foreign files', /ENOSPC|not enough disk space/],
   ['removal', /removed/],
+  ['old log', /two logs/],
 ] as const
 /** A joining member of etcd's kind gives up when it reaches nobody, or a member that lags. */
 const JOIN_FAILED =
@@ -52,7 +53,6 @@ export class World {
   /** Machines that should be members. */
   readonly machines: Machine[] = []
   ledger!: Ledger
-  isBootstrapping = true
   hasFaults = true
   /** Whether the last fault has ended. */
   isCalm = false
@@ -104,7 +104,6 @@ export class World {
       .then(() => (this.isCalm = true))
     void this.#checkMemory()
     await bootstrapped
-    this.isBootstrapping = false
     this.beginLedger(undefined, 1)
     await operator.run()
     operator.task = 'the final checks'
@@ -224,6 +223,7 @@ export class World {
 
   onExit(machine: Machine, cause: string): void {
     this.note(machine.name, `exits: ${cause}`)
+    this.count(`exit: ${cause.replace(/\b[\da-f]*\d[\da-f]*\b/g, 'N')}`)
     const isExcused = EXCUSED_EXITS.some(([fault, causes]) => machine.suffered.has(fault) && causes.test(cause))
     if (!isExcused && !JOIN_FAILED.test(cause) && this.#options.script === undefined)
       this.violate('exit', `${machine.name}: ${cause}`)

@@ -1,6 +1,7 @@
 // JSON of the endpoints `/quorate/place` and `/quorate/cluster`, and of `member/place.json` and `member/cluster.json`.
 // Other releases read it, so the keys and their order are fixed, also where the types use other names.
 
+import { type KeptLog, asLogEnd } from '../../../member/index.js'
 import { isObject, objectOf } from '../rebuild-record.js'
 import type { ProbeResponse, Bootstrap, AgreedMember, BootstrapPlan, FormationStage } from './decide.js'
 import type { TokenReport } from './tokens.js'
@@ -12,6 +13,8 @@ export interface ClusterRecord extends TokenReport {
   readonly hasData: boolean
   /** Cause of each removal, oldest first: true if the cluster removed it by itself, false if an operator did. */
   readonly removals: ReadonlyMap<string, boolean>
+  /** The part of each removed member's log that the cluster has. Earlier releases record none. */
+  readonly kept?: ReadonlyMap<string, KeptLog> | undefined
 }
 
 export const encodeProbeResponse = ({ name, slot, stage, remembers, onlyJoins }: ProbeResponse): string =>
@@ -48,8 +51,8 @@ export function decodeProbeResponse(text: string): ProbeResponse | undefined {
   }
 }
 
-export const encodeClusterRecord = ({ clusterId, flag, proven, hasData, removals }: ClusterRecord): string =>
-  JSON.stringify({ clusterId, flag, proven, hasData, removals: [...removals] })
+export const encodeClusterRecord = ({ clusterId, flag, proven, hasData, removals, kept }: ClusterRecord): string =>
+  JSON.stringify({ clusterId, flag, proven, hasData, removals: [...removals], kept: kept && [...kept] })
 
 export function decodeClusterRecord(text: string): ClusterRecord | undefined {
   const value = objectOf(text)
@@ -58,7 +61,13 @@ export function decodeClusterRecord(text: string): ClusterRecord | undefined {
   const removals = listOf(value?.['removals'], removalOf)
   if (token === undefined || removals === undefined || !isText(clusterId) || typeof hasData !== 'boolean')
     return undefined
-  return { ...token, clusterId, hasData, removals: new Map(removals) }
+  const kept = listOf(value?.['kept'], keptOf)
+  return { ...token, clusterId, hasData, removals: new Map(removals), ...(kept && { kept: new Map(kept) }) }
+}
+
+function keptOf(value: unknown): [string, KeptLog] | undefined {
+  const [id, part] = Array.isArray(value) ? (value as unknown[]) : []
+  return isText(id) ? [id, part === 'all' ? part : (asLogEnd(part) ?? 'unknown')] : undefined
 }
 
 function removalOf(value: unknown): [string, boolean] | undefined {

@@ -9,7 +9,7 @@ import { type MemberId, hexId } from '../../../base/index.js'
 import { type ServerConfig, urlTexts } from '../../config/index.js'
 import { type Timer, pause } from '../../../env/index.js'
 import { type Respond, onlyGet, sendError, sendJson } from '../../../api/http/index.js'
-import type { ClusterFacts, Member, Started } from '../../../member/index.js'
+import type { ClusterFacts, Member, RemovalCause, Started } from '../../../member/index.js'
 import { computeClusterId, computeMemberId } from '../../../proto/index.js'
 import type { ServerEnvironment } from '../../environment.js'
 import type { FetchPage } from '../existing-cluster.js'
@@ -43,6 +43,7 @@ export class KnownCluster implements ClusterFacts {
   #seen: ClusterRecord | undefined
   /** Cluster of this member's log. */
   #own: ClusterRecord | undefined
+  #ownId = ''
   /** The file holds `#own`, or has to. */
   #isKept = false
   /** Text of the file, if it is known. */
@@ -83,6 +84,13 @@ export class KnownCluster implements ClusterFacts {
     }),
   ]
 
+  /** Returns the cluster that keeps a member in the state `new` from bootstrapping the one with the ID `planned`. */
+  async recallFor(planned: string): Promise<string | undefined> {
+    const { memberDir, initialClusterToken } = this.#config
+    const seen = this.#isOnDisk ? await readSeenCluster(this.#env.fs, memberDir, initialClusterToken) : undefined
+    return seen?.hasData === false || seen?.clusterId === planned ? seen.clusterId : undefined
+  }
+
   /** Reads the cluster that a member without data has seen. */
   async recall(): Promise<void> {
     const { memberDir, initialClusterToken } = this.#config
@@ -106,6 +114,7 @@ export class KnownCluster implements ClusterFacts {
   /** Takes the cluster of the member's log as its own. Call it before the member is created. Idempotent; only reads. */
   async adopt(identity: Identity): Promise<void> {
     const clusterId = hexId(identity.clusterId)
+    this.#ownId = hexId(identity.memberId)
     if (this.#own?.clusterId === clusterId) return
     const { fs } = this.#env
     const { memberDir, initialClusterToken: flag } = this.#config
@@ -117,7 +126,7 @@ export class KnownCluster implements ClusterFacts {
       (isDerivedFromFlags(identity, this.#config) ? flag : undefined)
     this.#written = found === undefined ? undefined : encodeClusterRecord(found)
     if (found !== undefined && isBinding(found, flag)) this.#seen = found
-    this.#own = { clusterId, flag, proven, hasData: true, removals: stored?.removals ?? new Map() }
+    this.#own = { clusterId, flag, proven, hasData: true, removals: stored?.removals ?? new Map(), kept: stored?.kept }
     this.#warnOfFlag()
   }
 
@@ -146,8 +155,8 @@ export class KnownCluster implements ClusterFacts {
     return other === undefined ? undefined : `the cluster ${tokenMismatch(other, token)}`
   }
 
-  noteRemoval(id: MemberId, isAutomatic: boolean): void {
-    this.#merge(undefined, new Map([[hexId(id), isAutomatic]]))
+  noteRemoval(id: MemberId, { isAutomatic, kept }: RemovalCause): void {
+    this.#merge({ removals: new Map([[hexId(id), isAutomatic]]), kept: new Map([[hexId(id), kept]]) }, true)
   }
 
   /**
@@ -202,20 +211,27 @@ export class KnownCluster implements ClusterFacts {
       if (record === undefined) return undefined
       // Another cluster may have taken over the address.
       if (record === 'silent' || record.clusterId !== this.#own?.clusterId) continue
-      this.#merge(record.proven, record.removals)
+      // A member that has removed this one may have been forced, and its removals are then not this cluster's.
+      this.#merge(record.removals.has(this.#ownId) ? { ...record, kept: undefined } : record)
       return record
     }
     return 'silent'
   }
 
-  #merge(proven: string | undefined, removals: ClusterRecord['removals']): void {
+  /** `isOwn`: the facts come from this member's log, and replace those of others. */
+  #merge({ proven, removals, kept }: Pick<ClusterRecord, 'proven' | 'removals' | 'kept'>, isOwn = false): void {
     const own = this.#own
     if (own === undefined) return
-    const added = [...removals].filter(([id]) => !own.removals.has(id))
+    const union = <T>(ours: ReadonlyMap<string, T> = new Map(), theirs: ReadonlyMap<string, T> = new Map()) =>
+      new Map([...ours, ...[...theirs].filter(([id]) => isOwn || !ours.has(id))].slice(-REMOVALS_MAX))
     const isProofNew = own.proven === undefined && proven !== undefined
-    if (added.length === 0 && !isProofNew) return
-    const all = new Map([...own.removals, ...added].slice(-REMOVALS_MAX))
-    this.#own = { ...own, proven: own.proven ?? proven, removals: all }
+    this.#own = {
+      ...own,
+      proven: own.proven ?? proven,
+      removals: union(own.removals, removals),
+      kept: kept === undefined ? own.kept : union(own.kept, kept),
+    }
+    if (encodeClusterRecord(this.#own) === encodeClusterRecord(own)) return
     if (isProofNew) this.#warnOfFlag()
     void this.keep()
   }

@@ -8,6 +8,7 @@ import type { Member } from '../../../member/index.js'
 import { errors } from '../../../proto/index.js'
 import type { ServerEnvironment } from '../../environment.js'
 import type { ExistingCluster } from '../existing-cluster.js'
+import type { FoundLog } from '../log-survey.js'
 import { type Learnt, isRepeat } from '../plan.js'
 import { type JoinParts, joinCluster } from './join.js'
 import { setOldDataAside } from './old-data.js'
@@ -19,6 +20,7 @@ import {
   ownMembership,
   planReplacement,
   recordOf,
+  refusalToLose,
   replaceMember,
 } from './replace.js'
 
@@ -47,11 +49,16 @@ export class Rebuild {
     this.#parts = { fs, clock, random, signal, fetch, ask, eventHistory, write: (record) => this.#write(record) }
   }
 
-  /** Asks the cluster whether it has removed this member, and records that. Returns true if it has. */
-  async checkRemoved(): Promise<boolean> {
+  /**
+   * Asks the cluster whether it has removed this member, and records that. Returns true if it has, and a refusal if the
+   * member has to keep its data nevertheless.
+   */
+  async checkRemoved(log: FoundLog | undefined): Promise<boolean | Error> {
     const { clock, fs, signal } = this.#env
     const own = await ownMembership(await this.#read(), this.#config, fs)
     if (own === undefined || !(await untilAborted(signal, isRemoved(own, this.#config, this.#parts)))) return false
+    const refusal = await untilAborted(signal, refusalToLose(own, log, this.#config, this.#parts))
+    if (refusal !== undefined) return refusal
     await this.#write({
       stage: 'replaced',
       reason: 'empty',
@@ -83,10 +90,15 @@ export class Rebuild {
   }
 
   /** Continues a replacement that an earlier process has planned. */
-  async resume(record: RebuildRecord): Promise<Learnt['replacement']> {
+  async resume(record: RebuildRecord, log: FoundLog | undefined): Promise<Learnt['replacement'] | Error> {
     const { fs, signal } = this.#env
-    // An operator may have replaced the corrupt data.
-    if (record.reason === 'damaged' && !(await untilAborted(signal, isReplaced(record, this.#parts.fetch)))) {
+    if (await untilAborted(signal, isReplaced(record, this.#parts.fetch))) {
+      // Another member may have been forced since.
+      const own = { id: record.oldId, clusterId: record.clusterId, urls: record.others.flatMap(({ urls }) => urls) }
+      const refusal = await untilAborted(signal, refusalToLose(own, log, this.#config, this.#parts))
+      if (refusal !== undefined) return refusal
+    } else if (record.reason === 'damaged') {
+      // An operator may have replaced the corrupt data.
       return 'not begun'
     }
     if (await this.#replace(record)) return undefined

@@ -11,12 +11,15 @@ import {
   type QueryMethod,
   sleep,
 } from '../../../env/index.js'
-import { quorumOf, readQueryStatus } from '../../../member/index.js'
+import { type KeptLog, quorumOf, readQueryStatus } from '../../../member/index.js'
 import { computeMemberId, errors, quoratepeer } from '../../../proto/index.js'
 import { surveyLog } from '../../../storage/index.js'
 import { isRemovalReport } from '../../../net/index.js'
 import { type FetchPage, clusterFrom, clusterWithId } from '../existing-cluster.js'
 import { recordedClusterId } from '../formation/cluster-record.js'
+import { fetchClusterRecord } from '../formation/probe.js'
+import type { FoundLog } from '../log-survey.js'
+import { lossRefusal, whyLoss } from './loss.js'
 import type { RebuildReason, RebuildRecord } from '../rebuild-record.js'
 
 /** Timeout of asking one address for the members. */
@@ -79,6 +82,9 @@ export async function planReplacement(
     identity === undefined ? peerUrls.some((url) => own.includes(url)) : id === identity.memberId,
   )
   if (old === undefined) throw new NotReplaced('the others do not know this member')
+  if (old.name !== '' && old.name !== config.name && !old.peerUrls.some((url) => own.includes(url))) {
+    throw new NotReplaced(`the log in ${config.walDir} is that of the member ${old.name}`)
+  }
   const voters = members.filter(({ isLearner }) => !isLearner)
   if (voters.filter((voter) => voter !== old).length < quorumOf(voters.length)) {
     throw new NotReplaced('the others are too few for a quorum without this member')
@@ -159,6 +165,36 @@ async function askIfRemoved(
   )
   if (verdicts.includes(true)) return true
   return asked.length === 0 || verdicts.includes(false) ? false : undefined
+}
+
+/** Returns the refusal for a removed member that has to keep its data; undefined if it may give it up. */
+export async function refusalToLose(
+  { id, clusterId, urls }: OwnMembership,
+  log: FoundLog | undefined,
+  config: ServerConfig,
+  { fs, fetch }: Pick<ReplaceParts, 'fs' | 'fetch'>,
+): Promise<Error | undefined> {
+  if (log === undefined || config.acceptsLossOf.includes(hexId(id))) return undefined
+  const others = urlsBeside(urls, config)
+  const [ofCluster, ofMember] = [hexId(clusterId), hexId(id)]
+  const lists = await Promise.all(others.map((url) => clusterWithId(ofCluster, [url], MEMBERS_LIMIT_MS, fetch)))
+  // Beside a forced member, others may still be in the cluster as it was.
+  const removers = lists.flatMap((list) => (list?.members.every((member) => member.id !== id) ? [list.members] : []))
+  const members = removers.sort((a, b) => a.length - b.length)[0] ?? []
+  const asked = urlsBeside([...others, ...members.flatMap(({ peerUrls }) => peerUrls)], config)
+  const records = await Promise.all(asked.map((url) => fetchClusterRecord(url, fetch).catch(() => undefined)))
+  const reports = records.flatMap((record): KeptLog[] => {
+    if (record?.clusterId !== ofCluster) return []
+    const kept = record.kept?.get(ofMember) ?? (record.removals.get(ofMember) === true ? 'all' : undefined)
+    return kept === undefined ? [] : [kept]
+  })
+  const why = whyLoss({
+    end: log.kind === 'read' ? log.end : undefined,
+    known: (await surveyLog(fs, config.walDir, config.snapDir)).memberIds,
+    present: members.map((member) => member.id),
+    reports,
+  })
+  return why === undefined ? undefined : lossRefusal(id, why)
 }
 
 /** Returns the given URLs and those of `--initial-cluster`, without this member's own. */

@@ -1,0 +1,34 @@
+// Compares the ends of logs, to tell whether a forced cluster has all that another member may have acknowledged.
+
+import type { RecoveredLog } from '../../env/index.js'
+
+export interface LogEnd {
+  /** Index and term of the last entry. */
+  readonly index: number
+  readonly term: number
+  readonly commit: number
+}
+
+export function logEndOf(
+  { snapshot, entries, hardState }: Pick<RecoveredLog, 'snapshot' | 'entries' | 'hardState'>,
+  commit: number = hardState.commit,
+): LogEnd {
+  const { index = 0, term = 0 } = entries.at(-1) ?? snapshot ?? {}
+  return { index, term, commit }
+}
+
+/**
+ * Reports whether a log that ended at `kept` provably has every committed entry of one that ends at `own`. The commit
+ * index on a disk may lag, so `kept` has to be as up to date as `own` (Raft paper, section 5.4.1). Its uncommitted
+ * entries count only if both logs end in one term: a later leader may have replaced others (Figure 8).
+ */
+export function covers(kept: LogEnd, own: LogEnd): boolean {
+  const isUpToDate = kept.term > own.term || (kept.term === own.term && kept.index >= own.index)
+  return isUpToDate && (own.commit <= kept.commit || kept.term === own.term)
+}
+
+/** Returns undefined for anything but the fields of a `LogEnd`. */
+export function asLogEnd(value: unknown): LogEnd | undefined {
+  const { index, term, commit } = (value ?? {}) as LogEnd
+  return [index, term, commit].every(Number.isSafeInteger) ? { index, term, commit } : undefined
+}

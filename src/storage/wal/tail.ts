@@ -1,0 +1,87 @@
+// Judges the bytes that follow the last valid record of a log.
+//
+// A crash tears only the last write, whose sectors may reach the disk in any order. So intact records may follow a bad
+// one, but none of a later write: that would prove that the bad record was synced, and possibly acknowledged.
+//
+// A CRC record inside a segment is a sync mark: the writer adds one when all bytes before it are durable. etcd and
+// earlier releases read such records, but write none. In their segments a later write shows as an entry that follows a
+// hard state which commits an entry behind the bad record.
+
+import { crc32c } from '@node-rs/crc32'
+import type { FileHandle } from '../../env/index.js'
+import { MalformedRecord } from '../format/errors.js'
+import { decodeEntry, decodeHardState } from '../format/messages.js'
+import {
+  LENGTH_WORD_SIZE,
+  RecordType,
+  RecordView,
+  type RecordVisitor,
+  claimedSize,
+  paddingOf,
+  readLengthWord,
+} from './frame.js'
+
+const BLOCK_BYTES = 1024 * 1024
+
+/** Returns the bytes from `offset` to the end of the last block that is not all zeros. */
+export async function readRemains(file: FileHandle, offset: number, fileSize: number): Promise<Uint8Array> {
+  const blockBytes = Math.min(BLOCK_BYTES, fileSize - offset)
+  const [scratch, zeros] = [new Uint8Array(blockBytes), Buffer.alloc(blockBytes)]
+  let end = offset
+  for (let at = offset; at < fileSize; at += blockBytes) {
+    const block = await file.read(at, blockBytes, scratch)
+    if (zeros.compare(block, 0, block.length, 0, block.length) !== 0) end = at + block.length
+  }
+  return file.read(offset, end - offset)
+}
+
+/**
+ * Reports whether `remains`, which begin with a bad frame, hold records of a later write. `isMarked`: the segment has
+ * sync marks. `unseal` wraps a visitor so that it sees encrypted entries.
+ */
+export function hasLaterWrite(
+  remains: Uint8Array,
+  isMarked: boolean,
+  unseal: (visitor: RecordVisitor) => RecordVisitor,
+): boolean {
+  let [firstIndex, commit, isProven] = [Infinity, 0, false]
+  const unmarked = unseal({
+    visit: (type, bytes, start, end) => {
+      if (type === RecordType.state) commit = decodeHardState(bytes, start, end).commit
+      if (type !== RecordType.entry) return
+      isProven ||= commit >= firstIndex
+      firstIndex = Math.min(firstIndex, decodeEntry(bytes, start, end).index)
+    },
+  })
+  const record = new RecordView()
+  /** Checksum in the frame before; undefined after a gap. */
+  let crc: number | undefined
+  for (let at = 0; at + LENGTH_WORD_SIZE < remains.length && !isProven;) {
+    const size = readLengthWord(remains, at)
+    const start = at + LENGTH_WORD_SIZE
+    const isFrame = size > 0 && start + size <= remains.length && hasHead(remains, start, size)
+    const [before, isFirst] = [crc, at === 0]
+    crc = undefined
+    at = isFrame ? start + size + paddingOf(size) : start
+    if (!isFrame) continue
+    try {
+      record.read(remains, start, start + size)
+      const { type, dataStart, dataEnd } = record
+      if (type === RecordType.crc && dataStart === dataEnd && !isFirst) return true
+      crc = record.crc
+      if (!isMarked && before !== undefined && crc32c(remains.subarray(dataStart, dataEnd), before) === crc)
+        unmarked.visit(type, remains, dataStart, dataEnd)
+    } catch (error) {
+      if (!(error instanceof MalformedRecord)) throw error
+    }
+  }
+  return isProven
+}
+
+/** Sizes of a record without data: `08 type 10 crc`. */
+const BARE_SIZE = { min: 4, max: 8 }
+
+function hasHead(bytes: Uint8Array, start: number, size: number): boolean {
+  const claimed = claimedSize(bytes, start, start + size)
+  return claimed === size || (claimed === 'short' && size >= BARE_SIZE.min && size <= BARE_SIZE.max)
+}

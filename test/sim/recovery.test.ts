@@ -1,0 +1,199 @@
+// Recovery never costs an acknowledged write: scripted runs of real servers (docs/guarantees.md).
+import assert from 'node:assert/strict'
+import { restoreSnapshot } from '#src/backup/snapshot/index.js'
+import { silentLogger } from '#src/env/index.js'
+import { etcdserverpb, messageOf } from '#src/proto/index.js'
+import { ProcessClock } from './client/clock.js'
+import { MAINTENANCE, rpcsOf } from './server/client.js'
+import { DATA_DIR, WAL_DIR } from './server/disks.js'
+import type { Machine } from './server/machine.js'
+import { BASE_FLAGS, type FixedScenario } from './server/scenario.js'
+import { type Stage, play } from './server/stage.js'
+
+const CLUSTER = rpcsOf(etcdserverpb.ClusterService)
+const SEGMENT = '0000000000000000-0000000000000000.wal'
+
+const walDirOf = ({ world }: Stage): string => (world.scenario.log === 'usual' ? `${DATA_DIR}/member/wal` : WAL_DIR)
+const segmentOf = (stage: Stage, { disks }: Machine): Uint8Array => disks.log.content(`${walDirOf(stage)}/${SEGMENT}`)
+const hasSetAside = (stage: Stage, { disks }: Machine): Promise<boolean> =>
+  disks.log.exists(`${walDirOf(stage)}.damaged`)
+
+async function putMany(stage: Stage, to: Machine, prefix: string, count: number): Promise<void> {
+  for (let i = 0; i < count; i++) await stage.put(to, `${prefix}${i}`)
+}
+
+async function exitWith(stage: Stage, machine: Machine, pattern: RegExp): Promise<string> {
+  await stage.until(`${machine.name} to exit with ${pattern}`, () => machine.exits.some((cause) => pattern.test(cause)))
+  return machine.exits.find((cause) => pattern.test(cause))!
+}
+
+/** Forces the first member, which has missed 20 keys, while the others serve. Resolves with their refusals. */
+async function forceStale(stage: Stage): Promise<{ stale: Machine; majority: Machine[]; refusals: string[] }> {
+  const [stale, ...majority] = (await stage.bootstrap(3, 'auto')) as [Machine, Machine, Machine]
+  await stale.stop()
+  await putMany(stage, majority[0], 'k/', 20)
+  stale.start([...stage.flags('join'), '--force-new-cluster'])
+  const refusals = []
+  for (const machine of majority) refusals.push(await exitWith(stage, machine, /keeps its data/))
+  for (const machine of majority) assert(!(await hasSetAside(stage, machine)))
+  return { stale, majority, refusals }
+}
+
+const SCRIPTS: Record<string, (stage: Stage) => Promise<void>> = {
+  'a majority keeps its data beside a forced member, and serves again without it': async (stage) => {
+    const { stale } = await forceStale(stage)
+    stale.wipe()
+    stale.start(stage.flags('join'))
+    assert.equal(await stage.count(stale, 'k/'), 20)
+  },
+
+  'the command that a refusal names accepts the loss': async (stage) => {
+    const { majority, refusals } = await forceStale(stage)
+    for (const [i, machine] of majority.entries()) machine.start([...machine.flags, refusals[i]!.split(' ').at(-1)!])
+    for (const machine of majority) assert.equal(await stage.count(machine, 'k/'), 0)
+  },
+
+  'members join a forced one that has their whole log by themselves': async (stage) => {
+    const [first, second, third] = (await stage.bootstrap(3, 'auto')) as [Machine, Machine, Machine]
+    await third.stop()
+    await putMany(stage, first, 'k/', 5)
+    await stage.world.timeline.sleep(500)
+    for (const machine of [first, second]) machine.kill()
+    await Promise.all([first.stop(), second.stop()])
+    first.start([...first.flags, '--quorate-force-once=a'])
+    await stage.serving(first)
+    for (const machine of [second, third]) machine.start()
+    for (const machine of [second, third]) assert.equal(await stage.count(machine, 'k/'), 5)
+    assert(await hasSetAside(stage, third))
+  },
+
+  'a member that an operator removed while it was down rejoins by itself': async (stage) => {
+    const [first, second] = (await stage.bootstrap(2, 'auto')) as [Machine, Machine]
+    const request = messageOf(etcdserverpb.MemberRemoveRequest, { id: second.process!.server.memberId! })
+    await stage.put(first, 'k/1')
+    await stage.until(
+      'the removal',
+      async () => typeof (await stage.client.call(first, CLUSTER.memberRemove, request)) !== 'string',
+    )
+    await second.stop()
+    second.start()
+    await stage.until('the old data to be set aside', () => hasSetAside(stage, second))
+    assert.equal(await stage.count(second, 'k/'), 1)
+  },
+
+  'an order to force is carried out once, however often the member restarts with it': async (stage) => {
+    const [survivor, ...lost] = (await stage.bootstrap(3, 'auto')) as [Machine, Machine, Machine]
+    for (const machine of lost) machine.wipe()
+    await survivor.stop()
+    const flags = [...stage.flags('join'), '--quorate-force-once=1']
+    survivor.start(flags)
+    await stage.serving(survivor)
+    // A member without data does not carry the order out later either.
+    for (const machine of lost) machine.start(flags)
+    for (const machine of lost) await stage.put(machine, `joined/${machine.name}`)
+    await survivor.stop()
+    await putMany(stage, lost[0], 'k/', 5)
+    survivor.start()
+    for (const machine of lost) machine.kill()
+    for (const machine of stage.world.machines) assert.equal(await stage.count(machine, 'k/'), 5)
+  },
+
+  'empty members in the state new remember the cluster that they have seen': async (stage) => {
+    const [survivor, ...lost] = (await stage.bootstrap(3)) as [Machine, Machine, Machine]
+    await stage.put(survivor, 'old')
+    for (const machine of lost) machine.wipe()
+    for (const machine of lost) machine.start()
+    for (const machine of lost) await exitWith(stage, machine, /already been bootstrapped/)
+    await survivor.stop()
+    for (const machine of lost) await exitWith(stage, machine, /has seen cluster .* running/)
+    for (const machine of lost) machine.start([...machine.flags, '--initial-cluster-token=anew'])
+    assert.equal(await stage.count(lost[0], 'old'), 0)
+  },
+
+  'a flipped bit before later writes is refused, and the log stays as it is': async (stage) => {
+    const [only] = (await stage.bootstrap(1)) as [Machine]
+    await stage.put(only, 'padded', Buffer.concat([Buffer.from('MARKER'), Buffer.alloc(2048)]))
+    await putMany(stage, only, 'k/', 30)
+    only.kill()
+    const segment = segmentOf(stage, only)
+    segment[Buffer.from(segment).indexOf('MARKER')]! ^= 1
+    const before = Buffer.from(segment)
+    await exitWith(stage, only, /before records of later writes/)
+    assert(before.equals(segmentOf(stage, only)))
+  },
+
+  'a member with a zeroed sector in its log, or a zeroed end, rebuilds itself': async (stage) => {
+    const [first, ...others] = (await stage.bootstrap(3)) as [Machine, Machine, Machine]
+    await putMany(stage, first, 'k/', 40)
+    for (const [i, machine] of others.entries()) {
+      await machine.stop()
+      const before = Buffer.from(segmentOf(stage, machine).fill(0, 2048, i === 0 ? 2560 : undefined))
+      machine.start()
+      await stage.put(machine, 'rebuilt')
+      assert(before.equals(machine.disks.log.content(`${walDirOf(stage)}.damaged/${SEGMENT}`)))
+      assert.equal(await stage.count(machine, 'k/'), 40)
+    }
+  },
+
+  'an added member that is stopped before its first snapshot is installed goes on joining': async (stage) => {
+    const [first] = (await stage.bootstrap(1)) as [Machine]
+    for (let i = 0; i < 30; i++) await stage.put(first, `k/${i}`, Buffer.alloc(50_000, i))
+    const added = stage.newMachine()
+    const request = messageOf(etcdserverpb.MemberAddRequest, { peerUrls: [added.peerUrl] })
+    await stage.client.call(first, CLUSTER.memberAdd, request)
+    stage.world.network.delayMs = { min: 50, max: 60 }
+    added.start(stage.flags('existing'))
+    await stage.until('a snapshot', () =>
+      [...stage.world.counts.keys()].some((name) => /receiving .*snapshot/.test(name)),
+    )
+    assert(!added.hasServed)
+    added.kill()
+    assert.equal(await stage.count(added, 'k/'), 30)
+  },
+}
+
+/** The restored member has the IDs of the old one. */
+async function restoreBesideOldLog(stage: Stage): Promise<void> {
+  const [only] = (await stage.bootstrap(1)) as [Machine]
+  await putMany(stage, only, 'k/', 20)
+  const blobs: Uint8Array[] = []
+  await stage.client.stream(
+    only,
+    MAINTENANCE.snapshot,
+    new etcdserverpb.SnapshotRequest(),
+    {},
+    ({ blob }) => blobs.push(blob) > 0,
+  )
+  await stage.put(only, 'k/mistake')
+  await only.stop()
+  const { disks, name, peerUrl } = only
+  const clock = new ProcessClock(stage.world.timeline)
+  await disks.data.removeTree(DATA_DIR)
+  await disks.put('/snapshot.db', Buffer.concat(blobs))
+  await restoreSnapshot({
+    ...{ fs: disks.mount(clock).fs, clock, logger: silentLogger, path: '/snapshot.db', skipHashCheck: false },
+    ...{ name, initial: [{ name, peerUrls: [peerUrl] }], token: 'etcd-cluster', bumpRevision: 0 },
+    ...{ dataDir: DATA_DIR, walDir: undefined, segmentBytes: 256 * 1024 },
+  })
+  only.start()
+  await exitWith(stage, only, /two logs: .*\/data\/member\/wal .* \/log\/wal .*move the old files/)
+  await disks.log.removeTree(WAL_DIR)
+  assert.equal(await stage.count(only, 'k/'), 20)
+}
+
+const results = new Map<string, readonly string[]>()
+for (const log of ['usual', 'own disk'] as const) {
+  for (const [name, script] of Object.entries(SCRIPTS)) {
+    const sendsSnapshots = name.includes('snapshot') ? ['--snapshot-count=10', '--snapshot-catchup-entries=2'] : []
+    const scenario: FixedScenario = { log, flags: [...BASE_FLAGS, ...sendsSnapshots] }
+    results.set(`${name} (log: ${log})`, await play(script, scenario))
+  }
+}
+results.set(
+  'a restore beside the old --wal-dir is refused until that is emptied',
+  await play(restoreBesideOldLog, { log: 'own disk' }),
+)
+
+// Loaded last, as in server.test.ts.
+const { default: t } = await import('tap')
+for (const [name, failures] of results) t.same(failures, [], name)
