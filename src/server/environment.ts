@@ -36,7 +36,7 @@ export interface ProcessPeers {
   answer(id: MemberId, queries: Service): void
 }
 
-/** Reads archives of `quorate backup`. */
+/** Reads archives of `quorate backup`, and records restores in them. */
 export interface Archives {
   /**
    * Returns a text that changes whenever the files at `from`, a directory or a URL, do; empty without any.
@@ -55,6 +55,16 @@ export interface Archives {
     env: Pick<ServerEnvironment, 'fs' | 'logger'>,
     checkEnd: (endMs: number) => void,
   ): Promise<number>
+  /**
+   * Tells whether a cluster was restored from the archive under this --quorate-restore-id.
+   * @throws Error if the files cannot be listed
+   */
+  hasOrder(from: string, id: string): Promise<boolean>
+  /**
+   * Records the ID durably. Idempotent; changes neither `contentOf` nor any state of the archive.
+   * @throws Error if it cannot be written
+   */
+  recordOrder(from: string, id: string): Promise<void>
 }
 
 export interface ServerEnvironment {

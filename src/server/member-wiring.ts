@@ -159,6 +159,7 @@ export class MemberWiring {
     void rebuild?.finish(member).catch((error: unknown) => {
       env.logger.error('failed to finish rebuilding this member', { error })
     })
+    if (!member.isClosing) void this.#data.firstState?.recordOrder()
     if (!member.isClosing) await known.track(member)
   }
 

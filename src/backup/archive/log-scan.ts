@@ -28,11 +28,24 @@ export interface Mark {
   readonly revision: number
 }
 
+/** Without changes an archiver writes a mark every 10 s, possibly with a small delay. */
+export const MARKS_APART_MAX_MS = 15_000
+
+/**
+ * Marks that follow each other within `MARKS_APART_MAX_MS`: the archiver followed the cluster between them. A start
+ * record does not count, since it has the revision of the archive, which the cluster may have left long ago.
+ */
+export interface Stretch {
+  readonly first: Mark
+  last: Mark
+}
+
 export interface LogScan {
   readonly runs: readonly RevisionRun[]
   /** First and last mark. There may be one for each event; `readMarks` returns those in between. */
   readonly firstMark: Mark | undefined
   readonly lastMark: Mark | undefined
+  readonly stretches: readonly Stretch[]
   readonly listings: readonly LeaseListing[]
   readonly corruptions: readonly CorruptBytes[]
   readonly events: number
@@ -88,6 +101,7 @@ class LogScanner implements LogScan {
   readonly runs: RevisionRun[] = []
   firstMark: Mark | undefined
   lastMark: Mark | undefined
+  readonly stretches: Stretch[] = []
   readonly listings: LeaseListing[] = []
   readonly corruptions: CorruptBytes[] = []
   events = 0
@@ -126,7 +140,7 @@ class LogScanner implements LogScan {
           this.#take(payload, position, timeMs, done)
           break
         case RecordKind.seen:
-          if (this.#revisions !== undefined) this.#mark(timeMs, this.#revisions.complete)
+          if (this.#revisions !== undefined) this.#follow(this.#mark(timeMs, this.#revisions.complete))
           break
         case RecordKind.leases:
         case RecordKind.leaseChanges: {
@@ -168,15 +182,24 @@ class LogScanner implements LogScan {
     }
     const joined = this.#revisions.take(events, fragment, done)
     this.runs.at(-1)!.to = this.#revisions.complete
-    this.#mark(timeMs, this.#revisions.complete)
+    const mark = this.#mark(timeMs, this.#revisions.complete)
+    // The first fragments of a revision leave the mark at the one before.
+    if (!fragment) this.#follow(mark)
     if (joined !== 'ok') throw new MalformedMessage(`revisions do not follow each other: ${joined}`)
   }
 
-  #mark(timeMs: number, revision: number): void {
+  #mark(timeMs: number, revision: number): Mark {
     const last = this.lastMark
     const mark = { timeMs: Math.max(timeMs, last?.timeMs ?? 0), revision: Math.max(revision, last?.revision ?? 0) }
     this.firstMark ??= mark
     this.lastMark = mark
     this.#onMark?.(mark)
+    return mark
+  }
+
+  #follow(mark: Mark): void {
+    const stretch = this.stretches.at(-1)
+    if (stretch !== undefined && mark.timeMs - stretch.last.timeMs <= MARKS_APART_MAX_MS) stretch.last = mark
+    else this.stretches.push({ first: mark, last: mark })
   }
 }

@@ -2,6 +2,7 @@
 //
 //   full-<revision>-<unix time>-<timeline>.db                     as `snapshot save` writes it; time of completion
 //   log-<first revision>-<unix time>-<timeline>-<writer>.events   records.ts; time of creation
+//   order.restore.<ID>                                            tools/cli/backup/newest.ts; no part of a timeline
 //
 // A timeline is a part of one history without a gap: its snapshots and all events after the first of them. The command
 // line and the log lines call it "span". Several archivers may write to one timeline; each writes its own logs, which

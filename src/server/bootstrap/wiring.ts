@@ -28,6 +28,8 @@ export interface Bootstrapped extends OpenData {
   readonly rebuild: Rebuild | undefined
   /** Cluster formation of a member that finds its cluster by itself. */
   readonly formation: Formation | undefined
+  /** Undefined without --quorate-restore-from. */
+  readonly firstState: FirstState | undefined
   readonly known: KnownCluster
   /** Endpoints of the peer port by which other members find the cluster. */
   readonly pages: ReadonlyMap<string, Respond>
@@ -109,5 +111,5 @@ export async function bootstrapMember(context: StartContext, onRows: () => void)
   const data = await bootstrap(config, env, parts, resources)
   await known.adopt(data.started)
   const canRebuild = dataDir.isOnDisk && env.peers === undefined && !config.forceNewCluster
-  return { ...data, formation, known, pages, rebuild: canRebuild ? rebuild : undefined }
+  return { ...data, formation, firstState, known, pages, rebuild: canRebuild ? rebuild : undefined }
 }

@@ -103,7 +103,7 @@ t.test(
   },
 )
 
-t.test('--quorate-restore-to-time restores that point in time, and never another', async (t) => {
+t.test('--quorate-restore-to-time restores that point in time, once for an ID, and never another', async (t) => {
   const workbench = new Workbench(t)
   const [directory, empty] = [workbench.directory(), workbench.directory()]
   const [one] = (await workbench.startCluster({ kind: 'quorate', size: 1 })).members as [ClusterMember]
@@ -122,7 +122,8 @@ t.test('--quorate-restore-to-time restores that point in time, and never another
 
   const restore = async (from: string, ms: number): Promise<void> => {
     await loseAll([one])
-    one.launch({ extra: [`--quorate-restore-from=${from}`, `--quorate-restore-to-time=${new Date(ms).toISOString()}`] })
+    const time = `--quorate-restore-to-time=${new Date(ms).toISOString()}`
+    one.launch({ extra: [`--quorate-restore-from=${from}`, time, '--quorate-restore-id=first'] })
   }
   await restore(empty, timeMs)
   await waitForLog(one, /is empty, so it has no state of/)
@@ -132,6 +133,9 @@ t.test('--quorate-restore-to-time restores that point in time, and never another
   await one.ready()
   t.equal(await get(one.client, 'k'), 'good')
   t.ok((await put(one.client, 'after', 'v')) > revision + 1e9)
+  await waitForLog(one, /recorded the restore in the archive/)
+  await restore(directory, timeMs)
+  await waitForLog(one, /already restored .* remove --quorate-restore-to-time .* or give a new ID/)
 })
 
 t.test('users that changed while no archiver ran are restored', async (t) => {

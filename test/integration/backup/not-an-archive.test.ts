@@ -4,10 +4,11 @@ import { mkdirSync, readFileSync, readdirSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import t, { type Test } from 'tap'
 import { RecordKind, encodeRecord, encodeSeen } from '#src/backup/archive/records.js'
+import { putRecord } from '#src/backup/archive/testing-archive.js'
 import { seededRandom } from '#src/base/testing.js'
 import { mustRun } from '#src/server/config/testing.js'
 import { newestStates } from '#src/tools/cli/backup/newest.js'
-import { silentLogger } from '#src/env/index.js'
+import { type Logger, noEventHistory, silentLogger } from '#src/env/index.js'
 import { nodeFileSystem, systemClock } from '#src/host/index.js'
 import { UNREAD } from '#src/server/bootstrap/formation/decide.js'
 import { FirstState } from '#src/server/bootstrap/formation/first-state.js'
@@ -55,10 +56,18 @@ interface Reading {
   readonly laterMs?: number
   /** Called during the pause in which the files must not change. */
   readonly meanwhile?: () => Promise<unknown>
+  readonly logger?: Logger
 }
 
+/** Returns a logger that adds its warnings to `lines`. */
+const warningsTo = (lines: string[]): Logger => ({
+  ...silentLogger,
+  warn: (message, fields) => void lines.push(`${message} ${JSON.stringify(fields)}`),
+})
+
 /** Reads the archive once, as a member does, but without its pauses. Returns the last message. */
-const read = async (from: string, { flags = [], laterMs = HOUR_MS, meanwhile }: Reading = {}): Promise<string> => {
+const read = async (from: string, reading: Reading = {}): Promise<string> => {
+  const { flags = [], laterMs = HOUR_MS, meanwhile, logger = silentLogger } = reading
   const { config } = mustRun({
     argv: [`--data-dir=${workbench.directory()}`, `--quorate-restore-from=${from}`, ...flags],
   })
@@ -69,7 +78,7 @@ const read = async (from: string, { flags = [], laterMs = HOUR_MS, meanwhile }: 
     wallMs: () => Date.now() + laterMs,
     after: (_ms: number, then: () => void) => void Promise.resolve((changed ??= meanwhile?.())).then(then),
   }
-  const env = { clock, fs: nodeFileSystem(), logger: silentLogger, archives: async () => newestStates }
+  const env = { clock, fs: nodeFileSystem(), logger, archives: async () => newestStates }
   let last = ''
   const eventHistory = {
     did: (step: string, fields?: object) => void (last = `${step} ${JSON.stringify(fields)}`),
@@ -115,6 +124,18 @@ const cases = async (t: Test, fresh: () => string, put: (at: string, files: File
   }
   const byte = Number(/from byte (\d+)/.exec(await read(await made(HALF_ZEROED)))![1])
   t.match(await read(await made({ ...WHOLE, [LOG]: log.subarray(0, byte) })), /^read the newest/, 'the remedy works')
+
+  const at = await made(WHOLE)
+  const time = new Date(Date.now() + HOUR_MS).toISOString()
+  const order = (id: string): Reading => ({
+    flags: [`--quorate-restore-to-time=${time}`, `--quorate-restore-id=${id}`],
+  })
+  const content = await newestStates.contentOf(at)
+  await Promise.all([1, 2].map(() => newestStates.recordOrder(at, '19:00+01:00')))
+  t.equal(await newestStates.contentOf(at), content, 'a recorded order does not change the content')
+  t.match(await read(at, order('19:00+01:00')), /^waits: a cluster was already restored/)
+  t.match(await read(at, order('19:00')), /^read an earlier state/)
+  t.match(await read(at), RESTORED)
 }
 
 const putFiles = async (at: string, files: Files): Promise<void> => {
@@ -174,6 +195,45 @@ t.test('logs the age, and waits above --quorate-restore-max-age', async (t) => {
   const meanwhile = (): Promise<void> => putFiles(idle, { [LOG]: Buffer.concat([log, seen, seen]) })
   t.match(await read(idle, { flags, laterMs: 2 * HOUR_MS - 300_000, meanwhile }), RESTORED, 'a live archive may grow')
   t.match(await read(idle, { flags, laterMs: 3 * HOUR_MS }), RESTORED)
+})
+
+t.test('a member records only an order that it carried out, and tries again after a failure', async (t) => {
+  const from = join(workbench.directory(), 'archive')
+  const order = ['--quorate-restore-to-time=2026-01-31T18:00:00Z', '--quorate-restore-id=a']
+  const { config } = mustRun({
+    argv: [`--data-dir=${workbench.directory()}`, `--quorate-restore-from=${from}`, ...order],
+  })
+  const warnings: string[] = []
+  const env = { fs: nodeFileSystem(), logger: warningsTo(warnings), archives: async () => newestStates }
+  const state = new FirstState(config, env as unknown as ServerEnvironment, {
+    eventHistory: noEventHistory,
+    stores: levelDirectories(env.fs, config.memberDir, () => Promise.reject(new Error('recording needs no store'))),
+    onProgress: () => undefined,
+  })
+  await state.recordOrder()
+  t.same(warnings, [], 'a member that was not restored does not open the archive')
+  await putFiles(config.memberDir, { 'order.restoring.a': '' })
+  await state.recordOrder()
+  t.match(warnings, [/^failed to record the restore/])
+  mkdirSync(from)
+  await state.recordOrder()
+  t.same([readdirSync(from), readdirSync(config.memberDir)], [['order.restore.a'], ['order.restore.a']])
+})
+
+t.test('the list shows a pause, and both kinds of restore warn of a time within it', async (t) => {
+  const from = workbench.directory()
+  const endMs = Date.now() + 2 * HOUR_MS
+  const [begin, asked, end] = [endMs - HOUR_MS, endMs - 1000, endMs].map((ms) => new Date(ms).toISOString())
+  const seen = encodeRecord(RecordKind.seen, endMs - HOUR_MS, encodeSeen(WRITES + 1))
+  await putFiles(from, { ...WHOLE, [LOG]: Buffer.concat([log, seen, putRecord(WRITES + 2, endMs)]) })
+  const listed = await quorateCommand(workbench, ['backup', 'list', '--from', from, '-w', 'json'])
+  t.match(listed.stdout, `"pauses":[{"from":"${begin}","to":"${end}"}]`)
+  const warning = new RegExp(`may lack changes.*"state-of": ?"${begin}".*"${asked}"`)
+  const args = ['backup', 'restore', '--from', from, '--output', join(workbench.directory(), 'restored.db')]
+  t.match(await quorateCommand(workbench, [...args, `--to-time=${asked}`]), { code: 0, stderr: warning })
+  const warnings: string[] = []
+  await read(from, { flags: [`--quorate-restore-to-time=${asked}`], logger: warningsTo(warnings) })
+  t.match(warnings, [warning])
 })
 
 t.test('backup restore warns of a corrupt end', async (t) => {

@@ -3,12 +3,20 @@
 // Each initial member saves it as a file before it agrees to bootstrap, so that nothing can be missing later, and tells
 // the others what the file contains: they bootstrap only if all have the same. A member that finds a cluster never
 // reads the archive.
+//
+// A restore to a time may be an order with an ID (--quorate-restore-id), which is carried out once. The archive records
+// it, since the next restore happens when the members have lost their disks. A member keeps its stage in an empty file:
+//
+//   order.restoring.ID   it has restored under that ID; the archive learns of it once the cluster has a leader
+//   order.restore.ID     the archive has the record
+//
+// A member with neither file records nothing: an operator may set the flags first, and delete the data afterwards.
 
 import { formatMs, errorText } from '../../../base/index.js'
 import { SERVER_VERSION, type ServerConfig } from '../../config/index.js'
 import { type BackendDirectories, type EventHistory, sleep } from '../../../env/index.js'
 import type { FirstStart } from '../../../member/index.js'
-import { withSource } from '../../../storage/index.js'
+import { withSource, writeWhole } from '../../../storage/index.js'
 import { restoreMember } from '../../import/index.js'
 import type { ServerEnvironment } from '../../environment.js'
 import { UNREAD } from './decide.js'
@@ -22,6 +30,8 @@ const STILL_MS = 2_000
 /** An archive younger than this may change while it is read: its archiver still runs. */
 const LIVE_AGE_MS = 30_000
 const DIGEST_BYTES = 32
+const UNRECORDED_ORDER = 'order.restoring.'
+const RECORDED_ORDER = 'order.restore.'
 
 /** The archive is readable, but must not be restored as it is. */
 class ArchiveRefused extends Error {
@@ -90,6 +100,7 @@ export class FirstState {
     const { clock } = this.#env
     const { eventHistory } = this.#parts
     const { restoreFrom: from, restoreToTimeMs } = this.#config
+    await this.#checkOrder()
     const content = await this.#contentOf()
     const stillUntilMs = clock.monotonicMs() + STILL_MS
     if (content === '') {
@@ -117,6 +128,14 @@ export class FirstState {
       else eventHistory.did('read an earlier state of the archive', { ...fields, time: timeText(restoreToTimeMs) })
     }
     this.#content = content
+  }
+
+  async #checkOrder(): Promise<void> {
+    const { restoreFrom: from, restoreId: id } = this.#config
+    if (id === '' || !(await (await this.#env.archives!()).hasOrder(from, id))) return
+    throw new ArchiveRefused(
+      `a cluster was already restored from ${from} with --quorate-restore-id=${id}; remove --quorate-restore-to-time and the ID to restore the newest state, or give a new ID to go back to that time again`,
+    )
   }
 
   /** An archiver confirms every 10 s that nothing is missing, so the archive of an idle cluster does not age. */
@@ -151,6 +170,8 @@ export class FirstState {
     if (this.#state === '') return
     const { eventHistory, onProgress } = this.#parts
     const { clock, fs, logger } = this.#env
+    const { memberDir, restoreId } = this.#config
+    if (restoreId !== '') await writeWhole(fs, memberDir, UNRECORDED_ORDER + restoreId, '')
     await restoreMember(this.#path, start, this.#config, {
       clock,
       fs,
@@ -162,6 +183,22 @@ export class FirstState {
     })
     const which = this.#config.restoreToTimeMs === undefined ? 'the newest' : 'an earlier'
     eventHistory.did(`restored ${which} state of the archive`, { from: this.#config.restoreFrom, state: this.#state })
+  }
+
+  /** Records in the archive the order under which this member was restored. Call it with a leader. Never rejects. */
+  async recordOrder(): Promise<void> {
+    const { fs, logger } = this.#env
+    const { memberDir, restoreFrom: from, restoreId: id } = this.#config
+    const unrecorded = `${memberDir}/${UNRECORDED_ORDER}${id}`
+    try {
+      if (id === '' || !(await fs.exists(unrecorded))) return
+      await (await this.#env.archives!()).recordOrder(from, id)
+      // Needs no sync: after a crash the member only records the order again.
+      await fs.rename(unrecorded, `${memberDir}/${RECORDED_ORDER}${id}`)
+      this.#parts.eventHistory.did('recorded the restore in the archive', { from, id })
+    } catch (error) {
+      logger.warn('failed to record the restore in the archive; the next start tries again', { from, id, error })
+    }
   }
 
   /** Removes the file, which only a member without data needs. */

@@ -1,9 +1,19 @@
-import { Archive, isoTime, listTimelines, type TimelineRange } from '../../../backup/archive/index.js'
+import {
+  Archive,
+  isoTime,
+  listPauses,
+  listTimelines,
+  type Pause,
+  type TimelineRange,
+} from '../../../backup/archive/index.js'
 import { humanBytes } from '../../../server/config/index.js'
 import { KEYS_FLAG } from '../common/encryption-keys.js'
 import { checkFormat, type Field, FORMAT_FLAG, formatRows } from '../common/format.js'
 import { CommandFailed, type Subcommand, refuseArguments } from '../common/run.js'
 import { FROM_FLAG, openSource } from './place.js'
+
+/** Number of pauses that a table names. */
+const SHOWN_MAX = 2
 
 export const list: Subcommand = {
   usage: '--from {archive} [flags]',
@@ -14,11 +24,17 @@ export const list: Subcommand = {
     const format = flags.text(FORMAT_FLAG.name)
     checkFormat(format)
     const store = await openSource(flags)
-    const ranges = await listTimelines(await Archive.open(store), (span, { message }) => {
+    const archive = await Archive.open(store)
+    const ranges = await listTimelines(archive, (span, { message }) => {
       process.stderr.write(`Warning: span ${span} is left out: ${message}\n`)
     })
     if (ranges.length === 0) throw new CommandFailed(`${store.location}: nothing that can be restored`)
-    process.stdout.write(formatRows(format, ranges.map(fieldsOf)))
+    const rows: Field[][] = []
+    for (const range of ranges) {
+      const timeline = archive.timelines.find(({ id }) => id === range.timeline)!
+      rows.push([...fieldsOf(range), pausesField(await listPauses(archive, timeline))])
+    }
+    process.stdout.write(formatRows(format, rows))
   },
 }
 
@@ -31,3 +47,11 @@ const fieldsOf = (range: TimelineRange): Field[] => [
   { json: 'snapshots', field: 'Snapshots', title: 'SNAPSHOTS', value: range.fulls },
   { json: 'size', field: 'Size', title: 'SIZE', value: range.sizeBytes, text: humanBytes(range.sizeBytes) },
 ]
+
+const pausesField = (pauses: readonly Pause[]): Field => {
+  const data = pauses.map(({ fromMs, toMs }) => ({ from: isoTime(fromMs), to: isoTime(toMs) }))
+  const intervals = data.map(({ from, to }) => `${from}/${to}`)
+  const earlier = pauses.length > SHOWN_MAX ? `${pauses.length - SHOWN_MAX} earlier and ` : ''
+  const text = earlier + intervals.slice(-SHOWN_MAX).join(' ') || 'none'
+  return { json: 'pauses', field: 'Pauses', title: 'PAUSES', value: intervals.join(' ') || 'none', text, data }
+}

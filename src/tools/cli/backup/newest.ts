@@ -1,5 +1,5 @@
 // Restores the state from which a new cluster bootstraps (--quorate-restore-from): the newest one of an archive, or
-// that of a given time.
+// that of a given time. Records the orders to do so (--quorate-restore-id) beside the files of the archive.
 
 import { createHash } from 'node:crypto'
 import {
@@ -8,7 +8,9 @@ import {
   archiveNameIn,
   findLostEnd,
   openPointInTime,
+  type RecoveryTarget,
   SealedStore,
+  warnIfInexact,
 } from '../../../backup/archive/index.js'
 import { bumpedState, partsOfFile, saveSnapshot } from '../../../backup/snapshot/index.js'
 import type { Archives } from '../../../server/index.js'
@@ -23,13 +25,16 @@ const BUMP = 1_000_000_000
 /** Number of foreign files that an error names. */
 const NAMED_MAX = 3
 
+/** Start of the name of a recorded order; its ID follows. Only the name counts, and readers of timelines ignore it. */
+const ORDER = 'order.restore.'
+
 type Store = ArchiveStore & { listOthers(): Promise<string[]> }
 
 export const newestStates: Archives = {
   contentOf: (from) =>
     withStore(from, async (store) => {
       const texts = (await store.list()).map(({ name, sizeBytes }) => `${name} ${sizeBytes}\n`)
-      for (const name of await store.listOthers()) texts.push(`${name}\n`)
+      for (const name of await foreignNames(store)) texts.push(`${name}\n`)
       return texts.length === 0 ? '' : createHash('sha256').update(texts.sort().join('')).digest('hex')
     }),
   saveState: (
@@ -42,9 +47,10 @@ export const newestStates: Archives = {
       await checkNames(store)
       const archive = await Archive.open(new SealedStore(store, await keysIn(keyFile)))
       if (timeMs === undefined) await checkLastLog(archive)
+      const target: RecoveryTarget = timeMs === undefined ? { kind: 'newest' } : { kind: 'time', timeMs }
       const point = await openPointInTime({
         archive,
-        target: timeMs === undefined ? { kind: 'newest' } : { kind: 'time', timeMs },
+        target,
         bumpRevision: BUMP,
         onCorruption: (error) => logger.warn('corrupt snapshot, using an older one', { error }),
       })
@@ -54,6 +60,7 @@ export const newestStates: Archives = {
         if (isEnd) await checkLastLog(archive)
         const { timeMs: endMs } = await archive.endOf(point.timeline)
         checkEnd(endMs)
+        await warnIfInexact(archive, point.timeline, target, logger)
         for (const { id, fulls, logs } of timeMs === undefined ? archive.timelines : []) {
           if (fulls.length > 0 || logs.every(({ timeMs }) => timeMs < endMs)) continue
           logger.warn('later changes cannot be restored: their span has no full snapshot', { span: id })
@@ -65,7 +72,23 @@ export const newestStates: Archives = {
         await point.close()
       }
     }),
+  hasOrder: (from, id) => withStore(from, (store) => hasOrder(store, id)),
+  recordOrder: (from, id) =>
+    withStore(from, async (store) => {
+      try {
+        const file = await store.create(ORDER + id)
+        await file.append(Buffer.from(`${id}\n`)).finally(() => file.close())
+      } catch (error) {
+        // Each initial member tries, and the first one succeeds.
+        if (!(await hasOrder(store, id))) throw error
+      }
+    }),
 }
+
+const hasOrder = async (store: Store, id: string): Promise<boolean> => (await store.listOthers()).includes(ORDER + id)
+
+const foreignNames = async (store: Store): Promise<string[]> =>
+  (await store.listOthers()).filter((name) => !name.startsWith(ORDER))
 
 const checkLastLog = async (archive: Archive): Promise<void> => {
   const lostEnd = await findLostEnd(archive)
@@ -79,7 +102,7 @@ const checkLastLog = async (archive: Archive): Promise<void> => {
  * @throws if a copy is in progress, or there are only other files
  */
 const checkNames = async (store: Store): Promise<void> => {
-  const others = await store.listOthers()
+  const others = await foreignNames(store)
   const names = new Set((await store.list()).map(({ name }) => name))
   const copied = others.find((other) => {
     const name = archiveNameIn(other)

@@ -2,13 +2,11 @@
 
 import {
   isoTime,
+  MARKS_APART_MAX_MS,
   type OpenPointInTime,
   type TimelineRange,
   type RecoveryTarget,
 } from '../../../backup/archive/index.js'
-
-/** Without changes an archiver records at this interval that nothing is missing, possibly with a small delay. */
-const KNOWN_AFTER_MS = 15_000
 
 /** `timelines`: all timelines of the archive. */
 export const summaryOf = (
@@ -33,7 +31,7 @@ export const summaryOf = (
   } else if (isCompacted) lines.push('History before that revision is not included')
   else lines.push('History is included')
   const lastMs = timelines.find((range) => range.timeline === timeline.id)?.lastMs ?? Infinity
-  if (target.kind === 'time' && target.timeMs > lastMs + KNOWN_AFTER_MS) {
+  if (target.kind === 'time' && target.timeMs > lastMs + MARKS_APART_MAX_MS) {
     lines.push(`Nothing is known of the time from ${isoTime(lastMs)} on: changes after it are missing`)
   }
   const targetMs = target.kind === 'time' ? target.timeMs : seenMs

@@ -7,6 +7,7 @@ import {
   openPointInTime,
   stoppableSource,
   type RecoveryTarget,
+  warnIfInexact,
 } from '../../../backup/archive/index.js'
 import { nodeFileSystem, openLogger, systemClock } from '../../../host/index.js'
 import {
@@ -88,6 +89,7 @@ const restorePointInTime = async (
     const isEnd = target.kind !== 'revision' && point.revision === (await archive.reachOf(point.timeline)).revision
     const lostEnd = isEnd ? await findLostEnd(archive) : undefined
     if (lostEnd !== undefined) logger.warn('the end of the archive is corrupt', { error: lostEnd })
+    await warnIfInexact(archive, point.timeline, target, logger)
     return bumpedState(point.state, point.state.bumpRevision)
   }
   try {

@@ -12,6 +12,8 @@ export interface Field {
   readonly value: number | string
   /** Text for people; default: the value. */
   readonly text?: string
+  /** Structure for JSON; default: the value. */
+  readonly data?: object
 }
 
 export const FORMAT_FLAG: Flag = {
@@ -74,7 +76,8 @@ export const checkFormat = (format: string): void => {
 
 const shown = ({ value, text }: Field): string => text ?? String(value)
 
-const jsonOf = (fields: readonly Field[]): object => Object.fromEntries(fields.map(({ json, value }) => [json, value]))
+const jsonOf = (fields: readonly Field[]): object =>
+  Object.fromEntries(fields.map(({ json, value, data }) => [json, data ?? value]))
 
 const table = (rows: readonly (readonly Field[])[]): string => {
   const [first] = rows
