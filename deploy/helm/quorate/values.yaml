@@ -8,6 +8,9 @@ initialClusterState: auto
 # Pod whose data becomes the cluster after a lost majority, such as etcd-2.
 # Only with replicaCount: 0; docs/operating/kubernetes.md has the steps.
 forceNewClusterFrom: ''
+# The pod forces a new cluster once for each ID. Default: derived from the release's revision.
+# helm template and Argo CD have no revisions: give a new ID for each recovery, such as the date.
+forceNewClusterId: ''
 # Refuses upgrades that would cost the quorum, the data or the password. false skips these checks.
 upgradeChecks: true
 
@@ -171,3 +174,5 @@ restore:
   enabled: true
   from: '' # default: backup.to
   toTime: '' # point in time to restore, such as '2026-01-31T18:00:00Z'. Remove it after the restore
+  # The archive records this ID, and no later cluster goes back to toTime under it.
+  id: '' # default: toTime if the archive is backup.to, and none for another archive

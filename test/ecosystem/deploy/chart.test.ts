@@ -128,6 +128,28 @@ t.test('values for files, flags and network reach their objects', { skip }, (t) 
   t.end()
 })
 
+t.test('forcing and restoring to a time are orders with an ID', { skip }, (t) => {
+  const configOf = (values: object, ...flags: readonly string[]): object =>
+    checkMembers(t, parseManifests(t, template(values, ...flags).stdout))
+  const forced = VALUES['a forced new cluster']!
+  t.has(configOf(forced), { forceId: 'revision-1', forceNewCluster: false })
+  t.has(configOf({ ...forced, forceNewClusterId: 'drill:' }), { forceId: 'drill:' })
+
+  const toTime = '2026-01-31T19:00:00+01:00'
+  const joins = { initialClusterState: 'join', backup: { to: 's3://backups/etcd' } }
+  const [, advice = ''] = /^helm install .*?(--set .*)$/m.exec(
+    example('docs/operating/kubernetes.md', 'helm uninstall'),
+  )!
+  t.has(configOf(joins, ...advice.replace('"$TIME"', toTime).split(' ')), {
+    initialClusterState: 'auto',
+    restoreId: toTime,
+  })
+  t.has(configOf({ ...joins, restore: { toTime, id: 'again' } }, '--is-upgrade'), { restoreId: 'again' })
+  // Argo CD renders the upgrades of a running release in this way.
+  t.has(configOf({ ...joins, restore: { toTime, from: 's3://backups/other' } }), { restoreId: '' })
+  t.end()
+})
+
 t.test('names no user and no group on OpenShift', { skip }, (t) => {
   const values = VALUES['a backup, and metrics']!
   const ids = /runAsUser|runAsGroup|fsGroup:/
@@ -189,6 +211,10 @@ t.test('refuses invalid values and names them', { skip }, (t) => {
     'auth.peer.secureTransport=true': 'would generate another CA each time',
     'extraArgs={--data-dir=/tmp}': 'extraArgs must not set --data-dir',
     'extraArgs={--force-new-cluster}': 'use forceNewClusterFrom',
+    'extraArgs={--quorate-force-once=a}': 'use forceNewClusterFrom',
+    'forceNewClusterId=a/b': "at '/forceNewClusterId'",
+    'backup.to=s3://a,restore.toTime=2026-01-31T18:00:00Z,restore.id=a,initialClusterState=join':
+      'needs initialClusterState=auto',
     'forceNewClusterFrom=etcd-1': 'needs replicaCount=0',
     'replicaCount=0,forceNewClusterFrom=other-1': 'must name a pod from etcd-0 to etcd-6',
     'replicaCount=0,persistentVolumeClaimRetentionPolicy.enabled=true,persistentVolumeClaimRetentionPolicy.whenScaled=Delete':

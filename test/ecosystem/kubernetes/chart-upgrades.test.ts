@@ -92,6 +92,14 @@ t.test('the chart on an API server', { skip: missing('openssl') }, async (t) => 
     must(`${upgrade} --set=auth.rbac.create=true`)
   })
 
+  await t.test('refuses to install a restore with join, but upgrades a release that has both', async (t) => {
+    const { must, refuses } = await namespace(t, 'restore')
+    const values = { backup: { to: 's3://backups/etcd' }, restore: { toTime: '2026-01-31T18:00:00Z' } }
+    refuses(`${install} --set=initialClusterState=join`, /needs initialClusterState=auto/, values)
+    must(install, values)
+    must(`${upgrade} --set=initialClusterState=join`)
+  })
+
   await t.test('refuses harmful changes', async (t) => {
     const { must, refuses, pods } = await namespace(t, 'harm')
     must(install, { ...SECURE, encryption: { existingSecret: 'keys' }, persistence: { size: '1536Mi' } })
@@ -134,6 +142,7 @@ t.test('the chart on an API server', { skip: missing('openssl') }, async (t) => 
     await pods([])
     must(`${upgrade} --set=forceNewClusterFrom=etcd-4`)
     t.match((await set()).spec, { replicas: 1, ordinals: { start: 4 } })
+    t.match(JSON.stringify((await set()).spec.template), /"--quorate-force-once=revision-\d+-[0-9a-f-]{36}"/)
     refuses(`${upgrade} --set=forceNewClusterFrom=,replicaCount=3`, /only etcd-4 has the data/)
     must(`${upgrade} --set=forceNewClusterFrom=,replicaCount=5`)
     t.equal((await set()).spec.ordinals, undefined)

@@ -23,8 +23,8 @@
 {{- end }}
 {{- range .Values.extraArgs }}
 {{- $flag := regexReplaceAll "^-+([^=]*).*" . "${1}" }}
-{{- if eq $flag "force-new-cluster" }}
-{{- fail "--force-new-cluster in extraArgs would make a cluster of each member: use forceNewClusterFrom" }}
+{{- if has $flag (list "force-new-cluster" "quorate-force-once") }}
+{{- fail (printf "--%s in extraArgs would make a cluster of each member: use forceNewClusterFrom" $flag) }}
 {{- end }}
 {{- if has $flag (list "name" "data-dir" "initial-cluster" "initial-cluster-token" "initial-advertise-peer-urls" "quorate-expect") }}
 {{- fail (printf "extraArgs must not set --%s: members find their data and each other by the chart's value" $flag) }}
@@ -35,6 +35,13 @@
 {{- end }}
 {{- if and .Values.restore.toTime (not (include "quorate.restoreFrom" .)) }}
 {{- fail "restore.toTime needs restore.enabled, and an archive in restore.from or backup.to" }}
+{{- end }}
+{{- if and .Values.restore.toTime (eq (.Values.initialClusterState | default "") "join") .Release.IsInstall (not .quorate.live) }}
+{{- /* `helm template` calls upgrades installations too, and running releases may have both values.
+Those from before restore.id must still render. */}}
+{{- if or .quorate.isOnline .Values.restore.id }}
+{{- fail "restore.toTime needs initialClusterState=auto: with join, members never restore. If the restore is done, remove restore.toTime" }}
+{{- end }}
 {{- end }}
 {{- end }}
 
@@ -107,7 +114,7 @@ auth.rbac.create=false does not disable authentication, but takes the password f
 {{- $before := int $live.spec.replicas }}
 {{- $after := int $root.Values.replicaCount }}
 {{- $start := int ($live.spec.ordinals).start }}
-{{- $isForced := include "quorate.flagOf" (list $live "force-new-cluster") }}
+{{- $isForced := or (include "quorate.flagOf" (list $live "quorate-force-once")) (include "quorate.flagOf" (list $live "force-new-cluster")) }}
 {{- if $root.Values.forceNewClusterFrom }}
 {{- if and (not $isForced) (or $before $status.replicas) -}}
 forceNewClusterFrom needs all members stopped: upgrade with replicaCount=0 alone, and wait until the pods are gone

@@ -110,6 +110,18 @@ envFrom:
 {{- with .Values.restore }}{{ if .enabled }}{{ .from | default $.Values.backup.to }}{{ end }}{{ end }}
 {{- end }}
 
+{{/* ID of the restore to restore.toTime. Members record it in the archive, so another release's archive gets no default. */}}
+{{- define "quorate.restoreId" -}}
+{{- $isOwn := eq (include "quorate.restoreFrom" . | trimSuffix "/") (.Values.backup.to | default "" | trimSuffix "/") }}
+{{- .Values.restore.id | default (ternary (trunc 100 .Values.restore.toTime) "" $isOwn) }}
+{{- end }}
+
+{{/* ID of the order to force a new cluster. Revisions start again after `helm uninstall`, but the StatefulSet is new then. */}}
+{{- define "quorate.forceId" -}}
+{{- include "quorate.survey" . }}
+{{- .Values.forceNewClusterId | default (list (printf "revision-%d" .Release.Revision) (.quorate.live.metadata).uid | compact | join "-") }}
+{{- end }}
+
 {{/* Flag, variable, mounts and volumes for files that members and the archiver both read. */}}
 {{- define "quorate.encryptionFlag" -}}
 {{- with .Values.encryption }}{{ if .existingSecret }}--quorate-encryption-keys=/etc/etcd/encryption/{{ .filename | default "keys" }}{{ end }}{{ end }}

@@ -119,10 +119,13 @@ spec:
         - --quorate-restore-from={{ $restores }}
         {{- with .Values.restore.toTime }}
         - --quorate-restore-to-time={{ . }}
+        {{- with include "quorate.restoreId" $ }}
+        - {{ printf "--quorate-restore-id=%s" . | quote }}
+        {{- end }}
         {{- end }}
         {{- end }}
         {{- if .Values.forceNewClusterFrom }}
-        - --force-new-cluster=true
+        - {{ printf "--quorate-force-once=%s" (include "quorate.forceId" .) | quote }}
         {{- end }}
         {{- with .Values.extraArgs }}{{ toYaml . | nindent 8 }}{{ end }}
       env:
