@@ -2,7 +2,7 @@
 
 import type { ServerEnvironment } from './environment.js'
 import { FIRST_REVISION } from '../core/auth/index.js'
-import { type MemberId, hexId } from '../base/index.js'
+import { type MemberId, NO_MEMBER, hexId } from '../base/index.js'
 import { Invoker } from '../api/invoker/index.js'
 import { SERVER_VERSION, type ServerConfig, urlTexts } from './config/index.js'
 import { Code, MEMBER, type PeerReceiver, type Service, type Status, streamMethod } from '../env/index.js'
@@ -115,6 +115,16 @@ export interface LinksBody {
   })[]
   /** The cluster version, while this member holds it for etcd members. */
   readonly heldVersion?: string
+  /** The member list, for `quorate status`: without a quorum, nobody can log in to request it. */
+  readonly members?: readonly {
+    readonly id: string
+    readonly name: string
+    readonly peerUrls: readonly string[]
+    readonly clientUrls: readonly string[]
+    readonly isLearner: boolean
+  }[]
+  /** Whether this member knows a leader. */
+  readonly hasLeader?: boolean
 }
 
 export function linksPage(member: Member, { survey }: RaftNetwork): LinksBody {
@@ -126,6 +136,14 @@ export function linksPage(member: Member, { survey }: RaftNetwork): LinksBody {
   return {
     ...(links !== undefined && { links }),
     ...(reportedVersion !== SERVER_VERSION && { heldVersion: reportedVersion }),
+    members: member.state.membership.members().map(({ id, name, peerUrls, clientUrls, isLearner }) => ({
+      id: hexId(id),
+      name,
+      peerUrls,
+      clientUrls,
+      isLearner,
+    })),
+    hasLeader: member.leader !== NO_MEMBER,
   }
 }
 

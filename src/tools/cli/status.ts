@@ -7,7 +7,7 @@ import type { Command } from './command.js'
 import { CLUSTER_FLAGS, connectionOf } from './common/connection.js'
 import type { FlagValues } from './common/flags.js'
 import { JSON_FLAG, plainText, wantsJson } from './common/format.js'
-import { type MemberPage, isHealthyAt, eventHistoryAt } from './common/journal-page.js'
+import { type MemberPage, isHealthyAt, eventHistoryAt, membersIn } from './common/journal-page.js'
 import { askAt, membersOf, statusOf } from './common/members.js'
 import { type ChosenServers, chosenServers } from './common/own-server.js'
 import { CommandFailed, type Subcommand, exitWith, refuseArguments, runSubcommand } from './common/run.js'
@@ -39,6 +39,11 @@ const command: Subcommand = {
 
 export const status: Command = (words) => runSubcommand('quorate status', command, words).then(exitWith)
 
+type ListedMember = Pick<etcdserverpb.Member, 'id' | 'name' | 'isLearner'> & {
+  readonly peerUrls: readonly string[]
+  readonly clientUrls: readonly string[]
+}
+
 /** Result of querying one member. */
 interface Probe {
   readonly status: etcdserverpb.StatusResponse | undefined
@@ -64,10 +69,15 @@ class Survey {
 
   async run(): Promise<ClusterState> {
     const given = await Promise.all(this.#servers.endpoints.map((endpoint) => this.#probe([endpoint])))
-    const members = await this.#members(given)
+    const listed = await this.#members(given)
+    const members = (listed.length > 0 ? [...listed] : membersWithoutLogin(given)).sort((a, b) =>
+      a.name.localeCompare(b.name, 'en', { numeric: true }),
+    )
     const probes = await Promise.all(
       members.map(async (member) => {
-        const known = given.find(({ status }) => status?.header?.memberId === member.id)
+        const known =
+          given.find(({ status }) => status?.header?.memberId === member.id) ??
+          given.find((probe) => listed.length === 0 && isStranded(probe) && probe.eventHistory?.id === hexId(member.id))
         return known ?? this.#probe(member.clientUrls, member.id)
       }),
     )
@@ -91,12 +101,7 @@ class Survey {
     return clusterOf([...known, ...others], probes, map)
   }
 
-  async #linked(
-    member: etcdserverpb.Member,
-    state: MemberState,
-    probe: Probe,
-    isGiven: boolean,
-  ): Promise<LinkedMember> {
+  async #linked(member: ListedMember, state: MemberState, probe: Probe, isGiven: boolean): Promise<LinkedMember> {
     const { endpoint, eventHistory, isSilent } = probe
     const links = eventHistory?.id === state.id ? eventHistory.links : undefined
     const { options, others } = this.#servers
@@ -124,8 +129,7 @@ class Survey {
     const endpoints = [...voters, ...learners].flatMap(({ endpoint }) => endpoint ?? [])
     if (endpoints.length === 0) return []
     const answer = await askAt(endpoints, this.#servers.options, (client) => membersOf(client, this.#timeoutMs, false))
-    const found = answer.kind === 'ok' ? answer.value : []
-    return [...found].sort((a, b) => a.name.localeCompare(b.name, 'en', { numeric: true }))
+    return answer.kind === 'ok' ? answer.value : []
   }
 
   /** `id`: the member that should respond. */
@@ -157,6 +161,24 @@ class Survey {
   }
 }
 
+/** Reports whether a member runs, but has no leader. For older releases, a request without a response suggests that. */
+const isStranded = ({ isSilent, eventHistory }: Probe): boolean =>
+  eventHistory !== undefined && !(eventHistory.hasLeader ?? !isSilent)
+
+/** Lists the members from /quorate/journal. With authentication, gRPC needs a login, and a login needs a quorum. */
+const membersWithoutLogin = (probes: readonly Probe[]): ListedMember[] => {
+  const lists = probes.filter(isStranded).map(({ eventHistory }) => membersIn(eventHistory!))
+  const found = lists.find((list) => list.length > 0) ?? []
+  return found.map((member) => ({ ...member, id: BigInt(`0x${member.id}`) as ListedMember['id'] }))
+}
+
+/** Returns the health of a member that gave no status. One that serves its event history is running. */
+const failureOf = ({ eventHistory, isSilent, reason }: Probe): Pick<MemberState, 'health' | 'problem'> => {
+  if (eventHistory === undefined) return { health: isSilent ? 'down' : 'ill', problem: reason }
+  if (eventHistory.hasLeader === false) return { health: 'ill', problem: 'it runs, but has no leader' }
+  return { health: 'ill', problem: isSilent ? `it runs, but gives no status: ${reason}` : reason }
+}
+
 const isSame = (url: string, endpoint: string): boolean => hostOf(url) === hostOf(endpoint)
 const hostOf = (url: string): string => url.replace(/^\w+:\/\//, '').replace(/\/$/, '')
 
@@ -167,8 +189,8 @@ const eventHistoryOf = ({ eventHistory }: Probe): Pick<MemberState, 'program' | 
   waits: eventHistory?.waits ?? [],
 })
 
-const stateOf = (member: etcdserverpb.Member, probe: Probe, all: readonly Probe[]): MemberState => {
-  const { status, endpoint = member.clientUrls[0] ?? '', reason } = probe
+const stateOf = (member: ListedMember, probe: Probe, all: readonly Probe[]): MemberState => {
+  const { status, endpoint = member.clientUrls[0] ?? '' } = probe
   const id = hexId(member.id)
   const isEtcd = all.some(({ eventHistory }) => eventHistory?.links?.some((link) => link.id === id && link.isEtcd))
   const base = {
@@ -184,13 +206,9 @@ const stateOf = (member: etcdserverpb.Member, probe: Probe, all: readonly Probe[
     return { ...base, role: isLeader ? 'leader' : role, health: 'ok', problem: '' }
   }
   if (status === undefined) {
-    const isNew = member.name === ''
-    return {
-      ...base,
-      role,
-      health: isNew ? 'new' : probe.isSilent ? 'down' : 'ill',
-      problem: isNew ? 'it has not started yet' : reason,
-    }
+    if (member.name === '') return { ...base, role, health: 'new', problem: 'it has not started yet' }
+    const isOwn = probe.eventHistory?.id === id
+    return { ...base, role, ...failureOf(isOwn ? probe : { ...probe, eventHistory: undefined }) }
   }
   const committed = Math.max(...all.map((other) => other.status?.raftIndex ?? 0))
   const errors = status.errors.filter((text) => !ALARM.test(text)).map(plainText)
@@ -210,13 +228,14 @@ const stateOf = (member: etcdserverpb.Member, probe: Probe, all: readonly Probe[
 }
 
 const unlistedState = (endpoint: string, probe: Probe): MemberState => {
-  const { eventHistory, status, reason } = probe
+  const { eventHistory, status } = probe
   const base = { endpoint: plainText(endpoint), ...eventHistoryOf(probe) }
   if (status === undefined) {
     const { id, name } = eventHistory ?? { id: '', name: '' }
     const isWaiting = eventHistory !== undefined && id === ''
-    const problem = isWaiting ? 'it has not bootstrapped or joined a cluster yet' : reason
-    return { ...base, id, name, role: '', health: isWaiting ? 'waiting' : probe.isSilent ? 'down' : 'ill', problem }
+    if (!isWaiting) return { ...base, id, name, role: '', ...failureOf(probe) }
+    const problem = 'it has not bootstrapped or joined a cluster yet'
+    return { ...base, id, name, role: '', health: 'waiting', problem }
   }
   const id = status.header === undefined ? '' : hexId(status.header.memberId)
   const problem = 'the members of its cluster cannot be listed'
@@ -249,7 +268,12 @@ const clusterOf = (members: readonly MemberState[], probes: readonly Probe[], ma
   const cut = links.find(({ works }) => !works)
   const heldVersion = probes.find(({ eventHistory }) => eventHistory?.heldVersion !== undefined)?.eventHistory
     ?.heldVersion
-  const problem =
+  // This command may be unable to reach members that reach each other.
+  const hasLeader = probes.some(({ status, eventHistory }) =>
+    status === undefined ? eventHistory?.hasLeader === true : status.leader !== 0n,
+  )
+  const lostQuorum = hasLeader ? undefined : map.lostQuorum
+  const trouble =
     unhealthy.length > 0
       ? `${unhealthy.length} of ${members.length} members ${unhealthy.length === 1 ? 'is' : 'are'} not healthy`
       : alarms.length > 0
@@ -259,6 +283,10 @@ const clusterOf = (members: readonly MemberState[], probes: readonly Probe[], ma
           : cut === undefined
             ? ''
             : `no messages travel between ${cut.from} and ${cut.to}`
+  const problem =
+    lostQuorum === undefined
+      ? trouble
+      : `the cluster has lost its quorum (missing: ${lostQuorum.missing.join(', ')}); see ${lostQuorum.runbook}`
   const clusterId = headers[0] === undefined ? '' : hexId(headers[0].clusterId)
   return {
     clusterId,
@@ -269,5 +297,6 @@ const clusterOf = (members: readonly MemberState[], probes: readonly Probe[], ma
     links,
     unknownLinks: map.unknown,
     ...(heldVersion !== undefined && { heldVersion }),
+    ...(lostQuorum !== undefined && { lostQuorum }),
   }
 }

@@ -8,6 +8,7 @@ import { STEADY_LEADER, type Cluster } from '../../support/cluster.js'
 import { quorateCommand } from '../../support/quorate-command.js'
 import { missing } from '../../support/repository.js'
 import { startSecureCluster } from '../../support/secure-cluster.js'
+import { waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 
 t.setTimeout(5 * 60_000)
@@ -91,6 +92,41 @@ t.test('with TLS and authentication', { skip: missingOpenssl }, async (t) => {
     ETCDCTL_USER: 'root:pass',
   }
   t.match(await quorateCommand(workbench, STATUS, env), { code: 0, stdout: row('m1', 'leader', 'ok') })
+})
+
+t.test('the survivor of a lost quorum, without and with authentication', async (t) => {
+  const workbench = new Workbench(t)
+  const cluster = await workbench.startCluster({
+    size: 2,
+    flags: ['--bcrypt-cost=4', '--heartbeat-interval=50', '--election-timeout=500'],
+  })
+  const [m1, m2] = cluster.members
+  const runbook = 'docs/operating/lost-majority.md'
+  const look = async (...flags: string[]): Promise<void> => {
+    await m2!.kill()
+    const page = async (): Promise<string> => (await fetch(`${m1!.clientUrl}/quorate/journal`)).text()
+    await waitFor('no leader', async () => (await page()).includes('"hasLeader":false'), { timeoutMs: 60_000 })
+    // A dial that times out changes nothing: the event history has the members too.
+    const args = ['status', '--dial-timeout=500ms', '--command-timeout=60s', `--endpoints=${m1!.endpoint}`, ...flags]
+    const [text, json] = await Promise.all([
+      quorateCommand(workbench, args),
+      quorateCommand(workbench, [...args, '-w', 'json']),
+    ])
+    t.match(text, { code: 1, stderr: `Error: the cluster has lost its quorum (missing: m2); see ${runbook}\n` })
+    t.match(text.stdout, row('m1', 'voter', 'unhealthy'))
+    t.match(text.stdout, /^Quorum\n {2}lost: it needs 2 of 2 voters\. Missing: m2\n.*lost-majority\.md$/m)
+    t.match(JSON.parse(json.stdout), {
+      lostQuorum: { voters: 2, needed: 2, missing: ['m2'], runbook },
+      members: [{ health: 'ill', problem: 'no leader' }, { health: 'down' }],
+    })
+  }
+  await look()
+  await m2!.start()
+  await cluster.leader()
+  await m1!.client.call('Auth/UserAdd', { name: 'root', password: 'pass' })
+  await m1!.client.call('Auth/UserGrantRole', { user: 'root', role: 'root' })
+  await m1!.client.call('Auth/AuthEnable')
+  await look('--user=root:pass')
 })
 
 t.test('a member that has not bootstrapped yet reports what it waits for', async (t) => {

@@ -9,7 +9,8 @@ import { plainText } from './format.js'
 export type HistoryStep = EventHistoryBody['steps'][number]
 export type HistoryWait = EventHistoryBody['waits'][number]
 export type ReportedLink = NonNullable<LinksBody['links']>[number]
-/** Older releases report no `build`. */
+export type ReportedMember = NonNullable<LinksBody['members']>[number]
+/** Older releases report no `build`, `members` and `hasLeader`. */
 export type MemberPage = EventHistoryBody & LinksBody & { readonly build?: Build }
 
 /** Fetches the event history. Returns undefined for etcd members, which have none, and for sockets. Never rejects. */
@@ -46,7 +47,7 @@ const jsonAt = async (
 
 /** Keeps only well-formed fields, since the response may come from another release. */
 export const pageOf = (value: unknown): MemberPage => {
-  const { name, id, steps, waits, links, heldVersion, build } = recordOf(value)
+  const { name, id, steps, waits, links, heldVersion, members, hasLeader, build } = recordOf(value)
   const { version, commit } = recordOf(build)
   return {
     name: stringIn(name),
@@ -65,16 +66,39 @@ export const pageOf = (value: unknown): MemberPage => {
     })),
     ...(Array.isArray(links) && { links: listOf(links).map(linkOf) }),
     ...(stringIn(heldVersion) !== '' && { heldVersion: stringIn(heldVersion) }),
+    ...(Array.isArray(members) && { members: listOf(members).map(memberOf) }),
+    ...(typeof hasLeader === 'boolean' && { hasLeader }),
     ...(stringIn(version) !== '' && { build: { version: stringIn(version), commit: stringIn(commit) } }),
   }
 }
+
+/** Returns the members that a page names. Older releases have only links, which do not tell learners from voters. */
+export const membersIn = ({ id, name, links, members }: MemberPage): readonly ReportedMember[] => {
+  const linked = links === undefined ? [] : [{ id, name, urls: [] }, ...links]
+  const all = members ?? linked.map(({ id, name, urls }) => memberOf({ id, name, peerUrls: urls }))
+  return all.filter(({ id }) => /^[0-9a-f]{1,16}$/.test(id))
+}
+
+const memberOf = ({
+  id,
+  name,
+  peerUrls,
+  clientUrls,
+  isLearner,
+}: Readonly<Record<string, unknown>>): ReportedMember => ({
+  id: stringIn(id),
+  name: stringIn(name),
+  peerUrls: stringsIn(peerUrls),
+  clientUrls: stringsIn(clientUrls),
+  isLearner: isLearner === true,
+})
 
 const linkOf = (link: Readonly<Record<string, unknown>>): ReportedLink => {
   const { id, name, urls, isEtcd, works, dialError, detour, dialsUs } = link
   return {
     id: stringIn(id),
     name: stringIn(name),
-    urls: Array.isArray(urls) ? urls.map(stringIn) : [],
+    urls: stringsIn(urls),
     isEtcd: isEtcd === true,
     works: works === true,
     dialsUs: dialsUs === true,
@@ -87,4 +111,5 @@ const recordOf = (value: unknown): Readonly<Record<string, unknown>> =>
   typeof value === 'object' && value !== null ? (value as Readonly<Record<string, unknown>>) : {}
 const listOf = (value: unknown): Readonly<Record<string, unknown>>[] =>
   Array.isArray(value) ? value.map(recordOf) : []
+const stringsIn = (value: unknown): string[] => (Array.isArray(value) ? value.map(stringIn) : [])
 const stringIn = (value: unknown): string => (typeof value === 'string' ? plainText(value) : '')

@@ -1,6 +1,6 @@
 import t from 'tap'
 import { seededRandom } from '../../../base/testing.js'
-import { type ReportedLink, pageOf } from './journal-page.js'
+import { type ReportedLink, membersIn, pageOf } from './journal-page.js'
 import { LinkMap, type LinkedMember } from './status-links.js'
 
 interface Scene {
@@ -89,6 +89,15 @@ t.test('names broken and unknown links', async (t) => {
     { from: 'c', to: 'b', urls: ['b'], error: /does not report/, works: false },
   ])
   t.same(map.unknown, [['c', 'd']])
+})
+
+t.test('the links of an older release give the members', async (t) => {
+  const links = [{ id: 'b', name: 'm2', urls: ['http://m2:2380'] }, { id: 'not hex' }]
+  t.same(membersIn(pageOf({ id: 'a', name: 'm1', links })), [
+    { id: 'a', name: 'm1', peerUrls: [], clientUrls: [], isLearner: false },
+    { id: 'b', name: 'm2', peerUrls: ['http://m2:2380'], clientUrls: [], isLearner: false },
+  ])
+  t.same(membersIn(pageOf({ id: 'a', name: 'm1' })), [])
 })
 
 t.test('any response gives links without control characters', async (t) => {

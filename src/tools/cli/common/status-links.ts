@@ -41,10 +41,21 @@ export interface StopVerdict {
   readonly canStopReason: string
 }
 
+/** Too few voters run. */
+export interface LostQuorum {
+  readonly voters: number
+  /** Number of voters that a quorum needs. */
+  readonly needed: number
+  /** Names of the voters that neither this command nor any member reaches. */
+  readonly missing: readonly string[]
+  readonly runbook: string
+}
+
 type LinkState = 'works' | 'broken' | 'unknown'
 
 /** Lag in entries beyond which a member needs a snapshot before it counts toward a quorum. */
 const FAR_BEHIND = 5000
+const RUNBOOK = 'docs/operating/lost-majority.md'
 const NOT_REPORTED = 'it does not report why; see its log'
 
 export class LinkMap {
@@ -73,10 +84,19 @@ export class LinkMap {
     return this.#pairs(running, 'unknown').map(([a, b]) => [a.name, b.name])
   }
 
+  /** Undefined while a quorum of the voters runs, or if no members are known. */
+  get lostQuorum(): LostQuorum | undefined {
+    const voters = this.#members.filter(({ isVoter }) => isVoter)
+    const needed = quorumOf(voters)
+    const missing = voters.filter((voter) => !this.#isUp(voter)).map(({ name }) => name)
+    if (missing.length === 0 || voters.length - missing.length >= needed) return undefined
+    return { voters: voters.length, needed, missing, runbook: RUNBOOK }
+  }
+
   verdictOf(member: LinkedMember): StopVerdict {
     if (!member.isVoter) return { canStop: 'yes', canStopReason: '' }
     const voters = this.#members.filter(({ isVoter }) => isVoter)
-    const quorum = Math.floor(voters.length / 2) + 1
+    const quorum = quorumOf(voters)
     const rest = voters.filter((voter) => voter !== member && this.#isUp(voter))
     if (rest.length < quorum) {
       const left = rest.length === 0 ? 'none' : `only ${namesOf(rest)}`
@@ -129,6 +149,8 @@ export class LinkMap {
     return all.filter(([a, b]) => this.#state(a, b) === state)
   }
 }
+
+const quorumOf = (voters: readonly LinkedMember[]): number => Math.floor(voters.length / 2) + 1
 
 const reportOf = (from: LinkedMember, to: LinkedMember): ReportedLink | undefined =>
   from.links?.find(({ id }) => id === to.id)

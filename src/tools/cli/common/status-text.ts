@@ -2,7 +2,7 @@
 
 import type { Build } from '../../../base/index.js'
 import type { HistoryStep, HistoryWait } from './journal-page.js'
-import type { BrokenLink, StopVerdict } from './status-links.js'
+import type { BrokenLink, LostQuorum, StopVerdict } from './status-links.js'
 
 /** State of a member, also as printed by `-w json`. Fields that the member does not report are left out. */
 export interface MemberState extends Partial<StopVerdict> {
@@ -41,6 +41,8 @@ export interface ClusterState {
   readonly unknownLinks: readonly (readonly [string, string])[]
   /** The cluster version, while it is held for etcd members. */
   readonly heldVersion?: string
+  /** Present while too few voters run, and no member knows a leader. */
+  readonly lostQuorum?: LostQuorum
 }
 
 export interface Terminal {
@@ -66,6 +68,7 @@ export const statusText = (state: ClusterState, terminal: Terminal): string => {
   }
   const lines = (texts: readonly string[]): string[] => texts.map((text) => wrapped(text, terminal.columns))
   const troubled = members.filter(({ problem }) => problem !== '')
+  section('Quorum', lines(quorumText(state)))
   section('Problems', lines(troubled.map((member) => `${titleOf(member)}: ${member.problem}`)))
   section(
     'Alarms',
@@ -119,6 +122,15 @@ const stopTexts = (members: readonly MemberState[]): string[] => {
     names.set(verdict, [...(names.get(verdict) ?? []), titleOf(member)])
   }
   return [...names].map(([verdict, titles]) => `${titles.join(', ')}: ${verdict}`)
+}
+
+const quorumText = ({ lostQuorum }: ClusterState): string[] => {
+  if (lostQuorum === undefined) return []
+  const { voters, needed, missing, runbook } = lostQuorum
+  return [
+    `lost: it needs ${needed} of ${voters} voters. Missing: ${missing.join(', ')}`,
+    `Start the missing members. If they cannot return, follow ${runbook}`,
+  ]
 }
 
 const heldText = ({ heldVersion }: ClusterState): string[] =>
