@@ -34,7 +34,7 @@ const FAILURE_LINES = 60
 const DATABASE = "reads or corrupts etcd's database file, which is not quorate's store"
 const ONE_RELEASE = 'the second server has to be one minor version older'
 /** Tests that expect the cluster version to rise when the last member with an older etcd has left. */
-const VERSION_RISES = /^TestReleaseUpgrade$|^TestDowngradeCancellationAfter|^TestDowngradeUpgradeClusterOf3/
+const VERSION_RISES = /^TestReleaseUpgrade$|^TestDowngradeCancellationAfter|^TestDowngradeUpgradeClusterOf/
 const HELD = 'the cluster keeps its version until "etcdctl downgrade cancel" is run (docs/operating/migration.md)'
 /** Tests, or parts of them, that cannot pass here. */
 const EXCEPTIONS = {

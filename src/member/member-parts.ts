@@ -122,6 +122,8 @@ export interface MemberParts extends LoadedState {
   readonly onDiffers?: () => Promise<boolean>
   /** Stores the held cluster version. Without it the hold ends with the process. */
   readonly versionMark?: VersionMark | undefined
+  /** Reports the storage version for clients. Default: the cluster version. */
+  readonly storage?: { readonly storageVersion: string | undefined } | undefined
   /** Checks cluster tokens and records removals. Without it members join with any token. */
   readonly clusterFacts?: ClusterFacts | undefined
   /** Wraps a defragmentation; must call `run` once. */

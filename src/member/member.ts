@@ -309,7 +309,7 @@ export class Member implements MemberApi {
   }
 
   status(): OwnStatus {
-    const { store, alarms, membership } = this.#parts
+    const { store, alarms, membership, storage } = this.#parts
     return {
       version: this.#options.serverVersion,
       dbSizeBytes: store.allocatedBytes,
@@ -317,7 +317,7 @@ export class Member implements MemberApi {
       committedIndex: this.committedIndex,
       appliedIndex: this.#loop.machine.appliedIndex,
       term: this.term,
-      storageVersion: membership.clusterVersion ?? '',
+      storageVersion: storage?.storageVersion ?? membership.clusterVersion ?? '',
       quotaBytes: this.#options.quotaConfiguredBytes,
       downgradeTarget: membership.downgradeTarget,
       alarms: alarms.list(),

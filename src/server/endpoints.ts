@@ -71,7 +71,7 @@ export function memberHealth(member: Member, isServing: () => boolean): HealthSo
 /** `server` returns the version that the endpoint reports for this server. */
 function versionsOf(member: Member, server: () => string): VersionSource {
   const cluster = (): string | undefined => member.state.membership.clusterVersion
-  return { server, cluster, storage: cluster }
+  return { server, cluster, storage: () => member.status().storageVersion || undefined }
 }
 
 export function clientEndpoints(

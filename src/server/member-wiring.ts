@@ -160,6 +160,7 @@ export class MemberWiring {
       env.logger.error('failed to finish rebuilding this member', { error })
     })
     if (!member.isClosing) await known.track(member)
+    if (database !== undefined && !member.isClosing) await untilAborted(env.signal, database.firstFile())
   }
 
   #createMember(applyWatch: ApplyWatch): Member {
@@ -212,6 +213,7 @@ export class MemberWiring {
       network,
       login,
       versionMark,
+      storage: database,
       clusterFacts: known,
       onDiffers: () => this.#endToRebuild(),
       aroundDefragment: (run) => this.#defragment(run),

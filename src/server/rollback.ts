@@ -3,11 +3,8 @@
 import { SERVER_VERSION, type ServerConfig } from './config/index.js'
 import type { Backend, FileSystem, PeerNetwork } from '../env/index.js'
 import { type LoadedState, type Started, isLowerVersion } from '../member/index.js'
-import { type DatabaseWish, KeptDatabase } from './import/index.js'
+import { type DatabaseWish, KeptDatabase, OLDEST_ETCD } from './import/index.js'
 import type { ServerEnvironment } from './environment.js'
-
-/** A new cluster has a lower version until all members have reported theirs. */
-const OLDEST_ETCD = '3.4.0'
 
 export interface RollbackParts {
   readonly isOnDisk: boolean
@@ -43,6 +40,7 @@ export async function openEtcdDatabase(
       snapDir,
       walDir,
       backend: parts.backend,
+      membership: parts.state.membership,
       freeBytes: (path) => directories.freeBytes(path),
       intervalMs: isAuto || etcdDatabaseMs === 0 ? undefined : etcdDatabaseMs,
       wish: async () => (isAuto ? rollbackWish(fs, memberDir, parts) : fixed),

@@ -176,3 +176,59 @@ t.test('startup removes a file that is older than the log', async (t) => {
   await KeepingMember.start(disk)
   t.equal(await disk.indexOf(), undefined)
 })
+
+/** Reports whether the member would be ready without any timer. */
+const isReady = (member: KeepingMember): Promise<boolean> =>
+  Promise.race([member.database.firstFile().then(() => true), settled().then(() => false)])
+
+t.test('a joining member is ready once it has the file, or has failed to write it', async (t) => {
+  for (const freeBytes of [Infinity, 0]) {
+    const disk = new Disk(1)
+    disk.wish = undefined
+    const member = await KeepingMember.start(disk)
+    await member.receive(10)
+    t.ok(await isReady(member), 'wants no file')
+    // The snapshot has shown that the other members run etcd.
+    disk.wish = { keep: true, reason: 'test' }
+    disk.freeBytes = freeBytes
+    let goOn = (): void => undefined
+    member.captureDelay = new Promise((resolve) => (goOn = resolve))
+    t.notOk(await isReady(member))
+    goOn()
+    t.ok(await isReady(member))
+    t.same([await disk.indexOf(), member.timesGivenUp], freeBytes > 0 ? [10, 0] : [undefined, 1])
+  }
+})
+
+t.test('a member that restarts does not wait for the file', async (t) => {
+  const disk = new Disk(1)
+  disk.wish = undefined
+  await (await started(disk)).stop()
+  const member = await KeepingMember.start(disk)
+  disk.wish = { keep: true, reason: 'test' }
+  member.captureDelay = new Promise(() => undefined)
+  t.ok(await isReady(member))
+})
+
+t.test('a downgrade refreshes the file at once, and the storage version waits for it', async (t) => {
+  for (const [kept, keep, freeBytes, at] of [
+    [true, true, Infinity, 4],
+    [false, true, Infinity, 4],
+    [true, true, 0, undefined],
+    [false, false, Infinity, undefined],
+  ] as const) {
+    const disk = new Disk(1)
+    disk.wish = { keep: kept, reason: 'test' }
+    disk.membership.clusterVersion = '3.7.0'
+    const member = await started(disk)
+    Object.assign(disk.membership, { clusterVersion: '3.6.0', downgradeTarget: '3.6.0' })
+    Object.assign(disk, { freeBytes, wish: { keep, reason: 'test' } })
+    await member.write(1)
+    t.equal(member.database.storageVersion, '3.7.0')
+    await member.wait(freeBytes > 0 ? 1000 : 3000)
+    t.same([member.database.storageVersion, await disk.indexOf()], ['3.6.0', at])
+    const { captures } = member
+    await member.wait(3000)
+    t.equal(member.captures, captures, 'once')
+  }
+})

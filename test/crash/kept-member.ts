@@ -71,6 +71,11 @@ export class Disk {
   readonly directories: SimDirectories
   wish: DatabaseWish | undefined = { keep: true, reason: 'test' }
   freeBytes = Infinity
+  /** Versions of the cluster. The next entry writes the cluster version to the store. */
+  readonly membership: { clusterVersion: string | undefined; downgradeTarget: string | undefined } = {
+    clusterVersion: undefined,
+    downgradeTarget: undefined,
+  }
   /** Last entry that the member has acknowledged. */
   acknowledged = 0
   #seed: number
@@ -252,6 +257,7 @@ export class KeepingMember {
         walDir,
         snapDir,
         backend,
+        membership: disk.membership,
         intervalMs,
         freeBytes: async () => disk.freeBytes,
         wish: async () => disk.wish,
@@ -268,6 +274,11 @@ export class KeepingMember {
     for await (const slice of this.#backend.scan('authRoles', EMPTY_BYTES, undefined)) {
       for (const { key } of slice) old.push({ bucket: 'authRoles', key, value: undefined })
     }
-    await this.#backend.write([...old, ...stateRows(this.#last)])
+    const { clusterVersion } = this.#disk.membership
+    const rows = [...old, ...stateRows(this.#last)]
+    if (clusterVersion !== undefined) {
+      rows.push({ bucket: 'cluster', key: Buffer.from('clusterVersion'), value: Buffer.from(clusterVersion) })
+    }
+    await this.#backend.write(rows)
   }
 }

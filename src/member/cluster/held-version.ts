@@ -1,7 +1,7 @@
 // The cluster version that this member holds. A cluster that has or had etcd members keeps their version, so that
 // they can come back, until an operator raises it (docs/internals/design/0019-mixed-cluster-version.md).
 //
-// Invariant: the mark names a version, and takes effect only while the cluster has that one. So raising the cluster
+// Invariant: the mark names a version, and has no effect once the cluster has a higher one. So raising the cluster
 // ends the hold on every member, also on those that were down or take their state from a snapshot.
 
 import type { Membership } from '../../core/apply/index.js'
@@ -45,9 +45,15 @@ export class HeldVersion {
     )
   }
 
-  /** Version that this server reports to other members, so that no leader raises the cluster's: `major.minor.patch`. */
+  /**
+   * Version that this server reports to other members, so that no leader raises the cluster's: `major.minor.patch`. The
+   * mark of an import applies already while the member replays the log that leads to its version.
+   */
   get reportedVersion(): string {
-    return this.isHeld ? this.#marked! : this.#options.serverVersion
+    const { membership, serverVersion } = this.#options
+    const marked = this.#marked
+    if (marked === undefined || !isLowerVersion(marked, serverVersion)) return serverVersion
+    return isLowerVersion(marked, membership.clusterVersion ?? marked) ? serverVersion : marked
   }
 
   /** Marks the present cluster version. */

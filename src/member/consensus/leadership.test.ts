@@ -201,6 +201,14 @@ t.test('after a snapshot is installed, the mark of the new store takes effect', 
   }
 })
 
+t.test('the mark of an import applies before the log has reached its version', async (t) => {
+  for (const options of [{ saved: '3.6.0' }, { saved: '3.6.0', decided: '3.5.0' }]) {
+    const one = versions(options)
+    await one.version.check()
+    t.same([one.proposed, one.version.isHeld], [['3.6.0'], true])
+  }
+})
+
 t.test('with etcd members the version is held, until an operator raises it', async (t) => {
   const one = versions({ decided: '3.5.0', members: 2, others: ['3.5.30'] })
   one.state.etcd = true

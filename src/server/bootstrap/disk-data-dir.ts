@@ -13,7 +13,7 @@ import {
   sleep,
 } from '../../env/index.js'
 import type { DatabaseReceipt, IndexBuilder, VersionMark } from '../../member/index.js'
-import { ReceivedDatabase } from '../import/index.js'
+import { ReceivedDatabase, openVersionMark } from '../import/index.js'
 import { hintOf } from '../../core/mvcc/index.js'
 import {
   BackendLocked,
@@ -30,7 +30,6 @@ import {
   openWal,
   readWal,
   surveyStore,
-  writeWhole,
 } from '../../storage/index.js'
 import { DiskSpace } from '../disk/disk-space.js'
 import type { ServerEnvironment } from '../environment.js'
@@ -43,8 +42,6 @@ import { type DirectorySurvey, surveyDirectory } from './survey.js'
 
 const LOCK_RETRY_MS = 100
 const LOCK_REPORT_MS = 10_000
-/** File with the cluster version that the member holds (member/cluster/held-version.ts). */
-const HELD_VERSION = 'held-version'
 
 export type DiskEnvironment = Pick<
   ServerEnvironment,
@@ -164,16 +161,8 @@ export class DiskDataDir implements DataDir {
     if (this.#encryption !== undefined) resources.defer(await this.#encryption.start())
   }
 
-  async openVersionMark(): Promise<VersionMark> {
-    const { fs } = this
-    const { memberDir } = this.#config
-    const path = `${memberDir}/${HELD_VERSION}`
-    const text = (await fs.exists(path)) ? new TextDecoder().decode(await fs.readFile(path)).trim() : ''
-    return {
-      // Corruption ends the hold here; the other members still hold it.
-      version: /^\d+\.\d+\.\d+$/.test(text) ? text : undefined,
-      save: (version) => writeWhole(fs, memberDir, HELD_VERSION, `${version}\n`),
-    }
+  openVersionMark(): Promise<VersionMark> {
+    return openVersionMark(this.fs, this.#config.memberDir)
   }
 
   #diskParts(): DiskParts {

@@ -1,6 +1,7 @@
 // Turns the database that etcd wrote, or its `snapshot restore`, into a store. The log stays where it is, and its
 // entries after the database's applied index are replayed as at every start.
 //
+//   hold      the cluster version, so that this etcd can return (version-mark.ts)
 //   build     the store, like one of a received snapshot: it is not valid yet
 //   keep      copies of the log, then the database, in a directory of their own (original.ts)
 //   complete  the store becomes valid
@@ -36,6 +37,7 @@ import { membershipAt } from './etcd-membership.js'
 import { type EtcdDirectory, Original } from './original.js'
 import { ImportRefused } from './refused.js'
 import { storeRows } from './store-rows.js'
+import { saveVersionMark, versionToHold } from './version-mark.js'
 
 export interface ImportParts {
   readonly fs: FileSystem
@@ -150,6 +152,8 @@ async function build(
       'consistent-index': applied.index,
       revision: revision?.main ?? 1,
     })
+    const held = versionToHold(log, applied.index, clusterVersion ?? (await database.cluster()).clusterVersion)
+    if (held !== undefined) await saveVersionMark(fs, directory.memberDir, held)
     const rows = storeRows(database, membership, applied, logProgress(revision?.main ?? 1, parts))
     for (const directory of await parts.directories.list())
       if (directory !== old) await parts.directories.remove(directory)

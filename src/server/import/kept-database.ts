@@ -14,7 +14,7 @@
 //
 // Rejected: a refresh for each snapshot. A large store would be written without a pause.
 
-import type { AppliedPoint } from '../../core/apply/index.js'
+import type { AppliedPoint, Membership } from '../../core/apply/index.js'
 import { type Index, NO_INDEX, formatMs, index as toIndex } from '../../base/index.js'
 import {
   type Backend,
@@ -38,6 +38,7 @@ import {
   receivedDatabaseName,
   withSource,
 } from '../../storage/index.js'
+import { versionAbove, versionOfFile, versionOfRows } from './database-version.js'
 
 const MIB = 1024 * 1024
 /** Longest time between two checks whether the file is wanted and due. */
@@ -58,6 +59,8 @@ const ATTEMPTS = 3
 const TURN_MS = 0.5
 /** Pause of a refresh after each such iteration. */
 const REST_MS = 1
+/** Pause before a joining member starts its first file again, after a received snapshot has aborted it. */
+const AGAIN_MS = 100
 
 export interface DatabaseWish {
   readonly keep: boolean
@@ -73,6 +76,7 @@ export interface KeptDatabaseParts {
   readonly snapDir: string
   readonly walDir: string
   readonly backend: Backend
+  readonly membership: Pick<Membership, 'clusterVersion' | 'downgradeTarget'>
   /** Greatest age of the file; undefined: by its size. */
   readonly intervalMs: number | undefined
   /** Reports whether the file is wanted now; undefined leaves that as it is. */
@@ -87,6 +91,8 @@ interface DatabaseFile {
   currentMs: number
   /** Value of `#logBytes` when the file had that state. */
   readonly logBytes: number
+  /** Oldest etcd that starts with the file and the log, `major.minor.0`; undefined if the file names no version. */
+  version: string | undefined
 }
 
 /** Life: `open`, `start`, `stop` while the member still runs, `close` after the member and before its store. */
@@ -99,6 +105,10 @@ export class KeptDatabase {
   #member: KeptMember | undefined
   #timer: Timer | undefined
   #wish: DatabaseWish = { keep: false, reason: '' }
+  /** Cluster version at the last query of the wish. */
+  #wishVersion: string | undefined
+  /** The member had no state at its start. */
+  #isNew = false
   #file: DatabaseFile | undefined
   /** The file of a snapshot with which the log does not begin yet. */
   #received: DatabaseFile | undefined
@@ -125,7 +135,7 @@ export class KeptDatabase {
   readonly #stopping = new AbortController()
   /** The last change of the files; they run one at a time. Never rejects. */
   #queue: Promise<void> = Promise.resolve()
-  #ticking: Promise<void> | undefined
+  #ticking: Promise<boolean> | undefined
   #closing: Promise<void> | undefined
 
   private constructor(parts: KeptDatabaseParts, log: LogStorage, { snapshot, isCheckpoint }: RecoveredLog) {
@@ -172,18 +182,39 @@ export class KeptDatabase {
     return this.#hasChanged() ? this.#parts.clock.monotonicMs() - file.currentMs : 0
   }
 
+  /**
+   * Storage version for clients. Operators start the older etcd once it shows the target of their downgrade, so it
+   * stays above the target until the file has that, is not wanted, or cannot be written.
+   */
+  get storageVersion(): string | undefined {
+    const { clusterVersion, downgradeTarget } = this.#parts.membership
+    if (clusterVersion === undefined || clusterVersion !== downgradeTarget) return clusterVersion
+    const isUnwanted = !this.#wish.keep && this.#wishVersion === clusterVersion
+    const isDone = this.#file?.version === clusterVersion || isUnwanted || this.#failures >= ATTEMPTS
+    return isDone ? clusterVersion : versionAbove(clusterVersion)
+  }
+
   /** Starts the refreshes. */
   start(member: KeptMember): void {
-    const { clock, intervalMs = Infinity, logger } = this.#parts
-    const tickMs = Math.min(TICK_MS, intervalMs / 4)
-    const tick = (): void => {
-      this.#ticking ??= this.#tick(tickMs)
-        .catch((error: unknown) => logger.warn('failed to check the database of etcd', { path: this.#path, error }))
-        .finally(() => (this.#ticking = undefined))
-    }
     this.#member = member
-    this.#timer = clock.every(tickMs, tick)
-    tick()
+    this.#timer = this.#parts.clock.every(this.#tickMs(), () => void this.#check())
+    void this.#check()
+  }
+
+  /**
+   * Resolves when a member that started without state has its first file, wants none, or has failed to write it. A
+   * member that restarts does not wait, since its store may be large. Never rejects.
+   */
+  async firstFile(): Promise<void> {
+    if (!this.#isNew) return
+    // A check that is under way may have an outdated wish.
+    await this.#ticking
+    while (!this.#stopping.signal.aborted) {
+      const isChecked = await this.#check()
+      await this.#queue
+      if (!isChecked || this.#file !== undefined || !this.#wish.keep || this.#failures > 0) return
+      await sleep(this.#parts.clock, AGAIN_MS)
+    }
   }
 
   /** Writes the file for a received snapshot, before the log can begin with it. Never rejects. */
@@ -200,8 +231,9 @@ export class KeptDatabase {
       // The member cannot catch up meanwhile, so this write takes no rests.
       const pause = this.#pacer(this.#stopping.signal, () => clock.yieldTurn())
       try {
+        const version = await versionOfRows(received)
         await this.#write(asCompleted(received), receivedDatabaseName(index), pause)
-        this.#received = { index, currentMs, logBytes: this.#logBytes }
+        this.#received = { index, currentMs, logBytes: this.#logBytes, version }
       } catch (error) {
         if (!this.#stopping.signal.aborted) await this.#giveUp(error)
       }
@@ -223,6 +255,7 @@ export class KeptDatabase {
 
   async #open({ snapshot, entries }: RecoveredLog): Promise<void> {
     const { fs, backend, clock, snapDir } = this.#parts
+    this.#isNew = appliedIndexOf(backend) === NO_INDEX
     let found = await indexOfFile(fs, this.#path)
     // A crash may have come between the record of a received snapshot and the rename.
     const received = `${snapDir}/${receivedDatabaseName(this.#recorded)}`
@@ -231,10 +264,11 @@ export class KeptDatabase {
       await fs.syncDirectory(snapDir)
       found = await indexOfFile(fs, this.#path)
     }
-    this.#wish = (await this.#parts.wish()) ?? { keep: found !== undefined, reason: 'the last run kept it' }
+    this.#wish = { keep: found !== undefined, reason: 'the last run kept it' }
+    await this.#updateWish()
     if (found === undefined) return this.#wish.keep ? undefined : this.#removeReceived(Infinity)
     const last = entries.at(-1)?.index ?? snapshot?.index ?? NO_INDEX
-    this.#file = { index: found.index, currentMs: clock.monotonicMs(), logBytes: 0 }
+    this.#file = { index: found.index, currentMs: clock.monotonicMs(), logBytes: 0, version: found.version }
     this.#sizeBytes = found.sizeBytes
     this.#isOverdue = found.index < appliedIndexOf(backend)
     if (!this.#wish.keep) await this.#remove(this.#wish.reason)
@@ -312,8 +346,22 @@ export class KeptDatabase {
 
   // --- the file
 
-  async #tick(tickMs: number): Promise<void> {
-    const { clock, freeBytes, snapDir, walDir } = this.#parts
+  /** Runs a tick, unless one is under way. Resolves with false if it fails. */
+  #check(): Promise<boolean> {
+    this.#ticking ??= this.#tick()
+      .then(
+        () => true,
+        (error: unknown) => {
+          this.#parts.logger.warn('failed to check the database of etcd', { path: this.#path, error })
+          return false
+        },
+      )
+      .finally(() => (this.#ticking = undefined))
+    return this.#ticking
+  }
+
+  async #tick(): Promise<void> {
+    const { clock, freeBytes, membership, snapDir, walDir } = this.#parts
     await this.#updateWish()
     if (!this.#wish.keep) {
       if (this.#file === undefined && this.#checkpoint === undefined) return
@@ -328,14 +376,15 @@ export class KeptDatabase {
       return this.#inOrder(() => this.#giveUp(new Error(`the log has grown by ${behindBytes} bytes since its state`)))
     }
     if (this.#refresh !== undefined) return
-    if (!this.#hasChanged()) {
+    const hasOtherVersion = file !== undefined && file.version !== membership.clusterVersion
+    if (!this.#hasChanged() && !hasOtherVersion) {
       if (file !== undefined) file.currentMs = clock.monotonicMs()
       return
     }
     if (clock.monotonicMs() < this.#retryMs) return
     // Start so early that the new file is there before the old one is too old.
-    const isOld = this.ageMs + 1.5 * this.#tookMs + tickMs >= this.#intervalMs()
-    const isDue = isOld || this.#isOverdue || this.#failures > 0 || behindBytes > dueBytes
+    const isOld = this.ageMs + 1.5 * this.#tookMs + this.#tickMs() >= this.#intervalMs()
+    const isDue = isOld || hasOtherVersion || this.#isOverdue || this.#failures > 0 || behindBytes > dueBytes
     // The kept log must not fill a disk either.
     if (!isDue && Math.min(await freeBytes(snapDir), await freeBytes(walDir)) >= RESERVE_BYTES) return
     if (this.#stopping.signal.aborted) return
@@ -354,9 +403,11 @@ export class KeptDatabase {
       const { snapshot, view } = await this.#member!.capture()
       const { index } = snapshot
       const rest = (): Promise<void> => sleep(clock, REST_MS)
+      let version: string | undefined
       try {
         // The member is installing a snapshot.
         if (index < this.#recorded) return
+        version = await versionOfRows(view)
         await this.#write(view, 'db', this.#pacer(signal, rest))
       } finally {
         await view.close()
@@ -364,9 +415,11 @@ export class KeptDatabase {
       this.#tookMs = clock.monotonicMs() - currentMs
       const facts = { path: this.#path, index, 'size-bytes': this.#sizeBytes, took: formatMs(this.#tookMs) }
       const isFirst = this.#file === undefined
-      this.#file = { index, currentMs, logBytes }
+      const file = (this.#file = { index, currentMs, logBytes, version: this.#file?.version })
       this.#isOverdue = false
       await this.#record(snapshot)
+      // Without the record, etcd would replay the entry that set the previous version.
+      file.version = version
       await this.#log.release(this.#released)
       await this.#removeReceived(index)
       this.#failures = 0
@@ -458,11 +511,17 @@ export class KeptDatabase {
   }
 
   async #updateWish(): Promise<void> {
+    const { clusterVersion } = this.#parts.membership
     this.#wish = (await this.#parts.wish()) ?? this.#wish
+    this.#wishVersion = clusterVersion
   }
 
   #hasChanged(): boolean {
     return (this.#member?.applied.index ?? NO_INDEX) > (this.#file?.index ?? NO_INDEX)
+  }
+
+  #tickMs(): number {
+    return Math.min(TICK_MS, (this.#parts.intervalMs ?? Infinity) / 4)
   }
 
   #intervalMs(): number {
@@ -477,16 +536,21 @@ export class KeptDatabase {
   }
 }
 
+interface FoundFile extends Pick<DatabaseFile, 'index' | 'version'> {
+  readonly sizeBytes: number
+}
+
 /** Returns undefined without a file. A corrupt one has the index Infinity, which no log continues. */
-async function indexOfFile(fs: FileSystem, path: string): Promise<{ index: Index; sizeBytes: number } | undefined> {
+async function indexOfFile(fs: FileSystem, path: string): Promise<FoundFile | undefined> {
   if (!(await fs.exists(path))) return undefined
   try {
     return await withSource(fs, path, async (source) => {
-      const { consistentIndex = NO_INDEX } = await (await EtcdDatabase.open(source)).meta()
-      return { index: consistentIndex, sizeBytes: source.sizeBytes }
+      const database = await EtcdDatabase.open(source)
+      const { consistentIndex = NO_INDEX } = await database.meta()
+      return { index: consistentIndex, sizeBytes: source.sizeBytes, version: await versionOfFile(database) }
     })
   } catch (error) {
-    if (error instanceof BboltCorrupt) return { index: Infinity as Index, sizeBytes: 0 }
+    if (error instanceof BboltCorrupt) return { index: Infinity as Index, sizeBytes: 0, version: undefined }
     throw error
   }
 }

@@ -76,6 +76,7 @@ t.test('etcd 3.7 joins a cluster whose log etcd 3.5 created', { skip }, async (t
   await first.terminate()
   await first.start({ kind: 'quorate' })
   await first.client.call('KV/Put', { key: Buffer.from('a'), value: Buffer.from('1') })
+  await first.client.call('Maintenance/Downgrade', { action: 'CANCEL' })
   const second = await cluster.add(first, [first])
   await second.start({ kind: 'reference', version: '3.7' })
   const hashes = await cluster.hashes()

@@ -1,5 +1,7 @@
 // An etcd cluster is replaced by quorate member by member. Meanwhile each program serves the other's peer requests. The
 // cluster keeps its version, so that a rollback to etcd is possible, until the operator raises it.
+import { existsSync } from 'node:fs'
+import { join } from 'node:path'
 import t, { type Test } from 'tap'
 import type { Cluster, ClusterMember } from '../../support/cluster.js'
 import { missingReference } from '../../support/reference-etcd.js'
@@ -57,6 +59,7 @@ for (const version of ['3.5', '3.6'] as const) {
       const [old] = cluster.members as [ClusterMember]
       const first = await cluster.add(old, [old])
       await first.start({ kind: 'quorate' })
+      t.ok(existsSync(join(first.dataDir, 'member/snap/db')), 'a joining member is ready only with the file')
       const second = await cluster.add(old, [old, first], true)
       await second.start({ kind: 'quorate' })
       await cluster.lead(old)

@@ -20,7 +20,9 @@ t.test('keeps its cluster version over restarts until the operator raises it', a
 
   await waitFor('a cluster version', async () => (await client.attempt('Maintenance/Downgrade', { version: '3.6' })).ok)
   await change('ENABLE', '3.6')
-  await waitFor('the lower version', async () => JSON.stringify(await versions(server.peerPort)).includes('3.6.0'))
+  await waitFor('the lower version', async () =>
+    JSON.stringify(await versions(server.peerPort)).includes('"storage":"3.6.0"'),
+  )
   t.equal(await heldMetric(), '0')
   await server.kill()
   writeFileSync(join(dataDir, 'member/held-version'), '3.6.0\n')

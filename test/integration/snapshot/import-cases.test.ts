@@ -15,7 +15,9 @@ import {
   writeDirectory,
 } from '#src/server/import/testing.js'
 import { quickClock } from '#src/env/testing.js'
-import { mvccpb } from '#src/proto/index.js'
+import { clusterVersionRequest } from '#src/member/requests.js'
+import { openVersionMark } from '#src/server/import/index.js'
+import { etcdserverpb, mvccpb } from '#src/proto/index.js'
 import { encodeMemberRow, encodeRevisionKey, encodeV2Store, openWal } from '#src/storage/index.js'
 import { SimFileSystem } from '../../support/sim-file-system.js'
 import { runDiskSteps } from '../../support/disk-steps.js'
@@ -92,6 +94,24 @@ t.test('a downgrade continues', async (t) => {
   await start()
   const { backend } = await openNewest({ directories, logger: silentLogger })
   t.equal(Buffer.from(backend.get('cluster', Buffer.from('downgrade'))!).toString(), json)
+})
+
+t.test('holds the cluster version at the end of the log, unless etcd has never run on it', async (t) => {
+  const raise = etcdserverpb.InternalRaftRequestCodec.encode(clusterVersionRequest('3.6.0'))
+  for (const [name, version, lastTerm, data, held] of [
+    ['restored', '3.5.0', 1, EMPTY_BYTES, undefined],
+    ['has run', '3.5.0', 2, EMPTY_BYTES, '3.5.0'],
+    ['the database lags', '3.5.0', 2, raise, '3.6.0'],
+    ['not agreed yet', '3.0.0', 2, EMPTY_BYTES, undefined],
+  ] as const) {
+    for (const isAgain of [false, true]) {
+      const entries = [...log(), { type: 0, term: term(lastTerm), index: index(7), data }]
+      const { fs, directories, start } = await world(row('cluster', 'clusterVersion', version), entries)
+      if (isAgain) await (await directories.open('store')).write(appliedRows(index(4), 1))
+      await start()
+      t.equal((await openVersionMark(fs, PLACES.memberDir)).version, held, name)
+    }
+  }
 })
 
 t.test('an etcd that never started has nothing to import', async (t) => {

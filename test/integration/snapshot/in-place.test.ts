@@ -4,6 +4,7 @@ import t, { type Test } from 'tap'
 import type { Cluster, ClusterMember, StartFlags } from '../../support/cluster.js'
 import { missing } from '../../support/repository.js'
 import { serverCommand } from '../../support/server.js'
+import { waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 import { type Facts, factsOf } from './facts.js'
 
@@ -103,6 +104,36 @@ t.test('etcd 3.7 continues the log of 3.5, after quorate', { skip: needs || miss
   const member = cluster.members[0]!
   await writeSome(member, '3.5')
   await change(t, member, QUORATE)
+  await member.client.call('Maintenance/Downgrade', { action: 'CANCEL' })
   await change(t, member, ETCD)
   await writeSome(member, '3.7')
 })
+
+t.test(
+  'etcd 3.6 returns after SIGKILL: while held, and after a downgrade',
+  { skip: missing('etcd 3.6') },
+  async (t) => {
+    const cluster = await new Workbench(t).startCluster({ kind: 'reference', version: '3.6', size: 1 })
+    const member = cluster.members[0]!
+    const { client } = member
+    const old: StartFlags = { kind: 'reference', version: '3.6' }
+    const storage = async (): Promise<string> =>
+      (await client.call<{ storageVersion: string }>('Maintenance/Status')).storageVersion
+    const clusterVersion = async (): Promise<string> =>
+      ((await (await fetch(`${member.clientUrl}/version`)).json()) as { etcdcluster: string }).etcdcluster
+    await waitFor('the cluster version', async () => (await clusterVersion()) === '3.6.0')
+    await change(t, member, QUORATE, 'kill')
+    await writeSome(member, 'held')
+    t.equal(await storage(), '3.6.0')
+    await change(t, member, old, 'kill')
+    await change(t, member, QUORATE)
+
+    await client.call('Maintenance/Downgrade', { action: 'CANCEL' })
+    // The stop writes a file of version 3.7.
+    await change(t, member, QUORATE)
+    t.equal(await storage(), '3.7.0')
+    await client.call('Maintenance/Downgrade', { action: 'ENABLE', version: '3.6' })
+    await waitFor('the lower version', async () => (await storage()) === '3.6.0', { timeoutMs: 60_000, intervalMs: 10 })
+    await change(t, member, old, 'kill')
+  },
+)

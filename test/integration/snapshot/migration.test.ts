@@ -64,6 +64,9 @@ t.test('migrates an etcd cluster to quorate and back', { skip: missingReference(
   await writeSome(t, ours.members[2]!, 'quorate')
   await ours.hashes()
   const after = await factsOf(ours.members[0]!.client)
+  for (const { clientUrl } of ours.members) {
+    t.match(await (await fetch(`${clientUrl}/metrics`)).text(), /^quorate_cluster_version_held 1$/m)
+  }
 
   const directory = workbench.directory()
   const snapshot = join(directory, 'snapshot.db')

@@ -1,0 +1,37 @@
+// Determines the oldest etcd that starts with a database: it accepts neither a higher cluster version nor, from 3.6 on,
+// a higher storage version. Versions are `major.minor.0`.
+
+import { EMPTY_BYTES } from '../../base/index.js'
+import type { Bucket, RowSource } from '../../env/index.js'
+import { isLowerVersion } from '../../member/index.js'
+import type { EtcdDatabase } from '../../storage/index.js'
+
+/** Older releases ignore the storage version. */
+const FIRST_WITH_STORAGE_VERSION = '3.6.0'
+
+export async function versionOfFile(database: EtcdDatabase): Promise<string | undefined> {
+  return oldestEtcd((await database.cluster()).clusterVersion, (await database.meta()).storageVersion)
+}
+
+export async function versionOfRows(rows: RowSource): Promise<string | undefined> {
+  return oldestEtcd(await textOf(rows, 'cluster', 'clusterVersion'), await textOf(rows, 'meta', 'storageVersion'))
+}
+
+/** Returns the version from which a downgrade to `target` starts. */
+export function versionAbove(target: string): string {
+  const [major, minor] = target.split('.')
+  return `${major}.${Number(minor) + 1}.0`
+}
+
+function oldestEtcd(cluster: string | undefined, storage: string | undefined): string | undefined {
+  if (cluster === undefined || storage === undefined) return cluster
+  return !isLowerVersion(cluster, FIRST_WITH_STORAGE_VERSION) && isLowerVersion(cluster, storage) ? storage : cluster
+}
+
+async function textOf(rows: RowSource, bucket: Bucket, name: string): Promise<string | undefined> {
+  for await (const slice of rows.scan(bucket, EMPTY_BYTES, undefined)) {
+    const row = slice.find(({ key }) => Buffer.from(name).equals(key))
+    if (row !== undefined) return Buffer.from(row.value).toString()
+  }
+  return undefined
+}
