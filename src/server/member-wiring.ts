@@ -161,6 +161,7 @@ export class MemberWiring {
     })
     if (!member.isClosing) void this.#data.firstState?.recordOrder()
     if (!member.isClosing) await known.track(member)
+    if (database !== undefined && !member.isClosing) await untilAborted(env.signal, database.firstFile())
   }
 
   #createMember(applyWatch: ApplyWatch): Member {
@@ -213,6 +214,7 @@ export class MemberWiring {
       network,
       login,
       versionMark,
+      storage: database,
       clusterFacts: known,
       onDiffers: () => this.#endToRebuild(),
       aroundDefragment: (run) => this.#defragment(run),
