@@ -15,10 +15,12 @@ import type {
   Service,
 } from '../env/index.js'
 import type { Directories } from '../host/index.js'
+import type { Member, MemberOptions, MemberParts } from '../member/index.js'
 import type { MetricsRegistry } from '../telemetry/metrics/index.js'
 import type { PeerNetworkOptions, RaftNetwork, Sockets } from '../net/index.js'
 import type { Bcrypt } from '../core/auth/index.js'
 import type { DiskStoreOptions } from '../storage/index.js'
+import type { FetchPage } from './bootstrap/existing-cluster.js'
 import type { MemoryBudget } from './memory-budget.js'
 import type { MachineFacts } from './start-report.js'
 
@@ -34,6 +36,16 @@ export interface ProcessPeers {
   connect(id: MemberId, onTraced?: PeerNetworkOptions['onTraced']): RaftNetwork
   /** Registers the service that answers this member's peer queries. */
   answer(id: MemberId, queries: Service): void
+  /** Replaces the HTTP endpoints of the peer ports. Without it no member can join. */
+  readonly fetchPage?: FetchPage
+}
+
+/** Gives a simulation access to the member of a server. */
+export interface MemberHooks {
+  /** Returns the parts and options from which the member is built. */
+  adjust(parts: MemberParts, options: MemberOptions): [MemberParts, MemberOptions]
+  /** Delays the start of consensus. The member is already connected. */
+  beforeOpen(member: Member): Promise<void>
 }
 
 /** Reads archives of `quorate backup`. */
@@ -65,6 +77,7 @@ export interface ServerEnvironment {
   /** Storage that replaces the files in the data directory. */
   readonly storage?: StateStorage
   readonly peers?: ProcessPeers
+  readonly memberHooks?: MemberHooks
   /** Replacements for the parts that have threads or a clock of their own: the network, LevelDB and bcrypt. */
   readonly sockets?: Sockets
   readonly openCatalogue?: DiskStoreOptions['openCatalogue']

@@ -150,6 +150,7 @@ export class MemberWiring {
     network.open(receiverOf(member), grpc)
     resources.use(keepOwnAddress(config, { clock: env.clock, eventHistory, member, network }))
     void formation?.monitor(member, env.onFatal)
+    if (env.memberHooks !== undefined) await untilAborted(env.signal, env.memberHooks.beforeOpen(member))
     try {
       await untilAborted(env.signal, member.open())
     } catch (error) {
@@ -219,7 +220,8 @@ export class MemberWiring {
         encodeV2Store({ members: of.members(), removed: of.removedIds(), clusterVersion: of.clusterVersion }),
       planDatabaseFile: planSnapshotFile,
     }
-    return new Member(parts, memberOptions(config, env.memory.shares, disk?.data.unitBytes))
+    const options = memberOptions(config, env.memory.shares, disk?.data.unitBytes)
+    return new Member(...(env.memberHooks?.adjust(parts, options) ?? [parts, options]))
   }
 
   /** Called when the other members report that the data of this member differs from theirs. */

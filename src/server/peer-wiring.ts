@@ -87,6 +87,7 @@ export function networkOptions(
 export const pageFetcher =
   ({ peerLocalAddress }: ServerConfig, { clock, peers, sockets }: ServerEnvironment, dial: PeerDialTls): FetchPage =>
   async (url, page, limitMs) => {
+    if (peers?.fetchPage !== undefined) return peers.fetchPage(url, page, limitMs)
     if (peers !== undefined) throw new Error('members of one process have no peer HTTP endpoints')
     return getFromMemberAfterLookup(url, page, limitMs, {
       ...(/^(?:https|unixs):/.test(url) ? peerRequestOptions(dial) : { agent: plainAgent(sockets) }),
