@@ -42,13 +42,11 @@ const LONG = [
   'chaos/chaos',
   'cluster/catch-up',
   'crash/disk-errors',
-  'api/grpc/coordination',
   'upgrade/rolling',
   'upgrade/stored-data',
 ]
 /** Unit tests that cannot share a process, with the reason. */
 const OWN_PROCESS = {
-  'api/grpc/coordination': 'takes long',
   'core/mvcc/index-size': 'measures the heap',
   'net/grpc/server-fuzz': 'measures the heap',
 }
@@ -68,7 +66,7 @@ const SMOKE = [
   'support/tools',
 ]
 /** Simulations that `npm test` runs too. */
-const QUICK_SIMULATIONS = ['sim/client.test']
+const QUICK_SIMULATIONS = ['sim/client.test', 'sim/cluster/']
 
 /**
  * Files that only `npm run test:all` runs, besides the group `stress`. They need containers or a whole machine, or, as

@@ -19,7 +19,10 @@ const REACHED = [
   'the store is idle',
 ]
 
-/** A late deletion meets a revision that repeats after a restore; a deposed leader refuses the last renewal. */
+/**
+ * In the first seed a late deletion meets a revision that repeats after a restore. The second has found a deposed
+ * leader that refuses the last renewal, but no longer reaches that case: src/client/renewals.test.ts covers it.
+ */
 const RARE = [17_046, 47_840]
 
 t.setTimeout(0)

@@ -1,16 +1,13 @@
 // Three voters and some learners on the simulated network, for tests and bench/replicas.mjs. A message takes 0.25 ms on
 // its way, and the leader handles one at a time, which takes 0.02 ms. Disks take no time.
-import { seededRandom } from '#src/base/testing.js'
 import { MEMBER } from '#src/env/index.js'
-import type { MemberOptions } from '#src/member/index.js'
-import { type ClusterNode, SimCluster } from '#src/member/testing-cluster.js'
-import { MemoryBackend } from '#src/core/mvcc/testing.js'
 import { etcdserverpb } from '#src/proto/index.js'
-import { peerQueryService } from '#src/api/grpc/index.js'
+import { type ClusterNode, SimCluster } from './cluster/cluster.js'
 
 const WAY_MS = 0.25
 const HANDLING_MS = 0.02
 export const LAG_MAX_MS = 1000
+const REPLICA_FLAGS = ['--quorate-learner-reads', `--quorate-learner-max-lag=${LAG_MAX_MS}ms`]
 
 export interface ReplicaWorld {
   readonly cluster: SimCluster
@@ -22,31 +19,18 @@ export interface ReplicaWorld {
 }
 
 /** Starts `count` read replicas, or plain learners. No member can send a snapshot. */
-export async function startWorld(
-  count: number,
-  isPlain = false,
-  options: Partial<MemberOptions> = {},
-): Promise<ReplicaWorld> {
-  const cluster = new SimCluster(
-    { serve: peerQueryService, newBackend: () => new MemoryBackend(), newRandom: seededRandom, learnersMax: count },
-    { strictReconfigCheck: false, ...options },
-  )
-  const voters = await cluster.boot('a', 'b', 'c')
+export async function startWorld(count: number, isPlain = false, flags: readonly string[] = []): Promise<ReplicaWorld> {
+  const cluster = new SimCluster({ flags: ['--strict-reconfig-check=false', `--max-learners=${count}`, ...flags] })
+  cluster.carriesSnapshots = false
+  await cluster.boot('a', 'b', 'c')
   const { followers, clock } = cluster
   const leader = cluster.leader!
-  const remotes = voters.map(({ member, name }) => ({ id: member.id, urls: [`http://${name}:1`] }))
   const replicas: ClusterNode[] = []
   for (let i = 0; i < count; i++) {
     const added = await cluster.drive(leader.member.cluster.add([`http://r${i}:1`], true))
     if (added.kind !== 'ok') throw new Error(added.status.message)
-    const start = { kind: 'join', memberId: added.member.id, clusterId: leader.member.clusterId, remotes } as const
-    const node = await cluster.start(
-      `r${i}`,
-      start,
-      undefined,
-      isPlain ? {} : { readReplica: { lagMaxMs: LAG_MAX_MS } },
-    )
-    await cluster.drive(node.member.open())
+    const node = await cluster.join(`r${i}`, isPlain ? [] : REPLICA_FLAGS)
+    await cluster.drive(node.open())
     replicas.push(node)
   }
   const counts = { messages: 0 }

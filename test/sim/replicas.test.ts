@@ -34,7 +34,7 @@ t.test('twenty replicas add little latency to writes and reads, and a reader doe
 })
 
 t.test('held entries are sent before they leave a short log', async (t) => {
-  const world = await startWorld(3, false, { snapshot: { everyEntries: 1e6, everyBytes: 1e9, catchUpEntries: 20 } })
+  const world = await startWorld(3, false, ['--snapshot-catchup-entries=20'])
   const { cluster, leader, replicas } = world
   await measure(world, 40, () => Promise.all(Array.from({ length: 10 }, () => put(leader))))
   t.same(await cluster.drive(Promise.all(replicas.map(read))), [401, 401, 401])

@@ -7,14 +7,12 @@ import type { LeaseId } from '#src/base/index.js'
 import { type SeededRandom, seededRandom, seedsToRun } from '#src/base/testing.js'
 import { MEMBER } from '#src/env/index.js'
 import { quickClock } from '#src/env/testing.js'
-import { type ClusterNode, SimCluster } from '#src/member/testing-cluster.js'
 import { Told } from '#src/member/testing.js'
 import type { Steps } from '#src/core/mvcc/index.js'
-import { MemoryBackend } from '#src/core/mvcc/testing.js'
 import { etcdserverpb } from '#src/proto/index.js'
-import { peerQueryService } from '#src/api/grpc/index.js'
 import { SimFileSystem } from '../support/sim-file-system.js'
 import { SimDirectories } from '../support/sim-directories.js'
+import { type ClusterNode, SimCluster } from './cluster/cluster.js'
 
 t.setTimeout(0)
 
@@ -59,12 +57,10 @@ class Scene {
 
   constructor(seed: number) {
     const random = (this.random = seededRandom(seed))
-    const newDirectories = (): SimDirectories =>
+    const newStores = (): SimDirectories =>
       new SimDirectories(new SimFileSystem({ random }), { clock: quickClock(), random })
-    this.cluster = new SimCluster(
-      { serve: peerQueryService, newBackend: () => new MemoryBackend(), newRandom: seededRandom, newDirectories },
-      { snapshot: { everyEntries: 10, everyBytes: 1e9, catchUpEntries: 5 }, memory: MEMORY },
-    )
+    const flags = ['--snapshot-count=10', '--snapshot-catchup-entries=5']
+    this.cluster = new SimCluster({ newStores, flags, options: { memory: MEMORY } })
   }
 
   get others(): ClusterNode[] {
@@ -123,11 +119,6 @@ class Scene {
       ),
     )
     return `${count} keys at ${header!.revision}`
-  }
-
-  async restart(node: ClusterNode): Promise<ClusterNode> {
-    const { id: memberId, clusterId } = node.member
-    return this.cluster.start(node.name, { kind: 'join', memberId, clusterId, remotes: [] }, node.disk)
   }
 
   /** Waits until all members have applied the same entries, and compares them. */
@@ -199,9 +190,9 @@ const FAULTS: Record<string, (t: Test, scene: Scene, entry: keyof typeof ENTRIES
     void scene.held.member.snapshotLog()
     await cluster.clock.advance(500)
     cluster.kill(scene.held)
-    const again = await scene.restart(scene.held)
+    const again = await cluster.restart(scene.held)
     t.equal(again.state.store.liveKeys, KEYS)
-    await cluster.drive(again.member.open())
+    await cluster.drive(again.open())
   },
 
   async 'a member that is closed finishes the entry'(t, scene, entry) {
@@ -209,9 +200,9 @@ const FAULTS: Record<string, (t: Test, scene: Scene, entry: keyof typeof ENTRIES
     await scene.hold(random.pick([...cluster.nodes.values()]), entry)
     cluster.clock.after(3000, scene.release)
     await cluster.stop(scene.held)
-    const again = await scene.restart(scene.held)
+    const again = await cluster.restart(scene.held)
     t.equal(await scene.count(again), `0 keys at ${scene.revision + 1}`)
-    await cluster.drive(again.member.open())
+    await cluster.drive(again.open())
   },
 
   async 'a compaction runs between the slices'(t, scene, entry) {
@@ -265,7 +256,7 @@ const FAULTS: Record<string, (t: Test, scene: Scene, entry: keyof typeof ENTRIES
     cluster.cut(held, ...scene.others)
     for (let i = 0; i < 40; i++) await scene.write(cluster.leader!, request.put({ key: `later/${i}` }))
     cluster.heal()
-    await cluster.clock.until(() => held.disk.provider.log!.calls.some((call) => call.startsWith('install')))
+    await cluster.clock.until(() => held.disk.log.log!.calls.some((call) => call.startsWith('install')))
     await cluster.clock.advance(1000)
     t.equal(await scene.count(held), `${KEYS} keys at ${scene.revision}`)
   },

@@ -4,28 +4,21 @@ import { stateOf } from '#src/core/apply/testing.js'
 import { seededRandom } from '#src/base/testing.js'
 import { MEMBER, noMetrics } from '#src/env/index.js'
 import { etcdserverpb, membershippb } from '#src/proto/index.js'
-import { MemoryBackend } from '#src/core/mvcc/testing.js'
 import { quickClock } from '#src/env/testing.js'
-import { type ClusterNode, SimCluster, type SimWorld } from '#src/member/testing-cluster.js'
 import { Told } from '#src/member/testing.js'
-import { peerQueryService } from '#src/api/grpc/index.js'
 import { SimDirectories } from '../support/sim-directories.js'
 import { SimFileSystem } from '../support/sim-file-system.js'
+import { type ClusterNode, SimCluster } from './cluster/cluster.js'
 
 t.setTimeout(0)
 
-const WORLD: SimWorld = {
-  serve: peerQueryService,
-  newBackend: () => new MemoryBackend(),
-  newRandom: seededRandom,
-  newDirectories: () => {
-    const random = seededRandom(1)
-    return new SimDirectories(new SimFileSystem({ random }), { clock: quickClock(), random })
-  },
+const newStores = (): SimDirectories => {
+  const random = seededRandom(1)
+  return new SimDirectories(new SimFileSystem({ random }), { clock: quickClock(), random })
 }
 
 const MARK = Buffer.from('storageVersion')
-const OPTIONS = { snapshot: { everyEntries: 1000, everyBytes: 1e9, catchUpEntries: 5 } }
+const SETTINGS = { newStores, flags: ['--snapshot-count=1000', '--snapshot-catchup-entries=5'] }
 
 const propose = async (cluster: SimCluster, node: ClusterNode, fill: (r: etcdserverpb.InternalRaftRequest) => void) => {
   const request = new etcdserverpb.InternalRaftRequest()
@@ -92,7 +85,7 @@ for (const compacts of [false, true]) {
   t.test(
     `a member that was cut off catches up by a snapshot${compacts ? ', which cancels overtaken watchers' : ''}`,
     async (t) => {
-      const cluster = new SimCluster(WORLD, OPTIONS)
+      const cluster = new SimCluster(SETTINGS)
       await cluster.boot('a', 'b', 'c')
       await cluster.clock.advance(9000)
       const leader = cluster.leader!
@@ -139,7 +132,7 @@ for (const compacts of [false, true]) {
         lagging.logger.lines.some((line) => line.includes('applied snapshot')),
         'by a snapshot',
       )
-      t.ok((lagging.disk.provider.log!.snapshot?.index ?? 0) > 100, 'the log begins with it')
+      t.ok((lagging.disk.log.log!.snapshot?.index ?? 0) > 100, 'the log begins with it')
       t.equal(lagging.member.status().downgradeTarget, '3.6.0')
       for (let i = 0; i < 10; i++) await put(cluster, lagging, `after${i}`, 'x')
       await catchUp(cluster, lagging, leader)
@@ -156,13 +149,9 @@ for (const compacts of [false, true]) {
       // The state must be on disk, not only in memory: restart from there.
       await cluster.clock.advance(1000)
       await cluster.stop(lagging)
-      t.equal((await lagging.disk.directories!.list()).length, 1, 'the replaced store is gone')
-      const again = await cluster.start(
-        lagging.name,
-        { kind: 'join', memberId: lagging.member.id, clusterId: lagging.member.clusterId, remotes: [] },
-        lagging.disk,
-      )
-      await cluster.drive(again.member.open())
+      t.equal((await lagging.disk.stores.list()).length, 1, 'the replaced store is gone')
+      const again = await cluster.restart(lagging)
+      await cluster.drive(again.open())
       await catchUp(cluster, again, leader)
       await compare(t, cluster, again, leader)
       for (const node of [...cluster.nodes.values()]) await cluster.stop(node)
@@ -172,7 +161,7 @@ for (const compacts of [false, true]) {
 }
 
 t.test('a former leader that falls behind twice takes both snapshots at once', async (t) => {
-  const cluster = new SimCluster(WORLD, OPTIONS)
+  const cluster = new SimCluster(SETTINGS)
   await cluster.boot('a', 'b', 'c')
   await cluster.clock.advance(9000)
   const first = cluster.leader!
@@ -214,13 +203,13 @@ t.test('a member marks a store received by snapshot without a mark', async (t) =
   const gauge = (name: string) => ({
     set: (value: number) => void (name === 'etcd_server_snapshot_apply_in_progress_total' && installing.push(value)),
   })
-  const cluster = new SimCluster({ ...WORLD, metrics: { ...noMetrics, gauge } }, OPTIONS)
+  const cluster = new SimCluster({ ...SETTINGS, parts: { metrics: { ...noMetrics, gauge } } })
   await cluster.boot('a', 'b', 'c')
   await cluster.clock.advance(9000)
   const leader = cluster.leader!
   const [lagging, other] = cluster.followers as [ClusterNode, ClusterNode]
   const markOf = (node: ClusterNode): string | undefined => {
-    const mark = node.backend.get('meta', MARK)
+    const mark = node.state.backend.get('meta', MARK)
     return mark && Buffer.from(mark).toString()
   }
   t.equal(markOf(lagging), '3.7.0')
@@ -241,26 +230,24 @@ t.test('a member marks a store received by snapshot without a mark', async (t) =
 t.test(
   'a single member keeps almost none of its log, and a second one that joins gets a snapshot, then entries',
   async (t) => {
-    const cluster = new SimCluster(WORLD, { snapshot: { ...OPTIONS.snapshot, catchUpEntries: 5000 } })
+    const cluster = new SimCluster({ newStores, flags: ['--snapshot-count=1000', '--snapshot-catchup-entries=5000'] })
     const [alone] = (await cluster.boot('a')) as [ClusterNode]
     await cluster.clock.advance(9000)
     for (let i = 0; i < 300; i++) await put(cluster, alone, `k${i % 20}`, `v${i}`)
     const added = await cluster.drive(alone.member.cluster.add(['http://b:1'], true))
     if (added.kind !== 'ok') throw new Error(added.status.message)
-    const { id } = added.member
-    const remotes = [{ id: alone.member.id, urls: ['http://a:1'] }]
-    const second = await cluster.start('b', { kind: 'join', memberId: id, clusterId: alone.member.clusterId, remotes })
+    const second = await cluster.join('b')
     const openedMs = cluster.clock.monotonicMs()
-    await cluster.drive(second.member.open())
+    await cluster.drive(second.open())
     t.ok(cluster.clock.monotonicMs() - openedMs < 3000, 'its own attributes came with the snapshot')
     await catchUp(cluster, second, alone)
     t.ok(second.logger.lines.some((line) => line.includes('applied snapshot')))
     cluster.cut(second, alone)
     for (let i = 0; i < 300; i++) await put(cluster, alone, `k${i % 20}`, `w${i}`)
-    const before = second.disk.provider.log!.snapshot?.index
+    const before = second.disk.log.log!.snapshot?.index
     cluster.heal()
     await catchUp(cluster, second, alone)
-    t.equal(second.disk.provider.log!.snapshot?.index, before, 'now that there is another one, entries are kept for it')
+    t.equal(second.disk.log.log!.snapshot?.index, before, 'now that there is another one, entries are kept for it')
     await cluster.clock.advance(3000)
     await compare(t, cluster, second, alone)
     for (const node of [...cluster.nodes.values()]) await cluster.stop(node)

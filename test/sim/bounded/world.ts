@@ -3,10 +3,11 @@ import { type CompareFields, make, op, request, txnRequest } from '#src/core/app
 import type { Key, LeaseId } from '#src/base/index.js'
 import { type SeededRandom, seededRandom } from '#src/base/testing.js'
 import { MEMBER } from '#src/env/index.js'
-import { type ClusterNode, SimCluster } from '#src/member/testing-cluster.js'
+import { MemoryDirectories } from '#src/member/snapshot/testing.js'
 import { etcdserverpb as pb, quoratepb } from '#src/proto/index.js'
-import { HealthState, createServices, inspectService, peerQueryService } from '#src/api/grpc/index.js'
+import { HealthState, createServices, inspectService } from '#src/api/grpc/index.js'
 import { CallSamples, activityReporter } from '#src/telemetry/activity/index.js'
+import { type ClusterNode, SimCluster } from '../cluster/cluster.js'
 import { type OpenStream, SimClient } from './client.js'
 import { Meter } from './meter.js'
 import { SlowDisk } from './slow-disk.js'
@@ -19,8 +20,8 @@ const SIZES = { keys: 60_000, largeValues: 64, largeBytes: 128 * 1024, leases: 4
 const BIG_LEASE = 1n as LeaseId
 const RENEWED_LEASE = 2n as LeaseId
 const TXN_OPS = 128
+const REQUEST_BYTES = 1_500_000
 const OPTIONS = {
-  maxRequestBytes: 1_500_000,
   // Simulated work is slow, and a request may wait behind several huge ones.
   requestTimeoutMs: 300_000,
   commit: { intervalMs: 100, operationsMax: 10_000, bytesMax: 1_000_000, unflushedBytesMax: 64_000_000 },
@@ -43,8 +44,12 @@ export class World {
   private constructor(seed: number) {
     this.#random = seededRandom(seed)
     const newBackend = (): SlowDisk => new SlowDisk(this.cluster.clock, this.meter)
-    const world = { serve: peerQueryService, newBackend, newRandom: seededRandom, cacheBytes: 256 * 1024 }
-    this.cluster = new SimCluster(world, OPTIONS)
+    this.cluster = new SimCluster({
+      newStores: () => new MemoryDirectories(newBackend),
+      flags: [`--max-request-bytes=${REQUEST_BYTES}`],
+      options: OPTIONS,
+      cacheBytes: 256 * 1024,
+    })
     this.meter = new Meter(this.cluster.clock)
   }
 
@@ -52,7 +57,7 @@ export class World {
     const world = new World(seed)
     const { clock } = world.cluster
     const { member } = (world.#node = (await world.cluster.boot('a'))[0]!)
-    const limits = { txnOpsMax: TXN_OPS, requestBytesMax: OPTIONS.maxRequestBytes }
+    const limits = { txnOpsMax: TXN_OPS, requestBytesMax: REQUEST_BYTES }
     const parsePeerUrls = (): never => {
       throw new Error('no member is added')
     }

@@ -1,18 +1,20 @@
-// Three real members with their services, in memory and on simulated time. Only the disk, the peer links, the
+// Three real servers, in memory and on simulated time. Only the disk, the peer links, the
 // signatures of tokens and the hashes of passwords are replaced.
 
+import { Membership } from '#src/core/apply/index.js'
+import { RowList } from '#src/core/mvcc/testing.js'
 import type { TokenKeeper } from '#src/core/auth/index.js'
 import { EMPTY_BYTES } from '#src/base/index.js'
 import type { SeededRandom } from '#src/base/testing.js'
-import { Invoker, LocalChannel } from '#src/api/invoker/index.js'
+import type { LocalChannel } from '#src/api/invoker/index.js'
 import { Hub } from '#src/server/embed/hub.js'
-import { type BackendRow, type Bucket, noMetrics, silentLogger } from '#src/env/index.js'
-import { type LoginParts, Member, loadState, startLog } from '#src/member/index.js'
-import { CLUSTER_OPTIONS } from '#src/member/testing-cluster.js'
-import { MemoryLogProvider, planTextFile } from '#src/member/testing.js'
-import { HealthState, RequestGate, createServices, peerQueryService } from '#src/api/grpc/index.js'
-import { MemoryDisk } from '#src/storage/index.js'
-import { VolatileBackend } from '#src/storage/memory/volatile-backend.js'
+import { type Backend, type BackendRow, type Bucket, silentLogger } from '#src/env/index.js'
+import { type LoginParts, type Member, createRestoredLog } from '#src/member/index.js'
+import { appliedRows } from '#src/member/snapshot/testing.js'
+import { MemoryLogProvider } from '#src/member/testing.js'
+import { MemoryDisk, MemoryStores } from '#src/storage/index.js'
+import type { StateStorage } from '#src/server/index.js'
+import { type SimServer, bootstrapFlags, createServer, peerUrl } from '../cluster/server.js'
 import { ProcessClock, type Timeline } from './clock.js'
 import type { Truth } from './truth.js'
 
@@ -20,19 +22,18 @@ export const NAMES = ['a', 'b', 'c']
 const HEARTBEAT_MS = 250
 const ELECTION_TICKS = 5
 export const ELECTION_MS = HEARTBEAT_MS * ELECTION_TICKS
-const OPTIONS = {
-  ...CLUSTER_OPTIONS,
-  heartbeatMs: HEARTBEAT_MS,
-  electionTicks: ELECTION_TICKS,
-  commit: { ...CLUSTER_OPTIONS.commit, intervalMs: 5_000 },
-}
+const FLAGS = [
+  `--heartbeat-interval=${HEARTBEAT_MS}`,
+  `--election-timeout=${ELECTION_MS}`,
+  '--backend-batch-interval=5s',
+]
 /** A restore leaves out the members, and the position in the old log. */
 const RESTORED: readonly Bucket[] = ['auth', 'authRoles', 'authUsers', 'key', 'lease', 'meta']
 const POSITION = ['consistent_index', 'term', 'confState']
 
 export interface Node {
   readonly member: Member
-  readonly backend: VolatileBackend
+  readonly backend: Backend
   readonly clock: ProcessClock
   readonly channel: LocalChannel
   /** Callbacks that break the calls in flight when the process exits. */
@@ -68,11 +69,17 @@ export class Cluster {
   /** Bootstraps a cluster with the data of a snapshot. `token` determines its id. */
   async start(token: string, snapshot: readonly BackendRow[] = []): Promise<void> {
     this.#hub = new Hub(new ProcessClock(this.#timeline), () => undefined)
-    const nodes: Node[] = []
-    for (const name of NAMES) nodes.push(await this.#create(name, token, snapshot))
-    this.#truth.begin(nodes[0]!.member.revision)
-    await Promise.all(nodes.map(({ member }) => member.open()))
-    this.nodes = nodes
+    const servers = []
+    for (const name of NAMES) servers.push(await this.#create(name, token, snapshot))
+    this.#truth.begin(servers[0]!.member.revision)
+    await Promise.all(servers.map(({ open }) => open()))
+    this.nodes = servers.map(({ server, member, state: { backend }, clock }) => ({
+      member,
+      backend,
+      clock,
+      channel: server.channel!,
+      calls: new Set(),
+    }))
   }
 
   stop(): void {
@@ -125,45 +132,28 @@ export class Cluster {
     this.#tokenGeneration++
   }
 
-  async #create(name: string, token: string, snapshot: readonly BackendRow[]): Promise<Node> {
+  async #create(
+    name: string,
+    token: string,
+    snapshot: readonly BackendRow[],
+  ): Promise<SimServer & Pick<Node, 'clock'>> {
     const clock = new ProcessClock(this.#timeline)
-    const initial = NAMES.map((each) => ({ name: each, peerUrls: [`http://${each}:1`] }))
-    const started = await startLog(new MemoryLogProvider(), { kind: 'new', initial, ownName: name, token })
-    const backend = new VolatileBackend(new MemoryDisk(clock))
-    await backend.write(snapshot)
-    const onFatal = (error: Error): void => this.#truth.violate(`a member has failed: ${error.message}`)
-    const common = { clock, logger: silentLogger, metrics: noMetrics, onFatal }
-    const state = await loadState(backend, {
-      ...common,
-      learnersMax: 1,
-      leaseMinTtlSeconds: 2,
-      leaseCheckpoints: false,
-      expiredRetryMs: 7000,
-      compactionBatchLimit: 1000,
-      compactionSleepMs: 10,
-      onRows: () => member.noteRows(),
-    })
-    state.store.onCommit(this.#truth)
-    const network = this.#hub.connect(started.memberId)
-    const parts = { ...state, ...common, backend, started, network, planDatabaseFile: planTextFile }
-    const member: Member = new Member(
-      {
-        ...parts,
-        membershipData: () => new Uint8Array(1),
-        random: this.#random.fork(),
-        login: this.#login(),
-        onRemoved: () => undefined,
-      },
-      { ...OPTIONS, name },
-    )
-    this.#hub.answer(member.id, peerQueryService(member))
-    network.open({
-      onMessages: (messages) => member.receive(messages),
-      onUnreachable: () => undefined,
+    const storage = { stores: new MemoryStores(new MemoryDisk(clock)), log: new MemoryLogProvider() }
+    if (snapshot.length > 0) await restore(storage, name, token, snapshot)
+    const host = {
+      clock,
+      logger: silentLogger,
+      storage,
+      peers: this.#hub,
+      onFatal: (error: Error) => this.#truth.violate(`a member has failed: ${error.message}`),
       onRemoved: () => undefined,
-      beginSnapshot: () => Promise.resolve(undefined),
+    }
+    const server = await createServer(name, host, {
+      flags: [...FLAGS, ...bootstrapFlags(NAMES, token)],
+      parts: { random: this.#random.fork(), login: this.#login() },
     })
-    return { member, backend, clock, channel: channelTo(member, clock), calls: new Set() }
+    server.state.store.onCommit(this.#truth)
+    return { ...server, clock }
   }
 
   /** Tokens work like JWTs: they carry the auth revision of their login, so a new role makes them old. */
@@ -191,26 +181,18 @@ export class Cluster {
   }
 }
 
-const channelTo = (member: Member, clock: ProcessClock): LocalChannel => {
-  const gate = new RequestGate({ member, clock, electionTimeoutMs: ELECTION_MS })
-  gate.open()
-  const services = createServices({
-    member,
-    clock,
-    health: new HealthState(),
-    txnOpsMax: 128,
-    requestBytesMax: OPTIONS.maxRequestBytes,
-    parsePeerUrls: () => {
-      throw new Error('no member is added')
-    },
-  })
-  const { auth } = member
-  const invoker = new Invoker({
-    services,
-    clock,
-    gate,
-    identify: (call) => auth.callerNow(call),
-    identifyLater: (call, gaveUp) => auth.callerLater(call, gaveUp),
-  })
-  return new LocalChannel(invoker, clock)
+/** Creates the log and the store of a restored member, like `quorate snapshot restore`. */
+async function restore(
+  { stores, log }: StateStorage,
+  ownName: string,
+  token: string,
+  snapshot: readonly BackendRow[],
+): Promise<void> {
+  const initial = NAMES.map((name) => ({ name, peerUrls: [peerUrl(name)] }))
+  const { members, point } = await createRestoredLog(log, { kind: 'new', initial, ownName, token }, () => EMPTY_BYTES)
+  const added = new RowList()
+  const membership = new Membership(added, 1)
+  for (const member of members) membership.add(member)
+  const store = await stores.open('store')
+  await store.write([...snapshot, ...added.rows, ...appliedRows(point.index, point.term)])
 }

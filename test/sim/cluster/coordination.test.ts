@@ -1,18 +1,16 @@
 // Lock and Election on members that share one process and a clock that the tests advance.
 import t from 'tap'
-import type { LeaseId } from '../../base/index.js'
-import { hasFixedSeeds, seededRandom, seedsToRun } from '../../base/testing.js'
-import { CallFailed, Invoker, type LocalCallOptions, LocalChannel } from '../invoker/index.js'
-import { MEMBER, type ServerCall } from '../../env/index.js'
-import { type ClusterNode, SimCluster } from '../../member/testing-cluster.js'
-import { MemoryBackend } from '../../core/mvcc/testing.js'
-import { createRevisionOf, etcdserverpb, keyOfKeyValue, v3electionpb, v3lockpb } from '../../proto/index.js'
-import { errors } from './error-catalogue.js'
-import { HealthState } from './health.js'
-import { peerQueryService } from './peer-queries.js'
-import { RequestGate } from './request-gate.js'
-import { coordinationServices, createServices } from './services.js'
-import { bytes, make } from './testing.js'
+import type { LeaseId } from '#src/base/index.js'
+import { hasFixedSeeds, seededRandom, seedsToRun } from '#src/base/testing.js'
+import { CallFailed, Invoker, type LocalCallOptions, LocalChannel } from '#src/api/invoker/index.js'
+import { MEMBER, type ServerCall } from '#src/env/index.js'
+import { createRevisionOf, etcdserverpb, keyOfKeyValue, v3electionpb, v3lockpb } from '#src/proto/index.js'
+import { errors } from '#src/api/grpc/error-catalogue.js'
+import { HealthState } from '#src/api/grpc/health.js'
+import { RequestGate } from '#src/api/grpc/request-gate.js'
+import { coordinationServices, createServices } from '#src/api/grpc/services.js'
+import { bytes, make } from '#src/api/grpc/testing.js'
+import { type ClusterNode, SimCluster } from './cluster.js'
 
 const { KVService, LeaseService } = etcdserverpb
 const { LockService } = v3lockpb
@@ -96,11 +94,7 @@ class Site {
 }
 
 async function setUp(...names: string[]) {
-  const cluster = new SimCluster({
-    serve: peerQueryService,
-    newBackend: () => new MemoryBackend(),
-    newRandom: seededRandom,
-  })
+  const cluster = new SimCluster()
   const nodes = await cluster.boot(...names)
   await cluster.clock.advance(9000)
   const sites = nodes.map((node) => new Site(cluster, node))

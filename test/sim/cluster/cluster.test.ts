@@ -1,23 +1,15 @@
 // A cluster in one process: membership changes and queries between members.
-import { seededRandom } from '../base/testing.js'
-import { ANONYMOUS, MEMBER } from '../env/index.js'
+import { ANONYMOUS, MEMBER } from '#src/env/index.js'
 import t from 'tap'
-import type { LeaseId, MemberId } from '../base/index.js'
-import { errors, etcdserverpb, raftpb } from '../proto/index.js'
-import { MemoryBackend } from '../core/mvcc/testing.js'
-import { peerQueryService } from '../api/grpc/index.js'
-import type { MembersOutcome } from './api.js'
-import { type ClusterNode, SimCluster, type SimWorld } from './testing-cluster.js'
-import { Told, proposeAsMember } from './testing.js'
+import type { LeaseId, MemberId } from '#src/base/index.js'
+import { errors, etcdserverpb, raftpb } from '#src/proto/index.js'
+import type { MembersOutcome } from '#src/member/api.js'
+import { Told, proposeAsMember } from '#src/member/testing.js'
+import { type ClusterNode, type ClusterSettings, SimCluster } from './cluster.js'
+import { bootstrapFlags } from './server.js'
 
-const WORLD: SimWorld = {
-  serve: peerQueryService,
-  newBackend: () => new MemoryBackend(),
-  newRandom: seededRandom,
-}
-
-const booted = async (names: readonly string[], options: ConstructorParameters<typeof SimCluster>[1] = {}) => {
-  const cluster = new SimCluster(WORLD, options)
+const booted = async (names: readonly string[], settings: ClusterSettings = {}) => {
+  const cluster = new SimCluster(settings)
   const nodes = await cluster.boot(...names)
   // Connections count after five seconds, and the version is checked every four.
   await cluster.clock.advance(9000)
@@ -36,31 +28,24 @@ const put = (node: ClusterNode, value = 'v'): Told => {
   node.member.propose(request, MEMBER, told)
   return told
 }
-const join = async (cluster: SimCluster, from: ClusterNode, name: string, memberId: MemberId): Promise<ClusterNode> => {
-  const remotes = from.state.membership
-    .members()
-    .filter(({ id }) => id !== memberId)
-    .map(({ id, peerUrls }) => ({ id, urls: peerUrls }))
-  return cluster.start(name, { kind: 'join', memberId, clusterId: from.member.clusterId, remotes })
-}
 
 t.test('three members agree on a version; it starts at 3.0.0 while one of them is missing', async (t) => {
   const { nodes } = await booted(['a', 'b', 'c'])
   for (const { state } of nodes) t.equal(state.membership.clusterVersion, '3.7.0')
-  const late = new SimCluster(WORLD)
-  const initial = ['a', 'b', 'c'].map((name) => ({ name, peerUrls: [`http://${name}:1`] }))
+  const late = new SimCluster()
+  const flags = bootstrapFlags(['a', 'b', 'c'], 't')
   const two: ClusterNode[] = []
-  for (const ownName of ['a', 'b']) two.push(await late.start(ownName, { kind: 'new', initial, ownName, token: 't' }))
+  for (const name of ['a', 'b']) two.push(await late.create(name, flags))
   t.same(
     [two[0]!.member.clusterVersion, two[0]!.member.isCapable],
     [undefined, true],
     'calls do not wait for a version',
   )
-  await late.drive(Promise.all(two.map(({ member }) => member.open())))
+  await late.drive(Promise.all(two.map((node) => node.open())))
   await late.clock.advance(100)
   t.equal(two[0]!.state.membership.clusterVersion, '3.0.0')
-  const third = await late.start('c', { kind: 'new', initial, ownName: 'c', token: 't' })
-  await late.drive(third.member.open())
+  const third = await late.create('c', flags)
+  await late.drive(third.open())
   await late.clock.advance(5000)
   for (const { state, member } of late.nodes.values()) {
     t.same([state.membership.clusterVersion, member.isCapable], ['3.7.0', true])
@@ -80,8 +65,8 @@ t.test('a member can be added through any member, joins, and can be removed agai
   t.ok(clock.wallMs() / 1000 - seconds < 2)
   for (const { network } of [leader, ...followers]) t.ok(network.peers.some(({ id }) => id === added.member.id))
 
-  const fourth = await join(cluster, leader, 'd', added.member.id)
-  await cluster.drive(fourth.member.open())
+  const fourth = await cluster.join('d')
+  await cluster.drive(fourth.open())
   t.same(idsOf(fourth), idsOf(leader))
   t.equal(leader.state.membership.get(added.member.id)?.name, 'd')
   t.equal(fourth.state.membership.clusterVersion, '3.7.0')
@@ -102,7 +87,11 @@ t.test('a member can be added through any member, joins, and can be removed agai
   t.same(put(fourth).answers, [errors.stopped.message])
   t.match(
     fourth.logger.lines.filter((line) => line.startsWith('warn')),
-    ['warn server error', 'warn data-dir used by this member must be removed'],
+    [
+      'warn simple token is not cryptographically signed',
+      'warn server error',
+      'warn data-dir used by this member must be removed',
+    ],
   )
   await cluster.stop(fourth)
   t.match(put(leader).answers, [])
@@ -170,7 +159,7 @@ t.test('strict checks: a voter that was added and never started blocks the next 
 })
 
 t.test('the last voter cannot be removed, even without strict checks', async (t) => {
-  const { cluster, leader } = await booted(['a'], { strictReconfigCheck: false })
+  const { cluster, leader } = await booted(['a'], { flags: ['--strict-reconfig-check=false'] })
   const outcome = await cluster.drive(leader.member.cluster.remove(leader.member.id))
   t.equal(refusal(outcome), errors.notEnoughStarted.message)
   t.same(leader.fatal, [])
@@ -192,8 +181,8 @@ t.test('a learner can be promoted through any member once it has caught up', asy
   const second = await cluster.drive(asked.member.cluster.add(['http://e:1'], true))
   t.equal(second.kind === 'refused' && second.status, errors.tooManyLearners)
 
-  const learner = await join(cluster, leader, 'd', id)
-  await cluster.drive(learner.member.open())
+  const learner = await cluster.join('d')
+  await cluster.drive(learner.open())
   t.equal(learner.member.isLearner, true)
   t.equal(await leader.member.cluster.moveLeader(id, new AbortController().signal), errors.badLeaderTransferee)
   const promoted = await cluster.drive(asked.member.cluster.promote(id))
@@ -246,12 +235,8 @@ t.test('a member that was removed while it was disconnected is told, and stops',
   const away = followers[0]!
   cluster.kill(away)
   t.equal((await cluster.drive(leader.member.cluster.remove(away.member.id))).kind, 'ok')
-  const again = await cluster.start(
-    away.name,
-    { kind: 'join', memberId: away.member.id, clusterId: leader.member.clusterId, remotes: [] },
-    away.disk,
-  )
-  const opening = again.member.open()
+  const again = await cluster.restart(away)
+  const opening = again.open()
   await clock.advance(100)
   again.member.onRemoved()
   await cluster.drive(opening)
@@ -262,7 +247,7 @@ t.test('a member that was removed while it was disconnected is told, and stops',
   again.member.readBarrier(reading)
   t.same(reading.answers, [errors.stopped.message])
   await cluster.stop(again)
-  await cluster.drive(away.member.close())
+  await cluster.drive(away.server.close())
 })
 
 t.test('a transfer moves the leadership to the requested voter only', async (t) => {
@@ -317,7 +302,7 @@ t.test('a leader without other members stops without a transfer', async (t) => {
   await cluster.stop(leader)
   t.ok(clock.monotonicMs() - startedMs < 500)
   t.ok(leader.logger.lines.includes('warn leadership transfer failed'))
-  for (const follower of followers) await cluster.drive(follower.member.close())
+  for (const follower of followers) await cluster.drive(follower.server.close())
 })
 
 t.test('the leader keeps the deadlines of leases, and every member answers for it', async (t) => {
@@ -370,15 +355,15 @@ t.test('a request to a member without its leader fails with "possibly due to con
 })
 
 t.test('the cluster version is that of the lowest member', async (t) => {
-  const cluster = new SimCluster(WORLD, { serverVersion: '3.6.4' })
+  const cluster = new SimCluster({ options: { serverVersion: '3.6.4' } })
   const nodes = await cluster.boot('a', 'b', 'c')
   await cluster.clock.advance(5000)
   t.equal(nodes[0]!.state.membership.clusterVersion, '3.6.0')
 })
 
 t.test("corrupt data is found by the leader's periodic check and by the initial check", async (t) => {
-  const corruption = { initialCheck: true, periodMs: 20_000, compactHashMs: 0 }
-  const { cluster, clock, followers, leader } = await booted(['a', 'b', 'c'], { corruption })
+  const flags = ['--feature-gates=InitialCorruptCheck=true,CompactHashCheck=false', '--corrupt-check-time=20s']
+  const { cluster, clock, followers, leader } = await booted(['a', 'b', 'c'], { flags })
   await clock.advance(30_000)
   t.same(leader.state.alarms.list(), [])
   const bad = followers[0]!
@@ -397,11 +382,7 @@ t.test("corrupt data is found by the leader's periodic check and by the initial 
   t.match(leader.state.alarms.list(), [{ memberId: bad.member.id, alarm: etcdserverpb.AlarmType.CORRUPT }])
   t.equal(put(leader).last, undefined)
   await cluster.stop(bad)
-  const again = await cluster.start(
-    bad.name,
-    { kind: 'join', memberId: bad.member.id, clusterId: leader.member.clusterId, remotes: [] },
-    bad.disk,
-  )
-  await t.rejects(cluster.drive(again.member.open()), { name: 'DataInconsistent' })
+  const again = await cluster.restart(bad)
+  await t.rejects(cluster.drive(again.open()), { name: 'DataInconsistent' })
   await cluster.stop(again)
 })

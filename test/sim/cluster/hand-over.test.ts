@@ -1,19 +1,12 @@
 // Writes through every member while the leadership moves: no write is lost with the old leader, and none is applied
 // twice.
-import { hasFixedSeeds, seededRandom, seedsToRun } from '../base/testing.js'
-import { MEMBER } from '../env/index.js'
+import { hasFixedSeeds, seededRandom, seedsToRun } from '#src/base/testing.js'
+import { MEMBER } from '#src/env/index.js'
 import t from 'tap'
-import { NO_INDEX, NO_TERM, keyOf } from '../base/index.js'
-import { MemoryBackend } from '../core/mvcc/testing.js'
-import { errors, etcdserverpb, raftpb } from '../proto/index.js'
-import { peerQueryService } from '../api/grpc/index.js'
-import { type ClusterNode, SimCluster, type SimWorld } from './testing-cluster.js'
+import { NO_INDEX, NO_TERM, keyOf } from '#src/base/index.js'
+import { errors, etcdserverpb, raftpb } from '#src/proto/index.js'
+import { type ClusterNode, SimCluster } from './cluster.js'
 
-const WORLD: SimWorld = {
-  serve: peerQueryService,
-  newBackend: () => new MemoryBackend(),
-  newRandom: seededRandom,
-}
 t.setTimeout(5 * 60_000)
 
 const { MsgApp, MsgHeartbeat, MsgProp } = raftpb.MessageType
@@ -26,7 +19,7 @@ interface Write {
 }
 
 const booted = async (delayMs: SimCluster['delayMs'] = () => 0) => {
-  const cluster = new SimCluster(WORLD)
+  const cluster = new SimCluster()
   cluster.delayMs = delayMs
   await cluster.boot('a', 'b', 'c')
   await cluster.clock.advance(9000)
@@ -194,7 +187,7 @@ for (const release of ['this release', 'an earlier release'])
       await clock.advance(15_000)
       for (const node of cluster.nodes.values()) t.same(wrongIn(node, load.writes), [], `seed ${seed}`)
       acknowledged += load.writes.filter(({ answer }) => answer === 'ok').length
-      for (const { member } of [...cluster.nodes.values()]) void member.close()
+      for (const { server } of cluster.nodes.values()) void server.close()
       await clock.advance(20_000)
     }
     if (hasFixedSeeds()) t.ok(acknowledged > 1000, `${acknowledged} acknowledged`)

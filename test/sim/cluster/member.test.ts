@@ -1,26 +1,15 @@
 // A whole member with log and backend in memory: errors for clients, start and shutdown.
 import t from 'tap'
-import { addUser, enableAuth, grantRole } from '../core/auth/index.js'
-import { EMPTY_BYTES as NOTHING, type MemberId } from '../base/index.js'
-import { seededRandom } from '../base/testing.js'
-import { MEMBER, noMetrics } from '../env/index.js'
-import { MemoryBackend } from '../core/mvcc/testing.js'
-import { errors, etcdserverpb } from '../proto/index.js'
-import { startLog } from './state/bootstrap.js'
-import { loadState } from './state/load-state.js'
-import { Member } from './member.js'
-import type { MemberOptions } from './member-parts.js'
-import { clusterVersionRequest, compactionRequest, noSpaceAlarmRequest, publishRequest } from './requests.js'
-import {
-  LogLines,
-  MemoryLog,
-  MemoryLogProvider,
-  SilentNetwork,
-  Told,
-  planTextFile,
-  proposeAsMember,
-} from './testing.js'
-import { HandClock } from '../env/testing.js'
+import { addUser, enableAuth, grantRole } from '#src/core/auth/index.js'
+import { EMPTY_BYTES as NOTHING, type MemberId } from '#src/base/index.js'
+import { MEMBER } from '#src/env/index.js'
+import { MemoryBackend } from '#src/core/mvcc/testing.js'
+import { errors, etcdserverpb } from '#src/proto/index.js'
+import { clusterVersionRequest, compactionRequest, noSpaceAlarmRequest, publishRequest } from '#src/member/requests.js'
+import { MemoryDirectories } from '#src/member/snapshot/testing.js'
+import { MemoryLog, MemoryLogProvider, Told, proposeAsMember } from '#src/member/testing.js'
+import { SimCluster } from './cluster.js'
+import { type ServerSettings, bootstrapFlags } from './server.js'
 
 /** Holds appends from the first request on; the vote and the empty entry before it are durable. */
 const holdRequests = (log: MemoryLog): void => {
@@ -31,31 +20,6 @@ const holdRequests = (log: MemoryLog): void => {
   }
 }
 
-const OPTIONS: MemberOptions = {
-  name: 'm',
-  clientUrls: ['http://c'],
-  heartbeatMs: 100,
-  electionTicks: 10,
-  preVote: true,
-  initialTickAdvance: true,
-  requestTimeoutMs: 7000,
-  maxRequestBytes: 10_000,
-  quotaBytes: Infinity,
-  quotaConfiguredBytes: 0,
-  commit: { intervalMs: 100, operationsMax: 10_000, bytesMax: 500_000, unflushedBytesMax: 1_000_000 },
-  snapshot: { everyEntries: 1000, everyBytes: 10_000_000, catchUpEntries: 100 },
-  segmentsMax: 5,
-  snapshotsMax: 5,
-  autoDisarm: false,
-  autoCompaction: undefined,
-  serverVersion: '3.7.1',
-  strictReconfigCheck: true,
-  removeAfterMs: 0,
-  corruption: { initialCheck: false, periodMs: 0, compactHashMs: 0 },
-  downgradeCheckMs: 5000,
-  watch: { fragmentBytes: 1_000_000, progressIntervalMs: 600_000 },
-}
-
 const putOf = (valueBytes: number): etcdserverpb.InternalRaftRequest => {
   const request = new etcdserverpb.InternalRaftRequest()
   request.put = new etcdserverpb.PutRequest()
@@ -64,55 +28,14 @@ const putOf = (valueBytes: number): etcdserverpb.InternalRaftRequest => {
   return request
 }
 
-const setup = async (
-  options: Partial<MemberOptions> = {},
-  provider = new MemoryLogProvider(),
-  backend = new MemoryBackend(),
-) => {
-  const clock = new HandClock()
-  const logger = new LogLines()
-  const fatal: Error[] = []
-  const refs: { member?: Member } = {}
-  const loading = loadState(backend, {
-    clock,
-    logger,
-    metrics: noMetrics,
-    learnersMax: 1,
-    leaseMinTtlSeconds: 2,
-    leaseCheckpoints: false,
-    expiredRetryMs: 7000,
-    compactionBatchLimit: 1000,
-    compactionSleepMs: 10,
-    onRows: () => refs.member?.noteRows(),
-    onFatal: (error) => fatal.push(error),
-  })
-  await clock.settle()
-  const state = await loading
-  const started = await startLog(provider, {
-    kind: 'new',
-    initial: [{ name: 'm', peerUrls: ['http://p'] }],
-    ownName: 'm',
-    token: 'token',
-  })
-  const member = new Member(
-    {
-      ...state,
-      backend,
-      started,
-      network: new SilentNetwork(),
-      membershipData: () => new Uint8Array(1),
-      planDatabaseFile: planTextFile,
-      clock,
-      random: seededRandom(1),
-      logger,
-      metrics: noMetrics,
-      onFatal: (error) => fatal.push(error),
-      onRemoved: () => undefined,
-    },
-    { ...OPTIONS, ...options },
-  )
-  refs.member = member
-  const log = provider.log!
+const newDisk = () => ({ log: new MemoryLogProvider(), stores: new MemoryDirectories(() => new MemoryBackend()) })
+
+const setup = async (settings: ServerSettings = {}, disk = newDisk(), name = 'm') => {
+  const cluster = new SimCluster(settings)
+  const node = await cluster.create(name, [...bootstrapFlags([name]), '--max-request-bytes=10000'], disk)
+  const { member, state, logger, fatal } = node
+  const log = disk.log.log!
+  const backend = disk.stores.slots.get('store')!
   const put = (valueBytes = 1): Told => {
     const told = new Told()
     member.propose(putOf(valueBytes), MEMBER, told)
@@ -123,31 +46,25 @@ const setup = async (
     member.readBarrier(told)
     return told
   }
-  /** Advances the clock until `work` is done. */
-  const drive = async <T>(work: Promise<T>): Promise<T> => {
-    let over = false
-    const ended = work.finally(() => (over = true))
-    ended.catch(() => undefined)
-    await clock.until(() => over)
-    return ended
-  }
-  const open = (): Promise<void> => drive(member.open())
-  return { clock, logger, fatal, member, state, log, provider, backend, put, read, open, drive }
+  const drive = <T>(work: Promise<T>): Promise<T> => cluster.drive(work)
+  const open = (): Promise<void> => drive(node.open())
+  const stop = (): Promise<void> => cluster.stop(node)
+  return { clock: cluster.clock, node, logger, fatal, member, state, log, disk, backend, put, read, open, stop, drive }
 }
 
 t.test(
   'a new single member elects itself at once, publishes its name, and marks its store with the version',
   async (t) => {
-    const { clock, member, state, backend, open, drive, logger } = await setup()
+    const { clock, member, state, backend, open, logger, stop } = await setup()
     await open()
     t.ok(clock.monotonicMs() < 100, 'a single voter does not wait for an election timeout')
     t.equal(member.isLeader, true)
-    t.match(state.membership.get(member.id), { name: 'm', clientUrls: ['http://c'] })
+    t.match(state.membership.get(member.id), { name: 'm', clientUrls: ['http://m:2'] })
     t.equal(state.membership.clusterVersion, '3.7.0')
     t.ok(logger.lines.includes('info published local member to cluster through raft'))
     await clock.advance(200)
     t.equal(Buffer.from(backend.get('meta', Buffer.from('storageVersion'))!).toString(), '3.7.0')
-    await drive(member.close())
+    await stop()
     t.equal(clock.timers, 0)
   },
 )
@@ -158,8 +75,8 @@ t.test('a restarted member keeps ids, version and data, and publishes again', as
   const told = first.put()
   await first.clock.settle()
   t.equal(told.last, 'ok')
-  await first.drive(first.member.close())
-  const again = await setup({ name: 'renamed' }, first.provider, first.backend)
+  await first.stop()
+  const again = await setup({}, first.disk, 'renamed')
   t.equal(again.member.applied.index, first.member.applied.index)
   const reading = again.read()
   await again.open()
@@ -169,11 +86,11 @@ t.test('a restarted member keeps ids, version and data, and publishes again', as
   t.equal(again.member.term, first.member.term + 1)
   t.match(again.state.membership.get(again.member.id), { name: 'renamed' })
   t.equal(again.log.entries.length, first.member.applied.index + 2, 'an empty entry and the publication')
-  await again.drive(again.member.close())
+  await again.stop()
 })
 
 t.test('nothing is acknowledged before it is durable', async (t) => {
-  const { clock, log, member, put, open, drive } = await setup()
+  const { clock, log, put, open, stop } = await setup()
   await open()
   log.isHeld = true
   const told = put()
@@ -182,11 +99,11 @@ t.test('nothing is acknowledged before it is durable', async (t) => {
   log.resume()
   await clock.settle()
   t.same(told.answers, ['ok'])
-  await drive(member.close())
+  await stop()
 })
 
 t.test('proposals of one turn form one batch', async (t) => {
-  const { clock, log, member, put, open, drive } = await setup()
+  const { clock, log, put, open, stop } = await setup()
   await open()
   await clock.settle()
   log.calls.length = 0
@@ -194,13 +111,13 @@ t.test('proposals of one turn form one batch', async (t) => {
   await clock.settle()
   t.equal(log.calls.filter((call) => call === 'append 50').length, 1)
   t.ok(told.every(({ last }) => last === 'ok'))
-  await drive(member.close())
+  await stop()
 })
 
 t.test(
   'a request that was accepted and not applied in time fails with "request timed out", and may still be applied',
   async (t) => {
-    const { clock, log, state, member, put, open, drive } = await setup()
+    const { clock, log, state, put, open, stop } = await setup()
     await open()
     await clock.advance(3000)
     log.isHeld = true
@@ -213,14 +130,14 @@ t.test(
     await clock.settle()
     t.equal(state.store.revision, 2)
     t.equal(told.answers.length, 1)
-    await drive(member.close())
+    await stop()
   },
 )
 
 t.test('a request without any leader fails with the plain deadline error, and is never applied', async (t) => {
-  const { clock, log, state, member, put, drive } = await setup()
+  const { clock, log, state, member, put, drive, node, stop } = await setup()
   log.isHeld = true
-  const opening = member.open()
+  const opening = node.open()
   await clock.advance(50)
   t.equal(member.isLeader, false, 'its own vote is not durable yet')
   const early = put()
@@ -232,13 +149,13 @@ t.test('a request without any leader fails with the plain deadline error, and is
   await clock.settle()
   t.equal(late.last, 'ok', 'what still waits goes in when there is a leader')
   t.equal(state.store.revision, 2, 'what was given up does not')
-  await drive(member.close())
+  await stop()
 })
 
 t.test('a request from shortly before an election fails with "possibly due to previous leader failure"', async (t) => {
-  const { clock, log, member, put, drive } = await setup()
+  const { clock, log, member, put, drive, node, stop } = await setup()
   log.isHeld = true
-  const opening = member.open()
+  const opening = node.open()
   await clock.advance(5000)
   const before = put()
   await clock.advance(500)
@@ -252,13 +169,13 @@ t.test('a request from shortly before an election fails with "possibly due to pr
   log.append = MemoryLog.prototype.append.bind(log)
   log.resume()
   await drive(opening)
-  await drive(member.close())
+  await stop()
 })
 
 t.test('a read without confirmation times out', async (t) => {
-  const { clock, log, member, read, drive } = await setup()
+  const { clock, log, read, drive, node, stop } = await setup()
   log.isHeld = true
-  const opening = member.open()
+  const opening = node.open()
   const reading = read()
   await clock.advance(6900)
   t.same(reading.answers, [])
@@ -266,11 +183,11 @@ t.test('a read without confirmation times out', async (t) => {
   t.same(reading.answers, [errors.timeout.message])
   log.resume()
   await drive(opening)
-  await drive(member.close())
+  await stop()
 })
 
 t.test('reads do not wait for a log write of another request', async (t) => {
-  const { clock, log, member, put, read, open, drive } = await setup()
+  const { clock, log, put, read, open, stop } = await setup()
   await open()
   log.isHeld = true
   put()
@@ -279,27 +196,24 @@ t.test('reads do not wait for a log write of another request', async (t) => {
   await clock.settle()
   t.equal(reading.last, 'ok')
   log.resume()
-  await drive(member.close())
+  await stop()
 })
 
 t.test('requests above the size limit are refused at once', async (t) => {
-  const { member, put, open, drive, state } = await setup()
+  const { put, open, state, stop } = await setup()
   await open()
   t.equal(put(10_000).last, errors.requestTooLarge.message)
   t.equal(put(9_900).last, undefined)
-  await drive(member.close())
+  await stop()
   t.ok(state.store.revision <= 2)
 })
 
 t.test('a slow backend delays proposals until it has caught up', async (t) => {
-  const backend = new MemoryBackend()
+  const { clock, backend, put, open, stop, state } = await setup({
+    options: { commit: { intervalMs: 100, operationsMax: 10_000, bytesMax: 5000, unflushedBytesMax: 5000 } },
+  })
   const gate: { open?: () => void } = {}
   const write = backend.write.bind(backend)
-  const { clock, member, put, open, drive, state } = await setup(
-    { commit: { intervalMs: 100, operationsMax: 10_000, bytesMax: 5000, unflushedBytesMax: 5000 } },
-    undefined,
-    backend,
-  )
   await open()
   await clock.advance(500)
   backend.write = async (rows) => {
@@ -316,11 +230,11 @@ t.test('a slow backend delays proposals until it has caught up', async (t) => {
   gate.open!()
   await clock.advance(10)
   t.equal(second.last, 'ok')
-  await drive(member.close())
+  await stop()
 })
 
 t.test('NOSPACE: a write over the quota is applied and answered once the alarm is active', async (t) => {
-  const { clock, member, state, put, open, drive } = await setup({ quotaBytes: 30_000 })
+  const { clock, member, state, put, open, stop } = await setup({ flags: ['--quota-backend-bytes=30000'] })
   await open()
   put(9000)
   await clock.settle()
@@ -336,13 +250,13 @@ t.test('NOSPACE: a write over the quota is applied and answered once the alarm i
   await clock.settle()
   t.equal(refused.last, errors.noSpace.message)
   t.equal(state.store.revision, 3)
-  await drive(member.close())
+  await stop()
 })
 
 t.test(
   'compactions and changes of alarms are authorized by the member that receives them, and logged as root',
   async (t) => {
-    const { clock, member, log, state, open, drive } = await setup()
+    const { clock, member, log, state, open, stop } = await setup()
     await open()
     const hashedPassword = Buffer.from('hash').toString('base64')
     const { authStore } = state
@@ -371,12 +285,12 @@ t.test(
         'members of earlier releases authorize this name again',
       )
     }
-    await drive(member.close())
+    await stop()
   },
 )
 
 t.test('a limited user needs permission for an inverted range before its transaction is logged', async (t) => {
-  const { clock, member, log, state, open, drive } = await setup()
+  const { clock, member, log, state, open, stop } = await setup()
   await open()
   const hashedPassword = Buffer.from('hash').toString('base64')
   const { authStore } = state
@@ -402,11 +316,11 @@ t.test('a limited user needs permission for an inverted range before its transac
   await clock.settle()
   t.same([all.last, later.last], [errors.permissionDenied.message, errors.permissionDenied.message])
   t.equal(log.entries.length, entries + 2, 'all members authorize other ranges alike')
-  await drive(member.close())
+  await stop()
 })
 
 t.test('NOSPACE: a check before the proposal raises the alarm once', async (t) => {
-  const { clock, member, log, state, open, drive } = await setup({ quotaBytes: 30_000 })
+  const { clock, member, log, state, open, stop } = await setup({ flags: ['--quota-backend-bytes=30000'] })
   await open()
   t.equal(member.hasRoomFor(new etcdserverpb.InternalRaftRequest()), true)
   t.equal(member.hasRoomFor(putOf(30)), true)
@@ -419,11 +333,11 @@ t.test('NOSPACE: a check before the proposal raises the alarm once', async (t) =
   t.same(found, new Array(10).fill(1), 'and finds the alarm')
   t.equal(log.entries.length, entries + 1)
   t.equal(state.alarms.list().length, 1)
-  await drive(member.close())
+  await stop()
 })
 
 t.test('a failed log write is fatal: nothing is acknowledged or written to the backend afterwards', async (t) => {
-  const { clock, member, log, fatal, backend, put, open, drive } = await setup()
+  const { clock, log, fatal, backend, put, open, stop } = await setup()
   await open()
   put()
   await clock.settle()
@@ -438,13 +352,13 @@ t.test('a failed log write is fatal: nothing is acknowledged or written to the b
   t.equal(backend.batches.length, batches)
   t.same(told.answers, [])
   log.failure = undefined
-  await drive(member.close())
+  await stop()
   t.same(told.answers, [errors.stopped.message])
   t.equal(backend.batches.length, batches)
 })
 
 t.test('an entry that cannot be applied is fatal, and no part of it becomes durable', async (t) => {
-  const { clock, member, state, backend, fatal, put, open, drive } = await setup()
+  const { clock, state, backend, fatal, put, open, stop } = await setup()
   await open()
   await clock.advance(300)
   const batches = backend.batches.length
@@ -460,12 +374,12 @@ t.test('an entry that cannot be applied is fatal, and no part of it becomes dura
     ['a bug'],
   )
   t.equal(backend.batches.length, batches)
-  await drive(member.close())
+  await stop()
   t.equal(backend.batches.length, batches)
 })
 
 t.test('close answers each call once, saves everything, and refuses new calls', async (t) => {
-  const { clock, member, log, backend, state, put, read, open, drive } = await setup()
+  const { clock, member, log, backend, state, put, read, open, drive, stop } = await setup()
   await open()
   put()
   await clock.settle()
@@ -482,6 +396,7 @@ t.test('close answers each call once, saves everything, and refuses new calls', 
   await drive(closing)
   for (const { answers } of told) t.same(answers, [errors.stopped.message])
   t.ok(log.isClosed)
+  await stop()
   t.equal(clock.timers, 0)
   const applied = backend.get('meta', Buffer.from('consistent_index'))!
   t.equal(Number(Buffer.from(applied).readBigUInt64BE()), member.applied.index)
@@ -494,23 +409,24 @@ t.test('close answers each call once, saves everything, and refuses new calls', 
 
 t.test('close ends an open that is still running', async (t) => {
   for (const advance of [0, 50, 3000]) {
-    const { clock, member, log, drive } = await setup()
+    const { clock, member, log, drive, node, stop } = await setup()
     log.isHeld = true
-    const opening = member.open()
+    const opening = node.open()
     await clock.advance(advance)
     const closing = member.close()
     log.resume()
     await drive(opening)
     await drive(closing)
+    await stop()
     t.equal(clock.timers, 0)
     t.equal(member.pendingProposals, 0)
   }
 })
 
 t.test('a refused publication is repeated after a pause', async (t) => {
-  const { clock, member, log, logger, drive } = await setup({ requestTimeoutMs: 1000 })
+  const { clock, log, logger, drive, node, stop } = await setup({ options: { requestTimeoutMs: 1000 } })
   holdRequests(log)
-  const opening = member.open()
+  const opening = node.open()
   await clock.advance(5000)
   const failures = logger.lines.filter((line) => line.startsWith('warn failed to publish')).length
   t.ok(failures >= 3 && failures <= 5, `${failures} failures`)
@@ -518,12 +434,12 @@ t.test('a refused publication is repeated after a pause', async (t) => {
   log.resume()
   await drive(opening)
   t.ok(logger.lines.includes('info published local member to cluster through raft'))
-  await drive(member.close())
+  await stop()
 })
 
 t.test('snapshots release the log, and a restart from one restores everything', async (t) => {
-  const { clock, member, log, provider, backend, put, open, drive } = await setup({
-    snapshot: { everyEntries: 20, everyBytes: 10_000_000, catchUpEntries: 5 },
+  const { clock, log, put, open, disk, stop } = await setup({
+    flags: ['--snapshot-count=20', '--snapshot-catchup-entries=5'],
   })
   await open()
   for (let i = 0; i < 50; i++) {
@@ -533,15 +449,15 @@ t.test('snapshots release the log, and a restart from one restores everything', 
   await clock.advance(200)
   t.ok(log.snapshot !== undefined && log.snapshot.index >= 20)
   t.equal(log.calls.at(log.calls.indexOf(`snapshot ${log.snapshot!.index}`) + 1), `release ${log.snapshot!.index}`)
-  await drive(member.close())
-  const again = await setup({}, provider, backend)
+  await stop()
+  const again = await setup({}, disk)
   await again.open()
   t.equal(again.state.store.revision, 51)
-  await again.drive(again.member.close())
+  await again.stop()
 })
 
 t.test('files are purged periodically, and a failure is only logged', async (t) => {
-  const { clock, member, log, logger, fatal, open, drive } = await setup()
+  const { clock, log, logger, fatal, open, stop } = await setup()
   await open()
   log.calls.length = 0
   await clock.advance(30_000)
@@ -552,7 +468,7 @@ t.test('files are purged periodically, and a failure is only logged', async (t) 
   await clock.advance(30_000)
   t.ok(logger.lines.includes('error failed to purge files'))
   t.same(fatal, [])
-  await drive(member.close())
+  await stop()
 })
 
 t.test('leases restart with their full TTL after a restart, and are revoked when they expire', async (t) => {
@@ -564,28 +480,28 @@ t.test('leases restart with their full TTL after a restart, and are revoked when
   await first.open()
   await first.drive(proposeAsMember(first.member, grant))
   await first.clock.advance(9000)
-  await first.drive(first.member.close())
-  const again = await setup({}, first.provider, first.backend)
+  await first.stop()
+  const again = await setup({}, first.disk)
   await again.open()
   await again.clock.advance(10_900)
   t.equal(again.state.lessor.size, 1, 'TTL and an election timeout from the restart on')
   await again.clock.advance(1000)
   t.equal(again.state.lessor.size, 0)
-  await again.drive(again.member.close())
+  await again.stop()
 })
 
 t.test('a member whose version is below the cluster version does not open', async (t) => {
   const first = await setup()
   await first.open()
   await first.drive(proposeAsMember(first.member, clusterVersionRequest('3.8.0')))
-  await first.drive(first.member.close())
-  const again = await setup({}, first.provider, first.backend)
-  await t.rejects(again.member.open(), { name: 'VersionTooLow' })
-  await again.drive(again.member.close())
+  await first.stop()
+  const again = await setup({}, first.disk)
+  await t.rejects(again.open(), { name: 'VersionTooLow' })
+  await again.stop()
   t.equal(again.clock.timers, 0)
-  const newer = await setup({ serverVersion: '3.8.4' }, first.provider, first.backend)
+  const newer = await setup({ options: { serverVersion: '3.8.4' } }, first.disk)
   await newer.open()
-  await newer.drive(newer.member.close())
+  await newer.stop()
 })
 
 t.test('encodes the requests of the member itself', async (t) => {

@@ -1,15 +1,10 @@
 // Writers during background work, in a cluster: a compaction near the quota, and the hash of the whole store.
 import t from 'tap'
-import { seededRandom } from '../base/testing.js'
-import { MEMBER } from '../env/index.js'
-import { MemoryBackend } from '../core/mvcc/testing.js'
-import { errors, etcdserverpb } from '../proto/index.js'
-import { peerQueryService } from '../api/grpc/index.js'
-import { compactionRequest } from './requests.js'
-import { type ClusterNode, SimCluster } from './testing-cluster.js'
-import { Told, proposeAsMember } from './testing.js'
-
-const WORLD = { serve: peerQueryService, newBackend: () => new MemoryBackend(), newRandom: seededRandom }
+import { MEMBER } from '#src/env/index.js'
+import { errors, etcdserverpb } from '#src/proto/index.js'
+import { compactionRequest } from '#src/member/requests.js'
+import { Told, proposeAsMember } from '#src/member/testing.js'
+import { type ClusterNode, SimCluster } from './cluster.js'
 
 const put = ({ member }: ClusterNode, name: string, valueBytes: number): Told => {
   const request = new etcdserverpb.InternalRaftRequest()
@@ -23,7 +18,7 @@ const put = ({ member }: ClusterNode, name: string, valueBytes: number): Told =>
 
 /** Fills three quarters of the quota, mostly with dead revisions; then each member is asked for a sixth more. */
 const burst = async (compacts: boolean) => {
-  const cluster = new SimCluster(WORLD, { quotaBytes: 3_000_000 })
+  const cluster = new SimCluster({ flags: ['--quota-backend-bytes=3000000'] })
   const nodes = await cluster.boot('a', 'b', 'c')
   const { clock } = cluster
   const leader = cluster.leader!
@@ -49,7 +44,7 @@ t.test('without a compaction the same writers raise NOSPACE', async (t) => {
 t.test(
   'Maintenance.Hash takes several turns, and covers the state at its start whatever is written meanwhile',
   async (t) => {
-    const cluster = new SimCluster(WORLD)
+    const cluster = new SimCluster()
     const [node] = await cluster.boot('a')
     const { clock } = cluster
     for (let i = 0; i < 50; i++) put(node!, `k${i}`, 90_000)

@@ -1,25 +1,21 @@
 // Downgrades in a cluster within one process.
 import t from 'tap'
-import type { MemberId } from '../base/index.js'
-import { seededRandom } from '../base/testing.js'
-import { silentLogger } from '../env/index.js'
-import { MemoryBackend } from '../core/mvcc/testing.js'
-import { errors } from '../proto/index.js'
-import { peerQueryService } from '../api/grpc/index.js'
-import type { DowngradeApi, DowngradeOutcome } from './api.js'
-import { Downgrades } from './cluster/downgrades.js'
-import { downgradeRequest } from './requests.js'
-import { type ClusterNode, SimCluster } from './testing-cluster.js'
-import { HandClock } from '../env/testing.js'
-import { proposeAsMember } from './testing.js'
+import type { MemberId } from '#src/base/index.js'
+import { silentLogger } from '#src/env/index.js'
+import { errors } from '#src/proto/index.js'
+import type { DowngradeApi, DowngradeOutcome } from '#src/member/api.js'
+import { Downgrades } from '#src/member/cluster/downgrades.js'
+import { downgradeRequest } from '#src/member/requests.js'
+import { HandClock } from '#src/env/testing.js'
+import { proposeAsMember } from '#src/member/testing.js'
+import { type ClusterNode, SimCluster } from './cluster.js'
 
 /** The leader checks versions every 4 s and the end of a downgrade every 5 s; their effects take a moment more. */
 const VERSIONS_LOOKED_AT_MS = 4200
 const END_LOOKED_AT_MS = 5200
 
 const booted = async (...names: string[]) => {
-  const world = { serve: peerQueryService, newBackend: () => new MemoryBackend(), newRandom: seededRandom }
-  const cluster = new SimCluster(world)
+  const cluster = new SimCluster()
   const nodes = await cluster.boot(...names)
   await cluster.clock.advance(9000)
   const ask = async (node: ClusterNode, call: (downgrades: DowngradeApi) => Promise<DowngradeOutcome>) => {
@@ -30,9 +26,9 @@ const booted = async (...names: string[]) => {
 }
 
 /** Returns the cluster version, the mark of the store and the target of the downgrade. */
-const shownBy = async ({ member, disk }: ClusterNode): Promise<unknown[]> => {
+const shownBy = async ({ member, state }: ClusterNode): Promise<unknown[]> => {
   await member.commitBackend()
-  const mark = disk.backend.get('meta', Buffer.from('storageVersion'))
+  const mark = state.backend.get('meta', Buffer.from('storageVersion'))
   return [member.clusterVersion, mark && Buffer.from(mark).toString(), member.status().downgradeTarget]
 }
 
