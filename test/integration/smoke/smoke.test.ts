@@ -1,10 +1,9 @@
 // A little of every suite that needs no other program, in seconds: a server, a cluster that loses its leader, a
-// snapshot and its restore, and both simulators with a few seeds.
+// snapshot and its restore, and the Raft simulator with a few seeds.
 import { execFile } from 'node:child_process'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import t from 'tap'
-import { World } from '../../sim/member/world.js'
 import { simulate } from '../../sim/raft/simulate.js'
 import { GrpcClient, type Stream } from '../../support/grpc-client.js'
 import type { RangeResponse, WatchResponse } from '../../support/messages.js'
@@ -63,9 +62,6 @@ t.test('three members continue without their leader, which catches up after its 
   t.equal(new Set((await cluster.hashes()).map(({ hash }) => hash)).size, 1, 'the same store on all members')
 })
 
-t.test(`${SEEDS} seeds of each simulator keep all invariants`, async (t) => {
-  for (let seed = 1; seed <= SEEDS; seed++) {
-    t.equal(simulate(seed, STEPS).error, undefined, `raft, seed ${seed}`)
-    t.equal((await new World(seed).run()).problem, undefined, `member, seed ${seed}`)
-  }
+t.test(`${SEEDS} seeds of the Raft simulator keep all invariants`, async (t) => {
+  for (let seed = 1; seed <= SEEDS; seed++) t.equal(simulate(seed, STEPS).error, undefined, `seed ${seed}`)
 })

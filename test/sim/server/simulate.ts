@@ -10,11 +10,13 @@ import '#src/server/limits/index.js'
 import '#src/storage/encryption/index.js'
 import '#src/storage/values/sealed-store.js'
 import { patch } from './patch.js'
+import { STORAGE_BUGS } from './storage-bugs.js'
 import { type RunOptions, World } from './world.js'
 
 /** Faults that the product once had, and that the simulation must find again. */
 export const BUGS = {
   'a lock key is taken over without a write': () => patch(KeysInUse.prototype, 'isKept', () => () => true),
+  ...STORAGE_BUGS,
 }
 
 export interface SimulateOptions extends RunOptions {
