@@ -1,295 +1,425 @@
-// Another program fills the disk of a whole member at each write of log rotation, compaction, defragmentation and a
+// Another program fills the simulated disk of a server at each write of log rotation, compaction, defragmentation and a
 // snapshot transfer. The member serves reads, restarts after a power cut on the full disk, and takes writes again once
 // keys are deleted. Nothing acknowledged is lost. SEEDS sets the number of passes.
-import { isDeepStrictEqual } from 'node:util'
-import t from 'tap'
-import { invariant } from '#src/base/index.js'
+import assert from 'node:assert/strict'
 import { seedsToRun } from '#src/base/testing.js'
-import type { SimCluster } from '#src/member/testing-cluster.js'
-import { errors } from '#src/proto/index.js'
-import { DiskMember, newCluster } from './disk-member.js'
+import { errors, etcdserverpb, messageOf, mvccpb } from '#src/proto/index.js'
+import { KV, MAINTENANCE, type Rpc } from '../sim/server/client.js'
+import { type Machine, textOf } from '../sim/server/machine.js'
+import { patch } from '../sim/server/patch.js'
+import { BASE_FLAGS } from '../sim/server/scenario.js'
+import { type Stage, play } from '../sim/server/stage.js'
+import type { SimFileSystem } from '../support/sim-file-system.js'
 
-t.setTimeout(0)
+const { AlarmAction, AlarmRequest, AlarmType, DeleteRangeRequest, PutRequest, RangeRequest } = etcdserverpb
 
 const KIB = 1024
 /** The smallest files, of 64 KiB, and a reserve of 128 KiB. */
 const CAPACITY_BYTES = 3 * 1024 * KIB
 const KEYS = 40
+const SNAPSHOT_FAILED = /failed to send .*snapshot/
 
 const keyOf = (i: number): string => `k${String(i).padStart(3, '0')}`
 
-class World {
-  readonly cluster: SimCluster = newCluster()
-  readonly members: DiskMember[]
+/** Servers on small disks. Clients write at the first, which leads; the disk of the last one fills. */
+class Cluster {
+  readonly stage: Stage
+  readonly members: Machine[]
+  readonly first: Machine
+  readonly last: Machine
+  /** Disk of the last member. */
+  readonly disk: SimFileSystem
   /** Acknowledged state. */
   readonly model = new Map<string, string>()
-  /** All keys that were ever written. */
-  readonly keys = new Set<string>()
+  /** Log lines of all members, each with the member's name and its error. */
+  readonly lines: string[] = []
+  /** Causes of the exits of all members. */
+  readonly exits: string[] = []
   /** The write that was in flight when a member exited. */
   #unknown: { readonly key: string; readonly value: string | undefined } | undefined
   #writes = 0
 
-  constructor(size: number, seed: number, flags: string[] = []) {
-    const names = ['a', 'b', 'c'].slice(0, size)
-    const capacityBytes = CAPACITY_BYTES
-    this.members = names.map((name) => new DiskMember(this.cluster, { name, names, capacityBytes, seed, flags }))
+  constructor(stage: Stage, size: number) {
+    this.stage = stage
+    this.members = Array.from({ length: size }, () => stage.newMachine())
+    this.first = this.members[0]!
+    this.last = this.members.at(-1)!
+    this.disk = this.last.disks.data
+    patch(stage.world, 'onLog', (onLog) => (who, level, message, fields) => {
+      this.lines.push(`${who} ${message}: ${textOf(fields['error'] ?? '')}`)
+      onLog.call(stage.world, who, level, message, fields)
+    })
+    patch(stage.world, 'onExit', (onExit) => (machine, cause) => {
+      this.exits.push(cause)
+      onExit.call(stage.world, machine, cause)
+    })
   }
 
-  get first(): DiskMember {
-    return this.members[0]!
+  async boot(...flags: string[]): Promise<void> {
+    const { stage, members, first } = this
+    for (const member of members) member.start([...stage.flags('new'), ...flags])
+    await stage.serving(...members)
+    const leader = members.find(({ process }) => process!.server.isLeader)!
+    if (leader === first) return
+    const request = messageOf(etcdserverpb.MoveLeaderRequest, { targetId: first.process!.server.memberId! })
+    await this.call(leader, MAINTENANCE.moveLeader, request)
   }
 
-  get last(): DiskMember {
-    return this.members.at(-1)!
+  sleep(ms: number): Promise<void> {
+    return this.stage.client.sleep(ms)
   }
 
-  async boot(): Promise<this> {
-    for (const member of this.members) await member.start()
-    await this.cluster.drive(Promise.all(this.members.map(({ node }) => node.member.open())))
-    return this
+  /** Makes a call that must succeed. */
+  async call<Req, Res>(to: Machine, rpc: Rpc<Req, Res>, request: Req): Promise<Res> {
+    const outcome = await this.stage.client.call(to, rpc, request)
+    if (typeof outcome === 'string') assert.fail(`${rpc.path} at ${to.name} failed: ${outcome}`)
+    return outcome
   }
 
-  async restart(member: DiskMember): Promise<void> {
-    member.crash()
-    await member.start()
-    await this.cluster.drive(member.node.member.open())
+  status(member = this.first): Promise<etcdserverpb.StatusResponse> {
+    return this.call(member, MAINTENANCE.status, new etcdserverpb.StatusRequest())
+  }
+
+  /** Reads the status, because a request for the alarms would add an entry to the log. */
+  async hasAlarm(): Promise<boolean> {
+    return (await this.status()).errors.some((error) => error.includes('NOSPACE'))
+  }
+
+  async isLastBehind(): Promise<boolean> {
+    return (await this.status(this.last)).header!.revision < (await this.status()).header!.revision
+  }
+
+  /** Cuts the links of the last member, and drops what is in flight on them. */
+  isolateLast(): void {
+    const { network } = this.stage.world
+    const { host } = this.last
+    const others = this.members.map((member) => member.host).filter((other) => other !== host)
+    for (const other of others) network.cut.add(`${host}>${other}`).add(`${other}>${host}`)
+    for (const socket of [...network.sockets]) {
+      const ends = [socket.localAddress, socket.remoteAddress]
+      if (ends.includes(host) && others.some((other) => ends.includes(other))) socket.reset()
+    }
   }
 
   /** Puts a new value, or deletes the key. Returns false if the write was not acknowledged. */
-  async write(key: string, how: 'put' | 'delete' = 'put'): Promise<boolean> {
-    const { first, model } = this
-    if (first.node.fatal.length > 0) return false
-    this.keys.add(key)
+  async write(name: string, how: 'put' | 'delete' = 'put'): Promise<boolean> {
+    const { first, model, exits } = this
+    const { client } = this.stage
+    if (exits.length > 0) return false
+    const key = Buffer.from(name)
     const value = how === 'put' ? `${++this.#writes}`.padEnd(5 * KIB, '.') : undefined
-    const status = await (value === undefined ? first.delete(key) : first.put(key, value))
-    if (status === undefined) setOrDelete(model, key, value)
-    else if (first.node.fatal.length > 0) this.#unknown = { key, value }
-    else invariant(status === errors.noSpace && how === 'put', '% failed: %', how, status.message)
-    return status === undefined
+    const outcome = await (value === undefined
+      ? client.call(first, KV.deleteRange, messageOf(DeleteRangeRequest, { key }))
+      : client.call(first, KV.put, messageOf(PutRequest, { key, value: Buffer.from(value) })))
+    if (typeof outcome !== 'string') setOrDelete(model, name, value)
+    else if (exits.length > 0) this.#unknown = { key: name, value }
+    else assert(outcome === errors.noSpace.message && how === 'put', `${how} failed: ${outcome}`)
+    return typeof outcome !== 'string'
   }
 
   /** Writes all keys, and waits for the full reserves. */
-  async load(): Promise<this> {
+  async load(): Promise<void> {
     for (let i = 0; i < KEYS; i++) await this.write(keyOf(i))
-    await this.cluster.clock.advance(2100)
-    return this
+    await this.sleep(2100)
+  }
+
+  /** Writes new keys until one is refused. */
+  async writeUntilRefused(): Promise<void> {
+    for (let i = 0; await this.write(keyOf(i)); i++) assert(i < 1000, 'no write is refused')
   }
 
   async deleteSome(): Promise<void> {
     for (let i = 0; i < KEYS; i++) if (i % 5 < 3) await this.write(keyOf(i), 'delete')
   }
 
-  async check(member: DiskMember, when: string): Promise<void> {
-    const found = await member.read(this.keys)
+  /** Waits for the end of the compaction, or for an exit. */
+  async compact(): Promise<void> {
+    const { revision } = (await this.status()).header!
+    const request = messageOf(etcdserverpb.CompactionRequest, { revision, physical: true })
+    const outcome = await this.stage.client.call(this.first, KV.compact, request)
+    if (typeof outcome === 'string') assert(this.exits.length > 0, `the compaction failed: ${outcome}`)
+  }
+
+  async disarm(): Promise<void> {
+    for (const { memberId, alarm } of (await this.call(this.first, MAINTENANCE.alarm, new AlarmRequest())).alarms) {
+      const request = messageOf(AlarmRequest, { action: AlarmAction.DEACTIVATE, memberId, alarm })
+      await this.call(this.first, MAINTENANCE.alarm, request)
+    }
+  }
+
+  async read(member: Machine, serializable = false): Promise<Map<string, string>> {
+    const request = messageOf(RangeRequest, { key: Buffer.from('a'), rangeEnd: Buffer.from('z'), serializable })
+    const pairs = (await this.call(member, KV.range, request)).kvs.map((pair) => mvccpb.KeyValueCodec.decode(pair))
+    return new Map(pairs.map(({ key, value }) => [Buffer.from(key).toString(), Buffer.from(value).toString()]))
+  }
+
+  async check(member: Machine, when: string): Promise<void> {
+    const found = await this.read(member)
     const unknown = this.#unknown
     if (unknown !== undefined && found.get(unknown.key) === unknown.value)
       setOrDelete(this.model, unknown.key, unknown.value)
     this.#unknown = undefined
-    invariant(isDeepStrictEqual(found, this.model), '% the member has other data than was acknowledged', when)
+    assert.deepEqual(found, this.model, `${when} the member has other data than was acknowledged`)
+  }
+
+  /** Waits until the last member answers a linearizable read, on a new connection if it has restarted. */
+  async awaitLast(): Promise<void> {
+    await this.stage.serving(this.last)
+    await this.stage.count(this.last, 'k')
   }
 
   async deleteAll(): Promise<void> {
-    invariant((await this.first.delete('k', 'l')) === undefined, 'the deletion failed')
+    const request = messageOf(DeleteRangeRequest, { key: Buffer.from('k'), rangeEnd: Buffer.from('l') })
+    await this.call(this.first, KV.deleteRange, request)
     this.model.clear()
-    await this.first.compact()
+    await this.compact()
+  }
+
+  /** Deletes more keys than the disk has room for tombstones, in the steps that the refusal names. */
+  async deleteInSteps(): Promise<void> {
+    const { first, model } = this
+    while (model.size > 0) {
+      const names = [...model.keys()].sort()
+      const deleteFirst = (count: number): etcdserverpb.DeleteRangeRequest =>
+        messageOf(DeleteRangeRequest, { key: Buffer.from('k'), rangeEnd: Buffer.from(names[count] ?? 'l') })
+      let count = names.length
+      const outcome = await this.stage.client.call(first, KV.deleteRange, deleteFirst(count))
+      if (typeof outcome === 'string') {
+        count = Number(/delete at most (\d+) keys/.exec(outcome)?.[1])
+        assert(count > 0, outcome)
+        await this.call(first, KV.deleteRange, deleteFirst(count))
+      }
+      for (const name of names.slice(0, count)) model.delete(name)
+      await this.compact()
+      if (model.size > 0) await this.call(first, MAINTENANCE.defragment, new etcdserverpb.DefragmentRequest())
+    }
   }
 
   /** Follows the manual, after the deletion. */
   async recover(): Promise<void> {
-    for (const member of this.members) {
-      const error = await member.defragment()
-      invariant(error === undefined, 'the defragmentation failed: %', String(error))
-    }
-    await this.first.disarm()
-    invariant(await this.write('after'), 'writes are still refused')
-    for (const member of this.members) {
-      await this.check(member, 'after the recovery')
-      invariant(member.node.fatal.length === 0, 'the member ended: %', String(member.node.fatal[0]))
-    }
+    for (const member of this.members)
+      await this.call(member, MAINTENANCE.defragment, new etcdserverpb.DefragmentRequest())
+    await this.disarm()
+    assert(await this.write('after'), 'writes are still refused')
+    for (const member of this.members) await this.check(member, 'after the recovery')
   }
 }
 
 const setOrDelete = (map: Map<string, string>, key: string, value: string | undefined): unknown =>
   value === undefined ? map.delete(key) : map.set(key, value)
 
+/** Runs a script, and resolves with its failures. An exit that the script leaves in `exits` is one. */
+const run = (size: number, script: (cluster: Cluster) => Promise<void>, seed = 1): Promise<readonly string[]> =>
+  play(
+    async (stage) => {
+      const cluster = new Cluster(stage, size)
+      await script(cluster).finally(() => assert.deepEqual(cluster.exits, []))
+    },
+    { diskBytes: CAPACITY_BYTES, flags: [...BASE_FLAGS, '--snapshot-catchup-entries=2'] },
+    seed,
+  )
+
 interface Scene {
-  readonly set: (seed: number) => Promise<World>
+  readonly size: number
+  /** Steps between the first load and the work. */
+  readonly prepare?: (cluster: Cluster) => Promise<void>
   /** The work during which the disk of the last member fills. */
-  readonly work: (world: World) => Promise<unknown>
+  readonly work: (cluster: Cluster) => Promise<unknown>
   /** Line that the work logs on a disk with enough space. */
   readonly logs?: string
 }
 
-const loaded = async (seed: number): Promise<World> => (await new World(1, seed).boot()).load()
-
 const SCENES: Readonly<Record<string, Scene>> = {
   'log rotation': {
-    set: loaded,
-    work: async (world) => {
-      for (let i = 0; i < 14; i++) await world.write(keyOf(i))
+    size: 1,
+    work: async (cluster) => {
+      for (let i = 0; i < 14; i++) await cluster.write(keyOf(i))
     },
     logs: 'created a new WAL segment',
   },
   compaction: {
-    set: async (seed) => {
-      const world = await loaded(seed)
-      await world.deleteSome()
-      return world
-    },
-    work: async (world) => {
-      await world.first.compact()
+    size: 1,
+    prepare: (cluster) => cluster.deleteSome(),
+    work: async (cluster) => {
+      await cluster.compact()
       // The files are cleaned in the background.
-      await world.cluster.clock.advance(5500)
+      await cluster.sleep(5500)
     },
   },
   defragmentation: {
-    set: async (seed) => {
-      const world = await loaded(seed)
-      await world.deleteSome()
-      await world.first.compact()
-      return world
+    size: 1,
+    prepare: async (cluster) => {
+      await cluster.deleteSome()
+      await cluster.compact()
     },
-    work: (world) => world.first.defragment(),
+    work: ({ stage, first }) => stage.client.call(first, MAINTENANCE.defragment, new etcdserverpb.DefragmentRequest()),
   },
   'snapshot transfer': {
-    set: async (seed) => {
-      const world = await (await new World(3, seed).boot()).load()
-      const { cluster, last } = world
-      cluster.cut(last.node, ...world.members.map(({ node }) => node))
-      await cluster.clock.advance(2500)
-      for (let i = 0; i < 8; i++) await world.write(keyOf(i))
-      return world
+    size: 3,
+    prepare: async (cluster) => {
+      cluster.isolateLast()
+      await cluster.sleep(2500)
+      for (let i = 0; i < 8; i++) await cluster.write(keyOf(i))
     },
-    work: async ({ cluster, first, last }) => {
-      cluster.heal()
-      const isOver = (): boolean =>
-        last.node.member.revision === first.node.member.revision || cluster.failedTransfers > 0
-      await cluster.clock.until(() => isOver() || last.node.fatal.length > 0)
+    work: async (cluster) => {
+      const { stage, lines, exits } = cluster
+      stage.world.network.heal()
+      const isOver = (line: string): boolean => line.includes('applied snapshot') || SNAPSHOT_FAILED.test(line)
+      await stage.until('the end of the transfer', () => exits.length > 0 || lines.some(isOver))
     },
     logs: 'applied snapshot',
   },
 }
 
-/** Returns whether the member lived through the work. */
-async function fillAt(scene: Scene, seed: number, write: number): Promise<boolean> {
-  const world = await scene.set(seed)
-  const { cluster, last } = world
-  last.fs.fillAtWrite = last.fs.writes + write
-  await scene.work(world)
-  const [fatal] = last.node.fatal
-  // LevelDB takes no write after a failed one, and the disk has filled between the check and that write.
-  invariant(fatal === undefined || fatal.message.startsWith('catalogue'), 'the member ended: %', String(fatal))
-  const isBehind = last.node.member.revision < world.first.node.member.revision
-  if (fatal === undefined && !isBehind) await world.check(last, 'on the full disk')
-  if (fatal === undefined && isBehind)
-    invariant((await last.read(world.keys, true)).size === KEYS, 'the old state is not served')
-  // The other program has taken all that became free meanwhile.
-  last.crash()
-  last.fs.fill()
-  await last.start()
-  const opened = last.node.member.open()
-  if (!isBehind) {
-    await cluster.drive(opened)
-    await world.check(last, 'after the restart')
-  }
-  await world.deleteAll()
-  await cluster.drive(opened)
-  await world.recover()
-  return fatal === undefined
+async function set(cluster: Cluster, scene: Scene): Promise<void> {
+  await cluster.boot()
+  await cluster.load()
+  await scene.prepare?.(cluster)
 }
+
+/** Returns the number of writes of the work on a disk with enough space. */
+async function countWrites(cluster: Cluster, scene: Scene): Promise<number> {
+  const { disk, lines, last } = cluster
+  await set(cluster, scene)
+  const [writesBefore, linesBefore] = [disk.writes, lines.length]
+  await scene.work(cluster)
+  if (scene.logs !== undefined) assert.match(lines.slice(linesBefore).join('\n'), RegExp(`${last.name} ${scene.logs}`))
+  return disk.writes - writesBefore
+}
+
+/** Returns whether the member lived through the work. */
+async function fillAt(cluster: Cluster, scene: Scene, write: number): Promise<boolean> {
+  const { last, disk, exits, members } = cluster
+  await set(cluster, scene)
+  disk.fillAtWrite = disk.writes + write
+  await scene.work(cluster)
+  const hasSurvived = exits.length === 0
+  // LevelDB takes no write after a failed one, and the disk has filled between the check and that write.
+  if (!hasSurvived) assert.match(exits.shift()!, /^catalogue/)
+  const isBehind = members.length > 1 && (!hasSurvived || (await cluster.isLastBehind()))
+  if (hasSurvived && !isBehind) await cluster.check(last, 'on the full disk')
+  if (hasSurvived && isBehind) assert.equal((await cluster.read(last, true)).size, KEYS, 'the old state is not served')
+  // The other program has taken all that became free meanwhile.
+  last.cutPower(0)
+  disk.fill()
+  if (!isBehind) {
+    await cluster.awaitLast()
+    await cluster.check(last, 'after the restart')
+  }
+  await cluster.deleteAll()
+  await cluster.awaitLast()
+  await cluster.recover()
+  return hasSurvived
+}
+
+/** Failures by the name of their test. */
+const results = new Map<string, readonly string[]>()
 
 for (const [name, scene] of Object.entries(SCENES)) {
-  t.test(`the disk fills at each write of a ${name}`, async (t) => {
-    const problems: string[] = []
-    const counts = { writes: 0, survived: 0 }
-    for (const seed of seedsToRun(1)) {
-      const healthy = await scene.set(seed)
-      const { fs, node } = healthy.last
-      const [writesBefore, linesBefore] = [fs.writes, node.logger.lines.length]
-      await scene.work(healthy)
-      if (scene.logs !== undefined) t.match(JSON.stringify(node.logger.lines.slice(linesBefore)), scene.logs)
-      for (let write = 1; write <= fs.writes - writesBefore; write++, counts.writes++) {
-        await fillAt(scene, seed, write).then(
-          (hasSurvived) => hasSurvived && counts.survived++,
-          (error: unknown) => problems.push(`seed ${seed}, write ${write}: ${String(error)}`),
-        )
+  const problems: string[] = []
+  const counts = { writes: 0, survived: 0 }
+  for (const seed of seedsToRun(1)) {
+    let writes = 0
+    problems.push(
+      ...(await run(scene.size, async (cluster) => void (writes = await countWrites(cluster, scene)), seed)),
+    )
+    for (let write = 1; write <= writes; write++, counts.writes++) {
+      const script = async (cluster: Cluster): Promise<void> => {
+        if (await fillAt(cluster, scene, write)) counts.survived++
       }
+      for (const problem of await run(scene.size, script, seed))
+        problems.push(`seed ${seed}, write ${write}: ${problem}`)
     }
-    t.same(problems.slice(0, 5), [], JSON.stringify(counts))
-    t.ok(counts.writes >= 4 && counts.survived > counts.writes / 2, 'the work writes, and the member lives through it')
-  })
+  }
+  if (counts.writes < 4) problems.push('the work hardly writes')
+  if (counts.survived <= counts.writes / 2) problems.push('the member does not live through most of the work')
+  results.set(`the disk fills at each write of a ${name}: ${JSON.stringify(counts)}`, problems.slice(0, 5))
 }
 
-/** Writes new keys until one is refused. */
-async function writeUntilRefused(world: World): Promise<void> {
-  for (let i = 0; await world.write(keyOf(i)); i++) invariant(i < 1000, 'no write is refused')
-}
+const test = async (name: string, size: number, script: (cluster: Cluster) => Promise<void>): Promise<void> =>
+  void results.set(name, await run(size, script))
 
-t.test('a member that fills its own disk raises NOSPACE, and again when it is disarmed too early', async (t) => {
-  const world = await new World(1, 1).boot()
-  const { first, cluster } = world
-  await writeUntilRefused(world)
-  t.ok(first.hasAlarm)
-  t.ok(world.model.size * 5 * KIB > 0.8 * CAPACITY_BYTES, `the log has freed space for ${world.model.size} values`)
-  const { index } = first.node.member.applied
-  t.equal(await world.write('more'), false)
-  t.equal(first.node.member.applied.index, index, 'a refused write is not in the log')
-  first.fs.fill()
-  await cluster.clock.advance(1000)
-  await first.disarm()
-  t.equal(await world.write('more'), false)
-  t.ok(first.hasAlarm)
-  await world.restart(first)
-  await world.check(first, 'after the restart')
-  await world.deleteAll()
-  await world.recover()
+await test(
+  'a member that fills its own disk raises NOSPACE, and again when it is disarmed too early',
+  1,
+  async (cluster) => {
+    const { first, disk, model } = cluster
+    await cluster.boot()
+    await cluster.writeUntilRefused()
+    assert(await cluster.hasAlarm())
+    assert(model.size * 5 * KIB > 0.8 * CAPACITY_BYTES, `the log has freed space for only ${model.size} values`)
+    const { raftAppliedIndex } = await cluster.status()
+    assert.equal(await cluster.write('more'), false)
+    assert.equal((await cluster.status()).raftAppliedIndex, raftAppliedIndex, 'a refused write is in the log')
+    disk.fill()
+    await cluster.sleep(1000)
+    await cluster.disarm()
+    assert.equal(await cluster.write('more'), false)
+    assert(await cluster.hasAlarm())
+    first.cutPower(0)
+    await cluster.awaitLast()
+    await cluster.check(first, 'after the restart')
+    await cluster.deleteInSteps()
+    await cluster.recover()
+  },
+)
+
+await test(
+  'a follower with a small disk raises NOSPACE before the entries of the others fill it',
+  3,
+  async (cluster) => {
+    const { first, last, disk } = cluster
+    disk.capacityBytes = CAPACITY_BYTES / 2
+    await cluster.boot()
+    await cluster.writeUntilRefused()
+    const { alarms } = await cluster.call(first, MAINTENANCE.alarm, new AlarmRequest())
+    assert.deepEqual(
+      alarms.map(({ memberId, alarm }) => [memberId, alarm]),
+      [[last.process!.server.memberId, AlarmType.NOSPACE]],
+    )
+    const { writes } = disk
+    for (let i = 0; i < 100; i++) await cluster.write('retried')
+    assert(disk.writes - writes < 20, 'refused writes reach its log')
+    await cluster.deleteAll()
+    await cluster.recover()
+  },
+)
+
+await test('--quorate-auto-disarm waits for free disk space', 1, async (cluster) => {
+  await cluster.boot('--quorate-auto-disarm')
+  await cluster.load()
+  await cluster.writeUntilRefused()
+  const { raftAppliedIndex } = await cluster.status()
+  await cluster.sleep(10_000)
+  assert(await cluster.hasAlarm())
+  assert((await cluster.status()).raftAppliedIndex < raftAppliedIndex + 4, 'the alarm comes and goes')
+  await cluster.deleteInSteps()
+  await cluster.stage.until('the end of the alarm', async () => !(await cluster.hasAlarm()))
+  assert(await cluster.write('after'))
 })
 
-t.test('a follower with a small disk raises NOSPACE before the entries of the others fill it', async (t) => {
-  const world = new World(3, 1)
-  const { first, last } = world
-  last.fs.capacityBytes = CAPACITY_BYTES / 2
-  await world.boot()
-  if (last.node.member.isLeader) await world.cluster.drive(last.node.member.handOver())
-  await writeUntilRefused(world)
-  t.same(
-    first.node.state.alarms.list().map(({ memberId }) => memberId),
-    [last.node.member.id],
+await test('a snapshot that does not fit is refused, frees its space, and raises no alarm', 3, async (cluster) => {
+  const { stage, last, disk, lines } = cluster
+  await cluster.boot()
+  cluster.isolateLast()
+  await cluster.sleep(2500)
+  for (let i = 0; i < 300; i++) await cluster.write(keyOf(i))
+  disk.fill(1400 * KIB)
+  const { usedBytes } = disk
+  stage.world.network.heal()
+  await stage.until('a failed transfer', () => lines.some((line) => SNAPSHOT_FAILED.test(line)))
+  assert.match(
+    lines.find((line) => SNAPSHOT_FAILED.test(line))!,
+    /not enough disk space for the snapshot: \/data\/member has \d+ bytes/,
   )
-  const { writes } = last.fs
-  for (let i = 0; i < 100; i++) await world.write('retried')
-  t.ok(last.fs.writes - writes < 20, 'refused writes do not reach its log')
-  await world.deleteAll()
-  await world.recover()
+  await cluster.sleep(2000)
+  assert.deepEqual(await disk.list('/data/member'), ['cluster.json', 'reserve', 'snap', 'store', 'wal'])
+  assert(disk.usedBytes <= usedBytes + 8 * KIB)
+  assert.equal(await cluster.hasAlarm(), false)
+  disk.capacityBytes *= 4
+  await cluster.check(last, 'with more space')
 })
 
-t.test('--quorate-auto-disarm waits for free disk space', async (t) => {
-  const world = await (await new World(1, 1, ['--quorate-auto-disarm']).boot()).load()
-  const { first, cluster } = world
-  await writeUntilRefused(world)
-  const { index } = first.node.member.applied
-  await cluster.clock.advance(10_000)
-  t.ok(first.hasAlarm && first.node.member.applied.index < index + 4, 'the alarm does not come and go')
-  await world.deleteAll()
-  await cluster.clock.until(() => !first.hasAlarm)
-  t.ok(await world.write('after'))
-})
-
-t.test('a snapshot that does not fit is refused, frees its space, and raises no alarm', async (t) => {
-  const world = await new World(3, 1).boot()
-  const { cluster, first, last } = world
-  cluster.cut(last.node, ...world.members.map(({ node }) => node))
-  await cluster.clock.advance(2500)
-  for (let i = 0; i < 300; i++) await world.write(keyOf(i))
-  last.fs.fill(1400 * KIB)
-  const { usedBytes } = last.fs
-  cluster.heal()
-  await cluster.clock.until(() => cluster.failedTransfers > 0)
-  t.match(String(cluster.transferError), /not enough disk space for the snapshot: \/data\/member has \d+ bytes/)
-  await cluster.clock.advance(2000)
-  t.same(await last.fs.list('/data/member'), ['reserve', 'snap', 'store', 'wal'])
-  t.ok(last.fs.usedBytes <= usedBytes + 8 * KIB)
-  t.same([last.node.fatal, first.hasAlarm], [[], false])
-  last.fs.capacityBytes *= 4
-  await world.check(last, 'with more space')
-})
+// Loaded last, as in test/sim/server.test.ts.
+const { default: t } = await import('tap')
+for (const [name, problems] of results) t.same(problems, [], name)

@@ -263,19 +263,6 @@ export class SimFileSystem implements FileSystem {
     }.bind(this),
   }
 
-  /** Returns this disk for one process: after the next `crash` all its calls throw. */
-  ofThisLife(): FileSystem {
-    const life = this.#life
-    return new Proxy(this, {
-      get: (target, name) => {
-        const member: unknown = Reflect.get(target, name)
-        if (typeof member !== 'function') return member
-        return (...args: unknown[]): unknown =>
-          life === this.#life ? member.apply(target, args) : Promise.reject(new SimCrashed('an earlier life'))
-      },
-    })
-  }
-
   /** Loses unsynced data at random, and restarts the machine. */
   crash(options: SimFileSystemOptions): void {
     const visit = (directory: SimDirectory): void => {
