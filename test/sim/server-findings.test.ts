@@ -1,5 +1,6 @@
 // The checks of the simulated cluster can fail: each of these searches has a fault of the product, and must report it.
 // They fix the features that the fault needs, to be short, and try seeds in order, to survive changes of timing.
+import { BASE_FLAGS } from './server/scenario.js'
 import { type SimulateOptions, replayCommand, simulate } from './server/simulate.js'
 
 const SEEDS_MAX = 40
@@ -23,7 +24,7 @@ const SEARCHES: readonly (SimulateOptions & { finding: RegExp })[] = [
   },
   {
     bug: 'records behind a bad one are ignored',
-    scenario: { ...SHORT, members: 1, features: ['corrupt log', 'large values'] },
+    scenario: { ...SHORT, members: 1, flags: BASE_FLAGS, features: ['corrupt log', 'large values'] },
     finding: /^(?!exit|exception|liveness)/,
   },
   { scenario: { ...SHORT, members: 1, features: ['full disk'] }, finding: /^exit: .*ENOSPC/ },

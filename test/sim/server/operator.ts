@@ -11,7 +11,7 @@ import { Client, KV, MAINTENANCE, type Outcome, type Rpc, rpcsOf } from './clien
 import { DATA_DIR, WAL_DIR } from './disks.js'
 import { execute, get, prefix, put, remove } from './kv.js'
 import type { Heritage } from './ledger.js'
-import { Machine } from './machine.js'
+import { Machine, textOf } from './machine.js'
 import type { Feature } from './scenario.js'
 import type { World } from './world.js'
 
@@ -32,6 +32,8 @@ export class Operator {
   readonly #client: Client
   #backup: Backup | undefined
   #machinesMade = 0
+  /** The last member that was scaled away. */
+  #leaving: Machine | undefined
 
   constructor(world: World) {
     this.#world = world
@@ -110,7 +112,7 @@ export class Operator {
     const world = this.#world
     for (const machine of [...world.machines]) {
       const cause = machine.exits.at(-1)
-      if (cause === undefined || machine.exits.length < EXITS_MAX) continue
+      if (cause === undefined || machine.exits.length < EXITS_MAX || machine === this.#leaving) continue
       machine.exits = []
       if (/not enough disk space|ENOSPC/.test(cause)) this.#enlargeDisks(machine)
       else if (/two logs/.test(cause)) await machine.disks.log.removeTree(WAL_DIR)
@@ -221,6 +223,7 @@ export class Operator {
     machine.suffered.add('removal')
     // `quorate leave` comes with a stop: a member with `auto` or `join` would join again at its next start.
     machine.flags = this.#flags('existing', machine)
+    this.#leaving = machine
     await this.#remove(machine)
     machine.wipe()
     machines.splice(machines.indexOf(machine), 1)
@@ -349,7 +352,7 @@ export class Operator {
         segmentBytes: 256 * 1024,
         walDir: scenario.log === 'usual' || forgetsLog ? undefined : WAL_DIR,
         initial: machines.map(({ name, peerUrl }) => ({ name, peerUrls: [peerUrl] })),
-      }).catch(() => this.#world.violate('runbook', `the restore of ${name} has failed`))
+      }).catch((error: unknown) => this.#world.violate('runbook', `the restore of ${name} has failed: ${textOf(error)}`))
       machine.hasServed = true
     }
     for (const machine of machines) machine.start(this.#flags(scenario.state))

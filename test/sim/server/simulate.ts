@@ -13,6 +13,7 @@ import { DiskDataDir } from '#src/server/bootstrap/disk-data-dir.js'
 import { Rebuild } from '#src/server/bootstrap/replace/rebuild.js'
 import { SegmentReader } from '#src/storage/wal/segment-reader.js'
 import { patch } from './patch.js'
+import { STORAGE_BUGS } from './storage-bugs.js'
 import { type RunOptions, World } from './world.js'
 
 /** Faults that the product once had, and that the simulation must find again. */
@@ -38,6 +39,7 @@ export const BUGS = {
         },
     ),
   'records behind a bad one are ignored': () => patch(SegmentReader.prototype, 'checkRest', () => async (end) => end),
+  ...STORAGE_BUGS,
 }
 
 export interface SimulateOptions extends RunOptions {
