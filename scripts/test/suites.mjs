@@ -68,11 +68,8 @@ const SMOKE = [
 /** Simulations that `npm test` runs too. */
 const QUICK_SIMULATIONS = ['sim/client.test', 'sim/cluster/']
 
-/**
- * Files that only `npm run test:all` runs, besides the group `stress`. They need containers or a whole machine, or, as
- * the simulated cluster, do not repeat every run exactly.
- */
-const OUTSIDE_GATE = ['containers/', 'kubernetes/', 'kubernetes-node/', 'patroni/', 'sim/server']
+/** Files that only `npm run test:all` runs, besides the group `stress`. They need containers or a whole machine. */
+const OUTSIDE_GATE = ['containers/', 'kubernetes/', 'kubernetes-node/', 'patroni/']
 
 const testDirectory = join('dist-test', 'test')
 

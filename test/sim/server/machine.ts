@@ -38,6 +38,7 @@ export class Machine {
   isReplica = false
   /** Counts starts. */
   incarnation = 0
+  powerLosses = 0
   /** Causes of the exits since it last served, with the remedies that it logged. */
   exits: string[] = []
   /** Faults that it has suffered, and that excuse an exit. */
@@ -93,6 +94,7 @@ export class Machine {
   /** Loses unsynced data. The machine is back after `darkMs`. */
   cutPower(darkMs: number): void {
     const { network, timeline } = this.#world
+    this.powerLosses++
     network.dark.add(this.host)
     this.kill()
     for (const disk of this.disks.all) disk.crash({ random: this.#random })

@@ -5,7 +5,6 @@
 // connections once it is back and receives a segment.
 
 import { EventEmitter } from 'node:events'
-import type { Server as HttpServer } from 'node:http'
 import type { Server, Socket, TcpNetConnectOpts } from 'node:net'
 import { Duplex } from 'node:stream'
 import type { SeededRandom } from '#src/base/testing.js'
@@ -31,8 +30,6 @@ export class Network {
   readonly sockets = new Set<SimSocket>()
   /** Sockets with segments that wait for their link. */
   readonly stalled = new Set<SimSocket>()
-  /** Their real timers would keep a killed process in memory. */
-  readonly httpServers = new Map<Server, ProcessClock>()
   nextPort = 30_000
 
   constructor(timeline: Timeline, random: SeededRandom) {
@@ -52,11 +49,6 @@ export class Network {
   release(clock: ProcessClock): void {
     for (const [address, listener] of this.listeners) if (listener.clock === clock) this.listeners.delete(address)
     for (const socket of this.sockets) if (socket.clock === clock) socket.abandon()
-    for (const [server, owner] of this.httpServers) {
-      if (owner !== clock) continue
-      server.close(() => undefined)
-      this.httpServers.delete(server)
-    }
   }
 
   /** Retransmits what waited for a link. */
@@ -114,8 +106,6 @@ class SimSocket extends Duplex {
   remoteAddress = ''
   remotePort = 0
   connecting = false
-  /** Set by Node's HTTP server. */
-  declare server?: HttpServer | null
   readonly #network: Network
   #peer: SimSocket | undefined
   /** Segments that have had their delay, and the time at which the last one is due. */
@@ -201,8 +191,6 @@ class SimSocket extends Duplex {
   }
 
   #receive(segment: Segment): void {
-    // Node.js measures this timeout in real time.
-    if (this.server) this.server.headersTimeout = 0
     this.clock.run(() => {
       if (this.#isClosed) return
       if (segment === 'ack') {
@@ -255,7 +243,6 @@ class SimSocket extends Duplex {
   #close(): void {
     this.#isClosed = true
     this.#network.sockets.delete(this)
-    if (this.server) this.#network.httpServers.set(this.server, this.clock)
   }
 
   setNoDelay(): this {

@@ -8,7 +8,7 @@ import { etcdserverpb, messageOf } from '#src/proto/index.js'
 import { readRecord } from '#src/server/bootstrap/rebuild-record.js'
 import { ProcessClock } from '../client/clock.js'
 import { Client, KV, MAINTENANCE, type Outcome, type Rpc, rpcsOf } from './client.js'
-import { DATA_DIR, WAL_DIR } from './disks.js'
+import { DATA_DIR, type Disks, WAL_DIR } from './disks.js'
 import { execute, get, prefix, put, remove } from './kv.js'
 import type { Heritage } from './ledger.js'
 import { Machine, textOf } from './machine.js'
@@ -331,14 +331,32 @@ export class Operator {
     for (const machine of machines) machine.wipe()
     machines.splice(0, Infinity, ...this.#voters)
     for (const machine of machines) {
-      const { name, disks } = machine
-      const clock = new ProcessClock(world.timeline)
-      for (const disk of disks.all) disk.capacityBytes += 4 * backup.file.length
-      await disks.put('/snapshot.db', backup.file)
       const isPlain = !scenario.flags.join().includes('encryption')
       const forgetsLog = scenario.log !== 'usual' && isPlain && world.random.chance(40)
-      if (forgetsLog) await disks.takeLog(oldDisks.get(machine)!)
-      if (forgetsLog) machine.suffered.add('old log')
+      // A power loss or a full disk may interrupt it.
+      while (!(await this.#restoreMember(machine, backup.file, forgetsLog ? oldDisks.get(machine) : undefined))) {
+        machine.wipe()
+        await world.timeline.sleep(500)
+      }
+      machine.hasServed = true
+    }
+    for (const machine of machines) machine.start(this.#flags(scenario.state))
+    await this.#resume(backup)
+  }
+
+  /** `forgotten`: disks whose log stays in `--wal-dir`. Returns false if a fault has interrupted the restore. */
+  async #restoreMember(machine: Machine, file: Uint8Array, forgotten: Disks | undefined): Promise<boolean> {
+    const { machines, scenario, timeline } = this.#world
+    const { name, disks } = machine
+    const clock = new ProcessClock(timeline)
+    for (const disk of disks.all) disk.capacityBytes += 4 * file.length
+    await disks.put('/snapshot.db', file)
+    if (forgotten !== undefined) {
+      await disks.takeLog(forgotten)
+      machine.suffered.add('old log')
+    }
+    const { powerLosses } = machine
+    try {
       await restoreSnapshot({
         fs: disks.mount(clock).fs,
         clock,
@@ -350,13 +368,14 @@ export class Operator {
         skipHashCheck: false,
         dataDir: DATA_DIR,
         segmentBytes: 256 * 1024,
-        walDir: scenario.log === 'usual' || forgetsLog ? undefined : WAL_DIR,
+        walDir: scenario.log === 'usual' || forgotten !== undefined ? undefined : WAL_DIR,
         initial: machines.map(({ name, peerUrl }) => ({ name, peerUrls: [peerUrl] })),
-      }).catch((error: unknown) => this.#world.violate('runbook', `the restore of ${name} has failed: ${textOf(error)}`))
-      machine.hasServed = true
+      })
+    } catch (error) {
+      if (machine.powerLosses === powerLosses && !/ENOSPC/.test(textOf(error))) throw error
+      return false
     }
-    for (const machine of machines) machine.start(this.#flags(scenario.state))
-    await this.#resume(backup)
+    return machine.powerLosses === powerLosses
   }
 
   /** Lets clients return after a runbook that may have lost writes. */

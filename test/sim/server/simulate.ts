@@ -1,6 +1,9 @@
 // Runs seeds of the simulated cluster, with what the process around it has to provide.
 
 import crypto from 'node:crypto'
+import type { EventEmitter } from 'node:events'
+import { Server as HttpServer } from 'node:http'
+import { createRequire } from 'node:module'
 import { Socket } from 'node:net'
 import { KeysInUse } from '#src/api/grpc/keys-in-use.js'
 import { seededRandom } from '#src/base/testing.js'
@@ -53,6 +56,33 @@ export interface Simulated {
   readonly simulatedMs: number
 }
 
+interface HttpParser {
+  readonly socket: unknown
+  initialize: (...args: unknown[]) => void
+}
+
+/** Node.js keeps a parser, and with it the whole run, until its socket closes. Those of killed processes never do. */
+function trackParsers(): () => void {
+  const { HTTPParser, freeParser } = createRequire(import.meta.url)('node:_http_common') as {
+    HTTPParser: { prototype: HttpParser }
+    freeParser: (parser: HttpParser) => void
+  }
+  const parsers = new Set<HttpParser>()
+  const restore = patch(
+    HTTPParser.prototype,
+    'initialize',
+    (original) =>
+      function (this: HttpParser, ...args) {
+        parsers.add(this)
+        original.apply(this, args)
+      },
+  )
+  return () => {
+    restore()
+    for (const parser of parsers) if (parser.socket !== null) freeParser(parser)
+  }
+}
+
 export async function simulate(seed: number, options: SimulateOptions = {}): Promise<Simulated> {
   const world = new World(seed, options)
   const secrets = seededRandom(seed)
@@ -64,6 +94,18 @@ export async function simulate(seed: number, options: SimulateOptions = {}): Pro
       world.violate('real socket', error.stack ?? '')
       throw error
     }),
+    // Closing stops the real timer that enforces timeouts, and that would keep a killed process in memory.
+    patch(
+      HttpServer.prototype as EventEmitter,
+      'emit',
+      (original) =>
+        function (this: HttpServer, event, ...rest: unknown[]) {
+          const isHeard = original.call(this, event, ...rest)
+          if (event === 'listening') this.close(() => undefined)
+          return isHeard
+        },
+    ),
+    trackParsers(),
     // The keys of hash tables decide the order in which the streams of a lost connection end.
     patch(Math, 'random', () => hashKeys.fraction),
     patch(crypto, 'randomInt', () => hashKeys.below),
