@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { restoreSnapshot } from '#src/backup/snapshot/index.js'
 import { silentLogger } from '#src/env/index.js'
 import { etcdserverpb, messageOf } from '#src/proto/index.js'
+import { readWal } from '#src/storage/index.js'
 import { ProcessClock } from './client/clock.js'
 import { MAINTENANCE, rpcsOf } from './server/client.js'
 import { DATA_DIR, WAL_DIR } from './server/disks.js'
@@ -110,6 +111,25 @@ const SCRIPTS: Record<string, (stage: Stage) => Promise<void>> = {
     assert.equal(await stage.count(lost[0], 'old'), 0)
   },
 
+  'a snapshot that a member takes before it hears of a leader is valid at the next start': async (stage) => {
+    const [first, ...others] = (await stage.bootstrap(3)) as [Machine, Machine, Machine]
+    await putMany(stage, first, 'k/', 10)
+    // The store is committed, and the last commit index of the log still waits for a write.
+    await stage.world.timeline.sleep(3000)
+    for (const machine of others) machine.wipe()
+    first.kill()
+    first.flags = [...first.flags, '--snapshot-count=5']
+    await stage.until('a snapshot', () => stage.world.counts.has('log: saved snapshot to disk'))
+    first.kill()
+    const log = await readWal(
+      first.disks.mount(new ProcessClock(stage.world.timeline)).fs,
+      walDirOf(stage),
+      `${DATA_DIR}/member/snap`,
+      { logger: silentLogger },
+    )
+    assert.notEqual(log.snapshot, undefined)
+  },
+
   'a flipped bit before later writes is refused, and the log stays as it is': async (stage) => {
     const [only] = (await stage.bootstrap(1)) as [Machine]
     await stage.put(only, 'padded', Buffer.concat([Buffer.from('MARKER'), Buffer.alloc(2048)]))
@@ -184,7 +204,9 @@ async function restoreBesideOldLog(stage: Stage): Promise<void> {
 const results = new Map<string, readonly string[]>()
 for (const log of ['usual', 'own disk'] as const) {
   for (const [name, script] of Object.entries(SCRIPTS)) {
-    const sendsSnapshots = name.includes('snapshot') ? ['--snapshot-count=10', '--snapshot-catchup-entries=2'] : []
+    const sendsSnapshots = name.includes('first snapshot')
+      ? ['--snapshot-count=10', '--snapshot-catchup-entries=2']
+      : []
     const scenario: FixedScenario = { log, flags: [...BASE_FLAGS, ...sendsSnapshots] }
     results.set(`${name} (log: ${log})`, await play(script, scenario))
   }

@@ -1,19 +1,60 @@
 // Clusters of real servers under faults (docs/internals/simulation.md).
 import { hasFixedSeeds, seedsToRun } from '#src/base/testing.js'
+import { BASE_FLAGS, type FixedScenario } from './server/scenario.js'
 import { RARE_PATHS, simulate, sweep } from './server/simulate.js'
 
-/** These reach the rare paths that the first seed misses. */
-const RARE = [30, 48, 77, 123, 149, 191, 358]
+/** Seeds that have failed. */
+const FAILED = [31_040, 60_491, 70_410]
+/** Seeds that each scenario may take to reach its paths. */
+const TRIES_MAX = 30
 
-const seeds = seedsToRun(1, RARE)
+/** Short scenarios, each with the rare paths that it must reach. They keep doing so when the timing changes. */
+const AIMED: readonly [FixedScenario, readonly string[]][] = [
+  [
+    {
+      members: 3,
+      flags: [...BASE_FLAGS, '--snapshot-count=20', '--snapshot-catchup-entries=2'],
+      features: ['partition', 'locks', 'leases', 'compaction', 'watches', 'lists'],
+    },
+    ['snapshot installed', 'proposal repeated', 'lock held', 'lease expired', 'timed out', 'refused: compacted'],
+  ],
+  [{ members: 1, tearsWrites: true, features: ['power loss', 'large values'] }, ['tail cut']],
+  [
+    { members: 1, flags: [...BASE_FLAGS, '--quota-backend-bytes=300000'], features: ['bulk load'] },
+    ['refused: no space', 'space freed'],
+  ],
+  [
+    { members: 1, flags: [...BASE_FLAGS, '--quorate-limits-file=/etc/limits'], features: ['bulk load'] },
+    ['refused: prefix limit'],
+  ],
+  [{ members: 3, features: ['corrupt log', 'replace'] }, ['member rebuilt', 'member replaced']],
+  [
+    { members: 1, log: 'own disk', features: ['corrupt log'] },
+    ['refused: corruption', 'cluster restored', 'refused: two logs'],
+  ],
+  [{ members: 1, features: ['scale'] }, ['member added', 'replica added', 'member removed']],
+  [
+    { members: 3, state: 'join', features: ['lost majority', 'force beside a majority', 'kill'] },
+    ['cluster forced', 'order ignored', 'refused: loss of data'],
+  ],
+]
+
+const seeds = seedsToRun(1, FAILED)
 const traces = new Map<number, string>()
 const { failed, reached } = await sweep(seeds, {}, (seed, { traceHash }) => traces.set(seed, traceHash))
-const again = await simulate(seeds.at(-1)!)
+const again = await simulate(seeds[0]!)
+for (const [fixed, paths] of hasFixedSeeds() ? AIMED : []) {
+  for (let seed = 1; seed <= TRIES_MAX && !paths.every((name) => reached.has(name)); seed++) {
+    const more = await sweep([seed], { scenario: { durationMs: 30_000, ...fixed } })
+    failed.push(...more.failed)
+    for (const [name, count] of more.reached) reached.set(name, count)
+  }
+}
 
 // Loaded last: its hooks slow every promise down, and take the exceptions that simulated processes do not catch.
 const { default: t } = await import('tap')
 t.same(failed, [], `${seeds.length} seeds keep the guarantees`)
-t.equal(again.traceHash, traces.get(seeds.at(-1)!), 'a seed repeats its run')
+t.equal(again.traceHash, traces.get(seeds[0]!), 'a seed repeats its run')
 if (hasFixedSeeds())
   t.same(
     Object.keys(RARE_PATHS).filter((name) => !reached.has(name)),

@@ -74,6 +74,10 @@ export async function openData(
   indexes.use(restored, state.lessor)
   resources.use(state.store)
   checkRecovered(started, state)
+  // The store may be ahead of the commit index on disk. A snapshot of it releases the log, and counts only if committed.
+  const { hardState } = started.recovered
+  if (state.applied.index > hardState.commit)
+    await started.log.append({ ...hardState, commit: state.applied.index }, [])
   const whole = withoutUnfinished(started, state.applied.index)
   const isForced = config.forceNewCluster && !started.isNew
   return { store, backend, state, started: isForced ? await forceNewCluster(whole, state, env.logger) : whole }

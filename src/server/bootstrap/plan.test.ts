@@ -59,6 +59,12 @@ const CASES: readonly [string, Partial<DirectorySurvey>, Partial<Intent>, string
     { selfHealing: false },
     /^refuse: .*after index 15/,
   ],
+  [
+    'a short log beside a database',
+    { ...MEMBER, wal: LOGS.short, database: { kind: 'unrelated', index: DATABASES.older.index } },
+    {},
+    /^begin replacement/,
+  ],
   ['a received store', { ...MEMBER, wal: LOGS.late, receivedIndex: LOGS.late.first }, {}, 'open'],
   [
     'a restore beside the old log',

@@ -223,9 +223,19 @@ function etcdFiles(intent: Intent, survey: DirectorySurvey, { corruption, isImpo
       return !isStoreLost || database.isInLog ? { kind: 'import' } : undefined
     case 'unrelated':
       if (store.kind !== 'found') return refuse(new ImportRefused(databaseWithoutLog(intent)))
+      if (hasLostEnd(survey)) return undefined
       return log === 'present' ? refuse(new ImportRefused(twoStates(intent, store.index, database.index))) : undefined
   }
 }
+
+/** Tells whether a log that a leader has written, and etcd's database, both end before the store. */
+const hasLostEnd = ({ wal, store, database }: DirectorySurvey): boolean =>
+  wal?.kind === 'read' &&
+  store.kind === 'found' &&
+  database.kind === 'unrelated' &&
+  wal.end.term > 1 &&
+  wal.end.index < store.index &&
+  database.index <= store.index
 
 /** A disk that corrupts a member's data twice within a day will do it again, and needs an operator. */
 const REPEAT_MS = 24 * 60 * 60_000

@@ -113,6 +113,17 @@ t.test('the plan works while a server is running, and reports refusals and inval
     stdout: /1\. refuse: .*there is no log in .*start without --wal-dir/,
     stderr: 'Error: the start would be refused\n',
   })
+  const refused = async (flags: readonly string[], reason: RegExp, directory = dataDir): Promise<void> =>
+    void t.match(await plan(workbench, directory, flags), { code: 1, stdout: reason })
+  await refused([`--quorate-root-password-file=${dataDir}/none`], /1\. refuse: .*none/)
+  await refused(
+    ['--initial-cluster=other=http://localhost:2380'],
+    /1\. refuse: couldn't find local name/,
+    `${dataDir}.new`,
+  )
+  const segment = join(dataDir, 'member/wal/0000000000000000-0000000000000000.wal')
+  writeFileSync(segment, readFileSync(segment).fill(0, 96, 128))
+  await refused([], /1\. refuse: .*\.wal: /)
   t.match(await plan(workbench, dataDir, ['--no-such-flag']), { code: 1, stderr: /not defined: -no-such-flag/ })
   t.match(await plan(workbench, dataDir, ['--heartbeat-interval=0']), { code: 1, stderr: /--heartbeat-interval/ })
 })

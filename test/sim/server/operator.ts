@@ -115,12 +115,18 @@ export class Operator {
       if (cause === undefined || machine.exits.length < EXITS_MAX || machine === this.#leaving) continue
       machine.exits = []
       if (/not enough disk space|ENOSPC/.test(cause)) this.#enlargeDisks(machine)
-      else if (/two logs/.test(cause)) await machine.disks.log.removeTree(WAL_DIR)
+      else if (/two logs/.test(cause)) await this.#emptyWalDir(machine)
       else if (/--quorate-accept-loss=/.test(cause)) machine.start([...machine.flags, cause.split(' ').at(-1)!])
       else if (!/remedy: put back a copy|^removed|permanently removed/.test(cause)) continue
       else if (machine.isReplica || this.#voters.length >= 3) await this.#replaceByHand(machine)
       else return this.#restore()
     }
+  }
+
+  async #emptyWalDir(machine: Machine): Promise<void> {
+    await machine.stop()
+    await machine.disks.log.removeTree(WAL_DIR)
+    machine.start()
   }
 
   #enlargeDisks(machine: Machine): void {
