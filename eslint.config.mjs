@@ -26,7 +26,7 @@ const generators = [
   "BinaryExpression[operator='%'] > CallExpression.left[callee.property.name='now']",
   ":matches(VariableDeclarator[id.name=/seed$/i], Property[key.name='seed'], CallExpression[callee.name='seededRandom']) CallExpression[callee.property.name='now']",
   "MemberExpression[object.property.name='env']:matches([property.name=/SEED/], [property.value=/SEED/])",
-].map((selector) => ({ selector, message: 'Use seededRandom, runSeed or seedsToRun of src/base/testing.ts.' }))
+].map((selector) => ({ selector, message: 'Use seededRandom, runSeed or seedsToRun of test/support/unit/base.ts.' }))
 const shellFiles = [
   'src/telemetry/audit/{file-sink,socket-sink,read-files,log-files}.ts',
   'src/host/**',
@@ -41,6 +41,9 @@ const shellFiles = [
   'src/api/ui/**',
   'src/main.ts',
 ]
+/** Support of unit tests. It keeps the rules of the code that it serves. */
+const support = 'test/support/unit/**/!(*.test).ts'
+const shellSupport = 'test/support/unit/{host,net,api/http,api/json,storage/bbolt}{.ts,/**}'
 const shellModules = [
   'node:fs',
   'node:fs/promises',
@@ -58,7 +61,13 @@ export default tseslint.config(
     extends: [tseslint.configs.recommendedTypeChecked, tseslint.configs.strict],
     languageOptions: {
       parserOptions: {
-        project: ['./tsconfig.json', './src/api/ui/tsconfig.json', './test/tsconfig.json'],
+        project: [
+          './tsconfig.json',
+          './src/api/ui/tsconfig.json',
+          './test/support/unit/tsconfig.json',
+          './tsconfig.unit.json',
+          './test/tsconfig.json',
+        ],
         tsconfigRootDir: import.meta.dirname,
       },
     },
@@ -77,8 +86,8 @@ export default tseslint.config(
     },
   },
   {
-    files: ['src/**/*.ts'],
-    ignores: [...shellFiles, 'src/**/*.test.ts'],
+    files: ['src/**/*.ts', support],
+    ignores: [...shellFiles, shellSupport, 'src/**/*.test.ts'],
     rules: {
       'no-restricted-syntax': ['error', ...everywhere, ...seams],
       'no-restricted-imports': [
@@ -95,7 +104,7 @@ export default tseslint.config(
   },
   {
     files: ['src/**/*.ts'],
-    ignores: ['src/client/grpc/**', 'src/**/*.test.ts', 'src/**/testing*.ts'],
+    ignores: ['src/client/grpc/**', 'src/**/*.test.ts'],
     rules: {
       '@typescript-eslint/no-restricted-imports': [
         'error',
@@ -105,6 +114,7 @@ export default tseslint.config(
   },
   {
     files: ['src/**/*.test.ts', 'test/**/*.ts'],
+    ignores: [support],
     rules: {
       // tap returns promises from t.test() that the runner itself awaits.
       '@typescript-eslint/no-floating-promises': 'off',
@@ -112,13 +122,13 @@ export default tseslint.config(
     },
   },
   {
-    files: ['src/**/*.test.ts', 'src/**/testing*.ts', 'test/**/*.ts'],
-    ignores: ['src/base/testing.ts'],
+    files: ['src/**/*.test.ts', 'test/**/*.ts'],
+    ignores: ['test/support/unit/base.ts'],
     rules: { 'no-restricted-syntax': ['error', ...everywhere, ...generators] },
   },
   {
-    files: ['src/**/testing*.ts'],
-    ignores: [...shellFiles, 'src/**/*.test.ts', 'src/base/testing.ts'],
+    files: [support],
+    ignores: [shellSupport, 'test/support/unit/base.ts'],
     rules: { 'no-restricted-syntax': ['error', ...everywhere, ...seams, ...generators] },
   },
 )

@@ -6,7 +6,7 @@
 import { execFile, execFileSync } from 'node:child_process'
 import { join } from 'node:path'
 import { parseArgs, promisify } from 'node:util'
-import { CertificateLab } from '../dist/net/tls/testing-certificates.js'
+import { CertificateLab } from '#support/net/tls/certificates.js'
 import { ApiServer } from '../dist-test/test/ecosystem/kubernetes/api-server.js'
 import { waitFor } from '../dist-test/test/support/wait.js'
 import { Workbench } from '../dist-test/test/support/workbench.js'

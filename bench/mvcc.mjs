@@ -8,7 +8,7 @@ import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import { parseArgs } from 'node:util'
 import { OPEN_END, RangeQuery, Store } from '../dist/core/mvcc/index.js'
-import { deleteRange, startRange } from '../dist/core/mvcc/testing.js'
+import { deleteRange, startRange } from '#support/core/mvcc.js'
 import { openStoreIn } from '../dist-test/test/support/disk-store.js'
 import { directoryBytes } from './support/measured-child.mjs'
 

@@ -5,7 +5,7 @@
 //
 // CPU is that of all three members together, per append and its acknowledgement.
 import { setTimeout as delay } from 'node:timers/promises'
-import { connected, entries, join, message, startMember } from '../dist/net/peer/testing.js'
+import { connected, entries, join, message, startMember } from '#support/net/peer.js'
 import { BatchWriter } from '../dist/net/peer/frames.js'
 import { raftpb } from '../dist/proto/index.js'
 

@@ -7,7 +7,7 @@ import { cpus } from 'node:os'
 import { performance } from 'node:perf_hooks'
 import { etcdserverpb } from '#src/proto/index.js'
 import { WatchHub } from '#src/core/mvcc/watch/index.js'
-import { createRequest, headerFor, MemorySource, put } from '#src/core/mvcc/watch/testing.js'
+import { createRequest, headerFor, MemorySource, put } from '#support/core/mvcc/watch.js'
 import { bytesOfKey } from '#src/base/index.js'
 
 const VALUE = bytesOfKey('v'.repeat(256))

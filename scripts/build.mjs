@@ -10,7 +10,8 @@ const root = join(dirname(fileURLToPath(import.meta.url)), '..')
 // The native compiler; `typescript` beside it is the one that eslint's rules are written for.
 const tsc = join(dirname(createRequire(import.meta.url).resolve('typescript-native/package.json')), 'bin/tsc')
 const run = (...args) => spawnSync(process.execPath, args, { cwd: root, stdio: 'inherit' }).status ?? 1
-const status = run(tsc, '-b', 'tsconfig.json', 'src/api/ui/tsconfig.json', 'test/tsconfig.json')
+// This project refers to all others: the product, the status page, the unit tests and their support.
+const status = run(tsc, '-b', 'test/tsconfig.json')
 removeStale(join(root, 'dist'), join(root, 'src'))
 removeStale(join(root, 'dist-test/test'), join(root, 'test'))
 removeStale(join(root, 'dist-test/bench'), join(root, 'bench'))

@@ -15,12 +15,13 @@ import { build } from './test/build.mjs'
 import { failureExcerpt } from './test/report.mjs'
 import { Runner } from './test/run-files.mjs'
 import { replayCommand } from './test/seed.mjs'
-import { isAlone, missingFor, testFiles } from './test/suites.mjs'
+import { isAlone, missingFor, root, testFiles } from './test/suites.mjs'
 
 /** Shares of the time. Simulated faults find more per minute than real processes do. */
 const WEIGHTS = { sim: 35, unit: 30, crash: 20, compat: 5, integration: 5, stress: 5 }
 const USES_SEED = /\b(?:seedsToRun\(|runSeed\(\)|seededRandom\(\))/
-const RELATIVE_IMPORT = /\bfrom '(\.\.?\/[^']+\.js)'/g
+const IMPORT = /\bfrom '((?:\.\.?|#support)\/[^']+\.js)'/g
+const SUPPORT = join(root, 'dist-test/test/support/unit')
 
 const { values, positionals } = parseArgs({
   allowPositionals: true,
@@ -96,14 +97,16 @@ function sum(targets, field) {
 }
 
 /** Reports whether the file reads the seed, itself or in the test support that it imports. */
-function takesSeed({ path, group }) {
+function takesSeed({ path }) {
   const paths = new Set([path])
   for (const path of paths) {
     const text = readFileSync(path, 'utf8')
     if (USES_SEED.test(text)) return true
-    for (const [, name] of text.matchAll(RELATIVE_IMPORT))
-      if (!name.endsWith('base/testing.js') && (group !== 'unit' || name.includes('testing')))
-        paths.add(join(dirname(path), name))
+    for (const [, name] of text.matchAll(IMPORT)) {
+      const imported = name.startsWith('#') ? name.replace('#support', SUPPORT) : join(dirname(path), name)
+      // base.js defines the functions that read the seed.
+      if (imported.startsWith(join(root, 'dist-test')) && imported !== join(SUPPORT, 'base.js')) paths.add(imported)
+    }
   }
   return false
 }

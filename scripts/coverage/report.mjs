@@ -5,7 +5,7 @@ import { root } from '../test/suites.mjs'
 import { codeLines } from './lines.mjs'
 
 const LARGEST_GAPS = 20
-const TEST_CODE = /\.test\.ts$|\/testing[^/]*\.ts$|\/testing\/|\.d\.ts$/
+const TEST_CODE = /\.test\.ts$|\.d\.ts$/
 /** Folders that get one line each, outside of the total. */
 const APART = {
   'src/proto/generated/': 'generated',

@@ -4,7 +4,7 @@ import { readdirSync, readFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { isQuick, root } from './suites.mjs'
 
-const IMPORT = /(?:\bfrom|\bimport\()\s*'((?:\.\.?|#src)\/[^']+)'/g
+const IMPORT = /(?:\bfrom|\bimport\()\s*'((?:\.\.?|#src|#support)\/[^']+)'/g
 
 /** Returns the paths changed since this branch left `main`, or on `main` since its upstream, without deleted files. */
 export function changedFiles() {
@@ -43,7 +43,11 @@ const sourcesOf = (directory) =>
 
 const importedDirectories = (name) =>
   [...readFileSync(join(root, name), 'utf8').matchAll(IMPORT)].map(([, path]) =>
-    dirname(path.startsWith('#src/') ? path.replace('#src', 'src') : join(dirname(name), path)),
+    dirname(
+      path.startsWith('#')
+        ? path.replace('#src', 'src').replace('#support', 'test/support/unit')
+        : join(dirname(name), path),
+    ),
   )
 
 /** Returns git's output, or undefined if it fails. */

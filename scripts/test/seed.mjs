@@ -1,4 +1,4 @@
-// Test files get their seeds in SEED and SEEDS, and read them with src/base/testing.ts.
+// Test files get their seeds in SEED and SEEDS, and read them with test/support/unit/base.ts.
 
 /** Returns the command that runs the tests which `args` select with the same random choices. */
 export function replayCommand(args, env = process.env) {

@@ -64,6 +64,7 @@ const SMOKE = [
   'support/ledger',
   'support/tap-results',
   'support/tools',
+  'support/unit/',
 ]
 /** Simulations that `npm test` runs too. */
 const QUICK_SIMULATIONS = ['sim/client.test', 'sim/cluster/']

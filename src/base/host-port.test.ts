@@ -1,7 +1,7 @@
 import { isIP } from 'node:net'
 import t from 'tap'
 import { ipBytes, sameIp } from './host-port.js'
-import { seededRandom } from './testing.js'
+import { seededRandom } from '#support/base.js'
 
 t.test('compares addresses by their bytes', async (t) => {
   for (const [a, b, same] of [

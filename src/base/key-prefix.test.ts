@@ -1,7 +1,7 @@
 import t from 'tap'
 import type { Key } from './bytes.js'
 import { LEVEL_BYTES_MAX, OPEN_END, levelsOf, prefixEnd, prefixEndBytes } from './key-prefix.js'
-import { seededRandom } from './testing.js'
+import { seededRandom } from '#support/base.js'
 import { TopList } from './top-list.js'
 
 t.test('a key has a prefix exactly if it lies before the end of that prefix', async (t) => {

@@ -1,6 +1,6 @@
 import t from 'tap'
 import { joinHostPort } from './host-port.js'
-import { seededRandom } from './testing.js'
+import { seededRandom } from '#support/base.js'
 import { authorityOf, memberAddress, parseEndpoint } from './url.js'
 
 t.test('converts URLs of members to addresses', async (t) => {

@@ -1,5 +1,5 @@
 import t from 'tap'
-import { seededRandom } from '../base/testing.js'
+import { seededRandom } from '#support/base.js'
 import { bytesOf, rangeOf, utf8Text } from './data.js'
 
 t.test('a prefix covers exactly the keys that start with it', async (t) => {

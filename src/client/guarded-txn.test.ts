@@ -1,5 +1,5 @@
 import t from 'tap'
-import { seededRandom } from '../base/testing.js'
+import { seededRandom } from '#support/base.js'
 import type { etcdserverpb } from '../proto/index.js'
 import { guardedTxn } from './guarded-txn.js'
 import { comparesOf, operationOf } from './requests.js'

@@ -1,5 +1,5 @@
 import t from 'tap'
-import { seededRandom } from '../base/testing.js'
+import { seededRandom } from '#support/base.js'
 import { proxyFor } from './proxy.js'
 
 const PROXY = 'http://proxy.test:3128'

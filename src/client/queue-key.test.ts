@@ -1,5 +1,5 @@
 import t from 'tap'
-import { HandClock } from '../env/testing.js'
+import { HandClock } from '#support/env.js'
 import { etcdserverpb } from '../proto/index.js'
 import type { Lease } from './api.js'
 import { type QueueKey, QueueKeys } from './queue-key.js'

@@ -1,7 +1,7 @@
 import t from 'tap'
 import type { Lease } from './api.js'
 import { errorOf } from './link.js'
-import { type FakeCluster, fakeCluster } from './testing-links.js'
+import { type FakeCluster, fakeCluster } from '#support/client/links.js'
 
 const KEEP_ALIVE = 'LeaseKeepAlive'
 const [UNKNOWN, PERMISSION_DENIED, UNAUTHENTICATED] = [2, 7, 16]

@@ -1,6 +1,6 @@
 import t from 'tap'
 import { etcdserverpb } from '../proto/index.js'
-import { type FakeCluster, fakeCluster } from './testing-links.js'
+import { type FakeCluster, fakeCluster } from '#support/client/links.js'
 
 const { WatchService, WatchRequest } = etcdserverpb
 

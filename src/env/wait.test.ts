@@ -1,6 +1,6 @@
 import { getEventListeners } from 'node:events'
 import t from 'tap'
-import { HandClock, quickClock } from './testing.js'
+import { HandClock, quickClock } from '#support/env.js'
 import { type RetryPolicy, retry, sleep } from './wait.js'
 
 t.test('sleep resolves after its time and removes its listener', async (t) => {

@@ -1,6 +1,6 @@
 import t from 'tap'
-import { until } from '../base/testing.js'
-import { FAR_MS } from '../env/testing.js'
+import { until } from '#support/base.js'
+import { FAR_MS } from '#support/env.js'
 import { LoopBusyPoll } from './busy-poll.js'
 
 /** Waits with a timer: an immediate would look like polling. */

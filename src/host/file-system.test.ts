@@ -6,7 +6,7 @@ import t from 'tap'
 import { FileLocked } from '../env/index.js'
 import { lockByPidFile } from './file-lock.js'
 import { nodeFileSystem } from './file-system.js'
-import { temporaryDirectory } from './testing.js'
+import { temporaryDirectory } from '#support/host.js'
 
 const fs = nodeFileSystem()
 

@@ -5,7 +5,7 @@ import { promisify } from 'node:util'
 import t from 'tap'
 import { lockFile } from './file-lock.js'
 import { deviceOf, hasWriteLock } from './kernel-locks.js'
-import { temporaryDirectory } from './testing.js'
+import { temporaryDirectory } from '#support/host.js'
 
 const TABLE = `1: POSIX  ADVISORY  WRITE 4089 fe:00:10970805 0 EOF
 2: OFDLCK ADVISORY  WRITE -1 fe:00:77 0 EOF

@@ -1,5 +1,5 @@
 import t from 'tap'
-import { until } from '../base/testing.js'
+import { until } from '#support/base.js'
 import { loopDelay } from './loop-delay.js'
 
 t.test('measures a blocked event loop', async (t) => {

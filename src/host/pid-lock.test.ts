@@ -1,10 +1,10 @@
 import { existsSync, readFileSync, readdirSync, utimesSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import t, { type Test } from 'tap'
-import { seededRandom } from '../base/testing.js'
+import { seededRandom } from '#support/base.js'
 import { takePidLock } from './pid-lock.js'
 import { processStart } from './process-start.js'
-import { temporaryDirectory } from './testing.js'
+import { temporaryDirectory } from '#support/host.js'
 
 /** A process that runs throughout the test and holds no lock. */
 const OTHER = process.ppid

@@ -6,7 +6,7 @@ import { LogOutputFailed } from './log-outputs.js'
 import { LogSampler } from './log-sampler.js'
 import { FineWallClock, formatLogTime } from './log-time.js'
 import { type LogLevel, loggerOver, openLogger } from './process-logger.js'
-import { temporaryDirectory } from './testing.js'
+import { temporaryDirectory } from '#support/host.js'
 
 class Memory {
   text = ''

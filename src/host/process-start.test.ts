@@ -2,7 +2,7 @@ import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { processStart } from './process-start.js'
-import { temporaryDirectory } from './testing.js'
+import { temporaryDirectory } from '#support/host.js'
 
 const skip = process.platform === 'win32' && 'the stand-in for PowerShell is a shell script'
 

@@ -3,7 +3,7 @@ import { join } from 'node:path'
 import { gunzipSync } from 'node:zlib'
 import t from 'tap'
 import { RotatingFile, type RotationOptions } from './rotating-file.js'
-import { temporaryDirectory } from './testing.js'
+import { temporaryDirectory } from '#support/host.js'
 
 const options = (changes: Partial<RotationOptions> = {}): RotationOptions => ({
   maxSizeBytes: 10,

@@ -1,9 +1,9 @@
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
-import { seededRandom } from '../base/testing.js'
+import { seededRandom } from '#support/base.js'
 import { candidatesOf, lookupServices, searchSettings } from './service-lookup.js'
-import { TestNameServer, type Zone } from './testing-dns.js'
+import { TestNameServer, type Zone } from '#support/host/dns.js'
 
 const open = async (t: Test, zone: Zone, settings = '') => {
   const server = new TestNameServer(zone)

@@ -3,7 +3,7 @@ import { join } from 'node:path'
 import t from 'tap'
 import type { FileHandle, FileSystem } from '../env/index.js'
 import { nodeFileSystem } from './file-system.js'
-import { temporaryDirectory } from './testing.js'
+import { temporaryDirectory } from '#support/host.js'
 import { unsyncedFileSystem } from './unsynced-files.js'
 
 /** Records all sync operations. */

@@ -15,7 +15,7 @@ import { authpb, errors, etcdserverpb, quoratepeer } from '../proto/index.js'
 import { AuthCalls } from './auth-calls.js'
 import type { ReadWaiter } from './api.js'
 import { type ReleaseFeature, ReleaseSupport } from './cluster/release-support.js'
-import { HandClock } from '../env/testing.js'
+import { HandClock } from '#support/env.js'
 
 const make = <T extends object>(type: new () => T, fields: Partial<T>): T => Object.assign(new type(), fields)
 

@@ -2,8 +2,8 @@
 import t from 'tap'
 import { errors } from '../proto/index.js'
 import { type CompactorOptions, startCompactor } from './auto-compactor.js'
-import { LogLines } from './testing.js'
-import { HandClock } from '../env/testing.js'
+import { LogLines } from '#support/member.js'
+import { HandClock } from '#support/env.js'
 
 const MINUTE = 60_000
 const HOUR = 60 * MINUTE

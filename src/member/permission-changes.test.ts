@@ -16,10 +16,10 @@ import {
   revokeRole,
 } from '../core/auth/index.js'
 import { EMPTY_BYTES, NO_LEASE } from '../base/index.js'
-import { seededRandom } from '../base/testing.js'
+import { seededRandom } from '#support/base.js'
 import { MEMBER, silentLogger } from '../env/index.js'
-import { HandClock } from '../env/testing.js'
-import { MemoryBackend, key, openStore, value } from '../core/mvcc/testing.js'
+import { HandClock } from '#support/env.js'
+import { MemoryBackend, key, openStore, value } from '#support/core/mvcc.js'
 import { authpb, errors, etcdserverpb as pb } from '../proto/index.js'
 import { AuthCalls } from './auth-calls.js'
 import { CheckedWatches, WatchPump } from './watch-pump.js'

@@ -1,5 +1,5 @@
 import t from 'tap'
-import { HandClock } from '../env/testing.js'
+import { HandClock } from '#support/env.js'
 import { type LargeRead, READ_QUEUE, ReadBudget } from './read-budget.js'
 
 function setUp(bytesMax = 100) {

@@ -2,8 +2,8 @@ import { type RequestListener, createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { join } from 'node:path'
 import t from 'tap'
-import { FAR_MS } from '../env/testing.js'
-import { temporaryDirectory } from '../host/testing.js'
+import { FAR_MS } from '#support/env.js'
+import { temporaryDirectory } from '#support/host.js'
 import { getFromMember, httpGet } from './http-client.js'
 
 t.test('gets an endpoint of a member behind a socket file', async (t) => {

@@ -3,9 +3,9 @@ import { type Socket, connect, createServer } from 'node:net'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
 import { HttpServer } from './http1.js'
-import { FAR_MS, HandClock } from '../env/testing.js'
+import { FAR_MS, HandClock } from '#support/env.js'
 import { RequestText } from './request-text.js'
-import { realClock } from './testing.js'
+import { realClock } from '#support/net.js'
 
 /** Bytes of one connection, and the responses of Go's net/http to them: status and body of each. Made with Go 1.26. */
 const CASES = readFileSync(join(import.meta.dirname, '../../src/net/testdata/go-requests.jsonl'), 'utf8')

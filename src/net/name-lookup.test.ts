@@ -1,5 +1,5 @@
 import t from 'tap'
-import { HandClock } from '../env/testing.js'
+import { HandClock } from '#support/env.js'
 import { LOOKUP_LIMITS, NameLookups } from './name-lookup.js'
 
 const SLOW_MS = 10_000

@@ -1,5 +1,5 @@
 import t from 'tap'
-import { seededRandom } from '../base/testing.js'
+import { seededRandom } from '#support/base.js'
 import { HTTP2_PREFACE, REQUEST_LINE_BYTES_MAX, protocolOf } from './sniff.js'
 
 const bytes = (text: string): Uint8Array => Buffer.from(text, 'latin1')

@@ -1,5 +1,5 @@
 import t from 'tap'
-import { seededRandom } from '../base/testing.js'
+import { seededRandom } from '#support/base.js'
 import { bytesOfText, textOf } from './any-text.js'
 import { authpb, etcdserverpb } from './index.js'
 

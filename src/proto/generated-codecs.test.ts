@@ -1,6 +1,6 @@
 // Compares every generated codec with protobufjs, which reads the same .proto files with its own code.
 import t from 'tap'
-import { runSeed, seededRandom, type SeededRandom } from '../base/testing.js'
+import { runSeed, seededRandom, type SeededRandom } from '#support/base.js'
 import { MalformedMessage } from './index.js'
 import { DEPTH_MAX, Reader } from './reader.js'
 import {
@@ -12,7 +12,7 @@ import {
   plainOfTheirs,
   RandomMessages,
   toTheirs,
-} from './testing.js'
+} from '#support/proto.js'
 
 const RECORDS_PER_TYPE = 60
 const INPUTS_PER_TYPE = 250

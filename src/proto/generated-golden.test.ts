@@ -14,7 +14,7 @@ import {
   snappb,
   walpb,
 } from './index.js'
-import { fromHex, hex } from './testing.js'
+import { fromHex, hex } from '#support/proto.js'
 import { DEPTH_MAX, type WireCodec } from './wire.js'
 
 const roundTrip = <T>(t: Test, codec: WireCodec<T>, bytes: Uint8Array): T => {

@@ -12,7 +12,7 @@ import {
   unaryMethod,
 } from '../env/index.js'
 import { etcdserverpb, raftpb } from './index.js'
-import { loadSuite, namespaceOf, repositoryRoot } from './testing.js'
+import { loadSuite, namespaceOf, repositoryRoot } from '#support/proto.js'
 
 t.test('"npm run generate" would change nothing', async (t) => {
   const script = join(repositoryRoot, 'scripts/generate-proto.mjs')

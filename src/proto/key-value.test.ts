@@ -1,6 +1,6 @@
 import t from 'tap'
 import { type Key, keyOf, leaseId, NO_LEASE } from '../base/index.js'
-import { runSeed, seededRandom, type SeededRandom } from '../base/testing.js'
+import { runSeed, seededRandom, type SeededRandom } from '#support/base.js'
 import {
   createRevisionOf,
   encodeDeletion,
@@ -14,7 +14,7 @@ import {
   mvccpb,
   valueOf,
 } from './index.js'
-import { fromHex, hex } from './testing.js'
+import { fromHex, hex } from '#support/proto.js'
 
 const seed = runSeed()
 

@@ -1,7 +1,7 @@
 import t from 'tap'
 import { MalformedMessage } from './malformed.js'
 import { DEPTH_MAX, Reader } from './reader.js'
-import { fromHex, hex } from './testing.js'
+import { fromHex, hex } from '#support/proto.js'
 
 const read = <T>(text: string, method: (r: Reader, end: number) => T): T => {
   const bytes = fromHex(text)

@@ -1,6 +1,6 @@
 import t from 'tap'
 import { DEPTH_MAX, Reader } from './reader.js'
-import { hex } from './testing.js'
+import { hex } from '#support/proto.js'
 import { Writer } from './writer.js'
 
 const written = (write: (w: Writer) => void, capacityBytes = 64): string => {

@@ -1,8 +1,8 @@
 import t from 'tap'
 import { startingHealth } from './endpoints.js'
 import { StartReport } from './start-report.js'
-import { recordingLogger } from './testing.js'
-import { HandClock } from '../env/testing.js'
+import { recordingLogger } from '#support/server.js'
+import { HandClock } from '#support/env.js'
 
 t.test('a start is alive while it makes progress', async (t) => {
   const clock = new HandClock()

@@ -1,6 +1,6 @@
 import t from 'tap'
 import { silentLogger } from '../env/index.js'
-import { HandClock } from '../env/testing.js'
+import { HandClock } from '#support/env.js'
 import { MetricsRegistry } from '../telemetry/metrics/index.js'
 import { LoggedEventHistory } from './event-history.js'
 

@@ -4,7 +4,7 @@ import { MetricsRegistry } from '../telemetry/metrics/index.js'
 import { finish } from '../core/mvcc/index.js'
 import { etcdserverpb as pb } from '../proto/index.js'
 import { IndexLimit } from './index-limit.js'
-import { bytes, make, recordingLogger } from './testing.js'
+import { bytes, make, recordingLogger } from '#support/server.js'
 
 const MIB = 2 ** 20
 const putOf = (key: string): pb.PutRequest => make(pb.PutRequest, { key: bytes(key) })

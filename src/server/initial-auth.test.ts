@@ -1,7 +1,7 @@
 import t from 'tap'
 import { openInitialAuth } from './initial-auth.js'
 import { CallFailed } from '../api/invoker/index.js'
-import { HandClock } from '../env/testing.js'
+import { HandClock } from '#support/env.js'
 import { errors } from '../proto/index.js'
 
 interface Known {

@@ -1,7 +1,7 @@
 import t from 'tap'
 import { UNKNOWN_PLATFORM, loadConfig } from './config/index.js'
 import { Code, type Status, noEventHistory } from '../env/index.js'
-import { HandClock } from '../env/testing.js'
+import { HandClock } from '#support/env.js'
 import type { LinkReport, Occupant } from '../net/index.js'
 import { type AddressFacts, OwnAddress, STEADY_MS, decide, keepOwnAddress } from './own-address.js'
 

@@ -1,6 +1,6 @@
 import t from 'tap'
 import { CHECK_EVERY_MS, watchRootPassword } from './root-password.js'
-import { HandClock } from '../env/testing.js'
+import { HandClock } from '#support/env.js'
 import { authpb } from '../proto/index.js'
 
 const rootWith = (password: string): authpb.User =>

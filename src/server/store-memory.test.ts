@@ -1,7 +1,7 @@
 import t from 'tap'
 import { NO_LEASE } from '../base/index.js'
 import { type ProcessMemory, silentLogger } from '../env/index.js'
-import { MemoryBackend, commit, key, openStore } from '../core/mvcc/testing.js'
+import { MemoryBackend, commit, key, openStore } from '#support/core/mvcc.js'
 import { MemoryBudget } from './memory-budget.js'
 import { StoreMemory } from './store-memory.js'
 

@@ -2,10 +2,10 @@ import { existsSync, writeFileSync } from 'node:fs'
 import t from 'tap'
 import { CIPHER_SUITES, loadConfig, type ServerConfig } from './config/index.js'
 import { opensslCiphers } from '../net/index.js'
-import { CertificateLab, missingOpenssl } from '../net/tls/testing-certificates.js'
+import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.js'
 import { startFailure } from './start-failed.js'
-import { recordingLogger } from './testing.js'
-import { HandClock } from '../env/testing.js'
+import { recordingLogger } from '#support/server.js'
+import { HandClock } from '#support/env.js'
 import { openClientTls, openPeerTls } from './tls-wiring.js'
 
 const lab = new CertificateLab()

@@ -63,14 +63,12 @@ const MAY_IMPORT: Record<string, readonly string[]> = {
   'tools/cli': [...shell, 'server', 'client', 'backup/snapshot', 'backup/archive', 'tools/launch', 'tools/grpc-proxy'],
 }
 
-/** Entry points beside `index.ts`: code that a plain start does not load, types that ship alone, and test helpers. */
+/** Entry points beside `index.ts`: code that a plain start does not load, and types that ship alone. */
 const OTHER_ENTRY_POINTS: ReadonlySet<string> = new Set([
   'proto/json/index.js',
   'client/api.js',
   'net/http-client.js',
   'backup/archive/s3/index.js',
-  'base/testing.js',
-  'env/testing.js',
 ])
 
 interface Import {
@@ -150,6 +148,13 @@ t.test('modules import only what their rule allows, through `index.ts`', async (
   t.ok(product.length > 100, 'sources were found')
   t.same(
     imports.flat().flatMap((found) => violation(found) ?? []),
+    [],
+  )
+})
+
+t.test('only tests import test support', async (t) => {
+  t.same(
+    product.filter((file) => readFileSync(file, 'utf8').includes("'#support/")),
     [],
   )
 })

@@ -2,7 +2,7 @@
 // lost, and the next start on a working disk continues. ROUNDS sets the number of failures, SEED repeats a run's random
 // choices (not its timing).
 import t from 'tap'
-import { seededRandom } from '#src/base/testing.js'
+import { seededRandom } from '#support/base.js'
 import { Workbench } from '../support/workbench.js'
 import { FailingDisk, missingCompiler } from './failing-disk.js'
 import { KillRun } from './kill-run.js'

@@ -2,13 +2,13 @@
 // point, a start finds either no log and no row of the backup, or the log and the whole state.
 import t from 'tap'
 import { EMPTY_BYTES, NO_LEASE, keyOf } from '#src/base/index.js'
-import { hasFixedSeeds, seededRandom, seedsToRun } from '#src/base/testing.js'
+import { hasFixedSeeds, seededRandom, seedsToRun } from '#support/base.js'
 import { BUCKETS, type Backend, silentLogger } from '#src/env/index.js'
-import { quickClock } from '#src/env/testing.js'
+import { quickClock } from '#support/env.js'
 import { type FirstStart, startLog } from '#src/member/index.js'
 import { appliedIndexOf, catchUpStore, openNewest } from '#src/member/snapshot/stores.js'
 import { restoreMember } from '#src/server/import/index.js'
-import { directoriesIn } from '#src/server/import/testing.js'
+import { directoriesIn } from '#support/server/import.js'
 import { encodeKeyValue } from '#src/proto/index.js'
 import {
   type LeafRow,

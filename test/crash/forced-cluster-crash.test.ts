@@ -3,7 +3,7 @@
 import t from 'tap'
 import { Membership, RowBuffer, replayMembership } from '#src/core/apply/index.js'
 import { type ClusterId, type MemberId, index, term } from '#src/base/index.js'
-import { seededRandom, seedsToRun } from '#src/base/testing.js'
+import { seededRandom, seedsToRun } from '#support/base.js'
 import { type LogEntry, type RecoveredLog, silentLogger } from '#src/env/index.js'
 import { forceNewCluster, withoutUnfinished } from '#src/member/index.js'
 import { encodeMemberJson, etcdserverpb, raftpb } from '#src/proto/index.js'

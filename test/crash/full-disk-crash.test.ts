@@ -2,7 +2,7 @@
 // snapshot transfer. The member serves reads, restarts after a power cut on the full disk, and takes writes again once
 // keys are deleted. Nothing acknowledged is lost. SEEDS sets the number of passes.
 import assert from 'node:assert/strict'
-import { seedsToRun } from '#src/base/testing.js'
+import { seedsToRun } from '#support/base.js'
 import { errors, etcdserverpb, messageOf, mvccpb } from '#src/proto/index.js'
 import { KV, MAINTENANCE, type Rpc } from '../sim/server/client.js'
 import { type Machine, textOf } from '../sim/server/machine.js'

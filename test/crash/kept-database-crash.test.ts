@@ -1,6 +1,6 @@
 // A member that keeps etcd's database, on a disk that fails or loses its power at each operation in turn. etcd can
 // start after every crash, and quorate too.
-import { seedsToRun } from '#src/base/testing.js'
+import { seedsToRun } from '#support/base.js'
 import { DATABASE, Disk, INTERVAL_MS, KeepingMember, settled } from './kept-member.js'
 
 /** Takes snapshots before the first file, between refreshes and during one, and receives two. */

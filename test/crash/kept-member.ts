@@ -1,9 +1,9 @@
 // A member without consensus on the simulated disk, which keeps etcd's database. Its state is a single role, named
 // after the last entry applied.
 import { EMPTY_BYTES, type Index, index, term } from '#src/base/index.js'
-import { seededRandom } from '#src/base/testing.js'
+import { seededRandom } from '#support/base.js'
 import { type BackendRow, type LogSnapshot, type RecoveredLog, silentLogger } from '#src/env/index.js'
-import { HandClock, quickClock } from '#src/env/testing.js'
+import { HandClock, quickClock } from '#support/env.js'
 import { type Capture, type OpenStore, SwitchedBackend, appliedIndexOf, completeStore } from '#src/member/index.js'
 import {
   RECEIVED_INDEX,
@@ -13,10 +13,10 @@ import {
   openNewest,
   otherDirectory,
 } from '#src/member/snapshot/stores.js'
-import { appliedRows } from '#src/member/snapshot/testing.js'
-import { LogLines } from '#src/member/testing.js'
+import { appliedRows } from '#support/member/snapshot.js'
+import { LogLines } from '#support/member.js'
 import { type DatabaseWish, KeptDatabase } from '#src/server/import/index.js'
-import { IDS, WAL_OPTIONS, directoriesIn } from '#src/server/import/testing.js'
+import { IDS, WAL_OPTIONS, directoriesIn } from '#support/server/import.js'
 import { walpb } from '#src/proto/index.js'
 import {
   EtcdDatabase,

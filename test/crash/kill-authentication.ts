@@ -1,6 +1,6 @@
 // The kill test with authentication on: the clients' users, changes of users and roles under load, and their check
 // after a kill.
-import type { SeededRandom } from '#src/base/testing.js'
+import type { SeededRandom } from '#support/base.js'
 import { GrpcClient } from '../support/grpc-client.js'
 import { delay } from '../support/wait.js'
 import {

@@ -1,6 +1,6 @@
 // The writers of the kill test: each sends one write after the other, with unique values, and records every response.
 import { status } from '@grpc/grpc-js'
-import type { SeededRandom } from '#src/base/testing.js'
+import type { SeededRandom } from '#support/base.js'
 import { CallFailure } from '../support/grpc-client.js'
 import type {
   DeleteRangeResponse,

@@ -2,7 +2,7 @@
 // all acknowledged writes.
 import { readdirSync } from 'node:fs'
 import { join } from 'node:path'
-import type { SeededRandom } from '#src/base/testing.js'
+import type { SeededRandom } from '#support/base.js'
 import { GrpcClient } from '../support/grpc-client.js'
 import type { HashKVResponse, LeaseLeasesResponse, LeaseTimeToLiveResponse } from '../support/messages.js'
 import type { Server } from '../support/server.js'

@@ -2,7 +2,7 @@
 // does not change permissions. ROUNDS sets the number of kills, SEED repeats a run's random choices (not its timing).
 // With ENCRYPTED=1 the member is encrypted.
 import t, { type Test } from 'tap'
-import { seededRandom } from '#src/base/testing.js'
+import { seededRandom } from '#support/base.js'
 import { keysFlag } from '../integration/encryption/secrets.js'
 import { Workbench } from '../support/workbench.js'
 import { Authentication } from './kill-authentication.js'

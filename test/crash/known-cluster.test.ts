@@ -2,9 +2,9 @@
 // and from the other members.
 import t from 'tap'
 import { type ClusterId, type MemberId, NO_MEMBER, hexId } from '#src/base/index.js'
-import { seededRandom } from '#src/base/testing.js'
+import { seededRandom } from '#support/base.js'
 import { loadConfig } from '#src/server/config/index.js'
-import { HandClock } from '#src/env/testing.js'
+import { HandClock } from '#support/env.js'
 import { computeClusterId, computeMemberId } from '#src/proto/index.js'
 import type { FetchPage } from '#src/server/bootstrap/existing-cluster.js'
 import { type Bootstrap, clusterIdOf } from '#src/server/bootstrap/formation/decide.js'
@@ -12,7 +12,7 @@ import { readClusterRecord, readSeenCluster } from '#src/server/bootstrap/format
 import { KnownCluster, REMOVALS_MAX } from '#src/server/bootstrap/formation/known-cluster.js'
 import { type ClusterRecord, encodeBootstrap, encodeClusterRecord } from '#src/server/bootstrap/formation/codec.js'
 import { writeRecord } from '#src/server/bootstrap/rebuild-record.js'
-import { recordingLogger } from '#src/server/testing.js'
+import { recordingLogger } from '#support/server.js'
 import { writeWhole } from '#src/storage/index.js'
 import { SimFileSystem } from '../support/sim-file-system.js'
 

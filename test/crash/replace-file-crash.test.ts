@@ -1,6 +1,6 @@
 // `replaceFile` on a simulated disk that crashes or fails at each operation.
 import t from 'tap'
-import { seededRandom, seedsToRun } from '#src/base/testing.js'
+import { seededRandom, seedsToRun } from '#support/base.js'
 import { type FileHandle, type Random, replaceFile } from '#src/env/index.js'
 import { SimCrashed, SimFileSystem } from '../support/sim-file-system.js'
 

@@ -2,14 +2,14 @@
 // starts as on an empty directory; or a log and the whole database that it needs; or a log without it, which it
 // refuses.
 import t from 'tap'
-import { seededRandom, seedsToRun } from '#src/base/testing.js'
+import { seededRandom, seedsToRun } from '#support/base.js'
 import { silentLogger } from '#src/env/index.js'
 import { restoreSnapshot } from '#src/backup/snapshot/index.js'
 import { EtcdDatabase, fileSource, hasWal, planSnapshotFile, readWal } from '#src/storage/index.js'
 import { SimFileSystem } from '../support/sim-file-system.js'
 import { databaseBuckets } from '#src/member/index.js'
-import { MemoryBackend, commit, key, openStore, value } from '#src/core/mvcc/testing.js'
-import { quickClock } from '#src/env/testing.js'
+import { MemoryBackend, commit, key, openStore, value } from '#support/core/mvcc.js'
+import { quickClock } from '#support/env.js'
 import { NO_LEASE } from '#src/base/index.js'
 
 t.setTimeout(0)

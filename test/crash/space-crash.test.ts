@@ -1,7 +1,7 @@
 // Compaction, defragmentation and key rotation with a power cut or a full disk at each write. SEEDS sets the number of
 // histories.
 import t from 'tap'
-import { seedsToRun } from '#src/base/testing.js'
+import { seedsToRun } from '#support/base.js'
 import { type MachineOptions, SpaceMachine } from './space-machine.js'
 
 const FILE_BYTES = 48 * 1024

@@ -2,11 +2,11 @@
 // histories.
 import t from 'tap'
 import { EMPTY_BYTES, NO_LEASE, index, term } from '#src/base/index.js'
-import { seededRandom, seedsToRun } from '#src/base/testing.js'
+import { seededRandom, seedsToRun } from '#support/base.js'
 import { sealedFileSystem } from '#src/storage/encryption/index.js'
-import { testKey } from '#src/storage/encryption/testing.js'
-import { IDS, WAL_OPTIONS } from '#src/server/import/testing.js'
-import { deleteRange, key } from '#src/core/mvcc/testing.js'
+import { testKey } from '#support/storage/encryption.js'
+import { IDS, WAL_OPTIONS } from '#support/server/import.js'
+import { deleteRange, key } from '#support/core/mvcc.js'
 import { createWal, writeWhole } from '#src/storage/index.js'
 import { MEMBER, STORE, SpaceMachine } from './space-machine.js'
 

@@ -3,7 +3,7 @@
 import { cpSync, existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import { runSeed, seededRandom, type SeededRandom } from '#src/base/testing.js'
+import { runSeed, seededRandom, type SeededRandom } from '#support/base.js'
 import { GrpcClient } from '../support/grpc-client.js'
 import type { HashKVResponse, LeaseLeasesResponse, PutResponse, RangeResponse } from '../support/messages.js'
 import { Workbench } from '../support/workbench.js'

@@ -7,13 +7,13 @@
 // start.
 import t from 'tap'
 import { EMPTY_BYTES, type Index, index, term } from '#src/base/index.js'
-import { hasFixedSeeds, seededRandom, type SeededRandom, seedsToRun } from '#src/base/testing.js'
+import { hasFixedSeeds, seededRandom, type SeededRandom, seedsToRun } from '#support/base.js'
 import { type Backend, type LogSnapshot, silentLogger } from '#src/env/index.js'
-import { quickClock } from '#src/env/testing.js'
+import { quickClock } from '#support/env.js'
 import { leaveDatabase } from '#src/member/index.js'
 import { appliedIndexOf, catchUpStore, logStartMax, openNewest } from '#src/member/snapshot/stores.js'
-import { appliedRows } from '#src/member/snapshot/testing.js'
-import { IDS, WAL_OPTIONS, databaseOf, metaRows, directoriesIn, writeDirectory } from '#src/server/import/testing.js'
+import { appliedRows } from '#support/member/snapshot.js'
+import { IDS, WAL_OPTIONS, databaseOf, metaRows, directoriesIn, writeDirectory } from '#support/server/import.js'
 import {
   EtcdDatabase,
   type Wal,

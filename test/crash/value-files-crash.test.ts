@@ -2,10 +2,10 @@
 // and corruption of each kind of its files. SEEDS sets the number of new histories.
 import t from 'tap'
 import { EMPTY_BYTES } from '#src/base/index.js'
-import { hasFixedSeeds, seededRandom, type SeededRandom, seedsToRun } from '#src/base/testing.js'
+import { hasFixedSeeds, seededRandom, type SeededRandom, seedsToRun } from '#support/base.js'
 import { type Backend, type BackendRow, type RowSource, silentLogger, StoreFileCorrupt } from '#src/env/index.js'
-import { HandClock } from '#src/env/testing.js'
-import { MemoryBackend } from '#src/core/mvcc/testing.js'
+import { HandClock } from '#support/env.js'
+import { MemoryBackend } from '#support/core/mvcc.js'
 import { DiskStore, type DiskStoreOptions } from '#src/storage/values/disk-store.js'
 import { PIECE_BYTES } from '#src/storage/values/value-file.js'
 import { VERSION_KEY } from '#src/storage/values/value-log.js'

@@ -1,7 +1,7 @@
 // Corrupt logs: a truncation loses only the torn tail, a flipped bit has no effect or is refused with file and offset.
 import t from 'tap'
 import { index, term, type ClusterId, type MemberId } from '#src/base/index.js'
-import { runSeed, seededRandom } from '#src/base/testing.js'
+import { runSeed, seededRandom } from '#support/base.js'
 import { silentLogger, type LogEntry } from '#src/env/index.js'
 import { createWal, openWal, readWal, WalCorrupt, type WalOptions } from '#src/storage/index.js'
 import { paddingOf, readLengthWord, RecordType, RecordView } from '#src/storage/wal/frame.js'

@@ -2,7 +2,7 @@
 // that was not appended.
 import t from 'tap'
 import { index, term, type ClusterId, type MemberId, type Term } from '#src/base/index.js'
-import { hasFixedSeeds, seededRandom, seedsToRun } from '#src/base/testing.js'
+import { hasFixedSeeds, seededRandom, seedsToRun } from '#support/base.js'
 import {
   silentLogger,
   WalFailed,

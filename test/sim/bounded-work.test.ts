@@ -1,7 +1,7 @@
 // The invariant of bounded work: whatever clients ask of a large store on a slow disk, no turn of the event loop does
 // more than a fixed amount of work (bounded/meter.ts), and leases can be renewed meanwhile.
 import t from 'tap'
-import { seededRandom, seedsToRun } from '#src/base/testing.js'
+import { seededRandom, seedsToRun } from '#support/base.js'
 import type { Work } from './bounded/meter.js'
 import { UNSLICED } from './bounded/unsliced.js'
 import { type Kind, World } from './bounded/world.js'

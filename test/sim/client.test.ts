@@ -1,6 +1,6 @@
 // The client under faults of every message, member and history (client/world.ts). `SEEDS=100000` makes a long run.
 import t from 'tap'
-import { hasFixedSeeds, seedsToRun } from '#src/base/testing.js'
+import { hasFixedSeeds, seedsToRun } from '#support/base.js'
 import { sweep } from './client/sweep.js'
 
 /** Cases that the fixed seeds must reach, so that a change cannot make the simulation harmless. */

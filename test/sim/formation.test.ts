@@ -1,6 +1,6 @@
 // Cluster formation never makes two clusters, whatever fails in between (docs/internals/design/0020).
 import t from 'tap'
-import { hasFixedSeeds, seedsToRun } from '#src/base/testing.js'
+import { hasFixedSeeds, seedsToRun } from '#support/base.js'
 import { PLANTED_MISTAKES } from './formation/mistakes.js'
 import { World } from './formation/world.js'
 

@@ -1,7 +1,7 @@
 // Read replicas on the simulated network: their cost for the leader, and their lag under faults.
 import t from 'tap'
 import { NO_MEMBER } from '#src/base/index.js'
-import { runSeed, seededRandom } from '#src/base/testing.js'
+import { runSeed, seededRandom } from '#support/base.js'
 import { raftpb } from '#src/proto/index.js'
 import { LAG_MAX_MS, measure, put, read, startWorld } from './replica-world.js'
 

@@ -1,5 +1,5 @@
 // Clusters of real servers under faults (docs/internals/simulation.md).
-import { hasFixedSeeds, seedsToRun } from '#src/base/testing.js'
+import { hasFixedSeeds, seedsToRun } from '#support/base.js'
 import { BASE_FLAGS, type FixedScenario } from './server/scenario.js'
 import { RARE_PATHS, simulate, sweep } from './server/simulate.js'
 

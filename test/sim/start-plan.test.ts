@@ -4,7 +4,7 @@ import { FileLocked } from '#src/env/index.js'
 import { foresee } from '#src/server/bootstrap/forecast.js'
 import { type Intent, type Learnt, type StartStep, seals } from '#src/server/bootstrap/plan.js'
 import type { DirectorySurvey } from '#src/server/bootstrap/survey.js'
-import { DATABASES, LOGS, PLAIN_FLAGS, STORES, recordOf } from '#src/server/bootstrap/testing.js'
+import { DATABASES, LOGS, PLAIN_FLAGS, STORES, recordOf } from '#support/server/bootstrap.js'
 
 t.setTimeout(0)
 // Most of the time would go into the stacks of refusals.

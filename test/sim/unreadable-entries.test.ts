@@ -2,7 +2,7 @@
 // hold, and every member catches up.
 import t from 'tap'
 import { index } from '#src/base/index.js'
-import { seededRandom } from '#src/base/testing.js'
+import { seededRandom } from '#support/base.js'
 import { RawNode } from '#src/core/raft/index.js'
 import type { WorldHooks } from './raft/world.js'
 import { simulate } from './raft/simulate.js'

@@ -84,7 +84,7 @@ t.before(() => {
     'src/one.ts': 'export const one = 1\n',
     'src/unloaded.ts': 'export const two = 2\n',
     'src/types.ts': 'export type Three = 3\n',
-    'src/testing.ts': 'export const four = 4\n',
+    'src/four.test.ts': 'export const four = 4\n',
   }))
     write(name, text)
   execFileSync(process.execPath, ['node_modules/typescript-native/bin/tsc'], { cwd: root })

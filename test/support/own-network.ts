@@ -3,7 +3,7 @@
 import { spawnSync } from 'node:child_process'
 import { renameSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import type { Zone } from '#src/host/testing-dns.js'
+import type { Zone } from '#support/host/dns.js'
 import type { Child } from './child.js'
 import { waitFor } from './wait.js'
 import type { Workbench } from './workbench.js'

@@ -1,5 +1,5 @@
 // A cluster whose clients and members authenticate with certificates.
-import type { CertificateLab } from '#src/net/tls/testing-certificates.js'
+import type { CertificateLab } from '#support/net/tls/certificates.js'
 import type { Cluster } from './cluster.js'
 import type { ClusterStartOptions, Workbench } from './workbench.js'
 

@@ -1,7 +1,7 @@
 // Replaces LevelDB on a simulated disk. A file in the store's directory names each catalogue, so that it follows
 // renames. Each batch is a durable write that takes space until the next `sync`.
 import type { Backend } from '#src/env/index.js'
-import { MemoryBackend } from '#src/core/mvcc/testing.js'
+import { MemoryBackend } from '#support/core/mvcc.js'
 import { writeWhole } from '#src/storage/index.js'
 import type { SimFileSystem } from './sim-file-system.js'
 

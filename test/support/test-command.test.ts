@@ -31,7 +31,7 @@ const run = (files: Record<string, string>, env = {}, command = ['test.mjs', '.t
     writeFileSync(
       pathOf(name),
       `import { appendFileSync } from 'node:fs'
-      import { runSeed } from ${urlOf('../../../dist/base/testing.js')}
+      import { runSeed } from ${urlOf('unit/base.js')}
       import * as wait from ${urlOf('wait.js')}
       appendFileSync(${record}, runSeed() + ' ')
       ${body}`,

@@ -6,7 +6,7 @@ import { errors, etcdserverpb, quoratepeer } from '../../proto/index.js'
 import { clusterService } from './cluster.js'
 import { maintenanceService } from './maintenance.js'
 import { peerQueryService } from './peer-queries.js'
-import { FakeMember, UnaryProbe, make } from './testing.js'
+import { FakeMember, UnaryProbe, make } from '#support/api/grpc.js'
 
 const { MemberAddRequest, MemberPromoteRequest, MemberRemoveRequest, MemberUpdateRequest, MoveLeaderRequest } =
   etcdserverpb

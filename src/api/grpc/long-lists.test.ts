@@ -1,6 +1,6 @@
 import t from 'tap'
 import type { UnaryCall } from '../../env/index.js'
-import { HandClock } from '../../env/testing.js'
+import { HandClock } from '#support/env.js'
 import { etcdserverpb } from '../../proto/index.js'
 import { LongLists } from './long-lists.js'
 

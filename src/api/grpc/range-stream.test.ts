@@ -2,8 +2,8 @@ import { ANONYMOUS } from '../../env/index.js'
 import t from 'tap'
 import { errors, etcdserverpb, mvccpb } from '../../proto/index.js'
 import { RangeChunks, RangeStream, nextChunkKeys } from './range-stream.js'
-import { FakeMember, StreamProbe, bytes, make } from './testing.js'
-import { HandClock } from '../../env/testing.js'
+import { FakeMember, StreamProbe, bytes, make } from '#support/api/grpc.js'
+import { HandClock } from '#support/env.js'
 
 const { RangeRequest } = etcdserverpb
 

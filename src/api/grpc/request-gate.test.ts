@@ -2,8 +2,8 @@ import t from 'tap'
 import type { CallMetadata, GatedStream, MethodInfo, Status } from '../../env/index.js'
 import { computeMemberId, errors, etcdserverpb, healthpb, v3electionpb } from '../../proto/index.js'
 import { RequestGate } from './request-gate.js'
-import { FakeMember, make } from './testing.js'
-import { HandClock } from '../../env/testing.js'
+import { FakeMember, make } from '#support/api/grpc.js'
+import { HandClock } from '#support/env.js'
 
 const metadata = (values: Record<string, string> = {}): CallMetadata => ({ get: (name) => values[name] })
 const LEADER = { hasleader: 'true' }

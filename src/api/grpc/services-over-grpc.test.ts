@@ -1,6 +1,6 @@
 // The services with their real codecs behind the real client port, called by a grpc-js client.
-import { until } from '../../base/testing.js'
-import { FAR_MS } from '../../env/testing.js'
+import { until } from '#support/base.js'
+import { FAR_MS } from '#support/env.js'
 import { systemClock as clock } from '../../host/index.js'
 import { Invoker } from '../invoker/index.js'
 import { Client, Metadata, type ServiceError, credentials } from '@grpc/grpc-js'
@@ -13,7 +13,7 @@ import { ServicePort, createGrpcServer, listenSpecs } from '../../net/index.js'
 import { HealthState } from './health.js'
 import { RequestGate } from './request-gate.js'
 import { createServices } from './services.js'
-import { FakeMember, bytes, make } from './testing.js'
+import { FakeMember, bytes, make } from '#support/api/grpc.js'
 
 const { KVService, LeaseService, MaintenanceService, WatchService } = etcdserverpb
 const { HealthService } = healthpb

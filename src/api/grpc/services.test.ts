@@ -6,8 +6,8 @@ import { errors, etcdserverpb, healthpb } from '../../proto/index.js'
 import { gatewayRoutes } from '../../proto/json/index.js'
 import { HealthState } from './health.js'
 import { createServices } from './services.js'
-import { FakeMember, StreamProbe, UnaryProbe, bytes, make } from './testing.js'
-import { HandClock } from '../../env/testing.js'
+import { FakeMember, StreamProbe, UnaryProbe, bytes, make } from '#support/api/grpc.js'
+import { HandClock } from '#support/env.js'
 
 const { AlarmType, RangeRequest, PutRequest, TxnRequest, RequestOp, LeaseKeepAliveRequest, WatchRequest } = etcdserverpb
 

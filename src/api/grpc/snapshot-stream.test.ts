@@ -3,7 +3,7 @@ import { MEMBER } from '../../env/index.js'
 import { ClientSnapshotEnded } from '../../member/index.js'
 import { errors, etcdserverpb } from '../../proto/index.js'
 import { SnapshotStream } from './snapshot-stream.js'
-import { FakeMember, StreamProbe, bytes } from './testing.js'
+import { FakeMember, StreamProbe, bytes } from '#support/api/grpc.js'
 
 const settled = (): Promise<void> => new Promise((resolve) => setImmediate(resolve))
 

@@ -1,8 +1,8 @@
 import t from 'tap'
 import type { Key, LeaseId } from '../../base/index.js'
-import { seededRandom } from '../../base/testing.js'
+import { seededRandom } from '#support/base.js'
 import { errors, etcdserverpb, isReadOnly } from '../../proto/index.js'
-import { bytes, make } from './testing.js'
+import { bytes, make } from '#support/api/grpc.js'
 import { KeyRanges, opsConflict } from './txn-conflicts.js'
 import { checkDeleteRange, checkPut, checkRange, checkRangeStream, checkTxn, isSerializable } from './validate.js'
 

@@ -1,5 +1,5 @@
 import t from 'tap'
-import { seededRandom, seedsToRun } from '../../base/testing.js'
+import { seededRandom, seedsToRun } from '#support/base.js'
 import type { MessageSource } from '../../env/index.js'
 import { etcdserverpb as pb } from '../../proto/index.js'
 import { watchCodec } from './watch.js'

@@ -5,7 +5,7 @@ import { type ClientHttpDeps, createClientHandler, createMetricsHandler } from '
 import type { HealthSource } from './health.js'
 import { MetricsRegistry } from '../../telemetry/metrics/metrics-registry.js'
 import { type Respond, notFound } from './respond.js'
-import { serve } from './testing.js'
+import { serve } from '#support/api/http.js'
 
 class FakeHealth implements HealthSource {
   active: string[] = []

@@ -5,7 +5,7 @@ import { type Caller, type Status, silentLogger } from '../../env/index.js'
 import type { LeaseTimeToLive, ResultWaiter } from '../../member/index.js'
 import { type MemberRecord, errors, etcdserverpb } from '../../proto/index.js'
 import { type PeerHttpDeps, createPeerHandler } from './peer-handler.js'
-import { type Ask, serve } from './testing.js'
+import { type Ask, serve } from '#support/api/http.js'
 
 const VOTER: MemberRecord = {
   id: memberId(10276657743932975437n),

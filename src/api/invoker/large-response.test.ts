@@ -2,16 +2,16 @@
 
 import { isDeepStrictEqual } from 'node:util'
 import t from 'tap'
-import { type SeededRandom, seededRandom, seedsToRun } from '../../base/testing.js'
+import { type SeededRandom, seededRandom, seedsToRun } from '#support/base.js'
 import { Code, type Codec, type StreamCall, type UnaryCall, streamMethod, unaryMethod } from '../../env/index.js'
-import { HandClock } from '../../env/testing.js'
+import { HandClock } from '#support/env.js'
 import { etcdserverpb } from '../../proto/index.js'
 import { Invoker } from './invoker.js'
 import type { CallFailed } from './local-call.js'
 import { LocalChannel } from './local-channel.js'
 import { PART_BYTES } from './part-decoder.js'
 import { TURN_BYTES } from './slice-queue.js'
-import { ProbeSource } from './testing.js'
+import { ProbeSource } from '#support/api/invoker.js'
 
 const { RangeResponse, ResponseOp, TxnResponse, TxnResponseCodec } = etcdserverpb
 const SERVICE = { name: 'T' }

@@ -14,7 +14,7 @@ import {
   streamMethod,
   unaryMethod,
 } from '../../env/index.js'
-import { HandClock } from '../../env/testing.js'
+import { HandClock } from '#support/env.js'
 import { Invoker } from './invoker.js'
 import { CallFailed } from './local-call.js'
 import { LocalChannel } from './local-channel.js'

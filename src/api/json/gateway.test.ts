@@ -1,11 +1,11 @@
 import t from 'tap'
-import { runSeed, seededRandom } from '../../base/testing.js'
+import { runSeed, seededRandom } from '#support/base.js'
 import { Code } from '../../env/index.js'
-import { FAR_MS, HandClock } from '../../env/testing.js'
+import { FAR_MS, HandClock } from '#support/env.js'
 import { systemClock } from '../../host/index.js'
 import { etcdserverpb } from '../../proto/index.js'
 import { HttpServer } from '../../net/index.js'
-import { REQUEST_BYTES_MAX, type HarnessDeps, GatewayHarness, requestHead } from './testing.js'
+import { REQUEST_BYTES_MAX, type HarnessDeps, GatewayHarness, requestHead } from '#support/api/json.js'
 
 const shell: HarnessDeps = {
   clock: systemClock,

@@ -1,11 +1,11 @@
 import t from 'tap'
 import { WebSocket } from 'ws'
 import { Code } from '../../env/index.js'
-import { FAR_MS } from '../../env/testing.js'
+import { FAR_MS } from '#support/env.js'
 import { systemClock } from '../../host/index.js'
 import { etcdserverpb } from '../../proto/index.js'
 import { HttpServer } from '../../net/index.js'
-import { type HarnessDeps, GatewayHarness } from './testing.js'
+import { type HarnessDeps, GatewayHarness } from '#support/api/json.js'
 
 const shell: HarnessDeps = {
   clock: systemClock,

@@ -1,9 +1,9 @@
 import t from 'tap'
-import { seededRandom } from '../../base/testing.js'
+import { seededRandom } from '#support/base.js'
 import { Archive } from './archive.js'
 import { findLostEnd } from './lost-end.js'
 import { cover, findPointInTime, NotInArchive } from './point-in-time.js'
-import { TestingArchive } from './testing-archive.js'
+import { TestingArchive } from '#support/backup/archive/archive.js'
 
 const [SPAN, ONE, OTHER] = ['aaaaaaaa', '11111111', '22222222']
 

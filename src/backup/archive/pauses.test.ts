@@ -1,7 +1,7 @@
 import t from 'tap'
 import { Archive } from './archive.js'
 import { exactUntil, listPauses } from './pauses.js'
-import { TestingArchive, timeOf } from './testing-archive.js'
+import { TestingArchive, timeOf } from '#support/backup/archive/archive.js'
 
 const SPAN = '0000000a'
 const [ONE, TWO, THREE] = ['00000001', '00000002', '00000003']

@@ -1,7 +1,7 @@
 import t from 'tap'
 import { Archive } from './archive.js'
 import { cover, findPointInTime, NotInArchive, type RecoveryTarget } from './point-in-time.js'
-import { HOUR_MS, TestingArchive, timeOf } from './testing-archive.js'
+import { HOUR_MS, TestingArchive, timeOf } from '#support/backup/archive/archive.js'
 
 const [A, B] = ['0000000a', '0000000b']
 const [ONE, TWO] = ['00000001', '00000002']

@@ -1,5 +1,5 @@
 import t from 'tap'
-import { seededRandom } from '../../base/testing.js'
+import { seededRandom } from '#support/base.js'
 import { memorySource } from '../../storage/index.js'
 import { encodeRecord, isCorruption, type LogItem, readRecords } from './records.js'
 

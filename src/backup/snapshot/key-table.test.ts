@@ -1,5 +1,5 @@
 import t from 'tap'
-import { runSeed, seededRandom } from '../../base/testing.js'
+import { runSeed, seededRandom } from '#support/base.js'
 import { KeyTable } from './key-table.js'
 
 t.test('behaves like a map of strings', async (t) => {

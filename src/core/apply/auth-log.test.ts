@@ -1,9 +1,9 @@
 // Compares log lines with those of etcd 3.7.1 for the same requests.
 import t from 'tap'
 import { silentLogger } from '../../env/index.js'
-import { MemoryBackend } from '../mvcc/testing.js'
-import { quickClock } from '../../env/testing.js'
-import { TestMachine, account } from './testing.js'
+import { MemoryBackend } from '#support/core/mvcc.js'
+import { quickClock } from '#support/env.js'
+import { TestMachine, account } from '#support/core/apply.js'
 
 t.test('logs changes of users and roles like etcd', async (t) => {
   const lines: string[] = []

@@ -1,10 +1,10 @@
 // Users, roles and permissions through the log: errors in etcd's order, revisions, rows.
 import t from 'tap'
-import { MemoryBackend } from '../mvcc/testing.js'
-import { quickClock } from '../../env/testing.js'
+import { MemoryBackend } from '#support/core/mvcc.js'
+import { quickClock } from '#support/env.js'
 import { authpb, errors, etcdserverpb, textOf } from '../../proto/index.js'
 import type { ApplyOutcome } from './outcome.js'
-import { TestMachine, account, dump, make, request } from './testing.js'
+import { TestMachine, account, dump, make, request } from '#support/core/apply.js'
 
 const open = (backend = new MemoryBackend()): Promise<TestMachine> => TestMachine.open(backend, quickClock())
 

@@ -1,9 +1,9 @@
 // Compares in transactions, case by case (etcd's server/etcdserver/txn/txn.go, `applyCompare`).
 import t from 'tap'
-import { MemoryBackend } from '../mvcc/testing.js'
-import { quickClock } from '../../env/testing.js'
+import { MemoryBackend } from '#support/core/mvcc.js'
+import { quickClock } from '#support/env.js'
 import { etcdserverpb } from '../../proto/index.js'
-import { type CompareFields, TestMachine, op, plain, request } from './testing.js'
+import { type CompareFields, TestMachine, op, plain, request } from '#support/core/apply.js'
 
 const { CompareResult: Result, CompareTarget: Target } = etcdserverpb
 const { EQUAL, GREATER, LESS, NOT_EQUAL } = Result

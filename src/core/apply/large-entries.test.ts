@@ -1,9 +1,9 @@
 import t from 'tap'
 import { isPending } from '../auth/index.js'
-import { quickClock } from '../../env/testing.js'
-import { MemoryBackend } from '../mvcc/testing.js'
+import { quickClock } from '#support/env.js'
+import { MemoryBackend } from '#support/core/mvcc.js'
 import { errors, etcdserverpb } from '../../proto/index.js'
-import { TestMachine, account, entry, make, op, request } from './testing.js'
+import { TestMachine, account, entry, make, op, request } from '#support/core/apply.js'
 
 const ALL = { key: 'k/', rangeEnd: 'k0' }
 

@@ -1,10 +1,10 @@
 // Logs of etcd 3.4 and 3.5, which contain v2 requests beside v3 ones (etcd 3.5's server/etcdserver/apply_v2.go).
 import t from 'tap'
 import type { MemberId } from '../../base/index.js'
-import { MemoryBackend } from '../mvcc/testing.js'
-import { quickClock } from '../../env/testing.js'
+import { MemoryBackend } from '#support/core/mvcc.js'
+import { quickClock } from '#support/env.js'
 import { encodeMemberJson, etcdserverpb, raftpb } from '../../proto/index.js'
-import { TestMachine, request } from './testing.js'
+import { TestMachine, request } from '#support/core/apply.js'
 
 const ID = 0x00ab_cdef_0123_4567n as MemberId
 

@@ -1,10 +1,10 @@
 // Checks of configuration changes (etcd's server/etcdserver/api/membership/cluster.go, `ValidateConfigurationChange`).
 import t from 'tap'
 import type { MemberId } from '../../base/index.js'
-import { MemoryBackend } from '../mvcc/testing.js'
-import { quickClock } from '../../env/testing.js'
+import { MemoryBackend } from '#support/core/mvcc.js'
+import { quickClock } from '#support/env.js'
 import { type MemberRecord, encodeMemberJson, errors, etcdserverpb, membershippb, raftpb } from '../../proto/index.js'
-import { TestMachine, dump } from './testing.js'
+import { TestMachine, dump } from '#support/core/apply.js'
 
 const { ConfChangeAddNode, ConfChangeAddLearnerNode, ConfChangeRemoveNode, ConfChangeUpdateNode } =
   raftpb.ConfChangeType

@@ -4,14 +4,14 @@
 //   CASES=200000 SEED=7 node dist/core/apply/permissions-property.test.js
 import t from 'tap'
 import type { LeaseId } from '../../base/index.js'
-import { runSeed, seededRandom } from '../../base/testing.js'
+import { runSeed, seededRandom } from '#support/base.js'
 import { type Caller, type Random, type Status, UNKNOWN } from '../../env/index.js'
-import { MemoryBackend } from '../mvcc/testing.js'
-import { quickClock } from '../../env/testing.js'
+import { MemoryBackend } from '#support/core/mvcc.js'
+import { quickClock } from '#support/env.js'
 import { errors, etcdserverpb } from '../../proto/index.js'
 import type { ApplyOutcome } from './outcome.js'
-import { RequestGenerator } from './testing-generator.js'
-import { TestMachine, account, make, plain, stateOf } from './testing.js'
+import { RequestGenerator } from '#support/core/apply/generator.js'
+import { TestMachine, account, make, plain, stateOf } from '#support/core/apply.js'
 
 const SEED = runSeed()
 const CASES = Number(process.env['CASES'] ?? 6000)

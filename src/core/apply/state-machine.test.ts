@@ -2,8 +2,8 @@
 // backend.
 import t from 'tap'
 import type { MemberId } from '../../base/index.js'
-import { MemoryBackend } from '../mvcc/testing.js'
-import { quickClock } from '../../env/testing.js'
+import { MemoryBackend } from '#support/core/mvcc.js'
+import { quickClock } from '#support/env.js'
 import { costOf, errors, etcdserverpb, membershippb, raftpb } from '../../proto/index.js'
 import { readAppliedPoint } from './applied-point.js'
 import {
@@ -17,7 +17,7 @@ import {
   op,
   plain,
   request,
-} from './testing.js'
+} from '#support/core/apply.js'
 
 const { AlarmAction: Action, AlarmType: Type } = etcdserverpb
 const open = (options?: MachineOptions, backend = new MemoryBackend()): Promise<TestMachine> =>

@@ -1,9 +1,9 @@
 // Puts, deletes and transactions: order of checks, one revision, responses of each operation, leases of changed keys.
 import t from 'tap'
-import { MemoryBackend } from '../mvcc/testing.js'
-import { quickClock } from '../../env/testing.js'
+import { MemoryBackend } from '#support/core/mvcc.js'
+import { quickClock } from '#support/env.js'
 import { etcdserverpb, errors } from '../../proto/index.js'
-import { TestMachine, op, plain, request } from './testing.js'
+import { TestMachine, op, plain, request } from '#support/core/apply.js'
 
 const open = (): Promise<TestMachine> => TestMachine.open(new MemoryBackend(), quickClock())
 const lease = (id: bigint) => id as never

@@ -1,7 +1,7 @@
 // Compares ranges of keys and their unions with a search over all ranges.
 import t from 'tap'
 import { type Key, bytesOfKey } from '../../base/index.js'
-import { seededRandom } from '../../base/testing.js'
+import { seededRandom } from '#support/base.js'
 import { KeyRangeUnion, isInverted, rangeOf } from './key-ranges.js'
 import type { PermissionRange } from './range-tree.js'
 

@@ -1,6 +1,6 @@
 import * as bcrypt from '@node-rs/bcrypt'
 import t from 'tap'
-import { seededRandom } from '../../base/testing.js'
+import { seededRandom } from '#support/base.js'
 import { errors } from '../../proto/index.js'
 import { BcryptHasher, HASHES_RUNNING_MAX, HASHES_WAITING_MAX } from './passwords.js'
 import { PasswordRefused } from './tokens/api.js'

@@ -1,5 +1,5 @@
 import t from 'tap'
-import { runSeed, seededRandom } from '../../base/testing.js'
+import { runSeed, seededRandom } from '#support/base.js'
 import { Alarm, DeadlineHeap } from './deadline-heap.js'
 
 t.test('returns alarms by time, then by order, after any mix of sets and deletes', async (t) => {

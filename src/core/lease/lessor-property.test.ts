@@ -2,10 +2,10 @@
 // checkpoints, leadership changes and restarts.
 import t from 'tap'
 import { type Key, type LeaseId, leaseId, NO_LEASE } from '../../base/index.js'
-import { hasFixedSeeds, seededRandom, seedsToRun } from '../../base/testing.js'
+import { hasFixedSeeds, seededRandom, seedsToRun } from '#support/base.js'
 import { noMetrics, type Random } from '../../env/index.js'
 import { Lessor } from './lessor.js'
-import { MemoryRows, resultOf, revoke } from './testing.js'
+import { MemoryRows, resultOf, revoke } from '#support/core/lease.js'
 
 const SEEDS = 160
 const STEPS = 300

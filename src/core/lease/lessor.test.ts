@@ -5,7 +5,7 @@ import { noMetrics } from '../../env/index.js'
 import { EXPIRED_PER_SCAN, Lessor, type LessorOptions, MAX_TTL_SECONDS } from './lessor.js'
 import { leaseRowKey } from './lease-row.js'
 import { SPREAD_PER_SECOND } from './spread.js'
-import { countedMetrics, MemoryRows, resultOf, revoke } from './testing.js'
+import { countedMetrics, MemoryRows, resultOf, revoke } from '#support/core/lease.js'
 
 const id = (value: bigint | number): LeaseId => leaseId(BigInt(value))
 const key = (text: string): Key => text as Key

@@ -1,5 +1,5 @@
 import t from 'tap'
-import { seededRandom } from '../../base/testing.js'
+import { seededRandom } from '#support/base.js'
 import { Listings } from './listings.js'
 
 t.test('a copy has the keys of its first step, whatever changes between its steps', async (t) => {

@@ -1,5 +1,5 @@
 import t from 'tap'
-import { HandClock } from '../../env/testing.js'
+import { HandClock } from '#support/env.js'
 import { BlockingReads } from './blocking-reads.js'
 import { awaitSteps, SliceRunner, type Steps } from './slices.js'
 

@@ -1,5 +1,5 @@
 import t from 'tap'
-import { seededRandom } from '../../base/testing.js'
+import { seededRandom } from '#support/base.js'
 import { Chunk, ChunkDirectory } from './chunk-directory.js'
 
 t.test('the directory is like a plain list through any replacements', async (t) => {

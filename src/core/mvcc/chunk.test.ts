@@ -1,5 +1,5 @@
 import t from 'tap'
-import { seededRandom } from '../../base/testing.js'
+import { seededRandom } from '#support/base.js'
 import { ChunkBuilder, ChunkView, deadRowKey, isDead, isDeadRowKey, markDead } from './chunk.js'
 import { CorruptStore } from './corrupt-store.js'
 import { isTombstoneKey, mainOf, revisionKey, subOf, writeRevisionKey } from './revision-key.js'

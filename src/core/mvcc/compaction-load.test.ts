@@ -1,14 +1,14 @@
 // Compactions and hashes beside writers that fill every turn, on a slow disk, and within open transactions.
 import t from 'tap'
 import { NO_LEASE } from '../../base/index.js'
-import { seededRandom } from '../../base/testing.js'
-import { HandClock } from '../../env/testing.js'
+import { seededRandom } from '#support/base.js'
+import { HandClock } from '#support/env.js'
 import { RangeQuery } from './range.js'
 import { revisionKey } from './revision-key.js'
 import { scanRevisions } from './revision-rows.js'
 import type { Store, StoreOptions } from './store.js'
-import { commit, key, MemoryBackend, openStore, RowList, rangeOf } from './testing.js'
-import { coldBackend } from './testing-cold.js'
+import { commit, key, MemoryBackend, openStore, RowList, rangeOf } from '#support/core/mvcc.js'
+import { coldBackend } from '#support/core/mvcc/cold.js'
 
 const MIB = 1024 * 1024
 

@@ -1,14 +1,24 @@
 import t from 'tap'
 import { NO_LEASE } from '../../base/index.js'
-import { until } from '../../base/testing.js'
+import { until } from '#support/base.js'
 import { hashBackend } from './backend-hash.js'
 import { isDeadRowKey } from './chunk.js'
 import { OPEN_END } from './key-index.js'
 import { RangeQuery } from './range.js'
 import { type RevisionRow, RevisionRows, measureRevisions, scanRevisions } from './revision-rows.js'
 import type { Store } from './store.js'
-import { commit, key, MemoryBackend, openStore, RowList, sweep, value, rangeOf, startRange } from './testing.js'
-import { quickClock } from '../../env/testing.js'
+import {
+  commit,
+  key,
+  MemoryBackend,
+  openStore,
+  RowList,
+  sweep,
+  value,
+  rangeOf,
+  startRange,
+} from '#support/core/mvcc.js'
+import { quickClock } from '#support/env.js'
 
 const put = (store: Store, name: string, text = name): void => {
   const txn = store.beginWrite()

@@ -3,7 +3,7 @@ import { NO_LEASE } from '../../base/index.js'
 import { LOST_PUTS_KEY } from './lost-puts.js'
 import type { Store } from './store.js'
 import { scanRevisions } from './revision-rows.js'
-import { commit, key, MemoryBackend, openStore, sweep, value } from './testing.js'
+import { commit, key, MemoryBackend, openStore, sweep, value } from '#support/core/mvcc.js'
 
 const put = (store: Store, name: string, text: string): void => {
   const txn = store.beginWrite()

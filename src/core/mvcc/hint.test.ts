@@ -1,6 +1,6 @@
 import t from 'tap'
 import { keyOf, leaseId } from '../../base/index.js'
-import { seededRandom, type SeededRandom } from '../../base/testing.js'
+import { seededRandom, type SeededRandom } from '#support/base.js'
 import { encodeKeyValue, encodeTombstone } from '../../proto/index.js'
 import { ChunkBuilder, deadRowKey } from './chunk.js'
 import { CorruptStore } from './corrupt-store.js'

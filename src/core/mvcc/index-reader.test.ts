@@ -1,11 +1,11 @@
 import t from 'tap'
 import { type Key, OPEN_END, keyOf, prefixEnd } from '../../base/index.js'
-import { type SeededRandom, seededRandom, seedsToRun } from '../../base/testing.js'
+import { type SeededRandom, seededRandom, seedsToRun } from '#support/base.js'
 import type { quoratepb } from '../../proto/index.js'
 import type { KeyInterval } from './index-reader.js'
 import { type Steps, finish } from './slices.js'
-import { type PlainChange, RandomHistory } from './testing-histories.js'
-import { commit } from './testing.js'
+import { type PlainChange, RandomHistory } from '#support/core/mvcc/histories.js'
+import { commit } from '#support/core/mvcc.js'
 import { UsageReport } from './usage-report.js'
 
 const ALL = [{ lo: '' as Key, hi: OPEN_END }]

@@ -1,6 +1,6 @@
 import t from 'tap'
 import type { Key } from '../../base/index.js'
-import { seededRandom } from '../../base/testing.js'
+import { seededRandom } from '#support/base.js'
 import { sortKeySteps } from './key-sort.js'
 import { finish } from './slices.js'
 

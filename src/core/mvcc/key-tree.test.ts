@@ -1,7 +1,7 @@
 // Compares the tree with a sorted list, with small nodes (deep trees, many splits and merges) and with large ones.
 import t from 'tap'
 import type { Key } from '../../base/index.js'
-import { seededRandom, seedsToRun } from '../../base/testing.js'
+import { seededRandom, seedsToRun } from '#support/base.js'
 import type { Random } from '../../env/index.js'
 import { KeyTree, NOTHING } from './key-tree.js'
 import { finish } from './slices.js'

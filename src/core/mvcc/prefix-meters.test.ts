@@ -1,10 +1,10 @@
 import t from 'tap'
 import type { Key } from '../../base/index.js'
-import { hasFixedSeeds, seededRandom, seedsToRun } from '../../base/testing.js'
-import { HandClock } from '../../env/testing.js'
+import { hasFixedSeeds, seededRandom, seedsToRun } from '#support/base.js'
+import { HandClock } from '#support/env.js'
 import type { PrefixMeter } from './prefix-meters.js'
-import { RandomHistory } from './testing-histories.js'
-import { commit, openStore } from './testing.js'
+import { RandomHistory } from '#support/core/mvcc/histories.js'
+import { commit, openStore } from '#support/core/mvcc.js'
 
 t.test('meters equal a naive sum, whenever writes, new prefixes and snapshots come', async (t) => {
   let writesAmidCounts = 0

@@ -5,8 +5,18 @@ import { KeyValueView } from '../../proto/index.js'
 import { nextKey, OPEN_END, rangeEnd } from './key-index.js'
 import { RangeQuery, SortOrder, SortTarget } from './range.js'
 import type { Store } from './store.js'
-import { deleteRange, commit, key, MemoryBackend, openStore, sweep, value, rangeOf, startRange } from './testing.js'
-import { quickClock } from '../../env/testing.js'
+import {
+  deleteRange,
+  commit,
+  key,
+  MemoryBackend,
+  openStore,
+  sweep,
+  value,
+  rangeOf,
+  startRange,
+} from '#support/core/mvcc.js'
+import { quickClock } from '#support/env.js'
 
 const put = (store: Store, name: string, text: string, lease = NO_LEASE): void => {
   const txn = store.beginWrite()

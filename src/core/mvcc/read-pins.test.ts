@@ -1,5 +1,5 @@
 import t from 'tap'
-import { seededRandom } from '../../base/testing.js'
+import { seededRandom } from '#support/base.js'
 import { ReadPins } from './read-pins.js'
 
 t.test('a waiter resolves when the last read below its revision ends', async (t) => {

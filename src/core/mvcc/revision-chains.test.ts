@@ -1,6 +1,6 @@
 // Compares chains with lists of pairs.
 import t from 'tap'
-import { seededRandom, seedsToRun } from '../../base/testing.js'
+import { seededRandom, seedsToRun } from '#support/base.js'
 import type { Random } from '../../env/index.js'
 import { NO_CHAIN, RevisionChains } from './revision-chains.js'
 

@@ -4,7 +4,7 @@ import { CHUNK_BYTES, ChunkBuilder, ChunkView } from './chunk.js'
 import { OPEN_END } from './key-index.js'
 import { RangeQuery } from './range.js'
 import { RowMemory } from './row-memory.js'
-import { commit, key, MemoryBackend, openStore, rangeOf, value } from './testing.js'
+import { commit, key, MemoryBackend, openStore, rangeOf, value } from '#support/core/mvcc.js'
 
 const SLOT = CHUNK_BYTES
 

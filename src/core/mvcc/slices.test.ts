@@ -1,7 +1,7 @@
 import t from 'tap'
-import { seededRandom } from '../../base/testing.js'
+import { seededRandom } from '#support/base.js'
 import { finish, SliceRunner, sortSteps, type Steps } from './slices.js'
-import { HandClock, quickClock } from '../../env/testing.js'
+import { HandClock, quickClock } from '#support/env.js'
 
 function* count(to: number, log: string[] = [], name = ''): Steps<number> {
   for (let i = 0; i < to; i++) {

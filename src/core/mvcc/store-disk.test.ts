@@ -2,18 +2,18 @@
 import { join } from 'node:path'
 import t from 'tap'
 import { leaseId, NO_LEASE } from '../../base/index.js'
-import { seededRandom } from '../../base/testing.js'
+import { seededRandom } from '#support/base.js'
 import { type Backend, silentLogger } from '../../env/index.js'
 import { nodeFileSystem, systemClock } from '../../host/index.js'
-import { temporaryDirectory } from '../../host/testing.js'
+import { temporaryDirectory } from '#support/host.js'
 import { openDiskStore } from '../../storage/index.js'
-import { quickClock } from '../../env/testing.js'
+import { quickClock } from '#support/env.js'
 import { hashBackend } from './backend-hash.js'
 import { OPEN_END } from './key-index.js'
 import { hintOf } from './hint.js'
 import { RangeQuery } from './range.js'
 import type { Store } from './store.js'
-import { deleteRange, commit, key, MemoryBackend, openStore, sweep, rangeOf } from './testing.js'
+import { deleteRange, commit, key, MemoryBackend, openStore, sweep, rangeOf } from '#support/core/mvcc.js'
 
 const ROUNDS = 6
 

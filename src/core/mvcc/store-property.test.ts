@@ -1,8 +1,8 @@
-// Compares the store with a simple model (testing-model.ts) over random transactions, reads at any revision,
-// compactions in any state of progress, hashes, commits, crashes and restarts.
+// Compares the store with a simple model (test/support/unit/core/mvcc/model.ts) over random transactions, reads at any
+// revision, compactions in any state of progress, hashes, commits, crashes and restarts.
 import t from 'tap'
 import { EMPTY_BYTES, type Key, type LeaseId, leaseId, NO_LEASE } from '../../base/index.js'
-import { hasFixedSeeds, seededRandom, seedsToRun } from '../../base/testing.js'
+import { hasFixedSeeds, seededRandom, seedsToRun } from '#support/base.js'
 import { type Backend, type BackendRow, type BackendSlice, type Random, silentLogger } from '../../env/index.js'
 import type { StoredChange } from './change.js'
 import { isDeadRowKey } from './chunk.js'
@@ -21,10 +21,10 @@ import {
   rangeOf,
   startRange,
   type RangeOutcome,
-} from './testing.js'
-import { coldBackend } from './testing-cold.js'
-import { quickClock } from '../../env/testing.js'
-import { Model, storedValue } from './testing-model.js'
+} from '#support/core/mvcc.js'
+import { coldBackend } from '#support/core/mvcc/cold.js'
+import { quickClock } from '#support/env.js'
+import { Model, storedValue } from '#support/core/mvcc/model.js'
 
 const SEEDS = 24
 const STEPS = 300

@@ -1,7 +1,7 @@
 import t from 'tap'
 import { KeyIndex } from './key-index.js'
 import { Survivors } from './survivors.js'
-import { key } from './testing.js'
+import { key } from '#support/core/mvcc.js'
 
 t.test('searches the history of a key once, however many revisions it has', async (t) => {
   const index = new KeyIndex()

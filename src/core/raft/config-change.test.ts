@@ -1,7 +1,7 @@
 import t from 'tap'
 import { memberId } from '../../base/index.js'
 import type { MemberId } from '../../base/index.js'
-import { runSeed, seededRandom } from '../../base/testing.js'
+import { runSeed, seededRandom } from '#support/base.js'
 import { asksToEnter, asksToLeave, asV2, changeConfiguration } from './config-change.js'
 import { decodeConfChange, encodeConfChange } from './conf-change-entry.js'
 import {

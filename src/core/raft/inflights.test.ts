@@ -1,6 +1,6 @@
 import t from 'tap'
 import { index } from '../../base/index.js'
-import { seededRandom } from '../../base/testing.js'
+import { seededRandom } from '#support/base.js'
 import { Inflights } from './inflights.js'
 
 t.test('is full at the message limit', async (t) => {

@@ -2,7 +2,7 @@
 
 import t from 'tap'
 import { index, term } from '../../base/index.js'
-import { runSeed, seededRandom, type SeededRandom } from '../../base/testing.js'
+import { runSeed, seededRandom, type SeededRandom } from '#support/base.js'
 import { entryBytes } from './entry-bytes.js'
 import { RaftLog } from './log.js'
 import type { LogPosition } from './log.js'

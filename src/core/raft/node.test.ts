@@ -1,7 +1,7 @@
 import t from 'tap'
 import { index, InvariantViolation, memberId, term } from '../../base/index.js'
 import type { Index, MemberId } from '../../base/index.js'
-import { runSeed, seededRandom } from '../../base/testing.js'
+import { runSeed, seededRandom } from '#support/base.js'
 import type { AppendJob, Ready } from './node.js'
 import { RawNode } from './node.js'
 import { ConfState, Entry, EntryType, HardState, Message, MessageType, Snapshot, SnapshotMetadata } from './pb.js'

@@ -1,6 +1,6 @@
 import t from 'tap'
 import { index, InvariantViolation, term } from '../../base/index.js'
-import { runSeed, seededRandom } from '../../base/testing.js'
+import { runSeed, seededRandom } from '#support/base.js'
 import { ENTRY_OVERHEAD_BYTES, entryBytes } from './entry-bytes.js'
 import { PackedEntries, SEGMENT_BYTES, SPARES_MAX } from './packed-entries.js'
 import { Entry, EntryType } from './pb.js'

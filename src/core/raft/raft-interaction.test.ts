@@ -3,7 +3,7 @@
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import { Interaction } from './testing/interaction.js'
+import { Interaction } from '#support/core/raft/interaction.js'
 
 const directory = join(import.meta.dirname, '../../../src/core/raft/testdata')
 const names = readdirSync(directory).filter((name) => name.endsWith('.txt'))

@@ -2,7 +2,7 @@ import t from 'tap'
 import type { MemberId } from '../../base/index.js'
 import type { MemberRecord } from '../../proto/index.js'
 import { Absences } from './absences.js'
-import { OneLeader, record } from './testing.js'
+import { OneLeader, record } from '#support/member/cluster.js'
 
 const AFTER_MS = 60_000
 const TASK = 'remove absent members'

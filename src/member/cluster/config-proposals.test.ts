@@ -2,7 +2,7 @@ import t from 'tap'
 import { type MemberId, NO_MEMBER, term } from '../../base/index.js'
 import { type MemberRecord, errors, raftpb } from '../../proto/index.js'
 import { type ConfChangeOutcome, ConfigProposals } from './config-proposals.js'
-import { HandClock } from '../../env/testing.js'
+import { HandClock } from '#support/env.js'
 
 const MEMBERS: readonly MemberRecord[] = [
   { id: 7n as MemberId, peerUrls: [], isLearner: false, name: '', clientUrls: [] },

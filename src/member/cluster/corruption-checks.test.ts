@@ -4,8 +4,8 @@ import type { Status } from '../../env/index.js'
 import { type MemberRecord, errors } from '../../proto/index.js'
 import { CorruptionChecks, type CorruptionOptions, DataInconsistent } from './corruption-checks.js'
 import type { PeerHash } from './peer-queries.js'
-import { LogLines } from '../testing.js'
-import { HandClock } from '../../env/testing.js'
+import { LogLines } from '#support/member.js'
+import { HandClock } from '#support/env.js'
 
 const OFF: CorruptionOptions = { initialCheck: false, periodMs: 0, compactHashMs: 0 }
 const ok = (hash: number, compactRevision = 5, revision = 10): PeerHash => ({

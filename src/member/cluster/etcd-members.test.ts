@@ -1,6 +1,6 @@
 import t from 'tap'
 import type { MemberId } from '../../base/index.js'
-import { LogLines } from '../testing.js'
+import { LogLines } from '#support/member.js'
 import { EtcdMembers } from './etcd-members.js'
 
 t.test('logs once when quorate-only features are disabled, and once when they are enabled again', async (t) => {

@@ -3,7 +3,7 @@ import type { MemberId } from '../../base/index.js'
 import { type MemberRecord, errors } from '../../proto/index.js'
 import type { JoinRequest } from '../api.js'
 import { Joins } from './joins.js'
-import { OneLeader, record, urlOf } from './testing.js'
+import { OneLeader, record, urlOf } from '#support/member/cluster.js'
 
 /** Asks as the member `id` with the name and URL of member `slot`. */
 const requestOf = (id: bigint, slot: bigint, more: Partial<JoinRequest> = {}): JoinRequest => ({

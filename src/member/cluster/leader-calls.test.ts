@@ -3,8 +3,8 @@ import type { MemberId } from '../../base/index.js'
 import { errors, quoratepeer } from '../../proto/index.js'
 import { type LeaderResult, LeaderCalls, answered, refusedWith } from './leader-calls.js'
 import { queryStatus, readQueryStatus } from './query-status.js'
-import { FakeQueries } from '../testing.js'
-import { HandClock } from '../../env/testing.js'
+import { FakeQueries } from '#support/member.js'
+import { HandClock } from '#support/env.js'
 
 const SELF = 1n as MemberId
 const OTHER = 2n as MemberId

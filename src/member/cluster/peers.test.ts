@@ -2,8 +2,8 @@ import t from 'tap'
 import { type MemberId, NO_MEMBER } from '../../base/index.js'
 import type { MemberParts } from '../member-parts.js'
 import { advanceTicks, reachPeers } from './peers.js'
-import { SilentNetwork } from '../testing.js'
-import { HandClock } from '../../env/testing.js'
+import { SilentNetwork } from '#support/member.js'
+import { HandClock } from '#support/env.js'
 
 const id = (n: number): MemberId => BigInt(n) as MemberId
 

@@ -2,7 +2,7 @@ import t from 'tap'
 import type { MemberId } from '../../base/index.js'
 import { type MemberRecord, errors } from '../../proto/index.js'
 import { Replacements } from './replacements.js'
-import { OneLeader, record, urlOf } from './testing.js'
+import { OneLeader, record, urlOf } from '#support/member/cluster.js'
 
 const NEW = 30n as MemberId
 const OLD = 3n as MemberId

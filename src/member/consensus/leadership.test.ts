@@ -7,7 +7,7 @@ import { EtcdMembers } from '../cluster/etcd-members.js'
 import { HeldVersion } from '../cluster/held-version.js'
 import { ClusterVersion, VersionTooLow } from '../cluster/cluster-version.js'
 import { LeaderTracker } from './leadership.js'
-import { HandClock } from '../../env/testing.js'
+import { HandClock } from '#support/env.js'
 
 const [A, B] = [1n as MemberId, 2n as MemberId]
 

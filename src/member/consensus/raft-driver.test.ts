@@ -4,8 +4,8 @@ import { raftpb } from '../../proto/index.js'
 import { DEFAULT_LIMITS, RawNode } from '../../core/raft/index.js'
 import { HeartbeatGaps } from './heartbeat-gaps.js'
 import { RaftDriver } from './raft-driver.js'
-import { LogLines, MemoryLog, SilentNetwork } from '../testing.js'
-import { HandClock } from '../../env/testing.js'
+import { LogLines, MemoryLog, SilentNetwork } from '#support/member.js'
+import { HandClock } from '#support/env.js'
 
 const SELF = 1n as MemberId
 const LEADER = 2n as MemberId

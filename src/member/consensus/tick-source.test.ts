@@ -1,5 +1,5 @@
 import t from 'tap'
-import { HandClock } from '../../env/testing.js'
+import { HandClock } from '#support/env.js'
 import { TickSource } from './tick-source.js'
 
 const ticking = (): { clock: HandClock; source: TickSource; ticks: number[] } => {

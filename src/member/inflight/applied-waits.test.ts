@@ -1,8 +1,8 @@
 import t from 'tap'
 import { index } from '../../base/index.js'
 import { errors } from '../../proto/index.js'
-import { Told } from '../testing.js'
-import { HandClock } from '../../env/testing.js'
+import { Told } from '#support/member.js'
+import { HandClock } from '#support/env.js'
 import { AppliedWaits } from './applied-waits.js'
 
 t.test('a wait ends when everything committed before it is applied, or after a second', async (t) => {

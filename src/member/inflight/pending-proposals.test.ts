@@ -1,9 +1,9 @@
 import t from 'tap'
 import { NO_TERM, term } from '../../base/index.js'
-import { hasFixedSeeds, seededRandom, seedsToRun } from '../../base/testing.js'
+import { hasFixedSeeds, seededRandom, seedsToRun } from '#support/base.js'
 import { errors } from '../../proto/index.js'
 import { PendingProposals } from './pending-proposals.js'
-import { Told } from '../testing.js'
+import { Told } from '#support/member.js'
 
 const OUTCOME = { response: undefined, status: undefined, swept: undefined }
 const data = (text: string) => Buffer.from(text)

@@ -2,8 +2,8 @@ import t from 'tap'
 import { index } from '../../base/index.js'
 import { errors } from '../../proto/index.js'
 import { type LongBarrier, ReadBarrier } from './read-barrier.js'
-import { Told } from '../testing.js'
-import { HandClock } from '../../env/testing.js'
+import { Told } from '#support/member.js'
+import { HandClock } from '#support/env.js'
 
 const setup = (options: { applied?: number; waitersMax?: number } = {}) => {
   const clock = new HandClock()

@@ -5,8 +5,8 @@ import { errors, etcdserverpb } from '../../proto/index.js'
 import { Proposer } from './proposer.js'
 import { RequestDurations, kindOf } from './request-durations.js'
 import { RequestIds } from './request-ids.js'
-import { Told } from '../testing.js'
-import { HandClock } from '../../env/testing.js'
+import { Told } from '#support/member.js'
+import { HandClock } from '#support/env.js'
 
 const { InternalRaftRequest, PutRequest } = etcdserverpb
 

@@ -1,5 +1,5 @@
 import t from 'tap'
-import { HandClock } from '../../env/testing.js'
+import { HandClock } from '#support/env.js'
 import { LeaseClock } from './lease-clock.js'
 
 /** Returns the lease time after ticks with these gaps, and the entries that were being applied at them. */

@@ -6,7 +6,7 @@ import { RowBuffer } from '../../core/apply/index.js'
 import { errors, type etcdserverpb } from '../../proto/index.js'
 import type { ProposalWaiter } from '../api.js'
 import { LeaseKeeper } from './lease-keeper.js'
-import { HandClock } from '../../env/testing.js'
+import { HandClock } from '#support/env.js'
 
 const setup = (options: { checkpoints?: boolean; grants?: number; ttl?: number } = {}) => {
   const clock = new HandClock()

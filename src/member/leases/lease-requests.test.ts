@@ -8,8 +8,8 @@ import type { ProposalWaiter, ReadWaiter } from '../api.js'
 import { LeaderCalls } from '../cluster/leader-calls.js'
 import { LeaseRequests } from './lease-requests.js'
 import { queryStatus } from '../cluster/query-status.js'
-import { FakeQueries, Told } from '../testing.js'
-import { HandClock } from '../../env/testing.js'
+import { FakeQueries, Told } from '#support/member.js'
+import { HandClock } from '#support/env.js'
 
 const id = (value: bigint) => value as LeaseId
 const SELF = 1n as MemberId

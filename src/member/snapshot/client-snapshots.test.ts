@@ -1,12 +1,12 @@
 import t from 'tap'
 import { type LeaseId, type MemberId, index, term } from '../../base/index.js'
 import { type BackendView, silentLogger } from '../../env/index.js'
-import { MemoryBackend, commit, key, openStore, value } from '../../core/mvcc/testing.js'
+import { MemoryBackend, commit, key, openStore, value } from '#support/core/mvcc.js'
 import { errors } from '../../proto/index.js'
 import type { ClientSnapshotBlob } from '../api.js'
 import type { Capture } from '../state/backend-committer.js'
-import { planTextFile } from '../testing.js'
-import { HandClock } from '../../env/testing.js'
+import { planTextFile } from '#support/member.js'
+import { HandClock } from '#support/env.js'
 import { ClientSnapshots } from './client-snapshots.js'
 
 const setUp = async () => {

@@ -2,12 +2,12 @@ import t from 'tap'
 import { index, term } from '../../base/index.js'
 import { silentLogger } from '../../env/index.js'
 import { Restore } from '../../core/mvcc/index.js'
-import { MemoryBackend } from '../../core/mvcc/testing.js'
+import { MemoryBackend } from '#support/core/mvcc.js'
 import type { LoadedState } from '../state/load-state.js'
 import { Installation } from './installation.js'
 import { PeerSnapshotInstaller } from './installer.js'
 import { SwitchedBackend } from './switched-backend.js'
-import { MemoryDirectories } from './testing.js'
+import { MemoryDirectories } from '#support/member/snapshot.js'
 
 const AT = { index: index(20), term: term(2) }
 

@@ -1,6 +1,6 @@
 import t from 'tap'
 import { index } from '../../base/index.js'
-import { HandClock } from '../../env/testing.js'
+import { HandClock } from '#support/env.js'
 import { CommitTimes } from '../consensus/commit-times.js'
 import { paceLog, paced } from './pace.js'
 

@@ -2,7 +2,7 @@ import t from 'tap'
 import { type ClusterId, NO_LEASE, index, keyOf, term } from '../../base/index.js'
 import { type BackendRow, type StoreDirectory, silentLogger } from '../../env/index.js'
 import { CorruptStore } from '../../core/mvcc/index.js'
-import { MemoryBackend, commit, openStore } from '../../core/mvcc/testing.js'
+import { MemoryBackend, commit, openStore } from '#support/core/mvcc.js'
 import type { raftpb } from '../../proto/index.js'
 import { SnapshotUnusable } from './arriving-rows.js'
 import { Installation } from './installation.js'
@@ -10,7 +10,7 @@ import { PeerSnapshotReceiver } from './receiver.js'
 import { MalformedRows } from './row-stream.js'
 import { type IndexBuilder, unlimitedIndexes } from './store-build.js'
 import { SnapshotLost, appliedIndexOf, receivedPointOf } from './stores.js'
-import { MemoryDirectories, appliedRows, chunksOf, snapshotMessageAt } from './testing.js'
+import { MemoryDirectories, appliedRows, chunksOf, snapshotMessageAt } from '#support/member/snapshot.js'
 
 const CLUSTER = 5n as ClusterId
 const messageAt = (at: number): raftpb.Message => snapshotMessageAt(at, 1)

@@ -1,8 +1,8 @@
 import t from 'tap'
 import { type ClusterId, type Index, type Term } from '../../base/index.js'
-import { seededRandom, seedsToRun } from '../../base/testing.js'
+import { seededRandom, seedsToRun } from '#support/base.js'
 import { type BackendView, type Bucket, BUCKETS, type Random } from '../../env/index.js'
-import { MemoryBackend } from '../../core/mvcc/testing.js'
+import { MemoryBackend } from '#support/core/mvcc.js'
 import { CHUNK_BYTES, MalformedRows, RowStreamReader, encodeRows } from './row-stream.js'
 
 const HEADER = { clusterId: 0xfeed_0000_0000_0001n as ClusterId, index: 12345678901 as Index, term: 7 as Term }

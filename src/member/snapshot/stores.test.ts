@@ -2,9 +2,9 @@
 import t from 'tap'
 import { index, term } from '../../base/index.js'
 import { type Backend, type BackendRow, silentLogger, StoreFileCorrupt, type StoreDirectory } from '../../env/index.js'
-import { MemoryBackend } from '../../core/mvcc/testing.js'
+import { MemoryBackend } from '#support/core/mvcc.js'
 import { appliedIndexOf, catchUpStore, logStartMax, openNewest, RECEIVED_INDEX } from './stores.js'
-import { appliedRows, MemoryDirectories } from './testing.js'
+import { appliedRows, MemoryDirectories } from '#support/member/snapshot.js'
 
 const row: BackendRow = { bucket: 'lease', key: Buffer.from('l'), value: Buffer.from('v') }
 /** Like `appliedRows`, for a received store that is not completed. */

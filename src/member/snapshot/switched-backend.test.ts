@@ -1,5 +1,5 @@
 import t from 'tap'
-import { MemoryBackend } from '../../core/mvcc/testing.js'
+import { MemoryBackend } from '#support/core/mvcc.js'
 import { SwitchedBackend } from './switched-backend.js'
 
 const EMPTY = new Uint8Array(0)

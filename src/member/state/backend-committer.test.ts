@@ -2,9 +2,9 @@ import t from 'tap'
 import { type Index, type LeaseId, type Term, keyOf } from '../../base/index.js'
 import { RowBuffer, readAppliedPoint } from '../../core/apply/index.js'
 import type { BackendRow, BackendView } from '../../env/index.js'
-import { MemoryBackend, openStore } from '../../core/mvcc/testing.js'
+import { MemoryBackend, openStore } from '#support/core/mvcc.js'
 import { BackendCommitter, CommitFailed } from './backend-committer.js'
-import { HandClock } from '../../env/testing.js'
+import { HandClock } from '#support/env.js'
 
 /** A backend whose batches run until `finish` is called. */
 class SlowBackend extends MemoryBackend {

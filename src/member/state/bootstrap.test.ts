@@ -10,7 +10,7 @@ import {
   startLog,
 } from './bootstrap.js'
 import { RequestIds } from '../inflight/request-ids.js'
-import { MemoryLogProvider } from '../testing.js'
+import { MemoryLogProvider } from '#support/member.js'
 
 // Ids computed by a real etcd for these members.
 const THREE = [

@@ -3,7 +3,7 @@ import { Membership, RowBuffer } from '../../core/apply/index.js'
 import { type ClusterId, EMPTY_BYTES, type MemberId, index, term } from '../../base/index.js'
 import { type LogEntry, silentLogger } from '../../env/index.js'
 import { encodeMemberJson, raftpb } from '../../proto/index.js'
-import { MemoryLog } from '../testing.js'
+import { MemoryLog } from '#support/member.js'
 import type { Started } from './bootstrap.js'
 import { forceNewCluster, withoutUnfinished } from './force-new-cluster.js'
 

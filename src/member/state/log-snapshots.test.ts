@@ -5,8 +5,8 @@ import { etcdserverpb } from '../../proto/index.js'
 import { CommitFailed } from './backend-committer.js'
 import { LogRetention } from '../consensus/log-retention.js'
 import { LogSnapshots } from './log-snapshots.js'
-import { MemoryLog } from '../testing.js'
-import { HandClock } from '../../env/testing.js'
+import { MemoryLog } from '#support/member.js'
+import { HandClock } from '#support/env.js'
 
 const conf = (...voters: bigint[]) => ({
   voters: voters as MemberId[],

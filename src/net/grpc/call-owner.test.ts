@@ -3,7 +3,7 @@
 import http2 from 'node:http2'
 import { gzipSync } from 'node:zlib'
 import t from 'tap'
-import { until } from '../../base/testing.js'
+import { until } from '#support/base.js'
 import {
   type CallGate,
   Code,
@@ -12,8 +12,8 @@ import {
   type RequestWatcher,
   type WatchedCall,
 } from '../../env/index.js'
-import { HandClock } from '../../env/testing.js'
-import { chat, count, ended, framed, path, say, serve } from '../testing.js'
+import { HandClock } from '#support/env.js'
+import { chat, count, ended, framed, path, say, serve } from '#support/net.js'
 
 t.test('the gate refuses calls, and may end streams later', async (t) => {
   const refusal = { code: Code.unavailable, message: 'etcdserver: no leader' }

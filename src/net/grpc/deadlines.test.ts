@@ -1,6 +1,6 @@
 import t from 'tap'
-import { seededRandom } from '../../base/testing.js'
-import { HandClock } from '../../env/testing.js'
+import { seededRandom } from '#support/base.js'
+import { HandClock } from '#support/env.js'
 import { Deadline, Deadlines } from './deadlines.js'
 import { GRPC_LIMITS } from './limits.js'
 

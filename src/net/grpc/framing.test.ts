@@ -1,6 +1,6 @@
 import t from 'tap'
 import { gzipSync } from 'node:zlib'
-import { framed } from '../testing.js'
+import { framed } from '#support/net.js'
 import { encodeText } from './response-fields.js'
 import { MessageReader, isStatus, unpack } from './framing.js'
 import { GRPC_LIMITS } from './limits.js'

@@ -6,9 +6,9 @@ import type { AddressInfo } from 'node:net'
 import { buffer } from 'node:stream/consumers'
 import { type TlsOptions, createServer } from 'node:tls'
 import t, { type Test } from 'tap'
-import { until } from '../../base/testing.js'
+import { until } from '#support/base.js'
 import type { RequestListener } from '../grpc-server.js'
-import { grpcOptions } from '../testing.js'
+import { grpcOptions } from '#support/net.js'
 import { createGrpcServer } from './server.js'
 
 /** Only connections with TLS reach the bridge. A shared key needs no certificate. */

@@ -2,14 +2,14 @@
 
 import { gzipSync } from 'node:zlib'
 import t from 'tap'
-import { seededRandom, seedsToRun } from '../../base/testing.js'
+import { seededRandom, seedsToRun } from '#support/base.js'
 import { TURN_BYTES } from '../../api/invoker/index.js'
-import { ProbeSource } from '../../api/invoker/testing.js'
+import { ProbeSource } from '#support/api/invoker.js'
 import { Code, PieceSource } from '../../env/index.js'
 import { Http2Error, HTTP2_LIMITS } from '../http2/index.js'
-import { frame } from '../http2/testing.js'
-import { framed } from '../testing.js'
-import { Bench, type Exchange, MemoryClient, OPEN_WINDOW } from './testing.js'
+import { frame } from '#support/net/http2.js'
+import { framed } from '#support/net.js'
+import { Bench, type Exchange, MemoryClient, OPEN_WINDOW } from '#support/net/grpc.js'
 
 const MIB = 1024 * 1024
 const PULL_BYTES = 128 * 1024

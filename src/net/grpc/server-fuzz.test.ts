@@ -3,11 +3,11 @@
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import t from 'tap'
-import { seededRandom, until } from '../../base/testing.js'
-import { HandClock } from '../../env/testing.js'
+import { seededRandom, until } from '#support/base.js'
+import { HandClock } from '#support/env.js'
 import { HTTP2_LIMITS } from '../http2/limits.js'
-import { RawClient, frame, hex, literal, setting, uint32 } from '../http2/testing.js'
-import { framed, path, say, serve } from '../testing.js'
+import { RawClient, frame, hex, literal, setting, uint32 } from '#support/net/http2.js'
+import { framed, path, say, serve } from '#support/net.js'
 
 const CONNECTIONS = Number(process.env.FUZZ_CONNECTIONS ?? 1000)
 const BYTES = Number(process.env.FUZZ_BYTES ?? 500_000)

@@ -1,7 +1,7 @@
 import http2 from 'node:http2'
 import { createServer } from 'node:net'
 import t from 'tap'
-import { runSeed, seededRandom } from '../../base/testing.js'
+import { runSeed, seededRandom } from '#support/base.js'
 import {
   CompressionError,
   HeaderKind,

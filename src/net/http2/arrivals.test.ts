@@ -2,7 +2,7 @@ import { once } from 'node:events'
 import { type AddressInfo, createServer, connect, type Socket } from 'node:net'
 import { PassThrough } from 'node:stream'
 import t, { type Test } from 'tap'
-import { until } from '../../base/testing.js'
+import { until } from '#support/base.js'
 import { Arrivals } from './arrivals.js'
 
 /** A socket accepted by a server, and the client's end of it. */

@@ -1,9 +1,20 @@
 import t, { type Test } from 'tap'
-import { until } from '../../base/testing.js'
-import { HandClock } from '../../env/testing.js'
+import { until } from '#support/base.js'
+import { HandClock } from '#support/env.js'
 import { HTTP2_LIMITS } from './limits.js'
 import { Http2Error } from './protocol.js'
-import { type BareServer, GET, POST, RawClient, frame, hex, literal, serveBare, setting, uint32 } from './testing.js'
+import {
+  type BareServer,
+  GET,
+  POST,
+  RawClient,
+  frame,
+  hex,
+  literal,
+  serveBare,
+  setting,
+  uint32,
+} from '#support/net/http2.js'
 
 const CALM = `GOAWAY ${Http2Error.enhanceYourCalm}`
 

@@ -1,6 +1,6 @@
 import t, { type Test } from 'tap'
-import { until } from '../../base/testing.js'
-import { HandClock } from '../../env/testing.js'
+import { until } from '#support/base.js'
+import { HandClock } from '#support/env.js'
 import { Http2Error } from './protocol.js'
 import { HTTP2_LIMITS } from './limits.js'
 import {
@@ -15,7 +15,7 @@ import {
   serveBare,
   setting,
   uint32,
-} from './testing.js'
+} from '#support/net/http2.js'
 
 const E = Http2Error
 const DATA = 0

@@ -1,6 +1,6 @@
 import t from 'tap'
 import type { Clock } from '../../env/index.js'
-import { realClock } from '../testing.js'
+import { realClock } from '#support/net.js'
 import { HTTP2_LIMITS } from './limits.js'
 import { Turns } from './output.js'
 

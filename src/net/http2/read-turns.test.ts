@@ -3,13 +3,13 @@ import { Duplex } from 'node:stream'
 import t from 'tap'
 import type { Clock } from '../../env/index.js'
 import { HTTP2_PREFACE } from '../sniff.js'
-import { realClock } from '../testing.js'
+import { realClock } from '#support/net.js'
 import { Http2Connection } from './connection.js'
 import { HTTP2_LIMITS } from './limits.js'
 import { Turns } from './output.js'
 import { ReadTurns } from './read-turns.js'
 import type { Http2Stream } from './stream.js'
-import { frame, POST, SETTINGS } from './testing.js'
+import { frame, POST, SETTINGS } from '#support/net/http2.js'
 
 /** A clock on which reading a chunk takes `chunkMs`, and whose turns end on demand. */
 const setup = (chunkMs: number) => {

@@ -1,6 +1,6 @@
 import type { Socket } from 'node:net'
 import t from 'tap'
-import { realClock } from '../testing.js'
+import { realClock } from '#support/net.js'
 import { HTTP2_LIMITS } from './limits.js'
 import { Output, Turns } from './output.js'
 import { Sender } from './sender.js'

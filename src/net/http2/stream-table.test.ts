@@ -1,5 +1,5 @@
 import t from 'tap'
-import { seededRandom } from '../../base/testing.js'
+import { seededRandom } from '#support/base.js'
 import { StreamTable } from './stream-table.js'
 import { Http2Stream, type StreamOwner } from './stream.js'
 

@@ -4,12 +4,12 @@
 import t from 'tap'
 import { Client, type ClientDuplexStream, credentials } from '@grpc/grpc-js'
 import { index } from '../../base/index.js'
-import { runSeed, seededRandom, until } from '../../base/testing.js'
+import { runSeed, seededRandom, until } from '#support/base.js'
 import { quoratepeer, raftpb } from '../../proto/index.js'
 import { BatchWriter, helloFrame, pingFrame, tracesFrame } from './frames.js'
 import { helloOf } from './handshake.js'
 import type { PeerNetworkOptions } from './options.js'
-import { CLUSTER, connected, entries, join, message, startMember } from './testing.js'
+import { CLUSTER, connected, entries, join, message, startMember } from '#support/net/peer.js'
 
 const { MessageType } = raftpb
 const { RaftService } = quoratepeer

@@ -4,7 +4,7 @@ import { createHash } from 'node:crypto'
 import t from 'tap'
 import { crc32c } from '@node-rs/crc32'
 import { index } from '../../base/index.js'
-import { seededRandom } from '../../base/testing.js'
+import { seededRandom } from '#support/base.js'
 import {
   MEMBER,
   type Method,
@@ -19,8 +19,8 @@ import { helloOf } from './handshake.js'
 import { PEER_LIMITS, peerFrameBytes } from './limits.js'
 import { createPeerNetwork } from './network.js'
 import type { PeerNetworkOptions } from './options.js'
-import { CLUSTER, TestLog, TestMetrics, TestReceiver, entries, message } from './testing.js'
-import { HandClock } from '../../env/testing.js'
+import { CLUSTER, TestLog, TestMetrics, TestReceiver, entries, message } from '#support/net/peer.js'
+import { HandClock } from '#support/env.js'
 
 const { MessageType } = raftpb
 const { SnapshotCode, SnapshotFrame, PeerCode } = quoratepeer

@@ -2,9 +2,9 @@
 import { type AddressInfo, type Socket, connect, createServer } from 'node:net'
 import t, { type Test } from 'tap'
 import { index } from '../../base/index.js'
-import { seededRandom, until } from '../../base/testing.js'
+import { seededRandom, until } from '#support/base.js'
 import { type UnaryCall, unaryMethod } from '../../env/index.js'
-import { FAR_MS, HandClock } from '../../env/testing.js'
+import { FAR_MS, HandClock } from '#support/env.js'
 import { quoratepeer, raftpb } from '../../proto/index.js'
 import { PeerContext } from './context.js'
 import { DialedCall } from './dialed-call.js'
@@ -23,7 +23,7 @@ import {
   message,
   snapshotMessage,
   startMember,
-} from './testing.js'
+} from '#support/net/peer.js'
 import { Tunnel } from './tunnel.js'
 
 const { MessageType } = raftpb

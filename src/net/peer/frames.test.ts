@@ -1,9 +1,9 @@
 import t from 'tap'
 import { index } from '../../base/index.js'
-import { hasFixedSeeds, seededRandom, seedsToRun } from '../../base/testing.js'
+import { hasFixedSeeds, seededRandom, seedsToRun } from '#support/base.js'
 import { MalformedMessage, quoratepeer, raftpb } from '../../proto/index.js'
 import { BatchWriter, ReceivedBatch, helloFrame, messageBytes, pingFrame, receivedFrameCodec } from './frames.js'
-import { entries, message } from './testing.js'
+import { entries, message } from '#support/net/peer.js'
 
 const { MessageType } = raftpb
 

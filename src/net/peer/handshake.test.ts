@@ -1,10 +1,10 @@
 import t from 'tap'
-import { until } from '../../base/testing.js'
+import { until } from '#support/base.js'
 import { clusterId } from '../../base/index.js'
 import { raftpb } from '../../proto/index.js'
 import { type ClusterView, PeerCode, ackOf, helloOf, checkHello } from './handshake.js'
 import type { PeerNetworkOptions } from './options.js'
-import { type TestMember, connected, join, message, startMember } from './testing.js'
+import { type TestMember, connected, join, message, startMember } from '#support/net/peer.js'
 
 const { MessageType } = raftpb
 

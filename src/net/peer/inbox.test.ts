@@ -2,11 +2,11 @@ import t from 'tap'
 import type { MemberId } from '../../base/index.js'
 import type { Clock } from '../../env/index.js'
 import { raftpb } from '../../proto/index.js'
-import { realClock } from '../testing.js'
+import { realClock } from '#support/net.js'
 import type { ReceivedBatch } from './frames.js'
 import { type BatchSource, Inbox } from './inbox.js'
 import { PEER_LIMITS } from './limits.js'
-import { TestReceiver } from './testing.js'
+import { TestReceiver } from '#support/net/peer.js'
 
 const { MessageType } = raftpb
 const SELF = 1n as MemberId

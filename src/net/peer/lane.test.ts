@@ -2,18 +2,18 @@
 
 import { type AddressInfo, type Socket, createServer } from 'node:net'
 import t from 'tap'
-import { until } from '../../base/testing.js'
+import { until } from '#support/base.js'
 import { index } from '../../base/index.js'
 import { type StreamCall, type StreamHandler, streamMethod } from '../../env/index.js'
 import { quoratepeer, raftpb } from '../../proto/index.js'
 import { listenSpecs } from '../address.js'
 import { ServicePort } from '../service-port.js'
 import { createGrpcServer } from '../grpc/index.js'
-import { exchange, grpcOptions, realClock } from '../testing.js'
+import { exchange, grpcOptions, realClock } from '#support/net.js'
 import { ReceivedBatch, type ReceivedFrame, receivedFrameCodec } from './frames.js'
 import { PEER_LIMITS } from './limits.js'
-import { CLUSTER, TestLog, type TestMember, entries, message, startMember } from './testing.js'
-import { HandClock } from '../../env/testing.js'
+import { CLUSTER, TestLog, type TestMember, entries, message, startMember } from '#support/net/peer.js'
+import { HandClock } from '#support/env.js'
 
 const { MessageType } = raftpb
 const { RaftService, LaneReply, PeerCode } = quoratepeer

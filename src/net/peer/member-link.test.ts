@@ -9,11 +9,11 @@ import {
 } from 'node:http2'
 import { type AddressInfo, type Server, type Socket, createServer } from 'node:net'
 import t, { type Test } from 'tap'
-import { runSeed, seededRandom, until } from '../../base/testing.js'
+import { runSeed, seededRandom, until } from '#support/base.js'
 import type { MemberLink, ResponseListener } from '../../env/index.js'
-import { HandClock } from '../../env/testing.js'
-import { SETTINGS, frame, hex, literal } from '../http2/testing.js'
-import { framed } from '../testing.js'
+import { HandClock } from '#support/env.js'
+import { SETTINGS, frame, hex, literal } from '#support/net/http2.js'
+import { framed } from '#support/net.js'
 import { type Keepalive, memberLinks } from './member-link.js'
 
 const SEED = runSeed()

@@ -1,10 +1,10 @@
 import t from 'tap'
-import { until } from '../../base/testing.js'
+import { until } from '#support/base.js'
 import { index } from '../../base/index.js'
 import { quoratepeer, raftpb } from '../../proto/index.js'
 import { PEER_LIMITS } from './limits.js'
-import { type TestMember, connected, entries, join, message, startMember } from './testing.js'
-import { HandClock } from '../../env/testing.js'
+import { type TestMember, connected, entries, join, message, startMember } from '#support/net/peer.js'
+import { HandClock } from '#support/env.js'
 
 const { MessageType } = raftpb
 /** A member that offers no detour, like one of an older release with a wrong URL. */

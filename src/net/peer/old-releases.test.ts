@@ -1,11 +1,11 @@
 // Members of a release that skips kinds of entries which the cluster already has.
 import t from 'tap'
-import { until } from '../../base/testing.js'
+import { until } from '#support/base.js'
 import { type UnaryCall, unaryMethod } from '../../env/index.js'
 import { quoratepeer, raftpb } from '../../proto/index.js'
 import type { KnownEntries } from './options.js'
 import { guardedQueries } from './queries.js'
-import { CLUSTER, connected, join, message, startMember } from './testing.js'
+import { CLUSTER, connected, join, message, startMember } from '#support/net/peer.js'
 
 const { QueryService, VersionResponse } = quoratepeer
 

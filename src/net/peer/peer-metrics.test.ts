@@ -2,7 +2,7 @@ import t from 'tap'
 import { NO_MEMBER, memberId } from '../../base/index.js'
 import { PEER_LIMITS } from './limits.js'
 import { PeerMetrics } from './peer-metrics.js'
-import { TestMetrics } from './testing.js'
+import { TestMetrics } from '#support/net/peer.js'
 
 t.test('members beyond the limit share one set of metrics', async (t) => {
   const metrics = new PeerMetrics(new TestMetrics(), memberId(1n))

@@ -1,13 +1,13 @@
 import { type AddressInfo, createServer } from 'node:net'
 import t from 'tap'
 import { Client, Metadata, credentials } from '@grpc/grpc-js'
-import { until } from '../../base/testing.js'
+import { until } from '#support/base.js'
 import { PeerUnavailable, type UnaryCall, unaryMethod } from '../../env/index.js'
 import { quoratepeer } from '../../proto/index.js'
 import { PEER_LIMITS } from './limits.js'
 import { guardedQueries } from './queries.js'
-import { CLUSTER, type TestMember, connected, join, startMember } from './testing.js'
-import { FAR_MS, HandClock } from '../../env/testing.js'
+import { CLUSTER, type TestMember, connected, join, startMember } from '#support/net/peer.js'
+import { FAR_MS, HandClock } from '#support/env.js'
 
 const { QueryService } = quoratepeer
 const { version, leaseRenew } = QueryService.methods

@@ -1,5 +1,5 @@
 import t from 'tap'
-import { until } from '../../base/testing.js'
+import { until } from '#support/base.js'
 import { raftpb } from '../../proto/index.js'
 import { PEER_LIMITS } from './limits.js'
 import {
@@ -11,8 +11,8 @@ import {
   message,
   snapshotMessage,
   startMember,
-} from './testing.js'
-import { HandClock } from '../../env/testing.js'
+} from '#support/net/peer.js'
+import { HandClock } from '#support/env.js'
 
 const { MessageType } = raftpb
 

@@ -3,11 +3,11 @@
 
 import t from 'tap'
 import { hexId, index, memberId } from '../../base/index.js'
-import { seededRandom, until } from '../../base/testing.js'
+import { seededRandom, until } from '#support/base.js'
 import { raftpb } from '../../proto/index.js'
-import { connected, entries, message, snapshotMessage } from '../peer/testing.js'
+import { connected, entries, message, snapshotMessage } from '#support/net/peer.js'
 import { writeLong } from './stream-codecs.js'
-import { FakeEtcd, startSwitched } from './testing.js'
+import { FakeEtcd, startSwitched } from '#support/net/rafthttp.js'
 
 const { MessageType } = raftpb
 const ROUNDS = Number(process.env['FUZZ_ROUNDS'] ?? 200)

@@ -1,14 +1,14 @@
 // Links between quorate and etcd members, on loopback sockets.
 
 import t, { type Test } from 'tap'
-import { until } from '../../base/testing.js'
+import { until } from '#support/base.js'
 import { hexId, index, memberId, term } from '../../base/index.js'
 import { PeerUnavailable } from '../../env/index.js'
-import { FAR_MS, HandClock } from '../../env/testing.js'
+import { FAR_MS, HandClock } from '#support/env.js'
 import { quoratepeer, raftpb } from '../../proto/index.js'
-import { type TestMember, connected, entries, join, message, startMember } from '../peer/testing.js'
+import { type TestMember, connected, entries, join, message, startMember } from '#support/net/peer.js'
 import { ETCD_LINK_LIMITS } from './limits.js'
-import { FakeEtcd, startSwitched } from './testing.js'
+import { FakeEtcd, startSwitched } from '#support/net/rafthttp.js'
 
 const { MessageType } = raftpb
 

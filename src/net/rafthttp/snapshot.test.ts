@@ -2,11 +2,11 @@
 
 import { createHash } from 'node:crypto'
 import t, { type Test } from 'tap'
-import { seededRandom, until } from '../../base/testing.js'
+import { seededRandom, until } from '#support/base.js'
 import { raftpb } from '../../proto/index.js'
-import { Source, type TestMember, TestReceipt, snapshotMessage } from '../peer/testing.js'
+import { Source, type TestMember, TestReceipt, snapshotMessage } from '#support/net/peer.js'
 import { writeLong } from './stream-codecs.js'
-import { FakeEtcd, startSwitched } from './testing.js'
+import { FakeEtcd, startSwitched } from '#support/net/rafthttp.js'
 
 const MIB = 1024 * 1024
 

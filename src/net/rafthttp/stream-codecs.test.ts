@@ -1,8 +1,8 @@
 import t from 'tap'
 import { hexId, index, memberId, term } from '../../base/index.js'
-import { runSeed, seededRandom } from '../../base/testing.js'
+import { runSeed, seededRandom } from '#support/base.js'
 import { MalformedMessage, raftpb } from '../../proto/index.js'
-import { entries, message } from '../peer/testing.js'
+import { entries, message } from '#support/net/peer.js'
 import { RecordReader } from './records.js'
 import { type StreamKind, encoderOf, parserOf } from './stream-codecs.js'
 

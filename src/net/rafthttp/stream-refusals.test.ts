@@ -1,6 +1,6 @@
 import t from 'tap'
-import { until } from '../../base/testing.js'
-import { FakeEtcd, startSwitched } from './testing.js'
+import { until } from '#support/base.js'
+import { FakeEtcd, startSwitched } from '#support/net/rafthttp.js'
 
 const IGNORED = 'request sent was ignored by remote peer'
 

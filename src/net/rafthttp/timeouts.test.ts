@@ -1,12 +1,12 @@
 // Streams with an etcd member that stalls, or that a clock of the test ends.
 import { type AddressInfo, type Socket, connect, createServer } from 'node:net'
 import t, { type Test } from 'tap'
-import { until } from '../../base/testing.js'
-import { HandClock } from '../../env/testing.js'
+import { until } from '#support/base.js'
+import { HandClock } from '#support/env.js'
 import { memberId } from '../../base/index.js'
 import { raftpb } from '../../proto/index.js'
-import { entries, message, startMember } from '../peer/testing.js'
-import { FakeEtcd } from './testing.js'
+import { entries, message, startMember } from '#support/net/peer.js'
+import { FakeEtcd } from '#support/net/rafthttp.js'
 import { createPeerNetwork } from './switch.js'
 
 const setup = async (t: Test) => {

@@ -2,13 +2,13 @@
 
 import { copyFileSync } from 'node:fs'
 import t, { type Test } from 'tap'
-import { until } from '../../base/testing.js'
-import type { TestMember } from '../peer/testing.js'
+import { until } from '#support/base.js'
+import type { TestMember } from '#support/net/peer.js'
 import { opensslCiphers } from '../tls/cipher-suites.js'
 import { type PeerDialTls, peerRequestOptions } from '../tls/peer-tls.js'
-import { CertificateLab, missingOpenssl } from '../tls/testing-certificates.js'
+import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.js'
 import { tlsFiles } from '../tls/tls-files.js'
-import { FakeEtcd, startSwitched } from './testing.js'
+import { FakeEtcd, startSwitched } from '#support/net/rafthttp.js'
 
 const skip = missingOpenssl === false ? {} : { skip: missingOpenssl }
 

@@ -4,10 +4,10 @@ import { join } from 'node:path'
 import t from 'tap'
 import type { LogFields } from '../../env/index.js'
 import { silentLogger } from '../../env/index.js'
-import { temporaryDirectory } from '../../host/testing.js'
+import { temporaryDirectory } from '#support/host.js'
 import { selfSignedPair } from './self-signed.js'
-import { realClock } from '../testing.js'
-import { CertificateLab, missingOpenssl } from './testing-certificates.js'
+import { realClock } from '#support/net.js'
+import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.js'
 import { readPair } from './tls-files.js'
 
 const NOON_MS = Date.UTC(2030, 0, 2, 12)

@@ -1,7 +1,7 @@
 import { renameSync, rmSync, writeFileSync } from 'node:fs'
 import t from 'tap'
 import { opensslCiphers, suitesFit } from './cipher-suites.js'
-import { CertificateLab, missingOpenssl } from './testing-certificates.js'
+import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.js'
 import { trustedCas, readPair, revokedSerials, tlsFiles } from './tls-files.js'
 
 t.test("refuses an invalid pair with Go's text", { skip: missingOpenssl }, async (t) => {

@@ -1,9 +1,9 @@
 // Converts random messages to JSON and back, and parses JSON with random errors.
 import t from 'tap'
-import { seededRandom } from '../../base/testing.js'
-import { type AnyRecord, RandomMessages, hex, plain } from '../testing.js'
+import { seededRandom } from '#support/base.js'
+import { type AnyRecord, RandomMessages, hex, plain } from '#support/proto.js'
 import { JsonReader, JsonRefused, type JsonValue } from './index.js'
-import { loadJsonSuite, mutateJson, parseJson } from './testing.js'
+import { loadJsonSuite, mutateJson, parseJson } from '#support/proto/json.js'
 
 const MESSAGES_PER_TYPE = 15
 const INPUTS_PER_TYPE = 50

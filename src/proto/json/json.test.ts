@@ -4,9 +4,9 @@ import { join } from 'node:path'
 import t from 'tap'
 import { etcdserverpb } from '../index.js'
 import { DEPTH_MAX } from '../reader.js'
-import { type AnyRecord, fromHex, hex, repositoryRoot } from '../testing.js'
+import { type AnyRecord, fromHex, hex, repositoryRoot } from '#support/proto.js'
 import { EMPTY_OBJECT, type JsonCodec, JsonReader, JsonRefused, escapeHtml, gatewayRoutes } from './index.js'
-import { loadJsonSuite, parseJson } from './testing.js'
+import { loadJsonSuite, parseJson } from '#support/proto/json.js'
 
 /** Created with Go's protojson, grpc-gateway 2.29 and the message types of etcd 3.7.1. */
 interface Vector {

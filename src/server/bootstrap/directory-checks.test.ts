@@ -3,9 +3,9 @@ import { dirname, join } from 'node:path'
 import t from 'tap'
 import { type ServerConfig, loadConfig } from '../config/index.js'
 import { nodeFileSystem, nodeDirectories } from '../../host/index.js'
-import { temporaryDirectory } from '../../host/testing.js'
+import { temporaryDirectory } from '#support/host.js'
 import { identifyDataDir, prepareDataDir } from './directory-checks.js'
-import { recordingLogger } from '../testing.js'
+import { recordingLogger } from '#support/server.js'
 
 const configOf = (dataDir: string, ...flags: string[]): ServerConfig => {
   const outcome = loadConfig(['--data-dir', dataDir, ...flags], {}, () => new Uint8Array())

@@ -5,8 +5,8 @@ import { initialMembers } from '../../member/index.js'
 import { computeClusterId } from '../../proto/index.js'
 import type { FetchPage } from './existing-cluster.js'
 import { patientLookup, planJoin, planNew, planRestart } from './new-member.js'
-import { recordingLogger } from '../testing.js'
-import { HandClock } from '../../env/testing.js'
+import { recordingLogger } from '#support/server.js'
+import { HandClock } from '#support/env.js'
 
 const configOf = (...flags: string[]): ServerConfig => {
   const outcome = loadConfig(flags, {}, () => new Uint8Array())

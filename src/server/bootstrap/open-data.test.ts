@@ -4,7 +4,7 @@ import t from 'tap'
 import { index } from '../../base/index.js'
 import { StoreFileCorrupt } from '../../env/index.js'
 import { nodeFileSystem } from '../../host/index.js'
-import { temporaryDirectory } from '../../host/testing.js'
+import { temporaryDirectory } from '#support/host.js'
 import { SnapshotLost } from '../../member/index.js'
 import { withRemedies } from './open-data.js'
 

@@ -4,7 +4,7 @@ import { FileLocked } from '../../env/index.js'
 import { foresee } from './forecast.js'
 import type { Intent, Learnt } from './plan.js'
 import { EMPTY_DIRECTORY, type DirectorySurvey } from './survey.js'
-import { DATABASES, LOGS, PLAIN_FLAGS, STORES, recordOf } from './testing.js'
+import { DATABASES, LOGS, PLAIN_FLAGS, STORES, recordOf } from '#support/server/bootstrap.js'
 
 const MEMBER: Partial<DirectorySurvey> = { log: 'present', wal: LOGS.whole, store: STORES.plain }
 const ETCD: Partial<DirectorySurvey> = { log: 'present', wal: LOGS.whole, database: DATABASES.newer }

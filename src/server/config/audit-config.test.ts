@@ -1,6 +1,6 @@
 import t from 'tap'
-import { seededRandom } from '../../base/testing.js'
-import { errorOf, load, mustRun } from './testing.js'
+import { seededRandom } from '#support/base.js'
+import { errorOf, load, mustRun } from '#support/server/config.js'
 
 const given = (...flags: string[]) => ({ argv: flags.map((flag) => `--quorate-audit-${flag}`) })
 

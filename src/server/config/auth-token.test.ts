@@ -1,9 +1,9 @@
 import t from 'tap'
-import { seededRandom } from '../../base/testing.js'
+import { seededRandom } from '#support/base.js'
 import { parseAuthToken } from './auth-token.js'
 import type { DeferredLine } from './outcome.js'
 import type { AuthTokenConfig } from './server-config.js'
-import { load, mustExit, mustRun } from './testing.js'
+import { load, mustExit, mustRun } from '#support/server/config.js'
 
 const INVALID = 'auth: invalid auth options'
 const JWT: AuthTokenConfig = { kind: 'jwt', signMethod: '', publicKeyFile: '', privateKeyFile: '', ttlMs: 300_000 }

@@ -1,8 +1,8 @@
 import t from 'tap'
-import { seededRandom } from '../../base/testing.js'
+import { seededRandom } from '#support/base.js'
 import { FLAG_NAMES, fileKeyOf, rowOf } from './flag-table.js'
 import { readDocument } from './file-schema.js'
-import { type Given, errorOf, load, messages, mustExit, mustRun } from './testing.js'
+import { type Given, errorOf, load, messages, mustExit, mustRun } from '#support/server/config.js'
 
 const field = (kind: string, where: string, type: string) =>
   `error unmarshaling JSON: while decoding JSON: json: cannot unmarshal ${kind} into Go struct field ${where} of type ${type}`

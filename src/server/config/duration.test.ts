@@ -1,6 +1,6 @@
 import t from 'tap'
 import { formatDuration } from '../../base/index.js'
-import { runSeed, seededRandom } from '../../base/testing.js'
+import { runSeed, seededRandom } from '#support/base.js'
 import { parseDuration } from './duration.js'
 
 t.test('parses durations in Go syntax', async (t) => {

@@ -1,9 +1,9 @@
 import { isDeepStrictEqual } from 'node:util'
 import t from 'tap'
-import { runSeed, seededRandom } from '../../base/testing.js'
+import { runSeed, seededRandom } from '#support/base.js'
 import { FLAG_NAMES, rowOf, variableOf } from './flag-table.js'
 import { isRemovedFlag } from './flags-removed.js'
-import { errorOf, load, messages, mustExit, mustRun } from './testing.js'
+import { errorOf, load, messages, mustExit, mustRun } from '#support/server/config.js'
 
 t.test('a variable has the effect of its flag', async (t) => {
   const { config, earlyLines } = mustRun({ env: { ETCD_NAME: 'x', ETCD_WAL_DIR: '/w', ETCD_PRE_VOTE: 'False' } })

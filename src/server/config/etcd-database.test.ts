@@ -1,5 +1,5 @@
 import t from 'tap'
-import { errorOf, mustRun } from './testing.js'
+import { errorOf, mustRun } from '#support/server/config.js'
 
 const flag = (value: string): string => `--quorate-etcd-database=${value}`
 const KEYS = '--quorate-encryption-keys=keys'

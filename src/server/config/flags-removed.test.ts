@@ -1,5 +1,5 @@
 import t from 'tap'
-import { errorOf, type Given, messages, mustRun } from './testing.js'
+import { errorOf, type Given, messages, mustRun } from '#support/server/config.js'
 
 /** Flag, its default in `etcd --help` of 3.4 or 3.5, and a value that asks for the feature. */
 const REMOVED = [

@@ -1,7 +1,7 @@
 // For any input, loading ends with one of its two outcomes and never throws.
 
 import t from 'tap'
-import { runSeed, seededRandom } from '../../base/testing.js'
+import { runSeed, seededRandom } from '#support/base.js'
 import { FLAG_NAMES, fileKeyOf, variableOf } from './flag-table.js'
 import { UNKNOWN_PLATFORM, loadConfig } from './load-config.js'
 import type { ConfigOutcome } from './outcome.js'

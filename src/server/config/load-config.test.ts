@@ -1,5 +1,5 @@
 import t from 'tap'
-import { type Given, errorOf, messages, mustExit, mustRun } from './testing.js'
+import { type Given, errorOf, messages, mustExit, mustRun } from '#support/server/config.js'
 
 t.test('reports broken rules in the order and words of etcd', async (t) => {
   const cases: [string[], string][] = [

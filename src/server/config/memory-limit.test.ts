@@ -1,7 +1,7 @@
 import t from 'tap'
 import { parseSize } from './memory-limit.js'
 import { argumentsOf } from './option-types.js'
-import { errorOf, mustRun } from './testing.js'
+import { errorOf, mustRun } from '#support/server/config.js'
 
 const MIB = 2 ** 20
 

@@ -1,5 +1,5 @@
 import t from 'tap'
-import { errorOf, mustRun } from './testing.js'
+import { errorOf, mustRun } from '#support/server/config.js'
 
 const READS = '--quorate-learner-reads'
 const AUTO = [READS, '--name=r', '--initial-cluster-state=auto', '--max-learners=2']

@@ -1,5 +1,5 @@
 import t from 'tap'
-import { runSeed, seededRandom } from '../../base/testing.js'
+import { runSeed, seededRandom } from '#support/base.js'
 import { parseDuration } from './duration.js'
 import { parseInteger } from './go-number.js'
 import { quote } from './go-text.js'

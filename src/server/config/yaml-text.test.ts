@@ -1,5 +1,5 @@
 import t from 'tap'
-import { runSeed, seededRandom } from '../../base/testing.js'
+import { runSeed, seededRandom } from '#support/base.js'
 import { decodeYaml } from './yaml-text.js'
 
 const TEXT = 'name: näme 𐍈 €\n# c\n'

@@ -1,7 +1,7 @@
 import t from 'tap'
 import { parseListenUrl } from '../config/index.js'
 import type { Resolver, ServiceRecord } from '../../env/index.js'
-import { recordingLogger } from '../testing.js'
+import { recordingLogger } from '#support/server.js'
 import { clusterFromSrv } from './srv-cluster.js'
 
 type Zone = Readonly<Record<string, readonly (string | ServiceRecord)[]>>

@@ -4,7 +4,7 @@ import { statSync } from 'node:fs'
 import t, { type Test } from 'tap'
 import { type FileSystem, RESERVE_FILE, silentLogger } from '../../env/index.js'
 import { nodeFileSystem, unsyncedFileSystem } from '../../host/index.js'
-import { temporaryDirectory } from '../../host/testing.js'
+import { temporaryDirectory } from '#support/host.js'
 import { DiskSpace } from './disk-space.js'
 
 const MIB = 2 ** 20

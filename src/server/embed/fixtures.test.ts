@@ -1,5 +1,5 @@
 import t from 'tap'
-import { seededRandom } from '../../base/testing.js'
+import { seededRandom } from '#support/base.js'
 import type { EtcdClient } from '../../client/index.js'
 import { dump, load } from './fixtures.js'
 

@@ -3,7 +3,7 @@
 import t from 'tap'
 import { memberId } from '../../base/index.js'
 import type { PeerReceiver } from '../../env/index.js'
-import { quickClock } from '../../env/testing.js'
+import { quickClock } from '#support/env.js'
 import { messageOf, raftpb } from '../../proto/index.js'
 import { Hub } from './hub.js'
 

@@ -1,5 +1,5 @@
 import t from 'tap'
-import { HandClock } from '../../env/testing.js'
+import { HandClock } from '#support/env.js'
 import { systemClock } from '../../host/index.js'
 import { MovedClock } from './moved-clock.js'
 

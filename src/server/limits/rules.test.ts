@@ -1,5 +1,5 @@
 import t from 'tap'
-import { seededRandom } from '../../base/testing.js'
+import { seededRandom } from '#support/base.js'
 import { CLIENT_RULES_MAX, FILE_BYTES_MAX, parseRules } from './rules.js'
 
 const FILE = `# limits

@@ -18,7 +18,7 @@ import {
   encodeRevisionKey,
 } from './etcd-rows.js'
 import type { LeafRow } from './page.js'
-import { type Content, readContent, rowLines, writeContent } from './testing.js'
+import { type Content, readContent, rowLines, writeContent } from '#support/storage/bbolt.js'
 
 const OWN_ID = 0x2e1259d415f2a040n
 const golden = (version: string): Buffer =>

@@ -4,14 +4,14 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { gunzipSync } from 'node:zlib'
-import { seededRandom, type SeededRandom } from '../../base/testing.js'
+import { seededRandom, type SeededRandom } from '#support/base.js'
 import { BUCKETS } from '../../env/index.js'
 import { type ByteSource, memorySource } from './byte-source.js'
 import { BboltCorrupt } from './errors.js'
 import { EtcdDatabase } from './etcd-database.js'
 import { encodeRevisionKey } from './etcd-rows.js'
 import { decodeMeta, encodeMeta, type Meta } from './format.js'
-import { type Content, readContent, readPlainly, sameContent, writeContent } from './testing.js'
+import { type Content, readContent, readPlainly, sameContent, writeContent } from '#support/storage/bbolt.js'
 
 const MUTATIONS = Number(process.env.BBOLT_MUTATIONS ?? 5_000)
 /** Check, rows, revisions, and the small buckets: each may read every page, with some read-ahead. */

@@ -2,12 +2,12 @@ import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { nodeFileSystem } from '../../host/index.js'
-import { temporaryDirectory } from '../../host/testing.js'
+import { temporaryDirectory } from '#support/host.js'
 import { type ByteSource, fileSource, memorySource, READ_AHEAD_BYTES } from './byte-source.js'
 import { decodeMeta, encodeMeta, encodePageHeader, type Meta, PageFlag } from './format.js'
 import type { LeafRow } from './page.js'
 import { BboltReader } from './reader.js'
-import { type Content, readContent, rowLines, writeContent } from './testing.js'
+import { type Content, readContent, rowLines, writeContent } from '#support/storage/bbolt.js'
 
 const rowsOf = (count: number, valueBytes: number): LeafRow[] =>
   Array.from({ length: count }, (_, i) => ({

@@ -1,10 +1,10 @@
 import { createHash } from 'node:crypto'
 import t from 'tap'
-import { seededRandom } from '../../base/testing.js'
+import { seededRandom } from '#support/base.js'
 import { memorySource } from './byte-source.js'
 import { BboltReader } from './reader.js'
 import { SNAPSHOT_BLOB_BYTES, inBlobs, planSnapshotFile } from './snapshot-file.js'
-import { bucketsOf, type Content, readContent, rowLines } from './testing.js'
+import { bucketsOf, type Content, readContent, rowLines } from '#support/storage/bbolt.js'
 import { openSnapshot } from './trailer.js'
 
 const collect = async (chunks: AsyncIterable<Uint8Array>): Promise<Uint8Array[]> => {

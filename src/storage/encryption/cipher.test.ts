@@ -1,7 +1,7 @@
 import { hkdfSync, webcrypto } from 'node:crypto'
 import t from 'tap'
 import { Cipher } from './cipher.js'
-import { testKey } from './testing.js'
+import { testKey } from '#support/storage/encryption.js'
 
 const [A, B] = [testKey('a'), testKey('b')]
 const PLAIN = Buffer.from('a secret value')

@@ -3,10 +3,10 @@ import { dirname, join, relative } from 'node:path'
 import t, { type Test } from 'tap'
 import { type FileSystem, type LogFields, silentLogger } from '../../env/index.js'
 import { nodeFileSystem } from '../../host/index.js'
-import { temporaryDirectory } from '../../host/testing.js'
+import { temporaryDirectory } from '#support/host.js'
 import { Cipher } from './cipher.js'
 import { checkFiles } from './kept-files.js'
-import { testKey } from './testing.js'
+import { testKey } from '#support/storage/encryption.js'
 
 const SEGMENT = '0000000000000000-0000000000000000.wal'
 

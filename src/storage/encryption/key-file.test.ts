@@ -1,8 +1,8 @@
 import t from 'tap'
-import { seededRandom } from '../../base/testing.js'
+import { seededRandom } from '#support/base.js'
 import { KeyRefused } from '../../env/index.js'
 import { parseKeyFile } from './key-file.js'
-import { keyFileText, testKey } from './testing.js'
+import { keyFileText, testKey } from '#support/storage/encryption.js'
 
 const KEYS = [testKey('a'), testKey('2026-01.b')] as const
 const TEXT = keyFileText(...KEYS)

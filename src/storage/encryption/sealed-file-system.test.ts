@@ -2,10 +2,10 @@ import { linkSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { nodeFileSystem } from '../../host/index.js'
-import { temporaryDirectory } from '../../host/testing.js'
+import { temporaryDirectory } from '#support/host.js'
 import { Cipher } from './cipher.js'
 import { sealedFileSystem } from './sealed-file-system.js'
-import { testKey } from './testing.js'
+import { testKey } from '#support/storage/encryption.js'
 
 t.test('an encrypted database refuses the operations that would treat its stored bytes as plain', async (t) => {
   const fs = sealedFileSystem(nodeFileSystem(), new Cipher([testKey('a')]))

@@ -1,9 +1,9 @@
 import t from 'tap'
-import { seededRandom } from '../../base/testing.js'
+import { seededRandom } from '#support/base.js'
 import { memorySource } from '../index.js'
 import { Cipher } from './cipher.js'
 import { BLOCK_BYTES, FileSealer, openSealedFile } from './sealed-file.js'
-import { testKey } from './testing.js'
+import { testKey } from '#support/storage/encryption.js'
 
 const cipher = new Cipher([testKey('a')])
 const { below } = seededRandom()

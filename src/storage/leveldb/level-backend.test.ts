@@ -3,9 +3,9 @@ import { join } from 'node:path'
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import t from 'tap'
-import { seededRandom } from '../../base/testing.js'
+import { seededRandom } from '#support/base.js'
 import { type BackendRow, type Bucket, BUCKETS } from '../../env/index.js'
-import { temporaryDirectory } from '../../host/testing.js'
+import { temporaryDirectory } from '#support/host.js'
 import { BackendLocked, BackendNotOpened, LevelBackend } from './level-backend.js'
 
 const bytes = (text: string): Uint8Array => Buffer.from(text, 'latin1')

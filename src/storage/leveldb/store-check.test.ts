@@ -14,9 +14,9 @@ import {
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import t from 'tap'
-import { runSeed, seededRandom, type SeededRandom } from '../../base/testing.js'
+import { runSeed, seededRandom, type SeededRandom } from '#support/base.js'
 import { type BackendRow, type Bucket, BUCKETS, StoreFileCorrupt } from '../../env/index.js'
-import { temporaryDirectory } from '../../host/testing.js'
+import { temporaryDirectory } from '#support/host.js'
 import { BackendNotOpened, LevelBackend } from './level-backend.js'
 import { readRecordLog } from './record-log.js'
 

@@ -1,7 +1,7 @@
 import t from 'tap'
 import { NO_MEMBER, clusterId, index, memberId, term } from '../../base/index.js'
 import { type LogEntry, WalFailed } from '../../env/index.js'
-import { HandClock } from '../../env/testing.js'
+import { HandClock } from '#support/env.js'
 import { MemoryDisk } from './memory-disk.js'
 import { MemoryLogs } from './memory-log.js'
 

@@ -1,5 +1,5 @@
 import t from 'tap'
-import { HandClock } from '../../env/testing.js'
+import { HandClock } from '#support/env.js'
 import { MemoryDisk } from './memory-disk.js'
 import { MemoryStores } from './memory-stores.js'
 

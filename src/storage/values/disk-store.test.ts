@@ -2,9 +2,9 @@ import { linkSync, readFileSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { type Backend, type BackendRow, silentLogger } from '../../env/index.js'
-import { HandClock } from '../../env/testing.js'
+import { HandClock } from '#support/env.js'
 import { nodeFileSystem } from '../../host/index.js'
-import { temporaryDirectory } from '../../host/testing.js'
+import { temporaryDirectory } from '#support/host.js'
 import { openDiskStore } from './open-store.js'
 
 const MIB = 1024 * 1024

@@ -1,5 +1,5 @@
 import t from 'tap'
-import { HandClock } from '../../env/testing.js'
+import { HandClock } from '#support/env.js'
 import { FetchQueue } from './fetch-queue.js'
 import type { ValueFile } from './value-file.js'
 

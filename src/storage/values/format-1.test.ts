@@ -1,5 +1,5 @@
 import t from 'tap'
-import { seededRandom } from '../../base/testing.js'
+import { seededRandom } from '#support/base.js'
 import { MalformedFile } from '../leveldb/byte-reader.js'
 import { decodeMetaRows } from './format-1.js'
 

@@ -1,10 +1,10 @@
 import { readFileSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
-import { until } from '../../base/testing.js'
+import { until } from '#support/base.js'
 import type { FileHandle, FileSystem } from '../../env/index.js'
 import { nodeFileSystem } from '../../host/index.js'
-import { temporaryDirectory } from '../../host/testing.js'
+import { temporaryDirectory } from '#support/host.js'
 import { NextSegment } from './next-segment.js'
 
 const KIB = 1024

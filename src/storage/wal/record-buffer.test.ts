@@ -1,6 +1,6 @@
 import t from 'tap'
 import { index, term, type ClusterId, type Index, type MemberId, type Term } from '../../base/index.js'
-import { seededRandom } from '../../base/testing.js'
+import { seededRandom } from '#support/base.js'
 import { MalformedRecord } from '../format/errors.js'
 import {
   claimedSize,

@@ -2,7 +2,7 @@ import { linkSync, readFileSync, readdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { nodeFileSystem } from '../../host/index.js'
-import { temporaryDirectory } from '../../host/testing.js'
+import { temporaryDirectory } from '#support/host.js'
 import { removeSegments } from './segment-removal.js'
 
 t.test('a hard-linked copy of a removed segment stays whole', async (t) => {

@@ -1,8 +1,8 @@
 // The lines of refused calls: their size, their limit, and their count.
 import t from 'tap'
-import { seededRandom } from '../../base/testing.js'
+import { seededRandom } from '#support/base.js'
 import { type Status, noMetrics, silentLogger } from '../../env/index.js'
-import { HandClock } from '../../env/testing.js'
+import { HandClock } from '#support/env.js'
 import { errors, etcdserverpb as pb } from '../../proto/index.js'
 import { LineQueue } from './line-queue.js'
 import { ascii } from './line-writer.js'

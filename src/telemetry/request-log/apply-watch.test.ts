@@ -3,8 +3,8 @@ import type { Status } from '../../env/index.js'
 import { MetricsRegistry } from '../metrics/index.js'
 import { errors, etcdserverpb, raftpb } from '../../proto/index.js'
 import { ApplyWatch } from './apply-watch.js'
-import { bytes, make, recordingLogger } from '../../server/testing.js'
-import { HandClock } from '../../env/testing.js'
+import { bytes, make, recordingLogger } from '#support/server.js'
+import { HandClock } from '#support/env.js'
 
 const { InternalRaftRequest, InternalRaftRequestCodec, PutRequest, PutResponse, RequestHeader } = etcdserverpb
 

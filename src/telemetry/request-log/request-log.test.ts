@@ -3,8 +3,8 @@ import { Code, type Status } from '../../env/index.js'
 import { MetricsRegistry } from '../metrics/index.js'
 import { errors, etcdserverpb } from '../../proto/index.js'
 import { RequestLog } from './request-log.js'
-import { bytes, make, recordingLogger } from '../../server/testing.js'
-import { HandClock } from '../../env/testing.js'
+import { bytes, make, recordingLogger } from '#support/server.js'
+import { HandClock } from '#support/env.js'
 
 const { KVService, PutRequest, PutResponse, RangeRequest, RangeResponse, RequestOp, TxnRequest, TxnResponse } =
   etcdserverpb

@@ -1,7 +1,7 @@
 import t from 'tap'
 import { etcdserverpb } from '../../proto/index.js'
-import { bytes, make, recordingLogger } from '../../server/testing.js'
-import { HandClock } from '../../env/testing.js'
+import { bytes, make, recordingLogger } from '#support/server.js'
+import { HandClock } from '#support/env.js'
 import { TraceLines } from './trace-lines.js'
 
 const { CompactionRequest, CompactionResponse, PutRequest, PutResponse, RangeRequest, RangeResponse } = etcdserverpb

@@ -1,6 +1,6 @@
 import t from 'tap'
 import type { Index } from '../../base/index.js'
-import { seededRandom } from '../../base/testing.js'
+import { seededRandom } from '#support/base.js'
 import type { Clock } from '../../env/index.js'
 import { etcdserverpb, raftpb } from '../../proto/index.js'
 import { RequestTraces, requestIdOf } from './request-traces.js'

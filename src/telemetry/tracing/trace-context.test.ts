@@ -1,5 +1,5 @@
 import t from 'tap'
-import { seededRandom } from '../../base/testing.js'
+import { seededRandom } from '#support/base.js'
 import { parseTraceparent, traceparentOf } from './trace-context.js'
 
 const TRACE = '4bf92f3577b34da6a3ce929d0e0e4736'

@@ -16,7 +16,7 @@ import {
   streamMethod,
   unaryMethod,
 } from '../../env/index.js'
-import { HandClock } from '../../env/testing.js'
+import { HandClock } from '#support/env.js'
 import { systemRandom } from '../../host/index.js'
 import { Tracer } from './tracer.js'
 import { tracedGate, tracedServices } from './traced-services.js'

@@ -4,8 +4,8 @@ import { createServer as createTlsServer } from 'node:https'
 import type { AddressInfo, Server } from 'node:net'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
-import { temporaryDirectory } from '../../host/testing.js'
-import { CertificateLab, missingOpenssl } from '../../net/tls/testing-certificates.js'
+import { temporaryDirectory } from '#support/host.js'
+import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.js'
 import { type HealthCommandOptions, health, ownUrl } from './health.js'
 
 t.test('derives the listener from the environment of the server', async (t) => {

@@ -1,6 +1,6 @@
 import t from 'tap'
 import type { MessageSource, UnaryCall } from '../../env/index.js'
-import { HandClock } from '../../env/testing.js'
+import { HandClock } from '#support/env.js'
 import { errors } from '../../proto/index.js'
 import { Admission } from './admission.js'
 import { PROXY_LIMITS } from './limits.js'

@@ -1,7 +1,7 @@
 // Unary calls on links that the test responds to by hand: repeats, and the memory of large responses.
 import t from 'tap'
 import { Code, type MemberCall, type MemberLink, type ResponseListener, type Status } from '../../env/index.js'
-import { HandClock } from '../../env/testing.js'
+import { HandClock } from '#support/env.js'
 import { errors } from '../../proto/index.js'
 import { type ExchangeContext, UnaryExchange } from './exchange.js'
 import { RelayedResponse, LargeResponses } from './large-responses.js'

@@ -1,6 +1,6 @@
 import t from 'tap'
 import type { LeaseId } from '../../base/index.js'
-import { HandClock } from '../../env/testing.js'
+import { HandClock } from '#support/env.js'
 import { KeepAlives } from './keep-alives.js'
 import type { Upstream } from './upstream.js'
 

@@ -1,5 +1,5 @@
 import t from 'tap'
-import { HandClock } from '../../env/testing.js'
+import { HandClock } from '#support/env.js'
 import { etcdserverpb, messageOf } from '../../proto/index.js'
 import { PROXY_LIMITS } from './limits.js'
 import { RangeCache } from './range-cache.js'

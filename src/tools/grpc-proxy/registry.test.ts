@@ -1,5 +1,5 @@
 import t from 'tap'
-import { seededRandom } from '../../base/testing.js'
+import { seededRandom } from '#support/base.js'
 import { memberOf } from './registry.js'
 
 const VALUE = '{"Op":0,"Addr":"a:1","Metadata":"{\\"name\\":\\"n\\"}"}'

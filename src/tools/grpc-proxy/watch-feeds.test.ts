@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict'
 import t from 'tap'
 import { type Key, type MemberId, NO_CLUSTER, keyOf } from '../../base/index.js'
-import { seededRandom, seedsToRun } from '../../base/testing.js'
+import { seededRandom, seedsToRun } from '#support/base.js'
 import { type StreamCall, noMetrics } from '../../env/index.js'
-import { HandClock } from '../../env/testing.js'
+import { HandClock } from '#support/env.js'
 import {
   encodeDeletion,
   errors,

@@ -3,7 +3,7 @@
 import { readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import { seededRandom } from '#src/base/testing.js'
+import { seededRandom } from '#support/base.js'
 import type { ClusterMember } from '../../support/cluster.js'
 import { Ledger } from '../../support/ledger.js'
 import { type ReferenceVersion, missingReference } from '../../support/reference-etcd.js'

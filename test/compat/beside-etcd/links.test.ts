@@ -2,7 +2,7 @@
 // continue. The quorate leader is killed and restarted; with 3.7 an etcd leader is too. Members of 3.7 use mutual TLS
 // with allowed names.
 import t from 'tap'
-import { CertificateLab, missingOpenssl } from '#src/net/tls/testing-certificates.js'
+import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.js'
 import type { Cluster, ClusterMember } from '../../support/cluster.js'
 import { type ReferenceVersion, missingReference } from '../../support/reference-etcd.js'
 import { startSecureCluster } from '../../support/secure-cluster.js'

@@ -3,7 +3,7 @@
 //
 //   VERSIONS=3.5,3.6 node dist-test/test/compat/beside-etcd/move.test.js      other releases of etcd; default 3.7
 import t, { type Test } from 'tap'
-import { CertificateLab, missingOpenssl } from '#src/net/tls/testing-certificates.js'
+import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.js'
 import type { Cluster, ClusterMember } from '../../support/cluster.js'
 import type { LeaseGrantResponse, LeaseKeepAliveResponse, LeaseTimeToLiveResponse } from '../../support/messages.js'
 import { missingReference, type ReferenceVersion } from '../../support/reference-etcd.js'

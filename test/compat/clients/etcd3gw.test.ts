@@ -2,7 +2,7 @@
 import { spawnSync } from 'node:child_process'
 import { join } from 'node:path'
 import t from 'tap'
-import { missingOpenssl } from '#src/net/tls/testing-certificates.js'
+import { missingOpenssl } from '#support/net/tls/certificates.js'
 import { repositoryRoot } from '../../support/repository.js'
 import { Site } from './site.js'
 

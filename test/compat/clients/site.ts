@@ -1,6 +1,6 @@
 // One server with three kinds of client connections: plain, TLS, and TLS with client certificates.
 import tap, { type Test } from 'tap'
-import { CertificateLab } from '#src/net/tls/testing-certificates.js'
+import { CertificateLab } from '#support/net/tls/certificates.js'
 import { QUICK_START } from '../../support/reference-etcd.js'
 import { mustFindTool } from '../../support/repository.js'
 import { type Server, type ServerKind, subjectKind } from '../../support/server.js'

@@ -3,7 +3,7 @@
 //
 //   OPERATIONS=20000 SEED=1   number of operations, and first seed
 import t from 'tap'
-import { runSeed, seededRandom } from '#src/base/testing.js'
+import { runSeed, seededRandom } from '#support/base.js'
 import { AuditFile } from '../../support/audit-log.js'
 import type { CallOptions, GrpcClient, Outcome } from '../../support/grpc-client.js'
 import { CallFailure, GrpcClient as Client } from '../../support/grpc-client.js'

@@ -5,7 +5,7 @@
 //   QUORATE_SUBJECT=reference               real etcd on both sides: tests the suite itself
 import { isDeepStrictEqual } from 'node:util'
 import t from 'tap'
-import { seededRandom, seedsToRun } from '#src/base/testing.js'
+import { seededRandom, seedsToRun } from '#support/base.js'
 import { GrpcClient, type Outcome } from '../../support/grpc-client.js'
 import type { RangeResponse } from '../../support/messages.js'
 import { show } from '../../support/show.js'

@@ -1,5 +1,5 @@
 // Random calls on a small store, biased towards conflicts: few keys, few leases, recent revisions.
-import type { SeededRandom } from '#src/base/testing.js'
+import type { SeededRandom } from '#support/base.js'
 import { read, write, type Operation } from './operation.js'
 import { TxnGenerator } from './txn-generator.js'
 

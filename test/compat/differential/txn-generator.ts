@@ -1,5 +1,5 @@
 // Random transactions: every compare target and operator, nested up to three levels, sometimes invalid.
-import type { SeededRandom } from '#src/base/testing.js'
+import type { SeededRandom } from '#support/base.js'
 import type { Generator } from './generator.js'
 
 const DEPTH_MAX = 3

@@ -3,7 +3,7 @@ import { spawn } from 'node:child_process'
 import t from 'tap'
 import { mustFindTool } from '../../support/repository.js'
 import { systemClock } from '#src/host/index.js'
-import { serveBare } from '#src/net/http2/testing.js'
+import { serveBare } from '#support/net/http2.js'
 
 const H2SPEC = mustFindTool('h2spec', 'h2spec')
 

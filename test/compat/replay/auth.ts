@@ -1,7 +1,7 @@
 // Random changes of users, roles and permissions, and the users in whose name requests are in the log.
-import { account } from '#src/core/apply/testing.js'
+import { account } from '#support/core/apply.js'
 import { ROOT } from '#src/core/auth/index.js'
-import type { SeededRandom } from '#src/base/testing.js'
+import type { SeededRandom } from '#support/base.js'
 import type { LoadedState } from '#src/member/index.js'
 import { etcdserverpb } from '#src/proto/index.js'
 import type { KeyspaceRequests } from './keyspace.js'

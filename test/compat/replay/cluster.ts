@@ -1,7 +1,7 @@
 // Random changes of the membership and the cluster version, and alarms.
-import { request } from '#src/core/apply/testing.js'
+import { request } from '#support/core/apply.js'
 import { type MemberId, hexId, memberId } from '#src/base/index.js'
-import type { SeededRandom } from '#src/base/testing.js'
+import type { SeededRandom } from '#support/base.js'
 import type { LoadedState } from '#src/member/index.js'
 import { encodeMemberJson, etcdserverpb, membershippb, raftpb } from '#src/proto/index.js'
 import { SELF, type Entry } from './log.js'

@@ -1,6 +1,6 @@
 // Random logs. What comes next depends on the state so far, so that most requests have an effect.
-import { account } from '#src/core/apply/testing.js'
-import type { SeededRandom } from '#src/base/testing.js'
+import { account } from '#support/core/apply.js'
+import type { SeededRandom } from '#support/base.js'
 import { etcdserverpb } from '#src/proto/index.js'
 import type { ReferenceVersion } from '../../support/reference-etcd.js'
 import { AuthRequests } from './auth.js'

@@ -5,7 +5,7 @@
 //   VERSIONS=3.5,3.6,3.7            releases of etcd
 //   SHRINK_SECONDS=60               time limit for shrinking a log with a difference
 import t from 'tap'
-import { runSeed, seededRandom } from '#src/base/testing.js'
+import { runSeed, seededRandom } from '#support/base.js'
 import { freePort } from '../../support/ports.js'
 import { missingReference, type ReferenceVersion } from '../../support/reference-etcd.js'
 import { firstFailing, shrink } from '../../support/shrink.js'

@@ -2,7 +2,7 @@
 // needed.
 import t, { type Test } from 'tap'
 import { parse } from 'yaml'
-import { CertificateLab } from '#src/net/tls/testing-certificates.js'
+import { CertificateLab } from '#support/net/tls/certificates.js'
 import { example } from '../../docs/examples.js'
 import { mustFindTool } from '../../support/repository.js'
 import { Workbench } from '../../support/workbench.js'

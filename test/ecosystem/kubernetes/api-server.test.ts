@@ -2,7 +2,7 @@
 // and continues on a snapshot restored as Kubernetes needs it.
 import { join } from 'node:path'
 import t from 'tap'
-import { CertificateLab, missingOpenssl } from '#src/net/tls/testing-certificates.js'
+import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.js'
 import { etcdctl } from '../../support/etcdctl.js'
 import { startSecureCluster } from '../../support/secure-cluster.js'
 import { serverCommand } from '../../support/server.js'

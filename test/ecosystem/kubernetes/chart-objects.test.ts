@@ -2,7 +2,7 @@
 // without keeping it.
 import t from 'tap'
 import { parseAllDocuments } from 'yaml'
-import { CertificateLab } from '#src/net/tls/testing-certificates.js'
+import { CertificateLab } from '#support/net/tls/certificates.js'
 import { VALUES } from '../deploy/chart-values.js'
 import { CHART, helm } from '../deploy/helm.js'
 import { missing } from '../../support/repository.js'

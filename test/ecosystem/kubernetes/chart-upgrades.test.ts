@@ -3,7 +3,7 @@
 import { spawnSync } from 'node:child_process'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
-import { CertificateLab } from '#src/net/tls/testing-certificates.js'
+import { CertificateLab } from '#support/net/tls/certificates.js'
 import { CHART, type HelmResult, helm, writeParentChart } from '../deploy/helm.js'
 import { missing, repositoryRoot } from '../../support/repository.js'
 import { Workbench } from '../../support/workbench.js'

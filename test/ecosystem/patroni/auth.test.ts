@@ -1,7 +1,7 @@
 // Patroni with its own user, over TLS: it loses its token and its leases, which it detects by the texts of errors.
 // Patroni 3.0 reads them from a field that later releases of etcd removed; on such an etcd its primary steps down here.
 import t from 'tap'
-import { CertificateLab, missingOpenssl } from '#src/net/tls/testing-certificates.js'
+import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.js'
 import type { CallOptions } from '../../support/grpc-client.js'
 import { delay, waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'

@@ -1,7 +1,7 @@
 // Runs up to two `quorate backup run` processes on one archive, started and killed on demand.
 
 import { join } from 'node:path'
-import type { SeededRandom } from '#src/base/testing.js'
+import type { SeededRandom } from '#support/base.js'
 import type { Child } from '../../support/child.js'
 import { repositoryRoot } from '../../support/repository.js'
 import { waitFor } from '../../support/wait.js'

@@ -2,7 +2,7 @@
 
 import t from 'tap'
 import { Archive, DirectoryStore, listTimelines, type TimelineRange } from '#src/backup/archive/index.js'
-import { seededRandom } from '#src/base/testing.js'
+import { seededRandom } from '#support/base.js'
 import { nodeFileSystem } from '#src/host/index.js'
 import { waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'

@@ -16,7 +16,7 @@ import {
   type RecoveryTarget,
   verifyArchive,
 } from '#src/backup/archive/index.js'
-import { runSeed, seededRandom, type SeededRandom } from '#src/base/testing.js'
+import { runSeed, seededRandom, type SeededRandom } from '#support/base.js'
 import { nodeFileSystem } from '#src/host/index.js'
 import { GrpcClient } from '../../support/grpc-client.js'
 import { freePort } from '../../support/ports.js'

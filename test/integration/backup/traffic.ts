@@ -1,7 +1,7 @@
 // Random writes by one client, which the model follows. Every transaction puts the key `mark`, which shows whether one
 // without a response was applied.
 
-import type { SeededRandom } from '#src/base/testing.js'
+import type { SeededRandom } from '#support/base.js'
 import type { GrpcClient } from '../../support/grpc-client.js'
 import type { LeaseGrantResponse, RangeResponse, TxnResponse } from '../../support/messages.js'
 import { waitFor } from '../../support/wait.js'

@@ -1,6 +1,6 @@
 // Members in state auto with certificates, with lists that grow, at new addresses, and beside members in state new.
 import t, { type Test } from 'tap'
-import { CertificateLab, missingOpenssl } from '#src/net/tls/testing-certificates.js'
+import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.js'
 import type { Cluster, ClusterMember } from '../../support/cluster.js'
 import { etcdctl } from '../../support/etcdctl.js'
 import { quorateCommand } from '../../support/quorate-command.js'

@@ -3,7 +3,7 @@
 //
 //   QUORATE_SUBJECT=reference    tests the suite itself with real etcd
 import t, { type Test } from 'tap'
-import { seededRandom } from '#src/base/testing.js'
+import { seededRandom } from '#support/base.js'
 import { STEADY_LEADER, type Cluster, type ClusterMember } from '../../support/cluster.js'
 import type { Stream } from '../../support/grpc-client.js'
 import type { PutResponse, WatchResponse } from '../../support/messages.js'

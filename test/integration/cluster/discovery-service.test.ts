@@ -1,6 +1,6 @@
 // Discovery through another cluster, of real etcd and of quorate.
 import t from 'tap'
-import { CertificateLab, missingOpenssl } from '#src/net/tls/testing-certificates.js'
+import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.js'
 import type { ClusterMember } from '../../support/cluster.js'
 import { etcdctl } from '../../support/etcdctl.js'
 import { freePort } from '../../support/ports.js'

@@ -2,8 +2,8 @@
 // namespace.
 import { join } from 'node:path'
 import t from 'tap'
-import type { Zone } from '#src/host/testing-dns.js'
-import { CertificateLab, missingOpenssl } from '#src/net/tls/testing-certificates.js'
+import type { Zone } from '#support/host/dns.js'
+import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.js'
 import { type Child, type ChildOptions, cleanEnvironment } from '../../support/child.js'
 import { OwnNetwork, missingOwnNetwork } from '../../support/own-network.js'
 import { mustFindTool } from '../../support/repository.js'

@@ -2,7 +2,7 @@
 import { cpSync } from 'node:fs'
 import t from 'tap'
 import type { EventHistoryBody, LinksBody } from '#src/server/index.js'
-import { CertificateLab, missingOpenssl } from '#src/net/tls/testing-certificates.js'
+import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.js'
 import type { Cluster, ClusterMember } from '../../support/cluster.js'
 import type { RangeResponse } from '../../support/messages.js'
 import { freePort } from '../../support/ports.js'

@@ -1,6 +1,6 @@
 // Clusters with TLS between members: with a common CA and allowed names, and with self-signed certificates.
 import t from 'tap'
-import { CertificateLab, missingOpenssl } from '#src/net/tls/testing-certificates.js'
+import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.js'
 import type { ClusterMember } from '../../support/cluster.js'
 import type { RangeResponse } from '../../support/messages.js'
 import { waitFor } from '../../support/wait.js'

@@ -1,6 +1,6 @@
 // Clients whose time the test moves, so that none of their timeouts depends on the speed of the machine.
 import { connectWith } from '#src/client/index.js'
-import type { HandClock } from '#src/env/testing.js'
+import type { HandClock } from '#support/env.js'
 import { nodeFileSystem, stayAwake, systemClock, systemRandom } from '#src/host/index.js'
 import type { ConnectOptions, EtcdClient } from '#src/index.js'
 

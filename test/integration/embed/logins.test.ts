@@ -2,7 +2,7 @@
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
-import { HandClock } from '#src/env/testing.js'
+import { HandClock } from '#support/env.js'
 import { type ConnectOptions, type EtcdClient, connect } from '#src/index.js'
 import { missingReference } from '../../support/reference-etcd.js'
 import { waitFor } from '../../support/wait.js'

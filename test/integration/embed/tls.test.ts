@@ -2,7 +2,7 @@
 import { copyFileSync, writeFileSync } from 'node:fs'
 import t from 'tap'
 import { connect, startEtcd } from '#src/index.js'
-import { CertificateLab, missingOpenssl } from '#src/net/tls/testing-certificates.js'
+import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.js'
 import { relayTo } from './relay.js'
 
 t.test('TLS', { skip: missingOpenssl }, async (t) => {

@@ -1,10 +1,10 @@
 // An archiver whose key file loses a key that its archive needs.
 import { join } from 'node:path'
 import t from 'tap'
-import { seededRandom } from '#src/base/testing.js'
+import { seededRandom } from '#support/base.js'
 import { DirectoryStore, SealedStore } from '#src/backup/archive/index.js'
 import { prune } from '#src/backup/archive/archiver/prune.js'
-import { testKey } from '#src/storage/encryption/testing.js'
+import { testKey } from '#support/storage/encryption.js'
 import { silentLogger } from '#src/env/index.js'
 import { nodeFileSystem } from '#src/host/index.js'
 import { Archivers } from '../backup/archivers.js'

@@ -2,8 +2,8 @@
 import { createHash } from 'node:crypto'
 import { readFileSync, readdirSync, renameSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { seededRandom } from '#src/base/testing.js'
-import { keyFileText, testKey } from '#src/storage/encryption/testing.js'
+import { seededRandom } from '#support/base.js'
+import { keyFileText, testKey } from '#support/storage/encryption.js'
 import type { ClusterMember } from '../../support/cluster.js'
 import { Ledger } from '../../support/ledger.js'
 

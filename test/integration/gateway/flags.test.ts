@@ -3,7 +3,7 @@ import { request } from 'node:http'
 import { request as secureRequest } from 'node:https'
 import t from 'tap'
 import { WebSocket } from 'ws'
-import { CertificateLab, missingOpenssl } from '#src/net/tls/testing-certificates.js'
+import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.js'
 import { freePort } from '../../support/ports.js'
 import { Workbench } from '../../support/workbench.js'
 

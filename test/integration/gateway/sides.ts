@@ -1,5 +1,5 @@
 // Starts real etcd and quorate, each with a plain and a TLS address.
-import { CertificateLab } from '#src/net/tls/testing-certificates.js'
+import { CertificateLab } from '#support/net/tls/certificates.js'
 import { freePort } from '../../support/ports.js'
 import { type ServerKind, subjectKind } from '../../support/server.js'
 import type { Workbench } from '../../support/workbench.js'

@@ -2,7 +2,7 @@
 import { truncateSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import { seededRandom } from '#src/base/testing.js'
+import { seededRandom } from '#support/base.js'
 import type { EtcdClient } from '#src/connect.js'
 import { freePort } from '../../support/ports.js'
 import { missing } from '../../support/repository.js'

@@ -1,6 +1,6 @@
 // `quorate undelete` with leases, a compaction, an archive and a writer that races with it.
 import t from 'tap'
-import { seededRandom } from '#src/base/testing.js'
+import { seededRandom } from '#support/base.js'
 import { waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 import { Archivers } from '../backup/archivers.js'

@@ -1,6 +1,6 @@
 // Compares the proxy's responses with those of a member, and with those of etcd's proxy.
 import t from 'tap'
-import { seededRandom } from '#src/base/testing.js'
+import { seededRandom } from '#support/base.js'
 import type { LeaseLeasesResponse, MemberListResponse } from '../../support/messages.js'
 import { freePort } from '../../support/ports.js'
 import { missingReference } from '../../support/reference-etcd.js'

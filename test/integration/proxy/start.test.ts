@@ -1,6 +1,6 @@
 // Starts of the proxy: TLS on both sides, discovery, refusals, and the examples of the manual.
 import t from 'tap'
-import { CertificateLab, missingOpenssl } from '#src/net/tls/testing-certificates.js'
+import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.js'
 import { example } from '../../docs/examples.js'
 import { HEALTHY, Machine, missingMachines } from '../../docs/machine.js'
 import { OwnNetwork, missingOwnNetwork } from '../../support/own-network.js'

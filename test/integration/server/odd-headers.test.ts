@@ -5,7 +5,7 @@ import { missingReference } from '../../support/reference-etcd.js'
 import type { ServerKind } from '../../support/server.js'
 import { Workbench } from '../../support/workbench.js'
 import { ODD_CASES, type OddCase } from './odd-headers.js'
-import { type Frame, RawClient, frame, literal } from '#src/net/http2/testing.js'
+import { type Frame, RawClient, frame, literal } from '#support/net/http2.js'
 
 const USUAL = {
   ':method': 'POST',

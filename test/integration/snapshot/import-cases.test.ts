@@ -1,9 +1,9 @@
 // Hand-made directories of etcd: those that cannot be imported, with the reason and the remedy; and rare ones that can.
 import t from 'tap'
 import { EMPTY_BYTES, type MemberId, index, term } from '#src/base/index.js'
-import { seededRandom } from '#src/base/testing.js'
+import { seededRandom } from '#support/base.js'
 import { type Bucket, type LogEntry, silentLogger } from '#src/env/index.js'
-import { appliedRows } from '#src/member/snapshot/testing.js'
+import { appliedRows } from '#support/member/snapshot.js'
 import { appliedIndexOf, openNewest } from '#src/member/snapshot/stores.js'
 import {
   IDS,
@@ -13,8 +13,8 @@ import {
   metaRows,
   directoriesIn,
   writeDirectory,
-} from '#src/server/import/testing.js'
-import { quickClock } from '#src/env/testing.js'
+} from '#support/server/import.js'
+import { quickClock } from '#support/env.js'
 import { clusterVersionRequest } from '#src/member/requests.js'
 import { openVersionMark } from '#src/server/import/index.js'
 import { etcdserverpb, mvccpb } from '#src/proto/index.js'

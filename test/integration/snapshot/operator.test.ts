@@ -2,7 +2,7 @@
 // restored from a snapshot by docs/operating/snapshots.md, and continues.
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
-import { CertificateLab, missingOpenssl } from '#src/net/tls/testing-certificates.js'
+import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.js'
 import type { Cluster, ClusterMember } from '../../support/cluster.js'
 import { etcdctl, type EtcdctlVersion } from '../../support/etcdctl.js'
 import type { LeaseGrantResponse, PutResponse } from '../../support/messages.js'

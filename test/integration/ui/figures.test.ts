@@ -1,6 +1,6 @@
 // Figures that the page computes from /metrics.
 import t from 'tap'
-import { seededRandom } from '#src/base/testing.js'
+import { seededRandom } from '#support/base.js'
 import { MetricsRegistry, RecentFigures } from '#src/telemetry/metrics/index.js'
 import { figuresBetween } from '#src/api/ui/figures.js'
 import { historyPoints } from '#src/api/ui/history.js'

@@ -2,7 +2,7 @@
 // names and authentication.
 import t from 'tap'
 import { MANUAL } from '#src/api/ui/problems.js'
-import { CertificateLab, missingOpenssl } from '#src/net/tls/testing-certificates.js'
+import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.js'
 import { bundledBuild } from '../cli/build.js'
 import { Browser, missingBrowser } from '../../support/browser.js'
 import type { ClusterMember } from '../../support/cluster.js'

@@ -2,7 +2,7 @@
 import t from 'tap'
 import * as pageKeys from '#src/api/ui/key-text.js'
 import * as page from '#src/api/ui/words.js'
-import { seededRandom } from '#src/base/testing.js'
+import { seededRandom } from '#support/base.js'
 import * as command from '#src/tools/cli/common/status-text.js'
 import * as commandKeys from '#src/tools/cli/keys/text.js'
 

@@ -3,7 +3,7 @@
 //   items   visits of index records, and elements that JavaScript's iterators and whole-array methods go through
 //   bytes   bytes copied into typed arrays
 //   reads   blocking reads of rows
-import type { HandClock } from '#src/env/testing.js'
+import type { HandClock } from '#support/env.js'
 import { KeyRecord } from '#src/core/mvcc/key-record.js'
 
 export interface Work {

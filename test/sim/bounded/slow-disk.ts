@@ -1,6 +1,6 @@
 // A backend in memory whose every read of revisions takes as long as on a cloud volume.
 import type { BackendRow, BackendSlice, BackendView, Bucket, Clock } from '#src/env/index.js'
-import { MemoryBackend } from '#src/core/mvcc/testing.js'
+import { MemoryBackend } from '#support/core/mvcc.js'
 import { MS_PER_READ, type Meter } from './meter.js'
 
 export class SlowDisk extends MemoryBackend {

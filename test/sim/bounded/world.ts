@@ -1,9 +1,9 @@
 // One member with a large store on a slow disk, and the huge requests that clients can send it.
-import { type CompareFields, make, op, request, txnRequest } from '#src/core/apply/testing.js'
+import { type CompareFields, make, op, request, txnRequest } from '#support/core/apply.js'
 import type { Key, LeaseId } from '#src/base/index.js'
-import { type SeededRandom, seededRandom } from '#src/base/testing.js'
+import { type SeededRandom, seededRandom } from '#support/base.js'
 import { MEMBER } from '#src/env/index.js'
-import { MemoryDirectories } from '#src/member/snapshot/testing.js'
+import { MemoryDirectories } from '#support/member/snapshot.js'
 import { etcdserverpb as pb, quoratepb } from '#src/proto/index.js'
 import { HealthState, createServices, inspectService } from '#src/api/grpc/index.js'
 import { CallSamples, activityReporter } from '#src/telemetry/activity/index.js'

@@ -8,7 +8,7 @@
 //
 // Canceling a unary call does not stop its request. The messages of a stream keep their order.
 
-import type { SeededRandom } from '#src/base/testing.js'
+import type { SeededRandom } from '#support/base.js'
 import { CallFailed, type LocalCallOptions, type LocalRequests } from '#src/api/invoker/index.js'
 import {
   EtcdError,

@@ -1,6 +1,6 @@
 // Parts of a run that all simulated programs share.
 
-import type { SeededRandom } from '#src/base/testing.js'
+import type { SeededRandom } from '#support/base.js'
 import { EtcdError } from '#src/client/index.js'
 import type { Timeline } from './clock.js'
 import type { Truth } from './truth.js'

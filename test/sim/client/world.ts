@@ -6,7 +6,7 @@
 //   3. In some runs one follower hangs, which must cost no lease and delay no map. In others the store is idle.
 //   4. The programs end. No key, watcher, stream or timer may be left.
 
-import { seededRandom } from '#src/base/testing.js'
+import { seededRandom } from '#support/base.js'
 import { type Link, LinkedClient, ServerLinks } from '#src/client/index.js'
 import { MEMBER } from '#src/env/index.js'
 import type { EtcdClient } from '#src/index.js'

@@ -3,7 +3,7 @@ import t from 'tap'
 import { MEMBER } from '#src/env/index.js'
 import { errors, etcdserverpb } from '#src/proto/index.js'
 import { compactionRequest } from '#src/member/requests.js'
-import { Told, proposeAsMember } from '#src/member/testing.js'
+import { Told, proposeAsMember } from '#support/member.js'
 import { type ClusterNode, SimCluster } from './cluster.js'
 
 const put = ({ member }: ClusterNode, name: string, valueBytes: number): Told => {

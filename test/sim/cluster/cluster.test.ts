@@ -4,7 +4,7 @@ import t from 'tap'
 import type { LeaseId, MemberId } from '#src/base/index.js'
 import { errors, etcdserverpb, raftpb } from '#src/proto/index.js'
 import type { MembersOutcome } from '#src/member/api.js'
-import { Told, proposeAsMember } from '#src/member/testing.js'
+import { Told, proposeAsMember } from '#support/member.js'
 import { type ClusterNode, type ClusterSettings, SimCluster } from './cluster.js'
 import { bootstrapFlags } from './server.js'
 

@@ -2,8 +2,8 @@
 // turn or later, or are dropped.
 
 import { type MemberId, hexId } from '#src/base/index.js'
-import { seededRandom } from '#src/base/testing.js'
-import { MemoryBackend } from '#src/core/mvcc/testing.js'
+import { seededRandom } from '#support/base.js'
+import { MemoryBackend } from '#support/core/mvcc.js'
 import {
   type BackendDirectories,
   MEMBER,
@@ -15,9 +15,9 @@ import {
   type SnapshotReceipt,
   type UnaryCall,
 } from '#src/env/index.js'
-import { HandClock } from '#src/env/testing.js'
-import { MemoryDirectories } from '#src/member/snapshot/testing.js'
-import { LogLines, MemoryLogProvider } from '#src/member/testing.js'
+import { HandClock } from '#support/env.js'
+import { MemoryDirectories } from '#support/member/snapshot.js'
+import { LogLines, MemoryLogProvider } from '#support/member.js'
 import type { RaftNetwork } from '#src/net/index.js'
 import { encodeMemberJson, type raftpb } from '#src/proto/index.js'
 import type { FetchPage } from '#src/server/bootstrap/existing-cluster.js'

@@ -1,7 +1,7 @@
 // Lock and Election on members that share one process and a clock that the tests advance.
 import t from 'tap'
 import type { LeaseId } from '#src/base/index.js'
-import { hasFixedSeeds, seededRandom, seedsToRun } from '#src/base/testing.js'
+import { hasFixedSeeds, seededRandom, seedsToRun } from '#support/base.js'
 import { CallFailed, Invoker, type LocalCallOptions, LocalChannel } from '#src/api/invoker/index.js'
 import { MEMBER, type ServerCall } from '#src/env/index.js'
 import { createRevisionOf, etcdserverpb, keyOfKeyValue, v3electionpb, v3lockpb } from '#src/proto/index.js'
@@ -9,7 +9,7 @@ import { errors } from '#src/api/grpc/error-catalogue.js'
 import { HealthState } from '#src/api/grpc/health.js'
 import { RequestGate } from '#src/api/grpc/request-gate.js'
 import { coordinationServices, createServices } from '#src/api/grpc/services.js'
-import { bytes, make } from '#src/api/grpc/testing.js'
+import { bytes, make } from '#support/api/grpc.js'
 import { type ClusterNode, SimCluster } from './cluster.js'
 
 const { KVService, LeaseService } = etcdserverpb

@@ -6,8 +6,8 @@ import { errors } from '#src/proto/index.js'
 import type { DowngradeApi, DowngradeOutcome } from '#src/member/api.js'
 import { Downgrades } from '#src/member/cluster/downgrades.js'
 import { downgradeRequest } from '#src/member/requests.js'
-import { HandClock } from '#src/env/testing.js'
-import { proposeAsMember } from '#src/member/testing.js'
+import { HandClock } from '#support/env.js'
+import { proposeAsMember } from '#support/member.js'
 import { type ClusterNode, SimCluster } from './cluster.js'
 
 /** The leader checks versions every 4 s and the end of a downgrade every 5 s; their effects take a moment more. */

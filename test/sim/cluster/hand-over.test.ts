@@ -1,6 +1,6 @@
 // Writes through every member while the leadership moves: no write is lost with the old leader, and none is applied
 // twice.
-import { hasFixedSeeds, seededRandom, seedsToRun } from '#src/base/testing.js'
+import { hasFixedSeeds, seededRandom, seedsToRun } from '#support/base.js'
 import { MEMBER } from '#src/env/index.js'
 import t from 'tap'
 import { NO_INDEX, NO_TERM, keyOf } from '#src/base/index.js'

@@ -2,7 +2,7 @@
 // that they can look at the recovered state, or hold the log, before consensus starts.
 
 import { EMPTY_BYTES } from '#src/base/index.js'
-import { seededRandom } from '#src/base/testing.js'
+import { seededRandom } from '#support/base.js'
 import type { Member, MemberOptions, MemberParts } from '#src/member/index.js'
 import { type ConfigOutcome, type ServerConfig, loadConfig } from '#src/server/config/index.js'
 import { MemoryBudget, Server, type ServerEnvironment } from '#src/server/index.js'

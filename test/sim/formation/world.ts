@@ -4,7 +4,7 @@
 // each other, and each member that took part then has data. After the failures an operator follows
 // docs/operating/lost-majority.md.
 
-import { seededRandom, type SeededRandom } from '#src/base/testing.js'
+import { seededRandom, type SeededRandom } from '#support/base.js'
 import {
   type ProbeResponse,
   type Bootstrap,

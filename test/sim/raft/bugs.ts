@@ -1,6 +1,6 @@
 // Typical bugs in raft implementations, planted from outside: the simulator must find each of them within its budget.
 
-import { mix32 } from '#src/base/testing.js'
+import { mix32 } from '#support/base.js'
 import { decodeConfChange, RawNode } from '#src/core/raft/index.js'
 import type { RaftConfig, RaftState, Ready } from '#src/core/raft/index.js'
 import { changeConfiguration } from '#src/core/raft/config-change.js'

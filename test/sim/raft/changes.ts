@@ -2,7 +2,7 @@
 
 import { index as toIndex, memberId } from '#src/base/index.js'
 import type { MemberId, Term } from '#src/base/index.js'
-import type { SeededRandom } from '#src/base/testing.js'
+import type { SeededRandom } from '#support/base.js'
 import { encodeConfChange } from '#src/core/raft/index.js'
 import { ConfChangeSingle, ConfChangeTransition, ConfChangeType, ConfChangeV2, Entry } from '#src/core/raft/pb.js'
 import type { ConfState } from '#src/core/raft/pb.js'

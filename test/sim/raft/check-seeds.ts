@@ -1,7 +1,7 @@
 // Runs many seeds, in parts that run in parallel.
 
 import t from 'tap'
-import { hasFixedSeeds, seedsToRun } from '#src/base/testing.js'
+import { hasFixedSeeds, seedsToRun } from '#support/base.js'
 import { REGRESSION_SEEDS } from './regression-seeds.js'
 import { replayCommand, simulate } from './simulate.js'
 import { sweep } from './sweep.js'

@@ -2,13 +2,13 @@
 
 import { equalBytes, index as toIndex } from '#src/base/index.js'
 import type { Index, MemberId } from '#src/base/index.js'
-import { mix32, type SeededRandom } from '#src/base/testing.js'
+import { mix32, type SeededRandom } from '#support/base.js'
 import { decodeConfChange } from '#src/core/raft/index.js'
 import type { AppendJob, RaftConfig, RaftEvent, RaftState } from '#src/core/raft/index.js'
 import { RawNode } from '#src/core/raft/index.js'
 import { ConfState, EntryType, HardState, Snapshot, SnapshotMetadata } from '#src/core/raft/pb.js'
 import type { Entry, Message } from '#src/core/raft/pb.js'
-import { Disk } from '#src/core/raft/testing/disk.js'
+import { Disk } from '#support/core/raft/disk.js'
 
 /** The saved state machine: everything up to `applied`, as one hash over all entries. */
 export interface Image {

@@ -1,7 +1,7 @@
 // The network between simulated members: one lane per direction and kind of message, as in the transport.
 
 import type { MemberId } from '#src/base/index.js'
-import type { SeededRandom } from '#src/base/testing.js'
+import type { SeededRandom } from '#support/base.js'
 import { MessageType } from '#src/core/raft/pb.js'
 import type { Message } from '#src/core/raft/pb.js'
 

@@ -1,7 +1,7 @@
 // Kinds of network partitions.
 
 import type { MemberId } from '#src/base/index.js'
-import type { SeededRandom } from '#src/base/testing.js'
+import type { SeededRandom } from '#support/base.js'
 import { direction } from './network.js'
 import type { Direction } from './network.js'
 

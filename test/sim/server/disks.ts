@@ -1,7 +1,7 @@
 // The disks of a simulated machine, as one process sees them: every operation takes time, and none ends once the
 // process has.
 
-import type { SeededRandom } from '#src/base/testing.js'
+import type { SeededRandom } from '#support/base.js'
 import type { Backend, FileHandle, FileSystem } from '#src/env/index.js'
 import type { Directories } from '#src/host/index.js'
 import { simCatalogues } from '../../support/sim-catalogues.js'

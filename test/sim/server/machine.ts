@@ -2,7 +2,7 @@
 
 import { hashSync, verifySync } from '@node-rs/bcrypt'
 import { EMPTY_BYTES } from '#src/base/index.js'
-import type { SeededRandom } from '#src/base/testing.js'
+import type { SeededRandom } from '#support/base.js'
 import type { LogFields, Logger } from '#src/env/index.js'
 import { loadConfig } from '#src/server/config/index.js'
 import { MemoryBudget, Server, type ServerEnvironment, startFailure } from '#src/server/index.js'

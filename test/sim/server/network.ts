@@ -7,7 +7,7 @@
 import { EventEmitter } from 'node:events'
 import type { Server, Socket, TcpNetConnectOpts } from 'node:net'
 import { Duplex } from 'node:stream'
-import type { SeededRandom } from '#src/base/testing.js'
+import type { SeededRandom } from '#support/base.js'
 import type { Sockets } from '#src/net/index.js'
 import type { ProcessClock, Timeline } from '../client/clock.js'
 

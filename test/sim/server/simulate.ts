@@ -6,7 +6,7 @@ import { Server as HttpServer } from 'node:http'
 import { createRequire } from 'node:module'
 import { Socket } from 'node:net'
 import { KeysInUse } from '#src/api/grpc/keys-in-use.js'
-import { seededRandom } from '#src/base/testing.js'
+import { seededRandom } from '#support/base.js'
 import { PendingProposals } from '#src/member/inflight/pending-proposals.js'
 // A server loads these when it needs them. The first load reads real files, which takes no fixed simulated time.
 import '#src/server/limits/index.js'

@@ -6,7 +6,7 @@
 // docs/guarantees.md names the rules that are checked.
 
 import { createHash } from 'node:crypto'
-import { type SeededRandom, seededRandom } from '#src/base/testing.js'
+import { type SeededRandom, seededRandom } from '#support/base.js'
 import type { LogFields } from '#src/env/index.js'
 import { etcdserverpb, messageOf } from '#src/proto/index.js'
 import { type Operation, describeOperation } from '../../stress/chaos/history.js'

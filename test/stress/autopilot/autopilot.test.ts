@@ -1,9 +1,9 @@
 // Members with identical command lines stay one cluster, whatever happens to them, without any `member` command. SEED
 // repeats a run's choices; STEPS=100 is the long run, for each start.
 import t from 'tap'
-import { runSeed, seededRandom } from '#src/base/testing.js'
+import { runSeed, seededRandom } from '#support/base.js'
 import { connect } from '#src/index.js'
-import { CertificateLab, missingOpenssl } from '#src/net/tls/testing-certificates.js'
+import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.js'
 import { Programs } from '../client-chaos/programs.js'
 import { delay } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'

@@ -1,5 +1,5 @@
 // Slots for members that all have the same command line, and a cluster that runs in the first `size` of them.
-import type { CertificateLab } from '#src/net/tls/testing-certificates.js'
+import type { CertificateLab } from '#support/net/tls/certificates.js'
 import type { ClusterMember } from '../../support/cluster.js'
 import type { HashKVResponse, MemberListResponse } from '../../support/messages.js'
 import { quorateCommand } from '../../support/quorate-command.js'

@@ -1,5 +1,5 @@
 // Steps of an operator, and of bad luck. Each leaves all wanted members running; what follows is the members' own work.
-import type { SeededRandom } from '#src/base/testing.js'
+import type { SeededRandom } from '#support/base.js'
 import type { ClusterMember } from '../../support/cluster.js'
 import { delay } from '../../support/wait.js'
 import type { Slots } from './slots.js'

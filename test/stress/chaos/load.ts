@@ -1,5 +1,5 @@
 // Clients of a chaos run: each sends one call at a time, on a few shared keys, with unique values.
-import type { SeededRandom } from '#src/base/testing.js'
+import type { SeededRandom } from '#support/base.js'
 import type { ClusterMember } from '../../support/cluster.js'
 import { GrpcClient } from '../../support/grpc-client.js'
 import { delay } from '../../support/wait.js'

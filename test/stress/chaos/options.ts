@@ -1,6 +1,6 @@
 // Flags of `npm run chaos`, which scripts/chaos.mjs lists.
 import { parseArgs } from 'node:util'
-import { runSeed } from '#src/base/testing.js'
+import { runSeed } from '#support/base.js'
 import type { ReferenceVersion } from '../../support/reference-etcd.js'
 import { type ChaosOptions, chooseFaults, PLANTS } from './main.js'
 

@@ -1,7 +1,7 @@
 // Runs one fault in several rounds: disturbs and heals a cluster under load, then checks the history.
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { seededRandom, type SeededRandom } from '#src/base/testing.js'
+import { seededRandom, type SeededRandom } from '#support/base.js'
 import type { ReferenceVersion } from '../../support/reference-etcd.js'
 import { delay, waitFor } from '../../support/wait.js'
 import { judge, type Finish, type Verdict } from './check/index.js'

@@ -1,6 +1,6 @@
 // Watchers of a chaos run: each keeps a watch open, records every message, and resumes after the newest revision it
 // knows when the stream ends.
-import type { SeededRandom } from '#src/base/testing.js'
+import type { SeededRandom } from '#support/base.js'
 import type { ClusterMember } from '../../support/cluster.js'
 import { GrpcClient, type Stream } from '../../support/grpc-client.js'
 import type { Event, WatchResponse } from '../../support/messages.js'

@@ -1,7 +1,7 @@
 // The client keeps its promises while its servers are killed, stopped, cut off and compacted. SEED repeats a run's
 // choices; SECONDS=3600 is the long run, for each server.
 import t from 'tap'
-import { runSeed } from '#src/base/testing.js'
+import { runSeed } from '#support/base.js'
 import { missingReference } from '../../support/reference-etcd.js'
 import { Workbench } from '../../support/workbench.js'
 import type { Subject } from './cluster.js'

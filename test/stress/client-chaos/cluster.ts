@@ -1,5 +1,5 @@
 // Three members whose connections to each other and to clients go through proxies, and the faults to inject.
-import type { SeededRandom } from '#src/base/testing.js'
+import type { SeededRandom } from '#support/base.js'
 import { Network } from '../chaos/cluster/network.js'
 import { type Relay, relayTo } from '../../integration/embed/relay.js'
 import { Cluster, type ClusterMember, freeAddress } from '../../support/cluster.js'

@@ -1,5 +1,5 @@
 // Programs that use the client, each with several tasks, and the comparison of what they saw with the store's history.
-import type { SeededRandom } from '#src/base/testing.js'
+import type { SeededRandom } from '#support/base.js'
 import type { EtcdClient, Lease, Lock } from '#src/index.js'
 import type { ClusterMember } from '../../support/cluster.js'
 import { delay, waitFor } from '../../support/wait.js'

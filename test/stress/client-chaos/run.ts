@@ -2,7 +2,7 @@
 // compared with the store's history.
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
-import { seededRandom } from '#src/base/testing.js'
+import { seededRandom } from '#support/base.js'
 import { connect } from '#src/index.js'
 import { delay } from '../../support/wait.js'
 import type { Workbench } from '../../support/workbench.js'

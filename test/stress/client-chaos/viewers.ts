@@ -1,5 +1,5 @@
 // Watches, followed maps and observers, each compared with the store's history.
-import type { SeededRandom } from '#src/base/testing.js'
+import type { SeededRandom } from '#support/base.js'
 import { type EtcdClient, EtcdError, type LiveMap, type Watch, type WatchEvent } from '#src/index.js'
 import { delay } from '../../support/wait.js'
 import type { Calls } from './calls.js'

@@ -1,5 +1,5 @@
 // Work of one client: each function is a loop that runs until the client is closed.
-import type { SeededRandom } from '#src/base/testing.js'
+import type { SeededRandom } from '#support/base.js'
 import type { EtcdClient, Lease, Lock } from '#src/index.js'
 import { delay } from '../../support/wait.js'
 import { type Calls, TIMEOUT_MS } from './calls.js'

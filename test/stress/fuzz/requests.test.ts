@@ -2,7 +2,7 @@
 // requests must not change the store. REQUESTS=100000 for a long run, SEED to replay one.
 import { status } from '@grpc/grpc-js'
 import t from 'tap'
-import { runSeed, seededRandom, type SeededRandom } from '#src/base/testing.js'
+import { runSeed, seededRandom, type SeededRandom } from '#support/base.js'
 import { GrpcClient, encodeRequest } from '../../support/grpc-client.js'
 import { Workbench } from '../../support/workbench.js'
 

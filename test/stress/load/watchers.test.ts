@@ -2,7 +2,7 @@
 // spite of slow readers and a compaction, and the server's memory must stay limited. FULL=1 makes ten times as many
 // writes; SEED repeats the random choices.
 import t from 'tap'
-import { seededRandom, type SeededRandom } from '#src/base/testing.js'
+import { seededRandom, type SeededRandom } from '#support/base.js'
 import { GrpcClient } from '../../support/grpc-client.js'
 import type { DeleteRangeResponse, PutResponse, RangeResponse, TxnResponse } from '../../support/messages.js'
 import { delay } from '../../support/wait.js'

@@ -2,7 +2,7 @@ import t from 'tap'
 import { silentLogger } from '../../../env/index.js'
 import { Archive } from '../archive.js'
 import { cover, NotInArchive } from '../point-in-time.js'
-import { HOUR_MS, TestingArchive, timeOf } from '../testing-archive.js'
+import { HOUR_MS, TestingArchive, timeOf } from '#support/backup/archive/archive.js'
 import { type PruneOptions, prune } from './prune.js'
 
 t.test('removes only files that no kept point in time needs', async (t) => {

@@ -1,12 +1,12 @@
 import { type KeyObject, createHmac, generateKeyPairSync } from 'node:crypto'
 import t from 'tap'
-import { seededRandom } from '../../../base/testing.js'
+import { seededRandom } from '#support/base.js'
 import type { LogFields } from '../../../env/index.js'
 import { errors } from '../../../proto/index.js'
 import type { Grant, TokenKeeper } from './api.js'
 import { KEY_CHECK_MS, type JwtOptions, openJwtTokens } from './jwt-tokens.js'
 import { REMEMBERED_TOKENS_MAX, RememberedTokens } from './remembered-tokens.js'
-import { HandClock } from '../../../env/testing.js'
+import { HandClock } from '#support/env.js'
 
 const GRANT: Grant = { user: 'ann', authRevision: 7, prefix: '', index: 3 }
 

@@ -1,8 +1,8 @@
 import t from 'tap'
-import { seededRandom, seedsToRun } from '../../../base/testing.js'
+import { seededRandom, seedsToRun } from '#support/base.js'
 import type { Checked } from './api.js'
 import { SimpleTokens, type SimpleTokensOptions } from './simple-tokens.js'
-import { HandClock } from '../../../env/testing.js'
+import { HandClock } from '#support/env.js'
 
 const setUp = (options: Partial<SimpleTokensOptions> = {}) => {
   const clock = new HandClock()

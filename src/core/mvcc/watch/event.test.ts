@@ -2,7 +2,7 @@ import t from 'tap'
 import { encodeDeletion, encodeKeyValue, mvccpb } from '../../../proto/index.js'
 import { NO_LEASE } from '../../../base/index.js'
 import { encodeEvent } from './event.js'
-import { bytes, key } from './testing.js'
+import { bytes, key } from '#support/core/mvcc/watch.js'
 
 t.test('encodes like the codec of mvccpb.Event', async (t) => {
   for (const length of [0, 1, 100, 127, 128, 16_383, 16_384, 3_000_000]) {

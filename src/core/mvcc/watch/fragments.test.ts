@@ -1,5 +1,5 @@
 import t from 'tap'
-import { runSeed, seededRandom } from '../../../base/testing.js'
+import { runSeed, seededRandom } from '#support/base.js'
 import { etcdserverpb } from '../../../proto/index.js'
 import { clusterId, memberId } from '../../../base/index.js'
 import { frameSize, splitEvents } from './fragments.js'

@@ -3,8 +3,8 @@ import t from 'tap'
 import type { etcdserverpb } from '../../../proto/index.js'
 import { LargeWatchResponse } from './large-response.js'
 import type { WatchHubLimits } from './registry.js'
-import { Bench, type Client } from './testing-bench.js'
-import { bytes, del, type Operation, put, readEvent } from './testing.js'
+import { Bench, type Client } from '#support/core/mvcc/watch/bench.js'
+import { bytes, del, type Operation, put, readEvent } from '#support/core/mvcc/watch.js'
 
 const UNITS = 100
 /** Changes and previous values read, events encoded for a watcher, responses sent and watchers moved in one call. */

@@ -1,9 +1,9 @@
 // Progress notices, requested and periodic.
 import t from 'tap'
-import { seededRandom } from '../../../base/testing.js'
+import { seededRandom } from '#support/base.js'
 import { WatchHub } from './hub.js'
-import { Bench } from './testing-bench.js'
-import { createRequest, headerFor, MemorySource, put, TestSink } from './testing.js'
+import { Bench } from '#support/core/mvcc/watch/bench.js'
+import { createRequest, headerFor, MemorySource, put, TestSink } from '#support/core/mvcc/watch.js'
 
 t.test('answers a progress request with id -1 when every watcher of the stream is synced', async (t) => {
   const bench = new Bench()

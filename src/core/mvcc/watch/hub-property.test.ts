@@ -3,7 +3,7 @@
 // exactly its events, once, in order, in whole revisions; progress notices must never be early; the buffer of a slow
 // reader must stay bounded; and no byte or pin may be left at the end.
 import t from 'tap'
-import { hasFixedSeeds, seededRandom, seedsToRun } from '../../../base/testing.js'
+import { hasFixedSeeds, seededRandom, seedsToRun } from '#support/base.js'
 import type { Random } from '../../../env/index.js'
 import { WatchHub } from './hub.js'
 import type { etcdserverpb } from '../../../proto/index.js'
@@ -20,7 +20,7 @@ import {
   type ReadEvent,
   sizeOf,
   TestSink,
-} from './testing.js'
+} from '#support/core/mvcc/watch.js'
 
 const SEEDS = 120
 const STEPS = 500

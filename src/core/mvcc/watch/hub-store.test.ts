@@ -2,15 +2,15 @@
 import { setImmediate } from 'node:timers/promises'
 import t from 'tap'
 import { type Key, NO_LEASE } from '../../../base/index.js'
-import { hasFixedSeeds, seededRandom, seedsToRun } from '../../../base/testing.js'
-import { HandClock } from '../../../env/testing.js'
-import { MemoryBackend, commit, openStore, sweep } from '../testing.js'
-import { coldBackend } from '../testing-cold.js'
+import { hasFixedSeeds, seededRandom, seedsToRun } from '#support/base.js'
+import { HandClock } from '#support/env.js'
+import { MemoryBackend, commit, openStore, sweep } from '#support/core/mvcc.js'
+import { coldBackend } from '#support/core/mvcc/cold.js'
 import { finish } from '../slices.js'
 import type { Store } from '../store.js'
 import { WatchHub } from './hub.js'
 import type { Change } from './source.js'
-import { bytes, createRequest, eventText, headerFor, key, TestSink } from './testing.js'
+import { bytes, createRequest, eventText, headerFor, key, TestSink } from '#support/core/mvcc/watch.js'
 
 const hubOver = (store: Store, limits: object = { passRevisions: 50, batchRevisions: 7 }): WatchHub => {
   const hub = new WatchHub(store, {

@@ -2,8 +2,8 @@
 import t from 'tap'
 import { Code } from '../../../env/index.js'
 import { etcdserverpb } from '../../../proto/index.js'
-import { Bench } from './testing-bench.js'
-import { bytes, createRequest, del, put } from './testing.js'
+import { Bench } from '#support/core/mvcc/watch/bench.js'
+import { bytes, createRequest, del, put } from '#support/core/mvcc/watch.js'
 
 // Create
 

@@ -1,7 +1,7 @@
 import t from 'tap'
 import { etcdserverpb } from '../../../proto/index.js'
 import { SharedResponses } from './shared-responses.js'
-import { headerFor } from './testing.js'
+import { headerFor } from '#support/core/mvcc/watch.js'
 import { type EventStream, Watcher } from './watcher.js'
 
 /** These tests do not use the stream or the range. */

@@ -1,5 +1,5 @@
 import t from 'tap'
-import { seededRandom, seedsToRun } from '../../../base/testing.js'
+import { seededRandom, seedsToRun } from '#support/base.js'
 import type { ProbeResponse } from './decide.js'
 import {
   type ClusterRecord,

@@ -3,7 +3,7 @@ import { join } from 'node:path'
 import t, { type Test } from 'tap'
 import { silentLogger } from '../../../env/index.js'
 import { nodeFileSystem } from '../../../host/index.js'
-import { temporaryDirectory } from '../../../host/testing.js'
+import { temporaryDirectory } from '#support/host.js'
 import { setOldDataAside } from './old-data.js'
 
 const setUp = (t: Test, freeBytes: number, mounted?: 'wal') => {

@@ -1,7 +1,7 @@
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import { temporaryDirectory } from '../../../host/testing.js'
+import { temporaryDirectory } from '#support/host.js'
 import { runSubcommand, type Subcommand } from '../common/run.js'
 import { list } from './list.js'
 import { restore } from './restore.js'

@@ -1,5 +1,5 @@
 import t from 'tap'
-import { seededRandom } from '../../../base/testing.js'
+import { seededRandom } from '#support/base.js'
 import { type Flag, flagHelp, type ParsedFlags, parseFlags } from './flags.js'
 
 const KNOWN: Flag[] = [

@@ -2,7 +2,7 @@ import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { nodeFileSystem } from '../../../host/index.js'
-import { temporaryDirectory } from '../../../host/testing.js'
+import { temporaryDirectory } from '#support/host.js'
 import { ReadProgress } from './read-progress.js'
 
 t.test('counts the bytes of listed files once, whichever way they are read', async (t) => {

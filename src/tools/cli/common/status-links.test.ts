@@ -1,5 +1,5 @@
 import t from 'tap'
-import { seededRandom } from '../../../base/testing.js'
+import { seededRandom } from '#support/base.js'
 import { type ReportedLink, membersIn, pageOf } from './journal-page.js'
 import { LinkMap, type LinkedMember } from './status-links.js'
 

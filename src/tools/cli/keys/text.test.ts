@@ -1,6 +1,6 @@
 import t from 'tap'
 import { bytesOfKey, unescapeKey } from '../../../base/index.js'
-import { seededRandom } from '../../../base/testing.js'
+import { seededRandom } from '#support/base.js'
 import { changeLines } from './history.js'
 import { keyText, valueText } from './text.js'
 

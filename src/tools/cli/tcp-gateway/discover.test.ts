@@ -2,8 +2,8 @@ import { type AddressInfo } from 'node:net'
 import { createServer } from 'node:tls'
 import t, { type Test } from 'tap'
 import type { Resolver } from '../../../env/index.js'
-import { recordingLogger } from '../../../server/testing.js'
-import { CertificateLab, missingOpenssl } from '../../../net/tls/testing-certificates.js'
+import { recordingLogger } from '#support/server.js'
+import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.js'
 import { type DiscoveryOptions, discoverEndpoints } from './discover.js'
 
 /** Discovers ports on 127.0.0.1 by service name. */

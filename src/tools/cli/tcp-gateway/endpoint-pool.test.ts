@@ -1,5 +1,5 @@
 import t from 'tap'
-import { seededRandom } from '../../../base/testing.js'
+import { seededRandom } from '#support/base.js'
 import { EndpointPool, PooledEndpoint } from './endpoint-pool.js'
 
 const endpoint = (name: string, priority = 0, weight = 0): PooledEndpoint =>

@@ -1,6 +1,6 @@
 // Compares the fast checker with a search through all orders, over many small histories, valid and corrupted.
 import t from 'tap'
-import { seededRandom, type SeededRandom } from '#src/base/testing.js'
+import { seededRandom, type SeededRandom } from '#support/base.js'
 import type { Operation } from '../history.js'
 import { HandMade, type Interval } from './hand-made.js'
 import { checkRealTime } from './order.js'

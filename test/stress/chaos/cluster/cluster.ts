@@ -2,7 +2,7 @@
 // eslint-disable-next-line no-restricted-syntax -- the token must differ between clusters of one seed
 import { randomBytes } from 'node:crypto'
 import { mkdirSync } from 'node:fs'
-import type { SeededRandom } from '#src/base/testing.js'
+import type { SeededRandom } from '#support/base.js'
 import type { Exit } from '../../../support/child.js'
 import { Cluster, type ClusterMember, freeAddress } from '../../../support/cluster.js'
 import { type StatusResponse } from '../../../support/messages.js'

@@ -1,7 +1,7 @@
 // The proxied network: identifies dialers, and applies a link's condition in each direction.
 import { connect, createServer, type AddressInfo, type Socket } from 'node:net'
 import t from 'tap'
-import { seededRandom } from '#src/base/testing.js'
+import { seededRandom } from '#support/base.js'
 import { waitFor } from '../../../support/wait.js'
 import { Network } from './network.js'
 import { inodeOf } from './socket-owner.js'

@@ -3,7 +3,7 @@
 // (socket-owner.ts). A link is one direction between two members: the bytes from one to the other on all connections,
 // whichever member opened them.
 import { connect, createServer, type AddressInfo, type Server, type Socket } from 'node:net'
-import type { SeededRandom } from '#src/base/testing.js'
+import type { SeededRandom } from '#support/base.js'
 import { OPEN, passes, Pipe, type Condition } from './pipe.js'
 import { socketOwner } from './socket-owner.js'
 

@@ -1,5 +1,5 @@
 // The interface of faults: each disturbs a cluster under load, and heals everything at its end.
-import type { SeededRandom } from '#src/base/testing.js'
+import type { SeededRandom } from '#support/base.js'
 import type { Violation } from '../check/violation.js'
 import type { ChaosCluster } from '../cluster/cluster.js'
 

@@ -1,0 +1,85 @@
+// A leader for tests of the changes that it makes by itself. Its changes are applied at once.
+
+import { Membership } from '#src/core/apply/index.js'
+import type { MemberId } from '#src/base/index.js'
+import type { EventHistory } from '#src/env/index.js'
+import { HandClock } from '../env.js'
+import { type MemberRecord, decodeMemberJson, errors, raftpb } from '#src/proto/index.js'
+import { LogLines } from '../member.js'
+import type { ConfigProposals } from '#src/member/cluster/config-proposals.js'
+import { AutomaticChanges } from '#src/member/cluster/automatic-changes.js'
+
+export const urlOf = (id: bigint): string => `http://10.0.0.${id}:2380`
+
+export const record = (id: bigint, isLearner = false): MemberRecord => ({
+  id: id as MemberId,
+  peerUrls: [urlOf(id)],
+  isLearner,
+  name: `m${id}`,
+  clientUrls: [],
+})
+
+/**
+ * Member 1 leads. Its links are 6 s old, except to `silent` members. It loses the leadership after `submits` changes.
+ */
+export class OneLeader {
+  readonly membership: Membership
+  readonly clock = new HandClock({ startMs: 1_000_000 })
+  readonly silent: Set<bigint>
+  readonly state: { leads: boolean; submits: number; changes: number; etcd: boolean }
+  /** Last reason for each task. */
+  readonly waits = new Map<string, string>()
+  readonly steps: string[] = []
+
+  constructor(members: readonly MemberRecord[], silent: readonly bigint[] = [], submits = Infinity, learnersMax = 1) {
+    this.membership = new Membership({ put: () => undefined, delete: () => undefined }, learnersMax)
+    for (const member of members) this.membership.add(member)
+    this.silent = new Set(silent)
+    this.state = { leads: true, submits, changes: 0, etcd: false }
+  }
+
+  get parts() {
+    const { state, membership, clock, silent } = this
+    const submit: ConfigProposals['submit'] = async (change) => this.#apply(change)
+    const eventHistory: EventHistory = {
+      did: (step) => void this.steps.push(step),
+      waits: (task, why) => void (why === undefined ? this.waits.delete(task) : this.waits.set(task, why)),
+    }
+    const common = {
+      self: 1n as MemberId,
+      membership,
+      clock,
+      eventHistory,
+      logger: new LogLines(),
+      links: { activeSinceMs: (id: MemberId) => (silent.has(id) ? undefined : clock.monotonicMs() - 6000) },
+      barrier: { passed: async () => undefined },
+      config: { submit },
+      driver: { tenure: () => ({ canceled: false }) },
+      leadership: {
+        get isLeader() {
+          return state.leads
+        },
+      },
+      etcdMembers: {
+        get any() {
+          return state.etcd
+        },
+      },
+    }
+    return { ...common, own: new AutomaticChanges(common) }
+  }
+
+  #apply({ type, nodeId, context }: raftpb.ConfChange): Awaited<ReturnType<ConfigProposals['submit']>> {
+    const { state, membership } = this
+    if (state.changes >= state.submits) return { kind: 'refused', status: errors.leaderChanged }
+    state.changes++
+    if (type === raftpb.ConfChangeType.ConfChangeRemoveNode) membership.remove(nodeId)
+    else {
+      const { isPromote: _, ...member } = decodeMemberJson(Buffer.from(context).toString())
+      const refusal = membership.checkAdd(member)
+      if (refusal !== undefined) return { kind: 'refused', status: refusal }
+      membership.add(member)
+    }
+    return { kind: 'ok', members: membership.members() }
+  }
+}

@@ -1,0 +1,198 @@
+// Test support: a gRPC server on a hand clock, with connections in memory and calls that the test responds to.
+
+import { EventEmitter } from 'node:events'
+import type { Socket } from 'node:net'
+import { Invoker } from '#src/api/invoker/index.js'
+import {
+  type CancelCause,
+  type Codec,
+  type MessageSource,
+  type StreamCall,
+  type UnaryCall,
+  streamMethod,
+  unaryMethod,
+} from '#src/env/index.js'
+import { HandClock } from '../env.js'
+import type { GrpcServer, GrpcServerOptions } from '#src/net/grpc-server.js'
+import { HpackDecoder } from '#src/net/hpack/index.js'
+import { FRAME_HEAD_BYTES, Flag, FrameType, Setting } from '#src/net/http2/protocol.js'
+import { frame, hex, literal, setting, uint32 } from './http2.js'
+import { HTTP2_PREFACE } from '#src/net/sniff.js'
+import { framed, grpcOptions } from '../net.js'
+import { createGrpcServer } from '#src/net/grpc/server.js'
+
+export type Message = Uint8Array | MessageSource
+
+const BYTES: Codec<Message> = {
+  decode: (bytes, start, end) => bytes.subarray(start, end),
+  encode: (message) => message as Uint8Array,
+}
+const LARGE: Codec<Message> = { ...BYTES, source: (message) => (message instanceof Uint8Array ? undefined : message) }
+export const OPEN_WINDOW = 2 ** 30
+
+/** Methods: `Put` returns its request at once; the test responds to `List` (unary) and `Watch` (a stream). */
+export class Bench {
+  readonly clock = new HandClock()
+  readonly server: GrpcServer
+  readonly lists: UnaryCall<Message>[] = []
+  readonly watches: StreamCall<Message>[] = []
+  readonly canceled: CancelCause[] = []
+  /** Sizes of the requests of `Put` and `Watch`. */
+  readonly heard: number[] = []
+  drains = 0
+
+  constructor(options: Partial<GrpcServerOptions> = {}) {
+    const methods = [
+      unaryMethod<Message, Message>({
+        name: 'Put',
+        request: BYTES,
+        response: BYTES,
+        handle: (request, call) => {
+          this.heard.push((request as Uint8Array).length)
+          call.respond((request as Uint8Array).subarray(0, 10))
+        },
+      }),
+      unaryMethod<Message, Message>({
+        name: 'List',
+        request: BYTES,
+        response: LARGE,
+        handle: (_request, call) => {
+          call.onCancel((cause) => this.canceled.push(cause))
+          this.lists.push(call)
+        },
+      }),
+      streamMethod<Message, Message>({
+        name: 'Watch',
+        kind: 'bidi_stream',
+        request: BYTES,
+        response: LARGE,
+        open: (call) => {
+          this.watches.push(call)
+          return {
+            onMessage: (request) => this.heard.push((request as Uint8Array).length),
+            onHalfClose: () => this.heard.push(-1),
+            onCancel: (cause) => this.canceled.push(cause),
+            onDrain: () => this.drains++,
+          }
+        },
+      }),
+    ]
+    const { clock } = this
+    const invoker = new Invoker({ services: [{ name: 'T', methods }], clock })
+    this.server = createGrpcServer({ ...grpcOptions([]), invoker, clock, ...options })
+  }
+
+  /** Connects a client that gives no credit beyond its first windows, unless the test does. */
+  connect(streamWindow = OPEN_WINDOW, connectionCredit = OPEN_WINDOW, client = new MemoryClient()): MemoryClient {
+    this.server.accept(client as unknown as Socket)
+    client.send(HTTP2_PREFACE, frame(FrameType.settings, 0, 0, setting(Setting.initialWindowSize, streamWindow)))
+    if (connectionCredit > 0) client.credit(0, connectionCredit)
+    return client
+  }
+}
+
+export interface Exchange {
+  readonly id: number
+  readonly chunks: Buffer[]
+  sizeBytes: number
+  /** `status N` or `reset N`. */
+  end: string | undefined
+}
+
+/** The server's socket, and the client behind it. */
+export class MemoryClient extends EventEmitter {
+  writableLength = 0
+  destroyed = false
+  /** While true, the socket takes no further write. */
+  isBlocked = false
+  /** Body bytes of all streams. */
+  receivedBytes = 0
+  /** Number of writes to the socket, and of acknowledged pings. */
+  writes = 0
+  pongs = 0
+  readonly #exchanges = new Map<number, Exchange>()
+  readonly #decoder = new HpackDecoder(4096, 1 << 20)
+  #finishWrite: (() => void) | undefined
+
+  /** Opens a stream, and sends `messages` (framed). Ends the requests of unary methods. */
+  call(method: string, fields: Record<string, string> = {}, messages = [framed(Buffer.of(1))]): Exchange {
+    const id = 2 * this.#exchanges.size + 1
+    const exchange = { id, chunks: [], sizeBytes: 0, end: undefined }
+    this.#exchanges.set(id, exchange)
+    const all = Object.entries({ ':path': `/T/${method}`, 'content-type': 'application/grpc', ...fields })
+    const block = Buffer.concat([hex('83 86'), ...all.map(([name, value]) => literal(name, value))])
+    const flags = method === 'Watch' ? 0 : Flag.endStream
+    this.send(frame(FrameType.headers, Flag.endHeaders, id, block), frame(0, flags, id, Buffer.concat(messages)))
+    return exchange
+  }
+
+  send(...parts: Uint8Array[]): void {
+    this.emit('data', Buffer.concat(parts))
+  }
+
+  credit(id: number, sizeBytes: number): void {
+    this.send(frame(FrameType.windowUpdate, 0, id, uint32(sizeBytes)))
+  }
+
+  cancel({ id }: Exchange): void {
+    this.send(frame(FrameType.rstStream, 0, id, uint32(8)))
+  }
+
+  unblock(): void {
+    this.isBlocked = false
+    this.#finishWrite?.()
+  }
+
+  // ---- the socket
+
+  write(bytes: Buffer, done: () => void): void {
+    this.writes++
+    const finish = (): void => {
+      this.#finishWrite = undefined
+      this.writableLength = 0
+      this.#read(Buffer.from(bytes))
+      queueMicrotask(done)
+    }
+    if (!this.isBlocked) return finish()
+    this.writableLength = bytes.length
+    this.#finishWrite = finish
+  }
+
+  destroy(): void {
+    if (!this.destroyed) queueMicrotask(() => this.emit('close'))
+    this.destroyed = true
+  }
+
+  end(): void {
+    this.destroy()
+  }
+
+  pause(): void {
+    // The test decides what is sent.
+  }
+
+  resume(): void {
+    // As above.
+  }
+
+  /** The server writes whole frames. */
+  #read(bytes: Buffer): void {
+    for (let pos = 0, end = 0; pos < bytes.length; pos = end) {
+      end = pos + FRAME_HEAD_BYTES + bytes.readUIntBE(pos, 3)
+      const payload = bytes.subarray(pos + FRAME_HEAD_BYTES, end)
+      const exchange = this.#exchanges.get(bytes.readUInt32BE(pos + 5))
+      const type = bytes[pos + 3]
+      if (type === FrameType.ping && bytes[pos + 4] === Flag.ack) this.pongs++
+      if (exchange === undefined) continue
+      if (type === FrameType.rstStream) exchange.end ??= `reset ${payload.readUInt32BE(0)}`
+      else if (type === FrameType.data) {
+        exchange.chunks.push(payload)
+        exchange.sizeBytes += payload.length
+        this.receivedBytes += payload.length
+      } else if (type === FrameType.headers) {
+        const status = this.#decoder.decode(payload, 0, payload.length).find(({ name }) => name === 'grpc-status')
+        if (status !== undefined) exchange.end = `status ${status.value}`
+      }
+    }
+  }
+}
