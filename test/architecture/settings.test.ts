@@ -33,6 +33,12 @@ const audited = (...flags: string[]): string[] => ['output=file', ...flags].map(
 
 /** Flags that need other flags with them. */
 const GIVEN: Partial<Record<FlagName, readonly string[]>> = {
+  'quorate-accept-loss': ['--quorate-accept-loss=1f'],
+  'quorate-restore-id': [
+    '--quorate-restore-from=/archive',
+    '--quorate-restore-to-time=2026-01-31T18:00:00Z',
+    '--quorate-restore-id=other',
+  ],
   'quorate-restore-to-time': ['--quorate-restore-from=/archive', '--quorate-restore-to-time=2026-01-31T18:00:00Z'],
   'election-timeout': ['--election-timeout=7000'],
   'initial-cluster': ['--initial-cluster=default=http://localhost:2380,b=http://127.0.0.1:7'],

@@ -118,7 +118,7 @@ const SCRIPTS: Record<string, (stage: Stage) => Promise<void>> = {
     await stage.world.timeline.sleep(3000)
     for (const machine of others) machine.wipe()
     first.kill()
-    first.flags = [...first.flags, '--snapshot-count=5']
+    first.disks.log.fill(2_000_000)
     await stage.until('a snapshot', () => stage.world.counts.has('log: saved snapshot to disk'))
     first.kill()
     const log = await readWal(
@@ -128,6 +128,26 @@ const SCRIPTS: Record<string, (stage: Stage) => Promise<void>> = {
       { logger: silentLogger },
     )
     assert.notEqual(log.snapshot, undefined)
+  },
+
+  'the leader of two voters hands over before it is removed': async (stage) => {
+    const [first, second] = (await stage.bootstrap(2)) as [Machine, Machine]
+    const leads = async (machine: Machine): Promise<boolean> => {
+      const status = await stage.client.call(machine, MAINTENANCE.status, new etcdserverpb.StatusRequest())
+      return typeof status !== 'string' && status.leader === machine.process!.server.memberId
+    }
+    await stage.world.timeline.sleep(6000)
+    const [leader, other] = (await leads(first)) ? [first, second] : [second, first]
+    const request = messageOf(etcdserverpb.MemberRemoveRequest, { id: leader.process!.server.memberId! })
+    const applied = (): number => stage.world.counts.get('log: applied a configuration change') ?? 0
+    const before = applied()
+    leader.suffered.add('removal')
+    const removed = stage.client.call(leader, CLUSTER.memberRemove, request)
+    // Whoever commits the removal applies it first. The other one may never hear of it.
+    while (applied() === before) await stage.world.timeline.sleep(0.01)
+    leader.wipe()
+    await removed
+    await stage.put(other, 'alone')
   },
 
   'a flipped bit before later writes is refused, and the log stays as it is': async (stage) => {

@@ -4,7 +4,7 @@ import { BASE_FLAGS, type FixedScenario } from './server/scenario.js'
 import { RARE_PATHS, simulate, sweep } from './server/simulate.js'
 
 /** Seeds that have failed. */
-const FAILED = [31_040, 60_491, 70_410]
+const FAILED = [31_040, 60_491, 70_410, 71_813]
 /** Seeds that each scenario may take to reach its paths. */
 const TRIES_MAX = 30
 

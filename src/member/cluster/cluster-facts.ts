@@ -26,9 +26,8 @@ export interface ClusterFacts {
   noteRemoval(id: MemberId, cause: RemovalCause): void
 }
 
-/** Contexts of removals. No state machine reads the context of a removal, etcd's included. */
+/** A forced removal has a `LogEnd` as its context. No state machine reads the context of a removal, etcd's included. */
 export const AUTOMATIC_REMOVAL = '{"automatic":true}'
-export const forcedRemoval = (end: LogEnd): string => JSON.stringify(end)
 
 export function causeOf({ id, context }: raftpb.ConfChange): RemovalCause {
   const text = Buffer.from(context).toString()

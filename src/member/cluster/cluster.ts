@@ -136,6 +136,7 @@ export class Cluster implements MemberClusterApi {
     this.#replacements = new Replacements({ self, membership, links, logger, own, queries, etcdMembers, onDiffers })
     const leaderCalls = (this.leaderCalls = new LeaderCalls({ self, leadership, network, clock, timeoutMs }))
     const changes = (this.#changes = new MemberChanges({
+      beforeRemoval: (id) => this.#transfer.beforeRemoval(id),
       self,
       membership,
       links,

@@ -65,6 +65,17 @@ export class LeaderTransfer {
     logger.warn('leadership transfer failed', { 'local-member-id': hexId(self), error: status.message })
   }
 
+  /**
+   * Lets the other of two voters lead before the leader is removed. A removed leader stops, and if its last message is
+   * lost, the other one never learns of the commit and waits for its vote for ever. Differs: etcd takes that risk.
+   */
+  async beforeRemoval(id: MemberId): Promise<void> {
+    const { leadership, electionMs } = this.#host
+    const [other, ...more] = this.#voters().filter((voter) => voter !== id)
+    if (leadership.leader !== id || other === undefined || more.length > 0) return
+    await this.#handTo(other, () => leadership.leader === other, electionMs)
+  }
+
   /** A removed member accepts no proposals. If it leads, another member must take over. */
   onRemoved(): void {
     const [target] = this.#connected()
@@ -88,10 +99,10 @@ export class LeaderTransfer {
   /** Starts a transfer and tells whether `isOver` became true within `limitMs`. */
   async #handTo(target: MemberId, isOver: () => boolean, limitMs: number, signal?: AbortSignal): Promise<boolean> {
     const { self, clock, logger } = this.#host
-    const startedMs = clock.monotonicMs()
+    const [startedMs, oldLeader] = [clock.monotonicMs(), this.#host.leadership.leader]
     logger.info('leadership transfer starting', {
       'local-member-id': hexId(self),
-      'current-leader-member-id': hexId(self),
+      'current-leader-member-id': hexId(oldLeader),
       'transferee-member-id': hexId(target),
     })
     this.#host.driver.transferLeader(target)
@@ -101,7 +112,7 @@ export class LeaderTransfer {
     }
     logger.info('leadership transfer finished', {
       'local-member-id': hexId(self),
-      'old-leader-member-id': hexId(self),
+      'old-leader-member-id': hexId(oldLeader),
       'new-leader-member-id': hexId(this.#host.leadership.leader),
       took: formatMs(clock.monotonicMs() - startedMs),
     })

@@ -40,6 +40,7 @@ export interface MemberChangesHost {
   readonly driver: Pick<RaftDriver, 'node' | 'tenure'>
   readonly promotions: Counter
   promotionFailures(reason: string): Counter
+  beforeRemoval(id: MemberId): Promise<void>
 }
 
 export class MemberChanges {
@@ -68,6 +69,7 @@ export class MemberChanges {
   async remove(id: MemberId, requester?: Requester): Promise<MembersOutcome> {
     const refusal = this.#host.strictReconfigCheck ? mayRemove(id, this.#facts()) : undefined
     if (refusal !== undefined) return refusedWith(refusal)
+    await this.#host.beforeRemoval(id)
     return this.#submit(ConfChangeRemoveNode, id, undefined, requester)
   }
 

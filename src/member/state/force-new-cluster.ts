@@ -5,7 +5,6 @@ import { Membership, RowBuffer, replayMembership } from '../../core/apply/index.
 import { EMPTY_BYTES, type Index, type MemberId, type Term, hexId, index, term } from '../../base/index.js'
 import { type LogEntry, type LogHardState, type Logger, silentLogger } from '../../env/index.js'
 import { type MemberRecord, encodeMemberJson, raftpb } from '../../proto/index.js'
-import { forcedRemoval } from '../cluster/cluster-facts.js'
 import { confChange } from '../requests.js'
 import { type Started, recoveredCommit } from './bootstrap.js'
 import type { LoadedState } from './load-state.js'
@@ -118,7 +117,7 @@ function changesFor(own: MemberId, members: readonly MemberRecord[], end: LogEnd
   }
   const { ConfChangeAddNode, ConfChangeRemoveNode } = raftpb.ConfChangeType
   const removals = members.flatMap(({ id }) =>
-    id === own ? [] : [confChange(ConfChangeRemoveNode, id, forcedRemoval(end))],
+    id === own ? [] : [confChange(ConfChangeRemoveNode, id, JSON.stringify(end))],
   )
   if (!self.isLearner) return removals
   // Differs: etcd removes all voters in this case, and panics.

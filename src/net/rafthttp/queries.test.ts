@@ -141,10 +141,14 @@ t.test('refusals keep their meaning', async (t) => {
 t.test('tries each address, and leaves time for the later ones', async (t) => {
   const { url } = await serve(t, () => ({ body: '{"etcdserver":"3.7.1","etcdcluster":"3.7.0"}' }))
   // The time for an address ends when the silent server has the request.
-  let timeout = new AbortController()
+  let timeout = (): void => undefined
   const sharesMs: number[] = []
-  t.capture(AbortSignal, 'timeout', (ms: number) => (sharesMs.push(ms), (timeout = new AbortController()).signal))
-  const silent = createServer(() => timeout.abort())
+  t.capture(asker.clock, 'after', (ms: number, callback: () => void) => {
+    sharesMs.push(ms)
+    timeout = callback
+    return { cancel: () => undefined }
+  })
+  const silent = createServer(() => timeout())
   await new Promise<void>((resolve) => silent.listen(0, '127.0.0.1', resolve))
   t.teardown(() => silent.close())
   t.teardown(() => silent.closeAllConnections())

@@ -85,7 +85,9 @@ export async function planNew(
     await memory?.remember(hexId(known!.clusterId), undefined)
     throw new Error(`member ${hexId(twin.id)} has already been bootstrapped`)
   }
-  const seen = memory && (await seenBefore(config, planned, memory))
+  // A cluster that has had a leader, and knows that this member has never started, is waiting for it.
+  const isAwaited = twin !== undefined && known!.members.some(({ clientUrls }) => clientUrls.length > 0)
+  const seen = isAwaited ? undefined : memory && (await seenBefore(config, planned, memory))
   if (seen !== undefined) throw new Error(seen)
   if (config.discovery.endpoints.length === 0) return plan
   return { ...plan, initial: listOf(await registeredMembers(config, own.id, parts)) }

@@ -205,7 +205,8 @@ function etcdFiles(intent: Intent, survey: DirectorySurvey, { corruption, isImpo
   const { store, database, log } = survey
   // An import mends no other corruption than the store's, and a second one would end like the first.
   if (isImported === true || (corruption !== undefined && !(corruption instanceof StoreFileCorrupt))) return undefined
-  if (survey.isImportUnfinished) return corruption === undefined ? { kind: 'finish import' } : undefined
+  if (survey.isImportUnfinished)
+    return corruption === undefined && survey.wal?.kind !== 'corrupt' ? { kind: 'finish import' } : undefined
   const isRestored = log === 'misplaced' && store.kind === 'empty' && database.kind !== 'missing'
   if (log === 'moving' || isRestored) return { kind: 'move log' }
   const isStoreLost = store.kind === 'corrupt' || corruption !== undefined
@@ -257,6 +258,7 @@ function consistency(intent: Intent, survey: DirectorySurvey, learnt: Learnt): S
       return { kind: 'refuse', error: corruption, remedy: REPLACE_BY_HAND, isRepeat: true }
     return { kind: 'begin replacement', corruption }
   }
+  if (intent.forceNewCluster && unfinishedJoin(intent, survey) !== undefined) return refuse(new Error(NOTHING_TO_FORCE))
   if (log === 'present' || (log === 'missing' && store.kind === 'empty')) return undefined
   const { memberDir, walDir } = intent
   const has =
@@ -310,7 +312,6 @@ const NOTHING_TO_FORCE = '--force-new-cluster needs the data of a member: start 
 
 /** Rule: a member without a log gets its identity from the flags, or from other members. */
 function firstStart(intent: Intent, survey: DirectorySurvey, { start, isRestored }: Learnt): StartStep | undefined {
-  if (intent.forceNewCluster && unfinishedJoin(intent, survey) !== undefined) return refuse(new Error(NOTHING_TO_FORCE))
   if (survey.log === 'present' || joinOf(intent, survey) !== undefined) return undefined
   if (start !== undefined) {
     return start.kind === 'new' && intent.restores && isRestored !== true ? { kind: 'restore', start } : undefined

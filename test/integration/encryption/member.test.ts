@@ -99,6 +99,8 @@ t.test('a log or a store without its keyring is refused', async (t) => {
     await t.rejects(member.start(), message)
     t.same(stampOf(member.dataDir), stamp)
   }
+  await t.rejects(member.start({ extra: [] }), /\.wal is encrypted/)
+  rmSync(join(member.dataDir, 'member/wal'), { recursive: true })
   await t.rejects(member.start({ extra: [] }), /store is encrypted/)
 })
 

@@ -82,16 +82,23 @@ t.test('logs the lines of a start and a stop in order', async (t) => {
 
 t.test('commits the store at the configured interval', async (t) => {
   const workbench = new Workbench(t)
-  const commits = async (flags: readonly string[]): Promise<number> => {
+  const start = async (limit: number) => {
+    const flags = ['--backend-batch-interval=1h', `--backend-batch-limit=${limit}`]
     const server = await workbench.start('quorate', { flags })
     const client = workbench.own(new GrpcClient(server.endpoint))
     const name = 'etcd_disk_backend_commit_duration_seconds_count'
-    const before = valueOf((await fetchText(`${server.url}/metrics`)).body, name)
-    for (let i = 0; i < 20; i++) await client.call('KV/Put', { key: KEY, value: KEY })
-    return valueOf((await fetchText(`${server.url}/metrics`)).body, name) - before
+    const total = async (): Promise<number> => valueOf((await fetchText(`${server.url}/metrics`)).body, name)
+    const before = await total()
+    return { put: () => client.call('KV/Put', { key: KEY, value: KEY }), commits: async () => (await total()) - before }
   }
-  t.ok((await commits(['--backend-batch-interval=1h', '--backend-batch-limit=1'])) >= 10, 'after each operation')
-  t.ok((await commits(['--backend-batch-interval=1h', '--backend-batch-limit=1000000'])) <= 1, 'hardly ever')
+  const eager = await start(1)
+  for (let puts = 1; puts <= 10; puts++) {
+    await eager.put()
+    await waitFor('a commit after each operation', async () => (await eager.commits()) >= puts)
+  }
+  const lazy = await start(1_000_000)
+  for (let i = 0; i < 20; i++) await lazy.put()
+  t.ok((await lazy.commits()) <= 1, 'hardly ever')
 })
 
 t.test('without syncs the server logs one warning, and works', async (t) => {

@@ -97,7 +97,6 @@ export function drawScenario(random: SeededRandom, unmended: readonly Unmended[]
   const hasAuth = fixed.hasAuth ?? random.chance(25)
   const flags = [
     ...BASE_FLAGS,
-    ...(hasAuth ? ['--quorate-root-password-file=/etc/password'] : []),
     ...random.pick([[], [], ['--quorate-encryption-keys=/etc/keys'], ['--quorate-etcd-database=10s']]),
     ...maybe(70, `--snapshot-count=${random.pick([20, 200])}`, `--snapshot-catchup-entries=${random.pick([2, 20])}`),
     ...maybe(25, `--quota-backend-bytes=${random.pick([1, 4]) * MIB}`),
@@ -123,10 +122,10 @@ export function drawScenario(random: SeededRandom, unmended: readonly Unmended[]
     diskBytes: features.has('full disk') ? smallDisk : 64 * MIB,
     heapBytes: features.has('full key index') ? smallHeap : 1024 * MIB,
     lookMs: random.pick([0, 0, 0.002, 0.02]),
-    flags,
     durationMs: random.pick([30_000, 60_000, 120_000]),
     tearsWrites: random.chance(25),
     ...fixed,
+    flags: [...(fixed.flags ?? flags), ...(hasAuth ? ['--quorate-root-password-file=/etc/password'] : [])],
     features,
     faults: FAULTS.filter((fault) => features.has(fault)),
   }
