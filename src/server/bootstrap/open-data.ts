@@ -127,7 +127,7 @@ function compactionMetrics(metrics: LabelledMetrics, wallMs: () => number): Comp
  * Checks that the log and the store belong together, as neither may be replaced alone.
  * @throws Error with both positions
  */
-export function checkRecovered({ recovered }: Started, { applied }: LoadedState): void {
+function checkRecovered({ recovered }: Started, { applied }: LoadedState): void {
   const first = recovered.snapshot?.index ?? 0
   const last = recovered.entries.at(-1)?.index ?? first
   const has = `the store holds everything up to index ${applied.index}`

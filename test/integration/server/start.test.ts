@@ -9,8 +9,10 @@ import { encodeKeyValue } from '#src/proto/index.js'
 import { encodeMemberRow, encodeRevisionKey } from '#src/storage/index.js'
 import { filesIn, keysFlag, stampOf } from '../encryption/secrets.js'
 import type { Child } from '../../support/child.js'
+import { GrpcClient } from '../../support/grpc-client.js'
 import { freePort } from '../../support/ports.js'
 import { quorateCommand } from '../../support/quorate-command.js'
+import { missing } from '../../support/repository.js'
 import { READY_LINE, serverCommand } from '../../support/server.js'
 import { waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
@@ -126,6 +128,24 @@ t.test('the plan works while a server is running, and reports refusals and inval
   await refused([], /1\. refuse: .*\.wal: /)
   t.match(await plan(workbench, dataDir, ['--no-such-flag']), { code: 1, stderr: /not defined: -no-such-flag/ })
   t.match(await plan(workbench, dataDir, ['--heartbeat-interval=0']), { code: 1, stderr: /--heartbeat-interval/ })
+})
+
+t.test('the plan finds no corruption beside an etcd that writes and compacts', { skip: missing('etcd') }, async (t) => {
+  const workbench = new Workbench(t)
+  const etcd = await workbench.start('reference', { flags: ['--backend-batch-limit=1', '--unsafe-no-fsync'] })
+  const client = workbench.own(new GrpcClient(etcd.endpoint))
+  const codes: (number | null)[] = []
+  const write = async (): Promise<void> => {
+    for (let i = 0; codes.length < 4; i++) {
+      const put = { key: Buffer.from(`k/${i % 300}`), value: Buffer.alloc(8000, i) }
+      const { header } = await client.call<{ header: { revision: string } }>('KV/Put', put)
+      if (i % 20 === 0) await client.call('KV/Compact', { revision: header.revision, physical: true })
+    }
+  }
+  const writing = write()
+  while (codes.length < 4) codes.push((await plan(workbench, etcd.options.dataDir)).code)
+  await writing
+  t.same(codes, [0, 0, 0, 0])
 })
 
 t.test('a failed first start with keys leaves the member unencrypted', async (t) => {

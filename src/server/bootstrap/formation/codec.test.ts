@@ -16,7 +16,9 @@ t.test('records and probe responses are read as written, and changed ones never 
     const id = (): string => random.uint64().toString(16)
     const token = { flag: text(), ...(random.chance(50) && { proven: text() }) }
     const removals = new Map(Array.from({ length: random.below(4) }, () => [id(), random.chance(50)]))
-    const record: ClusterRecord = { ...token, clusterId: id(), hasData: random.chance(50), removals }
+    const end = { index: random.below(100), term: random.below(5), commit: random.below(100) }
+    const kept = new Map([...removals.keys()].map((key) => [key, random.pick(['all', 'unknown', end] as const)]))
+    const record: ClusterRecord = { ...token, clusterId: id(), hasData: random.chance(50), removals, kept }
     const plan = { token: text(), initialMembers: [text()], expected: 1, from: '' }
     const response: ProbeResponse = random.chance(50)
       ? { name: text(), slot: text(), stage: { kind: 'led', clusterId: id(), hasLeader: true, token } }

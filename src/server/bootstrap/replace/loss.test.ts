@@ -1,0 +1,27 @@
+import t from 'tap'
+import { memberId } from '../../../base/index.js'
+import { type LossEvidence, whyLoss } from './loss.js'
+
+const [A, B, C] = [memberId(1n), memberId(2n), memberId(3n)]
+const end = (index: number, term: number, commit: number) => ({ index, term, commit })
+const REMOVED: LossEvidence = { end: end(20, 3, 18), known: [A, B], present: [A], reports: [] }
+
+const ROWS: readonly [string, Partial<LossEvidence>, RegExp | undefined][] = [
+  ['a quorum committed the removal', { reports: ['all'] }, undefined],
+  ['nothing was ever committed here', { end: end(3, 1, 0), reports: ['unknown'] }, undefined],
+  ['two known members are left', { present: [A, B] }, undefined],
+  ['one known member is left, and a new one', { present: [A, C] }, /no member knows/],
+  ['etcd was forced', { reports: ['all', 'unknown'] }, /was forced/],
+  ['the forced log is as long', { reports: [end(20, 3, 5)] }, undefined],
+  ['the forced log lacks an entry above the commit index', { reports: [end(19, 3, 19)] }, /ended at index 19/],
+  ['the forced log is longer, but of an earlier term', { reports: [end(30, 2, 18)] }, /ends at index 20 of term 3/],
+  ['the forced log is of a later term, and has the commit', { reports: [end(19, 4, 18)] }, undefined],
+  ['the forced log is of a later term, and lacks the commit', { reports: [end(30, 4, 17)] }, /was forced/],
+  ['the own log is corrupt', { end: undefined, reports: [end(30, 4, 30)] }, /is corrupt/],
+]
+
+for (const [name, evidence, reason] of ROWS) {
+  const why = whyLoss({ ...REMOVED, ...evidence })
+  if (reason === undefined) t.equal(why, undefined, name)
+  else t.match(why, reason, name)
+}
