@@ -100,7 +100,7 @@ t.test('a log or a store without its keyring is refused', async (t) => {
     t.same(stampOf(member.dataDir), stamp)
   }
   await t.rejects(member.start({ extra: [] }), /\.wal is encrypted/)
-  rmSync(join(member.dataDir, 'member/wal'), { recursive: true })
+  for (const name of ['wal', 'cluster.json']) rmSync(join(member.dataDir, 'member', name), { recursive: true })
   await t.rejects(member.start({ extra: [] }), /store is encrypted/)
 })
 

@@ -401,6 +401,8 @@ export class Operator {
     const world = this.#world
     const { random } = world
     await this.#saveBackup()
+    // The backup has committed the store. These writes are in the log alone.
+    for (let left = random.pick([0, 25]); left > 0; left--) await this.#repair()
     const machine = this.#damaged ?? random.pick(world.machines)
     const disk = machine.disks.of(directory)
     const paths: string[] = []
