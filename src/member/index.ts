@@ -25,7 +25,7 @@ export type { WatchSink } from '../core/mvcc/index.js'
 export { type KindDurations, RequestDurations, kindOf } from './inflight/request-durations.js'
 export type { LongBarrier } from './inflight/read-barrier.js'
 
-export { type Capture, CommitFailed } from './state/backend-committer.js'
+export type { Capture } from './state/backend-committer.js'
 export {
   type FirstStart,
   type InitialMember,

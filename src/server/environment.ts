@@ -41,7 +41,7 @@ export interface ProcessPeers {
 }
 
 /** Gives a simulation access to the member of a server. */
-export interface MemberHooks {
+interface MemberHooks {
   /** Returns the parts and options from which the member is built. */
   adjust(parts: MemberParts, options: MemberOptions): [MemberParts, MemberOptions]
   /** Delays the start of consensus. The member is already connected. */

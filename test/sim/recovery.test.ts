@@ -211,9 +211,18 @@ async function restoreBesideOldLog(stage: Stage): Promise<void> {
   await disks.data.removeTree(DATA_DIR)
   await disks.put('/snapshot.db', Buffer.concat(blobs))
   await restoreSnapshot({
-    ...{ fs: disks.mount(clock).fs, clock, logger: silentLogger, path: '/snapshot.db', skipHashCheck: false },
-    ...{ name, initial: [{ name, peerUrls: [peerUrl] }], token: 'etcd-cluster', bumpRevision: 0 },
-    ...{ dataDir: DATA_DIR, walDir: undefined, segmentBytes: 256 * 1024 },
+    fs: disks.mount(clock).fs,
+    clock,
+    logger: silentLogger,
+    path: '/snapshot.db',
+    skipHashCheck: false,
+    name,
+    initial: [{ name, peerUrls: [peerUrl] }],
+    token: 'etcd-cluster',
+    bumpRevision: 0,
+    dataDir: DATA_DIR,
+    walDir: undefined,
+    segmentBytes: 256 * 1024,
   })
   only.start()
   await exitWith(stage, only, /two logs: .*\/data\/member\/wal .* \/log\/wal .*move the old files/)

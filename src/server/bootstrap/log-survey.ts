@@ -8,7 +8,7 @@ import { type TornTail, WalCorrupt, hasWal, inspectWal } from '../../storage/ind
 /** `corrupt` includes a bad record that records of a later write follow. */
 export type FoundLog = ReadLog | { readonly kind: 'corrupt'; readonly error: WalCorrupt }
 
-export interface ReadLog {
+interface ReadLog {
   readonly kind: 'read'
   readonly clusterId: ClusterId
   readonly memberId: MemberId
