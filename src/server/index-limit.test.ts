@@ -27,11 +27,13 @@ const decide = (limit: IndexLimit, request: pb.InternalRaftRequest): Status | un
 }
 
 const open = (disk?: { path: string; spareBytes: number }) => {
-  const size = { bytes: 0, heapBytes: 0 }
+  const size = { bytes: 0, heapBytes: 0, deletionBytes: 0 }
   const { logger, lines } = recordingLogger()
   const limit = new IndexLimit({
     bytesMax: { bytes: 100 * MIB, heapBytes: 70 * MIB },
     size: () => size,
+    deletionBytesMax: 157.5 * MIB,
+    deletionBytes: () => size.deletionBytes,
     liveKeys: () => 600_000,
     *countSteps(key, end) {
       if (end === undefined) return Number(key === 'old')
@@ -48,7 +50,7 @@ const open = (disk?: { path: string; spareBytes: number }) => {
     limit.check()
     return Object.keys(REQUESTS).filter((name) => refusalOf(name) !== undefined)
   }
-  return { limit, lines, refusalOf, refusedAt }
+  return { limit, size, lines, refusalOf, refusedAt }
 }
 
 void t.test('warns, refuses new keys, then all growth, and admits them again', async (t) => {
@@ -59,7 +61,7 @@ void t.test('warns, refuses new keys, then all growth, and admits them again', a
   t.equal(refusalOf('create')?.code, Code.resourceExhausted)
   t.match(refusalOf('create')?.message, /key index takes 100MiB of 100MiB; compact .* --quorate-memory-limit$/)
   t.same(refusedAt(99), ['create', 'nestedCreate'], 'does not flap')
-  t.same(refusedAt(150), ['create', 'nestedCreate', 'update', 'txnUpdate', 'grant'])
+  t.same(refusedAt(111), ['create', 'nestedCreate', 'update', 'txnUpdate', 'grant'])
   t.same(refusedAt(10), [])
   t.same(
     lines.map(({ level }) => level),
@@ -73,21 +75,32 @@ void t.test("names V8's heap when that is the limit", async (t) => {
   t.match(refusalOf('create')?.message, /takes 71MiB of 70MiB; .*--max-old-space-size/)
 })
 
-void t.test('refuses a deletion whose tombstones would not fit, but never a small one', async (t) => {
-  const { limit, refusedAt } = open()
-  const deleteOf = (keys: number) => make(pb.DeleteRangeRequest, { key: bytes(String(keys)), rangeEnd: bytes('z') })
-  const refusalOf = (request: Partial<pb.InternalRaftRequest>) => decide(limit, make(pb.InternalRaftRequest, request))
-  refusedAt(70)
-  t.equal(refusalOf({ deleteRange: deleteOf(600_000) }), undefined)
-  refusedAt(95)
-  t.match(refusalOf({ deleteRange: deleteOf(600_000) })?.message, /600000 keys at once.*at most 524288 keys, compact/)
-  const half = make(pb.RequestOp, { requestDeleteRange: deleteOf(300_000) })
-  t.equal(refusalOf({ txn: make(pb.TxnRequest, { success: [half] }) }), undefined)
-  t.equal(refusalOf({ txn: make(pb.TxnRequest, { success: [half, half] }) })?.code, Code.resourceExhausted)
-  const pauses = [...limit.admit(make(pb.InternalRaftRequest, { deleteRange: deleteOf(600_000) }))!]
-  t.ok(pauses.length >= 600, 'the count pauses where the index does')
+void t.test('never refuses a deletion, because keys are refused while their tombstones still fit', async (t) => {
+  const { limit, size, refusalOf, refusedAt } = open()
+  size.deletionBytes = 70 * MIB
+  t.same(refusedAt(79), [])
+  t.same(refusedAt(81), ['create', 'nestedCreate'])
+  t.match(refusalOf('create')?.message, /takes 81MiB of 81MiB/)
   refusedAt(500)
-  t.equal(refusalOf({ deleteRange: deleteOf(20_000) }), undefined)
+  const deleteRange = make(pb.DeleteRangeRequest, { key: bytes('600000'), rangeEnd: bytes('z') })
+  t.equal(decide(limit, make(pb.InternalRaftRequest, { deleteRange })), undefined)
+})
+
+void t.test("a full index accepts the transaction before Kubernetes' compaction, at a bounded rate", async (t) => {
+  const { limit, refusedAt } = open()
+  const passes = (value: string, ...others: string[]): boolean => {
+    const puts = [make(pb.PutRequest, { key: bytes('compact_rev_key'), value: bytes(value) }), ...others.map(putOf)]
+    const txn = make(pb.TxnRequest, { success: puts.map((requestPut) => make(pb.RequestOp, { requestPut })) })
+    return decide(limit, make(pb.InternalRaftRequest, { txn })) === undefined
+  }
+  for (const mib of [100, 500]) {
+    refusedAt(mib)
+    t.same([passes('1'.repeat(21)), passes('123', 'new')], [false, false], 'and nothing with it')
+    t.same(
+      [1, 2, 3, 4].map(() => passes('123')),
+      [true, true, true, false],
+    )
+  }
 })
 
 t.test('a deletion whose tombstones do not fit on the disk is refused, with the number of keys that fit', async (t) => {

@@ -1,29 +1,33 @@
-// Keeps the key index within its share of the memory: warns, then refuses new keys, and at last everything that makes
+// Keeps the key index within its memory limit: warns, then refuses new keys, and at last everything that makes
 // history longer. Like the quota this is decided before the proposal. A member applies whatever others have accepted.
 //
-// A deletion makes the index larger until the next compaction. One that would take it beyond the share of snapshots too
-// is refused: it would end every member, and again at each replay. So is one whose tombstones do not fit on the disk.
+// The remedies need no memory check. A deleted key is no larger than a live one, and the memory that its tombstone takes
+// on the way to the disk counts from the key's creation. Only a deletion whose tombstones do not fit on the disk is
+// refused.
 
 import { type Key, keyOf } from '../base/index.js'
 import { Code, type LabelledMetrics, type Logger, type Status } from '../env/index.js'
-import { DELETED_KEY_BYTES, type IndexSize, type Steps, rangeEnd } from '../core/mvcc/index.js'
+import { type IndexSize, type Steps, rangeEnd } from '../core/mvcc/index.js'
 import { type etcdserverpb, operationsOf } from '../proto/index.js'
 import { mib } from './memory-budget.js'
 
 export const INDEX_CHECK_MS = 200
 
-/** Stages, and the part of the share from which each begins. */
+/** Stages, and the part of the limit from which each begins. */
 const ROOMY = 0
 const WARNING = 1
 const NO_KEYS = 2
 /** This stage is reached only by history that is not compacted, or by keys that other members accepted. */
 const NO_PUTS = 3
-const STAGE_STARTS = [0, 0.8, 1, 1.5]
+const STAGE_STARTS = [0, 0.8, 1, 1.05]
 /** A stage ends this far below its start, so that it does not flap. */
 const HYSTERESIS = 0.98
 
-/** Keys that one request may delete however large the index is, so that an operator can always make room. */
-const DELETABLE_MIN = 20_000
+/** Kubernetes' API server writes a revision to this key before each compaction, and does not compact if that fails. */
+const COMPACTOR_KEY = 'compact_rev_key'
+const COMPACTOR_VALUE_BYTES_MAX = 20
+/** Such puts that a full index accepts between two checks. Each API server makes one in five minutes. */
+const COMPACTOR_PUTS_MAX = 4
 
 /** Keys that one request may delete on a full disk. */
 const DELETABLE_ON_DISK_MIN = 100
@@ -43,6 +47,10 @@ const LOG_LINES = [
 export interface IndexLimitOptions {
   readonly bytesMax: IndexSize
   readonly size: () => IndexSize
+  /** Limit of the index together with `deletionBytes`. */
+  readonly deletionBytesMax: number
+  /** Memory that a request takes until the next commit if it deletes all keys. */
+  readonly deletionBytes: () => number
   readonly liveKeys: () => number
   /** Counts the live keys of [key, end), or `key` alone. */
   readonly countSteps: (key: Key, end?: Key) => Steps<number>
@@ -59,8 +67,7 @@ export class IndexLimit {
   #refusal: Status | undefined
   /** Keys that one request may delete; Infinity while all of them would fit. */
   #deletable = Infinity
-  /** Whether the disk sets that bound. */
-  #isDiskBound = false
+  #compactorPuts = 0
   #refused = 0
 
   constructor(options: IndexLimitOptions) {
@@ -75,22 +82,25 @@ export class IndexLimit {
     return this.#refused
   }
 
-  /** Measures the index. Called every `INDEX_CHECK_MS`; the share of snapshots takes what arrives in between. */
+  /** Measures the index. Called every `INDEX_CHECK_MS`. */
   check(): void {
-    const { bytesMax, disk, logger } = this.#options
+    const { bytesMax, deletionBytesMax, disk, logger } = this.#options
     const { bytes, heapBytes } = this.#options.size()
-    const isHeap = heapBytes / bytesMax.heapBytes > bytes / bytesMax.bytes
-    const [used, limit] = isHeap ? [heapBytes, bytesMax.heapBytes] : [bytes, bytesMax.bytes]
+    // Updates go on up to the last stage, where a deletion must still fit.
+    const deletableMax = deletionBytesMax / STAGE_STARTS[NO_PUTS]!
+    const totalMax = Math.min(
+      bytesMax.bytes,
+      (deletableMax * (bytes + 1)) / (bytes + 1 + this.#options.deletionBytes()),
+    )
+    const isHeap = heapBytes / bytesMax.heapBytes > bytes / totalMax
+    const [used, limit] = isHeap ? [heapBytes, bytesMax.heapBytes] : [bytes, totalMax]
     this.#fullness = used / limit
-    const roomBytes = Math.min(2 * bytesMax.bytes - bytes, 2 * bytesMax.heapBytes - heapBytes)
+    this.#compactorPuts = 0
     const liveKeys = this.#options.liveKeys()
-    const inMemory = Math.max(DELETABLE_MIN, Math.floor(roomBytes / DELETED_KEY_BYTES))
     // A tombstone repeats its key in a value file and in the file's index.
     const tombstoneBytes = 2 * Math.min(KEY_BYTES_MAX, (bytes + 1) / (liveKeys + 1))
     const onDisk = Math.max(DELETABLE_ON_DISK_MIN, Math.floor((disk?.spareBytes ?? Infinity) / tombstoneBytes))
-    const deletable = Math.min(inMemory, onDisk)
-    this.#deletable = deletable < liveKeys ? deletable : Infinity
-    this.#isDiskBound = onDisk < inMemory
+    this.#deletable = onDisk < liveKeys ? onDisk : Infinity
     const before = this.#stage
     this.#stage = STAGE_STARTS.findLastIndex((start, i) => this.#fullness >= (i > before ? start : start * HYSTERESIS))
     this.#refusal = undefined
@@ -117,16 +127,15 @@ export class IndexLimit {
 
   *#checkSteps(request: etcdserverpb.InternalRaftRequest): Steps<Status | undefined> {
     const growth = yield* this.#growthSteps(request)
-    const refusal = growth ?? (yield* this.#deletionSteps(request))
-    if (growth !== undefined || (refusal !== undefined && !this.#isDiskBound)) this.#refused++
-    return refusal
+    if (growth !== undefined) this.#refused++
+    return growth ?? (yield* this.#deletionSteps(request))
   }
 
   *#growthSteps({ put, txn, leaseGrant }: etcdserverpb.InternalRaftRequest): Steps<Status | undefined> {
     if (this.#refusal === undefined) return undefined
     if (leaseGrant !== undefined) return this.#stage === NO_PUTS ? this.#refusal : undefined
     for (const each of [put, ...operationsOf(txn).map((op) => op.requestPut)]) {
-      if (each === undefined) continue
+      if (each === undefined || (isCompactorPut(each) && ++this.#compactorPuts <= COMPACTOR_PUTS_MAX)) continue
       if (this.#stage === NO_PUTS || (yield* this.#options.countSteps(keyOf(each.key))) === 0) return this.#refusal
       yield
     }
@@ -142,13 +151,13 @@ export class IndexLimit {
       yield
       if (keys <= this.#deletable) continue
       const { disk } = this.#options
-      const cause = this.#isDiskBound
-        ? `no disk space to delete ${keys} keys at once: ${disk!.path} has ${disk!.spareBytes} bytes for their tombstones`
-        : `no memory to delete ${keys} keys at once: deleted keys stay in the key index until a compaction`
-      const next = this.#isDiskBound ? 'compact, defragment' : 'compact'
-      const message = `etcdserver: ${cause}; delete at most ${this.#deletable} keys, ${next}, and repeat`
+      const cause = `no disk space to delete ${keys} keys at once: ${disk!.path} has ${disk!.spareBytes} bytes for their tombstones`
+      const message = `etcdserver: ${cause}; delete at most ${this.#deletable} keys, compact, defragment, and repeat`
       return { code: Code.resourceExhausted, message }
     }
     return undefined
   }
 }
+
+const isCompactorPut = ({ key, value }: etcdserverpb.PutRequest): boolean =>
+  value.length <= COMPACTOR_VALUE_BYTES_MAX && keyOf(key) === COMPACTOR_KEY

@@ -13,7 +13,12 @@ const HELD_BYTES = 512 * 1024 * 1024
 export const GRPC_OVERHEAD_BYTES = 512 * 1024
 
 /** `fileBytes`: size of the store's files, which a batch should not exceed by much. */
-export function memberOptions(config: ServerConfig, shares: Shares, fileBytes = Infinity): MemberOptions {
+export function memberOptions(
+  config: ServerConfig,
+  shares: Shares,
+  fileBytes = Infinity,
+  unlentBytes = (): number => Infinity,
+): MemberOptions {
   return {
     name: config.name,
     clientUrls: config.advertiseClientUrls.map((url) => url.text),
@@ -41,6 +46,7 @@ export function memberOptions(config: ServerConfig, shares: Shares, fileBytes = 
       proposalBytes: shares.proposals,
       logBytes: shares.raft_log,
       heldLogBytes: Math.min(HELD_BYTES, shares.raft_log + shares.snapshots),
+      unlentLogBytes: () => shares.raft_log + unlentBytes(),
     },
     largeReadBytes: shares.large_reads,
     segmentsMax: config.maxWals,

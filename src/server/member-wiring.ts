@@ -200,6 +200,7 @@ export class MemberWiring {
         switched: backend,
         indexes,
         load,
+        reopen: () => this.#reopen(),
         receiveDatabase,
         space,
         onReceived: database?.onReceived,
@@ -223,8 +224,16 @@ export class MemberWiring {
         encodeV2Store({ members: of.members(), removed: of.removedIds(), clusterVersion: of.clusterVersion }),
       planDatabaseFile: planSnapshotFile,
     }
-    const options = memberOptions(config, env.memory.shares, disk?.data.unitBytes)
+    const options = memberOptions(config, env.memory.shares, disk?.data.unitBytes, () => env.memory.unlentSnapshotBytes)
     return new Member(...(env.memberHooks?.adjust(parts, options) ?? [parts, options]))
+  }
+
+  #reopen(): void {
+    const { onReopen, onFatal } = this.#context.env
+    // A signal has ended the server meanwhile.
+    if (this.#owner.isClosing) return
+    const error = new Error('two key indexes do not fit into memory; the next start installs the received snapshot')
+    void this.#owner.close().then(onReopen ?? (() => onFatal(error)), onFatal)
   }
 
   /** Called when the other members report that the data of this member differs from theirs. */

@@ -57,3 +57,15 @@ void t.test('metrics show the limit, and share and use by holder', async (t) => 
   t.match(text, 'quorate_memory_used_bytes{holder="leveldb"} 120\n')
   t.match(text, 'quorate_memory_used_bytes{holder="runtime"} 780\n')
 })
+
+void t.test('the key index borrows the share of snapshots, which shrinks by as much', async (t) => {
+  const budget = budgetOf({ memoryLimitBytes: 256 * MIB })
+  const { key_index: own, snapshots } = budget.shares
+  t.ok(budget.indexMax.bytes > own + snapshots)
+  let indexBytes = 0
+  budget.meter('key_index', () => indexBytes)
+  const unlent = [own, own + MIB, budget.indexMax.bytes].map(
+    (bytes) => ((indexBytes = bytes), budget.unlentSnapshotBytes),
+  )
+  t.same(unlent, [snapshots, snapshots - MIB, 0])
+})

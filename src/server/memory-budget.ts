@@ -1,23 +1,28 @@
 // Divides a member's memory limit into shares, and reports their use.
 //
 // Node.js and its garbage come first. Each holder gets a percentage of the rest, up to the size beyond which it gains
-// nothing. The key index takes what the others leave. It exists twice while a member receives a snapshot, so the share
-// of snapshots is as large; a leader uses that share for the log that the receiver will need.
+// nothing. The key index takes what the others leave. It also borrows what is idle: the share of snapshots, and half of
+// the shares of buffers, which are rarely full at once.
 //
 // Rejected: one pool that all holders draw from. A burst of one kind would starve the others, and no operator could
 // calculate how many keys fit.
 
 import { MEMORY_BYTES_MIN, type ServerConfig } from './config/index.js'
+import type { IndexSize } from '../core/mvcc/index.js'
 import type { ProcessMemory } from '../env/index.js'
 import type { MetricsRegistry } from '../telemetry/metrics/index.js'
 
 const MIB = 1024 * 1024
 /** Node.js, compiled code, V8's young generation, and dead buffers between two collections. */
 export const NODE_BYTES = 96 * MIB
+/** The same when V8 collects often, as it does near the limit. */
+const NODE_LEAN_BYTES = 80 * MIB
+/** Part of the buffers' shares that the key index may borrow. */
+const LENT_PART = 1 / 2
 /** Part of the limit for garbage in V8's old generation. */
 const GARBAGE_PART = 1 / 16
-/** Part of V8's heap limit for one key index: a second one and garbage need the rest. */
-const INDEX_HEAP_PART = 0.4
+/** Part of V8's heap limit for key indexes: the program and garbage need the rest. */
+const INDEX_HEAP_PART = 0.6
 
 /** For each buffer its percentage of the memory that Node.js leaves, and its largest size in MiB. */
 const BUFFERS = {
@@ -49,8 +54,12 @@ export class MemoryBudget {
   readonly limitBytes: number
   readonly source: 'flag' | ProcessMemory['source']
   readonly shares: Shares
-  /** Limit for the part of one key index that is in V8's heap. */
-  readonly indexHeapBytes: number
+  /** Limit of the key index: its share, and what it borrows. */
+  readonly indexMax: IndexSize
+  /** Limit of the key index together with the tombstones of all keys, which may take the shares of all buffers. */
+  readonly deletionBytesMax: number
+  /** Limit of the member's key index together with that of an arriving snapshot. */
+  readonly twoIndexesMax: IndexSize
   /** Growth of V8's heap between two full collections, at most. */
   readonly garbageBytes: number
   readonly process: ProcessMemory
@@ -64,7 +73,12 @@ export class MemoryBudget {
     this.garbageBytes = Math.floor(limitBytes * GARBAGE_PART)
     this.shares = divide(limitBytes, NODE_BYTES + this.garbageBytes, config)
     // Servers that share a process also share its garbage, so the heap is divided only between several of them.
-    this.indexHeapBytes = Math.floor(process.heapLimitBytes * Math.min(1, 2 * process.share) * INDEX_HEAP_PART)
+    const heapBytes = Math.floor(process.heapLimitBytes * Math.min(1, 2 * process.share) * INDEX_HEAP_PART)
+    this.twoIndexesMax = { bytes: this.shares.key_index + this.shares.snapshots, heapBytes }
+    const bufferBytes = sum(Object.keys(BUFFERS).map((holder) => this.shares[holder as Holder]))
+    const idleBytes = Math.min(bufferBytes, limitBytes - this.shares.runtime - this.twoIndexesMax.bytes)
+    this.indexMax = { bytes: this.twoIndexesMax.bytes + Math.floor(idleBytes * LENT_PART), heapBytes }
+    this.deletionBytesMax = Math.max(limitBytes - NODE_LEAN_BYTES, this.indexMax.bytes)
     this.process = process
   }
 
@@ -74,6 +88,12 @@ export class MemoryBudget {
    */
   get partialRequestBytes(): number {
     return this.shares.partial_requests + Math.floor(this.shares.snapshots / 2)
+  }
+
+  /** Part of the share of snapshots that the key index has not borrowed. */
+  get unlentSnapshotBytes(): number {
+    const indexBytes = sum(this.#meters.map(([holder, read]) => (holder === 'key_index' ? read() : 0)))
+    return Math.max(0, Math.min(this.shares.snapshots, this.twoIndexesMax.bytes - indexBytes))
   }
 
   /** Counts the result of `heldBytes` for `holder`, in addition to its other meters. */

@@ -13,8 +13,8 @@ import type { Resources } from './resources.js'
 import type { StoreMemory } from './store-memory.js'
 
 export function reportBudget({ memory, logger }: ServerEnvironment): void {
-  const { limitBytes, source, shares, process } = memory
-  const fields = { limit: mib(limitBytes), source, 'key-index-limit': mib(shares.key_index) }
+  const { limitBytes, source, indexMax, process } = memory
+  const fields = { limit: mib(limitBytes), source, 'key-index-limit': mib(indexMax.bytes) }
   logger.info('memory budget', fields)
   if (limitBytes < MEMORY_BYTES_MIN)
     logger.warn('the member has less memory than it needs under load', { ...fields, needed: mib(MEMORY_BYTES_MIN) })
@@ -33,8 +33,10 @@ export function limitIndex(
   resources: Resources,
 ): NonNullable<MemberParts['admit']> {
   const limit = new IndexLimit({
-    bytesMax: { bytes: memory.shares.key_index, heapBytes: memory.indexHeapBytes },
+    bytesMax: memory.indexMax,
+    deletionBytesMax: memory.deletionBytesMax,
     size: () => indexes.size(),
+    deletionBytes: () => indexes.deletionBytes(),
     liveKeys: () => store.liveKeys,
     countSteps: (key, end) => indexes.countSteps(key, end, store.revision),
     disk,

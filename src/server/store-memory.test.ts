@@ -27,18 +27,26 @@ const within = (process: Partial<ProcessMemory>): StoreMemory => {
 
 void t.test('a store that cannot fit names the memory for all of its keys', async (t) => {
   await t.rejects(within({ availableBytes: 115 * MIB }).load(backend), /needs about 135MiB, but its cgroup has 115MiB$/)
-  await t.rejects(within({ heapLimitBytes: 45 * MIB }).load(backend), /heap needs about 68MiB, but has 45MiB/)
+  await t.rejects(within({ heapLimitBytes: 45 * MIB }).load(backend), /heap needs about 69MiB, but has 45MiB/)
 })
 
-void t.test('a store beyond its share loads, and a second index must fit beside it', async (t) => {
+void t.test('a store beyond its share loads, and no second index is built beside it', async (t) => {
   const memory = within({ availableBytes: 140 * MIB })
   const restored = await memory.load(backend)
   t.equal(restored.index.records.size, KEYS)
   t.equal(restored.log.cacheBytesMax < 6 * MIB, true, 'with the cache of the budget')
   memory.use(restored)
   const arriving = memory.begin(backend)
+  let fits = true
+  await arriving.scan(() => (fits &&= memory.check(arriving)))
+  t.equal(fits, false)
+})
+
+void t.test('an index that does not fit alone is given up', async (t) => {
+  const memory = within({ availableBytes: 115 * MIB })
+  const arriving = memory.begin(backend)
   await t.rejects(
     arriving.scan(() => memory.check(arriving)),
-    /beside the member's own: so far the process needs about 14\dMiB/,
+    /new store: so far the process needs about 1\d\dMiB/,
   )
 })

@@ -10,6 +10,7 @@ import {
   Restore,
   RowMemory,
   type Steps,
+  deletionBytes,
   indexSize,
   nextKey,
   hintsOf,
@@ -21,6 +22,8 @@ import { StartFailed } from './start-failed.js'
 const IDLE: IndexSize = { bytes: NODE_BYTES, heapBytes: 16 * 1024 * 1024 }
 /** Part of its heap limit that V8 can fill without collecting all the time. */
 const HEAP_USABLE = 0.8
+/** Part of two indexes below which giving up the member's own gains nothing. */
+const OWN_PART_MIN = 1 / 16
 /** Temporary heap for each key of an index that is sorted at the end. */
 const SORTING_BYTES = 100
 
@@ -44,6 +47,11 @@ export class StoreMemory implements IndexBuilder {
   /** Size of the index in use. */
   size(): IndexSize {
     return sizeOf(this.#current, this.#leases)
+  }
+
+  /** Size of the tombstones of all live keys. */
+  deletionBytes(): number {
+    return deletionBytes(this.#current!.index.records)
   }
 
   /** Counts the keys of [key, end), or `key` alone, at a revision. */
@@ -88,11 +96,18 @@ export class StoreMemory implements IndexBuilder {
     return restore
   }
 
-  check(arriving: Restore): void {
-    const shortage = this.#shortage(add(this.size(), sizeOf(arriving)))
-    if (shortage === undefined) return
-    const beside = this.#current === undefined ? '' : " beside the member's own"
-    throw new Error(`not enough memory for the key index of the new store${beside}: so far ${shortage}`)
+  check(arriving: Restore): boolean {
+    const own = this.size()
+    const both = add(own, sizeOf(arriving))
+    const { bytes, heapBytes } = this.#budget.twoIndexesMax
+    const shortage = this.#shortage(both)
+    const isTight = shortage !== undefined || both.bytes > bytes || both.heapBytes > heapBytes
+    if (isTight && own.bytes > both.bytes * OWN_PART_MIN) {
+      this.#arriving = undefined
+      return false
+    }
+    if (shortage === undefined) return true
+    throw new Error(`not enough memory for the key index of the new store: so far ${shortage}`)
   }
 
   async #scan(backend: Backend, indexesAtOnce: boolean): Promise<Restore> {

@@ -27,6 +27,11 @@ const SEARCHES: readonly (SimulateOptions & { finding: RegExp })[] = [
     scenario: { ...SHORT, members: 1, flags: BASE_FLAGS, features: ['corrupt log', 'large values'] },
     finding: /^(?!exit|exception|liveness)/,
   },
+  {
+    bug: 'a compaction keeps the keys that its own revision deleted',
+    scenario: { ...SHORT, members: 1, flags: BASE_FLAGS, features: ['full key index'] },
+    finding: /^liveness/,
+  },
   { scenario: { ...SHORT, members: 1, features: ['full disk'] }, finding: /^exit: .*ENOSPC/ },
 ]
 

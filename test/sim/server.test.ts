@@ -27,6 +27,14 @@ const AIMED: readonly [FixedScenario, readonly string[]][] = [
     { members: 1, flags: [...BASE_FLAGS, '--quorate-limits-file=/etc/limits'], features: ['bulk load'] },
     ['refused: prefix limit'],
   ],
+  [
+    {
+      members: 3,
+      flags: [...BASE_FLAGS, '--snapshot-count=20', '--snapshot-catchup-entries=2'],
+      features: ['full key index', 'partition'],
+    },
+    ['refused: no memory', 'reopened for a snapshot'],
+  ],
   [{ members: 3, features: ['corrupt log', 'replace'] }, ['member rebuilt', 'member replaced']],
   [
     { members: 1, log: 'own disk', features: ['corrupt log'] },

@@ -153,7 +153,7 @@ class KvHash {
       if (main === this.#compactRevision && view.tombstone(i)) return
       const record = this.#index.get(this.#kv.load(view.bytes, view.valueStart(i), view.end(i)).key())
       if (record === undefined) return
-      if (!(this.#survivors?.has(record, main, sub, false) ?? record.contains(main, sub))) return
+      if (!(this.#survivors?.has(record, main, sub) ?? record.contains(main, sub))) return
     }
     if (!isCompacted || !this.#index.lost.has(main, sub)) this.#hasher.add(view, i)
     this.#whole?.add(view, i)

@@ -33,11 +33,17 @@ void t.test('the estimate is within a fifth of the real memory, and returns to z
   }
   after('creations', (key) => index.put(key, ++revision, 0))
   after('updates', (key) => [1, 2, 3].forEach(() => index.put(key, ++revision, 0)))
-  for (let i = 0; i < KEYS; i++) index.get(keyAt(i))!.compact(revision)
-  t.equal(index.records.chains.usedBytes, 0)
-  // Freed blocks stay allocated.
-  Object.assign(empty, { bytes: empty.bytes + index.records.chains.bytes })
-  after('deletions', (key) => index.tombstone(index.get(key)!, ++revision, 0))
-  for (let i = 0; i < KEYS; i++) if (!index.get(keyAt(i))!.compact(revision + 1)) index.remove(keyAt(i))
-  t.same(estimate(), { bytes: 0, heapBytes: 0 })
+  const remove = (key: Key): void => index.tombstone(index.get(key)!, ++revision, 0)
+  const live = estimate()
+  after('deletions', remove)
+  t.ok(estimate().bytes <= live.bytes, 'a deleted key is no larger than a live one')
+  after('creations of deleted keys', (key) => index.put(key, ++revision, 0))
+  after('further generations', (key) => [1, 2, 3].forEach(() => (remove(key), index.put(key, ++revision, 0))))
+  const full = realSize().bytes - empty.bytes
+  revision++
+  for (let i = 0; i < KEYS; i++) index.tombstone(index.get(keyAt(i))!, revision, i)
+  for (let i = 0; i < KEYS; i++) if (!index.get(keyAt(i))!.compact(revision)) index.remove(keyAt(i))
+  t.same(estimate(), { bytes: 0, heapBytes: 0 }, 'after a compaction at the revision of the deletion')
+  const left = realSize().bytes - empty.bytes
+  t.ok(left < full / 5 && index.size === 0, `${left} of ${full} bytes stay allocated`)
 })

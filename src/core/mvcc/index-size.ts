@@ -1,8 +1,10 @@
 // Estimates the memory that a store needs whatever its caches hold: keys, revisions, locators of values and leases. The
 // figures are measured on 64-bit Node.js; index-size.test.ts compares them with real memory.
 //
-// The estimate counts what is in use. Pages of the index stay allocated after a compaction, and later keys reuse them.
+// The estimate counts what is in use. A page goes back to the system when it is empty; later keys reuse the gaps of the
+// others. A deletion does not raise the estimate: each live key is charged for the chunks of its tombstone.
 
+import { CHUNK_BYTES } from './chunk.js'
 import type { KeyIndex } from './key-index.js'
 import type { RevisionLog } from './revision-log.js'
 
@@ -20,24 +22,28 @@ export interface LeaseCounts {
 /** Header and padding of the key's string, and its slots in a page. */
 const KEY_HEAP_BYTES = 34
 /** The key's record, and its place in a leaf that is partly full. */
-const KEY_PAGE_BYTES = 58
-/** The objects of a deleted key until a compaction, and of each revision in them. */
-const GENERATION_BYTES = 162
-const GENERATION_REVISION_BYTES = 24
-/** Growth of the index by the deletion of a key without history. */
-export const DELETED_KEY_BYTES = GENERATION_BYTES + 2 * GENERATION_REVISION_BYTES
+const KEY_PAGE_BYTES = 70
+/** The object of a generation before a key's newest one, and the list of them. */
+const GENERATION_BYTES = 76
+const GENERATIONS_BYTES = 52
+/** A tombstone in its chunk, besides its key. */
+const TOMBSTONE_BYTES = 25
 /** A chunk in the directory, and its row's locator in the backend. */
 const CHUNK_HEAP_BYTES = 190
 const LEASE_BYTES = 480
 const LEASED_KEY_BYTES = 120
+
+/** Size of the rows that deleting all keys writes. One request holds them in memory until the next commit. */
+export const deletionBytes = (records: KeyIndex['records']): number =>
+  records.liveKeyBytes + records.liveCount * TOMBSTONE_BYTES
 
 export function indexSize({ records }: KeyIndex, log: Pick<RevisionLog, 'chunkCount'>, leases: LeaseCounts): IndexSize {
   const heapBytes =
     records.keyBytes +
     records.size * KEY_HEAP_BYTES +
     records.endedGenerations * GENERATION_BYTES +
-    records.endedRevisions * GENERATION_REVISION_BYTES +
-    log.chunkCount * CHUNK_HEAP_BYTES +
+    records.recreatedKeys * GENERATIONS_BYTES +
+    Math.ceil((log.chunkCount + deletionBytes(records) / CHUNK_BYTES) * CHUNK_HEAP_BYTES) +
     leases.size * LEASE_BYTES +
     leases.attachedKeys * LEASED_KEY_BYTES
   return { bytes: heapBytes + records.size * KEY_PAGE_BYTES + records.chains.usedBytes, heapBytes }

@@ -30,46 +30,30 @@ const lookup = (record: KeyRecord, at: number): number[] | undefined => {
   return record.lookup(at, state) ? [state.create, state.mod, state.version] : undefined
 }
 
-t.test('a compaction keeps the revision live at `at`, later ones, and a tombstone exactly at `at`', async (t) => {
-  for (const [at, kept, left] of [
-    [1, [1, 2, 3, 4, 5], true],
-    [2, [2, 3, 4, 5], true],
-    [3, [3, 4, 5], true],
-    [4, [4, 5], true],
-    [5, [5], true],
-    [6, [], false],
-  ] as const) {
-    const record = example()
-    t.equal(record.compact(at), left, `compact ${at}`)
-    if (left) t.same(known(record), kept, `compact ${at}`)
-  }
-})
+t.test(
+  'a compaction keeps the revision live at `at` and later ones, and no record of a key deleted by then',
+  async (t) => {
+    for (const [at, kept, left] of [
+      [1, [1, 2, 3, 4, 5], true],
+      [2, [2, 3, 4, 5], true],
+      [3, [3, 4, 5], true],
+      [4, [4, 5], true],
+      [5, [], false],
+      [6, [], false],
+    ] as const) {
+      const record = example()
+      t.equal(record.compact(at), left, `compact ${at}`)
+      if (left) t.same(known(record), kept, `compact ${at}`)
+    }
+  },
+)
 
-t.test('available revisions are those that a compaction keeps; kept ones exclude tombstones', async (t) => {
+t.test('a compaction keeps a put that is live, and tombstones exactly at its revision', async (t) => {
   const record = example()
-  const pick = (test: (main: number) => boolean, at: number): number[] =>
-    [1, 2, 3, 4, 5].filter((main) => main <= at && test(main))
-  for (const [at, available, kept] of [
-    [1, [1], [1]],
-    [2, [2], [2]],
-    [3, [3], []],
-    [4, [4], [4]],
-    [5, [5], []],
-    [6, [], []],
-  ] as const) {
-    t.same(
-      pick((main) => record.isAvailable(at, main, 0), at),
-      available,
-      `available at ${at}`,
-    )
-    t.same(
-      pick((main) => record.isKept(at, main, 0), at),
-      kept,
-      `kept at ${at}`,
-    )
-    t.equal(record.survivesAny(at, true), available.length > 0, `any available at ${at}`)
-    t.equal(record.survivesAny(at, false), kept.length > 0, `any kept at ${at}`)
-  }
+  const surviving = (tombstones: boolean): number[] =>
+    [1, 2, 3, 4, 5, 6].filter((at) => record.survivesAny(at, tombstones))
+  t.same(surviving(true), [1, 2, 3, 4, 5])
+  t.same(surviving(false), [1, 2, 4])
 })
 
 t.test('a lookup finds the generation and the version of a revision', async (t) => {
@@ -101,10 +85,6 @@ t.test('delete and put in one transaction create a new key, which a compaction a
   record.tombstone(5, 0)
   record.put(5, 1)
   t.same(lookup(record, 5), [5, 5, 1])
-  t.ok(record.isAvailable(5, 5, 0), 'the tombstone, for watches from here')
-  t.ok(record.isAvailable(5, 5, 1), 'the put')
-  t.notOk(record.isKept(5, 5, 0))
-  t.ok(record.isKept(5, 5, 1))
   t.ok(record.compact(5))
   t.same(lookup(record, 5), [5, 5, 1])
   t.ok(record.compact(6))
@@ -115,9 +95,8 @@ t.test('put and delete in one transaction leave only the tombstone', async (t) =
   const record = putAt(5)
   record.tombstone(5, 1)
   t.equal(lookup(record, 5), undefined)
-  t.notOk(record.isAvailable(5, 5, 0))
-  t.ok(record.isAvailable(5, 5, 1))
-  t.notOk(record.compact(6))
+  t.same([record.survivesAny(5, true), record.survivesAny(5, false)], [true, false])
+  t.notOk(record.compact(5))
 })
 
 t.test('a put on a compacted tombstone starts a new generation', async (t) => {
@@ -139,9 +118,9 @@ t.test('reuses the ids of removed records without their old state', async (t) =>
   const again = Array.from({ length: COUNT / 2 }, (_, i) =>
     records.add(`again ${i}` as Key, COUNT + 2, 1, COUNT + 2, 7),
   )
-  t.same(
-    again.toSorted((a, b) => a - b),
-    ids.filter((id) => id % 2 === 0),
+  t.ok(
+    again.every((id) => (id % 2 === 0 || id >= COUNT) && id < 3 * 2 ** 14),
+    'in the pages that it has',
   )
   t.ok(again.every((id) => lookup(record.moveTo(id), COUNT + 1) === undefined))
   t.ok(again.every((id) => record.moveTo(id).sub === 7 && record.contains(COUNT + 2, 7)))

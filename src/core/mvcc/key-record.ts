@@ -4,13 +4,14 @@
 //   put 1, put 2, delete 3, put 4, delete 5   {1 2 3t} {4 5t} {}
 //   compact 2                                 {2 3t} {4 5t} {}
 //   compact 4                                 {4 5t} {}
-//   compact 5                                 {5t} {}
-//   compact 6                                 the key is gone
+//   compact 5                                 the key is gone
 //
-// Most keys are in their first generation. Its newest revision with its size, create revision and version are stored in
-// pages (32 bytes a key): the collector does not look into those, as it would into a million objects. Its earlier
-// revisions form a chain (revision-chains.ts). Ended generations are objects. Keys are stored in pages of their own in
-// the order of their creation, so that new ones are written side by side.
+// The newest generation, ended or not, is stored in pages (44 bytes a key): its last put with its size, its create
+// revision and version, and its tombstone. The collector does not look into pages, as it would into a million objects.
+// Earlier puts form a chain (revision-chains.ts). A generation becomes an object when the key is created again. Keys are
+// stored in pages of their own in the order of their creation, so that new ones are written side by side.
+//
+// Invariant: a deletion allocates nothing. Deleting is the remedy for a full index, so it must not need memory.
 
 import type { Key } from '../../base/index.js'
 import type { KeyNames } from './key-leaves.js'
@@ -24,27 +25,26 @@ import {
   sizesAt,
   subAt,
 } from './revision-chains.js'
+import { PageTable, SlotSupply } from './slot-pages.js'
 
-/** Revisions as triples main, sub, sizes (see `sizesAt`); ascending. */
-type Revisions = number[]
-const TRIPLE = 3
-
+/** A generation before the newest one. */
 class EndedGeneration {
-  /** Main revision of the first put; 0 when compaction left only the tombstone before a restart. */
+  /** Main revision of the first put. */
   readonly create: number
-  /** Number of puts since the creation, plus one for the tombstone. */
+  /** Number of puts since the creation. */
   readonly version: number
-  /** Revisions of the generation, at least one; the last is the tombstone. */
-  revisions: Revisions
+  /** Chain of its puts; NO_CHAIN when compaction left only the tombstone. */
+  puts: number
+  /** Revision of the tombstone. */
+  readonly main: number
+  readonly sub: number
 
-  constructor(create: number, version: number, revisions: Revisions) {
+  constructor(create: number, version: number, puts: number, main: number, sub: number) {
     this.create = create
     this.version = version
-    this.revisions = revisions
-  }
-
-  get tombstoneMain(): number {
-    return this.revisions[this.revisions.length - TRIPLE]!
+    this.puts = puts
+    this.main = main
+    this.sub = sub
   }
 }
 
@@ -73,12 +73,16 @@ export class KeyState {
 const CREATE = 0
 const VERSION = 1
 const MAIN = 2
-const NUMBERS = 4
-/** The last number is two words of 32 bits. */
+/** The number after MAIN is two words of 32 bits. */
 const SUB_WORD = 6
+/** Main revision of the tombstone; 0 while the key is live. */
+const DELETED = 4
+const NUMBERS = 5
 
 const PAGE_BITS = 14
 const PAGE_RECORDS = 1 << PAGE_BITS
+/** Ids have 31 bits. */
+const PAGES_MAX = 2 ** (31 - PAGE_BITS)
 const NO_RECORD = -1
 const NONE: readonly EndedGeneration[] = []
 
@@ -86,11 +90,12 @@ class Page {
   readonly numbers: Float64Array
   /** The same memory: number i is the words 2i and 2i + 1. */
   readonly words: Uint32Array
+  /** For each slot the sub revision of the tombstone. */
+  readonly deletedSubs: Uint32Array
   /** Keys by slot, with holes for unused records. */
   readonly keys: Key[]
   /**
-   * For each slot the chain of revisions of the current generation before the newest one. Allocated with the first such
-   * chain.
+   * For each slot the chain of puts of the newest generation before the last one. Allocated with the first such chain.
    */
   chains: Uint32Array | undefined
   /** For each slot the earlier generations, oldest first. Allocated with the first one. */
@@ -99,6 +104,7 @@ class Page {
   constructor(records: number) {
     this.numbers = new Float64Array(records * NUMBERS)
     this.words = new Uint32Array(this.numbers.buffer)
+    this.deletedSubs = new Uint32Array(records)
     this.keys = new Array<Key>(records)
     this.chains = undefined
     this.ended = undefined
@@ -107,37 +113,40 @@ class Page {
 
 const NO_PAGE = new Page(0)
 
-/** The records of an index, by ids from 0 on. Ids and memory of removed records are reused. */
+/** The records of an index, by ids from 0 on. Ids of removed records are reused. */
 export class KeyRecords implements KeyNames {
   readonly chains = new RevisionChains()
   /** Length of all keys. */
   keyBytes = 0
-  /** Number of ended generations, and of their revisions. Only `KeyRecord` changes them. */
+  /** Length of the live keys. */
+  liveKeyBytes = 0
+  /** Number of `EndedGeneration` objects, and of the keys that have any. Only `KeyRecord` changes them. */
   endedGenerations = 0
-  endedRevisions = 0
-  readonly #pages: Page[] = []
+  recreatedKeys = 0
+  readonly #table = new PageTable(NO_PAGE, PAGES_MAX)
+  readonly #pages = this.#table.pages
+  readonly #supply = new SlotSupply(this.#table, {
+    slotsPerPage: PAGE_RECORDS,
+    numbersPerSlot: NUMBERS,
+    newPage: () => new Page(PAGE_RECORDS),
+  })
   #size = 0
-  #count = 0
   #liveCount = 0
-  /** First removed record; each stores the next one in place of its create revision. */
-  #firstFree = NO_RECORD
   readonly #cursor = new KeyRecord(this)
-  readonly #state = new KeyState()
+  /** Receives the lookups whose result is used at once. */
+  readonly scratch = new KeyState()
 
   /** Adds a record whose first known revision is a put. */
   add(key: Key, create: number, version: number, main: number, sub: number): number {
-    const id = this.#take()
-    this.#size++
-    this.keyBytes += key.length
-    this.page(id).keys[id % PAGE_RECORDS] = key
-    this.#cursor.moveTo(id).set(create, version, main, sub)
+    const id = this.#take(key)
+    this.#cursor.moveTo(id).begin(create, version, main, sub)
     return id
   }
 
   /** Adds a record whose first known revision is a tombstone, as a compaction at that revision leaves it. */
   addTombstone(key: Key, main: number, sub: number): number {
     const id = this.add(key, 0, 0, 0, 0)
-    this.#cursor.moveTo(id).beginWithTombstone(main, sub)
+    this.#cursor.moveTo(id).tombstone(main, sub)
     return id
   }
 
@@ -152,15 +161,16 @@ export class KeyRecords implements KeyNames {
   }
 
   /** Counts a created (1) or deleted (-1) key. Only for `KeyRecord`. */
-  noteLive(change: 1 | -1): void {
+  noteLive(change: 1 | -1, key: Key): void {
     this.#liveCount += change
+    this.liveKeyBytes += change * key.length
   }
 
   remove(id: number): void {
     this.#size--
     this.keyBytes -= this.keyOf(id).length
-    this.#cursor.moveTo(id).clear(this.#firstFree)
-    this.#firstFree = id
+    this.#cursor.moveTo(id).clear()
+    this.#supply.giveBack(id >>> PAGE_BITS, id % PAGE_RECORDS)
   }
 
   keyOf(id: number): Key {
@@ -176,21 +186,20 @@ export class KeyRecords implements KeyNames {
   }
 
   existedAt(id: number, revision: number): boolean {
-    return this.#cursor.moveTo(id).lookup(revision, this.#state)
+    return this.#cursor.moveTo(id).lookup(revision, this.scratch)
   }
 
   page(id: number): Page {
     return this.#pages[id >>> PAGE_BITS]!
   }
 
-  #take(): number {
-    const id = this.#firstFree
-    if (id !== NO_RECORD) {
-      this.#firstFree = this.#cursor.moveTo(id).create
-      return id
-    }
-    if (this.#count % PAGE_RECORDS === 0) this.#pages.push(new Page(PAGE_RECORDS))
-    return this.#count++
+  #take(key: Key): number {
+    const slot = this.#supply.take()
+    const id = this.#supply.pageNumber * PAGE_RECORDS + slot
+    this.#size++
+    this.keyBytes += key.length
+    this.page(id).keys[slot] = key
+    return id
   }
 }
 
@@ -224,7 +233,7 @@ export class KeyRecord {
     return this.#page.keys[this.#slot]!
   }
 
-  /** Main revision that created the current generation; 0 while the key is deleted. */
+  /** Main revision that created the newest generation. */
   get create(): number {
     return this.#page.numbers[this.#at + CREATE]!
   }
@@ -233,7 +242,7 @@ export class KeyRecord {
     return this.#page.numbers[this.#at + VERSION]!
   }
 
-  /** Newest revision of the current generation; 0 while the key is deleted. */
+  /** Last put of the newest generation; 0 when compaction left only its tombstone. */
   get main(): number {
     return this.#page.numbers[this.#at + MAIN]!
   }
@@ -256,19 +265,26 @@ export class KeyRecord {
     setSubAndSizes(this.#page.words, 2 * this.#at + SUB_WORD, this.sub, sizeBytes * LEASE_BYTES_END + leaseBytes)
   }
 
-  /** Sets all numbers but the sizes. */
+  /** Sets the numbers of the last put, but not its sizes. */
   set(create: number, version: number, main: number, sub: number): void {
     const { numbers, words } = this.#page
     const at = this.#at
-    const wasLive = numbers[at + MAIN] !== 0
-    if (wasLive !== (main !== 0)) this.#records.noteLive(wasLive ? -1 : 1)
     numbers[at + CREATE] = create
     numbers[at + VERSION] = version
     numbers[at + MAIN] = main
     words[2 * at + SUB_WORD] = sub
   }
 
-  /** Chain of revisions of the current generation before the newest one. */
+  /** Revision of the newest generation's tombstone; its main revision is 0 while the key is live. */
+  get #deleted(): number {
+    return this.#page.numbers[this.#at + DELETED]!
+  }
+
+  get #deletedSub(): number {
+    return this.#page.deletedSubs[this.#slot]!
+  }
+
+  /** Chain of puts of the newest generation before the last one. */
   get #older(): number {
     const { chains } = this.#page
     return chains === undefined ? NO_CHAIN : chains[this.#slot]!
@@ -284,17 +300,19 @@ export class KeyRecord {
     return this.#page.ended?.[this.#slot] ?? NONE
   }
 
-  #addEnded(generation: EndedGeneration): void {
+  /** Moves the newest generation, which has its tombstone, to the earlier ones. */
+  #retire(): void {
+    const { main } = this
+    const puts = main === 0 ? NO_CHAIN : this.#records.chains.push(this.#older, main, this.sub, this.#sizes)
+    const generation = new EndedGeneration(this.create, this.version, puts, this.#deleted, this.#deletedSub)
+    if (this.#older !== NO_CHAIN) this.#setOlder(NO_CHAIN)
     const ended = (this.#page.ended ??= new Array<EndedGeneration[] | undefined>(PAGE_RECORDS).fill(undefined))
     const before = ended[this.#slot]
-    if (before === undefined) ended[this.#slot] = [generation]
-    else before.push(generation)
-    this.#countEnded(generation, 1)
-  }
-
-  #countEnded({ revisions }: EndedGeneration, change: 1 | -1): void {
-    this.#records.endedGenerations += change
-    this.#records.endedRevisions += (change * revisions.length) / TRIPLE
+    this.#records.endedGenerations++
+    if (before === undefined) this.#records.recreatedKeys++
+    // `push` leaves room for 16 more, which is too much for a short list.
+    if (before !== undefined && before.length >= 16) before.push(generation)
+    else ended[this.#slot] = (before ?? NONE).concat(generation)
   }
 
   #dropOlder(): void {
@@ -304,51 +322,50 @@ export class KeyRecord {
     this.#setOlder(NO_CHAIN)
   }
 
-  #dropEnded(): void {
-    for (const generation of this.#ended) this.#countEnded(generation, -1)
-    if (this.#page.ended !== undefined) this.#page.ended[this.#slot] = undefined
+  /** Starts a generation with a put. Only `KeyRecords` calls this and the next method from outside. */
+  begin(create: number, version: number, main: number, sub: number): void {
+    this.set(create, version, main, sub)
+    this.#page.numbers[this.#at + DELETED] = 0
+    this.#records.noteLive(1, this.key)
   }
 
-  /** Starts the record with a tombstone. Only `KeyRecords` calls this and the next method. */
-  beginWithTombstone(main: number, sub: number): void {
-    this.#addEnded(new EndedGeneration(0, 1, [main, sub, 0]))
-  }
-
-  clear(next: number): void {
+  clear(): void {
+    if (this.live) this.#records.noteLive(-1, this.key)
     this.#page.keys[this.#slot] = undefined!
     this.#dropOlder()
-    this.#dropEnded()
-    this.set(next, 0, 0, 0)
+    this.#compactEnded(Infinity)
+    this.set(0, 0, 0, 0)
   }
 
   get live(): boolean {
-    return this.main !== 0
+    return this.#deleted === 0
   }
 
   /** Main revision of the last creation or deletion. */
   get since(): number {
-    return this.live ? this.create : this.deletedAt
+    return this.live ? this.create : this.#deleted
   }
 
   /** Main revision of the last deletion; 0 when none is known. */
   get deletedAt(): number {
-    return this.#ended.at(-1)?.tombstoneMain ?? 0
+    return this.live ? (this.#ended.at(-1)?.main ?? 0) : this.#deleted
   }
 
   put(main: number, sub: number): void {
-    const isLive = this.live
-    if (isLive) this.#setOlder(this.#records.chains.push(this.#older, this.main, this.sub, this.#sizes))
-    this.set(isLive ? this.create : main, this.version + 1, main, sub)
+    if (this.live) {
+      this.#setOlder(this.#records.chains.push(this.#older, this.main, this.sub, this.#sizes))
+      this.set(this.create, this.version + 1, main, sub)
+    } else {
+      this.#retire()
+      this.begin(main, 1, main, sub)
+    }
   }
 
   /** Deletes the key, which must be live. */
   tombstone(main: number, sub: number): void {
-    // No `push`: it would leave room for 19 more numbers in each deleted key.
-    const last = [this.main, this.sub, this.#sizes, main, sub, 0]
-    const revisions = this.#older === NO_CHAIN ? last : this.#records.chains.triples(this.#older).concat(last)
-    this.#addEnded(new EndedGeneration(this.create, this.version + 1, revisions))
-    this.#dropOlder()
-    this.set(0, 0, 0, 0)
+    this.#page.numbers[this.#at + DELETED] = main
+    this.#page.deletedSubs[this.#slot] = sub
+    this.#records.noteLive(-1, this.key)
   }
 
   /**
@@ -356,6 +373,7 @@ export class KeyRecord {
    * those with a sub revision below `subLimit` count.
    */
   lookup(at: number, found: KeyState, subLimit = Infinity): boolean {
+    if (this.#isDeletedBefore(at, subLimit)) return false
     const { main } = this
     if (main !== 0 && isBefore(main, this.sub, at, subLimit)) {
       found.create = this.create
@@ -368,152 +386,107 @@ export class KeyRecord {
     return this.#lookupOlder(at, found, subLimit)
   }
 
+  #isDeletedBefore(at: number, subLimit: number): boolean {
+    return !this.live && isBefore(this.#deleted, this.#deletedSub, at, subLimit)
+  }
+
   #lookupOlder(at: number, found: KeyState, subLimit: number): boolean {
     const { chains } = this.#records
-    if (chains.newestAt(this.#older, at, subLimit)) {
-      found.create = this.create
-      found.mod = chains.main
-      found.sub = chains.sub
-      found.sizes = chains.sizes
-      found.version = this.version - 1 - chains.newer
-      return true
-    }
+    if (chains.newestAt(this.#older, at, subLimit)) return fill(found, chains, this.create, this.version - 1)
     const ended = this.#ended
-    for (let i = ended.length - 1; i >= 0; i--) {
-      const generation = ended[i]!
-      const pos = newestAt(generation.revisions, at, subLimit)
-      if (pos < 0) continue
-      if (pos === generation.revisions.length - TRIPLE) return false
-      fill(found, generation, pos)
-      return true
-    }
-    return false
+    const generation = ended[endedBefore(ended, at, subLimit)]
+    if (generation === undefined || !chains.newestAt(generation.puts, at, subLimit)) return false
+    return fill(found, chains, generation.create, generation.version)
   }
 
   /** Visits the revisions before (`at`, `subLimit`), newest first. Returns false if `visit` stopped it. */
   visitBefore(at: number, subLimit: number, visit: RevisionVisitor): boolean {
     const { main, sub } = this
+    const { chains } = this.#records
+    if (this.#isDeletedBefore(at, subLimit) && !visit(this.#deleted, this.#deletedSub, 0)) return false
     if (main !== 0 && isBefore(main, sub, at, subLimit) && !visit(main, sub, this.#sizes)) return false
-    if (!this.#records.chains.visitBefore(this.#older, at, subLimit, visit)) return false
+    if (!chains.visitBefore(this.#older, at, subLimit, visit)) return false
     const ended = this.#ended
-    for (let i = newestBegunAt(ended, at, subLimit); i >= 0; i--) {
-      const { revisions } = ended[i]!
-      for (let pos = newestAt(revisions, at, subLimit); pos >= 0; pos -= TRIPLE)
-        if (!visit(revisions[pos]!, revisions[pos + 1]!, revisions[pos + 2]!)) return false
+    const count = endedBefore(ended, at, subLimit)
+    for (let i = Math.min(count, ended.length - 1); i >= 0; i--) {
+      const generation = ended[i]!
+      if (i < count && !visit(generation.main, generation.sub, 0)) return false
+      if (!chains.visitBefore(generation.puts, at, subLimit, visit)) return false
     }
     return true
   }
 
   /** Reports whether the index still knows this revision. */
   contains(main: number, sub: number): boolean {
-    if (this.main === main && this.sub === sub) return true
-    if (this.#records.chains.has(this.#older, main, sub)) return true
-    return this.#ended.some(({ revisions }) => holds(revisions, main, sub))
-  }
-
-  /**
-   * Reports whether a compaction at `at` keeps the revision `main <= at`: the newest one of a key alive at `at`, or a
-   * tombstone exactly at `at`. Differs: etcd loses a key that one transaction at `at` deleted and then put again; here
-   * the put is kept as well.
-   */
-  isAvailable(at: number, main: number, sub: number): boolean {
-    return this.#survives(at, main, sub, true)
-  }
-
-  /** Like `isAvailable`, but without tombstones: the set that etcd's HashKV calls keep. */
-  isKept(at: number, main: number, sub: number): boolean {
-    return this.#survives(at, main, sub, false)
-  }
-
-  #survives(at: number, main: number, sub: number, tombstones: boolean): boolean {
-    for (const { revisions, tombstoneMain } of this.#ended) {
-      if (tombstoneMain < at) continue
-      const pos = newestAt(revisions, at)
-      if (pos >= 0 && revisions[pos] === main && revisions[pos + 1] === sub)
-        return tombstones || pos < revisions.length - TRIPLE
-      // The next generation can start at `at` only if this one ends exactly there.
-      if (tombstoneMain > at) return false
-    }
-    if (this.main <= at) return this.main === main && this.sub === sub
     const { chains } = this.#records
-    return chains.newestAt(this.#older, at) && chains.main === main && chains.sub === sub
+    if (this.main === main && this.sub === sub) return true
+    if (this.#deleted === main && this.#deletedSub === sub) return true
+    if (chains.has(this.#older, main, sub)) return true
+    const ended = this.#ended
+    const generation = ended[endedBefore(ended, main, sub)]
+    if (generation === undefined) return false
+    return (generation.main === main && generation.sub === sub) || chains.has(generation.puts, main, sub)
   }
 
   /**
    * Reports whether a compaction at `at` keeps any revision of this key (with `tombstones`) or any put of it (without).
+   * Differs: etcd loses a key that one transaction at `at` deleted and then put again; here the put is kept as well.
    */
   survivesAny(at: number, tombstones: boolean): boolean {
-    for (const { revisions, tombstoneMain } of this.#ended) {
-      if (tombstoneMain < at) continue
-      const pos = newestAt(revisions, at)
-      if (pos >= 0 && (tombstones || pos < revisions.length - TRIPLE)) return true
-      if (tombstoneMain > at) return false
-    }
-    return (this.live && this.main <= at) || this.#records.chains.newestAt(this.#older, at)
+    if (this.lookup(at, this.#records.scratch)) return true
+    const ended = this.#ended
+    return tombstones && (this.#deleted === at || ended[endedBefore(ended, at, 0)]?.main === at)
   }
 
-  /** Removes the revisions that a compaction at `at` drops; false when none is left. */
+  /**
+   * Removes the revisions that a compaction at `at` drops. Returns false for a key that was deleted by then: the rows
+   * keep its tombstone exactly at `at`, for watches, but no read needs its record.
+   */
   compact(at: number): boolean {
+    if (this.#isDeletedBefore(at, Infinity)) return false
     this.#compactEnded(at)
     if (this.main <= at) this.#dropOlder()
     else this.#records.chains.dropBefore(this.#older, at)
-    return this.live || this.#ended.length > 0
+    return true
   }
 
   #compactEnded(at: number): void {
     const ended = this.#page.ended?.[this.#slot]
     if (ended === undefined) return
-    let drop = 0
-    while (drop < ended.length && ended[drop]!.tombstoneMain < at) this.#countEnded(ended[drop++]!, -1)
-    ended.splice(0, drop)
+    const { chains } = this.#records
     for (const generation of ended) {
-      this.#countEnded(generation, -1)
-      generation.revisions = from(generation.revisions, newestAt(generation.revisions, at))
-      this.#countEnded(generation, 1)
-      if (generation.tombstoneMain > at) break
+      if (generation.main > at) {
+        chains.dropBefore(generation.puts, at)
+        break
+      }
+      chains.giveBack(generation.puts)
+      generation.puts = NO_CHAIN
     }
-    if (ended.length === 0) this.#dropEnded()
+    this.#records.endedGenerations -= ended.splice(0, endedBefore(ended, at, 0)).length
+    if (ended.length > 0) return
+    this.#page.ended![this.#slot] = undefined
+    this.#records.recreatedKeys--
   }
 }
 
-/** Fills `found` from the revision at `pos`. */
-const fill = (found: KeyState, { create, version, revisions }: EndedGeneration, pos: number): void => {
+/** Fills `found` from the result of `newestAt` in a chain whose newest put has `version`. */
+const fill = (found: KeyState, chains: RevisionChains, create: number, version: number): true => {
   found.create = create
-  found.mod = revisions[pos]!
-  found.sub = revisions[pos + 1]!
-  found.sizes = revisions[pos + 2]!
-  found.version = version - (revisions.length - TRIPLE - pos) / TRIPLE
+  found.mod = chains.main
+  found.sub = chains.sub
+  found.sizes = chains.sizes
+  found.version = version - chains.newer
+  return true
 }
 
-/** Returns the position of the newest revision before (`at`, `subLimit`); negative when there is none. */
-const newestAt = (revisions: Revisions, at: number, subLimit = Infinity): number => {
-  let lo = 0
-  let hi = revisions.length / TRIPLE
-  while (lo < hi) {
-    const mid = (lo + hi) >>> 1
-    if (isBefore(revisions[TRIPLE * mid]!, revisions[TRIPLE * mid + 1]!, at, subLimit)) lo = mid + 1
-    else hi = mid
-  }
-  return TRIPLE * (lo - 1)
-}
-
-/** Returns the position of the newest generation with a revision before (`at`, `subLimit`); -1 when there is none. */
-const newestBegunAt = (ended: readonly EndedGeneration[], at: number, subLimit: number): number => {
+/** Counts the generations whose tombstone is before (`at`, `subLimit`). */
+const endedBefore = (ended: readonly EndedGeneration[], at: number, subLimit: number): number => {
   let lo = 0
   let hi = ended.length
   while (lo < hi) {
     const mid = (lo + hi) >>> 1
-    const { revisions } = ended[mid]!
-    if (isBefore(revisions[0]!, revisions[1]!, at, subLimit)) lo = mid + 1
+    if (isBefore(ended[mid]!.main, ended[mid]!.sub, at, subLimit)) lo = mid + 1
     else hi = mid
   }
-  return lo - 1
+  return lo
 }
-
-const holds = (revisions: Revisions, main: number, sub: number): boolean => {
-  for (let pos = newestAt(revisions, main); pos >= 0 && revisions[pos] === main; pos -= TRIPLE)
-    if (revisions[pos + 1] === sub) return true
-  return false
-}
-
-const from = (revisions: Revisions, pos: number): Revisions => (pos <= 0 ? revisions : revisions.slice(pos))

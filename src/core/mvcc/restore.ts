@@ -5,7 +5,7 @@ import type { Backend, BackendSlice, Logger } from '../../env/index.js'
 import { leaseBytesOf } from '../../proto/index.js'
 import { CHUNK_ENTRY_BYTES, DEAD_ROW_KEY_BYTES } from './chunk.js'
 import { CorruptStore } from './corrupt-store.js'
-import { KeyIndex } from './key-index.js'
+import { FIRST_KEY, KeyIndex, OPEN_END } from './key-index.js'
 import { KeyRecord } from './key-record.js'
 import { sortKeySteps } from './key-sort.js'
 import { type ChunkHint, hintOf, HintReader, hintsOf } from './hint.js'
@@ -53,6 +53,8 @@ export class Restore {
   readonly #leases = new Map<Key, LeaseId>()
   #lastMain = 0
   #lastSub = -1
+  /** Main revision of the first tombstone whose key has no earlier row. */
+  #firstLoneTombstone = Infinity
 
   constructor(
     backend: Backend,
@@ -137,8 +139,10 @@ export class Restore {
 
   #tombstone(key: Key, { main, sub }: ChunkHint): void {
     const id = this.#idOf(key)
-    if (id === undefined) this.#enter(key, this.index.records.addTombstone(key, main, sub))
-    else if (this.#record.moveTo(id).live) this.index.tombstone(this.#record, main, sub)
+    if (id === undefined) {
+      this.#enter(key, this.index.records.addTombstone(key, main, sub))
+      this.#firstLoneTombstone = Math.min(this.#firstLoneTombstone, main)
+    } else if (this.#record.moveTo(id).live) this.index.tombstone(this.#record, main, sub)
     else this.#logger.warn('ignored tombstone of a deleted key', { revision: `${main}.${sub}` })
     this.#leases.delete(key)
   }
@@ -150,6 +154,18 @@ export class Restore {
   #enter(key: Key, id: number): void {
     if (this.#indexesAtOnce) this.index.add(key, id)
     else this.#ids.set(key, id)
+  }
+
+  /** Removes the records of keys that only have a tombstone at `compacted`, as that compaction did. */
+  *forgetSteps(compacted: number): Steps<void> {
+    if (this.#firstLoneTombstone > compacted) return
+    for (let from: Key | undefined = FIRST_KEY; from !== undefined; yield) {
+      const gone: Key[] = []
+      from = this.index.walk(from, OPEN_END, STEP, (record) => {
+        if (!record.live && record.deletedAt === compacted) gone.push(record.key)
+      })
+      for (const key of gone) this.index.remove(key)
+    }
   }
 
   /** Adds all remaining keys to the index in key order, which is much cheaper than in order of revisions. */

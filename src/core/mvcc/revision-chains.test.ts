@@ -19,6 +19,12 @@ const expectedAt = ({ pairs }: Followed, at: number): number[] | undefined => {
   return i < 0 ? undefined : [...pairs[i]!, pairs.length - 1 - i]
 }
 
+const triplesOf = (chains: RevisionChains, chain: number): number[] => {
+  const newestFirst: number[][] = []
+  chains.visitBefore(chain, Infinity, Infinity, (...triple) => newestFirst.push(triple) > 0)
+  return newestFirst.reverse().flat()
+}
+
 const holds = ({ pairs }: Followed, main: number, sub: number): boolean =>
   pairs.some((pair) => pair[0] === main && pair[1] === sub)
 
@@ -70,7 +76,7 @@ for (const seed of seedsToRun(4))
           t.fail(`step ${step}: has ${main}.${sub}, expected ${holds(other, main, sub)}`)
       if (step % 50 === 0)
         t.equal(
-          all.map(({ chain }) => chains.triples(chain).join()).join(' '),
+          all.map(({ chain }) => triplesOf(chains, chain).join()).join(' '),
           all.map(({ pairs }) => pairs.map((pair) => [...pair, pair[0] % 1000]).join()).join(' '),
         )
     }
@@ -104,6 +110,14 @@ t.test('reuses freed blocks', async (t) => {
     held = fill()
     t.equal(chains.bytes, bytes)
   }
+})
+
+t.test('gives up the pages of freed blocks', async (t) => {
+  const chains = new RevisionChains()
+  const held = Array.from({ length: 100_000 }, (_, i) => chains.push(NO_CHAIN, i + 1, 0, 0))
+  for (const chain of held.slice(1)) chains.giveBack(chain)
+  t.equal(chains.bytes, 2 * 128 * 1024, 'all but the page in use and the one being filled')
+  t.same(triplesOf(chains, held[0]!), [1, 0, 0])
 })
 
 t.test('a key overwritten once costs 48 bytes', async (t) => {

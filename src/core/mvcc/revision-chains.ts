@@ -11,9 +11,10 @@
 //   2 + 2i    main revision of the i-th of them, ascending
 //   3 + 2i    two words of 32 bits: its sub revision (28 bits), and the sizes of its KeyValue (36 bits)
 //
-// A page holds blocks of one size. Freed blocks are reused; pages stay allocated.
+// A page holds blocks of one size. Freed blocks are reused, and empty pages are given up.
 
 import { invariant } from '../../base/index.js'
+import { PageTable, SlotSupply } from './slot-pages.js'
 
 /** Numbers per page: 128 KiB. */
 const PAGE_BITS = 14
@@ -72,22 +73,21 @@ class Page {
   }
 }
 
-/** Allocates blocks of one size. */
-class Supply {
-  /** First freed block; each stores the next one in place of its older block. */
-  free = NO_CHAIN
-  /** The page with blocks that were never used. */
-  page = 0
-  /** Offset of the next unused block in that page. */
-  next = PAGE_NUMBERS
-}
+const NO_PAGE = new Page(0, 0)
+
+/** Numbers of a block with room for `1 << size` revisions. */
+const blockNumbers = (size: number): number => HEAD_NUMBERS + (2 << size)
 
 /** A chain is identified by the id of its newest block, which changes with each update. */
 export class RevisionChains {
-  /** Pages by number. The first one holds no block, so that ids start after NO_CHAIN. */
-  readonly #pages: Page[] = [new Page(0, 0)]
+  readonly #table = new PageTable(NO_PAGE, PAGES_MAX)
+  readonly #pages = this.#table.pages
   /** Supplies by block size. */
-  readonly #supplies = Array.from({ length: LARGEST + 1 }, () => new Supply())
+  readonly #supplies = Array.from({ length: LARGEST + 1 }, (_, size) => {
+    const numbersPerSlot = blockNumbers(size)
+    const slotsPerPage = Math.floor(PAGE_NUMBERS / numbersPerSlot)
+    return new SlotSupply(this.#table, { slotsPerPage, numbersPerSlot, newPage: () => new Page(PAGE_NUMBERS, size) })
+  })
   #usedNumbers = 0
   // Result of `newestAt`.
   main = 0
@@ -96,9 +96,14 @@ export class RevisionChains {
   /** Number of revisions after the one found. */
   newer = 0
 
+  constructor() {
+    // The first page holds no block, so that ids start after NO_CHAIN.
+    this.#table.add(NO_PAGE)
+  }
+
   /** Allocated memory in bytes. */
   get bytes(): number {
-    return (this.#pages.length - 1) * PAGE_NUMBERS * Float64Array.BYTES_PER_ELEMENT
+    return this.#table.bytes
   }
 
   /** Memory of the blocks in use. */
@@ -188,60 +193,26 @@ export class RevisionChains {
     }
   }
 
-  /** Returns all revisions as triples main, sub, sizes, ascending. Owned. */
-  triples(chain: number): number[] {
-    const blocks: number[] = []
-    for (let block = chain; block !== NO_CHAIN; block = this.#older(block)) blocks.unshift(block)
-    const triples: number[] = []
-    for (const block of blocks) {
-      const { numbers, words } = this.#page(block)
-      const first = place(block) + HEAD_NUMBERS
-      const end = first + 2 * numbers[place(block) + COUNT]!
-      for (let i = first; i < end; i += 2)
-        triples.push(numbers[i]!, subAt(words, 2 * i + SUB_WORD), sizesAt(words, 2 * i + SUB_WORD))
-    }
-    return triples
-  }
-
   /** Frees all blocks of `chain`, which must not be used any more. */
   giveBack(chain: number): void {
     for (let block = chain; block !== NO_CHAIN;) {
       const { numbers, size } = this.#page(block)
       const older = numbers[place(block) + OLDER]!
-      const supply = this.#supplies[size]!
-      numbers[place(block) + OLDER] = supply.free
-      supply.free = block
-      this.#usedNumbers -= HEAD_NUMBERS + (2 << size)
+      this.#supplies[size]!.giveBack(block >>> PAGE_BITS, place(block) / blockNumbers(size))
+      this.#usedNumbers -= blockNumbers(size)
       block = older
     }
   }
 
   /** Allocates an empty block that continues with `older`. */
   #take(size: number, older: number): number {
-    const block = this.#unused(size)
-    this.#usedNumbers += HEAD_NUMBERS + (2 << size)
+    const supply = this.#supplies[size]!
+    const slot = supply.take()
+    const block = supply.pageNumber * PAGE_NUMBERS + slot * blockNumbers(size)
+    this.#usedNumbers += blockNumbers(size)
     const { numbers } = this.#page(block)
     numbers[place(block) + OLDER] = older
     numbers[place(block) + COUNT] = 0
-    return block
-  }
-
-  #unused(size: number): number {
-    const supply = this.#supplies[size]!
-    const { free } = supply
-    if (free !== NO_CHAIN) {
-      supply.free = this.#older(free)
-      return free
-    }
-    const numbers = HEAD_NUMBERS + 2 * (1 << size)
-    if (supply.next + numbers > PAGE_NUMBERS) {
-      invariant(this.#pages.length < PAGES_MAX, 'too many older revisions')
-      supply.page = this.#pages.length
-      supply.next = 0
-      this.#pages.push(new Page(PAGE_NUMBERS, size))
-    }
-    const block = supply.page * PAGE_NUMBERS + supply.next
-    supply.next += numbers
     return block
   }
 

@@ -404,7 +404,9 @@ class Run {
     }
     this.check(this.waiting.size === 0, 'all reads were answered')
     const rows = this.model.rows()
-    const keys = new Set(rows.map((row) => row.key))
+    // The index forgets a key whose last row is a tombstone of the compact revision.
+    const lastRows = [...new Map(rows.map((row) => [row.key, row])).values()]
+    const keys = new Set(lastRows.filter((row) => row.value !== undefined || row.main > this.store.compactRevision))
     this.check(this.store.indexedKeys === keys.size, `${this.store.indexedKeys} keys indexed, not ${keys.size}`)
     const live = this.model.live(this.model.revision).length
     this.check(this.store.liveKeys === live, `${this.store.liveKeys} live keys, not ${live}`)

@@ -147,6 +147,7 @@ export class Store implements WatchSource {
     // Earlier releases did not note what their last compaction lost.
     if (index.lost.compact(finished)) log.queueRow('meta', LOST_PUTS_KEY, index.lost.encode())
     await runner.runAsync(restore.fillSteps(options.onLeasedKey ?? (() => undefined)))
+    await runner.runAsync(restore.forgetSteps(finished))
     const revision = Math.max(1, restore.lastMain, finished, scheduled)
     const parts = { backend, index, log, pins: new ReadPins(), hashes: new CompactionHashes() }
     const compactor = new Compactor(

@@ -15,7 +15,7 @@ t.test('searches the history of a key once, however many revisions it has', asyn
   }
   const survivors = new Survivors(5000)
   const kept = []
-  for (let main = 1; main <= 5000; main++) if (survivors.has(index.get(key('hot'))!, main, 0, true)) kept.push(main)
+  for (let main = 1; main <= 5000; main++) if (survivors.has(index.get(key('hot'))!, main, 0)) kept.push(main)
   t.same(kept, [5000])
-  t.equal(searches, 2, 'once for the revisions below the compact revision, once for that one')
+  t.equal(searches, 1)
 })

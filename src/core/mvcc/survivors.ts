@@ -24,10 +24,8 @@ export class Survivors {
     this.#at = at
   }
 
-  /** Like `KeyRecord.isAvailable` with `tombstones`, like `KeyRecord.isKept` without. */
-  has(record: KeyRecord, main: number, sub: number, tombstones: boolean): boolean {
-    const at = this.#at
-    if (main === at) return tombstones ? record.isAvailable(at, main, sub) : record.isKept(at, main, sub)
+  /** Reports whether the revision is the put that is visible at `at`. Tombstones exactly at `at` survive as well. */
+  has(record: KeyRecord, main: number, sub: number): boolean {
     const state = this.#stateOf(record)
     return state?.mod === main && state.sub === sub
   }

@@ -150,7 +150,9 @@ export class Sweep {
       if (main > this.#at) break
       const sub = view.sub(i)
       const record = this.#index.get(this.#kv.load(view.bytes, view.valueStart(i), view.end(i)).key())
-      const available = record !== undefined && this.#survivors.has(record, main, sub, true)
+      // A defragmentation finds no record for the tombstones of the compact revision.
+      const available =
+        (main === this.#at && view.tombstone(i)) || (record !== undefined && this.#survivors.has(record, main, sub))
       if (this.#rule !== undefined) this.#hash(this.#rule, view, i, record, available)
       if (available && this.#index.lost.has(main, sub)) this.keptLost.add(main, sub)
       if (available) continue

@@ -27,18 +27,24 @@ export class LogRetention {
   readonly #entriesMax: number
   readonly #run: number
   readonly #bytesMax: number
-  readonly #heldBytesMax: number
+  readonly #heldBytesMax: () => number
   readonly #sizes = new RingQueue<number>()
   #bytes = 0
   #last: number
   #legacy = NO_INDEX
 
   /** `after`: index before the first entry in memory. */
-  constructor(options: { entriesMax: number; bytesMax: number; heldBytesMax: number; after: Index }) {
+  constructor(options: {
+    entriesMax: number
+    bytesMax: number
+    heldBytesMax: number
+    unlentBytes?: (() => number) | undefined
+    after: Index
+  }) {
     this.#entriesMax = options.entriesMax
     this.#run = Math.max(1, Math.min(RUN, options.entriesMax))
     this.#bytesMax = options.bytesMax
-    this.#heldBytesMax = options.heldBytesMax
+    this.#heldBytesMax = () => Math.min(options.heldBytesMax, options.unlentBytes?.() ?? Infinity)
     this.#last = options.after
   }
 
@@ -76,7 +82,7 @@ export class LogRetention {
    */
   takeDue(readers: EntryReaders): Index | undefined {
     const entriesMax = readers === 'newcomer' ? Infinity : readers === 'nobody' ? 0 : this.#entriesMax
-    const bytesMax = readers === 'newcomer' ? this.#heldBytesMax : this.#bytesMax
+    const bytesMax = readers === 'newcomer' ? this.#heldBytesMax() : this.#bytesMax
     const before = this.#sizes.length
     if (before < entriesMax + this.#run && this.#bytes <= bytesMax) return undefined
     const keepsMore = (): boolean => this.#sizes.length > entriesMax || this.#bytes > bytesMax

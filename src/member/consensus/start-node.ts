@@ -20,6 +20,8 @@ export interface LogMemory {
   readonly logBytes: number
   /** The same bound while a member receives a snapshot and will need the entries after it. */
   readonly heldLogBytes: number
+  /** Lowers `heldLogBytes` while the key index has borrowed that memory. */
+  readonly unlentLogBytes?: () => number
 }
 
 const UNLIMITED: LogMemory = { proposalBytes: Infinity, logBytes: Infinity, heldLogBytes: Infinity }
@@ -85,6 +87,7 @@ export function startRetention(
     entriesMax: catchUpEntries,
     bytesMax: memory.logBytes,
     heldBytesMax: memory.heldLogBytes,
+    unlentBytes: memory.unlentLogBytes,
     after: recovered.snapshot?.index ?? NO_INDEX,
   })
   retention.note(recovered.entries.filter(({ index }) => index <= applied.index))

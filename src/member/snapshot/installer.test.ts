@@ -33,6 +33,7 @@ t.test('an interrupted installation leaves the old state in use', async (t) => {
     },
     store: { directory: 'store', backend: old },
     switched: new SwitchedBackend(old),
+    reopen: () => t.fail('reopened'),
     load: () => {
       begin()
       return loaded

@@ -1,9 +1,15 @@
 // Replaces the state of a running member by that of a received snapshot: takes the store built from it, loads the state
 // and exchanges everything in one turn. Reads continue throughout; those running at the exchange finish on the old
 // state.
+//
+// That needs two key indexes at once. If they do not fit, the server closes and opens again: a start finds the received
+// store, as after a crash at this point, and builds only its index. Rejected: freeing the old index in place, which
+// every reader of the store would have to wait for.
 
+import { untilAborted } from '../../base/index.js'
 import type { AppliedPoint } from '../../core/apply/index.js'
-import type { BackendDirectories, Logger, StoreDirectory } from '../../env/index.js'
+import type { Restore } from '../../core/mvcc/index.js'
+import type { Backend, BackendDirectories, Logger, StoreDirectory } from '../../env/index.js'
 import type { BackendCommitter } from '../state/backend-committer.js'
 import type { LoadedState } from '../state/load-state.js'
 import type { Installation } from './installation.js'
@@ -26,7 +32,9 @@ export interface InstallerOptions {
   readonly store: OpenStore
   readonly switched: SwitchedBackend
   /** Loads the whole state from a received store, in slices and without metrics. */
-  readonly load: (received: ReceivedStore) => Promise<LoadedState>
+  readonly load: (backend: Backend, restored: Restore) => Promise<LoadedState>
+  /** Closes the server and opens it again. */
+  readonly reopen: () => void
   readonly state: ExchangedState
   readonly committer: Pick<BackendCommitter, 'pause' | 'resume'>
   /**
@@ -79,14 +87,19 @@ export class PeerSnapshotInstaller {
   }
 
   async #install(at: AppliedPoint): Promise<void> {
-    const { take, logger, load, committer, state, switched, onInstalled } = this.#options
+    const { take, logger, load, reopen, committer, state, switched, onInstalled } = this.#options
     const { signal } = this.#abort
     const applied = state.machine.applied.index
     logger.info('applying snapshot', { 'current-applied-index': applied, 'incoming-snapshot-index': at.index })
     const next = await take(at)
     let loaded: LoadedState | undefined
     try {
-      loaded = await load(next)
+      if (next.restored === undefined) {
+        logger.warn('reopening the member to install a snapshot: two key indexes do not fit into its memory')
+        reopen()
+        return await untilAborted(signal, new Promise<never>(() => undefined))
+      }
+      loaded = await load(next.backend, next.restored)
       await committer.pause()
       signal.throwIfAborted()
     } catch (error) {

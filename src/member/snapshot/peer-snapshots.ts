@@ -12,7 +12,7 @@ import type { BackendCommitter } from '../state/backend-committer.js'
 import type { RaftDriver } from '../consensus/raft-driver.js'
 
 /** Parts that snapshots need in addition to those of every member. */
-export type PeerSnapshotParts = Pick<InstallerOptions, 'directories' | 'store' | 'switched' | 'load'> &
+export type PeerSnapshotParts = Pick<InstallerOptions, 'directories' | 'store' | 'switched' | 'load' | 'reopen'> &
   Pick<ReceiverOptions, 'indexes' | 'receiveDatabase' | 'onReceived' | 'space'>
 
 export interface PeerSnapshotsOptions {
@@ -63,6 +63,7 @@ export class PeerSnapshots {
       store: snapshots.store,
       switched: snapshots.switched,
       load: snapshots.load,
+      reopen: snapshots.reopen,
       state,
       committer,
       onInstalled: (point) => {

@@ -254,8 +254,20 @@ t.test('a snapshot whose key index does not fit is given up while it arrives', a
     ...unlimitedIndexes(silentLogger),
     check: ({ index }) => {
       if (index.size > KEYS / 2) throw new Error('not enough memory')
+      return true
     },
   })
   await t.rejects(receive(42), /not enough memory/)
   t.same(stepped, [])
+})
+
+t.test("a snapshot whose key index does not fit beside the member's own arrives without one", async (t) => {
+  const { receiver, receive } = setup({
+    ...unlimitedIndexes(silentLogger),
+    check: ({ index }) => index.size < KEYS / 2,
+  })
+  await receive(42)
+  const { backend, restored } = await receiver.take(pointAt(42))
+  t.equal(restored, undefined)
+  t.equal((await openStore(backend)).indexedKeys, KEYS)
 })

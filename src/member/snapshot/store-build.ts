@@ -3,7 +3,7 @@
 // that only the log can claim (stores.ts).
 //
 // The key index is built at the same time. Reading all rows again at the end would occupy all cores, which other
-// members may share.
+// members may share. If it does not fit beside the member's own index, it is left to the server, which reopens.
 
 import { type AppliedPoint, CONSISTENT_INDEX } from '../../core/apply/index.js'
 import type { ClusterId } from '../../base/index.js'
@@ -26,24 +26,24 @@ const BATCH_ROWS = 2000
 
 /** A complete store that the member does not use yet. */
 export interface ReceivedStore extends OpenStore {
-  /** Key index restored from all revisions of the store. */
-  readonly restored: Restore
+  /** Key index restored from all revisions of the store; undefined if it did not fit beside the member's own. */
+  readonly restored: Restore | undefined
 }
 
 /** Makes the key index of an arriving store, within the member's memory. */
 export interface IndexBuilder {
   begin(backend: Backend): Restore
   /**
-   * Called after each chunk.
-   * @throws Error when the index does not fit
+   * Called after each chunk. Returns false if the index can be built only in place of the member's own.
+   * @throws Error when the index does not fit in any case
    */
-  check(restore: Restore): void
+  check(restore: Restore): boolean
 }
 
 /** Builds indexes of any size. */
 export const unlimitedIndexes = (logger: Logger): IndexBuilder => ({
   begin: (backend) => new Restore(backend, { logger, indexesAtOnce: true }),
-  check: () => undefined,
+  check: () => true,
 })
 
 export class StoreBuild {
@@ -58,7 +58,7 @@ export class StoreBuild {
   #arenaBytes = 0
   #batch: BackendRow[] = []
   readonly #indexes: IndexBuilder
-  readonly #restore: Restore
+  #restore: Restore | undefined
   /** Rows of the current chunk for `#restore`. */
   #revisions: BackendSlice[number][] = []
 
@@ -90,9 +90,9 @@ export class StoreBuild {
    */
   async add(chunk: Uint8Array): Promise<void> {
     this.#reader.push(chunk)
-    this.#restore.add(this.#revisions)
+    this.#restore?.add(this.#revisions)
     this.#revisions = []
-    this.#indexes.check(this.#restore)
+    if (this.#restore !== undefined && !this.#indexes.check(this.#restore)) this.#restore = undefined
     if (this.#arenaBytes >= BATCH_BYTES || this.#batch.length >= BATCH_ROWS) await this.#write()
   }
 
@@ -103,7 +103,7 @@ export class StoreBuild {
    */
   async finish(clusterId: ClusterId, point: AppliedPoint): Promise<ReceivedStore> {
     this.#reader.finish()
-    this.#restore.end()
+    this.#restore?.end()
     await this.#write()
     const { header } = this.#reader
     const { backend, directory } = this.#store

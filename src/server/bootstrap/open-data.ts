@@ -3,6 +3,7 @@
 import { dirname } from 'node:path'
 import { type ServerConfig, isGateOn } from '../config/index.js'
 import {
+  type Backend,
   type LabelledMetrics,
   STORE_DIRECTORIES,
   StoreFileCorrupt,
@@ -14,7 +15,6 @@ import {
   type LoadOptions,
   type LoadedState,
   type OpenStore,
-  type ReceivedStore,
   SnapshotLost,
   type Started,
   SwitchedBackend,
@@ -26,7 +26,7 @@ import {
   startLog,
   withoutUnfinished,
 } from '../../member/index.js'
-import type { CompactionObserver } from '../../core/mvcc/index.js'
+import type { CompactionObserver, Restore } from '../../core/mvcc/index.js'
 import type { ServerEnvironment } from '../environment.js'
 import type { Resources } from '../resources.js'
 import type { StartReport } from '../start-report.js'
@@ -86,7 +86,7 @@ export async function openData(
 /** Loads the state of a received snapshot, with the same row counter as the state that it replaces. */
 export const snapshotLoader =
   (config: ServerConfig, env: LoadEnvironment, indexes: StoreMemory, onRows: () => void) =>
-  async ({ backend, restored }: ReceivedStore): Promise<LoadedState> => {
+  async (backend: Backend, restored: Restore): Promise<LoadedState> => {
     const state = await loadState(backend, loadOptions(config, env, onRows), restored)
     indexes.use(restored)
     return state

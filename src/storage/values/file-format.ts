@@ -81,10 +81,17 @@ export const readRecord = (bytes: Buffer, at: number, end: number, seed: number)
   return { key: bytes.subarray(at + HEAD_BYTES, valueStart), value: bytes.subarray(valueStart, end) }
 }
 
+export const entryBytesOf = (row: Row, hint: Uint8Array): number => HEAD_BYTES + row.key.length + hint.length
+
+/** Writes an index entry at `at` and returns its end. */
+export const putEntry = (target: Buffer, at: number, row: Row, hint: Uint8Array): number => {
+  target.writeUInt32BE(recordBytesOf(row), at)
+  return putKeyAndBody(target, at, row.key, hint)
+}
+
 export const encodeEntry = (row: Row, hint: Uint8Array): Buffer => {
-  const entry = Buffer.allocUnsafe(HEAD_BYTES + row.key.length + hint.length)
-  entry.writeUInt32BE(recordBytesOf(row))
-  putKeyAndBody(entry, 0, row.key, hint)
+  const entry = Buffer.allocUnsafe(entryBytesOf(row, hint))
+  putEntry(entry, 0, row, hint)
   return entry
 }
 

@@ -4,7 +4,7 @@
 // Invariant: no byte that a hard-linked copy of the store needs is cut off.
 
 import { crc32c } from '@node-rs/crc32'
-import { EMPTY_BYTES, type Key, keyOfRange } from '../../base/index.js'
+import { EMPTY_BYTES, type Key, keyOf, keyOfRange } from '../../base/index.js'
 import { type Clock, type FileHandle, type FileSystem, type Logger, StoreFileCorrupt } from '../../env/index.js'
 import {
   bufferOf,
@@ -12,11 +12,13 @@ import {
   encodeEntry,
   encodeFileRow,
   endOf,
+  entryBytesOf,
   type FileExtent,
   HEAD_BYTES,
   keyEnd,
   NO_EXTENT,
   type HintOf,
+  putEntry,
   putRecord,
   readRecord,
   recordBytesOf,
@@ -289,8 +291,8 @@ export class ValueFile {
   async #append(rows: readonly Row[]): Promise<Key[]> {
     const { values, index, piece } = (this.#writer ??= await this.#openWriter())
     let { indexBytes, indexCrc } = this.#extent
-    const added: Buffer[] = []
-    let entries: Buffer[] = []
+    // One buffer for all entries: with their hints they are nearly as large as a batch of tombstones.
+    let entries = bufferOf(EMPTY_BYTES)
     let entryBytes = 0
     let offset = this.sizeBytes
     for (let i = 0; i < rows.length;) {
@@ -299,23 +301,24 @@ export class ValueFile {
       let end = 0
       for (; i < rows.length && end + recordBytesOf(rows[i]!) <= target.length; i++) {
         end = putRecord(target, end, rows[i]!, seedOf(this.number, offset + end))
-        entries.push(encodeEntry(rows[i]!, this.#parts.hintOf(rows[i]!)))
-        entryBytes += entries.at(-1)!.length
+        const hint = this.#parts.hintOf(rows[i]!)
+        const neededBytes = entryBytes + entryBytesOf(rows[i]!, hint)
+        if (neededBytes > entries.length) entries = Buffer.concat([entries], 2 * neededBytes)
+        entryBytes = putEntry(entries, entryBytes, rows[i]!, hint)
       }
       await values.write(target.subarray(0, end), offset)
       offset += end
       if (entryBytes < PIECE_BYTES && i < rows.length) continue
-      const joined = Buffer.concat(entries)
+      const joined = entries.subarray(0, entryBytes)
       await index.write(joined, indexBytes)
-      added.push(joined)
       indexBytes += entryBytes
       indexCrc = crc32c(joined, indexCrc)
-      entries = []
       entryBytes = 0
     }
     await values.syncData()
     this.#extent = { valueBytes: offset, indexBytes, indexCrc }
-    return added.flatMap((joined) => this.#enter(joined))
+    for (const row of rows) this.#addRecord(recordBytesOf(row))
+    return rows.map(({ key }) => keyOf(key))
   }
 
   /** Ends appending for now, and syncs the index. */
@@ -426,15 +429,18 @@ export class ValueFile {
 
   /** Adds the records of index entries, and returns their keys. */
   #enter(entries: Buffer): Key[] {
-    const offsets = this.#offsets
     const keys: Key[] = []
     for (let at = 0; at < entries.length; at = endOf(entries, at)) {
-      const record = this.count
-      offsets.push(offsets[record]! + entries.readUInt32BE(at))
-      if (this.isDead(record)) this.#deadBytes += this.bytesOf(record)
+      this.#addRecord(entries.readUInt32BE(at))
       keys.push(keyOfRange(entries, at + HEAD_BYTES, keyEnd(entries, at)))
     }
     return keys
+  }
+
+  #addRecord(sizeBytes: number): void {
+    const record = this.count
+    this.#offsets.push(this.#offsets[record]! + sizeBytes)
+    if (this.isDead(record)) this.#deadBytes += sizeBytes
   }
 
   /** Returns undefined when the index is missing or corrupt. */

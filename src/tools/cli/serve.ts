@@ -30,7 +30,7 @@ import {
   unsyncedFileSystem,
 } from '../../host/index.js'
 import { MetricsRegistry, addProcessMetrics } from '../../telemetry/metrics/index.js'
-import { MemoryBudget, Server, startFailure } from '../../server/index.js'
+import { MemoryBudget, Server, type ServerEnvironment, startFailure } from '../../server/index.js'
 import { loadServerConfig } from './common/server-config.js'
 import { outliveLeave } from './leave-hook.js'
 
@@ -55,17 +55,43 @@ export async function serve(args: readonly string[]): Promise<void> {
 }
 
 async function run({ config, lines }: RunOutcome): Promise<void> {
-  const memory = new MemoryBudget(config, processMemory())
-  boundYoungGeneration(memory.garbageBytes / 2)
-  boundFullCollections(memory.garbageBytes)
+  const { garbageBytes } = new MemoryBudget(config, processMemory())
+  boundYoungGeneration(garbageBytes / 2)
+  boundFullCollections(garbageBytes)
   const logger = mustOpenLogger(config.logging)
   write(logger, lines)
   const onFatal = (error: Error): void => logger.fatal('fatal error; shutting down', { error })
   process.on('uncaughtException', onFatal)
-  const metrics = new MetricsRegistry()
-  addProcessMetrics(metrics, { openFileCount, openFileLimit }, loopDelay())
+  const delay = loopDelay()
+  let server: Server
+  const open = async (): Promise<void> => {
+    const metrics = new MetricsRegistry()
+    const processMetrics = addProcessMetrics(metrics, { openFileCount, openFileLimit }, delay)
+    server = new Server(config, {
+      ...hostOf(config),
+      logger,
+      metrics,
+      onFatal,
+      // As in etcd, a removed member exits successfully.
+      onRemoved: () => void server.close().finally(() => outliveLeave().then(() => process.exit(0))),
+      onReopen: () => {
+        processMetrics.close()
+        if (!isStopping) open().catch(onFatal)
+      },
+    })
+    await mustOpen(server, logger)
+  }
+  let isStopping = false
+  onStopSignal(logger, () => {
+    isStopping = true
+    return server.close()
+  })
+  await open()
+}
+
+function hostOf(config: RunOutcome['config']): Omit<ServerEnvironment, 'logger' | 'metrics' | 'onFatal' | 'onRemoved'> {
   const files = nodeFileSystem()
-  const server = new Server(config, {
+  return {
     clock: systemClock,
     random: systemRandom,
     busyPoll: new LoopBusyPoll(),
@@ -74,18 +100,16 @@ async function run({ config, lines }: RunOutcome): Promise<void> {
     lookup: lookupHost,
     resolver: systemResolver,
     machine: { nodeVersion: process.version, os: goOs(), arch: goArch(), processors: processorCounts() },
-    memory,
-    logger,
-    metrics,
+    memory: new MemoryBudget(config, processMemory()),
     archives: async () => (await import('./backup/newest.js')).newestStates,
     openFilesMax: openFileLimit() ?? OPEN_FILES_DEFAULT,
-    onFatal,
-    // As in etcd, a removed member exits successfully.
-    onRemoved: () => void server.close().finally(() => outliveLeave().then(() => process.exit(0))),
     // A member that left takes this path too when no other member confirms the cause in time.
     beforeRejoin: outliveLeave,
-  })
-  onStopSignal(logger, () => server.close())
+  }
+}
+
+/** Exits when the start fails. */
+async function mustOpen(server: Server, logger: ProcessLogger): Promise<void> {
   try {
     await server.open()
   } catch (error) {

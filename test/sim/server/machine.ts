@@ -170,6 +170,7 @@ export class Machine {
       logger,
       onFatal: (error) => exit(textOf(error)),
       onRemoved: () => void server.close().finally(() => exit('removed')),
+      onReopen: () => this.#end(process),
     })
     const process = (this.process = { clock, server, memory })
     server.open().then(

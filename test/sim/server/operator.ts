@@ -139,10 +139,11 @@ export class Operator {
     const world = this.#world
     world.note('operator', 'frees space')
     world.count('runbook: free space')
-    for (const keys of ['k/many/', 'bulk/'])
-      await execute(world, this.#client, this.#anyVoter, { steps: [remove(prefix(keys))] })
     for (let i = 0; i < 6; i++)
       await execute(world, this.#client, this.#anyVoter, { steps: [remove({ key: `k/one/${i}` })] })
+    // The most keys go last, so that the compaction is at the revision of their tombstones.
+    for (const keys of ['k/many/', 'bulk/'])
+      await execute(world, this.#client, this.#anyVoter, { steps: [remove(prefix(keys))] })
     const revision = await this.#recorded(this.#anyVoter)
     if (revision === undefined) return
     world.hasCompacted = true

@@ -13,6 +13,7 @@ import '#src/server/limits/index.js'
 import '#src/storage/encryption/index.js'
 import '#src/storage/values/sealed-store.js'
 import { DiskDataDir } from '#src/server/bootstrap/disk-data-dir.js'
+import { KeyRecord } from '#src/core/mvcc/key-record.js'
 import { Rebuild } from '#src/server/bootstrap/replace/rebuild.js'
 import { SegmentReader } from '#src/storage/wal/segment-reader.js'
 import { patch } from './patch.js'
@@ -42,6 +43,15 @@ export const BUGS = {
         },
     ),
   'records behind a bad one are ignored': () => patch(SegmentReader.prototype, 'checkRest', () => async (end) => end),
+  'a compaction keeps the keys that its own revision deleted': () =>
+    patch(
+      KeyRecord.prototype,
+      'compact',
+      (original) =>
+        function (this: KeyRecord, at) {
+          return original.call(this, at) || this.deletedAt === at
+        },
+    ),
   ...STORAGE_BUGS,
 }
 
@@ -134,12 +144,14 @@ export async function simulate(seed: number, options: SimulateOptions = {}): Pro
 /** Paths that the fixed seeds must reach, with the log lines, errors or events that show them. */
 export const RARE_PATHS: Readonly<Record<string, RegExp>> = {
   'snapshot installed': /^log: applied snapshot/,
+  'reopened for a snapshot': /^log: reopening the member/,
   'proposal repeated': /^proposal repeated/,
   'tail cut': /^log: repaired WAL/,
   'member rebuilt': /^log: rebuilt this member/,
   'lock held': /^lock held/,
   'lease expired': /^lease expired/,
   'refused: no space': /^error: .*database space exceeded/,
+  'refused: no memory': /^error: .*no memory for/,
   'refused: prefix limit': /^error: .*limit ".*" exceeded/,
   'refused: compacted': /^error: .*has been compacted/,
   'timed out': /^error: .*request timed out/,

@@ -27,7 +27,7 @@ await t.test('a full key index refuses new keys and nothing else', async (t) => 
   for (; ; keys += 100) {
     const success = Array.from({ length: 100 }, (_, i) => ({ request_put: { key: keyOf(keys + i) } }))
     const outcome = await first.client.attempt('KV/Txn', { success })
-    if (outcome.ok && keys < 30_000) continue
+    if (outcome.ok && keys < 60_000) continue
     t.match(outcome, {
       failure: { code: RESOURCE_EXHAUSTED, details: /no memory for new keys.*: the key index takes/ },
     })
@@ -54,8 +54,6 @@ await t.test('a full key index refuses new keys and nothing else', async (t) => 
   t.match(await put(), { failure: { code: RESOURCE_EXHAUSTED } }, 'a store beyond its share starts')
   const range = { key: Buffer.from('key/'), range_end: Buffer.from('key/7') }
   const { header } = await client.call<DeleteRangeResponse>('KV/DeleteRange', range)
-  // A compaction keeps the tombstones of its own revision.
-  await client.call('KV/DeleteRange', { key: keyOf(7) })
-  await client.call('KV/Compact', { revision: Number(header.revision) + 1, physical: true })
+  await client.call('KV/Compact', { revision: header.revision, physical: true })
   await waitFor('memory for a new key', async () => (await put()).ok)
 })

@@ -1,0 +1,121 @@
+// Counts the keys, or the revisions of 10,000 keys, that one member takes in a memory cgroup before it refuses them,
+// stops responding or is killed. Keys have 40 bytes and values 16. Needs a build, Linux and the right to make a cgroup:
+//
+//   node bench/capacity.mjs [--mib 256,1024] [--servers etcd,235b9f2,quorate] [--loads keys,revisions] [--max N]
+//
+// A server is `etcd`, `quorate` or a released commit. `--max` ends a load early. If quorate refuses, the run also
+// deletes all keys in one request, compacts, and reports whether a new key is accepted.
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, rmdirSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { parseArgs } from 'node:util'
+import { buildRelease } from '../dist-test/test/integration/upgrade/build-release.js'
+import { ClusterMember, freeAddress } from '../dist-test/test/support/cluster.js'
+import { repositoryRoot } from '../dist-test/test/support/repository.js'
+import { waitFor, within } from '../dist-test/test/support/wait.js'
+import { findTool } from '../scripts/tools.mjs'
+import { targetOf } from './support/load-connection.mjs'
+import { RawClient, RawMethod } from './support/raw-client.mjs'
+
+const { values: options } = parseArgs({
+  options: {
+    mib: { type: 'string', default: '256,1024' },
+    servers: { type: 'string', default: 'etcd,235b9f2,quorate' },
+    loads: { type: 'string', default: 'keys,revisions' },
+    max: { type: 'string', default: 'Infinity' },
+  },
+})
+const PER_TXN = 1000
+const REVISED_KEYS = 10_000
+const PATIENCE_MS = 30_000
+const TXN = new RawMethod('/etcdserverpb.KV/Txn')
+
+const keyOf = (i) => `/registry/items/ns-0000/item-${String(i).padStart(11, '0')}`
+/** A TxnRequest's `success` with one PutRequest; the key starts at `KEY_AT`. */
+const PUT = Buffer.from(`\x12\x3e\x12\x3c\x0a\x28${keyOf(0)}\x12\x10${'v'.repeat(16)}`, 'latin1')
+const KEY_AT = 6
+
+function putsFrom(first) {
+  const request = Buffer.alloc(PER_TXN * PUT.length, PUT)
+  for (let i = 0; i < PER_TXN; i++) request.write(keyOf(first + i), i * PUT.length + KEY_AT, 'latin1')
+  return request
+}
+
+function commandOf(server, directory) {
+  if (server === 'etcd') return [findTool('etcd', '3.7')]
+  if (server === 'quorate') return [process.execPath, join(repositoryRoot, 'bin/quorate.js')]
+  return [process.execPath, buildRelease(server, mkdtempSync(join(directory, 'release-')))]
+}
+
+/** Makes a memory cgroup below the current one, in version 1 or 2. */
+function makeCgroup(mib) {
+  const own = readFileSync('/proc/self/cgroup', 'utf8')
+  const v1 = /:memory:(.*)/.exec(own)
+  const path = join('/sys/fs/cgroup', v1 ? `memory${v1[1]}` : /^0::(.*)/m.exec(own)[1], `capacity-${process.pid}`)
+  mkdirSync(path)
+  writeFileSync(join(path, v1 ? 'memory.limit_in_bytes' : 'memory.max'), String(mib * 2 ** 20))
+  return path
+}
+
+const anonymousMib = (pid) => /RssAnon:\s+(\d+)/.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))[1] >> 10
+
+async function freeAll(member) {
+  const client = member.dial()
+  try {
+    const { header } = await client.call('KV/DeleteRange', { key: Buffer.from('/'), range_end: Buffer.from('0') })
+    await client.call('KV/Compact', { revision: header.revision, physical: true })
+    await waitFor('a new key', async () => (await client.attempt('KV/Put', { key: Buffer.from('new') })).ok)
+    return 'takes new keys after a deletion and a compaction'
+  } catch (error) {
+    return `NO WAY OUT: ${error.message}`
+  } finally {
+    client.close()
+  }
+}
+
+async function fill(member, load) {
+  const client = await RawClient.open(targetOf(member.address.client))
+  let [count, residentMib] = [0, 0]
+  try {
+    for (; count < Number(options.max); count += PER_TXN) {
+      await within(
+        'a response',
+        PATIENCE_MS,
+        client.call(TXN, putsFrom(load === 'keys' ? count : count % REVISED_KEYS)),
+      )
+      residentMib = anonymousMib(member.pid)
+    }
+    return { count, residentMib, end: 'not full' }
+  } catch (error) {
+    // The raw client does not decode the status.
+    const isFull = /key index (has reached|is far beyond)/.test(member.log)
+    return { count, residentMib, end: isFull ? 'no memory' : error.message.slice(0, 70) }
+  } finally {
+    client.close()
+  }
+}
+
+async function measure(server, mib, load) {
+  const directory = mkdtempSync(join(tmpdir(), 'quorate-bench-'))
+  const group = makeCgroup(mib)
+  let member
+  try {
+    const enter = ['sh', '-c', 'ulimit -c 0; echo $$ >"$0/cgroup.procs" && exec "$@"', group]
+    const flags = [`--max-txn-ops=${PER_TXN}`, `--quota-backend-bytes=${2 ** 33}`]
+    const command = [...enter, ...commandOf(server, directory)]
+    member = new ClusterMember('default', await freeAddress(), { directory, flags }, { command })
+    member.launch({ initialCluster: `default=${member.peerUrl}` })
+    await member.ready()
+    const result = await fill(member, load)
+    return { ...result, ...(/no memory/.test(result.end) && { then: await freeAll(member) }) }
+  } finally {
+    await member?.kill()
+    rmdirSync(group)
+    rmSync(directory, { recursive: true })
+  }
+}
+
+for (const mib of options.mib.split(',').map(Number))
+  for (const load of options.loads.split(','))
+    for (const server of options.servers.split(','))
+      console.log(JSON.stringify({ mib, load, server, ...(await measure(server, mib, load)) }))
