@@ -445,6 +445,25 @@ t.test('a stalled client holds back a compaction, a snapshot and the end for a l
   await fails(await world.stalled(), store.close(), 0, errors.stopped)
 })
 
+t.test('a compaction waits for a client that keeps reading, but not for one that stops', async (t) => {
+  const world = await (await new World(1).open(100_000_000)).fill(200, 10_000)
+  const { clock, store } = world
+  const [steady, stopping] = [await world.stalled(), await world.stalled()]
+  world.put('k1', bytes('new'))
+  void store.compact(store.revision)
+  for (let round = 0; !steady.isOver; round++) {
+    for (const client of round < 3 ? [steady, stopping] : [steady]) {
+      const count = client.pieces.length
+      client.pull()
+      await world.until(() => client.isOver || client.pieces.length > count)
+    }
+    if (round === 2) t.notOk(stopping.isOver)
+    clock.tick(COMPACTION_GRACE_MS / 2)
+  }
+  stopping.pull()
+  t.same([steady.status, stopping.status], [undefined, errors.responseOutlivedCompaction])
+})
+
 t.test('previous values outlast a compaction at the revision that deleted them', async (t) => {
   const world = await (await new World(1).open(10_000_000)).fill(30, 10_000)
   const { store, backend, clock, reads } = world

@@ -53,6 +53,18 @@ t.test('reads are refused after their time, responses of writes never', async (t
   t.same(events(), ['b refused'])
 })
 
+t.test('reads wait for as long as the client of an admitted read keeps reading', async (t) => {
+  const { clock, budget, ask, events } = setUp()
+  const [slow] = [ask('a', 100), ask('b', 1)]
+  for (let ms = 0; ms < 4 * READ_QUEUE.waitMs; ms += 1000) {
+    slow.idleSinceMs = clock.monotonicMs()
+    clock.tick(1000)
+  }
+  t.same(events(), ['a'])
+  budget.release(slow)
+  t.same(events(), ['b'])
+})
+
 t.test('a full queue refuses the newest read of the client with the most', async (t) => {
   const { budget, ask, events } = setUp()
   ask('h', 100)

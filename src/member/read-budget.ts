@@ -7,6 +7,7 @@ const LARGE_READ_BYTES = 256 * 1024 * 1024
 export const READ_QUEUE = {
   /** Maximum of waiting reads that can be refused. Beyond it the client with the most of them loses its newest. */
   lengthMax: 1024,
+  /** Waiting reads are refused after this long, counted from the last time that a client took a block. */
   waitMs: 30_000,
   /** A read whose client has taken nothing for this long loses its memory to one that waits. */
   stallMs: 10_000,
@@ -42,6 +43,8 @@ export class ReadBudget {
   readonly #held = new Map<LargeRead, number>()
   readonly #heldByClient = new Map<string, number>()
   #heldBytes = 0
+  /** Last time at which the client of an admitted read was seen to take a block. */
+  #movedMs = -Infinity
   /** Waiting reads, oldest first. */
   #queue: QueuedRead[] = []
   /** Timer that runs while reads wait. */
@@ -141,8 +144,9 @@ export class ReadBudget {
 
   #check(): void {
     const nowMs = this.#clock.monotonicMs()
+    for (const read of this.#held.keys()) this.#movedMs = Math.max(this.#movedMs, read.idleSinceMs ?? -Infinity)
     const isOverdue = ({ read, sinceMs }: QueuedRead): boolean =>
-      read.isRefusable && nowMs - sinceMs >= READ_QUEUE.waitMs
+      read.isRefusable && nowMs - Math.max(sinceMs, this.#movedMs) >= READ_QUEUE.waitMs
     const dropped = new Set(this.#queue.filter((waiting) => waiting.read.canceled || isOverdue(waiting)))
     this.#queue = this.#queue.filter((waiting) => !dropped.has(waiting))
     for (const { read } of dropped) read.onDropped(read.canceled ? 'canceled' : 'refused')

@@ -98,6 +98,11 @@ export class ResponseReader implements ViewHolder, LargeRead {
     return this.#stage === 'preparing' && this.#waiter.call?.canceled === true
   }
 
+  get idleMs(): number | undefined {
+    if (this.#stage !== 'answered') return undefined
+    return this.idleSinceMs === undefined ? 0 : this.#parts.clock.monotonicMs() - this.idleSinceMs
+  }
+
   /** Runs `steps`, which use `view` and `fillSteps`; then calls `done`, unless they return a refusal. */
   run(steps: Steps<Status | undefined>, done: () => void): void {
     this.view.run(steps, (refusal) => {

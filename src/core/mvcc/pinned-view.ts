@@ -1,5 +1,6 @@
 // The store as of one turn, for reads that last longer: as long as a client takes to read a large response. A view
-// holds back compactions, and the state that a snapshot replaces, but only for a limited time. Then it is revoked.
+// holds back compactions while its client keeps reading, and the state that a snapshot replaces for a limited time.
+// Then it is revoked.
 
 import type { Clock, Timer } from '../../env/index.js'
 import { IndexReader } from './index-reader.js'
@@ -14,13 +15,15 @@ import type { SliceRunner, Steps } from './slices.js'
 
 export type RevokeCause = 'compaction' | 'snapshot' | 'close' | 'canceled'
 
-/** Time for which a view may hold back a compaction, and the end of a snapshot's installation. */
+/** Time for which an idle view may hold back a compaction, and any view the end of a snapshot's installation. */
 export const COMPACTION_GRACE_MS = 10_000
 export const SNAPSHOT_GRACE_MS = 5000
 
 export interface ViewHolder {
   /** Whether the reads are no longer needed. Checked between their steps. */
   readonly canceled: boolean
+  /** Time for which the client has taken nothing of a response that is being sent. Undefined without such a response. */
+  readonly idleMs?: number | undefined
   /** Called at most once, when the view is released by anything but `release`. */
   onRevoked(cause: RevokeCause): void
 }
@@ -105,12 +108,17 @@ export class PinnedView {
     this.#holder.onRevoked(cause)
   }
 
-  /** Revokes the view after `delayMs`, unless it is released by then. */
+  /** Revokes the view after `delayMs`, unless it is released by then. A compaction waits until it is idle as long. */
   revokeAfter(delayMs: number, cause: RevokeCause): void {
     this.#timers ??= new Map()
     if (this.#timers.has(cause)) return
-    const timer = this.#parts.clock.after(delayMs, () => this.revoke(cause))
-    this.#timers.set(cause, timer)
+    const timers = this.#timers
+    const check = (): void => {
+      const leftMs = cause === 'compaction' ? delayMs - (this.#holder.idleMs ?? delayMs) : 0
+      if (leftMs > 0) timers.set(cause, this.#parts.clock.after(Math.ceil(leftMs), check))
+      else this.revoke(cause)
+    }
+    timers.set(cause, this.#parts.clock.after(delayMs, check))
   }
 
   *#whileHeld<T>(steps: Steps<T | undefined>, done: (result: T) => void): Steps<void> {
