@@ -17,6 +17,10 @@ import type { Status, Requester } from '../../env/index.js'
 import { errors } from '../../proto/index.js'
 import type { ProposalWaiter } from '../api.js'
 
+/** Largest size of a small proposal, and the part of `bytesMax` that small ones may use however much large ones hold. */
+const SMALL_BYTES = 64 * 1024
+const SMALL_PART = 1 / 8
+
 /** Returns a waiter that reports a failure as a refusal. Without a requester the proposal is always wanted. */
 export const waiterFor = (requester: Requester | undefined, done: (outcome: ApplyOutcome) => void): ProposalWaiter => ({
   reason: requester?.reason,
@@ -67,7 +71,8 @@ class Pending {
  *
  * A proposal that was lost with its leader is proposed again, but never one that may be in the log: see `onTermStart`.
  *
- * Bounds: `countMax` proposals and `bytesMax` encoded bytes; the owner refuses new ones while `full`.
+ * Bounds: `countMax` proposals and `bytesMax` encoded bytes; the owner refuses new ones while `full`, unless
+ * `hasReserveFor` them.
  */
 export class PendingProposals {
   /** In order of arrival. Completed proposals stay until they reach the head; the head itself is never completed. */
@@ -81,6 +86,7 @@ export class PendingProposals {
   /** Number of proposals that are not completed. */
   #count = 0
   #bytes = 0
+  #smallBytes = 0
   /** Number and size of the held proposals. */
   #heldCount = 0
   #heldBytes = 0
@@ -108,6 +114,12 @@ export class PendingProposals {
   /** Like `full`, without the held proposals. */
   get fullWithoutHeld(): boolean {
     return this.#count - this.#heldCount >= this.#countMax || this.releasedBytes >= this.#bytesMax
+  }
+
+  /** Reports whether a proposal is small, and fits into the reserve that keeps large ones from crowding it out. */
+  hasReserveFor(sizeBytes: number): boolean {
+    if (sizeBytes > SMALL_BYTES || this.#count >= this.#countMax) return false
+    return this.#smallBytes + sizeBytes <= this.#bytesMax * SMALL_PART
   }
 
   get hasHeld(): boolean {
@@ -140,6 +152,7 @@ export class PendingProposals {
     this.#byAge.push(pending)
     this.#count++
     this.#bytes += pending.sizeBytes
+    if (pending.sizeBytes <= SMALL_BYTES) this.#smallBytes += pending.sizeBytes
     if (!isHeld) return this.#unsent.push(pending)
     this.#held.push(pending)
     this.#setHeld(pending, true)
@@ -292,6 +305,7 @@ export class PendingProposals {
     if (pending.isHeld) this.#setHeld(pending, false)
     this.#count--
     this.#bytes -= pending.sizeBytes
+    if (pending.sizeBytes <= SMALL_BYTES) this.#smallBytes -= pending.sizeBytes
     pending.waiter = undefined
     pending.data = undefined
     return waiter

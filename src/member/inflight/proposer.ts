@@ -89,8 +89,9 @@ export class Proposer {
     const durations = this.#options.durations.of(request)
     if (this.#closed) return waiter.onFailed(errors.stopped)
     // Held proposals never crowd out the requests that free space.
-    if (this.#pending.full && (this.#pending.fullWithoutHeld || costOf(request) > 0))
-      return waiter.onFailed(errors.tooManyRequests)
+    const isFull = this.#pending.full && (this.#pending.fullWithoutHeld || costOf(request) > 0)
+    // The reserve is not for requests that would only wait after the held ones.
+    if (isFull && this.#pending.hasHeld && costOf(request) > 0) return waiter.onFailed(errors.tooManyRequests)
     const id = ids.next()
     request.header = new etcdserverpb.RequestHeader()
     request.header.id = id
@@ -103,6 +104,7 @@ export class Proposer {
       request.header.authRevision = authStore.revision
     }
     const data = etcdserverpb.InternalRaftRequestCodec.encode(request)
+    if (isFull && !this.#pending.hasReserveFor(data.length)) return waiter.onFailed(errors.tooManyRequests)
     if (data.length > requestBytesMax) {
       // etcd counts this as a success: only requests that consensus refuses have failed.
       durations.observe(true, 0)

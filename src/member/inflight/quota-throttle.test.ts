@@ -86,6 +86,17 @@ t.test('requests without cost pass the held ones, also when those fill the queue
   t.same(proposed, [-1, -1])
 })
 
+t.test('small puts pass when large ones fill the queue, up to their reserve', async (t) => {
+  const { store, proposed, proposer, submit } = setup()
+  store.isCompacting = false
+  for (const nowMs of [7000, 14_000]) {
+    for (const bytes of [90_000, 90_001, 90_002, 90_003, 10_000, 10_001]) await submit(putOf(bytes))
+    t.equal((await submit(putOf(10_002))).last, errors.tooManyRequests.message)
+    t.same(proposed.splice(0), [90_000, 90_001, 90_002, 10_000, 10_001])
+    proposer.tick(nowMs)
+  }
+})
+
 t.test('a held put that times out is never proposed', async (t) => {
   const { store, proposed, proposer, submit } = setup()
   const told = await submit(putOf(10))
