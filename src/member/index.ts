@@ -70,3 +70,4 @@ export type { ClusterFacts, KeptLog, RemovalCause } from './cluster/cluster-fact
 export type { DiskRoom, DiskShortage } from './space-guard.js'
 export { SnapshotSpace } from './snapshot/snapshot-space.js'
 export { type LogEnd, asLogEnd, covers, logEndOf } from './state/log-end.js'
+export type { Guard } from './admission.js'

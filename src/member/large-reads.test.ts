@@ -464,6 +464,31 @@ t.test('a compaction waits for a client that keeps reading, but not for one that
   t.same([steady.status, stopping.status], [undefined, errors.responseOutlivedCompaction])
 })
 
+t.test('a compaction does not wait for a client that keeps reading once space is short', async (t) => {
+  const world = await (await new World(1).open(100_000_000)).fill(200, 10_000)
+  const { clock, store } = world
+  const steady = await world.stalled()
+  world.put('k1', bytes('new'))
+  void store.compact(store.revision)
+  for (let round = 0; !steady.isOver; round++) {
+    const count = steady.pieces.length
+    steady.pull()
+    await world.until(() => steady.isOver || steady.pieces.length > count)
+    if (round === 4) {
+      t.notOk(steady.isOver)
+      store.hurryCompaction()
+    }
+    clock.tick(COMPACTION_GRACE_MS / 2)
+  }
+  t.equal(steady.status, errors.responseOutlivedCompaction)
+})
+
+t.test('a range with one large value reserves memory, and is read as its client takes it', async (t) => {
+  const world = await (await new World(1).open(100_000_000)).fill(1, 300_000)
+  await world.stalled()
+  t.ok(world.reads.budget.heldBytes > 300_000)
+})
+
 t.test('previous values outlast a compaction at the revision that deleted them', async (t) => {
   const world = await (await new World(1).open(10_000_000)).fill(30, 10_000)
   const { store, backend, clock, reads } = world

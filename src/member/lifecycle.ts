@@ -200,6 +200,7 @@ export class Lifecycle {
     if (expired > 0) metrics.proposalsFailed.inc(expired)
     if (barrier.tick(nowMs)) metrics.readIndexesFailed.inc()
     appliedWaits.tick(nowMs)
+    this.#loop.admission.tick()
     if (this.#leaderlessSinceMs === undefined) return
     const electionMs = this.#options.electionTicks * this.#options.heartbeatMs
     if (leadership.leader !== NO_MEMBER) this.#leaderlessSinceMs = nowMs

@@ -28,6 +28,7 @@ import { EMPTY_BYTES, type Index, type MemberId, NO_INDEX, NO_MEMBER, type Term,
 import { type LogEntry, type LogSnapshot, noEventHistory } from '../env/index.js'
 import type { etcdserverpb, raftpb } from '../proto/index.js'
 import type { MemberObserver } from './api.js'
+import { Admission } from './admission.js'
 import { Cluster } from './cluster/cluster.js'
 import { reachPeers } from './cluster/peers.js'
 import { Applier, type ApplierListener } from './consensus/applier.js'
@@ -51,6 +52,7 @@ import type { MemberOptions, MemberParts } from './member-parts.js'
 import { NoSpaceAlarm } from './no-space.js'
 import { ClientSnapshots } from './snapshot/client-snapshots.js'
 import { PeerSnapshots } from './snapshot/peer-snapshots.js'
+import { ownGuards } from './own-guards.js'
 import { SpaceGuard } from './space-guard.js'
 import { BackendCommitter } from './state/backend-committer.js'
 import { LogSnapshots } from './state/log-snapshots.js'
@@ -84,6 +86,7 @@ export class MemberLoop implements StateMachineListener, RaftObserver, ApplierLi
   readonly noSpace: NoSpaceAlarm
   /** Guard against a full disk; undefined without a disk. */
   readonly space: SpaceGuard | undefined
+  readonly admission: Admission
   readonly appliedWaits: AppliedWaits
   readonly logSnapshots: LogSnapshots
   readonly peerSnapshots: PeerSnapshots
@@ -190,6 +193,10 @@ export class MemberLoop implements StateMachineListener, RaftObserver, ApplierLi
         shortenLog: () => host.shortenLog(),
       })
     const throttle = new QuotaThrottle({ store, alarms, membership, quotaBytes })
+    const backlog = (): number => driver.node.committed - machine.appliedIndex
+    const guards = { ...parts.guards, ...ownGuards({ alarms, backlog, throttle, space: this.space }) }
+    const { eventHistory = noEventHistory } = parts
+    const admission = (this.admission = new Admission({ guards, store, metrics: parts.metrics, eventHistory }))
     const proposer = (this.proposer = new Proposer({
       clock,
       ids,
@@ -202,7 +209,7 @@ export class MemberLoop implements StateMachineListener, RaftObserver, ApplierLi
       bytesMax: options.memory?.proposalBytes,
       durations: new RequestDurations(parts.metrics),
       authStore,
-      throttles: this.space === undefined ? [throttle] : [throttle, this.space],
+      admission,
       observers,
     }))
     this.noSpace = new NoSpaceAlarm({ self, alarms, proposer, logger, quotaBytes })

@@ -14,11 +14,11 @@ import type {
   PeerNetwork,
   PlanDatabaseFile,
   Random,
-  Status,
 } from '../env/index.js'
 import type { Lessor } from '../core/lease/index.js'
-import type { Steps, Store } from '../core/mvcc/index.js'
-import type { etcdserverpb, raftpb } from '../proto/index.js'
+import type { Store } from '../core/mvcc/index.js'
+import type { raftpb } from '../proto/index.js'
+import type { Guards } from './admission.js'
 import type { MemberObserver } from './api.js'
 import type { LogMemory } from './consensus/start-node.js'
 import type { CommitPacing } from './state/backend-committer.js'
@@ -128,8 +128,8 @@ export interface MemberParts extends LoadedState {
   readonly clusterFacts?: ClusterFacts | undefined
   /** Wraps a defragmentation; must call `run` once. */
   readonly aroundDefragment?: (run: () => Promise<void>) => Promise<void>
-  /** Returns a check that may refuse a client's write, for a limit or lack of memory; undefined admits it at once. */
-  readonly admit?: ((request: etcdserverpb.InternalRaftRequest) => Steps<Status | undefined> | undefined) | undefined
+  /** Guards that may refuse a client's write, for a limit or lack of memory. */
+  readonly guards?: Guards | undefined
   /** Free space on the member's disks; undefined without a disk. */
   readonly disk?: DiskRoom | undefined
   /** Observers of writes, called in this order. */

@@ -7,6 +7,7 @@ import { type Caller, Code, MEMBER, type SnapshotReceipt, type Status } from '..
 import { bodyOf, costOf, errors, etcdserverpb, type raftpb, requestKindOf } from '../proto/index.js'
 import { SliceRunner, type Steps, type WatchSink } from '../core/mvcc/index.js'
 import type { PeerStatus } from '../core/raft/index.js'
+import { isCheck } from './admission.js'
 import { AuthCalls } from './auth-calls.js'
 import type {
   HashKvResponse,
@@ -31,9 +32,6 @@ import { Reads } from './reads.js'
 import type { Capture } from './state/backend-committer.js'
 import { Hashes } from './state/hashes.js'
 import { CheckedWatches, type WatchPump } from './watch-pump.js'
-
-/** Maximum of committed entries that wait to be applied; beyond it callers get "too many requests". */
-const BACKLOG_MAX = 5000
 
 /** UNAVAILABLE makes clients try another endpoint. */
 const LAGGING: Status = { code: Code.unavailable, message: 'etcdserver: read replica lags too far behind' }
@@ -207,9 +205,10 @@ export class Member implements MemberApi {
   propose(request: etcdserverpb.InternalRaftRequest, caller: Caller, waiter: ProposalWaiter): void {
     const refusal = this.#parts.authStore.enabled ? this.#authorize(request, caller) : undefined
     if (refusal !== undefined) return waiter.onFailed(refusal)
-    const admission = this.#parts.admit?.(request)
-    if (admission === undefined) this.#submit(request, caller, waiter)
-    else this.#submitAfter(admission, request, caller, waiter)
+    const verdict = this.#loop.admission.check(request)
+    if (verdict === undefined) this.#submit(request, caller, waiter)
+    else if (isCheck(verdict)) this.#submitAfter(verdict, request, caller, waiter)
+    else waiter.onFailed(verdict)
   }
 
   #submitAfter(
@@ -226,8 +225,6 @@ export class Member implements MemberApi {
   }
 
   #submit(request: etcdserverpb.InternalRaftRequest, caller: Caller, waiter: ProposalWaiter): void {
-    if (this.committedIndex - this.#loop.machine.appliedIndex > BACKLOG_MAX)
-      return waiter.onFailed(errors.tooManyRequests)
     if (mayRead(request)) waiter = new ResponseCompletion(this.#reads, waiter)
     if (request.txn !== undefined && this.#needsCheck(request.txn))
       return this.#txnRanges.propose(request, caller, waiter)
@@ -289,6 +286,7 @@ export class Member implements MemberApi {
   }
 
   raiseNoSpace(done: () => void): void {
+    this.#loop.admission.count('quota')
     void this.#loop.noSpace.raiseOwn().then(done)
   }
 

@@ -16,7 +16,14 @@ import { closeResponse, errors, etcdserverpb } from '../proto/index.js'
 import type { ResultWaiter } from './api.js'
 import { RangeDurations } from './inflight/request-durations.js'
 import { ReadBudget } from './read-budget.js'
-import { type ReaderParts, ResponseReader, SMALL_READ_BYTES, setCount, setPairs } from './response-reader.js'
+import {
+  type ReaderParts,
+  ResponseReader,
+  SMALL_PAIR_BYTES,
+  SMALL_READ_BYTES,
+  setCount,
+  setPairs,
+} from './response-reader.js'
 
 const { RangeResponse, ResponseOp, TxnResponse } = etcdserverpb
 
@@ -70,7 +77,10 @@ export class Reads {
     }
     const response = new RangeResponse()
     response.header = headerAt(store.revision)
-    if (this.#tryGet(query, response) === undefined) return this.#rangeInSteps(query, response, startedMs, waiter)
+    if ((this.#tryGet(query, response) ?? Infinity) > SMALL_PAIR_BYTES) {
+      setPairs(response, [])
+      return this.#rangeInSteps(query, response, startedMs, waiter)
+    }
     this.#durations.end(startedMs, true)
     waiter.onResult(response)
   }
@@ -82,7 +92,7 @@ export class Reads {
     waiter: ResultWaiter<etcdserverpb.RangeResponse>,
   ): void {
     const reader = new ResponseReader(this.#parts, this.#oldestOf(query), waiter, true)
-    reader.run(reader.fillSteps([{ query, into }]), () => {
+    reader.run(reader.fillSteps([{ query, into }], SMALL_PAIR_BYTES), () => {
       this.#durations.end(startedMs, true)
       waiter.onResult(into)
     })

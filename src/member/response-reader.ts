@@ -22,10 +22,10 @@ import { attachPairs, errors, etcdserverpb, type LazyPairs, pairTagOf } from '..
 import type { ResultWaiter } from './api.js'
 import type { LargeRead, ReadBudget } from './read-budget.js'
 
-/**
- * Responses with up to this many bytes of pairs, or with one pair, never wait for memory. Nor do rankings of this size.
- */
+/** Responses with up to this many bytes of pairs never wait for memory. Nor do rankings of this size. */
 export const SMALL_READ_BYTES = 64 * 1024
+/** The same for a range with one pair. In other responses one pair never waits. */
+export const SMALL_PAIR_BYTES = 256 * 1024
 /** Several ranges keep their rankings from sizing to encoding only if each is this small. */
 const KEPT_RANKING_BYTES = 4 * 1024
 
@@ -60,7 +60,7 @@ export function setCount(into: ResponseRead['into'], { count, more }: { count: n
 
 export class ResponseReader implements ViewHolder, LargeRead {
   readonly view: PinnedView
-  readonly isRefusable: boolean
+  isRefusable: boolean
   idleSinceMs: number | undefined = undefined
   readonly #parts: ReaderParts
   readonly #waiter: Pick<ResultWaiter<never>, 'call' | 'onFailed'>
@@ -116,8 +116,8 @@ export class ResponseReader implements ViewHolder, LargeRead {
     })
   }
 
-  /** Gives each of `parts` its pairs. */
-  *fillSteps(parts: readonly ResponseRead[]): Steps<undefined> {
+  /** Gives each of `parts` its pairs. A single pair above `pairBytesMax` is lazy too. */
+  *fillSteps(parts: readonly ResponseRead[], pairBytesMax = Infinity): Steps<undefined> {
     const reads = parts.map(({ query }) => this.view.range(query))
     for (const [i, read] of reads.entries()) {
       if (i > 0) yield
@@ -131,7 +131,7 @@ export class ResponseReader implements ViewHolder, LargeRead {
       yield* read.selectSteps(reads.length === 1 || read.rankingBytes <= KEPT_RANKING_BYTES)
       if (reads.length > 1) yield
     }
-    if (isSmall(reads)) {
+    if (isSmall(reads, pairBytesMax)) {
       for (const { into } of parts) {
         // Taken from the list, so that its ranking is freed.
         setPairs(into, yield* reads.shift()!.pairSteps())
@@ -139,6 +139,8 @@ export class ResponseReader implements ViewHolder, LargeRead {
       }
       return
     }
+    // A get holds nothing while it waits, so it is never refused.
+    if (reads.length === 1 && reads[0]!.length === 1) this.isRefusable = false
     if (this.#reservedBytes === 0) yield this.#reserve(reads)
     for (const [i, read] of reads.entries()) if (read.length > 0) this.#attach(parts[i]!.into, read)
   }
@@ -220,14 +222,14 @@ export class ResponseReader implements ViewHolder, LargeRead {
   }
 }
 
-function isSmall(reads: readonly RangeRead[]): boolean {
+function isSmall(reads: readonly RangeRead[], pairBytesMax: number): boolean {
   let pairs = 0
   let bytes = 0
   for (const { length, sizeBytes } of reads) {
     pairs += length
     bytes += sizeBytes
   }
-  return pairs <= 1 || bytes <= SMALL_READ_BYTES
+  return bytes <= (pairs <= 1 ? pairBytesMax : SMALL_READ_BYTES)
 }
 
 /** Holds nothing of its read, so that a response whose client has stalled frees all memory when it fails. */

@@ -6,7 +6,7 @@
 
 import { type AuthStore, type Permissions, singleKey } from '../core/auth/index.js'
 import type { Caller, Clock, Random, Timer } from '../env/index.js'
-import { type HubStream, OPEN_END, type Store, WatchHub, type WatchSink } from '../core/mvcc/index.js'
+import { type HubStream, OPEN_END, type Store, WatchHub, type WatchMemory, type WatchSink } from '../core/mvcc/index.js'
 import type { etcdserverpb } from '../proto/index.js'
 import type { WatchRequests } from './api.js'
 
@@ -23,6 +23,7 @@ export interface WatchPumpOptions {
   readonly progressIntervalMs: number
   /** Limit of the bytes that wait for all watch clients together. Default 256 MiB. */
   readonly backlogBytes?: number
+  readonly memory?: WatchMemory
 }
 
 export class WatchPump {

@@ -5,6 +5,14 @@ import type { Socket } from 'node:net'
 import type { Invoker } from '../api/invoker/index.js'
 import type { Clock, Status } from '../env/index.js'
 
+/** Memory that the clients of a server may use now. */
+export interface ClientMemory {
+  /** Limit of all queued responses. Beyond: large ones wait, and streams whose clients read nothing are reset. */
+  outputBytesMax(): number
+  /** Reports whether there is memory for another connection, or streaming call. Otherwise it is refused. */
+  hasRoomFor(kind: 'connection' | 'stream'): boolean
+}
+
 export interface GrpcServerOptions {
   /** Dispatches calls to the registered services. */
   readonly invoker: Invoker
@@ -15,6 +23,9 @@ export interface GrpcServerOptions {
   readonly partialRequestBytes?: number | undefined
   /** Pulled bytes of large responses on all connections together. Beyond: only connections that hold none may pull. */
   readonly sendQueueBytes?: number | undefined
+  /** Bytes of large unary requests between their length and their response. Beyond: they wait, by flow control. */
+  readonly largeRequestBytes?: number | undefined
+  readonly memory?: ClientMemory | undefined
   /** Maximum of open calls per connection, 1..2^32-1. */
   readonly concurrentStreamsMax: number
   /** Time without any frame after which the server pings a connection; 0 disables it. */
@@ -40,6 +51,8 @@ export interface GrpcServer {
   accept(socket: Socket): void
   readonly connectionCount: number
   readonly openCallCount: number
+  /** Estimated memory of the connections and streaming calls themselves. */
+  readonly connectionBytes: number
   /** Bytes of responses in memory that wait for their clients. Visits every connection. */
   readonly queuedBytes: number
   /** Bytes of requests that are incomplete, or wait to start. */

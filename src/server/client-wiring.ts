@@ -12,6 +12,7 @@ import { addServerGauges } from './gauges.js'
 import { createInvoker } from './invoker-wiring.js'
 import { GRPC_OVERHEAD_BYTES } from './member-options.js'
 import type { MemberWiring } from './member-wiring.js'
+import { LentMemory } from './client-memory.js'
 import { meterClients } from './memory-wiring.js'
 import { clientEndpoints } from './endpoints.js'
 import { grpcOptions, serveHttp } from './ports.js'
@@ -50,7 +51,13 @@ export async function serveClients(
   // Leadership is transferred first: the clients of other members must not wait for this member's clients.
   resources.defer(() => member.handOver())
   const http = ports.http.listeners.length > 0 ? undefined : pages
-  const grpc = createGrpcServer({ ...grpcOptions(invoker, config, env), http })
+  const grpc = createGrpcServer({
+    ...grpcOptions(invoker, config, env),
+    http,
+    // Less than large proposals may use, so that a request that has waited is not refused.
+    largeRequestBytes: env.memory.shares.proposals * 0.75,
+    memory: new LentMemory(env.memory),
+  })
   meterClients(env.memory, grpc, gateway)
   ports.client.serve({ grpc, http })
   serveHttp(ports.http, pages, config, env)

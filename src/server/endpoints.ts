@@ -15,7 +15,7 @@ import {
 } from '../api/http/index.js'
 import { type RecentFigures } from '../telemetry/metrics/index.js'
 import type { Member } from '../member/index.js'
-import { errors, etcdserverpb } from '../proto/index.js'
+import { closeResponse, errors, etcdserverpb } from '../proto/index.js'
 import { alarmName } from './gauges.js'
 
 /** Key that health checks read; it need not exist. */
@@ -50,7 +50,11 @@ export function memberHealth(member: Member, isServing: () => boolean): HealthSo
       const request = new etcdserverpb.RangeRequest()
       request.key = HEALTH_KEY
       request.keysOnly = true
-      member.range(request, MEMBER, { onResult: () => resolve(), onFailed: (status) => reject(statusError(status)) })
+      const onResult = (response: etcdserverpb.RangeResponse): void => {
+        closeResponse(response)
+        resolve()
+      }
+      member.range(request, MEMBER, { onResult, onFailed: (status) => reject(statusError(status)) })
     })
   return {
     alarms: () => [...new Set(member.state.alarms.list().map(({ alarm }) => alarmName(alarm)))],

@@ -70,6 +70,15 @@ export class IndexLimit {
     metrics.gaugeFrom('quorate_memory_key_index_ratio', ratio, () => this.#fullness)
   }
 
+  /** Status of the writes that are refused now. */
+  get refusal(): Status | undefined {
+    return this.#refusal
+  }
+
+  get isShort(): boolean {
+    return this.#stage >= WARNING
+  }
+
   /** Counts refused requests. */
   get refused(): number {
     return this.#refused

@@ -86,7 +86,11 @@ function createInspect(
     lagSteps: (visit) => member.watches.hub.lagSteps(visit),
     memory: () =>
       [...memory.held()].map(([name, usedBytes]) =>
-        messageOf(quoratepb.MemoryHolder, { name, usedBytes, shareBytes: memory.shares[name] }),
+        messageOf(quoratepb.MemoryHolder, {
+          name,
+          usedBytes,
+          shareBytes: name === 'watchers' || name === 'connections' ? 0 : memory.shares[name],
+        }),
       ),
     limits: () => limits?.states() ?? [],
   })

@@ -21,9 +21,9 @@ import { ApplyWatch } from '../telemetry/request-log/index.js'
 import { snapshotLoader } from './bootstrap/open-data.js'
 import { findsCluster } from './bootstrap/plan.js'
 import type { Bootstrapped } from './bootstrap/wiring.js'
+import { LentMemory } from './client-memory.js'
 import { isGateOn } from './config/index.js'
 import { gatherDiskMetrics } from './disk/disk-metrics.js'
-import { withLimits } from './limits-wiring.js'
 import { memberOptions } from './member-options.js'
 import { limitIndex, meterMember } from './memory-wiring.js'
 import { keepOwnAddress } from './own-address.js'
@@ -208,7 +208,10 @@ export class MemberWiring {
       eventHistory,
       observers,
       disk,
-      admit: withLimits(limits, limitIndex(env, indexes, store, disk?.data, resources)),
+      guards: {
+        prefix_limit: limits && { check: (request) => limits.admit(request) },
+        key_index: limitIndex(env, indexes, store, disk?.data, resources),
+      },
       onFatal: (error) => this.#end(error),
       onRemoved: () => void this.#endAsRemoved(),
       onLongBarrier: (barrier) => this.traces.writeBarrier(barrier),
@@ -223,7 +226,8 @@ export class MemberWiring {
         encodeV2Store({ members: of.members(), removed: of.removedIds(), clusterVersion: of.clusterVersion }),
       planDatabaseFile: planSnapshotFile,
     }
-    const options = memberOptions(config, env.memory.shares, disk?.data.unitBytes)
+    const fixed = memberOptions(config, env.memory.shares, disk?.data.unitBytes)
+    const options = { ...fixed, watch: { ...fixed.watch, memory: new LentMemory(env.memory) } }
     return new Member(...(env.memberHooks?.adjust(parts, options) ?? [parts, options]))
   }
 

@@ -1,6 +1,7 @@
 import t from 'tap'
 import type { ProcessMemory } from '../env/index.js'
 import { MetricsRegistry } from '../telemetry/metrics/index.js'
+import { LentMemory } from './client-memory.js'
 import { type BudgetConfig, MemoryBudget } from './memory-budget.js'
 
 const MIB = 2 ** 20
@@ -56,4 +57,20 @@ void t.test('metrics show the limit, and share and use by holder', async (t) => 
   t.match(text, 'quorate_memory_share_bytes{holder="key_index"}')
   t.match(text, 'quorate_memory_used_bytes{holder="leveldb"} 120\n')
   t.match(text, 'quorate_memory_used_bytes{holder="runtime"} 780\n')
+})
+
+void t.test('clients borrow what the index leaves, and connections are refused last', async (t) => {
+  const budget = budgetOf({ memoryLimitBytes: 256 * MIB })
+  const used = { key_index: 0, watchers: 30 * MIB }
+  budget.meter('key_index', () => used.key_index)
+  budget.meter('watchers', () => used.watchers)
+  const lent = new LentMemory(budget)
+  const room = (): boolean[] => (['watcher', 'stream', 'connection'] as const).map((kind) => lent.hasRoomFor(kind))
+  t.same(room(), [true, true, true])
+  t.ok(lent.outputBytesMax() > 30 * MIB)
+  used.key_index = 200 * MIB
+  t.same(room(), [false, false, false])
+  t.ok(lent.outputBytesMax() < 20 * MIB)
+  used.watchers = 20 * MIB
+  t.same(room(), [false, false, true])
 })

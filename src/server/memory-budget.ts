@@ -40,6 +40,8 @@ const OF_REQUESTS: readonly Holder[] = ['unflushed', 'proposals', 'partial_reque
 
 export type Holder = keyof typeof BUFFERS | 'audit' | 'key_index' | 'snapshots' | 'runtime'
 export type Shares = Readonly<Record<Holder, number>>
+/** Holders without a share: they borrow what the key index leaves (client-memory.ts). */
+export type Borrower = 'watchers' | 'connections'
 
 export type BudgetConfig = Pick<ServerConfig, 'memoryLimitBytes' | 'maxRequestBytes'> & {
   readonly audit: { readonly bufferBytes: number } | undefined
@@ -54,7 +56,7 @@ export class MemoryBudget {
   /** Growth of V8's heap between two full collections, at most. */
   readonly garbageBytes: number
   readonly process: ProcessMemory
-  readonly #meters: (readonly [Holder, () => number])[] = []
+  readonly #meters: (readonly [Holder | Borrower, () => number])[] = []
 
   constructor(config: BudgetConfig, process: ProcessMemory) {
     this.limitBytes = config.memoryLimitBytes ?? Math.floor(process.availableBytes * process.share)
@@ -77,13 +79,19 @@ export class MemoryBudget {
   }
 
   /** Counts the result of `heldBytes` for `holder`, in addition to its other meters. */
-  meter(holder: Exclude<Holder, 'runtime'>, heldBytes: () => number): void {
+  meter(holder: Exclude<Holder, 'runtime'> | Borrower, heldBytes: () => number): void {
     this.#meters.push([holder, heldBytes])
   }
 
+  heldBy(holder: Holder | Borrower): number {
+    let sizeBytes = 0
+    for (const [each, read] of this.#meters) if (each === holder) sizeBytes += read()
+    return sizeBytes
+  }
+
   /** Returns the bytes of each holder that has a meter. `runtime` is the rest of the resident memory. */
-  held(): ReadonlyMap<Holder, number> {
-    const held = new Map<Holder, number>()
+  held(): ReadonlyMap<Holder | Borrower, number> {
+    const held = new Map<Holder | Borrower, number>()
     for (const [holder, read] of this.#meters) held.set(holder, (held.get(holder) ?? 0) + read())
     return held.set('runtime', Math.max(0, this.process.residentBytes() - sum(held.values())))
   }

@@ -1,7 +1,7 @@
 // Connects the memory budget with the parts of a running member.
 
 import { MEMORY_BYTES_MIN } from './config/index.js'
-import type { Member, MemberParts } from '../member/index.js'
+import type { Guard, Member } from '../member/index.js'
 import type { Store } from '../core/mvcc/index.js'
 import type { GrpcServer, RaftNetwork } from '../net/index.js'
 import type { Disk } from './disk/disk.js'
@@ -24,14 +24,14 @@ export function reportBudget({ memory, logger }: ServerEnvironment): void {
   }
 }
 
-/** Returns the check of clients' writes against the size of the key index. */
+/** Returns the guard of clients' writes against the size of the key index. */
 export function limitIndex(
   { memory, clock, logger, metrics }: ServerEnvironment,
   indexes: StoreMemory,
   store: Store,
   disk: Disk | undefined,
   resources: Resources,
-): NonNullable<MemberParts['admit']> {
+): Guard {
   const limit = new IndexLimit({
     bytesMax: { bytes: memory.shares.key_index, heapBytes: memory.indexHeapBytes },
     size: () => indexes.size(),
@@ -46,7 +46,7 @@ export function limitIndex(
   limit.check()
   const timer = clock.every(INDEX_CHECK_MS, () => limit.check())
   resources.defer(() => timer.cancel())
-  return limit.admit
+  return { check: limit.admit, refusal: () => limit.refusal?.message, isShort: () => limit.isShort }
 }
 
 export function meterMember(budget: MemoryBudget, member: Member, network: RaftNetwork): void {
@@ -56,6 +56,7 @@ export function meterMember(budget: MemoryBudget, member: Member, network: RaftN
   budget.meter('page_lists', () => store.aheadBytes)
   budget.meter('large_reads', () => member.largeReads.heldBytes)
   budget.meter('watch_backlogs', () => member.watches.hub.backlogBytes)
+  budget.meter('watchers', () => member.watches.hub.watcherBytes)
   budget.meter('proposals', () => member.proposalBytes)
   budget.meter('raft_log', () => Math.min(member.logBytes, logMax))
   budget.meter('snapshots', () => Math.max(0, member.logBytes - logMax))
@@ -63,6 +64,7 @@ export function meterMember(budget: MemoryBudget, member: Member, network: RaftN
 }
 
 export function meterClients(budget: MemoryBudget, grpc: GrpcServer, gateway: LateGateway | undefined): void {
+  budget.meter('connections', () => grpc.connectionBytes)
   budget.meter('send_queues', () => grpc.queuedBytes)
   budget.meter('partial_requests', () => grpc.partialBytes + (gateway?.partialBytes ?? 0))
 }

@@ -85,6 +85,10 @@ class WatchCall implements StreamHandler<etcdserverpb.WatchRequest>, WatchSink {
     return this.call.bufferedBytes
   }
 
+  onStalled(): void {
+    this.call.fail(errors.responseStalled)
+  }
+
   onOverflow(): void {
     this.call.fail(errors.tooManyRequests)
     this.#watchers.close()

@@ -19,6 +19,7 @@ export const MANUAL = {
   lostMajority: 'lost-majority',
   corrupt: 'lost-majority#a-damaged-member',
   space: 'space#out-of-space',
+  memory: 'memory#when-the-index-is-full',
   replace: 'cluster#replace-a-member',
   links: 'cluster#broken-links',
   limits: 'diagnose#set-limits',
@@ -59,7 +60,7 @@ export function behindOf(member: MemberView, { members, figures }: Picture): num
 export function problemsOf(picture: Picture): readonly Problem[] {
   const all = [...contact(picture), ...leadership(picture), ...alarms(picture), ...absent(picture)]
   if (picture.lost === undefined)
-    all.push(...links(picture), ...capacity(picture), ...limits(picture), ...pace(picture))
+    all.push(...refusals(picture), ...links(picture), ...capacity(picture), ...limits(picture), ...pace(picture))
   return [...all.filter(({ isCritical }) => isCritical), ...all.filter(({ isCritical }) => !isCritical)]
 }
 
@@ -130,6 +131,14 @@ function alarms({ metrics, members, space }: Picture): Problem[] {
     const name = nameOf(members.find((member) => member.id === id) ?? { name: '', id })
     return critical(`Alarm ${type}: ${name} ${what}`, advice, page)
   })
+}
+
+/** A lack of space is left to `alarms`. */
+function refusals({ eventHistories }: Picture): Problem[] {
+  return eventHistories
+    .flatMap(({ waits }) => waits)
+    .filter(({ task, why }) => task === 'accept writes' && !why.includes('NOSPACE'))
+    .map(({ member, why }) => critical(`${member} refuses writes`, `${why}.`, MANUAL.memory))
 }
 
 function absent(picture: Picture): Problem[] {

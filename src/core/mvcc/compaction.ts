@@ -125,6 +125,10 @@ export class Compactor {
     return this.#parts.log.rowBytes - this.#baseBytes
   }
 
+  get isHurried(): boolean {
+    return this.#isHurried
+  }
+
   get #isBehind(): boolean {
     return this.#isHurried || this.#visitedBytes < LEAD * this.addedBytes
   }

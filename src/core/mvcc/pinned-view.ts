@@ -1,6 +1,6 @@
 // The store as of one turn, for reads that last longer: as long as a client takes to read a large response. A view
-// holds back compactions while its client keeps reading, and the state that a snapshot replaces for a limited time.
-// Then it is revoked.
+// holds back compactions while its client keeps reading and space is not short, and the state that a snapshot replaces
+// for a limited time. Then it is revoked.
 
 import type { Clock, Timer } from '../../env/index.js'
 import { IndexReader } from './index-reader.js'
@@ -33,6 +33,7 @@ export interface ViewParts {
   readonly log: RevisionLog
   readonly runner: SliceRunner
   readonly pins: ReadPins
+  readonly compactor: { readonly isHurried: boolean }
   readonly clock: Clock
   readonly counts: { ranges: number }
   /** All views of the store that are not released. */
@@ -108,13 +109,17 @@ export class PinnedView {
     this.#holder.onRevoked(cause)
   }
 
-  /** Revokes the view after `delayMs`, unless it is released by then. A compaction waits until it is idle as long. */
+  /**
+   * Revokes the view after `delayMs`, unless it is released by then. A compaction that is not hurried waits until it is
+   * idle as long.
+   */
   revokeAfter(delayMs: number, cause: RevokeCause): void {
     this.#timers ??= new Map()
     if (this.#timers.has(cause)) return
     const timers = this.#timers
     const check = (): void => {
-      const leftMs = cause === 'compaction' ? delayMs - (this.#holder.idleMs ?? delayMs) : 0
+      const mayWait = cause === 'compaction' && !this.#parts.compactor.isHurried
+      const leftMs = mayWait ? delayMs - (this.#holder.idleMs ?? delayMs) : 0
       if (leftMs > 0) timers.set(cause, this.#parts.clock.after(Math.ceil(leftMs), check))
       else this.revoke(cause)
     }

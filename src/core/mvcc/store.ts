@@ -284,8 +284,8 @@ export class Store implements WatchSource {
   /** Returns a view of the revisions from `oldest`, which is readable, to the newest. The holder releases it. */
   pin(oldest: number, holder: ViewHolder): PinnedView {
     invariant(!this.#closed && oldest >= this.#compactRevision, 'a pinned revision is readable')
-    const { index, log, runner, pins } = this.#state
-    const parts = { index, log, runner, pins, clock: this.#clock, counts: this.#counts, views: this.#views }
+    const { index, log, runner, pins, compactor } = this.#state
+    const parts = { index, log, runner, pins, compactor, clock: this.#clock, counts: this.#counts, views: this.#views }
     return new PinnedView(parts, this.#revision, this.#compactRevision, oldest, holder)
   }
 
@@ -329,7 +329,7 @@ export class Store implements WatchSource {
     return this.#state.compactor.addedBytes
   }
 
-  /** Has the current compaction run without pauses, because space is short. */
+  /** Has the current compaction run without pauses, and stop waiting for slow readers, because space is short. */
   hurryCompaction(): void {
     this.#state.compactor.hurry()
   }

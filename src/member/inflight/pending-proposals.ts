@@ -17,7 +17,7 @@ import type { Status, Requester } from '../../env/index.js'
 import { errors } from '../../proto/index.js'
 import type { ProposalWaiter } from '../api.js'
 
-/** Largest size of a small proposal, and the part of `bytesMax` that small ones may use however much large ones hold. */
+/** Largest size of a small proposal, and the part of `bytesMax` that large ones leave to small ones. */
 const SMALL_BYTES = 64 * 1024
 const SMALL_PART = 1 / 8
 
@@ -71,8 +71,8 @@ class Pending {
  *
  * A proposal that was lost with its leader is proposed again, but never one that may be in the log: see `onTermStart`.
  *
- * Bounds: `countMax` proposals and `bytesMax` encoded bytes; the owner refuses new ones while `full`, unless
- * `hasReserveFor` them.
+ * Bounds: `countMax` proposals and `bytesMax` encoded bytes; the owner refuses new ones while `full`, and those
+ * that `takesReserve` names.
  */
 export class PendingProposals {
   /** In order of arrival. Completed proposals stay until they reach the head; the head itself is never completed. */
@@ -116,10 +116,10 @@ export class PendingProposals {
     return this.#count - this.#heldCount >= this.#countMax || this.releasedBytes >= this.#bytesMax
   }
 
-  /** Reports whether a proposal is small, and fits into the reserve that keeps large ones from crowding it out. */
-  hasReserveFor(sizeBytes: number): boolean {
-    if (sizeBytes > SMALL_BYTES || this.#count >= this.#countMax) return false
-    return this.#smallBytes + sizeBytes <= this.#bytesMax * SMALL_PART
+  /** Reports whether a proposal is large, and would take the memory that is reserved for small ones. */
+  takesReserve(sizeBytes: number): boolean {
+    const largeBytes = this.#bytes - this.#smallBytes
+    return sizeBytes > SMALL_BYTES && largeBytes > 0 && largeBytes + sizeBytes > this.#bytesMax * (1 - SMALL_PART)
   }
 
   get hasHeld(): boolean {

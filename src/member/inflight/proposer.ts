@@ -6,6 +6,7 @@ import { type AuthStore, ROOT } from '../../core/auth/index.js'
 import { NO_MEMBER, type Term } from '../../base/index.js'
 import { type Caller, type Clock, MEMBER, type Status, type Requester } from '../../env/index.js'
 import { costOf, errors, etcdserverpb } from '../../proto/index.js'
+import type { Admission, Reason } from '../admission.js'
 import type { MemberObserver, ProposalWaiter } from '../api.js'
 import type { LeaderTracker } from '../consensus/leadership.js'
 import type { RaftDriver } from '../consensus/raft-driver.js'
@@ -36,7 +37,7 @@ export interface ProposerOptions {
   readonly requestBytesMax: number
   /** Maximum size of all pending proposals. Default 256 MiB. */
   readonly bytesMax?: number | undefined
-  readonly throttles?: readonly Throttle[]
+  readonly admission?: Pick<Admission, 'throttles' | 'count'>
   readonly driver: Pick<RaftDriver, 'propose'>
   readonly leadership: Pick<LeaderTracker, 'leader'>
   readonly committer: Pick<BackendCommitter, 'overloaded'>
@@ -49,13 +50,15 @@ export interface ProposerOptions {
 export class Proposer {
   readonly #options: ProposerOptions
   readonly #pending: PendingProposals
-  readonly #throttles: readonly Throttle[]
+  readonly #throttles: Admission['throttles']
+  /** Guard that has last made a proposal wait. */
+  #heldBy: Reason = 'compaction'
   #flushScheduled = false
   #closed = false
 
   constructor(options: ProposerOptions) {
     this.#options = options
-    this.#throttles = options.throttles ?? []
+    this.#throttles = options.admission?.throttles ?? []
     this.#pending = new PendingProposals({
       timeoutMs: options.timeoutMs,
       countMax: PROPOSALS_MAX,
@@ -89,9 +92,7 @@ export class Proposer {
     const durations = this.#options.durations.of(request)
     if (this.#closed) return waiter.onFailed(errors.stopped)
     // Held proposals never crowd out the requests that free space.
-    const isFull = this.#pending.full && (this.#pending.fullWithoutHeld || costOf(request) > 0)
-    // The reserve is not for requests that would only wait after the held ones.
-    if (isFull && this.#pending.hasHeld && costOf(request) > 0) return waiter.onFailed(errors.tooManyRequests)
+    if (this.#pending.full && (this.#pending.fullWithoutHeld || costOf(request) > 0)) return this.#refuse(waiter)
     const id = ids.next()
     request.header = new etcdserverpb.RequestHeader()
     request.header.id = id
@@ -104,15 +105,22 @@ export class Proposer {
       request.header.authRevision = authStore.revision
     }
     const data = etcdserverpb.InternalRaftRequestCodec.encode(request)
-    if (isFull && !this.#pending.hasReserveFor(data.length)) return waiter.onFailed(errors.tooManyRequests)
     if (data.length > requestBytesMax) {
       // etcd counts this as a success: only requests that consensus refuses have failed.
       durations.observe(true, 0)
       return waiter.onFailed(errors.requestTooLarge)
     }
-    this.#pending.add(id, data, waiter, clock.monotonicMs(), durations, this.#mustHold(request, data.length))
+    if (this.#pending.takesReserve(data.length) && costOf(request) > 0) return this.#refuse(waiter)
+    const isHeld = this.#mustHold(request, data.length)
+    if (isHeld) this.#options.admission?.count(this.#heldBy)
+    this.#pending.add(id, data, waiter, clock.monotonicMs(), durations, isHeld)
     for (const observer of this.#options.observers) observer.onProposed?.(id)
     this.#scheduleFlush()
+  }
+
+  #refuse(waiter: ProposalWaiter): void {
+    this.#options.admission?.count('proposals')
+    waiter.onFailed(errors.tooManyRequests)
   }
 
   /** Reports whether a request adds data and has to wait for a throttle, or after others that do. */
@@ -123,7 +131,11 @@ export class Proposer {
   }
 
   readonly #admits = (bytes: number): boolean => {
-    for (const throttle of this.#throttles) if (!throttle.admits(bytes)) return false
+    for (const entry of this.#throttles) {
+      if (entry[1].admits(bytes)) continue
+      this.#heldBy = entry[0]
+      return false
+    }
     return true
   }
 
@@ -184,7 +196,7 @@ export class Proposer {
   /** Fails requests that have timed out and proposes the waiting ones again. Returns the number of failed ones. */
   tick(nowMs: number): number {
     const { causes } = this.#options
-    for (const throttle of this.#throttles) throttle.tick()
+    for (const [, throttle] of this.#throttles) throttle.tick()
     const expired = this.#pending.expire(nowMs, (startedMs, taken) => causes.of(startedMs, taken))
     this.flush()
     return expired
@@ -216,4 +228,4 @@ export class Proposer {
   }
 }
 
-const isActive = (throttle: Throttle): boolean => throttle.isActive
+const isActive = (entry: readonly [Reason, Throttle]): boolean => entry[1].isActive

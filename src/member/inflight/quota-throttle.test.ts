@@ -38,6 +38,8 @@ const setup = () => {
     return 1 as Term
   }
   const alarms = { has: () => facts.hasAlarm }
+  const throttle = new QuotaThrottle({ store, alarms, membership: facts.members, quotaBytes: QUOTA_BYTES })
+  const counted: string[] = []
   const proposer = new Proposer({
     observers: [],
     clock,
@@ -45,7 +47,7 @@ const setup = () => {
     timeoutMs: 7000,
     requestBytesMax: 100_000,
     bytesMax: 200_000,
-    throttles: [new QuotaThrottle({ store, alarms, membership: facts.members, quotaBytes: QUOTA_BYTES })],
+    admission: { throttles: [['compaction', throttle]], count: (reason) => void counted.push(reason) },
     driver: { propose },
     leadership: { leader: 1n as MemberId },
     committer: { overloaded: () => false },
@@ -59,7 +61,7 @@ const setup = () => {
     await clock.settle()
     return told
   }
-  return { store, facts, proposed, proposer, submit }
+  return { counted, store, facts, proposed, proposer, submit }
 }
 
 t.test('held puts follow in order as the compaction makes room, and all at its end', async (t) => {
@@ -76,23 +78,24 @@ t.test('held puts follow in order as the compaction makes room, and all at its e
 })
 
 t.test('requests without cost pass the held ones, also when those fill the queue', async (t) => {
-  const { proposed, submit } = setup()
-  for (let i = 0; i < 3; i++) await submit(putOf(90_000))
+  const { counted, proposed, submit } = setup()
+  for (let i = 0; i < 4; i++) await submit(putOf(60_000))
   t.equal((await submit(putOf(1))).last, errors.tooManyRequests.message)
   const deletion = new InternalRaftRequest()
   deletion.deleteRange = new etcdserverpb.DeleteRangeRequest()
   await submit(deletion)
   await submit(compactionRequest(5))
   t.same(proposed, [-1, -1])
+  t.same(counted, ['compaction', 'compaction', 'compaction', 'compaction', 'proposals'])
 })
 
-t.test('small puts pass when large ones fill the queue, up to their reserve', async (t) => {
+t.test('small puts pass when large ones fill the queue, within the same limit', async (t) => {
   const { store, proposed, proposer, submit } = setup()
   store.isCompacting = false
   for (const nowMs of [7000, 14_000]) {
-    for (const bytes of [90_000, 90_001, 90_002, 90_003, 10_000, 10_001]) await submit(putOf(bytes))
+    for (const bytes of [85_000, 85_001, 85_002, 10_000, 10_001, 10_003]) await submit(putOf(bytes))
     t.equal((await submit(putOf(10_002))).last, errors.tooManyRequests.message)
-    t.same(proposed.splice(0), [90_000, 90_001, 90_002, 10_000, 10_001])
+    t.same(proposed.splice(0), [85_000, 85_001, 10_000, 10_001, 10_003])
     proposer.tick(nowMs)
   }
 })

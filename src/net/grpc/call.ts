@@ -19,6 +19,7 @@ import { Http2Error, type Http2Stream, type Http2Request, type StreamReader } fr
 import { RESPONSE_FIELDS, failureFields, trailersOf } from './response-fields.js'
 import { Deadline, type DeadlineOwner, type Deadlines } from './deadlines.js'
 import { MESSAGE_HEAD_BYTES, isStatus, unpack } from './framing.js'
+import type { LargeRequests } from './large-requests.js'
 import { GRPC_LIMITS } from './limits.js'
 
 /** State shared by all calls of a server. */
@@ -28,10 +29,13 @@ export interface ServerContext {
   readonly receiveBytesMax: number
   readonly deadlines: Deadlines
   readonly slices: SliceQueue
+  readonly largeRequests: LargeRequests
   readonly partialBytesMax: number
   /** Sum of the connections' `partialBytes`. */
   partialBytes: number
   openCalls: number
+  /** Open calls with a stream of responses. */
+  openStreams: number
 }
 
 /** State shared by all calls of a connection. */

@@ -19,6 +19,7 @@ import { failureFields } from './response-fields.js'
 import { BaseCall, type ConnectionContext, type ServerContext } from './call.js'
 import { isKnownEncoding } from './framing.js'
 import type { HttpBridge } from './http-bridge.js'
+import { GRPC_LIMITS } from './limits.js'
 import { FieldMetadata } from './metadata.js'
 import { StreamRpc } from './stream-call.js'
 import { UnaryRpc } from './unary-call.js'
@@ -62,6 +63,7 @@ export class GrpcConnection implements ConnectionOwner, ConnectionContext, Slice
       turns: setup.turns,
       owner: this,
       concurrentStreamsMax: options.concurrentStreamsMax,
+      firstWindowBytes: options.largeRequestBytes === undefined ? undefined : GRPC_LIMITS.firstWindowBytes,
     })
   }
 
@@ -102,8 +104,8 @@ export class GrpcConnection implements ConnectionOwner, ConnectionContext, Slice
   }
 
   /** See `Http2Connection.check`. */
-  check(nowMs: number): void {
-    this.#http2.check(nowMs)
+  check(nowMs: number, isMemoryShort: boolean): void {
+    this.#http2.check(nowMs, isMemoryShort)
   }
 
   leave(): void {
@@ -138,6 +140,8 @@ export class GrpcConnection implements ConnectionOwner, ConnectionContext, Slice
       this.#refuse(stream, request, 200, grpcText.noDecompressor(request.grpcEncoding ?? ''))
     } else if (isUnary(endpoint)) {
       stream.reader = new UnaryRpc(stream, request, endpoint, this, deadlineMs)
+    } else if (this.#setup.options.memory?.hasRoomFor('stream') === false) {
+      this.#refuse(stream, request, 200, grpcText.tooManyStreams)
     } else {
       const call = new StreamRpc(stream, request, endpoint, this, deadlineMs)
       stream.reader = call

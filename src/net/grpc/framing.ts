@@ -38,6 +38,11 @@ export class MessageReader {
     return this.#headBytes + (this.#body?.length ?? 0)
   }
 
+  /** Announced size of an incomplete message; 0 until its length has arrived. */
+  get wantedBytes(): number {
+    return this.#headBytes === MESSAGE_HEAD_BYTES ? this.#wantedBytes : 0
+  }
+
   /** Tells whether the reader is within a message. */
   get isPartial(): boolean {
     return this.#headBytes > 0

@@ -54,5 +54,9 @@ export const grpcText = {
   /** For a body that ends within a message. */
   cutMessage: status(Code.internal, 'unexpected EOF'),
   tooManyPartial: status(Code.resourceExhausted, 'grpc: too many incomplete requests on one connection'),
+  tooManyStreams: status(
+    Code.resourceExhausted,
+    'etcdserver: no memory for another stream; close streams, use another member, or raise --quorate-memory-limit',
+  ),
   decompressFailed: status(Code.internal, 'grpc: failed to decompress the received message'),
 } as const

@@ -377,3 +377,34 @@ t.test('incomplete requests count against one limit for all connections', async 
   await bench.clock.settle()
   t.same([exchanges.map(({ end }) => end), bench.server.partialBytes], [[undefined, undefined, 'status 8'], 20_010])
 })
+
+t.test('large responses of all connections stop at one limit, and clients that read nothing give way', async (t) => {
+  const memory = { outputBytesMax: () => 4 * PULL_BYTES, hasRoomFor: () => true }
+  const bench = new Bench({ sendQueueBytes: PULL_BYTES, memory })
+  const stalled = Array.from({ length: 7 }, () => list(bench, bench.connect(1), MIB))
+  await bench.clock.settle()
+  t.equal(pulledOf(stalled), 4 * PULL_BYTES)
+  const reader = bench.connect()
+  const [{ exchange }, put] = [list(bench, reader, MIB), reader.call('Put')]
+  await bench.clock.advance(HTTP2_LIMITS.stalledShortMs)
+  await bench.clock.settle()
+  t.same([exchange.end, put.end, stalled[0]!.exchange.end], [undefined, 'status 0', undefined])
+  await bench.clock.advance(HTTP2_LIMITS.checkPeriodMs)
+  await bench.clock.settle()
+  t.same([exchange.end, stalled[0]!.exchange.end], ['status 0', `reset ${Http2Error.internalError}`])
+})
+
+t.test('streams and connections count, and are refused without memory', async (t) => {
+  const full = new Set<string>()
+  const bench = new Bench({ memory: { outputBytesMax: () => Infinity, hasRoomFor: (kind) => !full.has(kind) } })
+  const client = bench.connect()
+  const idleBytes = bench.server.connectionBytes
+  const first = client.call('Watch')
+  t.ok(idleBytes > 0 && bench.server.connectionBytes > idleBytes)
+  full.add('stream').add('connection')
+  const [second, put] = [client.call('Watch'), client.call('Put')]
+  client.cancel(first)
+  await bench.clock.settle()
+  t.same([second.end, put.end, bench.connect().destroyed], ['status 8', 'status 0', true])
+  t.equal(bench.server.connectionBytes, idleBytes)
+})

@@ -7,6 +7,15 @@ export const GRPC_LIMITS = {
   lowWaterBytes: 256 * 1024,
   /** Bytes of incomplete requests on one connection. Beyond: the call that brings more ends with RESOURCE_EXHAUSTED. */
   partialRequestBytes: 256 * 1024 * 1024,
+  /** Size above which a unary request needs a reservation (large-requests.ts). */
+  largeRequestBytes: 16 * 1024,
+  /** First window of a stream on a server with such reservations: the most that a waiting request has sent. */
+  firstWindowBytes: 64 * 1024,
+  /** Time after which an incomplete request loses its reservation to those that wait. */
+  uploadMs: 1000,
+  /** Estimated memory of an idle connection, and of an idle streaming call. */
+  connectionBytes: 32 * 1024,
+  streamBytes: 3 * 1024,
   /** Size of one response, as in etcd. Beyond: the call ends with RESOURCE_EXHAUSTED. */
   sendBytes: 2 ** 31 - 1,
   /** Longest text of a status; the rest is cut. Clients accept header lists of at least 16 KiB. */

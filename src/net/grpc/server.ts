@@ -3,11 +3,13 @@
 import type { Socket } from 'node:net'
 import type { Timer } from '../../env/index.js'
 import type { GrpcServer, GrpcServerOptions } from '../grpc-server.js'
-import { HTTP2_LIMITS, Turns } from '../http2/index.js'
+import { HTTP2_LIMITS, OutputTotal, Turns } from '../http2/index.js'
 import type { ServerContext } from './call.js'
 import { GrpcConnection } from './connection.js'
 import { Deadlines } from './deadlines.js'
 import { HttpBridge } from './http-bridge.js'
+import { LargeRequests } from './large-requests.js'
+import { GRPC_LIMITS } from './limits.js'
 
 export function createGrpcServer(options: GrpcServerOptions): GrpcServer {
   return new OwnGrpcServer(options)
@@ -25,7 +27,10 @@ class OwnGrpcServer implements GrpcServer {
 
   constructor(options: GrpcServerOptions) {
     this.#options = options
-    this.#turns = new Turns(options.clock, options.sendQueueBytes)
+    this.#turns = new Turns(
+      options.clock,
+      new OutputTotal(options.sendQueueBytes, () => options.memory?.outputBytesMax() ?? Infinity),
+    )
     this.#http = options.http === undefined ? undefined : new HttpBridge(options.http)
     this.#context = {
       clock: options.clock,
@@ -33,9 +38,11 @@ class OwnGrpcServer implements GrpcServer {
       receiveBytesMax: options.receiveBytesMax,
       deadlines: new Deadlines(options.clock),
       slices: this.#turns.slices,
+      largeRequests: new LargeRequests(options.clock, options.largeRequestBytes ?? Number.POSITIVE_INFINITY),
       partialBytesMax: options.partialRequestBytes ?? Number.POSITIVE_INFINITY,
       partialBytes: 0,
       openCalls: 0,
+      openStreams: 0,
     }
   }
 
@@ -45,6 +52,10 @@ class OwnGrpcServer implements GrpcServer {
 
   get openCallCount(): number {
     return this.#context.openCalls
+  }
+
+  get connectionBytes(): number {
+    return this.#connections.size * GRPC_LIMITS.connectionBytes + this.#context.openStreams * GRPC_LIMITS.streamBytes
   }
 
   get partialBytes(): number {
@@ -58,7 +69,7 @@ class OwnGrpcServer implements GrpcServer {
   }
 
   accept(socket: Socket): void {
-    if (this.#closing !== undefined) {
+    if (this.#closing !== undefined || this.#options.memory?.hasRoomFor('connection') === false) {
       socket.destroy()
       return
     }
@@ -122,6 +133,7 @@ class OwnGrpcServer implements GrpcServer {
 
   #checkAll(): void {
     const nowMs = this.#options.clock.monotonicMs()
-    for (const connection of [...this.#connections]) connection.check(nowMs)
+    const isShort = this.#turns.output.isShort
+    for (const connection of [...this.#connections]) connection.check(nowMs, isShort)
   }
 }

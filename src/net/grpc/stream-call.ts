@@ -39,6 +39,7 @@ export class StreamRpc extends BaseCall implements InvokedStream, Sliced {
     this.#endpoint = endpoint
     this.#method = endpoint.method
     this.#reader = new MessageReader(context.server.receiveBytesMax)
+    context.server.openStreams++
   }
 
   get isEndless(): boolean {
@@ -112,6 +113,7 @@ export class StreamRpc extends BaseCall implements InvokedStream, Sliced {
   }
 
   protected override reportEnd(status: Status): void {
+    this.server.openStreams--
     this.server.invoker.closed(this.#endpoint, this, status)
   }
 

@@ -7,16 +7,20 @@ import type { Http2Stream, Http2Request } from '../http2/index.js'
 import { readUint32 } from '../http2/protocol.js'
 import { BaseCall, type ConnectionContext } from './call.js'
 import { MESSAGE_HEAD_BYTES, MessageReader } from './framing.js'
+import type { LargeRequest } from './large-requests.js'
+import { GRPC_LIMITS } from './limits.js'
 
 const NO_BYTES = new Uint8Array(0)
 
-export class UnaryRpc extends BaseCall implements InvokedUnary, Sliced {
+export class UnaryRpc extends BaseCall implements InvokedUnary, LargeRequest, Sliced {
   /** Set by the invoker. It may read the request until it has been told of the response. */
   watcher: AnswerWatcher | undefined = undefined
   readonly #endpoint: UnaryEndpoint
   /** Only used for a request that arrives in pieces. */
   #reader: MessageReader | undefined = undefined
   #isReceived = false
+  /** Set from the first request for a reservation until its release. */
+  #isLarge = false
   /** The request is kept in `#bytes[#start, #end)` while there is a watcher, or while the call waits to start. */
   #bytes: Uint8Array = NO_BYTES
   #start = 0
@@ -43,6 +47,10 @@ export class UnaryRpc extends BaseCall implements InvokedUnary, Sliced {
 
   get canceled(): boolean {
     return this.isEnded
+  }
+
+  get isReceived(): boolean {
+    return this.#isReceived
   }
 
   respond(message: unknown): void {
@@ -80,7 +88,13 @@ export class UnaryRpc extends BaseCall implements InvokedUnary, Sliced {
       this.#reader = undefined
       this.#onMessage(reader.flag, reader.bytes, reader.start, reader.end)
     } else if (reader.problem !== undefined) this.finish(reader.problem)
-    else this.countHeld(reader.heldBytes)
+    else if (this.countHeld(reader.heldBytes) && !this.#isLarge && !this.#reserve(reader.wantedBytes))
+      this.stream.hold()
+  }
+
+  onReserved(): void {
+    if (this.#isReceived) this.#startLater()
+    else this.stream.release()
   }
 
   onEnd(): void {
@@ -99,6 +113,7 @@ export class UnaryRpc extends BaseCall implements InvokedUnary, Sliced {
 
   protected override reportEnd(status: Status): void {
     if (this.connection.waiting.size > 0) this.connection.waiting.delete(this)
+    this.#release()
     this.server.invoker.ended(this.#endpoint, this, status)
   }
 
@@ -108,8 +123,10 @@ export class UnaryRpc extends BaseCall implements InvokedUnary, Sliced {
 
   #onMessage(flag: number, bytes: Uint8Array, start: number, end: number): void {
     this.#isReceived = true
-    const mustWait = this.stream.isAdmitted && this.connection.isFull
-    if (flag === 0 && !mustWait) {
+    // The client needs no further credit.
+    this.stream.hold()
+    const isReserved = this.#reserve(end - start)
+    if (flag === 0 && isReserved && !this.#mustWaitForOutput) {
       this.#invoke(flag, bytes, start, end)
       return
     }
@@ -117,9 +134,32 @@ export class UnaryRpc extends BaseCall implements InvokedUnary, Sliced {
     this.#flag = flag
     // A copy, since a view would keep its whole chunk.
     this.#bytes = new Uint8Array(bytes.subarray(start, end))
-    // One chunk can hold dozens of compressed requests of the largest size, so they are inflated in slices.
-    if (mustWait) this.connection.waiting.add(this)
-    else this.server.slices.add(this)
+    if (isReserved) this.#startLater()
+  }
+
+  get #mustWaitForOutput(): boolean {
+    return this.stream.isAdmitted && this.connection.isFull
+  }
+
+  /** One chunk can hold dozens of compressed requests of the largest size, so they are inflated in slices. */
+  #startLater(): void {
+    if (!this.#mustWaitForOutput) return this.server.slices.add(this)
+    // A client that does not read must not hold up the requests of others.
+    if (this.#isLarge) this.server.clock.soon(() => this.#release())
+    this.connection.waiting.add(this)
+  }
+
+  /** Reports whether a request of this size may go on. An endless call would never return its reservation. */
+  #reserve(sizeBytes: number): boolean {
+    if (sizeBytes <= GRPC_LIMITS.largeRequestBytes || this.isEndless) return true
+    this.#isLarge = true
+    return this.server.largeRequests.reserve(this, sizeBytes)
+  }
+
+  #release(): void {
+    if (!this.#isLarge) return
+    this.#isLarge = false
+    this.server.largeRequests.release(this)
   }
 
   /** Returns the size of the request without compression, or an upper bound. */
@@ -135,6 +175,7 @@ export class UnaryRpc extends BaseCall implements InvokedUnary, Sliced {
   }
 
   #reportResponse(response: unknown, status: Status | undefined): void {
+    this.#release()
     this.server.invoker.answered(this.#endpoint, this, response, status)
     this.#bytes = NO_BYTES
   }

@@ -44,6 +44,8 @@ export interface ConnectionOptions {
   readonly owner: ConnectionOwner
   /** Maximum of open streams, 1..2^32-1. */
   readonly concurrentStreamsMax: number
+  /** Window of a new stream, at least 65,535. Its first credit widens it to `streamWindowBytes`, the default. */
+  readonly firstWindowBytes?: number | undefined
 }
 
 /** Purpose of a PING, which its acknowledgement returns. */
@@ -69,6 +71,7 @@ export class Http2Connection implements StreamOwner, SenderOwner, ReceiverHost, 
   readonly #owner: ConnectionOwner
   readonly #output: Output
   readonly #receiver: Receiver
+  readonly #firstWindowBytes: number
   /** Bytes received that wait for their turn to be read. */
   #unreadBytes = 0
   #prefaceBytes = 0
@@ -97,10 +100,11 @@ export class Http2Connection implements StreamOwner, SenderOwner, ReceiverHost, 
     this.lastReceivedMs = clock.monotonicMs()
     this.#output = new Output(socket, options.turns, clock, () => this.#onOutputTaken())
     this.control = new ControlFrames(this.#output, () => this.onQueued())
-    this.sender = new Sender(this.#output, this, options.turns.pulled)
+    this.sender = new Sender(this.#output, this, options.turns.output)
     this.sender.reservedBytes = HTTP2_LIMITS.reservedWindowBytes
     this.#receiver = new Receiver(this, clock, options.concurrentStreamsMax)
-    this.control.raw(settingsFrame(options.concurrentStreamsMax))
+    this.#firstWindowBytes = options.firstWindowBytes ?? HTTP2_LIMITS.streamWindowBytes
+    this.control.raw(settingsFrame(options.concurrentStreamsMax, this.#firstWindowBytes))
     this.control.windowUpdate(0, HTTP2_LIMITS.connectionWindowBytes - INITIAL_WINDOW_BYTES)
   }
 
@@ -139,12 +143,13 @@ export class Http2Connection implements StreamOwner, SenderOwner, ReceiverHost, 
   }
 
   /** Closes a connection that has been silent or stalled for too long. Called every `checkPeriodMs`. */
-  check(nowMs: number): void {
+  check(nowMs: number, isMemoryShort = false): void {
     const stalled = this.#output.stalledMs(nowMs) > HTTP2_LIMITS.stalledWriteMs
     if (stalled || this.#receiver.isOverdue(nowMs)) this.destroy()
     else {
       this.control.releaseProbe(nowMs)
       this.#checkWindows()
+      this.#resetStalled(isMemoryShort)
     }
   }
 
@@ -157,13 +162,26 @@ export class Http2Connection implements StreamOwner, SenderOwner, ReceiverHost, 
       sender.reservedBytes = 0
       this.onQueued()
     }
-    if (!sender.hasSources) return
     // Other connections may have released their pulled bytes.
     if (sender.canPull) this.onQueued()
+  }
+
+  /** Resets streams whose client takes nothing: those that hold a revision, and soon those that hold scarce memory. */
+  #resetStalled(isMemoryShort: boolean): void {
+    const { sender } = this
+    if (!sender.hasSources && sender.queuedBytes === 0) return
     const checksMax = HTTP2_LIMITS.stalledWriteMs / HTTP2_LIMITS.checkPeriodMs
+    const fewChecks = HTTP2_LIMITS.stalledShortMs / HTTP2_LIMITS.checkPeriodMs
+    const hasNoCredit = sender.window <= 0 && sender.checksWithoutCredit > checksMax
+    const isStuck = ++sender.idleChecks > fewChecks && (sender.window <= sender.reservedBytes || this.#output.isBlocked)
     for (const stream of [...this.streams]) {
-      if (stream.queue === undefined || stream.queue.lazyCount === 0 || ++stream.queue.idleChecks <= checksMax) continue
-      if (stream.sendWindow > 0 && (sender.window > 0 || checks <= checksMax)) continue
+      const { queue } = stream
+      if (queue === undefined || queue.sizeBytes === 0) continue
+      const idleChecks = ++queue.idleChecks
+      const isClosed = stream.sendWindow <= 0
+      const pinsTooLong = queue.lazyCount > 0 && idleChecks > checksMax && (isClosed || hasNoCredit)
+      const holdsMemory = isMemoryShort && queue.heldBytes + queue.pulledBytes > 0
+      if (!pinsTooLong && !(holdsMemory && idleChecks > fewChecks && (isClosed || isStuck))) continue
       const { reader } = stream
       stream.reset(Http2Error.internalError)
       reader?.onReset(true)
@@ -254,6 +272,8 @@ export class Http2Connection implements StreamOwner, SenderOwner, ReceiverHost, 
 
   openStream(id: number, request: Http2Request, ended: boolean): void {
     const stream = new Http2Stream(id, this, this.sender.streamWindow, request.contentLength, ended)
+    stream.receiveWindow = this.#firstWindowBytes
+    stream.owedBytes = HTTP2_LIMITS.streamWindowBytes - this.#firstWindowBytes
     this.streams.add(stream)
     this.#owner.onRequest(stream, request)
     if (ended) stream.reader?.onEnd()
@@ -336,6 +356,7 @@ export class Http2Connection implements StreamOwner, SenderOwner, ReceiverHost, 
       this.#sliceDue = true
       this.#turns.slices.add(this)
     }
+    if (sender.isStarved) this.#turns.output.wait(this)
     this.#owner.onWritten?.()
     this.#balanceReading()
     const isLeft = this.#isLeaving && this.streams.size === 0 && this.#receiver.streamIdLimit !== STREAM_ID_MAX
@@ -420,6 +441,7 @@ export class Http2Connection implements StreamOwner, SenderOwner, ReceiverHost, 
     this.#isEnding = true
     this.#receiver.stop()
     this.#output.close()
+    this.#turns.output.forget(this)
     this.#onPong = undefined
     this.#loseStreams()
   }

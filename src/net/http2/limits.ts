@@ -89,6 +89,10 @@ export const HTTP2_LIMITS = {
    * whose window stays closed.
    */
   stalledWriteMs: 120_000,
+  /** The same for every stream with queued bytes, while the output of all connections is at its limit ... */
+  stalledShortMs: 10_000,
+  /** ... and `queuedBytes` at that limit, for the responses of calls that can wait. */
+  queuedShortBytes: 256 * 1024,
   /**
    * Time after which a connection is closed that has sent its preface but no SETTINGS, or an unfinished header block.
    */

@@ -7,6 +7,7 @@ import { SliceQueue } from '../../api/invoker/index.js'
 import type { Clock } from '../../env/index.js'
 import { Arrivals } from './arrivals.js'
 import { HTTP2_LIMITS } from './limits.js'
+import { OutputTotal } from './output-total.js'
 import { ReadTurns } from './read-turns.js'
 
 /** Size of an output buffer, which limits most writes. */
@@ -22,12 +23,6 @@ const SLOW_FOR_MS = 1000
 /** Placeholder for a buffer that returned to the pool before its write was reported. */
 const RETURNED = Buffer.alloc(0)
 
-/** Bytes that were pulled from sources and wait for their clients, on all connections. */
-export interface PulledTotal {
-  sizeBytes: number
-  readonly maxBytes: number
-}
-
 interface TurnMember {
   onTurnEnd(): void
 }
@@ -40,7 +35,7 @@ export class Turns {
   readonly reading: ReadTurns
   /** Work on large messages, which follows the output of small ones. */
   readonly slices: SliceQueue
-  readonly pulled: PulledTotal
+  readonly output: OutputTotal
   readonly arrivals = new Arrivals()
   readonly #clock: Clock
   readonly #pool: Buffer[] = []
@@ -51,8 +46,8 @@ export class Turns {
   #lastCount = 0
   readonly #run = (): void => this.#endTurn()
 
-  constructor(clock: Clock, pulledBytesMax = Number.POSITIVE_INFINITY) {
-    this.pulled = { sizeBytes: 0, maxBytes: pulledBytesMax }
+  constructor(clock: Clock, output = new OutputTotal()) {
+    this.output = output
     this.#clock = clock
     this.reading = new ReadTurns(clock)
     this.slices = new SliceQueue(clock)

@@ -4,7 +4,8 @@ import { SourceReader } from '../../api/invoker/index.js'
 import type { MessageSource } from '../../env/index.js'
 import { HpackEncoder, type PreparedField } from '../hpack/index.js'
 import { HTTP2_LIMITS } from './limits.js'
-import { CHUNK_BYTES, DIRECT_OUTPUT_BYTES, type Output, type PulledTotal, ROOM_BYTES_MIN } from './output.js'
+import { CHUNK_BYTES, DIRECT_OUTPUT_BYTES, type Output, ROOM_BYTES_MIN } from './output.js'
+import { OutputTotal } from './output-total.js'
 import {
   FRAME_BYTES_MIN,
   FRAME_HEAD_BYTES,
@@ -35,9 +36,11 @@ export class Sender implements SourceWriter {
   reservedBytes = 0
   /** Number of the connection's checks since its last credit. */
   checksWithoutCredit = 0
+  /** Number of the connection's checks since queued bytes were last sent. */
+  idleChecks = 0
   readonly #output: Output
   readonly #owner: SenderOwner
-  readonly #total: PulledTotal
+  readonly #total: OutputTotal
   readonly #encoder = new HpackEncoder()
   readonly #order = new SendOrder()
   #window = INITIAL_WINDOW_BYTES
@@ -60,7 +63,7 @@ export class Sender implements SourceWriter {
   /** The stream that holds the most bytes, as of the last search. */
   #largest: Http2Stream | undefined
 
-  constructor(output: Output, owner: SenderOwner, total: PulledTotal = { sizeBytes: 0, maxBytes: Infinity }) {
+  constructor(output: Output, owner: SenderOwner, total = new OutputTotal()) {
     this.#total = total
     this.#output = output
     this.#owner = owner
@@ -95,6 +98,7 @@ export class Sender implements SourceWriter {
    * must not block other calls on the connection. Searches `streams` only when the largest one has ended.
    */
   isFull(streams: Iterable<Http2Stream>): boolean {
+    if (this.#admittedBytes > HTTP2_LIMITS.queuedShortBytes && this.#total.isShort) return true
     if (this.#heldBytes <= HTTP2_LIMITS.queuedBytes) return false
     if (heldAt(this.#largest) === 0) for (const stream of streams) this.#noteHeld(stream)
     return this.#heldBytes - heldAt(this.#largest) > HTTP2_LIMITS.queuedBytes
@@ -281,8 +285,13 @@ export class Sender implements SourceWriter {
   get canPull(): boolean {
     if (!this.#order.wantsPull || this.#pulls >= HTTP2_LIMITS.pulls) return false
     // Clients that do not read must not stop the others.
-    if (this.#total.sizeBytes >= this.#total.maxBytes) return this.#pulledBytes === 0 && this.#pulls === 0
+    if (this.#total.isShareUsed) return this.#pulledBytes === 0 && this.#pulls === 0 && !this.#total.stopsPulls
     return this.#pulledBytes < HTTP2_LIMITS.pulledBytes
+  }
+
+  /** Tells whether a source waits for memory that all connections share. */
+  get isStarved(): boolean {
+    return this.#order.wantsPull && this.#total.stopsPulls
   }
 
   /** Pulls the next large source, if one may be pulled. Returns the cost, as `SourceReader.pull` does. */
@@ -320,6 +329,7 @@ export class Sender implements SourceWriter {
     const pos = this.#output.reserve(FRAME_HEAD_BYTES + sizeBytes)
     const { chunk } = this.#output
     writeFrameHead(chunk, pos, sizeBytes, FrameType.data, endsHere ? Flag.endStream : 0, stream.id)
+    this.idleChecks = 0
     queue.take(sizeBytes, chunk, pos + FRAME_HEAD_BYTES)
     this.#count(stream, queue)
     if (endsHere) this.#finish(stream)
@@ -353,7 +363,7 @@ export class Sender implements SourceWriter {
     this.#pulledBytes += pulledBytes - queue.countedPulledBytes
     this.#sourceCount += sourceCount - queue.countedSources
     queue.countedSources = sourceCount
-    this.#total.sizeBytes += pulledBytes - queue.countedPulledBytes
+    this.#total.add(pulledBytes - queue.countedPulledBytes, heldBytes - queue.countedHeldBytes)
     queue.countedHeldBytes = heldBytes
     queue.countedPulledBytes = pulledBytes
     this.#noteHeld(stream)

@@ -21,9 +21,9 @@ const UNLIMITED_STREAMS = 2 ** 32 - 1
 type Pair = readonly [name: number, value: number]
 
 /** Encodes the settings of our server as a frame. Owned result. */
-export const settingsFrame = (concurrentStreamsMax: number): Uint8Array =>
+export const settingsFrame = (concurrentStreamsMax: number, windowBytes: number): Uint8Array =>
   frameWith(
-    HTTP2_LIMITS.streamWindowBytes,
+    windowBytes,
     concurrentStreamsMax < UNLIMITED_STREAMS ? [[Setting.maxConcurrentStreams, concurrentStreamsMax]] : [],
   )
 

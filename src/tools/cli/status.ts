@@ -273,6 +273,7 @@ const clusterOf = (members: readonly MemberState[], probes: readonly Probe[], ma
     status === undefined ? eventHistory?.hasLeader === true : status.leader !== 0n,
   )
   const lostQuorum = hasLeader ? undefined : map.lostQuorum
+  const refusing = members.filter(({ waits }) => waits.some(({ task }) => task === 'accept writes'))
   const trouble =
     unhealthy.length > 0
       ? `${unhealthy.length} of ${members.length} members ${unhealthy.length === 1 ? 'is' : 'are'} not healthy`
@@ -280,9 +281,11 @@ const clusterOf = (members: readonly MemberState[], probes: readonly Probe[], ma
         ? `alarm ${alarms.map(({ alarm }) => alarm).join(', ')}`
         : leaders.size > 1
           ? 'the members do not agree on a leader'
-          : cut === undefined
-            ? ''
-            : `no messages travel between ${cut.from} and ${cut.to}`
+          : cut !== undefined
+            ? `no messages travel between ${cut.from} and ${cut.to}`
+            : refusing.length > 0
+              ? `writes are refused by ${refusing.map(({ name, id }) => name || id).join(', ')}`
+              : ''
   const problem =
     lostQuorum === undefined
       ? trouble

@@ -105,6 +105,10 @@ const CASES: Readonly<Record<string, Case>> = {
   'a growing store': { series: { [SIZE]: '500000000+3000000x40' }, fire: ['etcdExcessiveDatabaseGrowth warning'] },
   'a fragmented store': { series: { [IN_USE]: constant(2e8) }, fire: ['etcdDatabaseHighFragmentationRatio warning'] },
   'a small fragmented store': { series: { [IN_USE]: constant(1e6) }, fire: [] },
+  'refused writes': {
+    series: { [member('quorate_admission_refusing')]: constant(1) },
+    fire: ['etcdWritesRefused critical'],
+  },
   'a wrong password': {
     series: { [member('quorate_root_password_mismatch')]: constant(1) },
     fire: ['etcdRootPasswordMismatch critical'],

@@ -101,6 +101,12 @@
   labels: { severity: critical }
   annotations:
     { summary: 'The secret of {{ $labels.job }} does not hold the password of root: backups and scaling down fail.' }
+- alert: etcdWritesRefused
+  expr: quorate_admission_refusing{$MEMBERS} == 1
+  for: 1m
+  labels: { severity: critical }
+  annotations:
+    summary: 'A member of {{ $labels.job }} refuses writes ({{ $labels.reason }}): quorate status names the remedy.'
 - alert: etcdBackupDown
   expr: max by (namespace, job) (up{$BACKUP}) == 0 or absent(up{$BACKUP})
   for: 5m

@@ -1,25 +1,78 @@
 // Counts the bytes that wait for watch clients: unsent responses, collected events, and encoded large revisions.
 //
-// At the limit nothing is dropped and no client waits for another. Every stream and response becomes small instead, and
-// the events wait in the history.
+// At `bytesMax` nothing is dropped and no client waits for another. Every stream and response becomes small instead, and
+// the events wait in the history. One event cannot be made smaller, so large ones borrow memory. When that is used up
+// too, their streams wait in order of arrival, and those whose clients read nothing are ended.
 
 /** Size of a response, and of a stream's unsent responses, while the backlog is at its limit. */
 export const SMALL_BYTES = 32 * 1024
 
+/** Memory that watchers may use now. */
+export interface WatchMemory {
+  /** Limit of the backlog with all that it may borrow. */
+  outputBytesMax(): number
+  hasRoomFor(kind: 'watcher'): boolean
+}
+
+export interface Claimant {
+  /** Called when the stream may claim again. */
+  onTurn(): void
+}
+
 export class Backlog {
   readonly bytesMax: number
   bytes = 0
+  readonly #memory: WatchMemory | undefined
+  /** Streams that wait for memory, oldest first, with the size of their event. */
+  readonly #waiting = new Map<Claimant, number>()
+  /** Streams that have waited, and now go before the others. */
+  readonly #called = new Set<Claimant>()
 
-  constructor(bytesMax: number) {
+  constructor(bytesMax: number, memory?: WatchMemory) {
     this.bytesMax = bytesMax
+    this.#memory = memory
   }
 
   get isFull(): boolean {
     return this.bytes >= this.bytesMax
   }
 
+  get hasWaiting(): boolean {
+    return this.#waiting.size > 0
+  }
+
   /** Returns the size that a response may have now, if it may have `roomyBytes` below the limit. */
   allow(roomyBytes: number): number {
     return this.isFull ? Math.min(roomyBytes, SMALL_BYTES) : roomyBytes
+  }
+
+  /** Reports whether a stream may take an event now. Otherwise `onTurn` follows. */
+  claim(stream: Claimant, sizeBytes: number): boolean {
+    if (sizeBytes <= SMALL_BYTES || !this.isFull) return true
+    if (this.#roomBytes > 0 && (this.#called.delete(stream) || this.#waiting.size === 0)) return true
+    this.#waiting.set(stream, sizeBytes)
+    return false
+  }
+
+  /** Gives the oldest waiting streams their turn, as far as their events fit. */
+  callWaiting(): void {
+    if (this.#waiting.size === 0) return
+    let roomBytes = this.#roomBytes
+    for (const [stream, sizeBytes] of this.#waiting) {
+      if (roomBytes <= 0) return
+      roomBytes -= sizeBytes
+      this.#waiting.delete(stream)
+      this.#called.add(stream)
+      stream.onTurn()
+    }
+  }
+
+  forget(stream: Claimant): void {
+    this.#waiting.delete(stream)
+    this.#called.delete(stream)
+  }
+
+  get #roomBytes(): number {
+    return (this.#memory?.outputBytesMax() ?? Infinity) - this.bytes
   }
 }

@@ -8,6 +8,7 @@
 //
 //   new revisions    the pass continues with them, so that it ends in step with the store
 //   stream full      its watchers leave the pass and keep only their next revision
+//   no memory        a watcher is parked before its large event (backlog.ts)
 //   compaction       beyond the pass's position: complete revisions are delivered, then watchers
 //                    that still need more are cancelled
 //   cold rows        the pass waits for them
@@ -118,13 +119,14 @@ export class CatchUp {
 
   /** Queues a watcher that needs `nextRevision` and later; parks it when its stream is full. */
   add(watcher: Watcher): void {
-    if (watcher.stream.full) {
-      watcher.state = WatcherState.parked
-      watcher.stream.parked.add(watcher)
-    } else {
-      watcher.state = WatcherState.queued
-      this.#queue.add(watcher)
-    }
+    if (watcher.stream.full) return this.#park(watcher)
+    watcher.state = WatcherState.queued
+    this.#queue.add(watcher)
+  }
+
+  #park(watcher: Watcher): void {
+    watcher.state = WatcherState.parked
+    watcher.stream.parked.add(watcher)
   }
 
   /** Removes a queued or passing watcher and drops its collected events. */
@@ -225,7 +227,7 @@ export class CatchUp {
       for (const watcher of watchers) {
         cost += UNITS_PER_EVENT
         if (change.main < watcher.nextRevision || !watcher.wants(change.kind)) continue
-        const batch = this.#batchFor(pass, watcher, change.main)
+        const batch = this.#batchFor(pass, watcher, event)
         if (batch === undefined) continue
         const encoded = event.bytes(watcher.prevKv)
         batch.events.push(encoded)
@@ -243,17 +245,28 @@ export class CatchUp {
     return cost
   }
 
-  /** Returns the batch for an event of `revision`; undefined when the watcher had to leave the pass. */
-  #batchFor(pass: Pass, watcher: Watcher, revision: number): EventBatch | undefined {
+  /** Returns the batch for an event; undefined when the watcher had to leave the pass. */
+  #batchFor(pass: Pass, watcher: Watcher, event: SharedEvent): EventBatch | undefined {
+    const revision = event.change.main
     if (watcher.stream.full) {
       this.#leave(pass, watcher)
       return undefined
     }
     const batch = watcher.batch
-    if (batch === undefined) return (watcher.batch = new EventBatch(revision))
+    if (batch === undefined) {
+      if (watcher.stream.claim(event.bytes(watcher.prevKv).length)) return (watcher.batch = new EventBatch(revision))
+      pass.delete(watcher)
+      watcher.nextRevision = revision
+      this.#park(watcher)
+      return undefined
+    }
     if (batch.lastRevision === revision) return batch
     const hasRoom = batch.events.length < BATCH_EVENTS && batch.sizeBytes < this.#host.backlog.allow(pass.batchBytes)
-    if (hasRoom && batch.revisions < this.#limits.batchRevisions) {
+    if (
+      hasRoom &&
+      batch.revisions < this.#limits.batchRevisions &&
+      watcher.stream.claim(event.bytes(watcher.prevKv).length)
+    ) {
       batch.revisions++
       batch.lastRevision = revision
       batch.lastRevisionAt = batch.events.length

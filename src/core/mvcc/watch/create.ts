@@ -11,6 +11,8 @@ export const CANCEL_REASON = {
   emptyRange: 'mvcc: watcher range is empty',
   duplicateId: 'mvcc: duplicate watch ID provided on the WatchStream',
   tooManyWatchers: 'etcdserver: too many requests',
+  noMemory:
+    'etcdserver: no memory for another watcher; cancel watchers, use another member, or raise --quorate-memory-limit',
 } as const
 
 /**

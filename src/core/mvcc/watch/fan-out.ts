@@ -103,6 +103,7 @@ export class FanOut {
         if (revision < watcher.nextRevision || !watcher.wants(change.kind)) continue
         if (watcher.stream.full) registry.fallBehind(watcher, revision)
         else if (watcher.prevKv && !event.loadPrevious(registry.history)) registry.delay(watcher, revision)
+        else if (!watcher.stream.claim(event.bytes(watcher.prevKv).length)) registry.delay(watcher, revision)
         else {
           const events = event.list(watcher.prevKv)
           cost += events[0]!.length * UNITS_PER_BYTE
@@ -220,7 +221,12 @@ export class FanOut {
           continue
         }
         const { events, firstRevision, sizeBytes } = selection
-        if (events === undefined || watcher.stream.full || !this.#fits(events, sizeBytes)) {
+        if (
+          events === undefined ||
+          watcher.stream.full ||
+          !this.#fits(events, sizeBytes) ||
+          !watcher.stream.claim(sizeBytes)
+        ) {
           registry.delay(watcher, firstRevision)
           yield 1
           continue

@@ -1,8 +1,10 @@
 // No call of the hub does work that grows with a revision or with the number of watchers, and backlogs stay bounded.
 import t from 'tap'
 import type { etcdserverpb } from '../../../proto/index.js'
+import type { WatchMemory } from './backlog.js'
 import { LargeWatchResponse } from './large-response.js'
 import type { WatchHubLimits } from './registry.js'
+import { STALLED_MS } from './stream.js'
 import { Bench, type Client } from '#support/core/mvcc/watch/bench.js'
 import { bytes, del, type Operation, put, readEvent } from '#support/core/mvcc/watch.js'
 
@@ -19,8 +21,8 @@ class Meter extends Bench {
   mostBacklogBytes = 0
   #sent = 0
 
-  constructor(limits: Partial<WatchHubLimits> = {}) {
-    super({ liveUnits: UNITS, choreUnits: UNITS, passWatchers: 64, revisionEvents: 128, ...limits })
+  constructor(limits: Partial<WatchHubLimits> = {}, memory?: WatchMemory) {
+    super({ liveUnits: UNITS, choreUnits: UNITS, passWatchers: 64, revisionEvents: 128, ...limits }, undefined, memory)
   }
 
   /** Opens a stream with `count` watchers, and takes their created responses. */
@@ -202,4 +204,54 @@ t.test('clients that read nothing share one limit, and starve nobody', async (t)
   const rest = (await meter.finish(late)).flat()
   t.equal([...first, ...rest].flatMap(({ events }) => events).length, 20 * 200, 'they lose nothing')
   t.ok(meter.mostBacklogBytes < 3 * limitBytes, `at most ${meter.mostBacklogBytes} bytes`)
+})
+
+const LARGE = bytes('v'.repeat(100_000))
+const TIGHT: WatchMemory = { outputBytesMax: () => 300_000, hasRoomFor: () => true }
+
+t.test('large events of all streams share one limit, and none is lost', async (t) => {
+  const meter = new Meter({ backlogBytes: 50_000 }, TIGHT)
+  const live = Array.from({ length: 10 }, () => meter.watchers(2, () => ALL, 1 << 20))
+  const small = meter.watchers(1, () => ({ on: 'small' }), 1 << 20)
+  for (const name of names(5)) meter.write([put(name)], LARGE)
+  const late = Array.from({ length: 10 }, () => meter.watchers(2, () => ({ ...ALL, startRevision: 2 }), 1 << 20))
+  meter.write([put('small')])
+  t.equal((await meter.finish([small]))[0]!.length, 1, 'small events pass')
+  const counts = [...live, ...late].map(() => 0)
+  for (let round = 0; round < 200; round++) {
+    meter.hub.tick(0)
+    const taken = await meter.finish([...live, ...late])
+    taken.forEach((responses, i) => (counts[i]! += responses.flatMap(({ events }) => events).length))
+  }
+  t.same(new Set(counts), new Set([12]))
+  t.ok(meter.mostBacklogBytes < 600_000, `at most ${meter.mostBacklogBytes} bytes`)
+})
+
+t.test('a stream that reads nothing is ended only while others wait for its memory', async (t) => {
+  const meter = new Meter({ backlogBytes: 50_000 }, TIGHT)
+  const stalled = Array.from({ length: 3 }, () => meter.watchers(1, () => ALL, 1 << 20))
+  meter.write([put('a')], LARGE)
+  for (const nowMs of [0, STALLED_MS]) {
+    meter.hub.tick(nowMs)
+    await meter.finish([])
+  }
+  t.equal(meter.hub.streamCount, 3)
+  const reader = meter.watchers(1, () => ({ ...ALL, startRevision: 2 }), 1 << 20)
+  t.same(await meter.finish([reader]), [[]])
+  meter.hub.tick(STALLED_MS + 100)
+  t.equal((await meter.finish([reader]))[0]!.length, 1)
+  t.ok(stalled[0]!.stream.closed)
+})
+
+t.test('watchers count with their keys, and are refused until others are canceled', async (t) => {
+  const memory = { outputBytesMax: () => Infinity, hasRoomFor: () => bench.hub.watcherBytes < 10_000 }
+  const bench: Bench = new Bench({}, undefined, memory)
+  const client = bench
+    .open()
+    .watch({ on: 'k'.repeat(10_000) })
+    .watch({ on: 'a' })
+  t.match(client.read()[1], 'canceled etcdserver: no memory for another watcher')
+  client.stream.cancel(0n)
+  t.equal(bench.hub.watcherBytes, 0)
+  t.equal(client.watch({ on: 'a' }).read()[1], 'id=1 rev=1 created')
 })

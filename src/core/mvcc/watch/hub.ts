@@ -76,6 +76,11 @@ export class WatchHub {
     return this.#registry.watcherCount
   }
 
+  /** Estimated memory of the watchers themselves. */
+  get watcherBytes(): number {
+    return this.#registry.watcherBytes
+  }
+
   /** Number of watchers that still read history (`etcd_debugging_mvcc_slow_watcher_total`). */
   get behindCount(): number {
     let count = this.#registry.catchUp.size + this.#registry.large.size
@@ -146,6 +151,7 @@ export class WatchHub {
       else throttled.delete(stream)
       stream.refresh()
     }
+    if (!catchUp.hasWork) this.#registry.backlog.callWaiting()
     return this.#fanOut.chores.hasWork || catchUp.hasWork || chores.hasWork || throttled.size > 0
   }
 
@@ -206,9 +212,11 @@ export class WatchHub {
   *#tickStreams(nowMs: number): Chore {
     for (const stream of this.#registry.streams) {
       stream.refresh()
+      stream.endIfStalled(nowMs)
       if (stream.takeDue(nowMs)) yield* stream.sendNotices()
       yield UNITS_PER_EVENT
     }
+    this.#registry.backlog.callWaiting()
     this.#isTicking = false
   }
 }

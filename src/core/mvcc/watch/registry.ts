@@ -11,7 +11,7 @@
 // A synced or passing watcher whose next revision is a large one waits in state `large`, and is then placed again.
 
 import { invariant } from '../../../base/index.js'
-import { Backlog } from './backlog.js'
+import { Backlog, type WatchMemory } from './backlog.js'
 import { CatchUp, type CatchUpHost, type CatchUpLimits } from './catch-up.js'
 import { type Chore, Chores, UNITS_PER_EVENT } from './chores.js'
 import type { WatchRecheck } from './create.js'
@@ -34,6 +34,7 @@ export interface RegistryOptions {
   readonly recheck?: WatchRecheck
   /** Responses above this encoded size are split for watchers that ask for it: max-request-bytes + 524288. */
   readonly fragmentBytes: number
+  readonly memory?: WatchMemory | undefined
 }
 
 export interface WatchHubLimits extends CatchUpLimits {
@@ -51,6 +52,10 @@ export interface WatchHubLimits extends CatchUpLimits {
   readonly choreUnits: number
 }
 
+/** Estimated memory of a watcher with its entries in the indexes, without its keys. */
+const WATCHER_BYTES = 480
+const bytesOf = ({ range }: Watcher): number => WATCHER_BYTES + range.lo.length + (range.hi?.length ?? 0)
+
 export class WatcherRegistry implements StreamHost, CatchUpHost {
   readonly synced = new WatcherGroup()
   readonly streams = new Set<HubStream>()
@@ -61,6 +66,7 @@ export class WatcherRegistry implements StreamHost, CatchUpHost {
   readonly headerAt: (revision: number) => etcdserverpb.ResponseHeader
   readonly onWork: () => void
   readonly recheck: WatchRecheck | undefined
+  readonly memory: WatchMemory | undefined
   readonly history: RetainedHistory
   readonly backlog: Backlog
   readonly chores: Chores
@@ -69,12 +75,13 @@ export class WatcherRegistry implements StreamHost, CatchUpHost {
   revision: number
   sentRevision: number
   watcherCount = 0
+  watcherBytes = 0
   eventsSent = 0
   permissionEpoch = 0
 
   constructor(
     source: WatchSource,
-    { fragmentBytes, header, onWork, recheck }: RegistryOptions,
+    { fragmentBytes, header, onWork, recheck, memory }: RegistryOptions,
     limits: WatchHubLimits,
   ) {
     this.limits = limits
@@ -82,9 +89,10 @@ export class WatcherRegistry implements StreamHost, CatchUpHost {
     this.headerAt = header
     this.onWork = onWork
     this.recheck = recheck
+    this.memory = memory
     this.revision = this.sentRevision = source.revision
     this.history = new RetainedHistory(source, limits.holdMs)
-    this.backlog = new Backlog(limits.backlogBytes)
+    this.backlog = new Backlog(limits.backlogBytes, memory)
     this.chores = new Chores(limits.choreUnits, onWork)
     this.catchUp = new CatchUp(this)
     this.large = new LargeRevisions(this)
@@ -92,6 +100,7 @@ export class WatcherRegistry implements StreamHost, CatchUpHost {
 
   register(watcher: Watcher): void {
     this.watcherCount++
+    this.watcherBytes += bytesOf(watcher)
     this.place(watcher)
   }
 
@@ -99,6 +108,7 @@ export class WatcherRegistry implements StreamHost, CatchUpHost {
   unregister(watcher: Watcher): void {
     if (watcher.state === WatcherState.closed) return
     this.watcherCount--
+    this.watcherBytes -= bytesOf(watcher)
     switch (watcher.state) {
       case WatcherState.synced:
         this.#leaveSynced(watcher, 0)

@@ -2,7 +2,7 @@
 
 import { invariant } from '../../../base/index.js'
 import type { Caller, ServerCall } from '../../../env/index.js'
-import { SMALL_BYTES } from './backlog.js'
+import { type Claimant, SMALL_BYTES, type WatchMemory } from './backlog.js'
 import { type Chore, UNITS_PER_EVENT } from './chores.js'
 import { CANCEL_REASON, checkCreate, goErrorText, type WatchPermission, type WatchRecheck } from './create.js'
 import { frameSize, splitEvents } from './fragments.js'
@@ -27,12 +27,15 @@ export interface WatchSink {
    * and closes it.
    */
   onOverflow(): void
+  /** Called when the client reads nothing while others wait for its memory. The owner fails the stream. */
+  onStalled?(): void
 }
 
 /** The hub, as a stream sees it. */
 export interface StreamHost extends Host {
   readonly limits: { readonly watchersMax: number; readonly controlWhileFullMax: number }
   readonly watcherCount: number
+  readonly memory: WatchMemory | undefined
   eventsSent: number
   /** Rises when permissions have changed. */
   readonly permissionEpoch: number
@@ -51,8 +54,10 @@ export interface StreamHost extends Host {
 const NO_WATCH = -1n
 /** Turns after which a client that keeps up has taken its responses. A sink reports that only if it was full. */
 const THROTTLED_TURNS = 3
+/** Longer than HTTP/2 waits for such a client: it sees more exactly what a connection takes. */
+export const STALLED_MS = 30_000
 
-export class HubStream implements EventStream {
+export class HubStream implements Claimant, EventStream {
   readonly sink: WatchSink
   readonly parked = new Set<Watcher>()
   syncedCount = 0
@@ -71,6 +76,8 @@ export class HubStream implements EventStream {
   #headerRevision = 0
   /** Share of the backlog. */
   #heldBytes = 0
+  /** Time since which `#heldBytes` has not changed; undefined until the next tick after a change. */
+  #unchangedSinceMs: number | undefined
   #isThrottled = false
   #full = false
   #closed = false
@@ -126,6 +133,10 @@ export class HubStream implements EventStream {
     }
     if (this.#host.watcherCount >= this.#host.limits.watchersMax) {
       this.#refuse(CANCEL_REASON.tooManyWatchers)
+      return
+    }
+    if (this.#host.memory?.hasRoomFor('watcher') === false) {
+      this.#refuse(CANCEL_REASON.noMemory)
       return
     }
     const id = request.watchId === 0n ? this.#mintId() : request.watchId
@@ -216,6 +227,7 @@ export class HubStream implements EventStream {
     this.#full = false
     this.#controlWhileFull = 0
     this.#isThrottled = this.#countHeld()
+    this.#host.backlog.callWaiting()
     this.#host.onDrained(this)
   }
 
@@ -226,11 +238,29 @@ export class HubStream implements EventStream {
     this.#host.onDrained(this)
   }
 
+  claim(sizeBytes: number): boolean {
+    return this.#host.backlog.claim(this, sizeBytes)
+  }
+
+  onTurn(): void {
+    this.#host.onDrained(this)
+  }
+
+  /** Ends the stream if its client has long taken nothing of the memory that other streams wait for. */
+  endIfStalled(nowMs: number): void {
+    if (this.#heldBytes === 0) return
+    this.#unchangedSinceMs ??= nowMs
+    if (nowMs - this.#unchangedSinceMs < STALLED_MS || !this.#host.backlog.hasWaiting) return
+    this.close()
+    this.sink.onStalled?.()
+  }
+
   /** Frees all watchers, many of them in later turns; idempotent. Nothing is sent afterwards. */
   close(): void {
     if (this.#closed) return
     this.#closed = true
     this.#countHeld()
+    this.#host.backlog.forget(this)
     this.#host.chores.start(this.#unregisterAll())
   }
 
@@ -346,6 +376,7 @@ export class HubStream implements EventStream {
     const { backlog } = this.#host
     const heldBytes = this.#closed ? 0 : Math.max(0, this.sink.bufferedBytes - this.unpulledBytes)
     backlog.bytes += heldBytes - this.#heldBytes
+    if (heldBytes !== this.#heldBytes) this.#unchangedSinceMs = undefined
     this.#heldBytes = heldBytes
     return heldBytes > SMALL_BYTES && backlog.isFull
   }

@@ -15,7 +15,7 @@ export const WatcherState = {
   queued: 1,
   /** Reads history; the running pass of the catch-up collects its events. */
   passing: 2,
-  /** Reads history once its stream drains. Held by the stream. */
+  /** Reads history once its stream drains, or has memory. Held by the stream. */
   parked: 3,
   /** Cancelled: a compaction removed events that it still needed. Only its id remains in use. */
   compacted: 4,
@@ -38,6 +38,8 @@ export interface EventStream {
   unpulledBytes: number
   /** Number of its large responses that are not sent completely. */
   largeCount: number
+  /** Reports whether there is memory for an event. Otherwise the stream's parked watchers continue when there is. */
+  claim(sizeBytes: number): boolean
   /** Cancels a watcher whose permission is gone, and returns false for it. */
   confirm(watcher: Watcher): boolean
   sendEvents(watcher: Watcher, header: etcdserverpb.ResponseHeader, events: Uint8Array[]): void

@@ -110,18 +110,25 @@ export class MemoryClient extends EventEmitter {
   /** Number of writes to the socket, and of acknowledged pings. */
   writes = 0
   pongs = 0
+  /** Credit that each stream has received. */
+  readonly credits = new Map<number, number>()
   readonly #exchanges = new Map<number, Exchange>()
   readonly #decoder = new HpackDecoder(4096, 1 << 20)
   #finishWrite: (() => void) | undefined
 
   /** Opens a stream, and sends `messages` (framed). Ends the requests of unary methods. */
-  call(method: string, fields: Record<string, string> = {}, messages = [framed(Buffer.of(1))]): Exchange {
+  call(
+    method: string,
+    fields: Record<string, string> = {},
+    messages = [framed(Buffer.of(1))],
+    ends = method !== 'Watch',
+  ): Exchange {
     const id = 2 * this.#exchanges.size + 1
     const exchange = { id, chunks: [], sizeBytes: 0, end: undefined }
     this.#exchanges.set(id, exchange)
     const all = Object.entries({ ':path': `/T/${method}`, 'content-type': 'application/grpc', ...fields })
     const block = Buffer.concat([hex('83 86'), ...all.map(([name, value]) => literal(name, value))])
-    const flags = method === 'Watch' ? 0 : Flag.endStream
+    const flags = ends ? Flag.endStream : 0
     this.send(frame(FrameType.headers, Flag.endHeaders, id, block), frame(0, flags, id, Buffer.concat(messages)))
     return exchange
   }
@@ -184,7 +191,9 @@ export class MemoryClient extends EventEmitter {
       const type = bytes[pos + 3]
       if (type === FrameType.ping && bytes[pos + 4] === Flag.ack) this.pongs++
       if (exchange === undefined) continue
-      if (type === FrameType.rstStream) exchange.end ??= `reset ${payload.readUInt32BE(0)}`
+      if (type === FrameType.windowUpdate)
+        this.credits.set(exchange.id, (this.credits.get(exchange.id) ?? 0) + payload.readUInt32BE(0))
+      else if (type === FrameType.rstStream) exchange.end ??= `reset ${payload.readUInt32BE(0)}`
       else if (type === FrameType.data) {
         exchange.chunks.push(payload)
         exchange.sizeBytes += payload.length

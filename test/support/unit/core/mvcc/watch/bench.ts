@@ -1,6 +1,7 @@
 // `Bench`: a hub on a store in memory, with responses written as short texts; for the tests of this directory.
 
 import type { etcdserverpb } from '#src/proto/index.js'
+import type { WatchMemory } from '#src/core/mvcc/watch/backlog.js'
 import { WatchHub } from '#src/core/mvcc/watch/hub.js'
 import type { WatchHubLimits } from '#src/core/mvcc/watch/registry.js'
 import type { HubStream } from '#src/core/mvcc/watch/stream.js'
@@ -15,7 +16,7 @@ export class Bench {
   readonly hub: WatchHub
   work = 0
 
-  constructor(limits: Partial<WatchHubLimits> = {}, progressIntervalMs = 1000) {
+  constructor(limits: Partial<WatchHubLimits> = {}, progressIntervalMs = 1000, memory?: WatchMemory) {
     this.hub = new WatchHub(this.source, {
       random: { below: () => 0, uint64: () => 0n },
       header: headerFor,
@@ -23,6 +24,7 @@ export class Bench {
       fragmentBytes: FRAGMENT_BYTES,
       progressIntervalMs,
       limits,
+      memory,
     })
   }
 

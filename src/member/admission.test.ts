@@ -1,0 +1,63 @@
+import t from 'tap'
+import { type Steps, finish } from '../core/mvcc/index.js'
+import type { Status } from '../env/index.js'
+import { errors, etcdserverpb } from '../proto/index.js'
+import { MetricsRegistry } from '../telemetry/metrics/index.js'
+import { Admission, type Guards, isCheck } from './admission.js'
+import { ownGuards } from './own-guards.js'
+
+function setup(guards: Guards) {
+  const metrics = new MetricsRegistry(new Map())
+  const seen = { hurried: 0, why: undefined as string | undefined }
+  const store = { hurryCompaction: () => void seen.hurried++ }
+  const admission = new Admission({ guards, store, metrics, eventHistory: { waits: (_, why) => (seen.why = why) } })
+  const verdict = (): Status | undefined => {
+    const found = admission.check(new etcdserverpb.InternalRaftRequest())
+    return found !== undefined && isCheck(found) ? finish(found) : found
+  }
+  const raised = (): string[] => String(metrics.render()).match(/^quorate_admission_.* [1-9]$/gm) ?? []
+  return { admission, seen, verdict, raised }
+}
+
+function* later(status: Status | undefined): Steps<Status | undefined> {
+  yield
+  return status
+}
+
+t.test('the guards are asked in order, and the first refusal counts under its reason', async (t) => {
+  const { noSpace, timeout, tooManyRequests } = errors
+  const cases = [
+    [undefined, undefined, undefined, undefined, undefined],
+    [noSpace, timeout, tooManyRequests, noSpace, 'prefix_limit'],
+    [undefined, timeout, tooManyRequests, timeout, 'key_index'],
+    [undefined, undefined, tooManyRequests, tooManyRequests, 'apply_backlog'],
+  ] as const
+  for (const [byPrefix, byIndex, byBacklog, expected, reason] of cases) {
+    for (const answer of [later, (status: Status | undefined) => status]) {
+      const { verdict, raised } = setup({
+        apply_backlog: { check: () => byBacklog },
+        key_index: { check: () => answer(byIndex) },
+        prefix_limit: { check: () => answer(byPrefix) },
+      })
+      t.equal(verdict(), expected)
+      t.same(raised(), reason ? [`quorate_admission_writes_total{reason="${reason}",verdict="refuse"} 1`] : [])
+    }
+  }
+})
+
+t.test('a lasting refusal is reported until it ends, and a shortage hurries the compaction', async (t) => {
+  const facts = { hasAlarm: false, isIndexShort: false }
+  const throttle = { isActive: false, admits: () => true, tick: () => undefined }
+  const space = { ...throttle, hasRoom: true }
+  const own = ownGuards({ alarms: { has: () => facts.hasAlarm }, backlog: () => 0, throttle, space })
+  const { admission, seen, raised } = setup({ ...own, key_index: { isShort: () => facts.isIndexShort } })
+  admission.tick()
+  t.same([seen, raised()], [{ hurried: 0, why: undefined }, []])
+  facts.hasAlarm = true
+  admission.tick()
+  t.match([seen, raised()], [{ hurried: 1, why: /disarm/ }, ['quorate_admission_refusing{reason="quota"} 1']])
+  Object.assign(facts, { hasAlarm: false, isIndexShort: true })
+  space.hasRoom = false
+  admission.tick()
+  t.same([seen, raised()], [{ hurried: 3, why: undefined }, []])
+})

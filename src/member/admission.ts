@@ -1,0 +1,116 @@
+// Decides whether a client's write is admitted, waits, or is refused. Each decision is local, and precedes the proposal.
+//
+// `REASONS` lists all guards in the order in which a write meets them. Those that judge the request run here. The quota
+// comes earlier, because etcd checks it before validation. The last three judge the queue of proposals, so the proposer
+// asks them again while a write waits.
+
+import type { Steps } from '../core/mvcc/index.js'
+import type { Counter, EventHistory, Gauge, LabelledMetrics, Status } from '../env/index.js'
+import type { etcdserverpb } from '../proto/index.js'
+import type { Throttle } from './inflight/proposer.js'
+
+/** Each reason, with its verdict for a write that it does not admit. */
+const REASONS = {
+  quota: 'refuse',
+  prefix_limit: 'refuse',
+  key_index: 'refuse',
+  apply_backlog: 'refuse',
+  proposals: 'refuse',
+  compaction: 'wait',
+  disk: 'wait',
+} as const
+export type Reason = keyof typeof REASONS
+const ORDER = Object.keys(REASONS) as Reason[]
+
+/** Task in the event history, by which `quorate status` and the status page find a member that refuses writes. */
+const TASK = 'accept writes'
+
+type Check = Steps<Status | undefined>
+
+export interface Guard {
+  /** Returns a refusal, or a check that ends with one or with undefined. Undefined admits the write at once. */
+  check?(request: etcdserverpb.InternalRaftRequest): Status | Check | undefined
+  /** Holds back writes that add data. */
+  readonly throttle?: Throttle
+  /** Returns the cause and the remedy while the guard refuses writes until somebody acts. */
+  refusal?(): string | undefined
+  /** Reports whether the guard needs the space that a compaction frees. */
+  isShort?(): boolean
+}
+
+export type Guards = Readonly<Partial<Record<Reason, Guard | undefined>>>
+
+export interface AdmissionOptions {
+  readonly guards: Guards
+  readonly store: { hurryCompaction(): void }
+  readonly metrics: LabelledMetrics
+  readonly eventHistory: Pick<EventHistory, 'waits'>
+}
+
+export const isCheck = (verdict: Status | Check): verdict is Check => 'next' in verdict
+
+export class Admission {
+  /** The guards that make writes wait, in order. */
+  readonly throttles: readonly (readonly [Reason, Throttle])[]
+  readonly #options: AdmissionOptions
+  readonly #guards: readonly (readonly [Reason, Guard])[]
+  readonly #counts = new Map<Reason, Counter>()
+  readonly #refusing = new Map<Reason, Gauge>()
+
+  constructor(options: AdmissionOptions) {
+    const { guards, metrics } = options
+    this.#options = options
+    this.#guards = ORDER.flatMap((reason) => (guards[reason] === undefined ? [] : [[reason, guards[reason]] as const]))
+    this.throttles = this.#guards.flatMap(([reason, { throttle }]) => (throttle ? [[reason, throttle] as const] : []))
+    const counts = metrics.counters('quorate_admission_writes_total', 'Writes that had to wait, or were refused.', [
+      'reason',
+      'verdict',
+    ])
+    const refusing = metrics.gauges('quorate_admission_refusing', '1 while writes are refused until somebody acts.', [
+      'reason',
+    ])
+    for (const reason of ORDER) this.#counts.set(reason, counts(reason, REASONS[reason]))
+    for (const [reason, guard] of this.#guards)
+      if (guard.refusal !== undefined) this.#refusing.set(reason, refusing(reason))
+  }
+
+  /** Asks the guards from position `from` on, like `Guard.check`. The first refusal counts. */
+  check(request: etcdserverpb.InternalRaftRequest, from = 0): Status | Check | undefined {
+    for (let i = from; i < this.#guards.length; i++) {
+      const entry = this.#guards[i]!
+      const verdict = entry[1].check?.(request)
+      if (verdict === undefined) continue
+      if (isCheck(verdict)) return this.#checkSteps(request, i, verdict)
+      this.count(entry[0])
+      return verdict
+    }
+    return undefined
+  }
+
+  /** Counts a write that was not admitted. */
+  count(reason: Reason): void {
+    this.#counts.get(reason)!.inc()
+  }
+
+  /** Reports lasting refusals, and puts freeing space before slow readers. Called periodically. */
+  tick(): void {
+    let first: string | undefined
+    for (const [reason, guard] of this.#guards) {
+      const refusal = guard.refusal?.()
+      this.#refusing.get(reason)?.set(Number(refusal !== undefined))
+      first ??= refusal
+      if (refusal !== undefined || guard.isShort?.() === true) this.#options.store.hurryCompaction()
+    }
+    this.#options.eventHistory.waits(TASK, first)
+  }
+
+  *#checkSteps(request: etcdserverpb.InternalRaftRequest, pos: number, check: Check): Check {
+    const refusal = yield* check
+    if (refusal !== undefined) {
+      this.count(this.#guards[pos]![0])
+      return refusal
+    }
+    const rest = this.check(request, pos + 1)
+    return rest !== undefined && isCheck(rest) ? yield* rest : rest
+  }
+}

@@ -1,0 +1,76 @@
+import t from 'tap'
+import { framed } from '#support/net.js'
+import { Bench } from '#support/net/grpc.js'
+import { frame } from '#support/net/http2.js'
+import { GRPC_LIMITS } from './limits.js'
+
+const PIECE_BYTES = 16_000
+
+/** A server with room for two requests of 100,000 bytes, and one client. */
+function setup() {
+  const bench = new Bench({ receiveBytesMax: 1 << 20, largeRequestBytes: 200_000 })
+  const client = bench.connect()
+  /** Sends the first piece of a request; `finish` sends the rest. */
+  const begin = (sizeBytes = 100_000) => {
+    const bytes = framed(Buffer.alloc(sizeBytes))
+    const exchange = client.call('List', {}, [bytes.subarray(0, PIECE_BYTES)], false)
+    const finish = async (): Promise<void> => {
+      for (let pos = PIECE_BYTES; pos < bytes.length; pos += PIECE_BYTES)
+        client.send(frame(0, 0, exchange.id, bytes.subarray(pos, pos + PIECE_BYTES)))
+      await bench.clock.settle()
+    }
+    return { exchange, finish }
+  }
+  const credited = async (): Promise<number[]> => {
+    await bench.clock.settle()
+    return [...client.credits.keys()]
+  }
+  return { bench, client, begin, credited }
+}
+
+t.test('large requests get credit in order as earlier ones end, and small ones pass', async (t) => {
+  const { bench, client, begin, credited } = setup()
+  const [first, second] = [begin(), begin(), begin(), begin(), begin()]
+  const small = client.call('Put')
+  t.same([await credited(), small.end], [[1, 3], 'status 0'])
+  await first.finish()
+  t.same(await credited(), [1, 3], 'a request counts until its response')
+  bench.lists[0]!.respond(Buffer.of(1))
+  t.same(await credited(), [1, 3, 5])
+  client.cancel(second.exchange)
+  t.same(await credited(), [1, 3, 5, 7])
+})
+
+t.test('a request that fits into the first window waits as a whole', async (t) => {
+  const { bench, begin, credited } = setup()
+  const first = begin(200_000)
+  await credited()
+  await first.finish()
+  await begin(40_000).finish()
+  t.equal(bench.lists.length, 1)
+  bench.lists[0]!.respond(Buffer.of(1))
+  await bench.clock.settle()
+  t.same([bench.lists.length, bench.server.partialBytes], [2, 0])
+})
+
+t.test('a slow sender lets others pass, and waits for them when it is done', async (t) => {
+  const { bench, begin, credited } = setup()
+  const [slow, quick] = [begin(200_000), begin()]
+  t.same(await credited(), [1])
+  await bench.clock.advance(GRPC_LIMITS.uploadMs)
+  t.same(await credited(), [1, 3])
+  await quick.finish()
+  await slow.finish()
+  t.equal(bench.lists.length, 1)
+  bench.lists[0]!.respond(Buffer.of(1))
+  await bench.clock.settle()
+  t.equal(bench.lists.length, 2)
+})
+
+t.test('a client that sends beyond its first window is reset', async (t) => {
+  const { begin } = setup()
+  begin(200_000)
+  const eager = begin()
+  await eager.finish()
+  t.equal(eager.exchange.end, 'reset 3')
+})

@@ -1,0 +1,59 @@
+// Counts the responses that wait for their clients, on all connections of a server.
+//
+//   pulled bytes at `shareBytes`   only connections that hold none may pull
+//   pulled bytes at `bytesMax`     no connection may pull
+//   all bytes at `bytesMax`        streams whose clients read nothing are reset, and their connections start no reads
+
+interface Waiter {
+  onQueued(): void
+}
+
+export class OutputTotal {
+  /** Bytes that were pulled from large sources. */
+  #pulledBytes = 0
+  /** Bytes of all other responses. */
+  #heldBytes = 0
+  readonly #shareBytes: number
+  readonly #bytesMax: () => number
+  readonly #waiting = new Set<Waiter>()
+
+  /** `bytesMax` never returns less than `shareBytes`. */
+  constructor(shareBytes = Number.POSITIVE_INFINITY, bytesMax = (): number => Number.POSITIVE_INFINITY) {
+    this.#shareBytes = shareBytes
+    this.#bytesMax = bytesMax
+  }
+
+  get isShareUsed(): boolean {
+    return this.#pulledBytes >= this.#shareBytes
+  }
+
+  get stopsPulls(): boolean {
+    return this.#reaches(this.#pulledBytes)
+  }
+
+  get isShort(): boolean {
+    return this.#reaches(this.#pulledBytes + this.#heldBytes)
+  }
+
+  /** Both arguments are changes, and may be negative. */
+  add(pulledBytes: number, heldBytes: number): void {
+    this.#pulledBytes += pulledBytes
+    this.#heldBytes += heldBytes
+    if (pulledBytes >= 0 || this.#waiting.size === 0 || this.stopsPulls) return
+    for (const waiter of this.#waiting) waiter.onQueued()
+    this.#waiting.clear()
+  }
+
+  /** Calls `onQueued` once `stopsPulls` has ended. */
+  wait(waiter: Waiter): void {
+    this.#waiting.add(waiter)
+  }
+
+  forget(waiter: Waiter): void {
+    this.#waiting.delete(waiter)
+  }
+
+  #reaches(sizeBytes: number): boolean {
+    return sizeBytes >= this.#shareBytes && sizeBytes >= this.#bytesMax()
+  }
+}
