@@ -7,7 +7,6 @@
 import type { Steps } from '../core/mvcc/index.js'
 import type { Counter, EventHistory, Gauge, LabelledMetrics, Status } from '../env/index.js'
 import type { etcdserverpb } from '../proto/index.js'
-import type { Throttle } from './inflight/proposer.js'
 
 /** Each reason, with its verdict for a write that it does not admit. */
 const REASONS = {
@@ -26,6 +25,15 @@ const ORDER = Object.keys(REASONS) as Reason[]
 const TASK = 'accept writes'
 
 type Check = Steps<Status | undefined>
+
+/** Holds back proposals that add data. */
+export interface Throttle {
+  /** Whether any proposal may have to wait. */
+  readonly isActive: boolean
+  /** Reports whether this member may have `bytes` of proposals in flight. */
+  admits(bytes: number): boolean
+  tick(): void
+}
 
 export interface Guard {
   /** Returns a refusal, or a check that ends with one or with undefined. Undefined admits the write at once. */

@@ -2,8 +2,7 @@
 
 import type { AlarmSet } from '../core/apply/index.js'
 import { errors, etcdserverpb } from '../proto/index.js'
-import type { Guards } from './admission.js'
-import type { Throttle } from './inflight/proposer.js'
+import type { Guards, Throttle } from './admission.js'
 
 /** Maximum of committed entries that wait to be applied. */
 const BACKLOG_MAX = 5000

@@ -6,7 +6,7 @@ import { type AuthStore, ROOT } from '../../core/auth/index.js'
 import { NO_MEMBER, type Term } from '../../base/index.js'
 import { type Caller, type Clock, MEMBER, type Status, type Requester } from '../../env/index.js'
 import { costOf, errors, etcdserverpb } from '../../proto/index.js'
-import type { Admission, Reason } from '../admission.js'
+import type { Admission, Reason, Throttle } from '../admission.js'
 import type { MemberObserver, ProposalWaiter } from '../api.js'
 import type { LeaderTracker } from '../consensus/leadership.js'
 import type { RaftDriver } from '../consensus/raft-driver.js'
@@ -20,14 +20,7 @@ import type { TimeoutCauses } from './timeout-cause.js'
 const PROPOSALS_MAX = 100_000
 const PROPOSAL_BYTES_MAX = 256 * 1024 * 1024
 
-/** Holds back proposals that add data. */
-export interface Throttle {
-  /** Whether any proposal may have to wait. */
-  readonly isActive: boolean
-  /** Reports whether this member may have `bytes` of proposals in flight. */
-  admits(bytes: number): boolean
-  tick(): void
-}
+export type { Throttle }
 
 export interface ProposerOptions {
   readonly clock: Clock

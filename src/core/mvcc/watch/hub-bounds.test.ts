@@ -212,10 +212,10 @@ const TIGHT: WatchMemory = { outputBytesMax: () => 300_000, hasRoomFor: () => tr
 t.test('large events of all streams share one limit, and none is lost', async (t) => {
   const meter = new Meter({ backlogBytes: 50_000 }, TIGHT)
   const live = Array.from({ length: 10 }, () => meter.watchers(2, () => ALL, 1 << 20))
-  const small = meter.watchers(1, () => ({ on: 'small' }), 1 << 20)
+  const small = meter.watchers(1, () => ({ on: 'k-small' }), 1 << 20)
   for (const name of names(5)) meter.write([put(name)], LARGE)
   const late = Array.from({ length: 10 }, () => meter.watchers(2, () => ({ ...ALL, startRevision: 2 }), 1 << 20))
-  meter.write([put('small')])
+  meter.write([put('k-small')])
   t.equal((await meter.finish([small]))[0]!.length, 1, 'small events pass')
   const counts = [...live, ...late].map(() => 0)
   for (let round = 0; round < 200; round++) {
@@ -230,7 +230,7 @@ t.test('large events of all streams share one limit, and none is lost', async (t
 t.test('a stream that reads nothing is ended only while others wait for its memory', async (t) => {
   const meter = new Meter({ backlogBytes: 50_000 }, TIGHT)
   const stalled = Array.from({ length: 3 }, () => meter.watchers(1, () => ALL, 1 << 20))
-  meter.write([put('a')], LARGE)
+  meter.write([put('k')], LARGE)
   for (const nowMs of [0, STALLED_MS]) {
     meter.hub.tick(nowMs)
     await meter.finish([])
