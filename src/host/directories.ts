@@ -1,7 +1,8 @@
 // State of directories and free disk space, for the checks of a data directory.
 
-import { lchown, lstat, readdir, rm, stat, statfs, writeFile } from 'node:fs/promises'
+import { lchown, lstat, readdir, rm, stat, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
+import { FileSystemSpace } from './file-system-space.js'
 
 type DirectoryState =
   | { readonly kind: 'missing' }
@@ -17,7 +18,7 @@ interface DiskState {
   /** Equal for paths on one file system. */
   readonly device: number
   readonly totalBytes: number
-  /** Free space as `df` shows it: without the blocks that only root may use. */
+  /** Free space that this process may use. */
   readonly freeBytes: number
   /** Size of the file at the path; 0 if there is none. */
   readonly fileBytes: number
@@ -38,6 +39,7 @@ export interface Directories {
 
 const PROBE_NAME = '.touch'
 const STAT_BLOCK_BYTES = 512
+const space = new FileSystemSpace()
 
 export const nodeDirectories: Directories = {
   inspect: async (path) => {
@@ -63,9 +65,8 @@ export const nodeDirectories: Directories = {
   disk: async (path) => {
     try {
       const found = await stat(path)
-      const { bavail, blocks, bsize } = await statfs(path)
       const fileBytes = found.isFile() ? found.size : 0
-      return { device: found.dev, totalBytes: blocks * bsize, freeBytes: bavail * bsize, fileBytes }
+      return { device: found.dev, ...(await space.measure(path, found.dev)), fileBytes }
     } catch (error) {
       if (codeOf(error) !== 'ENOENT' || dirname(path) === path) throw error
       return nodeDirectories.disk(dirname(path))
