@@ -32,11 +32,12 @@ import { Cluster } from './cluster/cluster.js'
 import { reachPeers } from './cluster/peers.js'
 import { Applier, type ApplierListener } from './consensus/applier.js'
 import { HeartbeatGaps } from './consensus/heartbeat-gaps.js'
+import { LeaderPace } from './consensus/leader-pace.js'
 import { LeaderTracker } from './consensus/leadership.js'
 import { isLowerVersion } from './cluster/version-rules.js'
 import type { EntryReaders, LogRetention } from './consensus/log-retention.js'
 import { RaftDriver, type RaftObserver } from './consensus/raft-driver.js'
-import { followerLogBytes, startNode, startRetention } from './consensus/start-node.js'
+import { followerLogBytes, startNode, startRetention, uncommittedBytesMax } from './consensus/start-node.js'
 import { AppliedWaits } from './inflight/applied-waits.js'
 import { Proposer } from './inflight/proposer.js'
 import { QuotaThrottle } from './inflight/quota-throttle.js'
@@ -132,11 +133,15 @@ export class MemberLoop implements StateMachineListener, RaftObserver, ApplierLi
       this,
     ))
     this.applier = new Applier(machine, clock, this)
+    const node = startNode(parts, options, {
+      snapshotSource: (floor) => this.peerSnapshots.source(floor),
+      unreadableIndex: (id) => this.#unreadableIndex(id),
+    })
+    const isStoreFull = (): boolean => this.applier.isWaiting
+    const heldBytesMax = uncommittedBytesMax(options.memory)
     const driver = (this.driver = new RaftDriver({
-      node: startNode(parts, options, {
-        snapshotSource: (floor) => this.peerSnapshots.source(floor),
-        unreadableIndex: (id) => this.#unreadableIndex(id),
-      }),
+      node,
+      pace: new LeaderPace({ node, electionTicks, heldBytesMax, isStoreFull, logger }),
       log: started.log,
       peers: network,
       clock,
@@ -358,6 +363,10 @@ export class MemberLoop implements StateMachineListener, RaftObserver, ApplierLi
   }
 
   // --- events of the applier
+
+  waitForStore(): Promise<void> | undefined {
+    return this.committer.relief()
+  }
 
   onBatch(entries: readonly raftpb.Entry[]): void {
     for (const observer of this.#observers) observer.onBatch(entries)

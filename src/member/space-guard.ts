@@ -8,7 +8,7 @@
 // would fill the log of that member with refused entries. Applying an entry never depends on the disk.
 
 import type { AlarmSet, Membership } from '../core/apply/index.js'
-import type { Clock, Logger, Timer } from '../env/index.js'
+import { type Clock, DISK_USES, type Logger, type Timer } from '../env/index.js'
 import { errors, etcdserverpb } from '../proto/index.js'
 import type { Proposer, Throttle } from './inflight/proposer.js'
 import type { ReadBarrier } from './inflight/read-barrier.js'
@@ -48,6 +48,8 @@ export interface DiskRoom {
    * Returns the space for new data once the store has written `unflushedBytes`; negative when the reserve is needed.
    */
   roomBytes(unflushedBytes: number): number
+  /** Keeps the space for rows of tombstones of this size from all new data. */
+  reserveTombstones(rowBytes: number): void
   shortage(): DiskShortage
   /** Never rejects. */
   measure(): Promise<void>
@@ -61,7 +63,7 @@ export interface SpaceGuardOptions {
   readonly logger: Logger
   readonly alarms: Pick<AlarmSet, 'has'>
   readonly membership: Pick<Membership, 'size' | 'release'>
-  readonly store: { readonly allocatedBytes: number }
+  readonly store: { readonly allocatedBytes: number; readonly tombstoneBytes: number }
   readonly committer: { readonly unflushedBytes: number }
   readonly barrier: Pick<ReadBarrier, 'wait'>
   readonly proposer: () => Pick<Proposer, 'flush' | 'isIdle' | 'markHeld' | 'submitAsync'>
@@ -106,6 +108,7 @@ export class SpaceGuard implements Throttle {
 
   open(): void {
     const { clock, disk, store } = this.#options
+    disk.reserveTombstones(store.tombstoneBytes)
     const periodic = (): void => {
       void this.#check()
       this.#refilling ??= disk.refill(store.allocatedBytes).finally(() => (this.#refilling = undefined))
@@ -130,9 +133,9 @@ export class SpaceGuard implements Throttle {
       this.#refuseHeld()
       return false
     }
-    // The log and the store each hold a copy, and the other members may have as much in flight.
+    // The other members may have as much in flight.
     const roomBytes = this.#roomBytes
-    if (2 * bytes * membership.size < roomBytes) return true
+    if (DISK_USES.data.growth * bytes * membership.size < roomBytes) return true
     if (roomBytes > 0) return proposer().isIdle
     void this.#check()
     return false
@@ -140,6 +143,7 @@ export class SpaceGuard implements Throttle {
 
   /** Called after each applied batch, and periodically. */
   tick(): void {
+    this.#options.disk.reserveTombstones(this.#options.store.tombstoneBytes)
     const isNewlyShort = !this.#isLow && this.#roomBytes <= 0
     if (isNewlyShort && this.#checking !== undefined && this.#lacks(-URGENT_UNITS)) this.#raise()
     if (isNewlyShort || this.#isShorteningDue) void this.#check()

@@ -26,7 +26,7 @@ const decide = (limit: IndexLimit, request: pb.InternalRaftRequest): Status | un
   return steps && finish(steps)
 }
 
-const open = (disk?: { path: string; spareBytes: number }) => {
+const open = () => {
   const size = { bytes: 0, heapBytes: 0 }
   const { logger, lines } = recordingLogger()
   const limit = new IndexLimit({
@@ -38,7 +38,6 @@ const open = (disk?: { path: string; spareBytes: number }) => {
       for (let left = Number(key); left > 0; left -= 1000) yield
       return Number(key)
     },
-    disk,
     logger,
     metrics: new MetricsRegistry(new Map()),
   })
@@ -88,23 +87,4 @@ void t.test('refuses a deletion whose tombstones would not fit, but never a smal
   t.ok(pauses.length >= 600, 'the count pauses where the index does')
   refusedAt(500)
   t.equal(refusalOf({ deleteRange: deleteOf(20_000) }), undefined)
-})
-
-t.test('a deletion whose tombstones do not fit on the disk is refused, with the number of keys that fit', async (t) => {
-  const disk = { path: '/data/member', spareBytes: MIB }
-  const { limit, refusedAt } = open(disk)
-  const deleting = (keys: number): Status | undefined => {
-    const deleteRange = make(pb.DeleteRangeRequest, { key: bytes(`${keys}`), rangeEnd: bytes('z') })
-    return decide(limit, make(pb.InternalRaftRequest, { deleteRange }))
-  }
-  t.same(refusedAt(60), [])
-  t.equal(deleting(5000), undefined)
-  t.match(
-    deleting(5001)?.message,
-    /no disk space to delete 5001 keys at once: \/data\/member has 1048576 .* most 5000 keys/,
-  )
-  disk.spareBytes = 0
-  limit.check()
-  t.equal(deleting(100), undefined, 'some keys may always go')
-  t.equal(limit.refused, 0, 'the metric counts refusals for memory')
 })

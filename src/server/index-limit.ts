@@ -2,7 +2,7 @@
 // history longer. Like the quota this is decided before the proposal. A member applies whatever others have accepted.
 //
 // A deletion makes the index larger until the next compaction. One that would take it beyond the share of snapshots too
-// is refused: it would end every member, and again at each replay. So is one whose tombstones do not fit on the disk.
+// is refused: it would end every member, and again at each replay.
 
 import { type Key, keyOf } from '../base/index.js'
 import { Code, type LabelledMetrics, type Logger, type Status } from '../env/index.js'
@@ -25,14 +25,6 @@ const HYSTERESIS = 0.98
 /** Keys that one request may delete however large the index is, so that an operator can always make room. */
 const DELETABLE_MIN = 20_000
 
-/** Keys that one request may delete on a full disk. */
-const DELETABLE_ON_DISK_MIN = 100
-/**
- * Bound of the index's bytes for each live key. Beyond it they are mostly history, which says nothing about a key's
- * length.
- */
-const KEY_BYTES_MAX = 600
-
 const LOG_LINES = [
   'the key index has enough memory again',
   'the key index nears its memory limit; new keys will be refused there',
@@ -46,8 +38,6 @@ export interface IndexLimitOptions {
   readonly liveKeys: () => number
   /** Counts the live keys of [key, end), or `key` alone. */
   readonly countSteps: (key: Key, end?: Key) => Steps<number>
-  /** The store's disk, with the bytes that deletions may take there. */
-  readonly disk?: { readonly path: string; readonly spareBytes: number } | undefined
   readonly logger: Logger
   readonly metrics: LabelledMetrics
 }
@@ -59,8 +49,6 @@ export class IndexLimit {
   #refusal: Status | undefined
   /** Keys that one request may delete; Infinity while all of them would fit. */
   #deletable = Infinity
-  /** Whether the disk sets that bound. */
-  #isDiskBound = false
   #refused = 0
 
   constructor(options: IndexLimitOptions) {
@@ -77,20 +65,15 @@ export class IndexLimit {
 
   /** Measures the index. Called every `INDEX_CHECK_MS`; the share of snapshots takes what arrives in between. */
   check(): void {
-    const { bytesMax, disk, logger } = this.#options
+    const { bytesMax, logger } = this.#options
     const { bytes, heapBytes } = this.#options.size()
     const isHeap = heapBytes / bytesMax.heapBytes > bytes / bytesMax.bytes
     const [used, limit] = isHeap ? [heapBytes, bytesMax.heapBytes] : [bytes, bytesMax.bytes]
     this.#fullness = used / limit
     const roomBytes = Math.min(2 * bytesMax.bytes - bytes, 2 * bytesMax.heapBytes - heapBytes)
     const liveKeys = this.#options.liveKeys()
-    const inMemory = Math.max(DELETABLE_MIN, Math.floor(roomBytes / DELETED_KEY_BYTES))
-    // A tombstone repeats its key in a value file and in the file's index.
-    const tombstoneBytes = 2 * Math.min(KEY_BYTES_MAX, (bytes + 1) / (liveKeys + 1))
-    const onDisk = Math.max(DELETABLE_ON_DISK_MIN, Math.floor((disk?.spareBytes ?? Infinity) / tombstoneBytes))
-    const deletable = Math.min(inMemory, onDisk)
+    const deletable = Math.max(DELETABLE_MIN, Math.floor(roomBytes / DELETED_KEY_BYTES))
     this.#deletable = deletable < liveKeys ? deletable : Infinity
-    this.#isDiskBound = onDisk < inMemory
     const before = this.#stage
     this.#stage = STAGE_STARTS.findLastIndex((start, i) => this.#fullness >= (i > before ? start : start * HYSTERESIS))
     this.#refusal = undefined
@@ -118,7 +101,7 @@ export class IndexLimit {
   *#checkSteps(request: etcdserverpb.InternalRaftRequest): Steps<Status | undefined> {
     const growth = yield* this.#growthSteps(request)
     const refusal = growth ?? (yield* this.#deletionSteps(request))
-    if (growth !== undefined || (refusal !== undefined && !this.#isDiskBound)) this.#refused++
+    if (refusal !== undefined) this.#refused++
     return refusal
   }
 
@@ -141,12 +124,8 @@ export class IndexLimit {
       keys += yield* this.#options.countSteps(keyOf(each.key), rangeEnd(each.rangeEnd))
       yield
       if (keys <= this.#deletable) continue
-      const { disk } = this.#options
-      const cause = this.#isDiskBound
-        ? `no disk space to delete ${keys} keys at once: ${disk!.path} has ${disk!.spareBytes} bytes for their tombstones`
-        : `no memory to delete ${keys} keys at once: deleted keys stay in the key index until a compaction`
-      const next = this.#isDiskBound ? 'compact, defragment' : 'compact'
-      const message = `etcdserver: ${cause}; delete at most ${this.#deletable} keys, ${next}, and repeat`
+      const cause = `no memory to delete ${keys} keys at once: deleted keys stay in the key index until a compaction`
+      const message = `etcdserver: ${cause}; delete at most ${this.#deletable} keys, compact, and repeat`
       return { code: Code.resourceExhausted, message }
     }
     return undefined

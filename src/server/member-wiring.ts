@@ -173,7 +173,8 @@ export class MemberWiring {
     const { stores: directories, receiveDatabase, space: disk } = dataDir
     const { login, network, versionMark, database } = this.#opened
     const load = snapshotLoader(config, env, indexes, () => this.member.noteRows())
-    const space = disk && new SnapshotSpace(clock, config.memberDir, disk.spareBytes)
+    const space =
+      disk && new SnapshotSpace(clock, config.memberDir, (enough) => disk.data.spareBytes('snapshot', enough))
     const observers = [
       applyWatch,
       tracing?.observe(started.memberId, (request) => network.sendTraced(request)),
@@ -208,7 +209,7 @@ export class MemberWiring {
       eventHistory,
       observers,
       disk,
-      admit: withLimits(limits, limitIndex(env, indexes, store, disk?.data, resources)),
+      admit: withLimits(limits, limitIndex(env, indexes, store, resources)),
       onFatal: (error) => this.#end(error),
       onRemoved: () => void this.#endAsRemoved(),
       onLongBarrier: (barrier) => this.traces.writeBarrier(barrier),

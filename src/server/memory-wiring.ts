@@ -4,7 +4,6 @@ import { MEMORY_BYTES_MIN } from './config/index.js'
 import type { Member, MemberParts } from '../member/index.js'
 import type { Store } from '../core/mvcc/index.js'
 import type { GrpcServer, RaftNetwork } from '../net/index.js'
-import type { Disk } from './disk/disk.js'
 import type { ServerEnvironment } from './environment.js'
 import type { LateGateway } from './gateway-wiring.js'
 import { INDEX_CHECK_MS, IndexLimit } from './index-limit.js'
@@ -29,7 +28,6 @@ export function limitIndex(
   { memory, clock, logger, metrics }: ServerEnvironment,
   indexes: StoreMemory,
   store: Store,
-  disk: Disk | undefined,
   resources: Resources,
 ): NonNullable<MemberParts['admit']> {
   const limit = new IndexLimit({
@@ -37,7 +35,6 @@ export function limitIndex(
     size: () => indexes.size(),
     liveKeys: () => store.liveKeys,
     countSteps: (key, end) => indexes.countSteps(key, end, store.revision),
-    disk,
     logger,
     metrics,
   })

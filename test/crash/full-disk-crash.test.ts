@@ -175,26 +175,6 @@ class Cluster {
     await this.compact()
   }
 
-  /** Deletes more keys than the disk has room for tombstones, in the steps that the refusal names. */
-  async deleteInSteps(): Promise<void> {
-    const { first, model } = this
-    while (model.size > 0) {
-      const names = [...model.keys()].sort()
-      const deleteFirst = (count: number): etcdserverpb.DeleteRangeRequest =>
-        messageOf(DeleteRangeRequest, { key: Buffer.from('k'), rangeEnd: Buffer.from(names[count] ?? 'l') })
-      let count = names.length
-      const outcome = await this.stage.client.call(first, KV.deleteRange, deleteFirst(count))
-      if (typeof outcome === 'string') {
-        count = Number(/delete at most (\d+) keys/.exec(outcome)?.[1])
-        assert(count > 0, outcome)
-        await this.call(first, KV.deleteRange, deleteFirst(count))
-      }
-      for (const name of names.slice(0, count)) model.delete(name)
-      await this.compact()
-      if (model.size > 0) await this.call(first, MAINTENANCE.defragment, new etcdserverpb.DefragmentRequest())
-    }
-  }
-
   /** Follows the manual, after the deletion. */
   async recover(): Promise<void> {
     for (const member of this.members)
@@ -348,6 +328,8 @@ await test(
     await cluster.writeUntilRefused()
     assert(await cluster.hasAlarm())
     assert(model.size * 5 * KIB > 0.8 * CAPACITY_BYTES, `the log has freed space for only ${model.size} values`)
+    // The member's own entries, which shorten the log, may still be under way.
+    await cluster.sleep(1000)
     const { raftAppliedIndex } = await cluster.status()
     assert.equal(await cluster.write('more'), false)
     assert.equal((await cluster.status()).raftAppliedIndex, raftAppliedIndex, 'a refused write is in the log')
@@ -359,7 +341,7 @@ await test(
     first.cutPower(0)
     await cluster.awaitLast()
     await cluster.check(first, 'after the restart')
-    await cluster.deleteInSteps()
+    await cluster.deleteAll()
     await cluster.recover()
   },
 )
@@ -393,7 +375,7 @@ await test('--quorate-auto-disarm waits for free disk space', 1, async (cluster)
   await cluster.sleep(10_000)
   assert(await cluster.hasAlarm())
   assert((await cluster.status()).raftAppliedIndex < raftAppliedIndex + 4, 'the alarm comes and goes')
-  await cluster.deleteInSteps()
+  await cluster.deleteAll()
   await cluster.stage.until('the end of the alarm', async () => !(await cluster.hasAlarm()))
   assert(await cluster.write('after'))
 })

@@ -85,7 +85,7 @@ export class SpaceMachine {
       hintOf,
       logger: silentLogger,
       fs: this.keyring === undefined ? fs : sealedFileSystem(fs, this.keyring),
-      freeBytes: async () => this.capacityBytes - (await this.usedBytes()),
+      freeBytes: async () => this.capacityBytes - (await this.usedBytes()) - fileBytes / 8,
       openCatalogue: async () => this.#openCatalogue(),
     })
     const onRows = (): void => void this.commit().catch(fail)

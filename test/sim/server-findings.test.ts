@@ -27,7 +27,11 @@ const SEARCHES: readonly (SimulateOptions & { finding: RegExp })[] = [
     scenario: { ...SHORT, members: 1, flags: BASE_FLAGS, features: ['corrupt log', 'large values'] },
     finding: /^(?!exit|exception|liveness)/,
   },
-  { scenario: { ...SHORT, members: 1, features: ['full disk'] }, finding: /^exit: .*ENOSPC/ },
+  {
+    bug: 'no disk space is reserved for tombstones',
+    scenario: { ...SHORT, members: 1, features: ['full disk'] },
+    finding: /^exit: .*ENOSPC/,
+  },
 ]
 
 const found: [string, string][] = []

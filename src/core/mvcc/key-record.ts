@@ -112,6 +112,8 @@ export class KeyRecords implements KeyNames {
   readonly chains = new RevisionChains()
   /** Length of all keys. */
   keyBytes = 0
+  /** Length of the live keys. */
+  liveKeyBytes = 0
   /** Number of ended generations, and of their revisions. Only `KeyRecord` changes them. */
   endedGenerations = 0
   endedRevisions = 0
@@ -152,7 +154,8 @@ export class KeyRecords implements KeyNames {
   }
 
   /** Counts a created (1) or deleted (-1) key. Only for `KeyRecord`. */
-  noteLive(change: 1 | -1): void {
+  noteLive(change: 1 | -1, key: Key): void {
+    this.liveKeyBytes += change * key.length
     this.#liveCount += change
   }
 
@@ -261,7 +264,7 @@ export class KeyRecord {
     const { numbers, words } = this.#page
     const at = this.#at
     const wasLive = numbers[at + MAIN] !== 0
-    if (wasLive !== (main !== 0)) this.#records.noteLive(wasLive ? -1 : 1)
+    if (wasLive !== (main !== 0)) this.#records.noteLive(wasLive ? -1 : 1, this.key)
     numbers[at + CREATE] = create
     numbers[at + VERSION] = version
     numbers[at + MAIN] = main
@@ -315,10 +318,10 @@ export class KeyRecord {
   }
 
   clear(next: number): void {
-    this.#page.keys[this.#slot] = undefined!
     this.#dropOlder()
     this.#dropEnded()
     this.set(next, 0, 0, 0)
+    this.#page.keys[this.#slot] = undefined!
   }
 
   get live(): boolean {

@@ -87,6 +87,8 @@ const COMPACTION_SLEEP_MS = 10
 const EMPTY_IN_USE_BYTES = 16 * 1024
 const EMPTY_ALLOCATED_BYTES = 20 * 1024
 const PAGE_BYTES = 4096
+/** Size of a tombstone in a chunk besides its key: offset, revision, and the head of the key's field. */
+const TOMBSTONE_BYTES = 4 + 18 + 3
 
 /** The state that `adopt` replaces; work in progress keeps the state it began with. */
 interface StoreState {
@@ -116,6 +118,8 @@ export class Store implements WatchSource {
   #txn: WriteTxn | undefined
   /** Highest size of all rows since space was last reclaimed. */
   #rowBytesMax: number
+  /** Highest `#liveTombstoneBytes` since the last `collectRows`, and before it while that batch is written. */
+  #tombstonePeaks = { pending: 0, writing: 0 }
   #closed = false
   /** Revisions removed by the compactors of replaced states. */
   #removedBefore = 0
@@ -212,6 +216,7 @@ export class Store implements WatchSource {
   beginWrite(): WriteTxn {
     invariant(this.#txn === undefined, 'one write transaction at a time')
     invariant(!this.#closed, 'the store is open')
+    this.#tombstonePeaks.pending = Math.max(this.#tombstonePeaks.pending, this.#liveTombstoneBytes)
     this.#txn = new WriteTxn(this.#state.index, this.#state.log, this.#meters, this.#revision, this.#finishTxn)
     return this.#txn
   }
@@ -373,11 +378,13 @@ export class Store implements WatchSource {
   collectRows(sink: RowSink): number {
     invariant(this.#txn === undefined, 'no commit within a transaction')
     const token = this.#state.log.collect(sink)
+    this.#tombstonePeaks = { pending: 0, writing: this.#tombstonePeaks.pending }
     this.#noteSize()
     return token
   }
 
   flushed(token: number): void {
+    this.#tombstonePeaks.writing = 0
     this.#state.log.flushed(token)
     this.#state.compactor.flushed(token)
   }
@@ -424,6 +431,16 @@ export class Store implements WatchSource {
     return EMPTY_ALLOCATED_BYTES + wholePages(this.#rowBytesMax)
   }
 
+  /** Size of the rows that deleting all keys would write. A deletion lowers it only when the backend has its rows. */
+  get tombstoneBytes(): number {
+    return Math.max(this.#liveTombstoneBytes, this.#tombstonePeaks.pending, this.#tombstonePeaks.writing)
+  }
+
+  get #liveTombstoneBytes(): number {
+    const { liveKeyBytes, liveCount } = this.#state.index.records
+    return liveKeyBytes + liveCount * TOMBSTONE_BYTES
+  }
+
   /** Keeps totals of these prefixes from now on, and of no others. New ones are counted in the background. */
   meterPrefixes(prefixes: readonly Key[]): ReadonlyMap<Key, PrefixMeter> {
     const meters = this.#meters.choose(prefixes)
@@ -461,6 +478,7 @@ export class Store implements WatchSource {
     this.#revision = next.#revision
     this.#compactRevision = next.#compactRevision
     this.#rowBytesMax = next.#rowBytesMax
+    this.#tombstonePeaks = { pending: 0, writing: 0 }
     next.#closed = true
     this.#meters.restart()
     this.#countMeters()

@@ -342,6 +342,15 @@ export class RawNode {
     return this.raft.log.bytes
   }
 
+  get lastIndex(): Index {
+    return this.raft.log.lastIndex
+  }
+
+  /** Last entry known to be durable on this node. */
+  get stable(): Index {
+    return this.raft.log.stable
+  }
+
   get committed(): Index {
     return this.raft.log.committed
   }

@@ -4,10 +4,12 @@
 import type { StateMachine } from '../../core/apply/index.js'
 import { RingQueue } from '../../base/index.js'
 import type { Clock } from '../../env/index.js'
-import { SliceRunner, type Steps } from '../../core/mvcc/index.js'
+import { SliceRunner, type Steps, awaitSteps } from '../../core/mvcc/index.js'
 import type { raftpb } from '../../proto/index.js'
 
 export interface ApplierListener {
+  /** Returns a wait if the next batch would exceed the memory for unflushed changes. It never rejects. */
+  waitForStore?(): Promise<void> | undefined
   /** Called before the first entry of a batch. */
   onBatch(entries: readonly raftpb.Entry[]): void
   /** Called after each entry, before the next one begins: the state is that of the applied index. */
@@ -26,11 +28,17 @@ export class Applier {
   /** Whether a batch is being applied. Stays true after a failure, so that nothing more is applied. */
   #isRunning = false
   #isClosed = false
+  #isWaiting = false
 
   constructor(machine: Pick<StateMachine, 'apply'>, clock: Clock, listener: ApplierListener) {
     this.#machine = machine
     this.#listener = listener
     this.#runner = new SliceRunner(clock, (error) => listener.onFailure(error))
+  }
+
+  /** Whether entries wait for the store. */
+  get isWaiting(): boolean {
+    return this.#isWaiting
   }
 
   enqueue(entries: readonly raftpb.Entry[]): void {
@@ -54,6 +62,12 @@ export class Applier {
   *#steps(): Steps<void> {
     const listener = this.#listener
     for (let entries = this.#batches.shift(); entries !== undefined; entries = this.#batches.shift()) {
+      const wait = listener.waitForStore?.()
+      if (wait !== undefined) {
+        this.#isWaiting = true
+        yield* awaitSteps(wait)
+        this.#isWaiting = false
+      }
       listener.onBatch(entries)
       let reported = 0
       for (let i = 0; i < entries.length; i++) {

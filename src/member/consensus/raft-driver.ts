@@ -16,6 +16,7 @@ import { raftpb, errors } from '../../proto/index.js'
 import type { Acceptance, AppendJob, RawNode, Ready } from '../../core/raft/index.js'
 import { CommitTimes } from './commit-times.js'
 import type { HeartbeatGaps } from './heartbeat-gaps.js'
+import type { LeaderPace } from './leader-pace.js'
 
 export interface RaftObserver {
   /** Called when the write of `entries` to the log starts. */
@@ -60,6 +61,7 @@ export class RaftDriver {
   readonly #observer: RaftObserver
   readonly #heartbeats: HeartbeatGaps
   readonly #logBytesMax: number
+  readonly #pace: LeaderPace | undefined
   #feedTimer: Timer | undefined
   #pumping = false
   #continueScheduled = false
@@ -80,6 +82,7 @@ export class RaftDriver {
     heartbeats: HeartbeatGaps
     /** Size of the entries in memory beyond which a follower takes no more until it has applied some. */
     logBytesMax?: number
+    pace?: LeaderPace
   }) {
     this.node = options.node
     this.#log = options.log
@@ -89,6 +92,7 @@ export class RaftDriver {
     this.#observer = options.observer
     this.#heartbeats = options.heartbeats
     this.#logBytesMax = options.logBytesMax ?? Infinity
+    this.#pace = options.pace
     this.commitTimes = new CommitTimes(options.clock)
   }
 
@@ -115,6 +119,8 @@ export class RaftDriver {
   tick(): void {
     if (this.#stopped) return
     this.node.tick()
+    const successor = this.#pace?.tick()
+    if (successor !== undefined) this.node.transferLeader(successor)
     this.pump()
   }
 
@@ -122,7 +128,10 @@ export class RaftDriver {
   step(messages: readonly raftpb.Message[]): void {
     if (this.#stopped) return
     try {
-      for (const message of messages) if (!this.#hasNoRoomFor(message)) this.node.step(message)
+      for (const message of messages) {
+        if (message.type === raftpb.MessageType.MsgProp && this.#pace?.holds(message) === true) continue
+        if (!this.#hasNoRoomFor(message)) this.node.step(message)
+      }
     } catch (error) {
       this.fail(error)
       return
@@ -168,10 +177,11 @@ export class RaftDriver {
 
   /**
    * Proposes a batch. Returns the term that consensus has bound it to (`RawNode.proposalTerm`); undefined when
-   * consensus refuses it, because no leader is known or a leadership transfer is under way.
+   * consensus refuses it, because no leader is known or a leadership transfer is under way, and while a leader waits
+   * for its disk.
    */
   propose(data: readonly Uint8Array[]): Term | undefined {
-    return this.#propose(() => this.node.propose(data))
+    return this.#pace?.isBehind() === true ? undefined : this.#propose(() => this.node.propose(data))
   }
 
   #propose(propose: () => Acceptance): Term | undefined {
@@ -202,7 +212,7 @@ export class RaftDriver {
     this.#pumping = true
     const startedMs = this.#clock.monotonicMs()
     try {
-      while (this.node.hasReady()) {
+      while (this.#hasReady()) {
         this.#carryOut(this.node.ready())
         const nowMs = this.#clock.monotonicMs()
         if (nowMs - startedMs <= TURN_BUDGET_MS) continue
@@ -215,6 +225,11 @@ export class RaftDriver {
     } finally {
       this.#pumping = false
     }
+  }
+
+  #hasReady(): boolean {
+    if (this.#pace !== undefined) for (const message of this.#pace.release()) this.node.step(message)
+    return this.node.hasReady()
   }
 
   readonly #feed = (): void => {
@@ -265,16 +280,19 @@ export class RaftDriver {
   }
 
   #append(job: AppendJob): void {
+    let bytes = 0
+    for (const { data } of job.entries) bytes += data.length
+    if (this.#pace !== undefined) this.#pace.writingBytes += bytes
     this.#appendsInFlight++
     this.#store(job).then(
       () => {
-        this.#appendDone()
+        this.#appendDone(bytes)
         if (this.#stopped) return
         this.#send(this.node.onAppended(job))
         this.pump()
       },
       (error: unknown) => {
-        this.#appendDone()
+        this.#appendDone(bytes)
         this.fail(error)
       },
     )
@@ -308,7 +326,8 @@ export class RaftDriver {
     return last
   }
 
-  #appendDone(): void {
+  #appendDone(bytes: number): void {
+    if (this.#pace !== undefined) this.#pace.writingBytes -= bytes
     this.#appendsInFlight--
     if (this.#appendsInFlight === 0) this.#idle?.()
   }

@@ -30,6 +30,10 @@ const UNLIMITED: LogMemory = { proposalBytes: Infinity, logBytes: Infinity, held
 export const followerLogBytes = ({ logBytes, proposalBytes } = UNLIMITED): number =>
   logBytes + PROPOSERS * proposalBytes
 
+/** Returns the size of the proposals that a leader holds before it drops any. */
+export const uncommittedBytesMax = ({ proposalBytes } = UNLIMITED): number =>
+  Math.min(DEFAULT_LIMITS.maxUncommittedBytes, PROPOSERS * proposalBytes)
+
 interface Recovered {
   readonly started: Started
   readonly applied: AppliedPoint
@@ -55,10 +59,7 @@ export function startNode(
       preVote: options.preVote,
       checkQuorum: true,
       ...DEFAULT_LIMITS,
-      maxUncommittedBytes: Math.min(
-        DEFAULT_LIMITS.maxUncommittedBytes,
-        PROPOSERS * (options.memory ?? UNLIMITED).proposalBytes,
-      ),
+      maxUncommittedBytes: uncommittedBytesMax(options.memory),
       maxCommittedBytesPerReady: APPLY_TURN_BYTES,
       stepDownOnRemoval: false,
       isReadReplica: options.readReplica !== undefined,

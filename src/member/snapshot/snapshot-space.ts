@@ -1,11 +1,9 @@
 // Refuses an arriving snapshot before it fills the disk. Its size is unknown until its end, so each chunk is checked.
 
-import type { Clock } from '../../env/index.js'
+import { type Clock, DISK_USES } from '../../env/index.js'
 
 /** Time for which a refusal also holds for later snapshots, unless space is freed. The leader's data may shrink. */
 const RETRY_MS = 30_000
-/** Disk space for each byte of rows, at most: the indexes of an encrypted store repeat each key twice. */
-const GROWTH = 3
 
 /**
  * Checks the space for a chunk, and for the rows before it that are not written yet.
@@ -41,7 +39,7 @@ export class SnapshotSpace {
     let receivedBytes = 0
     return async (chunkBytes, waitingBytes) => {
       receivedBytes += chunkBytes
-      const neededBytes = GROWTH * (chunkBytes + waitingBytes)
+      const neededBytes = DISK_USES.snapshot.growth * (chunkBytes + waitingBytes)
       if (neededBytes <= (await this.#spareBytes(neededBytes))) return
       const sizes = `${this.#path} has ${spareBytes} bytes for it, and it has more than ${receivedBytes} bytes`
       const error = new Error(`not enough disk space for the snapshot: ${sizes}`)

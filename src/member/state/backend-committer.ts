@@ -13,7 +13,7 @@ export interface CommitPacing {
   readonly operationsMax: number
   /** Bytes of changes that start a commit at once. */
   readonly bytesMax: number
-  /** Bytes of changes not yet in the backend above which no further proposals are taken. */
+  /** Bytes of changes not yet in the backend above which proposals and committed entries wait. */
   readonly unflushedBytesMax: number
 }
 
@@ -117,6 +117,12 @@ export class BackendCommitter {
     this.#onRelief = listener
     void this.#start()
     return true
+  }
+
+  /** Returns the end of the running or the next batch while too much is unflushed. It never rejects. */
+  relief(): Promise<void> | undefined {
+    if (this.#closed || this.#failure !== undefined) return undefined
+    return this.unflushedBytes > this.#options.pacing.unflushedBytesMax ? this.#start() : undefined
   }
 
   /** Called between two entries. Begins a postponed batch at once, or a run of large entries would starve it. */

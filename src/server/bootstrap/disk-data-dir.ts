@@ -186,7 +186,7 @@ export class DiskDataDir implements DataDir {
     const startedMs = clock.monotonicMs()
     const options = this.#storeOptions({
       onCorruption: onFatal,
-      freeBytes: this.space.spareBytes,
+      freeBytes: () => this.space.data.spareBytes('upkeep'),
       meter: (heldBytes) => memory.meter('leveldb', heldBytes),
     })
     const backend = await this.#whenFree(path, () => openDiskStore(path, options))

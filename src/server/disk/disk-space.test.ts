@@ -20,7 +20,7 @@ async function spaceWith(t: Test, failure: (reserveBytes: number) => string | un
   const fs = Object.assign(Object.create(unsyncedFileSystem(nodeFileSystem())) as FileSystem, { rename })
   const disk = async () => ({ totalBytes: 64 * MIB, freeBytes: 40 * MIB, device: 1, fileBytes: reserveBytes() })
   const space = new DiskSpace(
-    { memberDir, walDir: `${memberDir}/wal` },
+    { memberDir, walDir: `${memberDir}/wal`, encryptionKeys: '' },
     { fs, directories: { disk }, logger: silentLogger },
   )
   await space.open()

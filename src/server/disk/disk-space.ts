@@ -5,6 +5,7 @@ import {
   type Backend,
   type FileHandle,
   type FileSystem,
+  KEY_COPIES,
   LOG_RESERVE_FILE,
   RESERVE_FILE,
   isDiskFull,
@@ -17,17 +18,19 @@ const NAME_BYTES = 16 * 1024
 /** Largest table that LevelDB makes of its log, at a start or when its write buffer is full. */
 const TABLE_BYTES = 8 * 1024 * 1024
 
+type DiskConfig = Pick<ServerConfig, 'memberDir' | 'walDir' | 'encryptionKeys'>
+
 export class DiskSpace implements DiskRoom {
   /** Repeats a write that finds the disk full, with space from the reserve. */
   readonly fs: FileSystem
   /** Disk of the store, and of the log unless that has its own. */
   readonly data: Disk
-  readonly #config: Pick<ServerConfig, 'memberDir' | 'walDir'>
+  readonly #config: DiskConfig
   readonly #parts: DiskSpaceParts
   #log: Disk
   #isOpen = false
 
-  constructor(config: Pick<ServerConfig, 'memberDir' | 'walDir'>, parts: DiskSpaceParts) {
+  constructor(config: DiskConfig, parts: DiskSpaceParts) {
     this.#config = config
     this.#parts = parts
     this.data = this.#log = new Disk(`${config.memberDir}/${RESERVE_FILE}`, parts)
@@ -91,13 +94,8 @@ export class DiskSpace implements DiskRoom {
     for (const disk of this.disks) await disk.refill(dataBytes)
   }
 
-  /**
-   * Returns the bytes that the store may write for work that frees space. The reserve counts. Skips the measurement if
-   * the last one leaves more than `enoughBytes`.
-   */
-  readonly spareBytes = async (enoughBytes = Infinity): Promise<number> => {
-    if (this.data.spareBytes <= enoughBytes) await this.data.measure()
-    return this.data.spareBytes
+  reserveTombstones(rowBytes: number): void {
+    this.data.tombstoneBytes = rowBytes * KEY_COPIES[this.#config.encryptionKeys === '' ? 'plain' : 'encrypted']
   }
 
   /**

@@ -2,20 +2,26 @@
 // (docs/internals/design/0025-full-disk.md).
 //
 // The reserve is a file without data. Other programs cannot take its space, and the member shortens it whenever one of
-// its own writes needs that space. So the reserve counts as available here:
-//
-//   available = free + reserve
-//   room      = available - (full size of the reserve + margin)     for new data; NOSPACE at 0
-//   spare     = available - a rest for small writes                 for work that frees space in the end
+// its own writes needs that space. So the reserve counts as available; env/disk-budget.ts divides that space.
 
 import { dirname } from 'node:path'
-import type { FileHandle, FileSystem, Logger } from '../../env/index.js'
+import {
+  DISK_USES,
+  type DiskSizes,
+  type DiskUse,
+  type FileHandle,
+  type FileSystem,
+  type Logger,
+  diskUnitBytes,
+  marginBytesOf,
+  restBytesOf,
+  roomFor,
+  workBytesFor,
+} from '../../env/index.js'
 import type { Directories } from '../../host/index.js'
 
 const KIB = 1024
 const MIB = 1024 * KIB
-/** Bounds of the unit, which is a 32nd of the disk. */
-const UNIT_BYTES = { min: 64 * KIB, max: 64 * MIB }
 /** Size of one durable write to the reserve: it delays a write of the log by about a millisecond. */
 const PIECE_BYTES = 256 * KIB
 /** Room, in units, below which the disk is tight, and above which it no longer is. */
@@ -27,7 +33,9 @@ export interface DiskSpaceParts {
   readonly logger: Logger
 }
 
-export class Disk {
+export class Disk implements DiskSizes {
+  /** Space that the tombstones of all live keys will take here. */
+  tombstoneBytes = 0
   /** Directory of the member on this disk. */
   readonly path: string
   readonly #reservePath: string
@@ -51,10 +59,8 @@ export class Disk {
     this.#parts = parts
   }
 
-  /** Size of the member's largest files here. All thresholds are multiples of it, so that they fit small disks too. */
   get unitBytes(): number {
-    const bytes = Math.min(UNIT_BYTES.max, this.#totalBytes / 32)
-    return Math.max(1, Math.floor(bytes / UNIT_BYTES.min)) * UNIT_BYTES.min
+    return diskUnitBytes(this.#totalBytes)
   }
 
   get freeBytes(): number {
@@ -71,16 +77,12 @@ export class Disk {
 
   /** Available space below which no new data is accepted. */
   get neededBytes(): number {
-    return this.#fullReserveBytes + this.#marginBytes
+    return DISK_USES.data.leaves(this)
   }
 
   /** Negative when the disk is low. */
   get roomBytes(): number {
-    return this.#availableBytes - this.neededBytes
-  }
-
-  get spareBytes(): number {
-    return Math.max(0, this.#availableBytes - this.#restBytes)
+    return roomFor('data', this)
   }
 
   /** Reports whether the log should keep nothing that it can do without. */
@@ -89,25 +91,27 @@ export class Disk {
   }
 
   /** Assumes that each byte written since the last measurement took new space. */
-  get #availableBytes(): number {
+  get availableBytes(): number {
     return this.#freeBytes + this.#reserveBytes - (this.#writtenBytes - this.#measuredAtBytes)
   }
 
-  /** Space for the writes that are in flight when the room ends. */
-  get #marginBytes(): number {
-    return this.unitBytes / 2
+  get workBytes(): number {
+    return workBytesFor(this.#dataBytes ?? this.#reserveBytes, this.unitBytes)
   }
 
-  /** End of the reserve, for small writes only: deletions in the log, and the repairs of a start. */
-  get #restBytes(): number {
-    return this.#fullReserveBytes / 8
+  get #pieceBytes(): number {
+    return Math.min(PIECE_BYTES, this.unitBytes / 4)
   }
 
-  /** A defragmentation copies one file of the store at most, and little data has small files. */
+  /** Size of the complete reserve file. It grows in whole pieces, so that a few new keys cost no write. */
   get #fullReserveBytes(): number {
-    const step = Math.min(MIB, this.unitBytes)
-    const steps = Math.max(1, Math.floor((this.#dataBytes ?? this.#reserveBytes) / step))
-    return Math.min(2 * this.unitBytes, steps * step)
+    return this.workBytes + this.tombstoneBytes - (this.tombstoneBytes % this.#pieceBytes)
+  }
+
+  /** Returns the bytes that `use` may take. Skips the measurement if the last one leaves more than `enoughBytes`. */
+  async spareBytes(use: DiskUse, enoughBytes = Infinity): Promise<number> {
+    if (roomFor(use, this) <= enoughBytes) await this.measure()
+    return Math.max(0, roomFor(use, this))
   }
 
   /** Counts a write, and measures again once a quarter of the room may be gone. */
@@ -136,7 +140,8 @@ export class Disk {
   release(bytes: number): Promise<boolean> {
     return this.#inOrder(async () => {
       await this.#measure()
-      return this.#release(bytes, bytes > this.#restBytes ? this.#restBytes : 0)
+      const restBytes = restBytesOf(this)
+      return this.#release(bytes, bytes > restBytes ? restBytes : 0)
     })
   }
 
@@ -145,7 +150,7 @@ export class Disk {
     this.#dataBytes = dataBytes
     if (this.#totalBytes === Infinity) return
     if (this.#reserveBytes > 2 * this.#fullReserveBytes) await this.#inOrder(() => this.#cut(this.#fullReserveBytes))
-    const pieceBytes = Math.min(PIECE_BYTES, this.unitBytes / 4)
+    const pieceBytes = this.#pieceBytes
     // Eight pieces of the smallest disk, and 8 MiB of a large one.
     for (let left = Math.max(8 * pieceBytes, this.unitBytes / 8); left > 0; left -= pieceBytes) {
       if (!(await this.#inOrder(() => this.#grow(pieceBytes)))) return
@@ -206,7 +211,7 @@ export class Disk {
   /** Appends one piece, if it is missing and leaves the margin free. */
   async #grow(pieceBytes: number): Promise<boolean> {
     const [offset, length] = [this.#reserveBytes, Math.min(pieceBytes, this.#fullReserveBytes - this.#reserveBytes)]
-    if (length <= 0 || this.#availableBytes - offset - length < this.#marginBytes) return false
+    if (length <= 0 || this.availableBytes - offset - length < marginBytesOf(this)) return false
     try {
       await this.#withFile((file) => file.writeDurably(noise(length, offset), offset))
       // A start after a power cut needs the file.

@@ -22,6 +22,7 @@ import {
   type FileSystem,
   type LogEntry,
   type LogSnapshot,
+  ETCD_DATABASE_LEAVES_BYTES,
   type LogStorage,
   type Logger,
   type RecoveredLog,
@@ -30,14 +31,7 @@ import {
   sleep,
 } from '../../env/index.js'
 import { type Member, type Started, appliedIndexOf, asCompleted, leaveDatabase } from '../../member/index.js'
-import {
-  BboltCorrupt,
-  EtcdDatabase,
-  SEGMENT_BYTES,
-  planPlainFile,
-  receivedDatabaseName,
-  withSource,
-} from '../../storage/index.js'
+import { BboltCorrupt, EtcdDatabase, planPlainFile, receivedDatabaseName, withSource } from '../../storage/index.js'
 import { versionAbove, versionOfFile, versionOfRows } from './database-version.js'
 
 const MIB = 1024 * 1024
@@ -45,8 +39,6 @@ const MIB = 1024 * 1024
 const TICK_MS = 1000
 /** The default interval writes 1 MiB a second on average, within these bounds. */
 const INTERVAL_MS = { perMib: 1000, min: 30_000, max: 3_600_000 }
-/** Space that a refresh leaves to the log and the store. */
-export const RESERVE_BYTES = 4 * SEGMENT_BYTES
 /** Log after the file that starts a refresh early, unless half of the file is more. */
 export const LOG_BYTES = 128 * MIB
 /** Multiple of that log at which refreshes have lost the race, and the file is removed. */
@@ -386,7 +378,7 @@ export class KeptDatabase {
     const isOld = this.ageMs + 1.5 * this.#tookMs + this.#tickMs() >= this.#intervalMs()
     const isDue = isOld || hasOtherVersion || this.#isOverdue || this.#failures > 0 || behindBytes > dueBytes
     // The kept log must not fill a disk either.
-    if (!isDue && Math.min(await freeBytes(snapDir), await freeBytes(walDir)) >= RESERVE_BYTES) return
+    if (!isDue && Math.min(await freeBytes(snapDir), await freeBytes(walDir)) >= ETCD_DATABASE_LEAVES_BYTES) return
     if (this.#stopping.signal.aborted) return
     const refresh = (this.#refresh = new AbortController())
     this.#refreshLogBytes = this.#logBytes
@@ -494,7 +486,13 @@ export class KeptDatabase {
   /** A running member, which has a `pause`, needs space for its log. */
   async #write(rows: RowSource, name: string, pause: (() => Promise<void>) | undefined): Promise<void> {
     const { fs, freeBytes, snapDir } = this.#parts
-    const write = { fs, freeBytes, planFile: planPlainFile, pause, reserveBytes: pause ? RESERVE_BYTES : 0 }
+    const write = {
+      fs,
+      freeBytes,
+      planFile: planPlainFile,
+      pause,
+      reserveBytes: pause ? ETCD_DATABASE_LEAVES_BYTES : 0,
+    }
     this.#sizeBytes = (await leaveDatabase(write, snapDir, rows, name)).sizeBytes
   }
 

@@ -1,9 +1,8 @@
-// Decides how much of the disk's free space background work of the store may take.
+// Sizes the steps of the store's background work by the disk space that they may take.
 
-/**
- * Share of the usable space for one step. Its records cost up to three times their size, with sealed hints and indexes.
- */
-const STEP_SHARE = 1 / 4
+import { DISK_USES } from '../../env/index.js'
+
+const { growth } = DISK_USES.upkeep
 
 /** Thrown before a step of background work for which the disk has no room. The store stays usable. */
 export class NoRoom extends Error {
@@ -32,32 +31,25 @@ export class UpkeepRoom {
     this.#freeBytes = freeBytes
   }
 
-  /** Bytes that are left to the raft log and to commits. */
-  get #keptBytes(): number {
-    return this.#fileBytes / 8
-  }
-
   async measure(): Promise<Room> {
     const freeBytes = await this.#freeBytes()
-    const stepBytes = Math.floor(Math.max(0, freeBytes - this.#keptBytes) * STEP_SHARE)
+    const stepBytes = Math.floor(Math.max(0, freeBytes) / growth)
     return { freeBytes, stepBytes, isLow: stepBytes < this.#fileBytes }
   }
 
   /** @throws NoRoom unless a step may write `bytes` of rows */
   mustFitStep(room: Room, bytes: number): void {
-    this.mustFit(room, bytes / STEP_SHARE)
+    this.mustFit(room, bytes * growth)
   }
 
   /** @throws NoRoom unless `bytes` of files fit */
   mustFit(room: Room, bytes: number): void {
     if (this.fits(room, bytes)) return
-    throw this.refusal(
-      `the next step needs ${Math.ceil(bytes + this.#keptBytes)} bytes, and ${room.freeBytes} are free`,
-    )
+    throw this.refusal(`the next step needs ${Math.ceil(bytes)} bytes, and ${room.freeBytes} are free`)
   }
 
   fits({ freeBytes }: Room, bytes: number): boolean {
-    return freeBytes >= bytes + this.#keptBytes
+    return freeBytes >= bytes
   }
 
   refusal(why: string): NoRoom {

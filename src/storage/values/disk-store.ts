@@ -55,7 +55,7 @@ export interface DiskStoreOptions extends LevelBackendOptions {
   readonly openCatalogue?: ((directory: string) => Promise<Backend>) | undefined
   /** Size from which a value file takes no further batch. Default 64 MiB. */
   readonly fileBytes?: number
-  /** Returns the bytes that are free on the store's disk. Default: no limit. */
+  /** Returns the disk space that background work may take. Default: no limit. */
   readonly freeBytes?: (() => Promise<number>) | undefined
   /** The catalogue's own syncs leave data in the drive's cache. Default: on macOS. */
   readonly needsFullSync?: boolean

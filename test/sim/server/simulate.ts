@@ -14,6 +14,7 @@ import '#src/storage/encryption/index.js'
 import '#src/storage/values/sealed-store.js'
 import { DiskDataDir } from '#src/server/bootstrap/disk-data-dir.js'
 import { Rebuild } from '#src/server/bootstrap/replace/rebuild.js'
+import { DiskSpace } from '#src/server/disk/disk-space.js'
 import { SegmentReader } from '#src/storage/wal/segment-reader.js'
 import { patch } from './patch.js'
 import { STORAGE_BUGS } from './storage-bugs.js'
@@ -42,6 +43,8 @@ export const BUGS = {
         },
     ),
   'records behind a bad one are ignored': () => patch(SegmentReader.prototype, 'checkRest', () => async (end) => end),
+  'no disk space is reserved for tombstones': () =>
+    patch(DiskSpace.prototype, 'reserveTombstones', () => () => undefined),
   ...STORAGE_BUGS,
 }
 

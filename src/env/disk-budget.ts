@@ -1,0 +1,67 @@
+// Divides a member's disk between the work that writes to it (docs/internals/design/0025-full-disk.md).
+//
+// Each use may take the available space, which is the free space and the reserve file, except for what it leaves to
+// more urgent uses. Applying an entry has no row: it is never refused, and takes what the others have left.
+
+const KIB = 1024
+const MIB = 1024 * KIB
+const UNIT_BYTES = { min: 64 * KIB, max: 64 * MIB }
+
+export interface DiskSizes {
+  /** Free space and reserve file. */
+  readonly availableBytes: number
+  readonly unitBytes: number
+  /** Part of the reserve for the log, compaction, defragmentation and a start. */
+  readonly workBytes: number
+  /** Part of the reserve for the tombstones of all live keys. */
+  readonly tombstoneBytes: number
+}
+
+/** Returns the size of the member's largest files. Thresholds are multiples of it, so that they fit small disks too. */
+export const diskUnitBytes = (totalBytes: number): number =>
+  Math.max(1, Math.floor(Math.min(UNIT_BYTES.max, totalBytes / 32) / UNIT_BYTES.min)) * UNIT_BYTES.min
+
+/** A defragmentation copies one file of the store at most, and little data has small files. */
+export function workBytesFor(dataBytes: number, unitBytes: number): number {
+  const step = Math.min(MIB, unitBytes)
+  return Math.min(2 * unitBytes, Math.max(1, Math.floor(dataBytes / step)) * step)
+}
+
+/** Returns the space for the writes that are in flight when the room ends. */
+export const marginBytesOf = ({ unitBytes }: DiskSizes): number => unitBytes / 2
+
+/** Returns the end of the reserve, for small writes only: deletions in the log, and the repairs of a start. */
+export const restBytesOf = ({ workBytes }: DiskSizes): number => workBytes / 8
+
+/** Copies of a key in the store: in the value file and in its index. An encrypted record repeats its index entry. */
+export const KEY_COPIES = { plain: 2, encrypted: 3 } as const
+
+/** For each use the disk space that one of its bytes may take, and the space that it leaves. */
+export const DISK_USES = {
+  /** Proposals that add data. A key takes space in the log, in the store, and for its tombstone. */
+  data: {
+    growth: 1 + 2 * KEY_COPIES.encrypted,
+    leaves: (sizes: DiskSizes) => sizes.workBytes + sizes.tombstoneBytes + marginBytesOf(sizes),
+  },
+  /**
+   * A step of a compaction or a defragmentation. It leaves an eighth of a unit to the log and to commits. It gets its
+   * part of the reserve even if that of the tombstones is incomplete, because it frees more than it takes.
+   */
+  upkeep: {
+    growth: 1 + KEY_COPIES.encrypted,
+    leaves: (sizes: DiskSizes) =>
+      restBytesOf(sizes) +
+      sizes.unitBytes / 8 +
+      Math.min(sizes.tombstoneBytes, Math.max(0, sizes.availableBytes - sizes.workBytes)),
+  },
+  /** An arriving snapshot. It replaces the keys for which tombstones are reserved. */
+  snapshot: { growth: KEY_COPIES.encrypted, leaves: restBytesOf },
+} as const
+
+export type DiskUse = keyof typeof DISK_USES
+
+/** Free space, without the reserve, that a refresh of etcd's database leaves: the member can do without that file. */
+export const ETCD_DATABASE_LEAVES_BYTES = 256_000_000
+
+/** Returns the space that `use` may take; negative when the disk lacks what it must leave. */
+export const roomFor = (use: DiskUse, sizes: DiskSizes): number => sizes.availableBytes - DISK_USES[use].leaves(sizes)

@@ -1,0 +1,153 @@
+// Keeps a leader from falling behind its own disk. Followers can commit without it, but it applies only what it has
+// written, so its reads would wait longer and longer.
+//
+// While the leader's log or store is behind, proposals wait: its own in the proposer, forwarded ones here. To consensus
+// that is a slow network. A leader that stays behind hands over.
+//
+// The log is probed with one entry at a time. Each tick of a probe is spent waiting either for the quorum, or for this
+// disk alone. Only the second kind counts against the leader, so disks that are all slow move no leadership.
+
+import { type Index, type MemberId, NO_INDEX, hexId } from '../../base/index.js'
+import type { RawNode } from '../../core/raft/index.js'
+import type { Logger } from '../../env/index.js'
+import type { raftpb } from '../../proto/index.js'
+
+/** Bytes of log writes in flight beyond which proposals wait as soon as the followers are ahead. */
+const WRITING_BYTES_MAX = 2 * 1024 * 1024
+/** Memory of a held entry besides its data, about. */
+const ENTRY_BYTES = 200
+/** Factor by which the wait for this disk must exceed the wait for the quorum. */
+const SLOWER_FACTOR = 4
+/** Election timeouts after which one write counts as hung. Waiting requests still end within their timeout. */
+const HUNG_ELECTIONS = 5
+/** Election timeouts of a period. A disk is slow if the leader waits for it during half of one. */
+const PERIOD_ELECTIONS = 60
+/** Election timeouts after a handover in which only a hung log causes another. */
+const REST_ELECTIONS = 600
+
+export interface LeaderPaceOptions {
+  readonly node: Pick<RawNode, 'id' | 'role' | 'lastIndex' | 'stable' | 'committed' | 'applied' | 'status'>
+  readonly electionTicks: number
+  /** Size of the forwarded proposals beyond which more are dropped, as consensus does at its own limit. */
+  readonly heldBytesMax: number
+  /** Reports whether applying waits for the store. */
+  readonly isStoreFull: () => boolean
+  readonly logger: Logger
+}
+
+/** Ticks spent waiting for the quorum, and for this disk alone. */
+class Waits {
+  quorum = 0
+  own = 0
+
+  exceed(ticks: number): boolean {
+    return this.own >= ticks && this.own >= SLOWER_FACTOR * this.quorum
+  }
+}
+
+const NO_MESSAGES: readonly raftpb.Message[] = []
+
+export class LeaderPace {
+  /** Bytes of entries whose write is in flight. The driver counts them. */
+  writingBytes = 0
+  readonly #options: LeaderPaceOptions
+  #held: raftpb.Message[] = []
+  #heldBytes = 0
+  #probed: Index = NO_INDEX
+  #probe = new Waits()
+  #period = new Waits()
+  #periodTicks = 0
+  /** Stays true from a wait for the store until all committed entries are applied. */
+  #isStoreBehind = false
+  /** Ticks for which applying has waited for the store at `#storeIndex`. */
+  #storeTicks = 0
+  #storeIndex: Index = NO_INDEX
+  #isHandingOver = false
+  #restTicks = 0
+
+  constructor(options: LeaderPaceOptions) {
+    this.#options = options
+  }
+
+  /** Reports whether proposals must wait. */
+  isBehind(): boolean {
+    const { node, isStoreFull } = this.#options
+    this.#isStoreBehind = isStoreFull() || (this.#isStoreBehind && node.applied < node.committed)
+    if (node.role !== 'leader') return false
+    if (this.#isStoreBehind) return true
+    if (node.committed <= node.stable) return false
+    return this.writingBytes > WRITING_BYTES_MAX || (this.#probe.own > 0 && node.stable < this.#probed)
+  }
+
+  /** Takes a forwarded proposal if it must wait. */
+  holds(message: raftpb.Message): boolean {
+    if (this.#held.length === 0 && !this.isBehind()) return false
+    if (this.#heldBytes > this.#options.heldBytesMax) return true
+    for (const { data } of message.entries) this.#heldBytes += ENTRY_BYTES + data.length
+    this.#held.push(message)
+    return true
+  }
+
+  /** Returns the proposals that need not wait any longer, in order. */
+  release(): readonly raftpb.Message[] {
+    if (this.#held.length === 0 || this.isBehind()) return NO_MESSAGES
+    this.#heldBytes = 0
+    return this.#held.splice(0)
+  }
+
+  /** Returns the member that should take over, if it is time for that. */
+  tick(): MemberId | undefined {
+    const { node, electionTicks, logger } = this.#options
+    if (this.#restTicks > 0) this.#restTicks--
+    if (node.role !== 'leader') {
+      if (this.#isHandingOver) this.#restTicks = REST_ELECTIONS * electionTicks
+      this.#isHandingOver = false
+      this.#forget()
+      return undefined
+    }
+    const cause = this.#observe()
+    if (cause === undefined) return undefined
+    this.#forget()
+    const [target] = node
+      .status()
+      .progress.filter(({ id, isLearner, match }) => id !== node.id && !isLearner && match >= node.committed)
+      .sort((a, b) => b.match - a.match)
+    if (target === undefined) return undefined
+    this.#isHandingOver = true
+    logger.warn('the disk holds the cluster back; transferring the leadership', {
+      cause,
+      'transferee-member-id': hexId(target.id),
+    })
+    return target.id
+  }
+
+  /** Counts a tick, and returns the cause of a handover. */
+  #observe(): string | undefined {
+    const { node, electionTicks, isStoreFull } = this.#options
+    if (node.stable >= this.#probed) {
+      this.#probed = node.lastIndex
+      this.#probe = new Waits()
+    } else {
+      const kind = node.committed >= this.#probed ? 'own' : 'quorum'
+      this.#probe[kind]++
+      this.#period[kind]++
+    }
+    this.#storeTicks = isStoreFull() && node.applied === this.#storeIndex ? this.#storeTicks + 1 : 0
+    this.#storeIndex = node.applied
+    const hungTicks = HUNG_ELECTIONS * electionTicks
+    if (this.#probe.exceed(hungTicks)) return 'a write of the log hangs'
+    if (this.#restTicks > 0) return undefined
+    if (this.#storeTicks >= hungTicks) return 'a write of the store hangs'
+    if (++this.#periodTicks < PERIOD_ELECTIONS * electionTicks) return undefined
+    const isSlow = this.#period.exceed(this.#periodTicks / 2)
+    this.#period = new Waits()
+    this.#periodTicks = 0
+    return isSlow ? 'the log is far slower than that of the followers' : undefined
+  }
+
+  #forget(): void {
+    this.#probed = NO_INDEX
+    this.#period = new Waits()
+    this.#periodTicks = this.#storeTicks = 0
+  }
+}

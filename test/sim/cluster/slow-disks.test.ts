@@ -1,0 +1,143 @@
+// Members whose log or store is slower than the writers, or hangs.
+import t from 'tap'
+import { MEMBER, sleep } from '#src/env/index.js'
+import { etcdserverpb } from '#src/proto/index.js'
+import { type ClusterNode, SimCluster } from './cluster.js'
+
+const MIB = 2 ** 20
+
+async function booted(flags: readonly string[] = []) {
+  const cluster = new SimCluster({ flags })
+  const { clock } = cluster
+  await cluster.boot('a', 'b', 'c')
+  await clock.advance(3000)
+  const [leader, follower] = [cluster.leader!, cluster.followers[0]!]
+  const answers = new Set<string>()
+  const seen = { puts: 0, readMsMax: 0 }
+
+  /** Gives each write of the log a duration. Those that wait meanwhile are written together. */
+  const slowLog = ({ disk }: ClusterNode, msOf: (bytes: number) => number): void => {
+    const log = disk.log.log!
+    const append = log.append.bind(log)
+    let last = Promise.resolve()
+    const install = log.install.bind(log)
+    log.install = (...args) => last.then(() => install(...args))
+    let next: { bytes: number } | undefined
+    log.append = (hardState, entries) => {
+      if (next === undefined) {
+        const batch = (next = { bytes: 0 })
+        last = last.then(async () => {
+          next = undefined
+          if (batch.bytes > 0) await sleep(clock, msOf(batch.bytes))
+        })
+      }
+      for (const { data } of entries) next.bytes += data.length
+      return last.then(() => append(hardState, entries))
+    }
+  }
+  const slowStore = ({ state: { backend } }: ClusterNode, ms: number): void => {
+    const write = backend.write.bind(backend)
+    backend.write = (rows) => sleep(clock, ms).then(() => write(rows))
+  }
+  /** Starts a client that sends a put at each interval in which it waits for none. */
+  const write = ({ member }: ClusterNode, everyMs: number, valueBytes: number): void => {
+    let isWaiting = false
+    const end = (answer: string): void => {
+      isWaiting = false
+      answers.add(answer)
+      seen.puts++
+    }
+    const value = Buffer.alloc(valueBytes)
+    clock.every(everyMs, () => {
+      if (isWaiting) return
+      isWaiting = true
+      const request = new etcdserverpb.InternalRaftRequest()
+      request.put = Object.assign(new etcdserverpb.PutRequest(), { key: Buffer.from('key'), value })
+      member.propose(request, MEMBER, {
+        onApplied: ({ status }) => end(status?.message ?? 'ok'),
+        onFailed: ({ message }) => end(message),
+      })
+    })
+  }
+  const read = ({ member }: ClusterNode): void =>
+    void clock.every(500, () => {
+      const startedMs = clock.monotonicMs()
+      member.readBarrier({
+        onReady: () => (seen.readMsMax = Math.max(seen.readMsMax, clock.monotonicMs() - startedMs)),
+        onFailed: ({ message }) => answers.add(`read: ${message}`),
+      })
+    })
+  return { cluster, clock, leader, follower, answers, seen, slowLog, slowStore, write, read }
+}
+
+t.test("the clients of a follower are slowed to the pace of the leader's log", async (t) => {
+  const { cluster, clock, leader, follower, answers, seen, slowLog, write, read } = await booted()
+  // 40 kB/s, against 80 that are offered.
+  slowLog(leader, (bytes) => bytes / 40)
+  for (let i = 0; i < 4; i++) write(follower, 50, 1000)
+  read(leader)
+  await clock.advance(20_000)
+  t.same([...answers], ['ok'])
+  t.ok(seen.readMsMax < 1500, `reads wait ${seen.readMsMax} ms`)
+  t.ok(seen.puts > 600, `${seen.puts} puts keep the disk busy`)
+  t.ok(cluster.leader === leader)
+})
+
+for (const part of ['log', 'store'] as const) {
+  t.test(`a leader whose ${part} hangs hands over, and no write fails`, async (t) => {
+    const scene = await booted(['--quorate-memory-limit=192MiB'])
+    const { cluster, clock, leader, follower, answers, seen } = scene
+    if (part === 'log') scene.slowLog(leader, () => 1e8)
+    else scene.slowStore(leader, 1e8)
+    scene.write(follower, 200, 300_000)
+    await clock.advance(10_000)
+    const before = seen.puts
+    await clock.advance(1000)
+    t.ok(cluster.leader !== leader)
+    t.same([[...answers], seen.puts - before], [['ok'], 5])
+  })
+}
+
+t.test('a leader whose log stays slow hands over, and not again if it is made leader anew', async (t) => {
+  const { cluster, clock, leader, follower, answers, slowLog, write } = await booted()
+  const { term } = leader.member
+  let ms = 500
+  slowLog(leader, () => ms)
+  write(follower, 200, 10)
+  await clock.advance(125_000)
+  t.same([cluster.leader === leader, follower.member.term, [...answers]], [false, term + 1, ['ok']])
+  ms = 0
+  await clock.advance(2000)
+  t.equal(
+    await cluster.drive(cluster.leader!.member.cluster.moveLeader(leader.member.id, new AbortController().signal)),
+    undefined,
+  )
+  ms = 500
+  await clock.advance(125_000)
+  t.equal(follower.member.term, term + 2)
+})
+
+t.test('disks that are all slow move no leadership', async (t) => {
+  const { cluster, clock, leader, follower, slowLog, write } = await booted()
+  const { term } = leader.member
+  for (const node of cluster.nodes.values()) slowLog(node, () => (node === leader ? 1500 : 700))
+  write(follower, 200, 10)
+  await clock.advance(125_000)
+  t.equal(follower.member.term, term)
+})
+
+for (const role of ['follower', 'leader'] as const) {
+  t.test(`a ${role} with a slow store keeps its unflushed changes within their share`, async (t) => {
+    const scene = await booted(['--quorate-memory-limit=192MiB'])
+    const { cluster, clock, answers } = scene
+    const { store } = scene[role].state
+    scene.slowStore(scene[role], 2000)
+    for (let i = 0; i < 2; i++) scene.write(cluster.followers[1]!, 100, 200_000)
+    if (role === 'leader') scene.read(scene.leader)
+    let bytesMax = 0
+    clock.every(50, () => (bytesMax = Math.max(bytesMax, store.pendingBytes + store.writingBytes)))
+    await clock.advance(12_000)
+    t.ok(bytesMax > 2 * MIB && bytesMax < 5 * MIB, `${bytesMax} bytes`)
+    t.same([...answers], ['ok'])
+  })
+}
