@@ -6,6 +6,8 @@
 const KIB = 1024
 const MIB = 1024 * KIB
 const UNIT_BYTES = { min: 64 * KIB, max: 64 * MIB }
+/** Four segments of etcd's log. */
+const ETCD_LOG_BYTES = 256_000_000
 
 export interface DiskSizes {
   /** Free space and reserve file. */
@@ -38,6 +40,8 @@ export const KEY_COPIES = { plain: 2, encrypted: 3 } as const
 
 /** For each use the disk space that one of its bytes may take, and the space that it leaves. */
 export const DISK_USES = {
+  /** A refresh of etcd's database. The member can do without that file. */
+  etcdDatabase: { growth: 1, leaves: (sizes: DiskSizes) => sizes.workBytes + sizes.tombstoneBytes + ETCD_LOG_BYTES },
   /** Proposals that add data. A key takes space in the log, in the store, and for its tombstone. */
   data: {
     growth: 1 + 2 * KEY_COPIES.encrypted,
@@ -54,14 +58,16 @@ export const DISK_USES = {
       sizes.unitBytes / 8 +
       Math.min(sizes.tombstoneBytes, Math.max(0, sizes.availableBytes - sizes.workBytes)),
   },
+  /**
+   * Tombstones, which leave space to the compaction that follows. Those of all keys fit, unless the disk filled before
+   * their part of the reserve was written.
+   */
+  deletion: { growth: 1, leaves: (sizes: DiskSizes) => sizes.workBytes / 2 },
   /** An arriving snapshot. It replaces the keys for which tombstones are reserved. */
   snapshot: { growth: KEY_COPIES.encrypted, leaves: restBytesOf },
 } as const
 
 export type DiskUse = keyof typeof DISK_USES
-
-/** Free space, without the reserve, that a refresh of etcd's database leaves: the member can do without that file. */
-export const ETCD_DATABASE_LEAVES_BYTES = 256_000_000
 
 /** Returns the space that `use` may take; negative when the disk lacks what it must leave. */
 export const roomFor = (use: DiskUse, sizes: DiskSizes): number => sizes.availableBytes - DISK_USES[use].leaves(sizes)

@@ -83,6 +83,7 @@ export class MemberLoop implements StateMachineListener, RaftObserver, ApplierLi
   readonly committer: BackendCommitter
   readonly proposer: Proposer
   readonly noSpace: NoSpaceAlarm
+  readonly pace: LeaderPace
   /** Guard against a full disk; undefined without a disk. */
   readonly space: SpaceGuard | undefined
   readonly appliedWaits: AppliedWaits
@@ -138,10 +139,11 @@ export class MemberLoop implements StateMachineListener, RaftObserver, ApplierLi
       unreadableIndex: (id) => this.#unreadableIndex(id),
     })
     const isStoreFull = (): boolean => this.applier.isWaiting
-    const heldBytesMax = uncommittedBytesMax(options.memory)
+    const bytesMax = uncommittedBytesMax(options.memory)
+    this.pace = new LeaderPace({ node, electionTicks, uncommittedBytesMax: bytesMax, isStoreFull, logger })
     const driver = (this.driver = new RaftDriver({
       node,
-      pace: new LeaderPace({ node, electionTicks, heldBytesMax, isStoreFull, logger }),
+      pace: this.pace,
       log: started.log,
       peers: network,
       clock,

@@ -182,9 +182,9 @@ export class Member implements MemberApi {
     return this.#loop.proposer.pending
   }
 
-  /** Size of the proposals without a result. */
+  /** Size of the proposals without a result, and of those of other members that wait for this leader's disk. */
   get proposalBytes(): number {
-    return this.#loop.proposer.pendingBytes
+    return this.#loop.proposer.pendingBytes + this.#loop.pace.heldBytes
   }
 
   /** Size of the log entries in memory. */

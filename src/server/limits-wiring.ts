@@ -27,7 +27,7 @@ export async function readLimits(
 }
 
 /** Returns a check of writes by `limits`, and then by `admit`. */
-export const withLimits = (limits: Limits | undefined, admit: Admit): Admit =>
+export const withLimits = (limits: { readonly admit: Admit } | undefined, admit: Admit): Admit =>
   limits === undefined
     ? admit
     : (request) => {

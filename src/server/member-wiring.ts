@@ -39,6 +39,7 @@ import {
 } from './peer-wiring.js'
 import type { StartContext } from './start-context.js'
 import { TraceLines } from '../telemetry/request-log/index.js'
+import { DeletionLimit } from './disk/deletion-limit.js'
 import { openEtcdDatabase } from './rollback.js'
 
 /** Time for the response to a member that has reported different data, before this one closes. */
@@ -101,7 +102,7 @@ export class MemberWiring {
     const { backend, started, state } = data
     const network = createNetwork(config, env, data, dial, tracing)
     const versionMark = await dataDir.openVersionMark()
-    const parts = { isOnDisk: dataDir.isOnDisk, backend, started, state, network }
+    const parts = { space: dataDir.space, backend, started, state, network }
     const database = resources.use(await openEtcdDatabase(config, env, parts))
     return new MemberWiring(context, data, { login, network, versionMark, database }, owner)
   }
@@ -209,7 +210,10 @@ export class MemberWiring {
       eventHistory,
       observers,
       disk,
-      admit: withLimits(limits, limitIndex(env, indexes, store, resources)),
+      admit: withLimits(
+        disk && new DeletionLimit(disk, store),
+        withLimits(limits, limitIndex(env, indexes, store, resources)),
+      ),
       onFatal: (error) => this.#end(error),
       onRemoved: () => void this.#endAsRemoved(),
       onLongBarrier: (barrier) => this.traces.writeBarrier(barrier),

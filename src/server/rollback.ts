@@ -4,10 +4,12 @@ import { SERVER_VERSION, type ServerConfig } from './config/index.js'
 import type { Backend, FileSystem, PeerNetwork } from '../env/index.js'
 import { type LoadedState, type Started, isLowerVersion } from '../member/index.js'
 import { type DatabaseWish, KeptDatabase, OLDEST_ETCD } from './import/index.js'
+import type { DiskSpace } from './disk/disk-space.js'
 import type { ServerEnvironment } from './environment.js'
 
 export interface RollbackParts {
-  readonly isOnDisk: boolean
+  /** Undefined for a member in memory. */
+  readonly space: Pick<DiskSpace, 'keptFreeBytes'> | undefined
   readonly backend: Backend
   readonly started: Pick<Started, 'memberId' | 'log' | 'recovered'>
   readonly state: Pick<LoadedState, 'membership'>
@@ -27,7 +29,8 @@ export async function openEtcdDatabase(
   const { etcdDatabaseMs, memberDir, snapDir, walDir } = config
   const { fs, directories, metrics } = env
   const isAuto = etcdDatabaseMs === 'auto'
-  if (!parts.isOnDisk || fs.sealer !== undefined) {
+  const { space } = parts
+  if (space === undefined || fs.sealer !== undefined) {
     if (isAuto || etcdDatabaseMs === 0) return undefined
     throw new Error('--quorate-etcd-database needs an unencrypted data directory')
   }
@@ -42,6 +45,7 @@ export async function openEtcdDatabase(
       backend: parts.backend,
       membership: parts.state.membership,
       freeBytes: (path) => directories.freeBytes(path),
+      keptFreeBytes: (path) => space.keptFreeBytes('etcdDatabase', path),
       intervalMs: isAuto || etcdDatabaseMs === 0 ? undefined : etcdDatabaseMs,
       wish: async () => (isAuto ? rollbackWish(fs, memberDir, parts) : fixed),
     },
@@ -56,7 +60,7 @@ export async function openEtcdDatabase(
 export async function rollbackWish(
   fs: Pick<FileSystem, 'list'>,
   memberDir: string,
-  { started, state: { membership }, network }: Omit<RollbackParts, 'backend' | 'isOnDisk'>,
+  { started, state: { membership }, network }: Omit<RollbackParts, 'backend' | 'space'>,
 ): Promise<DatabaseWish | undefined> {
   const open = (reason: string): DatabaseWish => ({ keep: true, reason })
   const others = membership.members().filter(({ id }) => id !== started.memberId)

@@ -3,6 +3,7 @@
 // keys are deleted. Nothing acknowledged is lost. SEEDS sets the number of passes.
 import assert from 'node:assert/strict'
 import { seedsToRun } from '#support/base.js'
+import { DiskSpace } from '#src/server/disk/disk-space.js'
 import { errors, etcdserverpb, messageOf, mvccpb } from '#src/proto/index.js'
 import { KV, MAINTENANCE, type Rpc } from '../sim/server/client.js'
 import { type Machine, textOf } from '../sim/server/machine.js'
@@ -11,7 +12,8 @@ import { BASE_FLAGS } from '../sim/server/scenario.js'
 import { type Stage, play } from '../sim/server/stage.js'
 import type { SimFileSystem } from '../support/sim-file-system.js'
 
-const { AlarmAction, AlarmRequest, AlarmType, DeleteRangeRequest, PutRequest, RangeRequest } = etcdserverpb
+const { AlarmAction, AlarmRequest, AlarmType, DeleteRangeRequest, PutRequest, RangeRequest, RequestOp, TxnRequest } =
+  etcdserverpb
 
 const KIB = 1024
 /** The smallest files, of 64 KiB, and a reserve of 128 KiB. */
@@ -175,6 +177,39 @@ class Cluster {
     await this.compact()
   }
 
+  /** Writes long keys without values until NOSPACE. Their tombstones are as large as they are. Returns their names. */
+  async fillWithKeys(): Promise<string[]> {
+    const names: string[] = []
+    for (;;) {
+      const batch = Array.from({ length: 50 }, (_, i) =>
+        `k${String(names.length + i).padStart(5, '0')}`.padEnd(300, '.'),
+      )
+      const success = batch.map((name) =>
+        messageOf(RequestOp, { requestPut: messageOf(PutRequest, { key: Buffer.from(name) }) }),
+      )
+      const outcome = await this.stage.client.call(this.first, KV.txn, messageOf(TxnRequest, { success }))
+      if (outcome === errors.noSpace.message) return names
+      if (typeof outcome === 'string') assert.fail(outcome)
+      names.push(...batch)
+    }
+  }
+
+  /** Deletes keys in the steps that the refusals name. Returns the number of refusals. */
+  async deleteInSteps(names: readonly string[]): Promise<number> {
+    const { first, stage } = this
+    const deleteUpTo = (end: number): etcdserverpb.DeleteRangeRequest =>
+      messageOf(DeleteRangeRequest, { key: Buffer.from('k'), rangeEnd: Buffer.from(names[end] ?? 'l') })
+    for (let deleted = 0, refusals = 0; ; refusals++) {
+      const outcome = await stage.client.call(first, KV.deleteRange, deleteUpTo(names.length))
+      if (typeof outcome !== 'string') return this.compact().then(() => refusals)
+      const count = Number(/no disk space to delete .* at most (\d+) keys/.exec(outcome)?.[1])
+      assert(count > 0, outcome)
+      await this.call(first, KV.deleteRange, deleteUpTo((deleted += count)))
+      await this.compact()
+      await this.call(first, MAINTENANCE.defragment, new etcdserverpb.DefragmentRequest())
+    }
+  }
+
   /** Follows the manual, after the deletion. */
   async recover(): Promise<void> {
     for (const member of this.members)
@@ -328,7 +363,7 @@ await test(
     await cluster.writeUntilRefused()
     assert(await cluster.hasAlarm())
     assert(model.size * 5 * KIB > 0.8 * CAPACITY_BYTES, `the log has freed space for only ${model.size} values`)
-    // The member's own entries, which shorten the log, may still be under way.
+    // An urgent alarm overtakes the three entries with which the member ends its log segment.
     await cluster.sleep(1000)
     const { raftAppliedIndex } = await cluster.status()
     assert.equal(await cluster.write('more'), false)
@@ -366,6 +401,45 @@ await test(
     await cluster.recover()
   },
 )
+
+for (const how of ['by name', 'at once'] as const) {
+  await test(
+    `all keys of a full disk are deleted ${how}, although another program takes the rest`,
+    3,
+    async (cluster) => {
+      const { first, members } = cluster
+      await cluster.boot()
+      const names = await cluster.fillWithKeys()
+      // The reserves grow by 128 KiB a second.
+      await cluster.sleep(20_000)
+      for (const { disks } of members) disks.data.fill()
+      while (how === 'by name' && names.length > 0) {
+        const success = names
+          .splice(0, 20)
+          .map((name) =>
+            messageOf(RequestOp, { requestDeleteRange: messageOf(DeleteRangeRequest, { key: Buffer.from(name) }) }),
+          )
+        await cluster.call(first, KV.txn, messageOf(TxnRequest, { success }))
+        await cluster.sleep(20)
+      }
+      await cluster.deleteAll()
+      await cluster.recover()
+    },
+  )
+}
+
+await test('a disk that filled without a reserve for tombstones is emptied in steps', 1, async (cluster) => {
+  const restore = patch(DiskSpace.prototype, 'reserveTombstones', () => () => undefined)
+  const names = await cluster
+    .boot()
+    .then(() => cluster.fillWithKeys())
+    .finally(restore)
+  await cluster.sleep(2000)
+  cluster.first.cutPower(0)
+  await cluster.awaitLast()
+  assert((await cluster.deleteInSteps(names)) > 0)
+  await cluster.recover()
+})
 
 await test('--quorate-auto-disarm waits for free disk space', 1, async (cluster) => {
   await cluster.boot('--quorate-auto-disarm')

@@ -1,11 +1,11 @@
 // The times at which a member writes and removes etcd's database, and the log that it keeps for it.
 import t from 'tap'
 import { index, term } from '#src/base/index.js'
-import { ETCD_DATABASE_LEAVES_BYTES, type FileSystem } from '#src/env/index.js'
+import type { FileSystem } from '#src/env/index.js'
 import { leaveDatabase } from '#src/member/index.js'
 import { LOG_BYTES } from '#src/server/import/kept-database.js'
 import { planPlainFile } from '#src/storage/index.js'
-import { DATABASE, Disk, INTERVAL_MS, KeepingMember, PLACES, settled } from './kept-member.js'
+import { DATABASE, Disk, INTERVAL_MS, KEPT_FREE_BYTES, KeepingMember, PLACES, settled } from './kept-member.js'
 
 /** Returns a member whose file has three entries. */
 const started = async (disk: Disk, interval?: { ms: undefined }): Promise<KeepingMember> => {
@@ -62,7 +62,7 @@ t.test('without space the file is removed, the log is released, and the file ret
   await member.write(20)
   await member.snapshotLog()
   t.ok((await disk.segments()) > 6, 'the log is kept')
-  disk.freeBytes = ETCD_DATABASE_LEAVES_BYTES - 1
+  disk.freeBytes = KEPT_FREE_BYTES - 1
   await member.wait(2000)
   t.equal(await disk.indexOf(), 3, 'outlasts two failures')
   await member.wait(1000)

@@ -39,6 +39,7 @@ import { SimDirectories } from '../support/sim-directories.js'
 
 export const PLACES = directoriesIn('/data/member')
 export const DATABASE = `${PLACES.snapDir}/db`
+export const KEPT_FREE_BYTES = 256_000_000
 export const INTERVAL_MS = 10_000
 const MEMBER = { id: IDS.memberId, peerUrls: ['http://a'], isLearner: false, name: 'a', clientUrls: [] }
 /** Three entries fill a segment. */
@@ -260,6 +261,7 @@ export class KeepingMember {
         membership: disk.membership,
         intervalMs,
         freeBytes: async () => disk.freeBytes,
+        keptFreeBytes: () => KEPT_FREE_BYTES,
         wish: async () => disk.wish,
       },
       { log: wal, recovered },

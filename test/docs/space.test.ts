@@ -59,23 +59,11 @@ const keysBelow = (machine: Machine, prefix: string): Promise<number> =>
 const metric = (machine: Machine, name: string): Promise<number> =>
   lastNumber(machine, `curl -s 127.0.0.1:2379/metrics | grep -F '${name} '`)
 
-/** Runs the procedure, and returns its output. A deletion that does not fit goes in parts, as the manual says. */
-async function freeSpace(machine: Machine): Promise<string> {
-  try {
-    return await machine.run(procedure)
-  } catch (error) {
-    const keys = /no disk space to delete .* at most (\d+) keys/.exec(String(error))?.[1]
-    if (keys === undefined) throw error
-    const end = `$(etcdctl get --prefix /old/ --keys-only --limit ${Number(keys) + 1} | grep . | tail -1)`
-    return (await machine.run(procedure.replace('--prefix /old/', `/old/ ${end}`))) + (await freeSpace(machine))
-  }
-}
-
 async function recover(t: Test, machine: Machine, transactions: number): Promise<void> {
   t.match(await machine.run('etcdctl put a b || true'), 'database space exceeded')
   const live = await keysBelow(machine, '/live/')
   t.ok(live >= 6 * transactions, 'all acknowledged keys are there')
-  t.match(await freeSpace(machine), 'alarm:NOSPACE')
+  t.match(await machine.run(procedure), 'alarm:NOSPACE')
   t.match(await machine.run(`etcdctl put a b\n${HEALTHY}`), 'OK')
   t.same([await keysBelow(machine, '/live/'), await keysBelow(machine, '/old/')], [live, 0])
 }

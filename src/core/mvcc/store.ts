@@ -89,6 +89,7 @@ const EMPTY_ALLOCATED_BYTES = 20 * 1024
 const PAGE_BYTES = 4096
 /** Size of a tombstone in a chunk besides its key: offset, revision, and the head of the key's field. */
 const TOMBSTONE_BYTES = 4 + 18 + 3
+const TOMBSTONE_STEP_KEYS = 512
 
 /** The state that `adopt` replaces; work in progress keeps the state it began with. */
 interface StoreState {
@@ -434,6 +435,15 @@ export class Store implements WatchSource {
   /** Size of the rows that deleting all keys would write. A deletion lowers it only when the backend has its rows. */
   get tombstoneBytes(): number {
     return Math.max(this.#liveTombstoneBytes, this.#tombstonePeaks.pending, this.#tombstonePeaks.writing)
+  }
+
+  /** Passes the size of the tombstone of each live key in [lo, hi) to `visit`; `hi` may be OPEN_END. */
+  *tombstoneSteps(lo: Key, hi: Key, visit: (rowBytes: number) => void): Steps<void> {
+    for (let from: Key | undefined = lo; from !== undefined; yield) {
+      from = this.#state.index.walk(from, hi, TOMBSTONE_STEP_KEYS, (record) => {
+        if (record.live) visit(record.key.length + TOMBSTONE_BYTES)
+      })
+    }
   }
 
   get #liveTombstoneBytes(): number {

@@ -342,6 +342,11 @@ export class RawNode {
     return this.raft.log.bytes
   }
 
+  /** Payload of a leader's entries that are not applied yet. */
+  get uncommittedBytes(): number {
+    return this.raft.uncommittedBytes
+  }
+
   get lastIndex(): Index {
     return this.raft.log.lastIndex
   }

@@ -26,10 +26,13 @@ const PERIOD_ELECTIONS = 60
 const REST_ELECTIONS = 600
 
 export interface LeaderPaceOptions {
-  readonly node: Pick<RawNode, 'id' | 'role' | 'lastIndex' | 'stable' | 'committed' | 'applied' | 'status'>
+  readonly node: Pick<
+    RawNode,
+    'id' | 'role' | 'lastIndex' | 'stable' | 'committed' | 'applied' | 'uncommittedBytes' | 'status'
+  >
   readonly electionTicks: number
-  /** Size of the forwarded proposals beyond which more are dropped, as consensus does at its own limit. */
-  readonly heldBytesMax: number
+  /** Limit of consensus for entries that are not applied. Held proposals count against it, and are dropped beyond. */
+  readonly uncommittedBytesMax: number
   /** Reports whether applying waits for the store. */
   readonly isStoreFull: () => boolean
   readonly logger: Logger
@@ -69,6 +72,11 @@ export class LeaderPace {
     this.#options = options
   }
 
+  /** Memory of the forwarded proposals that wait. */
+  get heldBytes(): number {
+    return this.#heldBytes
+  }
+
   /** Reports whether proposals must wait. */
   isBehind(): boolean {
     const { node, isStoreFull } = this.#options
@@ -82,7 +90,8 @@ export class LeaderPace {
   /** Takes a forwarded proposal if it must wait. */
   holds(message: raftpb.Message): boolean {
     if (this.#held.length === 0 && !this.isBehind()) return false
-    if (this.#heldBytes > this.#options.heldBytesMax) return true
+    const { node, uncommittedBytesMax } = this.#options
+    if (this.#heldBytes + node.uncommittedBytes > uncommittedBytesMax) return true
     for (const { data } of message.entries) this.#heldBytes += ENTRY_BYTES + data.length
     this.#held.push(message)
     return true

@@ -53,3 +53,13 @@ t.test('other errors, and writes after the close, leave the reserve alone', asyn
   await t.rejects(rename(), { code, message: new RegExp(`^${code}$`) })
   t.equal(reserveBytes(), MIB)
 })
+
+t.test("a refresh of etcd's database leaves the space that the reserve still lacks", async (t) => {
+  const { space } = await spaceWith(t, () => undefined)
+  const kept = (): number => space.keptFreeBytes('etcdDatabase', space.data.path)
+  t.equal(kept(), 256_000_000)
+  space.reserveTombstones(MIB)
+  t.equal(kept(), 256_000_000 + 2 * MIB)
+  await space.refill(0)
+  t.equal(kept(), 256_000_000)
+})

@@ -3,6 +3,8 @@
 import { type ServerConfig, humanBytes } from '../config/index.js'
 import {
   type Backend,
+  DISK_USES,
+  type DiskUse,
   type FileHandle,
   type FileSystem,
   KEY_COPIES,
@@ -94,8 +96,19 @@ export class DiskSpace implements DiskRoom {
     for (const disk of this.disks) await disk.refill(dataBytes)
   }
 
+  /** Disk space of one byte of a tombstone's row. */
+  get tombstoneGrowth(): number {
+    return KEY_COPIES[this.#config.encryptionKeys === '' ? 'plain' : 'encrypted']
+  }
+
   reserveTombstones(rowBytes: number): void {
-    this.data.tombstoneBytes = rowBytes * KEY_COPIES[this.#config.encryptionKeys === '' ? 'plain' : 'encrypted']
+    this.data.tombstoneBytes = rowBytes * this.tombstoneGrowth
+  }
+
+  /** Returns the free space at `path` that `use` must leave: the part that the reserve file does not hold. */
+  keptFreeBytes(use: DiskUse, path: string): number {
+    const disk = this.#diskOf(path)
+    return Math.max(0, DISK_USES[use].leaves(disk) - disk.reserveBytes)
   }
 
   /**

@@ -22,7 +22,6 @@ import {
   type FileSystem,
   type LogEntry,
   type LogSnapshot,
-  ETCD_DATABASE_LEAVES_BYTES,
   type LogStorage,
   type Logger,
   type RecoveredLog,
@@ -65,6 +64,8 @@ export interface KeptDatabaseParts {
   readonly clock: Clock
   readonly logger: Logger
   readonly freeBytes: (path: string) => Promise<number>
+  /** Returns the free space that a refresh must leave. */
+  readonly keptFreeBytes: (path: string) => number
   readonly snapDir: string
   readonly walDir: string
   readonly backend: Backend
@@ -353,7 +354,7 @@ export class KeptDatabase {
   }
 
   async #tick(): Promise<void> {
-    const { clock, freeBytes, membership, snapDir, walDir } = this.#parts
+    const { clock, freeBytes, keptFreeBytes, membership, snapDir, walDir } = this.#parts
     await this.#updateWish()
     if (!this.#wish.keep) {
       if (this.#file === undefined && this.#checkpoint === undefined) return
@@ -378,7 +379,8 @@ export class KeptDatabase {
     const isOld = this.ageMs + 1.5 * this.#tookMs + this.#tickMs() >= this.#intervalMs()
     const isDue = isOld || hasOtherVersion || this.#isOverdue || this.#failures > 0 || behindBytes > dueBytes
     // The kept log must not fill a disk either.
-    if (!isDue && Math.min(await freeBytes(snapDir), await freeBytes(walDir)) >= ETCD_DATABASE_LEAVES_BYTES) return
+    const hasRoom = async (path: string): Promise<boolean> => (await freeBytes(path)) >= keptFreeBytes(path)
+    if (!isDue && (await hasRoom(snapDir)) && (await hasRoom(walDir))) return
     if (this.#stopping.signal.aborted) return
     const refresh = (this.#refresh = new AbortController())
     this.#refreshLogBytes = this.#logBytes
@@ -485,14 +487,8 @@ export class KeptDatabase {
 
   /** A running member, which has a `pause`, needs space for its log. */
   async #write(rows: RowSource, name: string, pause: (() => Promise<void>) | undefined): Promise<void> {
-    const { fs, freeBytes, snapDir } = this.#parts
-    const write = {
-      fs,
-      freeBytes,
-      planFile: planPlainFile,
-      pause,
-      reserveBytes: pause ? ETCD_DATABASE_LEAVES_BYTES : 0,
-    }
+    const { fs, freeBytes, keptFreeBytes, snapDir } = this.#parts
+    const write = { fs, freeBytes, planFile: planPlainFile, pause, reserveBytes: pause ? keptFreeBytes(snapDir) : 0 }
     this.#sizeBytes = (await leaveDatabase(write, snapDir, rows, name)).sizeBytes
   }
 

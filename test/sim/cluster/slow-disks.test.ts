@@ -141,3 +141,12 @@ for (const role of ['follower', 'leader'] as const) {
     t.same([...answers], ['ok'])
   })
 }
+
+t.test('proposals that wait for the disk of a leader count against its budget', async (t) => {
+  const { clock, leader, follower, slowLog, write } = await booted(['--quorate-memory-limit=192MiB'])
+  slowLog(leader, () => 3000)
+  for (let i = 0; i < 3; i++) write(follower, 200, 100_000)
+  await clock.advance(2000)
+  t.equal(leader.member.pendingProposals, 0)
+  t.ok(leader.member.proposalBytes >= 300_000, `${leader.member.proposalBytes} bytes`)
+})

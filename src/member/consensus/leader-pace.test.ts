@@ -1,0 +1,24 @@
+import t from 'tap'
+import { index } from '../../base/index.js'
+import { silentLogger } from '../../env/index.js'
+import { messageOf, raftpb } from '../../proto/index.js'
+import { LeaderPace, type LeaderPaceOptions } from './leader-pace.js'
+
+t.test('held proposals and unapplied entries share one limit', async (t) => {
+  const node = { role: 'leader', uncommittedBytes: 65_000, stable: index(1), committed: index(1), applied: index(1) }
+  let isFull = true
+  const pace = new LeaderPace({
+    node: node as LeaderPaceOptions['node'],
+    electionTicks: 10,
+    uncommittedBytesMax: 100_000,
+    isStoreFull: () => isFull,
+    logger: silentLogger,
+  })
+  const entries = [messageOf(raftpb.Entry, { data: new Uint8Array(10_000) })]
+  const proposals = Array.from({ length: 20 }, (_, i) => messageOf(raftpb.Message, { entries, index: index(i) }))
+  t.ok(proposals.every((proposal) => pace.holds(proposal)))
+  t.same([pace.heldBytes, pace.release()], [4 * 10_200, []])
+  isFull = false
+  t.same([pace.release(), pace.heldBytes], [proposals.slice(0, 4), 0])
+  t.notOk(pace.holds(proposals[0]!))
+})
