@@ -3,7 +3,7 @@
 //   npm run sim -- --seed 7                  one seed, with its timeline
 //   npm run sim -- --seed 1 --count 500      many seeds: failures only, and how often each rare path was reached
 //   --verbose                                every call and log line in the timeline
-//   --unmended 'full key index'              draws these scenarios too (test/sim/server/scenario.ts)
+//   --unmended 'full disk'                   draws these scenarios too (test/sim/server/scenario.ts)
 //   --bug NAME                               plants a bug (test/sim/server/simulate.ts)
 //   --options '{"members":1}'                overrides what the seed draws (test/sim/server/scenario.ts)
 //
