@@ -13,6 +13,7 @@ const REASONS = {
   quota: 'refuse',
   prefix_limit: 'refuse',
   key_index: 'refuse',
+  tombstones: 'refuse',
   apply_backlog: 'refuse',
   proposals: 'refuse',
   compaction: 'wait',

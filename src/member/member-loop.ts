@@ -33,11 +33,12 @@ import { Cluster } from './cluster/cluster.js'
 import { reachPeers } from './cluster/peers.js'
 import { Applier, type ApplierListener } from './consensus/applier.js'
 import { HeartbeatGaps } from './consensus/heartbeat-gaps.js'
+import { LeaderPace } from './consensus/leader-pace.js'
 import { LeaderTracker } from './consensus/leadership.js'
 import { isLowerVersion } from './cluster/version-rules.js'
 import type { EntryReaders, LogRetention } from './consensus/log-retention.js'
 import { RaftDriver, type RaftObserver } from './consensus/raft-driver.js'
-import { followerLogBytes, startNode, startRetention } from './consensus/start-node.js'
+import { followerLogBytes, startNode, startRetention, uncommittedBytesMax } from './consensus/start-node.js'
 import { AppliedWaits } from './inflight/applied-waits.js'
 import { Proposer } from './inflight/proposer.js'
 import { QuotaThrottle } from './inflight/quota-throttle.js'
@@ -84,6 +85,7 @@ export class MemberLoop implements StateMachineListener, RaftObserver, ApplierLi
   readonly committer: BackendCommitter
   readonly proposer: Proposer
   readonly noSpace: NoSpaceAlarm
+  readonly pace: LeaderPace
   /** Guard against a full disk; undefined without a disk. */
   readonly space: SpaceGuard | undefined
   readonly admission: Admission
@@ -135,11 +137,16 @@ export class MemberLoop implements StateMachineListener, RaftObserver, ApplierLi
       this,
     ))
     this.applier = new Applier(machine, clock, this)
+    const node = startNode(parts, options, {
+      snapshotSource: (floor) => this.peerSnapshots.source(floor),
+      unreadableIndex: (id) => this.#unreadableIndex(id),
+    })
+    const isStoreFull = (): boolean => this.applier.isWaiting
+    const bytesMax = uncommittedBytesMax(options.memory)
+    this.pace = new LeaderPace({ node, electionTicks, uncommittedBytesMax: bytesMax, isStoreFull, logger })
     const driver = (this.driver = new RaftDriver({
-      node: startNode(parts, options, {
-        snapshotSource: (floor) => this.peerSnapshots.source(floor),
-        unreadableIndex: (id) => this.#unreadableIndex(id),
-      }),
+      node,
+      pace: this.pace,
       log: started.log,
       peers: network,
       clock,
@@ -365,6 +372,10 @@ export class MemberLoop implements StateMachineListener, RaftObserver, ApplierLi
   }
 
   // --- events of the applier
+
+  waitForStore(): Promise<void> | undefined {
+    return this.committer.relief()
+  }
 
   onBatch(entries: readonly raftpb.Entry[]): void {
     for (const observer of this.#observers) observer.onBatch(entries)

@@ -2,12 +2,11 @@
 // history longer. Like the quota this is decided before the proposal. A member applies whatever others have accepted.
 //
 // The remedies need no memory check. A deleted key is no larger than a live one, and the memory that its tombstone takes
-// on the way to the disk counts from the key's creation. Only a deletion whose tombstones do not fit on the disk is
-// refused.
+// on the way to the disk counts from the key's creation.
 
 import { type Key, keyOf } from '../base/index.js'
 import { Code, type LabelledMetrics, type Logger, type Status } from '../env/index.js'
-import { type IndexSize, type Steps, rangeEnd } from '../core/mvcc/index.js'
+import type { IndexSize, Steps } from '../core/mvcc/index.js'
 import { type etcdserverpb, operationsOf } from '../proto/index.js'
 import { mib } from './memory-budget.js'
 
@@ -29,14 +28,6 @@ const COMPACTOR_VALUE_BYTES_MAX = 20
 /** Such puts that a full index accepts between two checks. Each API server makes one in five minutes. */
 const COMPACTOR_PUTS_MAX = 4
 
-/** Keys that one request may delete on a full disk. */
-const DELETABLE_ON_DISK_MIN = 100
-/**
- * Bound of the index's bytes for each live key. Beyond it they are mostly history, which says nothing about a key's
- * length.
- */
-const KEY_BYTES_MAX = 600
-
 const LOG_LINES = [
   'the key index has enough memory again',
   'the key index nears its memory limit; new keys will be refused there',
@@ -51,11 +42,7 @@ export interface IndexLimitOptions {
   readonly deletionBytesMax: number
   /** Memory that a request takes until the next commit if it deletes all keys. */
   readonly deletionBytes: () => number
-  readonly liveKeys: () => number
-  /** Counts the live keys of [key, end), or `key` alone. */
-  readonly countSteps: (key: Key, end?: Key) => Steps<number>
-  /** The store's disk, with the bytes that deletions may take there. */
-  readonly disk?: { readonly path: string; readonly spareBytes: number } | undefined
+  readonly isLive: (key: Key) => boolean
   readonly logger: Logger
   readonly metrics: LabelledMetrics
 }
@@ -65,8 +52,6 @@ export class IndexLimit {
   #stage = ROOMY
   #fullness = 0
   #refusal: Status | undefined
-  /** Keys that one request may delete; Infinity while all of them would fit. */
-  #deletable = Infinity
   #compactorPuts = 0
   #refused = 0
 
@@ -93,7 +78,7 @@ export class IndexLimit {
 
   /** Measures the index. Called every `INDEX_CHECK_MS`. */
   check(): void {
-    const { bytesMax, deletionBytesMax, disk, logger } = this.#options
+    const { bytesMax, deletionBytesMax, logger } = this.#options
     const { bytes, heapBytes } = this.#options.size()
     // Updates go on up to the last stage, where a deletion must still fit.
     const deletableMax = deletionBytesMax / STAGE_STARTS[NO_PUTS]!
@@ -105,11 +90,6 @@ export class IndexLimit {
     const [used, limit] = isHeap ? [heapBytes, bytesMax.heapBytes] : [bytes, totalMax]
     this.#fullness = used / limit
     this.#compactorPuts = 0
-    const liveKeys = this.#options.liveKeys()
-    // A tombstone repeats its key in a value file and in the file's index.
-    const tombstoneBytes = 2 * Math.min(KEY_BYTES_MAX, (bytes + 1) / (liveKeys + 1))
-    const onDisk = Math.max(DELETABLE_ON_DISK_MIN, Math.floor((disk?.spareBytes ?? Infinity) / tombstoneBytes))
-    this.#deletable = onDisk < liveKeys ? onDisk : Infinity
     const before = this.#stage
     this.#stage = STAGE_STARTS.findLastIndex((start, i) => this.#fullness >= (i > before ? start : start * HYSTERESIS))
     this.#refusal = undefined
@@ -127,44 +107,24 @@ export class IndexLimit {
     else logger[this.#stage === WARNING ? 'warn' : 'error'](LOG_LINES[this.#stage]!, { ...fields, remedy })
   }
 
-  /**
-   * Returns the check of a client's request, which ends with its refusal or undefined. Returns undefined if no check is
-   * needed.
-   */
+  /** Returns the check of a client's request, as `Guard.check` does. */
   readonly admit = (request: etcdserverpb.InternalRaftRequest): Steps<Status | undefined> | undefined =>
-    this.#refusal === undefined && this.#deletable === Infinity ? undefined : this.#checkSteps(request);
+    this.#refusal === undefined ? undefined : this.#checkSteps(request);
 
-  *#checkSteps(request: etcdserverpb.InternalRaftRequest): Steps<Status | undefined> {
-    const growth = yield* this.#growthSteps(request)
-    if (growth !== undefined) this.#refused++
-    return growth ?? (yield* this.#deletionSteps(request))
-  }
-
-  *#growthSteps({ put, txn, leaseGrant }: etcdserverpb.InternalRaftRequest): Steps<Status | undefined> {
-    if (this.#refusal === undefined) return undefined
-    if (leaseGrant !== undefined) return this.#stage === NO_PUTS ? this.#refusal : undefined
+  *#checkSteps({ put, txn, leaseGrant }: etcdserverpb.InternalRaftRequest): Steps<Status | undefined> {
+    if (leaseGrant !== undefined && this.#stage === NO_PUTS) return this.#refuse()
     for (const each of [put, ...operationsOf(txn).map((op) => op.requestPut)]) {
       if (each === undefined || (isCompactorPut(each) && ++this.#compactorPuts <= COMPACTOR_PUTS_MAX)) continue
-      if (this.#stage === NO_PUTS || (yield* this.#options.countSteps(keyOf(each.key))) === 0) return this.#refusal
+      if (this.#stage === NO_PUTS || !this.#options.isLive(keyOf(each.key))) return this.#refuse()
       yield
     }
     return undefined
   }
 
-  *#deletionSteps({ deleteRange, txn }: etcdserverpb.InternalRaftRequest): Steps<Status | undefined> {
-    if (this.#deletable === Infinity) return undefined
-    let keys = 0
-    for (const each of [deleteRange, ...operationsOf(txn).map((op) => op.requestDeleteRange)]) {
-      if (each === undefined || each.rangeEnd.length === 0) continue
-      keys += yield* this.#options.countSteps(keyOf(each.key), rangeEnd(each.rangeEnd))
-      yield
-      if (keys <= this.#deletable) continue
-      const { disk } = this.#options
-      const cause = `no disk space to delete ${keys} keys at once: ${disk!.path} has ${disk!.spareBytes} bytes for their tombstones`
-      const message = `etcdserver: ${cause}; delete at most ${this.#deletable} keys, compact, defragment, and repeat`
-      return { code: Code.resourceExhausted, message }
-    }
-    return undefined
+  /** Returns undefined if the index has got room during the check. */
+  #refuse(): Status | undefined {
+    if (this.#refusal !== undefined) this.#refused++
+    return this.#refusal
   }
 }
 

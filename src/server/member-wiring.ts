@@ -39,6 +39,7 @@ import {
 } from './peer-wiring.js'
 import type { StartContext } from './start-context.js'
 import { TraceLines } from '../telemetry/request-log/index.js'
+import { DeletionLimit } from './disk/deletion-limit.js'
 import { openEtcdDatabase } from './rollback.js'
 
 /** Time for the response to a member that has reported different data, before this one closes. */
@@ -101,7 +102,7 @@ export class MemberWiring {
     const { backend, started, state } = data
     const network = createNetwork(config, env, data, dial, tracing)
     const versionMark = await dataDir.openVersionMark()
-    const parts = { isOnDisk: dataDir.isOnDisk, backend, started, state, network }
+    const parts = { space: dataDir.space, backend, started, state, network }
     const database = resources.use(await openEtcdDatabase(config, env, parts))
     return new MemberWiring(context, data, { login, network, versionMark, database }, owner)
   }
@@ -173,7 +174,8 @@ export class MemberWiring {
     const { stores: directories, receiveDatabase, space: disk } = dataDir
     const { login, network, versionMark, database } = this.#opened
     const load = snapshotLoader(config, env, indexes, () => this.member.noteRows())
-    const space = disk && new SnapshotSpace(clock, config.memberDir, disk.spareBytes)
+    const space =
+      disk && new SnapshotSpace(clock, config.memberDir, (enough) => disk.data.spareBytes('snapshot', enough))
     const observers = [
       applyWatch,
       tracing?.observe(started.memberId, (request) => network.sendTraced(request)),
@@ -211,7 +213,8 @@ export class MemberWiring {
       disk,
       guards: {
         prefix_limit: limits && { check: (request) => limits.admit(request) },
-        key_index: limitIndex(env, indexes, store, disk?.data, resources),
+        key_index: limitIndex(env, indexes, store, resources),
+        tombstones: disk && new DeletionLimit(disk, store),
       },
       onFatal: (error) => this.#end(error),
       onRemoved: () => void this.#endAsRemoved(),

@@ -9,10 +9,7 @@ import {
   type LeaseCounts,
   Restore,
   RowMemory,
-  type Steps,
-  deletionBytes,
   indexSize,
-  nextKey,
   hintsOf,
 } from '../core/mvcc/index.js'
 import { type MemoryBudget, NODE_BYTES, mib } from './memory-budget.js'
@@ -49,14 +46,8 @@ export class StoreMemory implements IndexBuilder {
     return sizeOf(this.#current, this.#leases)
   }
 
-  /** Size of the tombstones of all live keys. */
-  deletionBytes(): number {
-    return deletionBytes(this.#current!.index.records)
-  }
-
-  /** Counts the keys of [key, end), or `key` alone, at a revision. */
-  countSteps(key: Key, end: Key | undefined, revision: number): Steps<number> {
-    return this.#current!.index.countSteps(key, end ?? nextKey(key), revision)
+  isLive(key: Key): boolean {
+    return this.#current!.index.get(key)?.live === true
   }
 
   /** Makes `restored` the index in use. */

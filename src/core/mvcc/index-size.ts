@@ -26,8 +26,8 @@ const KEY_PAGE_BYTES = 70
 /** The object of a generation before a key's newest one, and the list of them. */
 const GENERATION_BYTES = 76
 const GENERATIONS_BYTES = 52
-/** A tombstone in its chunk, besides its key. */
-const TOMBSTONE_BYTES = 25
+/** A tombstone in its chunk, besides its key: offset, revision, and the head of the key's field. */
+export const TOMBSTONE_BYTES = 4 + 18 + 3
 /** A chunk in the directory, and its row's locator in the backend. */
 const CHUNK_HEAP_BYTES = 190
 const LEASE_BYTES = 480

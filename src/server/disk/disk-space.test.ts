@@ -20,7 +20,7 @@ async function spaceWith(t: Test, failure: (reserveBytes: number) => string | un
   const fs = Object.assign(Object.create(unsyncedFileSystem(nodeFileSystem())) as FileSystem, { rename })
   const disk = async () => ({ totalBytes: 64 * MIB, freeBytes: 40 * MIB, device: 1, fileBytes: reserveBytes() })
   const space = new DiskSpace(
-    { memberDir, walDir: `${memberDir}/wal` },
+    { memberDir, walDir: `${memberDir}/wal`, encryptionKeys: '' },
     { fs, directories: { disk }, logger: silentLogger },
   )
   await space.open()
@@ -52,4 +52,14 @@ t.test('other errors, and writes after the close, leave the reserve alone', asyn
   code = 'ENOSPC'
   await t.rejects(rename(), { code, message: new RegExp(`^${code}$`) })
   t.equal(reserveBytes(), MIB)
+})
+
+t.test("a refresh of etcd's database leaves the space that the reserve still lacks", async (t) => {
+  const { space } = await spaceWith(t, () => undefined)
+  const kept = (): number => space.keptFreeBytes('etcdDatabase', space.data.path)
+  t.equal(kept(), 256_000_000)
+  space.reserveTombstones(MIB)
+  t.equal(kept(), 256_000_000 + 2 * MIB)
+  await space.refill(0)
+  t.equal(kept(), 256_000_000)
 })

@@ -113,6 +113,12 @@ export class EmbeddedMember {
         void this.stop()
       },
       onRemoved: () => void this.stop(),
+      onReopen: () => {
+        if (this.#server !== server) return
+        this.#watches.cut()
+        this.#started = this.#start(undefined)
+        this.#started.catch((error: unknown) => logger.error('failed to reopen the member', { error }))
+      },
       signal,
       outerGate: (gate) => this.#watches.inFrontOf(gate),
       ...(storage && { storage }),

@@ -48,7 +48,7 @@ const LIMITS = ['full key index'] as const
 
 /** Scenarios with faults of the product that are known and not mended yet. They are drawn only if a run names them. */
 export const UNMENDED = [
-  // The tombstones of a full disk need more than its reserve.
+  // A follower with a slow disk raises NOSPACE too late, and a snapshot does not fit beside a large store.
   'full disk',
 ] as const
 

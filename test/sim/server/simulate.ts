@@ -15,6 +15,7 @@ import '#src/storage/values/sealed-store.js'
 import { DiskDataDir } from '#src/server/bootstrap/disk-data-dir.js'
 import { KeyRecord } from '#src/core/mvcc/key-record.js'
 import { Rebuild } from '#src/server/bootstrap/replace/rebuild.js'
+import { DiskSpace } from '#src/server/disk/disk-space.js'
 import { SegmentReader } from '#src/storage/wal/segment-reader.js'
 import { patch } from './patch.js'
 import { STORAGE_BUGS } from './storage-bugs.js'
@@ -52,6 +53,8 @@ export const BUGS = {
           return original.call(this, at) || this.deletedAt === at
         },
     ),
+  'no disk space is reserved for tombstones': () =>
+    patch(DiskSpace.prototype, 'reserveTombstones', () => () => undefined),
   ...STORAGE_BUGS,
 }
 
