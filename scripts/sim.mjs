@@ -3,7 +3,6 @@
 //   npm run sim -- --seed 7                  one seed, with its timeline
 //   npm run sim -- --seed 1 --count 500      many seeds: failures only, and how often each rare path was reached
 //   --verbose                                every call and log line in the timeline
-//   --unmended 'full disk'                   draws these scenarios too (test/sim/server/scenario.ts)
 //   --bug NAME                               plants a bug (test/sim/server/simulate.ts)
 //   --options '{"members":1}'                overrides what the seed draws (test/sim/server/scenario.ts)
 //
@@ -17,7 +16,6 @@ const { values } = parseArgs({
     seed: { type: 'string', default: '1' },
     count: { type: 'string', default: '1' },
     verbose: { type: 'boolean' },
-    unmended: { type: 'string' },
     bug: { type: 'string' },
     raft: { type: 'boolean' },
     options: { type: 'string' },
@@ -35,15 +33,12 @@ console.log(`${failures} of ${count} seeds failed`)
 process.exit(failures === 0 ? 0 : 1)
 
 async function runServers() {
-  const { UNMENDED } = await import('../dist-test/test/sim/server/scenario.js')
   const { BUGS, RARE_PATHS, replayCommand, sweep } = await import('../dist-test/test/sim/server/simulate.js')
   const { bug, verbose } = values
-  const unmended = values.unmended?.split(',') ?? []
-  if (!unmended.every((name) => UNMENDED.includes(name))) refuse(`--unmended takes: ${UNMENDED.join(',')}`)
   if (bug !== undefined && !(bug in BUGS)) refuse(`--bug takes one of: ${Object.keys(BUGS).join(', ')}`)
   const print = (line, kind) => (kind === 'event' || verbose) && console.log(line)
   const scenario = values.options && JSON.parse(values.options)
-  const options = { unmended, bug, scenario, ...(count === 1 && { print }) }
+  const options = { bug, scenario, ...(count === 1 && { print }) }
   const { failed, reached, simulatedMs } = await sweep(seeds, options, (seed, { violations, traceHash }) => {
     if (count === 1) console.log(`trace hash ${traceHash}`)
     else if (violations.length > 0) console.log(`${replayCommand(seed, options)}\n  ${violations[0]}`)

@@ -30,7 +30,7 @@ export function workBytesFor(dataBytes: number, unitBytes: number): number {
 }
 
 /** Returns the space for the writes that are in flight when the room ends. */
-export const marginBytesOf = ({ unitBytes }: DiskSizes): number => unitBytes / 2
+export const marginBytesOf = ({ unitBytes }: Pick<DiskSizes, 'unitBytes'>): number => unitBytes / 2
 
 /** Returns the end of the reserve, for small writes only: deletions in the log, and the repairs of a start. */
 export const restBytesOf = ({ workBytes }: DiskSizes): number => workBytes / 8
@@ -38,13 +38,17 @@ export const restBytesOf = ({ workBytes }: DiskSizes): number => workBytes / 8
 /** Copies of a key in the store: in the value file and in its index. An encrypted record repeats its index entry. */
 export const KEY_COPIES = { plain: 2, encrypted: 3 } as const
 
+/** Returns the most space that a write takes: in the log, in the store, and for the tombstones of its keys. */
+export const writeBytesOf = (keyBytes: number, valueBytes: number): number =>
+  (1 + 2 * KEY_COPIES.encrypted) * keyBytes + 2 * valueBytes
+
 /** For each use the disk space that one of its bytes may take, and the space that it leaves. */
 export const DISK_USES = {
   /** A refresh of etcd's database. The member can do without that file. */
   etcdDatabase: { growth: 1, leaves: (sizes: DiskSizes) => sizes.workBytes + sizes.tombstoneBytes + ETCD_LOG_BYTES },
-  /** Proposals that add data. A key takes space in the log, in the store, and for its tombstone. */
+  /** Proposals that add data. */
   data: {
-    growth: 1 + 2 * KEY_COPIES.encrypted,
+    growth: writeBytesOf(1, 0),
     leaves: (sizes: DiskSizes) => sizes.workBytes + sizes.tombstoneBytes + marginBytesOf(sizes),
   },
   /**

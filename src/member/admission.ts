@@ -31,6 +31,8 @@ type Check = Steps<Status | undefined>
 export interface Throttle {
   /** Whether any proposal may have to wait. */
   readonly isActive: boolean
+  /** Called once for each proposal that adds data, before `admits`. */
+  expect?(request: etcdserverpb.InternalRaftRequest, sizeBytes: number): void
   /** Reports whether this member may have `bytes` of proposals in flight. */
   admits(bytes: number): boolean
   tick(): void

@@ -8,9 +8,10 @@
 // would fill the log of that member with refused entries. Applying an entry never depends on the disk.
 
 import type { AlarmSet, Membership } from '../core/apply/index.js'
-import { type Clock, DISK_USES, type Logger, type Timer } from '../env/index.js'
-import { errors, etcdserverpb } from '../proto/index.js'
-import type { Proposer, Throttle } from './inflight/proposer.js'
+import { type Clock, DISK_USES, type Logger, type Timer, marginBytesOf, writeBytesOf } from '../env/index.js'
+import { errors, etcdserverpb, operationsOf } from '../proto/index.js'
+import type { Throttle } from './admission.js'
+import type { Proposer } from './inflight/proposer.js'
 import type { ReadBarrier } from './inflight/read-barrier.js'
 import type { NoSpaceAlarm } from './no-space.js'
 import { listAlarmsRequest } from './requests.js'
@@ -66,7 +67,7 @@ export interface SpaceGuardOptions {
   readonly store: { readonly allocatedBytes: number; readonly tombstoneBytes: number }
   readonly committer: { readonly unflushedBytes: number }
   readonly barrier: Pick<ReadBarrier, 'wait'>
-  readonly proposer: () => Pick<Proposer, 'flush' | 'isIdle' | 'markHeld' | 'submitAsync'>
+  readonly proposer: () => Pick<Proposer, 'flush' | 'isIdle' | 'pending' | 'markHeld' | 'submitAsync'>
   readonly noSpace: () => Pick<NoSpaceAlarm, 'raiseOwn'>
   readonly hasLeader: () => boolean
   /** Reports whether a snapshot is arriving. It checks its own space, and frees as much as it takes. */
@@ -88,6 +89,8 @@ export class SpaceGuard implements Throttle {
   #isLow = false
   #isRefusing = false
   #reclaims = 0
+  /** Space beyond the margin that the largest pending proposal takes, if every member has one like it. */
+  #excessBytes = 0
 
   constructor(options: SpaceGuardOptions) {
     this.#options = options
@@ -99,7 +102,7 @@ export class SpaceGuard implements Throttle {
   }
 
   get #roomBytes(): number {
-    return this.#options.disk.roomBytes(this.#options.committer.unflushedBytes)
+    return this.#options.disk.roomBytes(this.#options.committer.unflushedBytes) - this.#excessBytes
   }
 
   get #roomUnits(): number {
@@ -125,8 +128,19 @@ export class SpaceGuard implements Throttle {
     await this.#refilling
   }
 
+  /** The margin of a small disk does not hold a large request, least of all one of many long keys. */
+  expect({ put, txn }: etcdserverpb.InternalRaftRequest, sizeBytes: number): void {
+    const { alarms, disk, membership } = this.#options
+    const marginBytes = marginBytesOf(disk)
+    if (DISK_USES.data.growth * sizeBytes * membership.size <= marginBytes || alarms.has(NOSPACE)) return
+    let keyBytes = put?.key.length ?? 0
+    for (const { requestPut } of operationsOf(txn)) keyBytes += requestPut?.key.length ?? 0
+    const neededBytes = writeBytesOf(keyBytes, sizeBytes - keyBytes) * membership.size
+    this.#excessBytes = Math.max(this.#excessBytes, neededBytes - marginBytes)
+  }
+
   admits(bytes: number): boolean {
-    const { alarms, membership, proposer } = this.#options
+    const { alarms, committer, membership, proposer } = this.#options
     if (alarms.has(NOSPACE)) {
       // Applying gives another error, or, before 3.6, lets some transactions pass.
       if (alarms.has(CORRUPT) || membership.release < 6) return true
@@ -136,7 +150,8 @@ export class SpaceGuard implements Throttle {
     // The other members may have as much in flight.
     const roomBytes = this.#roomBytes
     if (DISK_USES.data.growth * bytes * membership.size < roomBytes) return true
-    if (roomBytes > 0) return proposer().isIdle
+    // The copies of keys count only once they are written.
+    if (roomBytes > 0) return proposer().isIdle && (this.#excessBytes === 0 || committer.unflushedBytes === 0)
     void this.#check()
     return false
   }
@@ -144,6 +159,7 @@ export class SpaceGuard implements Throttle {
   /** Called after each applied batch, and periodically. */
   tick(): void {
     this.#options.disk.reserveTombstones(this.#options.store.tombstoneBytes)
+    if (this.#excessBytes > 0 && this.#options.proposer().pending === 0) this.#excessBytes = 0
     const isNewlyShort = !this.#isLow && this.#roomBytes <= 0
     if (isNewlyShort && this.#checking !== undefined && this.#lacks(-URGENT_UNITS)) this.#raise()
     if (isNewlyShort || this.#isShorteningDue) void this.#check()

@@ -25,7 +25,7 @@ const SEARCHES: readonly (SimulateOptions & { finding: RegExp })[] = [
   {
     bug: 'records behind a bad one are ignored',
     scenario: { ...SHORT, members: 1, flags: BASE_FLAGS, features: ['corrupt log', 'large values'] },
-    finding: /^(?!exit|exception|liveness)/,
+    finding: /^lost write/,
   },
   {
     bug: 'a compaction keeps the keys that its own revision deleted',
@@ -35,6 +35,11 @@ const SEARCHES: readonly (SimulateOptions & { finding: RegExp })[] = [
   {
     bug: 'no disk space is reserved for tombstones',
     scenario: { ...SHORT, members: 1, features: ['full disk'] },
+    finding: /^exit: .*ENOSPC/,
+  },
+  {
+    bug: 'a large write is taken to fit into the margin',
+    scenario: { ...SHORT, members: 1, diskBytes: 4 * 2 ** 20, features: ['full disk'] },
     finding: /^exit: .*ENOSPC/,
   },
 ]

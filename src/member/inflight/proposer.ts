@@ -20,8 +20,6 @@ import type { TimeoutCauses } from './timeout-cause.js'
 const PROPOSALS_MAX = 100_000
 const PROPOSAL_BYTES_MAX = 256 * 1024 * 1024
 
-export type { Throttle }
-
 export interface ProposerOptions {
   readonly clock: Clock
   readonly ids: RequestIds
@@ -120,7 +118,9 @@ export class Proposer {
   #mustHold(request: etcdserverpb.InternalRaftRequest, sizeBytes: number): boolean {
     const pending = this.#pending
     if (!pending.hasHeld && !this.#throttles.some(isActive)) return false
-    return costOf(request) > 0 && (pending.hasHeld || !this.#admits(pending.releasedBytes + sizeBytes))
+    if (costOf(request) === 0) return false
+    for (const entry of this.#throttles) entry[1].expect?.(request, sizeBytes)
+    return pending.hasHeld || !this.#admits(pending.releasedBytes + sizeBytes)
   }
 
   readonly #admits = (bytes: number): boolean => {

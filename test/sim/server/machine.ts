@@ -41,6 +41,10 @@ export class Machine {
   powerLosses = 0
   /** Causes of the exits since it last served, with the remedies that it logged. */
   exits: string[] = []
+  /** Snapshots for which its disk had no space. */
+  refusedSnapshots = 0
+  /** Whether a write of its log may have ended halfway since it last served. */
+  #mayBeTorn = false
   /** Faults that it has suffered, and that excuse an exit. */
   readonly suffered = new Set<'corruption' | 'foreign files' | 'removal' | 'old log'>()
   /** Whether it has served with its present data. */
@@ -95,6 +99,7 @@ export class Machine {
   cutPower(darkMs: number): void {
     const { network, timeline } = this.#world
     this.powerLosses++
+    this.#mayBeTorn = true
     network.dark.add(this.host)
     this.kill()
     for (const disk of this.disks.all) disk.crash({ random: this.#random })
@@ -178,6 +183,7 @@ export class Machine {
         if (!server.isServing || clock.isEnded) return
         this.exits = []
         this.hasServed = true
+        this.#mayBeTorn = false
         world.note(this.name, 'serves')
       },
       (error: unknown) => {
@@ -226,6 +232,11 @@ export class Machine {
         if (clock.isEnded) return
         if (level === 'error' && typeof fields['remedy'] === 'string') onRemedy(fields['remedy'])
         this.#world.onLog(this.name, level, message, fields)
+        if (message === 'the disk is full; using the reserve') this.#mayBeTorn = true
+        if (message.startsWith('failed to save incoming') && /disk space/.test(textOf(fields['error'])))
+          this.refusedSnapshots++
+        if (message === 'repaired WAL' && !this.#mayBeTorn && !this.#world.isScripted)
+          this.#world.violate('lost write', `${this.name} has cut its log, although no write was torn`)
       }
     return { debugEnabled: false, debug: () => undefined, info: at('info'), warn: at('warn'), error: at('error') }
   }

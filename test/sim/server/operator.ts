@@ -10,7 +10,7 @@ import { ProcessClock } from '../client/clock.js'
 import { Client, KV, MAINTENANCE, type Outcome, type Rpc, rpcsOf } from './client.js'
 import { DATA_DIR, type Disks, WAL_DIR } from './disks.js'
 import { execute, get, prefix, put, remove } from './kv.js'
-import type { Heritage } from './ledger.js'
+import { type Heritage, keyValueOf } from './ledger.js'
 import { Machine, textOf } from './machine.js'
 import type { Feature } from './scenario.js'
 import type { World } from './world.js'
@@ -111,6 +111,7 @@ export class Operator {
   async #tend(): Promise<void> {
     const world = this.#world
     for (const machine of [...world.machines]) {
+      if (machine.refusedSnapshots >= EXITS_MAX) this.#enlargeDisks(machine)
       const cause = machine.exits.at(-1)
       if (cause === undefined || machine.exits.length < EXITS_MAX || machine === this.#leaving) continue
       machine.exits = []
@@ -131,6 +132,7 @@ export class Operator {
 
   #enlargeDisks(machine: Machine): void {
     this.#world.note('operator', `enlarges the disks of ${machine.name}`)
+    machine.refusedSnapshots = 0
     for (const disk of machine.disks.all) disk.capacityBytes *= 2
   }
 
@@ -142,8 +144,7 @@ export class Operator {
     for (let i = 0; i < 6; i++)
       await execute(world, this.#client, this.#anyVoter, { steps: [remove({ key: `k/one/${i}` })] })
     // The most keys go last, so that the compaction is at the revision of their tombstones.
-    for (const keys of ['k/many/', 'bulk/'])
-      await execute(world, this.#client, this.#anyVoter, { steps: [remove(prefix(keys))] })
+    for (const keys of ['k/many/', 'bulk/']) await this.#deleteSome(keys)
     const revision = await this.#recorded(this.#anyVoter)
     if (revision === undefined) return
     world.hasCompacted = true
@@ -155,6 +156,19 @@ export class Operator {
       const action = etcdserverpb.AlarmAction.DEACTIVATE
       await this.#ask(MAINTENANCE.alarm, messageOf(etcdserverpb.AlarmRequest, { action, memberId, alarm }))
     }
+  }
+
+  /** Deletes all keys of a prefix, or as many as the refusal names. */
+  async #deleteSome(key: string): Promise<void> {
+    const [world, to] = [this.#world, this.#anyVoter]
+    const outcome = await execute(world, this.#client, to, { steps: [remove(prefix(key))] })
+    const advised = typeof outcome === 'string' ? /delete at most (\d+) keys/.exec(outcome) : null
+    if (advised === null) return
+    const range = { key: Buffer.from(key), rangeEnd: Buffer.from(prefix(key).end!), limit: Number(advised[1]) + 1 }
+    const page = await this.#client.call(to, KV.range, messageOf(etcdserverpb.RangeRequest, range))
+    const last = typeof page === 'string' ? undefined : page.kvs.at(-1)
+    if (last !== undefined)
+      await execute(world, this.#client, to, { steps: [remove({ key, end: keyValueOf(last).key })] })
   }
 
   /** docs/operating/cluster.md, "Replace a member". */
@@ -409,7 +423,7 @@ export class Operator {
     const paths: string[] = []
     for await (const { path } of disk.directories.files(directory))
       if (names.test(path)) paths.push(`${directory}/${path}`)
-    const path = random.pick([paths.sort().at(-1), paths[random.below(paths.length + 1)]])
+    const path = random.chance(70) ? paths.sort().at(-1) : paths[random.below(paths.length + 1)]
     const end = path === undefined ? 0 : disk.content(path).findLastIndex((byte) => byte !== 0)
     await this.#repair()
     await this.#repair()

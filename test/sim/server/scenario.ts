@@ -44,18 +44,10 @@ const RUNBOOKS = [
 ] as const
 
 /** Limits that a bulk load reaches. */
-const LIMITS = ['full key index'] as const
-
-/** Scenarios with faults of the product that are known and not mended yet. They are drawn only if a run names them. */
-export const UNMENDED = [
-  // A follower with a slow disk raises NOSPACE too late, and a snapshot does not fit beside a large store.
-  'full disk',
-] as const
+const LIMITS = ['full key index', 'full disk'] as const
 
 export type Fault = (typeof FAULTS)[number]
-export type Unmended = (typeof UNMENDED)[number]
-export type Feature =
-  (typeof LIMITS)[number] | (typeof WORKLOADS)[number] | Fault | (typeof RUNBOOKS)[number] | Unmended
+export type Feature = (typeof LIMITS)[number] | (typeof WORKLOADS)[number] | Fault | (typeof RUNBOOKS)[number]
 
 export interface Scenario {
   readonly members: number
@@ -87,14 +79,13 @@ export const BASE_FLAGS = [
   '--watch-progress-notify-interval=2s',
 ]
 
-export function drawScenario(random: SeededRandom, unmended: readonly Unmended[], fixed: FixedScenario = {}): Scenario {
+export function drawScenario(random: SeededRandom, fixed: FixedScenario = {}): Scenario {
   const some = <T>(items: readonly T[], percent: number): T[] => items.filter(() => random.chance(percent))
   const maybe = (percent: number, ...flags: string[]): string[] => (random.chance(percent) ? flags : [])
   const faults = some(FAULTS, random.pick([15, 30, 60]))
-  const known = some(UNMENDED, 50).filter((name) => unmended.includes(name))
   const limits = some(LIMITS, 20)
   const features = new Set<Feature>(
-    fixed.features ?? [...some(WORKLOADS, 50), ...faults, ...some(RUNBOOKS, 20), ...known, ...limits],
+    fixed.features ?? [...some(WORKLOADS, 50), ...faults, ...some(RUNBOOKS, 20), ...limits],
   )
   if (features.has('full disk') || features.has('full key index')) features.add('bulk load')
   const hasAuth = fixed.hasAuth ?? random.chance(25)

@@ -15,6 +15,7 @@ import '#src/storage/values/sealed-store.js'
 import { DiskDataDir } from '#src/server/bootstrap/disk-data-dir.js'
 import { KeyRecord } from '#src/core/mvcc/key-record.js'
 import { Rebuild } from '#src/server/bootstrap/replace/rebuild.js'
+import { SpaceGuard } from '#src/member/space-guard.js'
 import { DiskSpace } from '#src/server/disk/disk-space.js'
 import { SegmentReader } from '#src/storage/wal/segment-reader.js'
 import { patch } from './patch.js'
@@ -55,6 +56,7 @@ export const BUGS = {
     ),
   'no disk space is reserved for tombstones': () =>
     patch(DiskSpace.prototype, 'reserveTombstones', () => () => undefined),
+  'a large write is taken to fit into the margin': () => patch(SpaceGuard.prototype, 'expect', () => () => undefined),
   ...STORAGE_BUGS,
 }
 
@@ -171,10 +173,9 @@ export const RARE_PATHS: Readonly<Record<string, RegExp>> = {
   'space freed': /^runbook: free space/,
 }
 
-export const replayCommand = (seed: number, { unmended = [], bug, scenario }: SimulateOptions = {}): string =>
+export const replayCommand = (seed: number, { bug, scenario }: SimulateOptions = {}): string =>
   [
     `npm run sim -- --seed ${seed}`,
-    ...(unmended.length > 0 ? [`--unmended '${unmended.join()}'`] : []),
     ...(bug === undefined ? [] : [`--bug '${bug}'`]),
     ...(scenario === undefined ? [] : [`--options '${JSON.stringify(scenario)}'`]),
   ].join(' ')

@@ -18,7 +18,7 @@ import { ALL_KEYS, type Heritage, Ledger } from './ledger.js'
 import { type Machine, textOf } from './machine.js'
 import { Network } from './network.js'
 import { Operator } from './operator.js'
-import { type FixedScenario, type Scenario, type Unmended, drawScenario } from './scenario.js'
+import { type FixedScenario, type Scenario, drawScenario } from './scenario.js'
 import { Workloads } from './workloads.js'
 
 /** Time after the faults within which the cluster must be whole again. */
@@ -36,7 +36,6 @@ const JOIN_FAILED =
   /cannot fetch cluster info|error validating peerURLs|incompatible with current running cluster|not enough disk space: the step/
 
 export interface RunOptions {
-  readonly unmended?: readonly Unmended[]
   /** Replaces parts of what the seed draws. */
   readonly scenario?: FixedScenario | undefined
   /** Replaces the operator, the clients, the faults and their checks (stage.ts). */
@@ -67,7 +66,7 @@ export class World {
 
   constructor(seed: number, options: RunOptions) {
     this.random = seededRandom(seed)
-    this.scenario = drawScenario(this.random.fork(), options.unmended ?? [], options.scenario)
+    this.scenario = drawScenario(this.random.fork(), options.scenario)
     this.network = new Network(this.timeline, this.random.fork())
     this.#options = options
   }
@@ -176,6 +175,11 @@ export class World {
     }
   }
 
+  /** A script judges by itself what its faults explain. */
+  get isScripted(): boolean {
+    return this.#options.script !== undefined
+  }
+
   nextId(): number {
     return ++this.#lastId
   }
@@ -225,7 +229,6 @@ export class World {
     this.note(machine.name, `exits: ${cause}`)
     this.count(`exit: ${cause.replace(/\b[\da-f]*\d[\da-f]*\b/g, 'N')}`)
     const isExcused = EXCUSED_EXITS.some(([fault, causes]) => machine.suffered.has(fault) && causes.test(cause))
-    if (!isExcused && !JOIN_FAILED.test(cause) && this.#options.script === undefined)
-      this.violate('exit', `${machine.name}: ${cause}`)
+    if (!isExcused && !JOIN_FAILED.test(cause) && !this.isScripted) this.violate('exit', `${machine.name}: ${cause}`)
   }
 }
