@@ -3,8 +3,8 @@
 //
 //   node bench/capacity.mjs [--mib 256,1024] [--servers etcd,235b9f2,quorate] [--loads keys,revisions] [--max N]
 //
-// A server is `etcd`, `quorate` or a released commit. `--max` ends a load early. If quorate refuses, the run also
-// deletes all keys in one request, compacts, and reports whether a new key is accepted.
+// A server is `etcd`, `quorate` or a released commit. `--max` ends a load early. A member that lives is then killed
+// and restarted. If quorate refused, the run also deletes all keys, compacts, and reports whether a new key is accepted.
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, rmdirSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -59,18 +59,42 @@ function makeCgroup(mib) {
 
 const anonymousMib = (pid) => /RssAnon:\s+(\d+)/.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))[1] >> 10
 
-async function freeAll(member) {
+async function freeAll(member, count) {
   const client = member.dial()
   try {
-    const { header } = await client.call('KV/DeleteRange', { key: Buffer.from('/'), range_end: Buffer.from('0') })
-    await client.call('KV/Compact', { revision: header.revision, physical: true })
-    await waitFor('a new key', async () => (await client.attempt('KV/Put', { key: Buffer.from('new') })).ok)
-    return 'takes new keys after a deletion and a compaction'
+    const until = (what, isDone) =>
+      waitFor(what, () => (member.running ? isDone() : Promise.reject(new Error('the member has ended'))), {
+        timeoutMs: 4 * PATIENCE_MS,
+      })
+    const read = (i) => client.attempt('KV/Range', { key: Buffer.from(keyOf(i)) })
+    const deleteUpTo = (end) =>
+      client.attempt('KV/DeleteRange', { key: Buffer.from('/'), range_end: Buffer.from(keyOf(end)) })
+    const advice = /at most (\d+) keys/.exec((await deleteUpTo(count)).failure?.details)
+    // The advice is half of what fits, and the largest steps are the hardest.
+    const step = advice === null ? count : Math.floor(1.9 * advice[1])
+    for (let end = step; end < count + step; end += step) {
+      // A request for a million keys can outlast the server's timeout, and is applied all the same.
+      await deleteUpTo(end)
+      await until('the deletion', async () => (await read(Math.min(end, count) - 1)).value?.kvs.length === 0)
+    }
+    if ((await restartOf(member)) === 'FAILS') throw new Error('no restart after the deletions')
+    await until('a read', async () => (await read(0)).ok)
+    await client.call('KV/Compact', { revision: (await read(0)).value.header.revision })
+    await until('a new key', async () => (await client.attempt('KV/Put', { key: Buffer.from('new') })).ok)
+    return `takes new keys after deletions of ${step} keys and a compaction`
   } catch (error) {
     return `NO WAY OUT: ${error.message}`
   } finally {
     client.close()
   }
+}
+
+async function restartOf(member) {
+  await member.kill()
+  member.launch()
+  const isUp = async () => !member.running || (await member.client.attempt('KV/Range', { key: Buffer.from('new') })).ok
+  await waitFor('the restart', isUp, { timeoutMs: 4 * PATIENCE_MS }).catch(() => member.kill())
+  return member.running ? `serves with ${anonymousMib(member.pid)} MiB` : 'FAILS'
 }
 
 async function fill(member, load) {
@@ -107,7 +131,15 @@ async function measure(server, mib, load) {
     member.launch({ initialCluster: `default=${member.peerUrl}` })
     await member.ready()
     const result = await fill(member, load)
-    return { ...result, ...(/no memory/.test(result.end) && { then: await freeAll(member) }) }
+    if (!/no memory|not full/.test(result.end)) return result
+    const restart = await restartOf(member)
+    return {
+      ...result,
+      restart,
+      ...(result.end === 'no memory' && {
+        then: await freeAll(member, Math.min(result.count, load === 'keys' ? Infinity : REVISED_KEYS)),
+      }),
+    }
   } finally {
     await member?.kill()
     rmdirSync(group)

@@ -243,6 +243,7 @@ export class MemberLoop implements StateMachineListener, RaftObserver, ApplierLi
       onFatal,
       log: started.log,
       policy: options.snapshot,
+      unlentBytes: options.memory?.unlentLogBytes,
       lastIndex: started.recovered.snapshot?.index ?? NO_INDEX,
       bytesSinceLast: this.#retention.bytes,
     })

@@ -2,6 +2,7 @@
 // for watchers, streams and connections themselves. Watchers are refused first and connections last, so that an
 // operator can still connect.
 
+import type { IndexSize } from '../core/mvcc/index.js'
 import type { MemoryBudget } from './memory-budget.js'
 
 /** Part of the limit that clients get however large the index is. */
@@ -23,8 +24,18 @@ export class LentMemory {
   }
 
   hasRoomFor(kind: keyof typeof REFUSED_FROM): boolean {
-    const usedBytes = this.#budget.heldBy('watchers') + this.#budget.heldBy('connections')
-    return usedBytes < this.#lentBytes * (1 - OUTPUT_PART) * REFUSED_FROM[kind]
+    return this.#usedBytes < this.#lentBytes * (1 - OUTPUT_PART) * REFUSED_FROM[kind]
+  }
+
+  /** Limit of the key index. It cannot take back what clients have borrowed beyond their least part. */
+  get indexMax(): IndexSize {
+    const { indexMax, limitBytes } = this.#budget
+    const borrowedBytes = Math.max(0, this.#usedBytes - limitBytes * LENT_PART_MIN * (1 - OUTPUT_PART))
+    return { bytes: indexMax.bytes - borrowedBytes, heapBytes: indexMax.heapBytes }
+  }
+
+  get #usedBytes(): number {
+    return this.#budget.heldBy('watchers') + this.#budget.heldBy('connections')
   }
 
   get #lentBytes(): number {

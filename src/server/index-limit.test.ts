@@ -27,13 +27,11 @@ const decide = (limit: IndexLimit, request: pb.InternalRaftRequest): Status | un
 }
 
 const open = () => {
-  const size = { bytes: 0, heapBytes: 0, deletionBytes: 0 }
+  const size = { bytes: 0, heapBytes: 0 }
   const { logger, lines } = recordingLogger()
   const limit = new IndexLimit({
-    bytesMax: { bytes: 100 * MIB, heapBytes: 70 * MIB },
+    bytesMax: () => ({ bytes: 100 * MIB, heapBytes: 70 * MIB }),
     size: () => size,
-    deletionBytesMax: 157.5 * MIB,
-    deletionBytes: () => size.deletionBytes,
     isLive: (key) => key === 'old',
     logger,
     metrics: new MetricsRegistry(new Map()),
@@ -44,7 +42,7 @@ const open = () => {
     limit.check()
     return Object.keys(REQUESTS).filter((name) => refusalOf(name) !== undefined)
   }
-  return { limit, size, lines, refusalOf, refusedAt }
+  return { limit, lines, refusalOf, refusedAt }
 }
 
 void t.test('warns, refuses new keys, then all growth, and admits them again', async (t) => {
@@ -67,17 +65,6 @@ void t.test("names V8's heap when that is the limit", async (t) => {
   const { refusalOf, refusedAt } = open()
   t.same(refusedAt(75, 71), ['create', 'nestedCreate'])
   t.match(refusalOf('create')?.message, /takes 71MiB of 70MiB; .*--max-old-space-size/)
-})
-
-void t.test('never refuses a deletion, because keys are refused while their tombstones still fit', async (t) => {
-  const { limit, size, refusalOf, refusedAt } = open()
-  size.deletionBytes = 70 * MIB
-  t.same(refusedAt(79), [])
-  t.same(refusedAt(81), ['create', 'nestedCreate'])
-  t.match(refusalOf('create')?.message, /takes 81MiB of 81MiB/)
-  refusedAt(500)
-  const deleteRange = make(pb.DeleteRangeRequest, { key: bytes('600000'), rangeEnd: bytes('z') })
-  t.equal(decide(limit, make(pb.InternalRaftRequest, { deleteRange })), undefined)
 })
 
 void t.test("a full index accepts the transaction before Kubernetes' compaction, at a bounded rate", async (t) => {

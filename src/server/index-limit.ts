@@ -1,8 +1,7 @@
 // Keeps the key index within its memory limit: warns, then refuses new keys, and at last everything that makes
 // history longer. Like the quota this is decided before the proposal. A member applies whatever others have accepted.
 //
-// The remedies need no memory check. A deleted key is no larger than a live one, and the memory that its tombstone takes
-// on the way to the disk counts from the key's creation.
+// Deletions and compactions always pass: a deleted key is no larger than a live one.
 
 import { type Key, keyOf } from '../base/index.js'
 import { Code, type LabelledMetrics, type Logger, type Status } from '../env/index.js'
@@ -36,12 +35,8 @@ const LOG_LINES = [
 ]
 
 export interface IndexLimitOptions {
-  readonly bytesMax: IndexSize
+  readonly bytesMax: () => IndexSize
   readonly size: () => IndexSize
-  /** Limit of the index together with `deletionBytes`. */
-  readonly deletionBytesMax: number
-  /** Memory that a request takes until the next commit if it deletes all keys. */
-  readonly deletionBytes: () => number
   readonly isLive: (key: Key) => boolean
   readonly logger: Logger
   readonly metrics: LabelledMetrics
@@ -78,16 +73,11 @@ export class IndexLimit {
 
   /** Measures the index. Called every `INDEX_CHECK_MS`. */
   check(): void {
-    const { bytesMax, deletionBytesMax, logger } = this.#options
+    const { logger } = this.#options
+    const bytesMax = this.#options.bytesMax()
     const { bytes, heapBytes } = this.#options.size()
-    // Updates go on up to the last stage, where a deletion must still fit.
-    const deletableMax = deletionBytesMax / STAGE_STARTS[NO_PUTS]!
-    const totalMax = Math.min(
-      bytesMax.bytes,
-      (deletableMax * (bytes + 1)) / (bytes + 1 + this.#options.deletionBytes()),
-    )
-    const isHeap = heapBytes / bytesMax.heapBytes > bytes / totalMax
-    const [used, limit] = isHeap ? [heapBytes, bytesMax.heapBytes] : [bytes, totalMax]
+    const isHeap = heapBytes / bytesMax.heapBytes > bytes / bytesMax.bytes
+    const [used, limit] = isHeap ? [heapBytes, bytesMax.heapBytes] : [bytes, bytesMax.bytes]
     this.#fullness = used / limit
     this.#compactorPuts = 0
     const before = this.#stage

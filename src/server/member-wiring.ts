@@ -39,7 +39,7 @@ import {
 } from './peer-wiring.js'
 import type { StartContext } from './start-context.js'
 import { TraceLines } from '../telemetry/request-log/index.js'
-import { DeletionLimit } from './disk/deletion-limit.js'
+import { DeletionLimit } from './deletion-limit.js'
 import { openEtcdDatabase } from './rollback.js'
 
 /** Time for the response to a member that has reported different data, before this one closes. */
@@ -213,8 +213,8 @@ export class MemberWiring {
       disk,
       guards: {
         prefix_limit: limits && { check: (request) => limits.admit(request) },
-        key_index: limitIndex(env, indexes, store, resources),
-        tombstones: disk && new DeletionLimit(disk, store),
+        key_index: limitIndex(env, indexes, resources),
+        tombstones: new DeletionLimit({ store, memory: env.memory, disk }),
       },
       onFatal: (error) => this.#end(error),
       onRemoved: () => void this.#endAsRemoved(),

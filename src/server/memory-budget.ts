@@ -15,14 +15,12 @@ import type { MetricsRegistry } from '../telemetry/metrics/index.js'
 const MIB = 1024 * 1024
 /** Node.js, compiled code, V8's young generation, and dead buffers between two collections. */
 export const NODE_BYTES = 96 * MIB
-/** The same when V8 collects often, as it does near the limit. */
-const NODE_LEAN_BYTES = 80 * MIB
 /** Part of the buffers' shares that the key index may borrow. */
 const LENT_PART = 1 / 2
 /** Part of the limit for garbage in V8's old generation. */
 const GARBAGE_PART = 1 / 16
 /** Part of V8's heap limit for key indexes: the program and garbage need the rest. */
-const INDEX_HEAP_PART = 0.6
+const INDEX_HEAP_PART = 2 / 3
 
 /** For each buffer its percentage of the memory that Node.js leaves, and its largest size in MiB. */
 const BUFFERS = {
@@ -58,8 +56,6 @@ export class MemoryBudget {
   readonly shares: Shares
   /** Limit of the key index: its share, and what it borrows. */
   readonly indexMax: IndexSize
-  /** Limit of the key index together with the tombstones of all keys, which may take the shares of all buffers. */
-  readonly deletionBytesMax: number
   /** Limit of the member's key index together with that of an arriving snapshot. */
   readonly twoIndexesMax: IndexSize
   /** Growth of V8's heap between two full collections, at most. */
@@ -80,7 +76,6 @@ export class MemoryBudget {
     const bufferBytes = sum(Object.keys(BUFFERS).map((holder) => this.shares[holder as Holder]))
     const idleBytes = Math.min(bufferBytes, limitBytes - this.shares.runtime - this.twoIndexesMax.bytes)
     this.indexMax = { bytes: this.twoIndexesMax.bytes + Math.floor(idleBytes * LENT_PART), heapBytes }
-    this.deletionBytesMax = Math.max(limitBytes - NODE_LEAN_BYTES, this.indexMax.bytes)
     this.process = process
   }
 
@@ -92,9 +87,15 @@ export class MemoryBudget {
     return this.shares.partial_requests + Math.floor(this.shares.snapshots / 2)
   }
 
+  /** Memory for the tombstones of one request: all that the index and the clients leave. */
+  get deletionBytesMax(): number {
+    const heldBytes = this.heldBy('key_index') + this.heldBy('watchers') + this.heldBy('connections')
+    return Math.max(this.shares.unflushed, this.limitBytes - this.shares.runtime - heldBytes)
+  }
+
   /** Part of the share of snapshots that the key index has not borrowed. */
   get unlentSnapshotBytes(): number {
-    const indexBytes = sum(this.#meters.map(([holder, read]) => (holder === 'key_index' ? read() : 0)))
+    const indexBytes = this.heldBy('key_index')
     return Math.max(0, Math.min(this.shares.snapshots, this.twoIndexesMax.bytes - indexBytes))
   }
 

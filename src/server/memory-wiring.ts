@@ -2,8 +2,8 @@
 
 import { MEMORY_BYTES_MIN } from './config/index.js'
 import type { Guard, Member } from '../member/index.js'
-import type { Store } from '../core/mvcc/index.js'
 import type { GrpcServer, RaftNetwork } from '../net/index.js'
+import { LentMemory } from './client-memory.js'
 import type { ServerEnvironment } from './environment.js'
 import type { LateGateway } from './gateway-wiring.js'
 import { INDEX_CHECK_MS, IndexLimit } from './index-limit.js'
@@ -27,14 +27,12 @@ export function reportBudget({ memory, logger }: ServerEnvironment): void {
 export function limitIndex(
   { memory, clock, logger, metrics }: ServerEnvironment,
   indexes: StoreMemory,
-  store: Store,
   resources: Resources,
 ): Guard {
+  const lent = new LentMemory(memory)
   const limit = new IndexLimit({
-    bytesMax: memory.indexMax,
-    deletionBytesMax: memory.deletionBytesMax,
+    bytesMax: () => lent.indexMax,
     size: () => indexes.size(),
-    deletionBytes: () => store.liveTombstoneBytes,
     isLive: (key) => indexes.isLive(key),
     logger,
     metrics,

@@ -4,14 +4,7 @@
 import type { Key } from '../base/index.js'
 import type { Backend, Logger } from '../env/index.js'
 import type { IndexBuilder } from '../member/index.js'
-import {
-  type IndexSize,
-  type LeaseCounts,
-  Restore,
-  RowMemory,
-  indexSize,
-  hintsOf,
-} from '../core/mvcc/index.js'
+import { type IndexSize, type LeaseCounts, Restore, RowMemory, indexSize, hintsOf } from '../core/mvcc/index.js'
 import { type MemoryBudget, NODE_BYTES, mib } from './memory-budget.js'
 import { StartFailed } from './start-failed.js'
 
@@ -108,7 +101,9 @@ export class StoreMemory implements IndexBuilder {
       hintBytes += lengthOf(hints)
       const sorting = indexesAtOnce ? 0 : restore.index.records.size * SORTING_BYTES
       const size = add(sizeOf(restore), { bytes: sorting, heapBytes: sorting })
-      if (this.#shortage(size) !== undefined) throw new DoesNotFit(size, hintBytes)
+      // An index that is given up remains as garbage while the next one grows.
+      const isTooLarge = !indexesAtOnce && size.bytes > this.#budget.shares.key_index
+      if (isTooLarge || this.#shortage(size) !== undefined) throw new DoesNotFit(size, hintBytes)
     })
     return restore
   }

@@ -3,7 +3,7 @@
 import { BASE_FLAGS } from './server/scenario.js'
 import { type SimulateOptions, replayCommand, simulate } from './server/simulate.js'
 
-const SEEDS_MAX = 40
+const SEEDS_MAX = 150
 const SHORT = { durationMs: 30_000, hasAuth: false }
 
 const SEARCHES: readonly (SimulateOptions & { finding: RegExp })[] = [

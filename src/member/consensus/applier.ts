@@ -8,7 +8,7 @@ import { SliceRunner, type Steps, awaitSteps } from '../../core/mvcc/index.js'
 import type { raftpb } from '../../proto/index.js'
 
 export interface ApplierListener {
-  /** Returns a wait if the next batch would exceed the memory for unflushed changes. It never rejects. */
+  /** Returns a wait while unflushed changes exceed their memory. It never rejects. */
   waitForStore?(): Promise<void> | undefined
   /** Called before the first entry of a batch. */
   onBatch(entries: readonly raftpb.Entry[]): void
@@ -63,11 +63,7 @@ export class Applier {
     const listener = this.#listener
     for (let entries = this.#batches.shift(); entries !== undefined; entries = this.#batches.shift()) {
       const wait = listener.waitForStore?.()
-      if (wait !== undefined) {
-        this.#isWaiting = true
-        yield* awaitSteps(wait)
-        this.#isWaiting = false
-      }
+      if (wait !== undefined) yield* this.#waitSteps(wait)
       listener.onBatch(entries)
       let reported = 0
       for (let i = 0; i < entries.length; i++) {
@@ -79,12 +75,25 @@ export class Applier {
           yield* rest
         }
         listener.onEntryApplied()
-        if (i + 1 < entries.length) yield
+        if (i + 1 === entries.length) break
+        yield
+        // A small entry that is applied in steps can write much, as the deletion of a range does.
+        const relief = rest === undefined ? undefined : listener.waitForStore?.()
+        if (relief === undefined) continue
+        listener.onApplied(entries.slice(reported, i + 1))
+        reported = i + 1
+        yield* this.#waitSteps(relief)
       }
       listener.onApplied(reported === 0 ? entries : entries.slice(reported))
       if (this.#batches.length > 0) yield
     }
     this.#isRunning = false
+  }
+
+  *#waitSteps(wait: Promise<void>): Steps<void> {
+    this.#isWaiting = true
+    yield* awaitSteps(wait)
+    this.#isWaiting = false
   }
 }
 

@@ -23,6 +23,8 @@ export interface LogSnapshotsOptions {
   /** Returns the applied index with the configuration and membership at that index. */
   readonly describe: () => LogSnapshot
   readonly policy: Pick<SnapshotPolicy, 'everyEntries' | 'everyBytes'>
+  /** Lowers `everyBytes` while the key index has borrowed the memory that a restart needs for the log. */
+  readonly unlentBytes?: (() => number) | undefined
   readonly logger: Logger
   readonly lastIndex: Index
   /**
@@ -57,8 +59,9 @@ export class LogSnapshots {
   noteApplied(applied: Index, bytes: number): void {
     this.#bytesSinceLast += bytes
     if (this.#closed || this.#running !== undefined) return
-    const { everyEntries, everyBytes } = this.#options.policy
-    if (applied - this.#lastIndex <= everyEntries && this.#bytesSinceLast <= everyBytes) return
+    const { policy, unlentBytes } = this.#options
+    const everyBytes = Math.min(policy.everyBytes, unlentBytes?.() ?? Infinity)
+    if (applied - this.#lastIndex <= policy.everyEntries && this.#bytesSinceLast <= everyBytes) return
     void this.#start()
   }
 

@@ -122,6 +122,10 @@ export class ValueFile {
     return this.#extent.valueBytes
   }
 
+  get indexBytes(): number {
+    return this.#extent.indexBytes
+  }
+
   get deadBytes(): number {
     return this.#deadBytes
   }

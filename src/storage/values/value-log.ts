@@ -26,6 +26,8 @@ export const FILE_ROWS = Uint8Array.of(0xfe)
 const FILE_RECORDS = 8192
 /** Files whose indexes a start reads at the same time. */
 const LOADS_MAX = 4
+/** Size of an index from which its file takes no further batch. A start reads each index whole, beside the key index. */
+const INDEX_BYTES = 4 * 1024 * 1024
 /** Bytes of the catalogue's rows that `renew` reads between two batches of the writers. */
 const RENEW_SLICE_BYTES = 16 * 1024
 
@@ -226,11 +228,15 @@ export class ValueLog {
     await this.#commit(await this.#append(puts), deleted, others)
   }
 
+  #isFull(file: ValueFile): boolean {
+    return file.sizeBytes >= this.#fileBytes || file.indexBytes >= INDEX_BYTES || file.count >= FILE_RECORDS
+  }
+
   async #append(rows: readonly Row[]): Promise<Staged | undefined> {
     if (!this.#isTidy) await this.#tidy()
     if (rows.length === 0) return undefined
     let file = this.#newest
-    if (file === undefined || file.sizeBytes >= this.#fileBytes || file.count >= FILE_RECORDS) {
+    if (file === undefined || this.#isFull(file)) {
       await file?.finish()
       // A repair of the catalogue loses one file at most, which the raft log usually still covers.
       if (file !== undefined) await this.#catalogue.sync()
