@@ -34,6 +34,7 @@ const shellFiles = [
   'src/storage/*.ts',
   'src/telemetry/metrics/**',
   'src/net/**',
+  'src/trust/**',
   'src/api/http/**',
   'src/api/json/**',
   'src/tools/cli/**',

@@ -1,10 +1,12 @@
 // Outputs for log lines.
 
-import pino from 'pino'
+import { closeSync, constants, fstatSync, openSync, writeSync } from 'node:fs'
 import { RotatingFile, type RotationOptions } from './rotating-file.js'
 
 /** Accepts whole lines. */
 export interface LogOutput {
+  /** Lines that the output did not take. */
+  readonly droppedLines?: number
   write(text: string): void
   close(): Promise<void>
 }
@@ -15,14 +17,15 @@ export class LogOutputFailed extends Error {
 }
 
 /**
- * Opens an output. Lines are written before `write` returns, so that the last lines of a dying process are not lost.
+ * Opens an output. While it takes lines, they are written before `write` returns, so that the last lines of a dying
+ * process are not lost.
  */
 export const openOutput = (target: string, rotation: RotationOptions | undefined): LogOutput => {
-  if (target === 'stderr') return descriptor(2)
-  if (target === 'stdout') return descriptor(1)
+  // Node.js makes a pipe or socket non-blocking when it creates the stream.
+  if (target === 'stderr' || target === 'stdout') return new Descriptor(process[target].fd ?? STANDARD[target], false)
   try {
     if (rotation !== undefined) return new RotatingFile(target, rotation)
-    return file(target)
+    return new Descriptor(openFile(target), true)
   } catch (error) {
     const { code, message } = error as NodeJS.ErrnoException
     const why = OPEN_ERRORS[code ?? ''] ?? message
@@ -30,6 +33,7 @@ export const openOutput = (target: string, rotation: RotationOptions | undefined
   }
 }
 
+const STANDARD = { stdout: 1, stderr: 2 }
 const OPEN_ERRORS: Readonly<Record<string, string>> = {
   ENOENT: 'no such file or directory',
   EACCES: 'permission denied',
@@ -37,32 +41,87 @@ const OPEN_ERRORS: Readonly<Record<string, string>> = {
   ENOTDIR: 'not a directory',
 }
 
-/** Maximum of characters kept for an output that does not accept them; further lines are dropped. */
+/** Maximum of bytes kept for an output that does not accept them; further lines are dropped. */
 const UNWRITTEN_MAX = 1024 * 1024
+const RETRY_MS = 20
+/** Retries for which the end of the process waits for a slow reader. */
+const LAST_RETRIES = 50
 
-const descriptor = (fd: 1 | 2): LogOutput =>
-  synchronous(pino.destination({ dest: fd, sync: true, maxLength: UNWRITTEN_MAX }))
-
-const file = (path: string): LogOutput => {
-  const output = pino.destination({ dest: path, append: true, sync: true, mode: 0o644, maxLength: UNWRITTEN_MAX })
-  return { ...synchronous(output), close: () => closeFile(output) }
-}
-
-type Destination = ReturnType<typeof pino.destination>
-
-const synchronous = (output: Destination): LogOutput => {
-  // The reader is gone (EPIPE) or the disk is full: the error cannot be reported anywhere, and the server continues.
-  output.on('error', () => undefined)
-  return {
-    write: (text) => {
-      output.write(text)
-    },
-    close: () => Promise.resolve(),
+/** A named pipe is opened twice: first to wait for its reader, as etcd does, then for writes that never wait. */
+function openFile(path: string): number {
+  const fd = openSync(path, 'a', 0o644)
+  if (!fstatSync(fd).isFIFO()) return fd
+  try {
+    return openSync(path, constants.O_WRONLY | constants.O_NONBLOCK)
+  } finally {
+    closeSync(fd)
   }
 }
 
-const closeFile = (output: Destination): Promise<void> =>
-  new Promise((resolve) => {
-    output.once('close', resolve)
-    output.end()
-  })
+/** Never waits for a reader. An error cannot be reported anywhere, so the lines wait, and the server continues. */
+class Descriptor implements LogOutput {
+  droppedLines = 0
+  readonly #fd: number
+  readonly #isOwned: boolean
+  readonly #unwritten: Buffer[] = []
+  #unwrittenBytes = 0
+  #retry: NodeJS.Timeout | undefined
+  #isClosed = false
+
+  constructor(fd: number, isOwned: boolean) {
+    this.#fd = fd
+    this.#isOwned = isOwned
+  }
+
+  write(text: string): void {
+    if (this.#isClosed) return
+    const line = Buffer.from(text)
+    if (this.#unwrittenBytes > 0) this.#flush()
+    if (this.#unwrittenBytes > 0 && this.#unwrittenBytes + line.length > UNWRITTEN_MAX) {
+      this.droppedLines++
+      return
+    }
+    this.#unwritten.push(line)
+    this.#unwrittenBytes += line.length
+    this.#flush()
+    if (this.#unwrittenBytes === 0 || this.#retry !== undefined) return
+    this.#retry = setInterval(() => this.#flush(), RETRY_MS).unref()
+    process.on('exit', this.#finish)
+  }
+
+  async close(): Promise<void> {
+    if (!this.#isOwned || this.#isClosed) return
+    this.#finish()
+    this.#isClosed = true
+    closeSync(this.#fd)
+  }
+
+  /** Returns true if lines wait for a reader that may yet take them. */
+  #flush(): boolean {
+    try {
+      for (let line = this.#unwritten[0]; line !== undefined; line = this.#unwritten[0]) {
+        const count = writeSync(this.#fd, line)
+        this.#unwrittenBytes -= count
+        if (count < line.length) this.#unwritten[0] = line.subarray(count)
+        else this.#unwritten.shift()
+      }
+    } catch (error) {
+      return (error as NodeJS.ErrnoException).code === 'EAGAIN'
+    }
+    this.#stopRetries()
+    return false
+  }
+
+  readonly #finish = (): void => {
+    const never = new Int32Array(new SharedArrayBuffer(4))
+    for (let i = 0; i < LAST_RETRIES && this.#flush(); i++) Atomics.wait(never, 0, 0, RETRY_MS)
+    this.#stopRetries()
+  }
+
+  #stopRetries(): void {
+    if (this.#retry === undefined) return
+    clearInterval(this.#retry)
+    this.#retry = undefined
+    process.removeListener('exit', this.#finish)
+  }
+}

@@ -91,6 +91,11 @@ export class ProcessLogger implements Logger {
     return new ProcessLogger(this.#shared, name)
   }
 
+  /** Lines that an output did not take. */
+  get droppedLines(): number {
+    return this.#shared.outputs.reduce((sum, { droppedLines = 0 }) => sum + droppedLines, 0)
+  }
+
   /** Closes files; later lines are lost. */
   async close(): Promise<void> {
     for (const output of this.#shared.outputs) await output.close()

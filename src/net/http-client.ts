@@ -7,11 +7,12 @@ import {
   type IncomingMessage,
   request as plainRequest,
 } from 'node:http'
-import { type RequestOptions, request as secureRequest } from 'node:https'
+import { Agent as SecureAgent, type RequestOptions, request as secureRequest } from 'node:https'
 import { type NetConnectOpts, isIP } from 'node:net'
 import { urlToHttpOptions } from 'node:url'
 import { memberAddress } from '../base/index.js'
 import type { Clock } from '../env/index.js'
+import { type ServerChecks, connectTrusted } from '../trust/index.js'
 import { memberAddresses, socketLookup } from './name-lookup.js'
 import type { Sockets } from './sockets.js'
 
@@ -43,6 +44,10 @@ export function plainAgent(sockets: Sockets | undefined, settings?: AgentOptions
   if (sockets === undefined) return agent
   return Object.assign(agent, { createConnection: (target: NetConnectOpts) => sockets.connect(target) })
 }
+
+/** Returns an agent for HTTPS that verifies each new connection with `connectTrusted`, and resumes no session. */
+export const secureAgent = (settings?: AgentOptions): SecureAgent =>
+  Object.assign(new SecureAgent(settings), { createConnection: (target: ServerChecks) => connectTrusted(target) })
 
 /**
  * Gets `url` on a connection of its own.
@@ -94,7 +99,10 @@ async function send(options: HttpOptions, timeoutMs: number, timeoutText: string
   const signal = timer === undefined ? AbortSignal.timeout(timeoutMs) : late.signal
   const attempt = (): Promise<IncomingMessage> =>
     new Promise((resolve, reject) => {
-      const request = (options.protocol === 'https:' ? secureRequest : plainRequest)({ ...options, signal }, resolve)
+      const request =
+        options.protocol === 'https:'
+          ? secureRequest({ ...options, agent: options.agent || secureAgent(), signal }, resolve)
+          : plainRequest({ ...options, signal }, resolve)
       request.on('error', (error: NodeJS.ErrnoException) => {
         const isStale = request.reusedSocket && STALE.has(error.code) && !signal.aborted
         if (retriesStale && isStale) attempt().then(resolve, reject)

@@ -2,11 +2,13 @@
 // if it is used and allowed, recognises the protocol inside, and passes the connection to the gRPC or the HTTP/1
 // server.
 
+import { constants } from 'node:crypto'
 import type { AddressInfo, Server, Socket } from 'node:net'
 import tls from 'node:tls'
 import type { TlsMaterial } from './tls/tls-files.js'
 import { errorText, invariant, joinHostPort } from '../base/index.js'
 import type { Clock, LogFields, Logger } from '../env/index.js'
+import { type Admitted, TrustedCas, clientVerdict } from '../trust/index.js'
 import { type ListenSpec, addressText, bindChoices, isWildcard } from './address.js'
 import { alternativeNames } from './tls/client-names.js'
 import { acceptFailure } from './tls/handshake-text.js'
@@ -81,6 +83,7 @@ export class Listener {
   /** Certificate and key in the context of new TLS connections. */
   #material: TlsMaterial | undefined
   #cas: readonly string[] | undefined
+  #trusted: TrustedCas | undefined
   #servers: ProtocolServers | undefined
   #address: string
   #closing: Promise<void> | undefined
@@ -283,10 +286,10 @@ export class Listener {
       const [material, cas] = [pair(), clientCas?.()]
       if (material !== this.#material || cas !== this.#cas) {
         this.#material = undefined
-        // Tickets of earlier sessions are not valid in a new context, so every client is verified again.
         server.setSecureContext(this.#contextOptions(material, cas))
         this.#material = material
         this.#cas = cas
+        this.#trusted = cas && new TrustedCas(cas)
       }
     } catch (error) {
       this.#logRejected(socket, errorText(error))
@@ -312,6 +315,12 @@ export class Listener {
       minVersion: settings.minVersion,
       maxVersion: settings.maxVersion,
     })
+    // Node.js ties two things to `rejectUnauthorized`: the alert for a client without a certificate, and closing every
+    // connection that OpenSSL has not verified. `clientVerdict` replaces the second; no other event has the socket in
+    // time. A runtime that ignores this refuses more clients, never fewer.
+    if (settings.requireClientCert && settings.clientCas !== undefined) {
+      server.on('keylog', (_line, socket) => Object.assign(socket, { _rejectUnauthorized: false }))
+    }
     server.on('tlsClientError', (error: Error, socket) => {
       const text = acceptFailure(error, socket)
       if (text === 'EOF') this.#options.logger.debug(this.#rejectedMessage(), rejectedFields(socket, text))
@@ -325,19 +334,23 @@ export class Listener {
         return
       }
       this.#claimLater(socket)
+      // When certificates are not required the client presented none, and etcd checks no names either.
+      if (!settings.requireClientCert) return this.#sniff(socket, true)
+      const verdict = clientVerdict(socket, this.#trusted)
+      if ('refusal' in verdict) return this.#reject(socket, verdict.refusal)
       const refusal = refusalOf(socket, settings)
       if (refusal !== undefined) this.#reject(socket, refusal)
-      else if (checksLate(settings)) this.#sniffUnlessRefused(socket, settings)
+      else if (checksLate(settings)) this.#sniffUnlessRefused(socket, verdict, settings)
       else this.#sniff(socket, true)
     })
     return server
   }
 
   /** Not read until the names were looked up, which may take as long as a handshake. */
-  #sniffUnlessRefused(socket: tls.TLSSocket, settings: TlsSettings): void {
+  #sniffUnlessRefused(socket: tls.TLSSocket, client: Admitted, settings: TlsSettings): void {
     const timer = this.#options.clock.after(HANDSHAKE_TIMEOUT_MS, () => this.#reject(socket, 'i/o timeout'))
     socket.once('close', () => timer.cancel())
-    void lateRefusalOf(socket, settings).then((refusal) => {
+    void lateRefusalOf(socket, client, settings).then((refusal) => {
       timer.cancel()
       if (socket.destroyed) return
       if (refusal === undefined) this.#sniff(socket, true)
@@ -360,6 +373,11 @@ export class Listener {
       minVersion: settings.minVersion,
       maxVersion: settings.maxVersion,
       honorCipherOrder: true,
+      // A client is judged once, by a whole handshake. A resumed session has no chain to verify or to look up in a
+      // revocation list, and a renegotiation could bring another certificate.
+      ...(settings.requireClientCert && {
+        secureOptions: constants.SSL_OP_NO_TICKET | constants.SSL_OP_NO_RENEGOTIATION,
+      }),
     }
   }
 

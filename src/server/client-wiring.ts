@@ -66,6 +66,7 @@ function createGateway({ config, env }: StartContext, invoker: Invoker, member: 
     logger,
     receiveBytesMax: config.maxRequestBytes + GRPC_OVERHEAD_BYTES,
     partialRequestBytes: memory.partialRequestBytes,
+    gatheredBytes: memory.shares.send_queues,
     usesCommonNames: () => config.tls.client.clientCertAuth && member.state.authStore.enabled,
   })
 }

@@ -8,7 +8,7 @@ import { addressOf, commonNameOf } from '../net/index.js'
 
 export interface GatewayWiring extends Pick<
   GatewayOptions,
-  'invoker' | 'clock' | 'receiveBytesMax' | 'partialRequestBytes'
+  'invoker' | 'clock' | 'receiveBytesMax' | 'partialRequestBytes' | 'gatheredBytes'
 > {
   readonly logger: Logger
   /** Whether gRPC authenticates users by certificates. The gateway does not, and tells clients that rely on it. */
@@ -30,6 +30,10 @@ export class LateGateway {
   /** Bytes of incomplete requests. */
   get partialBytes(): number {
     return this.#gateway?.partialBytes ?? 0
+  }
+
+  get gatheredBytes(): number {
+    return this.#gateway?.gatheredBytes ?? 0
   }
 
   readonly respond: RespondAt = (request, response, path) => {
@@ -58,7 +62,7 @@ export class LateGateway {
 
   async #load(): Promise<Gateway> {
     const { GATEWAY_LIMITS, Gateway } = await import('../api/json/index.js')
-    const { clock, invoker, receiveBytesMax } = this.#wiring
+    const { clock, invoker, receiveBytesMax, gatheredBytes } = this.#wiring
     const partialRequestBytes = Math.min(
       this.#wiring.partialRequestBytes ?? Infinity,
       GATEWAY_LIMITS.partialRequestBytes,
@@ -68,6 +72,7 @@ export class LateGateway {
       invoker,
       receiveBytesMax,
       partialRequestBytes,
+      gatheredBytes,
       stoppedStatus: errors.stopped,
       peerOf: addressOf,
       commonNameOf,

@@ -63,6 +63,6 @@ export function meterMember(budget: MemoryBudget, member: Member, network: RaftN
 }
 
 export function meterClients(budget: MemoryBudget, grpc: GrpcServer, gateway: LateGateway | undefined): void {
-  budget.meter('send_queues', () => grpc.queuedBytes)
+  budget.meter('send_queues', () => grpc.queuedBytes + (gateway?.gatheredBytes ?? 0))
   budget.meter('partial_requests', () => grpc.partialBytes + (gateway?.partialBytes ?? 0))
 }

@@ -13,6 +13,7 @@ import {
   createGrpcServer,
   listenSpecs,
 } from '../net/index.js'
+import type { CertificateExpiry } from './certificate-expiry.js'
 import { connectionsMaxOf } from './connections-max.js'
 import type { ServerEnvironment } from './environment.js'
 import { GRPC_OVERHEAD_BYTES } from './member-options.js'
@@ -38,6 +39,7 @@ export async function openPorts(
   env: ServerEnvironment,
   report: StartReport,
   resources: Resources,
+  expiry: CertificateExpiry,
 ): Promise<Ports> {
   const { clock, logger, openFilesMax, sockets } = env
   const bind = async (
@@ -66,10 +68,10 @@ export async function openPorts(
     return port
   }
   report.configuring('peer')
-  const peerTls = await openPeerTls(config, env)
+  const peerTls = await openPeerTls(config, { clock, logger, expiry })
   const peer = await bind('peer', config.listenPeerUrls, peerTls.listen)
   report.configuring('client')
-  const clientTls = await openClientTls(config, env)
+  const clientTls = await openClientTls(config, { clock, logger, expiry })
   return {
     peer,
     client: await bind('client', config.listenClientUrls, clientTls.listen),

@@ -9,6 +9,7 @@ import { type HealthSource, type MonitoringDeps, createMetricsHandler } from '..
 import type { Audit } from '../telemetry/audit/index.js'
 import type { Tracing } from '../telemetry/tracing/index.js'
 import { bootstrapMember, findMembers, openDataDir } from './bootstrap/wiring.js'
+import { CertificateExpiry } from './certificate-expiry.js'
 import { serveClients } from './client-wiring.js'
 import type { ServerEnvironment } from './environment.js'
 import { readRootPassword } from './initial-auth.js'
@@ -35,6 +36,7 @@ export class Server {
   readonly #stop = new AbortController()
   #opening: Promise<void> | undefined
   #closing: Promise<void> | undefined
+  readonly #expiry = new CertificateExpiry()
   #wiring: MemberWiring | undefined
   /** State of a server that serves clients; undefined before. */
   #serving: { readonly channel: LocalChannel; readonly config: ServerConfig; readonly health: HealthSource } | undefined
@@ -47,6 +49,7 @@ export class Server {
     this.#indexes = new StoreMemory(env.memory, env.logger)
     this.#resources = new Resources(env.logger)
     env.memory.addMetrics(env.metrics)
+    this.#expiry.addMetrics(env.metrics)
     env.metrics.gaugeFrom('etcd_disk_defrag_inflight', '', () => (this.#wiring?.isDefragmenting === true ? 1 : 0))
   }
 
@@ -81,7 +84,7 @@ export class Server {
     const { openCatalogue } = this.#env
     const dataDir = await openDataDir(given, { ...this.#env, signal }, { indexes, onProgress, openCatalogue })
     const env = { ...this.#env, signal, fs: dataDir.fs }
-    const ports = await openPorts(given, env, report, resources)
+    const ports = await openPorts(given, env, report, resources, this.#expiry)
     const monitoring = this.#monitoring()
     serveHttp(ports.metrics, createMetricsHandler(monitoring), given, env)
     const early = { env, dataDir, ports, report, eventHistory, indexes, monitoring, resources }
@@ -171,6 +174,7 @@ export class Server {
       eventHistory: () => ({
         ...this.#eventHistory.page(this.#config.name, this.memberId === undefined ? '' : hexId(this.memberId)),
         ...this.#wiring?.links,
+        ...this.#expiry.page(),
       }),
       requestTimeoutMs: this.#config.requestTimeoutMs,
       health: {

@@ -2,7 +2,6 @@
 
 import { join } from 'node:path'
 import { HTTP2_SUITES, type ListenUrl, type ServerConfig, type TlsFiles, isTls } from './config/index.js'
-import type { Logger } from '../env/index.js'
 import {
   type PeerDialTls,
   type TlsMaterial,
@@ -15,10 +14,11 @@ import {
   systemNames,
   tlsFiles,
 } from '../net/index.js'
+import type { CertificateExpiry } from './certificate-expiry.js'
 import type { ServerEnvironment } from './environment.js'
 import { StartFailed } from './start-failed.js'
 
-type TlsParts = Pick<ServerEnvironment, 'clock' | 'logger'>
+type TlsParts = Pick<ServerEnvironment, 'clock' | 'logger'> & { readonly expiry?: CertificateExpiry }
 
 export interface PeerTls {
   /** TLS of the listeners; undefined without a key pair, and every URL is then plain. */
@@ -51,7 +51,7 @@ export async function openPeerTls(config: ServerConfig, parts: TlsParts): Promis
     }
   }
   try {
-    const used = openFiles(files, logger)
+    const used = openFiles(files, parts)
     const listen = isConfigured(files) ? await listenSettings(files, used, config) : undefined
     const names = files.skipSanVerification ? undefined : systemNames()
     return { listen: listen && { ...listen, clientNames: names }, dial: dialSettings(files, used, config) }
@@ -85,7 +85,7 @@ export async function openClientTls(config: ServerConfig, parts: TlsParts): Prom
   if (!secure) return { listen: undefined, metrics: undefined }
   try {
     if (clientUrls.some(isTls)) checkHttp2Suites(config)
-    const listen = await listenSettings(files, openFiles(files, logger), config)
+    const listen = await listenSettings(files, openFiles(files, parts), config)
     return { listen, metrics: { ...listen, clientNames: systemNames() } }
   } catch (error) {
     throw new StartFailed('listener failed', { error })
@@ -164,13 +164,18 @@ interface FilesInUse {
   readonly cas: (() => readonly string[]) | undefined
 }
 
-function openFiles(files: TlsFiles, logger: Logger): FilesInUse {
+function openFiles(files: TlsFiles, { logger, expiry }: TlsParts): FilesInUse {
   const { certFile, keyFile, clientCertFile, clientKeyFile, trustedCaFile } = files
   const onReplaced = (paths: readonly string[], error: Error | undefined): void => {
     if (error === undefined) logger.info('replaced TLS files are in force for new connections', { files: paths })
     else logger.warn('changed TLS files cannot be used; the last good ones stay in force', { files: paths, error })
   }
-  const cas = (): FilesInUse['cas'] => (trustedCaFile === '' ? undefined : trustedCas(trustedCaFile, onReplaced))
+  const cas = (): FilesInUse['cas'] => {
+    if (trustedCaFile === '') return undefined
+    const trusted = trustedCas(trustedCaFile, onReplaced)
+    expiry?.watch(trustedCaFile, trusted)
+    return trusted
+  }
   if (!isConfigured(files)) return { pair: undefined, clientPair: undefined, cas: cas() }
   if (certFile === '' || keyFile === '') {
     throw new Error(`KeyFile and CertFile must both be present[key: ${keyFile}, cert: ${certFile}]`)
@@ -183,6 +188,8 @@ function openFiles(files: TlsFiles, logger: Logger): FilesInUse {
   }
   const isSame = clientCertFile === '' || (clientCertFile === certFile && clientKeyFile === keyFile)
   const clientPair = isSame ? pair : tlsFiles(clientCertFile, clientKeyFile, onReplaced)
+  expiry?.watch(certFile, () => pair().cert)
+  if (!isSame) expiry?.watch(clientCertFile, () => clientPair().cert)
   return { pair, clientPair, cas: cas() }
 }
 

@@ -12,7 +12,7 @@ const core = [...basics, 'core/raft', ...state]
 const api = ['api/invoker', 'api/grpc', 'api/json', 'api/http']
 const telemetry = ['metrics', 'tracing', 'audit', 'request-log', 'activity'].map((name) => `telemetry/${name}`)
 const storage = ['storage', 'storage/encryption']
-const shell = [...core, 'host', ...storage, 'member', 'net', ...api, ...telemetry, 'server/config']
+const shell = [...core, 'host', 'trust', ...storage, 'member', 'net', ...api, ...telemetry, 'server/config']
 
 /** Module -> modules that it may import. A file belongs to the innermost module that contains it. */
 const MAY_IMPORT: Record<string, readonly string[]> = {
@@ -20,6 +20,7 @@ const MAY_IMPORT: Record<string, readonly string[]> = {
   env: ['base'],
   proto: ['base'],
   host: ['base', 'env'],
+  trust: ['base'],
   'core/raft': basics,
   'core/mvcc': basics,
   'core/lease': basics,
@@ -33,13 +34,13 @@ const MAY_IMPORT: Record<string, readonly string[]> = {
   'api/json': [...basics, 'api/invoker'],
   'api/http': [...basics, 'member', 'telemetry/metrics'],
   'api/ui': [],
-  net: [...basics, 'api/invoker'],
+  net: [...basics, 'api/invoker', 'trust'],
   'telemetry/metrics': [...basics, 'member'],
   'telemetry/tracing': [...basics, 'member', 'client'],
   'telemetry/request-log': [...basics, 'member', 'host'],
   'telemetry/audit': [...basics, 'core/mvcc', 'api/invoker', 'member', 'host'],
   'telemetry/activity': [...basics, 'core/mvcc'],
-  client: basics,
+  client: [...basics, 'trust'],
   'backup/snapshot': [...core, 'member', ...storage],
   'backup/archive': [...basics, ...storage, 'client', 'backup/snapshot'],
   server: [...shell, 'server/import', 'server/discovery', 'server/limits'],

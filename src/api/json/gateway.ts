@@ -4,6 +4,7 @@ import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from 'node:
 import type { Invoker } from '../invoker/index.js'
 import type { ServerCall, Clock, Status } from '../../env/index.js'
 import { type GatewayRoute, gatewayRoutes } from '../../proto/json/index.js'
+import type { GatherBudget } from './chunks.js'
 import { type ErrorForm, errorFormFor, failureJson, routingFailures } from './failures.js'
 import { HttpOutlet } from './http-outlet.js'
 import { InOrder } from './in-order.js'
@@ -20,6 +21,8 @@ export interface GatewayOptions {
   readonly receiveBytesMax: number
   /** Replaces `GATEWAY_LIMITS.partialRequestBytes`. */
   readonly partialRequestBytes?: number | undefined
+  /** Replaces `GATEWAY_LIMITS.gatheredBytes`. */
+  readonly gatheredBytes?: number | undefined
   /** Status of endless calls when the server stops. */
   readonly stoppedStatus: Status
   /** Returns address and port of a client, for logs. */
@@ -40,7 +43,7 @@ interface RequestHead {
 export class Gateway {
   readonly #options: GatewayOptions
   readonly #routes: ReadonlyMap<string, GatewayRoute>
-  readonly #budget: SharedBudget
+  readonly #budget: SharedBudget & GatherBudget
   readonly #inOrder = new InOrder()
   readonly #websockets: Websockets
   /** Calls in progress. */
@@ -50,6 +53,8 @@ export class Gateway {
   constructor(options: GatewayOptions) {
     this.#options = options
     this.#budget = {
+      gatheredBytes: 0,
+      gatheredBytesMax: options.gatheredBytes ?? GATEWAY_LIMITS.gatheredBytes,
       partialBytes: 0,
       partialBytesMax: options.partialRequestBytes ?? GATEWAY_LIMITS.partialRequestBytes,
     }
@@ -60,6 +65,11 @@ export class Gateway {
   /** Bytes of incomplete requests. */
   get partialBytes(): number {
     return this.#budget.partialBytes
+  }
+
+  /** Bytes of large stream messages that are gathered, or wait for their clients. */
+  get gatheredBytes(): number {
+    return this.#budget.gatheredBytes
   }
 
   /** Bytes of responses that wait for their clients' sockets. Visits every call. */
@@ -86,7 +96,7 @@ export class Gateway {
 
   #serveHttp(request: IncomingMessage, response: ServerResponse, path: string): void {
     const { headers, method, socket } = request
-    const outlet = new HttpOutlet(response, this.#options.clock, () => call?.drained())
+    const outlet = new HttpOutlet(response, this.#options.clock, this.#budget, () => call?.drained())
     const errorForm = errorFormFor(headers['user-agent'])
     const head = { path, method, headers, origin: this.#origin(headers, socket), errorForm }
     const call = this.#open(head, outlet, request)

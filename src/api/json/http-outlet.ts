@@ -2,6 +2,7 @@
 
 import type { ServerResponse } from 'node:http'
 import { type Clock, Code, type Status } from '../../env/index.js'
+import { type GatherBudget, MessageChunks } from './chunks.js'
 import { toHttpStatus } from './failures.js'
 import { GATEWAY_LIMITS } from './limits.js'
 import type { Outlet } from './outlet.js'
@@ -10,30 +11,39 @@ const JSON_TYPE = { 'Content-Type': 'application/json' } as const
 /** etcd's gateway forwards this header of gRPC. */
 const MESSAGE_FIELDS = { ...JSON_TYPE, 'Grpc-Metadata-Content-Type': 'application/grpc' } as const
 
+/** A shorter message is copied into one write with its framing. */
+const SMALL_MAX = 16 * 1024
+
 export class HttpOutlet implements Outlet {
   readonly #response: ServerResponse
   readonly #clock: Clock
   readonly #onDrain: () => void
   /** Pieces not passed to the response yet. */
-  #pieces: Iterator<Uint8Array> | undefined
+  readonly #pieces: Uint8Array[] = []
+  readonly #chunks: MessageChunks
+  /** Set once this outlet writes the chunk framing itself: Node.js would make a chunk of each piece. */
+  #isFraming = false
+  #isAwaitingDrain = false
   #isEnding = false
   /** Set between the parts of one large message. */
   #isMidMessage = false
 
   /** `onDrain` is called when another message may follow, after `part` or `message` returned false. */
-  constructor(response: ServerResponse, clock: Clock, onDrain: () => void) {
+  constructor(response: ServerResponse, clock: Clock, budget: GatherBudget, onDrain: () => void) {
     this.#response = response
     this.#clock = clock
     this.#onDrain = onDrain
+    this.#chunks = new MessageChunks(budget)
+    response.once('close', () => this.#chunks.close())
   }
 
   get queuedBytes(): number {
     return this.#response.writableLength
   }
 
-  part(json: string): boolean {
+  part(json: string, isOfStream: boolean): boolean {
     this.#isMidMessage = true
-    return this.#send(json)
+    return isOfStream ? this.#sendOfStream(json, false) : this.#send(json)
   }
 
   respond(json: string): void {
@@ -46,19 +56,19 @@ export class HttpOutlet implements Outlet {
 
   message(json: string): boolean {
     this.#isMidMessage = false
-    return this.#send(`${json}\n`)
+    return this.#sendOfStream(`${json}\n`, true)
   }
 
   fail(status: Status, json: string): void {
     const response = this.#response
-    if (response.destroyed || response.writableEnded) return
+    if (response.destroyed || response.writableEnded || this.#isEnding) return
     if (this.#isMidMessage) {
       response.destroy()
       return
     }
     if (response.headersSent) {
       this.#isEnding = true
-      this.#send(`${json}\n`)
+      this.#sendOfStream(`${json}\n`, true)
       return
     }
     const challenge = status.code === Code.unauthenticated && { 'WWW-Authenticate': fieldText(status.message) }
@@ -69,41 +79,58 @@ export class HttpOutlet implements Outlet {
     const response = this.#response
     if (response.destroyed) return
     if (!response.headersSent) response.writeHead(200, MESSAGE_FIELDS)
-    response.end()
+    this.#isEnding = true
+    this.#write([])
+  }
+
+  #sendOfStream(text: string, isLast: boolean): boolean {
+    const response = this.#response
+    if (response.destroyed) return true
+    if (!response.headersSent) response.writeHead(200, MESSAGE_FIELDS)
+    // HTTP/1.0 and HTTP/2 have no chunks.
+    if (!this.#isFraming && response.chunkedEncoding !== true) return this.#send(text)
+    this.#isFraming = true
+    response.chunkedEncoding = false
+    const framed = this.#chunks.add(Buffer.from(text), isLast)
+    return this.#write(framed.length === 3 && framed[1]!.length < SMALL_MAX ? [Buffer.concat(framed)] : framed)
   }
 
   #send(text: string): boolean {
     const response = this.#response
     if (response.destroyed) return true
     if (!response.headersSent) response.writeHead(200, MESSAGE_FIELDS)
-    return this.#write(Buffer.from(text))
+    return this.#write([Buffer.from(text)])
   }
 
   #sendWhole(httpStatus: number, fields: Readonly<Record<string, string>>, json: string): void {
     const body = Buffer.from(json)
     this.#response.writeHead(httpStatus, { ...fields, 'Content-Length': body.length })
     this.#isEnding = true
-    this.#write(body)
+    this.#write([body])
   }
 
-  /** Writes `bytes` in pieces. Returns false if the client must read some first. */
-  #write(bytes: Uint8Array): boolean {
-    this.#pieces = splitIntoPieces(bytes)
-    return this.#writePending()
+  /** Writes `parts` in pieces, after those that wait. Returns false if the client must read some first. */
+  #write(parts: readonly Uint8Array[]): boolean {
+    for (const part of parts) for (const piece of splitIntoPieces(part)) this.#pieces.push(piece)
+    return !this.#isAwaitingDrain && this.#writePending()
   }
 
   #writePending(): boolean {
     const response = this.#response
-    for (let next = this.#pieces?.next(); next !== undefined && next.done !== true; next = this.#pieces?.next()) {
-      if (!response.write(next.value)) return this.#awaitDrain()
+    for (let piece = this.#pieces.shift(); piece !== undefined; piece = this.#pieces.shift()) {
+      if (!response.write(piece)) return this.#awaitDrain()
     }
-    this.#pieces = undefined
-    if (this.#isEnding) response.end()
+    this.#chunks.onWritten()
+    if (!this.#isEnding) return true
+    // Node.js writes the last chunk.
+    if (this.#isFraming) response.chunkedEncoding = true
+    response.end()
     return true
   }
 
   #awaitDrain(): false {
     const response = this.#response
+    this.#isAwaitingDrain = true
     const timer = this.#clock.after(GATEWAY_LIMITS.stalledWriteMs, () => response.destroy())
     const stop = (): void => timer.cancel()
     response.once('close', stop)
@@ -112,6 +139,7 @@ export class HttpOutlet implements Outlet {
       response.removeListener('close', stop)
       // A client that reads as fast as we write would block everything else, so yield after each drain.
       this.#clock.soon(() => {
+        this.#isAwaitingDrain = false
         if (!response.destroyed && this.#writePending() && !this.#isEnding) this.#onDrain()
       })
     })

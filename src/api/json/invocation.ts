@@ -44,7 +44,7 @@ export function startInvocation(setup: InvocationSetup): Invocation {
   const { invoker, endpoint, clock, options, route, outlet, errorForm, onBlocked } = setup
   if (isUnary(endpoint)) {
     const sendPart = (json: string): void => {
-      if (outlet.part(json)) return
+      if (outlet.part(json, false)) return
       call.pause()
       onBlocked()
     }
@@ -63,7 +63,7 @@ export function startInvocation(setup: InvocationSetup): Invocation {
   }
   const sendResult = (json: string, isLast: boolean, isFirst: boolean): void => {
     const text = (isFirst ? '{"result":' : '') + escapeHtml(json)
-    if (isLast ? outlet.message(`${text}}`) : outlet.part(text)) return
+    if (isLast ? outlet.message(`${text}}`) : outlet.part(text, true)) return
     stream.pause()
     onBlocked()
   }

@@ -9,6 +9,8 @@ export const GATEWAY_LIMITS = {
   depth: 10_000,
   /** Bytes of incomplete requests, on all connections together. The request that exceeds it is refused. */
   partialRequestBytes: 256 * 1024 * 1024,
+  /** Bytes of large stream messages that are gathered into one chunk each, on all connections together. */
+  gatheredBytes: 256 * 1024 * 1024,
   /** Pipelined requests of one connection that wait for earlier responses. One more closes the connection. */
   pipelinedRequests: 1000,
   /** Bytes of a body that are ignored after a complete request. One more closes the connection. */

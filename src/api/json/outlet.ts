@@ -6,7 +6,7 @@ export interface Outlet {
   /** Bytes that the client's socket has not taken. */
   readonly queuedBytes: number
   /** Sends a part of a large message, whose last part goes to `respond` or `message`. Returns as `message` does. */
-  part(json: string): boolean
+  part(json: string, isOfStream: boolean): boolean
   /** Sends the response of a unary call, and ends. */
   respond(json: string): void
   /**

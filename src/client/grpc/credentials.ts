@@ -3,8 +3,10 @@
 // not sent as server name, which TLS forbids.
 
 import type { Socket } from 'node:net'
+import type { TLSSocket } from 'node:tls'
 import { type ChannelCredentials, credentials } from '@grpc/grpc-js'
 import { type ClientEndpoint, isIp } from '../../base/index.js'
+import { type ServerChecks, serverRefusal, trustingOptions } from '../../trust/index.js'
 
 export interface ClientTls {
   /** CA certificates in PEM; undefined uses those of Node.js. */
@@ -29,14 +31,17 @@ type Connector = ReturnType<ChannelCredentials['_createSecureConnector']>
 export const credentialsOf = ({ secure }: ClientEndpoint, tls: ClientTls | undefined): ChannelCredentials => {
   if (!(secure ?? tls !== undefined)) return credentials.createInsecure()
   let last = sslOf(tls ?? {})
+  let { ca, skipVerify } = tls ?? {}
   return connectingBy(last, async (socket, connector, parts) => {
-    if (tls?.again === undefined) return withoutIpName(connector).connect(socket)
+    if (tls?.again === undefined) return connectTo(socket, withoutIpName(connector), { ca, skipVerify })
     try {
-      last = sslOf(await tls.again())
+      const now = await tls.again()
+      last = sslOf(now)
+      ;({ ca, skipVerify } = now)
     } catch {
       // Files that are just being replaced may not fit together: the last good ones are used.
     }
-    return withoutIpName(last._createSecureConnector(...parts)).connect(socket)
+    return connectTo(socket, withoutIpName(last._createSecureConnector(...parts)), { ca, skipVerify })
   })
 }
 
@@ -73,6 +78,19 @@ export const connectingBy = (
 
 const sslOf = ({ ca, cert, key, skipVerify }: ClientTls): ChannelCredentials =>
   credentials.createSsl(ca ?? null, key ?? null, cert ?? null, { rejectUnauthorized: skipVerify !== true })
+
+/** Makes the handshake, and leaves the decision about the server to `serverRefusal`. */
+async function connectTo(socket: Socket, connector: Connector, tls: ClientTls): ReturnType<Connector['connect']> {
+  const { connectionOptions } = connector as { connectionOptions?: ServerChecks }
+  if (connectionOptions === undefined || tls.ca === undefined) return connector.connect(socket)
+  const checks = { ...connectionOptions, ca: tls.ca, rejectUnauthorized: tls.skipVerify !== true }
+  const trusting = Object.assign(Object.create(connector) as Connector, { connectionOptions: trustingOptions(checks) })
+  const connected = await trusting.connect(socket)
+  const refusal = serverRefusal(connected.socket as TLSSocket, checks)
+  if (refusal === undefined) return connected
+  connected.socket.destroy()
+  throw refusal
+}
 
 /** Without a server name the certificate is still compared with the host. */
 const withoutIpName = (connector: Connector): Connector => {

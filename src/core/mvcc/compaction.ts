@@ -10,7 +10,7 @@
 // A defragmentation repeats the last finished compaction, and rewrites every chunk that has a dead revision. It is a
 // series of short passes, each within the room that the backend grants, so a compaction waits for one of them at most.
 
-import type { Key } from '../../base/index.js'
+import { type Key, formatMs, humanBytes } from '../../base/index.js'
 import type { Backend, Clock, Logger } from '../../env/index.js'
 import { BackgroundRunner } from './background.js'
 import type { Chunk } from './chunk-directory.js'
@@ -62,6 +62,8 @@ export interface CompactorParts {
   readonly onRows: () => void
   readonly onFailure: (error: unknown) => void
   readonly observer: CompactionObserver | undefined
+  /** Returns the sizes of the store, for the log. */
+  readonly sizes: () => { readonly allocatedBytes: number; readonly inUseBytes: number }
 }
 
 /** Revision from which a defragmentation continues. */
@@ -270,8 +272,16 @@ export class Compactor {
     const hash = sweep.hash()
     if (hash !== undefined) hashes.store(hash)
     observer?.onFinished(clock.monotonicMs() - begun)
+    const { allocatedBytes, inUseBytes } = this.#parts.sizes()
     logger.info('finished scheduled compaction', {
       'compact-revision': at,
+      took: formatMs(clock.monotonicMs() - begun),
+      'number-of-keys-compacted': sweep.removed,
+      ...(hash !== undefined && { hash: hash.hash }),
+      'current-db-size-bytes': allocatedBytes,
+      'current-db-size': humanBytes(allocatedBytes),
+      'current-db-size-in-use-bytes': inUseBytes,
+      'current-db-size-in-use': humanBytes(inUseBytes),
       removed: sweep.removed,
       'took-ms': Math.round(clock.monotonicMs() - begun),
     })

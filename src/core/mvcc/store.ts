@@ -158,12 +158,13 @@ export class Store implements WatchSource {
         sleepMs: options.compactionSleepMs ?? COMPACTION_SLEEP_MS,
         onRows: options.onRows ?? (() => undefined),
         observer: options.compactions,
+        sizes: () => store,
         onFailure: options.onFailure,
       },
       scheduled,
       finished,
     )
-    const store = new Store({ ...parts, runner, compactor }, revision, finished, options)
+    const store: Store = new Store({ ...parts, runner, compactor }, revision, finished, options)
     if (scheduled > finished) void store.#beginCompaction(scheduled)
     return store
   }

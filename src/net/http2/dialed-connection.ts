@@ -46,8 +46,15 @@ export interface DialedOwner {
 
 export class ProtocolError extends Error {
   override readonly name = 'ProtocolError'
-  override readonly message = 'Protocol error'
+
+  constructor(message = 'Protocol error') {
+    super(message)
+  }
 }
+
+/** Explains a peer URL that responds in HTTP/1.x, or refuses HTTP/2 in its TLS handshake. */
+export const ONLY_HTTP1 =
+  'the peer URL speaks only HTTP/1.1, as a reverse proxy does, and quorate members need HTTP/2: let the proxy forward TCP, or advertise a URL that bypasses it'
 
 interface DialedStream {
   readonly stream: Http2Stream
@@ -116,7 +123,10 @@ export class DialedConnection implements StreamOwner, SenderOwner, FrameSink {
       this.#owner.onClosed(this.#error)
     })
     this.#turns.arrivals.listen(socket, (chunk) => {
-      this.reads++
+      if (this.reads++ === 0 && chunk.toString('latin1', 0, 7) === 'HTTP/1.') {
+        socket.destroy(new ProtocolError(ONLY_HTTP1))
+        return
+      }
       this.#frames.read(chunk, 0)
     })
     this.#control.raw(HTTP2_PREFACE)

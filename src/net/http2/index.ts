@@ -1,5 +1,11 @@
 export { type ConnectionOwner, Http2Connection } from './connection.js'
-export { DialedConnection, type DialedOwner, ProtocolError, type ResponseReceiver } from './dialed-connection.js'
+export {
+  DialedConnection,
+  type DialedOwner,
+  ONLY_HTTP1,
+  ProtocolError,
+  type ResponseReceiver,
+} from './dialed-connection.js'
 export { HTTP2_LIMITS } from './limits.js'
 export { Turns } from './output.js'
 export { Http2Error } from './protocol.js'

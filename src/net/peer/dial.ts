@@ -6,7 +6,7 @@ import type { LookupAddress } from 'node:dns'
 import { type NetConnectOpts, type Socket, isIP } from 'node:net'
 import type { HostPort, MemberAddress } from '../../base/index.js'
 import type { Timer } from '../../env/index.js'
-import { DialedConnection, type DialedOwner, ProtocolError, type Turns } from '../http2/index.js'
+import { DialedConnection, type DialedOwner, ONLY_HTTP1, ProtocolError, type Turns } from '../http2/index.js'
 import { memberAddresses } from '../name-lookup.js'
 import { systemSockets } from '../sockets.js'
 import { secured } from '../tls/peer-tls.js'
@@ -126,7 +126,8 @@ export class Dial {
       if (this.#options.tunnel !== undefined) await this.#options.tunnel.open(socket)
       this.#greet(socket, secure ? await secured(socket, this.#options.tls!, name) : socket)
     } catch (error) {
-      this.#onFailed(socket, handshakeFailure(error as Error))
+      const failure = handshakeFailure(error as Error)
+      this.#onFailed(socket, failure.endsWith('no application protocol') ? `${failure}: ${ONLY_HTTP1}` : failure)
     }
   }
 

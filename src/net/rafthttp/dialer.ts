@@ -1,10 +1,10 @@
 // Requests to etcd members: HTTP/1.1, with TLS as the URL says.
 
 import { type Agent, type ClientRequest, type OutgoingHttpHeaders, request as httpRequest } from 'node:http'
-import { Agent as SecureAgent, type RequestOptions, request as httpsRequest } from 'node:https'
+import { type Agent as SecureAgent, type RequestOptions, request as httpsRequest } from 'node:https'
 import { isIP } from 'node:net'
 import { type MemberId, hexId, memberAddress } from '../../base/index.js'
-import { type HttpResponse, plainAgent, requestMember } from '../http-client.js'
+import { type HttpResponse, plainAgent, requestMember, secureAgent } from '../http-client.js'
 import { socketLookup } from '../name-lookup.js'
 import type { PeerContext } from '../peer/context.js'
 import { connectFailure, handshakeFailure } from '../peer/dial-failure.js'
@@ -27,10 +27,9 @@ export class Dialer {
       timeout: IDLE_MS,
       maxSockets: 2 * ETCD_LINK_LIMITS.postsAtOnce,
     }
-    // Without cached sessions each connection checks certificates again, as they are then.
     this.#agents = {
       plain: plainAgent(context.options.sockets, settings),
-      secure: new SecureAgent({ ...settings, maxCachedSessions: 0 }),
+      secure: secureAgent(settings),
     }
   }
 
@@ -66,7 +65,7 @@ export class Dialer {
     const { secure } = memberAddress(url)
     const options = {
       ...this.optionsFor(url),
-      ...(isAlone && { agent: !secure && plainAgent(this.#context.options.sockets) }),
+      ...(isAlone && { agent: secure ? secureAgent() : plainAgent(this.#context.options.sockets) }),
       path,
       method,
       headers: this.#headers(to),

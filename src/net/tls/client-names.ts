@@ -1,6 +1,7 @@
 // Checks that a client's certificate belongs to the address of its connection, as etcd does on its peer port.
 
 import { lookup, reverse } from 'node:dns/promises'
+import { readFile } from 'node:fs/promises'
 import type { PeerCertificate } from 'node:tls'
 import { errorText, ipBytes, sameIp } from '../../base/index.js'
 
@@ -81,13 +82,15 @@ const LOOKUPS_MAX = 16
  * Looks names up with the system's resolver. One forward lookup runs at a time: it occupies one of the few threads that
  * also write files.
  */
-export function systemNames(): NameLookup {
+export function systemNames(hostsFile = '/etc/hosts'): NameLookup {
   let last: Promise<unknown> = Promise.resolve()
   let running = 0
   return {
     reverse: async (address) => {
       try {
-        return await reverse(address)
+        // `reverse` reads that file too, but returns only the aliases of a line, without its first name.
+        const listed = namesIn(await readFile(hostsFile, 'latin1').catch(() => ''), address)
+        return listed.length > 0 ? listed : await reverse(address)
       } catch (error) {
         throw lookupError(address, error)
       }
@@ -109,6 +112,13 @@ export function systemNames(): NameLookup {
     },
   }
 }
+
+/** Returns every name that the text of a hosts file gives to `address`. */
+const namesIn = (hosts: string, address: string): string[] =>
+  hosts.split('\n').flatMap((line) => {
+    const [ip = '', ...names] = line.replace(/#.*/, '').trim().split(/\s+/)
+    return sameIp(ip, address) ? names : []
+  })
 
 const lookupError = (name: string, error: unknown): Error => {
   const { code = '', message } = error as NodeJS.ErrnoException

@@ -18,8 +18,7 @@ const UNVERIFIED: Readonly<Record<string, string>> = {
   INVALID_PURPOSE: 'certificate specifies an incompatible key usage',
   INVALID_CA: 'invalid signature: parent certificate cannot sign this kind of certificate',
   PATH_LENGTH_EXCEEDED: 'too many intermediates for path length constraint',
-  // Go checks only the signature in this case, so its text alone would not explain the refusal.
-  DEPTH_ZERO_SELF_SIGNED_CERT: `${UNKNOWN_CA}: self-signed, or named like its CA and without authority key identifier`,
+  DEPTH_ZERO_SELF_SIGNED_CERT: UNKNOWN_CA,
   UNABLE_TO_VERIFY_LEAF_SIGNATURE: UNKNOWN_CA,
   UNABLE_TO_GET_ISSUER_CERT: UNKNOWN_CA,
   UNABLE_TO_GET_ISSUER_CERT_LOCALLY: UNKNOWN_CA,

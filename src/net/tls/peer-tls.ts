@@ -2,7 +2,8 @@
 
 import type { RequestOptions } from 'node:https'
 import { type Socket, isIP } from 'node:net'
-import { type PeerCertificate, type SecureVersion, checkServerIdentity, connect, createSecureContext } from 'node:tls'
+import { type PeerCertificate, type SecureVersion, checkServerIdentity, createSecureContext } from 'node:tls'
+import { connectTrusted } from '../../trust/index.js'
 import type { TlsMaterial } from './tls-files.js'
 import { type AllowedNames, REJECTED, hasNames, namesAdmit } from './tls-settings.js'
 
@@ -27,13 +28,15 @@ export interface PeerDialTls extends AllowedNames {
 export const secured = (socket: Socket, settings: PeerDialTls, host: string): Promise<Socket> =>
   new Promise((resolve, reject) => {
     const name = settings.serverName ?? host
-    const tls = connect({
+    const context = contextOf(settings)
+    const tls = connectTrusted({
+      ca: context.ca,
       ...checks(settings),
       socket,
       host: name,
       servername: isIP(name) === 0 ? name : '',
       ALPNProtocols: ['h2'],
-      secureContext: createSecureContext(contextOf(settings)),
+      secureContext: createSecureContext(context),
     })
     const closed = (): void => reject(new Error('the connection was closed during the handshake'))
     tls.once('close', closed)
@@ -45,7 +48,7 @@ export const secured = (socket: Socket, settings: PeerDialTls, host: string): Pr
     })
   })
 
-/** Options of one request to `https://host...`. */
+/** Options of one request to `https://host...`, for `secureAgent`. */
 export const peerRequestOptions = (tls: PeerDialTls): RequestOptions => ({
   ...contextOf(tls),
   ...checks(tls),
@@ -66,6 +69,10 @@ const contextOf = ({ material, cas, minVersion, maxVersion, ciphers }: PeerDialT
 const checks = (settings: PeerDialTls) => ({
   // Lists of allowed names need verified certificates: a member with an unsigned one is never admitted, as in etcd.
   rejectUnauthorized: settings.verifyServer || hasNames(settings),
+  otherName: settings.otherName,
+  checkCertificate: (certificate: PeerCertificate): Error | undefined =>
+    namesAdmit(certificate, settings) ? undefined : new Error(REJECTED),
+  // The check of Node.js, which decides alone without a list of CAs.
   checkServerIdentity: (host: string, certificate: PeerCertificate): Error | undefined => {
     const failure = checkServerIdentity(host.replace(/%.*$/, ''), certificate)
     const { otherName } = settings

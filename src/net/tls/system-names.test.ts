@@ -1,7 +1,10 @@
 import dns from 'node:dns/promises'
+import { writeFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { syncBuiltinESMExports } from 'node:module'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import t, { type Test } from 'tap'
+import { temporaryDirectory } from '#support/host.js'
 import { systemNames } from './client-names.js'
 
 /** Replaces the system's resolver. The test answers the lookups that have begun. */
@@ -47,4 +50,10 @@ t.test('refuses a lookup while 16 wait', async (t) => {
     begun[i]!.resolve([{ address: begun[i]!.name }])
   }
   t.same(await admitted, ['c.test'])
+})
+
+t.test('an address has every name of its lines in the hosts file', async (t) => {
+  const hosts = join(await temporaryDirectory(t), 'hosts')
+  writeFileSync(hosts, '# 127.0.0.1 no\n127.0.0.1\tm1.etcd.test m1 # nor\n127.0.0.2 other\n\n127.0.0.1 again\n')
+  t.same(await systemNames(hosts).reverse('127.0.0.1'), ['m1.etcd.test', 'm1', 'again'])
 })

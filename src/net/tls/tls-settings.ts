@@ -1,14 +1,10 @@
 // TLS settings of a listening port, and the reasons for refusing a connection, with Go's texts.
 
+import { X509Certificate } from 'node:crypto'
 import type { Socket } from 'node:net'
-import {
-  type DetailedPeerCertificate,
-  type PeerCertificate,
-  type SecureVersion,
-  TLSSocket,
-  checkServerIdentity,
-} from 'node:tls'
+import { type PeerCertificate, type SecureVersion, TLSSocket } from 'node:tls'
 import { errorText } from '../../base/index.js'
+import { type Admitted, matchesHost } from '../../trust/index.js'
 import { type NameLookup, addressRefusal } from './client-names.js'
 import { addressOf } from '../remote.js'
 import { type TlsMaterial, plainHex } from './tls-files.js'
@@ -42,19 +38,19 @@ export interface TlsSettings extends AllowedNames {
  * Returns why a verified client is refused by its names; undefined admits it. Contains the checks that need no lookup.
  */
 export function refusalOf(socket: TLSSocket, settings: TlsSettings): string | undefined {
-  if (!hasNames(settings)) return undefined
-  // When certificates are not required the client presented none, and etcd does not check either.
-  if (!settings.requireClientCert) return undefined
-  return socket.authorized && namesAdmit(socket.getPeerCertificate(), settings) ? undefined : REJECTED
+  return namesAdmit(socket.getPeerCertificate(), settings) ? undefined : REJECTED
 }
 
 /**
  * Returns a refusal by the remaining checks: whether the certificate is valid from that address, and whether it was
  * revoked.
  */
-export async function lateRefusalOf(socket: TLSSocket, settings: TlsSettings): Promise<string | undefined> {
-  const certificate = socket.getPeerCertificate(true)
-  if (Object.keys(certificate).length === 0) return undefined
+export async function lateRefusalOf(
+  socket: TLSSocket,
+  client: Admitted,
+  settings: TlsSettings,
+): Promise<string | undefined> {
+  const certificate = socket.getPeerCertificate()
   if (settings.clientNames !== undefined) {
     const address = addressOf(socket)
       .replace(/:\d+$/, '')
@@ -65,25 +61,24 @@ export async function lateRefusalOf(socket: TLSSocket, settings: TlsSettings): P
   if (settings.revoked === undefined) return undefined
   try {
     const revoked = settings.revoked()
-    const serial = serialsOf(certificate).find((number) => revoked.has(number))
-    return serial === undefined ? undefined : `transport: certificate serial ${serial} revoked`
+    const serial = client.findRevoked((number) => revoked.has(plainHex(number)))
+    return serial === undefined ? undefined : `transport: certificate serial ${plainHex(serial)} revoked`
   } catch (error) {
     return errorText(error)
   }
 }
 
 /** Tells whether `lateRefusalOf` has anything to check. */
-export const checksLate = ({ requireClientCert, clientNames, revoked }: TlsSettings): boolean =>
-  requireClientCert && (clientNames !== undefined || revoked !== undefined)
+export const checksLate = ({ clientNames, revoked }: TlsSettings): boolean =>
+  clientNames !== undefined || revoked !== undefined
 
 /** Tells whether a verified certificate has one of the allowed names, or whether none is required. */
 export function namesAdmit(certificate: PeerCertificate, allowed: AllowedNames): boolean {
   if (!hasNames(allowed)) return true
-  if (allowed.allowedCommonNames.some((name) => commonNames(certificate).includes(name))) return true
-  // Host names are only compared with alternative names, never with the common name.
-  if (certificate.subjectaltname === undefined) return false
-  const named = { ...certificate, subject: { ...certificate.subject, CN: '' } }
-  return allowed.allowedHostnames.some((host) => checkServerIdentity(host, named) === undefined)
+  // The last of several common names counts, as in Go.
+  const commonName = commonNames(certificate).at(-1)
+  if (allowed.allowedCommonNames.some((name) => name === commonName)) return true
+  return allowed.allowedHostnames.some((host) => matchesHost(new X509Certificate(certificate.raw), host))
 }
 
 export const hasNames = ({ allowedCommonNames, allowedHostnames }: AllowedNames): boolean =>
@@ -112,22 +107,6 @@ const commonNames = (certificate: PeerCertificate): readonly string[] => {
   const name: unknown = certificate.subject?.CN
   if (Array.isArray(name)) return name.map(String)
   return typeof name === 'string' ? [name] : []
-}
-
-/**
- * Returns the serial numbers of the client's certificate and its issuers, without the root. Differs: an intermediate
- * that only this server has is included, as if the client had sent it.
- */
-function serialsOf(leaf: DetailedPeerCertificate): string[] {
-  const serials: string[] = []
-  // A root is its own issuer. A missing issuer is undefined, whatever its type says.
-  let certificate: DetailedPeerCertificate | undefined = leaf
-  for (; certificate !== undefined; certificate = certificate.issuerCertificate) {
-    if (certificate !== leaf && certificate.issuerCertificate === certificate) break
-    serials.push(plainHex(certificate.serialNumber))
-    if (certificate.issuerCertificate === certificate) break
-  }
-  return serials
 }
 
 export const NOT_TLS = 'tls: first record does not look like a TLS handshake'

@@ -432,7 +432,7 @@ t.test('replaced CA files take effect for new connections, for resumed sessions 
       socket.on('close', () => resolve(reply.slice(0, 17).trim()))
     })
   t.equal(await resumed(), 'false HTTP/1.1 20')
-  t.equal(await resumed(), 'true HTTP/1.1 200')
+  t.equal(await resumed(), 'false HTTP/1.1 20', 'a client that offers its session makes a whole handshake')
   writeFileSync(trusted, Buffer.concat([read('ca.crt'), read('other-ca.crt')]))
   t.match(await ask('client'), /^200/)
   t.match(await ask('stranger'), /^200/)

@@ -1,5 +1,5 @@
 import t from 'tap'
-import { humanBytes } from './build-config.js'
+import { humanBytes } from '../../base/index.js'
 import { quote, quoteList } from './go-text.js'
 
 t.test('quotes and sizes are printed as Go prints them', async (t) => {

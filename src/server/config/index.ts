@@ -1,5 +1,5 @@
 export { argumentsOf, optionName } from './option-types.js'
-export { humanBytes } from './build-config.js'
+export { humanBytes } from '../../base/index.js'
 export { parseDuration } from './duration.js'
 export { isGateOn } from './feature-gates.js'
 export { type Parsed, parseBoolean, parseInteger } from './go-number.js'

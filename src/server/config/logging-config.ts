@@ -49,10 +49,33 @@ export const loggingConfig = (settings: Settings): LoggingConfig | { readonly er
   // journald needs a type of socket that Node.js does not support. Under systemd, standard error reaches it too.
   if (usesJournald) return { error: "can't find journal (not supported; under systemd log to stderr)" }
   if (targets.includes('')) return { error: 'open sink "": open : no such file or directory' }
-  const outputs = targets.includes('/dev/null')
-    ? []
-    : [...new Set(targets.map((target) => (target === 'default' ? 'stderr' : target)))]
-  return { level, format, outputs, rotation }
+  if (targets.includes('/dev/null')) return { level, format, outputs: [], rotation }
+  const outputs = new Set<string>()
+  for (const target of targets) {
+    const output = target === 'default' ? parsed('stderr') : pathOf(target)
+    if (!output.ok) return { error: `open sink ${quote(target)}: ${output.error}` }
+    outputs.add(output.value)
+  }
+  return { level, format, outputs: [...outputs], rotation }
+}
+
+/** Returns the path of a `file:` URL; other targets stay as they are. */
+const pathOf = (target: string): Parsed<string> => {
+  const url = /^file:(?:\/\/([^/?#]*))?([^?#]*)(?:\?([^#]*))?(?:#(.*))?$/is.exec(target)
+  if (url === null) return parsed(target)
+  const [, host = '', path = '', query = '', fragment = ''] = url
+  const refuse = (what: string): Parsed<string> => failed(`${what} not allowed with file URLs: got ${target}`)
+  if (host.includes('@')) return refuse('user and password')
+  if (fragment !== '') return refuse('fragments')
+  if (query !== '') return refuse('query parameters')
+  if (/:\d+$/.test(host)) return refuse('ports')
+  if (!/^(localhost)?:?$/.test(host)) return failed(`file URLs must leave host empty or use localhost: got ${target}`)
+  if (!path.startsWith('/')) return failed('open : no such file or directory')
+  try {
+    return parsed(decodeURIComponent(path))
+  } catch {
+    return failed(`can't parse ${quote(target)} as a URL: invalid URL escape`)
+  }
 }
 
 const ROTATION_FIELDS = {

@@ -64,6 +64,11 @@ async function run({ config, lines }: RunOutcome): Promise<void> {
   process.on('uncaughtException', onFatal)
   const metrics = new MetricsRegistry()
   addProcessMetrics(metrics, { openFileCount, openFileLimit }, loopDelay())
+  metrics.counterFrom(
+    'quorate_log_lines_dropped_total',
+    'Log lines that an output did not take.',
+    () => logger.droppedLines,
+  )
   const files = nodeFileSystem()
   const server = new Server(config, {
     clock: systemClock,

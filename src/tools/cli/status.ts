@@ -182,9 +182,12 @@ const failureOf = ({ eventHistory, isSilent, reason }: Probe): Pick<MemberState,
 const isSame = (url: string, endpoint: string): boolean => hostOf(url) === hostOf(endpoint)
 const hostOf = (url: string): string => url.replace(/^\w+:\/\//, '').replace(/\/$/, '')
 
-const eventHistoryOf = ({ eventHistory }: Probe): Pick<MemberState, 'program' | 'build' | 'steps' | 'waits'> => ({
+const eventHistoryOf = ({
+  eventHistory,
+}: Probe): Pick<MemberState, 'program' | 'build' | 'steps' | 'waits' | 'certificates'> => ({
   ...(eventHistory !== undefined && { program: 'quorate' }),
   ...(eventHistory?.build !== undefined && { build: eventHistory.build }),
+  ...(eventHistory?.certificates !== undefined && { certificates: eventHistory.certificates }),
   steps: eventHistory?.steps ?? [],
   waits: eventHistory?.waits ?? [],
 })

@@ -33,6 +33,7 @@ for (const mode of ['clear', 'tls'] as const) {
         ['PUT', 'w/1'],
         ['DELETE', 'w/1'],
       ],
+      large: [500_000, 1],
       lease: [60, ['leased']],
       leased: [[], -1],
       lock: [true, false],

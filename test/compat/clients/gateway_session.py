@@ -37,6 +37,12 @@ client.delete('w/1')
 seen['events'] = [(event.get('type', 'PUT'), event['kv']['key'].decode()) for event in (next(events), next(events))]
 cancel()
 
+events, cancel = client.watch('large')
+client.put('large', 'x' * 500000)
+client.put('large', 'x')
+seen['large'] = [len(next(events)['kv']['value']) for _ in range(2)]
+cancel()
+
 lease = client.lease(ttl=60)
 client.put('leased', 'x', lease=lease)
 seen['lease'] = [lease.refresh(), [key.decode() for key in lease.keys()]]

@@ -45,6 +45,7 @@ const HEALTHY: Series = {
   [IN_USE]: constant(4e8),
   [member('etcd_server_quota_backend_bytes')]: constant(1e9),
   [member('quorate_root_password_mismatch')]: constant(0),
+  [member('quorate_certificate_expiry_timestamp_seconds')]: constant(15 * 86_400),
   [archiver('quorate_backup_lag_seconds')]: constant(1),
   [FULL_SNAPSHOT]: constant(0),
 }
@@ -105,6 +106,10 @@ const CASES: Readonly<Record<string, Case>> = {
   'a growing store': { series: { [SIZE]: '500000000+3000000x40' }, fire: ['etcdExcessiveDatabaseGrowth warning'] },
   'a fragmented store': { series: { [IN_USE]: constant(2e8) }, fire: ['etcdDatabaseHighFragmentationRatio warning'] },
   'a small fragmented store': { series: { [IN_USE]: constant(1e6) }, fire: [] },
+  'a certificate has 13 days left': {
+    series: { [member('quorate_certificate_expiry_timestamp_seconds')]: constant(13 * 86_400) },
+    fire: ['etcdCertificateExpiring warning'],
+  },
   'a wrong password': {
     series: { [member('quorate_root_password_mismatch')]: constant(1) },
     fire: ['etcdRootPasswordMismatch critical'],

@@ -27,10 +27,6 @@ t.test('logs the cause of each unreachable member repeatedly', { skip: missingOp
   for (const authority of ['ca', 'other-ca']) lab.createCa(authority)
   lab.certificate('ca', 'peer')
   lab.certificate('ca', 'elsewhere', { names: 'IP:127.0.0.9,DNS:else.example' })
-  lab.certificate('ca', 'namesake', {
-    commonName: 'ca',
-    extensions: ['authorityKeyIdentifier=none', 'subjectKeyIdentifier=none'],
-  })
   lab.certificate('other-ca', 'stranger')
   const cluster = await workbench.makeCluster({
     size: 8,
@@ -54,9 +50,9 @@ t.test('logs the cause of each unreachable member repeatedly', { skip: missingOp
       'tls: failed to verify certificate: x509: certificate is valid for 127.0.0.9, not 127.0.0.1',
     ],
     [
-      createTlsServer(pairOf('namesake')),
-      'tls: failed to verify certificate: x509: certificate signed by unknown authority: ' +
-        'self-signed, or named like its CA and without authority key identifier',
+      createTlsServer({ ...pairOf('peer'), ALPNProtocols: ['http/1.1'] }),
+      'remote error: tls: no application protocol: the peer URL speaks only HTTP/1.1, as a reverse proxy does, and ' +
+        'quorate members need HTTP/2: let the proxy forward TCP, or advertise a URL that bypasses it',
     ],
     [createTlsServer({ ...pairOf('peer'), ...authority }), 'remote error: tls: bad certificate'],
     [createServer((socket) => socket.end('no TLS')), 'tls: first record does not look like a TLS handshake'],

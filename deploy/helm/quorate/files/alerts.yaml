@@ -101,6 +101,12 @@
   labels: { severity: critical }
   annotations:
     { summary: 'The secret of {{ $labels.job }} does not hold the password of root: backups and scaling down fail.' }
+- alert: etcdCertificateExpiring
+  expr: quorate_certificate_expiry_timestamp_seconds{$MEMBERS} - time() < 14 * 86400
+  for: 10m
+  labels: { severity: warning }
+  annotations:
+    { summary: '{{ $labels.subject }} in {{ $labels.file }} of {{ $labels.instance }} has less than 14 days left.' }
 - alert: etcdBackupDown
   expr: max by (namespace, job) (up{$BACKUP}) == 0 or absent(up{$BACKUP})
   for: 5m

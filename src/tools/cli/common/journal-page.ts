@@ -2,7 +2,7 @@
 
 import type { Build } from '../../../base/index.js'
 import type { ClientOptions } from '../../../client/index.js'
-import type { EventHistoryBody, LinksBody } from '../../../server/index.js'
+import type { CertificatesBody, EventHistoryBody, LinksBody } from '../../../server/index.js'
 import { getFromMember } from '../../../net/index.js'
 import { plainText } from './format.js'
 
@@ -11,7 +11,7 @@ export type HistoryWait = EventHistoryBody['waits'][number]
 export type ReportedLink = NonNullable<LinksBody['links']>[number]
 export type ReportedMember = NonNullable<LinksBody['members']>[number]
 /** Older releases report no `build`, `members` and `hasLeader`. */
-export type MemberPage = EventHistoryBody & LinksBody & { readonly build?: Build }
+export type MemberPage = EventHistoryBody & LinksBody & CertificatesBody & { readonly build?: Build }
 
 /** Fetches the event history. Returns undefined for etcd members, which have none, and for sockets. Never rejects. */
 export const eventHistoryAt = async (
@@ -49,6 +49,7 @@ const jsonAt = async (
 export const pageOf = (value: unknown): MemberPage => {
   const { name, id, steps, waits, links, heldVersion, members, hasLeader, build } = recordOf(value)
   const { version, commit } = recordOf(build)
+  const { certificates } = recordOf(value)
   return {
     name: stringIn(name),
     id: stringIn(id),
@@ -66,6 +67,14 @@ export const pageOf = (value: unknown): MemberPage => {
     })),
     ...(Array.isArray(links) && { links: listOf(links).map(linkOf) }),
     ...(stringIn(heldVersion) !== '' && { heldVersion: stringIn(heldVersion) }),
+    ...(Array.isArray(certificates) && {
+      certificates: listOf(certificates).map(({ file, subject, serial, notAfter }) => ({
+        file: stringIn(file),
+        subject: stringIn(subject),
+        serial: stringIn(serial),
+        notAfter: stringIn(notAfter),
+      })),
+    }),
     ...(Array.isArray(members) && { members: listOf(members).map(memberOf) }),
     ...(typeof hasLeader === 'boolean' && { hasLeader }),
     ...(stringIn(version) !== '' && { build: { version: stringIn(version), commit: stringIn(commit) } }),

@@ -107,3 +107,17 @@ t.test('colours change nothing else', async (t) => {
   t.match(coloured, '\x1b[31mnot healthy\x1b[0m')
   t.equal(coloured.replace(/\x1b\[\d+m/g, ''), statusText(STATE, { ...terminal, colours: false }))
 })
+
+t.test('warns of certificates that have less than 14 days left', async (t) => {
+  const certificates = [-1, 13, 15].map((days) => ({
+    file: `${days}.crt`,
+    subject: 'CN=a',
+    serial: '1',
+    notAfter: at(-days * 86_400),
+  }))
+  const text = statusText(
+    { ...STATE, members: [member('m1', { certificates })] },
+    { columns: 200, colours: false, nowMs: AT_MS },
+  )
+  t.same(text.match(/m1: CN=a in \S+ expire./g), ['m1: CN=a in -1.crt expired', 'm1: CN=a in 13.crt expires'])
+})

@@ -1,6 +1,7 @@
 // Text of `quorate status` for a terminal of any width.
 
 import type { Build } from '../../../base/index.js'
+import type { CertificateEnd } from '../../../server/index.js'
 import type { HistoryStep, HistoryWait } from './journal-page.js'
 import type { BrokenLink, LostQuorum, StopVerdict } from './status-links.js'
 
@@ -26,6 +27,8 @@ export interface MemberState extends Partial<StopVerdict> {
   readonly sizeBytes?: number
   readonly usedBytes?: number
   readonly quotaBytes?: number
+  /** Certificates and CAs in use. */
+  readonly certificates?: readonly CertificateEnd[]
   readonly waits: readonly HistoryWait[]
   readonly steps: readonly HistoryStep[]
 }
@@ -53,6 +56,7 @@ export interface Terminal {
 
 const STEPS_SHOWN = 10
 const DAY_MS = 86_400_000
+const EXPIRY_WARNING_MS = 14 * DAY_MS
 const GAP = '  '
 const [RED, YELLOW, GREEN, BOLD] = ['31', '33', '32', '1']
 const COLOURS = { ok: GREEN, down: RED, waiting: YELLOW, new: YELLOW, ill: RED }
@@ -76,6 +80,7 @@ export const statusText = (state: ClusterState, terminal: Terminal): string => {
   )
   section('Links', lines([...state.links.map(linkText), ...unknownText(state)]))
   section('Can be stopped now', lines(stopTexts(members)))
+  section('Certificates', lines(members.flatMap((member) => expiryTexts(member, terminal.nowMs))))
   section('Cluster version', lines(heldText(state)))
   const waits = members.flatMap((member) => member.waits.map((wait) => ({ ...wait, who: titleOf(member) })))
   section(
@@ -132,6 +137,15 @@ const quorumText = ({ lostQuorum }: ClusterState): string[] => {
     `Start the missing members. If they cannot return, follow ${runbook}`,
   ]
 }
+
+const expiryTexts = (member: MemberState, nowMs: number): string[] =>
+  (member.certificates ?? []).flatMap(({ file, subject, notAfter }) => {
+    const leftMs = Date.parse(notAfter) - nowMs
+    if (!(leftMs < EXPIRY_WARNING_MS)) return []
+    return [
+      `${titleOf(member)}: ${subject} in ${file} ${leftMs < 0 ? 'expired' : 'expires'} at ${notAfter}; replace it`,
+    ]
+  })
 
 const heldText = ({ heldVersion }: ClusterState): string[] =>
   heldVersion === undefined

@@ -2,10 +2,10 @@
 
 import { readFileSync } from 'node:fs'
 import { isIP } from 'node:net'
-import { connect } from 'node:tls'
 import { errorText } from '../../../base/index.js'
 import { joinHostPort, quote } from '../../../server/config/index.js'
 import type { Logger, Resolver, ServiceRecord } from '../../../env/index.js'
+import { connectTrusted } from '../../../trust/index.js'
 import type { FlagValues } from '../common/flags.js'
 
 export interface DiscoveryOptions {
@@ -102,7 +102,7 @@ const dialProblem = (
 ): Promise<string | undefined> =>
   new Promise((resolve) => {
     const servername = isIP(domain) === 0 ? domain : ''
-    const socket = connect({ host, port, servername, ...(ca !== undefined && { ca }) })
+    const socket = connectTrusted({ host, port, servername, ...(ca !== undefined && { ca }) })
     const end = (problem?: string): void => {
       socket.destroy()
       resolve(problem)

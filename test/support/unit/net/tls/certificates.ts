@@ -64,7 +64,9 @@ export class CertificateLab {
   /** Writes `<ca>.crl` (DER) and `<ca>.crl.pem`, which list these certificates. */
   revoke(ca: string, ...names: readonly string[]): void {
     const config = `${ca}.cnf`
-    const section = [`database=${ca}.db`, 'default_md=sha256', 'default_crl_days=30']
+    const section = [`database=${ca}.db`, 'default_md=sha256', 'default_crl_days=30', 'crl_extensions=v2']
+    // An extension makes it a list of version 2, the only one that Go reads.
+    section.push('[v2]', 'authorityKeyIdentifier=keyid')
     writeFileSync(this.path(config), ['[ca]', 'default_ca=x', '[x]', ...section, ''].join('\n'))
     const signer = ['-config', config, '-cert', `${ca}.crt`, '-keyfile', `${ca}.key`]
     for (const name of names) this.openssl('ca', ...signer, '-revoke', `${name}.crt`)

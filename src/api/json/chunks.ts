@@ -1,0 +1,53 @@
+// Frames the messages of a stream as HTTP/1.1 chunks, one for each message as in etcd: clients such as etcd3gw parse
+// chunk by chunk. A chunk begins with its length, so the parts of a large message are gathered until it is complete.
+
+/** Memory of the gathered messages of all streams. */
+export interface GatherBudget {
+  gatheredBytes: number
+  readonly gatheredBytesMax: number
+}
+
+const LINE_END = Buffer.from('\r\n')
+
+export class MessageChunks {
+  readonly #budget: GatherBudget
+  #parts: Buffer[] = []
+  #partBytes = 0
+  /** Bytes counted against the budget: the parts, and chunks that the client has not taken. */
+  #heldBytes = 0
+  /** Set while a message that found no room is sent part by part. */
+  #isSplitting = false
+
+  constructor(budget: GatherBudget) {
+    this.#budget = budget
+  }
+
+  /** Takes a part of a message, and returns what is to be written now. */
+  add(part: Buffer, isLast: boolean): Buffer[] {
+    this.#parts.push(part)
+    this.#partBytes += part.length
+    const { gatheredBytes, gatheredBytesMax } = this.#budget
+    if (!isLast && !this.#isSplitting && gatheredBytes + part.length <= gatheredBytesMax) {
+      this.#heldBytes += part.length
+      this.#budget.gatheredBytes += part.length
+      return []
+    }
+    // Differs: without room the message becomes several chunks. Waiting would let one stalled client stop the others.
+    this.#isSplitting = !isLast
+    const [parts, sizeBytes] = [this.#parts, this.#partBytes]
+    this.#parts = []
+    this.#partBytes = 0
+    return sizeBytes === 0 ? [] : [Buffer.from(`${sizeBytes.toString(16)}\r\n`), ...parts, LINE_END]
+  }
+
+  /** Called when all that `add` returned is written. */
+  onWritten(): void {
+    if (this.#partBytes === 0) this.close()
+  }
+
+  /** Returns the memory to the budget. */
+  close(): void {
+    this.#budget.gatheredBytes -= this.#heldBytes
+    this.#heldBytes = 0
+  }
+}
