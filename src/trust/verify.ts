@@ -66,7 +66,10 @@ export class TrustedCas {
   *#paths([leaf, ...others]: readonly X509Certificate[]): Generator<X509Certificate[]> {
     if (leaf === undefined) return
     const anchors = (this.#anchors ??= this.#pems.flatMap((pem) => certificatesIn(pem.toString())))
-    if (anchors.some(({ raw }) => raw.equals(leaf.raw))) return yield [leaf]
+    if (anchors.some(({ raw }) => raw.equals(leaf.raw))) {
+      yield [leaf]
+      return
+    }
     let steps = 0
     const signs = (parent: X509Certificate, child: X509Certificate): boolean => {
       if (child.issuer !== parent.subject) return false

@@ -53,7 +53,7 @@ t.test('refuses a lookup while 16 wait', async (t) => {
 })
 
 t.test('an address has every name of its lines in the hosts file', async (t) => {
-  const hosts = join(await temporaryDirectory(t), 'hosts')
+  const hosts = join(temporaryDirectory(t), 'hosts')
   writeFileSync(hosts, '# 127.0.0.1 no\n127.0.0.1\tm1.etcd.test m1 # nor\n127.0.0.2 other\n\n127.0.0.1 again\n')
   t.same(await systemNames(hosts).reverse('127.0.0.1'), ['m1.etcd.test', 'm1', 'again'])
 })

@@ -7,12 +7,15 @@ import type { AddressInfo } from 'node:net'
 import { join } from 'node:path'
 import { type SecureVersion, connect, createServer } from 'node:tls'
 import t from 'tap'
+import { GrpcChannel } from '#src/client/index.js'
+import { systemClock } from '#src/host/index.js'
+import { textCodec } from '#support/net.js'
 import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.js'
 import { QUICK_START, missingReference } from '../../support/reference-etcd.js'
 import { mustFindTool, repositoryRoot } from '../../support/repository.js'
 import { freePort } from '../../support/ports.js'
 import { READY_LINE } from '../../support/server.js'
-import { waitFor } from '../../support/wait.js'
+import { HANG_MS, waitFor, within } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 import { type Case, makeCases } from './cases.js'
 
@@ -64,7 +67,7 @@ const responds = (port: number, { cert, key }: Case, maxVersion: SecureVersion):
   })
 
 /** Starts a server for each case, and tells for each whether the program's first connection has sent it anything. */
-async function dialedBy(workbench: Workbench, command: (urls: string[]) => readonly string[]): Promise<boolean[]> {
+async function dialed(dial: (urls: string[]) => () => Promise<unknown>): Promise<boolean[]> {
   const servers = cases.map(({ cert, key }) => createServer({ ...LAX, cert, key, ALPNProtocols: ['h2', 'http/1.1'] }))
   const verdicts = servers.map(
     (server) =>
@@ -80,17 +83,35 @@ async function dialedBy(workbench: Workbench, command: (urls: string[]) => reado
       }),
   )
   await Promise.all(servers.map((server) => once(server.listen(0, '127.0.0.1'), 'listening')))
-  const [path, ...args] = command(
-    servers.map((server) => `https://127.0.0.1:${(server.address() as AddressInfo).port}`),
-  )
-  const child = workbench.spawn(path!, args)
+  const stop = dial(servers.map((server) => `https://127.0.0.1:${(server.address() as AddressInfo).port}`))
   try {
-    return await Promise.all(verdicts)
+    return await within('every server is dialed', HANG_MS, Promise.all(verdicts))
   } finally {
-    await child.kill()
+    await stop()
     for (const server of servers) server.close()
   }
 }
+
+const dialedBy = (workbench: Workbench, command: (urls: string[]) => readonly string[]): Promise<boolean[]> =>
+  dialed((urls) => {
+    const [path, ...args] = command(urls)
+    const child = workbench.spawn(path!, args)
+    return () => child.kill()
+  })
+
+const dialedByClient = (ca: Buffer): Promise<boolean[]> =>
+  dialed((urls) => {
+    const channels = urls.map((url) => {
+      const endpoint = { target: new URL(url).host, secure: true }
+      return new GrpcChannel({ clock: systemClock, endpoint, isDirect: true, tls: { ca }, settings: {} })
+    })
+    const method = { name: 'Say', kind: 'unary', request: textCodec, response: textCodec } as const
+    const calls = Promise.allSettled(channels.map((channel) => channel.unary('Echo', method, '', {})))
+    return () => {
+      for (const channel of channels) channel.close()
+      return calls
+    }
+  })
 
 for (const trust of ['roots', 'issuers'] as const) {
   t.test(`gives etcd's verdicts with trusted ${trust}`, { skip, timeout: 300_000 }, async (t) => {
@@ -144,7 +165,7 @@ for (const trust of ['roots', 'issuers'] as const) {
       ])
     const theirs = await command(mustFindTool('etcdctl', '3.7'), 'endpoint', 'health', '--dial-timeout=200s')
     compare('a command dials by HTTPS', await command(...QUORATE, 'health'), theirs)
-    compare('the client dials', await command(...QUORATE, 'get', 'a', '--dial-timeout=200s'), theirs)
+    compare('the client dials', await dialedByClient(readFileSync(caFile)), theirs)
   })
 }
 
