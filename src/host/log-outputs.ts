@@ -1,6 +1,7 @@
 // Outputs for log lines.
 
-import { closeSync, constants, fstatSync, openSync, writeSync } from 'node:fs'
+import { closeSync, constants, fstatSync, mkdirSync, openSync, writeSync } from 'node:fs'
+import { dirname } from 'node:path'
 import { RotatingFile, type RotationOptions } from './rotating-file.js'
 
 /** Accepts whole lines. */
@@ -24,8 +25,10 @@ export const openOutput = (target: string, rotation: RotationOptions | undefined
   // Node.js makes a pipe or socket non-blocking when it creates the stream.
   if (target === 'stderr' || target === 'stdout') return new Descriptor(process[target].fd ?? STANDARD[target], false)
   try {
-    if (rotation !== undefined) return new RotatingFile(target, rotation)
-    return new Descriptor(openFile(target), true)
+    if (rotation === undefined) return new Descriptor(openFile(target), true)
+    // As in etcd, only a rotated file gets its directory.
+    mkdirSync(dirname(target), { recursive: true, mode: 0o755 })
+    return new RotatingFile(target, rotation)
   } catch (error) {
     const { code, message } = error as NodeJS.ErrnoException
     const why = OPEN_ERRORS[code ?? ''] ?? message

@@ -112,6 +112,7 @@ t.test('a full disk loses lines, but causes no error', { skip: !existsSync('/dev
   const full = new RotatingFile('/dev/full', options())
   full.write('lost\n')
   full.write('lost too\n')
+  t.equal(full.droppedLines, 2)
   await full.close()
 
   const { directory, file, names } = open()

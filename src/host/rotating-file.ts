@@ -21,6 +21,7 @@ const MODE = 0o600
 
 /** Appends to `path`. Renamed files are called `name-<time>.ext`, compressed ones `name-<time>.ext.gz`. */
 export class RotatingFile {
+  droppedLines = 0
   readonly #path: string
   readonly #options: RotationOptions
   readonly #rotated: RotatedFiles
@@ -51,6 +52,7 @@ export class RotatingFile {
       while (done < bytes.length) done += writeSync(this.#fd, bytes, done)
     } catch {
       // There is no place to report the error, and logging must not fail the caller.
+      this.droppedLines++
     }
     this.#sizeBytes += done
     if (done > 0) this.#isTorn = done < bytes.length

@@ -222,6 +222,7 @@ export class MemberLoop implements StateMachineListener, RaftObserver, ApplierLi
     }))
     this.#retention = startRetention(parts, options.snapshot.catchUpEntries, options.memory)
     this.logSnapshots = new LogSnapshots({
+      self: started.memberId,
       logger,
       committer,
       snapshots,

@@ -46,7 +46,7 @@ export function plainAgent(sockets: Sockets | undefined, settings?: AgentOptions
 }
 
 /** Returns an agent for HTTPS that verifies each new connection with `connectTrusted`, and resumes no session. */
-export const secureAgent = (settings?: AgentOptions): SecureAgent =>
+export const secureAgent = (settings?: AgentOptions & Pick<ServerChecks, 'ca'>): SecureAgent =>
   Object.assign(new SecureAgent(settings), { createConnection: (target: ServerChecks) => connectTrusted(target) })
 
 /**

@@ -4,7 +4,7 @@ export type { Sockets } from './sockets.js'
 export { createGrpcServer } from './grpc/index.js'
 
 export type { GrpcServer, GrpcServerOptions, RequestListener } from './grpc-server.js'
-export { getFromMember, getFromMemberAfterLookup, plainAgent } from './http-client.js'
+export { getFromMember, getFromMemberAfterLookup, plainAgent, secureAgent } from './http-client.js'
 export { HttpServer } from './http1.js'
 
 export { addressOf } from './remote.js'

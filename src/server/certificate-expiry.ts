@@ -34,11 +34,13 @@ export class CertificateExpiry {
       if (now === state.seen) return state.ends
       state.seen = now
       const pem = now instanceof Uint8Array ? Buffer.from(now).toString('latin1') : now.join('\n')
-      state.ends = certificatesIn(pem).flatMap(({ subject = '', serialNumber, validTo }) => {
+      const ends = certificatesIn(pem).flatMap(({ subject = '', serialNumber, validTo }) => {
         const notAfter = new Date(validTo).toJSON() as string | null
         if (notAfter === null) return []
         return [{ file, subject: subject.replaceAll('\n', ','), serial: serialNumber.toLowerCase(), notAfter }]
       })
+      // A bundle may repeat a certificate, and a metric must not repeat its labels.
+      state.ends = [...new Map(ends.map((end) => [`${end.serial} ${end.subject}`, end])).values()]
       return state.ends
     })
   }

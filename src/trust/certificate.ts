@@ -3,6 +3,7 @@
 
 import type { X509Certificate } from 'node:crypto'
 import { type AsnType, fromBER } from 'asn1js'
+import { ipBytes } from '../base/index.js'
 
 /** Alternative names, or the subtrees of a name constraint. An address of a subtree is followed by its mask. */
 export interface Names {
@@ -50,6 +51,15 @@ const PSS = ['120', '230', '340'].map(([hash, ...salt]) => {
   )
 })
 
+/** A key on a curve must name one that Go knows, and be an uncompressed point. An RSA key has NULL as parameters. */
+const KEYS: Readonly<Record<string, RegExp>> = {
+  '2a8648ce3d0201': /^(06082a8648ce3d030107|06052b8104002[123]) 0004/,
+  '2a864886f70d010101': /^0500 /,
+}
+/** A URI that Go parses: without a host, or with a domain that has no empty label or an IPv6 address, and a port. */
+const URI_FORM =
+  /^([a-z][a-z0-9+.-]*:(?!\/\/)|([a-z][a-z0-9+.-]*:)?\/\/([\w.~!$&'()*+,;=:%-]*@)?([\w*-]+(\.[\w*-]+)*|\[[0-9a-f]*:[0-9a-f:]*\])?(:\d*)?([/?#]|$)|(?!\/\/)[^:/?#]*([/?#]|$))/i
+
 /** Characters of the string types that names may have, by tag. */
 const STRINGS: Readonly<Record<number, (bytes: Buffer) => boolean>> = {
   0x0c: (bytes) => Buffer.from(bytes.toString()).equals(bytes),
@@ -73,12 +83,14 @@ function read(x509: X509Certificate): Certificate {
   const [body, algorithm] = itemsOf(decode(x509.raw))
   const fields = [...itemsOf(body)]
   const version = tagOf(fields[0]) === FIELD_0 ? numberOf(itemsOf(fields.shift(), FIELD_0)[0]) + 1 : 1
-  const [serial, innerAlgorithm, issuer, , subject] = fields
+  const [serial, innerAlgorithm, issuer, validity, subject, key] = fields
   demand(version <= 3 && contentOf(serial, INTEGER)[0]! < 0x80 && bytesOf(algorithm).equals(bytesOf(innerAlgorithm)))
   for (const attribute of [issuer, subject].flatMap((name) => itemsOf(name).flatMap((set) => itemsOf(set, SET)))) {
     const value = itemsOf(attribute)[1]
     demand(STRINGS[tagOf(value)]?.(contentOf(value, tagOf(value))) === true)
   }
+  demand(itemsOf(validity).every((time) => /^\d+Z$/.test(contentOf(time, tagOf(time)).toString('latin1'))))
+  checkKey(key)
   const signature = bytesOf(algorithm).toString('hex')
   const certificate: Certificate = {
     x509,
@@ -112,6 +124,13 @@ function read(x509: X509Certificate): Certificate {
   return certificate
 }
 
+function checkKey(key: AsnType | undefined): void {
+  const [algorithm, bits] = itemsOf(key)
+  const [id, parameters] = itemsOf(algorithm)
+  const form = KEYS[contentOf(id, OID).toString('hex')]
+  demand(form?.test(`${bytesOf(parameters).toString('hex')} ${contentOf(bits, BITS).toString('hex')}`) ?? true)
+}
+
 /** Returns false if Go does not understand the whole extension. */
 function readExtension(into: Certificate, id: string, value: Buffer, isCritical: boolean): boolean {
   switch (id) {
@@ -129,13 +148,12 @@ function readExtension(into: Certificate, id: string, value: Buffer, isCritical:
     case '551d11': {
       into.names = namesOf(itemsOf(decode(value)))
       demand(into.names.ips.every(({ length }) => length === 4 || length === 16))
-      demand(into.names.uris.every((uri) => !/^:|[^ -~]|%(?![0-9a-f]{2})|\/\/[^/?#]*(\s|\.\.)/i.test(uri)))
+      demand(into.names.uris.every((uri) => URI_FORM.test(uri) && !/[^ -~]|%(?![0-9a-f]{2})/i.test(uri)))
       return countOf(into.names) > 0
     }
     case '551d1e': {
       const halves = itemsOf(decode(value))
-      demand(halves.length > 0 && halves.length === new Set(halves.map(tagOf)).size)
-      demand(halves.every((half) => tagOf(half) === FIELD_0 || tagOf(half) === FIELD_1))
+      demand(/^(a0)?(a1)?$/.test(Buffer.from(halves.map(tagOf)).toString('hex')))
       const [permitted, excluded] = [FIELD_0, FIELD_1].map((tag) =>
         halves.flatMap((half) => (tagOf(half) === tag ? itemsOf(half, tag) : [])).map((tree) => itemsOf(tree)[0]!),
       ) as [AsnType[], AsnType[]]
@@ -150,13 +168,23 @@ function readExtension(into: Certificate, id: string, value: Buffer, isCritical:
     // Policy mappings and policy constraints.
     case '551d21':
     case '551d24':
+      for (const item of itemsOf(decode(value))) {
+        if (id === '551d21') demand(itemsOf(item).map(tagOf).join() === [OID, OID].join())
+        else demand(/^8[01]0[1-4]/.test(bytesOf(item).toString('hex')))
+      }
       into.hasPolicyRules = true
       return true
-    // Distribution points of revocation lists, and policies.
+    // Distribution points of revocation lists: a name must be a full one.
     case '551d1f':
-    case '551d20':
-      for (const item of itemsOf(decode(value))) itemsOf(item)
+      for (const [name] of itemsOf(decode(value)).map((point) => itemsOf(point))) {
+        if (tagOf(name) === FIELD_0) itemsOf(itemsOf(name, FIELD_0)[0], FIELD_0)
+      }
       return true
+    case '551d20': {
+      const policies = itemsOf(decode(value)).map((policy) => contentOf(itemsOf(policy)[0], OID).toString('hex'))
+      demand(new Set(policies).size === policies.length)
+      return true
+    }
     // Inhibit anyPolicy, which matters only with policy constraints.
     case '551d36':
       numberOf(decode(value))
@@ -166,6 +194,7 @@ function readExtension(into: Certificate, id: string, value: Buffer, isCritical:
     case '551d23':
     case '2b06010505070101':
       demand(!isCritical && tagOf(decode(value)) === (id === '551d0e' ? OCTETS : SEQUENCE))
+      if (id === '2b06010505070101') for (const access of itemsOf(decode(value))) contentOf(itemsOf(access)[0], OID)
       return true
     default:
       return false
@@ -189,6 +218,8 @@ function subtreesOf(items: readonly AsnType[]): Names {
     demand((range.length === 8 || range.length === 32) && /^1*0*$/.test(mask))
   }
   demand([...names.dns, ...names.uris, ...names.emails].every((domain) => !/[^!-~]|\.\.|\.$/.test(domain)))
+  demand(names.uris.every((domain) => ipBytes(domain) === undefined))
+  demand(names.emails.every((tree) => /^([\w+-]+(\.[\w+-]+)*@[^.@])?[^@]*$/.test(tree)))
   return names
 }
 

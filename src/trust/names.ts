@@ -1,24 +1,20 @@
 // Compares the names in a certificate with a host, and with the name constraints of a CA, as Go does.
 
-import type { X509Certificate } from 'node:crypto'
 import { ipBytes } from '../base/index.js'
-import { type Certificate, type Names, readCertificate } from './certificate.js'
+import type { Certificate, Names } from './certificate.js'
 
 const HOST = /^\w[\w-]*(\.\w[\w-]*)*$/
 /** A domain without empty labels, spaces or a final dot. */
 const DOMAIN = /^[!-\-/-~]+(\.[!-\-/-~]+)*$/
 
-/** Tells whether a certificate is valid for a host name or address. The common name never counts. */
-export function matchesHost(certificate: X509Certificate, host: string): boolean {
-  try {
-    return hostRefusal(readCertificate(certificate).names, host) === undefined
-  } catch {
-    return false
-  }
+/** Tells whether a certificate with these alternative names is valid for a host name or address. */
+export function matchesHost({ dns, ips }: Record<'dns' | 'ips', readonly string[]>, host: string): boolean {
+  const addresses = ips.map((ip) => Buffer.from(ipBytes(ip) ?? [])).filter(({ length }) => length > 0)
+  return hostRefusal({ dns: [...dns], ips: addresses }, host) === undefined
 }
 
 /** Returns Go's reason why `names` do not cover `host`; undefined if they do. */
-export function hostRefusal({ dns, ips }: Names, host: string): string | undefined {
+export function hostRefusal({ dns, ips }: Pick<Names, 'dns' | 'ips'>, host: string): string | undefined {
   const address = ipBytes(host.replace(/^\[(.*)\]$/, '$1'))
   if (address !== undefined) {
     if (ips.some((ip) => unmapped(ip).equals(unmapped(Buffer.from(address))))) return undefined
@@ -67,9 +63,7 @@ export function constraintRefusal(
         tree.includes('@')
           ? tree.replace(/@.*/, (rest) => rest.toLowerCase()) === `${local}@${domain.toLowerCase()}`
           : isWithin(domain, tree)
-      // A quoted mailbox could be any.
-      const touches = (tree: string): boolean => has(tree) || /["\\]/.test(tree)
-      return judge(`email address "${email}"`, permitted.emails, excluded.emails, has, touches)
+      return judge(`email address "${email}"`, permitted.emails, excluded.emails, has)
     }),
   ].find((refusal) => refusal !== undefined)
 }
@@ -82,8 +76,11 @@ function isWithin(name: string, tree: string): boolean {
 
 const parentOf = (name: string): string => name.toLowerCase().replace(/^[^.]*/, '')
 
+/** An IPv4 address in the form of IPv6 lies only in ranges of that form. */
 const isIn = (ip: Buffer, range: Buffer): boolean =>
-  range.length === 2 * ip.length && ip.every((byte, i) => ((byte ^ range[i]!) & range[ip.length + i]!) === 0)
+  range.length === 2 * ip.length &&
+  unmapped(ip).length === unmapped(range.subarray(0, ip.length)).length &&
+  ip.every((byte, i) => ((byte ^ range[i]!) & range[ip.length + i]!) === 0)
 
 const unmapped = (ip: Buffer): Buffer => (/^0{20}ffff.{8}$/.test(ip.toString('hex')) ? ip.subarray(12) : ip)
 

@@ -11,7 +11,11 @@ import type { TLSSocket } from 'node:tls'
 import type { Purpose, TrustedCas, Verified } from './verify.js'
 
 type Connection = Pick<TLSSocket, 'getPeerCertificate' | 'getPeerX509Certificate'>
-export type VerifiedChain = Verified & { readonly sent: readonly X509Certificate[] }
+export type VerifiedChain = Verified & {
+  readonly sent: readonly X509Certificate[]
+  /** Set on a refusal if only the leaf could be read. */
+  readonly isPartial?: true
+}
 
 const KEPT_MAX = 1024
 /** Certificates in a chain that is verified. */
@@ -44,7 +48,7 @@ export class SentChains {
     if (again !== undefined && 'path' in again) return this.#keep(key, again)
     if (this.#roomBytes <= 0) {
       const alone = judge([new X509Certificate(raw)])
-      return 'refusal' in alone ? { ...alone, refusal: alone.refusal + NO_ROOM } : alone
+      return 'refusal' in alone ? { ...alone, refusal: alone.refusal + NO_ROOM, isPartial: true } : alone
     }
     const sent: X509Certificate[] = []
     for (let next = socket.getPeerX509Certificate(); next !== undefined; next = next.issuerCertificate) {
@@ -59,8 +63,8 @@ export class SentChains {
   }
 
   /** Drops what is kept for a leaf, so that its next connection is judged by what it sends then. */
-  forget(usage: Purpose['usage'], leaf: X509Certificate): void {
-    this.#kept.delete(`${usage} ${leaf.fingerprint256}`)
+  forget(socket: Connection, usage: Purpose['usage']): void {
+    this.#kept.delete(`${usage} ${socket.getPeerCertificate()?.fingerprint256}`)
   }
 
   #keep(key: string, verified: VerifiedChain): VerifiedChain {

@@ -2,6 +2,7 @@
 // client. It is trusted if OpenSSL has verified it during the handshake, or else if Go's rules admit it. So what etcd
 // admits is admitted, and no certificate stops working with an upgrade. Without a list of CAs, OpenSSL decides alone.
 
+import { X509Certificate } from 'node:crypto'
 import { type ConnectionOptions, type PeerCertificate, type TLSSocket, checkServerIdentity, connect } from 'node:tls'
 import { asError } from '../base/index.js'
 import { SentChains, type VerifiedChain } from './sent-chains.js'
@@ -16,7 +17,10 @@ export interface ServerChecks extends ConnectionOptions {
 }
 
 export interface Admitted {
-  /** Returns the first serial number (hex) of the client's chain that is revoked, if any. */
+  /**
+   * Returns the first serial number (hex) of the client's chain that is revoked, if any.
+   * @throws Error when the chain cannot be read
+   */
   findRevoked(isRevoked: (serial: string) => boolean): string | undefined
 }
 
@@ -48,9 +52,9 @@ export function clientVerdict(socket: TLSSocket, cas: TrustedCas | undefined): V
     socket.authorized = true
     return {
       findRevoked: (isRevoked) => {
-        if (verified === undefined) return linkedSerials(socket).find(isRevoked)
-        const serial = sentSerials(verified).find(isRevoked)
-        if (serial !== undefined) chains.forget('client', verified.path[0]!)
+        const serial = (verified === undefined ? opensslSerials(socket, cas) : sentSerials(verified)).find(isRevoked)
+        // A client that has replaced a revoked intermediate is judged by its new chain.
+        if (serial !== undefined) chains.forget(socket, 'client')
         return serial
       },
     }
@@ -59,15 +63,24 @@ export function clientVerdict(socket: TLSSocket, cas: TrustedCas | undefined): V
   }
 }
 
-/** Differs: an intermediate that only this server has is included, as if the client had sent it. */
-function linkedSerials(socket: TLSSocket): string[] {
-  let certificate = socket.getPeerCertificate(true)
-  const serials = [certificate.serialNumber]
+/**
+ * Returns the serial numbers of a client that OpenSSL has verified, without the root's. Node.js links the first
+ * certificate that has the issuer's name, which may be a decoy for a revoked one. So unless the linked chain is a valid
+ * one, all that were sent count. Differs: an intermediate that only this server has is included.
+ * @throws Error when the sent certificates cannot be read
+ */
+function opensslSerials(socket: TLSSocket, cas: TrustedCas | undefined): string[] {
+  const linked: X509Certificate[] = []
+  let next = socket.getPeerCertificate(true)
   // A root is its own issuer. A missing issuer is undefined, whatever its type says.
-  while ((certificate = certificate.issuerCertificate) !== undefined && certificate.issuerCertificate !== certificate) {
-    serials.push(certificate.serialNumber)
-  }
-  return serials
+  do linked.push(new X509Certificate(next.raw))
+  while (next !== next.issuerCertificate && (next = next.issuerCertificate) !== undefined)
+  const isValid = cas === undefined || cas.isSignedPath(linked, Date.now())
+  const read = isValid ? undefined : verifyByGo(socket, cas, 'client', [])
+  if (read !== undefined && 'refusal' in read && read.isPartial) throw new Error(UNVERIFIED + read.refusal)
+  return [...linked, ...(read?.sent ?? [])]
+    .filter((one, i) => i === 0 || !one.checkIssued(one))
+    .map(({ serialNumber }) => serialNumber)
 }
 
 const sentSerials = ({ sent, path }: Extract<VerifiedChain, { path: unknown }>): string[] =>

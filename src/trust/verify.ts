@@ -2,7 +2,7 @@
 // is an anchor, issuers are found by name and signature, and one valid path is enough. OpenSSL checks the signatures.
 //
 // Paths are built from the anchors down, where Go builds them from the leaf up. So only keys that a trusted CA has
-// signed are used, and the extensions of a stranger's certificate are never decoded.
+// signed are used, and nothing is decoded for a leaf that no trusted CA has signed.
 
 import { type KeyObject, X509Certificate } from 'node:crypto'
 import { errorText } from '../base/index.js'
@@ -23,6 +23,8 @@ export type Verified = { readonly path: readonly X509Certificate[] } | { readonl
 const STEPS_MAX = 100
 const USAGES = { server: '2b06010505070301', client: '2b06010505070302', any: '551d2500' }
 const CURVES: ReadonlySet<unknown> = new Set(['prime256v1', 'secp384r1', 'secp521r1'])
+const RSA_BITS_MAX = 8192
+const UNSOUND_KEY = 'x509: unsupported or insecure public key'
 const UNKNOWN_CA = 'x509: certificate signed by unknown authority'
 
 /** Returns the certificates of a PEM text, without those that cannot be read. */
@@ -52,7 +54,7 @@ export class TrustedCas {
         const refusal = refusalOf(path, purpose)
         if (refusal !== undefined) first ??= refusal
         else {
-          for (const extra of sent) if (!path.includes(extra)) readCertificate(extra)
+          for (const extra of sent) if (!path.includes(extra)) checkUnused(extra)
           return { path }
         }
       }
@@ -62,10 +64,22 @@ export class TrustedCas {
     return { refusal: first ?? UNKNOWN_CA }
   }
 
+  /** Tells whether each certificate is valid now and signed by the next, up to a trusted one. Applies no other rule. */
+  isSignedPath(chain: readonly X509Certificate[], nowMs: number): boolean {
+    const end = chain.findIndex(({ raw }) => this.#read().some((anchor) => anchor.raw.equals(raw)))
+    const isValid = (one: X509Certificate, i: number): boolean =>
+      Date.parse(one.validFrom) <= nowMs && nowMs <= Date.parse(one.validTo) && one.verify(chain[i + 1]!.publicKey)
+    return end >= 0 && chain.slice(0, end).every(isValid)
+  }
+
+  #read(): readonly X509Certificate[] {
+    return (this.#anchors ??= this.#pems.flatMap((pem) => certificatesIn(pem.toString())))
+  }
+
   /** Yields the paths whose signatures are valid, each from the leaf to an anchor. */
   *#paths([leaf, ...others]: readonly X509Certificate[]): Generator<X509Certificate[]> {
     if (leaf === undefined) return
-    const anchors = (this.#anchors ??= this.#pems.flatMap((pem) => certificatesIn(pem.toString())))
+    const anchors = this.#read()
     if (anchors.some(({ raw }) => raw.equals(leaf.raw))) {
       yield [leaf]
       return
@@ -90,6 +104,12 @@ export class TrustedCas {
   }
 }
 
+/** @throws Error for a certificate beside the path that would end Go's handshake. */
+function checkUnused(certificate: X509Certificate): void {
+  readCertificate(certificate)
+  if ((certificate.publicKey.asymmetricKeyDetails?.modulusLength ?? 0) > RSA_BITS_MAX) throw new Error(UNSOUND_KEY)
+}
+
 const isSameCa = (a: X509Certificate, b: X509Certificate): boolean =>
   a.subject === b.subject && a.subjectAltName === b.subjectAltName && a.publicKey.equals(b.publicKey)
 
@@ -104,9 +124,10 @@ function refusalOf(signed: readonly X509Certificate[], { usage, hosts, nowMs }: 
     const { notBeforeMs, notAfterMs, usages, x509 } = certificate
     if (certificate.hasUnknownCritical) return 'x509: unhandled critical extension'
     if (!(nowMs >= notBeforeMs && nowMs <= notAfterMs)) return 'x509: certificate has expired or is not yet valid'
-    if (!isSoundKey(x509.publicKey, i === 0)) return 'x509: unsupported or insecure public key'
-    // Differs: Go evaluates the policies of such a path.
-    if (certificate.hasPolicyRules) return 'x509: policy constraints and policy mappings are not supported'
+    if (!isSoundKey(x509.publicKey, i === 0)) return UNSOUND_KEY
+    // Differs: Go evaluates the policies of such a path. It ignores those of the anchor.
+    if (certificate.hasPolicyRules && i < path.length - 1)
+      return 'x509: policy constraints and policy mappings are not supported'
     if (usages.length > 0 && !usages.includes(USAGES[usage]) && !usages.includes(USAGES.any)) {
       return 'x509: certificate specifies an incompatible key usage'
     }
@@ -136,5 +157,5 @@ function isSoundKey({ asymmetricKeyType: type, asymmetricKeyDetails: details }: 
   if (type === 'ec') return CURVES.has(details?.namedCurve) || (!isLeaf && details?.namedCurve === 'secp224r1')
   if (type !== 'rsa') return type === 'ed25519'
   const { modulusLength = 0, publicExponent = 0n } = details ?? {}
-  return modulusLength >= 1024 && modulusLength <= 8192 && publicExponent >= 3n && publicExponent < 2n ** 31n
+  return modulusLength >= 1024 && modulusLength <= RSA_BITS_MAX && publicExponent >= 3n && publicExponent < 2n ** 31n
 }

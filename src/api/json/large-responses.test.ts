@@ -2,6 +2,7 @@
 
 import { once } from 'node:events'
 import { type IncomingMessage, request } from 'node:http'
+import { connect } from 'node:net'
 import t from 'tap'
 import { WebSocket } from 'ws'
 import { type SeededRandom, seededRandom, seedsToRun, until } from '#support/base.js'
@@ -55,7 +56,7 @@ async function post(harness: GatewayHarness, path: string, body = '{}'): Promise
   return ((await once(asked, 'response')) as [IncomingMessage])[0]
 }
 
-async function textOf(response: IncomingMessage): Promise<string> {
+async function textOf(response: AsyncIterable<unknown>): Promise<string> {
   let text = ''
   for await (const chunk of response) text += String(chunk)
   return text
@@ -101,6 +102,57 @@ t.test('large and small messages of a stream keep their order, and its end follo
   const lines = [small, large, small, large].map((each) => `{"result":${escapeHtml(jsonOf('/v3/watch', each))}}\n`)
   t.ok((await textOf(await asked)) === lines.join(''))
   t.equal(source.closeCount, 1)
+})
+
+const watchOf = (count: number, sizeBytes: number) => {
+  const event = mvccpb.EventCodec.encode(make(mvccpb.Event, { kv: pairOf(sizeBytes) }))
+  return make(WatchResponse, { header, events: new Array<Uint8Array>(count).fill(event) })
+}
+
+/** Opens a watch on a socket that is not read yet. */
+async function rawWatch(harness: GatewayHarness) {
+  const socket = connect(harness.port, '127.0.0.1').on('error', () => undefined)
+  socket.write('POST /v3/watch HTTP/1.1\r\nHost: a\r\nConnection: close\r\nContent-Length: 2\r\n\r\n{}')
+  await harness.until(() => harness.watches.length > 0)
+  return { socket, call: harness.watches.pop()!.call }
+}
+
+for (const [name, gatheredBytes] of Object.entries({
+  'is one HTTP chunk': 2 ** 24,
+  'is split without room': 200_000,
+})) {
+  t.test(`a message of a stream ${name}`, async (t) => {
+    const harness = await GatewayHarness.open(t, { ...shell, gatheredBytes })
+    const messages = [watchOf(1, 1), watchOf(100, 1000), watchOf(1, 70_000), watchOf(900, 1000), watchOf(1, 1)]
+    const { socket, call } = await rawWatch(harness)
+    for (const message of messages) call.send(new ProbeSource(WatchResponseCodec.encode(message)))
+    call.end()
+    let rest = (await textOf(socket)).replace(/^.*?\r\n\r\n/s, '')
+    const chunks: string[] = []
+    for (let size = parseInt(rest, 16); size > 0; size = parseInt(rest, 16)) {
+      const start = rest.indexOf('\n') + 1
+      chunks.push(rest.slice(start, start + size))
+      rest = rest.slice(start + size + 2)
+    }
+    const lines = messages.map((each) => `{"result":${jsonOf('/v3/watch', each)}}\n`)
+    t.ok(chunks.join('') === lines.join(''))
+    t.same(
+      lines.map((line) => chunks.includes(line)),
+      [true, true, true, gatheredBytes > 200_000, true],
+    )
+    t.same([rest, harness.gateway.gatheredBytes], ['0\r\n\r\n', 0])
+  })
+}
+
+t.test('a gathered message counts until its client takes it or leaves', async (t) => {
+  const harness = await GatewayHarness.open(t, shell)
+  const { socket, call } = await rawWatch(harness)
+  call.send(new ProbeSource(WatchResponseCodec.encode(watchOf(200, 100_000))))
+  await once(socket, 'readable')
+  await until(() => socket.readableLength > 1000)
+  t.ok(harness.gateway.gatheredBytes > 20_000_000)
+  socket.destroy()
+  await until(() => harness.gateway.gatheredBytes === 0)
 })
 
 t.test('a client that reads nothing stops the source, and closes it by disconnecting', async (t) => {

@@ -199,8 +199,8 @@ const makeLog = async (
     encodeV2Store({ members, removed: [], clusterVersion: undefined }),
   )
   for (const { id, peerUrls } of members) {
-    const added = { 'added-peer-id': hexId(id), 'added-peer-peer-urls': peerUrls }
-    logger.info('added member', { 'cluster-id': hexId(clusterId), ...added })
+    const added = { 'added-peer-id': hexId(id), 'added-peer-peer-urls': peerUrls, 'added-peer-is-learner': false }
+    logger.info('added member', { 'cluster-id': hexId(clusterId), 'local-member-id': '0', ...added })
   }
 }
 

@@ -252,7 +252,10 @@ export class ClusterVersion {
       const fields = { 'remote-member-id': hexId(others[i]!.id), 'remote-member-version': version }
       if (version === undefined) return undefined
       if (!/^\d+\.\d+\.\d+/.test(version)) {
-        logger.warn('failed to parse server version of remote member', fields)
+        logger.warn('failed to parse server version of remote member', {
+          ...fields,
+          error: `${version} is not in dotted-tri format`,
+        })
         return undefined
       }
       if (isLowerVersion(this.#own, version)) {

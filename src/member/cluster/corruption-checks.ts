@@ -53,6 +53,7 @@ export interface CorruptionHost {
 
 interface HashReport {
   readonly id: MemberId
+  readonly peerUrls: readonly string[]
   readonly hash: PeerHash | undefined
 }
 
@@ -97,9 +98,10 @@ export class CorruptionChecks {
     const own = await this.#own()
     let differs = false
     const reports = await this.#ask(own)
-    for (const { id, hash } of reports) {
+    for (const { id, peerUrls, hash } of reports) {
       if (hash === undefined) continue
-      const facts = { ...fields, ...ownFields(own), 'remote-peer-id': hexId(id), ...peerFields(hash) }
+      const peer = { 'remote-peer-id': hexId(id), 'remote-peer-endpoints': peerUrls }
+      const facts = { ...fields, ...ownFields(own), ...peer, ...peerFields(hash) }
       if (hash.kind === 'refused') {
         if (hash.status === errors.futureRevision) logger.warn('cannot fetch hash from slow remote peer', facts)
         if (hash.status === errors.compacted) {
@@ -130,13 +132,29 @@ export class CorruptionChecks {
     }
     const isSamePoint = before.hashRevision === after.hashRevision && before.compactRevision === after.compactRevision
     if (isSamePoint && before.hash !== after.hash) {
-      found(self, 'found hash mismatch', { ...ownFields(before), 'hash-2': after.hash })
+      found(self, 'found hash mismatch', {
+        ...ownFields(before),
+        'revision-1': before.hashRevision,
+        'compact-revision-1': before.compactRevision,
+        'hash-1': before.hash,
+        'revision-2': after.hashRevision,
+        'compact-revision-2': after.compactRevision,
+        'hash-2': after.hash,
+      })
     }
     let checked = 0
     for (const { id, hash } of reports) {
       if (hash?.kind !== 'ok') continue
       checked++
-      const fields = { ...ownFields(after), 'follower-peer-id': hexId(id), ...peerFields(hash) }
+      const fields = {
+        ...ownFields(after),
+        ...leaderFields({ ...after, hash: before.hash }),
+        'follower-peer-id': hexId(id),
+        'follower-revision': hash.revision,
+        'follower-compact-revision': hash.compactRevision,
+        'follower-hash': hash.hash,
+        ...peerFields(hash),
+      }
       if (hash.revision > after.hashRevision) {
         found(id, "revision from follower must be less than or equal to leader's", fields)
       }
@@ -175,21 +193,32 @@ export class CorruptionChecks {
   async #compare(own: OwnHash, reports: readonly HashReport[]): Promise<boolean> {
     const { logger, replacements, self } = this.#host
     const membersOf = new Map<number, MemberId[]>([[own.hash, [self]]])
+    const fields = { ...ownFields(own), 'leader-id': hexId(self), 'number-of-peers': reports.length }
     let skipped = 0
     for (const { id, hash } of reports) {
       if (hash?.kind !== 'ok' || hash.compactRevision !== own.compactRevision) {
         skipped++
-        logger.warn("Skipped peer's hash", { 'leader-id': hexId(self), 'peer-id': hexId(id), ...ownFields(own) })
+        const reason =
+          hash?.kind === 'ok'
+            ? `the peer's CompactRevision ${hash.compactRevision} doesn't match leader's CompactRevision ${own.compactRevision}`
+            : 'no response'
+        logger.warn("Skipped peer's hash", { ...fields, 'peer-id': hexId(id), reason })
         continue
       }
       membersOf.set(hash.hash, [...(membersOf.get(hash.hash) ?? []), id])
     }
     if (membersOf.size === 1) {
+      const checked = {
+        ...fields,
+        'number-of-peers-checked': reports.length - skipped,
+        revision: own.hashRevision,
+        compactRevision: own.compactRevision,
+      }
       if (skipped > 0) {
-        logger.warn('skipped revision in compaction hash check; was not able to check all peers', ownFields(own))
+        logger.warn('skipped revision in compaction hash check; was not able to check all peers', checked)
         return false
       }
-      logger.info('successfully checked hash on whole cluster', ownFields(own))
+      logger.info('successfully checked hash on whole cluster', checked)
       this.#checkedRevision = Math.max(this.#checkedRevision, own.hashRevision)
       return true
     }
@@ -200,7 +229,13 @@ export class CorruptionChecks {
     for (const [hash, members] of membersOf) {
       if (hash === right) continue
       const peers = members.map(hexId)
-      logger.error('Detected compaction hash mismatch', { ...ownFields(own), 'peer-ids': peers, 'peer-hash': hash })
+      logger.error('Detected compaction hash mismatch', {
+        ...fields,
+        ...leaderFields(own),
+        'peer-ids': peers,
+        'peer-hash': hash,
+        'quorum-exist': right !== undefined,
+      })
       if (right !== undefined && !isRebuilt) for (const id of members) this.#raiseAlarm(id)
     }
     // Without a majority the corrupt member is unknown: raise the alarm for the whole cluster.
@@ -222,10 +257,10 @@ export class CorruptionChecks {
     const { etcdMembers, membership, queries, self } = this.#host
     const others = membership.members().filter(({ id }) => id !== self)
     return Promise.all(
-      others.map(async ({ id }) => {
+      others.map(async ({ id, peerUrls }) => {
         const hash = await queries.hashOf(id, own.hashRevision)
         const isEqual = hash?.kind === 'ok' && hash.hash === own.etcdHash && etcdMembers.ids().includes(id)
-        return { id, hash: isEqual ? { ...hash, hash: own.hash } : hash }
+        return { id, peerUrls, hash: isEqual ? { ...hash, hash: own.hash } : hash }
       }),
     )
   }
@@ -270,6 +305,12 @@ const ownFields = ({ hash, compactRevision, hashRevision }: HashKvResult): Reado
   'local-member-revision': hashRevision,
   'local-member-compact-revision': compactRevision,
   'local-member-hash': hash,
+})
+
+const leaderFields = ({ hash, compactRevision, hashRevision }: HashKvResult): Readonly<Record<string, unknown>> => ({
+  'leader-revision': hashRevision,
+  'leader-compact-revision': compactRevision,
+  'leader-hash': hash,
 })
 
 const peerFields = (hash: PeerHash): Readonly<Record<string, unknown>> =>

@@ -1,7 +1,7 @@
 // Snapshots for clients: the member's state at one revision as an etcd database file, generated while it is sent. The
 // sizes of all rows are read first, from their hints, because the file begins with numbers that depend on them.
 
-import { EMPTY_BYTES, formatMs } from '../../base/index.js'
+import { EMPTY_BYTES, formatMs, humanBytes } from '../../base/index.js'
 import {
   type BackendSlice,
   type BackendView,
@@ -122,7 +122,12 @@ export class ClientSnapshots {
     }
     const version = await storageVersionOf(source)
     const file = await planFile(databaseBuckets(source))
-    const facts = { 'total-bytes': file.sizeBytes, 'storage-version': version, 'applied-index': snapshot.index }
+    const facts = {
+      'total-bytes': file.sizeBytes,
+      size: humanBytes(file.sizeBytes),
+      'storage-version': version,
+      'applied-index': snapshot.index,
+    }
     logger.info('sending database snapshot to client', facts)
     let remainingBytes = file.sizeBytes
     for await (const blob of file.chunks()) {

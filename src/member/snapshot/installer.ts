@@ -82,7 +82,12 @@ export class PeerSnapshotInstaller {
     const { take, logger, load, committer, state, switched, onInstalled } = this.#options
     const { signal } = this.#abort
     const applied = state.machine.applied.index
-    logger.info('applying snapshot', { 'current-applied-index': applied, 'incoming-snapshot-index': at.index })
+    const incoming = { 'incoming-leader-snapshot-index': at.index, 'incoming-leader-snapshot-term': at.term }
+    logger.info('applying snapshot', {
+      ...incoming,
+      'current-applied-index': applied,
+      'incoming-snapshot-index': at.index,
+    })
     const next = await take(at)
     let loaded: LoadedState | undefined
     try {
@@ -104,7 +109,7 @@ export class PeerSnapshotInstaller {
     const retired = switched.switchTo(next.backend)
     committer.resume(loaded.applied)
     onInstalled(loaded.applied)
-    logger.info('applied snapshot', { 'current-applied-index': at.index })
+    logger.info('applied snapshot', { ...incoming, 'current-applied-index': at.index })
     this.#cleaning = this.#clean(old, retired, drained)
       // The next start removes the remains.
       .catch((error: unknown) => logger.warn('failed to remove the replaced store', { error }))

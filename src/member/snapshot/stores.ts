@@ -154,7 +154,12 @@ export async function catchUpStore(
     await completeStore(directories, opened)
     return opened
   }
-  logger.info('applying snapshot', { 'current-applied-index': applied, 'incoming-snapshot-index': snapshot.index })
+  const incoming = { 'incoming-leader-snapshot-index': snapshot.index, 'incoming-leader-snapshot-term': snapshot.term }
+  logger.info('applying snapshot', {
+    ...incoming,
+    'current-applied-index': applied,
+    'incoming-snapshot-index': snapshot.index,
+  })
   if (received === undefined || !isSamePoint(snapshot, receivedPointOf(received.backend))) {
     await received?.backend.close()
     await opened.backend.close()

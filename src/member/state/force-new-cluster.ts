@@ -41,6 +41,7 @@ export async function forceNewCluster(
   logger.info('forcing restart member', {
     'cluster-id': hexId(clusterId),
     'local-member-id': hexId(memberId),
+    'wal-commit-index': recovered.hardState.commit,
     'commit-index': commit,
     'kept-entries': last - commit,
     'removed-members': members.flatMap(({ id }) => (id === memberId ? [] : [hexId(id)])),

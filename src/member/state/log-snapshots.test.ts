@@ -1,5 +1,5 @@
 import t from 'tap'
-import { type MemberId, index, term } from '../../base/index.js'
+import { NO_MEMBER, type MemberId, index, term } from '../../base/index.js'
 import { silentLogger } from '../../env/index.js'
 import { etcdserverpb } from '../../proto/index.js'
 import { CommitFailed } from './backend-committer.js'
@@ -23,6 +23,7 @@ const setup = (everyEntries = 10, lastIndex = 0) => {
   const commits: { done: () => void; fail: (error: Error) => void }[] = []
   const fatal: Error[] = []
   const snapshotter = new LogSnapshots({
+    self: NO_MEMBER,
     log,
     committer: {
       commit: () => {

@@ -1,7 +1,7 @@
 // Keeps the log on disk short: after enough entries, records that the backend holds everything up to the applied index,
 // and releases older segments.
 
-import { type Index, index as toIndex, asError } from '../../base/index.js'
+import { type Index, type MemberId, index as toIndex, asError, hexId } from '../../base/index.js'
 import type { LogSnapshot, LogStorage, Logger } from '../../env/index.js'
 import { type BackendCommitter, CommitFailed } from './backend-committer.js'
 
@@ -18,6 +18,7 @@ export interface SnapshotPolicy {
 }
 
 export interface LogSnapshotsOptions {
+  readonly self: MemberId
   readonly committer: Pick<BackendCommitter, 'commit'>
   readonly log: LogStorage
   /** Returns the applied index with the configuration and membership at that index. */
@@ -59,18 +60,18 @@ export class LogSnapshots {
     if (this.#closed || this.#running !== undefined) return
     const { everyEntries, everyBytes } = this.#options.policy
     if (applied - this.#lastIndex <= everyEntries && this.#bytesSinceLast <= everyBytes) return
-    void this.#start()
+    void this.#start(false)
   }
 
   /** Takes a snapshot now, if anything was applied since the last one. Resolves when it is saved or has failed. */
   async take(): Promise<void> {
     await this.#running
     if (this.#closed || this.#options.describe().index <= this.#lastIndex) return
-    await (this.#running ?? this.#start())
+    await (this.#running ?? this.#start(true))
   }
 
-  #start(): Promise<void> {
-    this.#running = this.#snapshot()
+  #start(isForced: boolean): Promise<void> {
+    this.#running = this.#snapshot(isForced)
       .catch((error: unknown) => this.#failed(error))
       .finally(() => (this.#running = undefined))
     return this.#running
@@ -88,13 +89,19 @@ export class LogSnapshots {
     await this.#running
   }
 
-  async #snapshot(): Promise<void> {
-    const { committer, describe, log, logger, snapshots } = this.#options
+  async #snapshot(isForced: boolean): Promise<void> {
+    const { committer, describe, log, logger, policy, self, snapshots } = this.#options
     // Take all three in one turn, because they must belong to the same index. The backend may get ahead of them.
     const snapshot = describe()
     const { index } = snapshot
     this.#bytesSinceLast = 0
-    logger.info('triggering snapshot', { 'local-member-applied-index': index })
+    logger.info('triggering snapshot', {
+      'local-member-id': hexId(self),
+      'local-member-applied-index': index,
+      'local-member-snapshot-index': this.#lastIndex,
+      'local-member-snapshot-count': policy.everyEntries,
+      'snapshot-forced': isForced,
+    })
     // Commit the backend first: after the snapshot record, older entries are no longer in the log.
     await committer.commit()
     await log.saveSnapshot(snapshot)

@@ -102,10 +102,11 @@ export class PeerContext {
     return this.options.isEnough?.(known) ?? true
   }
 
-  logBufferFull({ type }: raftpb.Message, to: MemberId, isActive: boolean): void {
+  logBufferFull({ type, from }: raftpb.Message, to: MemberId, isActive: boolean): void {
     this.options.logger.warn('dropped internal Raft message since sending buffer is full', {
       'message-type': messageName(type),
       'local-member-id': hexId(this.options.memberId),
+      from: hexId(from),
       'remote-peer-id': hexId(to),
       'remote-peer-active': isActive,
     })

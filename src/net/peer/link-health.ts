@@ -57,6 +57,7 @@ export class LinkHealth {
     if (Math.abs(driftMs) <= DRIFT_MAX_MS || nowMs - this.#complainedMs < COMPLAIN_AGAIN_MS) return
     this.#complainedMs = nowMs
     options.logger.warn('prober found high clock drift', {
+      'round-tripper-name': 'ROUND_TRIPPER_RAFT_MESSAGE',
       'remote-peer-id': hexId(this.#id),
       'clock-drift': formatMs(driftMs),
       rtt: formatMs(seconds * 1000),

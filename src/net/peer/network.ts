@@ -113,7 +113,8 @@ export class GrpcPeerNetwork implements RaftNetwork, LinkSurvey, NetworkHooks, L
       const { logger } = this.#context.options
       const error = route === undefined ? 'no link to the peer' : 'too many snapshots under way'
       if (!this.#isClosed) {
-        logger.warn('failed to send database snapshot', { 'remote-peer-id': hexId(message.to), error })
+        const unsent = { 'snapshot-index': message.snapshot?.metadata?.index ?? 0, bytes: 0, size: '0 B' }
+        logger.warn('failed to send database snapshot', { ...unsent, 'remote-peer-id': hexId(message.to), error })
       }
       return refuseChunks(chunks)
     }
@@ -185,7 +186,11 @@ export class GrpcPeerNetwork implements RaftNetwork, LinkSurvey, NetworkHooks, L
       known.isStranger = false
       if (known.urls.length === urls.length && known.urls.every((url, i) => url === urls[i])) return
       known.urls = [...urls]
-      options.logger.info('updated remote peer', fields)
+      options.logger.info('updated remote peer', {
+        ...fields,
+        'updated-remote-peer-id': hexId(id),
+        'updated-remote-peer-urls': urls,
+      })
       return
     }
     this.#addPeer(id, urls, false)

@@ -3,15 +3,17 @@
 
 import { createHash } from 'node:crypto'
 import { crc32c } from '@node-rs/crc32'
-import { type MemberId, NO_MEMBER, RingQueue, equalBytes, hexId, errorText } from '../../base/index.js'
 import {
-  Code,
-  type LogFields,
-  type PeerReceiver,
-  type SnapshotReceipt,
-  type StreamCall,
-  type StreamHandler,
-} from '../../env/index.js'
+  type MemberId,
+  NO_MEMBER,
+  RingQueue,
+  equalBytes,
+  hexId,
+  errorText,
+  formatMs,
+  humanBytes,
+} from '../../base/index.js'
+import { Code, type PeerReceiver, type SnapshotReceipt, type StreamCall, type StreamHandler } from '../../env/index.js'
 import { MalformedMessage, messageOf, quoratepeer, raftpb } from '../../proto/index.js'
 import type { AcceptedStream, AdmittedStreams } from './admission.js'
 import type { PeerContext } from './context.js'
@@ -24,8 +26,6 @@ const { SnapshotCode, SnapshotReply } = quoratepeer
 interface Transfer {
   /** Writes all data to the receipt, and returns its size. */
   copy(receipt: SnapshotReceipt): Promise<number>
-  /** Logs the success. */
-  onSaved(sizeBytes: number, fields: LogFields): void
 }
 
 /** State shared by all incoming snapshots of a server. */
@@ -66,7 +66,12 @@ export class IncomingSnapshots {
         throw error
       })
       await receipt.finish()
-      transfer.onSaved(sizeBytes, fields)
+      logger.info('received and saved database snapshot', {
+        ...fields,
+        'incoming-snapshot-size-bytes': sizeBytes,
+        'incoming-snapshot-size': humanBytes(sizeBytes),
+        'download-took': formatMs(this.#context.nowMs() - startMs),
+      })
       instruments.snapshotReceived.inc()
       instruments.snapshotReceiveSeconds.observe((this.#context.nowMs() - startMs) / 1000)
       return sizeBytes
@@ -212,7 +217,6 @@ export class AcceptedSnapshot implements StreamHandler<quoratepeer.SnapshotFrame
 
   /** Receives the snapshot. Never rejects. */
   async #receive(message: raftpb.Message, transferId: bigint): Promise<void> {
-    const { logger } = this.#context.options
     try {
       const sizeBytes = await this.#snapshots.save(message, {
         copy: async (receipt) => {
@@ -220,11 +224,6 @@ export class AcceptedSnapshot implements StreamHandler<quoratepeer.SnapshotFrame
           if (this.#problem !== undefined) throw this.#problem
           return sizeBytes
         },
-        onSaved: (sizeBytes, fields) =>
-          logger.info('successfully received and saved database snapshot', {
-            ...fields,
-            'snapshot-size-bytes': sizeBytes,
-          }),
       })
       this.#finish(SnapshotCode.SNAPSHOT_OK, '', sizeBytes)
     } catch (error) {

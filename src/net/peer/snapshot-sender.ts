@@ -8,7 +8,7 @@
 
 import { createHash } from 'node:crypto'
 import { crc32c } from '@node-rs/crc32'
-import { type MemberId, formatMs, hexId, errorText } from '../../base/index.js'
+import { type MemberId, formatMs, hexId, errorText, humanBytes } from '../../base/index.js'
 import { Writer, messageOf, quoratepeer, raftpb } from '../../proto/index.js'
 import type { PeerContext, Route } from './context.js'
 import { type CallListener, DialedCall } from './dialed-call.js'
@@ -65,6 +65,7 @@ export class SnapshotSender implements CallListener<quoratepeer.SnapshotReply> {
       'remote-peer-id': hexId(this.#to),
       'snapshot-index': message.snapshot?.metadata?.index ?? 0,
       bytes: this.#sentBytes,
+      size: humanBytes(this.#sentBytes),
     })
     logger.info('sending database snapshot', fields())
     const source = new ChunkSource(chunks)

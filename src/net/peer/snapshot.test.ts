@@ -47,7 +47,7 @@ t.test('delivers a complete snapshot, then its message', async (t) => {
   t.equal(b.metrics.of('etcd_network_snapshot_receive_success', '1'), 1)
   t.equal(b.metrics.of('etcd_network_snapshot_receive_inflights_total', '1'), 0)
   t.equal(a.log.count('sent database snapshot'), 1)
-  t.equal(b.log.count('successfully received and saved database snapshot'), 1)
+  t.equal(b.log.count('received and saved database snapshot'), 1)
 })
 
 t.test('delivers an empty snapshot', async (t) => {

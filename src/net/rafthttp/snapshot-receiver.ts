@@ -68,16 +68,8 @@ async function receive(
   body: RequestBody,
 ): Promise<UploadRefusal | undefined> {
   try {
-    await snapshots.save(message, {
-      copy: (receipt) => copy(receipt, rest, body),
-      onSaved: (sizeBytes, fields) => {
-        context.metrics.of(message.from).receivedBytes.inc(sizeBytes)
-        context.options.logger.info('received and saved database snapshot', {
-          ...fields,
-          'incoming-snapshot-size-bytes': sizeBytes,
-        })
-      },
-    })
+    const sizeBytes = await snapshots.save(message, { copy: (receipt) => copy(receipt, rest, body) })
+    context.metrics.of(message.from).receivedBytes.inc(sizeBytes)
     return undefined
   } catch (error) {
     return { status: 500, text: `failed to save KV snapshot (${errorText(error)})` }

@@ -2,7 +2,7 @@
 // server/etcdserver/api/rafthttp/snapshot_sender.go).
 
 import type { ClientRequest, IncomingMessage } from 'node:http'
-import { type MemberId, formatMs, hexId } from '../../base/index.js'
+import { type MemberId, formatMs, hexId, humanBytes } from '../../base/index.js'
 import type { raftpb } from '../../proto/index.js'
 import type { PeerContext } from '../peer/context.js'
 import { PEER_LIMITS } from '../peer/limits.js'
@@ -37,6 +37,7 @@ export async function postSnapshot(
     'remote-peer-id': hexId(id),
     'snapshot-index': message.snapshot?.metadata?.index ?? 0,
     bytes: sentBytes,
+    size: humanBytes(sentBytes),
   })
   logger.info('sending database snapshot', fields())
   instruments.snapshotsSending.set(1)

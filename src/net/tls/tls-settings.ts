@@ -1,11 +1,10 @@
 // TLS settings of a listening port, and the reasons for refusing a connection, with Go's texts.
 
-import { X509Certificate } from 'node:crypto'
 import type { Socket } from 'node:net'
 import { type PeerCertificate, type SecureVersion, TLSSocket } from 'node:tls'
 import { errorText } from '../../base/index.js'
 import { type Admitted, matchesHost } from '../../trust/index.js'
-import { type NameLookup, addressRefusal } from './client-names.js'
+import { type NameLookup, addressRefusal, alternativeNames } from './client-names.js'
 import { addressOf } from '../remote.js'
 import { type TlsMaterial, plainHex } from './tls-files.js'
 
@@ -78,7 +77,7 @@ export function namesAdmit(certificate: PeerCertificate, allowed: AllowedNames):
   // The last of several common names counts, as in Go.
   const commonName = commonNames(certificate).at(-1)
   if (allowed.allowedCommonNames.some((name) => name === commonName)) return true
-  return allowed.allowedHostnames.some((host) => matchesHost(new X509Certificate(certificate.raw), host))
+  return allowed.allowedHostnames.some((host) => matchesHost(alternativeNames(certificate), host))
 }
 
 export const hasNames = ({ allowedCommonNames, allowedHostnames }: AllowedNames): boolean =>

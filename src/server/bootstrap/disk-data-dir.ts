@@ -238,7 +238,11 @@ export class DiskDataDir implements DataDir {
         // A store that this process has open would never become free.
         if (!(error instanceof BackendLocked) || (error.isHere && isLong)) throw error
       }
-      if (isLong && !isReported) logger.info('db file is flocked by another process, or taking too long', { path })
+      if (isLong && !isReported)
+        logger.info('db file is flocked by another process, or taking too long', {
+          path,
+          took: formatMs(LOCK_REPORT_MS),
+        })
       isReported ||= isLong
       await sleep(clock, LOCK_RETRY_MS, signal)
       await this.#encryption?.reread()

@@ -118,7 +118,7 @@ export async function downgradeFrom(
     try {
       const { body } = await fetch(url, path, timeoutMs)
       if (body === 'true' || body === 'false') return body === 'true'
-      logger.warn('failed to convert response', { address })
+      logger.warn('failed to convert response', { address, error: 'neither true nor false' })
     } catch (error) {
       logger.warn('failed to reach the peer URL', { address, error })
     }

@@ -23,7 +23,12 @@ export const monitoringFlags = {
 
 export const loggingFlags = {
   logger: row('string', 'zap', WORKS, "Kind of log lines; only 'zap' (structured) exists."),
-  'log-outputs': row('set', 'default', WORKS, 'Where log lines go: default (stderr), stderr, stdout or files.'),
+  'log-outputs': row(
+    'set',
+    'default',
+    WORKS,
+    'Where log lines go: default (stderr), stderr, stdout, files or file URLs.',
+  ),
   'log-level': row('string', 'info', WORKS, 'Minimum log level: debug, info, warn, error, panic or fatal.'),
   'log-format': row('string', 'json', WORKS, 'Format of log lines: json or console.'),
   'enable-log-rotation': row('bool', 'false', WORKS, 'Rotate the log file; needs a single file in --log-outputs.'),

@@ -3,7 +3,7 @@
 import { errorText } from '../../base/index.js'
 import { type ExitOutcome, exit } from './outcome.js'
 import { type Parsed, failed, parsed } from './go-number.js'
-import { quote } from './go-text.js'
+import { quote, quoteList } from './go-text.js'
 import type { LogRotation, LoggingConfig } from './server-config.js'
 import type { Settings } from './settings.js'
 
@@ -46,8 +46,13 @@ export const loggingConfig = (settings: Settings): LoggingConfig | { readonly er
   if (format !== 'json' && format !== 'console') {
     return { error: `unknown log format: ${format}, supported values json, console` }
   }
-  // journald needs a type of socket that Node.js does not support. Under systemd, standard error reaches it too.
-  if (usesJournald) return { error: "can't find journal (not supported; under systemd log to stderr)" }
+  if (usesJournald && targets.length > 1) {
+    return {
+      error: `running with systemd/journal but other '--log-outputs' values (${quoteList(targets)}) are configured with 'default'; override 'default' value with something else`,
+    }
+  }
+  // Differs: journald needs a type of socket that Node.js does not support. Under systemd, standard error reaches it too.
+  if (usesJournald) return { level, format, outputs: ['stderr'], rotation }
   if (targets.includes('')) return { error: 'open sink "": open : no such file or directory' }
   if (targets.includes('/dev/null')) return { level, format, outputs: [], rotation }
   const outputs = new Set<string>()

@@ -30,7 +30,12 @@ export const restore: Subcommand = {
     await mustBeFile(path, 'open')
     const { dataDir, walDir } = member
     const logger = openLogger({ level: 'info', format: 'console', outputs: ['stderr'], rotation: undefined })
-    const paths = { path, 'data-dir': dataDir, 'wal-dir': walDir ?? `${dataDir}/member/wal` }
+    const paths = {
+      path,
+      'data-dir': dataDir,
+      'wal-dir': walDir ?? `${dataDir}/member/wal`,
+      'snap-dir': `${dataDir}/member/snap`,
+    }
     logger.info('restoring snapshot', paths)
     const progress = new ProgressLine()
     try {

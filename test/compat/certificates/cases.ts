@@ -1,12 +1,13 @@
 // Generates the certificate chains of the matrix. Each case has CAs of its own, so that one trusted file serves all.
 
-import { generateKeyPairSync } from 'node:crypto'
+import { X509Certificate, generateKeyPairSync, sign } from 'node:crypto'
 import { writeFileSync } from 'node:fs'
 import type { CertificateLab } from '#support/net/tls/certificates.js'
 
 const KEYS = {
   p256: () => generateKeyPairSync('ec', { namedCurve: 'P-256' }),
   p384: () => generateKeyPairSync('ec', { namedCurve: 'P-384' }),
+  p521: () => generateKeyPairSync('ec', { namedCurve: 'P-521' }),
   secp256k1: () => generateKeyPairSync('ec', { namedCurve: 'secp256k1' }),
   rsa768: () => generateKeyPairSync('rsa', { modulusLength: 768 }),
   rsa1024: () => generateKeyPairSync('rsa', { modulusLength: 1024 }),
@@ -21,6 +22,10 @@ interface Shape {
   readonly key?: keyof typeof KEYS
   readonly args?: readonly string[]
   readonly subject?: string
+  /** Arguments of `openssl ec` that encode the public key in another way. */
+  readonly encoding?: readonly string[]
+  /** Begins in 2049, which `openssl x509` cannot express. The issuer must have an RSA key. */
+  readonly isEarly?: true
   /** Repeats the key and subject of this certificate. */
   readonly like?: Made
 }
@@ -135,6 +140,12 @@ const PLANS: Readonly<Record<string, (make: Maker) => Plan>> = {
   'expired leaf': line(EXPIRED),
   'expired intermediate': line({}, {}, EXPIRED),
   'expired root': line({}, EXPIRED),
+  'leaf that is not valid yet': line({ isEarly: true, args: ['-days', '20000'] }, { key: 'rsa2048' }),
+  'expired twin of the intermediate': ({ ca, leaf }) => {
+    const root = ca(undefined)
+    const middle = ca(root)
+    return { sent: [leaf(middle), ca(root, { ...EXPIRED, like: middle }), middle], trusted: [root] }
+  },
   keyEncipherment: line({ key: 'rsa2048', ext: { keyUsage: 'keyEncipherment' } }),
   anyExtendedKeyUsage: line({ ext: { extendedKeyUsage: 'anyExtendedKeyUsage' } }),
   'nsCertType=server': line({ ext: { nsCertType: 'server' } }),
@@ -165,6 +176,29 @@ const PLANS: Readonly<Record<string, (make: Maker) => Plan>> = {
     {},
     { ext: { certificatePolicies: '1.2.3', policyConstraints: 'requireExplicitPolicy:0' } },
   ),
+  'policy constraints of the trusted CA': line({}, { ext: { policyConstraints: 'requireExplicitPolicy:0' } }),
+  'repeated policy': line({ ext: { certificatePolicies: 'DER:300c300406022a03300406022a03' } }),
+  'URI with a final dot': line({ ext: { subjectAltName: 'IP:127.0.0.1,URI:spiffe://a.test./y' } }),
+  'URI with a bad port': line({ ext: { subjectAltName: 'IP:127.0.0.1,URI:spiffe://a.test:x/y' } }),
+  'URIs of several forms': line({
+    ext: { subjectAltName: 'IP:127.0.0.1,URI:urn:a:b,URI:https://me@a.test:1/x?y,URI:https://[::1]/,URI:file:///a' },
+  }),
+  'address as URI constraint': line({}, {}, { ext: { nameConstraints: 'excluded;URI:10.0.0.1' } }),
+  'mapped address under an IPv6 constraint': constrained(
+    'permitted;IP:127.0.0.0/255.0.0.0,permitted;IP:0::/0::',
+    'IP:::ffff:10.0.0.1',
+  ),
+  'relative name of a revocation list': line({
+    ext: { crlDistributionPoints: 'DER:3010300ea00ca10a300806035504030c0161' },
+  }),
+  'intermediate with a compressed point': line({}, {}, { encoding: ['-conv_form', 'compressed'] }),
+  'intermediate with explicit curve parameters': line({}, {}, { encoding: ['-param_enc', 'explicit'] }),
+  'unused certificate with secp256k1': (make) => {
+    const { sent, trusted } = line({})(make)
+    return { sent: [...sent, make.ca(undefined, { key: 'secp256k1' })], trusted }
+  },
+  'RSA of 1024 bits': line({ key: 'rsa1024' }),
+  'P-521': line({ key: 'p521' }),
   'P-384': line({ key: 'p384', args: ['-sha384'] }, { key: 'p384' }),
   Ed25519: line({ key: 'ed25519' }, { key: 'ed25519' }),
   'CA with RSA of 1024 bits': line({}, { key: 'rsa1024' }),
@@ -176,6 +210,25 @@ const PLANS: Readonly<Record<string, (make: Maker) => Plan>> = {
   'SHA-1': line({ args: ['-sha1'] }),
   'revoked leaf': line({}, {}, {}, 0),
   'revoked intermediate': line({}, {}, {}, 1),
+  'revoked intermediate behind its expired twin': (make) => {
+    const plan = PLANS['expired twin of the intermediate']!(make)
+    return { ...plan, revoked: plan.sent[2]! }
+  },
+  'revoked intermediate behind a forged twin': ({ ca, leaf }) => {
+    const root = ca(undefined)
+    const [middle, forger] = [ca(root), ca(undefined, { subject: root.subject })]
+    const twin = ca(forger, { ...EXPIRED, like: middle })
+    return { sent: [leaf(middle), twin, forger, middle], trusted: [root], revoked: middle }
+  },
+}
+
+/** Changes the year in which a certificate begins, and signs it again. All lengths stay. */
+function postdate(lab: CertificateLab, file: string, signerFile: string): void {
+  const der = Buffer.from(new X509Certificate(lab.read(file)).raw)
+  der.write('49', der.toString('latin1').search(/\d{12}Z/), 'latin1')
+  const signature = sign('sha256', der.subarray(4, 8 + der.readUInt16BE(6)), lab.read(signerFile))
+  signature.copy(der, der.length - signature.length)
+  writeFileSync(lab.path(file), new X509Certificate(der).toString())
 }
 
 export function makeCases(lab: CertificateLab): Case[] {
@@ -193,6 +246,8 @@ export function makeCases(lab: CertificateLab): Case[] {
       const { privateKey, publicKey } = KEYS[key]()
       writeFileSync(lab.path(made.keyFile), privateKey.export({ type: 'pkcs8', format: 'pem' }))
       writeFileSync(lab.path(`${made.keyFile}.pub`), publicKey.export({ type: 'spki', format: 'pem' }))
+      if (shape.encoding)
+        lab.openssl('ec', '-in', made.keyFile, '-pubout', '-out', `${made.keyFile}.pub`, ...shape.encoding)
     }
     const lines = Object.entries({ ...defaults, ...shape.ext }).filter(([, value]) => value !== '')
     writeFileSync(lab.path('ext'), lines.map((pair) => `${pair.join('=')}\n`).join(''))
@@ -209,6 +264,7 @@ export function makeCases(lab: CertificateLab): Case[] {
     ]
     const serial = args.includes('-set_serial') ? [] : ['-set_serial', `${count}`]
     lab.openssl('x509', '-new', ...own, ...signer, ...serial, ...args)
+    if (shape.isEarly) postdate(lab, `${file}.crt`, by!.keyFile)
     return made
   }
   const roots = new Set<Made>()

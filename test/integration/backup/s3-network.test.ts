@@ -2,7 +2,7 @@
 
 import { writeFileSync } from 'node:fs'
 import { request } from 'node:http'
-import { createServer } from 'node:https'
+import { createServer, get } from 'node:https'
 import type { AddressInfo } from 'node:net'
 import { join } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
@@ -41,6 +41,33 @@ const REFUSALS: Readonly<Record<'text' | 'head', Readonly<Record<string, Refusal
 }
 
 t.setTimeout(5 * 60_000)
+
+t.test('a store is trusted by its issuing CA alone, with and without a proxy', { skip: missingOpenssl }, async (t) => {
+  const workbench = new Workbench(t)
+  const lab = workbench.own(new CertificateLab())
+  lab.createCa('root')
+  for (const name of ['issuer', 'sibling']) lab.certificate('root', name, { extensions: ['basicConstraints=CA:TRUE'] })
+  lab.certificate('issuer', 'server', { names: 'IP:127.0.0.1,DNS:s3.test' })
+  const pair = { key: lab.read('server.key'), cert: lab.read('server.crt') }
+  const store = workbench.own(createServer(pair, (_request, response) => response.end()))
+  await new Promise<void>((resolve) => store.listen(0, '127.0.0.1', resolve))
+  const { port } = store.address() as AddressInfo
+  const proxy = await HttpProxy.start(workbench)
+  const before = process.env
+  t.teardown(() => void (process.env = before))
+  const ask = (host: string, ca: string): Promise<unknown> => {
+    process.env = host === '127.0.0.1' ? {} : { HTTPS_PROXY: proxy.url() }
+    const agent = storeAgents(lab.read(`${ca}.crt`)).httpsAgent
+    return new Promise((resolve) => {
+      get({ host, port, agent }, ({ statusCode }) => resolve(statusCode)).on('error', ({ message }) => resolve(message))
+    }).finally(() => agent.destroy())
+  }
+  for (const host of ['127.0.0.1', 's3.test']) {
+    t.equal(await ask(host, 'issuer'), 200, host)
+    t.match(await ask(host, 'sibling'), /signed by unknown authority/)
+  }
+  t.match(await ask('sts.test', 'issuer'), /valid for s3\.test, not sts\.test/)
+})
 
 t.test('a bucket behind a proxy', { skip: missingObjectStorage() || missingOpenssl }, async (t) => {
   const workbench = new Workbench(t)

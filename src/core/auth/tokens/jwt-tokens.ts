@@ -102,7 +102,7 @@ class JwtTokens implements TokenKeeper {
         .sign(signing)
     } catch (error) {
       // An elliptic curve that does not fit the method: etcd, too, detects it only here.
-      this.#seams.logger.warn('failed to sign a JWT token', { 'user-name': user, error })
+      this.#seams.logger.warn('failed to sign a JWT token', { 'user-name': user, revision: authRevision, error })
       return errors.tokenKeyInvalid
     }
   }

@@ -3,13 +3,14 @@
 
 import { once } from 'node:events'
 import { Agent as HttpAgent, type ClientRequest } from 'node:http'
-import { Agent as HttpsAgent } from 'node:https'
 import { isIPv6 } from 'node:net'
 import { TLSSocket } from 'node:tls'
 import { Agent, type AgentConnectOpts } from 'agent-base'
 import { HttpProxyAgent } from 'http-proxy-agent'
 import { HttpsProxyAgent } from 'https-proxy-agent'
 import { proxyFor } from '../../../client/index.js'
+import { secureAgent } from '../../../net/index.js'
+import { type ServerChecks, serverRefusal, trustingOptions } from '../../../trust/index.js'
 
 /** `ca` replaces the system's CAs. */
 export const storeAgents = (ca: Uint8Array | undefined): { readonly httpAgent: Agent; readonly httpsAgent: Agent } => ({
@@ -29,7 +30,7 @@ class RoutedAgent extends Agent {
     super()
     this.#isSecure = isSecure
     this.#ca = ca
-    this.#direct = isSecure ? new HttpsAgent({ ...SETTINGS, ca }) : new HttpAgent(SETTINGS)
+    this.#direct = isSecure ? secureAgent({ ...SETTINGS, ca }) : new HttpAgent(SETTINGS)
   }
 
   override isSecureEndpoint(): boolean {
@@ -66,17 +67,21 @@ class TunnelAgent extends HttpsProxyAgent<string> {
     })
     const problem = (text: string, cause?: unknown): Error =>
       new Error(`the proxy ${this.proxy.host} opens no way to ${request.getHeader('host')}: ${text}`, { cause })
-    const socket = await super
-      .connect(request, { ...options, ca: this.#ca } as AgentConnectOpts)
-      .catch((error: Error) => {
-        throw problem(error.message, error)
-      })
+    const checks = { ...options, ca: this.#ca } as ServerChecks
+    const socket = await super.connect(request, trustingOptions(checks) as AgentConnectOpts).catch((error: Error) => {
+      throw problem(error.message, error)
+    })
     if (refusal !== undefined) throw problem(refusal)
     // Node.js 24 mistakes the response of an unfinished handshake for unsolicited data, and closes the connection.
     if (socket instanceof TLSSocket) {
       await once(socket, 'secureConnect').catch((error: Error) => {
         throw problem(error.message, error)
       })
+      const distrust = serverRefusal(socket, checks)
+      if (distrust !== undefined) {
+        socket.destroy()
+        throw problem(distrust.message, distrust)
+      }
     }
     return socket
   }

@@ -37,6 +37,7 @@ interface Teardown {
 /** Parts of the shell that the test passes in. */
 export interface HarnessDeps {
   readonly clock: Clock
+  readonly gatheredBytes?: number
   /** Creates a server for connections that were accepted elsewhere. */
   readonly serve: (listener: (request: IncomingMessage, response: ServerResponse) => void) => {
     accept(socket: Socket): void
@@ -68,7 +69,7 @@ export class GatewayHarness {
     })
   }
 
-  static async open(t: Teardown, { clock, serve }: HarnessDeps): Promise<GatewayHarness> {
+  static async open(t: Teardown, { clock, serve, gatheredBytes }: HarnessDeps): Promise<GatewayHarness> {
     const sockets = new Set<Socket>()
     const http = serve((request, response) => harness.gateway.respond(request, response, request.url ?? ''))
     const server = createServer({ allowHalfOpen: true }, (socket) => {
@@ -79,7 +80,12 @@ export class GatewayHarness {
     t.teardown(() => void server.close())
     const address = server.address()
     const port = typeof address === 'object' && address !== null ? address.port : 0
-    const harness: GatewayHarness = new GatewayHarness(t, (opened) => createGateway(opened, clock), port, sockets)
+    const harness: GatewayHarness = new GatewayHarness(
+      t,
+      (opened) => createGateway(opened, clock, gatheredBytes),
+      port,
+      sockets,
+    )
     return harness
   }
 
@@ -101,7 +107,7 @@ const withSources = <T extends object>(codec: Codec<T>): Codec<T | MessageSource
   source: (message) => ('pull' in message ? message : undefined),
 })
 
-function createGateway(harness: GatewayHarness, clock: Clock): Gateway {
+function createGateway(harness: GatewayHarness, clock: Clock, gatheredBytes: number | undefined): Gateway {
   const put = unaryMethod<etcdserverpb.PutRequest, etcdserverpb.PutResponse>({
     ...etcdserverpb.KVService.methods.put,
     handle: ({ key }, call) => {
@@ -158,6 +164,7 @@ function createGateway(harness: GatewayHarness, clock: Clock): Gateway {
   return new Gateway({
     invoker: new Invoker({ services, clock }),
     clock,
+    gatheredBytes,
     receiveBytesMax: REQUEST_BYTES_MAX,
     stoppedStatus: { code: Code.unavailable, message: 'stopped' },
     peerOf: () => 'client:1',
