@@ -6,9 +6,10 @@ import { type MemberId, hexId } from '../base/index.js'
 import type { LocalChannel } from '../api/invoker/index.js'
 import { SERVER_VERSION, type ServerConfig, urlTexts } from './config/index.js'
 import { type HealthSource, type MonitoringDeps, createMetricsHandler } from '../api/http/index.js'
+import { ONLY_HTTP1 } from '../net/index.js'
 import type { Audit } from '../telemetry/audit/index.js'
 import type { Tracing } from '../telemetry/tracing/index.js'
-import { bootstrapMember, findMembers, openDataDir } from './bootstrap/wiring.js'
+import { bootstrapMember, findMembers, openDataDir, serveWhileWaiting } from './bootstrap/wiring.js'
 import { CertificateExpiry } from './certificate-expiry.js'
 import { serveClients } from './client-wiring.js'
 import type { ServerEnvironment } from './environment.js'
@@ -24,6 +25,8 @@ import { Resources } from './resources.js'
 import { StartFailed } from './start-failed.js'
 import { StartReport } from './start-report.js'
 import { StoreMemory } from './store-memory.js'
+
+const PROXY_CHECK_MS = 1_000
 
 export class Server {
   readonly #config: ServerConfig
@@ -99,7 +102,14 @@ export class Server {
     const data = await bootstrapMember(context, () => this.#wiring?.member.noteRows())
     const wiring = await MemberWiring.create(context, data, login, this)
     this.#wiring = wiring
-    await wiring.open()
+    // Behind an HTTP/1.1 proxy the member never becomes ready, so `quorate status` must learn the cause before that.
+    const proxyCheck = env.clock.every(PROXY_CHECK_MS, () => {
+      const { hasLeader, links = [] } = wiring.links
+      if (hasLeader === true || !links.some(({ dialError }) => dialError.includes(ONLY_HTTP1))) return
+      proxyCheck.cancel()
+      serveWhileWaiting(config, context)
+    })
+    await wiring.open().finally(() => proxyCheck.cancel())
     const channel = await serveClients(context, wiring, rootPassword)
     // The member was removed before it ever served.
     if (channel === undefined) return

@@ -65,15 +65,13 @@ export async function findMembers(
   given: ServerConfig,
   context: Omit<StartContext, 'config' | 'dial' | 'tracing' | 'audit' | 'limits'>,
 ): Promise<Pick<StartContext, 'config' | 'dial'>> {
-  const { env, dataDir, ports, report, eventHistory, monitoring } = context
+  const { env, dataDir, ports, report, eventHistory } = context
   const hasLog = await dataDir.hasLog()
   const bound = withBoundPorts(given, ports.client)
   if (findsCluster(given)) {
     // The wait for others has no limit, and health checks may use any port. Clients of gRPC wait.
     report.waiting()
-    const http = createWaitingHandler(monitoring, accessTo(given, env.logger))
-    ports.client.serve({ grpc: 'later', http: ports.http.listeners.length > 0 ? undefined : http })
-    serveHttp(ports.http, http, given, env)
+    serveWhileWaiting(given, context)
   }
   const finding = findsCluster(given)
     ? awaitSrvRecords(bound, hasLog, env, eventHistory)
@@ -81,6 +79,16 @@ export async function findMembers(
   const { config, peerNames } = await untilAborted(env.signal, finding)
   report.starting(config, env.machine, hasLog)
   return { config, dial: { ...ports.dial, ...peerNames } }
+}
+
+/** Serves monitoring on the client port, which otherwise stays unread until the member is ready. */
+export function serveWhileWaiting(
+  config: ServerConfig,
+  { env, ports, monitoring }: Pick<StartContext, 'env' | 'ports' | 'monitoring'>,
+): void {
+  const http = createWaitingHandler(monitoring, accessTo(config, env.logger))
+  ports.client.serve({ grpc: 'later', http: ports.http.listeners.length > 0 ? undefined : http })
+  serveHttp(ports.http, http, config, env)
 }
 
 /** Gets the member's data ready and opens it. `onRows` is called when the state has rows for the store. */

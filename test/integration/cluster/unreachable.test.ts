@@ -3,10 +3,11 @@ import { createServer as createHttpServer } from 'node:http'
 import { type Server, createServer } from 'node:net'
 import { createServer as createTlsServer } from 'node:tls'
 import t from 'tap'
+import { getFromMember } from '#src/net/index.js'
 import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.js'
 import type { ClusterMember } from '../../support/cluster.js'
 import { quorateCommand } from '../../support/quorate-command.js'
-import { waitFor } from '../../support/wait.js'
+import { HANG_MS, waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 
 t.setTimeout(5 * 60_000)
@@ -99,6 +100,8 @@ t.test('the log and `quorate status` name an HTTP/1.1 proxy, and the remedy', as
   member.launch({ initialCluster: cluster.initialCluster() })
   const cause = /speaks only HTTP\/1\.1.*let the proxy forward TCP/
   await waitFor('the cause in the log', () => cause.test(member.log), { detail: () => member.log })
+  // Waits until the client port is read.
+  await getFromMember(member.clientUrl, '/livez', HANG_MS)
   const { stdout } = await quorateCommand(workbench, ['status', `--endpoints=${member.clientUrl}`])
   t.match(stdout.replace(/\s+/g, ' '), cause)
 })
