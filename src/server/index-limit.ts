@@ -1,37 +1,32 @@
-// Keeps the key index within its share of the memory: warns, then refuses new keys, and at last everything that makes
+// Keeps the key index within its memory limit: warns, then refuses new keys, and at last everything that makes
 // history longer. Like the quota this is decided before the proposal. A member applies whatever others have accepted.
 //
-// A deletion makes the index larger until the next compaction. One that would take it beyond the share of snapshots too
-// is refused: it would end every member, and again at each replay. So is one whose tombstones do not fit on the disk.
+// The remedies need no memory check. A deleted key is no larger than a live one, and the memory that its tombstone takes
+// on the way to the disk counts from the key's creation.
 
 import { type Key, keyOf } from '../base/index.js'
 import { Code, type LabelledMetrics, type Logger, type Status } from '../env/index.js'
-import { DELETED_KEY_BYTES, type IndexSize, type Steps, rangeEnd } from '../core/mvcc/index.js'
+import type { IndexSize, Steps } from '../core/mvcc/index.js'
 import { type etcdserverpb, operationsOf } from '../proto/index.js'
 import { mib } from './memory-budget.js'
 
 export const INDEX_CHECK_MS = 200
 
-/** Stages, and the part of the share from which each begins. */
+/** Stages, and the part of the limit from which each begins. */
 const ROOMY = 0
 const WARNING = 1
 const NO_KEYS = 2
 /** This stage is reached only by history that is not compacted, or by keys that other members accepted. */
 const NO_PUTS = 3
-const STAGE_STARTS = [0, 0.8, 1, 1.5]
+const STAGE_STARTS = [0, 0.8, 1, 1.05]
 /** A stage ends this far below its start, so that it does not flap. */
 const HYSTERESIS = 0.98
 
-/** Keys that one request may delete however large the index is, so that an operator can always make room. */
-const DELETABLE_MIN = 20_000
-
-/** Keys that one request may delete on a full disk. */
-const DELETABLE_ON_DISK_MIN = 100
-/**
- * Bound of the index's bytes for each live key. Beyond it they are mostly history, which says nothing about a key's
- * length.
- */
-const KEY_BYTES_MAX = 600
+/** Kubernetes' API server writes a revision to this key before each compaction, and does not compact if that fails. */
+const COMPACTOR_KEY = 'compact_rev_key'
+const COMPACTOR_VALUE_BYTES_MAX = 20
+/** Such puts that a full index accepts between two checks. Each API server makes one in five minutes. */
+const COMPACTOR_PUTS_MAX = 4
 
 const LOG_LINES = [
   'the key index has enough memory again',
@@ -43,11 +38,11 @@ const LOG_LINES = [
 export interface IndexLimitOptions {
   readonly bytesMax: IndexSize
   readonly size: () => IndexSize
-  readonly liveKeys: () => number
-  /** Counts the live keys of [key, end), or `key` alone. */
-  readonly countSteps: (key: Key, end?: Key) => Steps<number>
-  /** The store's disk, with the bytes that deletions may take there. */
-  readonly disk?: { readonly path: string; readonly spareBytes: number } | undefined
+  /** Limit of the index together with `deletionBytes`. */
+  readonly deletionBytesMax: number
+  /** Memory that a request takes until the next commit if it deletes all keys. */
+  readonly deletionBytes: () => number
+  readonly isLive: (key: Key) => boolean
   readonly logger: Logger
   readonly metrics: LabelledMetrics
 }
@@ -57,10 +52,7 @@ export class IndexLimit {
   #stage = ROOMY
   #fullness = 0
   #refusal: Status | undefined
-  /** Keys that one request may delete; Infinity while all of them would fit. */
-  #deletable = Infinity
-  /** Whether the disk sets that bound. */
-  #isDiskBound = false
+  #compactorPuts = 0
   #refused = 0
 
   constructor(options: IndexLimitOptions) {
@@ -70,27 +62,34 @@ export class IndexLimit {
     metrics.gaugeFrom('quorate_memory_key_index_ratio', ratio, () => this.#fullness)
   }
 
+  /** Status of the writes that are refused now. */
+  get refusal(): Status | undefined {
+    return this.#refusal
+  }
+
+  get isShort(): boolean {
+    return this.#stage >= WARNING
+  }
+
   /** Counts refused requests. */
   get refused(): number {
     return this.#refused
   }
 
-  /** Measures the index. Called every `INDEX_CHECK_MS`; the share of snapshots takes what arrives in between. */
+  /** Measures the index. Called every `INDEX_CHECK_MS`. */
   check(): void {
-    const { bytesMax, disk, logger } = this.#options
+    const { bytesMax, deletionBytesMax, logger } = this.#options
     const { bytes, heapBytes } = this.#options.size()
-    const isHeap = heapBytes / bytesMax.heapBytes > bytes / bytesMax.bytes
-    const [used, limit] = isHeap ? [heapBytes, bytesMax.heapBytes] : [bytes, bytesMax.bytes]
+    // Updates go on up to the last stage, where a deletion must still fit.
+    const deletableMax = deletionBytesMax / STAGE_STARTS[NO_PUTS]!
+    const totalMax = Math.min(
+      bytesMax.bytes,
+      (deletableMax * (bytes + 1)) / (bytes + 1 + this.#options.deletionBytes()),
+    )
+    const isHeap = heapBytes / bytesMax.heapBytes > bytes / totalMax
+    const [used, limit] = isHeap ? [heapBytes, bytesMax.heapBytes] : [bytes, totalMax]
     this.#fullness = used / limit
-    const roomBytes = Math.min(2 * bytesMax.bytes - bytes, 2 * bytesMax.heapBytes - heapBytes)
-    const liveKeys = this.#options.liveKeys()
-    const inMemory = Math.max(DELETABLE_MIN, Math.floor(roomBytes / DELETED_KEY_BYTES))
-    // A tombstone repeats its key in a value file and in the file's index.
-    const tombstoneBytes = 2 * Math.min(KEY_BYTES_MAX, (bytes + 1) / (liveKeys + 1))
-    const onDisk = Math.max(DELETABLE_ON_DISK_MIN, Math.floor((disk?.spareBytes ?? Infinity) / tombstoneBytes))
-    const deletable = Math.min(inMemory, onDisk)
-    this.#deletable = deletable < liveKeys ? deletable : Infinity
-    this.#isDiskBound = onDisk < inMemory
+    this.#compactorPuts = 0
     const before = this.#stage
     this.#stage = STAGE_STARTS.findLastIndex((start, i) => this.#fullness >= (i > before ? start : start * HYSTERESIS))
     this.#refusal = undefined
@@ -108,47 +107,26 @@ export class IndexLimit {
     else logger[this.#stage === WARNING ? 'warn' : 'error'](LOG_LINES[this.#stage]!, { ...fields, remedy })
   }
 
-  /**
-   * Returns the check of a client's request, which ends with its refusal or undefined. Returns undefined if no check is
-   * needed.
-   */
+  /** Returns the check of a client's request, as `Guard.check` does. */
   readonly admit = (request: etcdserverpb.InternalRaftRequest): Steps<Status | undefined> | undefined =>
-    this.#refusal === undefined && this.#deletable === Infinity ? undefined : this.#checkSteps(request);
+    this.#refusal === undefined ? undefined : this.#checkSteps(request);
 
-  *#checkSteps(request: etcdserverpb.InternalRaftRequest): Steps<Status | undefined> {
-    const growth = yield* this.#growthSteps(request)
-    const refusal = growth ?? (yield* this.#deletionSteps(request))
-    if (growth !== undefined || (refusal !== undefined && !this.#isDiskBound)) this.#refused++
-    return refusal
-  }
-
-  *#growthSteps({ put, txn, leaseGrant }: etcdserverpb.InternalRaftRequest): Steps<Status | undefined> {
-    if (this.#refusal === undefined) return undefined
-    if (leaseGrant !== undefined) return this.#stage === NO_PUTS ? this.#refusal : undefined
+  *#checkSteps({ put, txn, leaseGrant }: etcdserverpb.InternalRaftRequest): Steps<Status | undefined> {
+    if (leaseGrant !== undefined && this.#stage === NO_PUTS) return this.#refuse()
     for (const each of [put, ...operationsOf(txn).map((op) => op.requestPut)]) {
-      if (each === undefined) continue
-      if (this.#stage === NO_PUTS || (yield* this.#options.countSteps(keyOf(each.key))) === 0) return this.#refusal
+      if (each === undefined || (isCompactorPut(each) && ++this.#compactorPuts <= COMPACTOR_PUTS_MAX)) continue
+      if (this.#stage === NO_PUTS || !this.#options.isLive(keyOf(each.key))) return this.#refuse()
       yield
     }
     return undefined
   }
 
-  *#deletionSteps({ deleteRange, txn }: etcdserverpb.InternalRaftRequest): Steps<Status | undefined> {
-    if (this.#deletable === Infinity) return undefined
-    let keys = 0
-    for (const each of [deleteRange, ...operationsOf(txn).map((op) => op.requestDeleteRange)]) {
-      if (each === undefined || each.rangeEnd.length === 0) continue
-      keys += yield* this.#options.countSteps(keyOf(each.key), rangeEnd(each.rangeEnd))
-      yield
-      if (keys <= this.#deletable) continue
-      const { disk } = this.#options
-      const cause = this.#isDiskBound
-        ? `no disk space to delete ${keys} keys at once: ${disk!.path} has ${disk!.spareBytes} bytes for their tombstones`
-        : `no memory to delete ${keys} keys at once: deleted keys stay in the key index until a compaction`
-      const next = this.#isDiskBound ? 'compact, defragment' : 'compact'
-      const message = `etcdserver: ${cause}; delete at most ${this.#deletable} keys, ${next}, and repeat`
-      return { code: Code.resourceExhausted, message }
-    }
-    return undefined
+  /** Returns undefined if the index has got room during the check. */
+  #refuse(): Status | undefined {
+    if (this.#refusal !== undefined) this.#refused++
+    return this.#refusal
   }
 }
+
+const isCompactorPut = ({ key, value }: etcdserverpb.PutRequest): boolean =>
+  value.length <= COMPACTOR_VALUE_BYTES_MAX && keyOf(key) === COMPACTOR_KEY

@@ -21,9 +21,9 @@ import { ApplyWatch } from '../telemetry/request-log/index.js'
 import { snapshotLoader } from './bootstrap/open-data.js'
 import { findsCluster } from './bootstrap/plan.js'
 import type { Bootstrapped } from './bootstrap/wiring.js'
+import { LentMemory } from './client-memory.js'
 import { isGateOn } from './config/index.js'
 import { gatherDiskMetrics } from './disk/disk-metrics.js'
-import { withLimits } from './limits-wiring.js'
 import { memberOptions } from './member-options.js'
 import { limitIndex, meterMember } from './memory-wiring.js'
 import { keepOwnAddress } from './own-address.js'
@@ -39,6 +39,7 @@ import {
 } from './peer-wiring.js'
 import type { StartContext } from './start-context.js'
 import { TraceLines } from '../telemetry/request-log/index.js'
+import { DeletionLimit } from './disk/deletion-limit.js'
 import { openEtcdDatabase } from './rollback.js'
 
 /** Time for the response to a member that has reported different data, before this one closes. */
@@ -101,7 +102,7 @@ export class MemberWiring {
     const { backend, started, state } = data
     const network = createNetwork(config, env, data, dial, tracing)
     const versionMark = await dataDir.openVersionMark()
-    const parts = { isOnDisk: dataDir.isOnDisk, backend, started, state, network }
+    const parts = { space: dataDir.space, backend, started, state, network }
     const database = resources.use(await openEtcdDatabase(config, env, parts))
     return new MemberWiring(context, data, { login, network, versionMark, database }, owner)
   }
@@ -173,7 +174,8 @@ export class MemberWiring {
     const { stores: directories, receiveDatabase, space: disk } = dataDir
     const { login, network, versionMark, database } = this.#opened
     const load = snapshotLoader(config, env, indexes, () => this.member.noteRows())
-    const space = disk && new SnapshotSpace(clock, config.memberDir, disk.spareBytes)
+    const space =
+      disk && new SnapshotSpace(clock, config.memberDir, (enough) => disk.data.spareBytes('snapshot', enough))
     const observers = [
       applyWatch,
       tracing?.observe(started.memberId, (request) => network.sendTraced(request)),
@@ -200,6 +202,7 @@ export class MemberWiring {
         switched: backend,
         indexes,
         load,
+        reopen: () => this.#reopen(),
         receiveDatabase,
         space,
         onReceived: database?.onReceived,
@@ -208,7 +211,11 @@ export class MemberWiring {
       eventHistory,
       observers,
       disk,
-      admit: withLimits(limits, limitIndex(env, indexes, store, disk?.data, resources)),
+      guards: {
+        prefix_limit: limits && { check: (request) => limits.admit(request) },
+        key_index: limitIndex(env, indexes, store, resources),
+        tombstones: disk && new DeletionLimit(disk, store),
+      },
       onFatal: (error) => this.#end(error),
       onRemoved: () => void this.#endAsRemoved(),
       onLongBarrier: (barrier) => this.traces.writeBarrier(barrier),
@@ -223,8 +230,17 @@ export class MemberWiring {
         encodeV2Store({ members: of.members(), removed: of.removedIds(), clusterVersion: of.clusterVersion }),
       planDatabaseFile: planSnapshotFile,
     }
-    const options = memberOptions(config, env.memory.shares, disk?.data.unitBytes)
+    const fixed = memberOptions(config, env.memory.shares, disk?.data.unitBytes, () => env.memory.unlentSnapshotBytes)
+    const options = { ...fixed, watch: { ...fixed.watch, memory: new LentMemory(env.memory) } }
     return new Member(...(env.memberHooks?.adjust(parts, options) ?? [parts, options]))
+  }
+
+  #reopen(): void {
+    const { onReopen, onFatal } = this.#context.env
+    // A signal has ended the server meanwhile.
+    if (this.#owner.isClosing) return
+    const error = new Error('two key indexes do not fit into memory; the next start installs the received snapshot')
+    void this.#owner.close().then(onReopen ?? (() => onFatal(error)), onFatal)
   }
 
   /** Called when the other members report that the data of this member differs from theirs. */

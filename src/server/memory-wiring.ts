@@ -1,10 +1,9 @@
 // Connects the memory budget with the parts of a running member.
 
 import { MEMORY_BYTES_MIN } from './config/index.js'
-import type { Member, MemberParts } from '../member/index.js'
+import type { Guard, Member } from '../member/index.js'
 import type { Store } from '../core/mvcc/index.js'
 import type { GrpcServer, RaftNetwork } from '../net/index.js'
-import type { Disk } from './disk/disk.js'
 import type { ServerEnvironment } from './environment.js'
 import type { LateGateway } from './gateway-wiring.js'
 import { INDEX_CHECK_MS, IndexLimit } from './index-limit.js'
@@ -13,8 +12,8 @@ import type { Resources } from './resources.js'
 import type { StoreMemory } from './store-memory.js'
 
 export function reportBudget({ memory, logger }: ServerEnvironment): void {
-  const { limitBytes, source, shares, process } = memory
-  const fields = { limit: mib(limitBytes), source, 'key-index-limit': mib(shares.key_index) }
+  const { limitBytes, source, indexMax, process } = memory
+  const fields = { limit: mib(limitBytes), source, 'key-index-limit': mib(indexMax.bytes) }
   logger.info('memory budget', fields)
   if (limitBytes < MEMORY_BYTES_MIN)
     logger.warn('the member has less memory than it needs under load', { ...fields, needed: mib(MEMORY_BYTES_MIN) })
@@ -24,20 +23,19 @@ export function reportBudget({ memory, logger }: ServerEnvironment): void {
   }
 }
 
-/** Returns the check of clients' writes against the size of the key index. */
+/** Returns the guard of clients' writes against the size of the key index. */
 export function limitIndex(
   { memory, clock, logger, metrics }: ServerEnvironment,
   indexes: StoreMemory,
   store: Store,
-  disk: Disk | undefined,
   resources: Resources,
-): NonNullable<MemberParts['admit']> {
+): Guard {
   const limit = new IndexLimit({
-    bytesMax: { bytes: memory.shares.key_index, heapBytes: memory.indexHeapBytes },
+    bytesMax: memory.indexMax,
+    deletionBytesMax: memory.deletionBytesMax,
     size: () => indexes.size(),
-    liveKeys: () => store.liveKeys,
-    countSteps: (key, end) => indexes.countSteps(key, end, store.revision),
-    disk,
+    deletionBytes: () => store.liveTombstoneBytes,
+    isLive: (key) => indexes.isLive(key),
     logger,
     metrics,
   })
@@ -46,7 +44,7 @@ export function limitIndex(
   limit.check()
   const timer = clock.every(INDEX_CHECK_MS, () => limit.check())
   resources.defer(() => timer.cancel())
-  return limit.admit
+  return { check: limit.admit, refusal: () => limit.refusal?.message, isShort: () => limit.isShort }
 }
 
 export function meterMember(budget: MemoryBudget, member: Member, network: RaftNetwork): void {
@@ -56,6 +54,7 @@ export function meterMember(budget: MemoryBudget, member: Member, network: RaftN
   budget.meter('page_lists', () => store.aheadBytes)
   budget.meter('large_reads', () => member.largeReads.heldBytes)
   budget.meter('watch_backlogs', () => member.watches.hub.backlogBytes)
+  budget.meter('watchers', () => member.watches.hub.watcherBytes)
   budget.meter('proposals', () => member.proposalBytes)
   budget.meter('raft_log', () => Math.min(member.logBytes, logMax))
   budget.meter('snapshots', () => Math.max(0, member.logBytes - logMax))
@@ -63,6 +62,7 @@ export function meterMember(budget: MemoryBudget, member: Member, network: RaftN
 }
 
 export function meterClients(budget: MemoryBudget, grpc: GrpcServer, gateway: LateGateway | undefined): void {
+  budget.meter('connections', () => grpc.connectionBytes)
   budget.meter('send_queues', () => grpc.queuedBytes + (gateway?.gatheredBytes ?? 0))
   budget.meter('partial_requests', () => grpc.partialBytes + (gateway?.partialBytes ?? 0))
 }

@@ -11,6 +11,7 @@ import { CorruptStore } from './corrupt-store.js'
 import { CompactionHashes, type HashKvResult, hashKvSteps } from './hash.js'
 import { LogReader, previousSteps } from './history.js'
 import { IndexReader } from './index-reader.js'
+import { TOMBSTONE_BYTES, deletionBytes } from './index-size.js'
 import { KeyIndex } from './key-index.js'
 import { KeyState } from './key-record.js'
 import { LOST_PUTS_KEY } from './lost-puts.js'
@@ -87,6 +88,7 @@ const COMPACTION_SLEEP_MS = 10
 const EMPTY_IN_USE_BYTES = 16 * 1024
 const EMPTY_ALLOCATED_BYTES = 20 * 1024
 const PAGE_BYTES = 4096
+const TOMBSTONE_STEP_KEYS = 512
 
 /** The state that `adopt` replaces; work in progress keeps the state it began with. */
 interface StoreState {
@@ -116,6 +118,8 @@ export class Store implements WatchSource {
   #txn: WriteTxn | undefined
   /** Highest size of all rows since space was last reclaimed. */
   #rowBytesMax: number
+  /** Highest `liveTombstoneBytes` since the last `collectRows`, and before it while that batch is written. */
+  #tombstonePeaks = { pending: 0, writing: 0 }
   #closed = false
   /** Revisions removed by the compactors of replaced states. */
   #removedBefore = 0
@@ -147,6 +151,7 @@ export class Store implements WatchSource {
     // Earlier releases did not note what their last compaction lost.
     if (index.lost.compact(finished)) log.queueRow('meta', LOST_PUTS_KEY, index.lost.encode())
     await runner.runAsync(restore.fillSteps(options.onLeasedKey ?? (() => undefined)))
+    await runner.runAsync(restore.forgetSteps(finished))
     const revision = Math.max(1, restore.lastMain, finished, scheduled)
     const parts = { backend, index, log, pins: new ReadPins(), hashes: new CompactionHashes() }
     const compactor = new Compactor(
@@ -213,6 +218,7 @@ export class Store implements WatchSource {
   beginWrite(): WriteTxn {
     invariant(this.#txn === undefined, 'one write transaction at a time')
     invariant(!this.#closed, 'the store is open')
+    this.#tombstonePeaks.pending = Math.max(this.#tombstonePeaks.pending, this.liveTombstoneBytes)
     this.#txn = new WriteTxn(this.#state.index, this.#state.log, this.#meters, this.#revision, this.#finishTxn)
     return this.#txn
   }
@@ -285,8 +291,8 @@ export class Store implements WatchSource {
   /** Returns a view of the revisions from `oldest`, which is readable, to the newest. The holder releases it. */
   pin(oldest: number, holder: ViewHolder): PinnedView {
     invariant(!this.#closed && oldest >= this.#compactRevision, 'a pinned revision is readable')
-    const { index, log, runner, pins } = this.#state
-    const parts = { index, log, runner, pins, clock: this.#clock, counts: this.#counts, views: this.#views }
+    const { index, log, runner, pins, compactor } = this.#state
+    const parts = { index, log, runner, pins, compactor, clock: this.#clock, counts: this.#counts, views: this.#views }
     return new PinnedView(parts, this.#revision, this.#compactRevision, oldest, holder)
   }
 
@@ -330,7 +336,7 @@ export class Store implements WatchSource {
     return this.#state.compactor.addedBytes
   }
 
-  /** Has the current compaction run without pauses, because space is short. */
+  /** Has the current compaction run without pauses, and stop waiting for slow readers, because space is short. */
   hurryCompaction(): void {
     this.#state.compactor.hurry()
   }
@@ -374,11 +380,13 @@ export class Store implements WatchSource {
   collectRows(sink: RowSink): number {
     invariant(this.#txn === undefined, 'no commit within a transaction')
     const token = this.#state.log.collect(sink)
+    this.#tombstonePeaks = { pending: 0, writing: this.#tombstonePeaks.pending }
     this.#noteSize()
     return token
   }
 
   flushed(token: number): void {
+    this.#tombstonePeaks.writing = 0
     this.#state.log.flushed(token)
     this.#state.compactor.flushed(token)
   }
@@ -425,6 +433,25 @@ export class Store implements WatchSource {
     return EMPTY_ALLOCATED_BYTES + wholePages(this.#rowBytesMax)
   }
 
+  /** Size of the rows that deleting all keys would write. A deletion lowers it only when the backend has its rows. */
+  get tombstoneBytes(): number {
+    return Math.max(this.liveTombstoneBytes, this.#tombstonePeaks.pending, this.#tombstonePeaks.writing)
+  }
+
+  /** Passes the size of the tombstone of each live key in [lo, hi) to `visit`; `hi` may be OPEN_END. */
+  *tombstoneSteps(lo: Key, hi: Key, visit: (rowBytes: number) => void): Steps<void> {
+    for (let from: Key | undefined = lo; from !== undefined; yield) {
+      from = this.#state.index.walk(from, hi, TOMBSTONE_STEP_KEYS, (record) => {
+        if (record.live) visit(record.key.length + TOMBSTONE_BYTES)
+      })
+    }
+  }
+
+  /** Size of the rows that deleting the keys that are live now would write. */
+  get liveTombstoneBytes(): number {
+    return deletionBytes(this.#state.index.records)
+  }
+
   /** Keeps totals of these prefixes from now on, and of no others. New ones are counted in the background. */
   meterPrefixes(prefixes: readonly Key[]): ReadonlyMap<Key, PrefixMeter> {
     const meters = this.#meters.choose(prefixes)
@@ -462,6 +489,7 @@ export class Store implements WatchSource {
     this.#revision = next.#revision
     this.#compactRevision = next.#compactRevision
     this.#rowBytesMax = next.#rowBytesMax
+    this.#tombstonePeaks = { pending: 0, writing: 0 }
     next.#closed = true
     this.#meters.restart()
     this.#countMeters()

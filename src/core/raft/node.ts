@@ -342,6 +342,20 @@ export class RawNode {
     return this.raft.log.bytes
   }
 
+  /** Payload of a leader's entries that are not applied yet. */
+  get uncommittedBytes(): number {
+    return this.raft.uncommittedBytes
+  }
+
+  get lastIndex(): Index {
+    return this.raft.log.lastIndex
+  }
+
+  /** Last entry known to be durable on this node. */
+  get stable(): Index {
+    return this.raft.log.stable
+  }
+
   get committed(): Index {
     return this.raft.log.committed
   }

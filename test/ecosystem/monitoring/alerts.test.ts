@@ -106,6 +106,10 @@ const CASES: Readonly<Record<string, Case>> = {
   'a growing store': { series: { [SIZE]: '500000000+3000000x40' }, fire: ['etcdExcessiveDatabaseGrowth warning'] },
   'a fragmented store': { series: { [IN_USE]: constant(2e8) }, fire: ['etcdDatabaseHighFragmentationRatio warning'] },
   'a small fragmented store': { series: { [IN_USE]: constant(1e6) }, fire: [] },
+  'refused writes': {
+    series: { [member('quorate_admission_refusing')]: constant(1) },
+    fire: ['etcdWritesRefused critical'],
+  },
   'a certificate has 13 days left': {
     series: { [member('quorate_certificate_expiry_timestamp_seconds')]: constant(13 * 86_400) },
     fire: ['etcdCertificateExpiring warning'],

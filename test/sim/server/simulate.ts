@@ -13,7 +13,10 @@ import '#src/server/limits/index.js'
 import '#src/storage/encryption/index.js'
 import '#src/storage/values/sealed-store.js'
 import { DiskDataDir } from '#src/server/bootstrap/disk-data-dir.js'
+import { KeyRecord } from '#src/core/mvcc/key-record.js'
 import { Rebuild } from '#src/server/bootstrap/replace/rebuild.js'
+import { SpaceGuard } from '#src/member/space-guard.js'
+import { DiskSpace } from '#src/server/disk/disk-space.js'
 import { SegmentReader } from '#src/storage/wal/segment-reader.js'
 import { patch } from './patch.js'
 import { STORAGE_BUGS } from './storage-bugs.js'
@@ -42,6 +45,18 @@ export const BUGS = {
         },
     ),
   'records behind a bad one are ignored': () => patch(SegmentReader.prototype, 'checkRest', () => async (end) => end),
+  'a compaction keeps the keys that its own revision deleted': () =>
+    patch(
+      KeyRecord.prototype,
+      'compact',
+      (original) =>
+        function (this: KeyRecord, at) {
+          return original.call(this, at) || this.deletedAt === at
+        },
+    ),
+  'no disk space is reserved for tombstones': () =>
+    patch(DiskSpace.prototype, 'reserveTombstones', () => () => undefined),
+  'a large write is taken to fit into the margin': () => patch(SpaceGuard.prototype, 'expect', () => () => undefined),
   ...STORAGE_BUGS,
 }
 
@@ -134,12 +149,14 @@ export async function simulate(seed: number, options: SimulateOptions = {}): Pro
 /** Paths that the fixed seeds must reach, with the log lines, errors or events that show them. */
 export const RARE_PATHS: Readonly<Record<string, RegExp>> = {
   'snapshot installed': /^log: applied snapshot/,
+  'reopened for a snapshot': /^log: reopening the member/,
   'proposal repeated': /^proposal repeated/,
   'tail cut': /^log: repaired WAL/,
   'member rebuilt': /^log: rebuilt this member/,
   'lock held': /^lock held/,
   'lease expired': /^lease expired/,
   'refused: no space': /^error: .*database space exceeded/,
+  'refused: no memory': /^error: .*no memory for/,
   'refused: prefix limit': /^error: .*limit ".*" exceeded/,
   'refused: compacted': /^error: .*has been compacted/,
   'timed out': /^error: .*request timed out/,
@@ -156,10 +173,9 @@ export const RARE_PATHS: Readonly<Record<string, RegExp>> = {
   'space freed': /^runbook: free space/,
 }
 
-export const replayCommand = (seed: number, { unmended = [], bug, scenario }: SimulateOptions = {}): string =>
+export const replayCommand = (seed: number, { bug, scenario }: SimulateOptions = {}): string =>
   [
     `npm run sim -- --seed ${seed}`,
-    ...(unmended.length > 0 ? [`--unmended '${unmended.join()}'`] : []),
     ...(bug === undefined ? [] : [`--bug '${bug}'`]),
     ...(scenario === undefined ? [] : [`--options '${JSON.stringify(scenario)}'`]),
   ].join(' ')

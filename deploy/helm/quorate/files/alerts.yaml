@@ -101,6 +101,12 @@
   labels: { severity: critical }
   annotations:
     { summary: 'The secret of {{ $labels.job }} does not hold the password of root: backups and scaling down fail.' }
+- alert: etcdWritesRefused
+  expr: quorate_admission_refusing{$MEMBERS} == 1
+  for: 1m
+  labels: { severity: critical }
+  annotations:
+    summary: 'A member of {{ $labels.job }} refuses writes ({{ $labels.reason }}): quorate status names the remedy.'
 - alert: etcdCertificateExpiring
   expr: quorate_certificate_expiry_timestamp_seconds{$MEMBERS} - time() < 14 * 86400
   for: 10m
