@@ -1,10 +1,11 @@
 export { type ListenSpec, listenSpecOf, listenSpecs } from './address.js'
 export { ServicePort } from './service-port.js'
+export { ONLY_HTTP1 } from './http2/index.js'
 export type { Sockets } from './sockets.js'
 export { createGrpcServer } from './grpc/index.js'
 
 export type { GrpcServer, GrpcServerOptions, RequestListener } from './grpc-server.js'
-export { getFromMember, getFromMemberAfterLookup, plainAgent } from './http-client.js'
+export { getFromMember, getFromMemberAfterLookup, plainAgent, secureAgent } from './http-client.js'
 export { HttpServer } from './http1.js'
 
 export { addressOf } from './remote.js'

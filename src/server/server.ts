@@ -6,9 +6,11 @@ import { type MemberId, hexId } from '../base/index.js'
 import type { LocalChannel } from '../api/invoker/index.js'
 import { SERVER_VERSION, type ServerConfig, urlTexts } from './config/index.js'
 import { type HealthSource, type MonitoringDeps, createMetricsHandler } from '../api/http/index.js'
+import { ONLY_HTTP1 } from '../net/index.js'
 import type { Audit } from '../telemetry/audit/index.js'
 import type { Tracing } from '../telemetry/tracing/index.js'
-import { bootstrapMember, findMembers, openDataDir } from './bootstrap/wiring.js'
+import { bootstrapMember, findMembers, openDataDir, serveWhileWaiting } from './bootstrap/wiring.js'
+import { CertificateExpiry } from './certificate-expiry.js'
 import { serveClients } from './client-wiring.js'
 import type { ServerEnvironment } from './environment.js'
 import { readRootPassword } from './initial-auth.js'
@@ -24,6 +26,8 @@ import { StartFailed } from './start-failed.js'
 import { StartReport } from './start-report.js'
 import { StoreMemory } from './store-memory.js'
 
+const PROXY_CHECK_MS = 1_000
+
 export class Server {
   readonly #config: ServerConfig
   readonly #env: ServerEnvironment
@@ -35,6 +39,7 @@ export class Server {
   readonly #stop = new AbortController()
   #opening: Promise<void> | undefined
   #closing: Promise<void> | undefined
+  readonly #expiry = new CertificateExpiry()
   #wiring: MemberWiring | undefined
   /** State of a server that serves clients; undefined before. */
   #serving: { readonly channel: LocalChannel; readonly config: ServerConfig; readonly health: HealthSource } | undefined
@@ -47,6 +52,7 @@ export class Server {
     this.#indexes = new StoreMemory(env.memory, env.logger)
     this.#resources = new Resources(env.logger)
     env.memory.addMetrics(env.metrics)
+    this.#expiry.addMetrics(env.metrics)
     env.metrics.gaugeFrom('etcd_disk_defrag_inflight', '', () => (this.#wiring?.isDefragmenting === true ? 1 : 0))
   }
 
@@ -81,7 +87,7 @@ export class Server {
     const { openCatalogue } = this.#env
     const dataDir = await openDataDir(given, { ...this.#env, signal }, { indexes, onProgress, openCatalogue })
     const env = { ...this.#env, signal, fs: dataDir.fs }
-    const ports = await openPorts(given, env, report, resources)
+    const ports = await openPorts(given, env, report, resources, this.#expiry)
     const monitoring = this.#monitoring()
     serveHttp(ports.metrics, createMetricsHandler(monitoring), given, env)
     const early = { env, dataDir, ports, report, eventHistory, indexes, monitoring, resources }
@@ -96,7 +102,14 @@ export class Server {
     const data = await bootstrapMember(context, () => this.#wiring?.member.noteRows())
     const wiring = await MemberWiring.create(context, data, login, this)
     this.#wiring = wiring
-    await wiring.open()
+    // Behind an HTTP/1.1 proxy the member never becomes ready, so `quorate status` must learn the cause before that.
+    const proxyCheck = env.clock.every(PROXY_CHECK_MS, () => {
+      const { hasLeader, links = [] } = wiring.links
+      if (hasLeader === true || !links.some(({ dialError }) => dialError.includes(ONLY_HTTP1))) return
+      proxyCheck.cancel()
+      serveWhileWaiting(config, context)
+    })
+    await wiring.open().finally(() => proxyCheck.cancel())
     const channel = await serveClients(context, wiring, rootPassword)
     // The member was removed before it ever served.
     if (channel === undefined) return
@@ -171,6 +184,7 @@ export class Server {
       eventHistory: () => ({
         ...this.#eventHistory.page(this.#config.name, this.memberId === undefined ? '' : hexId(this.memberId)),
         ...this.#wiring?.links,
+        ...this.#expiry.page(),
       }),
       requestTimeoutMs: this.#config.requestTimeoutMs,
       health: {

@@ -3,7 +3,7 @@
 import { errorText } from '../../base/index.js'
 import { type ExitOutcome, exit } from './outcome.js'
 import { type Parsed, failed, parsed } from './go-number.js'
-import { quote } from './go-text.js'
+import { quote, quoteList } from './go-text.js'
 import type { LogRotation, LoggingConfig } from './server-config.js'
 import type { Settings } from './settings.js'
 
@@ -46,13 +46,41 @@ export const loggingConfig = (settings: Settings): LoggingConfig | { readonly er
   if (format !== 'json' && format !== 'console') {
     return { error: `unknown log format: ${format}, supported values json, console` }
   }
-  // journald needs a type of socket that Node.js does not support. Under systemd, standard error reaches it too.
-  if (usesJournald) return { error: "can't find journal (not supported; under systemd log to stderr)" }
+  if (usesJournald && targets.length > 1) {
+    return {
+      error: `running with systemd/journal but other '--log-outputs' values (${quoteList(targets)}) are configured with 'default'; override 'default' value with something else`,
+    }
+  }
+  // Differs: journald needs a type of socket that Node.js does not support. Under systemd, standard error reaches it too.
+  if (usesJournald) return { level, format, outputs: ['stderr'], rotation }
   if (targets.includes('')) return { error: 'open sink "": open : no such file or directory' }
-  const outputs = targets.includes('/dev/null')
-    ? []
-    : [...new Set(targets.map((target) => (target === 'default' ? 'stderr' : target)))]
-  return { level, format, outputs, rotation }
+  if (targets.includes('/dev/null')) return { level, format, outputs: [], rotation }
+  const outputs = new Set<string>()
+  for (const target of targets) {
+    const output = target === 'default' ? parsed('stderr') : pathOf(target)
+    if (!output.ok) return { error: `open sink ${quote(target)}: ${output.error}` }
+    outputs.add(output.value)
+  }
+  return { level, format, outputs: [...outputs], rotation }
+}
+
+/** Returns the path of a `file:` URL; other targets stay as they are. */
+const pathOf = (target: string): Parsed<string> => {
+  const url = /^file:(?:\/\/([^/?#]*))?([^?#]*)(?:\?([^#]*))?(?:#(.*))?$/is.exec(target)
+  if (url === null) return parsed(target)
+  const [, host = '', path = '', query = '', fragment = ''] = url
+  const refuse = (what: string): Parsed<string> => failed(`${what} not allowed with file URLs: got ${target}`)
+  if (host.includes('@')) return refuse('user and password')
+  if (fragment !== '') return refuse('fragments')
+  if (query !== '') return refuse('query parameters')
+  if (/:\d+$/.test(host)) return refuse('ports')
+  if (!/^(localhost)?:?$/.test(host)) return failed(`file URLs must leave host empty or use localhost: got ${target}`)
+  if (!path.startsWith('/')) return failed('open : no such file or directory')
+  try {
+    return parsed(decodeURIComponent(path))
+  } catch {
+    return failed(`can't parse ${quote(target)} as a URL: invalid URL escape`)
+  }
 }
 
 const ROTATION_FIELDS = {

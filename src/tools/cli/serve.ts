@@ -67,6 +67,11 @@ async function run({ config, lines }: RunOutcome): Promise<void> {
   const open = async (): Promise<void> => {
     const metrics = new MetricsRegistry()
     const processMetrics = addProcessMetrics(metrics, { openFileCount, openFileLimit }, delay)
+    metrics.counterFrom(
+      'quorate_log_lines_dropped_total',
+      'Log lines that an output did not take.',
+      () => logger.droppedLines,
+    )
     server = new Server(config, {
       ...hostOf(config),
       logger,

@@ -1,10 +1,13 @@
 // A member that reaches no other logs the reason for each, so that operators find the cause of a missing quorum.
+import { createServer as createHttpServer } from 'node:http'
 import { type Server, createServer } from 'node:net'
 import { createServer as createTlsServer } from 'node:tls'
 import t from 'tap'
+import { getFromMember } from '#src/net/index.js'
 import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.js'
 import type { ClusterMember } from '../../support/cluster.js'
-import { waitFor } from '../../support/wait.js'
+import { quorateCommand } from '../../support/quorate-command.js'
+import { HANG_MS, waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 
 t.setTimeout(5 * 60_000)
@@ -27,10 +30,6 @@ t.test('logs the cause of each unreachable member repeatedly', { skip: missingOp
   for (const authority of ['ca', 'other-ca']) lab.createCa(authority)
   lab.certificate('ca', 'peer')
   lab.certificate('ca', 'elsewhere', { names: 'IP:127.0.0.9,DNS:else.example' })
-  lab.certificate('ca', 'namesake', {
-    commonName: 'ca',
-    extensions: ['authorityKeyIdentifier=none', 'subjectKeyIdentifier=none'],
-  })
   lab.certificate('other-ca', 'stranger')
   const cluster = await workbench.makeCluster({
     size: 8,
@@ -54,9 +53,9 @@ t.test('logs the cause of each unreachable member repeatedly', { skip: missingOp
       'tls: failed to verify certificate: x509: certificate is valid for 127.0.0.9, not 127.0.0.1',
     ],
     [
-      createTlsServer(pairOf('namesake')),
-      'tls: failed to verify certificate: x509: certificate signed by unknown authority: ' +
-        'self-signed, or named like its CA and without authority key identifier',
+      createTlsServer({ ...pairOf('peer'), ALPNProtocols: ['http/1.1'] }),
+      'remote error: tls: no application protocol: the peer URL speaks only HTTP/1.1, as a reverse proxy does, and ' +
+        'quorate members need HTTP/2: let the proxy forward TCP, or advertise a URL that bypasses it',
     ],
     [createTlsServer({ ...pairOf('peer'), ...authority }), 'remote error: tls: bad certificate'],
     [createServer((socket) => socket.end('no TLS')), 'tls: first record does not look like a TLS handshake'],
@@ -90,4 +89,19 @@ t.test('logs the cause of each unreachable member repeatedly', { skip: missingOp
   await waitFor('the missing quorum', () => unpublished().length > 0)
   t.match(unpublished()[0], { error: 'context deadline exceeded', 'publish-timeout': '7s' })
   t.notOk(member.isReady)
+})
+
+t.test('the log and `quorate status` name an HTTP/1.1 proxy, and the remedy', async (t) => {
+  const workbench = new Workbench(t)
+  const cluster = await workbench.makeCluster({ size: 2 })
+  const [member, hidden] = cluster.members as [ClusterMember, ClusterMember]
+  const proxy = workbench.own(createHttpServer((_request, response) => response.writeHead(502).end()))
+  await new Promise<void>((resolve) => proxy.listen(hidden.address.peer, '127.0.0.1', resolve))
+  member.launch({ initialCluster: cluster.initialCluster() })
+  const cause = /speaks only HTTP\/1\.1.*let the proxy forward TCP/
+  await waitFor('the cause in the log', () => cause.test(member.log), { detail: () => member.log })
+  // Waits until the client port is read.
+  await getFromMember(member.clientUrl, '/livez', HANG_MS)
+  const { stdout } = await quorateCommand(workbench, ['status', `--endpoints=${member.clientUrl}`])
+  t.match(stdout.replace(/\s+/g, ' '), cause)
 })
