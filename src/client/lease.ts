@@ -53,22 +53,32 @@ export class KeptLease implements Lease {
   static async grant(
     links: Links,
     ttl: number,
-    { signal, timeoutMs, keepAlive = true }: LeaseOptions,
+    { signal, timeoutMs = links.timeoutMs, keepAlive = true }: LeaseOptions,
     holders: readonly Set<KeptLease>[],
   ): Promise<KeptLease> {
     if (!Number.isInteger(ttl)) throw new TypeError('a lease lasts a whole number of seconds')
     const request = new etcdserverpb.LeaseGrantRequest()
     request.ttl = ttl
-    const startMs = links.clock.monotonicMs()
-    const granted = await links.unary(LeaseService, LeaseService.methods.leaseGrant, request, {
-      signal,
-      timeoutMs,
-      // A retry may grant a second lease, which nobody uses and which expires.
-      repeatable: true,
-    })
-    const lease = new KeptLease(links, granted, holders, keepAlive)
-    lease.#renewed({ ttl: granted.ttl, sentMs: startMs })
-    return lease
+    const { clock } = links
+    const untilMs = clock.monotonicMs() + timeoutMs
+    for (let leftMs = timeoutMs; ; ) {
+      const sentMs = clock.monotonicMs()
+      const granted = await links.unary(LeaseService, LeaseService.methods.leaseGrant, request, {
+        signal,
+        timeoutMs: leftMs,
+        // A retry may grant a second lease, which nobody uses and which expires.
+        repeatable: true,
+      })
+      const nowMs = clock.monotonicMs()
+      // The TTL counts from the first attempt. A lease with too little left for a renewal is granted anew.
+      if (nowMs - sentMs < (granted.ttl * 2000) / 3) {
+        const lease = new KeptLease(links, granted, holders, keepAlive)
+        lease.#renewed({ ttl: granted.ttl, sentMs })
+        return lease
+      }
+      leftMs = untilMs - nowMs
+      if (leftMs <= 0) throw new EtcdError('DEADLINE_EXCEEDED', 'the lease was granted too late')
+    }
   }
 
   get signal(): AbortSignal {

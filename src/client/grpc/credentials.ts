@@ -36,6 +36,7 @@ export const credentialsOf = ({ secure }: ClientEndpoint, tls: ClientTls | undef
     } catch {
       // Files that are just being replaced may not fit together: the last good ones are used.
     }
+    if (socket.destroyed) throw socket.errored ?? new Error('the connection was closed before the TLS handshake')
     return withoutIpName(last._createSecureConnector(...parts)).connect(socket)
   })
 }
@@ -62,7 +63,11 @@ export const connectingBy = (
     const parts: ConnectorParts = [target ?? dialed, ...others]
     const connector = inner._createSecureConnector(...parts)
     return {
-      connect: (socket) => connect(socket, connector, parts),
+      connect: (socket) => {
+        // grpc-js has removed its listener, and `connect` may wait before TLS adds one. The handshake reports the loss.
+        socket.on('error', () => undefined)
+        return connect(socket, connector, parts)
+      },
       waitForReady: () => connector.waitForReady(),
       getCallCredentials: () => connector.getCallCredentials(),
       destroy: () => connector.destroy(),
