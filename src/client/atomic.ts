@@ -49,13 +49,13 @@ export class Transactions {
   }
 
   async run<T>(change: (store: Atomic) => Promise<T> | T, options: CallOptions = {}): Promise<T> {
-    const { signal, timeoutMs = this.#links.timeoutMs } = checked(options, OPTIONS_OF.call)
+    const { signal, timeoutMs = this.#links.timeoutMs } = checked(options, OPTIONS_OF.atomically)
     return this.#links.within({ signal, timeoutMs }, async (over) => {
-      const first = await this.#attempt(change, over, signal)
+      const first = await this.#attempt(change, over, timeoutMs, signal)
       if (first.isDone) return first.result
       return this.#inQueue(first.queue, over, async () => {
         for (let attempt = 0; ; attempt++) {
-          const next = await this.#attempt(change, over, signal)
+          const next = await this.#attempt(change, over, timeoutMs, signal)
           if (next.isDone) return next.result
           // Another client is quicker.
           await this.#links.pause(Math.min(PAUSE_MS_MAX, 2 ** Math.min(attempt, 10)), over)
@@ -67,10 +67,11 @@ export class Transactions {
   async #attempt<T>(
     change: (store: Atomic) => Promise<T> | T,
     over: AbortSignal | undefined,
+    timeoutMs: number,
     given: AbortSignal | undefined,
   ): Promise<{ readonly isDone: true; readonly result: T } | { readonly isDone: false; readonly queue: string }> {
     over?.throwIfAborted()
-    const run = new AtomicRun(this.#client, this.#links, over)
+    const run = new AtomicRun(this.#client, this.#links, { signal: over, timeoutMs })
     let result: T
     try {
       result = await change(run)
@@ -105,7 +106,7 @@ export class Transactions {
 class AtomicRun implements Atomic {
   readonly #client: EtcdClient
   readonly #links: Links
-  readonly #signal: AbortSignal | undefined
+  readonly #limits: CallOptions
   /** Revision of all reads; the first one finds it. */
   #revision: Promise<number> | undefined
   readonly #pairs = new Map<string, KeyValue | undefined>()
@@ -113,10 +114,10 @@ class AtomicRun implements Atomic {
   readonly #writes = new Map<string, AtomicWrite>()
   isOver = false
 
-  constructor(client: EtcdClient, links: Links, signal: AbortSignal | undefined) {
+  constructor(client: EtcdClient, links: Links, limits: CallOptions) {
     this.#client = client
     this.#links = links
-    this.#signal = signal
+    this.#limits = limits
   }
 
   get firstKey(): string {
@@ -183,7 +184,7 @@ class AtomicRun implements Atomic {
     const compares = revision === undefined ? [] : this.#compares(revision)
     const request = guardedTxn(compares, [...this.#writes.values()].map(operationOf))
     const isRepeatable = [...this.#writes.keys()].some((name) => this.#pairs.get(name) !== undefined)
-    const signal = this.#signal
+    const { signal } = this.#limits
     signal?.throwIfAborted()
     this.#links.closed.throwIfAborted()
     /** Failure of the first attempt that may have taken effect. */
@@ -208,7 +209,7 @@ class AtomicRun implements Atomic {
   async #send(request: etcdserverpb.TxnRequest): Promise<boolean> {
     const { KVService } = etcdserverpb
     try {
-      return (await this.#links.unary(KVService, KVService.methods.txn, request, { signal: this.#signal })).succeeded
+      return (await this.#links.unary(KVService, KVService.methods.txn, request, this.#limits)).succeeded
     } catch (error) {
       if (hasCode(error, 'OUT_OF_RANGE')) return false
       throw error
@@ -227,11 +228,10 @@ class AtomicRun implements Atomic {
   }
 
   async #read(keys: Parameters<EtcdClient['getAll']>[0]): Promise<KeyValues> {
-    const signal = this.#signal
     if (this.#revision !== undefined) {
-      return this.#client.getAll(keys, { signal, revision: await this.#revision })
+      return this.#client.getAll(keys, { ...this.#limits, revision: await this.#revision })
     }
-    const first = this.#client.getAll(keys, { signal })
+    const first = this.#client.getAll(keys, this.#limits)
     this.#revision = first.then(({ revision }) => revision)
     // The reader gets the failure too.
     this.#revision.catch(() => undefined)

@@ -57,7 +57,7 @@ import {
   putResult,
   readRange,
 } from './requests.js'
-import { OPTIONS_OF, checkLease, checkRevision, checked, checkedClose } from './options.js'
+import { OPTIONS_OF, checkLease, checkRevision, checked, checkedClose, checkedForRange } from './options.js'
 import { hasCode } from './retry.js'
 import { elect, lock, tryLock } from './turn.js'
 import { txnOf } from './txn.js'
@@ -91,11 +91,11 @@ export class LinkedClient implements EtcdClient {
   }
 
   async getAll(keys: Keys, options?: ListOptions): Promise<KeyValues> {
-    return keyValuesIn(await readRange(this.#links, rangeOf(keys), checked(options, OPTIONS_OF.getAll)))
+    return keyValuesIn(await readRange(this.#links, rangeOf(keys), checkedForRange(options, OPTIONS_OF.getAll)))
   }
 
   async *scan(keys: Keys, options: ScanOptions = {}): AsyncGenerator<KeyValue, void, void> {
-    const { pageSize = PAGE_SIZE, ...others } = checked(options, OPTIONS_OF.scan)
+    const { pageSize = PAGE_SIZE, ...others } = checkedForRange(options, OPTIONS_OF.scan)
     const { key, rangeEnd } = rangeOf(keys)
     let from = key
     let { revision } = others
@@ -110,7 +110,7 @@ export class LinkedClient implements EtcdClient {
   }
 
   async count(keys: Keys, options?: GetOptions): Promise<number> {
-    return (await readRange(this.#links, rangeOf(keys), checked(options, OPTIONS_OF.get), true)).count
+    return (await readRange(this.#links, rangeOf(keys), checkedForRange(options, OPTIONS_OF.count), true)).count
   }
 
   async getJson<T = unknown>(key: Data, options?: GetOptions): Promise<T | undefined> {
@@ -128,8 +128,8 @@ export class LinkedClient implements EtcdClient {
     return putResult(await this.#links.unary(KVService, KVService.methods.put, request, options))
   }
 
-  delete(key: Data, options?: DeleteOptions): Promise<DeleteResult> {
-    return this.#delete(one(key), options)
+  async delete(key: Data, options?: DeleteOptions): Promise<DeleteResult> {
+    return this.#delete(one(key), checked(options, OPTIONS_OF.delete))
   }
 
   async deletePrefix(prefix: Data, given?: DeletePrefixOptions): Promise<DeleteResult> {
@@ -138,8 +138,8 @@ export class LinkedClient implements EtcdClient {
     return deleteResult(await this.#links.unary(KVService, KVService.methods.deleteRange, request, options))
   }
 
-  deleteAll(keys: Keys, options?: DeleteOptions): Promise<DeleteResult> {
-    return this.#delete(rangeOf(keys), options)
+  async deleteAll(keys: Keys, options?: DeleteOptions): Promise<DeleteResult> {
+    return this.#delete(rangeOf(keys), checkedForRange(options, OPTIONS_OF.deleteAll))
   }
 
   txn(options?: CallOptions): Txn
@@ -163,7 +163,7 @@ export class LinkedClient implements EtcdClient {
   }
 
   watchAll(keys: Keys, options?: WatchOptions): Watch {
-    return new ClientWatch(this.#links, rangeOf(keys), checked(options, OPTIONS_OF.watch))
+    return new ClientWatch(this.#links, rangeOf(keys), checkedForRange(options, OPTIONS_OF.watch))
   }
 
   follow(prefix: Data, options?: FollowOptions): Promise<LiveMap> {
@@ -257,8 +257,7 @@ export class LinkedClient implements EtcdClient {
     await Promise.all([...this.#leases[0]].map((lease) => lease.check()))
   }
 
-  async #delete(keys: KeyRange, given: DeleteOptions | undefined): Promise<DeleteResult> {
-    const options = checked(given, OPTIONS_OF.delete)
+  async #delete(keys: KeyRange, options: DeleteOptions | undefined): Promise<DeleteResult> {
     const request = deleteRequest(keys, options)
     return deleteResult(await this.#links.unary(KVService, KVService.methods.deleteRange, request, options))
   }

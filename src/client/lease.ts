@@ -61,7 +61,7 @@ export class KeptLease implements Lease {
     request.ttl = ttl
     const { clock } = links
     const untilMs = clock.monotonicMs() + timeoutMs
-    for (let leftMs = timeoutMs; ; ) {
+    for (let leftMs = timeoutMs; ;) {
       const sentMs = clock.monotonicMs()
       const granted = await links.unary(LeaseService, LeaseService.methods.leaseGrant, request, {
         signal,
@@ -81,7 +81,9 @@ export class KeptLease implements Lease {
     }
   }
 
+  /** Compares with the clock, since timers are late after a pause of the process. */
   get signal(): AbortSignal {
+    if (this.#keepAlive && this.#timer !== undefined && this.#links.clock.monotonicMs() >= this.#untilMs) this.#expire()
     return this.#over.signal
   }
 
@@ -162,7 +164,7 @@ export class KeptLease implements Lease {
   readonly #onClosed = (): void => this.#end(this.#links.closed.reason)
 
   #end(reason: unknown): void {
-    if (this.signal.aborted) return
+    if (this.#over.signal.aborted) return
     // The renewals drop those of aborted leases, and then close the stream if this was the last one.
     this.#over.abort(reason)
     this.#forget()

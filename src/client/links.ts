@@ -64,6 +64,8 @@ export class Lifetime {
   #innerMax = INNER_MIN
   #inFlight = 0
   #onIdle: (() => void) | undefined
+  /** Listeners that run just before the end, so that the calls which they start are still taken. */
+  readonly onEnding = new Set<(reason: EtcdError) => void>()
 
   constructor() {
     shared(this.closed)
@@ -101,7 +103,9 @@ export class Lifetime {
 
   /** Resolves when the calls under way have ended, or after `timeoutMs`. */
   async end(clock: Pick<Clock, 'after'>, timeoutMs: number): Promise<void> {
-    this.#abort(new EtcdError('CANCELLED', 'the client is closed'))
+    const reason = new EtcdError('CANCELLED', 'the client is closed')
+    this.#announce(reason)
+    this.#abort(reason)
     if (this.#inFlight === 0) return
     await new Promise<void>((resolve) => {
       const timer = clock.after(timeoutMs, resolve)
@@ -110,6 +114,14 @@ export class Lifetime {
         resolve()
       }
     })
+  }
+
+  #announce(reason: EtcdError): void {
+    for (const listener of this.onEnding) listener(reason)
+    for (const reference of this.#inner) {
+      const life = reference.deref()
+      if (life !== undefined) life.#announce(reason)
+    }
   }
 
   #abort(reason: EtcdError): void {

@@ -3,7 +3,15 @@
 // changes.
 
 import { isUtf8 } from 'node:buffer'
-import { type Data, EtcdError, type FollowOptions, type KeyValue, type LiveMap, type WatchEvent } from './api.js'
+import {
+  type CallOptions,
+  type Data,
+  EtcdError,
+  type FollowOptions,
+  type KeyValue,
+  type LiveMap,
+  type WatchEvent,
+} from './api.js'
 import { type KeyRange, keyAfter, prefixOf, utf8Text, withJson } from './data.js'
 import { type HistoryPosition, checkHistory, isHistoryLost, positionOf } from './history.js'
 import type { Links } from './links.js'
@@ -20,7 +28,7 @@ const ESCAPED_BYTE = 0xdc00
 export const openLiveMap = async (links: Links, prefix: Data, options: FollowOptions = {}): Promise<LiveMap> => {
   const { signal, timeoutMs = links.timeoutMs, onChange } = checked(options, OPTIONS_OF.follow)
   const keys = prefixOf(prefix)
-  const first = await links.within({ signal, timeoutMs }, (over) => read(links, keys, over))
+  const first = await links.within({ signal, timeoutMs }, (over) => read(links, keys, { signal: over, timeoutMs }))
   return new WatchedMap(links, keys, first, signal, onChange)
 }
 
@@ -44,24 +52,24 @@ const owned = (pair: KeyValue): KeyValue =>
   withJson({ ...pair, keyBytes: new Uint8Array(pair.keyBytes), valueBytes: new Uint8Array(pair.valueBytes) })
 
 /** Reads all pairs as of one revision, however many there are. */
-const read = async (links: Links, keys: KeyRange, signal: AbortSignal | undefined): Promise<Listing> => {
+const read = async (links: Links, keys: KeyRange, limits: CallOptions): Promise<Listing> => {
   for (;;) {
     try {
-      return await readPages(links, keys, signal)
+      return await readPages(links, keys, limits)
     } catch (error) {
       if (!isHistoryLost(error)) throw error
     }
   }
 }
 
-const readPages = async (links: Links, keys: KeyRange, signal: AbortSignal | undefined): Promise<Listing> => {
+const readPages = async (links: Links, keys: KeyRange, limits: CallOptions): Promise<Listing> => {
   const pairs = new Map<string, KeyValue>()
   let position: HistoryPosition | undefined
   for (let { key } = keys; ;) {
     const response = await readRange(
       links,
       { ...keys, key },
-      { signal, revision: position?.revision, limit: PAGE_SIZE },
+      { ...limits, revision: position?.revision, limit: PAGE_SIZE },
     )
     position ??= positionOf(response)
     checkHistory(position, positionOf(response))
@@ -170,7 +178,7 @@ class WatchedMap implements LiveMap {
       } catch (error) {
         if (!isHistoryLost(error)) throw error
       }
-      const listing = await persist(this.#links, { signal }, () => read(this.#links, this.#keys, signal))
+      const listing = await persist(this.#links, { signal }, () => read(this.#links, this.#keys, { signal }))
       signal.throwIfAborted()
       after = listing.position
       this.#apply(after.revision, differences(this.#pairs, listing))

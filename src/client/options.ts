@@ -1,6 +1,7 @@
 // Checks options of calls. TypeScript finds most mistakes; an unknown name or NaN would silently mean something else.
 //
 // A call ignores the options of other calls, since programs share one object between calls and TypeScript allows that.
+// It refuses those whose absence changes which data is read, written or deleted.
 
 import { unknownOption } from '../base/index.js'
 import type {
@@ -80,6 +81,9 @@ const DELETE_PREFIX_PARTS = { ...DELETE_PARTS, everything: FLAG }
 /** Options by call; `call` is for all that take `CallOptions` only. */
 export const OPTIONS_OF = {
   call: CALL,
+  atomically: { ...CALL },
+  count: { ...CALL, ...GET_PARTS } satisfies Kinds<GetOptions>,
+  deleteAll: { ...CALL, ...DELETE_PARTS } satisfies Kinds<DeleteOptions>,
   txn: { ...CALL, if: LIST, then: LIST, else: LIST },
   get: { ...CALL, ...GET_PARTS } satisfies Kinds<GetOptions>,
   getAll: { ...CALL, ...LIST_PARTS } satisfies Kinds<ListOptions>,
@@ -136,6 +140,31 @@ const CONDITION: Kinds<Condition> = {
 
 const COMPARED = { version: INTEGER, createRevision: INTEGER, modRevision: INTEGER, lease: LEASE }
 
+const NOT_FOR_WRITES = ['if', 'then', 'else', 'revision']
+const NOT_FOR_PUTS = [...NOT_FOR_WRITES, 'ttl']
+const NOT_FOR_RANGE_DELETES = [...NOT_FOR_WRITES, 'limit', 'from']
+/** Options of other calls that a call or an operation must not ignore, by its own options. */
+const REFUSED = new Map<object | undefined, readonly string[]>([
+  [OPTIONS_OF.get, ['from']],
+  [OPTIONS_OF.getAll, ['from']],
+  [OPTIONS_OF.count, ['from']],
+  [OPTIONS_OF.scan, ['from', 'limit']],
+  [OPTIONS_OF.watch, ['revision']],
+  [OPTIONS_OF.follow, ['revision', 'from', 'limit']],
+  [OPTIONS_OF.put, NOT_FOR_PUTS],
+  [OPTIONS_OF.atomicPut, [...NOT_FOR_PUTS, 'keepValue']],
+  [OPTIONS_OF.atomically, [...NOT_FOR_PUTS, 'lease']],
+  [OPTIONS_OF.txn, ['revision', 'ttl', 'lease']],
+  [OPTIONS_OF.turn, ['if']],
+  [OPTIONS_OF.delete, NOT_FOR_WRITES],
+  [OPTIONS_OF.deletePrefix, NOT_FOR_RANGE_DELETES],
+  [OPTIONS_OF.deleteAll, NOT_FOR_RANGE_DELETES],
+  [PARTS_OF['put'], NOT_FOR_PUTS],
+  [PARTS_OF['delete'], NOT_FOR_WRITES],
+  [PARTS_OF['deletePrefix'], NOT_FOR_RANGE_DELETES],
+  [PARTS_OF['deleteAll'], NOT_FOR_RANGE_DELETES],
+])
+
 const OF_ANY_CALL: ReadonlySet<string> = new Set(Object.values(OPTIONS_OF).flatMap((kinds) => Object.keys(kinds)))
 /** A pair that was read, or an event, may serve as a condition, or be spread into an operation. */
 const OF_PAIRS: ReadonlySet<string> = new Set([...Object.keys(CONDITION), 'keyBytes', 'valueBytes', 'type', 'previous'])
@@ -157,6 +186,15 @@ export const checked = <T extends object | undefined>(options: T, kinds: Readonl
   if (checkFields(given, kinds, OF_ANY_CALL)) return options
   const fields = given as Readonly<Record<string, unknown>>
   return Object.fromEntries(Object.keys(kinds).flatMap((name) => (name in given ? [[name, fields[name]]] : []))) as T
+}
+
+/** Like `checked`, for a call that takes a range. A key in place of its options was meant as the range's end. */
+export const checkedForRange: typeof checked = (options, kinds) => {
+  const given: unknown = options
+  if (typeof given === 'string' || given instanceof Uint8Array) {
+    throw new TypeError('options are an object, not a key; a range is { from, to }')
+  }
+  return checked(options, kinds)
 }
 
 /** `close` is often a listener, which gets the name of a signal, an event or an error. */
@@ -189,6 +227,8 @@ const checkFields = (
   for (const [name, value] of Object.entries(given)) {
     if (Object.hasOwn(kinds, name)) {
       if (value !== undefined) checkValue(name, value, kinds[name]!)
+    } else if (value !== undefined && REFUSED.get(kinds)?.includes(name) === true) {
+      throw new TypeError(`this call has no option ${name}, and ignoring it would change the result`)
     } else if (ignored.has(name)) areAllUsed = false
     else throw unknownOption(name, Object.keys(kinds))
   }

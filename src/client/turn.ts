@@ -46,7 +46,8 @@ interface Claim {
 }
 
 export const lock = async (client: EtcdClient, links: Links, name: string, given: TurnOptions = {}): Promise<Lock> => {
-  const { timeoutMs = links.timeoutMs, signal, ...options } = checked(given, OPTIONS_OF.turn)
+  const options = checked(given, OPTIONS_OF.turn)
+  const { timeoutMs = links.timeoutMs, signal } = options
   const claim = { name, value: '', waits: true }
   return lockOf((await links.within({ signal, timeoutMs }, (over) => takeTurn(client, links, claim, options, over)))!)
 }
@@ -58,19 +59,28 @@ export const tryLock = async (
   name: string,
   given: TurnOptions = {},
 ): Promise<Lock | undefined> => {
-  const { timeoutMs = links.timeoutMs, signal, ...options } = checked(given, OPTIONS_OF.turn)
+  const options = checked(given, OPTIONS_OF.turn)
+  const { timeoutMs = links.timeoutMs, signal } = options
   return links.within({ signal, timeoutMs }, async (over) => {
     // Most attempts end here, and need no lease.
-    if ((await leaderOf(links, name, { signal: over })).leader !== undefined) return undefined
+    if ((await leaderOf(links, name, { signal: over, timeoutMs })).leader !== undefined) return undefined
     const turn = await takeTurn(client, links, { name, value: '', waits: false }, options, over)
     return turn && lockOf(turn)
   })
 }
 
 const lockOf = (turn: Turn): Lock => {
-  const { key, revision, signal } = turn
+  const { key, revision } = turn
   const release = (): Promise<void> => turn.release()
-  return { key, revision, signal, release, [Symbol.asyncDispose]: release }
+  return {
+    key,
+    revision,
+    get signal() {
+      return turn.signal
+    },
+    release,
+    [Symbol.asyncDispose]: release,
+  }
 }
 
 export const elect = async (
@@ -83,13 +93,22 @@ export const elect = async (
   const options = checked(given, OPTIONS_OF.turn)
   const claim = { name, value: bytesOf(value), waits: true }
   const turn = (await links.within(options, (over) => takeTurn(client, links, claim, options, over)))!
-  const { key, revision, lease, signal } = turn
+  const { key, revision, lease } = turn
   const resign = (): Promise<void> => turn.release()
   const proclaim = async (next: Data): Promise<void> => {
     const { ok } = await client.txn().if({ key, createRevision: revision }).then({ put: key, value: next, lease })
     if (!ok) throw new EtcdError('FAILED_PRECONDITION', 'election: not leader')
   }
-  return { key, revision, signal, proclaim, resign, [Symbol.asyncDispose]: resign }
+  return {
+    key,
+    revision,
+    get signal() {
+      return turn.signal
+    },
+    proclaim,
+    resign,
+    [Symbol.asyncDispose]: resign,
+  }
 }
 
 /** Returns undefined only for a claim that does not wait. `over` limits the wait, not the turn. */
@@ -97,17 +116,22 @@ async function takeTurn(
   client: EtcdClient,
   links: Links,
   claim: Claim,
-  { ttl, lease: session }: TurnOptions,
+  { ttl, lease: session, timeoutMs }: TurnOptions,
   over: AbortSignal | undefined,
 ): Promise<Turn | undefined> {
   if (session !== undefined && ttl !== undefined) throw new TypeError('ttl is that of the lease, if there is one')
-  const lease = session ?? (await client.lease(ttl ?? TTL_S, { signal: over }))
+  const lease = session ?? (await client.lease(ttl ?? TTL_S, { signal: over, timeoutMs }))
   const turn = new Turn(links, claim, lease, session === undefined)
+  // A waiter's key would block the queue until its lease expires.
+  const leave = (reason: EtcdError): void => void turn.release(reason).catch(() => undefined)
+  links.life.onEnding.add(leave)
   try {
     if (await turn.take(over)) return turn
   } catch (error) {
     await turn.giveUp()
     throw error
+  } finally {
+    links.life.onEnding.delete(leave)
   }
   await turn.giveUp()
   return undefined
@@ -139,6 +163,8 @@ class Turn {
 
   /** Aborts in the state `ended`. */
   get signal(): AbortSignal {
+    // Reading the lease's signal compares its time with the clock.
+    this.#onAbort()
     return this.#over.signal
   }
 
@@ -161,8 +187,8 @@ class Turn {
   }
 
   /** Ends the turn, and resolves when its key is gone. Idempotent. */
-  async release(): Promise<void> {
-    this.#end(new EtcdError('CANCELLED', 'the turn has ended'))
+  async release(reason = new EtcdError('CANCELLED', 'the turn has ended')): Promise<void> {
+    this.#end(reason)
     await this.#queueKey?.withdraw()
   }
 

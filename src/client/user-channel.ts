@@ -33,7 +33,7 @@ export class UserChannel {
   readonly #user: User | undefined
   /** Token of the user: undefined before the first login and after a refusal, empty without authentication. */
   #token: string | undefined
-  #loggingIn: Promise<string> | undefined
+  #loggingIn: { readonly token: Promise<string>; readonly timeoutMs: number } | undefined
 
   /** Without a `user`, calls are not authenticated. */
   constructor(channel: GrpcChannel, user: User | undefined) {
@@ -45,7 +45,15 @@ export class UserChannel {
   /** Logs in once for all concurrent calls. Resolves with `''` without a user, and if authentication is disabled. */
   async login(timeoutMs = LOGIN_MS): Promise<string> {
     if (this.#user === undefined) return ''
-    return this.#token ?? (await (this.#loggingIn ??= this.#logIn(this.#user, timeoutMs)))
+    if (this.#token !== undefined) return this.#token
+    const shared = (this.#loggingIn ??= { token: this.#logIn(this.#user, timeoutMs), timeoutMs })
+    try {
+      return await shared.token
+    } catch (error) {
+      if (callFailure(error)?.code !== Code.deadlineExceeded || timeoutMs <= shared.timeoutMs) throw error
+      // The deadline was that of another call.
+      return this.login(timeoutMs - shared.timeoutMs)
+    }
   }
 
   async unary<Req, Res>(

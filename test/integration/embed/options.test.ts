@@ -80,7 +80,11 @@ t.test('options', async (t) => {
     const foreign = Object.entries({ timeoutMs: 60_000, pageSize: NaN, isLearner: 'x', keys: 1 })
     const shared = { ...Object.fromEntries(foreign), ...options }
     t.equal(await problemOf(shared), '', `${name} ignores the options of other calls`)
-    if (name !== 'txn') for (const index of [0, 'key']) t.equal(await problemOf(index), '', `${name} as a callback`)
+    const takesRange = ['getAll', 'count', 'scan', 'deleteAll', 'watchAll'].includes(name)
+    if (takesRange) t.match(await problemOf('key'), /a range is \{ from, to \}/, `${name} refuses a second key`)
+    for (const index of takesRange ? [0] : [0, 'key']) {
+      if (name !== 'txn') t.equal(await problemOf(index), '', `${name} as a callback`)
+    }
     if (name === 'observe') continue
     t.match(await problemOf({ ...options, leese: 1 }), /^there is no option leese/, `${name} refuses others`)
     for (const option of Object.keys(options)) {

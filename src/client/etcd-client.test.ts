@@ -1,0 +1,76 @@
+import t from 'tap'
+import { fakeCluster } from '#support/client/links.js'
+import { Code } from '../env/index.js'
+import type { EtcdClient } from './api.js'
+import { type ChannelCall, type GrpcChannel, failureOf } from './grpc/channel.js'
+import { UserChannel } from './user-channel.js'
+
+t.test('a lease that was granted after its TTL is granted anew', async (t) => {
+  const { members, client, clock, timed } = fakeCluster(1)
+  members[0].isDown = true
+  clock.after(6000, () => (members[0].isDown = false))
+  const { result: lease } = await timed(client.lease(5))
+  await clock.advance(100)
+  t.notOk(lease.signal.aborted)
+})
+
+t.test('a lease that has run out reads as aborted before any timer', async (t) => {
+  const { client, clock, timed } = fakeCluster(1)
+  const { result: lease } = await timed(client.lease(5))
+  const laterMs = clock.monotonicMs() + 5000
+  clock.monotonicMs = () => laterMs
+  t.ok(lease.signal.aborted)
+})
+
+t.test('inner calls have the timeout of their caller', async (t) => {
+  const long = { timeoutMs: 50_000 }
+  const calls: Record<string, (client: EtcdClient) => Promise<unknown>> = {
+    follow: (client) => client.follow('a', long),
+    atomically: (client) => client.atomically((store) => store.get('a'), long),
+    commit: (client) => client.atomically((store) => store.put('a', ''), long),
+    lock: (client) => client.lock('a', long),
+    tryLock: (client) => client.tryLock('a', long),
+    elect: (client) => client.elect('a', '', long),
+  }
+  for (const [name, call] of Object.entries(calls)) {
+    const { members, client, timed } = fakeCluster(1)
+    members[0].isDown = true
+    const { ms } = await timed(call(client).catch(() => undefined))
+    t.ok(ms > 49_000, `${name} tries for ${ms} ms`)
+  }
+})
+
+t.test('a short call does not fail others that share its login', async (t) => {
+  const unary = (_service: string, _method: unknown, _request: unknown, { timeoutMs = 0 }: ChannelCall) =>
+    timeoutMs < 100 ? Promise.reject(failureOf(Code.deadlineExceeded, 'late')) : Promise.resolve({ token: 'token' })
+  const channel = new UserChannel({ unary } as unknown as GrpcChannel, { name: 'a', password: 'b' })
+  const outcomes = await Promise.allSettled([channel.login(40), channel.login(5000)])
+  t.match(outcomes, [{ status: 'rejected' }, { value: 'token' }])
+})
+
+t.test('closing withdraws the key of a claim that does not hold the lock', async (t) => {
+  for (const isInner of [false, true]) {
+    const { members, client, clock, timed } = fakeCluster(1)
+    members[0].delayMs = (method) => (method === 'Txn' ? 500 : 1)
+    const waiting = (isInner ? client.namespace('a/') : client).lock('job').catch((error: Error) => error.message)
+    await clock.advance(100)
+    await timed(client.close())
+    t.strictSame([(await timed(waiting)).result, members[0].count('LeaseRevoke')], ['the client is closed', 1])
+  }
+})
+
+t.test('an option that would change the data is refused before any request', async (t) => {
+  const { members, client } = fakeCluster(1)
+  const calls = [
+    () => client.deletePrefix('a', { limit: 1 } as never),
+    () => client.deleteAll('a', { limit: 1 } as never),
+    () => client.delete('a', { if: [] } as never),
+    () => client.put('a', '', { if: [] } as never),
+    () => client.put('a', '', { ttl: 5 } as never),
+    () => client.atomically((store) => store.put('a', ''), { if: [] } as never),
+    () => client.txn({ then: [{ put: 'a', value: '', ttl: 5 } as never] }),
+    () => client.watch('a', { revision: 5 } as never),
+  ]
+  for (const call of calls) await t.rejects(async () => call(), /would change the result/)
+  t.strictSame(members[0].calls, [])
+})
