@@ -60,7 +60,7 @@ t.test('closing withdraws the key of a claim that does not hold the lock', async
 })
 
 t.test('an option that would change the data is refused before any request', async (t) => {
-  const { members, client } = fakeCluster(1)
+  const { members, client, timed } = fakeCluster(1)
   const calls = [
     () => client.deletePrefix('a', { limit: 1 } as never),
     () => client.deleteAll('a', { limit: 1 } as never),
@@ -71,6 +71,7 @@ t.test('an option that would change the data is refused before any request', asy
     () => client.txn({ then: [{ put: 'a', value: '', ttl: 5 } as never] }),
     () => client.watch('a', { revision: 5 } as never),
   ]
-  for (const call of calls) await t.rejects(async () => call(), /would change the result/)
+  for (const call of calls)
+    await t.rejects(timed(Promise.resolve().then((): unknown => call())), /would change the result/)
   t.strictSame(members[0].calls, [])
 })

@@ -217,6 +217,10 @@ export const checkOperation = (operation: Operation): void => {
 
 export const checkCondition = (condition: Condition): void => void checkFields(condition, CONDITION, OF_PAIRS)
 
+/** Tells whether a value means the same as no option. */
+const isNeutral = (name: string, value: unknown): boolean =>
+  value === undefined || value === false || value === 0 || (name === 'limit' && value === Infinity)
+
 /** Returns false if a field was ignored. */
 const checkFields = (
   given: object,
@@ -227,7 +231,7 @@ const checkFields = (
   for (const [name, value] of Object.entries(given)) {
     if (Object.hasOwn(kinds, name)) {
       if (value !== undefined) checkValue(name, value, kinds[name]!)
-    } else if (value !== undefined && REFUSED.get(kinds)?.includes(name) === true) {
+    } else if (REFUSED.get(kinds)?.includes(name) === true && !isNeutral(name, value)) {
       throw new TypeError(`this call has no option ${name}, and ignoring it would change the result`)
     } else if (ignored.has(name)) areAllUsed = false
     else throw unknownOption(name, Object.keys(kinds))
