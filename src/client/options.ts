@@ -154,7 +154,7 @@ const REFUSED = new Map<object | undefined, readonly string[]>([
   [OPTIONS_OF.put, NOT_FOR_PUTS],
   [OPTIONS_OF.atomicPut, [...NOT_FOR_PUTS, 'keepValue']],
   [OPTIONS_OF.atomically, [...NOT_FOR_PUTS, 'lease']],
-  [OPTIONS_OF.txn, ['revision', 'ttl', 'lease']],
+  [OPTIONS_OF.txn, ['revision', 'lease']],
   [OPTIONS_OF.turn, ['if']],
   [OPTIONS_OF.delete, NOT_FOR_WRITES],
   [OPTIONS_OF.deletePrefix, NOT_FOR_RANGE_DELETES],
