@@ -68,7 +68,17 @@ export interface ScanOptions extends GetOptions {
   readonly pageSize?: number | undefined
 }
 
-export interface PutOptions extends CallOptions {
+/** A condition, or a lock or leadership, which holds while the server has its key. */
+export type Guard = Condition | Lock | Leadership
+
+export interface WriteOptions extends CallOptions {
+  /** Writes only if all of these hold on the server. Otherwise the call fails with FAILED_PRECONDITION. */
+  readonly if?: Guard | readonly Guard[] | undefined
+}
+
+export interface PutOptions extends WriteOptions {
+  /** Deletes the key after this many seconds, by a lease of its own. */
+  readonly ttl?: number | undefined
   /** Deletes the key when the lease expires. */
   readonly lease?: Lease | bigint | undefined
   /** Keeps the lease that the key has. Fails with INVALID_ARGUMENT if there is no such key. */
@@ -79,7 +89,7 @@ export interface PutOptions extends CallOptions {
   readonly previous?: boolean | undefined
 }
 
-export interface DeleteOptions extends CallOptions {
+export interface DeleteOptions extends WriteOptions {
   readonly previous?: boolean | undefined
 }
 
@@ -114,13 +124,13 @@ export interface Condition {
 }
 
 export type Operation =
-  | ({ readonly put: Data; readonly value: Data } & Omit<PutOptions, keyof CallOptions>)
+  | ({ readonly put: Data; readonly value: Data } & Omit<PutOptions, keyof WriteOptions | 'ttl'>)
   | ({ readonly get: Data } & Omit<GetOptions, keyof CallOptions>)
   | ({ readonly getPrefix: Data } & Omit<ListOptions, keyof CallOptions>)
   | ({ readonly getAll: Keys } & Omit<ListOptions, keyof CallOptions>)
-  | ({ readonly delete: Data } & Omit<DeleteOptions, keyof CallOptions>)
-  | ({ readonly deletePrefix: Data } & Omit<DeletePrefixOptions, keyof CallOptions>)
-  | ({ readonly deleteAll: Keys } & Omit<DeleteOptions, keyof CallOptions>)
+  | ({ readonly delete: Data } & Omit<DeleteOptions, keyof WriteOptions>)
+  | ({ readonly deletePrefix: Data } & Omit<DeletePrefixOptions, keyof WriteOptions>)
+  | ({ readonly deleteAll: Keys } & Omit<DeleteOptions, keyof WriteOptions>)
 
 export type ResultOf<T> = T extends { readonly put: Data }
   ? PutResult
@@ -148,7 +158,7 @@ interface Begun {
 
 /** `await client.txn().if(...).then(...).else(...)`: awaiting the transaction sends it, once. */
 export interface Txn<Then extends readonly Operation[] = [], Else extends readonly Operation[] = []> {
-  if(...conditions: readonly Condition[]): Txn<Then, Else>
+  if(...conditions: readonly Guard[]): Txn<Then, Else>
   then<const Operations extends readonly Operation[]>(this: Begun, ...operations: Operations): Txn<Operations, Else>
   then<Value, Failure = never>(
     resolve: ((result: TxnResult<Then, Else>) => Value | PromiseLike<Value>) | null | undefined,
@@ -159,7 +169,7 @@ export interface Txn<Then extends readonly Operation[] = [], Else extends readon
 
 /** A whole transaction in one piece, with the options of its call. */
 export interface TxnParts<Then extends readonly Operation[], Else extends readonly Operation[]> extends CallOptions {
-  readonly if?: readonly Condition[] | undefined
+  readonly if?: readonly Guard[] | undefined
   readonly then?: Then | undefined
   readonly else?: Else | undefined
 }
@@ -215,6 +225,8 @@ export interface LiveMap extends ReadonlyMap<string, KeyValue>, AsyncDisposable 
   has(key: Data): boolean
   /** Revision of the store that the map shows. It goes back after a restore. */
   readonly revision: number
+  /** True from a lost connection or a refusal until the map has caught up, and after its end. */
+  readonly isStale: boolean
   /** Aborts with the reason when the map is closed, or can no longer be kept up to date. */
   readonly signal: AbortSignal
   /** Ends the changes; the pairs stay. */
@@ -273,7 +285,7 @@ export interface EtcdClient extends AsyncDisposable {
    * it runs again, so it must have no other effects. The changes are written at most once; if the response is lost, the
    * call may fail with "the outcome of the commit is unknown".
    */
-  atomically<T>(change: (store: Atomic) => Promise<T> | T, options?: CallOptions): Promise<T>
+  atomically<T>(change: (store: Atomic) => Promise<T> | T, options?: WriteOptions): Promise<T>
   watch(key: Data, options?: WatchOptions): Watch
   watchPrefix(prefix: Data, options?: WatchOptions): Watch
   watchAll(keys: Keys, options?: WatchOptions): Watch

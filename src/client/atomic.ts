@@ -10,12 +10,22 @@
 
 import { untilAborted } from '../base/index.js'
 import { etcdserverpb } from '../proto/index.js'
-import type { Atomic, CallOptions, Data, EtcdClient, KeyValue, KeyValues, Operation, PutOptions } from './api.js'
+import type {
+  Atomic,
+  CallOptions,
+  Data,
+  EtcdClient,
+  KeyValue,
+  KeyValues,
+  Operation,
+  PutOptions,
+  WriteOptions,
+} from './api.js'
 import { type ErrorCode, EtcdError } from './api.js'
 import { type KeyRange, bytesOf, jsonIn, jsonOf, keyAfter, prefixOf, utf8Text, withJson } from './data.js'
 import type { Links } from './links.js'
 import { OPTIONS_OF, checked } from './options.js'
-import { comparesOf, operationOf } from './requests.js'
+import { comparesOf, guardsOf, notMet, operationOf } from './requests.js'
 import { backOff, hasCode, isTransient } from './retry.js'
 import { guardedTxn } from './guarded-txn.js'
 
@@ -48,14 +58,15 @@ export class Transactions {
     this.#links = links
   }
 
-  async run<T>(change: (store: Atomic) => Promise<T> | T, options: CallOptions = {}): Promise<T> {
-    const { signal, timeoutMs = this.#links.timeoutMs } = checked(options, OPTIONS_OF.atomically)
+  async run<T>(change: (store: Atomic) => Promise<T> | T, options: WriteOptions = {}): Promise<T> {
+    const { signal, timeoutMs = this.#links.timeoutMs, if: conditions } = checked(options, OPTIONS_OF.atomically)
+    const guards = guardsOf(conditions)
     return this.#links.within({ signal, timeoutMs }, async (over) => {
-      const first = await this.#attempt(change, over, timeoutMs, signal)
+      const first = await this.#attempt(change, guards, over, timeoutMs, signal)
       if (first.isDone) return first.result
       return this.#inQueue(first.queue, over, async () => {
         for (let attempt = 0; ; attempt++) {
-          const next = await this.#attempt(change, over, timeoutMs, signal)
+          const next = await this.#attempt(change, guards, over, timeoutMs, signal)
           if (next.isDone) return next.result
           // Another client is quicker.
           await this.#links.pause(Math.min(PAUSE_MS_MAX, 2 ** Math.min(attempt, 10)), over)
@@ -66,6 +77,7 @@ export class Transactions {
 
   async #attempt<T>(
     change: (store: Atomic) => Promise<T> | T,
+    guards: etcdserverpb.Compare[],
     over: AbortSignal | undefined,
     timeoutMs: number,
     given: AbortSignal | undefined,
@@ -83,7 +95,7 @@ export class Transactions {
     } finally {
       run.isOver = true
     }
-    return (await run.commit(given)) ? { isDone: true, result } : { isDone: false, queue: run.firstKey }
+    return (await run.commit(guards, given)) ? { isDone: true, result } : { isDone: false, queue: run.firstKey }
   }
 
   /** After a conflict, runs of one client go one by one: together, each would disturb all others. */
@@ -178,11 +190,11 @@ class AtomicRun implements Atomic {
    * Returns false after a conflict. Reads alone need no transaction: they are of one revision.
    * @throws EtcdError that tells whether the outcome is unknown, or the reason of the caller's signal `given`
    */
-  async commit(given: AbortSignal | undefined): Promise<boolean> {
+  async commit(guards: etcdserverpb.Compare[], given: AbortSignal | undefined): Promise<boolean> {
     if (this.#writes.size === 0) return true
     const revision = await this.#revision
     const compares = revision === undefined ? [] : this.#compares(revision)
-    const request = guardedTxn(compares, [...this.#writes.values()].map(operationOf))
+    const request = guardedTxn([...guards, ...compares], [...this.#writes.values()].map(operationOf))
     const isRepeatable = [...this.#writes.keys()].some((name) => this.#pairs.get(name) !== undefined)
     const { signal } = this.#limits
     signal?.throwIfAborted()
@@ -192,8 +204,7 @@ class AtomicRun implements Atomic {
     for (let failures = 0; ; failures++) {
       try {
         if (await this.#send(request)) return true
-        if (lost === undefined) return false
-        // The conflict may be with the lost commit itself.
+        // After a lost commit, the conflict may be with that commit itself.
         break
       } catch (error) {
         given?.throwIfAborted()
@@ -203,7 +214,9 @@ class AtomicRun implements Atomic {
       }
       if (failures > 0) await backOff(this.#links, failures - 1, { signal })
     }
-    throw new EtcdError(lost.code, `the outcome of the commit is unknown: ${lost.message}`)
+    if (lost !== undefined) throw new EtcdError(lost.code, `the outcome of the commit is unknown: ${lost.message}`)
+    if (guards.length > 0 && !(await this.#send(guardedTxn(guards, [])))) throw notMet()
+    return false
   }
 
   async #send(request: etcdserverpb.TxnRequest): Promise<boolean> {

@@ -87,7 +87,7 @@ export const clusterOf = (links: Links): ClusterApi => {
     snapshot: async function* (options = {}) {
       const { signal } = checked(options, OPTIONS_OF.signal)
       const over = signal ?? new AbortController().signal
-      const parts = links.stream(MaintenanceService, snapshot, new etcdserverpb.SnapshotRequest(), over)
+      const parts = links.stream(MaintenanceService, snapshot, new etcdserverpb.SnapshotRequest(), { signal: over })
       let leftBytes = Infinity
       for await (const { blob, remainingBytes } of parts) {
         leftBytes = remainingBytes

@@ -64,10 +64,7 @@ t.test('an option that would change the data is refused before any request', asy
   const calls = [
     () => client.deletePrefix('a', { limit: 1 } as never),
     () => client.deleteAll('a', { limit: 1 } as never),
-    () => client.delete('a', { if: [] } as never),
-    () => client.put('a', '', { if: [] } as never),
-    () => client.put('a', '', { ttl: 5 } as never),
-    () => client.atomically((store) => store.put('a', ''), { if: [] } as never),
+    () => client.atomically((store) => store.put('a', ''), { ttl: 5 } as never),
     () => client.txn({ then: [{ put: 'a', value: '', ttl: 5 } as never] }),
     () => client.watch('a', { revision: 5 } as never),
   ]

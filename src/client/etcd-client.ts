@@ -36,6 +36,7 @@ import type {
   TxnResult,
   Watch,
   WatchOptions,
+  WriteOptions,
 } from './api.js'
 import { Transactions } from './atomic.js'
 import { authOf } from './auth.js'
@@ -51,11 +52,14 @@ import {
   deleteRequest,
   deleteResult,
   deletedPrefix,
+  guardsOf,
   keyValueIn,
   keyValuesIn,
+  notMet,
   putRequest,
   putResult,
   readRange,
+  revisionOf,
 } from './requests.js'
 import { OPTIONS_OF, checkLease, checkRevision, checked, checkedClose, checkedForRange } from './options.js'
 import { hasCode } from './retry.js'
@@ -125,7 +129,19 @@ export class LinkedClient implements EtcdClient {
   async put(key: Data, value: Data, given?: PutOptions): Promise<PutResult> {
     const options = checked(given, OPTIONS_OF.put)
     const request = putRequest(key, value, options)
-    return putResult(await this.#links.unary(KVService, KVService.methods.put, request, options))
+    if (!options?.ttl) return this.#put(request, options)
+    if (options.lease || options.keepLease) throw new TypeError('ttl is that of the lease, if there is one')
+    const { ttl, signal, timeoutMs = this.#links.timeoutMs } = options
+    return this.#links.within({ signal, timeoutMs }, async (over) => {
+      const limits = { signal: over, timeoutMs }
+      const { LeaseService, LeaseGrantRequest } = etcdserverpb
+      const grant = Object.assign(new LeaseGrantRequest(), { ttl })
+      // If the put fails, the lease expires without a key.
+      request.lease = (
+        await this.unary(LeaseService, LeaseService.methods.leaseGrant, grant, { ...limits, repeatable: true })
+      ).id
+      return this.#put(request, { ...options, ...limits })
+    })
   }
 
   async delete(key: Data, options?: DeleteOptions): Promise<DeleteResult> {
@@ -134,8 +150,7 @@ export class LinkedClient implements EtcdClient {
 
   async deletePrefix(prefix: Data, given?: DeletePrefixOptions): Promise<DeleteResult> {
     const options = checked(given, OPTIONS_OF.deletePrefix)
-    const request = deleteRequest(deletedPrefix(prefix, options), options)
-    return deleteResult(await this.#links.unary(KVService, KVService.methods.deleteRange, request, options))
+    return this.#delete(deletedPrefix(prefix, options), options)
   }
 
   async deleteAll(keys: Keys, options?: DeleteOptions): Promise<DeleteResult> {
@@ -150,7 +165,7 @@ export class LinkedClient implements EtcdClient {
     return txnOf(this.#links, given)
   }
 
-  atomically<T>(change: (store: Atomic) => Promise<T> | T, options?: CallOptions): Promise<T> {
+  atomically<T>(change: (store: Atomic) => Promise<T> | T, options?: WriteOptions): Promise<T> {
     return this.#transactions.run(change, options)
   }
 
@@ -215,7 +230,7 @@ export class LinkedClient implements EtcdClient {
     const options = checked(given, OPTIONS_OF.call)
     const request = new etcdserverpb.CompactionRequest()
     request.revision = revision
-    await Promise.all([...this.#links.followers].map((follower) => follower.catchUp(revision)))
+    await this.#links.watches.catchUp(revision)
     await this.#links.unary(KVService, KVService.methods.compact, request, options)
   }
 
@@ -257,9 +272,28 @@ export class LinkedClient implements EtcdClient {
     await Promise.all([...this.#leases[0]].map((lease) => lease.check()))
   }
 
+  async #put(requestPut: etcdserverpb.PutRequest, options: PutOptions | undefined): Promise<PutResult> {
+    if (options?.if === undefined)
+      return putResult(await this.unary(KVService, KVService.methods.put, requestPut, options))
+    const response = await this.#guarded({ requestPut }, options)
+    return putResult(response.responses[0]!.responsePut!, revisionOf(response))
+  }
+
   async #delete(keys: KeyRange, options: DeleteOptions | undefined): Promise<DeleteResult> {
     const request = deleteRequest(keys, options)
-    return deleteResult(await this.#links.unary(KVService, KVService.methods.deleteRange, request, options))
+    if (options?.if === undefined)
+      return deleteResult(await this.unary(KVService, KVService.methods.deleteRange, request, options))
+    const response = await this.#guarded({ requestDeleteRange: request }, options)
+    return deleteResult(response.responses[0]!.responseDeleteRange!, revisionOf(response))
+  }
+
+  async #guarded(write: Partial<etcdserverpb.RequestOp>, options: WriteOptions): Promise<etcdserverpb.TxnResponse> {
+    const request = new etcdserverpb.TxnRequest()
+    request.compare = guardsOf(options.if)
+    request.success = [Object.assign(new etcdserverpb.RequestOp(), write)]
+    const response = await this.unary(KVService, KVService.methods.txn, request, options)
+    if (!response.succeeded) throw notMet()
+    return response
   }
 }
 

@@ -22,9 +22,9 @@ const SETTINGS = {
   'grpc.initial_reconnect_backoff_ms': 100,
   'grpc.max_reconnect_backoff_ms': 2000,
   'grpc.dns_min_time_between_resolutions_ms': 1000,
-  // Detects a server that has vanished, even while a watch is idle.
+  // Probes detect a silent server sooner. On a slow link the response to a ping waits behind megabytes.
   'grpc.keepalive_time_ms': 10_000,
-  'grpc.keepalive_timeout_ms': 5_000,
+  'grpc.keepalive_timeout_ms': 120_000,
   // Do not share channels to the same server, so that closing one ends its connections.
   'grpc.use_local_subchannel_pool': 1,
 }
@@ -76,6 +76,14 @@ export class GrpcLink implements Link {
     } catch (error) {
       throw this.#failureOf(error)
     }
+  }
+
+  received(): number {
+    return this.#channel.received
+  }
+
+  redial(): void {
+    if (this.#channel.redial()) this.#calls.abandonLogin()
   }
 
   close(): void {

@@ -45,8 +45,8 @@ export async function* observe(
 ): AsyncGenerator<KeyValue, void, void> {
   const { signal } = checked(options, OPTIONS_OF.signal)
   let told: KeyValue | undefined
-  for (;;) {
-    const { leader, position } = await persist(links, { signal }, () => leaderOf(links, name, { signal }))
+  for (let isPatient = false; ; isPatient = true) {
+    const { leader, position } = await persist(links, { signal, isPatient }, () => leaderOf(links, name, { signal }))
     // The next leader has often written its value before the last one's `proclaim`.
     const isNew = leader?.key !== told?.key || leader?.modRevision !== told?.modRevision
     if (leader !== undefined && isNew) yield (told = leader)
@@ -58,7 +58,7 @@ export async function* observe(
         links,
         keys,
         { signal },
-        { after: position },
+        { after: position, isPatient: true },
       )) {
         isClosed = leader !== undefined && type === 'put'
         if (!isClosed) break

@@ -43,13 +43,12 @@ export interface TurnOptions extends CallOptions {
 
 export interface Lock extends AsyncDisposable {
   readonly key: string
-  /**
-   * Increases from holder to holder. `{ key: lock.key, createRevision: lock.revision }` is the condition for writes
-   * under the lock.
-   */
+  /** Fencing token: it increases from holder to holder. `{ if: lock }` makes the server check it for a write. */
   readonly revision: number
   /** Aborts when the lock is released, its lease is lost, or its key is deleted. */
   readonly signal: AbortSignal
+  /** Resolves with the reason when `signal` aborts, and keeps the process alive until then. */
+  ended(): Promise<unknown>
   /** Idempotent. If it fails, the client goes on releasing the lock in the background. */
   release(): Promise<void>
 }
@@ -60,6 +59,8 @@ export interface Leadership extends AsyncDisposable {
   readonly revision: number
   /** Aborts when another candidate may lead. */
   readonly signal: AbortSignal
+  /** Like `ended` of a lock. */
+  ended(): Promise<unknown>
   /** Changes the value that `leader` returns. */
   proclaim(value: Data): Promise<void>
   /** Like `release` of a lock. */

@@ -23,8 +23,8 @@ export interface LinkOptions {
   readonly connectMs?: number | undefined
   /** Metadata of the request. */
   readonly headers: Readonly<Record<string, string>>
-  /** Runs when the response of a unary call begins to arrive, if the link can detect that. */
-  readonly onBegin?: (() => void) | undefined
+  /** Runs when a part of a stream's response arrives, if the link can detect that. */
+  readonly onBytes?: (() => void) | undefined
   /** A background stream does not keep the process alive. */
   readonly isBackground?: boolean | undefined
 }
@@ -50,6 +50,10 @@ export interface Link {
     options: LinkOptions,
     onOpen?: (send: (request: Req) => void) => void,
   ): AsyncGenerator<Res, void, void>
+  /** Returns a number that changes whenever bytes arrive. */
+  received?(): number
+  /** Makes later calls on a new connection, which a load balancer may lead to another member. */
+  redial?(): void
   close(): void
 }
 

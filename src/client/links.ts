@@ -7,14 +7,9 @@ import { type CallHook, type CallOptions, EtcdError } from './api.js'
 import type { MethodOf, ServiceName, UnaryCalls, UnaryOptions } from './link.js'
 import { QueueKeys } from './queue-key.js'
 import { Renewals } from './renewals.js'
-import { Servers, type ServersOptions } from './servers.js'
+import { Servers, type ServersOptions, type StreamOptions } from './servers.js'
+import { WatchSession } from './watch-session.js'
 import { pause, shared, untilFirstOf } from './signals.js'
-
-/** A watch that would miss events if history were compacted before it has caught up. */
-export interface Follower {
-  /** Resolves when the watch has passed `revision`, or after a short time. */
-  catchUp(revision: number): Promise<void>
-}
 
 export interface Links extends UnaryCalls {
   readonly clock: Pick<Clock, 'monotonicMs' | 'after'>
@@ -24,23 +19,22 @@ export interface Links extends UnaryCalls {
   readonly closed: AbortSignal
   readonly life: Lifetime
   readonly renewals: Renewals
-  readonly followers: Set<Follower>
+  readonly watches: WatchSession
+  /** Keeps the process alive until the returned function is called. */
+  readonly stayAwake: () => () => void
   readonly queueKeys: QueueKeys
   /** Prefix of all keys, which callers do not see; empty for none. */
   readonly prefix: Uint8Array
   /**
    * Makes a single attempt; the caller knows how to continue. A bidirectional stream fails with UNAVAILABLE when its
-   * first response is late, or when its server hangs. `onOpen` receives a function that sends further requests. A
-   * background stream does not keep the process alive.
+   * first response is late, or when its server hangs.
    * @throws EtcdError, or the reason of the signal
    */
   stream<Req, Res>(
     service: ServiceName,
     method: MethodOf<Req, Res, 'server_stream' | 'bidi_stream'>,
     request: Req,
-    signal: AbortSignal,
-    onOpen?: (send: (request: Req) => void) => void,
-    isBackground?: boolean,
+    options: StreamOptions<Req>,
   ): AsyncGenerator<Res, void, void>
   /**
    * Runs `run` with a signal that also aborts after `timeoutMs`, if it is given.
@@ -64,8 +58,8 @@ export class Lifetime {
   #innerMax = INNER_MIN
   #inFlight = 0
   #onIdle: (() => void) | undefined
-  /** Listeners that run just before the end, so that the calls which they start are still taken. */
-  readonly onEnding = new Set<(reason: EtcdError) => void>()
+  /** Listeners that run just before the end, so that their first calls are still taken. `end` waits for them. */
+  readonly onEnding = new Set<(reason: EtcdError) => Promise<void>>()
 
   constructor() {
     shared(this.closed)
@@ -91,8 +85,12 @@ export class Lifetime {
   }
 
   /** @throws EtcdError after the end */
-  async run<T>(call: () => Promise<T>): Promise<T> {
-    this.closed.throwIfAborted()
+  run<T>(call: () => Promise<T>): Promise<T> {
+    return this.closed.aborted ? Promise.reject(this.closed.reason as Error) : this.track(call)
+  }
+
+  /** Makes `end` wait for the call. */
+  async track<T>(call: () => Promise<T>): Promise<T> {
     this.#inFlight++
     try {
       return await call()
@@ -104,7 +102,7 @@ export class Lifetime {
   /** Resolves when the calls under way have ended, or after `timeoutMs`. */
   async end(clock: Pick<Clock, 'after'>, timeoutMs: number): Promise<void> {
     const reason = new EtcdError('CANCELLED', 'the client is closed')
-    this.#announce(reason)
+    this.#announce(reason, this)
     this.#abort(reason)
     if (this.#inFlight === 0) return
     await new Promise<void>((resolve) => {
@@ -116,11 +114,11 @@ export class Lifetime {
     })
   }
 
-  #announce(reason: EtcdError): void {
-    for (const listener of this.onEnding) listener(reason)
+  #announce(reason: EtcdError, ending: Lifetime): void {
+    for (const listener of this.onEnding) ending.track(() => listener(reason)).catch(() => undefined)
     for (const reference of this.#inner) {
       const life = reference.deref()
-      if (life !== undefined) life.#announce(reason)
+      if (life !== undefined) life.#announce(reason, ending)
     }
   }
 
@@ -150,14 +148,23 @@ export class ServerLinks implements Links {
   readonly life = new Lifetime()
   readonly servers: Servers
   readonly renewals: Renewals
-  readonly followers = new Set<Follower>()
-  readonly queueKeys: QueueKeys = new QueueKeys(this)
+  readonly watches: WatchSession = new WatchSession(this)
+  readonly stayAwake: Links['stayAwake']
+  readonly queueKeys: QueueKeys
   readonly prefix = EMPTY_BYTES
 
   constructor(options: ServerLinksOptions) {
     this.#options = options
     this.clock = options.clock
     this.timeoutMs = options.timeoutMs
+    this.stayAwake = options.stayAwake
+    this.queueKeys = new QueueKeys({
+      clock: this.clock,
+      closed: this.closed,
+      pause: (ms, signal) => this.pause(ms, signal),
+      // Withdrawals are taken while the client closes.
+      unary: (...call) => this.life.track(() => this.#unary(...call)),
+    })
     this.#onCall = options.onCall ?? PLAIN
     const servers = (this.servers = new Servers(options))
     const { LeaseService } = etcdserverpb
@@ -180,18 +187,25 @@ export class ServerLinks implements Links {
     service: ServiceName,
     method: MethodOf<Req, Res, 'unary'>,
     request: Req,
+    options?: UnaryOptions,
+  ): Promise<Res> {
+    return this.life.run(() => this.#unary(service, method, request, options))
+  }
+
+  #unary<Req, Res>(
+    service: ServiceName,
+    method: MethodOf<Req, Res, 'unary'>,
+    request: Req,
     options: UnaryOptions = {},
   ): Promise<Res> {
     const { repeatable = false, local = false, timeoutMs = this.timeoutMs } = options
     const { closed } = this
-    return this.life.run(() =>
-      this.within(options, (signal) => {
-        const headers = {}
-        return this.#onCall({ service: service.name, method: method.name, headers }, () =>
-          this.servers.unary(service, method, request, { signal, repeatable, local, timeoutMs, headers, closed }),
-        )
-      }),
-    )
+    return this.within(options, (signal) => {
+      const headers = {}
+      return this.#onCall({ service: service.name, method: method.name, headers }, () =>
+        this.servers.unary(service, method, request, { signal, repeatable, local, timeoutMs, headers, closed }),
+      )
+    })
   }
 
   async within<T>(
@@ -217,12 +231,10 @@ export class ServerLinks implements Links {
     service: ServiceName,
     method: MethodOf<Req, Res, 'server_stream' | 'bidi_stream'>,
     request: Req,
-    signal: AbortSignal,
-    onOpen?: (send: (request: Req) => void) => void,
-    isBackground = false,
+    options: StreamOptions<Req>,
   ): AsyncGenerator<Res, void, void> {
-    return this.#hooked(service, method, signal, (headers) =>
-      this.servers.stream(service, method, request, { signal, headers, onOpen, isBackground }),
+    return this.#hooked(service, method, options.signal, (headers) =>
+      this.servers.stream(service, method, request, { ...options, headers }),
     )
   }
 

@@ -89,6 +89,8 @@ class WatchedMap implements LiveMap {
   readonly #over = new AbortController()
   #pairs: Map<string, KeyValue>
   #revision: number
+  /** Undefined while the keys are read again. */
+  #watching: ClientWatch | undefined
 
   constructor(
     links: Links,
@@ -114,6 +116,10 @@ class WatchedMap implements LiveMap {
 
   get signal(): AbortSignal {
     return this.#over.signal
+  }
+
+  get isStale(): boolean {
+    return this.signal.aborted || (this.#watching?.isStale ?? true)
   }
 
   get size(): number {
@@ -178,7 +184,10 @@ class WatchedMap implements LiveMap {
       } catch (error) {
         if (!isHistoryLost(error)) throw error
       }
-      const listing = await persist(this.#links, { signal }, () => read(this.#links, this.#keys, { signal }))
+      this.#watching = undefined
+      const listing = await persist(this.#links, { signal, isPatient: true }, () =>
+        read(this.#links, this.#keys, { signal }),
+      )
       signal.throwIfAborted()
       after = listing.position
       this.#apply(after.revision, differences(this.#pairs, listing))
@@ -187,7 +196,8 @@ class WatchedMap implements LiveMap {
 
   /** Applies changes until the watch ends. */
   async #watch(after: HistoryPosition): Promise<void> {
-    const watch = new ClientWatch(this.#links, this.#keys, { signal: this.signal }, { after })
+    const watch = new ClientWatch(this.#links, this.#keys, { signal: this.signal }, { after, isPatient: true })
+    this.#watching = watch
     let changes: WatchEvent[] = []
     for await (const change of watch) {
       changes.push(change)

@@ -1,6 +1,6 @@
 // A part of the store as if it were the whole one: every key in a request gets a prefix, which every key in a response
-// loses. Watches, locks and elections work on keys too, so they need nothing of their own. The rules are those of Go's
-// `clientv3/namespace`.
+// loses. Locks and elections work on keys too. A watch shares its stream, so it applies `prefix` itself. The rules are
+// those of Go's `clientv3/namespace`.
 //
 // Requests of `Auth` and `Cluster` pass unchanged: they concern the whole cluster.
 
@@ -10,6 +10,7 @@ import { type CallOptions, EtcdError } from './api.js'
 import type { KeyRange } from './data.js'
 import type { MethodOf, ServiceName, UnaryOptions } from './link.js'
 import type { Lifetime, Links } from './links.js'
+import type { StreamOptions } from './servers.js'
 
 const EMPTY_KEY = 'etcdserver: key is not provided'
 
@@ -22,7 +23,8 @@ export class NamespaceLinks implements Links {
   readonly clock: Links['clock']
   readonly timeoutMs: Links['timeoutMs']
   readonly renewals: Links['renewals']
-  readonly followers: Links['followers']
+  readonly watches: Links['watches']
+  readonly stayAwake: Links['stayAwake']
   readonly queueKeys: Links['queueKeys']
 
   constructor(outer: Links, prefix: Uint8Array) {
@@ -33,7 +35,8 @@ export class NamespaceLinks implements Links {
     this.clock = outer.clock
     this.timeoutMs = outer.timeoutMs
     this.renewals = outer.renewals
-    this.followers = outer.followers
+    this.watches = outer.watches
+    this.stayAwake = outer.stayAwake
     this.queueKeys = outer.queueKeys
   }
 
@@ -56,13 +59,10 @@ export class NamespaceLinks implements Links {
     service: ServiceName,
     method: MethodOf<Req, Res, 'server_stream' | 'bidi_stream'>,
     request: Req,
-    signal: AbortSignal,
-    onOpen?: (send: (request: Req) => void) => void,
-    isBackground?: boolean,
+    options: StreamOptions<Req>,
   ): AsyncGenerator<Res, void, void> {
     this.closed.throwIfAborted()
-    const responses = this.#outer.stream(service, method, prefixed(request, this.#own), signal, onOpen, isBackground)
-    for await (const response of responses) yield within(response, this.#own)
+    yield* this.#outer.stream(service, method, request, options)
   }
 
   within<T>(limits: CallOptions, run: (signal: AbortSignal | undefined) => Promise<T>): Promise<T> {

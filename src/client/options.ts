@@ -1,9 +1,10 @@
 // Checks options of calls. TypeScript finds most mistakes; an unknown name or NaN would silently mean something else.
 //
 // A call ignores the options of other calls, since programs share one object between calls and TypeScript allows that.
-// It refuses those whose absence changes which data is read, written or deleted.
+// It refuses those whose absence changes which data is read, written or deleted, also if they are misspelled or have
+// the name of another library. Any other option is ignored with one warning.
 
-import { unknownOption } from '../base/index.js'
+import { nearestName, unknownOption } from '../base/index.js'
 import type {
   CallOptions,
   CloseOptions,
@@ -56,6 +57,11 @@ const KEPT_LEASE: ValueKind = {
 }
 const FUNCTION: ValueKind = { words: 'a function', holds: (value) => typeof value === 'function' }
 const LIST: ValueKind = { words: 'an array', holds: Array.isArray }
+const GUARDS: ValueKind = {
+  words: 'a lock, a condition or an array of them',
+  holds: (value) => [value].flat().every((each) => typeof each === 'object' && each !== null),
+}
+const SECONDS: ValueKind = { words: 'a number of seconds', holds: REVISION.holds }
 const ANYTHING: ValueKind = { words: '', holds: () => true }
 const oneOf = (...names: readonly unknown[]): ValueKind => ({
   words: `one of ${names.join(', ')}`,
@@ -65,6 +71,7 @@ const oneOf = (...names: readonly unknown[]): ValueKind => ({
 type Kinds<Options> = Readonly<Record<keyof Options, ValueKind>>
 
 const CALL: Kinds<CallOptions> = { signal: SIGNAL, timeoutMs: MILLISECONDS }
+const WRITE = { ...CALL, if: GUARDS }
 const GET_PARTS = { revision: REVISION, serializable: FLAG }
 const LIST_PARTS = {
   ...GET_PARTS,
@@ -81,9 +88,9 @@ const DELETE_PREFIX_PARTS = { ...DELETE_PARTS, everything: FLAG }
 /** Options by call; `call` is for all that take `CallOptions` only. */
 export const OPTIONS_OF = {
   call: CALL,
-  atomically: { ...CALL },
+  atomically: WRITE,
   count: { ...CALL, ...GET_PARTS } satisfies Kinds<GetOptions>,
-  deleteAll: { ...CALL, ...DELETE_PARTS } satisfies Kinds<DeleteOptions>,
+  deleteAll: { ...WRITE, ...DELETE_PARTS } satisfies Kinds<DeleteOptions>,
   txn: { ...CALL, if: LIST, then: LIST, else: LIST },
   get: { ...CALL, ...GET_PARTS } satisfies Kinds<GetOptions>,
   getAll: { ...CALL, ...LIST_PARTS } satisfies Kinds<ListOptions>,
@@ -93,9 +100,9 @@ export const OPTIONS_OF = {
     keysOnly: FLAG,
     pageSize: { words: '1 or more', holds: (value) => typeof value === 'number' && value >= 1 },
   } satisfies Kinds<ScanOptions>,
-  put: { ...CALL, ...PUT_PARTS } satisfies Kinds<PutOptions>,
-  delete: { ...CALL, ...DELETE_PARTS } satisfies Kinds<DeleteOptions>,
-  deletePrefix: { ...CALL, ...DELETE_PREFIX_PARTS } satisfies Kinds<DeletePrefixOptions>,
+  put: { ...WRITE, ttl: SECONDS, ...PUT_PARTS } satisfies Kinds<PutOptions>,
+  delete: { ...WRITE, ...DELETE_PARTS } satisfies Kinds<DeleteOptions>,
+  deletePrefix: { ...WRITE, ...DELETE_PREFIX_PARTS } satisfies Kinds<DeletePrefixOptions>,
   atomicPut: LEASE_PARTS,
   // The loop of a watch reports what is wrong with `only`.
   watch: { signal: SIGNAL, from: REVISION, previous: FLAG, only: ANYTHING } satisfies Kinds<WatchOptions>,
@@ -170,6 +177,14 @@ const OF_ANY_CALL: ReadonlySet<string> = new Set(Object.values(OPTIONS_OF).flatM
 const OF_PAIRS: ReadonlySet<string> = new Set([...Object.keys(CONDITION), 'keyBytes', 'valueBytes', 'type', 'previous'])
 const OF_ANY_OPERATION: ReadonlySet<string> = new Set([...OF_ANY_CALL, ...OF_PAIRS])
 const NONE: ReadonlySet<string> = new Set()
+/** Names by which etcd's API and other clients select keys, set conditions or let keys expire. */
+const OF_OTHER_CLIENTS =
+  /^(?:(?:is_?|with_?)?prefix|recursive|(?:range_?)?end|to|from_?key|rev|(?:start|min|max)_?\w*rev\w*|prev_?(?:exist|value|index)|ignore_?(?:lease|value)|lease_?id|expir\w*|sort\w*|order|filters?|no_?(?:put|delete)|when|unless|[nx]x)$/i
+/** Options that do not change which data is read, written or deleted. */
+const HARMLESS: ReadonlySet<string> = new Set(['signal', 'timeoutMs', 'pageSize', 'serializable', 'previous'])
+const WARNED_MAX = 100
+/** Names that were warned of. Like the warnings themselves, it belongs to the process. */
+const warned = new Set<string>()
 
 /**
  * Returns the options without those of other calls.
@@ -234,9 +249,24 @@ const checkFields = (
     } else if (REFUSED.get(kinds)?.includes(name) === true && !isNeutral(name, value)) {
       throw new TypeError(`this call has no option ${name}, and ignoring it would change the result`)
     } else if (ignored.has(name)) areAllUsed = false
-    else throw unknownOption(name, Object.keys(kinds))
+    else {
+      onUnknown(name, value, kinds)
+      areAllUsed = false
+    }
   }
   return areAllUsed
+}
+
+/** @throws TypeError if the option may be meant to select data, a server or a user */
+const onUnknown = (name: string, value: unknown, kinds: Readonly<Record<string, ValueKind>>): void => {
+  const names = Object.keys(kinds)
+  const error = unknownOption(name, names)
+  const meant = nearestName(name, names)
+  const mayMatter = OF_OTHER_CLIENTS.test(name) || (meant !== undefined && !HARMLESS.has(meant))
+  if (kinds === CONDITION || kinds === CONNECT_OPTIONS || (mayMatter && value !== undefined)) throw error
+  if (warned.has(name) || warned.size >= WARNED_MAX) return
+  warned.add(name)
+  process.emitWarning(`the etcd client ignores an option: ${error.message}`)
 }
 
 /** Checks the value on the other side of a comparison. */

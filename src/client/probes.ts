@@ -3,7 +3,10 @@
 //
 // A probe is a linearizable `MemberList`: it is small, needs no permissions, and gets a response only from a member
 // that reaches the leader and applies entries. Pings of HTTP/2 would not do, since a proxy or a stalled member
-// acknowledges them. A member is probed when a call to it is late or fails, and while its streams are quiet.
+// acknowledges them. A member is probed when a call to it is late or fails, and while its streams are quiet. On a
+// slow link the response waits behind others, so a probe fails only when no bytes arrive either.
+//
+// The connection to a silent member is replaced. With a single endpoint that is the only way to another member.
 
 import type { Clock, Timer } from '../env/index.js'
 import { etcdserverpb } from '../proto/index.js'
@@ -15,7 +18,9 @@ export const ATTEMPT_MS = 400
 const PATIENCE_MS_MAX = 8_000
 /** A member with streams is probed after one whole interval without a response. */
 const QUIET_MS = 1_000
-/** Longest wait for a probe that is queued behind a large response, or behind a stall of this process. */
+/** Shortest wait for a probe of the only endpoint, where a needless move gains nothing. */
+const ALONE_MS = 1_500
+/** Longest wait for a probe that is queued behind stalls of this process. */
 const QUEUED_MS = 5_000
 /** A timer that is later than this shows a stall of this process: the response may be unread. */
 const STALL_MS = 100
@@ -49,8 +54,8 @@ export class Health {
   readonly streams = new Set<Move>()
   /** Set if a response has arrived since the last interval or probe began. */
   isHeard = false
-  /** Large responses that have begun to arrive. */
-  receiving = 0
+  /** Calls that wait at the only endpoint. Each is told when it has a new connection. */
+  readonly calls = new Set<() => void>()
   probe: Promise<boolean> | undefined
   timer: Timer | undefined
 }
@@ -69,6 +74,7 @@ export class Probes {
   readonly #healths = new WeakMap<Link, Health>()
   /** Cancels the probes in flight. */
   readonly #cancels = new Set<() => void>()
+  #isClosed = false
 
   constructor(options: ProbesOptions) {
     this.#options = options
@@ -87,28 +93,33 @@ export class Probes {
     this.schedule(link)
     return () => {
       health.streams.delete(move)
-      if (health.streams.size > 0) return
+      if (health.streams.size + health.calls.size > 0) return
       health.timer?.cancel()
       health.timer = undefined
     }
   }
 
-  /** Starts the periodic check of a member, if it has streams that could move. */
+  /** Starts the periodic check of a member, if it has streams or calls that could move. */
   schedule(link: Link): void {
     const health = this.of(link)
-    if (health.timer !== undefined || health.streams.size === 0 || !this.#options.hasChoice()) return
+    if (health.timer !== undefined || health.streams.size + health.calls.size === 0 || !this.#canMove(link)) return
     health.timer = this.#options.clock.after(QUIET_MS, () => {
       health.timer = undefined
       // Only a probe shrinks the wait again.
+      if (health.streams.size + health.calls.size === 0) return
       if (!health.isHeard || this.#patience.ms > ATTEMPT_MS) this.suspect(link)
       if (health.probe === undefined) health.isHeard = false
       this.schedule(link)
     })
   }
 
-  /** Probes a member if it has streams that could move. */
+  /** Probes a member if it has streams that could move, or is the only one. */
   suspect(link: Link): void {
-    if (this.of(link).streams.size > 0 && this.#options.hasChoice()) void this.isAlive(link)
+    if (this.#canMove(link) && (this.of(link).streams.size > 0 || !this.#options.hasChoice())) void this.isAlive(link)
+  }
+
+  #canMove(link: Link): boolean {
+    return !this.#isClosed && (this.#options.hasChoice() || link.redial !== undefined)
   }
 
   /** Probes a member, once for all concurrent callers. */
@@ -128,12 +139,14 @@ export class Probes {
   }
 
   close(): void {
+    this.#isClosed = true
     for (const cancel of this.#cancels) cancel()
   }
 
   #probe(link: Link, health: Health): Promise<boolean> {
     const { clock } = this.#options
-    const [startMs, limitMs] = [clock.monotonicMs(), this.#patience.ms]
+    const isAlone = !this.#options.hasChoice()
+    const [startMs, limitMs] = [clock.monotonicMs(), Math.max(this.#patience.ms, isAlone ? ALONE_MS : 0)]
     const over = new AbortController()
     health.isHeard = false
     return new Promise((resolve) => {
@@ -147,14 +160,16 @@ export class Probes {
         over.abort()
       }
       const wait = (): Timer => {
-        const dueMs = clock.monotonicMs() + limitMs
+        const [dueMs, received] = [clock.monotonicMs() + limitMs, link.received?.()]
         return clock.after(limitMs, () => {
           if (health.isHeard) return cancel()
           const nowMs = clock.monotonicMs()
-          const isQueued = health.receiving > 0 || nowMs - dueMs > STALL_MS
-          if (isQueued && nowMs - startMs < QUEUED_MS) return void (timer = wait())
+          const isStalled = nowMs - dueMs > STALL_MS && nowMs - startMs < QUEUED_MS
+          if (isStalled || link.received?.() !== received) return void (timer = wait())
           this.#patience.missed(limitMs)
           cancel(false)
+          link.redial?.()
+          for (const onRedial of [...health.calls]) onRedial()
         })
       }
       let timer = wait()
@@ -165,7 +180,8 @@ export class Probes {
           health.isHeard = true
           this.#patience.responded(clock.monotonicMs() - startMs)
         }
-        end(isAlive)
+        // The only endpoint has a connection that works, or gRPC is already dialing.
+        end(isAlive || isAlone)
       })
     })
   }

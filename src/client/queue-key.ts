@@ -44,8 +44,11 @@ export interface QueueKey {
   created(revision: number): boolean
   /** Notes that a request to create the key has failed. */
   mayBeCreated(): void
-  /** Resolves when the key is gone. After a failure the withdrawal goes on in the background. */
-  withdraw(): Promise<void>
+  /**
+   * Resolves when the key is gone. After a failure the withdrawal goes on in the background. `isClosing`: the lease has
+   * ended only for this client, so the key still has to be deleted.
+   */
+  withdraw(isClosing?: boolean): Promise<void>
 }
 
 const pauseAfter = (times: number, maxMs: number): number => Math.min(maxMs, PAUSE_MS * 2 ** Math.min(times, 10))
@@ -126,7 +129,9 @@ class SharedKey {
         return !this.#ahead.delete(revision)
       },
       mayBeCreated: () => void (this.#suspectUntilMs = this.#links.clock.monotonicMs() + SUSPECT_MS),
-      withdraw: async () => (turn === this.#withdrawnTurns ? this.withdraw() : undefined),
+      withdraw: async (isClosing = false) => {
+        if (turn === this.#withdrawnTurns) await (isClosing && this.state === 'gone' ? this.#delete() : this.withdraw())
+      },
     }
   }
 

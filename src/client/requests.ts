@@ -5,6 +5,7 @@ import { etcdserverpb } from '../proto/index.js'
 import type {
   Condition,
   Data,
+  Guard,
   DeleteOptions,
   DeletePrefixOptions,
   DeleteResult,
@@ -16,6 +17,7 @@ import type {
   PutResult,
   Test,
 } from './api.js'
+import { EtcdError } from './call-api.js'
 import type { UnaryCalls } from './link.js'
 import { checkCondition, checkCompared, checkOperation } from './options.js'
 import { type KeyRange, bytesOf, keyValueOf, keyValuesOf, leaseOf, one, prefixOf, rangeOf } from './data.js'
@@ -103,8 +105,15 @@ export const operationOf = (operation: Operation): etcdserverpb.RequestOp => {
   return op
 }
 
+/** Failure of a write whose `if` does not hold. */
+export const notMet = (): EtcdError => new EtcdError('FAILED_PRECONDITION', 'the condition of the write does not hold')
+
+export const guardsOf = (guards: Guard | readonly Guard[] = []): etcdserverpb.Compare[] =>
+  [guards].flat().flatMap(comparesOf)
+
 /** Creates a comparison for each property of the condition. */
-export const comparesOf = (condition: Condition): etcdserverpb.Compare[] => {
+export const comparesOf = (guard: Guard): etcdserverpb.Compare[] => {
+  const condition: Condition = 'ended' in guard ? { key: guard.key, createRevision: guard.revision } : guard
   checkCondition(condition)
   const { key, exists, value, version, createRevision, modRevision, lease } = condition
   const compares: etcdserverpb.Compare[] = []

@@ -1,7 +1,10 @@
-// Retries for the parts of the client that outlast an outage: locks, elections, watches and maps.
+// Retry policy of the parts of the client that outlast an outage: locks, elections, watches and maps.
+//
+// Work that has not started yet fails with any refusal, so that its caller learns of a mistake. Work that has started
+// also outlasts the refusals that an operator or time may lift. Its lease, its signal or the client's end stops it.
 
 import type { Clock } from '../env/index.js'
-import { EtcdError } from './api.js'
+import { type ErrorCode, EtcdError } from './api.js'
 import { pause } from './signals.js'
 
 const PAUSE_MS = 50
@@ -13,6 +16,28 @@ const TOKEN_REFUSED = /invalid auth token|revision of auth store is old/
 export const isTransient = (error: unknown): error is EtcdError =>
   error instanceof EtcdError &&
   (error.code === 'UNAVAILABLE' || error.code === 'DEADLINE_EXCEEDED' || TOKEN_REFUSED.test(error.message))
+
+/** Codes with which the server refuses the request itself. Proxies end long streams with any of the others. */
+const REFUSALS: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
+  'ALREADY_EXISTS',
+  'DATA_LOSS',
+  'FAILED_PRECONDITION',
+  'INVALID_ARGUMENT',
+  'NOT_FOUND',
+  'OUT_OF_RANGE',
+  'PERMISSION_DENIED',
+  'UNAUTHENTICATED',
+  'UNIMPLEMENTED',
+])
+const LIFTABLE = /authentication failed|user name is empty|permission denied/
+
+/** Tells whether a stream was cut or throttled, and not refused. */
+export const isInterruption = (error: unknown): boolean =>
+  isTransient(error) || (error instanceof EtcdError && !REFUSALS.has(error.code))
+
+/** Also holds for a changed password and a revoked role. */
+export const isRecoverable = (error: unknown): boolean =>
+  isInterruption(error) || (error instanceof EtcdError && LIFTABLE.test(error.message))
 
 export const hasCode = (error: unknown, code: EtcdError['code']): boolean =>
   error instanceof EtcdError && error.code === code
@@ -28,13 +53,17 @@ export interface Persistence {
   readonly signal: AbortSignal | undefined
   /** Background work does not keep the process alive while it pauses. */
   readonly isBackground?: boolean | undefined
+  /** Outlasts every recoverable failure, not only the transient ones. */
+  readonly isPatient?: boolean | undefined
 }
+
+export const backOffMs = (failures: number): number => Math.min(PAUSE_MS_MAX, PAUSE_MS * 2 ** Math.min(10, failures))
 
 const NOT_AWAKE = (): (() => void) => () => undefined
 
 /** Pauses for a time that doubles with `failures`. Resolves early when the signal aborts or the client closes. */
 export const backOff = (links: Pausing, failures: number, { signal, isBackground }: Persistence): Promise<void> => {
-  const ms = Math.min(PAUSE_MS_MAX, PAUSE_MS * 2 ** Math.min(10, failures))
+  const ms = backOffMs(failures)
   if (isBackground !== true) return links.pause(ms, signal)
   return pause({ clock: links.clock, stayAwake: NOT_AWAKE }, ms, links.closed, signal)
 }
@@ -54,7 +83,8 @@ export async function persist<T>(
       return await attempt(failures)
     } catch (error) {
       persistence.signal?.throwIfAborted()
-      if (!isTransient(error)) throw error
+      const mayPass = persistence.isPatient === true && !links.closed.aborted ? isRecoverable : isTransient
+      if (!mayPass(error)) throw error
     }
     await backOff(links, failures, persistence)
   }

@@ -5,7 +5,7 @@ import { type FakeCluster, fakeCluster } from '#support/client/links.js'
 const { WatchService, WatchRequest } = etcdserverpb
 
 const open = ({ links }: FakeCluster, signal = new AbortController().signal) =>
-  links.stream(WatchService, WatchService.methods.watch, new WatchRequest(), signal)
+  links.stream(WatchService, WatchService.methods.watch, new WatchRequest(), { signal })
 
 /** Resolves with the code of the error that ends the stream. */
 const endOf = (stream: AsyncGenerator): Promise<unknown> =>
@@ -46,10 +46,8 @@ t.test('a large read stays with a member that responds to probes', async (t) => 
 t.test('a large read stays while its response arrives ahead of the probe', async (t) => {
   const { members, client, clock, timed } = fakeCluster()
   members[0].delayMs = () => 3000
-  const read = client.getPrefix('a')
-  await clock.advance(100)
-  members[0].options.get('Range')?.onBegin?.()
-  await timed(read)
+  Object.assign(members[0], { received: () => clock.monotonicMs() })
+  await timed(client.getPrefix('a'))
   t.strictSame(members[1].calls, [])
 })
 

@@ -6,7 +6,8 @@
 // A server that hangs refuses nothing. After `ATTEMPT_MS` without a response, later calls use the next server, and a
 // repeatable call is also sent there; the first response wins, and the other attempts are canceled. A read of many keys
 // may be slow because it is large, so it stays where it is as long as that server responds to probes (`probes.ts`).
-// Streams leave a server that fails a probe.
+// Streams leave a server that fails a probe. With a single endpoint, streams and repeatable calls move to a new
+// connection instead.
 
 import type { Clock, Timer } from '../env/index.js'
 import { etcdserverpb } from '../proto/index.js'
@@ -57,9 +58,13 @@ export interface Attempts {
 export interface StreamOptions<Req> {
   readonly signal: AbortSignal
   /** Added to the metadata of the request. */
-  readonly headers: Readonly<Record<string, string>>
-  readonly onOpen: ((send: (request: Req) => void) => void) | undefined
-  readonly isBackground: boolean
+  readonly headers?: Readonly<Record<string, string>>
+  /** Receives a function that sends further requests. */
+  readonly onOpen?: (send: (request: Req) => void) => void
+  /** Runs when a part of a response arrives. */
+  readonly onBytes?: () => void
+  /** A background stream does not keep the process alive. */
+  readonly isBackground?: boolean
 }
 
 /** The end of one attempt. */
@@ -145,27 +150,18 @@ export class Servers {
       const hasChoice = this.#links.length > 1
       const own = hasChoice && repeatable ? new AbortController() : undefined
       const health = this.#probes.of(link)
-      let receiving = 0
-      const onBegin = (): void => {
-        if (receiving === 0) health.receiving += ++receiving
-      }
       const options = {
         signal: own?.signal ?? signal,
         timeoutMs: untilMs - clock.monotonicMs(),
         connectMs: hasChoice ? ATTEMPT_MS : undefined,
         headers,
-        onBegin: isLarge ? onBegin : undefined,
       }
       const attempt: Promise<AttemptOutcome<Res>> = link.unary(service, method, request, options).then(
         (response) => {
-          health.receiving -= receiving
           if (!local) health.isHeard = true
           return { link, attempt, response }
         },
-        (error: unknown) => {
-          health.receiving -= receiving
-          return { link, attempt, error }
-        },
+        (error: unknown) => ({ link, attempt, error }),
       )
       open.set(attempt, own)
     }
@@ -176,8 +172,8 @@ export class Servers {
         signal?.throwIfAborted()
         const link = this.#inUse
         send(link)
-        const isLast = !repeatable || attempt + 1 >= this.#links.length
-        const outcome = await this.#firstOf([...open.keys()], link, attempt, isLast, isLarge, signal)
+        const isLast = !repeatable || (this.#links.length > 1 && attempt + 1 >= this.#links.length)
+        const outcome = await this.#firstOf([...open.keys()], link, attempt, isLast, isLarge, local, signal)
         if (outcome === undefined) {
           this.#retry(link, service, method, new EtcdError('UNAVAILABLE', NO_RESPONSE))
           continue
@@ -210,17 +206,25 @@ export class Servers {
     attempt: number,
     isLast: boolean,
     isLarge: boolean,
+    local: boolean,
     signal: AbortSignal | undefined,
   ): Promise<T | undefined> {
-    if (this.#links.length === 1 && open.length === 1 && signal === undefined) return open[0]!
+    // A local call must work without a quorum, which a probe needs.
+    const isGuarded = this.#links.length === 1 && link.redial !== undefined && !local
+    if (this.#links.length === 1 && !isGuarded && open.length === 1 && signal === undefined) return open[0]!
+    const { calls } = this.#probes.of(link)
     return new Promise((resolve, reject) => {
       let timer: Timer | undefined
       let isOver = false
       const end = (outcome: T | undefined): void => {
         isOver = true
         timer?.cancel()
+        calls.delete(onRedial)
         signal?.removeEventListener('abort', onAbort)
         resolve(outcome)
+      }
+      const onRedial = (): void => {
+        if (!isLast) end(undefined)
       }
       const onAbort = (): void => {
         reject(signal!.reason as Error)
@@ -242,6 +246,9 @@ export class Servers {
       if (signal?.aborted === true) return onAbort()
       signal?.addEventListener('abort', onAbort)
       if (this.#links.length > 1) wait()
+      if (!isGuarded) return
+      calls.add(onRedial)
+      this.#probes.schedule(link)
     })
   }
 
@@ -314,10 +321,10 @@ export class Servers {
     service: ServiceName,
     method: MethodOf<Req, Res, 'server_stream' | 'bidi_stream'>,
     request: Req,
-    { signal, headers, onOpen, isBackground }: StreamOptions<Req>,
+    { signal, headers, onOpen, onBytes, isBackground }: StreamOptions<Req>,
   ): AsyncGenerator<Res, void, void> {
     try {
-      const options = { signal, headers: { ...headers, ...REQUIRE_LEADER }, isBackground }
+      const options = { signal, headers: { ...headers, ...REQUIRE_LEADER }, onBytes, isBackground }
       yield* link.stream(service, method, request, options, onOpen)
     } catch (error) {
       signal.throwIfAborted()

@@ -78,6 +78,7 @@ const lockOf = (turn: Turn): Lock => {
     get signal() {
       return turn.signal
     },
+    ended: () => turn.ended(),
     release,
     [Symbol.asyncDispose]: release,
   }
@@ -105,6 +106,7 @@ export const elect = async (
     get signal() {
       return turn.signal
     },
+    ended: () => turn.ended(),
     proclaim,
     resign,
     [Symbol.asyncDispose]: resign,
@@ -123,7 +125,7 @@ async function takeTurn(
   const lease = session ?? (await client.lease(ttl ?? TTL_S, { signal: over, timeoutMs }))
   const turn = new Turn(links, claim, lease, session === undefined)
   // A waiter's key would block the queue until its lease expires.
-  const leave = (reason: EtcdError): void => void turn.release(reason).catch(() => undefined)
+  const leave = (reason: EtcdError): Promise<void> => turn.leave(reason)
   links.life.onEnding.add(leave)
   try {
     if (await turn.take(over)) return turn
@@ -150,6 +152,7 @@ class Turn {
   #state: State = 'joining'
   /** Handle for withdrawing the key. On a shared lease it is undefined until the key is reserved. */
   #queueKey: QueueKey | undefined
+  #joined: Promise<unknown> | undefined
 
   constructor(links: Links, claim: Claim, lease: Lease, ownsLease: boolean) {
     this.key = `${claim.name}/${hexId(lease.id)}`
@@ -175,7 +178,7 @@ class Turn {
   /** Resolves with true in the state `holding`, and with false if a claim that does not wait would have to. */
   take(over: AbortSignal | undefined): Promise<boolean> {
     return untilFirstOf(over === undefined ? [this.signal] : [this.signal, over], async (signal) => {
-      const joined = await this.#join(signal)
+      const joined = await (this.#joined = this.#join(signal, over))
       if (joined === undefined) return false
       this.#enter('waiting', signal)
       const first = await this.#wait(joined, signal)
@@ -186,9 +189,24 @@ class Turn {
     })
   }
 
-  /** Ends the turn, and resolves when its key is gone. Idempotent. */
-  async release(reason = new EtcdError('CANCELLED', 'the turn has ended')): Promise<void> {
+  async ended(): Promise<unknown> {
+    const { signal } = this
+    const sleep = this.#links.stayAwake()
+    if (!signal.aborted) await new Promise((resolve) => signal.addEventListener('abort', resolve, { once: true }))
+    sleep()
+    return signal.reason
+  }
+
+  /** Withdraws the key because the client closes. On a shared lease, a join in flight must first tell its revision. */
+  async leave(reason: EtcdError): Promise<void> {
     this.#end(reason)
+    if (!(this.#queueKey instanceof OwnKey)) await this.#joined?.catch(() => undefined)
+    await this.#queueKey?.withdraw(true)
+  }
+
+  /** Ends the turn, and resolves when its key is gone. Idempotent. */
+  async release(): Promise<void> {
+    this.#end(new EtcdError('CANCELLED', 'the turn has ended'))
     await this.#queueKey?.withdraw()
   }
 
@@ -225,15 +243,19 @@ class Turn {
   }
 
   /** Creates the key. Returns undefined if a claim that does not wait finds the queue taken. */
-  async #join(signal: AbortSignal): Promise<HistoryPosition | undefined> {
+  async #join(signal: AbortSignal, over: AbortSignal | undefined): Promise<HistoryPosition | undefined> {
     const [links, { key, lease }] = [this.#links, this]
     const request = this.#joinRequest()
     for (;;) {
       const queueKey = (this.#queueKey ??= await links.queueKeys.reserve(links.prefix, key, lease, signal))
       // Each attempt is a call of its own, since the key must learn of every one that gets no response.
+      // Only the caller cancels it: a request that was canceled may still create the key.
       const response = await persist(links, { signal }, (failures) =>
         links
-          .unary(KVService, KVService.methods.txn, request, { signal, timeoutMs: JOIN_MS * 2 ** Math.min(failures, 4) })
+          .unary(KVService, KVService.methods.txn, request, {
+            signal: queueKey instanceof OwnKey ? signal : over,
+            timeoutMs: JOIN_MS * 2 ** Math.min(failures, 4),
+          })
           .catch((error: unknown) => {
             if (!hasCode(error, 'NOT_FOUND') && !hasCode(error, 'PERMISSION_DENIED')) queueKey.mayBeCreated()
             throw error
@@ -266,8 +288,8 @@ class Turn {
 
   /** Resolves with a read in which the key is the oldest, or with undefined if the claim does not wait for that. */
   async #wait(joined: HistoryPosition, signal: AbortSignal): Promise<HistoryPosition | undefined> {
-    for (;;) {
-      const { position, previous } = await this.#readQueue(joined, { signal })
+    for (let isPatient = false; ; isPatient = true) {
+      const { position, previous } = await this.#readQueue(joined, { signal, isPatient })
       if (previous === undefined) return position
       if (!this.#claim.waits) return undefined
       checkQueued(previous, this.#claim.name)
@@ -280,7 +302,7 @@ class Turn {
    * @throws the reason why the turn is lost
    */
   async #hold(first: HistoryPosition): Promise<never> {
-    const persistence = { signal: this.signal, isBackground: true }
+    const persistence = { signal: this.signal, isBackground: true, isPatient: true }
     for (let position = first; ; { position } = await this.#readQueue(position, persistence)) {
       if (await this.#untilDeleted(this.key, position, persistence)) throw this.#gone()
     }
@@ -325,7 +347,7 @@ class Turn {
         this.#links,
         one(key),
         { signal, only: 'delete' },
-        { after, isBackground },
+        { after, isBackground, isPatient: true },
       )) {
         return true
       }

@@ -2,7 +2,7 @@
 // transaction.
 
 import { etcdserverpb } from '../proto/index.js'
-import type { CallOptions, Condition, Operation, Txn, TxnParts, TxnResult } from './api.js'
+import type { CallOptions, Guard, Operation, Txn, TxnParts, TxnResult } from './api.js'
 import type { Links } from './links.js'
 import { OPTIONS_OF, checked } from './options.js'
 import { comparesOf, operationOf, resultOf, revisionOf } from './requests.js'
@@ -11,7 +11,7 @@ type Result = TxnResult<readonly Operation[], readonly Operation[]>
 type OnFulfilled = (result: Result) => unknown
 
 interface Parts {
-  readonly conditions: readonly Condition[]
+  readonly conditions: readonly Guard[]
   readonly then: readonly Operation[]
   readonly else: readonly Operation[]
 }
@@ -31,7 +31,7 @@ class TxnBuilder {
     this.#parts = parts
   }
 
-  if(...conditions: readonly Condition[]): TxnBuilder {
+  if(...conditions: readonly Guard[]): TxnBuilder {
     return this.#with({ conditions: [...this.#parts.conditions, ...conditions] })
   }
 

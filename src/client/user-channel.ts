@@ -27,16 +27,18 @@ const TOKEN_REFUSED = new Set([
 const DENIED = 'etcdserver: permission denied'
 const AUTH_IS_OFF = 'authentication is not enabled'
 
+type Channel = Pick<GrpcChannel, 'unary' | 'open'>
+
 /** Calls fail like those of `GrpcChannel`. */
 export class UserChannel {
-  readonly #channel: GrpcChannel
+  readonly #channel: Channel
   readonly #user: User | undefined
   /** Token of the user: undefined before the first login and after a refusal, empty without authentication. */
   #token: string | undefined
   #loggingIn: { readonly token: Promise<string>; readonly timeoutMs: number } | undefined
 
   /** Without a `user`, calls are not authenticated. */
-  constructor(channel: GrpcChannel, user: User | undefined) {
+  constructor(channel: Channel, user: User | undefined) {
     this.#channel = channel
     this.#user = user
     this.#token = user === undefined ? '' : undefined
@@ -54,6 +56,11 @@ export class UserChannel {
       // The deadline was that of another call.
       return this.login(timeoutMs - shared.timeoutMs)
     }
+  }
+
+  /** Lets later calls log in without waiting for a login on a silent connection. */
+  abandonLogin(): void {
+    this.#loggingIn = undefined
   }
 
   async unary<Req, Res>(

@@ -17,6 +17,8 @@ const REACHED = [
   'authentication is enabled',
   'one follower hangs',
   'the store is idle',
+  'the link is slow',
+  'the password changes',
 ]
 
 /**

@@ -14,7 +14,7 @@ import type { ClientEndpoint } from '../../base/index.js'
 import type { Clock, Codec } from '../../env/index.js'
 import type { MethodOf } from '../link.js'
 import { type ClientTls, connectingBy, credentialsOf } from './credentials.js'
-import { type Http2Session, onHalfEnd, sessionOf, writerOf } from './internals.js'
+import { type Http2Session, onChunk, onHalfEnd, sessionOf, writerOf } from './internals.js'
 import { type ChannelRoute, routeTo } from './route.js'
 
 export interface ChannelOptions {
@@ -36,8 +36,8 @@ export interface ChannelCall {
   /** Timeout of the whole call. Default: none. */
   readonly timeoutMs?: number | undefined
   readonly headers?: Readonly<Record<string, string>> | undefined
-  /** Runs when the response of a unary call begins to arrive. */
-  readonly onBegin?: (() => void) | undefined
+  /** Runs when a part of a stream's response arrives. */
+  readonly onBytes?: (() => void) | undefined
   /** A background stream does not keep the process alive. */
   readonly isBackground?: boolean | undefined
 }
@@ -79,6 +79,10 @@ export class GrpcChannel {
   #dial: { readonly sinceMs: number; readonly limitMs: number } | undefined
   /** Sockets that were opened since the channel was last seen connected. */
   readonly #dialed = new Set<Socket>()
+  /** Socket that was opened last. */
+  #socket: Socket | undefined
+  /** Sockets that `redial` has left. They are closed when no call waits. */
+  readonly #retired = new Set<Socket>()
   readonly #clock: Pick<Clock, 'wallMs'>
   /** Number of open calls that keep the process alive. */
   #foreground = 0
@@ -93,6 +97,7 @@ export class GrpcChannel {
       ? { target: endpoint.target, credentials }
       : routeTo(endpoint, credentials, address)
     const noting = connectingBy(route.credentials, (socket, connector) => {
+      this.#socket = socket
       this.#dialed.add(socket.once('close', () => this.#dialed.delete(socket)))
       return connector.connect(socket)
     })
@@ -112,6 +117,26 @@ export class GrpcChannel {
   /** Tells whether there is a connection, and starts one if there is none. */
   connect(): boolean {
     return this.#state() === connectivityState.READY
+  }
+
+  /** Bytes that the newest connection has received. */
+  get received(): number {
+    return this.#socket?.bytesRead ?? 0
+  }
+
+  /** Replaces the connection; its calls may still get their responses. Returns false if there is none. */
+  redial(): boolean {
+    const [silent, socket] = [this.#client, this.#socket]
+    if (socket === undefined || !this.connect()) return false
+    this.#retired.add(socket.once('close', () => this.#retired.delete(socket)))
+    this.#client = this.#newClient()
+    silent.close()
+    this.#closeRetired()
+    return true
+  }
+
+  #closeRetired(): void {
+    if (this.#foreground === 0) for (const socket of this.#retired) socket.destroy()
   }
 
   /** Waits for a connection. Unless `redials`, a failed dial ends the wait too: a call then fails with its reason. */
@@ -185,7 +210,7 @@ export class GrpcChannel {
       let received: Buffer | undefined
       this.#hold(1)
       sent.start(metadata, {
-        onReceiveMetadata: () => call.onBegin?.(),
+        onReceiveMetadata: () => undefined,
         onReceiveMessage: (message: Buffer) => void (received = message),
         onReceiveStatus: ({ code, details, metadata: trailers }) => {
           this.#hold(-1)
@@ -228,6 +253,8 @@ export class GrpcChannel {
     duplex?.write(request)
     const responses = duplex ?? this.#client.makeServerStreamRequest(path, encoder, decoder, request, metadata, options)
     this.#count(responses, call)
+    const { onBytes } = call
+    if (onBytes !== undefined) responses.once('metadata', () => onChunk(responses, onBytes))
     const close = (): void => {
       call.signal?.removeEventListener('abort', close)
       responses.cancel()
@@ -261,6 +288,7 @@ export class GrpcChannel {
   #hold(change: 1 | -1): void {
     this.#foreground += change
     if (this.#foreground !== (change === 1 ? 1 : 0)) return
+    this.#closeRetired()
     for (const session of this.#background.values()) {
       if (change === 1) session.ref()
       else session.unref()

@@ -37,6 +37,10 @@ export const onHalfEnd = (call: object, onEnd: () => void): boolean => {
   return innermost !== undefined
 }
 
+/** Runs `listener` for each chunk that arrives for a call that has received its metadata. */
+export const onChunk = (call: object, listener: () => void): void =>
+  void innermostOf(call, DEPTH_MAX)?.http2Stream.on('data', listener)
+
 /** Returns the connection of a call that has received its metadata. grpc-js has no option to `unref` a call. */
 export const sessionOf = (call: object): Http2Session | undefined => innermostOf(call, DEPTH_MAX)?.http2Stream.session
 

@@ -1,4 +1,4 @@
-// Every call refuses options that do not exist, and values that would silently mean something else, by the name of the
+// Every call refuses options that would select other data, and values that would silently mean something else, by the name of the
 // option. It ignores the options of other calls.
 import t from 'tap'
 import { type Condition, type Operation, connect, startEtcd } from '#src/index.js'
@@ -7,6 +7,8 @@ t.test('options', async (t) => {
   const etcd = await startEtcd()
   t.teardown(() => etcd.close())
   const { client } = etcd
+  const warnings: string[] = []
+  process.on('warning', ({ message }) => message.includes('etcd client') && warnings.push(message))
   const first = async (values: AsyncIterable<unknown>): Promise<void> => {
     for await (const _ of values) return
   }
@@ -86,7 +88,8 @@ t.test('options', async (t) => {
       if (name !== 'txn') t.equal(await problemOf(index), '', `${name} as a callback`)
     }
     if (name === 'observe') continue
-    t.match(await problemOf({ ...options, leese: 1 }), /^there is no option leese/, `${name} refuses others`)
+    t.match(await problemOf({ ...options, rangeEnd: 'b' }), /^there is no option rangeEnd/, `${name} refuses a range`)
+    t.equal(await problemOf({ ...options, comment: 'a' }), '', `${name} ignores a harmless option`)
     for (const option of Object.keys(options)) {
       if (option === 'only') continue
       for (const wrong of [NaN, 'x']) {
@@ -98,7 +101,9 @@ t.test('options', async (t) => {
       }
     }
   }
-  await t.rejects(first(client.observe('e', { leese: 1 } as never)), /^there is no option leese/)
+  await t.rejects(first(client.observe('e', { rangeEnd: 'b' } as never)), /^there is no option rangeEnd/)
+  await t.rejects(client.put('a', '1', { leese: 1n } as never), /did you mean lease/)
+  t.strictSame(warnings, ['the etcd client ignores an option: there is no option comment'])
 
   const txn = async (parts: { if?: object; then?: object }): Promise<unknown> => {
     const begun = parts.if === undefined ? client.txn() : client.txn().if(parts.if as Condition)
@@ -123,4 +128,24 @@ t.test('options', async (t) => {
   await t.rejects(connect({ endpoints: endpoint, user: { name: 'a', pasword: 'b' } } as never), /did you mean password/)
   const several = await connect({ endpoints: `127.0.0.1:1 , ${endpoint}` })
   await several.close()
+})
+
+t.test('writes obey `if` and `ttl`', async (t) => {
+  const etcd = await startEtcd()
+  t.teardown(() => etcd.close())
+  const { client } = etcd
+  const lock = await client.lock('job', { ttl: 600 })
+  await client.put('a', '1', { if: lock, ttl: 600 })
+  t.match(await client.leaseStatus((await client.get('a'))!.lease), { ttl: 600 })
+  await client.atomically((store) => store.put('a', '2'), { if: lock })
+  const [reason] = await Promise.all([lock.ended(), lock.release()])
+  t.match(reason, { code: 'CANCELLED' })
+  const refused = { code: 'FAILED_PRECONDITION' }
+  await t.rejects(client.put('a', '3', { if: lock }), refused)
+  await t.rejects(client.deletePrefix('a', { if: [{ key: 'a', value: '1' }] }), refused)
+  await t.rejects(
+    client.atomically((store) => store.put('a', '3'), { if: lock }),
+    refused,
+  )
+  t.match(await client.delete('a', { if: { key: 'a', value: '2' } }), { deleted: 1 })
 })

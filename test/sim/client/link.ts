@@ -6,7 +6,8 @@
 //   stray     the call fails, and the request still arrives later, as from the buffer of a proxy
 //   silent    is lost, and nobody is told; so are all later messages of its stream
 //
-// Canceling a unary call does not stop its request. The messages of a stream keep their order.
+// Canceling a unary call does not stop its request. The messages of a stream keep their order. A link with too many open
+// streams takes no further call.
 
 import type { SeededRandom } from '#support/base.js'
 import { CallFailed, type LocalCallOptions, type LocalRequests } from '#src/api/invoker/index.js'
@@ -20,14 +21,20 @@ import {
   errorOf,
 } from '#src/client/index.js'
 import { type Caller, Code, type Codec } from '#src/env/index.js'
+import { etcdserverpb } from '#src/proto/index.js'
 import type { Timeline } from './clock.js'
 import { type Cluster, NAMES, type Node } from './cluster.js'
+
+/** Enough for the watch session and the renewals. */
+const STREAMS_MAX = 4
 
 type Fate = 'on time' | 'delayed' | 'reset' | 'stray' | 'silent'
 
 export class Network {
   /** Percentage of the messages that are not on time. */
   faultPercent = 0
+  /** Time that a response with events takes, during which its bytes keep arriving. */
+  slowMs = 0
   /** Time at which the last delayed message arrives. */
   busyUntilMs = 0
   /** Streams that are open on a member, by method. */
@@ -87,6 +94,13 @@ class Lane {
     if (fate !== 'reset' && fate !== 'silent') this.follow(arrive, fate)
   }
 
+  /** Delays the next message, and reports its bytes each second. */
+  trickle(ms: number, onBytes: () => void): void {
+    const { timeline } = this.#network
+    this.#lastMs = Math.max(this.#lastMs, timeline.nowMs) + ms
+    for (let leftMs = ms; leftMs > 0; leftMs -= 1000) timeline.after(this.#lastMs - leftMs - timeline.nowMs, onBytes)
+  }
+
   /** Arrives after all earlier messages, even on a dead lane: a server notices the end of a connection. */
   follow(arrive: () => void, fate: Fate = 'on time'): void {
     const { timeline } = this.#network
@@ -100,6 +114,7 @@ export class SimLink implements Link {
   readonly #network: Network
   readonly #at: number
   readonly #caller: Caller | undefined
+  #streams = 0
 
   /** A link with a `caller` is the operator's: it needs no login, and loses nothing. */
   constructor(network: Network, at: number, caller?: Caller) {
@@ -154,11 +169,13 @@ export class SimLink implements Link {
   ): AsyncGenerator<Res, void, void> {
     const { streams } = this.#network
     const node = this.#connect(options)
+    this.#streams++
     const inbox: Res[] = []
     const call: { end?: EtcdError | 'ok'; wake?: () => void; served?: LocalRequests<Req> } = {}
     const end = (reason: EtcdError | 'ok'): void => {
       if (call.end !== undefined) return
       call.end = reason
+      this.#streams--
       call.wake?.()
       up.follow(() =>
         node.clock.run(() => {
@@ -171,11 +188,14 @@ export class SimLink implements Link {
     const [up, down] = this.#lanes(() => end(reset()))
     const open = (): LocalRequests<Req> => {
       streams.set(call, method.name)
-      const onMessage = (message: Res): void =>
+      const onMessage = (message: Res): void => {
+        const hasEvents = message instanceof etcdserverpb.WatchResponse && message.events.length > 0
+        if (hasEvents) down.trickle(this.#network.slowMs, () => options.onBytes?.())
         down.send(() => {
           if (call.end === undefined) inbox.push(message)
           call.wake?.()
         })
+      }
       const onEnd = ({ code, message }: { code: Code; message: string }): void =>
         down.send(() => end(code === Code.ok ? 'ok' : errorOf(code, message)))
       return node.channel.stream(service, method, { onMessage, onEnd }, this.#callOptions(options))
@@ -213,6 +233,7 @@ export class SimLink implements Link {
     const { nodes, isCutOff } = this.#network.cluster
     const node = isCutOff && this.#caller === undefined ? undefined : nodes[this.#at]
     if (node === undefined) throw new NotSent(`no connection to ${this.endpoint}`)
+    if (this.#streams >= STREAMS_MAX) throw new NotSent(`too many streams to ${this.endpoint}`)
     return node
   }
 

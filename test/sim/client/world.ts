@@ -3,8 +3,9 @@
 //
 //   1. Faults. Mutual exclusion and the reads of commits are checked at every change of the store.
 //   2. The faults end. Free locks must be obtained, views must equal the store, and no commit has happened twice.
-//   3. In some runs one follower hangs, which must cost no lease and delay no map. In others the store is idle.
-//   4. The programs end. No key, watcher, stream or timer may be left.
+//   3. In some runs one follower hangs, which must cost no lease and delay no map. In others the store is idle,
+//      the link is slow, or the password changes.
+//   4. The programs end, and the clients close while they join a queue. No key, watcher, stream or timer may be left.
 
 import { seededRandom } from '#support/base.js'
 import { type Link, LinkedClient, ServerLinks } from '#src/client/index.js'
@@ -46,6 +47,7 @@ export class World {
   readonly #admin: EtcdClient
   readonly #clients: readonly EtcdClient[]
   readonly #viewers: readonly Viewer[]
+  readonly #user = { ...USER }
 
   constructor(seed: number, mistake: Mistake = (links) => links) {
     const { timeline, truth } = this
@@ -63,7 +65,7 @@ export class World {
     this.#admin = clientOver(direct, new ProcessClock(timeline))
     this.#clients = Array.from({ length: CLIENTS }, () => {
       const first = random.below(NAMES.length)
-      const links = NAMES.map((_, i) => loggedIn(new SimLink(network, (first + i) % NAMES.length), USER))
+      const links = NAMES.map((_, i) => loggedIn(new SimLink(network, (first + i) % NAMES.length), this.#user))
       return clientOver(mistake(links), this.#clock)
     })
     this.#viewers = programs.includes('views') ? this.#clients.map((client) => new Viewer(this.#scene, client)) : []
@@ -108,6 +110,8 @@ export class World {
     if (truth.violations.size > 0) return
     if (scene.random.chance(10)) await this.#hangOneFollower()
     if (this.#viewers.length > 0 && scene.random.chance(20)) await this.#idle()
+    if (this.#viewers.length > 0 && scene.random.chance(20)) await this.#slowLink()
+    if (this.#viewers.length > 0 && scene.random.chance(30)) await this.#changePassword()
     await this.#checkRemains()
   }
 
@@ -189,13 +193,54 @@ export class World {
     await this.#eventually(excess, MOMENT_MS)
   }
 
+  /** A response that takes longer than a stream may be silent must arrive. */
+  async #slowLink(): Promise<void> {
+    this.truth.count('the link is slow')
+    const key = `${CONFIG}over the slow link`
+    this.#network.slowMs = 25_000
+    await this.#admin.put(key, '')
+    const missing = (): boolean => this.#viewers.some(({ map }) => !map!.has(key))
+    await this.#eventually(() => (missing() ? 'a slow response does not arrive' : undefined))
+    this.#network.slowMs = 0
+    await this.#checkViews()
+  }
+
+  /** The programs learn of the new password late, and their streams are cut before that. */
+  async #changePassword(): Promise<void> {
+    const { timeline, truth } = this
+    if (!(await this.#admin.auth.isEnabled())) return
+    truth.count('the password changes')
+    await this.#admin.auth.setPassword(USER.name, 'changed')
+    for (const node of this.#cluster.nodes) for (const cut of [...node.calls]) cut()
+    await timeline.sleep(3_000)
+    if (!this.#viewers.every(({ map }) => map!.isStale)) truth.violate('a map does not say that it is stale')
+    await this.#admin.put(`${CONFIG}with the new password`, '')
+    this.#user.password = 'changed'
+    await this.#checkViews()
+    await this.#eventually(() => (this.#viewers.some(({ map }) => map!.isStale) ? 'a map stays stale' : undefined))
+  }
+
+  /** Closes at some moment of a join, on a lease that outlasts the run. */
+  async #closeWhileJoining(client: EtcdClient): Promise<void> {
+    const { random } = this.#scene
+    const lease = await client.lease(600)
+    const waiting = client.lock('closing', random.chance(50) ? { lease } : { ttl: 600 }).catch(() => undefined)
+    await this.timeline.sleep(random.below(30))
+    await client.close()
+    await waiting
+  }
+
   async #checkRemains(): Promise<void> {
     const left = (what: string, count: number): string | undefined =>
       count > 0 ? `${what} are left: ${count}` : undefined
     await this.#eventually(() => left('keys', this.truth.below('queue/').length))
     for (const viewer of this.#viewers) viewer.close()
     await this.#eventually(() => left('watchers', this.#cluster.watcherCount), MOMENT_MS)
-    await Promise.all(this.#clients.map((client) => client.close()))
+    const holder = await this.#admin.lock('closing')
+    await Promise.all(this.#clients.map((client) => this.#closeWhileJoining(client)))
+    await this.timeline.sleep(MOMENT_MS)
+    await holder.release()
+    await this.#eventually(() => left('keys of closed waiters', this.truth.below('closing/').length), MOMENT_MS)
     await this.#eventually(() => left('streams', this.#network.streams.size), MOMENT_MS)
     await this.#eventually(() => left('timers', this.#clock.timers), MOMENT_MS)
   }
