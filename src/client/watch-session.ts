@@ -13,8 +13,9 @@
 import type { Timer } from '../env/index.js'
 import { etcdserverpb } from '../proto/index.js'
 import { EtcdError } from './api.js'
-import type { Links } from './links.js'
-import { backOffMs } from './retry.js'
+import type { MethodOf, ServiceName } from './link.js'
+import { type Pausing, backOffMs } from './retry.js'
+import type { StreamOptions } from './servers.js'
 
 type Request = etcdserverpb.WatchRequest
 type Response = etcdserverpb.WatchResponse
@@ -35,6 +36,16 @@ const FIRST_ID = 2n ** 32n
 const ALL_WATCHERS = -1n
 /** Reason with which the session cancels its calls. Only the hook `onCall` sees it. */
 const LEFT = new EtcdError('CANCELLED', 'the watch has left the stream')
+
+/** The part of `Links` that the session needs. */
+interface SessionLinks extends Pausing {
+  stream(
+    service: ServiceName,
+    method: MethodOf<Request, Response, 'bidi_stream'>,
+    request: Request,
+    options: StreamOptions<Request>,
+  ): AsyncIterable<Response>
+}
 
 export interface Watcher {
   /** First revision that it has not received; 0 if not known yet. */
@@ -75,7 +86,7 @@ class WatchStream {
 }
 
 export class WatchSession {
-  readonly #links: Pick<Links, 'clock' | 'stream' | 'pause'>
+  readonly #links: SessionLinks
   readonly #queued = new Set<Watcher>()
   #stream: WatchStream | undefined
   /** Next tick of the stream, or the end of the pause before the next stream. */
@@ -85,7 +96,7 @@ export class WatchSession {
   /** Aborted by the next progress. */
   readonly #onProgress = new Set<AbortController>()
 
-  constructor(links: Pick<Links, 'clock' | 'stream' | 'pause'>) {
+  constructor(links: SessionLinks) {
     this.#links = links
   }
 

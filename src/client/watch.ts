@@ -188,7 +188,8 @@ export class ClientWatch implements Watch, Watcher {
     }
     while (!this.#isCreated && this.#state !== 'ended') await this.#change()
     if (this.#isCreated) return this.#first
-    throw this.#failure?.error ?? new EtcdError('CANCELLED', 'the watch is closed')
+    if (this.#failure !== undefined) throw this.#failure.error
+    throw new EtcdError('CANCELLED', 'the watch is closed')
   }
 
   /** Returns the revision that the watch has reached. */
