@@ -101,7 +101,7 @@ async function migrate(client) {
   try {
     const version = Number((await client.get('schema'))?.value ?? 0) + 1
     const { ok } = await client.txn({
-      if: [{ key: lock.key, createRevision: lock.revision }],
+      if: [lock],
       then: [{ put: 'schema', value: String(version) }],
     })
     return { state: ok ? 'done' : 'lost', version }

@@ -72,8 +72,8 @@ export interface ScanOptions extends GetOptions {
 export type Guard = Condition | Lock | Leadership
 
 export interface WriteOptions extends CallOptions {
-  /** Writes only if all of these hold on the server. Otherwise the call fails with FAILED_PRECONDITION. */
-  readonly if?: Guard | readonly Guard[] | undefined
+  /** Writes only if all of these hold on the server, or fails with FAILED_PRECONDITION. Undefined is refused. */
+  readonly if?: Guard | readonly Guard[]
 }
 
 export interface PutOptions extends WriteOptions {

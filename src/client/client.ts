@@ -6,10 +6,10 @@ import { etcdserverpb } from '../proto/index.js'
 import { GrpcChannel, callFailure } from './grpc/channel.js'
 import { type ClientTls, type TlsHandshake, handshakeCredentials } from './grpc/credentials.js'
 import type { MethodOf } from './link.js'
-import { type User, UserChannel } from './user-channel.js'
+import { type LoginClock, type User, UserChannel } from './user-channel.js'
 
 export interface ClientOptions {
-  readonly clock: Pick<Clock, 'wallMs'>
+  readonly clock: Pick<Clock, 'wallMs'> & LoginClock
   readonly endpoint: string
   readonly tls?: ClientTls | undefined
   /** TLS by the caller's own rules, in place of `tls`. */
@@ -55,7 +55,7 @@ export class Client {
     })
     try {
       await ready(channel, options)
-      const calls = new UserChannel(channel, user)
+      const calls = new UserChannel(channel, user, clock)
       await calls.login(dialTimeoutMs)
       return new Client(channel, calls)
     } catch (error) {

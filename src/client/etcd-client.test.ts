@@ -1,9 +1,7 @@
+import { getEventListeners } from 'node:events'
 import t from 'tap'
 import { fakeCluster } from '#support/client/links.js'
-import { Code } from '../env/index.js'
 import type { EtcdClient } from './api.js'
-import { type ChannelCall, type GrpcChannel, failureOf } from './grpc/channel.js'
-import { UserChannel } from './user-channel.js'
 
 t.test('a lease that was granted after its TTL is granted anew', async (t) => {
   const { members, client, clock, timed } = fakeCluster(1)
@@ -40,14 +38,6 @@ t.test('inner calls have the timeout of their caller', async (t) => {
   }
 })
 
-t.test('a short call does not fail others that share its login', async (t) => {
-  const unary = (_service: string, _method: unknown, _request: unknown, { timeoutMs = 0 }: ChannelCall) =>
-    timeoutMs < 100 ? Promise.reject(failureOf(Code.deadlineExceeded, 'late')) : Promise.resolve({ token: 'token' })
-  const channel = new UserChannel({ unary } as unknown as GrpcChannel, { name: 'a', password: 'b' })
-  const outcomes = await Promise.allSettled([channel.login(40), channel.login(5000)])
-  t.match(outcomes, [{ status: 'rejected' }, { value: 'token' }])
-})
-
 t.test('closing withdraws the key of a claim that does not hold the lock', async (t) => {
   for (const isInner of [false, true]) {
     const { members, client, clock, timed } = fakeCluster(1)
@@ -66,9 +56,44 @@ t.test('an option that would change the data is refused before any request', asy
     () => client.deleteAll('a', { limit: 1 } as never),
     () => client.atomically((store) => store.put('a', ''), { ttl: 5 } as never),
     () => client.txn({ then: [{ put: 'a', value: '', ttl: 5 } as never] }),
+    () => client.txn({ then: [{ put: 'a', value: '' }], ttl: 5 } as never),
+    () => client.txn({ then: [{ getPrefix: 'a', from: 'ab' } as never] }),
     () => client.watch('a', { revision: 5 } as never),
+    () => client.follow('a', { only: 'put' } as never),
+    () => client.scan('a', { descending: true } as never).next(),
+    () => client.leader('a', { revision: 5 } as never),
+    () => client.observe('a', { from: 5 } as never).next(),
+    () => client.revokeLease(1n, { if: { key: 'a', exists: true } } as never),
   ]
   for (const call of calls)
     await t.rejects(timed(Promise.resolve().then((): unknown => call())), /would change the result/)
   t.strictSame(members[0].calls, [])
+})
+
+t.test('a lock that was not acquired is no condition', async (t) => {
+  const { members, client, timed } = fakeCluster(1)
+  const none = undefined as never
+  const calls = [
+    client.put('a', '', { if: none }),
+    client.put('a', '', { if: none, ttl: 5 }),
+    client.delete('a', { if: none }),
+    client.deletePrefix('a', { if: none }),
+    client.deleteAll('a', { if: [none] }),
+    client.atomically((store) => store.put('a', ''), { if: none }),
+    client.txn({ if: [none], then: [{ delete: 'a' }] }),
+  ]
+  const { result } = await timed(Promise.all(calls.map((call) => call.then(() => 'written', String))))
+  t.strictSame([...new Set(result)], ['TypeError: if: undefined is not a lock, a condition or an array of them'])
+  t.strictSame(members[0].calls, [])
+})
+
+t.test('leases and watches share one listener at the signal of their client', async (t) => {
+  const { client, links, timed } = fakeCluster(1)
+  const leases = (await timed(Promise.all([client.lease(600), client.lease(600)]))).result
+  const watches = [client.watch('a'), client.watch('b')]
+  const listeners = (): number => getEventListeners(links.closed, 'abort').length
+  t.equal(listeners(), 1)
+  for (const watch of watches) watch.close()
+  await timed(Promise.all(leases.map((lease) => lease.revoke())))
+  t.equal(listeners(), 0)
 })

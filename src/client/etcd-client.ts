@@ -214,7 +214,7 @@ export class LinkedClient implements EtcdClient {
   }
 
   async leader(name: string, options?: CallOptions): Promise<KeyValue | undefined> {
-    return (await leaderOf(this.#links, name, checked(options, OPTIONS_OF.call))).leader
+    return (await leaderOf(this.#links, name, checked(options, OPTIONS_OF.leader))).leader
   }
 
   observe(name: string, options?: Pick<CallOptions, 'signal'>): AsyncGenerator<KeyValue, void, void> {

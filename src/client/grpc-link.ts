@@ -6,10 +6,10 @@ import type { ClientEvent } from './api.js'
 import { GrpcChannel, callFailure } from './grpc/channel.js'
 import type { ClientTls } from './grpc/credentials.js'
 import { type Link, type LinkOptions, type MethodOf, NotSent, type ServiceName, errorOf } from './link.js'
-import { type User, UserChannel } from './user-channel.js'
+import { type LoginClock, type User, UserChannel } from './user-channel.js'
 
 export interface GrpcLinkOptions {
-  readonly clock: Pick<Clock, 'wallMs'>
+  readonly clock: Pick<Clock, 'wallMs'> & LoginClock
   readonly endpoint: string
   /** IP address to dial in place of the endpoint's host. */
   readonly address?: string | undefined
@@ -44,7 +44,7 @@ export class GrpcLink implements Link {
   constructor({ clock, endpoint, address, tls, user, onEvent }: GrpcLinkOptions) {
     this.endpoint = endpoint
     this.#channel = new GrpcChannel({ clock, endpoint: parseEndpoint(endpoint), address, tls, settings: SETTINGS })
-    this.#calls = new UserChannel(this.#channel, user)
+    this.#calls = new UserChannel(this.#channel, user, clock)
     if (onEvent === undefined) return
     this.#channel.onConnectivity((isUp) => onEvent({ type: isUp ? 'connected' : 'disconnected', endpoint }))
   }

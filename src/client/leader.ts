@@ -53,13 +53,9 @@ export async function* observe(
     // Other candidates do not change the leader, so watch only the leader's key.
     const keys = leader === undefined ? prefixOf(`${name}/`) : one(leader.keyBytes)
     let isClosed = true
+    const watch = new ClientWatch(links, keys, { signal }, { after: position, isPatient: true })
     try {
-      for await (const { type, previous: _, ...found } of new ClientWatch(
-        links,
-        keys,
-        { signal },
-        { after: position, isPatient: true },
-      )) {
+      for await (const { type, previous: _, ...found } of watch) {
         isClosed = leader !== undefined && type === 'put'
         if (!isClosed) break
         yield (told = found)

@@ -16,6 +16,7 @@ import { dataOf, withJson } from './data.js'
 import type { Links } from './links.js'
 import type { Renewed } from './renewals.js'
 import { hasCode } from './retry.js'
+import { onAbort } from './signals.js'
 
 const RETRY_MS = 500
 const NOT_FOUND = 'etcdserver: requested lease not found'
@@ -35,6 +36,7 @@ export class KeptLease implements Lease {
   #timer: Timer | undefined
   /** Refusal of the last renewal. */
   #problem: unknown
+  #unlisten: (() => void) | undefined
 
   private constructor(
     links: Links,
@@ -137,11 +139,11 @@ export class KeptLease implements Lease {
     const { clock, closed, renewals } = this.#links
     this.#untilMs = Math.max(this.#untilMs, sentMs + ttl * 1000)
     this.#problem = undefined
-    if (closed.aborted) return this.#onClosed()
+    if (closed.aborted) return this.#end(closed.reason)
     if (this.#timer === undefined) {
       for (const holder of this.#holders) holder.add(this)
       renewals.hold(this)
-      closed.addEventListener('abort', this.#onClosed)
+      this.#unlisten = onAbort([closed], (reason) => this.#end(reason))
     }
     if (this.#keepAlive) this.#after(this.#untilMs - (ttl * 2000) / 3 - clock.monotonicMs(), this.#check)
     else this.#after(ttl * 1000, this.#forget)
@@ -161,8 +163,6 @@ export class KeptLease implements Lease {
         new EtcdError('DEADLINE_EXCEEDED', 'the lease was renewed too late'),
     )
 
-  readonly #onClosed = (): void => this.#end(this.#links.closed.reason)
-
   #end(reason: unknown): void {
     if (this.#over.signal.aborted) return
     // The renewals drop those of aborted leases, and then close the stream if this was the last one.
@@ -175,7 +175,7 @@ export class KeptLease implements Lease {
     this.#timer?.cancel()
     this.#timer = undefined
     this.#links.renewals.release(this)
-    this.#links.closed.removeEventListener('abort', this.#onClosed)
+    this.#unlisten?.()
     for (const holder of this.#holders) holder.delete(this)
   }
 }

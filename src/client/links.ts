@@ -9,7 +9,7 @@ import { QueueKeys } from './queue-key.js'
 import { Renewals } from './renewals.js'
 import { Servers, type ServersOptions, type StreamOptions } from './servers.js'
 import { WatchSession } from './watch-session.js'
-import { pause, shared, untilFirstOf } from './signals.js'
+import { pause, untilFirstOf } from './signals.js'
 
 export interface Links extends UnaryCalls {
   readonly clock: Pick<Clock, 'monotonicMs' | 'after'>
@@ -60,10 +60,6 @@ export class Lifetime {
   #onIdle: (() => void) | undefined
   /** Listeners that run just before the end, so that their first calls are still taken. `end` waits for them. */
   readonly onEnding = new Set<(reason: EtcdError) => Promise<void>>()
-
-  constructor() {
-    shared(this.closed)
-  }
 
   get closed(): AbortSignal {
     return this.#over.signal

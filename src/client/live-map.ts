@@ -18,7 +18,7 @@ import type { Links } from './links.js'
 import { OPTIONS_OF, checked } from './options.js'
 import { keyValuesIn, readRange } from './requests.js'
 import { persist } from './retry.js'
-import { shared } from './signals.js'
+import { onAbort } from './signals.js'
 import { ClientWatch } from './watch.js'
 
 const PAGE_SIZE = 1000
@@ -83,8 +83,7 @@ const readPages = async (links: Links, keys: KeyRange, limits: CallOptions): Pro
 class WatchedMap implements LiveMap {
   readonly #links: Links
   readonly #keys: KeyRange
-  /** Signals that end the map: that of the client, and the caller's. */
-  readonly #outer: readonly AbortSignal[]
+  readonly #unlisten: (() => void) | undefined
   readonly #onChange: ((change: WatchEvent) => void) | undefined
   readonly #over = new AbortController()
   #pairs: Map<string, KeyValue>
@@ -101,12 +100,10 @@ class WatchedMap implements LiveMap {
   ) {
     this.#links = links
     this.#keys = keys
-    this.#outer = signal === undefined ? [links.closed] : [signal, links.closed]
     this.#onChange = onChange
     this.#pairs = pairs
     this.#revision = position.revision
-    for (const each of this.#outer) shared(each).addEventListener('abort', this.#onAbort)
-    this.#onAbort()
+    this.#unlisten = onAbort([signal, links.closed], (reason) => this.#end(reason))
     this.#run(position).catch((error: unknown) => this.#end(error))
   }
 
@@ -162,14 +159,9 @@ class WatchedMap implements LiveMap {
     this.close()
   }
 
-  readonly #onAbort = (): void => {
-    const aborted = this.#outer.find((signal) => signal.aborted)
-    if (aborted !== undefined) this.#end(aborted.reason)
-  }
-
   #end(reason: unknown): void {
-    for (const each of this.#outer) each.removeEventListener('abort', this.#onAbort)
-    if (!this.signal.aborted) this.#over.abort(reason)
+    this.#unlisten?.()
+    this.#over.abort(reason)
   }
 
   /**

@@ -59,7 +59,7 @@ const FUNCTION: ValueKind = { words: 'a function', holds: (value) => typeof valu
 const LIST: ValueKind = { words: 'an array', holds: Array.isArray }
 const GUARDS: ValueKind = {
   words: 'a lock, a condition or an array of them',
-  holds: (value) => [value].flat().every((each) => typeof each === 'object' && each !== null),
+  holds: (value) => typeof value === 'object' && value !== null,
 }
 const SECONDS: ValueKind = { words: 'a number of seconds', holds: REVISION.holds }
 const ANYTHING: ValueKind = { words: '', holds: () => true }
@@ -85,10 +85,12 @@ const PUT_PARTS = { ...LEASE_PARTS, keepValue: FLAG, previous: FLAG }
 const DELETE_PARTS = { previous: FLAG }
 const DELETE_PREFIX_PARTS = { ...DELETE_PARTS, everything: FLAG }
 
-/** Options by call; `call` is for all that take `CallOptions` only. */
+/** Options by call; `call` is for all others that take `CallOptions` only. */
 export const OPTIONS_OF = {
   call: CALL,
   atomically: WRITE,
+  leader: { ...CALL },
+  txnBuilder: { ...CALL },
   count: { ...CALL, ...GET_PARTS } satisfies Kinds<GetOptions>,
   deleteAll: { ...WRITE, ...DELETE_PARTS } satisfies Kinds<DeleteOptions>,
   txn: { ...CALL, if: LIST, then: LIST, else: LIST },
@@ -152,20 +154,30 @@ const NOT_FOR_PUTS = [...NOT_FOR_WRITES, 'ttl']
 const NOT_FOR_RANGE_DELETES = [...NOT_FOR_WRITES, 'limit', 'from']
 /** Options of other calls that a call or an operation must not ignore, by its own options. */
 const REFUSED = new Map<object | undefined, readonly string[]>([
+  [OPTIONS_OF.call, ['if']],
+  [OPTIONS_OF.addMember, ['if']],
+  [OPTIONS_OF.lease, ['if']],
+  [OPTIONS_OF.leader, ['revision']],
+  [OPTIONS_OF.signal, ['revision', 'from']],
   [OPTIONS_OF.get, ['from']],
   [OPTIONS_OF.getAll, ['from']],
   [OPTIONS_OF.count, ['from']],
-  [OPTIONS_OF.scan, ['from', 'limit']],
+  [OPTIONS_OF.scan, ['from', 'limit', 'sortBy', 'descending']],
   [OPTIONS_OF.watch, ['revision']],
-  [OPTIONS_OF.follow, ['revision', 'from', 'limit']],
+  [OPTIONS_OF.follow, ['revision', 'from', 'limit', 'only']],
   [OPTIONS_OF.put, NOT_FOR_PUTS],
   [OPTIONS_OF.atomicPut, [...NOT_FOR_PUTS, 'keepValue']],
   [OPTIONS_OF.atomically, [...NOT_FOR_PUTS, 'lease']],
-  [OPTIONS_OF.txn, ['revision', 'lease']],
+  [OPTIONS_OF.txn, ['revision', 'lease', 'ttl']],
+  // Released programs give the builder the options of their locks.
+  [OPTIONS_OF.txnBuilder, ['revision', 'lease']],
   [OPTIONS_OF.turn, ['if']],
   [OPTIONS_OF.delete, NOT_FOR_WRITES],
   [OPTIONS_OF.deletePrefix, NOT_FOR_RANGE_DELETES],
   [OPTIONS_OF.deleteAll, NOT_FOR_RANGE_DELETES],
+  [PARTS_OF['get'], ['from']],
+  [PARTS_OF['getPrefix'], ['from']],
+  [PARTS_OF['getAll'], ['from']],
   [PARTS_OF['put'], NOT_FOR_PUTS],
   [PARTS_OF['delete'], NOT_FOR_WRITES],
   [PARTS_OF['deletePrefix'], NOT_FOR_RANGE_DELETES],
@@ -232,9 +244,10 @@ export const checkOperation = (operation: Operation): void => {
 
 export const checkCondition = (condition: Condition): void => void checkFields(condition, CONDITION, OF_PAIRS)
 
+const DEFAULTS: Readonly<Record<string, unknown>> = { limit: Infinity, sortBy: 'key' }
+
 /** Tells whether a value means the same as no option. */
-const isNeutral = (name: string, value: unknown): boolean =>
-  value === undefined || value === false || value === 0 || (name === 'limit' && value === Infinity)
+const isNeutral = (name: string, value: unknown): boolean => [undefined, false, 0, DEFAULTS[name]].includes(value)
 
 /** Returns false if a field was ignored. */
 const checkFields = (
@@ -245,7 +258,8 @@ const checkFields = (
   let areAllUsed = true
   for (const [name, value] of Object.entries(given)) {
     if (Object.hasOwn(kinds, name)) {
-      if (value !== undefined) checkValue(name, value, kinds[name]!)
+      // `tryLock` returns undefined for a lock that is not held, which must not make a write unconditional.
+      if (value !== undefined || kinds[name] === GUARDS) checkValue(name, value, kinds[name]!)
     } else if (REFUSED.get(kinds)?.includes(name) === true && !isNeutral(name, value)) {
       throw new TypeError(`this call has no option ${name}, and ignoring it would change the result`)
     } else if (ignored.has(name)) areAllUsed = false
@@ -272,6 +286,8 @@ const onUnknown = (name: string, value: unknown, kinds: Readonly<Record<string, 
 /** Checks the value on the other side of a comparison. */
 export const checkCompared = (name: keyof typeof COMPARED, value: unknown): void =>
   checkValue(name, value, COMPARED[name])
+
+export const checkGuard = (value: unknown): void => checkValue('if', value, GUARDS)
 
 export const checkRevision = (value: unknown): void => checkValue('revision', value, REVISION)
 

@@ -105,17 +105,17 @@ export class Probes {
     if (health.timer !== undefined || health.streams.size + health.calls.size === 0 || !this.#canMove(link)) return
     health.timer = this.#options.clock.after(QUIET_MS, () => {
       health.timer = undefined
-      // Only a probe shrinks the wait again.
       if (health.streams.size + health.calls.size === 0) return
+      // Only a probe shrinks the wait again.
       if (!health.isHeard || this.#patience.ms > ATTEMPT_MS) this.suspect(link)
       if (health.probe === undefined) health.isHeard = false
       this.schedule(link)
     })
   }
 
-  /** Probes a member if it has streams that could move, or is the only one. */
+  /** Probes a member if it has streams that could move, or a connection that could be replaced. */
   suspect(link: Link): void {
-    if (this.#canMove(link) && (this.of(link).streams.size > 0 || !this.#options.hasChoice())) void this.isAlive(link)
+    if (this.#canMove(link) && (this.of(link).streams.size > 0 || link.redial !== undefined)) void this.isAlive(link)
   }
 
   #canMove(link: Link): boolean {

@@ -25,11 +25,9 @@ import { EtcdError, type Lease } from './api.js'
 import { positionOf } from './history.js'
 import type { UnaryCalls } from './link.js'
 import { comparesOf, keyValueIn, operationOf } from './requests.js'
-import { type Pausing, persist } from './retry.js'
-import { shared } from './signals.js'
+import { type Pausing, backOffMs, persist } from './retry.js'
+import { onAbort } from './signals.js'
 
-const PAUSE_MS = 250
-const RETRY_MS_MAX = 2_000
 const CHECK_MS_MAX = 30_000
 /** Time for which a request without a response is expected to arrive. */
 const SUSPECT_MS = 3_600_000
@@ -51,14 +49,13 @@ export interface QueueKey {
   withdraw(isClosing?: boolean): Promise<void>
 }
 
-const pauseAfter = (times: number, maxMs: number): number => Math.min(maxMs, PAUSE_MS * 2 ** Math.min(times, 10))
-
 /** Key that is the only purpose of its lease. */
 export class OwnKey implements QueueKey {
   readonly #links: WithdrawalLinks
   readonly #lease: Lease
   #revoked: Promise<void> | undefined
   #failures = 0
+  #pausedMs = 0
 
   constructor(links: WithdrawalLinks, lease: Lease) {
     this.#links = links
@@ -74,11 +71,11 @@ export class OwnKey implements QueueKey {
   withdraw(): Promise<void> {
     return (this.#revoked ??= this.#lease.revoke().catch((error: unknown) => {
       this.#revoked = undefined
-      const { clock, closed } = this.#links
-      // Later than that, the lease has expired by itself.
-      const isWorthIt = this.#failures * RETRY_MS_MAX < this.#lease.ttl * 1000
       const retry = (): void => void this.withdraw().catch(() => undefined)
-      if (isWorthIt && !closed.aborted) clock.after(pauseAfter(this.#failures++, RETRY_MS_MAX), retry)
+      const pauseMs = backOffMs(this.#failures++)
+      // Later than that, the lease has expired by itself.
+      const isWorthIt = (this.#pausedMs += pauseMs) < this.#lease.ttl * 1000
+      if (isWorthIt && !this.#links.closed.aborted) this.#links.clock.after(pauseMs, retry)
       throw error
     }))
   }
@@ -92,8 +89,7 @@ type State =
 class SharedKey {
   readonly #links: WithdrawalLinks
   readonly #key: Uint8Array
-  /** Signals after which the lease ends, and the key with it. */
-  readonly #ends: readonly AbortSignal[]
+  readonly #unlisten: (() => void) | undefined
   readonly #ahead: Set<number>
   readonly #onGone: () => void
   #state: State = { name: 'in use' }
@@ -108,10 +104,10 @@ class SharedKey {
   constructor(links: WithdrawalLinks, key: Uint8Array, lease: Lease, ahead: Set<number>, onGone: () => void) {
     this.#links = links
     this.#key = key
-    this.#ends = [shared(lease.signal), links.closed]
     this.#ahead = ahead
     this.#onGone = onGone
-    for (const signal of this.#ends) signal.addEventListener('abort', this.#forget)
+    // The key ends with the lease.
+    this.#unlisten = onAbort([lease.signal, links.closed], this.#forget)
   }
 
   get state(): State['name'] {
@@ -145,7 +141,7 @@ class SharedKey {
         else this.#forget()
       },
       (error: unknown) => {
-        this.#wait('failed', RETRY_MS_MAX)
+        this.#wait('failed')
         throw error
       },
     )
@@ -162,10 +158,10 @@ class SharedKey {
     this.#state = state
   }
 
-  #wait(name: 'failed' | 'suspect', maxMs: number): void {
+  #wait(name: 'failed' | 'suspect', maxMs?: number): void {
     if (this.#state.name === 'gone') return
     const again = (): void => void this.withdraw().catch(() => undefined)
-    this.#enter({ name, timer: this.#links.clock.after(pauseAfter(this.#rounds++, maxMs), again) })
+    this.#enter({ name, timer: this.#links.clock.after(backOffMs(this.#rounds++, maxMs), again) })
   }
 
   async #delete(): Promise<void> {
@@ -195,7 +191,7 @@ class SharedKey {
 
   readonly #forget = (): void => {
     if (this.#state.name === 'gone') return
-    for (const signal of this.#ends) signal.removeEventListener('abort', this.#forget)
+    this.#unlisten?.()
     this.#enter({ name: 'gone' })
     this.#onGone()
   }

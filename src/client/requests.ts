@@ -19,7 +19,7 @@ import type {
 } from './api.js'
 import { EtcdError } from './call-api.js'
 import type { UnaryCalls } from './link.js'
-import { checkCondition, checkCompared, checkOperation } from './options.js'
+import { checkCondition, checkCompared, checkGuard, checkOperation } from './options.js'
 import { type KeyRange, bytesOf, keyValueOf, keyValuesOf, leaseOf, one, prefixOf, rangeOf } from './data.js'
 
 const { CompareResult, CompareTarget, KVService, SortOrder, SortTarget } = etcdserverpb
@@ -113,6 +113,7 @@ export const guardsOf = (guards: Guard | readonly Guard[] = []): etcdserverpb.Co
 
 /** Creates a comparison for each property of the condition. */
 export const comparesOf = (guard: Guard): etcdserverpb.Compare[] => {
+  checkGuard(guard)
   const condition: Condition = 'ended' in guard ? { key: guard.key, createRevision: guard.revision } : guard
   checkCondition(condition)
   const { key, exists, value, version, createRevision, modRevision, lease } = condition

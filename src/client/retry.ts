@@ -57,7 +57,8 @@ export interface Persistence {
   readonly isPatient?: boolean | undefined
 }
 
-export const backOffMs = (failures: number): number => Math.min(PAUSE_MS_MAX, PAUSE_MS * 2 ** Math.min(10, failures))
+export const backOffMs = (failures: number, maxMs = PAUSE_MS_MAX): number =>
+  Math.min(maxMs, PAUSE_MS * 2 ** Math.min(10, failures))
 
 const NOT_AWAKE = (): (() => void) => () => undefined
 

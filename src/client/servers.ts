@@ -14,13 +14,13 @@ import { etcdserverpb } from '../proto/index.js'
 import { type ClientEvent, EtcdError } from './api.js'
 import { type Link, type MethodOf, NotSent, type ServiceName } from './link.js'
 import { ATTEMPT_MS, Patience, Probes } from './probes.js'
+import { backOffMs } from './retry.js'
 import { type Waiting, pause, shared } from './signals.js'
 
 /** Time for which a server that did not respond is used only when all others are lost. */
 const REST_MS = 10_000
 /** A read of more keys than this may be large. */
 const FEW_KEYS = 10
-const PAUSE_MS_MIN = 25
 const PAUSE_MS_MAX = 500
 /** The server returns this error before it executes the request. */
 const NO_LEADER = 'etcdserver: no leader'
@@ -406,4 +406,4 @@ const mayBeLarge = (request: unknown): boolean => {
 
 /** There is no pause until every server was tried. */
 export const pauseAfter = (attempt: number, links: number): number =>
-  attempt + 1 < links ? 0 : Math.min(PAUSE_MS_MAX, PAUSE_MS_MIN * 2 ** Math.min(10, attempt + 1 - links))
+  attempt + 1 < links ? 0 : backOffMs(attempt - links, PAUSE_MS_MAX)

@@ -10,22 +10,52 @@ export const shared = <T extends AbortSignal | undefined>(signal: T): T => {
   return signal
 }
 
+/** Callbacks of `onAbort`. A signal searches all its listeners for each one that comes or goes, so they share one. */
+const callbacksOf = new WeakMap<AbortSignal, Callbacks>()
+
+class Callbacks extends Set<() => void> {
+  readonly run = (): void => this.forEach((callback) => callback())
+}
+
 /**
- * Runs `run` with a signal that aborts with the first of `signals`. Unlike `AbortSignal.any`, it leaves nothing at
- * signals that outlive the call.
+ * Calls `listener` once with the reason of the first of `given` that aborts, at once if one has. The result stops
+ * listening, and leaves nothing at the signals.
  */
+export const onAbort = (
+  given: readonly (AbortSignal | undefined)[],
+  listener: (reason: unknown) => void,
+): (() => void) => {
+  const signals = given.filter((signal) => signal !== undefined)
+  const stop = (): void => {
+    for (const signal of signals) {
+      const callbacks = callbacksOf.get(signal)
+      if (callbacks?.delete(callback) && callbacks.size === 0) signal.removeEventListener('abort', callbacks.run)
+    }
+  }
+  const callback = (): void => {
+    stop()
+    listener(signals.find(({ aborted }) => aborted)?.reason)
+  }
+  for (const signal of signals) {
+    const callbacks = callbacksOf.get(signal) ?? new Callbacks()
+    if (callbacks.size === 0) signal.addEventListener('abort', callbacks.run)
+    callbacksOf.set(signal, callbacks.add(callback))
+  }
+  if (signals.some(({ aborted }) => aborted)) callback()
+  return stop
+}
+
+/** Runs `run` with a signal that aborts with the first of `signals`. `AbortSignal.any` would leak at lasting ones. */
 export const untilFirstOf = async <T>(
-  signals: readonly AbortSignal[],
+  signals: readonly (AbortSignal | undefined)[],
   run: (signal: AbortSignal) => Promise<T>,
 ): Promise<T> => {
   const over = new AbortController()
-  const stop = (): void => over.abort(signals.find(({ aborted }) => aborted)?.reason)
-  for (const signal of signals) shared(signal).addEventListener('abort', stop)
-  if (signals.some(({ aborted }) => aborted)) stop()
+  const stop = onAbort(signals, (reason) => over.abort(reason))
   try {
     return await run(over.signal)
   } finally {
-    for (const signal of signals) signal.removeEventListener('abort', stop)
+    stop()
   }
 }
 
@@ -39,19 +69,14 @@ export interface Waiting {
 export const pause = async (
   { clock, stayAwake }: Waiting,
   ms: number,
-  ...given: readonly (AbortSignal | undefined)[]
+  ...signals: readonly (AbortSignal | undefined)[]
 ): Promise<void> => {
   const sleep = stayAwake()
-  const signals = given.filter((signal) => signal !== undefined)
-  await new Promise<void>((resolve) => {
-    const over = (): void => {
-      timer.cancel()
-      for (const each of signals) each.removeEventListener('abort', over)
-      resolve()
-    }
-    const timer = clock.after(ms, over)
-    for (const each of signals) each.addEventListener('abort', over)
-    if (signals.some(({ aborted }) => aborted)) over()
-  })
+  let resume!: () => void
+  const resumed = new Promise<void>((resolve) => (resume = resolve))
+  const [timer, stop] = [clock.after(ms, resume), onAbort(signals, () => resume())]
+  await resumed
+  timer.cancel()
+  stop()
   sleep()
 }

@@ -28,7 +28,7 @@ import { OPTIONS_OF, checked } from './options.js'
 import { OwnKey, type QueueKey } from './queue-key.js'
 import { comparesOf, keyValueIn, operationOf } from './requests.js'
 import { type Persistence, hasCode, persist } from './retry.js'
-import { shared, untilFirstOf } from './signals.js'
+import { onAbort, untilFirstOf } from './signals.js'
 import { ClientWatch } from './watch.js'
 
 const { KVService, TxnRequest } = etcdserverpb
@@ -69,20 +69,18 @@ export const tryLock = async (
   })
 }
 
-const lockOf = (turn: Turn): Lock => {
-  const { key, revision } = turn
-  const release = (): Promise<void> => turn.release()
-  return {
-    key,
-    revision,
-    get signal() {
-      return turn.signal
-    },
-    ended: () => turn.ended(),
-    release,
-    [Symbol.asyncDispose]: release,
-  }
-}
+/** Members that locks and leaderships have in common. */
+const handleOf = (turn: Turn): Omit<Lock, 'release'> => ({
+  key: turn.key,
+  revision: turn.revision,
+  get signal() {
+    return turn.signal
+  },
+  ended: () => turn.ended(),
+  [Symbol.asyncDispose]: () => turn.release(),
+})
+
+const lockOf = (turn: Turn): Lock => Object.assign(handleOf(turn), { release: () => turn.release() })
 
 export const elect = async (
   client: EtcdClient,
@@ -95,22 +93,11 @@ export const elect = async (
   const claim = { name, value: bytesOf(value), waits: true }
   const turn = (await links.within(options, (over) => takeTurn(client, links, claim, options, over)))!
   const { key, revision, lease } = turn
-  const resign = (): Promise<void> => turn.release()
   const proclaim = async (next: Data): Promise<void> => {
     const { ok } = await client.txn().if({ key, createRevision: revision }).then({ put: key, value: next, lease })
     if (!ok) throw new EtcdError('FAILED_PRECONDITION', 'election: not leader')
   }
-  return {
-    key,
-    revision,
-    get signal() {
-      return turn.signal
-    },
-    ended: () => turn.ended(),
-    proclaim,
-    resign,
-    [Symbol.asyncDispose]: resign,
-  }
+  return Object.assign(handleOf(turn), { proclaim, resign: () => turn.release() })
 }
 
 /** Returns undefined only for a claim that does not wait. `over` limits the wait, not the turn. */
@@ -153,6 +140,7 @@ class Turn {
   /** Handle for withdrawing the key. On a shared lease it is undefined until the key is reserved. */
   #queueKey: QueueKey | undefined
   #joined: Promise<unknown> | undefined
+  readonly #unlisten: (() => void) | undefined
 
   constructor(links: Links, claim: Claim, lease: Lease, ownsLease: boolean) {
     this.key = `${claim.name}/${hexId(lease.id)}`
@@ -160,24 +148,20 @@ class Turn {
     this.#links = links
     this.#claim = claim
     if (ownsLease) this.#queueKey = new OwnKey(links, lease)
-    for (const signal of this.#ends) shared(signal).addEventListener('abort', this.#onAbort)
-    this.#onAbort()
+    this.#unlisten = onAbort([lease.signal, links.closed], (reason) => this.#lose(reason))
   }
 
   /** Aborts in the state `ended`. */
   get signal(): AbortSignal {
     // Reading the lease's signal compares its time with the clock.
-    this.#onAbort()
+    const { signal } = this.lease
+    if (signal.aborted) this.#lose(signal.reason)
     return this.#over.signal
-  }
-
-  get #ends(): readonly AbortSignal[] {
-    return [this.lease.signal, this.#links.closed]
   }
 
   /** Resolves with true in the state `holding`, and with false if a claim that does not wait would have to. */
   take(over: AbortSignal | undefined): Promise<boolean> {
-    return untilFirstOf(over === undefined ? [this.signal] : [this.signal, over], async (signal) => {
+    return untilFirstOf([this.signal, over], async (signal) => {
       const joined = await (this.#joined = this.#join(signal, over))
       if (joined === undefined) return false
       this.#enter('waiting', signal)
@@ -189,12 +173,8 @@ class Turn {
     })
   }
 
-  async ended(): Promise<unknown> {
-    const { signal } = this
-    const sleep = this.#links.stayAwake()
-    if (!signal.aborted) await new Promise((resolve) => signal.addEventListener('abort', resolve, { once: true }))
-    sleep()
-    return signal.reason
+  ended(): Promise<unknown> {
+    return new Promise((resolve) => onAbort([this.signal], resolve)).finally(this.#links.stayAwake())
   }
 
   /** Withdraws the key because the client closes. On a shared lease, a join in flight must first tell its revision. */
@@ -225,7 +205,7 @@ class Turn {
   #end(reason: unknown): void {
     if (this.#state === 'ended') return
     this.#state = 'ended'
-    for (const signal of this.#ends) signal.removeEventListener('abort', this.#onAbort)
+    this.#unlisten?.()
     this.#over.abort(reason)
   }
 
@@ -235,11 +215,6 @@ class Turn {
     this.#end(reason)
     // A lease that has ended takes the key with it.
     if (wasHolding && !this.lease.signal.aborted) this.release().catch(() => undefined)
-  }
-
-  readonly #onAbort = (): void => {
-    const aborted = this.#ends.find((signal) => signal.aborted)
-    if (aborted !== undefined) this.#lose(aborted.reason)
   }
 
   /** Creates the key. Returns undefined if a claim that does not wait finds the queue taken. */
@@ -337,20 +312,10 @@ class Turn {
   }
 
   /** Returns false if a compaction may have hidden the deletion. */
-  async #untilDeleted(
-    key: Data,
-    after: HistoryPosition,
-    { signal, isBackground = false }: Persistence,
-  ): Promise<boolean> {
+  async #untilDeleted(key: Data, after: HistoryPosition, { signal, isBackground }: Persistence): Promise<boolean> {
+    const internal = { after, isBackground, isPatient: true }
     try {
-      for await (const _ of new ClientWatch(
-        this.#links,
-        one(key),
-        { signal, only: 'delete' },
-        { after, isBackground, isPatient: true },
-      )) {
-        return true
-      }
+      for await (const _ of new ClientWatch(this.#links, one(key), { signal, only: 'delete' }, internal)) return true
     } catch (error) {
       if (!hasCode(error, 'OUT_OF_RANGE')) throw error
     }

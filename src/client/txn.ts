@@ -77,13 +77,9 @@ export const txnOf = (
   links: Links,
   given: CallOptions | TxnParts<readonly Operation[], readonly Operation[]> = {},
 ): Txn | Promise<Result> => {
-  const {
-    if: conditions = [],
-    then = [],
-    else: otherwise = [],
-    ...options
-  } = checked(given as TxnParts<[], []>, OPTIONS_OF.txn)
-  const builder = new TxnBuilder(links, options, { conditions, then, else: otherwise })
   const isWhole = 'if' in given || 'then' in given || 'else' in given
+  const parts = checked(given as TxnParts<[], []>, isWhole ? OPTIONS_OF.txn : OPTIONS_OF.txnBuilder)
+  const { if: conditions = [], then = [], else: otherwise = [], ...options } = parts
+  const builder = new TxnBuilder(links, options, { conditions, then, else: otherwise })
   return isWhole ? builder.send() : (builder as unknown as Txn)
 }

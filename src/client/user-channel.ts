@@ -4,7 +4,7 @@
 // it executes the call, so the call is repeated with a new token. A stream is repeated only before its first response.
 // The server refuses a watch within its stream, by a first response that cancels it.
 
-import { Code } from '../env/index.js'
+import { type Clock, Code, type Timer } from '../env/index.js'
 import { etcdserverpb } from '../proto/index.js'
 import { type CallFailure, type ChannelCall, type GrpcChannel, callFailure, failureOf } from './grpc/channel.js'
 import type { MethodOf } from './link.js'
@@ -28,33 +28,54 @@ const DENIED = 'etcdserver: permission denied'
 const AUTH_IS_OFF = 'authentication is not enabled'
 
 type Channel = Pick<GrpcChannel, 'unary' | 'open'>
+export type LoginClock = Pick<Clock, 'monotonicMs' | 'after'>
 
 /** Calls fail like those of `GrpcChannel`. */
 export class UserChannel {
   readonly #channel: Channel
   readonly #user: User | undefined
+  readonly #clock: LoginClock
   /** Token of the user: undefined before the first login and after a refusal, empty without authentication. */
   #token: string | undefined
-  #loggingIn: { readonly token: Promise<string>; readonly timeoutMs: number } | undefined
+  #loggingIn: Promise<string> | undefined
 
   /** Without a `user`, calls are not authenticated. */
-  constructor(channel: Channel, user: User | undefined) {
+  constructor(channel: Channel, user: User | undefined, clock: LoginClock) {
     this.#channel = channel
     this.#user = user
+    this.#clock = clock
     this.#token = user === undefined ? '' : undefined
   }
 
-  /** Logs in once for all concurrent calls. Resolves with `''` without a user, and if authentication is disabled. */
+  /**
+   * Logs in once for all concurrent calls, each of which waits for its own `timeoutMs`. Resolves with `''` without a
+   * user, and if authentication is disabled.
+   */
   async login(timeoutMs = LOGIN_MS): Promise<string> {
-    if (this.#user === undefined) return ''
     if (this.#token !== undefined) return this.#token
-    const shared = (this.#loggingIn ??= { token: this.#logIn(this.#user, timeoutMs), timeoutMs })
+    const shared = this.#loggingIn
+    if (shared === undefined) {
+      const own = (this.#loggingIn = this.#authenticate(this.#user!, timeoutMs))
+      try {
+        return (this.#token = await own)
+      } finally {
+        if (this.#loggingIn === own) this.#loggingIn = undefined
+      }
+    }
+    const untilMs = this.#clock.monotonicMs() + timeoutMs
+    let timer: Timer | undefined
     try {
-      return await shared.token
+      return await new Promise((resolve, reject) => {
+        timer = this.#clock.after(timeoutMs, () => reject(failureOf(Code.deadlineExceeded, 'the login is late')))
+        shared.then(resolve, reject)
+      })
     } catch (error) {
-      if (callFailure(error)?.code !== Code.deadlineExceeded || timeoutMs <= shared.timeoutMs) throw error
+      const leftMs = untilMs - this.#clock.monotonicMs()
+      if (callFailure(error)?.code !== Code.deadlineExceeded || leftMs <= 0) throw error
       // The deadline was that of another call.
-      return this.login(timeoutMs - shared.timeoutMs)
+      return await this.login(leftMs)
+    } finally {
+      timer?.cancel()
     }
   }
 
@@ -69,12 +90,15 @@ export class UserChannel {
     request: Req,
     call: ChannelCall = {},
   ): Promise<Res> {
-    const token = this.#token ?? (await this.login(call.timeoutMs))
-    try {
-      return await this.#channel.unary(service, method, request, call, token)
-    } catch (error) {
-      if (!this.#isRefused(error, token)) throw error
-      return await this.#channel.unary(service, method, request, call, await this.login(call.timeoutMs))
+    if (this.#user === undefined) return this.#channel.unary(service, method, request, call)
+    const startMs = this.#clock.monotonicMs()
+    for (let attempt = 0; ; attempt++) {
+      const token = this.#token ?? (await this.login(this.#rest(call, startMs).timeoutMs))
+      try {
+        return await this.#channel.unary(service, method, request, this.#rest(call, startMs), token)
+      } catch (error) {
+        if (!this.#isRefused(error, token) || attempt > 0) throw error
+      }
     }
   }
 
@@ -119,12 +143,10 @@ export class UserChannel {
     return true
   }
 
-  async #logIn(user: User, timeoutMs: number): Promise<string> {
-    try {
-      return (this.#token = await this.#authenticate(user, timeoutMs))
-    } finally {
-      this.#loggingIn = undefined
-    }
+  /** Returns the call with the time that it has left. */
+  #rest(call: ChannelCall, startMs: number): ChannelCall {
+    if (call.timeoutMs === undefined) return call
+    return { ...call, timeoutMs: call.timeoutMs - (this.#clock.monotonicMs() - startMs) }
   }
 
   async #authenticate(user: User, timeoutMs: number): Promise<string> {

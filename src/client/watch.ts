@@ -14,7 +14,7 @@ import type { Links } from './links.js'
 import { rangeIn, within } from './namespace.js'
 import { readRange } from './requests.js'
 import { backOff, hasCode, isInterruption, isRecoverable } from './retry.js'
-import { shared } from './signals.js'
+import { onAbort } from './signals.js'
 import type { Watcher } from './watch-session.js'
 
 /** Unread events above which the watch takes no further response. */
@@ -71,6 +71,7 @@ export class ClientWatch implements Watch, Watcher {
   #sleep: (() => void) | undefined
   /** Cancels the check of a refusal. */
   #checking: AbortController | undefined
+  readonly #unlisten: (() => void) | undefined
 
   constructor(links: Links, keys: KeyRange, options: WatchOptions = {}, internal: InternalOptions = {}) {
     const { after } = internal
@@ -80,9 +81,7 @@ export class ClientWatch implements Watch, Watcher {
     this.#internal = internal
     this.#from = after === undefined ? (options.from ?? 0) : after.revision + 1
     this.#known = after ?? NO_POSITION
-    links.closed.addEventListener('abort', this.#close)
-    shared(options.signal)?.addEventListener('abort', this.#close)
-    if (links.closed.aborted || options.signal?.aborted === true) this.#close()
+    this.#unlisten = onAbort([links.closed, options.signal], () => this.close())
     this.ready = this.#open()
     // The loop reports the failure to callers that do not await `ready`.
     this.ready.catch(() => undefined)
@@ -131,7 +130,12 @@ export class ClientWatch implements Watch, Watcher {
   }
 
   close(): void {
-    this.#close()
+    const { signal } = this.#options
+    this.#end(signal?.aborted === true ? { error: signal.reason } : undefined)
+    this.#from = this.revision + 1
+    this.#events = []
+    this.#later = []
+    this.#at = 0
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
@@ -304,21 +308,11 @@ export class ClientWatch implements Watch, Watcher {
   #end(failure: { readonly error: unknown } | undefined): void {
     if (this.#state === 'ended') return
     this.#failure = failure
-    this.#links.closed.removeEventListener('abort', this.#close)
-    this.#options.signal?.removeEventListener('abort', this.#close)
+    this.#unlisten?.()
     this.#leave('ended')
     this.#checking?.abort()
     this.#keepAwake(false)
     this.#wake()
-  }
-
-  readonly #close = (): void => {
-    const { signal } = this.#options
-    this.#end(signal?.aborted === true ? { error: signal.reason } : undefined)
-    this.#from = this.revision + 1
-    this.#events = []
-    this.#later = []
-    this.#at = 0
   }
 }
 

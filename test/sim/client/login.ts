@@ -36,7 +36,9 @@ const withToken = (call: Parameters<Channel['unary']>[3], token = ''): LinkOptio
   headers: { ...call.headers, ...(token !== '' && { token }) },
 })
 
-export const loggedIn = (link: Link, user: ConstructorParameters<typeof UserChannel>[1]): Link => {
+type Parts = ConstructorParameters<typeof UserChannel>
+
+export const loggedIn = (link: Link, user: Parts[1], clock: Parts[2]): Link => {
   const channel: Channel = {
     unary: (name, method, request, call, token) =>
       link.unary({ name }, method, request, withToken(call, token)).catch(asGrpc),
@@ -46,7 +48,7 @@ export const loggedIn = (link: Link, user: ConstructorParameters<typeof UserChan
       close: () => undefined,
     }),
   }
-  const calls = new UserChannel(channel, user)
+  const calls = new UserChannel(channel, user, clock)
   return {
     endpoint: link.endpoint,
     close: () => link.close(),

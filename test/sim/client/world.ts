@@ -65,7 +65,9 @@ export class World {
     this.#admin = clientOver(direct, new ProcessClock(timeline))
     this.#clients = Array.from({ length: CLIENTS }, () => {
       const first = random.below(NAMES.length)
-      const links = NAMES.map((_, i) => loggedIn(new SimLink(network, (first + i) % NAMES.length), this.#user))
+      const links = NAMES.map((_, i) =>
+        loggedIn(new SimLink(network, (first + i) % NAMES.length), this.#user, this.#clock),
+      )
       return clientOver(mistake(links), this.#clock)
     })
     this.#viewers = programs.includes('views') ? this.#clients.map((client) => new Viewer(this.#scene, client)) : []
