@@ -56,7 +56,7 @@ export class Client {
     try {
       await ready(channel, options)
       const calls = new UserChannel(channel, user, clock)
-      await calls.login(dialTimeoutMs)
+      await calls.login({ timeoutMs: dialTimeoutMs })
       return new Client(channel, calls)
     } catch (error) {
       channel.close()

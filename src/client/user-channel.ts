@@ -4,6 +4,7 @@
 // it executes the call, so the call is repeated with a new token. A stream is repeated only before its first response.
 // The server refuses a watch within its stream, by a first response that cancels it.
 
+import { untilAborted } from '../base/index.js'
 import { type Clock, Code, type Timer } from '../env/index.js'
 import { etcdserverpb } from '../proto/index.js'
 import { type CallFailure, type ChannelCall, type GrpcChannel, callFailure, failureOf } from './grpc/channel.js'
@@ -51,7 +52,7 @@ export class UserChannel {
    * Logs in once for all concurrent calls, each of which waits for its own `timeoutMs`. Resolves with `''` without a
    * user, and if authentication is disabled.
    */
-  async login(timeoutMs = LOGIN_MS): Promise<string> {
+  async login({ timeoutMs = LOGIN_MS, signal }: ChannelCall = {}): Promise<string> {
     if (this.#token !== undefined) return this.#token
     const shared = this.#loggingIn
     if (shared === undefined) {
@@ -65,15 +66,15 @@ export class UserChannel {
     const untilMs = this.#clock.monotonicMs() + timeoutMs
     let timer: Timer | undefined
     try {
-      return await new Promise((resolve, reject) => {
+      const late = new Promise<never>((_, reject) => {
         timer = this.#clock.after(timeoutMs, () => reject(failureOf(Code.deadlineExceeded, 'the login is late')))
-        shared.then(resolve, reject)
       })
+      return await untilAborted(signal, Promise.race([shared, late]))
     } catch (error) {
       const leftMs = untilMs - this.#clock.monotonicMs()
       if (callFailure(error)?.code !== Code.deadlineExceeded || leftMs <= 0) throw error
       // The deadline was that of another call.
-      return await this.login(leftMs)
+      return await this.login({ timeoutMs: leftMs, signal })
     } finally {
       timer?.cancel()
     }
@@ -93,7 +94,7 @@ export class UserChannel {
     if (this.#user === undefined) return this.#channel.unary(service, method, request, call)
     const startMs = this.#clock.monotonicMs()
     for (let attempt = 0; ; attempt++) {
-      const token = this.#token ?? (await this.login(this.#rest(call, startMs).timeoutMs))
+      const token = this.#token ?? (await this.login(this.#rest(call, startMs)))
       try {
         return await this.#channel.unary(service, method, request, this.#rest(call, startMs), token)
       } catch (error) {
@@ -114,7 +115,7 @@ export class UserChannel {
     onOpen?: (send: (request: Req) => void) => void,
   ): AsyncGenerator<Res, void, void> {
     for (let attempt = 0; ; attempt++) {
-      const token = await this.login(call.timeoutMs)
+      const token = await this.login(call)
       const stream = this.#channel.open(service, method, request, call, token, onOpen)
       let hasResponded = false
       try {

@@ -19,6 +19,7 @@ const REACHED = [
   'the store is idle',
   'the link is slow',
   'the password changes',
+  'a withdrawal strays',
 ]
 
 /**

@@ -52,6 +52,18 @@ export class Holders {
     await Promise.all([repeat(scene, 600, step), repeat(scene, 600, step)])
   }
 
+  /** Takes a free lock twice on one lease. `whileHeld` runs in each turn, just before its release. */
+  async retake(client: EtcdClient, whileHeld: (turn: number) => unknown): Promise<void> {
+    const [name, lease] = [QUEUES[0]!, await client.lease(600)]
+    for (const turn of [1, 2]) {
+      const holder = { name, lock: await client.lock(name, { lease }), epoch: this.#scene.truth.epoch }
+      this.#onHeld(holder)
+      await whileHeld(turn)
+      await holder.lock.release().catch((error: unknown) => checkError(this.#scene, 'a release', error))
+      this.#holders.delete(holder)
+    }
+  }
+
   async #takeAndRelease(client: EtcdClient, name: string, session: Lease): Promise<void> {
     const { random, timeline, truth } = this.#scene
     const { epoch } = truth

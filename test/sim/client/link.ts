@@ -33,6 +33,8 @@ type Fate = 'on time' | 'delayed' | 'reset' | 'stray' | 'silent'
 export class Network {
   /** Percentage of the messages that are not on time. */
   faultPercent = 0
+  /** Fates of the next messages, in place of random ones. */
+  readonly planned: Fate[] = []
   /** Time that a response with events takes, during which its bytes keep arriving. */
   slowMs = 0
   /** Time at which the last delayed message arrives. */
@@ -50,6 +52,7 @@ export class Network {
   }
 
   fate(): Fate {
+    if (this.planned.length > 0) return this.planned.shift()!
     if (!this.#random.chance(this.faultPercent)) return 'on time'
     return this.#random.weighted([
       [8, 'delayed'],

@@ -4,7 +4,7 @@
 //   1. Faults. Mutual exclusion and the reads of commits are checked at every change of the store.
 //   2. The faults end. Free locks must be obtained, views must equal the store, and no commit has happened twice.
 //   3. In some runs one follower hangs, which must cost no lease and delay no map. In others the store is idle,
-//      the link is slow, or the password changes.
+//      the link is slow, the password changes, or a withdrawal arrives late.
 //   4. The programs end, and the clients close while they join a queue. No key, watcher, stream or timer may be left.
 
 import { seededRandom } from '#support/base.js'
@@ -114,6 +114,7 @@ export class World {
     if (this.#viewers.length > 0 && scene.random.chance(20)) await this.#idle()
     if (this.#viewers.length > 0 && scene.random.chance(20)) await this.#slowLink()
     if (this.#viewers.length > 0 && scene.random.chance(30)) await this.#changePassword()
+    if (hasLocks && scene.random.chance(20)) await this.#strayWithdrawal(holders)
     await this.#checkRemains()
   }
 
@@ -220,6 +221,17 @@ export class World {
     this.#user.password = 'changed'
     await this.#checkViews()
     await this.#eventually(() => (this.#viewers.some(({ map }) => map!.isStale) ? 'a map stays stale' : undefined))
+  }
+
+  /** Random faults rarely let the deletion of a key arrive during the next turn of its lease. */
+  async #strayWithdrawal(holders: Holders): Promise<void> {
+    const [{ timeline }, network] = [this, this.#network]
+    this.truth.count('a withdrawal strays')
+    await holders.retake(this.#scene.random.pick(this.#clients), (turn) =>
+      turn === 1
+        ? network.planned.push('stray')
+        : timeline.until(() => timeline.nowMs > network.busyUntilMs, RECOVERY_MS),
+    )
   }
 
   /** Closes at some moment of a join, on a lease that outlasts the run. */
