@@ -1,6 +1,7 @@
 import { getEventListeners } from 'node:events'
 import t from 'tap'
 import { fakeCluster } from '#support/client/links.js'
+import { etcdserverpb } from '../proto/index.js'
 import type { EtcdClient } from './api.js'
 
 t.test('a lease that was granted after its TTL is granted anew', async (t) => {
@@ -96,4 +97,16 @@ t.test('leases and watches share one listener at the signal of their client', as
   for (const watch of watches) watch.close()
   await timed(Promise.all(leases.map((lease) => lease.revoke())))
   t.equal(listeners(), 0)
+})
+
+t.test('a turn starts over if its key gets a revision that a late deletion may name', async (t) => {
+  const { members, client, timed } = fakeCluster(1)
+  const { result: lease } = await timed(client.lease(600))
+  // The first turn joins and reads. A restore precedes its deletion, so the second turn joins at the same revision.
+  const revisions = [10, 10, 5, 10, 11, 12, 12]
+  const responses = [{ responseRange: new etcdserverpb.RangeResponse() }]
+  const unary = async () => ({ succeeded: true, header: { clusterId: 1n, revision: revisions.shift() }, responses })
+  Object.assign(members[0], { unary })
+  await (await client.lock('job', { lease })).release()
+  t.equal((await client.lock('job', { lease })).revision, 12)
 })

@@ -23,8 +23,8 @@ const REACHED = [
 ]
 
 /**
- * In the first seed a late deletion meets a revision that repeats after a restore. The second has found a deposed
- * leader that refuses the last renewal, but no longer reaches that case: src/client/renewals.test.ts covers it.
+ * Seeds that have found a bug, but no longer reach it. src/client/etcd-client.test.ts covers the first, a revision that
+ * repeats after a restore. src/client/renewals.test.ts covers the second, a deposed leader that refuses a renewal.
  */
 const RARE = [17_046, 47_840]
 

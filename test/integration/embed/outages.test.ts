@@ -114,7 +114,7 @@ t.test('a silent connection is dialed again', async (t) => {
 
   const several = await open(2)
   for (const at of [0, 1]) {
-    t.equal(await several.whileSilent(at, () => several.client.count('none')), 0, 'for each of several endpoints')
+    t.equal(await several.whileSilent(at, () => several.client.get('none')), undefined, 'for each of several endpoints')
   }
 })
 
