@@ -28,15 +28,17 @@ import { EMPTY_BYTES, type Index, type MemberId, NO_INDEX, NO_MEMBER, type Term,
 import { type LogEntry, type LogSnapshot, noEventHistory } from '../env/index.js'
 import type { etcdserverpb, raftpb } from '../proto/index.js'
 import type { MemberObserver } from './api.js'
+import { Admission } from './admission.js'
 import { Cluster } from './cluster/cluster.js'
 import { reachPeers } from './cluster/peers.js'
 import { Applier, type ApplierListener } from './consensus/applier.js'
 import { HeartbeatGaps } from './consensus/heartbeat-gaps.js'
+import { LeaderPace } from './consensus/leader-pace.js'
 import { LeaderTracker } from './consensus/leadership.js'
 import { isLowerVersion } from './cluster/version-rules.js'
 import type { EntryReaders, LogRetention } from './consensus/log-retention.js'
 import { RaftDriver, type RaftObserver } from './consensus/raft-driver.js'
-import { followerLogBytes, startNode, startRetention } from './consensus/start-node.js'
+import { followerLogBytes, startNode, startRetention, uncommittedBytesMax } from './consensus/start-node.js'
 import { AppliedWaits } from './inflight/applied-waits.js'
 import { Proposer } from './inflight/proposer.js'
 import { QuotaThrottle } from './inflight/quota-throttle.js'
@@ -51,6 +53,7 @@ import type { MemberOptions, MemberParts } from './member-parts.js'
 import { NoSpaceAlarm } from './no-space.js'
 import { ClientSnapshots } from './snapshot/client-snapshots.js'
 import { PeerSnapshots } from './snapshot/peer-snapshots.js'
+import { ownGuards } from './own-guards.js'
 import { SpaceGuard } from './space-guard.js'
 import { BackendCommitter } from './state/backend-committer.js'
 import { LogSnapshots } from './state/log-snapshots.js'
@@ -82,8 +85,10 @@ export class MemberLoop implements StateMachineListener, RaftObserver, ApplierLi
   readonly committer: BackendCommitter
   readonly proposer: Proposer
   readonly noSpace: NoSpaceAlarm
+  readonly pace: LeaderPace
   /** Guard against a full disk; undefined without a disk. */
   readonly space: SpaceGuard | undefined
+  readonly admission: Admission
   readonly appliedWaits: AppliedWaits
   readonly logSnapshots: LogSnapshots
   readonly peerSnapshots: PeerSnapshots
@@ -132,11 +137,16 @@ export class MemberLoop implements StateMachineListener, RaftObserver, ApplierLi
       this,
     ))
     this.applier = new Applier(machine, clock, this)
+    const node = startNode(parts, options, {
+      snapshotSource: (floor) => this.peerSnapshots.source(floor),
+      unreadableIndex: (id) => this.#unreadableIndex(id),
+    })
+    const isStoreFull = (): boolean => this.applier.isWaiting
+    const bytesMax = uncommittedBytesMax(options.memory)
+    this.pace = new LeaderPace({ node, electionTicks, uncommittedBytesMax: bytesMax, isStoreFull, logger })
     const driver = (this.driver = new RaftDriver({
-      node: startNode(parts, options, {
-        snapshotSource: (floor) => this.peerSnapshots.source(floor),
-        unreadableIndex: (id) => this.#unreadableIndex(id),
-      }),
+      node,
+      pace: this.pace,
       log: started.log,
       peers: network,
       clock,
@@ -190,6 +200,10 @@ export class MemberLoop implements StateMachineListener, RaftObserver, ApplierLi
         shortenLog: () => host.shortenLog(),
       })
     const throttle = new QuotaThrottle({ store, alarms, membership, quotaBytes })
+    const backlog = (): number => driver.node.committed - machine.appliedIndex
+    const guards = { ...parts.guards, ...ownGuards({ alarms, backlog, throttle, space: this.space }) }
+    const { eventHistory = noEventHistory } = parts
+    const admission = (this.admission = new Admission({ guards, store, metrics: parts.metrics, eventHistory }))
     const proposer = (this.proposer = new Proposer({
       clock,
       ids,
@@ -202,7 +216,7 @@ export class MemberLoop implements StateMachineListener, RaftObserver, ApplierLi
       bytesMax: options.memory?.proposalBytes,
       durations: new RequestDurations(parts.metrics),
       authStore,
-      throttles: this.space === undefined ? [throttle] : [throttle, this.space],
+      admission,
       observers,
     }))
     this.noSpace = new NoSpaceAlarm({ self, alarms, proposer, logger, quotaBytes })
@@ -358,6 +372,10 @@ export class MemberLoop implements StateMachineListener, RaftObserver, ApplierLi
   }
 
   // --- events of the applier
+
+  waitForStore(): Promise<void> | undefined {
+    return this.committer.relief()
+  }
 
   onBatch(entries: readonly raftpb.Entry[]): void {
     for (const observer of this.#observers) observer.onBatch(entries)

@@ -9,9 +9,7 @@ import {
   type LeaseCounts,
   Restore,
   RowMemory,
-  type Steps,
   indexSize,
-  nextKey,
   hintsOf,
 } from '../core/mvcc/index.js'
 import { type MemoryBudget, NODE_BYTES, mib } from './memory-budget.js'
@@ -21,6 +19,8 @@ import { StartFailed } from './start-failed.js'
 const IDLE: IndexSize = { bytes: NODE_BYTES, heapBytes: 16 * 1024 * 1024 }
 /** Part of its heap limit that V8 can fill without collecting all the time. */
 const HEAP_USABLE = 0.8
+/** Part of two indexes below which giving up the member's own gains nothing. */
+const OWN_PART_MIN = 1 / 16
 /** Temporary heap for each key of an index that is sorted at the end. */
 const SORTING_BYTES = 100
 
@@ -46,9 +46,8 @@ export class StoreMemory implements IndexBuilder {
     return sizeOf(this.#current, this.#leases)
   }
 
-  /** Counts the keys of [key, end), or `key` alone, at a revision. */
-  countSteps(key: Key, end: Key | undefined, revision: number): Steps<number> {
-    return this.#current!.index.countSteps(key, end ?? nextKey(key), revision)
+  isLive(key: Key): boolean {
+    return this.#current!.index.get(key)?.live === true
   }
 
   /** Makes `restored` the index in use. */
@@ -88,11 +87,18 @@ export class StoreMemory implements IndexBuilder {
     return restore
   }
 
-  check(arriving: Restore): void {
-    const shortage = this.#shortage(add(this.size(), sizeOf(arriving)))
-    if (shortage === undefined) return
-    const beside = this.#current === undefined ? '' : " beside the member's own"
-    throw new Error(`not enough memory for the key index of the new store${beside}: so far ${shortage}`)
+  check(arriving: Restore): boolean {
+    const own = this.size()
+    const both = add(own, sizeOf(arriving))
+    const { bytes, heapBytes } = this.#budget.twoIndexesMax
+    const shortage = this.#shortage(both)
+    const isTight = shortage !== undefined || both.bytes > bytes || both.heapBytes > heapBytes
+    if (isTight && own.bytes > both.bytes * OWN_PART_MIN) {
+      this.#arriving = undefined
+      return false
+    }
+    if (shortage === undefined) return true
+    throw new Error(`not enough memory for the key index of the new store: so far ${shortage}`)
   }
 
   async #scan(backend: Backend, indexesAtOnce: boolean): Promise<Restore> {

@@ -20,6 +20,8 @@ export interface LogMemory {
   readonly logBytes: number
   /** The same bound while a member receives a snapshot and will need the entries after it. */
   readonly heldLogBytes: number
+  /** Lowers `heldLogBytes` while the key index has borrowed that memory. */
+  readonly unlentLogBytes?: () => number
 }
 
 const UNLIMITED: LogMemory = { proposalBytes: Infinity, logBytes: Infinity, heldLogBytes: Infinity }
@@ -29,6 +31,10 @@ const UNLIMITED: LogMemory = { proposalBytes: Infinity, logBytes: Infinity, held
  */
 export const followerLogBytes = ({ logBytes, proposalBytes } = UNLIMITED): number =>
   logBytes + PROPOSERS * proposalBytes
+
+/** Returns the size of the proposals that a leader holds before it drops any. */
+export const uncommittedBytesMax = ({ proposalBytes } = UNLIMITED): number =>
+  Math.min(DEFAULT_LIMITS.maxUncommittedBytes, PROPOSERS * proposalBytes)
 
 interface Recovered {
   readonly started: Started
@@ -55,10 +61,7 @@ export function startNode(
       preVote: options.preVote,
       checkQuorum: true,
       ...DEFAULT_LIMITS,
-      maxUncommittedBytes: Math.min(
-        DEFAULT_LIMITS.maxUncommittedBytes,
-        PROPOSERS * (options.memory ?? UNLIMITED).proposalBytes,
-      ),
+      maxUncommittedBytes: uncommittedBytesMax(options.memory),
       maxCommittedBytesPerReady: APPLY_TURN_BYTES,
       stepDownOnRemoval: false,
       isReadReplica: options.readReplica !== undefined,
@@ -85,6 +88,7 @@ export function startRetention(
     entriesMax: catchUpEntries,
     bytesMax: memory.logBytes,
     heldBytesMax: memory.heldLogBytes,
+    unlentBytes: memory.unlentLogBytes,
     after: recovered.snapshot?.index ?? NO_INDEX,
   })
   retention.note(recovered.entries.filter(({ index }) => index <= applied.index))

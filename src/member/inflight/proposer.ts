@@ -6,6 +6,7 @@ import { type AuthStore, ROOT } from '../../core/auth/index.js'
 import { NO_MEMBER, type Term } from '../../base/index.js'
 import { type Caller, type Clock, MEMBER, type Status, type Requester } from '../../env/index.js'
 import { costOf, errors, etcdserverpb } from '../../proto/index.js'
+import type { Admission, Reason, Throttle } from '../admission.js'
 import type { MemberObserver, ProposalWaiter } from '../api.js'
 import type { LeaderTracker } from '../consensus/leadership.js'
 import type { RaftDriver } from '../consensus/raft-driver.js'
@@ -19,15 +20,6 @@ import type { TimeoutCauses } from './timeout-cause.js'
 const PROPOSALS_MAX = 100_000
 const PROPOSAL_BYTES_MAX = 256 * 1024 * 1024
 
-/** Holds back proposals that add data. */
-export interface Throttle {
-  /** Whether any proposal may have to wait. */
-  readonly isActive: boolean
-  /** Reports whether this member may have `bytes` of proposals in flight. */
-  admits(bytes: number): boolean
-  tick(): void
-}
-
 export interface ProposerOptions {
   readonly clock: Clock
   readonly ids: RequestIds
@@ -36,7 +28,7 @@ export interface ProposerOptions {
   readonly requestBytesMax: number
   /** Maximum size of all pending proposals. Default 256 MiB. */
   readonly bytesMax?: number | undefined
-  readonly throttles?: readonly Throttle[]
+  readonly admission?: Pick<Admission, 'throttles' | 'count'>
   readonly driver: Pick<RaftDriver, 'propose'>
   readonly leadership: Pick<LeaderTracker, 'leader'>
   readonly committer: Pick<BackendCommitter, 'overloaded'>
@@ -49,13 +41,15 @@ export interface ProposerOptions {
 export class Proposer {
   readonly #options: ProposerOptions
   readonly #pending: PendingProposals
-  readonly #throttles: readonly Throttle[]
+  readonly #throttles: Admission['throttles']
+  /** Guard that has last made a proposal wait. */
+  #heldBy: Reason = 'compaction'
   #flushScheduled = false
   #closed = false
 
   constructor(options: ProposerOptions) {
     this.#options = options
-    this.#throttles = options.throttles ?? []
+    this.#throttles = options.admission?.throttles ?? []
     this.#pending = new PendingProposals({
       timeoutMs: options.timeoutMs,
       countMax: PROPOSALS_MAX,
@@ -89,8 +83,7 @@ export class Proposer {
     const durations = this.#options.durations.of(request)
     if (this.#closed) return waiter.onFailed(errors.stopped)
     // Held proposals never crowd out the requests that free space.
-    if (this.#pending.full && (this.#pending.fullWithoutHeld || costOf(request) > 0))
-      return waiter.onFailed(errors.tooManyRequests)
+    if (this.#pending.full && (this.#pending.fullWithoutHeld || costOf(request) > 0)) return this.#refuse(waiter)
     const id = ids.next()
     request.header = new etcdserverpb.RequestHeader()
     request.header.id = id
@@ -108,20 +101,34 @@ export class Proposer {
       durations.observe(true, 0)
       return waiter.onFailed(errors.requestTooLarge)
     }
-    this.#pending.add(id, data, waiter, clock.monotonicMs(), durations, this.#mustHold(request, data.length))
+    if (this.#pending.takesReserve(data.length) && costOf(request) > 0) return this.#refuse(waiter)
+    const isHeld = this.#mustHold(request, data.length)
+    if (isHeld) this.#options.admission?.count(this.#heldBy)
+    this.#pending.add(id, data, waiter, clock.monotonicMs(), durations, isHeld)
     for (const observer of this.#options.observers) observer.onProposed?.(id)
     this.#scheduleFlush()
+  }
+
+  #refuse(waiter: ProposalWaiter): void {
+    this.#options.admission?.count('proposals')
+    waiter.onFailed(errors.tooManyRequests)
   }
 
   /** Reports whether a request adds data and has to wait for a throttle, or after others that do. */
   #mustHold(request: etcdserverpb.InternalRaftRequest, sizeBytes: number): boolean {
     const pending = this.#pending
     if (!pending.hasHeld && !this.#throttles.some(isActive)) return false
-    return costOf(request) > 0 && (pending.hasHeld || !this.#admits(pending.releasedBytes + sizeBytes))
+    if (costOf(request) === 0) return false
+    for (const entry of this.#throttles) entry[1].expect?.(request, sizeBytes)
+    return pending.hasHeld || !this.#admits(pending.releasedBytes + sizeBytes)
   }
 
   readonly #admits = (bytes: number): boolean => {
-    for (const throttle of this.#throttles) if (!throttle.admits(bytes)) return false
+    for (const entry of this.#throttles) {
+      if (entry[1].admits(bytes)) continue
+      this.#heldBy = entry[0]
+      return false
+    }
     return true
   }
 
@@ -182,7 +189,7 @@ export class Proposer {
   /** Fails requests that have timed out and proposes the waiting ones again. Returns the number of failed ones. */
   tick(nowMs: number): number {
     const { causes } = this.#options
-    for (const throttle of this.#throttles) throttle.tick()
+    for (const [, throttle] of this.#throttles) throttle.tick()
     const expired = this.#pending.expire(nowMs, (startedMs, taken) => causes.of(startedMs, taken))
     this.flush()
     return expired
@@ -214,4 +221,4 @@ export class Proposer {
   }
 }
 
-const isActive = (throttle: Throttle): boolean => throttle.isActive
+const isActive = (entry: readonly [Reason, Throttle]): boolean => entry[1].isActive

@@ -30,14 +30,7 @@ import {
   sleep,
 } from '../../env/index.js'
 import { type Member, type Started, appliedIndexOf, asCompleted, leaveDatabase } from '../../member/index.js'
-import {
-  BboltCorrupt,
-  EtcdDatabase,
-  SEGMENT_BYTES,
-  planPlainFile,
-  receivedDatabaseName,
-  withSource,
-} from '../../storage/index.js'
+import { BboltCorrupt, EtcdDatabase, planPlainFile, receivedDatabaseName, withSource } from '../../storage/index.js'
 import { versionAbove, versionOfFile, versionOfRows } from './database-version.js'
 
 const MIB = 1024 * 1024
@@ -45,8 +38,6 @@ const MIB = 1024 * 1024
 const TICK_MS = 1000
 /** The default interval writes 1 MiB a second on average, within these bounds. */
 const INTERVAL_MS = { perMib: 1000, min: 30_000, max: 3_600_000 }
-/** Space that a refresh leaves to the log and the store. */
-export const RESERVE_BYTES = 4 * SEGMENT_BYTES
 /** Log after the file that starts a refresh early, unless half of the file is more. */
 export const LOG_BYTES = 128 * MIB
 /** Multiple of that log at which refreshes have lost the race, and the file is removed. */
@@ -73,6 +64,8 @@ export interface KeptDatabaseParts {
   readonly clock: Clock
   readonly logger: Logger
   readonly freeBytes: (path: string) => Promise<number>
+  /** Returns the free space that a refresh must leave. */
+  readonly keptFreeBytes: (path: string) => number
   readonly snapDir: string
   readonly walDir: string
   readonly backend: Backend
@@ -361,7 +354,7 @@ export class KeptDatabase {
   }
 
   async #tick(): Promise<void> {
-    const { clock, freeBytes, membership, snapDir, walDir } = this.#parts
+    const { clock, freeBytes, keptFreeBytes, membership, snapDir, walDir } = this.#parts
     await this.#updateWish()
     if (!this.#wish.keep) {
       if (this.#file === undefined && this.#checkpoint === undefined) return
@@ -386,7 +379,8 @@ export class KeptDatabase {
     const isOld = this.ageMs + 1.5 * this.#tookMs + this.#tickMs() >= this.#intervalMs()
     const isDue = isOld || hasOtherVersion || this.#isOverdue || this.#failures > 0 || behindBytes > dueBytes
     // The kept log must not fill a disk either.
-    if (!isDue && Math.min(await freeBytes(snapDir), await freeBytes(walDir)) >= RESERVE_BYTES) return
+    const hasRoom = async (path: string): Promise<boolean> => (await freeBytes(path)) >= keptFreeBytes(path)
+    if (!isDue && (await hasRoom(snapDir)) && (await hasRoom(walDir))) return
     if (this.#stopping.signal.aborted) return
     const refresh = (this.#refresh = new AbortController())
     this.#refreshLogBytes = this.#logBytes
@@ -493,8 +487,8 @@ export class KeptDatabase {
 
   /** A running member, which has a `pause`, needs space for its log. */
   async #write(rows: RowSource, name: string, pause: (() => Promise<void>) | undefined): Promise<void> {
-    const { fs, freeBytes, snapDir } = this.#parts
-    const write = { fs, freeBytes, planFile: planPlainFile, pause, reserveBytes: pause ? RESERVE_BYTES : 0 }
+    const { fs, freeBytes, keptFreeBytes, snapDir } = this.#parts
+    const write = { fs, freeBytes, planFile: planPlainFile, pause, reserveBytes: pause ? keptFreeBytes(snapDir) : 0 }
     this.#sizeBytes = (await leaveDatabase(write, snapDir, rows, name)).sizeBytes
   }
 

@@ -43,17 +43,11 @@ const RUNBOOKS = [
   'force beside a majority',
 ] as const
 
-/** Scenarios with faults of the product that are known and not mended yet. They are drawn only if a run names them. */
-export const UNMENDED = [
-  // Deleting and compacting does not make room in a full key index.
-  'full key index',
-  // The tombstones of a full disk need more than its reserve.
-  'full disk',
-] as const
+/** Limits that a bulk load reaches. */
+const LIMITS = ['full key index', 'full disk'] as const
 
 export type Fault = (typeof FAULTS)[number]
-export type Unmended = (typeof UNMENDED)[number]
-export type Feature = (typeof WORKLOADS)[number] | Fault | (typeof RUNBOOKS)[number] | Unmended
+export type Feature = (typeof LIMITS)[number] | (typeof WORKLOADS)[number] | Fault | (typeof RUNBOOKS)[number]
 
 export interface Scenario {
   readonly members: number
@@ -85,13 +79,13 @@ export const BASE_FLAGS = [
   '--watch-progress-notify-interval=2s',
 ]
 
-export function drawScenario(random: SeededRandom, unmended: readonly Unmended[], fixed: FixedScenario = {}): Scenario {
+export function drawScenario(random: SeededRandom, fixed: FixedScenario = {}): Scenario {
   const some = <T>(items: readonly T[], percent: number): T[] => items.filter(() => random.chance(percent))
   const maybe = (percent: number, ...flags: string[]): string[] => (random.chance(percent) ? flags : [])
   const faults = some(FAULTS, random.pick([15, 30, 60]))
-  const known = some(UNMENDED, 50).filter((name) => unmended.includes(name))
+  const limits = some(LIMITS, 20)
   const features = new Set<Feature>(
-    fixed.features ?? [...some(WORKLOADS, 50), ...faults, ...some(RUNBOOKS, 20), ...known],
+    fixed.features ?? [...some(WORKLOADS, 50), ...faults, ...some(RUNBOOKS, 20), ...limits],
   )
   if (features.has('full disk') || features.has('full key index')) features.add('bulk load')
   const hasAuth = fixed.hasAuth ?? random.chance(25)
