@@ -129,7 +129,7 @@ export class LinkedClient implements EtcdClient {
   async put(key: Data, value: Data, given?: PutOptions): Promise<PutResult> {
     const options = checked(given, OPTIONS_OF.put)
     const request = putRequest(key, value, options)
-    if (!options?.ttl) return this.#put(request, options)
+    if (!options?.ttl) return await this.#put(request, options)
     if (options.lease || options.keepLease) throw new TypeError('ttl is that of the lease, if there is one')
     const { ttl, signal, timeoutMs = this.#links.timeoutMs } = options
     return this.#links.within({ signal, timeoutMs }, async (over) => {
@@ -145,16 +145,16 @@ export class LinkedClient implements EtcdClient {
   }
 
   async delete(key: Data, options?: DeleteOptions): Promise<DeleteResult> {
-    return this.#delete(one(key), checked(options, OPTIONS_OF.delete))
+    return await this.#delete(one(key), checked(options, OPTIONS_OF.delete))
   }
 
   async deletePrefix(prefix: Data, given?: DeletePrefixOptions): Promise<DeleteResult> {
     const options = checked(given, OPTIONS_OF.deletePrefix)
-    return this.#delete(deletedPrefix(prefix, options), options)
+    return await this.#delete(deletedPrefix(prefix, options), options)
   }
 
   async deleteAll(keys: Keys, options?: DeleteOptions): Promise<DeleteResult> {
-    return this.#delete(rangeOf(keys), checkedForRange(options, OPTIONS_OF.deleteAll))
+    return await this.#delete(rangeOf(keys), checkedForRange(options, OPTIONS_OF.deleteAll))
   }
 
   txn(options?: CallOptions): Txn

@@ -200,7 +200,7 @@ export class Servers {
   }
 
   /** Resolves with the first outcome, or with undefined when it is time to try another server too. */
-  #firstOf<T>(
+  async #firstOf<T>(
     open: readonly Promise<T>[],
     link: Link,
     attempt: number,
@@ -211,45 +211,47 @@ export class Servers {
   ): Promise<T | undefined> {
     // A local call must work without a quorum, which a probe needs.
     const isGuarded = this.#links.length === 1 && link.redial !== undefined && !local
-    if (this.#links.length === 1 && !isGuarded && open.length === 1 && signal === undefined) return open[0]!
+    if (this.#links.length === 1 && !isGuarded && open.length === 1 && signal === undefined) return await open[0]!
     const { calls } = this.#probes.of(link)
-    return new Promise((resolve, reject) => {
-      let timer: Timer | undefined
-      let isOver = false
-      const end = (outcome: T | undefined): void => {
-        isOver = true
-        timer?.cancel()
-        calls.delete(onRedial)
-        signal?.removeEventListener('abort', onAbort)
-        resolve(outcome)
-      }
-      const onRedial = (): void => {
-        if (!isLast) end(undefined)
-      }
-      const onAbort = (): void => {
-        reject(signal!.reason as Error)
-        end(undefined)
-        // Another server may be quicker.
-        this.#lost(link, signal!.reason)
-      }
-      const wait = (): void => {
-        timer = this.#options.clock.after(ATTEMPT_MS * 2 ** Math.min(attempt, 4), () => void onLate())
-      }
-      const onLate = async (): Promise<void> => {
-        const isBusy = isLarge && (await this.#probes.isAlive(link))
-        if (isOver) return
-        if (isBusy) return wait()
-        this.leaveAlone(link)
-        if (!isLast) end(undefined)
-      }
-      for (const each of open) void each.then(end)
-      if (signal?.aborted === true) return onAbort()
-      signal?.addEventListener('abort', onAbort)
-      if (this.#links.length > 1) wait()
-      if (!isGuarded) return
-      calls.add(onRedial)
-      this.#probes.schedule(link)
-    })
+    let timer: Timer | undefined
+    let isOver = false
+    let giveWay!: () => void
+    let onAbort!: () => void
+    try {
+      return await new Promise((resolve, reject) => {
+        giveWay = () => {
+          if (!isLast) resolve(undefined)
+        }
+        onAbort = () => {
+          reject(signal!.reason as Error)
+          // Another server may be quicker.
+          this.#lost(link, signal!.reason)
+        }
+        const wait = (): void => {
+          timer = this.#options.clock.after(ATTEMPT_MS * 2 ** Math.min(attempt, 4), () => void onLate())
+        }
+        const onLate = async (): Promise<void> => {
+          const isBusy = isLarge && (await this.#probes.isAlive(link))
+          if (isOver) return
+          if (isBusy) return wait()
+          this.leaveAlone(link)
+          giveWay()
+        }
+        // V8 follows `resolve` itself, but no wrapper of it, when it adds the callers to the stack of an error.
+        for (const each of open) void each.then(resolve)
+        if (signal?.aborted === true) return onAbort()
+        signal?.addEventListener('abort', onAbort)
+        if (this.#links.length > 1) wait()
+        if (!isGuarded) return
+        calls.add(giveWay)
+        this.#probes.schedule(link)
+      })
+    } finally {
+      isOver = true
+      timer?.cancel()
+      calls.delete(giveWay)
+      signal?.removeEventListener('abort', onAbort)
+    }
   }
 
   /** See `Links.stream`. */
