@@ -55,7 +55,8 @@ const KINDS: Readonly<Record<string, Kind>> = {
   'lease that expires': async ({ client }) => client.lease(TTL_S, { keepAlive: false }),
   lock: async ({ client, signal }, name) => {
     await using _ = await client.lock(name, { ttl: TTL_S, signal })
-    await client.tryLock(name)
+    // It succeeds if the first lease has expired while the server was away.
+    await (await client.tryLock(name))?.release()
   },
   election: async ({ client, signal }, name) => {
     await using leadership = await client.elect(name, 'a', { ttl: TTL_S, signal })
