@@ -10,12 +10,22 @@
 
 import { untilAborted } from '../base/index.js'
 import { etcdserverpb } from '../proto/index.js'
-import type { Atomic, CallOptions, Data, EtcdClient, KeyValue, KeyValues, Operation, PutOptions } from './api.js'
+import type {
+  Atomic,
+  CallOptions,
+  Data,
+  EtcdClient,
+  KeyValue,
+  KeyValues,
+  Operation,
+  PutOptions,
+  WriteOptions,
+} from './api.js'
 import { type ErrorCode, EtcdError } from './api.js'
 import { type KeyRange, bytesOf, jsonIn, jsonOf, keyAfter, prefixOf, utf8Text, withJson } from './data.js'
 import type { Links } from './links.js'
 import { OPTIONS_OF, checked } from './options.js'
-import { comparesOf, operationOf } from './requests.js'
+import { comparesOf, guardsOf, notMet, operationOf } from './requests.js'
 import { backOff, hasCode, isTransient } from './retry.js'
 import { guardedTxn } from './guarded-txn.js'
 
@@ -48,14 +58,15 @@ export class Transactions {
     this.#links = links
   }
 
-  async run<T>(change: (store: Atomic) => Promise<T> | T, options: CallOptions = {}): Promise<T> {
-    const { signal, timeoutMs = this.#links.timeoutMs } = checked(options, OPTIONS_OF.call)
+  async run<T>(change: (store: Atomic) => Promise<T> | T, options: WriteOptions = {}): Promise<T> {
+    const { signal, timeoutMs = this.#links.timeoutMs, if: conditions } = checked(options, OPTIONS_OF.atomically)
+    const guards = guardsOf(conditions)
     return this.#links.within({ signal, timeoutMs }, async (over) => {
-      const first = await this.#attempt(change, over, signal)
+      const first = await this.#attempt(change, guards, over, timeoutMs, signal)
       if (first.isDone) return first.result
       return this.#inQueue(first.queue, over, async () => {
         for (let attempt = 0; ; attempt++) {
-          const next = await this.#attempt(change, over, signal)
+          const next = await this.#attempt(change, guards, over, timeoutMs, signal)
           if (next.isDone) return next.result
           // Another client is quicker.
           await this.#links.pause(Math.min(PAUSE_MS_MAX, 2 ** Math.min(attempt, 10)), over)
@@ -66,11 +77,13 @@ export class Transactions {
 
   async #attempt<T>(
     change: (store: Atomic) => Promise<T> | T,
+    guards: etcdserverpb.Compare[],
     over: AbortSignal | undefined,
+    timeoutMs: number,
     given: AbortSignal | undefined,
   ): Promise<{ readonly isDone: true; readonly result: T } | { readonly isDone: false; readonly queue: string }> {
     over?.throwIfAborted()
-    const run = new AtomicRun(this.#client, this.#links, over)
+    const run = new AtomicRun(this.#client, this.#links, { signal: over, timeoutMs })
     let result: T
     try {
       result = await change(run)
@@ -82,7 +95,7 @@ export class Transactions {
     } finally {
       run.isOver = true
     }
-    return (await run.commit(given)) ? { isDone: true, result } : { isDone: false, queue: run.firstKey }
+    return (await run.commit(guards, given)) ? { isDone: true, result } : { isDone: false, queue: run.firstKey }
   }
 
   /** After a conflict, runs of one client go one by one: together, each would disturb all others. */
@@ -105,7 +118,7 @@ export class Transactions {
 class AtomicRun implements Atomic {
   readonly #client: EtcdClient
   readonly #links: Links
-  readonly #signal: AbortSignal | undefined
+  readonly #limits: CallOptions
   /** Revision of all reads; the first one finds it. */
   #revision: Promise<number> | undefined
   readonly #pairs = new Map<string, KeyValue | undefined>()
@@ -113,10 +126,10 @@ class AtomicRun implements Atomic {
   readonly #writes = new Map<string, AtomicWrite>()
   isOver = false
 
-  constructor(client: EtcdClient, links: Links, signal: AbortSignal | undefined) {
+  constructor(client: EtcdClient, links: Links, limits: CallOptions) {
     this.#client = client
     this.#links = links
-    this.#signal = signal
+    this.#limits = limits
   }
 
   get firstKey(): string {
@@ -177,13 +190,13 @@ class AtomicRun implements Atomic {
    * Returns false after a conflict. Reads alone need no transaction: they are of one revision.
    * @throws EtcdError that tells whether the outcome is unknown, or the reason of the caller's signal `given`
    */
-  async commit(given: AbortSignal | undefined): Promise<boolean> {
+  async commit(guards: etcdserverpb.Compare[], given: AbortSignal | undefined): Promise<boolean> {
     if (this.#writes.size === 0) return true
     const revision = await this.#revision
     const compares = revision === undefined ? [] : this.#compares(revision)
-    const request = guardedTxn(compares, [...this.#writes.values()].map(operationOf))
+    const request = guardedTxn([...guards, ...compares], [...this.#writes.values()].map(operationOf))
     const isRepeatable = [...this.#writes.keys()].some((name) => this.#pairs.get(name) !== undefined)
-    const signal = this.#signal
+    const { signal } = this.#limits
     signal?.throwIfAborted()
     this.#links.closed.throwIfAborted()
     /** Failure of the first attempt that may have taken effect. */
@@ -191,8 +204,7 @@ class AtomicRun implements Atomic {
     for (let failures = 0; ; failures++) {
       try {
         if (await this.#send(request)) return true
-        if (lost === undefined) return false
-        // The conflict may be with the lost commit itself.
+        // After a lost commit, the conflict may be with that commit itself.
         break
       } catch (error) {
         given?.throwIfAborted()
@@ -202,13 +214,15 @@ class AtomicRun implements Atomic {
       }
       if (failures > 0) await backOff(this.#links, failures - 1, { signal })
     }
-    throw new EtcdError(lost.code, `the outcome of the commit is unknown: ${lost.message}`)
+    if (lost !== undefined) throw new EtcdError(lost.code, `the outcome of the commit is unknown: ${lost.message}`)
+    if (guards.length > 0 && !(await this.#send(guardedTxn(guards, [])))) throw notMet()
+    return false
   }
 
   async #send(request: etcdserverpb.TxnRequest): Promise<boolean> {
     const { KVService } = etcdserverpb
     try {
-      return (await this.#links.unary(KVService, KVService.methods.txn, request, { signal: this.#signal })).succeeded
+      return (await this.#links.unary(KVService, KVService.methods.txn, request, this.#limits)).succeeded
     } catch (error) {
       if (hasCode(error, 'OUT_OF_RANGE')) return false
       throw error
@@ -227,11 +241,10 @@ class AtomicRun implements Atomic {
   }
 
   async #read(keys: Parameters<EtcdClient['getAll']>[0]): Promise<KeyValues> {
-    const signal = this.#signal
     if (this.#revision !== undefined) {
-      return this.#client.getAll(keys, { signal, revision: await this.#revision })
+      return this.#client.getAll(keys, { ...this.#limits, revision: await this.#revision })
     }
-    const first = this.#client.getAll(keys, { signal })
+    const first = this.#client.getAll(keys, this.#limits)
     this.#revision = first.then(({ revision }) => revision)
     // The reader gets the failure too.
     this.#revision.catch(() => undefined)

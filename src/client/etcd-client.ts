@@ -36,6 +36,7 @@ import type {
   TxnResult,
   Watch,
   WatchOptions,
+  WriteOptions,
 } from './api.js'
 import { Transactions } from './atomic.js'
 import { authOf } from './auth.js'
@@ -51,13 +52,16 @@ import {
   deleteRequest,
   deleteResult,
   deletedPrefix,
+  guardsOf,
   keyValueIn,
   keyValuesIn,
+  notMet,
   putRequest,
   putResult,
   readRange,
+  revisionOf,
 } from './requests.js'
-import { OPTIONS_OF, checkLease, checkRevision, checked, checkedClose } from './options.js'
+import { OPTIONS_OF, checkLease, checkRevision, checked, checkedClose, checkedForRange } from './options.js'
 import { hasCode } from './retry.js'
 import { elect, lock, tryLock } from './turn.js'
 import { txnOf } from './txn.js'
@@ -91,11 +95,11 @@ export class LinkedClient implements EtcdClient {
   }
 
   async getAll(keys: Keys, options?: ListOptions): Promise<KeyValues> {
-    return keyValuesIn(await readRange(this.#links, rangeOf(keys), checked(options, OPTIONS_OF.getAll)))
+    return keyValuesIn(await readRange(this.#links, rangeOf(keys), checkedForRange(options, OPTIONS_OF.getAll)))
   }
 
   async *scan(keys: Keys, options: ScanOptions = {}): AsyncGenerator<KeyValue, void, void> {
-    const { pageSize = PAGE_SIZE, ...others } = checked(options, OPTIONS_OF.scan)
+    const { pageSize = PAGE_SIZE, ...others } = checkedForRange(options, OPTIONS_OF.scan)
     const { key, rangeEnd } = rangeOf(keys)
     let from = key
     let { revision } = others
@@ -110,7 +114,7 @@ export class LinkedClient implements EtcdClient {
   }
 
   async count(keys: Keys, options?: GetOptions): Promise<number> {
-    return (await readRange(this.#links, rangeOf(keys), checked(options, OPTIONS_OF.get), true)).count
+    return (await readRange(this.#links, rangeOf(keys), checkedForRange(options, OPTIONS_OF.count), true)).count
   }
 
   async getJson<T = unknown>(key: Data, options?: GetOptions): Promise<T | undefined> {
@@ -125,21 +129,32 @@ export class LinkedClient implements EtcdClient {
   async put(key: Data, value: Data, given?: PutOptions): Promise<PutResult> {
     const options = checked(given, OPTIONS_OF.put)
     const request = putRequest(key, value, options)
-    return putResult(await this.#links.unary(KVService, KVService.methods.put, request, options))
+    if (!options?.ttl) return await this.#put(request, options)
+    if (options.lease || options.keepLease) throw new TypeError('ttl is that of the lease, if there is one')
+    const { ttl, signal, timeoutMs = this.#links.timeoutMs } = options
+    return this.#links.within({ signal, timeoutMs }, async (over) => {
+      const limits = { signal: over, timeoutMs }
+      const { LeaseService, LeaseGrantRequest } = etcdserverpb
+      const grant = Object.assign(new LeaseGrantRequest(), { ttl })
+      // If the put fails, the lease expires without a key.
+      request.lease = (
+        await this.unary(LeaseService, LeaseService.methods.leaseGrant, grant, { ...limits, repeatable: true })
+      ).id
+      return this.#put(request, { ...options, ...limits })
+    })
   }
 
-  delete(key: Data, options?: DeleteOptions): Promise<DeleteResult> {
-    return this.#delete(one(key), options)
+  async delete(key: Data, options?: DeleteOptions): Promise<DeleteResult> {
+    return await this.#delete(one(key), checked(options, OPTIONS_OF.delete))
   }
 
   async deletePrefix(prefix: Data, given?: DeletePrefixOptions): Promise<DeleteResult> {
     const options = checked(given, OPTIONS_OF.deletePrefix)
-    const request = deleteRequest(deletedPrefix(prefix, options), options)
-    return deleteResult(await this.#links.unary(KVService, KVService.methods.deleteRange, request, options))
+    return await this.#delete(deletedPrefix(prefix, options), options)
   }
 
-  deleteAll(keys: Keys, options?: DeleteOptions): Promise<DeleteResult> {
-    return this.#delete(rangeOf(keys), options)
+  async deleteAll(keys: Keys, options?: DeleteOptions): Promise<DeleteResult> {
+    return await this.#delete(rangeOf(keys), checkedForRange(options, OPTIONS_OF.deleteAll))
   }
 
   txn(options?: CallOptions): Txn
@@ -150,7 +165,7 @@ export class LinkedClient implements EtcdClient {
     return txnOf(this.#links, given)
   }
 
-  atomically<T>(change: (store: Atomic) => Promise<T> | T, options?: CallOptions): Promise<T> {
+  atomically<T>(change: (store: Atomic) => Promise<T> | T, options?: WriteOptions): Promise<T> {
     return this.#transactions.run(change, options)
   }
 
@@ -163,7 +178,7 @@ export class LinkedClient implements EtcdClient {
   }
 
   watchAll(keys: Keys, options?: WatchOptions): Watch {
-    return new ClientWatch(this.#links, rangeOf(keys), checked(options, OPTIONS_OF.watch))
+    return new ClientWatch(this.#links, rangeOf(keys), checkedForRange(options, OPTIONS_OF.watch))
   }
 
   follow(prefix: Data, options?: FollowOptions): Promise<LiveMap> {
@@ -199,7 +214,7 @@ export class LinkedClient implements EtcdClient {
   }
 
   async leader(name: string, options?: CallOptions): Promise<KeyValue | undefined> {
-    return (await leaderOf(this.#links, name, checked(options, OPTIONS_OF.call))).leader
+    return (await leaderOf(this.#links, name, checked(options, OPTIONS_OF.leader))).leader
   }
 
   observe(name: string, options?: Pick<CallOptions, 'signal'>): AsyncGenerator<KeyValue, void, void> {
@@ -215,7 +230,7 @@ export class LinkedClient implements EtcdClient {
     const options = checked(given, OPTIONS_OF.call)
     const request = new etcdserverpb.CompactionRequest()
     request.revision = revision
-    await Promise.all([...this.#links.followers].map((follower) => follower.catchUp(revision)))
+    await this.#links.watches.catchUp(revision)
     await this.#links.unary(KVService, KVService.methods.compact, request, options)
   }
 
@@ -257,10 +272,28 @@ export class LinkedClient implements EtcdClient {
     await Promise.all([...this.#leases[0]].map((lease) => lease.check()))
   }
 
-  async #delete(keys: KeyRange, given: DeleteOptions | undefined): Promise<DeleteResult> {
-    const options = checked(given, OPTIONS_OF.delete)
+  async #put(requestPut: etcdserverpb.PutRequest, options: PutOptions | undefined): Promise<PutResult> {
+    if (options?.if === undefined)
+      return putResult(await this.unary(KVService, KVService.methods.put, requestPut, options))
+    const response = await this.#guarded({ requestPut }, options)
+    return putResult(response.responses[0]!.responsePut!, revisionOf(response))
+  }
+
+  async #delete(keys: KeyRange, options: DeleteOptions | undefined): Promise<DeleteResult> {
     const request = deleteRequest(keys, options)
-    return deleteResult(await this.#links.unary(KVService, KVService.methods.deleteRange, request, options))
+    if (options?.if === undefined)
+      return deleteResult(await this.unary(KVService, KVService.methods.deleteRange, request, options))
+    const response = await this.#guarded({ requestDeleteRange: request }, options)
+    return deleteResult(response.responses[0]!.responseDeleteRange!, revisionOf(response))
+  }
+
+  async #guarded(write: Partial<etcdserverpb.RequestOp>, options: WriteOptions): Promise<etcdserverpb.TxnResponse> {
+    const request = new etcdserverpb.TxnRequest()
+    request.compare = guardsOf(options.if)
+    request.success = [Object.assign(new etcdserverpb.RequestOp(), write)]
+    const response = await this.unary(KVService, KVService.methods.txn, request, options)
+    if (!response.succeeded) throw notMet()
+    return response
   }
 }
 

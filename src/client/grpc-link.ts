@@ -6,10 +6,10 @@ import type { ClientEvent } from './api.js'
 import { GrpcChannel, callFailure } from './grpc/channel.js'
 import type { ClientTls } from './grpc/credentials.js'
 import { type Link, type LinkOptions, type MethodOf, NotSent, type ServiceName, errorOf } from './link.js'
-import { type User, UserChannel } from './user-channel.js'
+import { type LoginClock, type User, UserChannel } from './user-channel.js'
 
 export interface GrpcLinkOptions {
-  readonly clock: Pick<Clock, 'wallMs'>
+  readonly clock: Pick<Clock, 'wallMs'> & LoginClock
   readonly endpoint: string
   /** IP address to dial in place of the endpoint's host. */
   readonly address?: string | undefined
@@ -22,9 +22,9 @@ const SETTINGS = {
   'grpc.initial_reconnect_backoff_ms': 100,
   'grpc.max_reconnect_backoff_ms': 2000,
   'grpc.dns_min_time_between_resolutions_ms': 1000,
-  // Detects a server that has vanished, even while a watch is idle.
+  // Probes detect a silent server sooner. On a slow link the response to a ping waits behind megabytes.
   'grpc.keepalive_time_ms': 10_000,
-  'grpc.keepalive_timeout_ms': 5_000,
+  'grpc.keepalive_timeout_ms': 120_000,
   // Do not share channels to the same server, so that closing one ends its connections.
   'grpc.use_local_subchannel_pool': 1,
 }
@@ -44,7 +44,7 @@ export class GrpcLink implements Link {
   constructor({ clock, endpoint, address, tls, user, onEvent }: GrpcLinkOptions) {
     this.endpoint = endpoint
     this.#channel = new GrpcChannel({ clock, endpoint: parseEndpoint(endpoint), address, tls, settings: SETTINGS })
-    this.#calls = new UserChannel(this.#channel, user)
+    this.#calls = new UserChannel(this.#channel, user, clock)
     if (onEvent === undefined) return
     this.#channel.onConnectivity((isUp) => onEvent({ type: isUp ? 'connected' : 'disconnected', endpoint }))
   }
@@ -76,6 +76,14 @@ export class GrpcLink implements Link {
     } catch (error) {
       throw this.#failureOf(error)
     }
+  }
+
+  received(): number {
+    return this.#channel.received
+  }
+
+  redial(): void {
+    if (this.#channel.redial()) this.#calls.abandonLogin()
   }
 
   close(): void {

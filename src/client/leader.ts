@@ -45,21 +45,17 @@ export async function* observe(
 ): AsyncGenerator<KeyValue, void, void> {
   const { signal } = checked(options, OPTIONS_OF.signal)
   let told: KeyValue | undefined
-  for (;;) {
-    const { leader, position } = await persist(links, { signal }, () => leaderOf(links, name, { signal }))
+  for (let isPatient = false; ; isPatient = true) {
+    const { leader, position } = await persist(links, { signal, isPatient }, () => leaderOf(links, name, { signal }))
     // The next leader has often written its value before the last one's `proclaim`.
     const isNew = leader?.key !== told?.key || leader?.modRevision !== told?.modRevision
     if (leader !== undefined && isNew) yield (told = leader)
     // Other candidates do not change the leader, so watch only the leader's key.
     const keys = leader === undefined ? prefixOf(`${name}/`) : one(leader.keyBytes)
     let isClosed = true
+    const watch = new ClientWatch(links, keys, { signal }, { after: position, isPatient: true })
     try {
-      for await (const { type, previous: _, ...found } of new ClientWatch(
-        links,
-        keys,
-        { signal },
-        { after: position },
-      )) {
+      for await (const { type, previous: _, ...found } of watch) {
         isClosed = leader !== undefined && type === 'put'
         if (!isClosed) break
         yield (told = found)

@@ -16,6 +16,7 @@ import { dataOf, withJson } from './data.js'
 import type { Links } from './links.js'
 import type { Renewed } from './renewals.js'
 import { hasCode } from './retry.js'
+import { onAbort } from './signals.js'
 
 const RETRY_MS = 500
 const NOT_FOUND = 'etcdserver: requested lease not found'
@@ -35,6 +36,7 @@ export class KeptLease implements Lease {
   #timer: Timer | undefined
   /** Refusal of the last renewal. */
   #problem: unknown
+  #unlisten: (() => void) | undefined
 
   private constructor(
     links: Links,
@@ -53,25 +55,37 @@ export class KeptLease implements Lease {
   static async grant(
     links: Links,
     ttl: number,
-    { signal, timeoutMs, keepAlive = true }: LeaseOptions,
+    { signal, timeoutMs = links.timeoutMs, keepAlive = true }: LeaseOptions,
     holders: readonly Set<KeptLease>[],
   ): Promise<KeptLease> {
     if (!Number.isInteger(ttl)) throw new TypeError('a lease lasts a whole number of seconds')
     const request = new etcdserverpb.LeaseGrantRequest()
     request.ttl = ttl
-    const startMs = links.clock.monotonicMs()
-    const granted = await links.unary(LeaseService, LeaseService.methods.leaseGrant, request, {
-      signal,
-      timeoutMs,
-      // A retry may grant a second lease, which nobody uses and which expires.
-      repeatable: true,
-    })
-    const lease = new KeptLease(links, granted, holders, keepAlive)
-    lease.#renewed({ ttl: granted.ttl, sentMs: startMs })
-    return lease
+    const { clock } = links
+    const untilMs = clock.monotonicMs() + timeoutMs
+    for (let leftMs = timeoutMs; ;) {
+      const sentMs = clock.monotonicMs()
+      const granted = await links.unary(LeaseService, LeaseService.methods.leaseGrant, request, {
+        signal,
+        timeoutMs: leftMs,
+        // A retry may grant a second lease, which nobody uses and which expires.
+        repeatable: true,
+      })
+      const nowMs = clock.monotonicMs()
+      // The TTL counts from the first attempt. A lease with too little left for a renewal is granted anew.
+      if (nowMs - sentMs < (granted.ttl * 2000) / 3) {
+        const lease = new KeptLease(links, granted, holders, keepAlive)
+        lease.#renewed({ ttl: granted.ttl, sentMs })
+        return lease
+      }
+      leftMs = untilMs - nowMs
+      if (leftMs <= 0) throw new EtcdError('DEADLINE_EXCEEDED', 'the lease was granted too late')
+    }
   }
 
+  /** Compares with the clock, since timers are late after a pause of the process. */
   get signal(): AbortSignal {
+    if (this.#keepAlive && this.#timer !== undefined && this.#links.clock.monotonicMs() >= this.#untilMs) this.#expire()
     return this.#over.signal
   }
 
@@ -125,11 +139,11 @@ export class KeptLease implements Lease {
     const { clock, closed, renewals } = this.#links
     this.#untilMs = Math.max(this.#untilMs, sentMs + ttl * 1000)
     this.#problem = undefined
-    if (closed.aborted) return this.#onClosed()
+    if (closed.aborted) return this.#end(closed.reason)
     if (this.#timer === undefined) {
       for (const holder of this.#holders) holder.add(this)
       renewals.hold(this)
-      closed.addEventListener('abort', this.#onClosed)
+      this.#unlisten = onAbort([closed], (reason) => this.#end(reason))
     }
     if (this.#keepAlive) this.#after(this.#untilMs - (ttl * 2000) / 3 - clock.monotonicMs(), this.#check)
     else this.#after(ttl * 1000, this.#forget)
@@ -149,10 +163,8 @@ export class KeptLease implements Lease {
         new EtcdError('DEADLINE_EXCEEDED', 'the lease was renewed too late'),
     )
 
-  readonly #onClosed = (): void => this.#end(this.#links.closed.reason)
-
   #end(reason: unknown): void {
-    if (this.signal.aborted) return
+    if (this.#over.signal.aborted) return
     // The renewals drop those of aborted leases, and then close the stream if this was the last one.
     this.#over.abort(reason)
     this.#forget()
@@ -163,7 +175,7 @@ export class KeptLease implements Lease {
     this.#timer?.cancel()
     this.#timer = undefined
     this.#links.renewals.release(this)
-    this.#links.closed.removeEventListener('abort', this.#onClosed)
+    this.#unlisten?.()
     for (const holder of this.#holders) holder.delete(this)
   }
 }

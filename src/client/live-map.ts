@@ -3,14 +3,22 @@
 // changes.
 
 import { isUtf8 } from 'node:buffer'
-import { type Data, EtcdError, type FollowOptions, type KeyValue, type LiveMap, type WatchEvent } from './api.js'
+import {
+  type CallOptions,
+  type Data,
+  EtcdError,
+  type FollowOptions,
+  type KeyValue,
+  type LiveMap,
+  type WatchEvent,
+} from './api.js'
 import { type KeyRange, keyAfter, prefixOf, utf8Text, withJson } from './data.js'
 import { type HistoryPosition, checkHistory, isHistoryLost, positionOf } from './history.js'
 import type { Links } from './links.js'
 import { OPTIONS_OF, checked } from './options.js'
 import { keyValuesIn, readRange } from './requests.js'
 import { persist } from './retry.js'
-import { shared } from './signals.js'
+import { onAbort } from './signals.js'
 import { ClientWatch } from './watch.js'
 
 const PAGE_SIZE = 1000
@@ -20,7 +28,7 @@ const ESCAPED_BYTE = 0xdc00
 export const openLiveMap = async (links: Links, prefix: Data, options: FollowOptions = {}): Promise<LiveMap> => {
   const { signal, timeoutMs = links.timeoutMs, onChange } = checked(options, OPTIONS_OF.follow)
   const keys = prefixOf(prefix)
-  const first = await links.within({ signal, timeoutMs }, (over) => read(links, keys, over))
+  const first = await links.within({ signal, timeoutMs }, (over) => read(links, keys, { signal: over, timeoutMs }))
   return new WatchedMap(links, keys, first, signal, onChange)
 }
 
@@ -44,24 +52,24 @@ const owned = (pair: KeyValue): KeyValue =>
   withJson({ ...pair, keyBytes: new Uint8Array(pair.keyBytes), valueBytes: new Uint8Array(pair.valueBytes) })
 
 /** Reads all pairs as of one revision, however many there are. */
-const read = async (links: Links, keys: KeyRange, signal: AbortSignal | undefined): Promise<Listing> => {
+const read = async (links: Links, keys: KeyRange, limits: CallOptions): Promise<Listing> => {
   for (;;) {
     try {
-      return await readPages(links, keys, signal)
+      return await readPages(links, keys, limits)
     } catch (error) {
       if (!isHistoryLost(error)) throw error
     }
   }
 }
 
-const readPages = async (links: Links, keys: KeyRange, signal: AbortSignal | undefined): Promise<Listing> => {
+const readPages = async (links: Links, keys: KeyRange, limits: CallOptions): Promise<Listing> => {
   const pairs = new Map<string, KeyValue>()
   let position: HistoryPosition | undefined
   for (let { key } = keys; ;) {
     const response = await readRange(
       links,
       { ...keys, key },
-      { signal, revision: position?.revision, limit: PAGE_SIZE },
+      { ...limits, revision: position?.revision, limit: PAGE_SIZE },
     )
     position ??= positionOf(response)
     checkHistory(position, positionOf(response))
@@ -75,12 +83,13 @@ const readPages = async (links: Links, keys: KeyRange, signal: AbortSignal | und
 class WatchedMap implements LiveMap {
   readonly #links: Links
   readonly #keys: KeyRange
-  /** Signals that end the map: that of the client, and the caller's. */
-  readonly #outer: readonly AbortSignal[]
+  readonly #unlisten: (() => void) | undefined
   readonly #onChange: ((change: WatchEvent) => void) | undefined
   readonly #over = new AbortController()
   #pairs: Map<string, KeyValue>
   #revision: number
+  /** Undefined while the keys are read again. */
+  #watching: ClientWatch | undefined
 
   constructor(
     links: Links,
@@ -91,12 +100,10 @@ class WatchedMap implements LiveMap {
   ) {
     this.#links = links
     this.#keys = keys
-    this.#outer = signal === undefined ? [links.closed] : [signal, links.closed]
     this.#onChange = onChange
     this.#pairs = pairs
     this.#revision = position.revision
-    for (const each of this.#outer) shared(each).addEventListener('abort', this.#onAbort)
-    this.#onAbort()
+    this.#unlisten = onAbort([signal, links.closed], (reason) => this.#end(reason))
     this.#run(position).catch((error: unknown) => this.#end(error))
   }
 
@@ -106,6 +113,10 @@ class WatchedMap implements LiveMap {
 
   get signal(): AbortSignal {
     return this.#over.signal
+  }
+
+  get isStale(): boolean {
+    return this.signal.aborted || (this.#watching?.isStale ?? true)
   }
 
   get size(): number {
@@ -148,14 +159,9 @@ class WatchedMap implements LiveMap {
     this.close()
   }
 
-  readonly #onAbort = (): void => {
-    const aborted = this.#outer.find((signal) => signal.aborted)
-    if (aborted !== undefined) this.#end(aborted.reason)
-  }
-
   #end(reason: unknown): void {
-    for (const each of this.#outer) each.removeEventListener('abort', this.#onAbort)
-    if (!this.signal.aborted) this.#over.abort(reason)
+    this.#unlisten?.()
+    this.#over.abort(reason)
   }
 
   /**
@@ -170,7 +176,10 @@ class WatchedMap implements LiveMap {
       } catch (error) {
         if (!isHistoryLost(error)) throw error
       }
-      const listing = await persist(this.#links, { signal }, () => read(this.#links, this.#keys, signal))
+      this.#watching = undefined
+      const listing = await persist(this.#links, { signal, isPatient: true }, () =>
+        read(this.#links, this.#keys, { signal }),
+      )
       signal.throwIfAborted()
       after = listing.position
       this.#apply(after.revision, differences(this.#pairs, listing))
@@ -179,7 +188,8 @@ class WatchedMap implements LiveMap {
 
   /** Applies changes until the watch ends. */
   async #watch(after: HistoryPosition): Promise<void> {
-    const watch = new ClientWatch(this.#links, this.#keys, { signal: this.signal }, { after })
+    const watch = new ClientWatch(this.#links, this.#keys, { signal: this.signal }, { after, isPatient: true })
+    this.#watching = watch
     let changes: WatchEvent[] = []
     for await (const change of watch) {
       changes.push(change)

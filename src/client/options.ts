@@ -1,8 +1,10 @@
 // Checks options of calls. TypeScript finds most mistakes; an unknown name or NaN would silently mean something else.
 //
 // A call ignores the options of other calls, since programs share one object between calls and TypeScript allows that.
+// It refuses those whose absence changes which data is read, written or deleted, also if they are misspelled or have
+// the name of another library. Any other option is ignored with one warning.
 
-import { unknownOption } from '../base/index.js'
+import { nearestName, unknownOption } from '../base/index.js'
 import type {
   CallOptions,
   CloseOptions,
@@ -55,6 +57,11 @@ const KEPT_LEASE: ValueKind = {
 }
 const FUNCTION: ValueKind = { words: 'a function', holds: (value) => typeof value === 'function' }
 const LIST: ValueKind = { words: 'an array', holds: Array.isArray }
+const GUARDS: ValueKind = {
+  words: 'a lock, a condition or an array of them',
+  holds: (value) => typeof value === 'object' && value !== null,
+}
+const SECONDS: ValueKind = { words: 'a number of seconds', holds: REVISION.holds }
 const ANYTHING: ValueKind = { words: '', holds: () => true }
 const oneOf = (...names: readonly unknown[]): ValueKind => ({
   words: `one of ${names.join(', ')}`,
@@ -64,6 +71,7 @@ const oneOf = (...names: readonly unknown[]): ValueKind => ({
 type Kinds<Options> = Readonly<Record<keyof Options, ValueKind>>
 
 const CALL: Kinds<CallOptions> = { signal: SIGNAL, timeoutMs: MILLISECONDS }
+const WRITE = { ...CALL, if: GUARDS }
 const GET_PARTS = { revision: REVISION, serializable: FLAG }
 const LIST_PARTS = {
   ...GET_PARTS,
@@ -77,9 +85,14 @@ const PUT_PARTS = { ...LEASE_PARTS, keepValue: FLAG, previous: FLAG }
 const DELETE_PARTS = { previous: FLAG }
 const DELETE_PREFIX_PARTS = { ...DELETE_PARTS, everything: FLAG }
 
-/** Options by call; `call` is for all that take `CallOptions` only. */
+/** Options by call; `call` is for all others that take `CallOptions` only. */
 export const OPTIONS_OF = {
   call: CALL,
+  atomically: WRITE,
+  leader: { ...CALL },
+  txnBuilder: { ...CALL },
+  count: { ...CALL, ...GET_PARTS } satisfies Kinds<GetOptions>,
+  deleteAll: { ...WRITE, ...DELETE_PARTS } satisfies Kinds<DeleteOptions>,
   txn: { ...CALL, if: LIST, then: LIST, else: LIST },
   get: { ...CALL, ...GET_PARTS } satisfies Kinds<GetOptions>,
   getAll: { ...CALL, ...LIST_PARTS } satisfies Kinds<ListOptions>,
@@ -89,9 +102,9 @@ export const OPTIONS_OF = {
     keysOnly: FLAG,
     pageSize: { words: '1 or more', holds: (value) => typeof value === 'number' && value >= 1 },
   } satisfies Kinds<ScanOptions>,
-  put: { ...CALL, ...PUT_PARTS } satisfies Kinds<PutOptions>,
-  delete: { ...CALL, ...DELETE_PARTS } satisfies Kinds<DeleteOptions>,
-  deletePrefix: { ...CALL, ...DELETE_PREFIX_PARTS } satisfies Kinds<DeletePrefixOptions>,
+  put: { ...WRITE, ttl: SECONDS, ...PUT_PARTS } satisfies Kinds<PutOptions>,
+  delete: { ...WRITE, ...DELETE_PARTS } satisfies Kinds<DeleteOptions>,
+  deletePrefix: { ...WRITE, ...DELETE_PREFIX_PARTS } satisfies Kinds<DeletePrefixOptions>,
   atomicPut: LEASE_PARTS,
   // The loop of a watch reports what is wrong with `only`.
   watch: { signal: SIGNAL, from: REVISION, previous: FLAG, only: ANYTHING } satisfies Kinds<WatchOptions>,
@@ -136,11 +149,54 @@ const CONDITION: Kinds<Condition> = {
 
 const COMPARED = { version: INTEGER, createRevision: INTEGER, modRevision: INTEGER, lease: LEASE }
 
+const NOT_FOR_WRITES = ['if', 'then', 'else', 'revision']
+const NOT_FOR_PUTS = [...NOT_FOR_WRITES, 'ttl']
+const NOT_FOR_RANGE_DELETES = [...NOT_FOR_WRITES, 'limit', 'from']
+/** Options of other calls that a call or an operation must not ignore, by its own options. */
+const REFUSED = new Map<object | undefined, readonly string[]>([
+  [OPTIONS_OF.call, ['if']],
+  [OPTIONS_OF.addMember, ['if']],
+  [OPTIONS_OF.lease, ['if']],
+  [OPTIONS_OF.leader, ['revision']],
+  [OPTIONS_OF.signal, ['revision', 'from']],
+  [OPTIONS_OF.get, ['from']],
+  [OPTIONS_OF.getAll, ['from']],
+  [OPTIONS_OF.count, ['from']],
+  [OPTIONS_OF.scan, ['from', 'limit', 'sortBy', 'descending']],
+  [OPTIONS_OF.watch, ['revision']],
+  [OPTIONS_OF.follow, ['revision', 'from', 'limit', 'only']],
+  [OPTIONS_OF.put, NOT_FOR_PUTS],
+  [OPTIONS_OF.atomicPut, [...NOT_FOR_PUTS, 'keepValue']],
+  [OPTIONS_OF.atomically, [...NOT_FOR_PUTS, 'lease']],
+  [OPTIONS_OF.txn, ['revision', 'lease', 'ttl']],
+  // Released programs give the builder the options of their locks.
+  [OPTIONS_OF.txnBuilder, ['revision', 'lease']],
+  [OPTIONS_OF.turn, ['if']],
+  [OPTIONS_OF.delete, NOT_FOR_WRITES],
+  [OPTIONS_OF.deletePrefix, NOT_FOR_RANGE_DELETES],
+  [OPTIONS_OF.deleteAll, NOT_FOR_RANGE_DELETES],
+  [PARTS_OF['get'], ['from']],
+  [PARTS_OF['getPrefix'], ['from']],
+  [PARTS_OF['getAll'], ['from']],
+  [PARTS_OF['put'], NOT_FOR_PUTS],
+  [PARTS_OF['delete'], NOT_FOR_WRITES],
+  [PARTS_OF['deletePrefix'], NOT_FOR_RANGE_DELETES],
+  [PARTS_OF['deleteAll'], NOT_FOR_RANGE_DELETES],
+])
+
 const OF_ANY_CALL: ReadonlySet<string> = new Set(Object.values(OPTIONS_OF).flatMap((kinds) => Object.keys(kinds)))
 /** A pair that was read, or an event, may serve as a condition, or be spread into an operation. */
 const OF_PAIRS: ReadonlySet<string> = new Set([...Object.keys(CONDITION), 'keyBytes', 'valueBytes', 'type', 'previous'])
 const OF_ANY_OPERATION: ReadonlySet<string> = new Set([...OF_ANY_CALL, ...OF_PAIRS])
 const NONE: ReadonlySet<string> = new Set()
+/** Names by which etcd's API and other clients select keys, set conditions or let keys expire. */
+const OF_OTHER_CLIENTS =
+  /^(?:(?:is_?|with_?)?prefix|recursive|(?:range_?)?end|to|from_?key|rev|(?:start|min|max)_?\w*rev\w*|prev_?(?:exist|value|index)|ignore_?(?:lease|value)|lease_?id|expir\w*|sort\w*|order|filters?|no_?(?:put|delete)|when|unless|[nx]x)$/i
+/** Options that do not change which data is read, written or deleted. */
+const HARMLESS: ReadonlySet<string> = new Set(['signal', 'timeoutMs', 'pageSize', 'serializable', 'previous'])
+const WARNED_MAX = 100
+/** Names that were warned of. Like the warnings themselves, it belongs to the process. */
+const warned = new Set<string>()
 
 /**
  * Returns the options without those of other calls.
@@ -157,6 +213,15 @@ export const checked = <T extends object | undefined>(options: T, kinds: Readonl
   if (checkFields(given, kinds, OF_ANY_CALL)) return options
   const fields = given as Readonly<Record<string, unknown>>
   return Object.fromEntries(Object.keys(kinds).flatMap((name) => (name in given ? [[name, fields[name]]] : []))) as T
+}
+
+/** Like `checked`, for a call that takes a range. A key in place of its options was meant as the range's end. */
+export const checkedForRange: typeof checked = (options, kinds) => {
+  const given: unknown = options
+  if (typeof given === 'string' || given instanceof Uint8Array) {
+    throw new TypeError('options are an object, not a key; a range is { from, to }')
+  }
+  return checked(options, kinds)
 }
 
 /** `close` is often a listener, which gets the name of a signal, an event or an error. */
@@ -179,6 +244,11 @@ export const checkOperation = (operation: Operation): void => {
 
 export const checkCondition = (condition: Condition): void => void checkFields(condition, CONDITION, OF_PAIRS)
 
+const DEFAULTS: Readonly<Record<string, unknown>> = { limit: Infinity, sortBy: 'key' }
+
+/** Tells whether a value means the same as no option. */
+const isNeutral = (name: string, value: unknown): boolean => [undefined, false, 0, DEFAULTS[name]].includes(value)
+
 /** Returns false if a field was ignored. */
 const checkFields = (
   given: object,
@@ -188,16 +258,36 @@ const checkFields = (
   let areAllUsed = true
   for (const [name, value] of Object.entries(given)) {
     if (Object.hasOwn(kinds, name)) {
-      if (value !== undefined) checkValue(name, value, kinds[name]!)
+      // `tryLock` returns undefined for a lock that is not held, which must not make a write unconditional.
+      if (value !== undefined || kinds[name] === GUARDS) checkValue(name, value, kinds[name]!)
+    } else if (REFUSED.get(kinds)?.includes(name) === true && !isNeutral(name, value)) {
+      throw new TypeError(`this call has no option ${name}, and ignoring it would change the result`)
     } else if (ignored.has(name)) areAllUsed = false
-    else throw unknownOption(name, Object.keys(kinds))
+    else {
+      onUnknown(name, value, kinds)
+      areAllUsed = false
+    }
   }
   return areAllUsed
+}
+
+/** @throws TypeError if the option may be meant to select data, a server or a user */
+const onUnknown = (name: string, value: unknown, kinds: Readonly<Record<string, ValueKind>>): void => {
+  const names = Object.keys(kinds)
+  const error = unknownOption(name, names)
+  const meant = nearestName(name, names)
+  const mayMatter = OF_OTHER_CLIENTS.test(name) || (meant !== undefined && !HARMLESS.has(meant))
+  if (kinds === CONDITION || kinds === CONNECT_OPTIONS || (mayMatter && value !== undefined)) throw error
+  if (warned.has(name) || warned.size >= WARNED_MAX) return
+  warned.add(name)
+  process.emitWarning(`the etcd client ignores an option: ${error.message}`)
 }
 
 /** Checks the value on the other side of a comparison. */
 export const checkCompared = (name: keyof typeof COMPARED, value: unknown): void =>
   checkValue(name, value, COMPARED[name])
+
+export const checkGuard = (value: unknown): void => checkValue('if', value, GUARDS)
 
 export const checkRevision = (value: unknown): void => checkValue('revision', value, REVISION)
 

@@ -28,7 +28,7 @@ import { OPTIONS_OF, checked } from './options.js'
 import { OwnKey, type QueueKey } from './queue-key.js'
 import { comparesOf, keyValueIn, operationOf } from './requests.js'
 import { type Persistence, hasCode, persist } from './retry.js'
-import { shared, untilFirstOf } from './signals.js'
+import { onAbort, untilFirstOf } from './signals.js'
 import { ClientWatch } from './watch.js'
 
 const { KVService, TxnRequest } = etcdserverpb
@@ -46,7 +46,8 @@ interface Claim {
 }
 
 export const lock = async (client: EtcdClient, links: Links, name: string, given: TurnOptions = {}): Promise<Lock> => {
-  const { timeoutMs = links.timeoutMs, signal, ...options } = checked(given, OPTIONS_OF.turn)
+  const options = checked(given, OPTIONS_OF.turn)
+  const { timeoutMs = links.timeoutMs, signal } = options
   const claim = { name, value: '', waits: true }
   return lockOf((await links.within({ signal, timeoutMs }, (over) => takeTurn(client, links, claim, options, over)))!)
 }
@@ -58,20 +59,28 @@ export const tryLock = async (
   name: string,
   given: TurnOptions = {},
 ): Promise<Lock | undefined> => {
-  const { timeoutMs = links.timeoutMs, signal, ...options } = checked(given, OPTIONS_OF.turn)
+  const options = checked(given, OPTIONS_OF.turn)
+  const { timeoutMs = links.timeoutMs, signal } = options
   return links.within({ signal, timeoutMs }, async (over) => {
     // Most attempts end here, and need no lease.
-    if ((await leaderOf(links, name, { signal: over })).leader !== undefined) return undefined
+    if ((await leaderOf(links, name, { signal: over, timeoutMs })).leader !== undefined) return undefined
     const turn = await takeTurn(client, links, { name, value: '', waits: false }, options, over)
     return turn && lockOf(turn)
   })
 }
 
-const lockOf = (turn: Turn): Lock => {
-  const { key, revision, signal } = turn
-  const release = (): Promise<void> => turn.release()
-  return { key, revision, signal, release, [Symbol.asyncDispose]: release }
-}
+/** Members that locks and leaderships have in common. */
+const handleOf = (turn: Turn): Omit<Lock, 'release'> => ({
+  key: turn.key,
+  revision: turn.revision,
+  get signal() {
+    return turn.signal
+  },
+  ended: () => turn.ended(),
+  [Symbol.asyncDispose]: () => turn.release(),
+})
+
+const lockOf = (turn: Turn): Lock => Object.assign(handleOf(turn), { release: () => turn.release() })
 
 export const elect = async (
   client: EtcdClient,
@@ -83,13 +92,12 @@ export const elect = async (
   const options = checked(given, OPTIONS_OF.turn)
   const claim = { name, value: bytesOf(value), waits: true }
   const turn = (await links.within(options, (over) => takeTurn(client, links, claim, options, over)))!
-  const { key, revision, lease, signal } = turn
-  const resign = (): Promise<void> => turn.release()
+  const { key, revision, lease } = turn
   const proclaim = async (next: Data): Promise<void> => {
     const { ok } = await client.txn().if({ key, createRevision: revision }).then({ put: key, value: next, lease })
     if (!ok) throw new EtcdError('FAILED_PRECONDITION', 'election: not leader')
   }
-  return { key, revision, signal, proclaim, resign, [Symbol.asyncDispose]: resign }
+  return Object.assign(handleOf(turn), { proclaim, resign: () => turn.release() })
 }
 
 /** Returns undefined only for a claim that does not wait. `over` limits the wait, not the turn. */
@@ -97,17 +105,22 @@ async function takeTurn(
   client: EtcdClient,
   links: Links,
   claim: Claim,
-  { ttl, lease: session }: TurnOptions,
+  { ttl, lease: session, timeoutMs }: TurnOptions,
   over: AbortSignal | undefined,
 ): Promise<Turn | undefined> {
   if (session !== undefined && ttl !== undefined) throw new TypeError('ttl is that of the lease, if there is one')
-  const lease = session ?? (await client.lease(ttl ?? TTL_S, { signal: over }))
+  const lease = session ?? (await client.lease(ttl ?? TTL_S, { signal: over, timeoutMs }))
   const turn = new Turn(links, claim, lease, session === undefined)
+  // A waiter's key would block the queue until its lease expires.
+  const leave = (reason: EtcdError): Promise<void> => turn.leave(reason)
+  links.life.onEnding.add(leave)
   try {
     if (await turn.take(over)) return turn
   } catch (error) {
     await turn.giveUp()
     throw error
+  } finally {
+    links.life.onEnding.delete(leave)
   }
   await turn.giveUp()
   return undefined
@@ -126,6 +139,8 @@ class Turn {
   #state: State = 'joining'
   /** Handle for withdrawing the key. On a shared lease it is undefined until the key is reserved. */
   #queueKey: QueueKey | undefined
+  #joined: Promise<unknown> | undefined
+  readonly #unlisten: (() => void) | undefined
 
   constructor(links: Links, claim: Claim, lease: Lease, ownsLease: boolean) {
     this.key = `${claim.name}/${hexId(lease.id)}`
@@ -133,23 +148,21 @@ class Turn {
     this.#links = links
     this.#claim = claim
     if (ownsLease) this.#queueKey = new OwnKey(links, lease)
-    for (const signal of this.#ends) shared(signal).addEventListener('abort', this.#onAbort)
-    this.#onAbort()
+    this.#unlisten = onAbort([lease.signal, links.closed], (reason) => this.#lose(reason))
   }
 
   /** Aborts in the state `ended`. */
   get signal(): AbortSignal {
+    // Reading the lease's signal compares its time with the clock.
+    const { signal } = this.lease
+    if (signal.aborted) this.#lose(signal.reason)
     return this.#over.signal
-  }
-
-  get #ends(): readonly AbortSignal[] {
-    return [this.lease.signal, this.#links.closed]
   }
 
   /** Resolves with true in the state `holding`, and with false if a claim that does not wait would have to. */
   take(over: AbortSignal | undefined): Promise<boolean> {
-    return untilFirstOf(over === undefined ? [this.signal] : [this.signal, over], async (signal) => {
-      const joined = await this.#join(signal)
+    return untilFirstOf([this.signal, over], async (signal) => {
+      const joined = await (this.#joined = this.#join(signal, over))
       if (joined === undefined) return false
       this.#enter('waiting', signal)
       const first = await this.#wait(joined, signal)
@@ -158,6 +171,17 @@ class Turn {
       this.#hold(first).catch((error: unknown) => this.#lose(error))
       return true
     })
+  }
+
+  ended(): Promise<unknown> {
+    return new Promise((resolve) => onAbort([this.signal], resolve)).finally(this.#links.stayAwake())
+  }
+
+  /** Withdraws the key because the client closes. On a shared lease, a join in flight must first tell its revision. */
+  async leave(reason: EtcdError): Promise<void> {
+    this.#end(reason)
+    if (!(this.#queueKey instanceof OwnKey)) await this.#joined?.catch(() => undefined)
+    await this.#queueKey?.withdraw(true)
   }
 
   /** Ends the turn, and resolves when its key is gone. Idempotent. */
@@ -181,7 +205,7 @@ class Turn {
   #end(reason: unknown): void {
     if (this.#state === 'ended') return
     this.#state = 'ended'
-    for (const signal of this.#ends) signal.removeEventListener('abort', this.#onAbort)
+    this.#unlisten?.()
     this.#over.abort(reason)
   }
 
@@ -193,21 +217,20 @@ class Turn {
     if (wasHolding && !this.lease.signal.aborted) this.release().catch(() => undefined)
   }
 
-  readonly #onAbort = (): void => {
-    const aborted = this.#ends.find((signal) => signal.aborted)
-    if (aborted !== undefined) this.#lose(aborted.reason)
-  }
-
   /** Creates the key. Returns undefined if a claim that does not wait finds the queue taken. */
-  async #join(signal: AbortSignal): Promise<HistoryPosition | undefined> {
+  async #join(signal: AbortSignal, over: AbortSignal | undefined): Promise<HistoryPosition | undefined> {
     const [links, { key, lease }] = [this.#links, this]
     const request = this.#joinRequest()
     for (;;) {
       const queueKey = (this.#queueKey ??= await links.queueKeys.reserve(links.prefix, key, lease, signal))
       // Each attempt is a call of its own, since the key must learn of every one that gets no response.
+      // Only the caller cancels it: a request that was canceled may still create the key.
       const response = await persist(links, { signal }, (failures) =>
         links
-          .unary(KVService, KVService.methods.txn, request, { signal, timeoutMs: JOIN_MS * 2 ** Math.min(failures, 4) })
+          .unary(KVService, KVService.methods.txn, request, {
+            signal: queueKey instanceof OwnKey ? signal : over,
+            timeoutMs: JOIN_MS * 2 ** Math.min(failures, 4),
+          })
           .catch((error: unknown) => {
             if (!hasCode(error, 'NOT_FOUND') && !hasCode(error, 'PERMISSION_DENIED')) queueKey.mayBeCreated()
             throw error
@@ -240,8 +263,8 @@ class Turn {
 
   /** Resolves with a read in which the key is the oldest, or with undefined if the claim does not wait for that. */
   async #wait(joined: HistoryPosition, signal: AbortSignal): Promise<HistoryPosition | undefined> {
-    for (;;) {
-      const { position, previous } = await this.#readQueue(joined, { signal })
+    for (let isPatient = false; ; isPatient = true) {
+      const { position, previous } = await this.#readQueue(joined, { signal, isPatient })
       if (previous === undefined) return position
       if (!this.#claim.waits) return undefined
       checkQueued(previous, this.#claim.name)
@@ -254,7 +277,7 @@ class Turn {
    * @throws the reason why the turn is lost
    */
   async #hold(first: HistoryPosition): Promise<never> {
-    const persistence = { signal: this.signal, isBackground: true }
+    const persistence = { signal: this.signal, isBackground: true, isPatient: true }
     for (let position = first; ; { position } = await this.#readQueue(position, persistence)) {
       if (await this.#untilDeleted(this.key, position, persistence)) throw this.#gone()
     }
@@ -289,20 +312,10 @@ class Turn {
   }
 
   /** Returns false if a compaction may have hidden the deletion. */
-  async #untilDeleted(
-    key: Data,
-    after: HistoryPosition,
-    { signal, isBackground = false }: Persistence,
-  ): Promise<boolean> {
+  async #untilDeleted(key: Data, after: HistoryPosition, { signal, isBackground }: Persistence): Promise<boolean> {
+    const internal = { after, isBackground, isPatient: true }
     try {
-      for await (const _ of new ClientWatch(
-        this.#links,
-        one(key),
-        { signal, only: 'delete' },
-        { after, isBackground },
-      )) {
-        return true
-      }
+      for await (const _ of new ClientWatch(this.#links, one(key), { signal, only: 'delete' }, internal)) return true
     } catch (error) {
       if (!hasCode(error, 'OUT_OF_RANGE')) throw error
     }

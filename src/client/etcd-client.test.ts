@@ -1,0 +1,112 @@
+import { getEventListeners } from 'node:events'
+import t from 'tap'
+import { fakeCluster } from '#support/client/links.js'
+import { etcdserverpb } from '../proto/index.js'
+import type { EtcdClient } from './api.js'
+
+t.test('a lease that was granted after its TTL is granted anew', async (t) => {
+  const { members, client, clock, timed } = fakeCluster(1)
+  members[0].isDown = true
+  clock.after(6000, () => (members[0].isDown = false))
+  const { result: lease } = await timed(client.lease(5))
+  await clock.advance(100)
+  t.notOk(lease.signal.aborted)
+})
+
+t.test('a lease that has run out reads as aborted before any timer', async (t) => {
+  const { client, clock, timed } = fakeCluster(1)
+  const { result: lease } = await timed(client.lease(5))
+  const laterMs = clock.monotonicMs() + 5000
+  clock.monotonicMs = () => laterMs
+  t.ok(lease.signal.aborted)
+})
+
+t.test('inner calls have the timeout of their caller', async (t) => {
+  const long = { timeoutMs: 50_000 }
+  const calls: Record<string, (client: EtcdClient) => Promise<unknown>> = {
+    follow: (client) => client.follow('a', long),
+    atomically: (client) => client.atomically((store) => store.get('a'), long),
+    commit: (client) => client.atomically((store) => store.put('a', ''), long),
+    lock: (client) => client.lock('a', long),
+    tryLock: (client) => client.tryLock('a', long),
+    elect: (client) => client.elect('a', '', long),
+  }
+  for (const [name, call] of Object.entries(calls)) {
+    const { members, client, timed } = fakeCluster(1)
+    members[0].isDown = true
+    const { ms } = await timed(call(client).catch(() => undefined))
+    t.ok(ms > 49_000, `${name} tries for ${ms} ms`)
+  }
+})
+
+t.test('closing withdraws the key of a claim that does not hold the lock', async (t) => {
+  for (const isInner of [false, true]) {
+    const { members, client, clock, timed } = fakeCluster(1)
+    members[0].delayMs = (method) => (method === 'Txn' ? 500 : 1)
+    const waiting = (isInner ? client.namespace('a/') : client).lock('job').catch((error: Error) => error.message)
+    await clock.advance(100)
+    await timed(client.close())
+    t.strictSame([(await timed(waiting)).result, members[0].count('LeaseRevoke')], ['the client is closed', 1])
+  }
+})
+
+t.test('an option that would change the data is refused before any request', async (t) => {
+  const { members, client, timed } = fakeCluster(1)
+  const calls = [
+    () => client.deletePrefix('a', { limit: 1 } as never),
+    () => client.deleteAll('a', { limit: 1 } as never),
+    () => client.atomically((store) => store.put('a', ''), { ttl: 5 } as never),
+    () => client.txn({ then: [{ put: 'a', value: '', ttl: 5 } as never] }),
+    () => client.txn({ then: [{ put: 'a', value: '' }], ttl: 5 } as never),
+    () => client.txn({ then: [{ getPrefix: 'a', from: 'ab' } as never] }),
+    () => client.watch('a', { revision: 5 } as never),
+    () => client.follow('a', { only: 'put' } as never),
+    () => client.scan('a', { descending: true } as never).next(),
+    () => client.leader('a', { revision: 5 } as never),
+    () => client.observe('a', { from: 5 } as never).next(),
+    () => client.revokeLease(1n, { if: { key: 'a', exists: true } } as never),
+  ]
+  for (const call of calls)
+    await t.rejects(timed(Promise.resolve().then((): unknown => call())), /would change the result/)
+  t.strictSame(members[0].calls, [])
+})
+
+t.test('a lock that was not acquired is no condition', async (t) => {
+  const { members, client, timed } = fakeCluster(1)
+  const none = undefined as never
+  const calls = [
+    client.put('a', '', { if: none }),
+    client.put('a', '', { if: none, ttl: 5 }),
+    client.delete('a', { if: none }),
+    client.deletePrefix('a', { if: none }),
+    client.deleteAll('a', { if: [none] }),
+    client.atomically((store) => store.put('a', ''), { if: none }),
+    client.txn({ if: [none], then: [{ delete: 'a' }] }),
+  ]
+  const { result } = await timed(Promise.all(calls.map((call) => call.then(() => 'written', String))))
+  t.strictSame([...new Set(result)], ['TypeError: if: undefined is not a lock, a condition or an array of them'])
+  t.strictSame(members[0].calls, [])
+})
+
+t.test('leases and watches share one listener at the signal of their client', async (t) => {
+  const { client, links, timed } = fakeCluster(1)
+  const leases = (await timed(Promise.all([client.lease(600), client.lease(600)]))).result
+  const watches = [client.watch('a'), client.watch('b')]
+  const listeners = (): number => getEventListeners(links.closed, 'abort').length
+  t.equal(listeners(), 1)
+  for (const watch of watches) watch.close()
+  await timed(Promise.all(leases.map((lease) => lease.revoke())))
+  t.equal(listeners(), 0)
+})
+
+t.test('a turn starts over if its key gets a revision that a late deletion may name', async (t) => {
+  const { members, client, timed } = fakeCluster(1)
+  const { result: lease } = await timed(client.lease(600))
+  // The first turn joins and reads. A restore precedes its deletion, so the second turn joins at the same revision.
+  const revisions = [10, 10, 5, 10, 11, 12, 12]
+  const responses = [{ responseRange: new etcdserverpb.RangeResponse() }]
+  const unary = async () => ({ succeeded: true, header: { clusterId: 1n, revision: revisions.shift() }, responses })
+  Object.assign(members[0], { unary })
+  await (await client.lock('job', { lease })).release()
+  t.equal((await client.lock('job', { lease })).revision, 12)
+})
