@@ -52,7 +52,7 @@ export { type DatabaseReceipt, SnapshotUnusable } from './snapshot/arriving-rows
 export { buildStore } from './snapshot/copied-store.js'
 export { ClientSnapshotEnded, databaseBuckets } from './snapshot/client-snapshots.js'
 
-export type { IndexBuilder, ReceivedStore } from './snapshot/store-build.js'
+export type { IndexBuilder } from './snapshot/store-build.js'
 export {
   type LogReaches,
   type OpenStore,

@@ -6,7 +6,7 @@ import type { Invoker } from '../api/invoker/index.js'
 import type { Clock, Status } from '../env/index.js'
 
 /** Memory that the clients of a server may use now. */
-export interface ClientMemory {
+interface ClientMemory {
   /** Limit of all queued responses. Beyond: large ones wait, and streams whose clients read nothing are reset. */
   outputBytesMax(): number
   /** Reports whether there is memory for another connection, or streaming call. Otherwise it is refused. */

@@ -116,9 +116,8 @@ export interface ServerEnvironment {
   readonly onRemoved: () => void
   /**
    * Called when the server has closed to install a snapshot: a new one has to be opened on its data directory, and
-   * nothing may keep the old one in memory. By default the server ends with `onFatal`.
-   */
-  readonly onReopen?: () => void
+   * nothing may keep the old one in memory.   */
+  readonly onReopen: () => void
   /** Delays `onFatal` of a removed member that has closed and should rejoin at its next start. Never rejects. */
   readonly beforeRejoin?: () => Promise<void>
 }

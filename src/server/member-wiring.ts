@@ -239,8 +239,7 @@ export class MemberWiring {
     const { onReopen, onFatal } = this.#context.env
     // A signal has ended the server meanwhile.
     if (this.#owner.isClosing) return
-    const error = new Error('two key indexes do not fit into memory; the next start installs the received snapshot')
-    void this.#owner.close().then(onReopen ?? (() => onFatal(error)), onFatal)
+    void this.#owner.close().then(onReopen, onFatal)
   }
 
   /** Called when the other members report that the data of this member differs from theirs. */

@@ -86,3 +86,16 @@ void t.test('clients borrow what the index leaves, and connections are refused l
   used.watchers = 20 * MIB
   t.same(room(), [false, false, true])
 })
+
+void t.test('neither the index nor a deletion gets what clients have borrowed', async (t) => {
+  const budget = budgetOf({ memoryLimitBytes: 256 * MIB })
+  const used = { key_index: 0, watchers: 20 * MIB }
+  budget.meter('key_index', () => used.key_index)
+  budget.meter('watchers', () => used.watchers)
+  const lent = new LentMemory(budget)
+  t.same(lent.indexMax, budget.indexMax, 'their least part is not borrowed')
+  used.watchers = 50 * MIB
+  t.ok(lent.indexMax.bytes < budget.indexMax.bytes - 28 * MIB)
+  used.key_index = 80 * MIB
+  t.equal(budget.deletionBytesMax, 14 * MIB)
+})

@@ -18,7 +18,7 @@ const conf = (...voters: bigint[]) => ({
 
 const setup = (everyEntries = 10, lastIndex = 0) => {
   const log = new MemoryLog()
-  const state = { applied: 0, voters: [1n] }
+  const state = { applied: 0, voters: [1n], unlentBytes: Infinity }
   const snapshots = { isInFlight: false }
   const commits: { done: () => void; fail: (error: Error) => void }[] = []
   const fatal: Error[] = []
@@ -38,6 +38,7 @@ const setup = (everyEntries = 10, lastIndex = 0) => {
       data: Buffer.from(`members ${state.voters}`),
     }),
     policy: { everyEntries, everyBytes: 1000 },
+    unlentBytes: () => state.unlentBytes,
     logger: silentLogger,
     lastIndex: index(lastIndex),
     snapshots,
@@ -250,4 +251,14 @@ t.test('a snapshot of another member counts as the last one, and restarts the lo
   t.equal(retention.bytes, 0)
   retention.note(entries(501, 150, 10))
   t.equal(retention.takeDue('laggards'), 600)
+})
+
+t.test('keeps the log shorter while the key index has the memory of a restart', async (t) => {
+  const { clock, log, state, apply } = setup()
+  apply(1, 500)
+  t.same(log.calls, [])
+  state.unlentBytes = 400
+  apply(2)
+  await clock.settle()
+  t.same(log.calls, ['commit 2'])
 })

@@ -46,3 +46,13 @@ t.test('a hard-linked copy of the value files stays as it is', async (t) => {
   t.ok(Buffer.from(row(10).value!).equals(store.get('key', row(10).key)!))
   await store.close()
 })
+
+t.test('a file takes no further batch once its index is large', async (t) => {
+  const directory = temporaryDirectory(t)
+  const clock = new HandClock({ turns: 'process' })
+  const options = { fs: nodeFileSystem(), clock, logger: silentLogger, hintOf: () => Buffer.alloc(MIB) }
+  const store = await openDiskStore(directory, options)
+  for (let name = 0; name < 9; name++) await store.write([row(name)])
+  await store.close()
+  t.equal(readdirSync(directory).filter((name) => name.endsWith('.idx')).length, 3)
+})

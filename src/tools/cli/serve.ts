@@ -94,7 +94,9 @@ async function run({ config, lines }: RunOutcome): Promise<void> {
   await open()
 }
 
-function hostOf(config: RunOutcome['config']): Omit<ServerEnvironment, 'logger' | 'metrics' | 'onFatal' | 'onRemoved'> {
+function hostOf(
+  config: RunOutcome['config'],
+): Omit<ServerEnvironment, 'logger' | 'metrics' | 'onFatal' | 'onRemoved' | 'onReopen'> {
   const files = nodeFileSystem()
   return {
     clock: systemClock,

@@ -1,6 +1,7 @@
 // A real server on a simulated clock, with its state in memory and without ports. Tests get its member in two steps, so
 // that they can look at the recovered state, or hold the log, before consensus starts.
 
+import assert from 'node:assert'
 import { EMPTY_BYTES } from '#src/base/index.js'
 import { seededRandom } from '#support/base.js'
 import type { Member, MemberOptions, MemberParts } from '#src/member/index.js'
@@ -66,6 +67,7 @@ export function createServer(name: string, host: Host, settings: ServerSettings)
       machine: { nodeVersion: '', os: 'linux', arch: 'amd64', processors: { usable: 1, present: 1 } },
       metrics: new MetricsRegistry(),
       openFilesMax: 20_000,
+      onReopen: () => assert.fail('two key indexes do not fit'),
       memberHooks: {
         adjust: (parts, options) => [(state = { ...parts, ...settings.parts }), { ...options, ...settings.options }],
         beforeOpen: (member) =>

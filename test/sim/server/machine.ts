@@ -193,7 +193,7 @@ export class Machine {
     )
   }
 
-  #host(clock: ProcessClock): Omit<ServerEnvironment, 'memory' | 'logger' | 'onFatal' | 'onRemoved'> {
+  #host(clock: ProcessClock): Omit<ServerEnvironment, 'memory' | 'logger' | 'onFatal' | 'onRemoved' | 'onReopen'> {
     const { fs, ...disks } = this.disks.mount(clock)
     const etc = new Disks(this.#random, Infinity, false)
     const isReady = etc.data.makeDirectory('/etc').then(async () => {

@@ -1,9 +1,15 @@
 // A member whose key index outgrows its memory: it refuses new keys, restarts, and lets an operator free memory.
 import { join } from 'node:path'
 import t from 'tap'
+import { eventHistoryOf } from '#src/api/ui/journal.js'
+import type { Picture } from '#src/api/ui/picture.js'
+import { problemsOf } from '#src/api/ui/problems.js'
 import { cleanEnvironment } from '../../support/child.js'
+import { Cluster } from '../../support/cluster.js'
 import { GrpcClient } from '../../support/grpc-client.js'
-import type { DeleteRangeResponse } from '../../support/messages.js'
+import { MemoryGroup } from '../../support/memory-group.js'
+import type { DeleteRangeResponse, RangeResponse } from '../../support/messages.js'
+import { quorateCommand } from '../../support/quorate-command.js'
 import { waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 
@@ -41,6 +47,17 @@ await t.test('a full key index refuses new keys and nothing else', async (t) => 
   const metrics = await (await fetch(`${first.server.url}/metrics`)).text()
   t.match(metrics, /^quorate_memory_key_index_ratio 1\./m)
   t.match(metrics, /^quorate_memory_refused_writes_total 1$/m)
+  t.match(metrics, /^quorate_admission_writes_total\{reason="key_index",verdict="refuse"\} 1$/m)
+  const status = () => quorateCommand(workbench, ['status', `--endpoints=${first.server.endpoint}`])
+  await waitFor('the refusal in the status', async () => (await status()).code === 1)
+  t.match(await status(), { stdout: /no memory for new keys[^]*compact the/, stderr: /writes are refused by default/ })
+  const text = async (path: string): Promise<string> => (await fetch(first.server.url + path)).text()
+  t.match(await text('/metrics'), /^quorate_admission_refusing\{reason="key_index"\} 1$/m)
+  const eventHistories = [eventHistoryOf(JSON.parse(await text('/quorate/journal')))]
+  t.match(
+    problemsOf({ members: [], eventHistories } as unknown as Picture).find(({ title }) => /refuses/.test(title)),
+    { title: 'default refuses writes', advice: /compact the history/, isCritical: true },
+  )
   await first.server.terminate()
 
   await t.rejects(
@@ -53,7 +70,54 @@ await t.test('a full key index refuses new keys and nothing else', async (t) => 
   const put = (): Promise<{ ok: boolean }> => client.attempt('KV/Put', { key: Buffer.from('new') })
   t.match(await put(), { failure: { code: RESOURCE_EXHAUSTED } }, 'a store beyond its share starts')
   const range = { key: Buffer.from('key/'), range_end: Buffer.from('key/7') }
+  const refusal = await client.attempt('KV/DeleteRange', range)
+  const step = Number(
+    /^etcdserver: no memory to delete .* at most (\d+) keys/.exec(refusal.ok ? '' : refusal.failure.details)?.[1],
+  )
+  t.ok(step >= 100, 'the tombstones of all keys do not fit beside it')
+  for (;;) {
+    const { kvs, more } = await client.call<RangeResponse>('KV/Range', { ...range, limit: step, keys_only: true })
+    if (!more) break
+    await client.call('KV/DeleteRange', { ...range, range_end: kvs.at(-1)!.key })
+  }
   const { header } = await client.call<DeleteRangeResponse>('KV/DeleteRange', range)
   await client.call('KV/Compact', { revision: header.revision, physical: true })
   await waitFor('memory for a new key', async () => (await put()).ok)
+})
+
+await t.test('a member without room for two indexes installs a snapshot in the same process', async (t) => {
+  const workbench = new Workbench()
+  const group = new MemoryGroup(256 * 1024 * 1024)
+  t.teardown(() => workbench.close().then(() => group.close()))
+  const flags = ['--snapshot-count=10', '--snapshot-catchup-entries=2', '--election-timeout=3000']
+  let isLimited = false
+  const cluster = await Cluster.start({
+    kind: 'quorate',
+    size: 3,
+    directory: workbench.directory(),
+    flags,
+    spawn: (path, args) => (isLimited ? workbench.spawn(...group.command(path, args)) : workbench.spawn(path, args)),
+  })
+  workbench.own(cluster)
+  const leader = await cluster.leader()
+  const lagging = cluster.members.find((member) => member !== leader)!
+  const countAt = async (): Promise<number> => {
+    const all = { key: Buffer.from('key/'), range_end: Buffer.from('key0'), count_only: true }
+    if (!lagging.running) throw new Error(lagging.log.slice(-2000))
+    return lagging.client.call<RangeResponse>('KV/Range', all).then(
+      ({ count }) => Number(count),
+      () => 0,
+    )
+  }
+  for (let keys = 0; keys < 14_000; keys += 100) {
+    const success = Array.from({ length: 100 }, (_, i) => ({ request_put: { key: keyOf(keys + i) } }))
+    await leader.client.call('KV/Txn', { success })
+  }
+  await waitFor('all keys', async () => (await countAt()) === 14_000)
+  await lagging.terminate()
+  for (let i = 14_000; i < 14_600; i++) await leader.client.call('KV/Put', { key: keyOf(i) })
+  isLimited = true
+  lagging.launch()
+  await waitFor('the snapshot', async () => (await countAt()) === 14_600, { timeoutMs: 60_000 })
+  t.match(lagging.log, 'reopening the member to install a snapshot')
 })
