@@ -1,14 +1,13 @@
-import assert from 'node:assert/strict'
 import { Socket } from 'node:net'
-import { test } from 'node:test'
+import t from 'tap'
 import type { ClientEndpoint } from '../../base/index.js'
 import { credentialsOf } from './credentials.js'
 
-test('a reset while the certificate files are read fails the connection, not the process', async () => {
+t.test('a reset while the certificate files are read fails the connection, not the process', async (t) => {
   const socket = new Socket()
   const reset = new Error('read ECONNRESET')
   const again = () => new Promise<object>((resolve) => socket.destroy(reset).once('close', () => resolve({})))
   const credentials = credentialsOf({ secure: true } as ClientEndpoint, { again })
   const connector = credentials._createSecureConnector({ scheme: 'dns', path: 'localhost:2379' }, {})
-  await assert.rejects(connector.connect(socket), reset)
+  await t.rejects(connector.connect(socket), reset)
 })
