@@ -93,7 +93,8 @@ async function restartOf(member) {
   await member.kill()
   member.launch()
   const isUp = async () => !member.running || (await member.client.attempt('KV/Range', { key: Buffer.from('new') })).ok
-  await waitFor('the restart', isUp, { timeoutMs: 4 * PATIENCE_MS }).catch(() => member.kill())
+  await waitFor('the restart', isUp, { timeoutMs: 20 * PATIENCE_MS }).catch(() => member.kill())
+  if (!member.running) console.error(member.log.slice(-500))
   return member.running ? `serves with ${anonymousMib(member.pid)} MiB` : 'FAILS'
 }
 

@@ -1,6 +1,7 @@
 // Builds the client's package in bundle/client/: one file each for `import` and `require`, which other bundlers can
 // bundle again. `quorate/client` is the same directory; `npm pack ./bundle/client` packs it.
 import { readFileSync } from 'node:fs'
+import { isBuiltin } from 'node:module'
 import { join } from 'node:path'
 import { build } from 'esbuild'
 import { commonJsTypes } from './library.mjs'
@@ -81,7 +82,7 @@ const importsOnly = {
   name: 'imports-only',
   setup({ onResolve, onLoad }) {
     onResolve({ filter: /^[a-z\d]+$/ }, ({ path, kind }) =>
-      kind === 'require-call' ? { path, namespace: 'required' } : undefined,
+      kind === 'require-call' && isBuiltin(path) ? { path, namespace: 'required' } : undefined,
     )
     onResolve({ filter: /^imported:/ }, ({ path }) => ({ path: path.replace('imported', 'node'), namespace: 'imported' }))
     onLoad({ filter: /.*/, namespace: 'required' }, ({ path }) => ({

@@ -32,8 +32,8 @@ export class UpkeepRoom {
   }
 
   async measure(): Promise<Room> {
-    const freeBytes = await this.#freeBytes()
-    const stepBytes = Math.floor(Math.max(0, freeBytes) / growth)
+    const freeBytes = Math.max(0, await this.#freeBytes())
+    const stepBytes = Math.floor(freeBytes / growth)
     return { freeBytes, stepBytes, isLow: stepBytes < this.#fileBytes }
   }
 

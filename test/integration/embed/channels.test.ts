@@ -40,7 +40,10 @@ t.test('each address behind a name is tried, and TLS verifies the name', { skip:
       '127.0.0.1',
       '127.0.0.2',
     ])
-  await t.rejects(open('other.localhost'), { code: 'UNAVAILABLE', message: /other\.localhost.*not in the cert/ })
+  await t.rejects(open('other.localhost'), {
+    code: 'UNAVAILABLE',
+    message: /valid for etcd\.localhost, not other\.localhost/,
+  })
 
   const client = workbench.own(await open('etcd.localhost'))
   const watch = client.watch('a')

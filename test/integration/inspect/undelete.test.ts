@@ -82,7 +82,10 @@ t.test('after a compaction, the keys come from an archive', async (t) => {
   await archived(deletedAt)
   await archivers.stop()
   await client.compact(deletedAt)
-  t.match(await operator.run('undelete', 'a/1'), /^skip a\/1 \(its value is compacted; --from/)
+  // The index keeps no key that the compaction's own revision has deleted.
+  const isForgotten = async () => (await operator.attempt('undelete', 'a/1')).code === 1
+  await waitFor('the end of the compaction', isForgotten)
+  t.match((await operator.attempt('undelete', 'a/1')).stderr, /no such deletion .* after a compaction, use --from/)
   t.match(await operator.attempt('undelete', 'a/1', `--to-revision=${revision}`), { code: 1, stderr: /compacted/ })
 
   await client.put('a/0', 'newer')
