@@ -1,9 +1,9 @@
-// Reads the fields of a certificate that Go's verification uses and Node.js does not expose. asn1js decodes them.
-// A certificate that Go's parser would refuse is refused here too.
+// Reads the fields of a certificate that Go's verification uses and Node.js does not expose. OpenSSL has parsed
+// it before. A certificate that Go's parser would refuse is refused here too.
 
 import type { X509Certificate } from 'node:crypto'
-import { type AsnType, fromBER } from 'asn1js'
 import { ipBytes } from '../base/index.js'
+import { type DerItem, derItems } from './der.js'
 
 /** Alternative names, or the subtrees of a name constraint. An address of a subtree is followed by its mask. */
 export interface Names {
@@ -124,7 +124,7 @@ function read(x509: X509Certificate): Certificate {
   return certificate
 }
 
-function checkKey(key: AsnType | undefined): void {
+function checkKey(key: DerItem | undefined): void {
   const [algorithm, bits] = itemsOf(key)
   const [id, parameters] = itemsOf(algorithm)
   const form = KEYS[contentOf(id, OID).toString('hex')]
@@ -156,7 +156,7 @@ function readExtension(into: Certificate, id: string, value: Buffer, isCritical:
       demand(/^(a0)?(a1)?$/.test(Buffer.from(halves.map(tagOf)).toString('hex')))
       const [permitted, excluded] = [FIELD_0, FIELD_1].map((tag) =>
         halves.flatMap((half) => (tagOf(half) === tag ? itemsOf(half, tag) : [])).map((tree) => itemsOf(tree)[0]!),
-      ) as [AsnType[], AsnType[]]
+      ) as [DerItem[], DerItem[]]
       into.constraints = { permitted: subtreesOf(permitted), excluded: subtreesOf(excluded) }
       const known = countOf(into.constraints.permitted) + countOf(into.constraints.excluded)
       demand(permitted.length + excluded.length > 0)
@@ -201,7 +201,7 @@ function readExtension(into: Certificate, id: string, value: Buffer, isCritical:
   }
 }
 
-function namesOf(items: readonly AsnType[]): Names {
+function namesOf(items: readonly DerItem[]): Names {
   const all = (tag: number): Buffer[] => items.filter((item) => tagOf(item) === tag).map((item) => contentOf(item, tag))
   const texts = (tag: number): string[] =>
     all(tag).map((bytes) => {
@@ -211,7 +211,7 @@ function namesOf(items: readonly AsnType[]): Names {
   return { dns: texts(DNS), ips: all(IP), emails: texts(EMAIL), uris: texts(URI) }
 }
 
-function subtreesOf(items: readonly AsnType[]): Names {
+function subtreesOf(items: readonly DerItem[]): Names {
   const names = namesOf(items)
   for (const range of names.ips) {
     const mask = [...range.subarray(range.length / 2)].map((byte) => byte.toString(2).padStart(8, '0')).join('')
@@ -229,40 +229,34 @@ function demand(condition: boolean): asserts condition {
   if (!condition) throw new Error('not what Go accepts')
 }
 
-function decode(bytes: Uint8Array): AsnType {
-  const { offset, result } = fromBER(bytes)
-  demand(offset === bytes.length)
-  return result
+function decode(bytes: Buffer): DerItem {
+  const [item, ...others] = derItems(bytes)
+  demand(item !== undefined && others.length === 0)
+  return item
 }
 
-const tagOf = (item: AsnType | undefined): number => item?.valueBeforeDecodeView[0] ?? -1
+const tagOf = (item: DerItem | undefined): number => item?.bytes[0] ?? -1
 
-function bytesOf(item: AsnType | undefined): Buffer {
+function bytesOf(item: DerItem | undefined): Buffer {
   demand(item !== undefined)
-  return Buffer.from(item.valueBeforeDecodeView)
+  return item.bytes
 }
 
-/** Checks the tag, and that the length has its shortest form, as DER demands. */
-function contentOf(item: AsnType | undefined, tag: number): Buffer {
-  demand(item !== undefined && tagOf(item) === tag && !item.lenBlock.isIndefiniteForm)
-  const { length, blockLength } = item.lenBlock
-  demand(blockLength === (length < 0x80 ? 1 : length < 0x100 ? 2 : length < 0x10000 ? 3 : 4))
-  return bytesOf(item).subarray(1 + blockLength)
+function contentOf(item: DerItem | undefined, tag: number): Buffer {
+  demand(item !== undefined && tagOf(item) === tag)
+  return item.content
 }
 
-function itemsOf(item: AsnType | undefined, tag = SEQUENCE): readonly AsnType[] {
-  contentOf(item, tag)
-  return (item!.valueBlock as unknown as { readonly value: readonly AsnType[] }).value
-}
+const itemsOf = (item: DerItem | undefined, tag = SEQUENCE): readonly DerItem[] => derItems(contentOf(item, tag))
 
-function numberOf(item: AsnType | undefined): number {
+function numberOf(item: DerItem | undefined): number {
   const bytes = contentOf(item, INTEGER)
   const value = bytes.readIntBE(0, bytes.length)
   demand(value >= 0)
   return value
 }
 
-function isTrue(item: AsnType | undefined): boolean {
+function isTrue(item: DerItem | undefined): boolean {
   const text = contentOf(item, BOOLEAN).toString('hex')
   demand(text === 'ff' || text === '00')
   return text === 'ff'
