@@ -230,6 +230,25 @@ async function restoreBesideOldLog(stage: Stage): Promise<void> {
   assert.equal(await stage.count(only, 'k/'), 20)
 }
 
+/** The corrupt store is kept, and leaves no room for the new one. */
+async function remakeStoreOnFullDisk(stage: Stage): Promise<void> {
+  const [only] = (await stage.bootstrap(1)) as [Machine]
+  for (let i = 0; i < 60; i++) await stage.put(only, `k/${i}`, Buffer.alloc(200_000, i))
+  await only.stop()
+  const { data } = only.disks
+  const store = `${DATA_DIR}/member/store`
+  for (const name of await data.list(store)) if (name.endsWith('.val')) data.content(`${store}/${name}`).fill(7, 0, 64)
+  data.fill(100_000)
+  only.start()
+  await exitWith(stage, only, /ENOSPC.*\*\.broken.* may be deleted/)
+  await data.removeTree(`${store}.broken`)
+  await stage.world.timeline.sleep(10_000)
+  assert.equal(await stage.count(only, 'k/'), 60)
+  const { incarnation } = only
+  await stage.world.timeline.sleep(10_000)
+  assert.equal(only.incarnation, incarnation)
+}
+
 const results = new Map<string, readonly string[]>()
 for (const log of ['usual', 'own disk'] as const) {
   for (const [name, script] of Object.entries(SCRIPTS)) {
@@ -243,6 +262,10 @@ for (const log of ['usual', 'own disk'] as const) {
 results.set(
   'a restore beside the old --wal-dir is refused until that is emptied',
   await play(restoreBesideOldLog, { log: 'own disk' }),
+)
+results.set(
+  'a member without room to make its store again names what may be deleted, and then serves',
+  await play(remakeStoreOnFullDisk, { log: 'own disk' }),
 )
 
 // Loaded last, as in server.test.ts.

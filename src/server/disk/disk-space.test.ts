@@ -39,7 +39,7 @@ t.test('the error says so when the whole reserve does not suffice, and keeps its
   const { rename, reserveBytes } = await spaceWith(t, () => 'ENOSPC')
   await t.rejects(rename(), {
     code: 'ENOSPC',
-    message: /^ENOSPC: new needs 16384 bytes, .* are free, and the reserve does not suffice$/,
+    message: /^ENOSPC: new needs 16384 bytes, .* are free, and the reserve does not suffice: enlarge the disk /,
   })
   t.equal(reserveBytes(), 0)
 })

@@ -19,6 +19,9 @@ import { Disk, type DiskSpaceParts } from './disk.js'
 const NAME_BYTES = 16 * 1024
 /** Largest table that LevelDB makes of its log, at a start or when its write buffer is full. */
 const TABLE_BYTES = 8 * 1024 * 1024
+/** A member that ends for lack of space can delete no key, so only the operator can make room. */
+const REMEDY =
+  'enlarge the disk or delete other files; of the data directory only *.broken, *.damaged and member/etcd may be deleted'
 
 type DiskConfig = Pick<ServerConfig, 'memberDir' | 'walDir' | 'encryptionKeys'>
 
@@ -205,7 +208,7 @@ export class DiskSpace implements DiskRoom {
     for (let hasReserve = true; this.#isOpen && isDiskFull(error);) {
       if (!hasReserve) {
         const { message, code } = error as NodeJS.ErrnoException
-        const state = `${humanBytes(disk.freeBytes)} are free, and the reserve does not suffice`
+        const state = `${humanBytes(disk.freeBytes)} are free, and the reserve does not suffice: ${REMEDY}`
         throw Object.assign(new Error(`${message}: ${path} needs ${bytes} bytes, ${state}`, { cause: error }), { code })
       }
       // Another write may have released the last of it just now, so one more attempt follows in any case.

@@ -39,7 +39,7 @@ export class Machine {
   /** Counts starts. */
   incarnation = 0
   powerLosses = 0
-  /** Causes of the exits since it last served, with the remedies that it logged. */
+  /** Causes of the exits since it last served, with the remedies that it logged, and all exits for a full disk. */
   exits: string[] = []
   /** Snapshots for which its disk had no space. */
   refusedSnapshots = 0
@@ -181,7 +181,8 @@ export class Machine {
     server.open().then(
       () => {
         if (!server.isServing || clock.isEnded) return
-        this.exits = []
+        // The store trails the log, so a member may serve for a moment before it finds its disk full again.
+        this.exits = this.exits.filter((cause) => cause.includes('ENOSPC'))
         this.hasServed = true
         this.#mayBeTorn = false
         world.note(this.name, 'serves')

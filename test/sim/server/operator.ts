@@ -7,7 +7,7 @@ import { silentLogger } from '#src/env/index.js'
 import { etcdserverpb, messageOf } from '#src/proto/index.js'
 import { readRecord } from '#src/server/bootstrap/rebuild-record.js'
 import { ProcessClock } from '../client/clock.js'
-import { Client, KV, MAINTENANCE, type Outcome, type Rpc, rpcsOf } from './client.js'
+import { Client, KV, LEASE, MAINTENANCE, type Outcome, type Rpc, rpcsOf } from './client.js'
 import { DATA_DIR, type Disks, WAL_DIR } from './disks.js'
 import { execute, get, prefix, put, remove } from './kv.js'
 import { type Heritage, keyValueOf } from './ledger.js'
@@ -143,6 +143,10 @@ export class Operator {
     world.count('runbook: free space')
     for (let i = 0; i < 6; i++)
       await execute(world, this.#client, this.#anyVoter, { steps: [remove({ key: `k/one/${i}` })] })
+    for (const { id, record } of world.bulkLeases) {
+      record.isRevoked = true
+      await this.#ask(LEASE.leaseRevoke, messageOf(etcdserverpb.LeaseRevokeRequest, { id }))
+    }
     // The most keys go last, so that the compaction is at the revision of their tombstones.
     for (const keys of ['k/many/', 'bulk/']) await this.#deleteSome(keys)
     const revision = await this.#recorded(this.#anyVoter)

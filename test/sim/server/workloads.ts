@@ -261,10 +261,10 @@ export class Workloads {
     const isUnlimited = scenario.features.has('full disk') || scenario.features.has('full key index')
     const batchesMax = isUnlimited ? 400 : Math.min(30, BULK_BYTES_MAX / (100 * (nameBytes + valueBytes)))
     const isLeased = random.chance(50)
-    const leases = []
+    const leases: World['bulkLeases'] = []
     for (let batch = 0; batch < batchesMax && world.hasFaults; batch++) {
       const lease = isLeased ? await this.#grant(client, LONG_SECONDS) : undefined
-      if (lease !== undefined) leases.push(lease)
+      if (lease !== undefined) for (const list of [leases, world.bulkLeases]) list.push(lease)
       const key = (): string => `${lease?.keys ?? 'bulk/'}${String(world.nextId()).padEnd(nameBytes, '.')}`
       const steps = Array.from({ length: 100 }, () => put(world, key(), valueBytes, 0x61, lease?.id))
       const outcome = await execute(world, client, this.#anyMember, { steps })

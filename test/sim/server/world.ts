@@ -7,6 +7,7 @@
 
 import { createHash } from 'node:crypto'
 import { type SeededRandom, seededRandom } from '#support/base.js'
+import type { LeaseId } from '#src/base/index.js'
 import type { LogFields } from '#src/env/index.js'
 import { etcdserverpb, messageOf } from '#src/proto/index.js'
 import { type Operation, describeOperation } from '../../stress/chaos/history.js'
@@ -14,7 +15,7 @@ import { Timeline } from '../client/clock.js'
 import { Client, MAINTENANCE } from './client.js'
 import { injectFaults } from './faults.js'
 import { execute, get } from './kv.js'
-import { ALL_KEYS, type Heritage, Ledger } from './ledger.js'
+import { ALL_KEYS, type Heritage, type LeaseRecord, Ledger } from './ledger.js'
 import { type Machine, textOf } from './machine.js'
 import { Network } from './network.js'
 import { Operator } from './operator.js'
@@ -56,6 +57,8 @@ export class World {
   /** Whether the last fault has ended. */
   isCalm = false
   hasCompacted = false
+  /** Leases of bulk loads. They outlast a client that has ended with its ledger. */
+  readonly bulkLeases: { readonly id: LeaseId; readonly record: LeaseRecord }[] = []
   readonly violations: string[] = []
   /** Number of times that each rare path was reached. */
   readonly counts = new Map<string, number>()
