@@ -211,3 +211,16 @@ t.test('the fine clock follows jumps of the wall clock, and refines it otherwise
   wall -= 7_200_000
   t.equal(clock.now(), -2_600_000)
 })
+
+t.test('a flood of one message takes few stack traces, and each line has its caller', async (t) => {
+  const { memory, logger } = make()
+  t.capture(performance, 'now', () => 5)
+  const traces = t.capture(Error, 'captureStackTrace', Error.captureStackTrace)
+  for (let i = 0; i < 50; i++) logger.warn('slow')
+  logger.warn('other')
+  const taken = traces().length
+  const callers = memory.lines.map((line) => (JSON.parse(line) as { caller: string }).caller)
+  t.equal(taken, 2)
+  t.equal(new Set(callers).size, 2)
+  t.match(callers[49], /process-logger\.test/)
+})

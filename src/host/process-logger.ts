@@ -36,6 +36,8 @@ const LEVELS: Readonly<Record<LogLevel, number>> = {
 
 /** Maximum of frames in `stacktrace`, which lines of level error and above have. */
 const STACK_FRAMES = 10
+/** A line that repeats the last one's message within this time gets its caller: a stack trace costs more than the line. */
+const SAME_CALLER_MS = 100
 
 type PinoLogger = pino.Logger<'dpanic' | 'panic'>
 
@@ -53,6 +55,7 @@ export class ProcessLogger implements Logger {
   readonly debugEnabled: boolean
   readonly #shared: Shared
   readonly #name: string | undefined
+  #last = { message: '', caller: '', atMs: -Infinity }
 
   constructor(shared: Shared, name?: string) {
     this.#shared = shared
@@ -103,12 +106,15 @@ export class ProcessLogger implements Logger {
 
   #write(level: LogLevel, message: string, fields: LogFields | undefined, entry: (...args: never[]) => void): void {
     const { level: least, stackTraces, sampler, pino: sink } = this.#shared
-    if (LEVELS[level] < least || !sampler.admit(level, message, performance.now())) return
+    const nowMs = performance.now()
+    if (LEVELS[level] < least || !sampler.admit(level, message, nowMs)) return
     const isTraced = stackTraces && LEVELS[level] >= LEVELS.error
-    const frames = stackFrom(entry, isTraced ? STACK_FRAMES : 1)
+    const isRepeated = !isTraced && message === this.#last.message && nowMs - this.#last.atMs < SAME_CALLER_MS
+    const frames = isRepeated ? [] : stackFrom(entry, isTraced ? STACK_FRAMES : 1)
+    if (!isRepeated) this.#last = { message, caller: callerOf(frames[0]), atMs: nowMs }
     const line: Record<string, unknown> = {}
     if (this.#name !== undefined) line['logger'] = this.#name
-    line['caller'] = callerOf(frames[0])
+    line['caller'] = this.#last.caller
     line['msg'] = message
     for (const name in fields) line[name] = printable(fields[name])
     if (isTraced) line['stacktrace'] = frames.join('\n')
