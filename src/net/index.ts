@@ -11,6 +11,7 @@ export { HttpServer } from './http1.js'
 export { addressOf } from './remote.js'
 export { createPeerNetwork } from './rafthttp/index.js'
 export {
+  AcceptedTunnels,
   type KnownEntries,
   type Keepalive,
   type ProxyTunnel,

@@ -31,7 +31,7 @@ import { peerEndpoints } from './endpoints.js'
 import {
   type LinksBody,
   createNetwork,
-  createPeerGrpc,
+  createPeerServers,
   linksPage,
   peerListener,
   queriesOf,
@@ -140,15 +140,15 @@ export class MemberWiring {
       createPeerHandler(peerEndpoints(member, config.requestTimeoutMs, env.logger, pages)),
     )
     env.peers?.answer(member.id, peerQueryService(member))
-    const grpc = createPeerGrpc(config, env, [...network.services, queriesOf(member)], http)
-    ports.peer.serve({ grpc, http })
+    const servers = createPeerServers(config, env, [...network.services, queriesOf(member)], http)
+    ports.peer.serve(servers)
     report.serving(member.id, ports.peer)
     resources.defer(() => report.stopping())
     // The member closes before the network: should it have been elected meanwhile, it hands over while it can.
     resources.use(network)
     resources.use(member)
     resources.defer(() => database?.stop())
-    network.open(receiverOf(member), grpc)
+    network.open(receiverOf(member), servers.grpc)
     resources.use(keepOwnAddress(config, { clock: env.clock, eventHistory, member, network }))
     void formation?.monitor(member, env.onFatal)
     if (env.memberHooks !== undefined) await untilAborted(env.signal, env.memberHooks.beforeOpen(member))

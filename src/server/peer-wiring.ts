@@ -10,6 +10,7 @@ import type { LoadedState, Member, Started } from '../member/index.js'
 import { errors, quoratepeer, type raftpb } from '../proto/index.js'
 import { peerQueryService } from '../api/grpc/index.js'
 import {
+  AcceptedTunnels,
   type GrpcServer,
   type KnownEntries,
   type LinkReport,
@@ -164,15 +165,23 @@ export const queriesOf = (member: Member): Service =>
     isRemoved: (id) => member.state.membership.isRemoved(id),
   })
 
-/** `http` handles requests other than gRPC, over TLS. */
-export function createPeerGrpc(
+interface PeerServers {
+  readonly grpc: GrpcServer
+  readonly http: RequestListener
+}
+
+/** Returns the servers of the peer port. `pages` handles requests other than gRPC and its tunnels. */
+export function createPeerServers(
   config: ServerConfig,
   env: ServerEnvironment,
   services: readonly Service[],
-  http: RequestListener,
-): GrpcServer {
+  pages: RequestListener,
+): PeerServers {
   const { clock } = env
-  return createGrpcServer({
+  const http: RequestListener = (request, response) => {
+    if (!tunnels.respond(request, response)) pages(request, response)
+  }
+  const grpc = createGrpcServer({
     invoker: new Invoker({ services, clock, identify: () => MEMBER }),
     clock,
     receiveBytesMax: peerFrameBytes(config.maxRequestBytes),
@@ -183,6 +192,8 @@ export function createPeerGrpc(
     stoppedStatus: errors.stopped,
     http,
   })
+  const tunnels = new AcceptedTunnels(clock, grpc)
+  return { grpc, http }
 }
 
 const NOT_JOINED: Status = { code: Code.unavailable, message: 'the member has not joined its cluster yet' }
@@ -192,7 +203,7 @@ const NOT_JOINED: Status = { code: Code.unavailable, message: 'the member has no
  * take a closed connection for a refusal of their certificate; an unanswered one would hold up those that ask all
  * members.
  */
-export function createWaitingGrpc(config: ServerConfig, env: ServerEnvironment, http: RequestListener): GrpcServer {
+export function createWaitingServers(config: ServerConfig, env: ServerEnvironment, pages: RequestListener): PeerServers {
   const ignore = (): void => undefined
   const unused = quoratepeer.VersionRequestCodec
   // Queries are streams here too, so that no request is read.
@@ -211,5 +222,5 @@ export function createWaitingGrpc(config: ServerConfig, env: ServerEnvironment, 
     name,
     methods: Object.values(methods).map(refusing),
   }))
-  return createPeerGrpc(config, env, services, http)
+  return createPeerServers(config, env, services, pages)
 }

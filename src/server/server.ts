@@ -102,7 +102,7 @@ export class Server {
     const data = await bootstrapMember(context, () => this.#wiring?.member.noteRows())
     const wiring = await MemberWiring.create(context, data, login, this)
     this.#wiring = wiring
-    // Behind an HTTP/1.1 proxy the member never becomes ready, so `quorate status` must learn the cause before that.
+    // Behind an HTTP/1.1 proxy that passes no tunnel the member never becomes ready: `quorate status` needs the cause.
     const proxyCheck = env.clock.every(PROXY_CHECK_MS, () => {
       const { hasLeader, links = [] } = wiring.links
       if (hasLeader === true || !links.some(({ dialError }) => dialError.includes(ONLY_HTTP1))) return

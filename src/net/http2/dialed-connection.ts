@@ -52,9 +52,8 @@ export class ProtocolError extends Error {
   }
 }
 
-/** Explains a peer URL that responds in HTTP/1.x, or refuses HTTP/2 in its TLS handshake. */
-export const ONLY_HTTP1 =
-  'the peer URL speaks only HTTP/1.1, as a reverse proxy does, and quorate members need HTTP/2: let the proxy forward TCP, or advertise a URL that bypasses it'
+/** Explains a URL that responds in HTTP/1.x, or refuses HTTP/2 in its TLS handshake. */
+export const ONLY_HTTP1 = 'the URL speaks only HTTP/1.1, as a reverse proxy does'
 
 interface DialedStream {
   readonly stream: Http2Stream

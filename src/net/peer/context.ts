@@ -9,6 +9,7 @@ import { Turns } from '../http2/index.js'
 import { DialedChannel } from './dialed-channel.js'
 import { BatchWriter } from './frames.js'
 import { helloOf } from './handshake.js'
+import { dialTunnel } from './http-tunnel.js'
 import { PEER_LIMITS, peerFrameBytes } from './limits.js'
 import { messageName } from './messages.js'
 import type { KnownEntries, PeerNetworkOptions, TunnelServer } from './options.js'
@@ -71,9 +72,10 @@ export class PeerContext {
   ): DialedChannel {
     const { clock, sockets, tls, localAddress } = this.options
     const turns = (this.#turns ??= new Turns(clock))
+    const overHttp1 = connect === undefined ? () => dialTunnel(url, this.options, this.writeTimeoutMs) : undefined
     return new DialedChannel(
       url,
-      { clock, sockets, tls, localAddress, turns, connect },
+      { clock, sockets, tls, localAddress, turns, connect, overHttp1 },
       receiveBytesMax,
       metadata,
     ).open()

@@ -57,3 +57,9 @@ export function connectFailure(message: string): string {
   const unknown = /getaddrinfo (?:ENOTFOUND|EAI_AGAIN) (\S+)/.exec(message)?.[1]
   return unknown === undefined ? message : `dial tcp: lookup ${unknown}: no such host`
 }
+
+/** Explains for the log why an HTTP/1.1 request failed. */
+export const requestFailure = (error: Error): string => {
+  const text = connectFailure(error.message)
+  return text === error.message ? handshakeFailure(error) : text
+}

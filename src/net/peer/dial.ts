@@ -20,6 +20,8 @@ export interface DialOptions extends Pick<PeerNetworkOptions, 'clock' | 'sockets
    * @throws Error when it cannot
    */
   readonly connect?: (() => Socket) | undefined
+  /** Makes a connection to a URL that has turned out to speak only HTTP/1.1. Without it the dial fails. */
+  readonly overHttp1?: (() => Socket) | undefined
   /** Initial flow-control window of each response. Default: as for requests to our server. */
   readonly windowBytes?: number
   /** HTTP proxy that is dialled instead of the member. */
@@ -48,6 +50,8 @@ export class Dial {
   connection: DialedConnection | undefined
   /** Set once an address has accepted the TCP connection. */
   isConnected = false
+  /** Set once an address has turned out to speak only HTTP/1.1, and `overHttp1` was called. */
+  isOverHttp1 = false
   readonly #address: MemberAddress
   readonly #options: DialOptions
   readonly #owner: DialOwner
@@ -155,6 +159,13 @@ export class Dial {
     if (!this.#sockets.delete(socket)) return
     socket.destroy()
     this.#failure = failure
+    const { overHttp1 } = this.#options
+    if (overHttp1 !== undefined && !this.isOverHttp1 && failure.endsWith(ONLY_HTTP1)) {
+      this.isOverHttp1 = true
+      const tunnel = overHttp1()
+      this.#sockets.add(tunnel)
+      this.#greet(tunnel, tunnel)
+    }
     this.#tryNext()
   }
 

@@ -53,6 +53,11 @@ export class DialedChannel implements DialOwner {
     return this.#dial.isConnected
   }
 
+  /** Tells whether the URL speaks only HTTP/1.1, so that the channel uses a tunnel. */
+  get isOverHttp1(): boolean {
+    return this.#dial.isOverHttp1
+  }
+
   /** The connection; undefined until the server's SETTINGS have arrived. */
   get connection(): DialedConnection | undefined {
     return this.#dial.connection

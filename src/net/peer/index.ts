@@ -1,3 +1,4 @@
+export { AcceptedTunnels } from './http-tunnel.js'
 export { peerFrameBytes } from './limits.js'
 
 export type { KnownEntries, LinkReport, LinkSurvey, Occupant, PeerNetworkOptions, RaftNetwork } from './options.js'

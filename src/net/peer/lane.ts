@@ -21,6 +21,7 @@ import type { DialedChannel } from './dialed-channel.js'
 import { creditOf, helloFrame, pingFrame, tracesFrame } from './frames.js'
 import { PeerCode, codeText } from './handshake.js'
 import { LaneQueue } from './lane-queue.js'
+import { SILENT_TUNNEL } from './http-tunnel.js'
 import { PEER_LIMITS } from './limits.js'
 import { isProposal, isUrgent } from './messages.js'
 import type { KnownEntries } from './options.js'
@@ -148,6 +149,10 @@ export class Lane implements CallListener<quoratepeer.LaneReply> {
   /** Tells whether the lane is stopped, as it is before the first dial. */
   get isStopped(): boolean {
     return this.#state === 'stopped'
+  }
+
+  get isOverHttp1(): boolean {
+    return this.#channel?.isOverHttp1 === true
   }
 
   /** Starts dialling, if it has not started yet. */
@@ -283,6 +288,7 @@ export class Lane implements CallListener<quoratepeer.LaneReply> {
 
   /** Explains a dial that timed out. */
   #silence(): string {
+    if (this.isOverHttp1) return SILENT_TUNNEL
     if (this.#channel?.isConnected === true) return 'i/o timeout: the connection was taken, and nothing was answered'
     return `dial ${this.#route?.url}: i/o timeout`
   }

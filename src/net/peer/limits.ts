@@ -52,10 +52,14 @@ export const PEER_LIMITS = {
   probeMs: 1000,
   /** Callbacks on one control lane. Beyond: the dial fails. */
   tunnels: 8,
-  /**
-   * Bytes that a callback has delivered and HTTP/2 has not read: twice its window. Beyond: the connection is closed.
-   */
+  /** Bytes that a tunnel has delivered and HTTP/2 has not read: twice its window. Beyond: the connection is closed. */
   tunnelUnreadBytes: 16 * MIB,
+  /** Tunnels over HTTP/1.1 that one peer port has accepted. Beyond: refused with 503. */
+  httpTunnels: 256,
+  /** Size of one post of such a tunnel; nginx accepts 1 MiB by default. Beyond: refused with 413. */
+  tunnelPostBytes: MIB,
+  /** Interval at which such a tunnel is closed if it has carried nothing. */
+  tunnelIdleMs: 60_000,
   /** Streams without a finished handshake. Beyond: refused with RESOURCE_EXHAUSTED. */
   nameless: 256,
   /** Members that are not in our list, but report their addresses. Beyond: refused as unknown. */

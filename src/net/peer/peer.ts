@@ -192,6 +192,12 @@ export class Peer implements LaneOwner, RoutesOwner {
   onOpen(lane: Lane): void {
     if (lane !== this.#control) return
     this.#health.activate()
+    if (lane.isOverHttp1) {
+      this.#context.options.logger.info('the peer URL of a member speaks only HTTP/1.1; using a slower tunnel', {
+        'remote-peer-id': hexId(this.id),
+        'remote-peer-url': lane.route?.url,
+      })
+    }
     if (lane.route?.isDetour === true) {
       this.#context.options.logger.warn('cannot dial the peer URLs of a member; took a detour', {
         'remote-peer-id': hexId(this.id),

@@ -1,5 +1,5 @@
-// A connection inside a gRPC stream. HTTP/2 runs over it as over a socket, so lanes, queries and snapshots need no
-// second implementation for a member that cannot be dialled (`callback.ts`).
+// A connection inside a gRPC stream (`callback.ts`) or inside HTTP/1.1 requests (`http-tunnel.ts`). HTTP/2 runs over it
+// as over a socket, so lanes, queries and snapshots need no second implementation.
 
 import type { Socket } from 'node:net'
 import { Duplex } from 'node:stream'

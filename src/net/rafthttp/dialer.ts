@@ -7,7 +7,6 @@ import { type MemberId, hexId, memberAddress } from '../../base/index.js'
 import { type HttpResponse, plainAgent, requestMember, secureAgent } from '../http-client.js'
 import { socketLookup } from '../name-lookup.js'
 import type { PeerContext } from '../peer/context.js'
-import { connectFailure, handshakeFailure } from '../peer/dial-failure.js'
 import { OWN_PROTOCOL } from './headers.js'
 import { ETCD_LINK_LIMITS } from './limits.js'
 
@@ -91,10 +90,4 @@ export class Dialer {
     this.#agents.plain.destroy()
     this.#agents.secure.destroy()
   }
-}
-
-/** Explains for the log why a request failed. */
-export const requestFailure = (error: Error): string => {
-  const text = connectFailure(error.message)
-  return text === error.message ? handshakeFailure(error) : text
 }

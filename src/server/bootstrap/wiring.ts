@@ -7,7 +7,7 @@ import { type Respond, createWaitingHandler, notFound, route } from '../../api/h
 import { queryPeer } from '../../net/index.js'
 import type { ServerEnvironment } from '../environment.js'
 import { accessTo } from '../endpoints.js'
-import { createWaitingGrpc, networkOptions, pageFetcher } from '../peer-wiring.js'
+import { createWaitingServers, networkOptions, pageFetcher } from '../peer-wiring.js'
 import { serveHttp, withBoundPorts } from '../ports.js'
 import type { StartContext } from '../start-context.js'
 import { type DataDir, memoryDataDir } from './data-dir.js'
@@ -108,7 +108,7 @@ export async function bootstrapMember(context: StartContext, onRows: () => void)
   if (formation !== undefined) {
     // The other members probe this one while it looks for its cluster.
     const http = route(pages.set(PROBE_PATH, formation.page), notFound)
-    ports.peer.serve({ grpc: createWaitingGrpc(config, env, http), http })
+    ports.peer.serve(createWaitingServers(config, env, http))
   }
   const rebuild = new Rebuild(config, env, {
     fetch,

@@ -12,6 +12,8 @@ import { Workbench } from '../../support/workbench.js'
 
 t.setTimeout(5 * 60_000)
 
+const NO_TUNNEL = 'the URL speaks only HTTP/1.1, as a reverse proxy does, and the tunnel through it failed: '
+
 interface Line {
   readonly msg: string
   readonly error?: string
@@ -32,7 +34,7 @@ t.test('logs the cause of each unreachable member repeatedly', { skip: missingOp
   lab.certificate('ca', 'elsewhere', { names: 'IP:127.0.0.9,DNS:else.example' })
   lab.certificate('other-ca', 'stranger')
   const cluster = await workbench.makeCluster({
-    size: 8,
+    size: 9,
     peerScheme: 'https',
     flags: [
       ...['--peer-cert-file', lab.path('peer.crt'), '--peer-key-file', lab.path('peer.key')],
@@ -54,8 +56,12 @@ t.test('logs the cause of each unreachable member repeatedly', { skip: missingOp
     ],
     [
       createTlsServer({ ...pairOf('peer'), ALPNProtocols: ['http/1.1'] }),
-      'remote error: tls: no application protocol: the peer URL speaks only HTTP/1.1, as a reverse proxy does, and ' +
-        'quorate members need HTTP/2: let the proxy forward TCP, or advertise a URL that bypasses it',
+      `${NO_TUNNEL}i/o timeout; if the member runs, turn off response buffering, let the proxy forward TCP, or ` +
+        'advertise a URL that bypasses it',
+    ],
+    [
+      createTlsServer({ ...pairOf('stranger'), ALPNProtocols: ['http/1.1'] }),
+      `${NO_TUNNEL}tls: failed to verify certificate: x509: certificate signed by unknown authority`,
     ],
     [createTlsServer({ ...pairOf('peer'), ...authority }), 'remote error: tls: bad certificate'],
     [createServer((socket) => socket.end('no TLS')), 'tls: first record does not look like a TLS handshake'],
@@ -91,14 +97,14 @@ t.test('logs the cause of each unreachable member repeatedly', { skip: missingOp
   t.notOk(member.isReady)
 })
 
-t.test('the log and `quorate status` name an HTTP/1.1 proxy, and the remedy', async (t) => {
+t.test('the log and `quorate status` name an older release behind an HTTP/1.1 proxy, and the remedy', async (t) => {
   const workbench = new Workbench(t)
   const cluster = await workbench.makeCluster({ size: 2 })
   const [member, hidden] = cluster.members as [ClusterMember, ClusterMember]
-  const proxy = workbench.own(createHttpServer((_request, response) => response.writeHead(502).end()))
+  const proxy = workbench.own(createHttpServer((_request, response) => response.writeHead(404).end()))
   await new Promise<void>((resolve) => proxy.listen(hidden.address.peer, '127.0.0.1', resolve))
   member.launch({ initialCluster: cluster.initialCluster() })
-  const cause = /speaks only HTTP\/1\.1.*let the proxy forward TCP/
+  const cause = /speaks only HTTP\/1\.1.*needs quorate 0\.3\.0.*let the proxy forward TCP/
   await waitFor('the cause in the log', () => cause.test(member.log), { detail: () => member.log })
   // Waits until the client port is read.
   await getFromMember(member.clientUrl, '/livez', HANG_MS)
