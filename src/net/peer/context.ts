@@ -72,7 +72,7 @@ export class PeerContext {
   ): DialedChannel {
     const { clock, sockets, tls, localAddress } = this.options
     const turns = (this.#turns ??= new Turns(clock))
-    const overHttp1 = connect === undefined ? () => dialTunnel(url, this.options, this.writeTimeoutMs) : undefined
+    const overHttp1 = connect === undefined ? () => dialTunnel(url, this.options) : undefined
     return new DialedChannel(
       url,
       { clock, sockets, tls, localAddress, turns, connect, overHttp1 },

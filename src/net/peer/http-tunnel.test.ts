@@ -19,7 +19,9 @@ async function serve(t: Test) {
     { every },
     { accept: (socket) => void sockets.push(socket.on('data', (data: Buffer) => received.push(data))) },
   )
-  const server = createServer((request, response) => tunnels.respond(request, response) || response.writeHead(404).end())
+  const server = createServer(
+    (request, response) => tunnels.respond(request, response) || response.writeHead(404).end(),
+  )
   await once(server.listen(0, '127.0.0.1'), 'listening')
   t.teardown(() => server.close().closeAllConnections())
   const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`
@@ -34,7 +36,7 @@ async function serve(t: Test) {
 t.test('carries bytes in both directions, and all that were written before the end', async (t) => {
   const { url, sockets, input } = await serve(t)
   const bytes = Buffer.from(seededRandom().bytes(3 * PEER_LIMITS.tunnelPostBytes))
-  const dialed = dialTunnel(url, { clock: realClock }, FAR_MS)
+  const dialed = dialTunnel(url, { clock: realClock })
   const output: Buffer[] = []
   dialed.on('data', (data: Buffer) => output.push(data))
   await until(() => sockets.length === 1)

@@ -14,8 +14,8 @@ import { type Agent, type ClientRequest, type IncomingMessage, type ServerRespon
 import { type RequestOptions, get as secureGet } from 'node:https'
 import { type Socket, isIP } from 'node:net'
 import { memberAddress } from '../../base/index.js'
-import type { Clock } from '../../env/index.js'
-import { plainAgent, requestMember, secureAgent } from '../http-client.js'
+import type { Clock, Timer } from '../../env/index.js'
+import { type HttpOptions, type HttpResponse, plainAgent, requestMember, secureAgent } from '../http-client.js'
 import { ONLY_HTTP1 } from '../http2/index.js'
 import { socketLookup } from '../name-lookup.js'
 import { peerRequestOptions } from '../tls/peer-tls.js'
@@ -49,9 +49,9 @@ function statusFailure(status: number): string {
 type TunnelOptions = Pick<PeerNetworkOptions, 'clock' | 'sockets' | 'tls' | 'localAddress'>
 
 /** Returns a connection to the member at `url`; it closes with an error that names the cause. */
-export function dialTunnel(url: string, options: TunnelOptions, postTimeoutMs: number): Socket {
+export function dialTunnel(url: string, options: TunnelOptions): Socket {
   const tunnel = new Tunnel()
-  new DialedTunnel(url, options, postTimeoutMs, tunnel).open()
+  new DialedTunnel(url, options, tunnel).open()
   return tunnel.socket
 }
 
@@ -59,7 +59,6 @@ export function dialTunnel(url: string, options: TunnelOptions, postTimeoutMs: n
 class DialedTunnel implements Carrier {
   readonly #url: string
   readonly #options: TunnelOptions
-  readonly #postTimeoutMs: number
   readonly #tunnel: Tunnel
   readonly #agent: Agent
   #download: ClientRequest | undefined
@@ -69,11 +68,12 @@ class DialedTunnel implements Carrier {
   #unsent: Buffer[] = []
   #unsentBytes = 0
   #isPosting = false
+  #isCut = false
+  #linger: Timer | undefined
 
-  constructor(url: string, options: TunnelOptions, postTimeoutMs: number, tunnel: Tunnel) {
+  constructor(url: string, options: TunnelOptions, tunnel: Tunnel) {
     this.#url = url
     this.#options = options
-    this.#postTimeoutMs = postTimeoutMs
     this.#tunnel = tunnel
     const settings = { keepAlive: true }
     this.#agent = memberAddress(url).secure ? secureAgent(settings) : plainAgent(options.sockets, settings)
@@ -112,9 +112,15 @@ class DialedTunnel implements Carrier {
     return this.#unsentBytes < PEER_LIMITS.tunnelPostBytes / 2
   }
 
-  /** After an orderly end, the bytes that were written still leave. */
+  /** After an orderly end, the bytes that were written get some time to leave. */
   close(): void {
-    if (this.#isPosting && this.#tunnel.writableEnded) return
+    if (!this.#isPosting || !this.#tunnel.writableEnded) this.#cut()
+    else this.#linger ??= this.#options.clock.after(PEER_LIMITS.silenceMs, () => this.#cut())
+  }
+
+  #cut(): void {
+    this.#isCut = true
+    this.#linger?.cancel()
     this.#unsent = []
     this.#download?.destroy()
     this.#agent.destroy()
@@ -128,8 +134,7 @@ class DialedTunnel implements Carrier {
         const body = Buffer.concat(this.#unsent.splice(0))
         this.#unsentBytes = 0
         const headers = { [TUNNEL]: this.#id, [SEQUENCE]: this.#sequence++, 'content-type': OCTETS }
-        const request = { method: 'POST', headers, body, retriesStale: true, clock: this.#options.clock }
-        const posted = requestMember(this.#url, this.#postTimeoutMs, { ...this.#requestOptions(), ...request })
+        const posted = this.#request({ headers, body })
         this.#tunnel.onWritable()
         const { status } = await posted
         if (status !== 204) throw new Error(status === 410 ? 'the member has closed it' : statusFailure(status))
@@ -138,7 +143,15 @@ class DialedTunnel implements Carrier {
       this.#fail(requestFailure(error as Error))
     }
     this.#isPosting = false
-    if (this.#tunnel.destroyed) this.close()
+    if (this.#tunnel.destroyed) this.#cut()
+  }
+
+  /** Sends one post. The users of the connection have shorter timeouts of their own. */
+  async #request(post: Pick<HttpOptions, 'headers' | 'body'>): Promise<HttpResponse> {
+    const options = { ...this.#requestOptions(), ...post, method: 'POST', clock: this.#options.clock }
+    const attempt = () => requestMember(this.#url, PEER_LIMITS.tunnelIdleMs, options)
+    // The proxy may have closed the kept connection just then. `retriesStale` would also repeat a post that was cut.
+    return attempt().catch((error: Error) => (this.#isCut ? Promise.reject(error) : attempt()))
   }
 
   /** @throws Error when the TLS files cannot be used */
