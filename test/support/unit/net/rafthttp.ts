@@ -177,6 +177,10 @@ export class FakeEtcd {
       response.end(`{"OK":true,"Now":"${new Date().toISOString()}"}\n`)
       return
     }
+    if (!/^\/raft(?:$|\/snapshot$|\/stream\/)/.test(path)) {
+      response.writeHead(404).end('404 page not found\n')
+      return
+    }
     response.setHeader('X-Etcd-Cluster-ID', hexId(CLUSTER))
     const kind = /^\/raft\/stream\/(message|msgapp)\//.exec(path)?.[1] as StreamKind | undefined
     if (kind !== undefined) {
