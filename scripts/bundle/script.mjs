@@ -12,6 +12,7 @@ import { bundledInputs } from './third-party.mjs'
 export const PARTS = new Map([
   ...['asn1js', 'jose', 'pkijs', 'ws'].map((name) => [name, name]),
   ['./src/tools/cli/backup/newest.js', 'newest'],
+  ['./src/kubernetes/readable.js', 'kubernetes'],
 ])
 
 /** Creates the URL of the file on first use, because `URL` is slow to load. */

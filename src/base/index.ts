@@ -16,6 +16,7 @@ export { nearestName, unknownOption } from './nearest-name.js'
 export * from './parsed.js'
 export { quote, quotedCharacter } from './quote.js'
 export { RingQueue } from './ring-queue.js'
+export { keyText, valueText } from './terminal-text.js'
 export { parsePointInTime } from './time-text.js'
 export { TopList } from './top-list.js'
 export {

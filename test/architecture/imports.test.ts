@@ -12,7 +12,7 @@ const core = [...basics, 'core/raft', ...state]
 const api = ['api/invoker', 'api/grpc', 'api/json', 'api/http']
 const telemetry = ['metrics', 'tracing', 'audit', 'request-log', 'activity'].map((name) => `telemetry/${name}`)
 const storage = ['storage', 'storage/encryption']
-const shell = [...core, 'host', 'trust', ...storage, 'member', 'net', ...api, ...telemetry, 'server/config']
+const shell = [...core, 'host', 'trust', ...storage, 'member', 'net', ...api, ...telemetry, 'server/config', 'kubernetes']
 
 /** Module -> modules that it may import. A file belongs to the innermost module that contains it. */
 const MAY_IMPORT: Record<string, readonly string[]> = {
@@ -21,6 +21,7 @@ const MAY_IMPORT: Record<string, readonly string[]> = {
   proto: ['base'],
   host: ['base', 'env'],
   trust: ['base'],
+  kubernetes: ['base', 'proto'],
   'core/raft': basics,
   'core/mvcc': basics,
   'core/lease': basics,
@@ -32,7 +33,7 @@ const MAY_IMPORT: Record<string, readonly string[]> = {
   'api/invoker': ['base', 'env'],
   'api/grpc': [...basics, 'api/invoker', 'member'],
   'api/json': [...basics, 'api/invoker'],
-  'api/http': [...basics, 'member', 'telemetry/metrics'],
+  'api/http': [...basics, 'member', 'telemetry/metrics', 'kubernetes'],
   'api/ui': [],
   net: [...basics, 'api/invoker', 'trust'],
   'telemetry/metrics': [...basics, 'member'],
@@ -44,7 +45,7 @@ const MAY_IMPORT: Record<string, readonly string[]> = {
   'backup/snapshot': [...core, 'member', ...storage],
   'backup/archive': [...basics, ...storage, 'client', 'backup/snapshot'],
   server: [...shell, 'server/import', 'server/discovery', 'server/limits'],
-  'server/limits': [...basics, 'core/mvcc', 'telemetry/activity', 'telemetry/metrics', 'server/config'],
+  'server/limits': [...basics, 'core/mvcc', 'telemetry/activity', 'telemetry/metrics', 'server/config', 'kubernetes'],
   'server/config': ['base', 'env'],
   'server/import': [...basics, 'core/mvcc', 'core/apply', 'member', 'storage'],
   'server/discovery': [...basics, 'server/config', 'client'],

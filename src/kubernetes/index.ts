@@ -1,0 +1,19 @@
+// Reads what Kubernetes stores, without I/O. Only the metadata is here at once; the rest loads on first use.
+
+import type { DescribeOptions, Description } from './readable.js'
+
+export { type ObjectMetadata, managerOfChange, readMetadata } from './metadata.js'
+
+/**
+ * Returns any value as text for people, free of control characters but line breaks and tabs: a Kubernetes object as
+ * `kubectl get -o yaml` prints it. Bounded in depth and size. `key` and `value` are borrowed.
+ */
+export const describeValue = async (key: Uint8Array, value: Uint8Array, options: DescribeOptions): Promise<Description> =>
+  (await import('./readable.js')).describeValue(key, value, options)
+
+/**
+ * Returns a unified diff of two texts of `describeValue`: lines that start with `+`, `-`, a space, or `@@ line N`.
+ * An empty text has no lines. The work is bounded: where too much has changed, the diff is not the shortest.
+ */
+export const diffLines = async (before: string, after: string): Promise<string[]> =>
+  (await import('./readable.js')).diffLines(before, after)

@@ -1,0 +1,136 @@
+// Reads the metadata of a stored object. Its field numbers are the same for every kind, so this needs no table.
+
+import { keyOf } from '../base/index.js'
+import { MalformedMessage } from '../proto/index.js'
+import { WireMessage, bufferOf, readEnvelope } from './wire.js'
+
+/** Texts that an object lacks are empty. All of them are users' data. */
+export interface ObjectMetadata {
+  readonly apiVersion: string
+  readonly kind: string
+  readonly namespace: string
+  readonly name: string
+  readonly uid: string
+  /** Whether `deletionTimestamp` is set. */
+  readonly isDeleting: boolean
+  readonly finalizers: readonly string[]
+  readonly ownerReferences: readonly OwnerReference[]
+  /** Field manager with the latest time. Times count seconds, so `managerOfChange` is more exact. */
+  readonly manager: string | undefined
+  readonly managedFields: readonly ManagedFields[]
+}
+
+export interface OwnerReference {
+  readonly uid: string
+  readonly kind: string
+  readonly name: string
+}
+
+interface ManagedFields {
+  readonly manager: string
+  /** Manager, operation and subresource, which identify an entry. */
+  readonly id: string
+  readonly timeSeconds: number
+  /** Size of the set of fields that the manager owns. */
+  readonly fieldsLength: number
+}
+
+type JsonObject = Readonly<Record<string, unknown>>
+
+const OPEN_BRACE = 0x7b
+
+/** Returns undefined for anything but a Kubernetes object in protobuf or JSON. Never throws; `value` is borrowed. */
+export function readMetadata(value: Uint8Array): ObjectMetadata | undefined {
+  try {
+    const found = value[0] === OPEN_BRACE ? fromJson(value) : fromProtobuf(value)
+    return found && { ...found, manager: latest(found.managedFields).at(-1)?.manager }
+  } catch (error) {
+    if (error instanceof MalformedMessage || error instanceof SyntaxError) return undefined
+    throw error
+  }
+}
+
+/**
+ * Returns the field manager that turned `before` into `after`, or "a or b" if the object leaves it open. Undefined for
+ * changes that Kubernetes does not attribute: the start of a deletion, and the removal of fields.
+ */
+export function managerOfChange(before: ObjectMetadata | undefined, after: ObjectMetadata): string | undefined {
+  const old = new Map(before?.managedFields.map((entry) => [entry.id, entry]))
+  const gained = after.managedFields.filter(({ id, timeSeconds, fieldsLength }) => {
+    const entry = old.get(id)
+    return entry === undefined || timeSeconds > entry.timeSeconds || fieldsLength > entry.fieldsLength
+  })
+  // A manager that changes its own fields again within a second leaves all entries as they are.
+  const isRepeat =
+    before?.isDeleting === after.isDeleting &&
+    old.size === after.managedFields.length &&
+    after.managedFields.every(({ id, fieldsLength }) => old.get(id)?.fieldsLength === fieldsLength)
+  const candidates = latest(gained.length === 0 && isRepeat ? after.managedFields : gained)
+  return [...new Set(candidates.map(({ manager }) => manager))].join(' or ') || undefined
+}
+
+function latest(entries: readonly ManagedFields[]): ManagedFields[] {
+  const time = entries.reduce((most, { timeSeconds }) => Math.max(most, timeSeconds), -Infinity)
+  return entries.filter(({ timeSeconds }) => timeSeconds === time)
+}
+
+function fromProtobuf(value: Uint8Array): Omit<ObjectMetadata, 'manager'> | undefined {
+  const envelope = readEnvelope(value)
+  if (envelope === undefined) return undefined
+  const metadata = new WireMessage(envelope.raw).message(1)
+  const messages = (field: number): WireMessage[] => metadata.repeated(field).map((bytes) => new WireMessage(bytes))
+  return {
+    apiVersion: envelope.apiVersion,
+    kind: envelope.kind,
+    namespace: metadata.text(3),
+    name: metadata.text(1),
+    uid: metadata.text(5),
+    isDeleting: metadata.bytes(9).length > 0,
+    finalizers: metadata.repeated(14).map((bytes) => bufferOf(bytes).toString()),
+    ownerReferences: messages(13).map((owner) => ({ uid: owner.text(4), kind: owner.text(1), name: owner.text(3) })),
+    managedFields: messages(17).map((entry) => ({
+      manager: entry.text(1),
+      id: [1, 2, 8].map((field) => keyOf(entry.bytes(field))).join('\0'),
+      timeSeconds: Number(entry.message(4).integer(1)),
+      fieldsLength: entry.message(7).bytes(1).length,
+    })),
+  }
+}
+
+const objectOf = (value: unknown): JsonObject => (typeof value === 'object' && value !== null ? (value as JsonObject) : {})
+const textOf = (value: unknown): string => (typeof value === 'string' ? value : '')
+const listOf = (value: unknown): readonly unknown[] => (Array.isArray(value) ? value : [])
+
+function fromJson(value: Uint8Array): Omit<ObjectMetadata, 'manager'> | undefined {
+  const object = objectOf(JSON.parse(bufferOf(value).toString()))
+  const [apiVersion, kind] = [textOf(object['apiVersion']), textOf(object['kind'])]
+  const metadata = objectOf(object['metadata'])
+  if (apiVersion === '' || kind === '' || metadata !== object['metadata']) return undefined
+  return {
+    apiVersion,
+    kind,
+    namespace: textOf(metadata['namespace']),
+    name: textOf(metadata['name']),
+    uid: textOf(metadata['uid']),
+    isDeleting: textOf(metadata['deletionTimestamp']) !== '',
+    finalizers: listOf(metadata['finalizers']).map(textOf),
+    ownerReferences: listOf(metadata['ownerReferences'])
+      .map(objectOf)
+      .map((owner) => ({ uid: textOf(owner['uid']), kind: textOf(owner['kind']), name: textOf(owner['name']) })),
+    managedFields: listOf(metadata['managedFields'])
+      .map(objectOf)
+      .map((entry) => ({
+        manager: textOf(entry['manager']),
+        id: ['manager', 'operation', 'subresource'].map((name) => textOf(entry[name])).join('\0'),
+        timeSeconds: Date.parse(textOf(entry['time'])) / 1000 || 0,
+        fieldsLength: countNames(entry['fieldsV1']),
+      })),
+  }
+}
+
+/** Counts the names at all depths, without recursion. */
+function countNames(root: unknown): number {
+  const found = [root]
+  for (const value of found) for (const child of Object.values(objectOf(value))) found.push(child)
+  return found.length
+}
