@@ -1,0 +1,52 @@
+// Reads the changes that a snapshot file holds. Values stay in the file until they are asked for.
+
+import { type Key, keyOf } from '../../base/index.js'
+import { revisionKey } from '../../core/mvcc/index.js'
+import { KeyValueView, mvccpb } from '../../proto/index.js'
+import { type ByteSource, EtcdDatabase } from '../../storage/index.js'
+import { checkedSnapshot, orProblemOf } from './snapshot-status.js'
+
+export interface SnapshotChange {
+  readonly key: Key
+  readonly revision: number
+  readonly deleted: boolean
+  /** Returns the KeyValue of a put, and undefined for a deletion. The file must still be open. */
+  read(): Promise<mvccpb.KeyValue | undefined>
+}
+
+/**
+ * Calls `visit` for each change of a key, or of the keys with a prefix, oldest first. Reads the file twice. Returns the
+ * revision of the snapshot, and that of its last compaction or 0.
+ * @throws BboltCorrupt WrongChecksum
+ */
+export const snapshotHistory = (
+  source: ByteSource,
+  chosen: { readonly key: Uint8Array; readonly isPrefix: boolean },
+  visit: (change: SnapshotChange) => void,
+): Promise<{ revision: number; compactRevision: number }> =>
+  orProblemOf(source, async () => {
+    const database = await EtcdDatabase.open((await checkedSnapshot(source)).database)
+    const wanted = keyOf(chosen.key)
+    const view = new KeyValueView()
+    for await (const rows of database.revisions()) {
+      for (const { main, sub, tombstone, keyValue } of rows) {
+        const key = view.load(keyValue).key()
+        // A row without a key only raises the revision.
+        if (key !== '' && (chosen.isPrefix ? key.startsWith(wanted) : key === wanted))
+          visit(changeOf(database, key, main, sub, tombstone))
+      }
+    }
+    const { finishedCompactRevision = 0, scheduledCompactRevision = 0 } = await database.meta()
+    const compactRevision = Math.max(finishedCompactRevision, scheduledCompactRevision)
+    return { revision: await database.currentRevision(), compactRevision }
+  })
+
+const changeOf = (database: EtcdDatabase, key: Key, main: number, sub: number, deleted: boolean): SnapshotChange => ({
+  key,
+  revision: main,
+  deleted,
+  read: async () => {
+    const row = deleted ? undefined : await database.file.bucket('key')!.get(revisionKey(main, sub))
+    return row && mvccpb.KeyValueCodec.decode(row)
+  },
+})
