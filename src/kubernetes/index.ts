@@ -3,6 +3,7 @@
 import type { DescribeOptions, Description } from './readable.js'
 
 export { type ObjectMetadata, managerOfChange, readMetadata } from './metadata.js'
+export { isEncrypted } from './wire.js'
 
 /**
  * Returns any value as text for people, free of control characters but line breaks and tabs: a Kubernetes object as

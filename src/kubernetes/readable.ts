@@ -1,8 +1,15 @@
 // Turns stored values into text for people. The bundle keeps this file and its imports out of a plain start.
 
 import { isUtf8 } from 'node:buffer'
-import { valueText } from '../base/index.js'
+import { keyOf, valueText } from '../base/index.js'
+import { MalformedMessage } from '../proto/index.js'
+import { decodeJson } from './json.js'
 import { readMetadata } from './metadata.js'
+import { decodeProtobuf } from './protobuf.js'
+import { maskOf, maskSecret } from './secrets.js'
+import { Budget, type Mapping, TooComplex } from './tree.js'
+import { bufferOf, isEncrypted, readEnvelope } from './wire.js'
+import { yamlOf } from './yaml.js'
 
 export { diffLines } from './diff.js'
 
@@ -18,9 +25,43 @@ export interface Description {
   readonly text: string
 }
 
-export function describeValue(_key: Uint8Array, value: Uint8Array, _options: DescribeOptions): Description {
-  const metadata = readMetadata(value)
-  if (metadata !== undefined) return { format: 'kubernetes', text: valueText(Buffer.from(`kind: ${metadata.kind}`)) }
-  if (isUtf8(value) && !value.includes(0)) return { format: 'text', text: valueText(value) }
-  return { format: 'binary', text: '(binary value)' }
+/** The API server's mark on a value that it encrypted: provider, version and the name of the key. */
+const PROVIDER = /^k8s:enc:(\w+:v\d+:[ -9;-~]*):/
+const MARK_BYTES_MAX = 256
+const SECRETS_PREFIX = '/registry/secrets/'
+
+export function describeValue(key: Uint8Array, value: Uint8Array, options: DescribeOptions): Description {
+  if (isEncrypted(value)) {
+    const provider = PROVIDER.exec(keyOf(value.subarray(0, MARK_BYTES_MAX)))?.[1]
+    return { format: 'encrypted', text: `(encrypted by the API server${provider ? ` with ${provider}` : ''})` }
+  }
+  try {
+    const object = decodeObject(value)
+    if (object !== undefined) return { format: 'kubernetes', text: objectText(object, options) }
+  } catch (error) {
+    if (error instanceof TooComplex)
+      return { format: 'binary', text: '(a Kubernetes object that is too large or too deeply nested to show)' }
+    if (!(error instanceof MalformedMessage)) throw error
+  }
+  if (!isUtf8(value) || value.includes(0)) return { format: 'binary', text: '(binary value)' }
+  // A damaged Secret is still a secret.
+  const isMasked = !options.showSecrets && value.length > 0 && keyOf(key).startsWith(SECRETS_PREFIX)
+  return { format: 'text', text: isMasked ? maskOf(value) : valueText(value) }
+}
+
+/** @throws MalformedMessage TooComplex */
+function decodeObject(value: Uint8Array): Mapping | undefined {
+  const envelope = readEnvelope(value)
+  if (envelope !== undefined) return decodeProtobuf(envelope)
+  return readMetadata(value) && (decodeJson(bufferOf(value).toString(), new Budget()) as Mapping)
+}
+
+function objectText(object: Mapping, { showSecrets, modRevision }: DescribeOptions): string {
+  const metadata = object.get('metadata')
+  if (metadata instanceof Map) {
+    metadata.delete('managedFields')
+    if (modRevision !== undefined) metadata.set('resourceVersion', String(modRevision))
+  }
+  if (!showSecrets) maskSecret(object)
+  return yamlOf(object)
 }

@@ -10,13 +10,17 @@ import { MalformedMessage, Reader } from '../proto/index.js'
 export type WireValue = bigint | Uint8Array
 
 const MAGIC = Buffer.from('k8s\0')
+const ENCRYPTED = Buffer.from('k8s:enc:')
 const FIXED_BYTES: Readonly<Record<number, number>> = { 1: 8, 5: 4 }
 /** Most fields of one message. The largest objects, such as an Endpoints, have a few thousand. */
 const FIELDS_MAX = 100_000
 
 export const bufferOf = (bytes: Uint8Array): Buffer => Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
 
-export const startsWith = (value: Uint8Array, start: Uint8Array): boolean => start.every((byte, i) => value[i] === byte)
+const startsWith = (value: Uint8Array, start: Uint8Array): boolean => start.every((byte, i) => value[i] === byte)
+
+/** Whether the API server encrypted the value. */
+export const isEncrypted = (value: Uint8Array): boolean => startsWith(value, ENCRYPTED)
 
 /** The fields of a protobuf message, read without a schema. Where a field has another type, it counts as missing. */
 export class WireMessage {

@@ -3,25 +3,29 @@ import { type ByteSource, fileSource } from '../../../storage/index.js'
 import { mustBeFile } from './file-error.js'
 import { ProgressLine } from './progress.js'
 
-/** Opens a snapshot file for `read`, which goes through it `passes` times, and shows the progress. */
+/** Opens a snapshot file for `read`, which goes through it `passes` times, and shows the progress until `read` ends it. */
 export async function readSnapshotFile<T>(
   path: string,
   passes: number,
-  read: (source: ByteSource) => Promise<T>,
+  read: (source: ByteSource, endProgress: () => void) => Promise<T>,
 ): Promise<T> {
   await mustBeFile(path, 'stat')
   const file = await nodeFileSystem().open(path, 'read')
   const progress = new ProgressLine()
   try {
     const source = await fileSource(path, file)
-    let bytes = 0
-    return await read({
+    let [bytes, isShown] = [0, true]
+    const counted: ByteSource = {
       ...source,
       read: (position, length) => {
         bytes += length
-        progress.show(`reading ${path}`, Math.min(1, bytes / source.sizeBytes / passes))
+        if (isShown) progress.show(`reading ${path}`, Math.min(1, bytes / source.sizeBytes / passes))
         return source.read(position, length)
       },
+    }
+    return await read(counted, () => {
+      isShown = false
+      progress.end()
     })
   } finally {
     progress.end()

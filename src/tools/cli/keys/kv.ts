@@ -6,8 +6,10 @@ import { etcdserverpb, messageOf } from '../../../proto/index.js'
 import { type FlagValues, boolFlag, textFlag } from '../common/flags.js'
 import { wantsJson } from '../common/format.js'
 import { CommandFailed, Exit, badArguments } from '../common/run.js'
-import { goJson, linesOf, pairOf } from './etcdctl-output.js'
+import { decodeKeyValue, goJson, linesOf, pairOf } from './etcdctl-output.js'
 import { Session, keyCommand, print } from './session.js'
+import { keyText } from './text.js'
+import { SECRETS_FLAG, YAML_FLAG, formatOf, yamlHead, yamlText } from './values.js'
 
 const { KVService, SortOrder, SortTarget } = etcdserverpb
 const ZERO = Uint8Array.of(0)
@@ -43,6 +45,7 @@ function choiceOf<T>(flags: FlagValues, name: string, what: string, choices: Rea
 export const get = keyCommand('get', {
   usage: '<key> [range_end] [flags]',
   summary: 'Gets a key or a range of keys',
+  details: 'With -w yaml, it prints Kubernetes objects as kubectl does.',
   flags: [
     PREFIX_FLAG,
     FROM_KEY_FLAG,
@@ -54,9 +57,11 @@ export const get = keyCommand('get', {
     boolFlag('keys-only', 'get only the keys'),
     boolFlag('count-only', 'get only the number of keys'),
     boolFlag('print-value-only', 'print only the values'),
+    YAML_FLAG,
+    SECRETS_FLAG,
   ],
   run: async (flags, args) => {
-    const isJson = wantsJson(flags)
+    const format = formatOf(flags)
     const [keysOnly, countOnly] = [flags.isOn('keys-only'), flags.isOn('count-only')]
     if (keysOnly && countOnly)
       throw badArguments('`--keys-only` and `--count-only` cannot be set at the same time, choose one')
@@ -72,8 +77,16 @@ export const get = keyCommand('get', {
       countOnly,
     }
     const response = await (await Session.open(flags)).range(request)
-    if (isJson) return print(`${goJson(response)}\n`)
+    if (format === 'json') return print(`${goJson(response)}\n`)
     if (countOnly) return print(`${response.count}\n`)
+    if (format === 'yaml') {
+      for (const kv of response.kvs.map(decodeKeyValue)) {
+        const isAlone = request.rangeEnd.length === 0 && !keysOnly
+        const head = isAlone ? '' : yamlHead(flags.isOn('print-value-only') ? [] : [keyText(kv.key)])
+        await print(head + (keysOnly ? '' : await yamlText(kv, flags.isOn(SECRETS_FLAG.name))))
+      }
+      return
+    }
     const first = flags.isOn('print-value-only') ? 1 : 0
     await print(linesOf(response.kvs.flatMap((kv) => pairOf(kv).slice(first))))
   },

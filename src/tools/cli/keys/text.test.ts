@@ -1,8 +1,8 @@
 import t from 'tap'
 import { bytesOfKey, unescapeKey } from '../../../base/index.js'
 import { seededRandom } from '#support/base.js'
-import { changeLines } from './history.js'
 import { keyText, valueText } from './text.js'
+import { changeLines } from './values.js'
 
 t.test('any bytes become harmless text, and --escaped reads a key back', async (t) => {
   const random = seededRandom()
@@ -24,19 +24,19 @@ t.test('any bytes become harmless text, and --escaped reads a key back', async (
 
 t.test('a change is shown by lines, and compact JSON by its fields', async (t) => {
   const change = (before: string | undefined, after: string) =>
-    changeLines(before === undefined ? undefined : Buffer.from(before), Buffer.from(after))
-  t.same(change(undefined, 'a\nb'), ['+a', '+b'])
-  t.same(change('1\n2\n3\n4\n5', '1\n2\n3\n4\nx'), ['@@ line 3', ' 3', ' 4', '-5', '+x'])
-  t.same(change('a', 'a\n'), [' a', '+'])
-  t.same(change('a', ''), ['-a'])
-  t.same([change('a', 'a'), change('a', 'k8s\0')], [['(the same value)'], ['(binary value)']])
+    changeLines(Buffer.from('k'), before === undefined ? undefined : Buffer.from(before), Buffer.from(after), false)
+  t.same(await change(undefined, 'a\nb'), ['+a', '+b'])
+  t.same(await change('1\n2\n3\n4\n5', '1\n2\n3\n4\nx'), ['@@ line 3', ' 3', ' 4', '-5', '+x'])
+  t.same(await change('a', 'a\n'), [' a', '+'])
+  t.same(await change('a', ''), ['-a'])
+  t.same([await change('a', 'a'), await change('a', 'k8s\0')], [['(the same value)'], ['(binary value)']])
   const json = (replicas: string): string => `{"note":"${'a,\\"'.repeat(30)}","a":1,"b":2,"replicas":${replicas},"z":0}`
-  t.same(change(json('9007199254740992'), json('9007199254740993')).slice(-3), [
+  t.same((await change(json('9007199254740992'), json('9007199254740993'))).slice(-3), [
     '-"replicas":9007199254740992,',
     '+"replicas":9007199254740993,',
     ' "z":0}',
   ])
   const lines = (start: number): string => Array.from({ length: 5000 }, (_, i) => start + i).join('\n')
-  t.equal(change(lines(0), lines(1e6)).length, 10_000, 'a complete rewrite ends')
-  t.equal(change(undefined, `["${'x'.repeat(1_500_000)}",1]`).length, 2)
+  t.equal((await change(lines(0), lines(1e6))).length, 10_000, 'a complete rewrite ends')
+  t.equal((await change(undefined, `["${'x'.repeat(1_500_000)}",1]`)).length, 2)
 })

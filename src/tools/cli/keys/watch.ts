@@ -3,33 +3,52 @@
 import { callFailure } from '../../../client/index.js'
 import { Code, sleep } from '../../../env/index.js'
 import { systemClock } from '../../../host/index.js'
+import { isEncrypted, readMetadata } from '../../../kubernetes/index.js'
 import { etcdserverpb, messageOf, modRevisionOf, mvccpb } from '../../../proto/index.js'
 import { boolFlag } from '../common/flags.js'
-import { plainText, wantsJson } from '../common/format.js'
+import { plainText } from '../common/format.js'
 import { reasonOf } from '../common/members.js'
 import { CommandFailed, Exit } from '../common/run.js'
-import { goJson, linesOf, pairOf } from './etcdctl-output.js'
+import { decodeKeyValue, goJson, linesOf, pairOf } from './etcdctl-output.js'
 import { PREFIX_FLAG, rangeOf } from './kv.js'
 import { Session, keyCommand, print, serversOf } from './session.js'
+import { keyText } from './text.js'
+import { SECRETS_FLAG, YAML_FLAG, changeLines, formatOf, managerOf, yamlHead, yamlText } from './values.js'
 
 const { WatchService } = etcdserverpb
 const RETRY_MS = 500
 /** Makes a member without a leader end the stream, so that another one is used. */
 const REQUIRE_LEADER = { hasleader: 'true' }
 
+interface Output {
+  readonly format: ReturnType<typeof formatOf>
+  readonly showsPrevious: boolean
+  readonly showSecrets: boolean
+}
+
+/** Programs that read the simple format get the bytes, as from etcdctl. */
+const isForPeople = ({ format }: Output): boolean => format === 'yaml' || (format === 'simple' && process.stdout.isTTY === true)
+
 export const watch = keyCommand('watch', {
   usage: '<key> [range_end] [flags]',
   summary: 'Prints the changes of a key or a range of keys',
+  details: 'With -w yaml, and in a terminal, it shows Kubernetes objects as YAML, with what has changed.',
   flags: [
     PREFIX_FLAG,
     { name: 'rev', kind: 'int', value: '0', help: 'revision to start at' },
     boolFlag('prev-kv', 'print the previous value before each change'),
+    YAML_FLAG,
+    SECRETS_FLAG,
   ],
   run: async (flags, args) => {
-    const isJson = wantsJson(flags)
+    const output: Output = {
+      format: formatOf(flags),
+      showsPrevious: flags.isOn('prev-kv'),
+      showSecrets: flags.isOn(SECRETS_FLAG.name),
+    }
     const create = messageOf(etcdserverpb.WatchCreateRequest, rangeOf('watch', args, flags.isOn('prefix')))
     create.startRevision = flags.count('rev')
-    create.prevKv = flags.isOn('prev-kv')
+    create.prevKv = output.showsPrevious || isForPeople(output)
     // Keeps the revision to resume at ahead of compactions.
     create.progressNotify = true
     const { endpoints, options } = await serversOf(flags)
@@ -39,7 +58,7 @@ export const watch = keyCommand('watch', {
     for (let attempt = 1; ; attempt++) {
       try {
         session ??= await Session.toAny({ endpoints: [endpoints[attempt % endpoints.length]!], options }, Infinity)
-        await printEvents(session, create, isJson)
+        await printEvents(session, create, output)
       } catch (error) {
         const code = callFailure(error)?.code ?? Code.unavailable
         if (error instanceof CommandFailed || !LOST.includes(code)) throw error
@@ -56,7 +75,7 @@ export const watch = keyCommand('watch', {
 const LOST: readonly number[] = [Code.unavailable, Code.canceled, Code.internal, Code.deadlineExceeded]
 
 /** Keeps `create.startRevision` at the first revision that was not printed. */
-async function printEvents(session: Session, create: etcdserverpb.WatchCreateRequest, isJson: boolean): Promise<void> {
+async function printEvents(session: Session, create: etcdserverpb.WatchCreateRequest, output: Output): Promise<void> {
   const request = messageOf(etcdserverpb.WatchRequest, { createRequest: create })
   const { name, methods } = WatchService
   for await (const response of session.client.stream(
@@ -81,12 +100,36 @@ async function printEvents(session: Session, create: etcdserverpb.WatchCreateReq
     }
     create.startRevision = modRevisionOf(last) + 1
     const rest = '"CompactRevision":0,"Canceled":false,"Created":false,"CancelReason":""'
-    if (isJson) await print(`{"Header":${goJson(header)},"Events":${goJson(events)},${rest}}\n`)
-    else
-      await print(
-        linesOf(
-          events.flatMap(({ type, kv, prevKv }) => [type === 0 ? 'PUT' : 'DELETE', ...pairOf(prevKv), ...pairOf(kv)]),
-        ),
-      )
+    if (output.format === 'json') await print(`{"Header":${goJson(header)},"Events":${goJson(events)},${rest}}\n`)
+    else if (!isForPeople(output)) await print(linesOf(events.flatMap((event) => plainLines(event, output))))
+    else for (const event of events) await print(await readableEvent(event, output))
   }
+}
+
+const typeText = ({ type }: mvccpb.Event): string => (type === 0 ? 'PUT' : 'DELETE')
+
+const plainLines = (event: mvccpb.Event, { showsPrevious }: Output): (string | Uint8Array)[] => [
+  typeText(event),
+  ...pairOf(showsPrevious ? event.prevKv : undefined),
+  ...pairOf(event.kv),
+]
+
+const isOfKubernetes = (value: Uint8Array): boolean => isEncrypted(value) || readMetadata(value) !== undefined
+
+/** In YAML, each event is a document whose comments tell the change. A terminal gets only the change. */
+async function readableEvent(event: mvccpb.Event, output: Output): Promise<string | Uint8Array> {
+  const { format, showsPrevious, showSecrets } = output
+  const [kv, before] = [decodeKeyValue(event.kv!), event.prevKv && decodeKeyValue(event.prevKv)]
+  const isPut = event.type === 0
+  if (format === 'simple' && ![kv, before].some((one) => one && isOfKubernetes(one.value)))
+    return linesOf(plainLines(event, output))
+  const manager = isPut ? managerOf(before?.value, kv.value) : undefined
+  const title = `${typeText(event)} ${keyText(kv.key)}, revision ${kv.modRevision}${manager ? `, by ${plainText(manager)}` : ''}`
+  const hasDiff = isPut && (format === 'simple' || before !== undefined)
+  const lines = hasDiff ? await changeLines(kv.key, before?.value, kv.value, showSecrets) : []
+  const previous = showsPrevious && before ? await yamlText(before, showSecrets) : undefined
+  const previousLines = previous === undefined ? [] : ['previous value:', ...previous.trimEnd().split('\n'), '']
+  const comments = [title, ...[...previousLines, ...lines].map((line) => `  ${line}`)]
+  if (format === 'simple') return `${comments.join('\n')}\n`
+  return yamlHead(comments) + (isPut ? await yamlText(kv, showSecrets) : '')
 }

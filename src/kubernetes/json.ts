@@ -1,0 +1,38 @@
+// Decodes JSON. `JSON.parse` alone would round integers beyond 2^53, which custom resources may hold.
+
+import type { Budget, Mapping, Tree } from './tree.js'
+
+/** @throws SyntaxError TooComplex */
+export function decodeJson(text: string, budget: Budget, startDepth = 0): Tree {
+  // From here on, the text is known to be valid.
+  JSON.parse(text)
+  const token = /[\s,:]*([[\]{}"]|[^\s,\]}]+)/y
+  const stringEnd = /\\.|"/g
+  const next = (): string => token.exec(text)![1]!
+
+  function restOfString(): string {
+    const start = token.lastIndex - 1
+    stringEnd.lastIndex = token.lastIndex
+    while (stringEnd.exec(text)![0] !== '"');
+    token.lastIndex = stringEnd.lastIndex
+    return JSON.parse(text.slice(start, token.lastIndex)) as string
+  }
+
+  function valueOf(first: string, depth: number): Tree {
+    budget.spend(depth)
+    if (first === '"') return restOfString()
+    if (first === '[') {
+      const items: Tree[] = []
+      for (let word = next(); word !== ']'; word = next()) items.push(valueOf(word, depth + 1))
+      return items
+    }
+    if (first === '{') {
+      const mapping: Mapping = new Map()
+      while (next() !== '}') mapping.set(restOfString(), valueOf(next(), depth + 1))
+      return mapping
+    }
+    return /^-?\d{1,20}$/.test(first) ? BigInt(first) : (JSON.parse(first) as number | boolean | null)
+  }
+
+  return valueOf(next(), startDepth)
+}

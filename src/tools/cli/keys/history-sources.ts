@@ -1,0 +1,131 @@
+// The places from which `quorate history` takes changes: a member's key index, or a snapshot file.
+
+import type { SnapshotChange } from '../../../backup/snapshot/index.js'
+import { type Key, bytesOfKey, compareBytes, copyBytes } from '../../../base/index.js'
+import { messageOf, type mvccpb, quoratepb } from '../../../proto/index.js'
+import type { ByteSource } from '../../../storage/index.js'
+import { decodeKeyValue } from './etcdctl-output.js'
+import type { Session } from './session.js'
+
+const { methods } = quoratepb.InspectService
+const PAGE_KEYS = 1000
+
+export interface HistoryQuery {
+  readonly key: Uint8Array
+  readonly isPrefix: boolean
+  /** Newest revision to list; 0 means the store's. */
+  readonly revision: number
+  /** Number of revisions. One revision may change many keys. */
+  readonly limit: number
+}
+
+export interface Change {
+  readonly key: Uint8Array
+  readonly revision: number
+  /** Returns the KeyValue of a put, and undefined for a deletion. */
+  read(): Promise<mvccpb.KeyValue | undefined>
+  /** Returns the KeyValue that the change replaced, unless that is compacted. */
+  readBefore(): Promise<mvccpb.KeyValue | undefined>
+}
+
+export interface History {
+  /** Newest first, and by key within a revision. */
+  readonly changes: readonly Change[]
+  /** Newest revision that the limit left out. */
+  readonly olderRevision: number | undefined
+  readonly compactRevision: number
+}
+
+/** Keeps the items of the newest `count` revisions. */
+class Newest<T> {
+  readonly #count: number
+  readonly #items = new Map<number, T[]>()
+  /** Older revisions can no longer be among the newest. */
+  #floor = 0
+
+  constructor(count: number) {
+    this.#count = count
+  }
+
+  add(revision: number, item: T): void {
+    if (revision < this.#floor) return
+    const items = this.#items.get(revision) ?? []
+    items.push(item)
+    this.#items.set(revision, items)
+    if (this.#items.size > 2 * this.#count) this.#trim()
+  }
+
+  /** Returns the items of each revision, newest first. */
+  groups(): T[][] {
+    return this.#trim().map((revision) => this.#items.get(revision)!)
+  }
+
+  #trim(): number[] {
+    const revisions = [...this.#items.keys()].sort((a, b) => b - a)
+    for (const revision of revisions.splice(this.#count)) this.#items.delete(revision)
+    this.#floor = revisions[this.#count - 1] ?? 0
+    return revisions
+  }
+}
+
+function historyOf(newest: Newest<Change>, limit: number, compactRevision: number): History {
+  const groups = newest.groups()
+  const changes = groups.slice(0, limit).flatMap((group) => group.sort((a, b) => compareBytes(a.key, b.key)))
+  return { changes, olderRevision: groups[limit]?.[0]?.revision, compactRevision }
+}
+
+/** Finds the changes in the member's index, and reads only the values that are asked for. */
+export async function memberHistory(session: Session, query: HistoryQuery): Promise<History> {
+  const limit = query.limit + 1
+  const newest = new Newest<Change>(limit)
+  let compacted = 0
+  const readAt = async (key: Uint8Array, revision: number): Promise<mvccpb.KeyValue | undefined> =>
+    (await session.range({ key, revision })).kvs.map(decodeKeyValue)[0]
+  const addChanges = async (key: Uint8Array, upTo: number): Promise<void> => {
+    const request = messageOf(quoratepb.HistoryRequest, { key, revision: upTo, limit })
+    const { revisions, compactRevision } = await session.inspect(methods.history, request)
+    compacted = compactRevision
+    for (const { revision, deleted } of revisions) {
+      newest.add(revision, {
+        key,
+        revision,
+        read: async () => (deleted ? undefined : readAt(key, Math.max(revision, compacted))),
+        readBefore: async () => (revision > compacted ? readAt(key, revision - 1) : undefined),
+      })
+    }
+  }
+  if (!query.isPrefix) await addChanges(query.key, query.revision)
+  else {
+    // A key whose last change is older than those of `limit` other revisions has no change to show.
+    const candidates = new Newest<Uint8Array>(limit)
+    const request = messageOf(quoratepb.KeysRequest, { prefix: query.key, deleted: true, limit: PAGE_KEYS })
+    let upTo = query.revision
+    do {
+      const { header, entries, next, compactRevision } = await session.inspect(methods.keys, request)
+      upTo ||= header!.revision
+      compacted = compactRevision
+      for (const { key, modRevision } of entries) {
+        if (modRevision > upTo) await addChanges(copyBytes(key), upTo)
+        else candidates.add(modRevision, copyBytes(key))
+      }
+      request.from = next
+    } while (request.from.length > 0)
+    for (const key of candidates.groups().flat()) await addChanges(key, upTo)
+  }
+  return historyOf(newest, query.limit, compacted)
+}
+
+/** The changes can be read for as long as `file` is open. */
+export async function fileHistory(file: ByteSource, query: HistoryQuery): Promise<History> {
+  const { snapshotHistory } = await import('../../../backup/snapshot/index.js')
+  const newest = new Newest<Change>(query.limit + 1)
+  const last = new Map<Key, SnapshotChange>()
+  const { compactRevision } = await snapshotHistory(file, query, (change) => {
+    const { key, revision } = change
+    if (query.revision > 0 && revision > query.revision) return
+    const before = last.get(key)
+    last.set(key, change)
+    newest.add(revision, { key: bytesOfKey(key), revision, read: () => change.read(), readBefore: async () => before?.read() })
+  })
+  return historyOf(newest, query.limit, compactRevision)
+}

@@ -1,0 +1,59 @@
+// Values and their changes as `history`, `watch` and `get` show them to people.
+
+import { EMPTY_BYTES, equalBytes } from '../../../base/index.js'
+import { describeValue, diffLines, managerOfChange, readMetadata } from '../../../kubernetes/index.js'
+import type { mvccpb } from '../../../proto/index.js'
+import { type Flag, type FlagValues, boolFlag } from '../common/flags.js'
+import { JSON_FLAG, wantsJson } from '../common/format.js'
+
+export const SECRETS_FLAG = boolFlag('show-secrets', 'show the data of Kubernetes Secrets instead of masking it')
+export const YAML_FLAG: Flag = { ...JSON_FLAG, help: 'set the output format (json, simple, yaml)' }
+
+/** A value of one line is split like JSON from this length on. */
+const LONG_LINE = 100
+
+/** Reads `YAML_FLAG`. Throws `CommandFailed` for another format. */
+export const formatOf = (flags: FlagValues): 'json' | 'simple' | 'yaml' =>
+  flags.text(YAML_FLAG.name) === 'yaml' ? 'yaml' : wantsJson(flags) ? 'json' : 'simple'
+
+/** Returns the Kubernetes field manager that made a put, as it is stored. */
+export function managerOf(before: Uint8Array | undefined, after: Uint8Array): string | undefined {
+  const metadata = readMetadata(after)
+  return metadata && managerOfChange(readMetadata(before ?? EMPTY_BYTES), metadata)
+}
+
+/** Returns a unified diff, or the whole value where there is none to compare it with. */
+export async function changeLines(
+  key: Uint8Array,
+  before: Uint8Array | undefined,
+  after: Uint8Array,
+  showSecrets: boolean,
+): Promise<string[]> {
+  if (before !== undefined && equalBytes(before, after)) return ['(the same value)']
+  const now = await describeValue(key, after, { showSecrets })
+  if (now.format === 'binary' || now.format === 'encrypted') return [now.text]
+  const old = await describeValue(key, before ?? EMPTY_BYTES, { showSecrets })
+  const textOf = ({ format, text }: typeof now): string =>
+    format === 'kubernetes' ? text : format === 'text' ? splitJson(text) : ''
+  const lines = await diffLines(textOf(old), textOf(now))
+  return lines.length === 0 && now.format === 'kubernetes' ? ['(no change that kubectl would show)'] : lines
+}
+
+/** Splits compact JSON after its commas, without changing a character. */
+function splitJson(text: string): string {
+  const isCompactJson = text.length > LONG_LINE && /^[[{]/.test(text) && !text.trimEnd().includes('\n')
+  return isCompactJson ? text.replace(/"(?:[^"\\]|\\.)*"?|,/g, (token) => (token === ',' ? ',\n' : token)) : text
+}
+
+/** Returns the content of a YAML document: a Kubernetes object, a string, or a comment on a value that is neither. */
+export async function yamlText({ key, value, modRevision }: mvccpb.KeyValue, showSecrets: boolean): Promise<string> {
+  const { format, text } = await describeValue(key, value, { showSecrets, modRevision })
+  if (format === 'kubernetes') return `${text}\n`
+  if (format !== 'text') return `# ${text}\n`
+  if (!/^\S/.test(text)) return `${JSON.stringify(text)}\n`
+  const block = text.replace(/^(?=.)/gm, '  ')
+  return text.endsWith('\n') ? `|+\n${block}` : `|-\n${block}\n`
+}
+
+/** Starts a YAML document with comments, each of which must be one safe line. */
+export const yamlHead = (comments: readonly string[]): string => `---\n${comments.map((line) => `# ${line}\n`).join('')}`
