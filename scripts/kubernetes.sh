@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
 # Installs conda-forge's builds of Kubernetes programs into .reference/:
-#   kube-apiserver   the API server alone
+#   kube-apiserver, kube-controller-manager, kubectl   a control plane without nodes
 #   helm             for the chart in deploy/helm
 #   kubernetes-node  for scripts/kubernetes-node: kubeadm, kubelet and the others, 600 MB
-#   scripts/kubernetes.sh [kube-apiserver|helm|kubernetes-node]...      default: all
+#   scripts/kubernetes.sh [NAME]...      default: all
 # Needs micromamba. Exits at the first failure and prints the reason; suites that need the tool are then skipped.
 set -euo pipefail
 root=$(cd "$(dirname "$0")/.." && pwd)/.reference
@@ -26,10 +26,11 @@ fetch() {
   mkdir -p "$root" && mv "$work/$name" "$root/$name"
 }
 
-[ $# -gt 0 ] || set -- kube-apiserver helm kubernetes-node
+[ $# -gt 0 ] || set -- kube-apiserver kube-controller-manager kubectl helm kubernetes-node
 for tool in "$@"; do
   case $tool in
-    kube-apiserver) fetch "$tool" kubernetes-server=1.34.3 kube-apiserver ;;
+    kube-apiserver | kube-controller-manager) fetch "$tool" kubernetes-server=1.34.3 "$tool" ;;
+    kubectl) fetch "$tool" kubernetes-client=1.34.3 kubectl ;;
     helm) fetch "$tool" kubernetes-helm=4.2.0 helm ;;
     kubernetes-node)
       fetch "$tool" "kubernetes=1.34.3 coredns=1.8.4" \

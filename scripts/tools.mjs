@@ -19,6 +19,8 @@ const SCRIPTS = {
   h2spec: 'scripts/h2spec.sh',
   helm: 'scripts/kubernetes.sh',
   'kube-apiserver': 'scripts/kubernetes.sh',
+  'kube-controller-manager': 'scripts/kubernetes.sh',
+  kubectl: 'scripts/kubernetes.sh',
   pnpm: 'scripts/runtimes.sh',
   prometheus: 'scripts/operator-tools.sh',
   promtool: 'scripts/operator-tools.sh',

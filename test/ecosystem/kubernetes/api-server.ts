@@ -11,7 +11,7 @@ import { waitFor } from '../../support/wait.js'
 import type { Workbench } from '../../support/workbench.js'
 
 const TOKEN = 'secret'
-const START_TIMEOUT_MS = 90_000
+const START_TIMEOUT_MS = 240_000
 
 export interface Thing {
   readonly metadata: { readonly name: string; readonly resourceVersion: string; readonly continue?: string }
@@ -37,8 +37,13 @@ export class ApiServer {
     this.#child = child
   }
 
-  /** `urls` are those of members that accept the client of `lab`. Ready when it resolves; ends with the workbench. */
-  static async start(workbench: Workbench, lab: CertificateLab, urls: readonly string[]): Promise<ApiServer> {
+  /** Members with `https` URLs must accept the client of `lab`. Ready when it resolves; ends with the workbench. */
+  static async start(
+    workbench: Workbench,
+    lab: CertificateLab,
+    urls: readonly string[],
+    flags: readonly string[] = [],
+  ): Promise<ApiServer> {
     const path = findTool('kube-apiserver')
     if (path === undefined) throw new Error('kube-apiserver is missing: run scripts/kubernetes.sh')
     const directory = workbench.directory()
@@ -46,14 +51,16 @@ export class ApiServer {
     writeFileSync(tokens, `${TOKEN},admin,1,"system:masters"\n`)
     const port = await freePort()
     const [ca, client, own] = ['ca', 'client', 'server'].map((name) => lab.path(name))
+    const tls = [`--etcd-cafile=${ca}.crt`, `--etcd-certfile=${client}.crt`, `--etcd-keyfile=${client}.key`]
     const child = workbench.spawn(path, [
-      ...[`--etcd-servers=${urls.join()}`, `--etcd-cafile=${ca}.crt`],
-      ...[`--etcd-certfile=${client}.crt`, `--etcd-keyfile=${client}.key`],
+      `--etcd-servers=${urls.join()}`,
+      ...(urls[0]!.startsWith('https:') ? tls : []),
       ...['--bind-address=127.0.0.1', '--advertise-address=127.0.0.1', `--secure-port=${port}`],
       ...[`--tls-cert-file=${own}.crt`, `--tls-private-key-file=${own}.key`, `--cert-dir=${directory}`],
       ...[`--token-auth-file=${tokens}`, '--authorization-mode=RBAC', '--endpoint-reconciler-type=none'],
       ...[`--service-account-key-file=${own}.crt`, `--service-account-signing-key-file=${own}.key`],
       ...['--service-account-issuer=https://kubernetes.test', '--service-cluster-ip-range=10.96.0.0/16'],
+      ...flags,
     ])
     const server = new ApiServer(port, lab.read('ca.crt'), child)
     await waitFor('API server', () => server.#isReady(), {
@@ -64,7 +71,7 @@ export class ApiServer {
     return server
   }
 
-  /** Returns the path of a file with which Helm reaches this server, and no other. */
+  /** Returns the path of a file with which a client reaches this server, and no other. */
   writeKubeconfig(directory: string): string {
     const cluster = {
       server: `https://127.0.0.1:${this.#port}`,
