@@ -45,7 +45,9 @@ if (!process.argv.includes('--check')) {
 
 function readPackage(directory) {
   const source = goSource(directory)
-  const { package: name, root } = protobuf.parse(readFileSync(join(directory, 'generated.proto'), 'utf8'), { keepCase: true })
+  const { package: name, root } = protobuf.parse(readFileSync(join(directory, 'generated.proto'), 'utf8'), {
+    keepCase: true,
+  })
   const group = /^const GroupName = "(.*)"/m.exec(source)?.[1]
   if (group !== undefined && !name.startsWith('k8s.io.apimachinery'))
     packageNames.set(name, [group, name.split('.').at(-1)].filter(Boolean).join('/'))
@@ -95,7 +97,9 @@ function splitName(full) {
 
 /** Lists the kinds, which begin with an ObjectMeta, and all messages that they contain. */
 function tableText() {
-  const wanted = new Set([...messages.keys()].filter((name) => messages.get(name).get(1)?.type === `${META}.ObjectMeta`))
+  const wanted = new Set(
+    [...messages.keys()].filter((name) => messages.get(name).get(1)?.type === `${META}.ObjectMeta`),
+  )
   const packages = new Map()
   for (const full of wanted) {
     const [home, message] = splitName(full)

@@ -19,6 +19,7 @@ const NEEDS = {
   'http2/': ['h2spec'],
   'kubernetes/api-server': ['kube-apiserver', 'etcdctl'],
   'kubernetes/chart-': ['kube-apiserver', 'helm'],
+  'kubernetes/objects': ['kube-apiserver', 'kube-controller-manager', 'kubectl', 'openssl'],
   'kubernetes-node/': ['kubernetes node', 'helm', 'moto_server', 'etcdctl 3.7', 'openssl'],
   'monitoring/alerts': ['promtool', 'helm'],
   'monitoring/': ['prometheus', 'mixin'],

@@ -34,5 +34,7 @@ export function diffLines(before: string, after: string): string[] {
       ].flat(),
     },
   ]
-  return hunks.flatMap(({ lines, newStart }) => (skipped + newStart > 1 ? [`@@ line ${skipped + newStart}`, ...lines] : lines))
+  return hunks.flatMap(({ lines, newStart }) =>
+    skipped + newStart > 1 ? [`@@ line ${skipped + newStart}`, ...lines] : lines,
+  )
 }

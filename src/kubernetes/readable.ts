@@ -6,7 +6,8 @@ import { MalformedMessage } from '../proto/index.js'
 import { decodeJson } from './json.js'
 import { readMetadata } from './metadata.js'
 import { decodeProtobuf } from './protobuf.js'
-import { maskOf, maskSecret } from './secrets.js'
+import { isSecret, maskOf, maskSecret } from './secrets.js'
+import { makeAsServed } from './served.js'
 import { Budget, type Mapping, TooComplex } from './tree.js'
 import { bufferOf, isEncrypted, readEnvelope } from './wire.js'
 import { yamlOf } from './yaml.js'
@@ -35,17 +36,21 @@ export function describeValue(key: Uint8Array, value: Uint8Array, options: Descr
     const provider = PROVIDER.exec(keyOf(value.subarray(0, MARK_BYTES_MAX)))?.[1]
     return { format: 'encrypted', text: `(encrypted by the API server${provider ? ` with ${provider}` : ''})` }
   }
+  // A damaged Secret is still a secret.
+  const hasSecretKey = keyOf(key).startsWith(SECRETS_PREFIX)
   try {
     const object = decodeObject(value)
-    if (object !== undefined) return { format: 'kubernetes', text: objectText(object, options) }
+    if (object !== undefined) {
+      if (!options.showSecrets && (hasSecretKey || isSecret(object))) maskSecret(object)
+      return { format: 'kubernetes', text: objectText(object, options.modRevision) }
+    }
   } catch (error) {
     if (error instanceof TooComplex)
       return { format: 'binary', text: '(a Kubernetes object that is too large or too deeply nested to show)' }
     if (!(error instanceof MalformedMessage)) throw error
   }
   if (!isUtf8(value) || value.includes(0)) return { format: 'binary', text: '(binary value)' }
-  // A damaged Secret is still a secret.
-  const isMasked = !options.showSecrets && value.length > 0 && keyOf(key).startsWith(SECRETS_PREFIX)
+  const isMasked = !options.showSecrets && hasSecretKey && value.length > 0
   return { format: 'text', text: isMasked ? maskOf(value) : valueText(value) }
 }
 
@@ -56,12 +61,12 @@ function decodeObject(value: Uint8Array): Mapping | undefined {
   return readMetadata(value) && (decodeJson(bufferOf(value).toString(), new Budget()) as Mapping)
 }
 
-function objectText(object: Mapping, { showSecrets, modRevision }: DescribeOptions): string {
+function objectText(object: Mapping, modRevision: number | undefined): string {
   const metadata = object.get('metadata')
   if (metadata instanceof Map) {
     metadata.delete('managedFields')
     if (modRevision !== undefined) metadata.set('resourceVersion', String(modRevision))
   }
-  if (!showSecrets) maskSecret(object)
+  makeAsServed(object)
   return yamlOf(object)
 }

@@ -16,15 +16,18 @@ const MARK_KEY = randomBytes(32)
 export const maskOf = (secret: string | Uint8Array): string =>
   `(masked ${createHmac('sha256', MARK_KEY).update(secret).digest('hex').slice(0, 8)})`
 
-/** Changes `object` if it is a Secret. The names of its data stay. */
+export const isSecret = (object: Mapping): boolean =>
+  object.get('kind') === 'Secret' && object.get('apiVersion') === 'v1'
+
+/** Changes a Secret. The names of its data stay. */
 export function maskSecret(object: Mapping): void {
-  if (object.get('kind') !== 'Secret' || object.get('apiVersion') !== 'v1') return
   for (const [name, tree] of object) if (!OPEN_FIELDS.has(name)) object.set(name, masked(tree, name))
   const metadata = object.get('metadata')
   const annotations = metadata instanceof Map ? metadata.get('annotations') : undefined
   if (!(annotations instanceof Map)) return
   for (const [name, tree] of annotations) {
-    if (COPY_NAME.test(name) || typeof tree !== 'string' || COPY_TEXT.test(tree)) annotations.set(name, masked(tree, name))
+    if (COPY_NAME.test(name) || typeof tree !== 'string' || COPY_TEXT.test(tree))
+      annotations.set(name, masked(tree, name))
   }
 }
 

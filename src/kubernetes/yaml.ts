@@ -62,7 +62,8 @@ class YamlWriter {
 
   #text(text: string, head: string, indent: number): void {
     const margin = ' '.repeat(indent)
-    if (!text.includes('\n') || UNSAFE.test(text) || / (\n|$)/.test(text)) return this.#folded(quoted(text), head, margin)
+    if (!text.includes('\n') || UNSAFE.test(text) || / (\n|$)/.test(text))
+      return this.#folded(quoted(text), head, margin)
     const ending = !text.endsWith('\n') ? '-' : text === '\n' || text.endsWith('\n\n') ? '+' : ''
     this.#line(`${head}|${/^[ \n]/.test(text) ? '2' : ''}${ending}`)
     for (const line of (ending === '-' ? text : text.slice(0, -1)).split('\n')) this.#line(line && margin + line)
@@ -72,7 +73,7 @@ class YamlWriter {
   #folded(scalar: string, head: string, margin: string): void {
     const quotes = /^["']/.test(scalar) ? 1 : 0
     let [line, column] = [head, head.length]
-    for (let start = 0; start < scalar.length; ) {
+    for (let start = 0; start < scalar.length;) {
       const space = scalar.indexOf(' ', start + 1)
       const end = space === -1 ? scalar.length : space
       let word = scalar.slice(start, end)

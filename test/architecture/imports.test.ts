@@ -12,7 +12,18 @@ const core = [...basics, 'core/raft', ...state]
 const api = ['api/invoker', 'api/grpc', 'api/json', 'api/http']
 const telemetry = ['metrics', 'tracing', 'audit', 'request-log', 'activity'].map((name) => `telemetry/${name}`)
 const storage = ['storage', 'storage/encryption']
-const shell = [...core, 'host', 'trust', ...storage, 'member', 'net', ...api, ...telemetry, 'server/config', 'kubernetes']
+const shell = [
+  ...core,
+  'host',
+  'trust',
+  ...storage,
+  'member',
+  'net',
+  ...api,
+  ...telemetry,
+  'server/config',
+  'kubernetes',
+]
 
 /** Module -> modules that it may import. A file belongs to the innermost module that contains it. */
 const MAY_IMPORT: Record<string, readonly string[]> = {

@@ -9,6 +9,7 @@ import type { Session } from './session.js'
 
 const { methods } = quoratepb.InspectService
 const PAGE_KEYS = 1000
+const CALLS_IN_FLIGHT = 32
 
 export interface HistoryQuery {
   readonly key: Uint8Array
@@ -94,6 +95,10 @@ export async function memberHistory(session: Session, query: HistoryQuery): Prom
       })
     }
   }
+  const addAll = async (keys: readonly Uint8Array[], upTo: number): Promise<void> => {
+    for (let i = 0; i < keys.length; i += CALLS_IN_FLIGHT)
+      await Promise.all(keys.slice(i, i + CALLS_IN_FLIGHT).map((key) => addChanges(key, upTo)))
+  }
   if (!query.isPrefix) await addChanges(query.key, query.revision)
   else {
     // A key whose last change is older than those of `limit` other revisions has no change to show.
@@ -104,13 +109,15 @@ export async function memberHistory(session: Session, query: HistoryQuery): Prom
       const { header, entries, next, compactRevision } = await session.inspect(methods.keys, request)
       upTo ||= header!.revision
       compacted = compactRevision
+      const changedLater: Uint8Array[] = []
       for (const { key, modRevision } of entries) {
-        if (modRevision > upTo) await addChanges(copyBytes(key), upTo)
+        if (modRevision > upTo) changedLater.push(copyBytes(key))
         else candidates.add(modRevision, copyBytes(key))
       }
+      await addAll(changedLater, upTo)
       request.from = next
     } while (request.from.length > 0)
-    for (const key of candidates.groups().flat()) await addChanges(key, upTo)
+    await addAll(candidates.groups().flat(), upTo)
   }
   return historyOf(newest, query.limit, compacted)
 }
@@ -125,7 +132,12 @@ export async function fileHistory(file: ByteSource, query: HistoryQuery): Promis
     if (query.revision > 0 && revision > query.revision) return
     const before = last.get(key)
     last.set(key, change)
-    newest.add(revision, { key: bytesOfKey(key), revision, read: () => change.read(), readBefore: async () => before?.read() })
+    newest.add(revision, {
+      key: bytesOfKey(key),
+      revision,
+      read: () => change.read(),
+      readBefore: async () => before?.read(),
+    })
   })
   return historyOf(newest, query.limit, compactRevision)
 }

@@ -56,4 +56,5 @@ export async function yamlText({ key, value, modRevision }: mvccpb.KeyValue, sho
 }
 
 /** Starts a YAML document with comments, each of which must be one safe line. */
-export const yamlHead = (comments: readonly string[]): string => `---\n${comments.map((line) => `# ${line}\n`).join('')}`
+export const yamlHead = (comments: readonly string[]): string =>
+  `---\n${comments.map((line) => `# ${line}\n`).join('')}`

@@ -27,7 +27,8 @@ interface Output {
 }
 
 /** Programs that read the simple format get the bytes, as from etcdctl. */
-const isForPeople = ({ format }: Output): boolean => format === 'yaml' || (format === 'simple' && process.stdout.isTTY === true)
+const isForPeople = ({ format }: Output): boolean =>
+  format === 'yaml' || (format === 'simple' && process.stdout.isTTY === true)
 
 export const watch = keyCommand('watch', {
   usage: '<key> [range_end] [flags]',
