@@ -101,7 +101,7 @@ function filesIn(directory) {
 
 const isOneOf = (names) => (file) => names.some((name) => file.inSuite.startsWith(name))
 
-export const isAlone = isOneOf(ALONE)
+export const isAlone = (file) => file.suite !== 'unit' && isOneOf(ALONE)(file)
 const isLong = isOneOf(LONG)
 export const isShared = (file) => file.suite === 'unit' && !isOneOf(Object.keys(OWN_PROCESS))(file)
 export const isQuick = (file) =>
