@@ -20,7 +20,7 @@ export interface ObjectMetadata {
   readonly managedFields: readonly ManagedFields[]
 }
 
-export interface OwnerReference {
+interface OwnerReference {
   readonly uid: string
   readonly kind: string
   readonly name: string
