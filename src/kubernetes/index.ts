@@ -2,7 +2,7 @@
 
 import type { DescribeOptions, Description } from './readable.js'
 
-export { type ObjectMetadata, managerOfChange, readMetadata } from './metadata.js'
+export { managerOfChange, readMetadata } from './metadata.js'
 export { isEncrypted } from './wire.js'
 
 /**
