@@ -19,6 +19,7 @@ const NEEDS = {
   'http2/': ['h2spec'],
   'kubernetes/api-server': ['kube-apiserver', 'etcdctl'],
   'kubernetes/chart-': ['kube-apiserver', 'helm'],
+  'kubernetes/objects': ['kube-apiserver', 'kube-controller-manager', 'kubectl', 'openssl'],
   'kubernetes-node/': ['kubernetes node', 'helm', 'moto_server', 'etcdctl 3.7', 'openssl'],
   'monitoring/alerts': ['promtool', 'helm'],
   'monitoring/': ['prometheus', 'mixin'],
@@ -100,7 +101,7 @@ function filesIn(directory) {
 
 const isOneOf = (names) => (file) => names.some((name) => file.inSuite.startsWith(name))
 
-export const isAlone = isOneOf(ALONE)
+export const isAlone = (file) => file.suite !== 'unit' && isOneOf(ALONE)(file)
 const isLong = isOneOf(LONG)
 export const isShared = (file) => file.suite === 'unit' && !isOneOf(Object.keys(OWN_PROCESS))(file)
 export const isQuick = (file) =>
