@@ -9,8 +9,11 @@ export { isEncrypted } from './wire.js'
  * Returns any value as text for people, free of control characters but line breaks and tabs: a Kubernetes object as
  * `kubectl get -o yaml` prints it. Bounded in depth and size. `key` and `value` are borrowed.
  */
-export const describeValue = async (key: Uint8Array, value: Uint8Array, options: DescribeOptions): Promise<Description> =>
-  (await import('./readable.js')).describeValue(key, value, options)
+export const describeValue = async (
+  key: Uint8Array,
+  value: Uint8Array,
+  options: DescribeOptions,
+): Promise<Description> => (await import('./readable.js')).describeValue(key, value, options)
 
 /**
  * Returns a unified diff of two texts of `describeValue`: lines that start with `+`, `-`, a space, or `@@ line N`.
@@ -18,3 +21,5 @@ export const describeValue = async (key: Uint8Array, value: Uint8Array, options:
  */
 export const diffLines = async (before: string, after: string): Promise<string[]> =>
   (await import('./readable.js')).diffLines(before, after)
+
+export { Directory, type StoredObject, directoryOf, objectKey, readBinding, storedObjectOf } from './storage-keys.js'

@@ -1,11 +1,13 @@
-// `quorate undelete` with leases, a compaction, an archive and a writer that races with it.
+// `quorate undelete` with leases, limits, a compaction, a snapshot file, an archive and a writer that races with it.
+import { writeFileSync } from 'node:fs'
+import { join } from 'node:path'
 import t from 'tap'
 import { seededRandom } from '#support/base.js'
 import { waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 import { Archivers } from '../backup/archivers.js'
 import { relayTo } from '../embed/relay.js'
-import { Operator, fill } from './support.js'
+import { AUTH_FLAGS, Operator, enableUsers, fill } from './support.js'
 
 t.setTimeout(5 * 60_000)
 const workbench = new Workbench(t)
@@ -28,21 +30,97 @@ t.test('one key gets its last value, and its neighbours stay deleted', async (t)
   t.match(await operator.attempt('undelete', 'k', '--apply'), { code: 1, stderr: /no such deletion/ })
 })
 
-t.test('a key keeps its lease, and stays deleted if that has ended', async (t) => {
+t.test('keys that had a lease stay deleted unless asked for', async (t) => {
   const [alive, ended] = [await client.lease(600), await client.lease(600)]
   await client.put('l/alive', 'a', { lease: alive })
   await client.put('l/ended', 'e', { lease: ended })
+  await client.put('l/plain', 'p')
   await ended.revoke()
   await client.deletePrefix('l/')
-  t.match(
-    await operator.run('undelete', '--prefix', 'l/', '--apply'),
-    /skip l\/ended \(its lease has ended.*\nRestored 1 key .*, skipped 1/,
-  )
-  await operator.run('undelete', '--prefix', 'l/', '--apply', '--without-lease')
-  t.same(await stateOf('l/'), [
+  const undelete = (...flags: string[]) => operator.run('undelete', '--prefix', 'l/', '--apply', ...flags)
+  const output = await undelete()
+  t.match(output, /^skip l\/alive \(it had a lease.*--with-lease/m)
+  t.match(output, /^skip l\/ended \(its lease has ended.*--without-lease/m)
+  t.match(output, /Restored 1 key .*, skipped 2\.\n$/)
+  const [withLease, withoutLease, plain] = [
     ['l/alive', 'a', alive.id],
     ['l/ended', 'e', 0n],
-  ])
+    ['l/plain', 'p', 0n],
+  ]
+  t.same(await stateOf('l/'), [plain])
+  await undelete('--with-lease')
+  t.same(await stateOf('l/'), [withLease, plain])
+  await client.delete('l/alive')
+  await undelete('--without-lease')
+  t.same(await stateOf('l/'), [withLease, withoutLease, plain])
+})
+
+t.test('backs off under a rate limit, and names the keys that the member refuses', async (t) => {
+  const workbench = new Workbench(t)
+  const limits = join(workbench.directory(), 'limits.yaml')
+  const rules = {
+    slow: { user: 'slow', 'requests-per-second': { hard: 40 } },
+    full: { prefix: 'r/full/', keys: { hard: 1 } },
+  }
+  writeFileSync(limits, JSON.stringify(rules))
+  const flags = [`--quorate-limits-file=${limits}`, '--max-request-bytes=20000', ...AUTH_FLAGS]
+  const anonymous = new Operator(workbench, (await workbench.start('quorate', { flags })).endpoint)
+  await enableUsers(await anonymous.connect(), { slow: ['r/'] })
+  const root = await anonymous.as('root').connect()
+  // The transaction that restores it has the key twice.
+  const large = `r/0-${'k'.repeat(1000)}`
+  await root.put(large, 'v'.repeat(18_500))
+  await root.put('r/full/old', 'v')
+  await fill(root, 100, (i) => `r/${i}`, 'v')
+  const { revision } = await root.deletePrefix('r/')
+  await root.put('r/full/new', 'v')
+
+  const undelete = (...flags: string[]) =>
+    anonymous.as('slow').attempt('undelete', '--prefix', 'r/', '--apply', ...flags)
+  const { code, stdout, stderr } = await undelete()
+  t.equal(code, 1)
+  t.match(stderr, /2 keys could not be restored/)
+  t.match(stdout, /^fail r\/0-k+ \(.*request is too large.*--max-request-bytes\)$/m)
+  t.match(stdout, /^fail r\/full\/old \(.*limit "full" exceeded/m)
+  t.match(stdout, /Restored 100 keys .*, failed on 2\.\n$/)
+  const restored = await root.getPrefix('r/')
+  t.equal(restored.length, 101)
+
+  await root.delete('r/full/new')
+  const again = await undelete(`--to-revision=${revision - 1}`)
+  t.match(again, { code: 1, stdout: /Restored 1 key .*, skipped 100, failed on 1\.\n$/ })
+  t.same((await root.getPrefix('r/')).slice(0, 100), restored.slice(0, 100), 'nothing is written twice')
+})
+
+t.test('a snapshot file gives its keys, those of a revision, or those of a deletion', async (t) => {
+  const file = join(workbench.directory(), 'snapshot.db')
+  await client.put('s/gone', 'gone')
+  const { revision } = await client.put('s/kept', 'first')
+  await client.put('s/kept', 'second')
+  await client.delete('s/gone')
+  await client.put('s/exists', 'old')
+  await operator.run('snapshot', 'save', file)
+  await client.put('s/exists', 'new')
+  await client.put('s/kept', 'third')
+  const exists = ['s/exists', 'new', 0n]
+  const args = ['undelete', '--prefix', 's/', '--snapshot', file]
+  const restored = async (...flags: string[]) => {
+    for (const key of ['s/gone', 's/kept']) await client.delete(key)
+    await operator.run(...args, '--apply', ...flags)
+    return stateOf('s/')
+  }
+  t.same(await restored(), [exists, ['s/kept', 'second', 0n]])
+  t.same(await restored(`--to-revision=${revision}`), [exists, ['s/gone', 'gone', 0n], ['s/kept', 'first', 0n]])
+  t.same(await restored(`--deleted-at=${revision + 2}`), [exists, ['s/gone', 'gone', 0n]])
+  t.match(await operator.run(...args, `--deleted-at=${revision + 2}`), /^skip s\/gone \(exists\)/)
+  t.match(await operator.attempt(...args, '--to-revision=99999999'), { code: 1, stderr: /has only the revisions/ })
+  t.match(await operator.attempt(...args, '--from=/tmp'), { code: 128 })
+  t.match(await operator.attempt('undelete', 's/gone', '--snapshot', file), {
+    code: 1,
+    stderr: /the snapshot has no key/,
+  })
+  writeFileSync(file, 'no snapshot')
+  t.match(await operator.attempt(...args), { code: 1, stdout: /^$/, stderr: /^Error: .*snapshot\.db.*\n$/ })
 })
 
 t.test('never overwrites a key that is written while it runs', async (t) => {

@@ -13,12 +13,16 @@ export class RangePages {
   /** Revision to read at. 0 is replaced by that of the next page. */
   revision: number
   isDone = false
-  readonly #session: Session
+  readonly #session: Pick<Session, 'range'>
   readonly #rangeEnd: Uint8Array
   #key: Uint8Array
   #limit = PAGE_KEYS_FIRST
 
-  constructor(session: Session, { key, rangeEnd }: { key: Uint8Array; rangeEnd: Uint8Array }, revision: number) {
+  constructor(
+    session: Pick<Session, 'range'>,
+    { key, rangeEnd }: { key: Uint8Array; rangeEnd: Uint8Array },
+    revision: number,
+  ) {
     this.#session = session
     this.#key = key
     this.#rangeEnd = rangeEnd

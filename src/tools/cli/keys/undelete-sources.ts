@@ -1,16 +1,29 @@
-// The places from which `quorate undelete` takes former keys. Each yields them in batches.
+// The places from which `quorate undelete` takes former keys.
 
 import type { RecoveryTarget } from '../../../backup/archive/index.js'
-import { equalBytes, prefixEndBytes } from '../../../base/index.js'
+import type { SnapshotChange } from '../../../backup/snapshot/index.js'
+import { type Key, bytesOfKey, equalBytes, keyOf, prefixEndBytes } from '../../../base/index.js'
 import { type mvccpb, quoratepb } from '../../../proto/index.js'
+import type { ByteSource } from '../../../storage/index.js'
 import type { FlagValues } from '../common/flags.js'
+import { CommandFailed } from '../common/run.js'
 import { decodeKeyValue } from './etcdctl-output.js'
 import { RangePages } from './pages.js'
-import type { Session } from './session.js'
+import type { PatientCalls } from './undelete-calls.js'
+
+const PAGE_KEYS = 1000
+/** Changes of a snapshot file that are indexed in memory. Their values stay in the file. */
+const CHANGES_MAX = 2_000_000
 
 export interface ChosenKeys {
   readonly key: Uint8Array
   readonly isPrefix: boolean
+}
+
+/** The deletions from revision `first` to `last`. */
+export interface Deletions {
+  readonly first: number
+  readonly last: number
 }
 
 export interface FormerKey {
@@ -21,42 +34,103 @@ export interface FormerKey {
   read(): Promise<mvccpb.KeyValue | undefined>
 }
 
-export type FormerKeys = AsyncIterable<readonly FormerKey[]>
+type FormerKeys = AsyncIterable<readonly FormerKey[]>
+
+export interface Source {
+  /** Batches of the chosen keys; can be read once. */
+  readonly keys: FormerKeys | Iterable<readonly FormerKey[]>
+  /** Set if these are the keys of the member's own deletions, none of which existed when it was listed. */
+  readonly deletions?: Deletions | undefined
+  /** Returns a chosen key as of an earlier revision; undefined if it did not exist, or if that is not known. */
+  at(key: Uint8Array, revision: number): Promise<mvccpb.KeyValue | undefined>
+}
+
+/** The member's history: the keys of some deletions, or those that existed at a revision. */
+export const memberSource = (calls: PatientCalls, selection: ChosenKeys, when: Deletions | number): Source => ({
+  keys: typeof when === 'number' ? keysAt(calls, selection, when) : deletedKeys(calls, selection, when),
+  deletions: typeof when === 'number' ? undefined : when,
+  at: (key, revision) => calls.get(key, revision),
+})
+
+export const archiveSource = (flags: FlagValues, selection: ChosenKeys, target: RecoveryTarget): Source => ({
+  keys: archivedKeys(flags, selection, target),
+  at: () => Promise.resolve(undefined),
+})
+
+/** Like `memberSource` for a snapshot file, which must stay open. Revision 0 is that of the snapshot. */
+export async function snapshotSource(
+  file: ByteSource,
+  selection: ChosenKeys,
+  when: Deletions | number,
+): Promise<Source> {
+  const { snapshotHistory } = await import('../../../backup/snapshot/index.js')
+  const changes = new Map<Key, SnapshotChange[]>()
+  let count = 0
+  const { revision, compactRevision } = await snapshotHistory(file, selection, (change) => {
+    if (typeof when === 'number' && when > 0 && change.revision > when) return
+    if (++count > CHANGES_MAX)
+      throw new CommandFailed(`the snapshot has more than ${CHANGES_MAX} changes of these keys; use longer prefixes`)
+    const earlier = changes.get(change.key)
+    if (earlier === undefined) changes.set(change.key, [change])
+    else earlier.push(change)
+  })
+  if (typeof when === 'number' && when > 0 && (when > revision || when < compactRevision))
+    throw new CommandFailed(`the snapshot has only the revisions from ${Math.max(1, compactRevision)} to ${revision}`)
+  const at: Source['at'] = async (key, at) =>
+    changes
+      .get(keyOf(key))
+      ?.findLast((change) => change.revision <= at)
+      ?.read()
+  function* keys(): Iterable<readonly FormerKey[]> {
+    let page: FormerKey[] = []
+    for (const [name, list] of changes) {
+      const [key, newest] = [bytesOfKey(name), list.at(-1)!]
+      if (typeof when === 'number') {
+        if (!newest.deleted) page.push({ key, read: () => newest.read() })
+      } else if (newest.deleted && isWithin(when, newest.revision))
+        page.push({ key, deletedAt: newest.revision, read: () => at(key, newest.revision - 1) })
+      if (page.length < PAGE_KEYS) continue
+      yield page
+      page = []
+    }
+    yield page
+  }
+  return { keys: keys(), at }
+}
+
+export const isWithin = ({ first, last }: Deletions, revision: number): boolean => first <= revision && revision <= last
 
 const known = (kv: mvccpb.KeyValue): FormerKey => ({ key: kv.key, read: () => Promise.resolve(kv) })
 
-/** Yields the deleted keys that the member's index still has, with a deletion within `[first, last]`. */
-export async function* deletedKeys(session: Session, selection: ChosenKeys, first: number, last: number): FormerKeys {
+/** Yields the deleted keys that the member's index still has. */
+async function* deletedKeys(calls: PatientCalls, selection: ChosenKeys, deletions: Deletions): FormerKeys {
   const request = new quoratepb.KeysRequest()
-  Object.assign(request, { prefix: selection.key, deletedOnly: true, limit: selection.isPrefix ? 1000 : 1 })
+  Object.assign(request, { prefix: selection.key, deletedOnly: true, limit: selection.isPrefix ? PAGE_KEYS : 1 })
   do {
-    const { entries, next, compactRevision } = await session.inspect(quoratepb.InspectService.methods.keys, request)
+    const { entries, next } = await calls.keys(request)
     yield entries
-      .filter(({ key, modRevision }) => isSelected(selection, key) && first <= modRevision && modRevision <= last)
-      .map(({ key, modRevision: deletedAt }) => ({
-        key,
-        deletedAt,
-        read: async () =>
-          deletedAt <= compactRevision
-            ? undefined
-            : (await session.range({ key, revision: deletedAt - 1 })).kvs.map(decodeKeyValue)[0],
-      }))
+      .filter(({ key, modRevision }) => isSelected(selection, key) && isWithin(deletions, modRevision))
+      .map(({ key, modRevision: deletedAt }) => ({ key, deletedAt, read: () => calls.get(key, deletedAt - 1) }))
     request.from = next
   } while (selection.isPrefix && request.from.length > 0)
 }
 
-/** Yields the keys that existed at `revision`. Any server can tell. */
-export async function* keysAt(session: Session, { key, isPrefix }: ChosenKeys, revision: number): FormerKeys {
+/** Yields the keys that existed at `revision`, or exist now if that is 0. Any server can tell. */
+export async function* keysAt(calls: PatientCalls, { key, isPrefix }: ChosenKeys, revision: number): FormerKeys {
   const range = {
     key: key.length === 0 ? Uint8Array.of(0) : key,
     rangeEnd: isPrefix ? prefixEndBytes(key) : new Uint8Array(0),
   }
-  const reader = new RangePages(session, range, revision)
-  while (!reader.isDone) yield (await reader.next(false)).kvs.map((kv) => known(decodeKeyValue(kv)))
+  const reader = new RangePages(calls, range, revision)
+  while (!reader.isDone) {
+    // Pages of the present need not agree on a revision, which could be compacted meanwhile.
+    reader.revision = revision
+    yield (await reader.next(false)).kvs.map((kv) => known(decodeKeyValue(kv)))
+  }
 }
 
 /** Yields the keys that existed at a point in time of the archive that `--from` names, in the order of their changes. */
-export async function* archivedKeys(flags: FlagValues, selection: ChosenKeys, target: RecoveryTarget): FormerKeys {
+async function* archivedKeys(flags: FlagValues, selection: ChosenKeys, target: RecoveryTarget): FormerKeys {
   const { Archive, openPointInTime } = await import('../../../backup/archive/index.js')
   const { decodeRevisionRow } = await import('../../../storage/index.js')
   const { openSource } = await import('../backup/place.js')

@@ -1,0 +1,154 @@
+// The calls of `quorate undelete`, which wait while the member throttles them.
+
+import { setTimeout as delay } from 'node:timers/promises'
+import { type LeaseId, NO_LEASE } from '../../../base/index.js'
+import { callFailure } from '../../../client/index.js'
+import { Code } from '../../../env/index.js'
+import { errors, etcdserverpb as pb, messageOf, type mvccpb, quoratepb } from '../../../proto/index.js'
+import { plainText } from '../common/format.js'
+import { CommandFailed } from '../common/run.js'
+import { decodeKeyValue } from './etcdctl-output.js'
+import type { Session } from './session.js'
+
+const { KVService, LeaseService } = pb
+const IN_FLIGHT = 32
+const PAUSE_MS = 20
+const PAUSE_MS_MAX = 1000
+/** Sum of the pauses of one call after which the command stops. */
+const PATIENCE_MS = 120_000
+/** Long enough for a rate to save up all that it can. */
+const GROUP_PATIENCE_MS = 2000
+const LEASES_MAX = 10_000
+/** A rate of 0 never admits a request. */
+const THROTTLED = /^etcdserver: (?:too many requests|limit ".*" exceeded: at most (?!0 ).* per second)/
+const REFUSALS: readonly number[] = [Code.invalidArgument, Code.permissionDenied, Code.resourceExhausted]
+
+export type Put = Pick<mvccpb.KeyValue, 'key' | 'value' | 'lease'>
+
+/** Returns the member's reason if it has refused just this request, so that others may still succeed. */
+export function refusalOf(error: unknown): string | undefined {
+  const { code = Code.unknown, details = '' } = callFailure(error) ?? {}
+  if (!REFUSALS.includes(code) || details === errors.noSpace.message) return undefined
+  const isLarge = details === errors.requestTooLarge.message || details.includes('larger than max')
+  return `${plainText(details)}${isLarge ? "; raise the member's --max-request-bytes" : ''}`
+}
+
+/** Runs `work` for some items at a time. A failure is thrown once the others that have started are finished. */
+export async function inBatches<T>(
+  items: readonly T[],
+  work: (item: T) => Promise<void>,
+  after?: () => Promise<void>,
+): Promise<void> {
+  for (let i = 0; i < items.length; i += IN_FLIGHT) {
+    const settled = await Promise.allSettled(items.slice(i, i + IN_FLIGHT).map(work))
+    await after?.()
+    for (const one of settled) if (one.status === 'rejected') throw one.reason
+  }
+}
+
+export class PatientCalls {
+  readonly #session: Session
+  readonly #aliveLeases = new Map<LeaseId, Promise<boolean>>()
+  /** Throttled calls queue up here, so that only one of them at a time tries again. */
+  #queue: Promise<unknown> = Promise.resolve()
+  #hasWaited = false
+  #stop: CommandFailed | undefined
+
+  constructor(session: Session) {
+    this.#session = session
+  }
+
+  range(fields: Partial<pb.RangeRequest>): Promise<pb.RangeResponse> {
+    return this.#patiently(() => this.#session.range(fields))
+  }
+
+  /** Returns undefined if the key does not exist at `revision`, or if that is compacted. 0 is the newest revision. */
+  async get(key: Uint8Array, revision = 0): Promise<mvccpb.KeyValue | undefined> {
+    try {
+      return (await this.range({ key, revision })).kvs.map(decodeKeyValue)[0]
+    } catch (error) {
+      if (callFailure(error)?.details === errors.compacted.message) return undefined
+      throw error
+    }
+  }
+
+  keys(request: quoratepb.KeysRequest): Promise<quoratepb.KeysResponse> {
+    return this.#patiently(() => this.#session.inspect(quoratepb.InspectService.methods.keys, request))
+  }
+
+  isAlive(id: LeaseId): Promise<boolean> {
+    const request = messageOf(pb.LeaseTimeToLiveRequest, { id })
+    const ask = async (): Promise<boolean> =>
+      (await this.#session.call(LeaseService, LeaseService.methods.leaseTimeToLive, request)).ttl >= 0
+    if (this.#aliveLeases.size >= LEASES_MAX) this.#aliveLeases.clear()
+    if (!this.#aliveLeases.has(id)) this.#aliveLeases.set(id, this.#patiently(ask))
+    return this.#aliveLeases.get(id)!
+  }
+
+  /** Writes a key unless it exists. If its lease has just ended, `dropsLease` writes it without one. */
+  async create(put: Put, dropsLease: boolean): Promise<'restore' | 'exists' | 'lease-ended'> {
+    try {
+      return (await this.#patiently(() => this.#txn([put]))) ? 'restore' : 'exists'
+    } catch (error) {
+      if (put.lease === NO_LEASE || callFailure(error)?.details !== errors.leaseNotFound.message) throw error
+      this.#aliveLeases.set(put.lease, Promise.resolve(false))
+      return dropsLease ? this.create({ key: put.key, value: put.value, lease: NO_LEASE }, false) : 'lease-ended'
+    }
+  }
+
+  /** Writes all keys in one revision. Returns false, with nothing written, if one exists or the member refuses. */
+  async createAll(puts: readonly Put[]): Promise<boolean> {
+    try {
+      return await this.#patiently(() => this.#txn(puts), true)
+    } catch (error) {
+      if (isThrottled(error) || refusalOf(error) !== undefined || callFailure(error)?.code === Code.notFound)
+        return false
+      throw error
+    }
+  }
+
+  async #txn(puts: readonly Put[]): Promise<boolean> {
+    const txn = new pb.TxnRequest()
+    txn.compare = puts.map(({ key }) =>
+      messageOf(pb.Compare, { key, target: pb.CompareTarget.CREATE, createRevision: 0 }),
+    )
+    txn.success = puts.map(({ key, value, lease }) =>
+      messageOf(pb.RequestOp, { requestPut: messageOf(pb.PutRequest, { key, value, lease }) }),
+    )
+    return (await this.#session.call(KVService, KVService.methods.txn, txn)).succeeded
+  }
+
+  /** A group may have more writes than a rate ever admits at once, so it soon fails with the member's error. */
+  async #patiently<T>(call: () => Promise<T>, isGroup = false): Promise<T> {
+    try {
+      return await call()
+    } catch (error) {
+      if (!isThrottled(error)) throw error
+      if (!this.#hasWaited) process.stderr.write(`Slowing down: ${plainText(callFailure(error)!.details)}\n`)
+      this.#hasWaited = true
+    }
+    const turn = this.#queue.then(() => this.#retry(call, isGroup))
+    this.#queue = turn.catch(() => undefined)
+    return turn
+  }
+
+  async #retry<T>(call: () => Promise<T>, isGroup: boolean): Promise<T> {
+    for (
+      let pauseMs = PAUSE_MS, waitedMs = 0;
+      this.#stop === undefined;
+      pauseMs = Math.min(2 * pauseMs, PAUSE_MS_MAX)
+    ) {
+      try {
+        return await call()
+      } catch (error) {
+        if (!isThrottled(error) || (isGroup && waitedMs >= GROUP_PATIENCE_MS)) throw error
+        if (waitedMs >= PATIENCE_MS) this.#stop = new CommandFailed(plainText(callFailure(error)!.details))
+      }
+      await delay(pauseMs)
+      waitedMs += pauseMs
+    }
+    throw this.#stop
+  }
+}
+
+const isThrottled = (error: unknown): boolean => THROTTLED.test(callFailure(error)?.details ?? '')

@@ -1,0 +1,62 @@
+// Finds the keys that an owner reference may mean. It names a kind, whereas keys have the name of a resource.
+
+import { type Key, bytesOfKey, keyOf, prefixEnd } from '../../../base/index.js'
+import { type StoredObject, directoryOf, objectKey, storedObjectOf } from '../../../kubernetes/index.js'
+import { decodeKeyValue } from './etcdctl-output.js'
+import type { PatientCalls } from './undelete-calls.js'
+
+/** Directories of one root that are looked at. A cluster has one for each kind. */
+const DIRECTORIES_MAX = 10_000
+
+export interface Owner {
+  readonly kind: string
+  readonly namespace: string
+  readonly name: string
+  readonly uid: string
+}
+
+export class Kinds {
+  readonly #calls: PatientCalls
+  /** Kinds by root and directory; empty for encrypted objects. */
+  readonly #roots = new Map<Key, Map<string, string>>()
+  readonly #explored = new Map<Key, Promise<void>>()
+
+  constructor(calls: PatientCalls) {
+    this.#calls = calls
+  }
+
+  learn({ root, directory, metadata }: StoredObject): void {
+    const kinds = this.#roots.get(root) ?? new Map<string, string>()
+    if (!kinds.get(directory)) this.#roots.set(root, kinds.set(directory, metadata?.kind ?? ''))
+  }
+
+  /** Learns the kinds that exist below `root`, from the first key of each directory. */
+  explore(root: Key): Promise<void> {
+    if (!this.#explored.has(root)) this.#explored.set(root, this.#explore(root))
+    return this.#explored.get(root)!
+  }
+
+  /** An owner is in the namespace of its dependent, or in none. Groups may share the name of a kind. */
+  keysOf(root: Key, { kind, namespace, name }: Owner): Key[] {
+    const stem = `/${kind.toLowerCase().slice(0, -1)}`
+    const keys: Key[] = []
+    for (const [directory, known] of this.#roots.get(root) ?? []) {
+      if (known === '' ? !`/${directory}`.includes(stem) : known !== kind) continue
+      for (const one of new Set([namespace, ''])) keys.push(objectKey(root, directory, one, name))
+    }
+    return keys
+  }
+
+  async #explore(root: Key): Promise<void> {
+    const rangeEnd = bytesOfKey(prefixEnd(root))
+    for (let from = root, count = 0; count < DIRECTORIES_MAX; count++) {
+      const [kv] = (await this.#calls.range({ key: bytesOfKey(from), rangeEnd, limit: 1 })).kvs.map(decodeKeyValue)
+      if (kv === undefined) return
+      const key = keyOf(kv.key)
+      const object = storedObjectOf(key, kv.value)
+      if (object !== undefined) this.learn(object)
+      const directory = directoryOf(key.slice(root.length))
+      from = directory === undefined ? (`${key}\0` as Key) : prefixEnd(`${root}${directory}` as Key)
+    }
+  }
+}

@@ -1,0 +1,83 @@
+// The order in which `quorate undelete` writes Kubernetes objects while the controllers run.
+//
+// The garbage collector deletes an object that it sees before its owner. But a controller that sees an owner before its
+// dependents makes new ones under the same names: a StatefulSet gets empty claims. So an owner and its direct
+// dependents are written in one transaction.
+//
+// A third level must come later. The collector remembers deleted owners for good. If it sees a pod before the pod's
+// ReplicaSet, it examines that ReplicaSet, trusts its memory that the Deployment is gone, and deletes it.
+
+import { Directory } from '../../../kubernetes/index.js'
+
+/** Longer chains of owners are cycles in practice. Their objects come last, and fail for lack of an owner. */
+const DEPTH_MAX = 32
+
+/** Objects that controllers make for each namespace, unless they exist. */
+const MADE_FOR_NAMESPACE = /\/(?:serviceaccounts\/[^/]+\/default|configmaps\/[^/]+\/kube-root-ca\.crt)$/
+
+/** Directories of what others use, or would make anew, without owning it. */
+const USED: ReadonlySet<string> = new Set([
+  ...[Directory.claims, Directory.volumes, 'configmaps/', 'ipaddresses/', 'secrets/', 'serviceaccounts/'],
+  'services/endpoints/',
+])
+
+export interface Ordered<T> {
+  readonly key: string
+  readonly directory: string
+  /** Its namespace and its definition, as far as they are restored too. */
+  readonly containers: readonly T[]
+  /** Its owners that are restored too. */
+  readonly owners: readonly T[]
+}
+
+/** Returns stages, which are written one after the other. A stage has groups, each an object and those that join it. */
+export function stagesOf<T extends Ordered<T>>(objects: readonly T[]): T[][][] {
+  const claimOwners = new Set(
+    objects.flatMap(({ directory, owners }) => (directory === Directory.claims ? owners : [])),
+  )
+  const places = new Map<T, { readonly stage: number; readonly group: T[] }>()
+  const stages: T[][][] = []
+  const parentsOf = (object: T): T[] => [...object.containers, ...object.owners]
+  const place = (object: T, stage: number): void => {
+    const group = [object]
+    places.set(object, { stage, group })
+    ;(stages[stage] ??= []).push(group)
+  }
+  for (const object of parentsFirst(objects, parentsOf)) {
+    const stageAfter = (parents: readonly T[]): number =>
+      parents.reduce((stage, parent) => Math.max(stage, (places.get(parent)?.stage ?? DEPTH_MAX) + 1), 0)
+    const [leader] = MADE_FOR_NAMESPACE.test(object.key) ? object.containers : object.owners
+    const ahead = leader && places.get(leader)
+    const others = parentsOf(object).filter((parent) => parent !== leader)
+    // An owner of claims leads a group of its own, because nothing matters more than their data.
+    if (
+      ahead?.group[0] === leader &&
+      ahead !== undefined &&
+      !claimOwners.has(object) &&
+      stageAfter(others) <= ahead.stage
+    ) {
+      places.set(object, ahead)
+      ahead.group.push(object)
+    } else place(object, Math.max(firstStageOf(object.directory), stageAfter(parentsOf(object))))
+  }
+  // A transaction may not have room for a whole group.
+  const rank = ({ directory }: T): number => (directory === Directory.claims ? 0 : directory === 'pods/' ? 2 : 1)
+  return stages
+    .filter(Boolean)
+    .map((groups) => groups.map(([leader, ...rest]) => [leader!, ...rest.sort((a, b) => rank(a) - rank(b))]))
+}
+
+const firstStageOf = (directory: string): number =>
+  directory === Directory.namespaces || directory === Directory.definitions ? 0 : USED.has(directory) ? 1 : 2
+
+/** Sorts objects so that each follows its parents, as far as those form no cycle. */
+export function parentsFirst<T>(objects: readonly T[], parentsOf: (object: T) => readonly T[]): Set<T> {
+  const sorted = new Set<T>()
+  let waiting = objects
+  for (let depth = 0; depth < DEPTH_MAX && waiting.length > 0; depth++) {
+    for (const object of waiting) if (parentsOf(object).every((parent) => sorted.has(parent))) sorted.add(object)
+    waiting = waiting.filter((object) => !sorted.has(object))
+  }
+  for (const object of waiting) sorted.add(object)
+  return sorted
+}

@@ -1,0 +1,144 @@
+// What `quorate undelete` prints: a line for each key, and a summary.
+
+import { CommandFailed } from '../common/run.js'
+import { bytesText } from '../common/status-text.js'
+import { print } from './session.js'
+import { keyText, pluralText } from './text.js'
+
+const DELETIONS_SHOWN = 5
+/** Deletions whose keys are counted. Beyond it, the smaller half is forgotten. */
+const DELETIONS_MAX = 10_000
+
+/** Why a key is left alone on purpose, by the outcome in JSON. */
+const SKIPS = {
+  exists: 'exists',
+  leased: 'it had a lease, as locks do; --with-lease restores it',
+  'lease-ended': 'its lease has ended; --without-lease restores it',
+} as const
+
+/** Why a key cannot be restored, by the outcome in JSON. */
+const FAILURES = {
+  compacted: 'its value from before the deletion is compacted; use --snapshot or --from',
+  refused: 'the member refused it',
+  terminating: 'Kubernetes is still deleting it; save a snapshot now, and try again once it is gone',
+  encrypted: 'it is encrypted, and its last value may be marked for deletion; use --to-revision',
+  'needs-parent': 'Kubernetes would delete it again, or not serve it',
+} as const
+
+export type Outcome = 'restore' | keyof typeof SKIPS | keyof typeof FAILURES
+
+export interface Result {
+  readonly key: Uint8Array
+  readonly outcome: Outcome
+  readonly valueBytes?: number | undefined
+  readonly deletedAt?: number | undefined
+  /** Details of a failure. */
+  readonly reason?: string | undefined
+  /** Why the key may not be back for good. */
+  readonly warning?: string | undefined
+}
+
+export class Report {
+  restored = 0
+  readonly #applies: boolean
+  readonly #isJson: boolean
+  #lines = ''
+  #bytes = 0
+  #skipped = 0
+  #failed = 0
+  #warned = 0
+  /** Number of restored keys by the revision of their deletion. */
+  #deletions = new Map<number, number>()
+  #hasForgotten = false
+  readonly #namespaces: string[] = []
+
+  constructor(applies: boolean, isJson: boolean) {
+    this.#applies = applies
+    this.#isJson = isJson
+  }
+
+  get isEmpty(): boolean {
+    return this.restored + this.#skipped + this.#failed === 0
+  }
+
+  /** Counts a result. Its line waits for `flush`. */
+  add(result: Result): void {
+    const { outcome, valueBytes, deletedAt, reason, warning } = result
+    const key = keyText(result.key)
+    const line = `${this.#count(key, result)}\n${warning === undefined ? '' : `  warning: ${warning}\n`}`
+    if (warning !== undefined) this.#warned++
+    this.#lines += this.#isJson ? `${JSON.stringify({ key, outcome, valueBytes, deletedAt, reason, warning })}\n` : line
+  }
+
+  /** Reports a restored key that is deleted again. */
+  addLoss(key: Uint8Array): void {
+    this.#warned++
+    process.stderr.write(`Warning: Kubernetes has deleted ${keyText(key)} again\n`)
+  }
+
+  /** Offers the deletion of a namespace as a choice, since it spans many revisions. */
+  addNamespace(key: Uint8Array, first: number, last: number): void {
+    if (this.#namespaces.length < DELETIONS_SHOWN)
+      this.#namespaces.push(`The deletion of ${keyText(key)} with its contents: --deleted-at ${first}-${last}\n`)
+  }
+
+  readonly flush = async (): Promise<void> => {
+    const lines = this.#lines
+    this.#lines = ''
+    if (lines !== '') await print(lines)
+  }
+
+  /** @throws CommandFailed if keys were to be written, and not all of them are back for good */
+  async end(): Promise<void> {
+    await this.flush()
+    if (!this.#isJson) await print(this.#summary())
+    const problems = [
+      ...(this.#failed > 0 ? [`${pluralText(this.#failed, 'key')} could not be restored`] : []),
+      ...(this.#warned > 0 ? [`${pluralText(this.#warned, 'key')} may not be back for good: see the warnings`] : []),
+    ]
+    if (this.#applies && problems.length > 0) throw new CommandFailed(problems.join('; '))
+  }
+
+  #count(key: string, { outcome, valueBytes = 0, deletedAt, reason }: Result): string {
+    if (outcome === 'restore') {
+      this.restored++
+      this.#bytes += valueBytes
+      if (deletedAt !== undefined) this.#countDeletion(deletedAt)
+      return `restore ${key} (${bytesText(valueBytes)}${deletedAt === undefined ? '' : `, deleted at revision ${deletedAt}`})`
+    }
+    if (isSkip(outcome)) {
+      this.#skipped++
+      return `skip ${key} (${SKIPS[outcome]})`
+    }
+    this.#failed++
+    return `fail ${key} (${FAILURES[outcome]}${reason === undefined ? '' : `: ${reason}`})`
+  }
+
+  #countDeletion(revision: number): void {
+    this.#deletions.set(revision, (this.#deletions.get(revision) ?? 0) + 1)
+    if (this.#deletions.size <= DELETIONS_MAX) return
+    this.#deletions = new Map(this.#largest(DELETIONS_MAX / 2))
+    this.#hasForgotten = true
+  }
+
+  #largest(count: number): [number, number][] {
+    return [...this.#deletions].sort(([a, aKeys], [b, bKeys]) => bKeys - aKeys || b - a).slice(0, count)
+  }
+
+  #summary(): string {
+    const keys = `${pluralText(this.restored, 'key')} (${bytesText(this.#bytes)})`
+    const skipped = this.#skipped === 0 ? '' : `, ${this.#applies ? 'skipped' : 'skip'} ${this.#skipped}`
+    const failed = this.#failed === 0 ? '' : `, ${this.#applies ? 'failed' : 'fail'} on ${this.#failed}`
+    if (this.#applies) return `Restored ${keys}${skipped}${failed}.\n`
+    const choices = this.#largest(DELETIONS_SHOWN).map(
+      ([revision, count]) => `  --deleted-at ${revision}   ${pluralText(count, 'key')}\n`,
+    )
+    const count = this.#hasForgotten ? `more than ${DELETIONS_MAX / 2}` : this.#deletions.size
+    const several =
+      this.#deletions.size > 1 ? `The keys are of ${count} deletions. The largest:\n${choices.join('')}` : ''
+    const next = this.restored > 0 ? ': add --apply' : ''
+    return `${several}${this.#namespaces.join('')}Would restore ${keys}${skipped}${failed}. Nothing was written${next}.\n`
+  }
+}
+
+const isSkip = (outcome: Outcome): outcome is keyof typeof SKIPS => outcome in SKIPS

@@ -1,0 +1,67 @@
+// Keeps values until their turn comes, so that a compaction cannot take them meanwhile. The first megabytes stay in
+// memory. The rest goes into a file without a name, encrypted with a key that only this process has: they are secrets.
+
+import { createCipheriv, randomBytes, randomUUID } from 'node:crypto'
+import { type FileHandle, open, unlink } from 'node:fs/promises'
+import { join } from 'node:path'
+import { fileError } from '../common/file-error.js'
+
+const MEMORY_BYTES_MAX = 32 * 1024 * 1024
+
+/** A value, or its place in the file. */
+export type Spooled = Uint8Array | { readonly position: number; readonly length: number }
+
+export class Spool {
+  readonly #secret = randomBytes(32)
+  #memoryBytes = 0
+  #fileBytes = 0
+  #path = ''
+  #file: Promise<FileHandle> | undefined
+
+  /** `value` is borrowed. */
+  async put(value: Uint8Array): Promise<Spooled> {
+    const { length } = value
+    if (this.#memoryBytes + length <= MEMORY_BYTES_MAX) {
+      this.#memoryBytes += length
+      return new Uint8Array(value)
+    }
+    const position = this.#fileBytes
+    this.#fileBytes += length
+    try {
+      const file = await (this.#file ??= this.#open())
+      const bytes = this.#crypt(value, position)
+      for (let done = 0; done < length;)
+        done += (await file.write(bytes, done, length - done, position + done)).bytesWritten
+    } catch (error) {
+      throw fileError(error, this.#path)
+    }
+    return { position, length }
+  }
+
+  async get(spooled: Spooled): Promise<Uint8Array> {
+    if (spooled instanceof Uint8Array) return spooled
+    const { position, length } = spooled
+    const { buffer, bytesRead } = await (await this.#file!).read(Buffer.alloc(length), 0, length, position)
+    if (bytesRead !== length) throw new Error(`${this.#path} is shorter than what was written to it`)
+    return this.#crypt(buffer, position)
+  }
+
+  async close(): Promise<void> {
+    await (await this.#file?.catch(() => undefined))?.close()
+  }
+
+  async #open(): Promise<FileHandle> {
+    const { temporaryDirectory } = await import('../backup/place.js')
+    this.#path = join(await temporaryDirectory(), `quorate-undelete-${randomUUID()}`)
+    const file = await open(this.#path, 'wx+', 0o600)
+    await unlink(this.#path)
+    return file
+  }
+
+  /** Counter mode is its own inverse. The position gives each value counters of its own. */
+  #crypt(bytes: Uint8Array, position: number): Uint8Array {
+    const counter = Buffer.alloc(16)
+    counter.writeBigUInt64BE(BigInt(position))
+    return createCipheriv('aes-256-ctr', this.#secret, counter).update(bytes)
+  }
+}
