@@ -54,7 +54,8 @@ export function storedObjectOf(key: Key, value: Uint8Array): StoredObject | unde
   const rest = key.slice(root.length + directory.length).split('/')
   if (rest.length > 2) return undefined
   const [group, plural] = directory.split('/') as [string, string]
-  const isCustom = group.includes('.') && !BUILT_IN.test(directory) && (metadata === undefined || value[0] === OPEN_BRACE)
+  const isCustom =
+    group.includes('.') && !BUILT_IN.test(directory) && (metadata === undefined || value[0] === OPEN_BRACE)
   const definition = isCustom ? (`${root}${Directory.definitions}${plural}.${group}` as Key) : undefined
   return { root: root as Key, directory, namespace: rest.length === 2 ? rest[0]! : '', definition, metadata }
 }

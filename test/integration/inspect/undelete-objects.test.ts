@@ -212,10 +212,7 @@ t.test('contents wait for a namespace that is terminating, and go into one that 
   await remove(namespace)
   await namespace.put({ uid: 'new' })
   t.equal((await undelete('--apply')).code, 0)
-  t.same(
-    [await valueOf(namespace.key), await valueOf(secret.key)],
-    [namespace.text({ uid: 'new' }), secret.text()],
-  )
+  t.same([await valueOf(namespace.key), await valueOf(secret.key)], [namespace.text({ uid: 'new' }), secret.text()])
 })
 
 t.test('warns where the data of a claim may be gone', async (t) => {
