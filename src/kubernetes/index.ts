@@ -21,3 +21,5 @@ export const describeValue = async (
  */
 export const diffLines = async (before: string, after: string): Promise<string[]> =>
   (await import('./readable.js')).diffLines(before, after)
+
+export { Directory, type StoredObject, directoryOf, objectKey, readBinding, storedObjectOf } from './storage-keys.js'
