@@ -2,7 +2,7 @@
 
 import { shortKeyText } from './key-text.js'
 import type { MetricsText } from './metrics-text.js'
-import type { PrefixSpace, Space } from './usage.js'
+import type { Space } from './usage.js'
 import { bytesText, countText } from './words.js'
 
 /** Share of the quota from which a store counts as nearly full. */
@@ -32,9 +32,7 @@ export function spaceAdvice(space: Space | undefined, metrics: MetricsText | und
   const quotaBytes = quotaOf(metrics)
   const inUseBytes = metrics?.total('etcd_mvcc_db_total_size_in_use_in_bytes') ?? 0
   if (space === undefined || space.isPartial) return 'Compact and defragment, or raise the quota'
-  const largest = largestOf(space)
-  const share = largest && `${bytesText(largest.bytes)} (${countText((100 * largest.bytes) / space.bytes)} %)`
-  const named = largest === undefined ? '' : `${shortKeyText(largest.prefix)} takes ${share}. `
+  const named = largestText(space)
   const freed = bytesText(space.reclaimableBytes)
   // A full disk raises the alarm too, and so does the quota of another member.
   if (quotaBytes === undefined || !isNearQuota(metrics))
@@ -46,7 +44,13 @@ export function spaceAdvice(space: Space | undefined, metrics: MetricsText | und
   return `${named}A compaction alone will not help: it frees ${freed}. Delete keys, compact and defragment, or raise the quota`
 }
 
-function largestOf({ children: [first], bytes }: Space): PrefixSpace | undefined {
+/** Names the largest prefix, unless the keys that no prefix accounts for take more. */
+function largestText({ children, bytes }: Space): string {
+  const share = (part: number): string => `${bytesText(part)} (${countText((100 * part) / bytes)} %)`
+  const [first] = children
+  const restBytes = children.reduce((rest, child) => rest - child.bytes, bytes)
+  if (restBytes > (first?.bytes ?? 0)) return `Keys without a large common prefix take ${share(restBytes)}. `
   const [second] = first?.children ?? []
-  return second !== undefined && second.bytes >= bytes * NAMED_SHARE ? second : first
+  const largest = second !== undefined && second.bytes >= bytes * NAMED_SHARE ? second : first
+  return largest === undefined ? '' : `${shortKeyText(largest.prefix)} takes ${share(largest.bytes)}. `
 }

@@ -58,6 +58,32 @@ t.test('a snapshot gives the figures of its member, and a compaction frees what 
   })
 })
 
+t.test('the rows add up to the total, also with keys that have no slash', async (t) => {
+  const workbench = new Workbench(t)
+  const operator = new Operator(workbench, (await workbench.start('quorate')).endpoint)
+  const client = await operator.connect()
+  await fill(client, 500, (i) => `session:${i}`, 'v'.repeat(100))
+  await fill(client, 70, (i) => `plain${i}`, 'v')
+  await fill(client, 12, (i) => `/config/${i % 4 === 0 ? '' : `${i % 4}/`}${i}`, 'v')
+  await client.put(Buffer.from('/config/\xff/a', 'latin1'), 'v')
+  await client.delete('plain0')
+  t.match(
+    await operator.run('du'),
+    / 500 +0 {2}session:\n.* 13 +0 {2}\/config\/\n(?:.* {4}\/config\/.+\n){4}.* 3 +0 {4}\(other keys\)\n.* 69 +0 {2}\(other keys\)\n\n/,
+  )
+  for (const flag of ['--depth=0', '--depth=2', '--limit=1', '--limit=3']) {
+    const { total, prefixes, otherKeys } = await operator.json<Du>('du', flag)
+    const isLeaf = (row: UsageRow): boolean => !prefixes.some((one) => one !== row && one.name.startsWith(row.name))
+    const rows = [...prefixes.filter(isLeaf), ...otherKeys]
+    for (const figure of ['keys', 'liveBytes', 'historyBytes'] as const)
+      t.equal(
+        rows.reduce((sum, row) => sum + row[figure]!, 0),
+        total[figure],
+        `${flag} ${figure}`,
+      )
+  }
+})
+
 t.test('on etcd it reads all pages, and says what it cannot know', { skip: missing('etcd') }, async (t) => {
   const workbench = new Workbench(t)
   const operator = new Operator(workbench, (await workbench.start('reference')).endpoint)

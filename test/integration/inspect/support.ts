@@ -47,9 +47,11 @@ export class Operator {
     return JSON.parse(await this.run(...args, '-w', 'json')) as T
   }
 
-  /** Starts a command. With `rows`, it takes its output for a terminal of that height. */
+  /** Starts a command. With `rows`, it takes its input and output for a terminal of that height. */
   spawn(args: readonly string[], rows?: number): Child {
-    const terminal = `--import=data:text/javascript,Object.assign(process.stdout,{isTTY:true,rows:${rows}})`
+    const terminal =
+      `--import=data:text/javascript,Object.assign(process.stdout,{isTTY:true,rows:${rows}});` +
+      'Object.assign(process.stdin,{isTTY:true,setRawMode(on){process.stderr.write(`raw=${on};`)}})'
     const env = {
       ...cleanEnvironment(),
       ...this.#env,
@@ -116,6 +118,7 @@ export interface Du {
   readonly reclaimableBytes?: number
   readonly total: UsageRow
   readonly prefixes: readonly UsageRow[]
+  readonly otherKeys: readonly UsageRow[]
   readonly largestKeys: readonly UsageRow[]
   readonly mostRevisedKeys?: readonly UsageRow[]
 }

@@ -154,9 +154,15 @@ t.test(
     const workbench = new Workbench(t)
     const browser = workbench.own(await Browser.start())
     await browser.show(DESKTOP)
-    for (const [keys, advice] of [
-      [3, /\/app\/cache\/ takes .* \(9\d %\)\. A compaction will help: it frees 3\.\d MiB/],
-      [1000, /\/app\/cache\/ takes .*\. A compaction alone will not help: it frees 0 bytes\. Delete keys/],
+    for (const [prefix, keys, advice] of [
+      ['/app/cache/', 3, /\/app\/cache\/ takes .* \(9\d %\)\. A compaction will help: it frees 3\.\d MiB/],
+      [
+        '/app/cache/',
+        1000,
+        /\/app\/cache\/ takes .*\. A compaction alone will not help: it frees 0 bytes\. Delete keys/,
+      ],
+      ['session:', 999, /session: takes .* \(9\d %\)/],
+      ['plain', 998, /Keys without a large common prefix take .* \(9\d %\)/],
     ] as const) {
       const server = await workbench.start('quorate', {
         flags: ['--enable-ui', `--quota-backend-bytes=${4 * 2 ** 20}`],
@@ -164,7 +170,7 @@ t.test(
       const client = await new Operator(workbench, server.endpoint).connect()
       await client.put('/app/config/k', 'v'.repeat(100_000))
       const write = async (): Promise<void> => {
-        for (let i = 0; ; i++) await client.put(`/app/cache/${i % keys}`, 'v'.repeat(50_000))
+        for (let i = 0; ; i++) await client.put(`${prefix}${i % keys}`, 'v'.repeat(50_000))
       }
       await t.rejects(write(), /database space exceeded/)
       await browser.open(`${server.url}/ui`)

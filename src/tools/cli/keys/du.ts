@@ -4,7 +4,7 @@ import { setTimeout } from 'node:timers/promises'
 import { type Key, NO_LEASE, keyOf, prefixEndBytes } from '../../../base/index.js'
 import { callFailure } from '../../../client/index.js'
 import { Usage, UsageReport } from '../../../core/mvcc/index.js'
-import { KeyValueView, errors, quoratepb } from '../../../proto/index.js'
+import { KeyValueView, errors, messageOf, quoratepb } from '../../../proto/index.js'
 import { type FlagValues, durationFlag, textFlag, uintFlag } from '../common/flags.js'
 import { wantsJson } from '../common/format.js'
 import { ProgressLine } from '../common/progress.js'
@@ -25,6 +25,8 @@ interface Space {
   readonly reclaimableBytes?: number
   readonly total: Row
   readonly prefixes: readonly Row[]
+  /** For the total and each prefix with rows below it: its keys that are in none of those rows. */
+  readonly otherKeys: readonly Row[]
   readonly largestKeys: readonly Row[]
   readonly mostRevisedKeys?: readonly Row[]
 }
@@ -38,12 +40,21 @@ interface Row {
   readonly revisions?: number
 }
 
+/** A line of the table: a prefix, or the keys of a prefix that are in no line below it. */
+interface Line {
+  readonly usage: quoratepb.PrefixUsage
+  readonly level: number
+  readonly isRest: boolean
+}
+
+const FIGURES = ['keys', 'liveBytes', 'leasedKeys', 'historyBytes', 'revisions'] as const
+
 export const du = keyCommand('du', {
   usage: '[prefix] [flags]',
   summary: 'Shows the space that prefixes and keys take, and what a compaction would free',
   details: 'A quorate member answers from its key index. From etcd, all keys and values are read, at a slow pace.',
   flags: [
-    uintFlag('depth', '2', 'levels of prefixes to show; a level ends with a slash'),
+    uintFlag('depth', '2', 'levels of prefixes to show'),
     uintFlag('limit', '30', 'number of prefixes to show'),
     textFlag('snapshot', '', 'snapshot file to read instead of a member'),
     durationFlag('command-timeout', '1m0s', 'timeout of each request'),
@@ -56,26 +67,31 @@ export const du = keyCommand('du', {
     request.prefix = keyArgument(flags, args[0] ?? '')
     request.depth = countWithin(flags, 'depth', 0, 16)
     request.limit = countWithin(flags, 'limit', 1, 1000)
-    const space = await measure(flags, request)
-    await print(isJson ? `${JSON.stringify(space)}\n` : spaceText(space))
+    const [source, response] = await measure(flags, request)
+    const lines = linesBelow(response.total!, response.prefixes)
+    const space = spaceOf(source, response, lines)
+    await print(isJson ? `${JSON.stringify(space)}\n` : spaceText(space, lines))
   },
 })
 
-async function measure(flags: FlagValues, request: quoratepb.UsageRequest): Promise<Space> {
+async function measure(
+  flags: FlagValues,
+  request: quoratepb.UsageRequest,
+): Promise<[Space['source'], quoratepb.UsageResponse]> {
   const prefix = keyOf(request.prefix)
   const report = new UsageReport(prefix, request.depth, request.limit)
   if (flags.isGiven('snapshot')) {
     const { snapshotUsage } = await import('../../../backup/snapshot/index.js')
     const { readSnapshotFile } = await import('../common/snapshot-file.js')
     const read = readSnapshotFile(flags.text('snapshot'), 2, (file) => snapshotUsage(file, prefix, report))
-    return spaceOf('snapshot', await read)
+    return ['snapshot', await read]
   }
   const session = await Session.open(flags)
   try {
-    return spaceOf('index', await session.inspect(quoratepb.InspectService.methods.usage, request))
+    return ['index', await session.inspect(quoratepb.InspectService.methods.usage, request)]
   } catch (error) {
     if (!(error instanceof NoInspection)) throw error
-    return spaceOf('reads', await readAll(session, request.prefix, report))
+    return ['reads', await readAll(session, request.prefix, report)]
   }
 }
 
@@ -110,7 +126,7 @@ async function readAll(session: Session, prefix: Uint8Array, report: UsageReport
   }
 }
 
-function spaceOf(source: Space['source'], response: quoratepb.UsageResponse): Space {
+function spaceOf(source: Space['source'], response: quoratepb.UsageResponse, lines: readonly Line[]): Space {
   const knowsHistory = source !== 'reads'
   const rowOf = ({ prefix, keys, liveBytes, leasedKeys, historyBytes, revisions }: quoratepb.PrefixUsage): Row => ({
     name: keyText(prefix),
@@ -126,21 +142,16 @@ function spaceOf(source: Space['source'], response: quoratepb.UsageResponse): Sp
     partial,
     total: rowOf(total!),
     prefixes: prefixes.map(rowOf),
+    otherKeys: lines.filter(({ isRest }) => isRest).map(({ usage }) => rowOf(usage)),
     largestKeys: largest.map(rowOf),
     ...(knowsHistory && { reclaimableBytes, mostRevisedKeys: mostRevised.map(rowOf) }),
   }
 }
 
-function spaceText({
-  revision,
-  partial,
-  reclaimableBytes,
-  total,
-  prefixes,
-  largestKeys,
-  mostRevisedKeys = [],
-}: Space): string {
-  const history = ({ historyBytes }: Row): string => (historyBytes === undefined ? '?' : bytesText(historyBytes))
+function spaceText(space: Space, lines: readonly Line[]): string {
+  const { revision, partial, reclaimableBytes, total, largestKeys, mostRevisedKeys = [] } = space
+  const history = ({ historyBytes = 0 }: Pick<Row, 'historyBytes'>): string =>
+    reclaimableBytes === undefined ? '?' : bytesText(historyBytes)
   const summary = [
     `Revision ${revision}: ${pluralText(total.keys, 'key')} (${countText(total.leasedKeys)} with a lease), ${bytesText(total.liveBytes)} live` +
       (reclaimableBytes === undefined ? '.' : `, ${history(total)} of history.`),
@@ -149,9 +160,9 @@ function spaceText({
       : `A compaction would free ${bytesText(reclaimableBytes)}.`,
     ...(partial ? ['Only keys that you may read are counted.'] : []),
   ]
-  const byPrefix = asTree(prefixes).map(([row, level]) => [
-    ...[bytesText(row.liveBytes), history(row), countText(row.keys), countText(row.leasedKeys)],
-    '  '.repeat(level) + row.name,
+  const byPrefix = lines.map(({ usage, level, isRest }) => [
+    ...[bytesText(usage.liveBytes), history(usage), countText(usage.keys), countText(usage.leasedKeys)],
+    '  '.repeat(level) + (isRest ? '(other keys)' : keyText(usage.prefix)),
   ])
   const largest = largestKeys.slice(0, KEYS_SHOWN).map((row) => [bytesText(row.liveBytes), row.name])
   const revised = mostRevisedKeys.slice(0, KEYS_SHOWN).map((row) => [countText(row.revisions!), history(row), row.name])
@@ -165,16 +176,20 @@ function spaceText({
     .join('\n')
 }
 
-/** Puts each prefix below its parent, with its level. Siblings keep their order, and parents come first in `rows`. */
-function asTree(rows: readonly Row[], level = 0): [Row, number][] {
-  const isBelow = (row: Row, parent: Row): boolean => row !== parent && row.name.startsWith(parent.name)
-  return rows
-    .filter((row) => !rows.some((parent) => isBelow(row, parent)))
-    .flatMap((root) => [
-      [root, level],
-      ...asTree(
-        rows.filter((row) => isBelow(row, root)),
-        level + 1,
-      ),
-    ])
+/** Returns lines that add up to `parent`. `below` are its prefixes of all levels, each after its own parent. */
+function linesBelow(parent: quoratepb.PrefixUsage, below: readonly quoratepb.PrefixUsage[], level = 0): Line[] {
+  const children: { usage: quoratepb.PrefixUsage; name: Key; below: quoratepb.PrefixUsage[] }[] = []
+  const rest = messageOf(quoratepb.PrefixUsage, parent)
+  for (const usage of below) {
+    const name = keyOf(usage.prefix)
+    const child = children.find((one) => name.startsWith(one.name))
+    if (child !== undefined) child.below.push(usage)
+    else children.push({ usage, name, below: [] })
+  }
+  for (const { usage } of children) for (const figure of FIGURES) rest[figure] -= usage[figure]
+  const lines = children.flatMap(({ usage, below }) => [
+    { usage, level, isRest: false },
+    ...(below.length === 0 ? [] : linesBelow(usage, below, level + 1)),
+  ])
+  return rest.liveBytes + rest.historyBytes === 0 ? lines : [...lines, { usage: rest, level, isRest: true }]
 }
