@@ -1,6 +1,7 @@
 export { argumentsOf, optionName } from './option-types.js'
 export { humanBytes } from '../../base/index.js'
 export { parseDuration } from './duration.js'
+export { isFlagName } from './flag-table.js'
 export { isGateOn } from './feature-gates.js'
 export { type Parsed, parseBoolean, parseInteger } from './go-number.js'
 export { quote } from './go-text.js'

@@ -1,10 +1,11 @@
 // Commands of the program. Each is loaded only when it is used, so that it does not slow down the start of the others.
 
 import type { Command } from './command.js'
-import { expandHelp } from './common/split-command.js'
+import { ETCDCTL_COMMANDS, ETCDCTL_FLAGS } from './common/etcdctl.js'
+import { expandHelp, splitCommand } from './common/split-command.js'
 import { endEarlyAsProcessOne, ignoreSignals } from './signals.js'
 
-/** Maps the first argument to a command. Any other argument is a flag of the server. */
+/** Commands by name. Without one, the arguments are flags of the server. */
 export const SUBCOMMANDS: Readonly<Record<string, () => Promise<Command>>> = {
   audit: async () => (await import('./audit.js')).audit,
   backup: async () => (await import('./backup/index.js')).backup,
@@ -40,12 +41,38 @@ const server: Command = async (args) => {
 /** `args` are the words after the program's name. */
 export const runCommand = async (args: readonly string[]): Promise<number | undefined> => {
   ignoreSignals()
-  const [name, ...rest] = expandHelp(args)
+  const [name, ...rest] = expandHelp(await withCommandFirst(args))
   const load = name !== undefined && Object.hasOwn(SUBCOMMANDS, name) ? SUBCOMMANDS[name] : undefined
   if (load !== undefined) return (await load())(rest)
   if (name === undefined) return server([])
   if (name === '' || name.startsWith('-')) return server([name, ...rest])
+  if (ETCDCTL_COMMANDS.has(name)) {
+    process.stderr.write(
+      `Error: unknown command "${name}" for "quorate". Use "etcdctl ${name}", which works with quorate.\n`,
+    )
+    return 1
+  }
   const { unknownCommand } = await import('./common/unknown-command.js')
   process.stderr.write(unknownCommand('quorate', name, Object.keys(SUBCOMMANDS)))
   return 1
+}
+
+/**
+ * Moves a command before the flags that precede it, as in `--endpoints=a:1 get k`. The first flag decides: after one of
+ * the server's, a word such as `get` is a value.
+ */
+async function withCommandFirst(args: readonly string[]): Promise<readonly string[]> {
+  const [, flag] = /^--?([^=]+)/.exec(args[0] ?? '') ?? []
+  const { name, rest } = splitCommand(args)
+  if (flag === undefined || name === undefined) return args
+  const isCommand = Object.hasOwn(SUBCOMMANDS, name) || ETCDCTL_COMMANDS.has(name) || name === 'help'
+  if (!isCommand && !ETCDCTL_FLAGS.has(flag)) return args
+  const { isFlagName } = await import('../../server/config/index.js')
+  if (isFlagName(flag)) return args
+  if (name !== 'help' && name !== 'version') return [name, ...rest]
+  // An alias gives its connection flags to these two as well.
+  const at = args.findIndex((word, i) => word !== rest[i])
+  const isFormat = (word: string, i: number): boolean =>
+    /^(?:-w|--write-out)/.test(word) || /^(?:-w|--write-out)$/.test(args[i - 1] ?? '')
+  return [...args.slice(at), ...(name === 'version' ? args.slice(0, at).filter(isFormat) : [])]
 }

@@ -182,6 +182,13 @@ t.test('keys, values and user agents stay text in a terminal, and top redraws wi
   top.signal('SIGINT')
   t.equal((await top.exited).code, 0)
   t.ok(top.stdout.endsWith('\x1b[?25h\x1b[?1049l'), 'restores the screen and the cursor')
+  for (const key of ['q', '\x03']) {
+    const another = operator.spawn(['top'], 24)
+    another.endInput(`x${key}`)
+    t.equal((await another.exited).code, 0)
+    t.ok(another.stdout.endsWith('\x1b[?25h\x1b[?1049l'), 'a key quits, and restores the screen')
+    t.equal(another.stderr, 'raw=true;raw=false;')
+  }
 })
 
 t.test('wrong arguments are refused before any connection', async (t) => {

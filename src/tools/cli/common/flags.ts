@@ -85,11 +85,15 @@ export class FlagValues {
   }
 }
 
-/** `environment`: prefix of the variables `<PREFIX>_<FLAG_NAME>` that replace flags that are not given. */
+/** `environment`: prefix of the variables `<PREFIX>_<FLAG_NAME>` that replace flags, or only those in `names`. */
 export const parseFlags = (
   known: readonly Flag[],
   words: readonly string[],
-  environment?: { readonly prefix: string; readonly variables: Readonly<Record<string, string | undefined>> },
+  environment?: {
+    readonly prefix: string
+    readonly variables: Readonly<Record<string, string | undefined>>
+    readonly names?: ReadonlySet<string> | undefined
+  },
 ): ParsedFlags => {
   const texts = new Map(known.map(({ name, value }) => [name, value]))
   const given = new Map<string, string[]>()
@@ -99,7 +103,7 @@ export const parseFlags = (
   for (const { name, kind } of environment === undefined ? [] : known) {
     const variable = `${environment!.prefix}_${name.toUpperCase().replaceAll('-', '_')}`
     const text = environment!.variables[variable]
-    if (text === undefined || text === '') continue
+    if (text === undefined || text === '' || environment!.names?.has(name) === false) continue
     const problem = valueError(kind, text)
     if (problem !== undefined) return wrong(`invalid value ${quote(text)} for ${variable}: ${problem}`)
     texts.set(name, text)

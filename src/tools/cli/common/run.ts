@@ -1,6 +1,7 @@
 // Selects and runs subcommands, and determines the exit code.
 
 import { errorText } from '../../../base/index.js'
+import { ETCDCTL_FLAGS } from './etcdctl.js'
 import { type Flag, type FlagValues, flagHelp, parseFlags, wrongFlagText } from './flags.js'
 import { expandHelp, splitCommand } from './split-command.js'
 import { unknownCommand } from './unknown-command.js'
@@ -31,6 +32,8 @@ export interface CommandHelp {
   readonly flags: readonly Flag[]
   /** Prefix of the variables that replace flags. */
   readonly environment?: string
+  /** Whether variables replace all flags, for a command that runs as a service. Otherwise only etcdctl's global ones. */
+  readonly isService?: boolean
 }
 
 export interface Subcommand extends CommandHelp {
@@ -53,7 +56,8 @@ export const usageText = (name: string, { usage, flags }: CommandHelp): string =
 
 export function helpText(name: string, command: CommandHelp): string {
   const { summary, details, environment: prefix } = command
-  const variables = `\nEach flag can also be set by a variable, such as ${prefix}_ENDPOINTS for --endpoints.\n`
+  const which = command.isService === true ? 'Each flag' : 'Each connection flag'
+  const variables = `\n${which} can also be set by a variable, such as ${prefix}_ENDPOINTS for --endpoints.\n`
   const head = details === undefined ? summary : `${summary}\n\n${details}`
   return `${head}\n\n${usageText(name, command)}${prefix === undefined ? '' : variables}`
 }
@@ -77,7 +81,9 @@ export const runSubcommand = async (
   { out, err }: CommandOutput = standard,
 ): Promise<number> => {
   const { environment: prefix } = command
-  const parsed = parseFlags(command.flags, words, prefix === undefined ? undefined : { prefix, variables: process.env })
+  const names = command.isService === true ? undefined : ETCDCTL_FLAGS
+  const environment = prefix === undefined ? undefined : { prefix, variables: process.env, names }
+  const parsed = parseFlags(command.flags, words, environment)
   if (parsed.kind === 'help') {
     out(helpText(name, command))
     return Exit.ok

@@ -1,5 +1,7 @@
 // Finds the name of a subcommand among the words of a command line.
 
+import { ETCDCTL_SWITCHES } from './etcdctl.js'
+
 /** Rewrites `help snapshot save` as `snapshot save --help`. Other words are returned unchanged. */
 export const expandHelp = (words: readonly string[]): readonly string[] =>
   words[0] === 'help' ? [...words.filter((word) => word !== 'help' && !word.startsWith('-')), '--help'] : words
@@ -12,13 +14,14 @@ export interface SplitWords {
 
 /**
  * Splits off the name of the subcommand, which may follow flags: `gateway --endpoints a:1 start`. Like cobra, takes the
- * word after a flag without `=` as its value, because the flags of the subcommand are not known yet.
+ * word after a flag without `=` as its value, because only etcdctl's global flags are known yet.
  */
 export const splitCommand = (words: readonly string[]): SplitWords => {
   let at = 0
   for (let word = words[at]; word?.startsWith('-') === true; word = words[at]) {
     if (word === '--') return { name: undefined, rest: words }
-    at += !word.includes('=') && (word.startsWith('--') || word.length === 2) ? 2 : 1
+    const isAlone = word.includes('=') || ETCDCTL_SWITCHES.has(word.slice(2))
+    at += !isAlone && (word.startsWith('--') || word.length === 2) ? 2 : 1
   }
   return { name: words[at], rest: words.filter((_, i) => i !== at) }
 }

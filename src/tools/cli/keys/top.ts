@@ -18,11 +18,14 @@ const ROWS_PER_MEMBER_MIN = 100
 const INTERVAL_MS_MIN = 100
 /** Switch to the second screen, hide the cursor and clip long lines; and back. */
 const [ENTER, LEAVE] = ['\x1b[?1049h\x1b[?25l\x1b[?7l', '\x1b[?7h\x1b[?25h\x1b[?1049l']
+/** q, and Ctrl-C and Ctrl-\. */
+const QUIT_KEYS = ['q', 'Q', '\x03', '\x1c']
+const CTRL_Z = '\x1a'
 
 export const top = keyCommand('top', {
   usage: '[flags]',
   summary: 'Shows the busiest clients, prefixes and keys, slow calls, watchers and memory of all members',
-  details: 'Rates are those of the last ten seconds. With authentication it needs root.',
+  details: 'Rates are those of the last ten seconds. With authentication it needs root. The key q quits.',
   flags: [
     textFlag('sort', 'calls', 'order of clients, prefixes and keys: calls, bytes or time'),
     uintFlag('depth', '2', 'levels of the prefixes; a level ends with a slash'),
@@ -64,9 +67,23 @@ export const top = keyCommand('top', {
 })
 
 function enterScreen(): void {
-  process.stdout.write(ENTER)
-  process.on('exit', () => process.stdout.write(LEAVE))
+  const { stdin, stdout } = process
+  const show = (isShown: boolean): void => {
+    if (stdin.isTTY) stdin.setRawMode(isShown)
+    stdout.write(isShown ? ENTER : LEAVE)
+  }
+  show(true)
+  process.on('exit', () => show(false))
   for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => process.exit(0))
+  if (!stdin.isTTY) return
+  // In raw mode the terminal sends Ctrl-C and Ctrl-Z as bytes.
+  stdin.setEncoding('latin1').on('data', (keys: string) => {
+    if (QUIT_KEYS.some((key) => keys.includes(key))) process.exit(0)
+    if (!keys.includes(CTRL_Z) || process.platform === 'win32') return
+    show(false)
+    process.kill(process.pid, 'SIGTSTP')
+    show(true)
+  })
 }
 
 /** Asks all members for their activity, over connections that stay open. */

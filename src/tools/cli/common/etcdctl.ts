@@ -1,0 +1,20 @@
+// Facts about etcdctl's command line.
+
+/** Its global flags that take no value. */
+export const ETCDCTL_SWITCHES: ReadonlySet<string> = new Set([
+  ...['debug', 'hex', 'insecure-discovery', 'insecure-skip-tls-verify', 'insecure-transport'],
+])
+
+/** Its global flags. Only these can be set by ETCDCTL_ variables. */
+export const ETCDCTL_FLAGS: ReadonlySet<string> = new Set([
+  ...ETCDCTL_SWITCHES,
+  ...['auth-jwt-token', 'cacert', 'cert', 'command-timeout', 'dial-timeout', 'discovery-srv', 'discovery-srv-name'],
+  ...['endpoints', 'keepalive-time', 'keepalive-timeout', 'key', 'max-recv-bytes', 'max-request-bytes', 'password'],
+  ...['user', 'write-out'],
+])
+
+/** Its commands that quorate does not have. */
+export const ETCDCTL_COMMANDS: ReadonlySet<string> = new Set([
+  ...['alarm', 'auth', 'check', 'compaction', 'completion', 'defrag', 'downgrade', 'elect', 'endpoint', 'lease'],
+  ...['lock', 'make-mirror', 'member', 'move-leader', 'options', 'role', 'txn', 'user'],
+])

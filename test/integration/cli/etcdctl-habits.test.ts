@@ -1,0 +1,45 @@
+// Command lines and variables that users bring along from etcdctl.
+import t from 'tap'
+import { quorateCommand } from '../../support/quorate-command.js'
+import { Workbench } from '../../support/workbench.js'
+
+t.setTimeout(5 * 60_000)
+const workbench = new Workbench(t)
+const { endpoint } = await workbench.start('quorate')
+const run = (line: string, env: Record<string, string> = {}) =>
+  quorateCommand(workbench, line.split(' '), { ETCDCTL_DIAL_TIMEOUT: '20s', ETCDCTL_COMMAND_TIMEOUT: '60s', ...env })
+const at = `--endpoints=${endpoint}`
+
+t.test('flags may precede the command', async (t) => {
+  for (const [line, stdout] of [
+    [`${at} put get put`, /^OK\n$/],
+    [`--endpoints ${endpoint} --insecure-transport get get`, /^get\nput\n$/],
+    [`-w json ${at} get get`, /"count":1/],
+    [`--limit=1 ${at} get get`, /^get\nput\n$/],
+    [`${at} --insecure-transport snapshot save ${workbench.directory()}/a.db`, /saved/],
+    [`${at} help get`, /^Gets a key/],
+    [`${at} -w json version`, /^\{"version"/],
+  ] as const)
+    t.match(await run(line), { code: 0, stdout }, line)
+  t.match(await run(`${at} statsu`), { code: 1, stderr: /Did you mean "quorate status"/ })
+})
+
+t.test("the value of a server's flag is no command", async (t) => {
+  for (const flags of ['--name get', '-name status', '--force-new-cluster --name put', '--name=a --data-dir backup'])
+    t.match(await run(`${flags} --version`), { code: 0, stdout: /^etcd Version/ }, flags)
+  t.match(await run('--name=a get'), { code: 1, stderr: /'get' is not a valid flag|\\"get\\" is not a valid flag/ })
+})
+
+t.test("variables set only etcdctl's global flags", async (t) => {
+  const env = { ETCDCTL_ENDPOINTS: endpoint, ETCDCTL_PREFIX: 'true', ETCDCTL_FROM_KEY: 'true', ETCDCTL_REV: 'x' }
+  await run(`${at} put ab 1`)
+  t.match(await run('del a', env), { code: 0, stdout: /^0\n$/ })
+  t.match(await run('get ab', { ...env, ETCDCTL_WRITE_OUT: 'json' }), { code: 0, stdout: /"count":1/ })
+  const save = `snapshot save ${workbench.directory()}/b.db`
+  t.match(await run(save, { ...env, ETCDCTL_DATA_DIR: workbench.directory() }), { code: 0, stdout: /saved/ })
+})
+
+t.test("etcdctl's other commands point to it", async (t) => {
+  t.match(await run('lease grant 5'), { code: 1, stderr: /^Error: [^\n]*Use "etcdctl lease"[^\n]*\n$/ })
+  t.match(await run(`${at} member list`), { code: 1, stderr: /Use "etcdctl member"/ })
+})
