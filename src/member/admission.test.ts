@@ -12,7 +12,7 @@ function setup(guards: Guards) {
   const store = { hurryCompaction: () => void seen.hurried++ }
   const admission = new Admission({ guards, store, metrics, eventHistory: { waits: (_, why) => (seen.why = why) } })
   const verdict = (): Status | undefined => {
-    const found = admission.check(new etcdserverpb.InternalRaftRequest())
+    const found = admission.check(new etcdserverpb.InternalRaftRequest(), { kind: 'anonymous' })
     return found !== undefined && isCheck(found) ? finish(found) : found
   }
   const raised = (): string[] => String(metrics.render()).match(/^quorate_admission_.* [1-9]$/gm) ?? []

@@ -5,7 +5,7 @@
 // asks them again while a write waits.
 
 import type { Steps } from '../core/mvcc/index.js'
-import type { Counter, EventHistory, Gauge, LabelledMetrics, Status } from '../env/index.js'
+import type { Caller, Counter, EventHistory, Gauge, LabelledMetrics, Status } from '../env/index.js'
 import type { etcdserverpb } from '../proto/index.js'
 
 /** Each reason, with its verdict for a write that it does not admit. */
@@ -40,7 +40,7 @@ export interface Throttle {
 
 export interface Guard {
   /** Returns a refusal, or a check that ends with one or with undefined. Undefined admits the write at once. */
-  check?(request: etcdserverpb.InternalRaftRequest): Status | Check | undefined
+  check?(request: etcdserverpb.InternalRaftRequest, caller: Caller): Status | Check | undefined
   /** Holds back writes that add data. */
   readonly throttle?: Throttle
   /** Returns the cause and the remedy while the guard refuses writes until somebody acts. */
@@ -86,12 +86,12 @@ export class Admission {
   }
 
   /** Asks the guards from position `from` on, like `Guard.check`. The first refusal counts. */
-  check(request: etcdserverpb.InternalRaftRequest, from = 0): Status | Check | undefined {
+  check(request: etcdserverpb.InternalRaftRequest, caller: Caller, from = 0): Status | Check | undefined {
     for (let i = from; i < this.#guards.length; i++) {
       const entry = this.#guards[i]!
-      const verdict = entry[1].check?.(request)
+      const verdict = entry[1].check?.(request, caller)
       if (verdict === undefined) continue
-      if (isCheck(verdict)) return this.#checkSteps(request, i, verdict)
+      if (isCheck(verdict)) return this.#checkSteps(request, caller, i, verdict)
       this.count(entry[0])
       return verdict
     }
@@ -115,13 +115,13 @@ export class Admission {
     this.#options.eventHistory.waits(TASK, first)
   }
 
-  *#checkSteps(request: etcdserverpb.InternalRaftRequest, pos: number, check: Check): Check {
+  *#checkSteps(request: etcdserverpb.InternalRaftRequest, caller: Caller, pos: number, check: Check): Check {
     const refusal = yield* check
     if (refusal !== undefined) {
       this.count(this.#guards[pos]![0])
       return refusal
     }
-    const rest = this.check(request, pos + 1)
+    const rest = this.check(request, caller, pos + 1)
     return rest !== undefined && isCheck(rest) ? yield* rest : rest
   }
 }

@@ -205,7 +205,7 @@ export class Member implements MemberApi {
   propose(request: etcdserverpb.InternalRaftRequest, caller: Caller, waiter: ProposalWaiter): void {
     const refusal = this.#parts.authStore.enabled ? this.#authorize(request, caller) : undefined
     if (refusal !== undefined) return waiter.onFailed(refusal)
-    const verdict = this.#loop.admission.check(request)
+    const verdict = this.#loop.admission.check(request, caller)
     if (verdict === undefined) this.#submit(request, caller, waiter)
     else if (isCheck(verdict)) this.#submitAfter(verdict, request, caller, waiter)
     else waiter.onFailed(verdict)

@@ -181,7 +181,7 @@ export class MemberWiring {
       tracing?.observe(started.memberId, (request) => network.sendTraced(request)),
       audit?.observe({ store, authStore, membership, started, clock }),
     ].filter((observer) => observer !== undefined)
-    resources.use(limits)?.open(store)
+    resources.use(limits)?.open(store, eventHistory)
     const parts: MemberParts = {
       clock,
       random,
@@ -212,7 +212,10 @@ export class MemberWiring {
       observers,
       disk,
       guards: {
-        prefix_limit: limits && { check: (request) => limits.admit(request) },
+        prefix_limit: limits && {
+          check: (request, caller) =>
+            limits.admit(request, () => member.check((request.put ?? request.txn)!, caller) === undefined),
+        },
         key_index: limitIndex(env, indexes, resources),
         tombstones: new DeletionLimit({ store, memory: env.memory, disk }),
       },
@@ -232,7 +235,8 @@ export class MemberWiring {
     }
     const fixed = memberOptions(config, env.memory.shares, disk?.data.unitBytes, () => env.memory.unlentSnapshotBytes)
     const options = { ...fixed, watch: { ...fixed.watch, memory: new LentMemory(env.memory) } }
-    return new Member(...(env.memberHooks?.adjust(parts, options) ?? [parts, options]))
+    const member: Member = new Member(...(env.memberHooks?.adjust(parts, options) ?? [parts, options]))
+    return member
   }
 
   #reopen(): void {

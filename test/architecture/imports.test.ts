@@ -12,7 +12,18 @@ const core = [...basics, 'core/raft', ...state]
 const api = ['api/invoker', 'api/grpc', 'api/json', 'api/http']
 const telemetry = ['metrics', 'tracing', 'audit', 'request-log', 'activity'].map((name) => `telemetry/${name}`)
 const storage = ['storage', 'storage/encryption']
-const shell = [...core, 'host', 'trust', ...storage, 'member', 'net', ...api, ...telemetry, 'server/config', 'kubernetes']
+const shell = [
+  ...core,
+  'host',
+  'trust',
+  ...storage,
+  'member',
+  'net',
+  ...api,
+  ...telemetry,
+  'server/config',
+  'kubernetes',
+]
 
 /** Module -> modules that it may import. A file belongs to the innermost module that contains it. */
 const MAY_IMPORT: Record<string, readonly string[]> = {
@@ -45,7 +56,15 @@ const MAY_IMPORT: Record<string, readonly string[]> = {
   'backup/snapshot': [...core, 'member', ...storage],
   'backup/archive': [...basics, ...storage, 'client', 'backup/snapshot'],
   server: [...shell, 'server/import', 'server/discovery', 'server/limits'],
-  'server/limits': [...basics, 'core/mvcc', 'telemetry/activity', 'telemetry/metrics', 'server/config', 'kubernetes'],
+  'server/limits': [
+    ...basics,
+    'kubernetes',
+    'core/mvcc',
+    'telemetry/activity',
+    'telemetry/metrics',
+    'server/config',
+    'kubernetes',
+  ],
   'server/config': ['base', 'env'],
   'server/import': [...basics, 'core/mvcc', 'core/apply', 'member', 'storage'],
   'server/discovery': [...basics, 'server/config', 'client'],

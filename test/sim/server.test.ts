@@ -25,7 +25,7 @@ const AIMED: readonly [FixedScenario, readonly string[]][] = [
   ],
   [
     { members: 1, flags: [...BASE_FLAGS, '--quorate-limits-file=/etc/limits'], features: ['bulk load'] },
-    ['refused: prefix limit'],
+    ['refused: prefix limit', 'refused: write rate'],
   ],
   [
     {

@@ -189,14 +189,14 @@ function limits({ metrics }: Picture): Problem[] {
     const [soft = Infinity, hard = Infinity] = ['soft', 'hard'].map(
       (level) => metrics.samples(`quorate_limit_${level}`, labels)[0]?.value,
     )
-    if (value <= soft && value < hard) return []
+    const isReached = value >= hard || metrics.samples('quorate_limit_reached', labels)[0]?.value === 1
+    if (value <= soft && !isReached) return []
     const { rule = '', resource = '' } = labels
     const amount = (count: number): string =>
       resource === 'bytes' ? bytesText(count) : `${countText(count)} ${resource.replaceAll('-', ' ')}`
-    const advice =
-      value >= hard
-        ? `Requests beyond ${amount(hard)} are refused.`
-        : `${amount(value)}, above the soft limit of ${amount(soft)}.`
+    const advice = isReached
+      ? `Requests beyond ${amount(hard)} are refused.`
+      : `${amount(value)}, above the soft limit of ${amount(soft)}.`
     return [warning(`The limit "${rule}" on ${resource} is reached`, advice, MANUAL.limits)]
   })
   const isWrong = metrics.samples('quorate_limits_file_valid')[0]?.value === 0

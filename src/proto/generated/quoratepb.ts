@@ -14,7 +14,7 @@ export type ActivityOrder = (typeof ActivityOrder)[keyof typeof ActivityOrder]
 
 export class UsageRequest {
   prefix: Uint8Array = EMPTY_BYTES
-  /** Levels of prefixes below it, each of which ends with a slash; at most 16. */
+  /** Levels of prefixes below it, at most 16. A level ends with a slash, or else with one of `:.|#=_-`. */
   depth: number = 0
   /** Length of each list in the response; 0 means 20, and at most 1,000 are returned. */
   limit: number = 0
@@ -1230,9 +1230,9 @@ export const MemoryHolderCodec: WireCodec<MemoryHolder> = {
 /** One limit of a rule in the limits file. */
 export class LimitState {
   rule: string = ''
-  /** `bytes`, `keys` or `requests-per-second`. */
+  /** `bytes`, `keys`, `writes-per-second` or `requests-per-second`. */
   resource: string = ''
-  /** For a rate, that of the busiest client. */
+  /** For a rate of requests, that of the busiest client. */
   used: number = 0
   /** -1 without this level. */
   soft: number = 0

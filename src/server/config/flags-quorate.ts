@@ -128,7 +128,7 @@ export const quorateFlags = {
     'string',
     '',
     WORKS,
-    'File with limits of the keys and bytes below prefixes, and of the requests per second of clients. It is reloaded when it changes.',
+    'File with limits of the keys, bytes and writes per second below prefixes, and of the requests per second of clients. It is reloaded when it changes.',
   ),
   'quorate-root-password-file': row(
     'string',

@@ -4,14 +4,14 @@
 import type { CallLimiter, Clock } from '../../env/index.js'
 import { type ClientMethod, etcdserverpb, operationsOf } from '../../proto/index.js'
 import { type ClientName, clientNameOf } from '../../telemetry/activity/index.js'
+import { Bucket } from './bucket.js'
 import { Limit } from './limit.js'
+import { type Network, contains } from './network.js'
 import { type ClientRule, RATE } from './rules.js'
 
 /** Active clients that one rule tells apart. Further ones share a bucket until idle ones are forgotten. */
 export const CLIENTS_MAX = 4096
 const OTHERS = '*'
-/** A shorter period, as after a reload, would exaggerate a burst. */
-const MEASURED_MS_MIN = 900
 
 /** All other calls pass: deletions, renewals, logins and administration. */
 const LIMITED: ReadonlySet<string> = new Set<ClientMethod>([
@@ -19,22 +19,11 @@ const LIMITED: ReadonlySet<string> = new Set<ClientMethod>([
   ...(['Lock', 'Campaign', 'Proclaim', 'Leader', 'Observe', 'Usage', 'Keys', 'History'] as const),
 ])
 
-class Bucket {
-  tokens: number
-  filledMs: number
-  /** Requests since the last `measure`, refused ones included. */
-  requests = 0
-
-  constructor(tokens: number, nowMs: number) {
-    this.tokens = tokens
-    this.filledMs = nowMs
-  }
-}
-
 class RuleBuckets {
   readonly limit: Limit
   /** Rate of the busiest client at the last `measure`, and the values of its fields. */
   busiest = { rate: 0, client: '' }
+  hasMatched = false
   readonly #rule: ClientRule
   readonly #buckets = new Map<string, Bucket>()
 
@@ -49,17 +38,14 @@ class RuleBuckets {
     let id = ''
     for (const [field, pattern] of patterns) {
       const text = client[field]
-      if (pattern.endsWith('*') ? text === '' || !text.startsWith(pattern.slice(0, -1)) : text !== pattern)
-        return undefined
+      if (!matches(pattern, text)) return undefined
       id += id === '' ? `${field}=${text}` : `\n${field}=${text}`
     }
     if (this.#buckets.size >= CLIENTS_MAX && !this.#buckets.has(id)) id = OTHERS
     let bucket = this.#buckets.get(id)
     if (bucket === undefined) this.#buckets.set(id, (bucket = new Bucket(rate.hard, nowMs)))
-    if (rate.hard < Infinity)
-      bucket.tokens = Math.min(rate.hard, bucket.tokens + (rate.hard * (nowMs - bucket.filledMs)) / 1000)
-    bucket.filledMs = nowMs
-    bucket.requests++
+    this.hasMatched = true
+    bucket.fill(nowMs).requests++
     return bucket
   }
 
@@ -78,16 +64,19 @@ class RuleBuckets {
 export class ClientLimits {
   readonly #clock: Clock
   readonly #rules: readonly RuleBuckets[]
-  #measuredMs: number
 
   constructor(clock: Clock, rules: readonly ClientRule[]) {
     this.#clock = clock
     this.#rules = rules.map((rule) => new RuleBuckets(rule))
-    this.#measuredMs = clock.monotonicMs()
   }
 
   get limits(): readonly Limit[] {
     return this.#rules.map(({ limit }) => limit)
+  }
+
+  /** Names of the rules that no client has matched. */
+  get unmatched(): string[] {
+    return this.#rules.flatMap(({ hasMatched, limit }) => (hasMatched ? [] : limit.rule))
   }
 
   /** A refused request takes no token of any rule. */
@@ -104,17 +93,19 @@ export class ClientLimits {
   }
 
   /** Updates the rates, and forgets idle clients. Call it once a second. */
-  measure(): void {
-    const nowMs = this.#clock.monotonicMs()
-    if (nowMs - this.#measuredMs < MEASURED_MS_MIN) return
-    for (const rule of this.#rules) rule.measure(nowMs - this.#measuredMs)
-    this.#measuredMs = nowMs
+  measure(periodMs: number): void {
+    for (const rule of this.#rules) rule.measure(periodMs)
   }
 
   /** Names the busiest client of a limit; undefined for a limit of a prefix. */
   busiestOf(limit: Limit): string | undefined {
     return this.#rules.find((rule) => rule.limit === limit)?.busiest.client.replaceAll('\n', ' ')
   }
+}
+
+function matches(pattern: string | Network, text: string): boolean {
+  if (typeof pattern !== 'string') return contains(pattern, text)
+  return pattern.endsWith('*') ? text !== '' && text.startsWith(pattern.slice(0, -1)) : text === pattern
 }
 
 function onlyDeletes(request: unknown): boolean {

@@ -8,7 +8,10 @@ import { HandClock } from '#support/env.js'
 import { etcdserverpb as pb } from '../../proto/index.js'
 import { MetricsRegistry } from '../../telemetry/metrics/index.js'
 import { CLIENTS_MAX } from './client-limits.js'
+import { REACHED_MS } from './limit.js'
 import { CHECK_EVERY_MS, Limits } from './limits.js'
+import { GRANTS_PER_SHARE, KEY_SHARE, SETTLE_MS, SHARE_MIN } from './reserve.js'
+import { KEY_WRITES_MAX } from './write-rate.js'
 
 async function open(text: string) {
   const file: { text: string | undefined } = { text }
@@ -29,9 +32,11 @@ async function open(text: string) {
   })
   if (!read.ok) throw new Error(read.error)
   const limits = read.value
-  limits.open(store)
+  const waits = new Map<string, string>()
+  limits.open(store, { waits: (task, why) => void (why === undefined ? waits.delete(task) : waits.set(task, why)) })
+  const caller = { isPermitted: true }
   const refusalOf = (fields: Partial<pb.InternalRaftRequest>): string | undefined => {
-    const check = limits.admit(Object.assign(new pb.InternalRaftRequest(), fields))
+    const check = limits.admit(Object.assign(new pb.InternalRaftRequest(), fields), () => caller.isPermitted)
     return check && finish(check)?.message
   }
   /** Writes the key unless it is refused. */
@@ -43,9 +48,9 @@ async function open(text: string) {
     return refusal
   }
   const call = (user: string, method = 'Put', body: unknown = undefined, address = '10.0.0.1'): boolean => {
-    const caller: Caller = user === '' ? { kind: 'anonymous' } : { kind: 'user', name: user, authRevision: 1 }
+    const who: Caller = user === '' ? { kind: 'anonymous' } : { kind: 'user', name: user, authRevision: 1 }
     const from = { metadata: { get: () => 'agent' }, peer: `${address}:1`, deadlineMs: undefined }
-    return limits.limiter({ service: '', method, kind: 'unary' }, body, from, caller) === undefined
+    return limits.limiter({ service: '', method, kind: 'unary' }, body, from, who) === undefined
   }
   const passed = (count: number, ...args: Parameters<typeof call>): number =>
     Array.from({ length: count }).filter(() => call(...args)).length
@@ -55,7 +60,14 @@ async function open(text: string) {
       await clock.turn()
     }
   }
-  return { file, lines, clock, metrics, store, refusalOf, put, call, passed, seconds }
+  /** Writes without a check, as through another member. */
+  const force = (key: string, value: string | undefined): void => {
+    const txn = store.beginWrite()
+    if (value === undefined) txn.deleteKey(key as Key)
+    else txn.put(key as Key, Buffer.from(value), NO_LEASE)
+    txn.end()
+  }
+  return { waits, caller, force, file, lines, clock, metrics, store, refusalOf, put, call, passed, seconds }
 }
 
 t.test('a full prefix refuses growth only, and names the rule', async (t) => {
@@ -165,4 +177,191 @@ t.test('reloads a steady file, and keeps the rules while it is wrong or missing'
   t.same([put('/a'), put('/b')], [undefined, 'etcdserver: limit "new" exceeded: at most 0 keys'])
   t.match(metrics.render(), 'quorate_limits_file_valid 1')
   t.notMatch(metrics.render(), 'rule="old"')
+})
+
+t.test('a prefix with a * and a network limit what they mean', async (t) => {
+  const { put, passed } = await open(`
+    star: { prefix: /events/*, keys: { hard: 0 } }
+    v4: { address: 127.0.0.0/8, requests-per-second: { hard: 1 } }
+    v6: { address: 'fd00::/8', requests-per-second: { hard: 2 } }`)
+  t.match([put('/events/a'), put('/eventsa')], [/limit "star"/, undefined])
+  const from = (address: string): number => passed(9, '', 'Put', undefined, address)
+  t.same(['127.0.0.1', '127.1.1.1', '[fd12::1]', '10.0.0.1', '[::1]'].map(from), [1, 1, 2, 9, 9])
+})
+
+t.test('warns of rules that match nothing', async (t) => {
+  const { lines, put, call, seconds } = await open(`
+    host: { address: localhost, requests-per-second: { hard: 1 } }
+    slash: { prefix: events/, keys: { hard: 5 } }
+    used: { prefix: /events/, keys: { hard: 5 } }
+    all: { address: '*', requests-per-second: { hard: 5 } }`)
+  put('/events/a')
+  call('')
+  await seconds(90)
+  t.match(lines, [
+    [/may match nothing/, { rule: 'host', cause: /host names/ }],
+    [/has matched nothing/, { rule: 'slash', cause: /no key has its prefix/ }],
+    [/has matched nothing/, { rule: 'host', cause: /no such client/ }],
+  ])
+  t.equal(lines.length, 3)
+})
+
+t.test('a limit counts as reached from its refusal until its remedy', async (t) => {
+  const { waits, metrics, put, force, passed, seconds } = await open(`
+    size: { prefix: /a/, bytes: { hard: 100 } }
+    closed: { prefix: /b/, keys: { hard: 0 } }
+    rate: { user: u, requests-per-second: { hard: 1 } }`)
+  const reached = (): string[] => String(metrics.render()).match(/(?<=_reached.*rule=")\w+(?="\} 1)/g) ?? []
+  put('/a/1', 'x'.repeat(70))
+  await seconds(1)
+  t.same([[...waits], reached()], [[], []])
+  put('/a/2', 'x'.repeat(70))
+  passed(2, 'u')
+  await seconds(5)
+  t.match(Object.fromEntries(waits), {
+    'accept more data': /^limit "size" of 100 bytes is reached; delete keys/,
+    'accept more requests': /^limit "rate" of 1 requests per second is reached/,
+  })
+  t.same(reached().sort(), ['rate', 'size'])
+  force('/a/1', undefined)
+  await seconds(1)
+  t.same(reached(), ['rate'])
+  await seconds(REACHED_MS / 1000)
+  t.same([[...waits], reached()], [[], []])
+  force('/a/1', 'x'.repeat(200))
+  await seconds(1)
+  t.same(reached(), ['size'], 'also without a refusal')
+})
+
+/** Values of `bytes` more than an empty object, as the API server stores them. */
+const FORMS = {
+  protobuf: (bytes: number, isDeleting = false): string => {
+    // The text must be ASCII, so the padding is a run of unknown fields whose lengths take one byte.
+    const metadata = `\n\x01a${isDeleting ? '\x4a\x02\x08\x01' : ''}`
+    const raw = `\n${String.fromCharCode(metadata.length)}${metadata}`
+    const field = (length: number): string => `\x7a${String.fromCharCode(length)}${'x'.repeat(length)}`
+    const padding = field(98).repeat(Math.floor(bytes / 100)) + field(bytes % 100)
+    return `k8s\0\n\x09\n\x02v1\x12\x03Pod\x12${String.fromCharCode(raw.length)}${raw}${padding}`
+  },
+  json: (bytes: number, isDeleting = false): string => {
+    const metadata = { name: 'a', ...(isDeleting && { deletionTimestamp: '2030-01-01T00:00:00Z' }) }
+    return JSON.stringify({ apiVersion: 'a/v1', kind: 'A', metadata, spec: 'x'.repeat(bytes) })
+  },
+  encrypted: (bytes: number, isDeleting = false): string =>
+    `k8s:enc:aescbc:v1:key:${'x'.repeat(bytes + (isDeleting ? 16 : 0))}`,
+}
+const [POD, NAMESPACE, CLAIM] = ['/r/pods/n/p', '/r/namespaces/n', '/r/persistentvolumeclaims/n/c']
+const LEASES = [
+  '/r/leases/kube-system/scheduler',
+  '/r/leases/kube-node-lease/n',
+  '/r/leases/a/b',
+  '/r/masterleases/::1',
+]
+
+for (const [form, value] of Object.entries(FORMS)) {
+  /** Opens limits that are far exceeded, with `count` objects for a flood. */
+  const openFull = async (limit: string, count: number, kind = 'configmaps') => {
+    const world = await open(`all: { prefix: '', ${limit} }`)
+    const flooded = Array.from({ length: count }, (_, i) => `/r/${kind}/n/${i}`)
+    for (const key of [POD, NAMESPACE, CLAIM, ...LEASES, ...flooded]) world.force(key, value(0))
+    world.force('/r/large', 'x'.repeat(2_000_000))
+    await world.seconds(1)
+    const refusedOfKubernetes = (): string[] =>
+      [
+        ...[POD, NAMESPACE, CLAIM].map((key) => [key, value(0, true)] as const),
+        [NAMESPACE, value(1500, true)] as const,
+        ...LEASES.map((key) => [key, value(16)] as const),
+        ['/r/masterleases/10.0.0.2', value(0)] as const,
+        ['/r/leases/kube-system/apiserver-2', value(0)] as const,
+        ['compact_rev_key', '9'] as const,
+        ['compact_rev_key', '10'] as const,
+      ].flatMap(([key, text]) => (world.put(key, text) === undefined ? [] : key))
+    return { ...world, flooded, refusedOfKubernetes }
+  }
+
+  t.test(`${form}: at a hard limit Kubernetes deletes and renews, and creates nothing else`, async (t) => {
+    for (const limit of ['bytes', 'keys', 'writes-per-second']) {
+      const { put, refusedOfKubernetes } = await openFull(`${limit}: { hard: 0 }`, 0)
+      t.same(refusedOfKubernetes(), [], limit)
+      const created = ['/r/events/n/e', '/r/pods/n/q', '/r/leases/n/l'].map((key) => put(key, value(0, true)))
+      t.match(created, [/limit "all"/, /limit "all"/, /limit "all"/], limit)
+      if (limit !== 'keys') t.match(put(POD, 'x'.repeat(200)), /limit "all"/, 'a value of another client')
+    }
+  })
+
+  t.test(`${form}: a flood that grows keys in steps ends, and leaves room for deletions`, async (t) => {
+    for (const [count, step] of [
+      [1, 100],
+      [300, 100],
+      [300, 3000],
+    ] as const) {
+      const { store, put, seconds, flooded, refusedOfKubernetes } = await openFull('bytes: { hard: 1000 }', count)
+      const used = (): number => store.meterOf('' as Key)!.bytes
+      const before = used()
+      const sizes = flooded.map(() => 0)
+      let rounds = 0
+      for (let last = 0; used() > last && rounds < 500; rounds++) {
+        last = used()
+        for (const [i, key] of flooded.entries()) if (put(key, value(sizes[i]! + step)) === undefined) sizes[i]! += step
+        await seconds(SETTLE_MS / 1000 + 1)
+      }
+      const grown = used() - before
+      t.ok(rounds < 500 && grown <= Math.min(count * KEY_SHARE, SHARE_MIN.bytes + 8 * count), `${grown} bytes`)
+      t.equal(put(flooded[0]!, value(sizes[0]!, true)), undefined, 'a flooded object can be deleted')
+      t.same(refusedOfKubernetes(), [])
+    }
+  })
+
+  t.test(`${form}: a flood of updates is held to the rate`, async (t) => {
+    const { put, seconds, flooded, refusedOfKubernetes } = await openFull(
+      'writes-per-second: { hard: 20 }',
+      500,
+      'jobs',
+    )
+    const written = (keys: readonly string[]): number => keys.filter((key) => put(key, value(0)) === undefined).length
+    t.equal(written(flooded.map((key) => `${key}-new`)), 20)
+    t.same(refusedOfKubernetes(), [])
+    await seconds(1)
+    t.equal(written(flooded), form === 'encrypted' ? 40 : 20)
+    t.equal(put(POD, value(0, true)), undefined)
+    t.equal(written(flooded.map(() => LEASES[2]!)), KEY_WRITES_MAX, 'so is a loop on one lease')
+    t.equal(written([LEASES[0]!]), 1)
+  })
+}
+
+t.test('the reserve comes back, however long a limit is exceeded', async (t) => {
+  const { put, force, seconds } = await open('all: { prefix: /r/, bytes: { hard: 1 } }')
+  const value = FORMS.encrypted
+  force(LEASES[0]!, value(0))
+  const renewals = Array.from({ length: 10_000 }, (_, i) => put(LEASES[0]!, value(16 * (i % 2))))
+  t.same(new Set(renewals), new Set([undefined]), 'a lease whose size varies')
+  const pods = Array.from({ length: 2 * GRANTS_PER_SHARE + 100 }, (_, i) => POD + i)
+  for (const key of pods) force(key, value(0))
+  const refused = pods.filter((key) => put(key, value(0, true)) !== undefined)
+  t.equal(refused.length, 101, 'the number of grants is bounded')
+  t.equal(put(LEASES[0]!, value(32)), undefined)
+  for (const key of pods.slice(0, -refused.length)) force(key, undefined)
+  await seconds(30)
+  t.same(new Set(refused.map((key) => put(key, value(1000, true)))), new Set([undefined]))
+})
+
+t.test('a write rate counts each put that passes, and no deletion', async (t) => {
+  const { caller, metrics, put, refusalOf, seconds } = await open(`
+    rate: { prefix: /a/, writes-per-second: { hard: 5 } }
+    full: { prefix: /a/full/, keys: { hard: 0 } }`)
+  const written = (key: string): number => Array.from({ length: 10 }).filter(() => put(key) === undefined).length
+  caller.isPermitted = false
+  written('/a/denied')
+  caller.isPermitted = true
+  t.same(['/a/full/k', '/a/k', '/b/k'].map(written), [0, 5, 10])
+  t.equal(put('/a/k'), 'etcdserver: limit "rate" exceeded: at most 5 writes per second')
+  t.equal(refusalOf({ txn: txnRequest({ success: [op.delete({ key: '/a/k' })] }) }), undefined)
+  await seconds(1)
+  t.match(metrics.render(), 'quorate_limit_used{resource="writes-per-second",rule="rate"} 31\n')
+  const large = { txn: txnRequest({ success: Array.from({ length: 12 }, (_, i) => op.put({ key: `/a/${i}` })) }) }
+  t.equal(refusalOf(large), undefined, 'a transaction above the rate passes')
+  await seconds(1)
+  t.equal(written('/a/k'), 0, 'and is paid for afterwards')
+  await seconds(1)
+  t.equal(written('/a/k'), 3)
 })

@@ -1,9 +1,9 @@
-// The limits of --quorate-limits-file: reloads the file, and reports limits that are exceeded in the log and in metrics.
-// Metrics name only rules, because the metrics port must not reveal keys.
+// The limits of --quorate-limits-file: reloads the file, and reports limits that are exceeded in the log, in metrics
+// and in the event history. These name only rules, because they must not reveal keys.
 
 import { type Parsed, equalBytes, errorText, failed, parsed } from '../../base/index.js'
 import type { Steps } from '../../core/mvcc/index.js'
-import type { CallLimiter, Clock, FileSystem, Logger, Status, Timer } from '../../env/index.js'
+import type { CallLimiter, Clock, EventHistory, FileSystem, Logger, Status, Timer } from '../../env/index.js'
 import { type etcdserverpb, messageOf, quoratepb } from '../../proto/index.js'
 import type { MetricsRegistry } from '../../telemetry/metrics/index.js'
 import { ClientLimits } from './client-limits.js'
@@ -14,6 +14,12 @@ import { FILE_BYTES_MAX, type Rules, parseRules } from './rules.js'
 export const CHECK_EVERY_MS = 1000
 /** Time between two warnings of one limit. */
 const WARN_EVERY_MS = 60_000
+/** A shorter period, as after a reload, would exaggerate a burst. */
+const MEASURED_MS_MIN = 900
+/** Time after which a rule that has matched nothing is reported. */
+const UNMATCHED_MS = 30_000
+/** Tasks in the event history. `quorate status` finds a full prefix by the first. */
+const [SIZE_TASK, RATE_TASK] = ['accept more data', 'accept more requests']
 
 export interface LimitsEnvironment {
   readonly fs: Pick<FileSystem, 'open'>
@@ -37,6 +43,9 @@ export class Limits {
   /** For each limit, the time of the last warning of each level, and the refusals that were reported. */
   readonly #warned = new WeakMap<Limit, { soft: number; hard: number; refused: number }>()
   #timer: Timer | undefined
+  #measuredMs = 0
+  /** Time at which the rules that match nothing are reported. */
+  #unmatchedMs = Infinity
 
   private constructor(path: string, env: LimitsEnvironment, content: Parsed<Uint8Array>, rules: Rules) {
     this.#path = path
@@ -53,13 +62,15 @@ export class Limits {
     return rules.ok ? parsed(new Limits(path, env, content, rules.value)) : rules
   }
 
-  open(store: MeteredStore): void {
+  open(store: MeteredStore, eventHistory: Pick<EventHistory, 'waits'>): void {
     this.#store = store
     this.#apply(this.#rules)
     this.#addMetrics()
     this.#timer = this.#env.clock.every(CHECK_EVERY_MS, () => {
-      this.#clients.measure()
+      this.#measure()
+      this.#report(eventHistory)
       this.#warn()
+      this.#warnOfUnmatched()
       if (!this.#isReading) void this.#reload()
     })
   }
@@ -72,8 +83,8 @@ export class Limits {
   readonly limiter: CallLimiter = (method, request, call, caller) => this.#clients.check(method, request, call, caller)
 
   /** See `PrefixLimits.admit`. */
-  admit(request: etcdserverpb.InternalRaftRequest): Steps<Status | undefined> | undefined {
-    return this.#prefixes?.admit(request)
+  admit(request: etcdserverpb.InternalRaftRequest, isPermitted: () => boolean): Steps<Status | undefined> | undefined {
+    return this.#prefixes?.admit(request, isPermitted)
   }
 
   states(): quoratepb.LimitState[] {
@@ -108,13 +119,51 @@ export class Limits {
     const { clock, logger } = this.#env
     const before = new Map(this.#limits.map((limit) => [`${limit.rule} ${limit.resource}`, limit.refused]))
     this.#rules = rules
-    this.#prefixes = new PrefixLimits(this.#store!, rules.prefixes)
+    this.#prefixes = new PrefixLimits(this.#store!, clock, rules.prefixes)
     this.#clients = new ClientLimits(clock, rules.clients)
+    this.#measuredMs = clock.monotonicMs()
+    this.#unmatchedMs = this.#measuredMs + UNMATCHED_MS
     for (const limit of this.#limits) {
       limit.refused = before.get(`${limit.rule} ${limit.resource}`) ?? 0
       this.#warned.set(limit, { soft: -Infinity, hard: -Infinity, refused: limit.refused })
     }
     logger.info('loaded the limits', { path: this.#path, rules: rules.prefixes.length + rules.clients.length })
+    for (const doubt of rules.doubts) logger.warn('a rule of the limits may match nothing', doubt)
+  }
+
+  #measure(): void {
+    const periodMs = this.#env.clock.monotonicMs() - this.#measuredMs
+    if (periodMs < MEASURED_MS_MIN) return
+    this.#measuredMs += periodMs
+    this.#prefixes?.measure(periodMs)
+    this.#clients.measure(periodMs)
+  }
+
+  #report(eventHistory: Pick<EventHistory, 'waits'>): void {
+    const limits = this.#limits
+    for (const limit of limits) limit.update(this.#env.clock.monotonicMs())
+    const reached = (isRate: boolean, remedy: string): string | undefined => {
+      const texts = limits
+        .filter((limit) => limit.isReached && limit.isRate === isRate)
+        .map(
+          ({ rule, resource, levels }) =>
+            `limit "${rule}" of ${levels.hard} ${resource.replaceAll('-', ' ')} is reached`,
+        )
+      return texts.length === 0 ? undefined : `${texts.join(', ')}; ${remedy}, or raise the limit`
+    }
+    eventHistory.waits(SIZE_TASK, reached(false, 'delete keys (quorate du)'))
+    eventHistory.waits(RATE_TASK, reached(true, 'slow the client down (quorate top)'))
+  }
+
+  #warnOfUnmatched(): void {
+    const { clock, logger } = this.#env
+    if (clock.monotonicMs() < this.#unmatchedMs) return
+    this.#unmatchedMs = Infinity
+    const warn = (rules: readonly string[], cause: string): void => {
+      for (const rule of rules) logger.warn('a rule of the limits has matched nothing yet', { rule, cause })
+    }
+    warn(this.#prefixes?.unmatched ?? [], 'no key has its prefix; quorate du shows the prefixes')
+    warn(this.#clients.unmatched, 'no such client has called this member; quorate top shows the clients')
   }
 
   #warn(): void {
@@ -143,7 +192,8 @@ export class Limits {
         .filter(([, value]) => value < Infinity)
     const valid = '0 if the limits file cannot be read or is wrong, so that earlier limits still apply.'
     metrics.gaugeFrom('quorate_limits_file_valid', valid, () => Number(this.#isValid))
-    const used = 'Live keys or bytes below the prefix of a rule, or the requests per second of its busiest client.'
+    const used =
+      'Live keys, bytes or writes per second below the prefix of a rule, or the requests per second of its busiest client.'
     metrics.seriesFrom(
       'quorate_limit_used',
       used,
@@ -164,6 +214,13 @@ export class Limits {
       'gauge',
       labels,
       each(({ levels }) => levels.hard),
+    )
+    metrics.seriesFrom(
+      'quorate_limit_reached',
+      '1 while a hard limit is used up or refuses requests.',
+      'gauge',
+      labels,
+      each(({ isReached }) => Number(isReached)),
     )
     metrics.seriesFrom(
       'quorate_limit_refused_total',

@@ -1,47 +1,109 @@
-// Limits of the live keys and bytes below prefixes. They are decided before the proposal, against the applied state:
-// writes that are on their way through the log are not counted yet.
+// Limits of the live keys, the bytes and the writes per second below prefixes. They are decided before the proposal,
+// against the applied state: writes that are on their way through the log are not counted yet.
 
 import { type Key, keyOf } from '../../base/index.js'
 import type { PrefixMeter, Steps, Store } from '../../core/mvcc/index.js'
-import type { Status } from '../../env/index.js'
+import type { Clock, Status } from '../../env/index.js'
 import { type etcdserverpb, keyValueBytes, leaseBytesOf, operationsOf } from '../../proto/index.js'
+import { purposeOf } from './kubernetes-writes.js'
 import { Limit } from './limit.js'
-import type { PrefixRule } from './rules.js'
+import { Reserve } from './reserve.js'
+import { type PrefixRule, WRITE_RATE } from './rules.js'
+import { WriteRate } from './write-rate.js'
 
 export type MeteredStore = Pick<Store, 'revision' | 'meterPrefixes' | 'meterOf' | 'stateOf'>
 
 /** Puts that are checked between two chances to pause. */
 const STEP = 128
 
+interface SizeLimit {
+  readonly resource: 'bytes' | 'keys'
+  readonly limit: Limit
+  readonly reserve: Reserve
+}
+
+interface RateLimit {
+  readonly limit: Limit
+  readonly rate: WriteRate
+}
+
+/** What a request adds below one prefix. */
+interface Demand {
+  keys: number
+  bytes: number
+  writes: number
+}
+
 export class PrefixLimits {
-  readonly limits: readonly Limit[]
+  readonly limits: Limit[] = []
   readonly #store: MeteredStore
-  readonly #hardLimits = new Map<PrefixMeter, Limit[]>()
+  readonly #clock: Clock
+  readonly #meters = new Map<string, PrefixMeter>()
+  /** The limits that look at requests: sizes with a hard level, and all rates. */
+  readonly #checked = new Map<PrefixMeter, (SizeLimit | RateLimit)[]>()
 
   /** Replaces the store's meters with those of `rules`. */
-  constructor(store: MeteredStore, rules: readonly PrefixRule[]) {
+  constructor(store: MeteredStore, clock: Clock, rules: readonly PrefixRule[]) {
     this.#store = store
+    this.#clock = clock
     const meters = store.meterPrefixes(rules.map(({ prefix }) => prefix))
-    this.limits = rules.flatMap(({ name, prefix, limits }) =>
-      limits.map(([resource, levels]) => {
-        const meter = meters.get(prefix)!
-        const limit = new Limit(name, resource, levels, () => meter[resource])
-        if (levels.hard < Infinity) this.#hardLimits.set(meter, [...(this.#hardLimits.get(meter) ?? []), limit])
-        return limit
-      }),
+    const amounts = {
+      bytes: (key: Key) => store.stateOf(key)?.sizeBytes ?? 0,
+      keys: (key: Key) => Number(store.stateOf(key) !== undefined),
+    }
+    for (const { name, prefix, limits } of rules) {
+      const meter = meters.get(prefix)!
+      const check = (one: SizeLimit | RateLimit) => this.#checked.set(meter, [...(this.#checked.get(meter) ?? []), one])
+      this.#meters.set(name, meter)
+      for (const [resource, levels] of limits) {
+        let limit: Limit
+        if (resource === WRITE_RATE) {
+          const rate = new WriteRate(levels.hard, clock.monotonicMs())
+          limit = new Limit(name, resource, levels, () => rate.measured)
+          check({ limit, rate })
+        } else {
+          limit = new Limit(name, resource, levels, () => meter[resource])
+          if (levels.hard < Infinity)
+            check({ resource, limit, reserve: new Reserve(resource, levels.hard, amounts[resource]) })
+        }
+        this.limits.push(limit)
+      }
+    }
+  }
+
+  /** Names of the rules whose prefix is counted and has no key. */
+  get unmatched(): string[] {
+    return [...this.#meters].flatMap(([name, { keys, uncounted, end }]) =>
+      keys === 0 && uncounted === end ? name : [],
     )
   }
 
-  /** Returns the check of a client's request, which ends with its refusal or undefined; undefined if none is needed. */
-  admit({ put, txn }: etcdserverpb.InternalRaftRequest): Steps<Status | undefined> | undefined {
-    if (this.#hardLimits.size === 0) return undefined
-    if (put !== undefined) return this.#store.meterOf(keyOf(put.key)) && this.#checkSteps([put])
-    return txn && this.#checkSteps(operationsOf(txn).flatMap((op) => op.requestPut ?? []))
+  /**
+   * Returns the check of a client's request, which ends with its refusal or undefined; undefined if none is needed. A
+   * request takes nothing of a rate or a reserve if it is refused, or if its caller lacks the permission.
+   */
+  admit(
+    { put, txn }: etcdserverpb.InternalRaftRequest,
+    isPermitted: () => boolean,
+  ): Steps<Status | undefined> | undefined {
+    if (this.#checked.size === 0) return undefined
+    if (put !== undefined) return this.#store.meterOf(keyOf(put.key)) && this.#checkSteps([put], isPermitted)
+    const puts = operationsOf(txn).flatMap((op) => op.requestPut ?? [])
+    return puts.length === 0 ? undefined : this.#checkSteps(puts, isPermitted)
   }
 
-  /** Refuses only growth, so that a full prefix can still be updated and shrunk. A key counts once in all branches. */
-  *#checkSteps(puts: readonly etcdserverpb.PutRequest[]): Steps<Status | undefined> {
-    const growths = new Map<PrefixMeter, { keys: number; bytes: number }>()
+  /** Updates the rates and the reserves. Call it once a second. */
+  measure(periodMs: number): void {
+    for (const one of [...this.#checked.values()].flat()) {
+      if ('rate' in one) one.rate.measure(periodMs)
+      else if (one.limit.used() < one.limit.levels.hard) one.reserve.clear()
+      else one.reserve.settle(this.#clock.monotonicMs())
+    }
+  }
+
+  /** A key counts once in all branches, with its largest growth. */
+  *#checkSteps(puts: readonly etcdserverpb.PutRequest[], isPermitted: () => boolean): Steps<Status | undefined> {
+    const demands = new Map<PrefixMeter, Demand>()
     const counted = new Map<Key, number>()
     for (const [i, put] of puts.entries()) {
       if (i % STEP === STEP - 1) yield
@@ -50,21 +112,54 @@ export class PrefixLimits {
       if (innermost === undefined) continue
       const { isNew, bytes } = this.#growthOf(key, put)
       const before = counted.get(key)
-      if (bytes <= (before ?? 0)) continue
-      counted.set(key, bytes)
+      const more = Math.max(0, bytes - (before ?? 0))
+      counted.set(key, (before ?? 0) + more)
       for (let meter: PrefixMeter | undefined = innermost; meter !== undefined; meter = meter.parent) {
-        const growth = growths.get(meter) ?? { keys: 0, bytes: 0 }
-        growths.set(meter, growth)
-        if (isNew && before === undefined) growth.keys++
-        growth.bytes += bytes - (before ?? 0)
+        const demand = demands.get(meter) ?? { keys: 0, bytes: 0, writes: 0 }
+        demands.set(meter, demand)
+        if (before === undefined) demand.writes++
+        if (before === undefined && isNew) demand.keys++
+        demand.bytes += more
       }
     }
-    for (const [meter, growth] of growths) {
-      for (const limit of this.#hardLimits.get(meter) ?? []) {
-        const amount = limit.resource === 'keys' ? growth.keys : growth.bytes
-        if (amount > 0 && limit.used() + amount > limit.levels.hard) return limit.refuse()
+    return this.#decide(demands, puts, isPermitted)
+  }
+
+  /** Sizes refuse only growth, so that a full prefix can still be updated and shrunk. */
+  #decide(
+    demands: ReadonlyMap<PrefixMeter, Demand>,
+    puts: readonly etcdserverpb.PutRequest[],
+    isPermitted: () => boolean,
+  ): Status | undefined {
+    const nowMs = this.#clock.monotonicMs()
+    const takes: (() => void)[] = []
+    const exceeded: (readonly [SizeLimit | RateLimit, Demand])[] = []
+    for (const [meter, demand] of demands) {
+      for (const one of this.#checked.get(meter) ?? []) {
+        if ('rate' in one) {
+          if (one.rate.offer(demand.writes, nowMs)) takes.push(() => one.rate.take(demand.writes))
+          else exceeded.push([one, demand])
+        } else if (demand[one.resource] > 0 && one.limit.used() + demand[one.resource] > one.limit.levels.hard)
+          exceeded.push([one, demand])
       }
     }
+    if (exceeded.length > 0) {
+      // Kubernetes puts one key in a request.
+      const key = keyOf(puts[0]!.key)
+      const isNew = this.#store.stateOf(key) === undefined
+      const purpose = puts.length === 1 ? purposeOf(key, puts[0]!.value, isNew) : undefined
+      for (const [one, demand] of exceeded) {
+        if (purpose === undefined) return one.limit.refuse()
+        if ('rate' in one) {
+          if (!one.rate.admitsBeyond(key, purpose, nowMs)) return one.limit.refuse()
+          takes.push(() => one.rate.takeBeyond(key, purpose))
+        } else {
+          if (!one.reserve.admits(key, demand[one.resource], purpose.shares)) return one.limit.refuse()
+          takes.push(() => one.reserve.take(key, demand[one.resource], nowMs))
+        }
+      }
+    }
+    if (takes.length > 0 && isPermitted()) for (const take of takes) take()
     return undefined
   }
 

@@ -10,6 +10,7 @@ events:
     hard: 10
 each:
   user: '*'
+  address: 10.0.0.0/8
   agent: grpc-go/*
   requests-per-second: { soft: 5 }
 `
@@ -29,11 +30,13 @@ const RULES = {
       name: 'each',
       patterns: [
         ['user', '*'],
+        ['address', { bytes: [0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 255, 255, 10, 0, 0, 0], bits: 104 }],
         ['agent', 'grpc-go/*'],
       ],
       rate: { soft: 5, hard: Infinity },
     },
   ],
+  doubts: [],
 }
 
 t.test('reads the file as editors save it', async (t) => {
@@ -46,7 +49,7 @@ t.test('reads the file as editors save it', async (t) => {
   ]
   for (const form of forms) t.strictSame(parseRules(form), { ok: true, value: RULES })
   for (const empty of ['', '# none\n', '{}'])
-    t.strictSame(parseRules(Buffer.from(empty)), { ok: true, value: { prefixes: [], clients: [] } })
+    t.strictSame(parseRules(Buffer.from(empty)), { ok: true, value: { prefixes: [], clients: [], doubts: [] } })
 })
 
 t.test('refuses a wrong file with the cause', async (t) => {
@@ -59,7 +62,9 @@ t.test('refuses a wrong file with the cause', async (t) => {
     ['/registry/: {keys: {hard: 1}}', /rule "\/registry\/": a name must be/],
     ['a:', /rule "a": it needs fields/],
     ['a: {prefx: /, keys: {hard: 1}}', /unknown field "prefx"; did you mean prefix\?/],
-    ['a: {prefix: /}', /needs bytes or keys/],
+    ['a: {prefix: /}', /needs bytes, keys or writes-per-second/],
+    ['a: {prefix: /, requests-per-second: {hard: 1}}', /a prefix has writes-per-second/],
+    ['a: {user: u, writes-per-second: {hard: 1}}', /writes-per-second needs a prefix/],
     ['a: {prefix: 010, keys: {hard: 1}}', /prefix must be a text; put it in quotes/],
     ['a: {prefix: /, keys: 5}', /keys needs fields: soft, hard/],
     ['a: {prefix: /, keys: {hard: -1}}', /keys: hard must be a whole number/],
@@ -72,7 +77,7 @@ t.test('refuses a wrong file with the cause', async (t) => {
     ['a: {user: u}', /needs requests-per-second/],
     ['a: {user: "*x", requests-per-second: {hard: 1}}', /only at its end/],
     ['a: {requests-per-second: {hard: 1}}', /needs prefix, or one of user/],
-    [`${FILE}events: {prefix: /, keys: {hard: 1}}`, /line 11: Map keys must be unique/],
+    [`${FILE}events: {prefix: /, keys: {hard: 1}}`, /line 12: Map keys must be unique/],
     [`${FILE}---\nb: {prefix: /, keys: {hard: 1}}`, /more than one document/],
     ['a:\n\tprefix: /', /tab character/],
     [Buffer.from(FILE, 'latin1'), /UTF-8/],
@@ -80,6 +85,32 @@ t.test('refuses a wrong file with the cause', async (t) => {
     ['#'.repeat(FILE_BYTES_MAX + 1), /larger than/],
   ]
   for (const [text, error] of cases) t.match(parseRules(Buffer.from(text)), { ok: false, error }, String(error))
+})
+
+t.test('a rule that hardly matches anything loads, with the cause', async (t) => {
+  const causesOf = (field: string, text: string): string[] | string => {
+    const limit = field === 'prefix' ? 'keys' : 'requests-per-second'
+    const rules = parseRules(Buffer.from(`a: { ${field}: ${JSON.stringify(text)}, ${limit}: { hard: 1 } }`))
+    return rules.ok ? rules.value.doubts.map(({ cause }) => cause) : rules.error
+  }
+  for (const [field, text, cause] of [
+    ['prefix', '/registry/*/default/', /no wildcard/],
+    ['prefix', '/events/.*', /regular expression/],
+    ['prefix', '^/events/', /regular expression/],
+    ['prefix', '/events/ ', /white space/],
+    ['user', '.*', /regular expression/],
+    ['agent', 'a'.repeat(129), /longer than the 128/],
+    ['certificate', 'CN=api', /without CN=/],
+    ['address', 'localhost', /host names and ports/],
+    ['address', '10.0.0.1:2379', /host names and ports/],
+    ['address', '10.0.0.0/33', /more than 32 bits/],
+    ['address', 'fd00::/129', /more than 128 bits/],
+    ['address', 'node-*', /not the start of an IP address/],
+    ['address', '0.0.0.0', /0\.0\.0\.0\/0 is the network/],
+  ] as const)
+    t.match(causesOf(field, text), [cause], text)
+  for (const text of ['*', '10.9.*', 'fd00:*', '10.0.0.0/8', '[::1]', '@']) t.same(causesOf('address', text), [], text)
+  for (const text of ['', '*', '/events/**', 'app.*']) t.same(causesOf('prefix', text), [], text)
 })
 
 t.test('any change of the file gives an error or sound rules', async (t) => {

@@ -5,14 +5,16 @@
 //     bytes: { soft: 400MiB, hard: 500MiB }        requests-per-second: { hard: 200 }
 
 import { type Key, type Parsed, failed, keyOf, nearestName, parsed, quote } from '../../base/index.js'
-import type { ClientName } from '../../telemetry/activity/index.js'
+import { CLIENT_TEXT_MAX, type ClientName } from '../../telemetry/activity/index.js'
 import { parseSize, parseYaml } from '../config/index.js'
+import { type Network, parseNetwork } from './network.js'
 
 /** The file is parsed in one turn. */
 export const FILE_BYTES_MAX = 32 * 1024
 /** Every call is compared with each rule for clients. */
 export const CLIENT_RULES_MAX = 64
 export const RATE = 'requests-per-second'
+export const WRITE_RATE = 'writes-per-second'
 
 /** The two levels of a limit; Infinity for one that is not set. */
 export interface Levels {
@@ -23,25 +25,30 @@ export interface Levels {
 export interface PrefixRule {
   readonly name: string
   readonly prefix: Key
-  readonly limits: readonly (readonly [resource: 'bytes' | 'keys', levels: Levels])[]
+  readonly limits: readonly (readonly [resource: (typeof PREFIX_LIMITS)[number], levels: Levels])[]
 }
 
 export interface ClientRule {
   readonly name: string
-  /** Texts that the client must have. One that ends with `*` stands for any text with that start but the empty one. */
-  readonly patterns: readonly (readonly [field: keyof ClientName, pattern: string])[]
+  /** What the client must have. A text that ends with `*` stands for any text with that start but the empty one. */
+  readonly patterns: readonly (readonly [field: keyof ClientName, pattern: string | Network])[]
   readonly rate: Levels
 }
 
 export interface Rules {
   readonly prefixes: readonly PrefixRule[]
   readonly clients: readonly ClientRule[]
+  /** Rules that hardly match what they mean. They load all the same, since a member must start with its old file. */
+  readonly doubts: readonly { readonly rule: string; readonly cause: string }[]
 }
 
 const CLIENT_FIELDS = ['user', 'certificate', 'address', 'agent'] as const
-const PREFIX_LIMITS = ['bytes', 'keys'] as const
+const PREFIX_LIMITS = ['bytes', 'keys', WRITE_RATE] as const
 /** Names become labels of metrics and parts of errors. A slash would invite prefixes, which must not appear there. */
 const NAME = /^[\w.-]{1,63}$/
+
+/** Addresses of clients on a Unix socket, and in the process of an embedded member. */
+const LOCAL_ADDRESSES = ['@', 'process']
 
 class WrongRule extends Error {}
 
@@ -55,6 +62,7 @@ export function parseRules(bytes: Uint8Array): Parsed<Rules> {
     return failed('the file must map the name of each rule to its fields')
   const prefixes: PrefixRule[] = []
   const clients: ClientRule[] = []
+  const doubts: Rules['doubts'][number][] = []
   for (const [name, fields] of (document.value ?? []) as Fields) {
     try {
       if (typeof name !== 'string' || !NAME.test(name))
@@ -62,21 +70,26 @@ export function parseRules(bytes: Uint8Array): Parsed<Rules> {
       const known = fieldsOf(fields, ['prefix', ...PREFIX_LIMITS, ...CLIENT_FIELDS, RATE])
       if (known.has('prefix')) prefixes.push(prefixRule(name, known))
       else clients.push(clientRule(name, known))
+      for (const field of ['prefix', ...CLIENT_FIELDS] as const) {
+        const doubt = known.has(field) ? doubtOf(field, textOf(known, field)) : undefined
+        if (doubt !== undefined) doubts.push({ rule: name, cause: `${field} ${doubt}` })
+      }
     } catch (error) {
       if (error instanceof WrongRule) return failed(`rule ${quote(String(name))}: ${error.message}`)
       throw error
     }
   }
   if (clients.length > CLIENT_RULES_MAX) return failed(`the file has more than ${CLIENT_RULES_MAX} rules for clients`)
-  return parsed({ prefixes, clients })
+  return parsed({ prefixes, clients, doubts })
 }
 
 function prefixRule(name: string, fields: Fields): PrefixRule {
   const foreign = [...CLIENT_FIELDS, RATE].find((field) => fields.has(field))
+  if (foreign === RATE) throw new WrongRule(`${RATE} belongs into a rule without prefix; a prefix has ${WRITE_RATE}`)
   if (foreign !== undefined) throw new WrongRule(`${foreign} belongs into a rule without prefix`)
   const limits = PREFIX_LIMITS.filter((one) => fields.has(one)).map((one) => [one, levelsOf(fields, one)] as const)
-  if (limits.length === 0) throw new WrongRule('a rule with prefix needs bytes or keys')
-  return { name, prefix: keyOf(Buffer.from(textOf(fields, 'prefix'))), limits }
+  if (limits.length === 0) throw new WrongRule(`a rule with prefix needs bytes, keys or ${WRITE_RATE}`)
+  return { name, prefix: keyOf(Buffer.from(withoutStars(textOf(fields, 'prefix')))), limits }
 }
 
 function clientRule(name: string, fields: Fields): ClientRule {
@@ -87,7 +100,36 @@ function clientRule(name: string, fields: Fields): ClientRule {
   const misplaced = patterns.find(([, pattern]) => pattern.slice(0, -1).includes('*'))
   if (misplaced !== undefined) throw new WrongRule(`${misplaced[0]} may have a * only at its end`)
   if (!fields.has(RATE)) throw new WrongRule(`a rule for clients needs ${RATE}`)
-  return { name, patterns, rate: levelsOf(fields, RATE) }
+  const withNetworks = patterns.map(([field, text]) => {
+    const network = field === 'address' ? parseNetwork(text) : undefined
+    return [field, network?.ok === true ? network.value : text] as const
+  })
+  return { name, patterns: withNetworks, rate: levelsOf(fields, RATE) }
+}
+
+/** A `*` at the end of a prefix says what a prefix means anyway. */
+function withoutStars(text: string): string {
+  let end = text.length
+  while (text[end - 1] === '*') end--
+  return text.slice(0, end)
+}
+
+/** Returns the reason why `text` hardly matches anything. */
+function doubtOf(field: 'prefix' | keyof ClientName, text: string): string | undefined {
+  const start = withoutStars(text)
+  const isOpen = start !== text
+  if (text !== text.trim()) return 'starts or ends with white space'
+  if (start.includes('*')) return 'has a * before its end, where it is no wildcard'
+  if (/^\^|(?:^|\/)\.[*+]$/.test(text)) return 'is plain text, not a regular expression'
+  if (field === 'prefix') return undefined
+  if (start.length > CLIENT_TEXT_MAX) return `is longer than the ${CLIENT_TEXT_MAX} characters that are compared`
+  if (field === 'certificate' && /^\/?CN ?=/.test(text)) return 'is the common name alone, without CN='
+  if (field !== 'address' || LOCAL_ADDRESSES.includes(text)) return undefined
+  if (isOpen)
+    return /^(?:(?:\d{1,3}\.){0,3}\d{0,3}|[\da-f:]*)$/.test(start) ? undefined : 'is not the start of an IP address'
+  if (text === '0.0.0.0' || text === '::') return `is no address of a client; ${text}/0 is the network of all`
+  const network = parseNetwork(text)
+  return network.ok ? undefined : network.error
 }
 
 function fieldsOf(value: unknown, known: readonly string[], what = 'it'): Fields {

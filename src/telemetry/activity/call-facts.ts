@@ -4,7 +4,7 @@ import { EMPTY_BYTES, type Key, keyOfRange } from '../../base/index.js'
 import type { Caller, ServerCall } from '../../env/index.js'
 import { etcdserverpb, quoratepb, v3electionpb, v3lockpb } from '../../proto/index.js'
 
-const TEXT_MAX = 128
+export const CLIENT_TEXT_MAX = 128
 export const KEY_BYTES_MAX = 256
 
 /** The fields of `quoratepb.ClientIdentity`; each is empty if it is unknown. */
@@ -22,7 +22,8 @@ export function clientNameOf({ metadata, peer, commonName = '' }: ServerCall, ca
 }
 
 /** Copies a long text: a slice would keep all of it in memory. */
-const cut = (text: string): string => (text.length <= TEXT_MAX ? text : Buffer.from(text.slice(0, TEXT_MAX)).toString())
+const cut = (text: string): string =>
+  text.length <= CLIENT_TEXT_MAX ? text : Buffer.from(text.slice(0, CLIENT_TEXT_MAX)).toString()
 
 export interface CallKey {
   /** The key, or the start of the range; empty for a call without keys. */

@@ -1,3 +1,3 @@
 export { activityReporter } from './activity-report.js'
 export { CallSamples } from './call-samples.js'
-export { type ClientName, clientNameOf } from './call-facts.js'
+export { CLIENT_TEXT_MAX, type ClientName, clientNameOf } from './call-facts.js'

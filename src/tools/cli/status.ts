@@ -277,6 +277,9 @@ const clusterOf = (members: readonly MemberState[], probes: readonly Probe[], ma
   )
   const lostQuorum = hasLeader ? undefined : map.lostQuorum
   const refusing = members.filter(({ waits }) => waits.some(({ task }) => task === 'accept writes'))
+  const [limited] = members.flatMap(({ name, id, waits }) =>
+    waits.filter(({ task }) => task === 'accept more data').map(({ why }) => `at ${name || id}, ${why}`),
+  )
   const trouble =
     unhealthy.length > 0
       ? `${unhealthy.length} of ${members.length} members ${unhealthy.length === 1 ? 'is' : 'are'} not healthy`
@@ -288,7 +291,7 @@ const clusterOf = (members: readonly MemberState[], probes: readonly Probe[], ma
             ? `no messages travel between ${cut.from} and ${cut.to}`
             : refusing.length > 0
               ? `writes are refused by ${refusing.map(({ name, id }) => name || id).join(', ')}`
-              : ''
+              : (limited ?? '')
   const problem =
     lostQuorum === undefined
       ? trouble

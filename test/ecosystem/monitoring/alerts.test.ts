@@ -36,6 +36,7 @@ const takes = (name: string, seconds: number, labels = ''): Series => {
 const UP = [0, 1, 2].map((i) => member('up', '', i)) as [string, string, string]
 const SIZE = member('etcd_mvcc_db_total_size_in_bytes')
 const IN_USE = member('etcd_mvcc_db_total_size_in_use_in_bytes')
+const REACHED = member('quorate_limit_reached', 'rule="events", resource="bytes"')
 const FULL_SNAPSHOT = archiver('quorate_backup_full_snapshot_timestamp_seconds')
 
 const HEALTHY: Series = {
@@ -48,6 +49,7 @@ const HEALTHY: Series = {
   [member('quorate_certificate_expiry_timestamp_seconds')]: constant(15 * 86_400),
   [archiver('quorate_backup_lag_seconds')]: constant(1),
   [FULL_SNAPSHOT]: constant(0),
+  [REACHED]: constant(0),
 }
 const FAILED = 'etcdHighNumberOfFailedGRPCRequests'
 const unary = (method: string): string => `grpc_type="unary", grpc_method="${method}", `
@@ -110,6 +112,8 @@ const CASES: Readonly<Record<string, Case>> = {
     series: { [member('quorate_admission_refusing')]: constant(1) },
     fire: ['etcdWritesRefused critical'],
   },
+  'a limit is reached': { series: { [REACHED]: constant(1) }, fire: ['etcdLimitReached warning'] },
+  'a limit refuses one burst': { series: { [REACHED]: '0 1 1 0+0x40' }, fire: [], minute: 2 },
   'a certificate has 13 days left': {
     series: { [member('quorate_certificate_expiry_timestamp_seconds')]: constant(13 * 86_400) },
     fire: ['etcdCertificateExpiring warning'],
@@ -131,6 +135,24 @@ const CASES: Readonly<Record<string, Case>> = {
   },
 }
 
+const NAMED_LIMIT = {
+  alertname: 'etcdLimitReached',
+  eval_time: '30m',
+  exp_alerts: [
+    {
+      exp_labels: {
+        namespace: 'store',
+        job: 'etcd',
+        instance: 'etcd-0',
+        rule: 'events',
+        resource: 'bytes',
+        severity: 'warning',
+      },
+      exp_annotations: { summary: 'The limit "events" on bytes is reached at etcd-0.' },
+    },
+  ],
+}
+
 const groupsOf = (backup: object): { groups: [{ rules: AlertRule[] }] } => {
   const args = ['template', 'etcd', CHART, '--namespace=store', '--show-only=templates/monitoring.yaml']
   const { stdout } = helm(args, { backup, metrics: { prometheusRule: { enabled: true } } })
@@ -146,6 +168,7 @@ t.test('each fault fires its alerts and no other', async (t) => {
     input_series: Object.entries({ ...HEALTHY, ...series })
       .filter(([, values]) => values !== '')
       .map(([series, values]) => ({ series, values })),
+    alert_rule_test: fire.includes('etcdLimitReached warning') ? [NAMED_LIMIT] : [],
     promql_expr_test: [
       {
         expr: 'group by (alertname, severity) (ALERTS{alertstate="firing", namespace="store"})',

@@ -62,6 +62,44 @@ t.test('a rate refuses one user on every transport, and a missing permission goe
   t.match(await root.run('top', '--once'), /greedy@[^]* 0 +4 {2}default +tenant: requests-per-second\n/)
 })
 
+t.test('a full prefix lets Kubernetes delete, and the status names it until keys are deleted', async (t) => {
+  const workbench = new Workbench(t)
+  const flag = limitsFlag(workbench, 'tenant: { prefix: /registry/*, bytes: { hard: 1000 } }')
+  const operator = new Operator(workbench, (await workbench.start('quorate', { flags: [flag] })).endpoint)
+  const client = await operator.connect()
+  const [key, pod] = ['/registry/pods/default/a', 'k8s:enc:aescbc:v1:key:'.padEnd(950, 'x')]
+  await client.put(key, pod)
+  await client.put(key, pod.padEnd(1100, 'x'))
+  await t.rejects(client.put('/registry/events/default/a', pod), REFUSED)
+  await waitFor('an unhealthy status', async () => (await operator.attempt('status')).code === 1)
+  t.match(await operator.attempt('status'), {
+    stdout: /not healthy[^]*limit "tenant" of 1000 bytes is reached/,
+    stderr: /limit "tenant"/,
+  })
+  await client.delete(key)
+  await waitFor('a healthy status', async () => (await operator.attempt('status')).code === 0)
+  await client.put('/registry/events/default/a', '')
+})
+
+t.test('a user without the permission takes nothing of the write rate of a prefix', async (t) => {
+  const workbench = new Workbench(t)
+  const flag = limitsFlag(workbench, 'tenant: { prefix: /t/, writes-per-second: { hard: 1 } }')
+  const anonymous = new Operator(
+    workbench,
+    (await workbench.start('quorate', { flags: [...AUTH_FLAGS, flag] })).endpoint,
+  )
+  await enableUsers(await anonymous.connect(), { owner: ['/t/'], other: ['/o/'] })
+  const [owner, other] = [await anonymous.as('owner').connect(), await anonymous.as('other').connect()]
+  // Each of these transactions uses up two minutes of the rate.
+  await t.rejects(
+    fill(other, 128, (i) => `/t/${i}`, ''),
+    { code: 'PERMISSION_DENIED' },
+  )
+  await fill(owner, 128, (i) => `/t/${i}`, '')
+  await t.rejects(owner.put('/t/0', ''), REFUSED)
+  t.equal((await owner.deletePrefix('/t/')).deleted, 128)
+})
+
 t.test('a member counts its prefixes again after a restart and after a snapshot', async (t) => {
   const workbench = new Workbench(t)
   const flags = [

@@ -19,7 +19,10 @@ const SALT = 'sixteen bytes...'
 const FILES = {
   '/etc/keys': `k1: ${Buffer.alloc(32, 7).toString('base64')}\n`,
   '/etc/password': ROOT_PASSWORD,
-  '/etc/limits': 'values:\n  prefix: k/\n  bytes: { hard: 200KiB }\nbulk:\n  prefix: bulk/\n  keys: { hard: 1000 }\n',
+  '/etc/limits': `
+    values: { prefix: k/, bytes: { hard: 200KiB } }
+    writes: { prefix: k/many/, writes-per-second: { hard: 2 } }
+    bulk: { prefix: bulk/, keys: { hard: 1000 } }`,
 }
 
 interface Process {

@@ -107,6 +107,12 @@
   labels: { severity: critical }
   annotations:
     summary: 'A member of {{ $labels.job }} refuses writes ({{ $labels.reason }}): quorate status names the remedy.'
+- alert: etcdLimitReached
+  expr: quorate_limit_reached{$MEMBERS} == 1
+  for: 2m
+  labels: { severity: warning }
+  annotations:
+    summary: 'The limit "{{ $labels.rule }}" on {{ $labels.resource }} is reached at {{ $labels.instance }}.'
 - alert: etcdCertificateExpiring
   expr: quorate_certificate_expiry_timestamp_seconds{$MEMBERS} - time() < 14 * 86400
   for: 10m

@@ -1,0 +1,39 @@
+// IP networks in rules. An IPv4 address counts as its IPv4-mapped IPv6 address, so both forms match each other.
+
+import { type Parsed, failed, ipBytes, parsed } from '../../base/index.js'
+
+const MAPPED = [0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0xff, 0xff]
+const MAPPED_BITS = 8 * MAPPED.length
+const ADDRESS_BITS = 128
+
+export interface Network {
+  /** An address of the network, in 16 bytes. */
+  readonly bytes: readonly number[]
+  /** Leading bits that its addresses share. */
+  readonly bits: number
+}
+
+/** Reads an address, or a network such as 10.0.0.0/8. */
+export function parseNetwork(text: string): Parsed<Network> {
+  const [, host = '', length] = /^(.*?)(?:\/(\d+))?$/s.exec(text)!
+  const bytes = addressBytes(host.replace(/^\[(.*)\]$/, '$1'))
+  if (bytes === undefined)
+    return failed('is neither an IP address nor a network such as 10.0.0.0/8; host names and ports do not match')
+  if (length === undefined) return parsed({ bytes, bits: ADDRESS_BITS })
+  const skipped = host.includes(':') ? 0 : MAPPED_BITS
+  const bits = skipped + Number(length)
+  return bits > ADDRESS_BITS ? failed(`has more than ${ADDRESS_BITS - skipped} bits`) : parsed({ bytes, bits })
+}
+
+/** IPv6 networks such as ::/0 contain no IPv4 address. */
+export function contains({ bytes, bits }: Network, address: string): boolean {
+  const other = addressBytes(address)
+  if (other === undefined || (bits < MAPPED_BITS && MAPPED.every((byte, i) => other[i] === byte))) return false
+  return bytes.every((byte, i) => (byte ^ other[i]!) >> Math.min(8, Math.max(0, 8 * (i + 1) - bits)) === 0)
+}
+
+/** Ignores the zone of an IPv6 address. */
+function addressBytes(text: string): number[] | undefined {
+  const bytes = ipBytes(text.replace(/%[\w.-]+$/, ''))
+  return bytes && [...(bytes.length === 4 ? MAPPED : []), ...bytes]
+}
