@@ -51,7 +51,7 @@ export class Operator {
   spawn(args: readonly string[], rows?: number): Child {
     const terminal =
       `--import=data:text/javascript,Object.assign(process.stdout,{isTTY:true,rows:${rows}});` +
-      'Object.assign(process.stdin,{isTTY:true,setRawMode(on){process.stderr.write(`raw=${on};`)}})'
+      'Object.assign(process.stdin.pause(),{isTTY:true,setRawMode(on){process.stderr.write(`raw=${on};`)}})'
     const env = {
       ...cleanEnvironment(),
       ...this.#env,

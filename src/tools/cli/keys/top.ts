@@ -84,6 +84,8 @@ function enterScreen(): void {
     process.kill(process.pid, 'SIGTSTP')
     show(true)
   })
+  // A prompt for the password has paused it.
+  stdin.resume()
 }
 
 /** Asks all members for their activity, over connections that stay open. */
