@@ -35,6 +35,19 @@ data:
   initial-members: "3"
 
 ---
+# Source: quorate/templates/limits.yaml
+# The limits file, which members reload. It exists without rules too, so that the first rule restarts no member.
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: etcd-limits
+  labels:
+    app.kubernetes.io/name: etcd
+data:
+  limits.yaml: |
+    {}
+
+---
 # Source: quorate/templates/access.yaml
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
@@ -104,7 +117,7 @@ metadata:
   # The checks of the next upgrade read these.
   annotations:
     quorate/chart: quorate
-    quorate/pod-template: "fb46a55532181a90e441b014cf00c983edcc248f064c4e87b0e86dd751df4fa0"
+    quorate/pod-template: "90cbb8d1c839120e632f64af913c960a459e6563853abb2b18e76b7a114e7742"
 spec:
   serviceName: etcd
   replicas: 3
@@ -185,6 +198,8 @@ spec:
               valueFrom: { configMapKeyRef: { name: etcd-bootstrap, key: initial-members } }
             # Variables instead of flags, since `quorate leave`, `status` and `health` in this container read them too.
             - { name: ETCD_LISTEN_CLIENT_URLS, value: "http://0.0.0.0:2379" }
+            # A variable, since the image of an earlier release would exit on the flag.
+            - { name: ETCD_QUORATE_LIMITS_FILE, value: /etc/quorate-limits/limits.yaml }
           lifecycle:
             preStop:
               exec:
@@ -221,6 +236,10 @@ spec:
           volumeMounts:
             - name: data
               mountPath: /var/lib/etcd
+            # The whole directory: Kubernetes does not update a file that is mounted with subPath.
+            - { name: quorate-limits, mountPath: /etc/quorate-limits, readOnly: true }
+      volumes:
+        - { name: quorate-limits, configMap: { name: etcd-limits } }
   volumeClaimTemplates:
     - metadata:
         name: data

@@ -92,6 +92,10 @@ encryption: { existingSecret: '', filename: keys }
 resources:
   requests: { cpu: 250m, memory: 512Mi }
 
+# Rules of the limits file, by name: docs/operating/diagnose.md. A change reaches the members without a restart.
+# For example events: { prefix: /registry/events/, bytes: { soft: 400MiB, hard: 500MiB } }
+limits: {}
+
 # Each flag of the server has a variable, for example { name: ETCD_QUOTA_BACKEND_BYTES, value: '8589934592' }.
 extraEnvVars: []
 extraArgs: [] # flags of the server, for example --max-txn-ops=1024

@@ -18,12 +18,15 @@ interface Container {
   readonly startupProbe?: Probe
   readonly readinessProbe?: Probe
   readonly env?: readonly (Named & { readonly value?: string })[]
-  readonly volumeMounts?: readonly Named[]
+  readonly volumeMounts?: readonly (Named & { readonly mountPath: string; readonly subPath?: string })[]
 }
 
 interface PodSpec {
   readonly containers: readonly Container[]
-  readonly volumes?: readonly (Named & { readonly secret?: { readonly secretName: string } })[]
+  readonly volumes?: readonly (Named & {
+    readonly secret?: { readonly secretName: string }
+    readonly configMap?: Named
+  })[]
 }
 
 export interface Manifest {

@@ -30,6 +30,10 @@
 {{- fail (printf "extraArgs must not set --%s: members find their data and each other by the chart's value" $flag) }}
 {{- end }}
 {{- end }}
+{{- if and .Values.limits (include "quorate.hasOwnLimitsFile" .) }}
+{{- fail "limits has no effect while extraArgs or extraEnvVars name another limits file: remove one of them" }}
+{{- end }}
+{{- include "quorate.checkLimits" . }}
 {{- if and (eq ((.Values.auth.token).type | default "") "jwt") (not ((.Values.auth.token).privateKey).existingSecret) }}
 {{- fail "auth.token.type=jwt needs auth.token.privateKey.existingSecret" }}
 {{- end }}
@@ -43,6 +47,28 @@ Those from before restore.id must still render. */}}
 {{- fail "restore.toTime needs initialClusterState=auto: with join, members never restore. If the restore is done, remove restore.toTime" }}
 {{- end }}
 {{- end }}
+{{- end }}
+
+{{/* Refuses the wrong limits that the schema cannot express: a member with a wrong limits file does not start. */}}
+{{- define "quorate.checkLimits" -}}
+{{- if ge (len (include "quorate.limits" .)) 32768 }}{{ fail "limits is larger than the 32 KiB of a limits file" }}{{ end }}
+{{- $clientRules := 0 }}
+{{- range $name, $rule := .Values.limits }}
+{{- if and $rule (not (hasKey $rule "prefix")) }}{{ $clientRules = add1 $clientRules }}{{ end }}
+{{- range $resource, $levels := $rule }}
+{{- if and (kindIs "map" $levels) (hasKey $levels "soft") (hasKey $levels "hard") }}
+{{- if gt (include "quorate.amount" $levels.soft | int64) (include "quorate.amount" $levels.hard | int64) }}
+{{- fail (printf "limits.%s.%s: soft is above hard" $name $resource) }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- if gt $clientRules 64 }}{{ fail "limits has more than 64 rules for clients" }}{{ end }}
+{{- end }}
+
+{{/* Number of a level in `limits`, such as 1000 or 500MiB. */}}
+{{- define "quorate.amount" -}}
+{{- if kindIs "string" . }}{{ include "quorate.bytes" (trimSuffix "B" . | nospace | replace "K" "k" | replace "ki" "Ki") }}{{ else }}{{ int64 . }}{{ end }}
 {{- end }}
 
 {{/* Refuses changes that would harm the installed cluster: (list . POD-TEMPLATE CHECKSUM).

@@ -184,3 +184,16 @@ OpenShift assigns user and groups itself, and refuses pods that name others. */}
 {{- $default := fromYaml "{ allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: { drop: [ALL] } }" }}
 {{- include "quorate.securityContext" (list . (.Values.containerSecurityContext | default $default)) }}
 {{- end }}
+
+{{/* Not empty if extraArgs or extraEnvVars name a limits file, which then replaces the chart's. */}}
+{{- define "quorate.hasOwnLimitsFile" -}}
+{{- range .Values.extraArgs }}{{ if regexMatch "^--?quorate-limits-file(=|$)" . }}true{{ end }}{{ end }}
+{{- range .Values.extraEnvVars }}{{ if eq (toString .name) "ETCD_QUORATE_LIMITS_FILE" }}true{{ end }}{{ end }}
+{{- end }}
+
+{{/* Content of the limits file. A rule that is null was removed with --set. */}}
+{{- define "quorate.limits" -}}
+{{- $rules := dict }}
+{{- range $name, $rule := .Values.limits }}{{ if $rule }}{{ $_ := set $rules $name $rule }}{{ end }}{{ end }}
+{{- toYaml $rules }}
+{{- end }}

@@ -7,6 +7,7 @@ Invariant: it does not depend on replicaCount, because a change restarts the mem
 {{- $restores := include "quorate.restoreFrom" . }}
 {{- $token := .Values.auth.token | default dict }}
 {{- $isJwt := eq (get $token "type") "jwt" }}
+{{- $hasLimits := not (include "quorate.hasOwnLimitsFile" .) }}
 {{- $secrets := dict
   "client-tls" (and $client.secureTransport (include "quorate.certificateSecret" (list . $client)))
   "peer-tls" (and $peer.secureTransport (include "quorate.certificateSecret" (list . $peer)))
@@ -146,6 +147,10 @@ spec:
         {{- /* A given secret may lack the CA, and its certificate the name 127.0.0.1. */}}
         {{- if not $client.existingSecret }}{{ include "quorate.certificateVariables" . | nindent 8 }}{{ end }}
         {{- end }}
+        {{- if $hasLimits }}
+        # A variable, since the image of an earlier release would exit on the flag.
+        - { name: ETCD_QUORATE_LIMITS_FILE, value: /etc/quorate-limits/limits.yaml }
+        {{- end }}
         {{- with include "quorate.userVariables" . }}{{ . | trim | nindent 8 }}{{ end }}
         {{- if $restores }}
         {{- with include "quorate.bucketCaVariable" . }}
@@ -185,13 +190,20 @@ spec:
       volumeMounts:
         - name: data
           mountPath: /var/lib/etcd
+        {{- if $hasLimits }}
+        # The whole directory: Kubernetes does not update a file that is mounted with subPath.
+        - { name: quorate-limits, mountPath: /etc/quorate-limits, readOnly: true }
+        {{- end }}
         {{- with include "quorate.secretMounts" $secrets }}{{ . | trim | nindent 8 }}{{ end }}
         {{- if $restores }}
         - { name: temporary, mountPath: /var/tmp }
         {{- end }}
         {{- with .Values.extraVolumeMounts }}{{ toYaml . | nindent 8 }}{{ end }}
-  {{- if or (include "quorate.secretVolumes" $secrets) $restores (not .Values.persistence.enabled) .Values.extraVolumes }}
+  {{- if or $hasLimits (include "quorate.secretVolumes" $secrets) $restores (not .Values.persistence.enabled) .Values.extraVolumes }}
   volumes:
+    {{- if $hasLimits }}
+    - { name: quorate-limits, configMap: { name: {{ $name }}-limits } }
+    {{- end }}
     {{- with include "quorate.secretVolumes" $secrets }}{{ . | trim | nindent 4 }}{{ end }}
     {{- if $restores }}
     - { name: temporary, emptyDir: {} }
