@@ -1,15 +1,14 @@
 // Builds the status page (script, style and HTML, for browsers of the last three years) and the manual that it links to.
 import { readFileSync, readdirSync } from 'node:fs'
-import { join, posix } from 'node:path'
+import { basename, join, posix } from 'node:path'
 import { build } from 'esbuild'
 import { Marked } from 'marked'
 
 /** Returns the files by their path below bundle/. */
 export async function statusPage(root) {
   const directory = join(root, 'src/api/ui')
-  const { outputFiles } = await build({
+  const options = {
     absWorkingDir: root,
-    entryPoints: ['src/api/ui/page.ts', 'src/api/ui/page.css'],
     outdir: 'bundle/ui',
     bundle: true,
     minify: true,
@@ -17,10 +16,26 @@ export async function statusPage(root) {
     target: ['chrome115', 'firefox115', 'safari16.4'],
     write: false,
     logLevel: 'warning',
-  })
-  const files = outputFiles.map(({ path, contents }) => [path.endsWith('.css') ? 'ui/page.css' : 'ui/page.js', contents])
+  }
+  const standIns = join(directory, 'node-stand-ins.ts')
+  const [page, readable] = await Promise.all([
+    build({ ...options, entryPoints: ['src/api/ui/page.ts', 'src/api/ui/page.css'], external: ['./readable.js'] }),
+    build({ ...options, entryPoints: ['src/api/ui/readable.ts'], inject: [standIns], plugins: [withoutNode(standIns)] }),
+  ])
+  const missing = /"(node:[\w/]+)"/.exec(readable.outputFiles[0].text)?.[1]
+  if (missing !== undefined) throw new Error(`the status page needs ${missing}, which has no stand-in in ${standIns}`)
+  const files = [...page.outputFiles, ...readable.outputFiles].map(({ path, contents }) => [`ui/${basename(path)}`, contents])
   return new Map([...files, ['ui/page.html', readFileSync(join(directory, 'page.html'))], ...manual(join(root, 'docs'))])
 }
+
+/** Replaces the modules of Node.js that the decoder uses. Other imports of them vanish with the unused files that have them. */
+const withoutNode = (standIns) => ({
+  name: 'without-node',
+  setup: ({ onResolve }) =>
+    onResolve({ filter: /^node:/ }, ({ path, importer }) =>
+      path === 'node:buffer' || /src.kubernetes/.test(importer) ? { path: standIns } : { external: true, sideEffects: false },
+    ),
+})
 
 /** Released names of pages that have moved since: old name -> path below docs/. */
 const FORMER_NAMES = { operating: 'operating/cluster.md' }

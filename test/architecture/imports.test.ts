@@ -45,7 +45,7 @@ const MAY_IMPORT: Record<string, readonly string[]> = {
   'api/grpc': [...basics, 'api/invoker', 'member'],
   'api/json': [...basics, 'api/invoker'],
   'api/http': [...basics, 'member', 'telemetry/metrics', 'kubernetes'],
-  'api/ui': [],
+  'api/ui': ['kubernetes'],
   net: [...basics, 'api/invoker', 'trust'],
   'telemetry/metrics': [...basics, 'member'],
   'telemetry/tracing': [...basics, 'member', 'client'],

@@ -77,6 +77,13 @@ export class Browser {
     await this.#send('Page.navigate', { url })
   }
 
+  /** Resolves when the old page is gone. */
+  async reload(): Promise<void> {
+    await this.read('window.isOld = true')
+    await this.#send('Page.reload')
+    await waitFor('the new page', async () => (await this.read('window.isOld').catch(() => true)) !== true)
+  }
+
   async show({ width, height, scheme = 'light' }: Screen): Promise<void> {
     const mobile = width < 600
     await this.#send('Emulation.setDeviceMetricsOverride', { width, height, deviceScaleFactor: 1, mobile })
@@ -103,12 +110,9 @@ export class Browser {
     return text
   }
 
-  /** Returns a screenshot as PNG: of the page, or of the element with this id. */
-  async picture(id?: string): Promise<Buffer> {
-    const box = `(({ x, y, width, height }) => ({ x, y: y + scrollY, width, height, scale: 1 }))`
-    const clip =
-      id === undefined ? undefined : await this.read(`${box}(document.getElementById('${id}').getBoundingClientRect())`)
-    const { data } = await this.#send('Page.captureScreenshot', { captureBeyondViewport: true, clip })
+  /** Returns a screenshot of the whole page as PNG. */
+  async picture(): Promise<Buffer> {
+    const { data } = await this.#send('Page.captureScreenshot', { captureBeyondViewport: true })
     return Buffer.from(String(data), 'base64')
   }
 

@@ -19,7 +19,7 @@ export class ClientsView {
       setText(name, load.name)
       setText(prefix, shortKeyText(load.prefix))
       prefix.hidden = load.prefix === ''
-      prefix.setAttribute('href', fragmentOf(load.prefix))
+      prefix.setAttribute('href', fragmentOf({ prefix: load.prefix }))
       setText(calls, shortText(load.callsPerSecond))
       setText(failed, shortText(load.failedPerSecond))
       setText(bytes, bytesText(Math.round(load.bytesPerSecond)))

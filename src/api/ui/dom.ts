@@ -1,5 +1,7 @@
 // Helpers for the page's elements. Text is always inserted as text, never as HTML.
 
+import { type Address, fragmentOf } from './location.js'
+
 type Child = Node | string
 
 export function element(tag: string, className = '', ...children: readonly Child[]): HTMLElement {
@@ -7,6 +9,12 @@ export function element(tag: string, className = '', ...children: readonly Child
   if (className !== '') made.className = className
   made.append(...children)
   return made
+}
+
+export function linkTo(text: Child, address: Partial<Address>): HTMLElement {
+  const link = element('a', 'key', text)
+  link.setAttribute('href', fragmentOf(address))
+  return link
 }
 
 /** Returns an element of the page by its id. */

@@ -22,6 +22,8 @@ export class GatewayRefused extends Error {
 }
 
 const TIMEOUT_MS = 4000
+/** For reads that the user asked for: nothing repeats them, and a walk through millions of keys takes seconds. */
+export const PATIENT_MS = 60_000
 
 /** Such names refer to the member's machine, not to the browser's. */
 const isLocal = (url: string): boolean => /^(localhost|127\..*|\[::1\]|0\.0\.0\.0|\[::\])$/.test(new URL(url).hostname)
@@ -34,7 +36,7 @@ export const isReachable = (url: string, page: string): boolean =>
 export async function fetchText(path: string): Promise<string> {
   const response = await ask(path, {})
   if (!response.ok) throw new GatewayRefused('failed', `${path} responded with status ${response.status}.`)
-  return response.text()
+  return response.text
 }
 
 export class GatewayClient {
@@ -51,9 +53,8 @@ export class GatewayClient {
     const headers = { 'Content-Type': 'application/json', ...(this.#token && { Authorization: this.#token }) }
     const url = `${base === '' || base.endsWith('/') ? base : `${base}/`}v3/${path}`
     const response = await ask(url, { method: 'POST', headers, body: JSON.stringify(request) }, timeoutMs)
-    const text = await response.text()
-    if (response.ok) return JSON.parse(text)
-    throw refusalOf(response.status, text)
+    if (response.ok) return JSON.parse(response.text)
+    throw refusalOf(response.status, response.text)
   }
 
   async signIn(name: string, password: string): Promise<void> {
@@ -69,11 +70,17 @@ export class GatewayClient {
   }
 }
 
-async function ask(url: string, options: RequestInit, timeoutMs = TIMEOUT_MS): Promise<Response> {
+/** Reads the whole response, since the member may also stop or stall after the headers. */
+async function ask(
+  url: string,
+  options: RequestInit,
+  timeoutMs = TIMEOUT_MS,
+): Promise<{ ok: boolean; status: number; text: string }> {
   try {
-    return await fetch(url, { ...options, cache: 'no-store', signal: AbortSignal.timeout(timeoutMs) })
+    const response = await fetch(url, { ...options, cache: 'no-store', signal: AbortSignal.timeout(timeoutMs) })
+    return { ok: response.ok, status: response.status, text: await response.text() }
   } catch (error) {
-    const isSlow = error instanceof DOMException && error.name === 'TimeoutError'
+    const isSlow = error instanceof DOMException && /^(Timeout|Abort)Error$/.test(error.name)
     throw new GatewayRefused('lost', isSlow ? `No response within ${timeoutMs / 1000} s.` : 'No connection.')
   }
 }

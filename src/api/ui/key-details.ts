@@ -1,53 +1,120 @@
-// The revisions of one key. A value is read only when its revision is opened.
+// One key: its revisions, and of one of them the value and the difference from another. Only these two values are read.
 
-import { element } from './dom.js'
-import { type GatewayClient, bytesField, fieldOf, listField, numberField, problemText, textField } from './gateway.js'
+import { element, linkTo } from './dom.js'
+import {
+  type GatewayClient,
+  PATIENT_MS,
+  bytesField,
+  fieldOf,
+  listField,
+  numberField,
+  problemText,
+  textField,
+} from './gateway.js'
+import { type Comparison, contentOf } from './key-content.js'
 import { leaseText } from './key-list.js'
-import { keyText, shortKeyText, valueText } from './key-text.js'
+import { keyText, shortKeyText } from './key-text.js'
+import { type Address, fragmentOf } from './location.js'
 import { bytesText, countText, durationText } from './words.js'
 
 const REVISIONS_SHOWN = 50
-/** Characters of a value, and bytes of a key, that are shown. */
-const TEXT_SHOWN = 16 * 1024
+/** Bytes of a key that are shown whole. */
+const KEY_SHOWN = 16 * 1024
 
-export async function readKeyDetails(gateway: GatewayClient, key: string): Promise<HTMLElement[]> {
-  const body = await gateway.call('', 'quorate/history', { key: btoa(key), limit: REVISIONS_SHOWN, serializable: true })
-  const compactRevision = numberField(body, 'compact_revision')
-  const revisions = listField(body, 'revisions').map((found, i) => {
-    const revision = numberField(found, 'revision')
-    const title = `Revision ${countText(revision)}`
-    if (fieldOf(found, 'deleted') === true) return element('p', '', `${title}: deleted`)
-    const details = document.createElement('details')
-    details.append(element('summary', '', `${title}: ${bytesText(numberField(found, 'size_bytes'))}`))
-    const load = (): void =>
-      void readRevision(gateway, key, Math.max(revision, compactRevision))
-        .catch((error: unknown) => [element('p', 'note', problemText(error))])
-        .then((parts) => details.append(...parts))
-    details.addEventListener('toggle', load, { once: true })
-    details.open = i === 0
-    return details
-  })
-  const note =
-    fieldOf(body, 'more') === true
-      ? 'Older revisions: quorate history'
-      : revisions.length === 0
-        ? 'This key has no revisions.'
-        : compactRevision > 0
-          ? `History before revision ${countText(compactRevision)} is compacted.`
-          : ''
-  const title = element('h3', 'key', key.length > TEXT_SHOWN ? shortKeyText(key) : keyText(key))
-  return [title, ...revisions, element('p', 'note', note)]
+interface Change {
+  readonly revision: number
+  readonly isDeleted: boolean
+  readonly sizeBytes: number
 }
 
-async function readRevision(gateway: GatewayClient, key: string, revision: number): Promise<HTMLElement[]> {
-  const [kv] = listField(await gateway.call('', 'kv/range', { key: btoa(key), revision, serializable: true }), 'kvs')
-  const value = bytesField(kv, 'value')
-  const text = valueText(value)
-  const facts = [`Version ${countText(numberField(kv, 'version'))}, value of ${bytesText(value.length)}`]
-  if (text.length > TEXT_SHOWN) facts.push('only its start is shown')
+interface History {
+  /** Newest first. The one after the first `REVISIONS_SHOWN` is only there for comparison. */
+  readonly changes: readonly Change[]
+  readonly compactRevision: number
+}
+
+export async function readKeyDetails(gateway: GatewayClient, at: Address): Promise<HTMLElement[]> {
+  const { key, revision } = at
+  const newest = await readHistory(gateway, key, 0)
+  const isOlder = revision > 0 && revision <= (newest.changes[REVISIONS_SHOWN]?.revision ?? 0)
+  const { changes, compactRevision } = isOlder ? await readHistory(gateway, key, revision) : newest
+  const chosen = changes.find((change) => revision === 0 || change.revision <= revision)
+  const links = changes.slice(0, REVISIONS_SHOWN).map((change) => linkOf(at, change, change === chosen))
+  const older = changes[REVISIONS_SHOWN]
+  if (older !== undefined) links.push(linkTo('Older', { ...at, revision: older.revision, against: 0 }))
+  if (isOlder) links.unshift(linkTo('Newest', { ...at, revision: 0, against: 0 }))
+  const revisions = element('nav', '', ...links)
+  Object.assign(revisions, { id: 'revisions', ariaLabel: 'Revisions', hidden: links.length === 0 })
+  const head = [element('h3', 'key', key.length > KEY_SHOWN ? shortKeyText(key) : keyText(key)), revisions]
+  const compacted = compactRevision > 0 ? `History before revision ${countText(compactRevision)} is compacted.` : ''
+  if (chosen === undefined) {
+    const upTo = revision === 0 ? '' : ` up to ${countText(revision)}`
+    return [...head, element('p', 'note', `This key has no revisions${upTo}. ${compacted}`)]
+  }
+
+  // The oldest revision of a key may be below the compaction, and is read at that.
+  const read = async ({ revision: of, isDeleted }: Change): Promise<unknown> => {
+    const request = { key: btoa(key), revision: Math.max(of, compactRevision), serializable: true }
+    return isDeleted ? undefined : listField(await gateway.call('', 'kv/range', request, PATIENT_MS), 'kvs')[0]
+  }
+  const others = changes.filter((change) => change !== chosen)
+  const base =
+    at.against === 0
+      ? others.find((change) => change.revision < chosen.revision)
+      : (await readHistory(gateway, key, at.against)).changes[0]
+  const [kv, baseKv] = await Promise.all([read(chosen), base && read(base)])
+  const comparison: Comparison | undefined = base && {
+    value: bytesField(baseKv, 'value'),
+    choice: choiceOf(at, chosen, base, others),
+  }
+  const notes = [
+    await factsOf(gateway, chosen, kv),
+    base === undefined && at.against > 0 ? `There is no revision ${countText(at.against)} to compare with.` : '',
+    base === undefined ? compacted : '',
+  ]
+  const content = await contentOf(key, kv === undefined ? undefined : bytesField(kv, 'value'), comparison).catch(
+    (error: unknown) => element('p', 'note', `The value cannot be shown. Reload the page. (${problemText(error)})`),
+  )
+  return [...head, element('p', 'note', notes.join(' ')), content]
+}
+
+/** Returns the changes up to `revision`; 0 means the store's. */
+async function readHistory(gateway: GatewayClient, key: string, revision: number): Promise<History> {
+  const request = { key: btoa(key), revision, limit: REVISIONS_SHOWN + 1, serializable: true }
+  const body = await gateway.call('', 'quorate/history', request, PATIENT_MS)
+  const changes = listField(body, 'revisions').map((found) => ({
+    revision: numberField(found, 'revision'),
+    isDeleted: fieldOf(found, 'deleted') === true,
+    sizeBytes: numberField(found, 'size_bytes'),
+  }))
+  return { changes, compactRevision: numberField(body, 'compact_revision') }
+}
+
+function linkOf(at: Address, { revision, isDeleted, sizeBytes }: Change, isChosen: boolean): HTMLElement {
+  const link = linkTo(countText(revision), { ...at, revision, against: 0 })
+  link.append(element('small', '', isDeleted ? 'deleted' : bytesText(sizeBytes)))
+  return Object.assign(link, { id: `revision-${revision}`, ariaCurrent: isChosen ? 'true' : null })
+}
+
+/** Returns the list from which the user chooses the revision to compare with. */
+function choiceOf(at: Address, chosen: Change, base: Change, others: readonly Change[]): HTMLElement {
+  const list = Object.assign(document.createElement('select'), { id: 'against' })
+  const listed = others.some(({ revision }) => revision === base.revision) ? others : [...others, base]
+  for (const { revision, isDeleted } of listed)
+    list.add(new Option(`revision ${countText(revision)}${isDeleted ? ' (deleted)' : ''}`, String(revision)))
+  list.value = String(base.revision)
+  list.addEventListener('change', () => {
+    location.hash = fragmentOf({ ...at, revision: chosen.revision, against: Number(list.value) })
+  })
+  return element('label', 'note', 'Compared with ', list)
+}
+
+async function factsOf(gateway: GatewayClient, { revision }: Change, kv: unknown): Promise<string> {
+  if (kv === undefined) return `Revision ${countText(revision)}: deleted.`
+  const version = countText(numberField(kv, 'version'))
   const lease = textField(kv, 'lease')
-  if (lease !== '') facts.push(`lease ${leaseText(lease)}${await leftOf(gateway, lease)}`)
-  return [element('p', 'note', facts.join(', ')), element('pre', '', text.slice(0, TEXT_SHOWN))]
+  const leased = lease === '' ? '' : `, lease ${leaseText(lease)}${await leftOf(gateway, lease)}`
+  return `Revision ${countText(revision)}: version ${version}, value of ${bytesText(bytesField(kv, 'value').length)}${leased}.`
 }
 
 /** Returns nothing without a leader, which alone knows the time. */

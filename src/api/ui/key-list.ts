@@ -1,9 +1,10 @@
-// One page of the keys below a prefix, with their leases and the holders of locks.
+// One page of the keys below a prefix, or of the results of a search, with their leases and the holders of locks.
 
-import { element, tableRow } from './dom.js'
-import { type GatewayClient, bytesField, fieldOf, listField, numberField, textField } from './gateway.js'
+import { element, linkTo, tableRow } from './dom.js'
+import { type GatewayClient, PATIENT_MS, bytesField, fieldOf, listField, numberField, textField } from './gateway.js'
+import { type Found, searchKeys } from './key-search.js'
 import { shortKeyText } from './key-text.js'
-import { linkTo } from './location.js'
+import type { Address } from './location.js'
 import { bytesText, countText } from './words.js'
 
 const PAGE_KEYS = 50
@@ -12,50 +13,49 @@ export interface KeyPage {
   readonly rows: readonly HTMLElement[]
   /** Start of the next page; empty on the last one. */
   readonly next: string
+  readonly note: string
 }
 
 /** Returns a lease ID of the gateway as etcdctl prints it; empty for none. */
 export const leaseText = (id: string): string => (id === '' ? '' : BigInt.asUintN(64, BigInt(id)).toString(16))
 
-export async function readKeyPage(
-  gateway: GatewayClient,
-  prefix: string,
-  from: string,
-  deleted: boolean,
-): Promise<KeyPage> {
-  const request = {
-    prefix: btoa(prefix),
-    from: btoa(from),
-    limit: PAGE_KEYS,
-    folded: true,
-    deleted,
-    serializable: true,
-  }
-  const body = await gateway.call('', 'quorate/keys', request)
-  const entries = listField(body, 'entries').map((entry) => ({
+export async function readKeyPage(gateway: GatewayClient, at: Address, signal: AbortSignal): Promise<KeyPage> {
+  const { prefix, search, deleted, from } = at
+  const found = await (search === '' ? readLevel(gateway, at) : searchKeys(gateway, at, PAGE_KEYS, signal))
+  const entries = found.entries.map((entry) => ({
     entry,
     key: bytesField(entry, 'key'),
     lease: leaseText(textField(entry, 'lease')),
   }))
   // A client that wants a lock or a leadership puts the key NAME/LEASE.
   const queued = entries.filter(({ key, lease }) => lease !== '' && key.endsWith(`/${lease}`))
-  const holder = queued[0] && (await oldestBelow(gateway, queued[0].key.slice(0, -queued[0].lease.length)))
+  // The results of a search may belong to different locks.
+  const first = search === '' ? queued[0] : undefined
+  const holder = first && (await oldestBelow(gateway, first.key.slice(0, -first.lease.length)))
   const rows = entries.map((one) => {
     const { entry, key, lease } = one
     const name = shortKeyText(key.slice(prefix.lastIndexOf('/') + 1) || key)
-    if (fieldOf(entry, 'is_prefix') === true) return tableRow(linkTo(name, key), '', '')
+    if (fieldOf(entry, 'is_prefix') === true) return tableRow(linkTo(name, { prefix: key, deleted }), '', '')
     const isDeleted = fieldOf(entry, 'deleted') === true
     const role =
       !queued.includes(one) || holder === undefined ? '' : key === holder ? ', holds the lock' : ', waits for the lock'
     const note = element('small', '', isDeleted ? 'deleted' : lease && `lease ${lease}${role}`)
-    const title = element('span', '', linkTo(name, prefix, key), note)
+    const title = element('span', '', linkTo(name, { prefix, search, deleted, from, key }), note)
     return tableRow(
       title,
       isDeleted ? '' : bytesText(numberField(entry, 'size_bytes')),
       countText(numberField(entry, 'mod_revision')),
     )
   })
-  return { rows, next: bytesField(body, 'next') }
+  return { rows, next: found.next, note: found.note }
+}
+
+async function readLevel(gateway: GatewayClient, { prefix, from, deleted }: Address): Promise<Found> {
+  const range = { prefix: btoa(prefix), from: btoa(from), limit: PAGE_KEYS }
+  const request = { ...range, folded: true, deleted, serializable: true }
+  const body = await gateway.call('', 'quorate/keys', request, PATIENT_MS)
+  const entries = listField(body, 'entries')
+  return { entries, next: bytesField(body, 'next'), note: entries.length === 0 ? 'No keys.' : '' }
 }
 
 /** Returns the key that was created first; undefined if the user may not read all keys below `prefix`. */

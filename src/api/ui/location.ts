@@ -1,24 +1,55 @@
-// The prefix and the key that the page shows. They are in the URL's fragment, so that links and the back button work.
+// The address of what the page shows. It is in the URL's fragment, so that links, reloads and the back button work:
+//
+//   #cluster     #space?prefix=/a/     #keys?prefix=/a/&search=web&key=/a/web&revision=7&against=5
+//
+// The released form `#prefix=/a/&key=/a/web` opens the keys.
 
-import { element } from './dom.js'
 import { parseKey, urlText } from './key-text.js'
 
-export interface KeyLocation {
+export const VIEWS = ['cluster', 'space', 'keys'] as const
+
+export interface Address {
+  readonly view: (typeof VIEWS)[number]
   readonly prefix: string
+  /** Words that listed keys must contain; empty lists one level of the prefix. */
+  readonly search: string
+  /** Whether deleted keys are listed. */
+  readonly deleted: boolean
+  /** Start of the list; empty on its first page. */
+  readonly from: string
   /** The key whose details are open; empty for none. */
   readonly key: string
+  /** The key is shown as of this revision; 0 for its newest. */
+  readonly revision: number
+  /** Revision with which it is compared; 0 for the one before. */
+  readonly against: number
 }
 
-export function currentLocation(): KeyLocation {
-  const [, prefix = '', key = ''] = /^#prefix=([^&]*)(?:&key=(.*))?$/.exec(location.hash) ?? []
-  return { prefix: parseKey(prefix), key: parseKey(key) }
+/** Any fragment is an address: unknown and malformed parts have their defaults. */
+export function parseAddress(fragment: string): Address {
+  const [, name = '', query = ''] = /^#?(?:(\w+)(?:\?|$))?(.*)/s.exec(fragment) ?? []
+  const fields = new Map(query.split('&').map((field) => [field.split('=', 1)[0], field.replace(/^[^=]*=?/, '')]))
+  const bytes = (field: string): string => parseKey(fields.get(field) ?? '')
+  const count = (field: string): number => (/^\d{1,15}$/.test(bytes(field)) ? Number(bytes(field)) : 0)
+  return {
+    view: VIEWS.find((view) => view === name) ?? (fields.has('prefix') ? 'keys' : 'cluster'),
+    prefix: bytes('prefix'),
+    search: bytes('search'),
+    deleted: bytes('deleted') === '1',
+    from: bytes('from'),
+    key: bytes('key'),
+    revision: count('revision'),
+    against: count('against'),
+  }
 }
 
-export const fragmentOf = (prefix: string, key = ''): string =>
-  `#prefix=${urlText(prefix)}${key && `&key=${urlText(key)}`}`
+const FIELDS = ['prefix', 'search', 'deleted', 'from', 'key', 'revision', 'against'] as const
 
-export function linkTo(text: string, prefix: string, key = ''): HTMLElement {
-  const link = element('a', 'key', text)
-  link.setAttribute('href', fragmentOf(prefix, key))
-  return link
+/** Fields that are missing have their defaults, and the view is that of the keys. */
+export function fragmentOf(address: Partial<Address>): string {
+  const fields = FIELDS.flatMap((field) => {
+    const value = address[field]
+    return value ? `${field}=${typeof value === 'string' ? urlText(value) : Number(value)}` : []
+  })
+  return `#${address.view ?? 'keys'}${fields.length === 0 ? '' : `?${fields.join('&')}`}`
 }

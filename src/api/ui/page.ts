@@ -6,9 +6,9 @@ import { part } from './dom.js'
 import { GatewayClient } from './gateway.js'
 import { fetchHistory } from './history.js'
 import { EventHistoryView } from './journal-view.js'
-import { KeysView } from './keys-view.js'
 import { OwnView } from './member-view.js'
 import { MembersView } from './members-view.js'
+import { Navigation } from './navigation.js'
 import { Observer } from './picture.js'
 import { VerdictView } from './verdict-view.js'
 
@@ -27,7 +27,7 @@ const views = [
   new EventHistoryView(),
   own,
   new ClientsView(),
-  new KeysView(gateway),
+  new Navigation(gateway),
 ]
 let heardMs = 0
 

@@ -1,42 +1,76 @@
-// The picture of the space below a prefix: a row of blocks for each of two levels, and a table of the first.
+// The view of the space below a prefix: a row of blocks for each of two levels, and a table of the first.
 
-import { element, part, setText, tableRow } from './dom.js'
+import { element, linkTo, part, setText, tableRow } from './dom.js'
+import type { GatewayClient } from './gateway.js'
 import { shortKeyText } from './key-text.js'
-import { linkTo } from './location.js'
-import type { PrefixSpace, Space } from './usage.js'
+import type { Address } from './location.js'
+import { Pane } from './pane.js'
+import { type PrefixSpace, type Space, readSpace } from './usage.js'
 import { bytesText, countText } from './words.js'
 
-const ROWS_SHOWN = 10
+const ROWS_SHOWN = 20
 /** Narrower blocks could not be clicked; they count as the rest. */
 const BLOCK_SHARE_MIN = 0.005
 
+export class SpaceView {
+  readonly #gateway: GatewayClient
+  readonly #pane = new Pane(showSpace)
+
+  constructor(gateway: GatewayClient) {
+    this.#gateway = gateway
+    new ResizeObserver(fitLabels).observe(part('space-picture'))
+  }
+
+  /** `shown` is the address that this view shows so far, if any. */
+  open({ prefix }: Address, shown: Address | undefined): void {
+    if (prefix !== shown?.prefix) this.#pane.load(() => readSpace(this.#gateway, prefix))
+  }
+
+  clear(): void {
+    this.#pane.clear()
+  }
+}
+
 /** Without `space`, shows only `note`. */
-export function showSpace(space: Space | undefined, note = ''): void {
-  const children = space?.children ?? []
-  setText(part('space-summary'), space === undefined ? note : summaryOf(space))
-  part('space-figure').hidden = children.length === 0
+function showSpace(space: Space | undefined, note: string): void {
+  part('space-figure').hidden = !space?.children.length
   part('space-picture').replaceChildren(...(space === undefined ? [] : withRest(space)))
-  part('space-rows').replaceChildren(
-    ...children
-      .slice(0, ROWS_SHOWN)
-      .map(({ prefix, keys, liveBytes, historyBytes }) =>
-        tableRow(linkTo(shortKeyText(prefix), prefix), countText(keys), bytesText(liveBytes), bytesText(historyBytes)),
-      ),
-  )
+  part('space-rows').replaceChildren(...(space === undefined ? [] : rowsOf(space)))
+  setText(part('space-summary'), space === undefined ? note : summaryOf(space))
+  if (space !== undefined) part('space-summary').append(' ', linkTo('List the keys', { prefix: space.prefix }))
+  fitLabels()
 }
 
 const summaryOf = ({ keys, liveBytes, historyBytes, reclaimableBytes, isPartial }: Space): string =>
   `${countText(keys)} key${keys === 1 ? '' : 's'}, ${bytesText(liveBytes)} live, ${bytesText(historyBytes)} of history. ` +
   `A compaction would free ${bytesText(reclaimableBytes)}.${isPartial ? ' Only keys that you may read are counted.' : ''}`
 
+/** Returns the rows of the largest prefixes, and one for all other keys, so that they add up to the total. */
+function rowsOf(space: Space): HTMLElement[] {
+  const shown = space.children.slice(0, ROWS_SHOWN)
+  const row = (title: Node | string, keys: number, liveBytes: number, historyBytes: number): HTMLElement => {
+    const bar = element('span', 'share')
+    bar.style.width = `${(100 * (liveBytes + historyBytes)) / space.bytes}%`
+    bar.style.setProperty('--live', `${(100 * liveBytes) / (liveBytes + historyBytes)}%`)
+    return tableRow(element('span', '', title, bar), countText(keys), bytesText(liveBytes), bytesText(historyBytes))
+  }
+  const rows = shown.map(({ prefix, keys, liveBytes, historyBytes }) => {
+    const name = shortKeyText(prefix.slice(space.prefix.lastIndexOf('/') + 1))
+    return row(linkTo(name, { view: 'space', prefix }), keys, liveBytes, historyBytes)
+  })
+  const rest = (field: 'keys' | 'liveBytes' | 'historyBytes' | 'bytes'): number =>
+    shown.reduce((left, child) => left - child[field], space[field])
+  return rest('bytes') === 0
+    ? rows
+    : [...rows, row('other keys', rest('keys'), rest('liveBytes'), rest('historyBytes'))]
+}
+
 /** Returns the columns of the first level, and one for the keys that have none. */
 function withRest(space: Space): HTMLElement[] {
   const restBytes = space.bytes - shownOf(space, space.bytes).reduce((sum, { bytes }) => sum + bytes, 0)
-  const rest = element(
-    'div',
-    'column rest',
-    element('span', '', 'other keys', element('small', '', bytesText(restBytes))),
-  )
+  const block = element('span', '', labelOf('other keys', restBytes))
+  block.title = `other keys: ${bytesText(restBytes)}`
+  const rest = element('div', 'column rest', block)
   rest.style.width = `${(100 * restBytes) / space.bytes}%`
   return [...columnsOf(space, space.bytes), ...(restBytes > space.bytes * BLOCK_SHARE_MIN ? [rest] : [])]
 }
@@ -48,11 +82,20 @@ const shownOf = ({ children }: PrefixSpace, totalBytes: number): PrefixSpace[] =
 const columnsOf = (parent: PrefixSpace, totalBytes: number): HTMLElement[] =>
   shownOf(parent, totalBytes).map((child) => {
     const { prefix, bytes, liveBytes, historyBytes } = child
-    const block = linkTo(shortKeyText(prefix.slice(parent.prefix.length)), prefix)
-    block.append(element('small', '', bytesText(bytes)))
+    const block = linkTo(labelOf(shortKeyText(prefix.slice(parent.prefix.length)), bytes), { view: 'space', prefix })
     block.title = `${shortKeyText(prefix)}: ${bytesText(liveBytes)} live, ${bytesText(historyBytes)} of history`
     block.style.setProperty('--live', `${(100 * liveBytes) / bytes}%`)
     const column = element('div', 'column', block, element('div', 'level', ...columnsOf(child, totalBytes)))
     column.style.width = `${(100 * bytes) / parent.bytes}%`
     return column
   })
+
+const labelOf = (name: string, bytes: number): HTMLElement =>
+  element('span', 'label', name, element('small', '', bytesText(bytes)))
+
+/** Shows the labels that fit into their blocks. The other blocks have their title. */
+function fitLabels(): void {
+  const labels = [...part('space-picture').querySelectorAll<HTMLElement>('.label')]
+  const fits = labels.map((label) => label.offsetWidth <= (label.parentElement?.clientWidth ?? 0))
+  for (const [i, label] of labels.entries()) label.classList.toggle('fits', fits[i])
+}

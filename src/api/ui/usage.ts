@@ -1,9 +1,7 @@
 // The space by prefix, as Inspect.Usage reports it.
 
-import { type GatewayClient, bytesField, fieldOf, listField, numberField } from './gateway.js'
+import { type GatewayClient, PATIENT_MS, bytesField, fieldOf, listField, numberField } from './gateway.js'
 
-/** A walk through millions of keys takes seconds. */
-const TIMEOUT_MS = 60_000
 const PREFIXES_MAX = 200
 
 export interface PrefixSpace {
@@ -29,7 +27,7 @@ export async function readSpace(gateway: GatewayClient, prefix: string): Promise
     '',
     'quorate/usage',
     { prefix: btoa(prefix), depth: 2, limit: PREFIXES_MAX },
-    TIMEOUT_MS,
+    PATIENT_MS,
   )
   const space = {
     ...prefixSpaceOf(fieldOf(body, 'total')),

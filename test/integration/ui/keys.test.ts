@@ -1,5 +1,5 @@
-// Space, top clients and the key browser in a real browser: 100,000 keys, hostile names, and a user with narrow
-// permissions. With SCREENSHOTS=DIRECTORY it saves pictures; docs/operating/diagnose.md has the top of `space.png`.
+// The three views in a real browser: 100,000 keys, addresses, the search, hostile names, and a user with narrow
+// permissions. With SCREENSHOTS=DIRECTORY it saves pictures.
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
@@ -7,26 +7,24 @@ import { Browser, missingBrowser } from '../../support/browser.js'
 import { waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 import { AUTH_FLAGS, Operator, enableUsers, fill } from '../inspect/support.js'
+import { DESKTOP, MARKUP, PHONE, click, fitsWidth, go, save, textsOf } from './support.js'
 
-t.setTimeout(10 * 60_000)
-const MARKUP = '<img src=x onerror=window.hurt=1>'
+t.setTimeout(15 * 60_000)
 const BINARY = Buffer.from('/odd/\xff\x00"&key=#%41', 'latin1')
-const DESKTOP = { width: 1024, height: 800 }
 
-const save = async (browser: Browser, name: string, id?: string): Promise<void> => {
-  const directory = process.env['SCREENSHOTS']
-  if (directory !== undefined) writeFileSync(join(directory, `${name}.png`), await browser.picture(id))
+/** Submits the form of the keys with the keyboard. */
+async function search(browser: Browser, words: string): Promise<void> {
+  await browser.read(`document.getElementById('search').select()`)
+  await browser.type(words)
+  await browser.press('Enter')
 }
 
-/** Clicks the first link or button within `scope` whose text starts with `text`. */
-const click = (browser: Browser, scope: string, text: string): Promise<unknown> => {
-  const all = `[...document.querySelectorAll('${scope} :is(a, button, summary, label)')]`
-  const script = `((one) => (one?.click(), one !== undefined))(${all}.find((one) => one.textContent.trim().startsWith(${JSON.stringify(text)})))`
-  return waitFor(text, async () => (await browser.read(script)) === true, { timeoutMs: 30_000, intervalMs: 50 })
-}
-
-const fitsWidth = (browser: Browser): Promise<unknown> =>
-  browser.read('document.documentElement.scrollWidth <= document.documentElement.clientWidth')
+/** Returns the visible texts of the picture, and those that reach beyond their block. */
+const LABELS = `(() => {
+  const shown = [...document.querySelectorAll('#space-picture .label')].filter((one) => one.checkVisibility({ visibilityProperty: true }))
+  const isClipped = (one) => one.getBoundingClientRect().right > one.parentElement.getBoundingClientRect().right
+  return [shown, shown.filter(isClipped)].map((all) => all.map((one) => one.firstChild.data))
+})()`
 
 t.test('shows space, clients and keys', { skip: missingBrowser }, async (t) => {
   const workbench = new Workbench(t)
@@ -48,29 +46,100 @@ t.test('shows space, clients and keys', { skip: missingBrowser }, async (t) => {
   await browser.open(`${server.url}/ui`)
 
   await t.test('the picture leads to a key, page by page', async (t) => {
-    await browser.waitForText(/100,000 keys, .* live, .* of history\. A compaction would free 8\.\d MiB/)
+    await browser.waitForText(/Top clients/)
+    const asked = `performance.getEntriesByType('resource').filter(({ name }) => /usage|keys$/.test(name)).length`
+    t.equal(await browser.read(asked), 0, 'the view of the cluster measures nothing')
     await fill(client, 1, () => '/registry/secrets/default/secret-0', 's')
     await browser.waitForText(/Top clients[^]*127\.0\.0\.1 grpc-node-js\S+\s+\/registry\//)
+    await save(browser, 'cluster')
+    await click(browser, '#views', 'Space')
+    const text = await browser.waitForText(/100,000 keys, .* live, .* of history\. A compaction would free 8\.\d MiB/)
+    t.notMatch(text, /Members|Top clients|Show deleted/)
     await click(browser, '#space-picture', '/registry/')
-    await browser.waitForText(/\/registry\/events\/\s+90,000[^]*\/registry\/pods\/\s+4,000[^]*secrets\//)
+    await browser.waitForText(/events\/\s+90,000[^]*pods\/\s+4,000[^]*secrets\//)
     const [events, all] = (await browser.read(
       `['#space-picture a', '#space-picture'].map((one) => document.querySelector(one).offsetWidth)`,
     )) as [number, number]
     t.ok(Math.abs(events / all - 0.54) < 0.03, `the events take ${events} of ${all} pixels`)
-    await save(browser, 'space', 'keys')
-    await save(browser, 'page')
+    await save(browser, 'space')
+    const [wide, clipped] = (await browser.read(LABELS)) as [string[], string[]]
+    t.same([wide.includes('configmaps/'), clipped], [false, []], 'a label that does not fit is not shown')
+    t.ok(wide.includes('pods/') && wide.includes('kube-system/'), wide.join())
+    await browser.show(PHONE)
+    await waitFor(
+      'fewer labels',
+      async () => !((await browser.read(LABELS)) as string[][])[0]!.includes('kube-system/'),
+    )
+    t.match(await browser.read(LABELS), [['events/'], { length: 0 }])
+    t.ok(await fitsWidth(browser))
+    await browser.show(DESKTOP)
     await click(browser, '#space-picture', 'events/')
     await browser.waitForText(/90,000 keys/)
+    await click(browser, '#views', 'Keys')
     await click(browser, '#key-rows', 'default/')
-    await browser.waitForText(/45,000 keys[^]*event-0\s/)
-    t.equal(await browser.read(`document.querySelectorAll('#key-rows tr').length`), 50)
-    await click(browser, '#keys', 'Next')
-    t.notMatch(await browser.waitForText(/Previous/), /event-0\s/)
-    await click(browser, '#keys', 'Previous')
+    await browser.waitForText(/event-0\s/)
+    t.equal((await textsOf(browser, '#key-rows tr')).length, 50)
+    const top = Number(await browser.read(`document.getElementById('key-rows').getBoundingClientRect().top + scrollY`))
+    t.ok(top < 320, `the keys begin ${top} pixels down`)
+    await click(browser, '#key-list', 'Next')
+    t.notMatch(await browser.waitForText(/Previous\s+Next/), /event-0\s/)
+    const second = await textsOf(browser, '#key-rows a')
+    await click(browser, '#key-list', 'Next')
+    await click(browser, '#key-list', 'Previous')
+    await browser.waitForText(/Previous\s+Next/)
+    t.same(await textsOf(browser, '#key-rows a'), second)
+    await browser.reload()
+    await browser.waitForText(/First page\s+Next/)
+    t.same(await textsOf(browser, '#key-rows a'), second, 'a reload stays on its page')
+    await click(browser, '#key-list', 'First page')
     await click(browser, '#key-rows', 'event-0')
-    await browser.waitForText(/Version 1, value of 200 bytes\s+e{200}/)
-    await browser.read('history.back(), history.back()')
+    await browser.waitForText(/version 1, value of 200 bytes\.\s+Value\s+e{200}/)
+    t.same(await textsOf(browser, '[aria-current]:not(#revisions *)'), ['Keys', 'event-0'])
+    await browser.read('history.go(-7)')
     await browser.waitForText(/90,000 keys/)
+    t.equal(await browser.read('location.hash'), '#space?prefix=/registry/events/')
+  })
+
+  await t.test('a search says how far it came, and goes on from there', async (t) => {
+    await go(browser, '#keys?prefix=/registry/')
+    await search(browser, 'POD-399  shop')
+    await browser.waitForText(
+      /0 found in the names of 20,000 keys\. Keys from \/registry\/events\/\S+ on are not searched yet/,
+    )
+    for (let i = 0; i < 4; i++) await click(browser, '#key-list', 'Search further')
+    const text = await browser.waitForText(
+      /5 found in the names of 20,000 keys, from \/registry\/events\/\S+ on\. Values are not/,
+    )
+    t.notMatch(text, 'Search further')
+    t.same(
+      await textsOf(browser, '#key-rows a'),
+      [0, 2, 4, 6, 8].map((last) => `pods/shop/pod-399${last}`),
+    )
+    await click(browser, '#key-rows', 'pods/shop/pod-3992')
+    await browser.waitForText(/5 found[^]*version 3,/)
+
+    await go(browser, '#keys?prefix=/registry/secrets/&search=t-29')
+    await browser.waitForText(/50 found/)
+    const found = await textsOf(browser, '#key-rows a')
+    for (const note of [/50 found.*, from/, /11 found/]) {
+      await click(browser, '#key-list', 'Search further')
+      await browser.waitForText(note)
+      found.push(...(await textsOf(browser, '#key-rows a')))
+    }
+    const all = Array.from({ length: 3000 }, (_, i) => `default/secret-${i}`)
+    t.same(found, all.filter((name) => name.includes('t-29')).sort(), 'each once')
+  })
+
+  await t.test('the rows of the space add up, with keys that have no slash', async (t) => {
+    await fill(client, 30, (i) => `app/session:${i}`, 's'.repeat(1000))
+    await fill(client, 2, (i) => `app/loose${i}`, 'l')
+    await go(browser, '#space?prefix=app/')
+    await browser.waitForText(/32 keys[^]*session:\s+30\s.*\sother keys\s+2\s/)
+    await click(browser, '#space-rows', 'session:')
+    await browser.waitForText(/30 keys/)
+    await click(browser, '#space-summary', 'List the keys')
+    await browser.waitForText(/session:9\s/)
+    t.equal((await textsOf(browser, '#key-rows tr')).length, 30)
   })
 
   await t.test('names and values stay text, with history, leases and locks', async (t) => {
@@ -93,19 +162,28 @@ t.test('shows space, clients and keys', { skip: missingBrowser }, async (t) => {
     })
     const lock = await client.lock('/odd/lock')
     client.lock('/odd/lock').catch(() => undefined)
-    await browser.read(`location.hash = '#prefix=/odd/'`)
-    const text = await browser.waitForText(/127\.0\.0\.1 <img[^]*javascript:hurt/)
+    await go(browser, '#cluster')
+    await browser.waitForText(/127\.0\.0\.1 <img/)
+    await go(browser, '#space?prefix=/odd/')
+    await browser.waitForText(/Largest prefixes[^]*<img/)
+    await go(browser, `#keys?prefix=/odd/&search=${MARKUP}`)
+    await browser.waitForText(/2 found/)
+    await search(browser, '%ff%00')
+    await browser.waitForText(/1 found[^]*%FF%00/)
+    // The address of earlier releases.
+    await go(browser, '#prefix=/odd/')
+    const text = await browser.waitForText(/javascript:hurt/)
     for (const name of [MARKUP, '%E2%80%AEgpj.exe%0A', '%FF%00"&key=#%2541', 'longlong…'])
       t.ok(text.includes(name), name)
     t.notMatch(text, 'gone')
-    await click(browser, '#keys', 'Show deleted keys')
+    await click(browser, '#key-list', 'Show deleted keys')
     await browser.waitForText(/gone\s+deleted/)
     await click(browser, '#key-rows', '%FF')
-    await browser.waitForText(/Version 2, .*, lease [\da-f]+ \(\d+ min left\)\s+<\/pre><img .*>\\x1B/)
-    await browser.read(`document.querySelectorAll('#key-details summary')[1].click()`)
-    await browser.waitForText(/Version 1, value of 5 bytes\s+first/)
+    await browser.waitForText(/version 2, .*, lease [\da-f]+ \(\d+ min left\)[^]*- first\s+\+ <\/pre><img .*>\\x1B/)
+    await browser.read(`document.querySelectorAll('#revisions a')[1].click()`)
+    await browser.waitForText(/version 1, value of 5 bytes\.\s+Value\s+first/)
     await save(browser, 'hostile')
-    await browser.show({ width: 360, height: 740, scheme: 'dark' })
+    await browser.show(PHONE)
     t.ok(await fitsWidth(browser), 'fits a phone')
     await save(browser, 'phone')
     await browser.show(DESKTOP)
@@ -128,22 +206,26 @@ t.test('shows space, clients and keys', { skip: missingBrowser }, async (t) => {
     const signIn = async (user: string): Promise<void> => {
       await browser.waitForText(/Sign in to see/)
       t.notMatch(await browser.read('document.body.textContent'), /registry|odd|grpc-node/)
-      await browser.read(
-        `location.hash = ''; user.value = password.value = '${user}'; document.getElementById('sign-in-button').click()`,
-      )
+      await go(browser, '#cluster')
+      await browser.read(`user.value = password.value = '${user}'; document.getElementById('sign-in-button').click()`)
     }
     await signIn('root')
-    await browser.waitForText(/Top clients[^]*100,00\d keys/)
-    await click(browser, 'footer', 'Sign out')
+    await browser.waitForText(/Top clients/)
+    await go(browser, '#keys?prefix=/registry/secrets/&search=secret-1&key=/registry/secrets/default/secret-1')
+    await browser.waitForText(/50 found[^]*version 1/)
+    await click(browser, 'header', 'Sign out')
     await signIn('shop')
-    await browser.waitForText(/2,000 keys.*Only keys that you may read/)
-    await click(browser, '#key-rows', '/registry/')
-    await browser.waitForText(/\/registry\/pods\/\s+2,000[^]*Name[^]*pods\//)
+    t.notMatch(await browser.waitForText(/Sign out/), 'Top clients')
+    await click(browser, '#views', 'Space')
+    await browser.waitForText(/2,000 keys.*Only keys that you may read[^]*pods\//)
     t.notMatch(await browser.read('document.body.textContent'), /events\/|secrets\/|default\/|odd|grpc-node/)
-    t.notMatch(await browser.text(), 'Top clients')
-    await save(browser, 'narrow')
-    await browser.read(`location.hash = '#prefix=/registry/secrets/&key=/registry/secrets/default/secret-1'`)
-    await browser.waitForText(/(You have no permission to read this\.[^]*){3}/)
+    await go(browser, '#keys?search=-399')
+    await browser.waitForText(/5 found in the names of 2,000 keys that you may read\. Values/)
+    t.notMatch(await browser.read('document.body.textContent'), /events\/|secrets\/|default\/|odd|grpc-node/)
+    await go(browser, '#prefix=/registry/secrets/&key=/registry/secrets/default/secret-1')
+    await browser.waitForText(/(You have no permission to read this\.[^]*){2}/)
+    await click(browser, '#views', 'Space')
+    await browser.waitForText(/You have no permission to read this/)
   })
 })
 
@@ -179,3 +261,25 @@ t.test(
     }
   },
 )
+
+t.test('every view names a reached limit, and outlasts a broken response', { skip: missingBrowser }, async (t) => {
+  const workbench = new Workbench(t)
+  const file = join(workbench.directory(), 'limits')
+  writeFileSync(file, 'events: { prefix: /events/, bytes: { hard: 1000 } }')
+  const server = await workbench.start('quorate', { flags: ['--enable-ui', `--quorate-limits-file=${file}`] })
+  const browser = workbench.own(await Browser.start())
+  const client = await new Operator(workbench, server.endpoint).connect()
+  await browser.open(`${server.url}/ui`)
+  await browser.waitForText(/Members/)
+  for (const view of ['cluster', 'space', 'keys']) {
+    await t.rejects(client.put('/events/a', 'v'.repeat(2000)), /limit "events" exceeded/)
+    await go(browser, `#${view}`)
+    const text = await browser.waitForText(/The limit "events" on bytes is reached/)
+    t.equal(text.includes('are refused'), view === 'cluster', `${view}: only the cluster's view has the advice`)
+  }
+  await browser.read(`window.whole = fetch
+    window.fetch = async () => new Response(new ReadableStream({ pull: (body) => body.error(new TypeError('reset')) }))`)
+  await browser.waitForText(/does not respond/)
+  await browser.read('window.fetch = whole')
+  await browser.waitForText(/Live, /)
+})

@@ -190,7 +190,7 @@ const blockOf = (member: MemberState, row: readonly string[], columns: number, p
 
 const healthText = ({ health }: MemberState): string => (health === 'ill' ? 'unhealthy' : health)
 
-// The next three functions have twins in src/api/ui/words.ts, which imports nothing. A test compares them.
+// The next three functions have twins in src/api/ui/words.ts, which runs in browsers. A test compares them.
 
 /** Returns an empty text if nothing is known. */
 export function versionText({

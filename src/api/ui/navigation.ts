@@ -1,0 +1,80 @@
+// Shows the view that the address names. The space and the keys are read when the user navigates, signs in or presses
+// Show, never by a timer: measuring a large store is work for the member.
+
+import { input, linkTo, part } from './dom.js'
+import type { GatewayClient } from './gateway.js'
+import { keyText, parseKey, shortKeyText } from './key-text.js'
+import { KeysView } from './keys-view.js'
+import { type Address, VIEWS, fragmentOf, parseAddress } from './location.js'
+import type { Picture } from './picture.js'
+import { SpaceView } from './space-view.js'
+
+const LEVELS_SHOWN = 16
+
+export class Navigation {
+  readonly #gateway: GatewayClient
+  readonly #browsers: { readonly space: SpaceView; readonly keys: KeysView }
+  /** The gateway's session whose data is shown; undefined while the user may see none. */
+  #session: number | undefined
+  #at = parseAddress(location.hash)
+
+  constructor(gateway: GatewayClient) {
+    this.#gateway = gateway
+    this.#browsers = { space: new SpaceView(gateway), keys: new KeysView(gateway) }
+    window.addEventListener('hashchange', () => this.#open(this.#at))
+    part('prefix-form').addEventListener('submit', (event) => {
+      event.preventDefault()
+      const { view, deleted } = this.#at
+      const search = view === 'keys' ? parseKey(input('search').value.trim()) : ''
+      const fragment = fragmentOf({ view, deleted, search, prefix: parseKey(input('prefix').value) })
+      if (fragment === fragmentOf(this.#at)) this.#open()
+      else location.hash = fragment
+    })
+    this.#open()
+  }
+
+  show({ refused, lost, session: asked }: Picture): void {
+    // A slow or stopped member leaves the views as they are, unless the user has signed out.
+    if ((lost !== undefined || refused?.obstacle === 'lost') && this.#session === this.#gateway.session) return
+    const session = asked === this.#gateway.session && (lost ?? refused) === undefined ? asked : undefined
+    if (session === this.#session) return
+    this.#session = session
+    this.#open()
+  }
+
+  /** `before` is the address whose data is shown; without it, everything is read again. */
+  #open(before?: Address): void {
+    const at = (this.#at = parseAddress(location.hash))
+    const shown = before?.view === at.view ? before : undefined
+    const isBrowsing = at.view !== 'cluster' && this.#session !== undefined
+    document.documentElement.dataset['view'] = at.view
+    part('browser').hidden = !isBrowsing
+    for (const view of VIEWS) {
+      const tab = part(`${view}-tab`)
+      tab.setAttribute('href', fragmentOf({ view, prefix: view === 'cluster' ? '' : at.prefix }))
+      tab.ariaCurrent = view === at.view ? 'page' : null
+      part(`${view}-view`).hidden = view !== at.view
+    }
+    if (before !== undefined && shown === undefined) window.scrollTo(0, 0)
+    if (shown?.prefix !== at.prefix || shown.search !== at.search || shown.deleted !== at.deleted)
+      showPrefix(isBrowsing ? at : undefined)
+    for (const [view, browser] of Object.entries(this.#browsers)) {
+      if (isBrowsing && view === at.view) browser.open(at, shown)
+      else browser.clear()
+    }
+  }
+}
+
+/** Fills the form and the links to the levels of the prefix. */
+function showPrefix(at: Address | undefined): void {
+  input('prefix').value = keyText(at?.prefix ?? '')
+  input('search').value = keyText(at?.search ?? '')
+  if (at === undefined) return part('levels').replaceChildren()
+  const { view, prefix, deleted } = at
+  const links = [...prefix.matchAll(/.[^/]*\/?/gs)]
+    .slice(0, LEVELS_SHOWN)
+    .map(({ 0: name, index }) =>
+      linkTo(shortKeyText(name), { view, deleted, prefix: prefix.slice(0, index + name.length) }),
+    )
+  part('levels').replaceChildren(linkTo('All keys', { view, deleted }), ...links)
+}

@@ -1,0 +1,42 @@
+// Helpers for the tests of the status page in a browser.
+import { writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import type { Browser } from '../../support/browser.js'
+import { waitFor } from '../../support/wait.js'
+
+export const MARKUP = '<img src=x onerror=window.hurt=1>'
+export const DESKTOP = { width: 1024, height: 800 }
+export const PHONE = { width: 360, height: 740, scheme: 'dark' } as const
+
+/** Saves a picture if SCREENSHOTS names a directory. */
+export async function save(browser: Browser, name: string): Promise<void> {
+  const directory = process.env['SCREENSHOTS']
+  if (directory !== undefined) writeFileSync(join(directory, `${name}.png`), await browser.picture())
+}
+
+/** Clicks the first visible link or button within `scope` whose text starts with `text`. */
+export async function click(browser: Browser, scope: string, text: string): Promise<void> {
+  const all = `[...document.querySelectorAll('${scope} :is(a, button, label)')]`
+  const found = `${all}.find((one) => one.checkVisibility() && one.textContent.trim().startsWith(${JSON.stringify(text)}))`
+  const script = `((one) => (one?.click(), one !== undefined))(${found})`
+  await waitFor(text, async () => (await settled(browser, script)) === true, { intervalMs: 50 })
+}
+
+/** Sets the URL's fragment. Afterwards the page shows nothing that is only of the previous address. */
+export const go = (browser: Browser, fragment: string): Promise<unknown> =>
+  settled(browser, `location.hash = ${JSON.stringify(fragment)}`)
+
+/** Evaluates an expression, and waits until the page has taken the change of address that it may cause. */
+export const settled = (browser: Browser, expression: string): Promise<unknown> =>
+  browser.read(`new Promise((resolve) => {
+    const before = location.hash
+    const result = (${expression})
+    if (location.hash === before) resolve(result)
+    else addEventListener('hashchange', () => resolve(result), { once: true })
+  })`)
+
+export const fitsWidth = (browser: Browser): Promise<unknown> =>
+  browser.read('document.documentElement.scrollWidth <= document.documentElement.clientWidth')
+
+export const textsOf = async (browser: Browser, selector: string): Promise<string[]> =>
+  (await browser.read(`[...document.querySelectorAll('${selector}')].map((one) => one.textContent)`)) as string[]
