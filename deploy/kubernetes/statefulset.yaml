@@ -6,6 +6,7 @@ metadata:
   name: etcd
   labels:
     app.kubernetes.io/name: etcd
+    quorate/cluster: etcd
 spec:
   maxUnavailable: 1
   selector:
@@ -21,6 +22,7 @@ metadata:
   name: etcd
   labels:
     app.kubernetes.io/name: etcd
+    quorate/cluster: etcd
 ---
 # Source: quorate/templates/bootstrap.yaml
 # Number of members that bootstrap a cluster; later ones join.
@@ -31,6 +33,7 @@ metadata:
   name: etcd-bootstrap
   labels:
     app.kubernetes.io/name: etcd
+    quorate/cluster: etcd
 data:
   initial-members: "3"
 
@@ -43,6 +46,7 @@ metadata:
   name: etcd-limits
   labels:
     app.kubernetes.io/name: etcd
+    quorate/cluster: etcd
 data:
   limits.yaml: |
     {}
@@ -55,6 +59,7 @@ metadata:
   name: etcd
   labels:
     app.kubernetes.io/name: etcd
+    quorate/cluster: etcd
 rules:
   - apiGroups: [apps]
     resources: [statefulsets]
@@ -68,6 +73,7 @@ metadata:
   name: etcd
   labels:
     app.kubernetes.io/name: etcd
+    quorate/cluster: etcd
 roleRef: { apiGroup: rbac.authorization.k8s.io, kind: Role, name: etcd }
 subjects:
   - { kind: ServiceAccount, name: etcd }
@@ -80,6 +86,7 @@ metadata:
   name: etcd
   labels:
     app.kubernetes.io/name: etcd
+    quorate/cluster: etcd
 spec:
   # Headless: gives each member a DNS name even before it is ready, so that the members can find each other.
   clusterIP: None
@@ -99,6 +106,7 @@ metadata:
   name: etcd-client
   labels:
     app.kubernetes.io/name: etcd
+    quorate/cluster: etcd
 spec:
   type: ClusterIP
   selector:
@@ -114,10 +122,12 @@ metadata:
   name: etcd
   labels:
     app.kubernetes.io/name: etcd
+    quorate/cluster: etcd
   # The checks of the next upgrade read these.
   annotations:
     quorate/chart: quorate
-    quorate/pod-template: "90cbb8d1c839120e632f64af913c960a459e6563853abb2b18e76b7a114e7742"
+    quorate/members: "3"
+    quorate/pod-template: "c9a0c1b77973bf3928482f0e70d77aa7fe8e98ad1cf44663c683a640e9328db5"
 spec:
   serviceName: etcd
   replicas: 3
@@ -130,6 +140,7 @@ spec:
     metadata:
       labels:
         app.kubernetes.io/name: etcd
+        quorate/cluster: etcd
     spec:
       serviceAccountName: etcd
       # Kubernetes would add variables such as ETCD_CLIENT_PORT for the service, and the server would read them as flags.
@@ -153,6 +164,7 @@ spec:
                 labelSelector:
                   matchLabels:
                     app.kubernetes.io/name: etcd
+                    quorate/cluster: etcd
       topologySpreadConstraints:
         - topologyKey: topology.kubernetes.io/zone
           maxSkew: 1
@@ -160,6 +172,7 @@ spec:
           labelSelector:
             matchLabels:
               app.kubernetes.io/name: etcd
+              quorate/cluster: etcd
       containers:
         - name: etcd
           image: registry.example/quorate:0.3.0
@@ -203,7 +216,8 @@ spec:
           lifecycle:
             preStop:
               exec:
-                command: [quorate, leave, --if-scaled-down, --dial-timeout=30s, --command-timeout=100s]
+                # The member serves until the nodes have taken it out of the service.
+                command: [sh, -c, 'sleep 5; exec quorate leave --if-scaled-down --dial-timeout=30s --command-timeout=100s']
           ports:
             - { name: client, containerPort: 2379 }
             - { name: peer, containerPort: 2380 }

@@ -13,11 +13,15 @@ forceNewClusterFrom: ''
 forceNewClusterId: ''
 # Refuses upgrades that would cost the quorum, the data or the password. false skips these checks.
 upgradeChecks: true
+# Selects only pods with the label quorate/cluster. Helm does so by itself once all members have it.
+# With helm template or Argo CD set it for a new cluster, or when all pods of a chart before 0.3.0 are replaced.
+exclusiveSelectors: false
 
 # A parent chart sets these for all its dependencies.
 global:
   imageRegistry: '' # replaces image.registry
   imagePullSecrets: []
+  defaultStorageClass: '' # for a new cluster without persistence.storageClass
   compatibility:
     openshift:
       adaptSecurityContext: auto # leaves user and groups to OpenShift: auto (where its API is found), force, disabled
@@ -74,7 +78,7 @@ certManager:
 
 persistence:
   enabled: true # false: a member that restarts on another node starts with an empty disk
-  storageClass: '' # default: the cluster's
+  storageClass: '' # default: the cluster's; - binds volumes without a class
   accessModes: [ReadWriteOnce]
   size: 8Gi
 # Retain or Delete. By default claims outlive their pods and the release.

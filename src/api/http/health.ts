@@ -98,6 +98,8 @@ class Checks {
   /** `root` is the endpoint of all checks, from which some can be excluded. */
   endpoint(type: 'livez' | 'readyz', names: readonly CheckName[], root: boolean): Respond {
     const path = root ? `/${type}` : `/${type}/${names.join()}`
+    /** A failure is logged when its reason changes: probes repeat every few seconds while a member waits. */
+    let logged = ''
     return (request, response) => {
       const query = targetOf(request)?.query
       const excluded = new Set(root ? query?.getAll('exclude') : [])
@@ -107,8 +109,12 @@ class Checks {
       }
       const chosen = names.filter((name) => !excluded.has(name))
       const work = this.#run(type, chosen).then(({ ok, details }) => {
+        const isNews = details !== logged
+        logged = details
         if (!ok) {
-          this.#options.logger.error('Health check error', { path, reason: details, 'status-code': 503 })
+          const fields = { path, reason: details, 'status-code': 503 }
+          if (isNews) this.#options.logger.error('Health check error', fields)
+          else this.#options.logger.debug('Health check error', fields)
           sendError(response, 503, details)
           return
         }

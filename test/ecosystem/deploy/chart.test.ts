@@ -150,6 +150,35 @@ t.test('forcing and restoring to a time are orders with an ID', { skip }, (t) =>
   t.end()
 })
 
+t.test('exclusiveSelectors reaches every selector but that of the StatefulSet', { skip }, (t) => {
+  const values = { exclusiveSelectors: true, networkPolicy: { enabled: true } }
+  const all = parseManifests(t, template(values).stdout)
+  const specOf = (wanted: string): object[] => all.filter(({ kind }) => kind === wanted).map(({ spec }) => spec)
+  const matchLabels = { 'quorate/cluster': /^etcd$/ }
+  t.match(specOf('Service'), [{ selector: matchLabels }, { selector: matchLabels }])
+  t.match(specOf('PodDisruptionBudget'), [{ selector: { matchLabels } }])
+  t.match(specOf('NetworkPolicy'), [{ podSelector: { matchLabels } }])
+  t.match(specOf('StatefulSet'), [
+    { selector: { matchLabels: { 'quorate/cluster': undefined } }, template: { metadata: { labels: matchLabels } } },
+  ])
+  t.end()
+})
+
+t.test('the class of the claims', { skip }, (t) => {
+  const classOf = (storageClass: string, defaultStorageClass: string): string | undefined =>
+    /storageClassName: (.*)/.exec(template({ persistence: { storageClass }, global: { defaultStorageClass } }).stdout)?.[1]
+  t.same(
+    [classOf('', ''), classOf('-', 'all'), classOf('', 'all'), classOf('own', 'all'), classOf('', '-')],
+    [undefined, '""', '"all"', '"own"', '""'],
+  )
+  t.end()
+})
+
+t.test('the chart has the licence of the project', (t) => {
+  t.equal(readFileSync(join(CHART, 'LICENSE'), 'utf8'), readFileSync(join(repositoryRoot, 'LICENSE'), 'utf8'))
+  t.end()
+})
+
 t.test('names no user and no group on OpenShift', { skip }, (t) => {
   const values = VALUES['a backup, and metrics']!
   const ids = /runAsUser|runAsGroup|fsGroup:/

@@ -16,7 +16,7 @@ export interface HelmResult {
 export const helm = (args: readonly string[], values: object = {}, kubeconfig = '/dev/null'): HelmResult => {
   const env = { ...process.env, KUBECONFIG: kubeconfig }
   const options = { encoding: 'utf8', input: JSON.stringify(values), env } as const
-  const input = args[0] === 'uninstall' ? [] : ['--values', '-']
+  const input = args[0] === 'uninstall' || args[0] === 'rollback' ? [] : ['--values', '-']
   const { status, stdout, stderr } = spawnSync(mustFindTool('helm'), [...args, ...input], options)
   return { code: status, stdout, stderr }
 }

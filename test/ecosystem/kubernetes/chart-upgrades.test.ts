@@ -14,7 +14,7 @@ const RELEASE = '235b9f2'
 const SECURE = { auth: { rbac: { create: true }, client: { secureTransport: true }, peer: { secureTransport: true } } }
 
 interface StatefulSet {
-  readonly spec: { readonly replicas: number; readonly template: object; readonly ordinals?: object }
+  readonly spec: { readonly replicas: number; readonly template: { metadata: { labels: object } }; readonly ordinals?: object }
 }
 
 t.setTimeout(10 * 60_000)
@@ -55,8 +55,9 @@ t.test('the chart on an API server', { skip: missing('openssl') }, async (t) => 
       /** Plays controller and kubelet: there is a pod for each entry of `ready`. */
       pods: async (ready: readonly boolean[], updateRevision = 'a'): Promise<void> => {
         await api.call('DELETE', `${core}/pods`)
+        const { labels } = (await set()).spec.template.metadata
         for (const [i, isReady] of ready.entries()) {
-          const pod = { metadata: { name: `etcd-${i}` }, spec: { containers: [{ name: 'etcd', image: 'none' }] } }
+          const pod = { metadata: { name: `etcd-${i}`, labels }, spec: { containers: [{ name: 'etcd', image: 'none' }] } }
           const { body } = await api.call('POST', `${core}/pods`, pod)
           const conditions = [{ type: 'Ready', status: isReady ? 'True' : 'False' }]
           await api.call('PUT', `${core}/pods/etcd-${i}/status`, { ...body, status: { conditions } })
@@ -90,6 +91,29 @@ t.test('the chart on an API server', { skip: missing('openssl') }, async (t) => 
     refuses(install, /the volume data-etcd-1 may hold a password/, SECURE)
     must(install)
     must(`${upgrade} --set=auth.rbac.create=true`)
+  })
+
+  await t.test('neither a rollback nor an upgrade replaces a secret', async (t) => {
+    const { must, refuses, secrets, core } = await namespace(t, 'kept')
+    must(`${install} --set=auth.rbac.generatePassword=true`, SECURE)
+    const { body } = await api.call('GET', `${core}/secrets/etcd`)
+    await api.call('PUT', `${core}/secrets/etcd`, { ...body, data: { 'etcd-root-password': btoa('second') } })
+    const before = await secrets()
+    must(`${upgrade} --set=podLabels.a=b`)
+    must('rollback etcd')
+    t.same(await secrets(), before)
+
+    await api.call('DELETE', `${core}/secrets/etcd-client-tls`)
+    t.match(must(upgrade), /etcd-client-tls is missing/)
+    t.same(await secrets(), [before[0], before[1], undefined])
+    await api.call('DELETE', `${core}/secrets/etcd`)
+    refuses(upgrade, /the secret etcd has none/)
+    must(`${upgrade} --set=auth.rbac.rootPassword=second`)
+    await api.call('DELETE', `${core}/secrets/etcd-tls`)
+    refuses(upgrade, /the secret etcd-tls is missing/)
+    must(`${upgrade} --set=upgradeChecks=false`)
+    const after = await secrets()
+    t.same([after[0], after.filter(Boolean).length], [before[0], 3])
   })
 
   await t.test('refuses to install a restore with join, but upgrades a release that has both', async (t) => {
@@ -135,6 +159,9 @@ t.test('the chart on an API server', { skip: missing('openssl') }, async (t) => 
     await pods([true, true, false])
     refuses(`${upgrade} --set=replicaCount=1`, /no quorum while these pods are not ready: etcd-2/)
     await pods([true, true, true])
+    for (let i = 0; i < 2; i++) must(`${upgrade} --set=replicaCount=0`)
+    refuses(`${upgrade} --set=replicaCount=1`, /the stopped cluster has 3 members/)
+    must(`${upgrade} --set=replicaCount=3`)
     must(`${upgrade} --set=replicaCount=1`)
     t.same((await set()).spec.template, template)
 
@@ -161,6 +188,22 @@ t.test('the chart on an API server', { skip: missing('openssl') }, async (t) => 
     t.match((await alone.set()).spec.template, { spec: { securityContext: { runAsUser: 1000, fsGroup: 1000 } } })
     alone.must('uninstall etcd')
     t.same(await alone.secrets(), before)
+
+    const given = await namespace(t, 'given')
+    given.must(`install etcd ${released}`, SECURE)
+    await given.pods([true, true, true])
+    const secrets = await given.secrets()
+    const selector = async (): Promise<string[]> =>
+      Object.keys((await api.call<{ spec: { selector: object } }>('GET', `${given.core}/services/etcd`)).body.spec.selector)
+    const existing = 'auth.rbac.existingSecret=etcd,auth.client.existingSecret=etcd-tls,auth.peer.existingSecret=etcd-tls'
+    for (let i = 0; i < 2; i++) given.must(`${upgrade} --set=${existing},global.defaultStorageClass=fast`)
+    t.same(await given.secrets(), secrets)
+    t.same(await selector(), ['app.kubernetes.io/name'], 'the old pods keep their names')
+    await given.pods([true, true, true])
+    given.must(upgrade)
+    t.same(await selector(), ['app.kubernetes.io/name', 'quorate/cluster'])
+    given.must('rollback etcd 1')
+    t.same([await given.secrets(), await selector()], [secrets, ['app.kubernetes.io/name']])
 
     const parent = await namespace(t, 'parent')
     parent.must(`install etcd ${writeParentChart(workbench.directory(), released, false)}`)

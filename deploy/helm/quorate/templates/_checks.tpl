@@ -99,7 +99,7 @@ persistence.enabled cannot change: a StatefulSet keeps its volumes
 {{- $size := $claim.resources.requests.storage }}
 {{- if ne (include "quorate.bytes" $size) (include "quorate.bytes" $wanted.size) -}}
 persistence.size is {{ $size }} in the StatefulSet, which cannot change it. See "Grow the volumes" in docs/operating/kubernetes.md
-{{- else if or (ne (get $claim "storageClassName") ($wanted.storageClass | default "")) (ne (toJson $claim.accessModes) (toJson $wanted.accessModes)) -}}
+{{- else if or (ne (include "quorate.liveStorageClass" .) (include "quorate.storageClass" .)) (ne (toJson $claim.accessModes) (toJson $wanted.accessModes)) -}}
 persistence.storageClass and persistence.accessModes cannot change: a StatefulSet keeps its volumes
 {{- end }}
 {{- end }}
@@ -139,6 +139,7 @@ auth.rbac.create=false does not disable authentication, but takes the password f
 {{- $status := $live.status | default dict }}
 {{- $before := int $live.spec.replicas }}
 {{- $after := int $root.Values.replicaCount }}
+{{- $stopped := int (get ($live.metadata.annotations | default dict) "quorate/members") }}
 {{- $start := int ($live.spec.ordinals).start }}
 {{- $isForced := or (include "quorate.flagOf" (list $live "quorate-force-once")) (include "quorate.flagOf" (list $live "force-new-cluster")) }}
 {{- if $root.Values.forceNewClusterFrom }}
@@ -147,6 +148,8 @@ forceNewClusterFrom needs all members stopped: upgrade with replicaCount=0 alone
 {{- end }}
 {{- else if and $isForced $after (ge $start $after) -}}
 only {{ $root.quorate.name }}-{{ $start }} has the data: replicaCount must be at least {{ add1 $start }} until the others have joined
+{{- else if and $after (not $before) $root.Values.persistence.enabled (le (mul 2 $after) $stopped) -}}
+the stopped cluster has {{ $stopped }} members, and {{ $after }} of them have no quorum: upgrade with replicaCount={{ $stopped }} first, then scale down
 {{- else if and $after (lt $after $before) }}
 {{- if ne (index . 2) (get ($live.metadata.annotations | default dict) "quorate/pod-template") -}}
 this upgrade scales down from {{ $before }} to {{ $after }} members and restarts the others, which can lose the quorum: upgrade with replicaCount={{ $before }} first, then scale down

@@ -44,9 +44,68 @@ Queries Kubernetes once, and stores in .quorate:
 {{ include "quorate.survey" . }}{{ .quorate.name }}
 {{- end }}
 
-{{/* Selects the members. A StatefulSet never changes its selector. */}}
-{{- define "quorate.labels" -}}
+{{/* Pods of other charts may have this label too. A StatefulSet never changes its selector, and takes only pods of its name. */}}
+{{- define "quorate.nameLabel" -}}
 app.kubernetes.io/name: {{ include "quorate.name" . }}
+{{- end }}
+
+{{- define "quorate.labels" -}}
+{{ include "quorate.nameLabel" . }}
+quorate/cluster: {{ include "quorate.name" . }}
+{{- end }}
+
+{{/* Selects the members: by both labels once all pods have them. A member that its service does not select has no name. */}}
+{{- define "quorate.selector" -}}
+{{- $name := include "quorate.name" . }}
+{{- $isLabelled := .quorate.isOnline }}
+{{- $pods := list }}
+{{- with .quorate.live.spec }}{{ if .replicas }}{{ $pods = list .template }}{{ end }}{{ end }}
+{{- range until 7 }}{{ $pods = append $pods (lookup "v1" "Pod" $.Release.Namespace (printf "%s-%d" $name .)) }}{{ end }}
+{{- range compact $pods }}{{ if not (hasKey (.metadata.labels | default dict) "quorate/cluster") }}{{ $isLabelled = false }}{{ end }}{{ end }}
+{{- include (or $isLabelled .Values.exclusiveSelectors | empty | ternary "quorate.nameLabel" "quorate.labels") . }}
+{{- end }}
+
+{{/* Class of the claims: empty for the cluster's default, and - for none. A global class does not change a StatefulSet. */}}
+{{- define "quorate.storageClass" -}}
+{{- include "quorate.survey" . }}
+{{- $global := (.Values.global).defaultStorageClass | default "" }}
+{{- if and .quorate.live (ne $global (include "quorate.liveStorageClass" .)) }}
+{{- $global = $global | empty | ternary "" (include "quorate.liveStorageClass" .) }}
+{{- end }}
+{{- .Values.persistence.storageClass | default $global }}
+{{- end }}
+
+{{- define "quorate.liveStorageClass" -}}
+{{- with (.quorate.live.spec.volumeClaimTemplates | default (list dict) | first).spec }}
+{{- if hasKey . "storageClassName" }}{{ .storageClassName | default "-" }}{{ end }}
+{{- end }}
+{{- end }}
+
+{{/*
+Metadata of a secret that data depends on: (list . NAME). A hook creates it, so that no revision of the release holds
+it, and neither an upgrade nor a rollback changes or deletes it. Argo CD would run a hook at each sync.
+*/}}
+{{- define "quorate.secretMetadata" -}}
+name: {{ index . 1 }}
+labels: {{- include "quorate.labels" (index . 0) | nindent 2 }}
+annotations:
+  helm.sh/resource-policy: keep
+  {{- if (index . 0).quorate.isOnline }}
+  helm.sh/hook: pre-install,pre-upgrade
+  {{- end }}
+{{- end }}
+
+{{/* Not empty if the upgrade checks are on. */}}
+{{- define "quorate.hasChecks" -}}
+{{ if dig "upgradeChecks" true (merge dict .Values) }}true{{ end }}
+{{- end }}
+
+{{/* Number of members that the data has. A stopped cluster keeps them. Empty if an earlier chart has stopped it. */}}
+{{- define "quorate.members" -}}
+{{- include "quorate.survey" . }}
+{{- if .Values.forceNewClusterFrom }}1
+{{- else }}{{ int .Values.replicaCount | default (.quorate.live.spec).replicas | default (get ((.quorate.live.metadata).annotations | default dict) "quorate/members") }}
+{{- end }}
 {{- end }}
 
 {{- define "quorate.image" -}}

@@ -165,7 +165,8 @@ spec:
       lifecycle:
         preStop:
           exec:
-            command: [quorate, leave, --if-scaled-down, --dial-timeout=30s, --command-timeout=100s]
+            # The member serves until the nodes have taken it out of the service.
+            command: [sh, -c, 'sleep 5; exec quorate leave --if-scaled-down --dial-timeout=30s --command-timeout=100s']
       ports:
         - { name: client, containerPort: 2379 }
         - { name: peer, containerPort: 2380 }

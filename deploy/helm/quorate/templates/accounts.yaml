@@ -3,10 +3,11 @@
 {{- $name := include "quorate.name" . }}
 {{- $key := $rbac.existingSecretPasswordKey }}
 {{- $live := .quorate.live }}
-{{- $kept := get ((lookup "v1" "Secret" .Release.Namespace $name).data | default dict) $key }}
+{{- $files := (lookup "v1" "Secret" .Release.Namespace $name).data | default dict }}
+{{- $kept := get $files $key }}
 {{- $password := $rbac.rootPassword | default "" | b64enc | default $kept }}
 {{- $remedy := "Give the password of root in auth.rbac.existingSecret or auth.rbac.rootPassword" }}
-{{- if and $kept (ne $password $kept) (dig "upgradeChecks" true (merge dict .Values)) }}
+{{- if and $kept (ne $password $kept) (include "quorate.hasChecks" .) }}
 {{- fail (printf "auth.rbac.rootPassword differs from the password in the secret %s, and a new value does not change the password in the data. See \"Change the password\" in docs/operating/kubernetes.md" $name) }}
 {{- end }}
 {{- if not $password }}
@@ -16,7 +17,13 @@
 {{- /* Data that may have a password already. Members that run without one get their first. */}}
 {{- $data := "" }}
 {{- if $live }}
-{{- if include "quorate.flagOf" (list $live "quorate-root-password-file") }}{{ $data = printf "the StatefulSet %s" $name }}{{ end }}
+{{- if include "quorate.flagOf" (list $live "quorate-root-password-file") }}
+{{- $data = printf "the StatefulSet %s" $name }}
+{{- /* --reuse-values repeats the generatePassword of the installation. */}}
+{{- if include "quorate.hasChecks" . }}
+{{- fail (printf "%s may hold a password, but the secret %s has none. %s. (upgradeChecks=false skips this check.)" $data $name $remedy) }}
+{{- end }}
+{{- end }}
 {{- else }}
 {{- with include "quorate.restoreFrom" . }}{{ $data = printf "the archive %s, which a new cluster restores," . }}{{ end }}
 {{- range until 7 }}
@@ -28,14 +35,10 @@
 {{- end }}
 {{- $password = randAlphaNum 24 | b64enc }}
 {{- end }}
+{{- if ne $password $kept }}
 apiVersion: v1
 kind: Secret
-metadata:
-  name: {{ $name }}
-  labels: {{- include "quorate.labels" . | nindent 4 }}
-  # Volumes and backups keep the password after `helm uninstall`, so the secret does too.
-  annotations:
-    helm.sh/resource-policy: keep
-data:
-  {{ $key }}: {{ quote $password }}
+metadata: {{- include "quorate.secretMetadata" (list . $name) | nindent 2 }}
+data: {{- set $files $key $password | toYaml | nindent 2 }}
+{{- end }}
 {{- end }}

@@ -11,6 +11,7 @@ metadata:
   name: {{ $name }}
   labels: &labels
     app.kubernetes.io/name: {{ $name }}
+    quorate/cluster: {{ include "quorate.name" . }}
 spec:
   clusterIP: None
   selector: *labels
@@ -23,10 +24,11 @@ metadata:
   name: {{ $name }}
   labels: &labels
     app.kubernetes.io/name: {{ $name }}
+    quorate/cluster: {{ include "quorate.name" . }}
 spec:
   replicas: 1
   selector:
-    matchLabels: *labels
+    matchLabels: { app.kubernetes.io/name: {{ $name }} }
   template:
     metadata:
       labels: *labels

@@ -25,13 +25,15 @@ spec:
 {{- if not .quorate.isOnline }}
 {{- fail "this rendering cannot see the cluster (helm template, Argo CD), so it would generate another CA each time. Set certManager.enabled, or existingSecret under auth.client and auth.peer. For a preview use --dry-run=server" }}
 {{- end }}
-{{- /* Existing certificates are kept. */}}
-{{- $members := lookup "v1" "Secret" .Release.Namespace (printf "%s-tls" $name) }}
-{{- $clients := lookup "v1" "Secret" .Release.Namespace (printf "%s-client-tls" $name) }}
+{{- /* The CA's key is not kept, so a missing certificate cannot be issued again. NOTES.txt reports that of the clients. */}}
+{{- $secret := printf "%s-tls" $name }}
 {{- $data := dict }}
-{{- if and $members $clients }}
-{{- $data = dict "tls" $members.data "client-tls" $clients.data }}
-{{- else }}
+{{- if not (lookup "v1" "Secret" .Release.Namespace $secret) }}
+{{- $isTrusted := lookup "v1" "Secret" .Release.Namespace (printf "%s-client-tls" $name) }}
+{{- range (((.quorate.live.spec).template).spec).volumes }}{{ if eq ((.secret).secretName | default "") $secret }}{{ $isTrusted = true }}{{ end }}{{ end }}
+{{- if and $isTrusted (include "quorate.hasChecks" .) }}
+{{- fail (printf "the secret %s is missing, and members and clients would not trust a new CA: restore it. (upgradeChecks=false generates a new CA; then restart all pods at once, and give clients the new %s-client-tls.)" $secret $name) }}
+{{- end }}
 {{- $authority := genCA (printf "%s-ca" $name) 3650 }}
 {{- range $suffix, $pair := dict
   "tls" (genSignedCert "" (list "127.0.0.1") $names 3650 $authority)
@@ -42,11 +44,7 @@ spec:
 {{- range $suffix, $files := $data }}
 apiVersion: v1
 kind: Secret
-metadata:
-  name: {{ $name }}-{{ $suffix }}
-  labels: {{- include "quorate.labels" $ | nindent 4 }}
-  # Clients keep trusting this CA when the release is installed again.
-  annotations: { helm.sh/resource-policy: keep }
+metadata: {{- include "quorate.secretMetadata" (list $ (printf "%s-%s" $name $suffix)) | nindent 2 }}
 type: kubernetes.io/tls
 data: {{- toYaml $files | nindent 2 }}
 ---

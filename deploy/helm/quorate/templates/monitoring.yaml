@@ -8,8 +8,7 @@ metadata:
     {{- with .Values.metrics.serviceMonitor.labels }}{{ toYaml . | nindent 4 }}{{ end }}
 spec:
   selector:
-    matchExpressions:
-      - { key: app.kubernetes.io/name, operator: In, values: [{{ $name }}, {{ $name }}-backup] }
+    matchLabels: { quorate/cluster: {{ $name }} }
   endpoints:
     - { port: metrics, interval: {{ .Values.metrics.serviceMonitor.interval }} }
 ---

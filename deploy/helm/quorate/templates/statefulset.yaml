@@ -2,7 +2,7 @@
 {{- $pod := include "quorate.pod" . }}
 {{- $checksum := fromYaml $pod | toJson | sha256sum }}
 {{- include "quorate.checkValues" . }}
-{{- if and .Release.IsUpgrade (dig "upgradeChecks" true (merge dict .Values)) }}{{ include "quorate.checkUpgrade" (list . (fromYaml $pod) $checksum) }}{{ end -}}
+{{- if and .Release.IsUpgrade (include "quorate.hasChecks" .) }}{{ include "quorate.checkUpgrade" (list . (fromYaml $pod) $checksum) }}{{ end -}}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -11,6 +11,7 @@ metadata:
   # The checks of the next upgrade read these.
   annotations:
     quorate/chart: {{ .Chart.Name }}
+    quorate/members: {{ include "quorate.members" . | quote }}
     quorate/pod-template: {{ quote $checksum }}
 spec:
   serviceName: {{ $name }}
@@ -28,7 +29,7 @@ spec:
   {{- end }}
   {{- end }}
   selector:
-    matchLabels: {{- include "quorate.labels" . | nindent 6 }}
+    matchLabels: {{- include "quorate.nameLabel" . | nindent 6 }}
   template: {{- $pod | nindent 4 }}
   {{- if .Values.persistence.enabled }}
   volumeClaimTemplates:
@@ -36,8 +37,8 @@ spec:
         name: data
       spec:
         accessModes: {{- toYaml .Values.persistence.accessModes | nindent 10 }}
-        {{- with .Values.persistence.storageClass }}
-        storageClassName: {{ . }}
+        {{- with include "quorate.storageClass" . }}
+        storageClassName: {{ eq . "-" | ternary "" . | quote }}
         {{- end }}
         resources:
           requests:
