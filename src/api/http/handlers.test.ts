@@ -94,6 +94,20 @@ t.test('serves the endpoints of the client port', async (t) => {
   t.equal(absolute.status, 200, 'absolute form of the target')
 })
 
+t.test('logs a failed check as an error when its reason changes, not at each probe', async (t) => {
+  const health = new FakeHealth()
+  const errors: string[] = []
+  const logger = { ...silentLogger, error: (message: string) => void errors.push(message) }
+  const ask = await serve(t, createClientHandler(depsWith(health, { logger })))
+  const counts = []
+  for (const reason of ['a', 'a', 'a', 'b', undefined, 'b']) {
+    health.linearizableError = reason
+    await ask('GET', '/readyz')
+    counts.push(errors.length)
+  }
+  t.same(counts, [1, 1, 1, 2, 2, 3])
+})
+
 t.test('responds to unknown paths with 404 in plain text', async (t) => {
   const ask = await serve(t, createClientHandler(depsWith(new FakeHealth())))
   const missing = [

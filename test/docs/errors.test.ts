@@ -1,0 +1,59 @@
+// Checks docs/reference/errors.md against the catalogue, and against the errors that the source builds elsewhere.
+import { readFileSync, readdirSync } from 'node:fs'
+import { join } from 'node:path'
+import { status } from '@grpc/grpc-js'
+import t from 'tap'
+import { errors } from '#src/proto/index.js'
+import { repositoryRoot } from '../support/repository.js'
+
+const read = (path: string): string => readFileSync(join(repositoryRoot, path), 'utf8')
+const bare = (message: string): string => message.replace(/^etcdserver: /, '')
+
+/** The code of each text on the page. */
+const listed = new Map(
+  [...read('docs/reference/errors.md').matchAll(/^\| (`.*?`) +\| (.*?) +\| \S.* \| \S.* \|$/gm)].flatMap(
+    ([, texts = '', code]) => [...texts.matchAll(/`(.*?)`/g)].map(([, text = '']) => [text, code] as const),
+  ),
+)
+const catalogue = Object.values(errors).map(({ code, message }) => [bare(message), status[code]] as const)
+
+/** Errors of the server that are not in the catalogue, with the directory that builds them and its words. */
+const OTHERS: Readonly<Record<string, readonly [directory: string, words: string]>> = {
+  'read replica lags too far behind': ['src/member', 'etcdserver: read replica lags too far behind'],
+  'no disk space to delete': ['src/server', '`no disk space ${what}'],
+  'no memory to delete': ['src/server', '`no memory ${what}'],
+  'no memory for new keys': ['src/server', 'etcdserver: no memory for '],
+  'no memory for another watcher': ['src/core', 'etcdserver: no memory for another watcher'],
+  'no memory for another stream': ['src/net', 'etcdserver: no memory for another stream'],
+  'limit "RULE" exceeded': ['src/server', 'etcdserver: limit "'],
+  'depth is above': ['src/api', 'etcdserver: depth is above'],
+}
+
+const sourceOf = (directory: string): string =>
+  (readdirSync(join(repositoryRoot, directory), { recursive: true }) as string[])
+    .filter((name) => name.endsWith('.ts') && !/\.test\.ts$|testing/.test(name))
+    .map((name) => read(`${directory}/${name}`))
+    .join('\n')
+
+t.test('every error of the catalogue has a row with its code, a cause and a remedy', async (t) => {
+  t.same(
+    catalogue.filter(([text, code]) => listed.get(text) !== code),
+    [],
+  )
+})
+
+t.test('every other row is an error that the source builds', async (t) => {
+  const others = [...listed.keys()].filter((text) => !catalogue.some(([known]) => known === text))
+  t.same(others.sort(), Object.keys(OTHERS).sort())
+  for (const [text, [directory, words]] of Object.entries(OTHERS)) t.ok(sourceOf(directory).includes(words), text)
+})
+
+t.test('the source builds no error for clients that the page lacks', async (t) => {
+  const source = ['api', 'core', 'member', 'net', 'server'].map((name) => sourceOf(`src/${name}`)).join('\n')
+  const beginnings = [...source.matchAll(/['`]etcdserver: ([a-z][^'`$;]*)/g)].map(([, text = '']) => text.trim())
+  t.ok(beginnings.length > 5, 'found them')
+  t.same(
+    beginnings.filter((beginning) => ![...listed.keys()].some((text) => text.startsWith(beginning))),
+    [],
+  )
+})
