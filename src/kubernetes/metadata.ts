@@ -5,7 +5,7 @@ import { MalformedMessage } from '../proto/index.js'
 import { WireMessage, bufferOf, readEnvelope } from './wire.js'
 
 /** Texts that an object lacks are empty. All of them are users' data. */
-interface ObjectMetadata {
+export interface ObjectMetadata {
   readonly apiVersion: string
   readonly kind: string
   readonly namespace: string
