@@ -25,7 +25,7 @@ import {
   confStateOf,
 } from '../core/apply/index.js'
 import { EMPTY_BYTES, type Index, type MemberId, NO_INDEX, NO_MEMBER, type Term, hexId } from '../base/index.js'
-import { type LogEntry, type LogSnapshot, noEventHistory } from '../env/index.js'
+import { type LogEntry, type LogSnapshot, noEventHistory, schedulerOf } from '../env/index.js'
 import type { etcdserverpb, raftpb } from '../proto/index.js'
 import type { MemberObserver } from './api.js'
 import { Admission } from './admission.js'
@@ -443,6 +443,7 @@ export class MemberLoop implements StateMachineListener, RaftObserver, ApplierLi
   }
 
   readonly #continuePromotion = (): void => {
-    if (this.#parts.lessor.continuePromotion()) this.#parts.clock.soon(this.#continuePromotion)
+    const { lessor, clock } = this.#parts
+    if (lessor.continuePromotion()) void schedulerOf(clock).pause('request').then(this.#continuePromotion)
   }
 }

@@ -3,9 +3,17 @@
 
 import { type AppliedPoint, NEWEST_RELEASE } from '../core/apply/index.js'
 import type { ClusterId, Index, MemberId, Term } from '../base/index.js'
-import { type Caller, Code, MEMBER, type SnapshotReceipt, type Status } from '../env/index.js'
+import {
+  type Caller,
+  Code,
+  MEMBER,
+  type SnapshotReceipt,
+  type Status,
+  type TaskQueue,
+  schedulerOf,
+} from '../env/index.js'
 import { bodyOf, costOf, errors, etcdserverpb, type raftpb, requestKindOf } from '../proto/index.js'
-import { SliceRunner, type Steps, type WatchSink } from '../core/mvcc/index.js'
+import type { Steps, WatchSink } from '../core/mvcc/index.js'
 import type { PeerStatus } from '../core/raft/index.js'
 import { isCheck } from './admission.js'
 import { AuthCalls } from './auth-calls.js'
@@ -48,7 +56,7 @@ export class Member implements MemberApi {
   readonly #reads: Reads
   readonly #txnRanges: TxnRanges
   /** Runs the long checks before a proposal. */
-  readonly #checks: SliceRunner
+  readonly #checks: TaskQueue
   readonly #hashes: Hashes
 
   constructor(parts: MemberParts, options: MemberOptions) {
@@ -91,7 +99,9 @@ export class Member implements MemberApi {
     })
     const reads = (this.#reads = new Reads({ store, permissions, metrics, clock, largeReadBytes }))
     this.inspection = new Inspection({ store, lessor, permissions })
-    const runner = new SliceRunner(clock, (cause) => onFatal(new Error('a check of a request failed', { cause })))
+    const runner = schedulerOf(clock).queue('large', {
+      onFailure: (cause) => onFatal(new Error('a check of a request failed', { cause })),
+    })
     this.#checks = runner
     this.#txnRanges = new TxnRanges({
       store,

@@ -224,10 +224,12 @@ t.test('very many watchers end in slices, also while users keep changing', async
     Array.from({ length: 20_000 }, (_, i) => [`b${i}`, '']),
   )
   let most = 0
-  const catchUp = pump.hub.catchUp.bind(pump.hub)
-  pump.hub.catchUp = (budget) => {
+  // Each step looks at the clock, and takes as long as on a real machine.
+  clock.lookMs = 0.1
+  const turn = clock.turn.bind(clock)
+  clock.turn = async () => {
     const before = told.length
-    const hasWork = catchUp(budget)
+    const hasWork = await turn()
     most = Math.max(most, told.length - before)
     return hasWork
   }

@@ -1,17 +1,15 @@
-// Drives the watch hub: live changes from the store, catch-up of unsynced watchers, and progress notifications.
+// Drives the watch hub: live changes from the store, and progress notifications.
 //
 // Differs: etcd checks a watcher only at its creation. Here the hub checks all again when users or roles have changed:
 // before it gets the next revision, or else when they have been unchanged for a tick. The delay lets watchers survive a
 // permission that is revoked and granted in one batch (auth-calls.ts).
 
 import { type AuthStore, type Permissions, singleKey } from '../core/auth/index.js'
-import type { Caller, Clock, Random, Timer } from '../env/index.js'
+import { type Caller, type Clock, type Random, type Timer, schedulerOf } from '../env/index.js'
 import { type HubStream, OPEN_END, type Store, WatchHub, type WatchMemory, type WatchSink } from '../core/mvcc/index.js'
 import type { etcdserverpb } from '../proto/index.js'
 import type { WatchRequests } from './api.js'
 
-/** Units of each kind of work per turn, which take two to four milliseconds (WatchHub.catchUp). */
-const CATCH_UP_BUDGET = 2000
 const PROGRESS_CHECK_MS = 100
 /** Ticks after which watchers are checked although users or roles keep changing. */
 const UNCHECKED_TICKS_MAX = 10
@@ -35,7 +33,6 @@ export class WatchPump {
   #toldChanges: number
   #tickChanges = 0
   #uncheckedTicks = 0
-  #scheduled = false
   #timer: Timer | undefined
 
   constructor(options: {
@@ -57,7 +54,7 @@ export class WatchPump {
       header: options.header,
       ...options.watch,
       limits: backlogBytes === undefined ? {} : { backlogBytes },
-      onWork: () => this.#schedule(),
+      scheduler: schedulerOf(options.clock),
       recheck: (user, { lo, hi = OPEN_END, single }) =>
         options.permissions.checkReader(user, single ? singleKey(lo) : { lo, hi }),
     })
@@ -101,15 +98,6 @@ export class WatchPump {
     if (changes === this.#toldChanges) return
     this.#toldChanges = changes
     if (enabled) this.hub.permissionsChanged()
-  }
-
-  #schedule(): void {
-    if (this.#scheduled) return
-    this.#scheduled = true
-    this.#clock.soon(() => {
-      this.#scheduled = false
-      if (this.hub.catchUp(CATCH_UP_BUDGET)) this.#schedule()
-    })
   }
 }
 

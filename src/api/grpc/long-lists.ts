@@ -1,7 +1,14 @@
 // Responses whose last field is a list of any length. The encodings of a message's parts, one after the other, are the
 // encoding of the whole: so the list is measured in slices, and encoded slice by slice as the client reads.
 
-import type { Clock, Codec, MessageSink, MessageSource, UnaryCall } from '../../env/index.js'
+import {
+  type Clock,
+  type Codec,
+  type MessageSink,
+  type MessageSource,
+  type UnaryCall,
+  schedulerOf,
+} from '../../env/index.js'
 
 /** A slice has at most this many items, and ends at about this size. */
 const SLICE_ITEMS = 2048
@@ -20,10 +27,10 @@ export class LongLists<Response extends object, Item> {
   /** Codec for the method that responds through this object. */
   readonly codec: Codec<Response>
   readonly #field: ListField<Response, Item>
-  readonly #clock: Pick<Clock, 'yieldTurn'>
+  readonly #clock: Clock
   readonly #sources = new WeakMap<Response, MessageSource>()
 
-  constructor(field: ListField<Response, Item>, clock: Pick<Clock, 'yieldTurn'>) {
+  constructor(field: ListField<Response, Item>, clock: Clock) {
     this.#field = field
     this.#clock = clock
     this.codec = { ...field.codec, source: (response) => this.#sources.get(response) }
@@ -40,7 +47,7 @@ export class LongLists<Response extends object, Item> {
     let sizeBytes = 0
     for (const { length } of this.#pieces(response, items)) {
       sizeBytes += length
-      await this.#clock.yieldTurn()
+      await schedulerOf(this.#clock).pause('large')
       if (call.canceled) break
     }
     const pieces = this.#pieces(response, items)

@@ -27,10 +27,11 @@ import {
   type StreamHandler,
   type UnaryCall,
   type WatchedCall,
+  type TaskQueue,
+  schedulerOf,
 } from '../../env/index.js'
 import { type Endpoint, type StreamEndpoint, type UnaryEndpoint, endpointsOf } from './endpoint.js'
 import { IdentifiedStream } from './identified-stream.js'
-import { SliceQueue } from './slice-queue.js'
 
 /** `startedMs` of a call that has not reached a service. */
 export const NOT_STARTED = -1
@@ -84,7 +85,7 @@ export interface InvokerOptions {
 
 export class Invoker {
   /** Shared by the calls from inside the process, for their large responses. */
-  readonly slices: SliceQueue
+  readonly slices: TaskQueue
   readonly #endpoints: ReadonlyMap<string, Endpoint>
   readonly #services: ReadonlySet<string>
   readonly #clock: Clock
@@ -99,7 +100,7 @@ export class Invoker {
     this.#endpoints = endpointsOf(options.services, options.requests)
     this.#services = new Set(options.services.map(({ name }) => name))
     this.#clock = options.clock
-    this.slices = new SliceQueue(options.clock)
+    this.slices = schedulerOf(options.clock).queue('large')
     this.#gate = options.gate
     this.#observer = options.observer
     this.#limiter = options.limiter

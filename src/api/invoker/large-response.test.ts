@@ -3,14 +3,21 @@
 import { isDeepStrictEqual } from 'node:util'
 import t from 'tap'
 import { type SeededRandom, seededRandom, seedsToRun } from '#support/base.js'
-import { Code, type Codec, type StreamCall, type UnaryCall, streamMethod, unaryMethod } from '../../env/index.js'
+import {
+  Code,
+  type Codec,
+  type StreamCall,
+  type UnaryCall,
+  streamMethod,
+  unaryMethod,
+  TURN_MS,
+} from '../../env/index.js'
 import { HandClock } from '#support/env.js'
 import { etcdserverpb } from '../../proto/index.js'
 import { Invoker } from './invoker.js'
 import type { CallFailed } from './local-call.js'
 import { LocalChannel } from './local-channel.js'
 import { PART_BYTES } from './part-decoder.js'
-import { TURN_BYTES } from './slice-queue.js'
 import { ProbeSource } from '#support/api/invoker.js'
 
 const { RangeResponse, ResponseOp, TxnResponse, TxnResponseCodec } = etcdserverpb
@@ -104,10 +111,12 @@ t.test('all calls together decode a bounded amount per turn', async (t) => {
   const { clock, ask, asked, heard, decoded } = setUp()
   for (let i = 0; i < 5; i++) ask()
   for (const call of asked) call.respond(new ProbeSource(LARGE))
+  // A step looks at the clock once.
+  clock.lookMs = TURN_MS / 16
   let mostBytes = 0
   for (; await clock.turn(); decoded.sizeBytes = 0) mostBytes = Math.max(mostBytes, decoded.sizeBytes)
   t.equal(heard.length, 5)
-  t.ok(mostBytes <= TURN_BYTES + 2 * PART_BYTES, `${mostBytes} bytes`)
+  t.ok(mostBytes <= 16 * PART_BYTES, `${mostBytes} bytes`)
 })
 
 t.test('a response that is cut short or malformed fails its call', async (t) => {

@@ -1,8 +1,15 @@
 // Passes a large response to a receiver inside the process: pulled and decoded in slices, no faster than it is taken.
 
-import { Code, type Codec, type MessageSource, PieceSource, type Status } from '../../env/index.js'
+import {
+  Code,
+  type Codec,
+  type MessageSource,
+  PieceSource,
+  type Status,
+  type Steps,
+  type TaskQueue,
+} from '../../env/index.js'
 import { PART_BYTES, PartDecoder, PartJoiner, type PartReceiver } from './part-decoder.js'
-import type { SliceQueue, Sliced } from './slice-queue.js'
 import { type PullListener, SourceReader } from './source-reader.js'
 
 /** Takes a large response part by part, instead of the whole message. */
@@ -54,13 +61,14 @@ export class WholeReceiver extends PartJoiner implements LargeReceiver {
   }
 }
 
-export class LargeResponse implements Sliced, PullListener {
+export class LargeResponse implements PullListener {
   readonly #reader: SourceReader
   readonly #decoder: PartDecoder
   readonly #receiver: LargeReceiver
-  readonly #slices: SliceQueue
+  readonly #slices: TaskQueue
   readonly #owner: LargeOwner
   #isDue = false
+  #isRunning = false
   #isClosed = false
 
   /** Owns `source`. Nothing happens before `resume`. */
@@ -68,7 +76,7 @@ export class LargeResponse implements Sliced, PullListener {
     source: MessageSource,
     codec: Codec<unknown>,
     receiver: LargeReceiver,
-    slices: SliceQueue,
+    slices: TaskQueue,
     owner: LargeOwner,
   ) {
     this.#reader = new SourceReader(source, this)
@@ -79,9 +87,10 @@ export class LargeResponse implements Sliced, PullListener {
   }
 
   resume(): void {
-    if (this.#isDue || this.#isClosed) return
     this.#isDue = true
-    this.#slices.add(this)
+    if (this.#isRunning || this.#isClosed) return
+    this.#isRunning = true
+    this.#slices.add(this.#steps())
   }
 
   /** Abandons the response. Idempotent. */
@@ -90,10 +99,17 @@ export class LargeResponse implements Sliced, PullListener {
     this.#reader.close()
   }
 
-  runSlice(): number {
+  *#steps(): Steps<void> {
+    while (this.#step() && this.#isDue) yield
+    this.#isRunning = false
+    if (this.#isDue) this.resume()
+  }
+
+  /** False when nothing more can be done in this turn. */
+  #step(): boolean {
     this.#isDue = false
     const reader = this.#reader
-    if (this.#isClosed || this.#owner.isPaused || reader.isPulling) return 0
+    if (this.#isClosed || this.#owner.isPaused || reader.isPulling) return false
     const { readyBytes, leftBytes } = reader
     const sizeBytes = Math.min(this.#decoder.wantedBytes, leftBytes)
     if (readyBytes < sizeBytes) return reader.pull()
@@ -102,14 +118,14 @@ export class LargeResponse implements Sliced, PullListener {
     } catch (error) {
       if (!(error instanceof Error && error.name === 'MalformedMessage')) throw error
       this.#end(MALFORMED)
-      return sizeBytes
+      return false
     }
     if (reader.leftBytes === 0) this.#end(this.#decoder.isComplete ? undefined : MALFORMED)
     else {
       this.#receiver.onSliceEnd()
       this.resume()
     }
-    return sizeBytes
+    return true
   }
 
   onPulled(): void {

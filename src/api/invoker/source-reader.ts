@@ -39,15 +39,14 @@ export class SourceReader implements MessageSink {
   }
 
   /**
-   * Allowed while no pull is unanswered and `readyBytes < leftBytes`. Returns the cost for a `SliceQueue`: the bytes
-   * that came at once, or `Infinity` if the source needs another turn.
+   * Allowed while no pull is unanswered and `readyBytes < leftBytes`. False if the source needs another turn.
    */
-  pull(): number {
+  pull(): boolean {
     const before = this.readyBytes
     this.isPulling = true
     if (this.#source?.sizeBytes === 0) this.onPieces([EMPTY_BYTES])
     else this.#source?.pull(this)
-    return this.isPulling || this.readyBytes > before ? this.readyBytes - before : Number.POSITIVE_INFINITY
+    return this.isPulling || this.readyBytes > before
   }
 
   /** Copies the next `sizeBytes`, at most `readyBytes`, to `out` at `pos`. */

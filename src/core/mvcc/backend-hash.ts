@@ -2,7 +2,7 @@
 
 import { crc32c } from '@node-rs/crc32'
 import { EMPTY_BYTES } from '../../base/index.js'
-import { BUCKETS, type Clock, type RowSource } from '../../env/index.js'
+import { BUCKETS, type Clock, type RowSource, schedulerOf } from '../../env/index.js'
 import { STEP_BYTES, STEP_REVISIONS } from './hash.js'
 import { LOST_PUTS_KEY } from './lost-puts.js'
 import { scanRevisions } from './revision-rows.js'
@@ -16,10 +16,10 @@ const SLICE_BYTES = 64 * 1024
  * Hashes each bucket's name, then its keys and values in order. `source` does not change meanwhile. Chunk rows count as
  * the revisions in them.
  */
-export const hashBackend = async (source: RowSource, clock: Pick<Clock, 'yieldTurn'>): Promise<number> => {
+export const hashBackend = async (source: RowSource, clock: Clock): Promise<number> => {
   let crc = 0
-  let turnRows = 0
-  let turnBytes = 0
+  let stepRows = 0
+  let stepBytes = 0
   for (const bucket of BUCKETS) {
     crc = crc32c(bucket, crc)
     const slices =
@@ -28,10 +28,10 @@ export const hashBackend = async (source: RowSource, clock: Pick<Clock, 'yieldTu
       for (const { key, value } of slice) {
         if (bucket === 'meta' && IGNORED.has(Buffer.from(key).toString('latin1'))) continue
         crc = crc32c(value, crc32c(key, crc))
-        turnBytes += key.length + value.length
-        if (++turnRows < STEP_REVISIONS && turnBytes < STEP_BYTES) continue
-        turnRows = turnBytes = 0
-        await clock.yieldTurn()
+        stepBytes += key.length + value.length
+        if (++stepRows < STEP_REVISIONS && stepBytes < STEP_BYTES) continue
+        stepRows = stepBytes = 0
+        await schedulerOf(clock).pause('background')
       }
     }
   }

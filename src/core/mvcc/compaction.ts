@@ -11,8 +11,7 @@
 // series of short passes, each within the room that the backend grants, so a compaction waits for one of them at most.
 
 import { type Key, formatMs, humanBytes } from '../../base/index.js'
-import type { Backend, Clock, Logger } from '../../env/index.js'
-import { BackgroundRunner } from './background.js'
+import { type Backend, type Clock, type Logger, type TaskQueue, schedulerOf } from '../../env/index.js'
 import type { Chunk } from './chunk-directory.js'
 import { type CompactionHashes, STEP_REVISIONS } from './hash.js'
 import { FIRST_KEY, type KeyIndex, OPEN_END } from './key-index.js'
@@ -77,8 +76,8 @@ interface Waiter {
 
 export class Compactor {
   readonly #parts: CompactorParts
-  readonly #runner: BackgroundRunner
-  readonly #defragmentRunner: BackgroundRunner
+  readonly #runner: TaskQueue
+  readonly #defragmentRunner: TaskQueue
   /** The last defragmentation; they run one at a time. Never rejects. */
   #defragmented: Promise<void> = Promise.resolve()
   /** Resolves when all passes requested so far are over, written or not. */
@@ -110,8 +109,8 @@ export class Compactor {
    */
   constructor(parts: CompactorParts, scheduled: number, finished: number) {
     this.#parts = parts
-    this.#runner = new BackgroundRunner(parts.clock, () => this.#isBehind)
-    this.#defragmentRunner = new BackgroundRunner(parts.clock, () => this.isBusy)
+    this.#runner = schedulerOf(parts.clock).queue('background', { isUrgent: () => this.#isBehind })
+    this.#defragmentRunner = schedulerOf(parts.clock).queue('background', { isUrgent: () => this.isBusy })
     this.#scheduled = scheduled
     this.#finished = finished
     this.#beginCounting()
@@ -159,7 +158,7 @@ export class Compactor {
     const pass = Promise.all([this.#passes, unblocked])
       .then(async () => {
         if (this.#stopped || this.#finished >= at) return
-        await this.#runner.run(storesHash ? this.#steps(at, previous) : this.#steps(this.#unblocked, undefined))
+        await this.#runner.runAsync(storesHash ? this.#steps(at, previous) : this.#steps(this.#unblocked, undefined))
       })
       .catch(this.#parts.onFailure)
     // The next pass does not wait until this one is written: batches keep their order, and a write may be 100 ms away.
@@ -214,7 +213,7 @@ export class Compactor {
     for (let from: Position | undefined = { main: 0, sub: 0 }; from && log.deadBytes > 0 && !this.#stopped;) {
       const start: Position = from
       const bytesMax = (await backend.makeRoom?.()) ?? Infinity
-      const pass = this.#passes.then(() => this.#defragmentRunner.run(this.#defragmentSteps(start, bytesMax)))
+      const pass = this.#passes.then(() => this.#defragmentRunner.runAsync(this.#defragmentSteps(start, bytesMax)))
       this.#passes = pass.then(() => undefined, onFailure)
       from = await pass
       await this.#writtenUpTo(Math.max(0, ...this.#unwritten.keys()))

@@ -1,6 +1,7 @@
 // Reads changes in revision order, and their previous values, for watchers and the audit log. Never waits for the disk.
 
 import { copyBytes } from '../../base/index.js'
+import type { TaskQueue } from '../../env/index.js'
 import { encodeDeletion, KeyValueView } from '../../proto/index.js'
 import { StoredChange } from './change.js'
 import type { Chunk } from './chunk-directory.js'
@@ -8,7 +9,7 @@ import { CHUNK_BYTES, type ChunkView } from './chunk.js'
 import type { KeyIndex } from './key-index.js'
 import { KeyState } from './key-record.js'
 import type { RevisionLog } from './revision-log.js'
-import { awaitSteps, type SliceRunner, type Steps } from './slices.js'
+import { awaitSteps, type Steps } from './slices.js'
 import type { ChangedKey, HistoryReader } from './watch/index.js'
 
 /** Size of changes at which a slice ends, and of the rows that are fetched together. */
@@ -32,7 +33,7 @@ interface Row {
  */
 export class LogReader implements HistoryReader {
   readonly #log: RevisionLog
-  readonly #runner: SliceRunner
+  readonly #runner: TaskQueue
   readonly #to: number
   readonly #kv = new KeyValueView()
   #main: number
@@ -41,7 +42,7 @@ export class LogReader implements HistoryReader {
   #fetched: Row[] = []
 
   /** Fetches go through `runner`, for which the store waits before its backend closes. */
-  constructor(log: RevisionLog, runner: SliceRunner, from: number, sub: number, to: number) {
+  constructor(log: RevisionLog, runner: TaskQueue, from: number, sub: number, to: number) {
     this.#log = log
     this.#runner = runner
     this.#main = from

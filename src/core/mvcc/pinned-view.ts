@@ -2,7 +2,7 @@
 // holds back compactions while its client keeps reading and space is not short, and the state that a snapshot replaces
 // for a limited time. Then it is revoked.
 
-import type { Clock, Timer } from '../../env/index.js'
+import type { Clock, Timer, TaskQueue } from '../../env/index.js'
 import { IndexReader } from './index-reader.js'
 import type { KeyIndex } from './key-index.js'
 import { PairEncoder } from './pair-encoder.js'
@@ -11,7 +11,7 @@ import { RangeRead } from './range-read.js'
 import type { ReadPins } from './read-pins.js'
 import type { RevisionLog } from './revision-log.js'
 import { RevisionView } from './revision-view.js'
-import type { SliceRunner, Steps } from './slices.js'
+import type { Steps } from './slices.js'
 
 export type RevokeCause = 'compaction' | 'snapshot' | 'close' | 'canceled'
 
@@ -31,7 +31,7 @@ export interface ViewHolder {
 export interface ViewParts {
   readonly index: KeyIndex
   readonly log: RevisionLog
-  readonly runner: SliceRunner
+  readonly runner: TaskQueue
   readonly pins: ReadPins
   readonly compactor: { readonly isHurried: boolean }
   readonly clock: Clock
@@ -84,12 +84,12 @@ export class PinnedView {
     return new PairEncoder(read, tag, this.#parts.log.answerBlocks)
   }
 
-  /** Like `SliceRunner.run`. Once the view is released, the steps end at their next pause and `done` is not called. */
+  /** Like `TaskQueue.run`. Once the view is released, the steps end at their next pause and `done` is not called. */
   run<T>(steps: Steps<T>, done: (result: T) => void): void {
     this.#parts.runner.run(this.#whileHeld(steps, done), ignore)
   }
 
-  /** Like `run`, by `SliceRunner.runLong`. */
+  /** Like `run`, by `TaskQueue.runLong`. */
   runLong<T>(steps: Steps<T>, done: (result: T) => void): void {
     this.#parts.runner.runLong(this.#whileHeld(steps, done), ignore)
   }

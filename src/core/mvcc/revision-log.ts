@@ -3,13 +3,13 @@
 
 import { BlockPool, copyBytes, keyOf } from '../../base/index.js'
 import { type Backend, type BackendRow, type Bucket, type RowSink, fetchRow } from '../../env/index.js'
-import type { BlockingReads } from './blocking-reads.js'
 import { CHUNK_BYTES, CHUNK_ENTRY_BYTES, ChunkBuilder, ChunkView, deadRowKey, SMALL_CHUNK_BYTES } from './chunk.js'
 import { Chunk, ChunkCache, ChunkDirectory } from './chunk-directory.js'
 import { CorruptStore } from './corrupt-store.js'
 import { FetchTurns } from './fetch-turns.js'
 import { FoundValue } from './found-value.js'
 import { PageLists } from './page-list.js'
+import type { ReadBackOff } from './read-back-off.js'
 import { compareRevisions, REVISION_KEY_BYTES, revisionKey, TOMBSTONE_KEY_BYTES } from './revision-key.js'
 import { RowMemory } from './row-memory.js'
 import { awaitSteps, type Steps } from './slices.js'
@@ -44,7 +44,7 @@ export class RevisionLog {
   /** Memory for the responses of long lists. */
   readonly answerBlocks = new BlockPool()
   /** Limits blocking reads; undefined when reads never wait for a disk. Set when the store opens. */
-  blocking: BlockingReads | undefined
+  blocking: ReadBackOff | undefined
   /** Allocates an owned row of the given size for `setRow`. */
   readonly takeRow = (sizeBytes: number): Uint8Array => this.#memory.take(sizeBytes)
 
@@ -425,10 +425,9 @@ export class RevisionLog {
     const { blocking } = this
     if (blocking === undefined || chunk.view !== undefined || chunk === this.#recent)
       return this.view(chunk, cached, scratch)
-    const startedMs = blocking.begin()
-    if (startedMs === undefined) return undefined
+    if (!blocking.begin()) return undefined
     const view = this.view(chunk, cached, scratch)
-    blocking.end(startedMs, chunk.rowBytes)
+    blocking.end(chunk.rowBytes)
     return view
   }
 

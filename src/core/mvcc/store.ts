@@ -2,9 +2,7 @@
 // backend when the owner commits (`collectRows`, Backend.write, `flushed`).
 
 import { invariant, type Key } from '../../base/index.js'
-import type { Backend, Clock, RowSink } from '../../env/index.js'
-import { BackgroundRunner } from './background.js'
-import { BlockingReads } from './blocking-reads.js'
+import { type Backend, type Clock, type RowSink, type TaskQueue, schedulerOf } from '../../env/index.js'
 import type { StoredChange } from './change.js'
 import { type CompactionObserver, Compactor, FINISHED_COMPACT_KEY, SCHEDULED_COMPACT_KEY } from './compaction.js'
 import { CorruptStore } from './corrupt-store.js'
@@ -18,12 +16,13 @@ import { LOST_PUTS_KEY } from './lost-puts.js'
 import { COMPACTION_GRACE_MS, PinnedView, SNAPSHOT_GRACE_MS, type ViewHolder } from './pinned-view.js'
 import { type PrefixMeter, PrefixMeters } from './prefix-meters.js'
 import { type RangeQuery, type RangeResult, tryGet } from './range.js'
+import { ReadBackOff } from './read-back-off.js'
 import { ReadPins } from './read-pins.js'
 import { type OnLeasedKey, Restore, type StoreLoadOptions } from './restore.js'
 import { mainOf, REVISION_KEY_BYTES } from './revision-key.js'
 import { RevisionLog } from './revision-log.js'
 import { RevisionView } from './revision-view.js'
-import { SliceRunner, type Steps } from './slices.js'
+import type { Steps } from './slices.js'
 import { type ChangedKey, COLD, type WatchSource } from './watch/index.js'
 import { WriteTxn } from './write-txn.js'
 
@@ -95,7 +94,7 @@ interface StoreState {
   readonly backend: Backend
   readonly index: KeyIndex
   readonly log: RevisionLog
-  readonly runner: SliceRunner
+  readonly runner: TaskQueue
   readonly compactor: Compactor
   readonly pins: ReadPins
   readonly hashes: CompactionHashes
@@ -104,7 +103,7 @@ interface StoreState {
 export class Store implements WatchSource {
   #state: StoreState
   /** Runs HashKV, which holds back later compactions. */
-  readonly #hashing: BackgroundRunner
+  readonly #hashing: TaskQueue
   readonly #clock: Clock
   /** Views that are not released, of replaced states too. */
   readonly #views = new Set<PinnedView>()
@@ -126,7 +125,7 @@ export class Store implements WatchSource {
 
   private constructor(state: StoreState, revision: number, compactRevision: number, options: StoreOptions) {
     this.#state = state
-    this.#hashing = new BackgroundRunner(options.clock, () => this.isCompacting)
+    this.#hashing = schedulerOf(options.clock).queue('background', { isUrgent: () => this.isCompacting })
     this.#clock = options.clock
     this.#onFailure = options.onFailure
     this.#revision = revision
@@ -143,8 +142,8 @@ export class Store implements WatchSource {
     const restore = restored ?? new Restore(backend, options)
     if (restored === undefined) await restore.scan()
     const { index, log } = restore
-    if (backend.fetch !== undefined) log.blocking = new BlockingReads(options.clock)
-    const runner = new SliceRunner(options.clock, options.onFailure)
+    if (backend.fetch !== undefined) log.blocking = new ReadBackOff(schedulerOf(options.clock))
+    const runner = schedulerOf(options.clock).queue('large', { onFailure: options.onFailure })
     const finished = compactionRow(backend, FINISHED_COMPACT_KEY)
     const scheduled = compactionRow(backend, SCHEDULED_COMPACT_KEY)
     index.lost.load(backend.get('meta', LOST_PUTS_KEY))
@@ -360,7 +359,7 @@ export class Store implements WatchSource {
     state.pins.pin(compactRevision)
     try {
       const steps = hashKvSteps(state, at, compactRevision)
-      return { kind: 'ok', currentRevision, ...(await this.#hashing.run(steps)) }
+      return { kind: 'ok', currentRevision, ...(await this.#hashing.runAsync(steps)) }
     } finally {
       state.pins.unpin(compactRevision)
     }

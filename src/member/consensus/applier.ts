@@ -3,8 +3,8 @@
 
 import type { StateMachine } from '../../core/apply/index.js'
 import { RingQueue } from '../../base/index.js'
-import type { Clock } from '../../env/index.js'
-import { SliceRunner, type Steps, awaitSteps } from '../../core/mvcc/index.js'
+import { type Clock, type TaskQueue, schedulerOf } from '../../env/index.js'
+import { type Steps, awaitSteps } from '../../core/mvcc/index.js'
 import type { raftpb } from '../../proto/index.js'
 
 export interface ApplierListener {
@@ -23,7 +23,7 @@ export interface ApplierListener {
 export class Applier {
   readonly #machine: Pick<StateMachine, 'apply'>
   readonly #listener: ApplierListener
-  readonly #runner: SliceRunner
+  readonly #runner: TaskQueue
   readonly #batches = new RingQueue<readonly raftpb.Entry[]>()
   /** Whether a batch is being applied. Stays true after a failure, so that nothing more is applied. */
   #isRunning = false
@@ -33,7 +33,7 @@ export class Applier {
   constructor(machine: Pick<StateMachine, 'apply'>, clock: Clock, listener: ApplierListener) {
     this.#machine = machine
     this.#listener = listener
-    this.#runner = new SliceRunner(clock, (error) => listener.onFailure(error))
+    this.#runner = schedulerOf(clock).queue('request', { onFailure: (error) => listener.onFailure(error) })
   }
 
   /** Whether entries wait for the store. */
@@ -45,7 +45,7 @@ export class Applier {
     this.#batches.push(entries)
     if (this.#isRunning) return
     this.#isRunning = true
-    this.#runner.run(this.#steps(), nothing)
+    this.#runner.run(this.#steps())
   }
 
   /** Resolves when no entry is left. */
@@ -96,5 +96,3 @@ export class Applier {
     this.#isWaiting = false
   }
 }
-
-const nothing = (): void => undefined

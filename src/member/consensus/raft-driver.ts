@@ -2,15 +2,18 @@
 // everything that does not depend on them (see the write path in docs/architecture.md).
 
 import { type Index, type MemberId, type Term, asError, NO_TERM } from '../../base/index.js'
-import type {
-  Clock,
-  LogEntry,
-  LogSnapshot,
-  LogStorage,
-  Logger,
-  PeerNetwork,
-  Timer,
-  Requester,
+import {
+  type Clock,
+  type LogEntry,
+  type LogSnapshot,
+  type LogStorage,
+  type Logger,
+  type PeerNetwork,
+  type Timer,
+  type Requester,
+  type Scheduler,
+  type TaskQueue,
+  schedulerOf,
 } from '../../env/index.js'
 import { raftpb, errors } from '../../proto/index.js'
 import type { Acceptance, AppendJob, RawNode, Ready } from '../../core/raft/index.js'
@@ -38,8 +41,6 @@ export interface RaftObserver {
 
 type PeerSender = Pick<PeerNetwork<raftpb.Message>, 'send'>
 
-/** Time limit of one turn; the remaining work continues in the next one. */
-const TURN_BUDGET_MS = 1
 /**
  * Period after installing a snapshot in which the member rests between turns, each time as long as the last turn took.
  * The whole log after the snapshot is waiting; without rests it would occupy a core that other members may need for
@@ -57,6 +58,8 @@ export class RaftDriver {
   readonly #log: LogStorage
   readonly #peers: PeerSender
   readonly #clock: Clock
+  readonly #scheduler: Scheduler
+  readonly #tasks: TaskQueue
   readonly #logger: Logger
   readonly #observer: RaftObserver
   readonly #heartbeats: HeartbeatGaps
@@ -88,6 +91,8 @@ export class RaftDriver {
     this.#log = options.log
     this.#peers = options.peers
     this.#clock = options.clock
+    this.#scheduler = schedulerOf(options.clock)
+    this.#tasks = this.#scheduler.queue('request')
     this.#logger = options.logger
     this.#observer = options.observer
     this.#heartbeats = options.heartbeats
@@ -205,18 +210,21 @@ export class RaftDriver {
 
   /**
    * Carries out everything that consensus has ready. A nested call returns at once, since the running pump repeats
-   * until nothing is left. After the turn's time limit the rest continues in the next turn.
+   * until nothing is left. At the scheduler's deadline the rest waits for a slice.
    */
   pump(): void {
     if (this.#pumping || this.#stopped || this.#continueScheduled) return
     this.#pumping = true
-    const startedMs = this.#clock.monotonicMs()
+    const scheduler = this.#scheduler
+    const deadlineMs = scheduler.deadline()
+    const startedMs = scheduler.nowMs
     try {
       while (this.#hasReady()) {
         this.#carryOut(this.node.ready())
-        const nowMs = this.#clock.monotonicMs()
-        if (nowMs - startedMs <= TURN_BUDGET_MS) continue
-        this.#continueLater(nowMs < this.#restsUntilMs ? Math.min(nowMs - startedMs, REST_MS_MAX) : 0)
+        if (scheduler.hasTime(deadlineMs)) continue
+        const { nowMs } = scheduler
+        if (nowMs < this.#restsUntilMs) this.#continueLater(Math.min(nowMs - startedMs, REST_MS_MAX))
+        else if (this.#hasReady()) this.#continueLater(0)
         break
       }
       if (this.node.hasUnfedReplicas) this.#feedTimer ??= this.#clock.after(FEED_MS, this.#feed)
@@ -340,7 +348,7 @@ export class RaftDriver {
       this.pump()
     }
     if (restMs > 0) this.#clock.after(restMs, goOn)
-    else this.#clock.soon(goOn)
+    else this.#tasks.soon(goOn)
   }
 
   /** Stops for good, and reports `error` as fatal. */

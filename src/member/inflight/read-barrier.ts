@@ -2,7 +2,15 @@
 // the state machine has applied up to it (Raft thesis 6.4; etcd server/etcdserver/read).
 
 import { type Index, RingQueue } from '../../base/index.js'
-import type { BusyPoll, Clock, Counter, Status } from '../../env/index.js'
+import {
+  type BusyPoll,
+  type Clock,
+  type Counter,
+  type Status,
+  type Scheduler,
+  type TaskQueue,
+  schedulerOf,
+} from '../../env/index.js'
 import { errors } from '../../proto/index.js'
 import type { ReadWaiter } from '../api.js'
 import type { RaftDriver } from '../consensus/raft-driver.js'
@@ -35,8 +43,6 @@ interface ConfirmedBatch extends Omit<LongBarrier, 'endedMs'> {
 const RETRY_MS = 500
 /** Batches that take longer are reported, as in etcd. */
 const LONG_MS = 100
-/** Time per turn for releasing readers; the others continue in the next turns. */
-const RELEASE_MS = 1
 /**
  * Limit for polling on behalf of a single reader. Responses between members in one machine or rack usually arrive
  * within it. Longer polling would cost more processor time than the wake-up costs the reader.
@@ -52,6 +58,8 @@ const CONTEXT_BYTES = 8
  */
 export class ReadBarrier {
   readonly #clock: Clock
+  readonly #scheduler: Scheduler
+  readonly #tasks: TaskQueue
   readonly #timeoutMs: number
   readonly #waitersMax: number
   readonly #ids: Pick<RequestIds, 'next'>
@@ -99,6 +107,8 @@ export class ReadBarrier {
     isMidEntry?: () => boolean
   }) {
     this.#clock = options.clock
+    this.#scheduler = schedulerOf(options.clock)
+    this.#tasks = this.#scheduler.queue('request')
     this.#timeoutMs = options.timeoutMs
     this.#waitersMax = options.waitersMax
     this.#appliedIndex = options.applied
@@ -278,12 +288,12 @@ export class ReadBarrier {
   }
 
   readonly #releaseSome = (): void => {
-    const endMs = this.#clock.monotonicMs() + RELEASE_MS
+    const deadlineMs = this.#scheduler.deadline()
     while (this.#released.length > 0) {
       this.#waiting--
       this.#released.shift()!.onReady()
-      if (this.#clock.monotonicMs() < endMs) continue
-      if (this.#released.length > 0) return this.#clock.soon(this.#releaseSome)
+      if (this.#scheduler.hasTime(deadlineMs)) continue
+      if (this.#released.length > 0) return this.#tasks.soon(this.#releaseSome)
     }
     this.#isReleasing = false
   }

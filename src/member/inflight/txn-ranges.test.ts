@@ -35,7 +35,7 @@ const setUp = async (ver: string) => {
       metrics: noMetrics,
       clock: new HandClock(),
     }),
-    runner: { run: (steps, done) => done(finish(steps)) },
+    runner: { run: (steps, done) => done!(finish(steps)) },
     barrier: { wait: (waiter) => void held.push(waiter) },
     submit: (one, caller, waiter) => {
       logged.push(one)

@@ -21,8 +21,8 @@ import {
   refused,
 } from '../../core/apply/index.js'
 import { type AuthStore, type Permissions, isPending, isInverted, rangeOf } from '../../core/auth/index.js'
-import type { Caller, Status } from '../../env/index.js'
-import type { SliceRunner, Store } from '../../core/mvcc/index.js'
+import type { Caller, Status, TaskQueue } from '../../env/index.js'
+import type { Store } from '../../core/mvcc/index.js'
 import { type AccessVisitor, closeResponse, costOf, errors, etcdserverpb, requestKindOf } from '../../proto/index.js'
 import type { ProposalWaiter, ReadWaiter } from '../api.js'
 import type { Reads } from '../reads.js'
@@ -45,7 +45,7 @@ export interface TxnRangesOptions {
   readonly alarms: Pick<AlarmSet, 'has'>
   readonly authStore: Pick<AuthStore, 'revision'>
   readonly permissions: Pick<Permissions, 'beginKeyCheck'>
-  readonly runner: Pick<SliceRunner, 'run'>
+  readonly runner: Pick<TaskQueue, 'run'>
   readonly barrier: { wait(waiter: ReadWaiter): void }
   readonly submit: (request: etcdserverpb.InternalRaftRequest, caller: Caller, waiter: ProposalWaiter) => void
 }

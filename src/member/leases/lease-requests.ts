@@ -3,9 +3,9 @@
 
 import { type LeaseId, leaseId } from '../../base/index.js'
 import { type KeyVerdict, type Permissions, isPending } from '../../core/auth/index.js'
-import { type Caller, type Clock, MEMBER, type Status } from '../../env/index.js'
+import { type Caller, type Clock, MEMBER, type Status, type TaskQueue, schedulerOf } from '../../env/index.js'
 import type { Lessor } from '../../core/lease/index.js'
-import { SliceRunner, type Steps } from '../../core/mvcc/index.js'
+import type { Steps } from '../../core/mvcc/index.js'
 import { errors, etcdserverpb, quoratepeer } from '../../proto/index.js'
 import type { LeaseApi, LeaseTimeToLive, MemberApi, ReadWaiter, ResultWaiter } from '../api.js'
 import { type LeaderResult, type LeaderCalls, answered, refusedWith, readResult } from '../cluster/leader-calls.js'
@@ -41,13 +41,15 @@ const NO_SUCH_LEASE: LeaseTimeToLive = { ttl: -1, grantedTtl: 0, keys: [] }
 
 export class LeaseRequests implements LeaseApi {
   readonly #host: LeaseHost
-  readonly #runner: SliceRunner
+  readonly #runner: TaskQueue
   #waiting = 0
   #lists = 0
 
   constructor(host: LeaseHost) {
     this.#host = host
-    this.#runner = new SliceRunner(host.clock, (cause) => host.onFatal(new Error('a lease call failed', { cause })))
+    this.#runner = schedulerOf(host.clock).queue('large', {
+      onFailure: (cause) => host.onFatal(new Error('a lease call failed', { cause })),
+    })
   }
 
   /** Returns a positive 63-bit id, made like a request id. */

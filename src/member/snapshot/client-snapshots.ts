@@ -13,6 +13,7 @@ import {
   type PlanDatabaseFile,
   type RowSource,
   type Status,
+  schedulerOf,
 } from '../../env/index.js'
 import { LOST_PUTS_KEY, measureRevisions, hintsOf, scanRevisions } from '../../core/mvcc/index.js'
 import { errors } from '../../proto/index.js'
@@ -24,9 +25,7 @@ import type { BackendCommitter } from '../state/backend-committer.js'
  * queue.
  */
 const SNAPSHOTS_MAX = 16
-/** Time after which a snapshot yields to the event loop. */
-const TURN_MS = 0.5
-/** Stored bytes processed at once: a turn's work if the values are small. */
+/** Stored bytes processed at once: half a millisecond's work if the values are small. */
 export const SLICE_BYTES = 32 * 1024
 const STORAGE_VERSION = Buffer.from('storageVersion')
 
@@ -58,11 +57,6 @@ interface SnapshotRead {
 export class ClientSnapshots {
   readonly #options: ClientSnapshotsOptions
   readonly #readers = new Set<SnapshotRead>()
-  /**
-   * Turn of the last slice of any snapshot. Snapshots take turns, so that many of them cost the event loop no more than
-   * one.
-   */
-  #turn: Promise<void> = Promise.resolve()
   #closed = false
 
   constructor(options: ClientSnapshotsOptions) {
@@ -117,8 +111,8 @@ export class ClientSnapshots {
     const { view, snapshot } = await committer.capture()
     reader.view = view
     const source: RowSource = {
-      scan: (bucket, lo, hi) => this.#inTurns(reader, view.scan(bucket, lo, hi, SLICE_BYTES)),
-      hints: () => this.#inTurns(reader, hintsOf(view)),
+      scan: (bucket, lo, hi) => this.#withPauses(reader, view.scan(bucket, lo, hi, SLICE_BYTES)),
+      hints: () => this.#withPauses(reader, hintsOf(view)),
     }
     const version = await storageVersionOf(source)
     const file = await planFile(databaseBuckets(source))
@@ -138,16 +132,12 @@ export class ClientSnapshots {
     logger.info('successfully sent database snapshot to client', { ...facts, took })
   }
 
-  async *#inTurns<T>(reader: SnapshotRead, slices: AsyncIterable<T>): AsyncGenerator<T, void, undefined> {
-    const { clock } = this.#options
-    let turnMs = clock.monotonicMs()
+  async *#withPauses<T>(reader: SnapshotRead, slices: AsyncIterable<T>): AsyncGenerator<T, void, undefined> {
+    const scheduler = schedulerOf(this.#options.clock)
     for await (const slice of slices) {
       if (reader.ended !== undefined) throw reader.ended
       yield slice
-      if (clock.monotonicMs() - turnMs < TURN_MS) continue
-      this.#turn = this.#turn.then(() => clock.yieldTurn())
-      await this.#turn
-      turnMs = clock.monotonicMs()
+      await scheduler.pause('background')
     }
   }
 

@@ -3,7 +3,15 @@
 
 import { type Membership, confStateJson, confStateOf } from '../../core/apply/index.js'
 import { type ClusterId, type MemberId, hexId } from '../../base/index.js'
-import type { BackendView, Clock, Logger, PeerNetwork, PlanDatabaseFile, Timer } from '../../env/index.js'
+import {
+  type BackendView,
+  type Clock,
+  type Logger,
+  type PeerNetwork,
+  type PlanDatabaseFile,
+  type Timer,
+  schedulerOf,
+} from '../../env/index.js'
 import { raftpb } from '../../proto/index.js'
 import type { RaftDriver } from '../consensus/raft-driver.js'
 import type { BackendCommitter, Capture } from '../state/backend-committer.js'
@@ -214,7 +222,7 @@ export class PeerSnapshotSender {
     const { clock, planFile } = this.#options
     const file = await planEtcdFile(view, planFile, SLICE_BYTES, () => {
       signal.throwIfAborted()
-      return clock.yieldTurn()
+      return schedulerOf(clock).pause('background')
     })
     return file.pages
   }

@@ -2,7 +2,7 @@
 //
 // A call ends for its service first. It stays open for deadline, shutdown and metrics until its sources are sent.
 
-import { type Endpoint, type Invoker, NOT_STARTED, type SliceQueue, type Sliced } from '../../api/invoker/index.js'
+import { type Endpoint, type Invoker, NOT_STARTED } from '../../api/invoker/index.js'
 import {
   ANONYMOUS,
   type ServerCall,
@@ -13,6 +13,7 @@ import {
   type Codec,
   type Method,
   type Status,
+  type TaskQueue,
 } from '../../env/index.js'
 import { grpcText } from './grpc-text.js'
 import { Http2Error, type Http2Stream, type Http2Request, type StreamReader } from '../http2/index.js'
@@ -28,7 +29,7 @@ export interface ServerContext {
   readonly invoker: Invoker
   readonly receiveBytesMax: number
   readonly deadlines: Deadlines
-  readonly slices: SliceQueue
+  readonly slices: TaskQueue
   readonly largeRequests: LargeRequests
   readonly partialBytesMax: number
   /** Sum of the connections' `partialBytes`. */
@@ -44,7 +45,7 @@ export interface ConnectionContext {
   /** Bytes of incomplete requests held in memory. */
   partialBytes: number
   /** Calls that wait until the client has read more of the earlier responses, oldest first. */
-  readonly waiting: Set<Sliced>
+  readonly waiting: Set<{ start(): void }>
   /** Set while a new call that may have a large response has to join `waiting`. */
   readonly isFull: boolean
   /** Returns the metadata of a request; requests with equal header blocks share it. */

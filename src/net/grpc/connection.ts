@@ -2,7 +2,7 @@
 
 import type { Socket } from 'node:net'
 import { TLSSocket } from 'node:tls'
-import { type Sliced, isUnary } from '../../api/invoker/index.js'
+import { isUnary } from '../../api/invoker/index.js'
 import type { CallMetadata, Status, Timer } from '../../env/index.js'
 import type { GrpcServerOptions } from '../grpc-server.js'
 import { admit } from './admission.js'
@@ -36,10 +36,10 @@ export interface ConnectionSetup {
 
 const NO_METADATA = new FieldMetadata([])
 
-export class GrpcConnection implements ConnectionOwner, ConnectionContext, Sliced {
+export class GrpcConnection implements ConnectionOwner, ConnectionContext {
   readonly server: ServerContext
   partialBytes = 0
-  readonly waiting = new Set<Sliced>()
+  readonly waiting = new Set<{ start(): void }>()
   readonly #setup: ConnectionSetup
   readonly #http2: Http2Connection
   /** Limit of the client's pings; undefined on TLS, where etcd serves gRPC without this policy. */
@@ -79,18 +79,17 @@ export class GrpcConnection implements ConnectionOwner, ConnectionContext, Slice
   onWritten(): void {
     if (this.waiting.size === 0 || this.#sliceDue || this.isFull) return
     this.#sliceDue = true
-    this.server.slices.add(this)
+    this.server.slices.soon(() => this.#startWaiting())
   }
 
   /** Starts the oldest waiting call; one in each turn, so that its response can count before the next one starts. */
-  runSlice(): number {
+  #startWaiting(): void {
     this.#sliceDue = false
     const [call] = this.waiting
-    if (call === undefined || this.isFull) return 0
+    if (call === undefined || this.isFull) return
     this.waiting.delete(call)
-    call.runSlice()
+    call.start()
     this.onWritten()
-    return Number.POSITIVE_INFINITY
   }
 
   metadataOf(request: Http2Request): CallMetadata {

@@ -1,6 +1,6 @@
 // Deadlines of all calls of a server on one timer: a wheel of lists. Adding and removing one costs a few assignments.
 
-import type { Clock, Timer } from '../../env/index.js'
+import { type Clock, type Timer, type TaskQueue, schedulerOf } from '../../env/index.js'
 import { GRPC_LIMITS } from './limits.js'
 
 const TICK_MS = GRPC_LIMITS.deadlineTickMs
@@ -28,6 +28,7 @@ export class Deadline {
 
 export class Deadlines {
   readonly #clock: Clock
+  readonly #tasks: TaskQueue
   readonly #slots: (Deadline | undefined)[] = new Array<Deadline | undefined>(SLOTS).fill(undefined)
   #count = 0
   /** The last tick whose slot was processed. */
@@ -36,6 +37,7 @@ export class Deadlines {
 
   constructor(clock: Clock) {
     this.#clock = clock
+    this.#tasks = schedulerOf(clock).queue('request')
   }
 
   get count(): number {
@@ -98,7 +100,7 @@ export class Deadlines {
       this.remove(entry)
       entry.owner.onDeadline()
     }
-    if (end < due.length) this.#clock.soon(() => this.#fire(due, end))
+    if (end < due.length) this.#tasks.soon(() => this.#fire(due, end))
     if (this.#count === 0) this.close()
   }
 }

@@ -3,9 +3,8 @@
 import { gzipSync } from 'node:zlib'
 import t from 'tap'
 import { seededRandom, seedsToRun } from '#support/base.js'
-import { TURN_BYTES } from '../../api/invoker/index.js'
 import { ProbeSource } from '#support/api/invoker.js'
-import { Code, PieceSource } from '../../env/index.js'
+import { Code, PieceSource, TURN_MS } from '../../env/index.js'
 import { Http2Error, HTTP2_LIMITS } from '../http2/index.js'
 import { frame } from '#support/net/http2.js'
 import { framed } from '#support/net.js'
@@ -105,6 +104,8 @@ t.test('large responses share a bounded output per turn, and small ones wait for
   const clients = Array.from({ length: 10 }, () => bench.connect())
   const lists = clients.flatMap((client) => [1, 2, 3].map(() => list(bench, client, 100 * MIB)))
   const received = (): number => sum(clients.map(({ receivedBytes }) => receivedBytes))
+  // Each step looks at the clock.
+  bench.clock.lookMs = 1
   let [mostBytes, latePuts] = [0, 0]
   for (let i = 0; i < 20; i++) {
     const before = received()
@@ -113,7 +114,7 @@ t.test('large responses share a bounded output per turn, and small ones wait for
     mostBytes = Math.max(mostBytes, received() - before)
     if (put.end !== 'status 0') latePuts++
   }
-  t.ok(mostBytes <= TURN_BYTES + HTTP2_LIMITS.sliceBytes, `${mostBytes} bytes in one turn`)
+  t.ok(mostBytes <= (TURN_MS * HTTP2_LIMITS.sliceBytes) / 2, `${mostBytes} bytes in one turn`)
   t.equal(latePuts, 0)
   const sizes = lists.map(({ exchange }) => exchange.sizeBytes)
   t.ok(Math.min(...sizes) > 0 && Math.max(...sizes) - Math.min(...sizes) <= PULL_BYTES + 5)

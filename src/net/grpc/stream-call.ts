@@ -1,7 +1,7 @@
 // A call with a stream of responses, and often of requests.
 
-import type { InvokedStream, Sliced, StreamEndpoint } from '../../api/invoker/index.js'
-import type { CancelCause, Status, StreamHandler, StreamMethod } from '../../env/index.js'
+import type { InvokedStream, StreamEndpoint } from '../../api/invoker/index.js'
+import type { CancelCause, Status, StreamHandler, StreamMethod, Steps } from '../../env/index.js'
 import { grpcText } from './grpc-text.js'
 import type { Http2Stream, Http2Request } from '../http2/index.js'
 import { BaseCall, type ConnectionContext } from './call.js'
@@ -10,7 +10,7 @@ import { GRPC_LIMITS } from './limits.js'
 
 const UNREAD_PIECES_MAX = 1024
 
-export class StreamRpc extends BaseCall implements InvokedStream, Sliced {
+export class StreamRpc extends BaseCall implements InvokedStream {
   onlyRequest: unknown = undefined
   readonly #endpoint: StreamEndpoint
   readonly #method: StreamMethod<unknown, unknown>
@@ -26,6 +26,7 @@ export class StreamRpc extends BaseCall implements InvokedStream, Sliced {
   #isReading = false
   /** Set while the reader's current message, which is compressed, waits for its slice. */
   #isInflating = false
+  #hasTask = false
   #isHalfClosed = false
 
   constructor(
@@ -102,14 +103,21 @@ export class StreamRpc extends BaseCall implements InvokedStream, Sliced {
     this.#readOn()
   }
 
-  /** Inflates one request: a chunk can hold dozens of the largest size. */
-  runSlice(): number {
-    if (this.isEnded) return 0
-    this.#isReading = true
-    const sizeBytes = this.#onMessage()
-    this.#isReading = this.#isInflating = false
-    this.#readOn()
-    return sizeBytes
+  /** Inflates one request in each step: a chunk can hold dozens of the largest size. */
+  *#inflateSteps(): Steps<void> {
+    while (this.#isInflating && !this.isEnded) {
+      this.#isReading = true
+      this.#onMessage()
+      this.#isReading = this.#isInflating = false
+      this.#readOn()
+      yield
+    }
+    this.#hasTask = false
+  }
+
+  #inflateLater(): void {
+    if (!this.#hasTask) this.server.slices.add(this.#inflateSteps())
+    this.#hasTask = true
   }
 
   protected override reportEnd(status: Status): void {
@@ -139,7 +147,7 @@ export class StreamRpc extends BaseCall implements InvokedStream, Sliced {
       if (!reader.next(bytes, start, end)) break
       start = reader.pos
       this.#isInflating = reader.flag !== 0
-      if (this.#isInflating) this.server.slices.add(this)
+      if (this.#isInflating) this.#inflateLater()
       else this.#onMessage()
     }
     this.#isReading = false
@@ -179,15 +187,14 @@ export class StreamRpc extends BaseCall implements InvokedStream, Sliced {
   }
 
   /** Handles the reader's current message. Returns its size without compression, or an upper bound. */
-  #onMessage(): number {
-    if (this.#isReceived && this.#method.kind === 'server_stream') return 0
+  #onMessage(): void {
+    if (this.#isReceived && this.#method.kind === 'server_stream') return
     const { flag, bytes, start, end } = this.#reader
     const decoded = this.decode(this.#method, flag, bytes, start, end, grpcText.malformedMessage)
-    if (decoded === undefined) return this.server.receiveBytesMax
+    if (decoded === undefined) return
     this.#isReceived = true
     this.server.invoker.received(this.#endpoint, this, decoded.message, decoded.end - decoded.start)
     this.#handler?.onMessage(decoded.message)
-    return decoded.end - decoded.start
   }
 
   #endRequests(): void {

@@ -1,6 +1,6 @@
 // A call with one request and one response.
 
-import type { InvokedUnary, Sliced, UnaryEndpoint } from '../../api/invoker/index.js'
+import type { InvokedUnary, UnaryEndpoint } from '../../api/invoker/index.js'
 import type { AnswerWatcher, CancelCause, Status } from '../../env/index.js'
 import { grpcText } from './grpc-text.js'
 import type { Http2Stream, Http2Request } from '../http2/index.js'
@@ -12,7 +12,7 @@ import { GRPC_LIMITS } from './limits.js'
 
 const NO_BYTES = new Uint8Array(0)
 
-export class UnaryRpc extends BaseCall implements InvokedUnary, LargeRequest, Sliced {
+export class UnaryRpc extends BaseCall implements InvokedUnary, LargeRequest {
   /** Set by the invoker. It may read the request until it has been told of the response. */
   watcher: AnswerWatcher | undefined = undefined
   readonly #endpoint: UnaryEndpoint
@@ -103,12 +103,12 @@ export class UnaryRpc extends BaseCall implements InvokedUnary, LargeRequest, Sl
   }
 
   /** Starts a call that had to wait. */
-  runSlice(): number {
-    if (this.isEnded) return 0
+  start(): void {
+    if (this.isEnded) return
     const bytes = this.#bytes
     this.#bytes = NO_BYTES
     this.countHeld(0)
-    return this.#invoke(this.#flag, bytes, 0, bytes.length)
+    this.#invoke(this.#flag, bytes, 0, bytes.length)
   }
 
   protected override reportEnd(status: Status): void {
@@ -143,7 +143,7 @@ export class UnaryRpc extends BaseCall implements InvokedUnary, LargeRequest, Sl
 
   /** One chunk can hold dozens of compressed requests of the largest size, so they are inflated in slices. */
   #startLater(): void {
-    if (!this.#mustWaitForOutput) return this.server.slices.add(this)
+    if (!this.#mustWaitForOutput) return this.server.slices.soon(() => this.start())
     // A client that does not read must not hold up the requests of others.
     if (this.#isLarge) this.server.clock.soon(() => this.#release())
     this.connection.waiting.add(this)
@@ -163,15 +163,14 @@ export class UnaryRpc extends BaseCall implements InvokedUnary, LargeRequest, Sl
   }
 
   /** Returns the size of the request without compression, or an upper bound. */
-  #invoke(flag: number, bytes: Uint8Array, start: number, end: number): number {
+  #invoke(flag: number, bytes: Uint8Array, start: number, end: number): void {
     const received = this.decode(this.#endpoint.method, flag, bytes, start, end, grpcText.malformedRequest)
-    if (received === undefined) return this.server.receiveBytesMax
+    if (received === undefined) return
     this.#bytes = received.bytes
     this.#start = received.start
     this.#end = received.end
     this.server.invoker.invoke(this.#endpoint, received.message, received.end - received.start, this)
     if (this.watcher === undefined) this.#bytes = NO_BYTES
-    return received.end - received.start
   }
 
   #reportResponse(response: unknown, status: Status | undefined): void {

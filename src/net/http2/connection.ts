@@ -3,8 +3,7 @@
 // sender.ts creates them, and requests go to the owner.
 
 import type { Socket } from 'node:net'
-import type { Sliced } from '../../api/invoker/index.js'
-import type { Clock } from '../../env/index.js'
+import type { Clock, Steps } from '../../env/index.js'
 import type { PreparedField } from '../hpack/index.js'
 import { addressOf } from '../remote.js'
 import { HTTP2_PREFACE } from '../sniff.js'
@@ -12,9 +11,8 @@ import { verifiedCommonName } from '../tls/tls-settings.js'
 import { StreamEnd } from './closed-streams.js'
 import { ControlFrames } from './control-frames.js'
 import { HTTP2_LIMITS } from './limits.js'
-import { Output, type Turns } from './output.js'
+import { type ChunkReader, Output, type Turns } from './output.js'
 import { Http2Error, INITIAL_WINDOW_BYTES, STREAM_ID_MAX } from './protocol.js'
-import type { ChunkReader } from './read-turns.js'
 import { Receiver, type ReceiverHost } from './receiver.js'
 import type { Http2Request } from './request.js'
 import { Sender, type SenderOwner } from './sender.js'
@@ -52,7 +50,7 @@ export interface ConnectionOptions {
 const PingMark = { none: 0, keepalive: 1, goAway: 2 } as const
 type PingMark = (typeof PingMark)[keyof typeof PingMark]
 
-export class Http2Connection implements StreamOwner, SenderOwner, ReceiverHost, ChunkReader, Sliced {
+export class Http2Connection implements StreamOwner, SenderOwner, ReceiverHost, ChunkReader {
   /** Address and port of the client. */
   readonly peer: string
   readonly streams = new StreamTable()
@@ -331,15 +329,23 @@ export class Http2Connection implements StreamOwner, SenderOwner, ReceiverHost, 
     this.#afterWriting()
   }
 
-  /** Pulls one source and writes a slice of the large messages. */
-  runSlice(): number {
-    this.#sliceDue = false
-    if (this.#isClosed) return 0
-    const pulledBytes = this.sender.pull()
-    // Behind a blocked socket the buffer stays free for small messages.
-    const writtenBytes = this.#output.isBlocked ? 0 : this.#flush(true, HTTP2_LIMITS.sliceBytes)
-    this.#afterWriting()
-    return Math.max(pulledBytes, writtenBytes)
+  /** Each step pulls one source and writes a part of the large messages. */
+  *#largeSteps(): Steps<void> {
+    const { sender } = this
+    while (!this.#isClosed) {
+      const hasPulled = sender.pull()
+      // Behind a blocked socket the buffer stays free for small messages.
+      const writtenBytes = this.#output.isBlocked ? 0 : this.#flush(true, HTTP2_LIMITS.sliceBytes)
+      const goesOn = (hasPulled || writtenBytes > 0) && this.#hasLargeWork
+      this.#sliceDue = goesOn
+      this.#afterWriting()
+      if (!goesOn) return
+      yield
+    }
+  }
+
+  get #hasLargeWork(): boolean {
+    return this.sender.canPull || (this.sender.canPumpLarge && !this.#output.isBlocked)
   }
 
   /** Every write to a TLS socket ends here, and mostly nothing has waited for it. */
@@ -352,9 +358,9 @@ export class Http2Connection implements StreamOwner, SenderOwner, ReceiverHost, 
     const { sender } = this
     const { isBlocked } = this.#output
     if (this.#unended.length > 0 || (sender.canPumpSmall && !isBlocked)) this.onQueued()
-    if (!this.#sliceDue && (sender.canPull || (sender.canPumpLarge && !isBlocked))) {
+    if (!this.#sliceDue && this.#hasLargeWork) {
       this.#sliceDue = true
-      this.#turns.slices.add(this)
+      this.#turns.slices.add(this.#largeSteps())
     }
     if (sender.isStarved) this.#turns.output.wait(this)
     this.#owner.onWritten?.()
@@ -415,7 +421,7 @@ export class Http2Connection implements StreamOwner, SenderOwner, ReceiverHost, 
 
   #onArrived(chunk: Buffer): void {
     this.#unreadBytes += chunk.length
-    this.#turns.reading.add(this, chunk)
+    this.#turns.read(this, chunk)
     if (this.#unreadBytes > 0) this.#balanceReading()
   }
 
@@ -461,7 +467,7 @@ export class Http2Connection implements StreamOwner, SenderOwner, ReceiverHost, 
       this.sender.drop(stream)
       reader?.onReset(true)
     }
-    if (this.#lost.length > 0) this.#turns.slices.add({ runSlice: () => (this.#tellLost(), Number.POSITIVE_INFINITY) })
+    if (this.#lost.length > 0) this.#turns.slices.soon(() => this.#tellLost())
     else if (this.#isClosed) this.#owner.onClosed(this)
   }
 

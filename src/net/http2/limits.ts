@@ -64,10 +64,6 @@ export const HTTP2_LIMITS = {
   slowWriteMs: 100,
   /** Time after which the next output acknowledges a bandwidth probe of grpc-go; without output the next check does. */
   probeHoldMs: 50,
-  /** Time budget per turn for reading received chunks; the rest is read in the next turns, in order of arrival. */
-  readTurnMs: 1,
-  /** Time budget per turn for writing output. */
-  writeTurnMs: 1,
   /** Received bytes of a connection that wait to be read. Beyond: its socket is paused until half of them are read. */
   unreadBytes: 256 * 1024,
   /**

@@ -1,5 +1,5 @@
 import t from 'tap'
-import type { Clock } from '../../env/index.js'
+import { type Clock, REQUEST_MS } from '../../env/index.js'
 import { realClock } from '#support/net.js'
 import { HTTP2_LIMITS } from './limits.js'
 import { Turns } from './output.js'
@@ -53,7 +53,7 @@ t.test('a connection with more output waits for the next turn, even if this one 
   t.equal(ended, 3)
 })
 
-t.test('connections cut off by the write budget go first next turn', async (t) => {
+t.test('connections cut off by the deadline go first next turn', async (t) => {
   const time = { ms: 0 }
   const { turns, endTurn, soon } = handTurns(time)
   const ended: string[] = []
@@ -61,7 +61,7 @@ t.test('connections cut off by the write budget go first next turn', async (t) =
     turns.add({
       onTurnEnd: () => {
         ended.push(name)
-        time.ms += HTTP2_LIMITS.writeTurnMs / 2
+        time.ms += REQUEST_MS / 2
       },
     })
   }

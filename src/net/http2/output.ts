@@ -3,12 +3,10 @@
 
 import type { Socket } from 'node:net'
 import { RingQueue } from '../../base/index.js'
-import { SliceQueue } from '../../api/invoker/index.js'
-import type { Clock } from '../../env/index.js'
+import { type Clock, type Scheduler, type Steps, type TaskQueue, schedulerOf } from '../../env/index.js'
 import { Arrivals } from './arrivals.js'
 import { HTTP2_LIMITS } from './limits.js'
 import { OutputTotal } from './output-total.js'
-import { ReadTurns } from './read-turns.js'
 
 /** Size of an output buffer, which limits most writes. */
 export const CHUNK_BYTES = 64 * 1024
@@ -23,6 +21,11 @@ const SLOW_FOR_MS = 1000
 /** Placeholder for a buffer that returned to the pool before its write was reported. */
 const RETURNED = Buffer.alloc(0)
 
+export interface ChunkReader {
+  /** Called once for each chunk, in order of arrival. */
+  readChunk(chunk: Buffer): void
+}
+
 interface TurnMember {
   onTurnEnd(): void
 }
@@ -32,12 +35,18 @@ interface TurnMember {
  * turn.
  */
 export class Turns {
-  readonly reading: ReadTurns
   /** Work on large messages, which follows the output of small ones. */
-  readonly slices: SliceQueue
+  readonly slices: TaskQueue
   readonly output: OutputTotal
   readonly arrivals = new Arrivals()
   readonly #clock: Clock
+  readonly #scheduler: Scheduler
+  readonly #reading: TaskQueue
+  readonly #writing: TaskQueue
+  /** Received chunks that wait to be read. */
+  readonly #readers = new RingQueue<ChunkReader>()
+  readonly #chunks = new RingQueue<Buffer>()
+  readonly #alwaysGathers: boolean
   readonly #pool: Buffer[] = []
   #members: TurnMember[] = []
   #spare: TurnMember[] = []
@@ -46,11 +55,40 @@ export class Turns {
   #lastCount = 0
   readonly #run = (): void => this.#endTurn()
 
-  constructor(clock: Clock, output = new OutputTotal()) {
+  /** With `alwaysGathers`, output waits for the end of the turn even when few connections have some. */
+  constructor(clock: Clock, output = new OutputTotal(), alwaysGathers = false) {
     this.output = output
     this.#clock = clock
-    this.reading = new ReadTurns(clock)
-    this.slices = new SliceQueue(clock)
+    this.#alwaysGathers = alwaysGathers
+    this.#scheduler = schedulerOf(clock)
+    this.#reading = this.#scheduler.queue('request')
+    this.#writing = this.#scheduler.queue('request')
+    this.slices = this.#scheduler.queue('large')
+  }
+
+  /** Passes `chunk` to `reader`: now, or in order of arrival when the scheduler has time again. */
+  read(reader: ChunkReader, chunk: Buffer): void {
+    const scheduler = this.#scheduler
+    if (this.#chunks.length === 0) {
+      if (scheduler.leftMs > 0) {
+        const deadlineMs = scheduler.deadline()
+        reader.readChunk(chunk)
+        return void scheduler.hasTime(deadlineMs)
+      }
+      this.#reading.add(this.#readSteps())
+    }
+    this.#readers.push(reader)
+    this.#chunks.push(chunk)
+  }
+
+  *#readSteps(): Steps<void> {
+    for (;;) {
+      this.#readers.shift()!.readChunk(this.#chunks.peek()!)
+      // The chunk counts until it is read, so that one that arrives meanwhile starts no second task.
+      this.#chunks.shift()
+      if (this.#chunks.length === 0) return
+      yield
+    }
   }
 
   /**
@@ -63,7 +101,7 @@ export class Turns {
   }
 
   #schedule(): void {
-    if (this.#isEnding || this.#lastCount > FEW_CONNECTIONS) this.#clock.soon(this.#run)
+    if (this.#alwaysGathers || this.#isEnding || this.#lastCount > FEW_CONNECTIONS) this.#clock.soon(this.#run)
     else this.#clock.afterCallback(this.#run)
   }
 
@@ -80,11 +118,11 @@ export class Turns {
     this.#members = this.#spare
     this.#isEnding = true
     this.#lastCount = members.length
-    const endMs = this.#clock.monotonicMs() + HTTP2_LIMITS.writeTurnMs
+    const deadlineMs = this.#scheduler.deadline()
     let done = 0
     while (done < members.length) {
       members[done++]!.onTurnEnd()
-      if (this.#clock.monotonicMs() >= endMs) break
+      if (!this.#scheduler.hasTime(deadlineMs)) break
     }
     if (done < members.length) this.#putOff(members.slice(done))
     this.#isEnding = false
@@ -92,9 +130,9 @@ export class Turns {
     this.#spare = members
   }
 
-  /** Moves members that exceeded the write budget to the front of the next turn. */
+  /** Moves members that the deadline has cut off to the front of the next slice. */
   #putOff(members: readonly TurnMember[]): void {
-    if (this.#members.length === 0) this.#schedule()
+    if (this.#members.length === 0) this.#writing.soon(this.#run)
     this.#members.unshift(...members)
   }
 }

@@ -294,9 +294,9 @@ export class Sender implements SourceWriter {
     return this.#order.wantsPull && this.#total.stopsPulls
   }
 
-  /** Pulls the next large source, if one may be pulled. Returns the cost, as `SourceReader.pull` does. */
-  pull(): number {
-    return this.canPull ? this.#pull(this.#order.nextStarved()!) : 0
+  /** Pulls the next large source, if one may be pulled. False if it needs another turn. */
+  pull(): boolean {
+    return this.canPull && this.#pull(this.#order.nextStarved()!)
   }
 
   /** Pulls a bounded number of small sources. */
@@ -305,9 +305,9 @@ export class Sender implements SourceWriter {
     if (this.#order.hasUrgent) this.#owner.onQueued()
   }
 
-  #pull(stream: Http2Stream): number {
+  #pull(stream: Http2Stream): boolean {
     const source = stream.queue?.source
-    if (source === undefined || stream.isClosed || stream.sendWindow <= 0) return 0
+    if (source === undefined || stream.isClosed || stream.sendWindow <= 0) return true
     if (!isSmall(source)) this.#pulls++
     return source.pull()
   }

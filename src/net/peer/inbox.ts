@@ -1,9 +1,9 @@
 // Received batches of all lanes that wait to be decoded. Control messages come before appends, and forwarded proposals
 // last. Lanes have separate connections, so one callback need not contain everything that a member sent. Decoding
-// yields to the event loop every few milliseconds.
+// stops at the scheduler's deadline.
 
 import { type MemberId, RingQueue } from '../../base/index.js'
-import type { Clock, PeerReceiver } from '../../env/index.js'
+import { type Clock, type PeerReceiver, type Scheduler, type TaskQueue, schedulerOf } from '../../env/index.js'
 import { MalformedMessage, raftpb } from '../../proto/index.js'
 import type { ReceivedBatch } from './frames.js'
 import { PEER_LIMITS } from './limits.js'
@@ -29,6 +29,8 @@ interface Item {
 export class Inbox {
   readonly #self: MemberId
   readonly #clock: Clock
+  readonly #scheduler: Scheduler
+  readonly #tasks: TaskQueue
   readonly #control = new RingQueue<Item>()
   readonly #appends = new RingQueue<Item>()
   readonly #proposals = new RingQueue<raftpb.Message>()
@@ -39,6 +41,8 @@ export class Inbox {
   constructor(self: MemberId, clock: Clock) {
     this.#self = self
     this.#clock = clock
+    this.#scheduler = schedulerOf(clock)
+    this.#tasks = this.#scheduler.queue('request')
   }
 
   open(receiver: PeerReceiver<raftpb.Message>): void {
@@ -71,25 +75,25 @@ export class Inbox {
     this.#isScheduled = false
     const receiver = this.#receiver
     if (receiver === undefined) return
-    const endMs = this.#clock.monotonicMs() + PEER_LIMITS.decodeMs
+    const deadlineMs = this.#scheduler.deadline()
     const messages: raftpb.Message[] = []
     while (this.#control.length > 0 || this.#appends.length > 0) {
       const queue = this.#control.length > 0 ? this.#control : this.#appends
-      if (this.#take(queue.peek()!, messages, endMs)) queue.shift()
-      if (this.#clock.monotonicMs() >= endMs) break
+      if (this.#take(queue.peek()!, messages, deadlineMs)) queue.shift()
+      if (!this.#scheduler.hasTime(deadlineMs)) break
     }
     for (let i = 0; i < PEER_LIMITS.proposalsPerTurn && this.#proposals.length > 0; i++) {
       messages.push(this.#proposals.shift()!)
     }
     if (this.#control.length > 0 || this.#appends.length > 0 || this.#proposals.length > 0) {
       this.#isScheduled = true
-      this.#clock.soon(this.#run)
+      this.#tasks.soon(this.#run)
     }
     if (messages.length > 0) receiver.onMessages(messages)
   }
 
   /** Returns true when the batch is done. */
-  #take({ source, batch }: Item, messages: raftpb.Message[], endMs: number): boolean {
+  #take({ source, batch }: Item, messages: raftpb.Message[], deadlineMs: number): boolean {
     if (!source.isOpen) return true
     try {
       for (let message = batch.next(); message !== undefined; message = batch.next()) {
@@ -100,7 +104,7 @@ export class Inbox {
         if (message.type !== raftpb.MessageType.MsgProp) messages.push(message)
         else if (this.#proposals.length < PEER_LIMITS.proposals) this.#proposals.push(message)
         else source.onOverflow()
-        if (this.#clock.monotonicMs() >= endMs) return false
+        if (!this.#scheduler.hasTime(deadlineMs)) return false
       }
     } catch (error) {
       if (!(error instanceof MalformedMessage)) throw error

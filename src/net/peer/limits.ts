@@ -27,8 +27,6 @@ export const PEER_LIMITS = {
    * ended.
    */
   urgentBytes: 4 * MIB,
-  /** Time after which decoding yields to the event loop. */
-  decodeMs: 2,
   /** Forwarded proposals that wait for the member. Beyond: they are dropped, and time out at their proposer. */
   proposals: 4096,
   /** Forwarded proposals passed to the member in one turn. */

@@ -33,15 +33,7 @@ const CHECK_MS = 250
 /** Returns a maker of links that share their buffers. `windowBytes` is the initial window of each response. */
 export function memberLinks(clock: Clock, windowBytes: number): (target: LinkTarget) => MemberLink {
   // Requests of all clients leave in one write at the end of the turn, instead of one write for each client.
-  const turns = new Turns({
-    monotonicMs: () => clock.monotonicMs(),
-    wallMs: () => clock.wallMs(),
-    after: (delayMs, callback) => clock.after(delayMs, callback),
-    every: (periodMs, callback) => clock.every(periodMs, callback),
-    soon: (callback) => clock.soon(callback),
-    afterCallback: (callback) => clock.soon(callback),
-    yieldTurn: () => clock.yieldTurn(),
-  })
+  const turns = new Turns(clock, undefined, true)
   return (target) => new DialedLink(target, { clock, turns, windowBytes, tls: target.tls, tunnel: target.tunnel })
 }
 

@@ -28,6 +28,7 @@ import {
   type RowSource,
   type Timer,
   sleep,
+  schedulerOf,
 } from '../../env/index.js'
 import { type Member, type Started, appliedIndexOf, asCompleted, leaveDatabase } from '../../member/index.js'
 import { BboltCorrupt, EtcdDatabase, planPlainFile, receivedDatabaseName, withSource } from '../../storage/index.js'
@@ -46,9 +47,9 @@ const LOG_LIMIT_FACTOR = 4
 const RECORD_BYTES = 40
 /** Failed refreshes in a row, one a tick, after which the file is removed. */
 const ATTEMPTS = 3
-/** A write works for this long in one event-loop iteration. */
-const TURN_MS = 0.5
-/** Pause of a refresh after each such iteration. */
+/** A refresh works for this long at a time. */
+const WORK_MS = 0.5
+/** Pause of a refresh after each such time. */
 const REST_MS = 1
 /** Pause before a joining member starts its first file again, after a received snapshot has aborted it. */
 const AGAIN_MS = 100
@@ -222,7 +223,7 @@ export class KeptDatabase {
       if (!this.#wish.keep) return this.#remove(this.#wish.reason)
       const currentMs = clock.monotonicMs()
       // The member cannot catch up meanwhile, so this write takes no rests.
-      const pause = this.#pacer(this.#stopping.signal, () => clock.yieldTurn())
+      const pause = this.#pacer(this.#stopping.signal)
       try {
         const version = await versionOfRows(received)
         await this.#write(asCompleted(received), receivedDatabaseName(index), pause)
@@ -492,15 +493,16 @@ export class KeptDatabase {
     this.#sizeBytes = (await leaveDatabase(write, snapDir, rows, name)).sizeBytes
   }
 
-  /** Returns a function that waits for `rest` once the work has used its share of an iteration. */
-  #pacer(signal: AbortSignal, rest: () => Promise<void>): () => Promise<void> {
+  /** Returns the pause between two pieces of a write. With `rest`, the write leaves even an idle thread mostly idle. */
+  #pacer(signal: AbortSignal, rest?: () => Promise<void>): () => Promise<void> {
     const { clock } = this.#parts
-    let turnMs = clock.monotonicMs()
+    let restedMs = clock.monotonicMs()
     return async () => {
       signal.throwIfAborted()
-      if (clock.monotonicMs() - turnMs < TURN_MS) return
+      await schedulerOf(clock).pause('background')
+      if (rest === undefined || clock.monotonicMs() - restedMs < WORK_MS) return
       await rest()
-      turnMs = clock.monotonicMs()
+      restedMs = clock.monotonicMs()
     }
   }
 

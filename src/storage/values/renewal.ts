@@ -1,10 +1,10 @@
 // Seals rows again that an older data key protects, below the layer that encrypts them (sealed-rows.ts).
 
 import { equalBytes } from '../../base/index.js'
-import { type Bucket, StoreFileCorrupt } from '../../env/index.js'
+import { type Bucket, StoreFileCorrupt, schedulerOf } from '../../env/index.js'
 import { SEALED_STORE_KEY } from '../encrypted-directory.js'
 import type { Row } from './file-format.js'
-import { HINT, ROW_BYTES, type SealedRowsParts, TURN_BYTES, contextOf, join, split } from './sealed-rows.js'
+import { HINT, ROW_BYTES, type SealedRowsParts, STEP_BYTES, contextOf, join, split } from './sealed-rows.js'
 
 type KeyRenewalParts = Pick<SealedRowsParts, 'clock' | 'directory' | 'sealer'>
 
@@ -27,13 +27,13 @@ export class KeyRenewal {
    */
   async renew(bucket: Bucket, rows: readonly Row[]): Promise<Row[]> {
     const result: Row[] = []
-    let turnBytes = 0
+    let stepBytes = 0
     for (const row of rows) {
       const renewed = this.#renewRow(bucket, row)
       result.push(renewed)
-      if (renewed === row || (turnBytes += 2 * (ROW_BYTES + row.value.length)) < TURN_BYTES) continue
-      turnBytes = 0
-      await this.#parts.clock.yieldTurn()
+      if (renewed === row || (stepBytes += 2 * (ROW_BYTES + row.value.length)) < STEP_BYTES) continue
+      stepBytes = 0
+      await schedulerOf(this.#parts.clock).pause('background')
     }
     return result
   }

@@ -24,6 +24,7 @@ import {
   type Sealer,
   StoreFileCorrupt,
   fetchRow,
+  schedulerOf,
 } from '../../env/index.js'
 import { SEALED_STORE_KEY } from '../encrypted-directory.js'
 import { type HintOf, type Row, bufferOf } from './file-format.js'
@@ -31,8 +32,8 @@ import { type HintOf, type Row, bufferOf } from './file-format.js'
 const SIZE_BYTES = 4
 /** Authenticated context of a sealed hint. Part of the disk format. */
 export const HINT = Buffer.from('outline')
-/** Bytes that are sealed in one turn: about a millisecond. A row costs as much as `ROW_BYTES` on top of its size. */
-export const TURN_BYTES = 1024 * 1024
+/** Bytes that are sealed without a pause: about a millisecond. A row costs as much as `ROW_BYTES` on top of its size. */
+export const STEP_BYTES = 1024 * 1024
 export const ROW_BYTES = 16 * 1024
 
 export interface SealedRowsParts {
@@ -133,12 +134,12 @@ export class SealedRows implements Backend {
 
   async #write(rows: readonly BackendRow[]): Promise<void> {
     const sealed: BackendRow[] = []
-    let turnBytes = 0
+    let stepBytes = 0
     for (const row of rows) {
       sealed.push(this.#sealRow(row))
-      if (row.value === undefined || (turnBytes += ROW_BYTES + row.value.length) < TURN_BYTES) continue
-      turnBytes = 0
-      await this.#parts.clock.yieldTurn()
+      if (row.value === undefined || (stepBytes += ROW_BYTES + row.value.length) < STEP_BYTES) continue
+      stepBytes = 0
+      await schedulerOf(this.#parts.clock).pause('request')
     }
     // The failed read may have interrupted a change of the state in memory.
     if (this.#corruption !== undefined) throw this.#corruption

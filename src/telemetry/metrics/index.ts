@@ -1,6 +1,6 @@
 export { GrpcMetrics, STANDARD_METHODS } from './grpc-metrics.js'
 export { METRICS_CONTENT_TYPE, MetricsRegistry } from './metrics-registry.js'
-export { addProcessMetrics } from './process-metrics.js'
+export { addProcessMetrics, addThreadMetrics } from './process-metrics.js'
 export { FIGURES_EVERY_MS, RecentFigures } from './recent-figures.js'
 export { addServerFacts } from './server-facts.js'
 export { unfedReason } from './unfed-metrics.js'

@@ -1,8 +1,8 @@
 // Metrics of the process and the runtime, with the names of Prometheus' client libraries.
 
 import { readFileSync } from 'node:fs'
-import { PerformanceObserver, constants } from 'node:perf_hooks'
-import type { LoopDelay } from '../../env/index.js'
+import { PerformanceObserver, constants, performance } from 'node:perf_hooks'
+import type { LoopDelay, Scheduler } from '../../env/index.js'
 import type { MetricsRegistry } from './metrics-registry.js'
 
 export interface FileCounts {
@@ -54,6 +54,18 @@ export const addProcessMetrics = (
       collections.disconnect()
     },
   }
+}
+
+/** Whatever keeps the thread busy outside the scheduler's lower priorities counts as work for requests. */
+export const addThreadMetrics = (registry: MetricsRegistry, { spentMs }: Pick<Scheduler, 'spentMs'>): void => {
+  const help = 'Time for which the main thread was busy, by the priority of its work.'
+  let requestMs = 0
+  registry.seriesFrom('quorate_thread_busy_seconds_total', help, 'counter', ['priority'], () => {
+    const { large, background } = spentMs
+    // The time of async work is an estimate, and a counter must not fall.
+    requestMs = Math.max(requestMs, performance.eventLoopUtilization().active - large - background)
+    return Object.entries({ request: requestMs, large, background }).map(([name, ms]) => [[name], ms / 1000] as const)
+  })
 }
 
 /** Quantiles since the last collection, so that an old stall disappears. */

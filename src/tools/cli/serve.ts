@@ -1,5 +1,6 @@
 // Runs a server with the given configuration until a signal ends it.
 
+import { schedulerOf } from '../../env/index.js'
 import type { DeferredLine, LoggingConfig, RunOutcome } from '../../server/config/index.js'
 import {
   EARLY_LOGGING,
@@ -29,7 +30,7 @@ import {
   systemResolver,
   unsyncedFileSystem,
 } from '../../host/index.js'
-import { MetricsRegistry, addProcessMetrics } from '../../telemetry/metrics/index.js'
+import { MetricsRegistry, addProcessMetrics, addThreadMetrics } from '../../telemetry/metrics/index.js'
 import { MemoryBudget, Server, type ServerEnvironment, startFailure } from '../../server/index.js'
 import { loadServerConfig } from './common/server-config.js'
 import { outliveLeave } from './leave-hook.js'
@@ -67,6 +68,7 @@ async function run({ config, lines }: RunOutcome): Promise<void> {
   const open = async (): Promise<void> => {
     const metrics = new MetricsRegistry()
     const processMetrics = addProcessMetrics(metrics, { openFileCount, openFileLimit }, delay)
+    addThreadMetrics(metrics, schedulerOf(systemClock))
     metrics.counterFrom(
       'quorate_log_lines_dropped_total',
       'Log lines that an output did not take.',

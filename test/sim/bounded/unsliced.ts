@@ -1,13 +1,15 @@
 // Planted bugs that the test of bounded work must find: each takes one slicing out of the product.
 import { TxnExecutor } from '#src/core/apply/txn.js'
 import { Lessor } from '#src/core/lease/index.js'
-import { BackgroundRunner } from '#src/core/mvcc/background.js'
-import { BlockingReads } from '#src/core/mvcc/blocking-reads.js'
-import { IndexReader, type Steps, WatchHub } from '#src/core/mvcc/index.js'
+import { StepCost } from '#src/core/mvcc/watch/cost.js'
+import { IndexReader, type Steps } from '#src/core/mvcc/index.js'
 import { PrefixMeters } from '#src/core/mvcc/prefix-meters.js'
 import { RangeRead } from '#src/core/mvcc/range-read.js'
+import { ReadBackOff } from '#src/core/mvcc/read-back-off.js'
 import { RevisionView } from '#src/core/mvcc/revision-view.js'
 import { WriteTxn } from '#src/core/mvcc/write-txn.js'
+import { schedulerOf } from '#src/env/index.js'
+import { HandClock } from '#support/env.js'
 import { replace } from './meter.js'
 import type { Kind } from './world.js'
 
@@ -39,6 +41,8 @@ const withArgument = (owner: object, name: string, change: (first: never) => unk
       },
   )
 
+const TASK_QUEUE = Object.getPrototypeOf(schedulerOf(new HandClock()).queue('large')) as object
+
 /** The request that shows each bug, and a function that plants it and returns its removal. */
 export const UNSLICED: Readonly<Record<string, readonly [Kind, () => () => void]>> = {
   'deletes a range at once': ['delete', unsliced(WriteTxn.prototype, 'deleteSteps')],
@@ -51,7 +55,7 @@ export const UNSLICED: Readonly<Record<string, readonly [Kind, () => () => void]
   'sums up the space at once': ['space by prefix', unsliced(IndexReader.prototype, 'usageSteps')],
   'searches the index at once': ['search for gone keys', unsliced(IndexReader.prototype, 'keysSteps')],
   'counts a prefix at once': ['count for a new limit', unsliced(PrefixMeters.prototype, 'countSteps')],
-  'compacts at once': ['compaction', withArgument(BackgroundRunner.prototype, 'run', withoutPauses)],
-  'sends a huge revision at once': ['watched delete', withArgument(WatchHub.prototype, 'catchUp', () => Infinity)],
-  'reads cold rows with blocking calls': ['list', () => replace(BlockingReads.prototype, 'begin', () => () => 0)],
+  'compacts at once': ['compaction', withArgument(TASK_QUEUE, 'runAsync', withoutPauses)],
+  'sends a huge revision at once': ['watched delete', withArgument(StepCost.prototype, 'add', () => 0)],
+  'reads cold rows with blocking calls': ['list', () => replace(ReadBackOff.prototype, 'begin', () => () => true)],
 }

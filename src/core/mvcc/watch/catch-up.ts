@@ -16,7 +16,7 @@
 //   cancel, close    the watcher leaves
 
 import { EventBatch, type Watcher, WatcherGroup, WatcherState } from './watcher.js'
-import { UNITS_PER_BYTE, UNITS_PER_EVENT } from './chores.js'
+import { UNITS_PER_BYTE, UNITS_PER_EVENT } from './cost.js'
 import { EventReader } from './event-reader.js'
 import type { SharedEvent } from './event.js'
 import type { Host } from './host.js'
@@ -56,6 +56,8 @@ export interface CatchUpHost extends Host {
   /** Takes watchers whose next revision is a large one. */
   readonly large: { add(watcher: Watcher): void }
   cancelCompacted(watcher: Watcher): void
+  /** Calls `resume` when `fetch` has ended, and then continues the catch-up. */
+  after(fetch: Promise<void>, resume: () => void): void
 }
 
 /** A pass starts up to this many revisions before its first watcher, to include others. */
@@ -137,7 +139,7 @@ export class CatchUp {
     this.#takeBatch(watcher)
   }
 
-  /** Works for about `budget` units (chores.ts). Any positive budget makes progress. */
+  /** Works for about `budget` units (cost.ts). Any positive budget makes progress. */
   step(budget: number): void {
     let left = budget
     while (left > 0 && this.hasWork) {
@@ -202,14 +204,14 @@ export class CatchUp {
 
   /** Continues a pass by one change; returns the cost. */
   #read(pass: Pass): number {
-    const { history, chores } = this.#host
+    const { history } = this.#host
     if (history.floor > pass.position) return this.#endByCompaction(pass)
     pass.reader ??= new EventReader(history, pass.position, 0, pass.to, (change) => pass.group.needsPrevious(change))
     const event = pass.reader.next()
     if (event === undefined) return this.#readOn(pass)
     if (!(event instanceof Promise)) return this.#offer(pass, event)
     pass.isWaiting = true
-    chores.after(event, () => (pass.isWaiting = false))
+    this.#host.after(event, () => (pass.isWaiting = false))
     return 1
   }
 

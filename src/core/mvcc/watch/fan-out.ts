@@ -1,6 +1,6 @@
 // Sends new revisions to the synced watchers.
 //
-// A small revision with few watchers is sent within `publish`. When the turn's allowance is spent, the fan-out lags
+// A small revision with few watchers is sent within `publish`. At the scheduler's deadline, the fan-out lags
 // behind the store and continues in *rounds*. A round reads some revisions, collects their events once for each watched
 // range, and then sends each watcher one response. Watchers that would delay the others leave the synced group:
 //
@@ -11,10 +11,11 @@
 //
 // Rejected: moving all synced watchers to the catch-up for a huge revision. Every 512 of them would read it again.
 
-import { type Chore, Chores, UNITS_PER_BYTE, UNITS_PER_EVENT } from './chores.js'
+import type { Steps, Scheduler, TaskQueue } from '../../../env/index.js'
+import { UNITS_PER_BYTE, UNITS_PER_EVENT } from './cost.js'
 import { EventReader } from './event-reader.js'
 import { SharedEvent } from './event.js'
-import type { WatcherRegistry } from './registry.js'
+import type { RegistryOptions, WatcherRegistry } from './registry.js'
 import type { Hold } from './retained-history.js'
 import { SharedResponses } from './shared-responses.js'
 import type { Change } from './source.js'
@@ -51,16 +52,19 @@ interface Selection {
 const needsNoPrevious = (): boolean => false
 
 export class FanOut {
-  readonly chores: Chores
+  readonly #scheduler: Scheduler
+  /** Urgent, so that watchers get more time than any list, and in all as much as the writers take. */
+  readonly #tasks: TaskQueue
   readonly #registry: WatcherRegistry
   readonly #found: Set<Watcher>[] = []
   #isInRounds = false
   /** Keeps the revisions that are not sent yet. */
   #hold: Hold | undefined
 
-  constructor(registry: WatcherRegistry, onWork: () => void) {
+  constructor(registry: WatcherRegistry, { scheduler, onFailure }: RegistryOptions) {
     this.#registry = registry
-    this.chores = new Chores(registry.limits.liveUnits, onWork)
+    this.#scheduler = scheduler
+    this.#tasks = scheduler.queue('large', { onFailure, isUrgent: () => true })
   }
 
   /** Sends everything up to the registry's revision. `changes` are those of the only new revision. */
@@ -72,7 +76,7 @@ export class FanOut {
       return
     }
     this.#isInRounds = true
-    this.chores.start(this.#rounds(registry.revision, changes))
+    this.#tasks.run(this.#rounds(registry.revision, changes))
     if (registry.sentRevision < registry.revision) this.#moveHold()
   }
 
@@ -82,7 +86,7 @@ export class FanOut {
     else this.advance(undefined)
   }
 
-  /** The fast path. False when the allowance ended before the last watcher. */
+  /** The fast path. False when the deadline came before the last watcher. */
   #sendOne(change: Change): boolean {
     const found = this.#find(change)
     if (found.length === 0) return true
@@ -91,13 +95,14 @@ export class FanOut {
     const event = new SharedEvent(change)
     const header = registry.headerAt(revision)
     const responses = new SharedResponses(header)
-    const { left } = this.chores
+    const { stepUnits } = registry.limits
+    let deadlineMs: number | undefined
     let cost = 0
     for (const watchers of found) {
       for (const watcher of watchers) {
-        if (cost >= left) {
-          this.chores.spend(cost)
-          return false
+        if (cost >= stepUnits) {
+          if (!this.#scheduler.hasTime((deadlineMs ??= this.#scheduler.deadline()))) return false
+          cost = 0
         }
         cost++
         if (revision < watcher.nextRevision || !watcher.wants(change.kind)) continue
@@ -113,11 +118,10 @@ export class FanOut {
         }
       }
     }
-    this.chores.spend(cost)
     return true
   }
 
-  *#rounds(revision: number, changes: readonly Change[] | undefined): Chore {
+  *#rounds(revision: number, changes: readonly Change[] | undefined): Steps<void> {
     const registry = this.#registry
     while (registry.sentRevision < registry.revision) {
       const from = registry.sentRevision + 1
@@ -135,6 +139,7 @@ export class FanOut {
     registry.history.release(this.#hold)
     this.#hold = undefined
     this.#isInRounds = false
+    registry.callWaiting()
   }
 
   #moveHold(): void {
@@ -145,7 +150,7 @@ export class FanOut {
   }
 
   /** Collects the events of a round, and may shorten it. False when they are compacted. */
-  *#collect(round: Round, changes: readonly Change[] | undefined): Chore<boolean> {
+  *#collect(round: Round, changes: readonly Change[] | undefined): Steps<boolean> {
     if (changes !== undefined) {
       for (const change of changes) yield* this.#add(round, new SharedEvent(change))
       return true
@@ -170,12 +175,12 @@ export class FanOut {
   }
 
   /** Adds an event to the ranges that contain it. */
-  *#add(round: Round, event: SharedEvent): Chore {
+  *#add(round: Round, event: SharedEvent): Steps<void> {
     const { backlog, limits } = this.#registry
     const { main, kv } = event.change
     let entries = 0
     for (const watchers of this.#find(event.change)) {
-      yield UNITS_PER_EVENT
+      if (this.#registry.cost.add(UNITS_PER_EVENT)) yield
       const events = round.events.get(watchers)
       if (events === null) continue
       if (events === undefined) round.events.set(watchers, [event])
@@ -192,10 +197,10 @@ export class FanOut {
     const sizeBytes = entries === 0 ? 0 : EVENT_BYTES + kv.length + entries * ENTRY_BYTES
     round.sizeBytes += sizeBytes
     backlog.bytes += sizeBytes
-    yield 1 + kv.length * UNITS_PER_BYTE
+    if (this.#registry.cost.add(1 + kv.length * UNITS_PER_BYTE)) yield
   }
 
-  *#send(round: Round): Chore {
+  *#send(round: Round): Steps<void> {
     if (round.events.size === 0) return
     const registry = this.#registry
     const header = registry.headerAt(round.to)
@@ -205,19 +210,19 @@ export class FanOut {
       selections.clear()
       for (const watcher of watchers) {
         if (watcher.nextRevision > round.to) {
-          yield UNITS_PER_EVENT
+          if (this.#registry.cost.add(UNITS_PER_EVENT)) yield
           continue
         }
         if (collected === null) {
           registry.sendLarge(watcher, round.from)
-          yield 1
+          if (this.#registry.cost.add(1)) yield
           continue
         }
         const kind = Math.max(0, watcher.nextRevision - round.from) * 8 + watcher.eventOptions
         if (!selections.has(kind)) selections.set(kind, yield* this.#select(round, collected, watcher))
         const selection = selections.get(kind)
         if (selection === undefined || watcher.state !== WatcherState.synced) {
-          yield UNITS_PER_EVENT
+          if (this.#registry.cost.add(UNITS_PER_EVENT)) yield
           continue
         }
         const { events, firstRevision, sizeBytes } = selection
@@ -228,7 +233,7 @@ export class FanOut {
           !watcher.stream.claim(sizeBytes)
         ) {
           registry.delay(watcher, firstRevision)
-          yield 1
+          if (this.#registry.cost.add(1)) yield
           continue
         }
         watcher.nextRevision = round.to + 1
@@ -236,19 +241,19 @@ export class FanOut {
         const encodes = shared?.encoded === undefined ? events.length : 0
         if (shared === undefined) watcher.stream.sendEvents(watcher, header, events)
         else watcher.stream.sendShared(watcher, shared)
-        yield 1 + encodes * UNITS_PER_EVENT + sizeBytes * UNITS_PER_BYTE
+        if (this.#registry.cost.add(1 + encodes * UNITS_PER_EVENT + sizeBytes * UNITS_PER_BYTE)) yield
       }
     }
   }
 
   /** Encodes the events that `watcher` wants; undefined when there are none. */
-  *#select(round: Round, collected: readonly SharedEvent[], watcher: Watcher): Chore<Selection | undefined> {
+  *#select(round: Round, collected: readonly SharedEvent[], watcher: Watcher): Steps<Selection | undefined> {
     const events: Uint8Array[] = []
     let firstRevision = 0
     let sizeBytes = 0
     for (const event of collected) {
       const { main, kind } = event.change
-      yield UNITS_PER_EVENT
+      if (this.#registry.cost.add(UNITS_PER_EVENT)) yield
       if (main < watcher.nextRevision || main > round.to || !watcher.wants(kind)) continue
       firstRevision ||= main
       if (watcher.prevKv && !event.loadPrevious(this.#registry.history))
@@ -256,7 +261,7 @@ export class FanOut {
       const encoded = event.bytes(watcher.prevKv)
       events.push(encoded)
       sizeBytes += encoded.length
-      if (watcher.prevKv) yield 1 + encoded.length * UNITS_PER_BYTE
+      if (watcher.prevKv && this.#registry.cost.add(1 + encoded.length * UNITS_PER_BYTE)) yield
       if (!this.#fits(events, sizeBytes)) return { firstRevision, sizeBytes, events: undefined }
     }
     return events.length === 0 ? undefined : { firstRevision, sizeBytes, events }
@@ -268,16 +273,16 @@ export class FanOut {
   }
 
   /** Leaves a round whose revisions are compacted, and all later ones, to the catch-up. */
-  *#abandon(round: Round): Chore {
+  *#abandon(round: Round): Steps<void> {
     const registry = this.#registry
     round.to = registry.revision
     for (const stream of registry.streams) {
       for (const watcher of stream.watchers) {
         if (watcher.state === WatcherState.synced && watcher.nextRevision <= round.to)
           registry.delay(watcher, round.from)
-        yield 1
+        if (this.#registry.cost.add(1)) yield
       }
-      yield UNITS_PER_EVENT
+      if (this.#registry.cost.add(UNITS_PER_EVENT)) yield
     }
   }
 

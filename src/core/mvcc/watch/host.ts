@@ -1,8 +1,9 @@
 // The registry (registry.ts), as the parts that it owns see it.
 
+import type { TaskQueue } from '../../../env/index.js'
 import type { etcdserverpb } from '../../../proto/index.js'
 import type { Backlog } from './backlog.js'
-import type { Chores } from './chores.js'
+import type { StepCost } from './cost.js'
 import type { RetainedHistory } from './retained-history.js'
 import type { Watcher } from './watcher.js'
 
@@ -14,7 +15,9 @@ export interface Host {
   readonly fragmentBytes: number
   readonly history: RetainedHistory
   readonly backlog: Backlog
-  readonly chores: Chores
+  /** Runs the work that grows with the number of watchers or events. */
+  readonly tasks: TaskQueue
+  readonly cost: StepCost
   /** Returns the header with this revision; frozen. */
   headerAt(revision: number): etcdserverpb.ResponseHeader
   /** Moves a watcher that is in no collection into the one that fits its next revision. */

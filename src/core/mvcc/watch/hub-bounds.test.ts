@@ -22,7 +22,7 @@ class Meter extends Bench {
   #sent = 0
 
   constructor(limits: Partial<WatchHubLimits> = {}, memory?: WatchMemory) {
-    super({ liveUnits: UNITS, choreUnits: UNITS, passWatchers: 64, revisionEvents: 128, ...limits }, undefined, memory)
+    super({ passWatchers: 64, revisionEvents: 128, ...limits }, undefined, memory, UNITS)
   }
 
   /** Opens a stream with `count` watchers, and takes their created responses. */
@@ -57,8 +57,8 @@ class Meter extends Bench {
   async finish(readers = this.clients): Promise<etcdserverpb.WatchResponse[][]> {
     const taken = readers.map((): etcdserverpb.WatchResponse[] => [])
     for (let isBusy = true; isBusy;) {
-      const work = this.work
-      isBusy = this.measure(() => this.hub.catchUp(UNITS))
+      const work = this.turns.asked
+      isBusy = this.measure(() => this.turns.run(UNITS))
       readers.forEach(({ sink, stream }, i) => {
         const responses = this.measure(() => sink.read())
         for (const response of responses) taken[i]!.push(response)
@@ -69,7 +69,7 @@ class Meter extends Bench {
         complete()
         for (let i = 0; i < 8; i++) await Promise.resolve()
       }
-      isBusy ||= this.work > work
+      isBusy ||= this.turns.asked > work
     }
     return taken
   }
@@ -245,7 +245,7 @@ t.test('a stream that reads nothing is ended only while others wait for its memo
 
 t.test('watchers count with their keys, and are refused until others are canceled', async (t) => {
   const memory = { outputBytesMax: () => Infinity, hasRoomFor: () => bench.hub.watcherBytes < 10_000 }
-  const bench: Bench = new Bench({}, undefined, memory)
+  const bench: Bench = new Bench({}, undefined, memory, UNITS)
   const client = bench
     .open()
     .watch({ on: 'k'.repeat(10_000) })

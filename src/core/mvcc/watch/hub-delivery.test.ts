@@ -65,7 +65,7 @@ t.test('a compaction during a pass delivers complete revisions, then cancels the
   for (let i = 0; i < 10; i++) bench.commit(put('a'), put('b'), put('c'))
   bench.source.sliceMax = 4
   const client = bench.open().watch({ on: 'a', end: 'd', startRevision: 2 }).watch({ on: 'a', startRevision: 8 })
-  bench.hub.catchUp(5)
+  bench.turns.run(5)
   t.equal(bench.source.reads, 1, 'one revision and a third were read')
   bench.source.compactRevision = 7
   bench.catchUp()
@@ -130,7 +130,7 @@ t.test('a pass continues with revisions published meanwhile', async (t) => {
   for (let i = 0; i < 4; i++) bench.commit(put('a'))
   bench.source.sliceMax = 1
   const client = bench.open().watch({ on: 'a', startRevision: 4 })
-  bench.hub.catchUp(1)
+  bench.turns.run(1)
   bench.commit(put('a'))
   bench.catchUp()
   bench.commit(put('a'))
@@ -144,7 +144,7 @@ t.test('a long history does not starve other watchers: passes are limited and wa
   const near = bench.open().watch({ on: 'a', startRevision: 4001 })
   slow.read()
   near.read()
-  bench.hub.catchUp(30)
+  bench.turns.run(30)
   t.same(near.read(), ['id=0 rev=4001, put a@4001'])
   t.ok(bench.hub.behindCount === 1, 'the other one is still on its way')
   bench.catchUp()
@@ -201,7 +201,7 @@ t.test('1000 watchers on 100 streams, half of them slow, receive everything with
   const transactions = 500
   for (let n = 0; n < transactions; n++) {
     bench.commit(put(`k${n % 10}`))
-    if (n % 5 === 0) bench.hub.catchUp(200)
+    if (n % 5 === 0) bench.turns.run(200)
     for (let i = 0; i < 10; i++) {
       const entry = clients[random.below(clients.length)]!
       entry.most = Math.max(entry.most, entry.client.sink.bufferedBytes)
@@ -268,7 +268,7 @@ t.test('restoring a snapshot interrupts a pass', async (t) => {
   for (let i = 0; i < 6; i++) bench.commit(put('a'))
   bench.source.sliceMax = 1
   const client = bench.open().watch({ on: 'a', startRevision: 3 })
-  bench.hub.catchUp(1)
+  bench.turns.run(1)
   bench.source.commit([put('a')])
   bench.restored()
   bench.catchUp()

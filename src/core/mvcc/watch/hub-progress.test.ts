@@ -4,6 +4,7 @@ import { seededRandom } from '#support/base.js'
 import { WatchHub } from './hub.js'
 import { Bench } from '#support/core/mvcc/watch/bench.js'
 import { createRequest, headerFor, MemorySource, put, TestSink } from '#support/core/mvcc/watch.js'
+import { HubTurns } from '#support/core/mvcc/watch/turns.js'
 
 t.test('answers a progress request with id -1 when every watcher of the stream is synced', async (t) => {
   const bench = new Bench()
@@ -120,7 +121,7 @@ t.test('draws the progress timer of a stream once, less than a tenth above the i
   const hub = new WatchHub(source, {
     random,
     header: headerFor,
-    onWork: () => undefined,
+    scheduler: new HubTurns().scheduler,
     fragmentBytes: 1000,
     progressIntervalMs: 50,
   })

@@ -21,6 +21,7 @@ import {
   sizeOf,
   TestSink,
 } from '#support/core/mvcc/watch.js'
+import { HubTurns } from '#support/core/mvcc/watch/turns.js'
 
 const SEEDS = 120
 const STEPS = 500
@@ -61,6 +62,7 @@ class Run {
   large = 0
   fetches = 0
   overtaken = 0
+  readonly turns: HubTurns
   readonly holdsEnd: boolean
 
   constructor(seed: number) {
@@ -71,13 +73,15 @@ class Run {
     this.source.isCold = () => this.chance(coldPercent)
     this.holdsEnd = this.chance(30)
     const isTight = this.chance(70)
+    this.turns = new HubTurns(isTight ? 1 + this.random.below(60) : Infinity)
     this.hub = new WatchHub(this.source, {
       random: this.random,
       header: headerFor,
-      onWork: () => undefined,
+      scheduler: this.turns.scheduler,
       fragmentBytes: FRAGMENT_BYTES,
       progressIntervalMs: 1000,
       limits: {
+        stepUnits: 1,
         passWatchers: 1 + this.random.below(8),
         passRevisions: 2 + this.random.below(40),
         batchRevisions: 1 + this.random.below(10),
@@ -88,8 +92,6 @@ class Run {
           revisionEvents: 1 + this.random.below(8),
           revisionBytes: 50 + this.random.below(300),
           backlogBytes: 1 + this.random.below(4000),
-          liveUnits: 1 + this.random.below(60),
-          choreUnits: 1 + this.random.below(30),
         }),
       },
     })
@@ -121,7 +123,7 @@ class Run {
     if (dice < 33) {
       const changes = this.commit()
       if (changes.length > 0) this.hub.publish(this.source.revision, changes.length > 4 ? undefined : changes)
-    } else if (dice < 55) this.hub.catchUp(1 + this.random.below(60))
+    } else if (dice < 55) this.turns.run(1 + this.random.below(60))
     else if (dice < 60 && this.clients.length < 6) this.clients.push(new ModelClient(this))
     else if (dice < 70) this.anyClient()?.create()
     else if (dice < 74) this.anyClient()?.cancel()
@@ -159,7 +161,7 @@ class Run {
   async settle(): Promise<void> {
     for (let i = 0; i < 10_000; i++) {
       while (this.source.fetches.length > 0) await this.completeFetch()
-      const more = this.hub.catchUp(1000)
+      const more = this.turns.run(1000)
       let read = 0
       for (const client of [...this.clients]) read += client.read(1000) + client.sink.responses.length
       if (!more && read === 0 && this.source.fetches.length === 0) break
@@ -178,14 +180,14 @@ class Run {
         (w) => !w.compacted && w.startRevision <= this.source.revision,
       )
       client.stream.requestProgress()
-      while (this.hub.catchUp(1000));
+      while (this.turns.run(1000));
       this.check(
         client.read(10) === (covered && client.watchers.size > 0 ? 1 : 0),
         'progress after everything was read',
       )
     }
     for (const client of [...this.clients]) client.close()
-    while (this.hub.catchUp(1000));
+    while (this.turns.run(1000));
     this.check(this.hub.backlogBytes === 0 && this.hub.watcherCount === 0, 'bytes or watchers are left')
   }
 }

@@ -11,15 +11,18 @@ import type { Store } from '../store.js'
 import { WatchHub } from './hub.js'
 import type { Change } from './source.js'
 import { bytes, createRequest, eventText, headerFor, key, TestSink } from '#support/core/mvcc/watch.js'
+import { HubTurns } from '#support/core/mvcc/watch/turns.js'
+
+const turns = new HubTurns()
 
 const hubOver = (store: Store, limits: object = { passRevisions: 50, batchRevisions: 7 }): WatchHub => {
   const hub = new WatchHub(store, {
     random: { below: () => 0, uint64: () => 0n },
     header: headerFor,
-    onWork: () => undefined,
+    scheduler: turns.scheduler,
     fragmentBytes: 1 << 20,
     progressIntervalMs: 600_000,
-    limits,
+    limits: { stepUnits: 1, ...limits },
   })
   store.onCommit({
     onTxn: (revision, changes) => {
@@ -31,8 +34,8 @@ const hubOver = (store: Store, limits: object = { passRevisions: 50, batchRevisi
 
 const eventsOf = (sink: TestSink): string[] => sink.read().flatMap(({ events }) => events.map(eventText))
 
-const catchUp = (hub: WatchHub): void => {
-  while (hub.catchUp(50)) continue
+const catchUp = (): void => {
+  while (turns.run(50)) continue
 }
 
 t.test('delivers a tombstone at the compact revision', async (t) => {
@@ -50,7 +53,7 @@ t.test('delivers a tombstone at the compact revision', async (t) => {
   await sweep(store, backend, store.compact(3).swept)
   const sink = new TestSink()
   hub.openStream(sink, 0).create(createRequest({ on: 'a', startRevision: 3, prevKv: true }))
-  catchUp(hub)
+  catchUp()
   t.same(eventsOf(sink), ['delete a@3', 'put a@4'])
   await store.close()
 })
@@ -84,10 +87,10 @@ t.test('watchers from any revision receive the changes of the transactions', asy
           else txn.put(chosen, bytes('v'.repeat(random.below(300))), NO_LEASE)
         }
         txn.end()
-      } else if (dice < 70) hub.catchUp(1 + random.below(30))
+      } else if (dice < 70) turns.run(1 + random.below(30))
       else if (dice < 80) await commit(store, backend)
       else if (dice < 82) {
-        catchUp(hub)
+        catchUp()
         const { swept } = store.compact(store.revision - random.below(5))
         await sweep(store, backend, swept)
       } else if (dice < 90) {
@@ -100,7 +103,7 @@ t.test('watchers from any revision receive the changes of the transactions', asy
       }
       for (const watcher of watchers) watcher.got.push(...eventsOf(watcher.sink))
     }
-    catchUp(hub)
+    catchUp()
     for (const watcher of watchers) {
       watcher.got.push(...eventsOf(watcher.sink))
       const wanted = log.filter(({ main }) => main >= watcher.from)
@@ -149,7 +152,7 @@ t.test('reads cold rows asynchronously, shows no open transaction, and outlasts 
   const eventsUntil = async (sink: TestSink): Promise<string> => {
     for (let events = eventsOf(sink); ; events = eventsOf(sink)) {
       if (events.length > 0) return events.join()
-      hub.catchUp(500)
+      turns.run(500)
       await turn()
     }
   }
@@ -166,7 +169,7 @@ t.test('reads cold rows asynchronously, shows no open transaction, and outlasts 
   const swept = sweep(store, disk, store.compact(putting.end()).swept)
   t.ok((await eventsUntil(live)) === names.map((name) => `delete ${name}@3<2`).join())
   t.ok(blockingReads <= 1, `${blockingReads} blocking reads`)
-  while (hub.catchUp(500) || hub.behindCount > 0) await turn()
+  while (turns.run(500) || hub.behindCount > 0) await turn()
   await swept
   await store.close()
 })
@@ -194,13 +197,13 @@ t.test('a watcher with cold previous values catches up by dozens of revisions a 
   const hub = hubOver(store, {})
   const sink = new TestSink()
   hub.openStream(sink, 0).create(createRequest({ on: 'k', end: 'l', startRevision: count + 2, prevKv: true }))
-  let [events, turns] = [0, 0]
-  for (; events < count; turns++) {
-    hub.catchUp(2000)
+  let [events, taken] = [0, 0]
+  for (; events < count; taken++) {
+    turns.run(2000)
     await setImmediate()
     events += eventsOf(sink).filter((text) => text.includes('<')).length
   }
-  t.ok(count / turns > 30, `${count} events in ${turns} turns`)
+  t.ok(count / taken > 30, `${count} events in ${taken} turns`)
   await store.close()
 })
 

@@ -118,7 +118,7 @@ t.test(
     bench.commit(put('b'))
     bench.commit(put('a'), put('c'))
     const client = bench.open().watch({ on: 'a', startRevision: 2 }).watch({ on: 'a', startRevision: 3 })
-    t.ok(bench.work > 0, 'the owner was told of work')
+    t.ok(bench.turns.asked > 0, 'a turn was asked for')
     bench.catchUp()
     bench.commit(del('a'))
     t.same(client.read(), [
@@ -135,7 +135,7 @@ t.test(
 t.test('a future start_revision waits silently and drops earlier events', async (t) => {
   const bench = new Bench()
   const client = bench.open().watch({ on: 'a', startRevision: 4 })
-  t.equal(bench.work, 0)
+  t.equal(bench.turns.asked, 0)
   for (let i = 0; i < 4; i++) bench.commit(put('a'))
   t.same(client.read(), ['id=0 rev=1 created', 'id=0 rev=4, put a@4', 'id=0 rev=5, put a@5'])
 })
@@ -232,7 +232,7 @@ t.test('cancels a watcher in every state', async (t) => {
   client.stream.cancel(0n)
   bench.catchUp()
   client.watch({ on: 'a', startRevision: 2 }).watch({ on: 'a', startRevision: 2 })
-  bench.hub.catchUp(1)
+  bench.turns.run(1)
   client.stream.cancel(1n)
   bench.catchUp()
   bench.source.compactRevision = 10

@@ -1,13 +1,13 @@
 // The watch hub: takes every committed transaction from apply and sends each watcher its events, live or from history.
 //
-// It never blocks and owns no timer. Its owner calls `publish` for each new revision, `tick` for the progress
-// notices, and after `onWork` calls `catchUp` in a loop that yields between its calls.
-// No call does work that grows with the number of watchers or the size of a revision (chores.ts).
+// It never blocks and owns no timer. Its owner calls `publish` for each new revision, and `tick` for the
+// progress notices.
+// No call does work that grows with the number of watchers or the size of a revision: the scheduler runs the rest.
 
 import { type Key, invariant } from '../../../base/index.js'
-import type { Random } from '../../../env/index.js'
+import type { Random, Steps } from '../../../env/index.js'
 import { DEFAULT_CATCH_UP_LIMITS } from './catch-up.js'
-import { type Chore, UNITS_PER_EVENT } from './chores.js'
+import { UNITS_PER_EVENT } from './cost.js'
 import { FanOut } from './fan-out.js'
 import { type RegistryOptions, type WatchHubLimits, WatcherRegistry } from './registry.js'
 import type { Change, WatchSource } from './source.js'
@@ -20,8 +20,7 @@ export const DEFAULT_WATCH_LIMITS: WatchHubLimits = {
   controlWhileFullMax: 65_536,
   backlogBytes: 256 << 20,
   holdMs: 10_000,
-  liveUnits: 4096,
-  choreUnits: 2048,
+  stepUnits: 64,
 }
 
 export interface WatchHubOptions extends RegistryOptions {
@@ -59,7 +58,7 @@ export class WatchHub {
     this.#random = options.random
     this.#progressIntervalMs = Math.max(MIN_PROGRESS_INTERVAL_MS, options.progressIntervalMs)
     this.#registry = new WatcherRegistry(source, options, { ...DEFAULT_WATCH_LIMITS, ...options.limits })
-    this.#fanOut = new FanOut(this.#registry, options.onWork)
+    this.#fanOut = new FanOut(this.#registry, options)
   }
 
   /** Newest published revision, which created, cancel and progress responses carry. */
@@ -136,31 +135,12 @@ export class WatchHub {
     this.#fanOut.advance(changes)
   }
 
-  /**
-   * Continues the fan-out, the catch-up and the other chores for about `budget` units each; 1000 units take one to two
-   * milliseconds. True while more work is ready: call it again after a yield.
-   * @throws the error of a failed fetch.
-   */
-  catchUp(budget: number): boolean {
-    const { chores, catchUp, throttled } = this.#registry
-    this.#fanOut.chores.run(budget)
-    catchUp.step(budget)
-    chores.run(budget)
-    for (const [stream, turns] of throttled) {
-      if (turns > 1) throttled.set(stream, turns - 1)
-      else throttled.delete(stream)
-      stream.refresh()
-    }
-    if (!catchUp.hasWork) this.#registry.backlog.callWaiting()
-    return this.#fanOut.chores.hasWork || catchUp.hasWork || chores.hasWork || throttled.size > 0
-  }
-
   /** Sends the progress notices that are due, recounts the backlog and ends old holds. Call it every 100 ms. */
   tick(nowMs: number): void {
     this.#registry.history.tick(nowMs)
     if (this.#isTicking) return
     this.#isTicking = true
-    this.#registry.chores.start(this.#tickStreams(nowMs))
+    this.#registry.tasks.run(this.#tickStreams(nowMs))
   }
 
   /**
@@ -183,7 +163,7 @@ export class WatchHub {
     this.#registry.permissionEpoch++
     if (this.#isConfirming) return
     this.#isConfirming = true
-    this.#registry.chores.queue(this.#confirmWatchers())
+    this.#registry.tasks.add(this.#confirmWatchers())
   }
 
   /** Frees everything; the owner ends the calls. */
@@ -192,7 +172,7 @@ export class WatchHub {
     for (const stream of this.#registry.streams) stream.close()
   }
 
-  *#confirmWatchers(): Chore {
+  *#confirmWatchers(): Steps<void> {
     const registry = this.#registry
     let user: string | undefined
     for (let epoch = -1; epoch !== registry.permissionEpoch;) {
@@ -201,20 +181,20 @@ export class WatchHub {
         for (const watcher of stream.watchers) {
           const cost = watcher.user === user ? 1 : UNITS_PER_USER
           user = watcher.user
-          yield stream.confirm(watcher) ? cost : cost + 2
+          if (this.#registry.cost.add(stream.confirm(watcher) ? cost : cost + 2)) yield
         }
-        yield UNITS_PER_EVENT
+        if (this.#registry.cost.add(UNITS_PER_EVENT)) yield
       }
     }
     this.#isConfirming = false
   }
 
-  *#tickStreams(nowMs: number): Chore {
+  *#tickStreams(nowMs: number): Steps<void> {
     for (const stream of this.#registry.streams) {
       stream.refresh()
       stream.endIfStalled(nowMs)
       if (stream.takeDue(nowMs)) yield* stream.sendNotices()
-      yield UNITS_PER_EVENT
+      if (this.#registry.cost.add(UNITS_PER_EVENT)) yield
     }
     this.#registry.backlog.callWaiting()
     this.#isTicking = false

@@ -1,8 +1,8 @@
 // The responses of a large revision (large-revisions.ts), produced as fast as their clients read them.
 
-import { Code, type MessageSink, type MessageSource, type Status } from '../../../env/index.js'
+import { Code, type MessageSink, type MessageSource, type Status, type Steps } from '../../../env/index.js'
 import { etcdserverpb } from '../../../proto/index.js'
-import { type Chore, UNITS_PER_BYTE } from './chores.js'
+import { UNITS_PER_BYTE } from './cost.js'
 import { EventReader } from './event-reader.js'
 import { FRAGMENT_FLAG_BYTES, eventSize, frameEvents } from './fragments.js'
 import type { Host } from './host.js'
@@ -166,7 +166,7 @@ class PartSource implements MessageSource {
 
   pull(sink: MessageSink): void {
     if (this.#events.isKept) this.#deliver(sink, this.#part.blocks[this.#nextBlock++]!)
-    else this.#events.host.chores.start(this.#read(sink))
+    else this.#events.host.tasks.run(this.#read(sink))
   }
 
   close(): void {
@@ -178,7 +178,7 @@ class PartSource implements MessageSource {
     this.#events.release()
   }
 
-  *#read(sink: MessageSink): Chore {
+  *#read(sink: MessageSink): Steps<void> {
     const { model } = this.#events
     const wantedBytes = this.#leftBytes - (this.#head?.length ?? 0)
     const events: Uint8Array[] = []
@@ -197,7 +197,7 @@ class PartSource implements MessageSource {
         sizeBytes += eventSize(encoded)
         cost += (model.prevKv ? 1 : 0) + encoded.length * UNITS_PER_BYTE
       }
-      yield cost
+      if (this.#events.host.cost.add(cost)) yield
     }
     if (this.#closed) return
     if (sizeBytes > wantedBytes) sink.onFailure(OVERTAKEN)

@@ -5,8 +5,9 @@
 // options form a *cohort* and share the result. While the backlog has room, the cohort keeps the encoded events;
 // otherwise each response reads them again as fast as its client takes them (large-response.ts).
 
+import type { Steps } from '../../../env/index.js'
 import type { etcdserverpb } from '../../../proto/index.js'
-import { type Chore, UNITS_PER_BYTE, UNITS_PER_EVENT } from './chores.js'
+import { UNITS_PER_BYTE, UNITS_PER_EVENT } from './cost.js'
 import { EventReader } from './event-reader.js'
 import { frameSize } from './fragments.js'
 import { LargeEvents, largeResponse } from './large-response.js'
@@ -52,7 +53,7 @@ export class LargeRevisions {
     if (this.#isRunning || this.#nextDue() === undefined) return
     this.#isRunning = true
     // Not at once: more watchers of this revision may follow in this turn.
-    this.#host.chores.queue(this.#run())
+    this.#host.tasks.add(this.#run())
   }
 
   /** The caller changes the watcher's state, by which a running measurement skips it. */
@@ -61,7 +62,7 @@ export class LargeRevisions {
     this.#waiting.get(watcher.nextRevision)?.delete(watcher)
   }
 
-  *#run(): Chore {
+  *#run(): Steps<void> {
     const { history } = this.#host
     for (let revision = this.#nextDue(); revision !== undefined; revision = this.#nextDue()) {
       const watchers = this.#waiting.get(revision)!
@@ -82,7 +83,7 @@ export class LargeRevisions {
   }
 
   /** Returns the cohorts by their first watcher. */
-  *#group(revision: number, watchers: Set<Watcher>, header: etcdserverpb.ResponseHeader): Chore<Map<Watcher, Cohort>> {
+  *#group(revision: number, watchers: Set<Watcher>, header: etcdserverpb.ResponseHeader): Steps<Map<Watcher, Cohort>> {
     const cohorts = new Map<Watcher, Cohort>()
     const byName = new Map<string, Cohort>()
     for (const watcher of watchers) {
@@ -96,19 +97,19 @@ export class LargeRevisions {
         cohorts.set(watcher, cohort)
       }
       cohort.watchers.push(watcher)
-      yield 1 + name.length * UNITS_PER_BYTE
+      if (this.#host.cost.add(1 + name.length * UNITS_PER_BYTE)) yield
     }
     this.#waiting.delete(revision)
     return cohorts
   }
 
   /** Offers every change of the revision to the cohorts. False when it is compacted. */
-  *#measure(revision: number, cohorts: ReadonlyMap<Watcher, Cohort>): Chore<boolean> {
+  *#measure(revision: number, cohorts: ReadonlyMap<Watcher, Cohort>): Steps<boolean> {
     const { history } = this.#host
     const group = new WatcherGroup()
     for (const watcher of cohorts.keys()) {
       group.add(watcher)
-      yield 1
+      if (this.#host.cost.add(1)) yield
     }
     const reader = new EventReader(history, revision, 0, revision, (change) => group.needsPrevious(change))
     const found: Set<Watcher>[] = []
@@ -128,20 +129,20 @@ export class LargeRevisions {
           if (!watcher.wants(kind)) continue
           const encoded = event.bytes(watcher.prevKv)
           cohorts.get(watcher)!.events.add(sub, encoded)
-          yield (watcher.prevKv ? 1 : 2 * UNITS_PER_EVENT) + encoded.length * UNITS_PER_BYTE
+          if (this.#host.cost.add((watcher.prevKv ? 1 : 2 * UNITS_PER_EVENT) + encoded.length * UNITS_PER_BYTE)) yield
         }
       }
-      yield 1 + found.length * UNITS_PER_EVENT + kv.length * UNITS_PER_BYTE
+      if (this.#host.cost.add(1 + found.length * UNITS_PER_EVENT + kv.length * UNITS_PER_BYTE)) yield
     }
     return true
   }
 
   /** Sends the responses of a cohort, unless `header` is undefined, and gives its watchers back. */
-  *#send({ watchers, events }: Cohort, header: etcdserverpb.ResponseHeader | undefined): Chore {
-    yield events.end() * UNITS_PER_BYTE
+  *#send({ watchers, events }: Cohort, header: etcdserverpb.ResponseHeader | undefined): Steps<void> {
+    if (this.#host.cost.add(events.end() * UNITS_PER_BYTE)) yield
     const { parts } = events
     for (const watcher of watchers) {
-      yield 1 + parts.length
+      if (this.#host.cost.add(1 + parts.length)) yield
       if (watcher.state !== WatcherState.large || !watcher.stream.confirm(watcher)) continue
       const { stream } = watcher
       // A large response holds no memory of its own, so it may follow another one. Waiting would mean measuring again.

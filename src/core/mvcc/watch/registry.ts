@@ -11,9 +11,11 @@
 // A synced or passing watcher whose next revision is a large one waits in state `large`, and is then placed again.
 
 import { invariant } from '../../../base/index.js'
+import type { Steps, Scheduler, TaskQueue } from '../../../env/index.js'
+import { awaitSteps } from '../slices.js'
 import { Backlog, type WatchMemory } from './backlog.js'
 import { CatchUp, type CatchUpHost, type CatchUpLimits } from './catch-up.js'
-import { type Chore, Chores, UNITS_PER_EVENT } from './chores.js'
+import { StepCost, UNITS_PER_EVENT } from './cost.js'
 import type { WatchRecheck } from './create.js'
 import { LargeRevisions } from './large-revisions.js'
 import { RetainedHistory } from './retained-history.js'
@@ -25,11 +27,9 @@ import { type Watcher, WatcherGroup, WatcherState } from './watcher.js'
 export interface RegistryOptions {
   /** Returns the response header of this member with the given revision. The result is frozen. */
   readonly header: (revision: number) => etcdserverpb.ResponseHeader
-  /**
-   * Called when `catchUp` has work, also from within calls of the hub and its streams, and repeatedly while work is
-   * waiting; must only schedule it.
-   */
-  readonly onWork: () => void
+  readonly scheduler: Scheduler
+  /** Receives the error of a failed fetch. By default it is uncaught. */
+  readonly onFailure?: (error: unknown) => void
   /** Called for the watchers of users after `permissionsChanged`. */
   readonly recheck?: WatchRecheck
   /** Responses above this encoded size are split for watchers that ask for it: max-request-bytes + 524288. */
@@ -46,10 +46,8 @@ export interface WatchHubLimits extends CatchUpLimits {
   readonly backlogBytes: number
   /** Longest time for which delayed watchers keep a compaction from removing their events. */
   readonly holdMs: number
-  /** Work (chores.ts) that `publish` may do in one turn. */
-  readonly liveUnits: number
-  /** Work that requests, closing streams and ticks may do in one turn before it is left to `catchUp`. */
-  readonly choreUnits: number
+  /** Work (cost.ts) of one step. */
+  readonly stepUnits: number
 }
 
 /** Estimated memory of a watcher with its entries in the indexes, without its keys. */
@@ -60,16 +58,15 @@ export class WatcherRegistry implements StreamHost, CatchUpHost {
   readonly synced = new WatcherGroup()
   readonly streams = new Set<HubStream>()
   readonly awaitingProgress = new Set<HubStream>()
-  readonly throttled = new Map<HubStream, number>()
   readonly limits: WatchHubLimits
   readonly fragmentBytes: number
   readonly headerAt: (revision: number) => etcdserverpb.ResponseHeader
-  readonly onWork: () => void
   readonly recheck: WatchRecheck | undefined
   readonly memory: WatchMemory | undefined
   readonly history: RetainedHistory
   readonly backlog: Backlog
-  readonly chores: Chores
+  readonly tasks: TaskQueue
+  readonly cost: StepCost
   readonly catchUp: CatchUp
   readonly large: LargeRevisions
   revision: number
@@ -78,22 +75,26 @@ export class WatcherRegistry implements StreamHost, CatchUpHost {
   watcherBytes = 0
   eventsSent = 0
   permissionEpoch = 0
+  /** Has its own queue, so that a long history delays no other work of the hub. */
+  readonly #catchUpTasks: TaskQueue
+  #isCatchingUp = false
 
   constructor(
     source: WatchSource,
-    { fragmentBytes, header, onWork, recheck, memory }: RegistryOptions,
+    { fragmentBytes, header, scheduler, onFailure, recheck, memory }: RegistryOptions,
     limits: WatchHubLimits,
   ) {
     this.limits = limits
     this.fragmentBytes = fragmentBytes
     this.headerAt = header
-    this.onWork = onWork
     this.recheck = recheck
     this.memory = memory
     this.revision = this.sentRevision = source.revision
     this.history = new RetainedHistory(source, limits.holdMs)
     this.backlog = new Backlog(limits.backlogBytes, memory)
-    this.chores = new Chores(limits.choreUnits, onWork)
+    this.tasks = scheduler.queue('large', { onFailure })
+    this.#catchUpTasks = scheduler.queue('large', { onFailure })
+    this.cost = new StepCost(limits.stepUnits)
     this.catchUp = new CatchUp(this)
     this.large = new LargeRevisions(this)
   }
@@ -159,7 +160,7 @@ export class WatcherRegistry implements StreamHost, CatchUpHost {
       return
     }
     this.catchUp.add(watcher)
-    if (watcher.state === WatcherState.queued) this.onWork()
+    if (watcher.state === WatcherState.queued) this.#continueCatchUp()
   }
 
   /** Cancels a watcher that is in no collection. */
@@ -171,15 +172,41 @@ export class WatcherRegistry implements StreamHost, CatchUpHost {
 
   /** Lets the parked watchers of a stream catch up again. */
   onDrained(stream: HubStream): void {
-    if (stream.parked.size > 0) this.chores.start(this.#unpark(stream))
+    if (stream.parked.size > 0) this.tasks.run(this.#unpark(stream))
   }
 
-  *#unpark(stream: HubStream): Chore {
+  after(fetch: Promise<void>, resume: () => void): void {
+    this.#catchUpTasks.run(awaitSteps(fetch), () => {
+      resume()
+      this.#continueCatchUp()
+    })
+  }
+
+  /** Offers free memory to the streams that wait for it, once those that were called before have taken theirs. */
+  callWaiting(): void {
+    if (this.backlog.hasWaiting) this.#continueCatchUp()
+  }
+
+  #continueCatchUp(): void {
+    if (!this.#isCatchingUp) this.#catchUpTasks.add(this.#catchUpSteps())
+    this.#isCatchingUp = true
+  }
+
+  *#catchUpSteps(): Steps<void> {
+    while (this.catchUp.hasWork) {
+      this.catchUp.step(this.limits.stepUnits)
+      yield
+    }
+    this.#isCatchingUp = false
+    this.backlog.callWaiting()
+  }
+
+  *#unpark(stream: HubStream): Steps<void> {
     for (const watcher of stream.parked) {
       if (stream.full) return
       stream.parked.delete(watcher)
       this.place(watcher)
-      yield 2 * UNITS_PER_EVENT
+      if (this.cost.add(2 * UNITS_PER_EVENT)) yield
     }
   }
 

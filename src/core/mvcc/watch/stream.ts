@@ -1,9 +1,9 @@
 // One Watch call: its watchers, their ids, and its responses.
 
 import { invariant } from '../../../base/index.js'
-import type { Caller, ServerCall } from '../../../env/index.js'
+import type { Caller, ServerCall, Steps } from '../../../env/index.js'
 import { type Claimant, SMALL_BYTES, type WatchMemory } from './backlog.js'
-import { type Chore, UNITS_PER_EVENT } from './chores.js'
+import { UNITS_PER_EVENT } from './cost.js'
 import { CANCEL_REASON, checkCreate, goErrorText, type WatchPermission, type WatchRecheck } from './create.js'
 import { frameSize, splitEvents } from './fragments.js'
 import { type SharedWatchResponse, etcdserverpb } from '../../../proto/index.js'
@@ -43,12 +43,10 @@ export interface StreamHost extends Host {
   readonly streams: Set<HubStream>
   /** Streams with a progress request that waits for the fan-out. */
   readonly awaitingProgress: Set<HubStream>
-  /** Streams that the backlog has just throttled, with the number of turns in which they are looked at again. */
-  readonly throttled: Map<HubStream, number>
   register(watcher: Watcher): void
   unregister(watcher: Watcher): void
   onDrained(stream: HubStream): void
-  onWork(): void
+  callWaiting(): void
 }
 
 const NO_WATCH = -1n
@@ -79,6 +77,8 @@ export class HubStream implements Claimant, EventStream {
   /** Time since which `#heldBytes` has not changed; undefined until the next tick after a change. */
   #unchangedSinceMs: number | undefined
   #isThrottled = false
+  /** Turns in which a stream that the backlog has just throttled is still looked at. */
+  #throttledTurns = 0
   #full = false
   #closed = false
   /** Number of control responses queued since the stream became full. */
@@ -193,32 +193,33 @@ export class HubStream implements Claimant, EventStream {
   requestProgress(): void {
     // The answer must cover every write that the client may know of.
     this.#headerRevision = this.#host.revision
-    if (this.#progressRequests++ === 0) this.#host.chores.start(this.answerProgress())
+    if (this.#progressRequests++ === 0) this.#host.tasks.run(this.answerProgress())
   }
 
   /** Answers the progress requests, or makes them wait for the fan-out, which calls this again. */
-  *answerProgress(): Chore {
+  *answerProgress(): Steps<void> {
     const host = this.#host
     for (const watcher of this.#early ?? []) {
       if (watcher.startRevision > host.revision) break
       this.#early!.delete(watcher)
       this.#headerRevision = Math.max(this.#headerRevision, watcher.startRevision)
-      yield UNITS_PER_EVENT
+      if (this.#host.cost.add(UNITS_PER_EVENT)) yield
     }
     while (this.#progressRequests > 0) {
       const { size } = this.#watchers
       if (this.#closed || this.#full || size === 0 || this.syncedCount < size || (this.#early?.size ?? 0) > 0) break
       if (!this.#mayTellProgress) {
         host.awaitingProgress.add(this)
-        return yield UNITS_PER_EVENT
+        if (this.#host.cost.add(UNITS_PER_EVENT)) yield
+        return
       }
       this.#progressRequests--
       this.#send(this.#response(NO_WATCH, host.sentRevision))
-      if (this.#progressRequests > 0) yield 1
+      if (this.#progressRequests > 0 && host.cost.add(1)) yield
     }
     this.#progressRequests = 0
     host.awaitingProgress.delete(this)
-    yield 1
+    if (this.#host.cost.add(1)) yield
   }
 
   /** Called when the sink has room again after `send` returned false. */
@@ -261,7 +262,7 @@ export class HubStream implements Claimant, EventStream {
     this.#closed = true
     this.#countHeld()
     this.#host.backlog.forget(this)
-    this.#host.chores.start(this.#unregisterAll())
+    this.#host.tasks.run(this.#unregisterAll())
   }
 
   /** Reports whether periodic notices are due, and if so sets the time of the next ones. */
@@ -272,14 +273,14 @@ export class HubStream implements Claimant, EventStream {
     return true
   }
 
-  *sendNotices(): Chore {
+  *sendNotices(): Steps<void> {
     for (const watcher of this.#watchers.values()) {
       const revision = this.#host.sentRevision
       const isCovered = watcher.state === WatcherState.synced && watcher.startRevision <= revision
       const isDue = watcher.progressNotify && !watcher.gotEvents && isCovered && this.#mayTellProgress
       watcher.gotEvents = false
       if (isDue) this.#send(this.#response(watcher.id, revision))
-      yield isDue ? 1 : UNITS_PER_EVENT
+      if (this.#host.cost.add(isDue ? 1 : UNITS_PER_EVENT)) yield
     }
   }
 
@@ -367,8 +368,14 @@ export class HubStream implements Claimant, EventStream {
     if (!this.sink.send(response)) this.#full = true
     if (!this.#countHeld() || this.#isThrottled) return
     this.#isThrottled = true
-    this.#host.throttled.set(this, THROTTLED_TURNS)
-    this.#host.onWork()
+    if (this.#throttledTurns === 0) this.#host.tasks.soon(this.#lookAgain)
+    this.#throttledTurns = THROTTLED_TURNS
+  }
+
+  readonly #lookAgain = (): void => {
+    if (--this.#throttledTurns > 0) this.#host.tasks.soon(this.#lookAgain)
+    this.refresh()
+    this.#host.callWaiting()
   }
 
   /** Updates the stream's share of the backlog; true when it must not grow. */
@@ -386,13 +393,14 @@ export class HubStream implements Claimant, EventStream {
     return !this.#full && this.#host.sentRevision >= this.#headerRevision
   }
 
-  *#unregisterAll(): Chore {
+  *#unregisterAll(): Steps<void> {
     for (const watcher of this.#watchers.values()) {
       this.#host.unregister(watcher)
-      yield 1
+      if (this.#host.cost.add(1)) yield
     }
     this.#watchers.clear()
     this.#host.streams.delete(this)
+    this.#host.callWaiting()
   }
 
   /** Returns the next unused id of a counter that only grows. */

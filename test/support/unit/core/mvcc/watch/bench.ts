@@ -7,6 +7,7 @@ import type { WatchHubLimits } from '#src/core/mvcc/watch/registry.js'
 import type { HubStream } from '#src/core/mvcc/watch/stream.js'
 import { createRequest, eventText, headerFor, MemorySource, type Operation, TestSink } from '../watch.js'
 import type { WatchPermission } from '#src/core/mvcc/watch/create.js'
+import { HubTurns } from './turns.js'
 
 /** Responses above this size are split for watchers that ask for it. */
 export const FRAGMENT_BYTES = 1000
@@ -14,16 +15,22 @@ export const FRAGMENT_BYTES = 1000
 export class Bench {
   source = new MemorySource()
   readonly hub: WatchHub
-  work = 0
+  readonly turns: HubTurns
 
-  constructor(limits: Partial<WatchHubLimits> = {}, progressIntervalMs = 1000, memory?: WatchMemory) {
+  constructor(
+    limits: Partial<WatchHubLimits> = {},
+    progressIntervalMs = 1000,
+    memory?: WatchMemory,
+    callSteps?: number,
+  ) {
+    this.turns = new HubTurns(callSteps)
     this.hub = new WatchHub(this.source, {
       random: { below: () => 0, uint64: () => 0n },
       header: headerFor,
-      onWork: () => this.work++,
+      scheduler: this.turns.scheduler,
       fragmentBytes: FRAGMENT_BYTES,
       progressIntervalMs,
-      limits,
+      limits: { stepUnits: 1, ...limits },
       memory,
     })
   }
@@ -44,7 +51,7 @@ export class Bench {
   }
 
   catchUp(): void {
-    for (let i = 0; this.hub.catchUp(100); i++) if (i > 10_000) throw new Error('the catch-up does not end')
+    for (let i = 0; this.turns.run(100); i++) if (i > 10_000) throw new Error('the catch-up does not end')
   }
 }
 

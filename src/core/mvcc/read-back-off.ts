@@ -1,10 +1,10 @@
 // Decides whether a row may be read with a blocking call. From the page cache such a call takes microseconds, far less
 // than a trip through the thread pool; from a disk it stops the event loop.
 
-import type { Clock } from '../../env/index.js'
+import type { Scheduler } from '../../env/index.js'
 
-/** Time that blocking reads may take in one turn. */
-const TURN_BUDGET_MS = 5
+/** Time beyond its slice for which a step may still read, so that a small request need not take the slow way. */
+const OVERRUN_MS = 1
 /** A read that takes longer than this, and 1 ms for each MiB, has waited for the disk. */
 const SLOW_READ_MS = 0.25
 const BYTES_PER_MS = 1024 * 1024
@@ -19,38 +19,35 @@ const BACK_OFF_MS_MAX = 60_000
 const FAST_READS_PER_STEP = 8
 const BACK_OFF_FACTOR_MIN = 2
 
-export class BlockingReads {
-  readonly #clock: Clock
-  #spentMs = 0
+export class ReadBackOff {
+  readonly #scheduler: Scheduler
+  #startedMs = 0
+  #deadlineMs = 0
   #asyncUntilMs = 0
   /** Reads since the last slow one. */
   #fastReads = 0
 
-  constructor(clock: Clock) {
-    this.#clock = clock
+  constructor(scheduler: Scheduler) {
+    this.#scheduler = scheduler
   }
 
-  /** Returns the start time for `end`; undefined when the read must be asynchronous. */
-  begin(): number | undefined {
-    if (this.#spentMs >= TURN_BUDGET_MS) return undefined
-    const nowMs = this.#clock.monotonicMs()
-    return nowMs < this.#asyncUntilMs ? undefined : nowMs
+  /** False when the read must be asynchronous; otherwise `end` follows it. */
+  begin(): boolean {
+    const scheduler = this.#scheduler
+    if (scheduler.leftMs <= -OVERRUN_MS) return false
+    this.#deadlineMs = scheduler.deadline()
+    this.#startedMs = scheduler.nowMs
+    return this.#startedMs >= this.#asyncUntilMs
   }
 
-  end(startedMs: number, sizeBytes: number): void {
-    const nowMs = this.#clock.monotonicMs()
-    const tookMs = nowMs - startedMs
+  end(sizeBytes: number): void {
+    this.#scheduler.hasTime(this.#deadlineMs)
+    const { nowMs } = this.#scheduler
+    const tookMs = nowMs - this.#startedMs
     if (tookMs === 0) return
-    if (this.#spentMs === 0) this.#clock.soon(this.#endTurn)
-    this.#spentMs += tookMs
     if (tookMs <= SLOW_READ_MS + sizeBytes / BYTES_PER_MS) return void this.#fastReads++
     const factor = Math.max(BACK_OFF_FACTOR / (1 + this.#fastReads / FAST_READS_PER_STEP), BACK_OFF_FACTOR_MIN)
     this.#asyncUntilMs = nowMs + Math.min(tookMs * factor, BACK_OFF_MS_MAX)
     this.#fastReads = 0
-    this.#spentMs = TURN_BUDGET_MS
-  }
-
-  readonly #endTurn = (): void => {
-    this.#spentMs = 0
   }
 }

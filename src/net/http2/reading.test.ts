@@ -1,13 +1,11 @@
 import type { Socket } from 'node:net'
 import { Duplex } from 'node:stream'
 import t from 'tap'
-import type { Clock } from '../../env/index.js'
+import { type Clock, REQUEST_MS } from '../../env/index.js'
 import { HTTP2_PREFACE } from '../sniff.js'
 import { realClock } from '#support/net.js'
 import { Http2Connection } from './connection.js'
-import { HTTP2_LIMITS } from './limits.js'
 import { Turns } from './output.js'
-import { ReadTurns } from './read-turns.js'
 import type { Http2Stream } from './stream.js'
 import { frame, POST, SETTINGS } from '#support/net/http2.js'
 
@@ -16,10 +14,10 @@ const setup = (chunkMs: number) => {
   let nowMs = 1000
   const soon: (() => void)[] = []
   const clock: Clock = { ...realClock, monotonicMs: () => nowMs, soon: (callback) => void soon.push(callback) }
-  const turns = new ReadTurns(clock)
+  const turns = new Turns(clock)
   const read: string[] = []
   const add = (name: string): void => {
-    turns.add(
+    turns.read(
       {
         readChunk: (chunk) => {
           read.push(chunk.toString())
@@ -37,7 +35,7 @@ const setup = (chunkMs: number) => {
 }
 
 t.test('a turn reads within its budget, and the next ones continue in order of arrival', async (t) => {
-  const { add, read, endTurn, soon } = setup(HTTP2_LIMITS.readTurnMs / 2)
+  const { add, read, endTurn, soon } = setup(REQUEST_MS / 2)
   for (const name of ['a', 'b', 'c', 'd', 'e']) add(name)
   t.same(read, ['a', 'b'])
   t.equal(soon.length, 1)
@@ -51,10 +49,11 @@ t.test('a turn reads within its budget, and the next ones continue in order of a
 })
 
 t.test('reads single chunks at once', async (t) => {
-  const { add, read, sleep } = setup(HTTP2_LIMITS.readTurnMs / 2)
+  const { add, read, sleep, endTurn } = setup(REQUEST_MS / 2)
   for (let i = 1; i < 20; i++) {
     add(String(i))
     t.equal(read.length, i)
+    endTurn()
     sleep(2)
   }
 })
@@ -94,7 +93,7 @@ t.test('pauses a socket at the unread-bytes limit', async (t) => {
         stream.reader = {
           onData: (_bytes, start, end) => {
             received.push(end - start)
-            nowMs += HTTP2_LIMITS.readTurnMs // one chunk per turn
+            nowMs += REQUEST_MS // one chunk per turn
           },
           onEnd: () => undefined,
           onReset: () => undefined,

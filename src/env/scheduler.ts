@@ -1,0 +1,393 @@
+// Divides each turn of the event loop among all work that can be interrupted (design note 22).
+//
+//   |<------------------------------------ TURN_MS at most ------------------------------------>|
+//   | requests, in the callbacks | requests that | large responses: as long | background: a third |
+//   | that bring them            | had to wait   | as the requests took     | of all before it    |
+//                                ^ the scheduler's own callback begins here
+//
+// A turn with little work has no such callback: its time is carried into the next turn.
+//
+// Invariant: every priority with waiting work runs at least one step in every turn.
+
+import { RingQueue } from '../base/index.js'
+import type { Clock } from './clock.js'
+
+/**
+ * Long work. It yields undefined where it may be paused, about every 100 us, or a promise to wait for; a rejection is
+ * thrown at the `yield`.
+ */
+export type Steps<T> = Generator<Promise<unknown> | undefined, T, undefined>
+
+/** Consensus and small requests; large responses and watchers that lag; work that no client waits for. */
+export type Priority = 'request' | 'large' | 'background'
+
+/** Time for all steps of one turn. */
+export const TURN_MS = 16
+/** Time for requests in the callbacks that bring them, and again for those that had to wait. */
+export const REQUEST_MS = TURN_MS / 4
+/** Least time for large responses. More would delay a lone client, whose request takes several turns. */
+const LARGE_MS_MIN = 2
+/** Time for background work, relative to the rest of its turn. */
+const BACKGROUND_SHARE = 1 / 3
+/** An urgent queue gets this multiple of another one's time. */
+const URGENT_WEIGHT = 3
+/** A response counts as small until its steps have taken this long. */
+const SMALL_MS = 1
+/** Longest slice of a task while others of its queue wait. */
+const CROWDED_MS = 1
+
+export interface QueueOptions {
+  /** Receives the errors of later slices, which have no caller; the task is dropped. By default they are uncaught. */
+  readonly onFailure?: ((error: unknown) => void) | undefined
+  readonly isUrgent?: () => boolean
+}
+
+interface Task<T = unknown> {
+  readonly steps: Steps<T>
+  done(result: T): void
+  fail(error: unknown): void
+  /** Rejection of the promise that the steps waited for. */
+  failure: { readonly error: unknown } | undefined
+  /** Time for which it still counts as a request. */
+  requestMs: number
+  /** Whether its queue counts it. */
+  isKept: boolean
+}
+
+/** The tasks of one queue that are ready to run at one priority. */
+interface Lane {
+  readonly priority: Priority
+  readonly tasks: RingQueue<Task>
+  readonly isUrgent: () => boolean
+  readonly resume: (task: Task) => void
+  isListed: boolean
+}
+
+const schedulers = new WeakMap<Clock, Scheduler>()
+
+/** A clock stands for an event loop, so all its users share one scheduler. */
+export function schedulerOf(clock: Clock): Scheduler {
+  let scheduler = schedulers.get(clock)
+  if (scheduler === undefined) schedulers.set(clock, (scheduler = new Scheduler(clock)))
+  return scheduler
+}
+
+class Scheduler {
+  /** Time that the lower priorities have taken since the start. All other work of the thread serves requests. */
+  readonly spentMs = { large: 0, background: 0 }
+  readonly #clock: Clock
+  readonly #lanes = byPriority(() => new RingQueue<Lane>(8))
+  readonly #pauses = byPriority((priority) => this.queue(priority))
+  /** Tasks that were added within the scheduler's callback. */
+  readonly #nextTurn: [Lane, Task][] = []
+  #nowMs = 0
+  #leftMs = REQUEST_MS
+  #isDue = false
+  #isRunning = false
+  /** Start of this turn, while the callback is due: the loop does not sleep then. */
+  #startMs = 0
+  /** Time of this turn that is given to async code, which runs after the callback, and the part not yet used. */
+  #lentMs = 0
+  #lentFromMs = 0
+  #lentUntilMs = -Infinity
+
+  constructor(clock: Clock) {
+    this.#clock = clock
+  }
+
+  /** Returns a queue for the tasks of one owner. The queues of a priority share its time equally. */
+  queue(priority: Priority, options: QueueOptions = {}): TaskQueue {
+    return new TaskQueue(this, priority, options)
+  }
+
+  /** The time at the last `deadline` or `hasTime`, which saves reading the clock again. */
+  get nowMs(): number {
+    return this.#nowMs
+  }
+
+  /** What was left of the current slice at the last `hasTime`; negative when it is overrun. */
+  get leftMs(): number {
+    return this.#leftMs
+  }
+
+  /** Returns the time at which a loop that begins now must stop. It holds until the current callback returns. */
+  deadline(): number {
+    return (this.#nowMs = this.#clock.monotonicMs()) + this.#leftMs
+  }
+
+  /** Counts a loop's time so far: call it after each piece of work, the last one too. Loops may be nested. */
+  hasTime(deadlineMs: number): boolean {
+    const leftMs = deadlineMs - (this.#nowMs = this.#clock.monotonicMs())
+    if (leftMs < this.#leftMs) this.#leftMs = leftMs
+    // Asking early for the callback that renews the time leaves at least half of it to every turn.
+    if (!this.#isDue && leftMs < REQUEST_MS / 2) this.#schedule(this.#nowMs)
+    return this.#leftMs > 0
+  }
+
+  /** For async code, between two pieces of work: resolves when `priority` has time, which may be at once. */
+  pause(priority: Priority): Promise<void> {
+    const nowMs = this.#clock.monotonicMs()
+    const usedMs = Math.min(nowMs, this.#lentUntilMs) - this.#lentFromMs
+    if (usedMs > 0 && priority !== 'request') {
+      this.spentMs[priority] += usedMs
+      this.#startMs += usedMs
+    }
+    this.#lentFromMs = nowMs
+    if (nowMs < this.#lentUntilMs) return Promise.resolve()
+    return new Promise((resolve) =>
+      this.#pauses[priority].soon(() => {
+        this.#lentMs += this.#leftMs
+        resolve()
+      }),
+    )
+  }
+
+  /** For `TaskQueue`. Without `mayRunInTurn`, a task that comes within the scheduler's callback waits for the next. */
+  enqueue(lane: Lane, task: Task, mayRunInTurn: boolean): void {
+    if (this.#isRunning && !mayRunInTurn) return void this.#nextTurn.push([lane, task])
+    lane.tasks.push(task)
+    if (!lane.isListed) this.#lanes[lane.priority].push(lane)
+    lane.isListed = true
+    if (!this.#isDue) this.#schedule(this.#clock.monotonicMs())
+  }
+
+  #schedule(nowMs: number): void {
+    this.#isDue = true
+    this.#startMs = nowMs - (REQUEST_MS - this.#leftMs)
+    this.#clock.soon(this.#endTurn)
+  }
+
+  readonly #endTurn = (): void => {
+    this.#isRunning = true
+    try {
+      if (this.#hasWork) this.#divide()
+    } finally {
+      this.#isRunning = false
+      this.#leftMs = REQUEST_MS
+      if (this.#nextTurn.length > 0) for (const [lane, task] of this.#nextTurn.splice(0)) this.enqueue(lane, task, true)
+      this.#isDue = false
+      if (this.#lentMs > 0) {
+        this.#lentFromMs = this.#clock.monotonicMs()
+        this.#lentUntilMs = this.#lentFromMs + this.#lentMs
+        this.#lentMs = 0
+      }
+      if (this.#hasWork) this.#schedule(this.#clock.monotonicMs())
+    }
+  }
+
+  get #hasWork(): boolean {
+    const { request, large, background } = this.#lanes
+    return request.length + large.length + background.length > 0
+  }
+
+  /**
+   * The lower priorities get their time in proportion to the requests', so they keep their share of the thread when
+   * writers make the turns longer, and leave short turns short.
+   */
+  #divide(): void {
+    const { large, background } = this.#lanes
+    const requestMs = REQUEST_MS - this.#leftMs + this.#run('request', REQUEST_MS)
+    if (large.length + background.length === 0) return
+    // Steps cannot be cut, so requests may have overrun their half. The other half stays.
+    const restMs = TURN_MS - Math.min(requestMs, TURN_MS / 2)
+    const elapsedMs = Math.max(0, this.#clock.monotonicMs() - this.#startMs)
+    const share = background.length === 0 ? 0 : BACKGROUND_SHARE * (hasUrgent(background) ? URGENT_WEIGHT : 1)
+    const wishMs = Math.max(LARGE_MS_MIN, elapsedMs)
+    const allowedMs = wishMs * Math.min(1, restMs / (wishMs + (elapsedMs + wishMs) * share))
+    const largeMs = this.#run('large', allowedMs)
+    this.#run('background', Math.min((elapsedMs + largeMs) * share, restMs - Math.min(largeMs, allowedMs)))
+  }
+
+  /** Gives the lanes of a priority their slices, in rotation. Returns the time taken. */
+  #run(priority: Priority, allowedMs: number): number {
+    const lanes = this.#lanes[priority]
+    if (lanes.length === 0) return 0
+    const startedMs = this.#clock.monotonicMs()
+    const lentMs = this.#lentMs
+    let usedMs = 0
+    do {
+      let weights = 0
+      for (let i = 0; i < lanes.length; i++) weights += weightOf(lanes.at(i)!)
+      // Each lane runs in each round, and later ones get what earlier ones leave.
+      for (let left = lanes.length; left > 0; left--) {
+        const lane = lanes.shift()!
+        const weight = weightOf(lane)
+        this.#runLane(lane, Math.max(0, allowedMs - usedMs) * Math.min(1, weight / Math.max(weights, 1)))
+        weights -= weight
+        usedMs = this.#clock.monotonicMs() - startedMs + this.#lentMs - lentMs
+      }
+    } while (lanes.length > 0 && usedMs < allowedMs && this.#lentMs === lentMs)
+    if (priority !== 'request') this.spentMs[priority] += usedMs - (this.#lentMs - lentMs)
+    return usedMs
+  }
+
+  #runLane(lane: Lane, sliceMs: number): void {
+    const lentMs = this.#lentMs
+    this.#leftMs = sliceMs
+    try {
+      do lane.resume(lane.tasks.shift()!)
+      while (lane.tasks.length > 0 && this.#leftMs > 0 && this.#lentMs === lentMs)
+    } finally {
+      lane.isListed = lane.tasks.length > 0
+      if (lane.isListed) this.#lanes[lane.priority].push(lane)
+    }
+  }
+}
+
+/** The tasks of one owner, which run in rotation. The owner bounds their number. */
+class TaskQueue {
+  readonly #scheduler: Scheduler
+  readonly #onFailure: (error: unknown) => void
+  readonly #lane: Lane
+  /** Responses that still count as small, so that they never wait behind large ones. */
+  readonly #requests: Lane
+  /** Time for which a task that `run` starts counts as a request. */
+  readonly #requestMs: number
+  #size = 0
+  #onIdle: (() => void)[] = []
+
+  constructor(scheduler: Scheduler, priority: Priority, { onFailure = rethrow, isUrgent = never }: QueueOptions) {
+    const laneOf = (priority: Priority): Lane => ({
+      priority,
+      tasks: new RingQueue(4),
+      isUrgent,
+      resume: (task) => this.#resume(task),
+      isListed: false,
+    })
+    this.#scheduler = scheduler
+    this.#onFailure = onFailure
+    this.#lane = laneOf(priority)
+    this.#requests = priority === 'request' ? this.#lane : laneOf('request')
+    this.#requestMs = { request: Infinity, large: SMALL_MS, background: 0 }[priority]
+  }
+
+  /** Tasks that have not ended. */
+  get size(): number {
+    return this.#size
+  }
+
+  /**
+   * Runs the first step at once, and further ones while the task counts as a request and the turn has time. Errors of
+   * these steps reach the caller.
+   */
+  run<T>(steps: Steps<T>, done: (result: T) => void = ignore): void {
+    this.#advance(taskOf(steps, done, this.#onFailure, this.#requestMs), true)
+  }
+
+  /** Like `run`; errors of any step reject the promise. */
+  runAsync<T>(steps: Steps<T>): Promise<T> {
+    return new Promise((done, fail) => this.#advance(taskOf(steps, done, fail, this.#requestMs), true))
+  }
+
+  /** Like `run`, for one part of long work: it begins at once only if no other task waits and the turn has time. */
+  runLong<T>(steps: Steps<T>, done: (result: T) => void): void {
+    const task = taskOf(steps, done, this.#onFailure, 0)
+    if (this.#lane.tasks.length === 0 && this.#scheduler.leftMs > 0) this.#advance(task, false)
+    else this.#enqueue(task, true)
+  }
+
+  /** Begins in the scheduler's next callback, at the end of this turn or of the next. */
+  add(steps: Steps<void>): void {
+    this.#enqueue(taskOf(steps, ignore, this.#onFailure, 0), false)
+  }
+
+  /** Like `add`, for a single step, or for the rest of a loop that asks for its deadline. */
+  soon(step: () => void): void {
+    this.add(single(step))
+  }
+
+  /** Resolves when no task is left. */
+  async idle(): Promise<void> {
+    while (this.#size > 0) await new Promise<void>((resolve) => this.#onIdle.push(resolve))
+  }
+
+  #resume(task: Task): void {
+    try {
+      if (!this.#advance(task, task.requestMs > 0)) return
+    } catch (error) {
+      this.#forget()
+      return task.fail(error)
+    }
+    this.#forget()
+  }
+
+  #forget(): void {
+    if (--this.#size === 0 && this.#onIdle.length > 0) for (const resolve of this.#onIdle.splice(0)) resolve()
+  }
+
+  /** Runs at least one step. True when the task has ended. */
+  #advance(task: Task, isRequest: boolean): boolean {
+    const scheduler = this.#scheduler
+    const { steps, failure } = task
+    const deadlineMs = scheduler.deadline()
+    const endMs = scheduler.nowMs + (isRequest ? task.requestMs : this.#lane.tasks.length > 0 ? CROWDED_MS : Infinity)
+    task.failure = undefined
+    for (let step = failure === undefined ? steps.next() : steps.throw(failure.error); ; step = steps.next()) {
+      if (step.done === true) task.done(step.value)
+      const hasTime = scheduler.hasTime(deadlineMs)
+      if (step.done === true) return true
+      if (step.value === undefined && hasTime && scheduler.nowMs < endMs) continue
+      if (isRequest) task.requestMs = endMs - scheduler.nowMs
+      if (step.value === undefined) this.#enqueue(task, true)
+      else this.#wait(task, step.value)
+      return false
+    }
+  }
+
+  #wait(task: Task, promise: Promise<unknown>): void {
+    this.#keep(task)
+    void promise.then(
+      () => this.#enqueue(task, true),
+      (error: unknown) => {
+        task.failure = { error }
+        this.#enqueue(task, true)
+      },
+    )
+  }
+
+  #enqueue(task: Task, mayRunInTurn: boolean): void {
+    this.#keep(task)
+    this.#scheduler.enqueue(task.requestMs > 0 ? this.#requests : this.#lane, task, mayRunInTurn)
+  }
+
+  #keep(task: Task): void {
+    if (!task.isKept) this.#size++
+    task.isKept = true
+  }
+}
+
+export type { Scheduler, TaskQueue }
+
+const taskOf = <T>(steps: Steps<T>, done: Task<T>['done'], fail: Task['fail'], requestMs: number): Task<T> => ({
+  steps,
+  done,
+  fail,
+  failure: undefined,
+  requestMs,
+  isKept: false,
+})
+
+// eslint-disable-next-line require-yield -- one step has no pause
+function* single(step: () => void): Steps<void> {
+  step()
+}
+
+const byPriority = <T>(make: (priority: Priority) => T): Record<Priority, T> => ({
+  request: make('request'),
+  large: make('large'),
+  background: make('background'),
+})
+
+const weightOf = (lane: Lane): number => (lane.isUrgent() ? URGENT_WEIGHT : 1)
+
+function hasUrgent(lanes: RingQueue<Lane>): boolean {
+  for (let i = 0; i < lanes.length; i++) if (lanes.at(i)!.isUrgent()) return true
+  return false
+}
+
+const ignore = (): void => undefined
+const never = (): boolean => false
+
+function rethrow(error: unknown): never {
+  throw error
+}
