@@ -15,6 +15,8 @@ t.setTimeout(0)
 const TURN_MAX: Work = { items: 40_000, bytes: 3 * 1024 * 1024, reads: 1 }
 /** Simulated time, on a machine that needs 5 µs for an item. */
 const RENEWAL_MS_MAX = 250
+/** The scheduler's 16 ms, and one step beyond them in each queue; a step takes this machine up to 20 ms. */
+const WHOLE_TURN_MS_MAX = 80
 /** A watcher catches up with megabytes of events in one response. */
 const LARGE_CATCH_UP_SEED = 776529555
 
@@ -50,6 +52,19 @@ t.test('random huge requests at the same time', async (t) => {
     }
     t.same(world.fatal, [])
   }
+})
+
+t.test('all kinds of work together, under full write load', async (t) => {
+  const world = await World.open(1)
+  const kinds: Kind[] = ['list', 'list of large values', 'page', 'count', 'streamed list', 'compare of versions']
+  kinds.push('keys of a lease', 'list of leases', 'many watchers', 'space by prefix', 'hash', 'compaction')
+  // The writers stop only when all requests have ended, so one that starves fails the test.
+  const { writes, lagMs } = await world.runUnderWrites(...kinds)
+  const { longestTurnMs } = world.meter
+  t.ok(longestTurnMs < WHOLE_TURN_MS_MAX, `longest turn: ${Math.round(longestTurnMs)} ms`)
+  t.ok(lagMs < RENEWAL_MS_MAX, `longest wait for an event: ${Math.round(lagMs)} ms`)
+  t.ok(writes > 1000, `${writes} writes`)
+  t.same(world.fatal, [])
 })
 
 t.test('detects each place where slicing is disabled', async (t) => {

@@ -159,6 +159,7 @@ t.test('a paused stream pulls nothing, and a canceled one closes its source', as
   const stream = chat()
   const source = new ProbeSource(LARGE)
   t.equal(chats[0]!.send(source), false)
+  clock.lookMs = TURN_MS / 64
   await clock.turn()
   stream.pause()
   const { pulledBytes } = source

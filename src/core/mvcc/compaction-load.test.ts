@@ -1,6 +1,7 @@
 // Compactions and hashes beside writers that fill every turn, on a slow disk, and within open transactions.
 import t from 'tap'
 import { NO_LEASE } from '../../base/index.js'
+import { TURN_MS } from '../../env/index.js'
 import { seededRandom } from '#support/base.js'
 import { HandClock } from '#support/env.js'
 import { RangeQuery } from './range.js'
@@ -141,7 +142,7 @@ t.test('takes one step in a short turn, and a third of the time of a long one', 
     await rig.turn(turnMs)
     return rig.steps - before
   }
-  t.same([await stepsIn(0), await stepsIn(2), await stepsIn(12), await stepsIn(1000)], [1, 1, 4, 20])
+  t.same([await stepsIn(0), await stepsIn(2), await stepsIn(12), await stepsIn(1000)], [1, 1, 4, TURN_MS])
 })
 
 t.test('pauses after each batch while nothing is written, until it is hurried', async (t) => {

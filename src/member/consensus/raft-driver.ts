@@ -223,8 +223,7 @@ export class RaftDriver {
         this.#carryOut(this.node.ready())
         if (scheduler.hasTime(deadlineMs)) continue
         const { nowMs } = scheduler
-        if (nowMs < this.#restsUntilMs) this.#continueLater(Math.min(nowMs - startedMs, REST_MS_MAX))
-        else if (this.#hasReady()) this.#continueLater(0)
+        this.#continueLater(nowMs < this.#restsUntilMs ? Math.min(nowMs - startedMs, REST_MS_MAX) : 0)
         break
       }
       if (this.node.hasUnfedReplicas) this.#feedTimer ??= this.#clock.after(FEED_MS, this.#feed)

@@ -1,5 +1,6 @@
 import t from 'tap'
 import { index } from '../../base/index.js'
+import { REQUEST_MS } from '../../env/index.js'
 import { errors } from '../../proto/index.js'
 import { type LongBarrier, ReadBarrier } from './read-barrier.js'
 import { Told } from '#support/member.js'
@@ -266,7 +267,7 @@ const slowReaders = async (count: number) => {
   const reader = (name: string) => ({
     onReady: () => {
       order.push(name)
-      nowMs += 0.5
+      nowMs += REQUEST_MS / 2
     },
     onFailed: () => void order.push(`${name} failed`),
   })

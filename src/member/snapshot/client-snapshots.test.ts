@@ -41,14 +41,12 @@ const setUp = async () => {
     const confState = { voters, learners: [], votersOutgoing: [], learnersNext: [], autoLeave: false }
     return { snapshot: { index: index(5), term: term(1), confState, data: new Uint8Array(0) }, view: own }
   }
-  // Each slice uses up a turn.
-  clock.lookMs = 1
-  const turning = {
-    monotonicMs: () => clock.monotonicMs(),
-    yieldTurn: async () => void state.turns++,
+  clock.soon = (callback) => {
+    state.turns++
+    setImmediate(callback)
   }
   const snapshots = new ClientSnapshots({
-    clock: Object.assign(Object.create(clock) as HandClock, turning),
+    clock,
     logger: silentLogger,
     committer: { capture },
     planFile: planTextFile,

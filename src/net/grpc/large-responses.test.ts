@@ -104,8 +104,8 @@ t.test('large responses share a bounded output per turn, and small ones wait for
   const clients = Array.from({ length: 10 }, () => bench.connect())
   const lists = clients.flatMap((client) => [1, 2, 3].map(() => list(bench, client, 100 * MIB)))
   const received = (): number => sum(clients.map(({ receivedBytes }) => receivedBytes))
-  // Each step looks at the clock.
-  bench.clock.lookMs = 1
+  // Writing a part takes a millisecond.
+  bench.clock.monotonicMs = () => received() / HTTP2_LIMITS.sliceBytes
   let [mostBytes, latePuts] = [0, 0]
   for (let i = 0; i < 20; i++) {
     const before = received()
@@ -358,6 +358,11 @@ t.test('compressed requests are inflated in slices, those of a stream in order',
   const client = bench.connect()
   const packed = framed(gzipSync(ZEROS.subarray(0, MIB)), 1)
   const gzip = { 'grpc-encoding': 'gzip' }
+  // Inflating a request takes a whole turn.
+  let nowMs = 0
+  const hear = bench.heard.push.bind(bench.heard)
+  bench.heard.push = (sizeBytes: number) => ((nowMs += sizeBytes === MIB ? TURN_MS : 0), hear(sizeBytes))
+  bench.clock.monotonicMs = () => nowMs
   for (let i = 0; i < 3; i++) client.call('Put', gzip, [packed])
   await bench.clock.turn()
   t.same(bench.heard, [MIB])

@@ -3,7 +3,7 @@ import t from 'tap'
 import { Code, type LoopDelay, type MethodInfo, exponentialBuckets } from '../../env/index.js'
 import { GrpcMetrics, STANDARD_METHODS } from './grpc-metrics.js'
 import { MetricsRegistry } from './metrics-registry.js'
-import { addProcessMetrics } from './process-metrics.js'
+import { addProcessMetrics, addThreadMetrics } from './process-metrics.js'
 import { addServerFacts } from './server-facts.js'
 import { STANDARD_METRICS } from './standard-metrics.js'
 
@@ -342,4 +342,19 @@ t.test('server facts are labels with the value 1', async (t) => {
 
 t.test('exponential buckets equal those of the table', async (t) => {
   t.same(STANDARD_METRICS.get('etcd_network_peer_round_trip_time_seconds')?.buckets, exponentialBuckets(0.0001, 2, 16))
+})
+
+t.test('the busy time of the thread is split by priority, and never falls', async (t) => {
+  const registry = new MetricsRegistry()
+  const spentMs = { large: 0, background: 0 }
+  addThreadMetrics(registry, { spentMs })
+  const read = (): number[] =>
+    [...registry.render().matchAll(/^quorate_thread_busy_seconds_total\{priority="\w+"\} (.*)$/gm)].map(([, value]) =>
+      Number(value),
+    )
+  await new Promise((resolve) => setImmediate(resolve))
+  const [, , request] = read()
+  t.ok(request! > 0 && request! <= process.uptime())
+  Object.assign(spentMs, { large: 3e9, background: 2e9 })
+  t.same(read(), [2e6, 3e6, request])
 })

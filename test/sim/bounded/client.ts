@@ -14,6 +14,8 @@ import {
 const CALL = { metadata: { get: () => undefined }, peer: 'client', deadlineMs: undefined }
 
 export interface OpenStream {
+  /** Events of the watch responses that are not large. */
+  events: number
   readonly handler: StreamHandler<unknown>
   /** Messages that have arrived whole, and their size. */
   messages: number
@@ -51,6 +53,7 @@ export class SimClient {
       waiting++
       const arrived = (sizeBytes: number): void => {
         stream.messages++
+        stream.events += (message as { events?: unknown[] }).events?.length ?? 0
         stream.sizeBytes += sizeBytes
         if (--waiting === 0) this.#clock.soon(() => stream.handler.onDrain())
       }
@@ -60,7 +63,7 @@ export class SimClient {
     const end = (): void => void (stream.ended ??= '')
     const fail = ({ message }: Status): void => void (stream.ended = message)
     const handler = method.open({ ...CALL, bufferedBytes: 0, send, end, fail }, ANONYMOUS)
-    const stream: OpenStream = { handler, messages: 0, sizeBytes: 0, ended: undefined }
+    const stream: OpenStream = { handler, events: 0, messages: 0, sizeBytes: 0, ended: undefined }
     return stream
   }
 

@@ -33,6 +33,8 @@ export class Meter {
   /** Work of the current turn, and the most of each kind in any turn. */
   readonly work: Work = { items: 0, bytes: 0, reads: 0 }
   readonly worst: Work = { items: 0, bytes: 0, reads: 0 }
+  /** Simulated time of the longest turn. */
+  longestTurnMs = 0
   readonly #clock: HandClock
   readonly #undo: (() => void)[] = []
   #turnStartMs = 0
@@ -122,6 +124,7 @@ export class Meter {
 
   #endTurn(): void {
     const { work, worst } = this
+    this.longestTurnMs = Math.max(this.longestTurnMs, this.#workMs)
     worst.items = Math.max(worst.items, work.items)
     worst.bytes = Math.max(worst.bytes, work.bytes)
     worst.reads = Math.max(worst.reads, work.reads)

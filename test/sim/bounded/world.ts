@@ -19,6 +19,7 @@ const SIZES = { keys: 60_000, largeValues: 64, largeBytes: 128 * 1024, leases: 4
 
 const BIG_LEASE = 1n as LeaseId
 const RENEWED_LEASE = 2n as LeaseId
+const WRITERS = 100
 const TXN_OPS = 128
 const REQUEST_BYTES = 1_500_000
 const OPTIONS = {
@@ -79,7 +80,11 @@ export class World {
   }
 
   /** Runs requests at the same time under the meter, and returns the longest wait of a renewal meanwhile. */
-  async run(...kinds: readonly Kind[]): Promise<number> {
+  run(...kinds: readonly Kind[]): Promise<number> {
+    return this.#run(kinds)
+  }
+
+  async #run(kinds: readonly Kind[], beside?: () => unknown): Promise<number> {
     const { meter, cluster } = this
     await this.#fill(kinds.some((kind) => NEED_LEASES.includes(kind)))
     this.#isRunning = true
@@ -97,6 +102,7 @@ export class World {
     meter.start()
     try {
       void renewing()
+      beside?.()
       await meter.drive(Promise.all(kinds.map((kind) => this.requests[kind]())))
       await meter.drive(this.#node.member.commitBackend())
     } finally {
@@ -104,6 +110,37 @@ export class World {
       meter.stop()
     }
     return longestMs
+  }
+
+  /**
+   * Runs requests at the same time, while writers keep the member busy until they have all ended. Returns the number of
+   * writes, and the longest time for which a watcher of their key lacked the event of an acknowledged one.
+   */
+  async runUnderWrites(...kinds: readonly Kind[]): Promise<{ writes: number; lagMs: number }> {
+    const { clock } = this.cluster
+    const result = { writes: 0, lagMs: 0 }
+    const writing = async (): Promise<void> => {
+      while (this.#isRunning) {
+        await this.#client.call('Put', make(pb.PutRequest, { key: 'busy', value: 'v'.repeat(200) }))
+        result.writes++
+      }
+    }
+    const watching = async (): Promise<void> => {
+      const stream = await this.#watch({ key: 'busy' })
+      const writers = Array.from({ length: WRITERS }, writing)
+      while (this.#isRunning) {
+        const [writes, startedMs] = [result.writes, clock.monotonicMs()]
+        do await clock.yieldTurn()
+        while (stream.events < writes && this.#isRunning)
+        result.lagMs = Math.max(result.lagMs, clock.monotonicMs() - startedMs)
+      }
+      await Promise.all(writers)
+      stream.handler.onCancel('canceled')
+    }
+    let load: Promise<void> | undefined
+    await this.#run(kinds, () => (load = watching()))
+    await this.cluster.drive(load!)
+    return result
   }
 
   readonly requests = {

@@ -65,7 +65,7 @@ t.test('a compaction during a pass delivers complete revisions, then cancels the
   for (let i = 0; i < 10; i++) bench.commit(put('a'), put('b'), put('c'))
   bench.source.sliceMax = 4
   const client = bench.open().watch({ on: 'a', end: 'd', startRevision: 2 }).watch({ on: 'a', startRevision: 8 })
-  bench.turns.run(5)
+  for (let change = 0; change < 4; change++) bench.turns.run(1)
   t.equal(bench.source.reads, 1, 'one revision and a third were read')
   bench.source.compactRevision = 7
   bench.catchUp()

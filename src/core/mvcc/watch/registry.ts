@@ -12,7 +12,6 @@
 
 import { invariant } from '../../../base/index.js'
 import type { Steps, Scheduler, TaskQueue } from '../../../env/index.js'
-import { awaitSteps } from '../slices.js'
 import { Backlog, type WatchMemory } from './backlog.js'
 import { CatchUp, type CatchUpHost, type CatchUpLimits } from './catch-up.js'
 import { StepCost, UNITS_PER_EVENT } from './cost.js'
@@ -176,10 +175,15 @@ export class WatcherRegistry implements StreamHost, CatchUpHost {
   }
 
   after(fetch: Promise<void>, resume: () => void): void {
-    this.#catchUpTasks.run(awaitSteps(fetch), () => {
+    const goOn = (): void => {
       resume()
       this.#continueCatchUp()
-    })
+    }
+    fetch.then(goOn, (error: unknown) =>
+      this.#catchUpTasks.soon(() => {
+        throw error
+      }),
+    )
   }
 
   /** Offers free memory to the streams that wait for it, once those that were called before have taken theirs. */
