@@ -36,9 +36,9 @@ const SMALL_MS = 1
 /** Longest slice of a task while others of its queue wait. */
 const CROWDED_MS = 1
 
-export interface QueueOptions {
+interface QueueOptions {
   /** Receives the errors of later slices, which have no caller; the task is dropped. By default they are uncaught. */
-  readonly onFailure?: ((error: unknown) => void) | undefined
+  readonly onFailure?: (error: unknown) => void
   readonly isUrgent?: () => boolean
 }
 
@@ -86,8 +86,9 @@ class Scheduler {
   #isRunning = false
   /** Start of this turn, while the callback is due: the loop does not sleep then. */
   #startMs = 0
-  /** Time of this turn that is given to async code, which runs after the callback, and the part not yet used. */
+  /** Time of this turn that is given to async code, which runs after the callback. */
   #lentMs = 0
+  /** Start and end of the part of that time that is not yet counted. */
   #lentFromMs = 0
   #lentUntilMs = -Infinity
 

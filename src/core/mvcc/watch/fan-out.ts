@@ -61,10 +61,10 @@ export class FanOut {
   /** Keeps the revisions that are not sent yet. */
   #hold: Hold | undefined
 
-  constructor(registry: WatcherRegistry, { scheduler, onFailure }: RegistryOptions) {
+  constructor(registry: WatcherRegistry, { scheduler }: RegistryOptions) {
     this.#registry = registry
     this.#scheduler = scheduler
-    this.#tasks = scheduler.queue('large', { onFailure, isUrgent: () => true })
+    this.#tasks = scheduler.queue('large', { isUrgent: () => true })
   }
 
   /** Sends everything up to the registry's revision. `changes` are those of the only new revision. */

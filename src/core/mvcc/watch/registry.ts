@@ -27,8 +27,6 @@ export interface RegistryOptions {
   /** Returns the response header of this member with the given revision. The result is frozen. */
   readonly header: (revision: number) => etcdserverpb.ResponseHeader
   readonly scheduler: Scheduler
-  /** Receives the error of a failed fetch. By default it is uncaught. */
-  readonly onFailure?: (error: unknown) => void
   /** Called for the watchers of users after `permissionsChanged`. */
   readonly recheck?: WatchRecheck
   /** Responses above this encoded size are split for watchers that ask for it: max-request-bytes + 524288. */
@@ -80,7 +78,7 @@ export class WatcherRegistry implements StreamHost, CatchUpHost {
 
   constructor(
     source: WatchSource,
-    { fragmentBytes, header, scheduler, onFailure, recheck, memory }: RegistryOptions,
+    { fragmentBytes, header, scheduler, recheck, memory }: RegistryOptions,
     limits: WatchHubLimits,
   ) {
     this.limits = limits
@@ -91,8 +89,8 @@ export class WatcherRegistry implements StreamHost, CatchUpHost {
     this.revision = this.sentRevision = source.revision
     this.history = new RetainedHistory(source, limits.holdMs)
     this.backlog = new Backlog(limits.backlogBytes, memory)
-    this.tasks = scheduler.queue('large', { onFailure })
-    this.#catchUpTasks = scheduler.queue('large', { onFailure })
+    this.tasks = scheduler.queue('large')
+    this.#catchUpTasks = scheduler.queue('large')
     this.cost = new StepCost(limits.stepUnits)
     this.catchUp = new CatchUp(this)
     this.large = new LargeRevisions(this)
