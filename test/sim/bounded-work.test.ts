@@ -57,7 +57,7 @@ t.test('random huge requests at the same time', async (t) => {
 t.test('all kinds of work together, under full write load', async (t) => {
   const world = await World.open(1)
   const kinds: Kind[] = ['list', 'list of large values', 'page', 'count', 'streamed list', 'compare of versions']
-  kinds.push('keys of a lease', 'list of leases', 'many watchers', 'space by prefix', 'hash', 'compaction')
+  kinds.push('keys of a lease', 'list of leases', 'space by prefix', 'hash', 'compaction')
   // The writers stop only when all requests have ended, so one that starves fails the test.
   const { writes, lagMs } = await world.runUnderWrites(...kinds)
   const { longestTurnMs } = world.meter

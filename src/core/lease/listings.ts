@@ -3,7 +3,7 @@
 // than itself, and takes an entry at once that is deleted before the copy has reached it.
 
 /** Entries per step. */
-const STEP = 2048
+const STEP = 512
 
 interface Listing {
   readonly map: ReadonlyMap<unknown, unknown>
