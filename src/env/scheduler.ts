@@ -208,7 +208,7 @@ class Scheduler {
     let usedMs = 0
     do {
       let weights = 0
-      for (let i = 0; i < lanes.length; i++) weights += weightOf(lanes.at(i)!)
+      for (let i = 0; i < lanes.length; i++) weights += weightOf(lanes.at(i))
       // Each lane runs in each round, and later ones get what earlier ones leave.
       for (let left = lanes.length; left > 0; left--) {
         const lane = lanes.shift()!
@@ -368,7 +368,6 @@ const taskOf = <T>(steps: Steps<T>, done: Task<T>['done'], fail: Task['fail'], r
   isKept: false,
 })
 
-// eslint-disable-next-line require-yield -- one step has no pause
 function* single(step: () => void): Steps<void> {
   step()
 }
@@ -382,7 +381,7 @@ const byPriority = <T>(make: (priority: Priority) => T): Record<Priority, T> => 
 const weightOf = (lane: Lane): number => (lane.isUrgent() ? URGENT_WEIGHT : 1)
 
 function hasUrgent(lanes: RingQueue<Lane>): boolean {
-  for (let i = 0; i < lanes.length; i++) if (lanes.at(i)!.isUrgent()) return true
+  for (let i = 0; i < lanes.length; i++) if (lanes.at(i).isUrgent()) return true
   return false
 }
 

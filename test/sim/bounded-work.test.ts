@@ -15,7 +15,7 @@ t.setTimeout(0)
 const TURN_MAX: Work = { items: 40_000, bytes: 3 * 1024 * 1024, reads: 1 }
 /** Simulated time, on a machine that needs 5 µs for an item. */
 const RENEWAL_MS_MAX = 250
-/** The scheduler's 16 ms, and one step beyond them in each queue; a step takes this machine up to 20 ms. */
+/** The scheduler's 16 ms, and one step beyond them in each queue. Steps are long on this slow machine. */
 const WHOLE_TURN_MS_MAX = 80
 /** A watcher catches up with megabytes of events in one response. */
 const LARGE_CATCH_UP_SEED = 776529555
