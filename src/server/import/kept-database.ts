@@ -47,7 +47,7 @@ const LOG_LIMIT_FACTOR = 4
 const RECORD_BYTES = 40
 /** Failed refreshes in a row, one a tick, after which the file is removed. */
 const ATTEMPTS = 3
-/** A refresh works for this long at a time. */
+/** A write works for this long at a time. */
 const WORK_MS = 0.5
 /** Pause of a refresh after each such time. */
 const REST_MS = 1
@@ -499,9 +499,9 @@ export class KeptDatabase {
     let restedMs = clock.monotonicMs()
     return async () => {
       signal.throwIfAborted()
+      if (clock.monotonicMs() - restedMs < WORK_MS) return
+      await rest?.()
       await schedulerOf(clock).pause('background')
-      if (rest === undefined || clock.monotonicMs() - restedMs < WORK_MS) return
-      await rest()
       restedMs = clock.monotonicMs()
     }
   }
