@@ -11,7 +11,7 @@ export default {
     '{src,test}/**/*.test.ts',
     '{scripts,bench}/*.mjs',
     // Programs that tests and benchmarks start by their path.
-    'bench/support/load-keys.mjs',
+    'bench/support/{load-keys,counted-member}.mjs',
     'scripts/coverage/record.cjs',
     'scripts/test/current-tap.mjs',
     'test/integration/embed/{rounds,client-rounds}.ts',
@@ -34,5 +34,16 @@ export default {
     'node-gyp-build',
   ],
   // System programs; scripts/tools.mjs and the tests check for them.
-  ignoreBinaries: ['cc', 'flock', 'go', 'nsenter', 'openssl', 'prlimit', 'systemd-analyze', 'umount', 'unshare'],
+  ignoreBinaries: [
+    'cc',
+    'flock',
+    'go',
+    'nsenter',
+    'openssl',
+    'perf',
+    'prlimit',
+    'systemd-analyze',
+    'umount',
+    'unshare',
+  ],
 }

@@ -1,125 +1,250 @@
-// Kubernetes' traffic on etcd 3.7 and on quorate in turn, with a fresh cluster for each pair of rows. Prints a Markdown
-// table; docs/bench.md has the method. Needs a build, Go, and a quiet machine:
+// Kubernetes' traffic on etcd 3.7, on releases of quorate and on this build, each on a fresh cluster, in alternating
+// rounds. Prints Markdown tables of medians, also when it is interrupted; docs/bench.md has the method. Needs a build,
+// Go, and a quiet machine:
 //
-//   node bench/kubernetes.mjs [--rounds 3] [--only one,three,slow-disk,api-server] [--contender etcd|quorate]
-//                             [--seconds 21]
-import { execFile, execFileSync } from 'node:child_process'
+//   node bench/kubernetes.mjs [--rounds 5] [--contender etcd,COMMIT,quorate] [--only three,one,slow-disk,api-server]
+//                             [--scale 1] [--record FILE]
+//   node bench/kubernetes.mjs --only counts [--rounds 1]
+//
+// --scale multiplies the length of each phase. --record appends each run to FILE, and skips the runs that it has.
+import { execFileSync, spawn } from 'node:child_process'
+import { once } from 'node:events'
 import { join } from 'node:path'
-import { parseArgs, promisify } from 'node:util'
+import { createInterface } from 'node:readline'
+import { parseArgs } from 'node:util'
 import { CertificateLab } from '#support/net/tls/certificates.js'
 import { ApiServer } from '../dist-test/test/ecosystem/kubernetes/api-server.js'
+import { buildRelease, cannotBuild } from '../dist-test/test/integration/upgrade/build-release.js'
+import { RELEASES } from '../dist-test/test/integration/upgrade/releases.js'
 import { waitFor } from '../dist-test/test/support/wait.js'
 import { Workbench } from '../dist-test/test/support/workbench.js'
 import { missingTool } from '../scripts/tools.mjs'
 import { BenchCluster } from './support/bench-cluster.mjs'
-import { median } from './support/report.mjs'
+import { COUNTING_FLAGS, cannotCount, startCounting } from './support/member-counts.mjs'
+import { Rounds } from './support/rounds.mjs'
 
-const WARMUP_SECONDS = 6
 const SAMPLE_MS = 250
 const CONFIG_MAPS = '/api/v1/namespaces/default/configmaps'
 const API_WRITERS = 32
+/** Keeps the leader through the stalls of a busy machine. */
+const PATIENT = ['--election-timeout=8000']
 
+/** `run` measures a started cluster, and returns its figures by row. */
 const SETUPS = {
-  one: { title: 'one member', members: 1, rate: 1000 },
-  three: { title: 'three members', members: 3, rate: 500 },
-  'slow-disk': { title: 'one member, syncs 2 ms slower', members: 1, rate: 1000, syncDelayMs: 2, needs: 'strace' },
-  'api-server': { title: 'one member under kube-apiserver', members: 1, needs: 'kube-apiserver' },
-}
-const COLUMNS = {
-  'updates/s': 'rate',
-  'CPU per update, us': 'cpuUs',
-  'p99 of updates, ms': 'updateP99Ms',
-  'p99 to the watch event, ms': 'eventP99Ms',
-  'p99 of pages, ms': 'pageP99Ms',
-  'MiB per member': 'peakMib',
+  three: { title: 'Three members', members: 3, run: threeMembers },
+  one: { title: 'One member', members: 1, run: oneMember },
+  'slow-disk': { title: 'One member, syncs 2 ms slower', members: 1, run: oneMember, syncDelayMs: 2, needs: 'strace' },
+  'api-server': { title: 'One member under kube-apiserver', members: 1, run: underApiServer, needs: 'kube-apiserver' },
+  counts: { title: 'Per update', members: 3, run: counts, nodeFlags: COUNTING_FLAGS, flags: PATIENT },
 }
 
 const { values: options } = parseArgs({
   options: {
-    rounds: { type: 'string', default: '3' },
-    seconds: { type: 'string', default: '21' },
-    only: { type: 'string', default: Object.keys(SETUPS).join() },
-    contender: { type: 'string', default: 'etcd,quorate' },
+    rounds: { type: 'string', default: '5' },
+    scale: { type: 'string', default: '1' },
+    only: { type: 'string', default: 'three' },
+    contender: { type: 'string', default: `etcd,${RELEASES.at(-1).commit},quorate` },
+    record: { type: 'string' },
   },
 })
-const seconds = Number(options.seconds)
-const setups = options.only.split(',').map((name) => SETUPS[name] ?? refuse(`--only takes ${Object.keys(SETUPS)}`))
-const kinds = options.contender.split(',')
-if (!kinds.every((kind) => kind === 'etcd' || kind === 'quorate')) refuse('--contender takes etcd or quorate')
-for (const need of ['go', 'openssl', kinds.includes('etcd') && 'etcd 3.7', ...setups.map(({ needs }) => needs)]) {
+const [roundCount, scale] = [Number(options.rounds), Number(options.scale)]
+if (!Number.isInteger(roundCount) || roundCount < 1) refuse('--rounds takes a positive integer')
+if (!(scale > 0 && scale < Infinity)) refuse('--scale takes a positive number')
+const setups = options.only
+  .split(',')
+  .map((name) => (Object.hasOwn(SETUPS, name) ? SETUPS[name] : refuse(`--only takes ${Object.keys(SETUPS)}`)))
+const contenders = options.contender.split(',')
+const commits = contenders.filter((name) => name !== 'etcd' && name !== 'quorate')
+for (const commit of commits)
+  if (cannotBuild(commit)) refuse(`--contender takes etcd, quorate or a commit: ${cannotBuild(commit)}`)
+for (const need of ['go', 'openssl', contenders.includes('etcd') && 'etcd 3.7', ...setups.map(({ needs }) => needs)]) {
   if (need && missingTool(need) !== undefined) refuse(missingTool(need))
 }
+if (setups.includes(SETUPS.counts) && cannotCount()) refuse(cannotCount())
 
+const rounds = new Rounds(contenders, options.record)
 const workbench = new Workbench()
 const lab = workbench.own(new CertificateLab())
 lab.createCa('ca')
 for (const name of ['server', 'client']) lab.certificate('ca', name)
+const programs = new Map(commits.map((commit) => [commit, buildRelease(commit, workbench.directory())]))
 const generator = join(workbench.directory(), 'kubernetes-load')
 execFileSync('go', ['build', '-o', generator, '.'], {
   cwd: new URL('kubernetes-load', import.meta.url),
   stdio: 'inherit',
 })
 
-/** Figures of each round, by row and contender. */
-const results = new Map()
-for (let round = 0; round < Number(options.rounds); round++)
-  for (const setup of setups) for (const kind of kinds) await runSetup(setup, kind)
-await workbench.close()
-
-printLine(['load', ...Object.keys(COLUMNS)])
-printLine(['---', ...Object.keys(COLUMNS).map(() => '---')])
-for (const [row, byKind] of results) {
-  const cell = (field) =>
-    kinds.map((kind) => median(byKind[kind].map((run) => run[field]))?.toFixed(0) ?? '-').join(' / ')
-  printLine([row, ...Object.values(COLUMNS).map(cell)])
+for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) {
+  process.once(signal, () => {
+    console.log(rounds.markdown())
+    lab.close()
+    process.exit(1)
+  })
 }
-console.log(`\nFigures: ${kinds.join(' / ')}, medians of ${options.rounds} rounds.`)
+for (let round = 0; round < roundCount; round++) {
+  for (const setup of setups)
+    for (const contender of rounds.orderOf(round))
+      await rounds.run(setup.title, round, contender, () => runSetup(setup, contender))
+}
+await workbench.close()
+console.log(rounds.markdown())
+if (rounds.hasFailures) process.exitCode = 1
 
-async function runSetup({ title, members, rate, syncDelayMs }, kind) {
+async function runSetup({ members, run, syncDelayMs, nodeFlags, flags = [] }, contender) {
   const tls = ['--cert-file', `${lab.path('server')}.crt`, '--key-file', `${lab.path('server')}.key`]
-  const flags = [...tls, '--quota-backend-bytes=8589934592']
-  const cluster = new BenchCluster(kind, { members, flags, ca: lab.text('ca.crt'), syncDelayMs })
-  const record = async (row, load) => {
-    const figures = await measure(cluster, load)
-    console.error(`${title}, ${row}, ${kind}: ${JSON.stringify(figures)}`)
-    const byKind = results.get(`${title}, ${row}`) ?? { etcd: [], quorate: [] }
-    results.set(`${title}, ${row}`, byKind)
-    byKind[kind].push(figures)
-  }
+  const cluster = new BenchCluster(contender === 'etcd' ? 'etcd' : 'quorate', {
+    members,
+    flags: [...tls, '--quota-backend-bytes=8589934592', ...flags],
+    ca: lab.text('ca.crt'),
+    program: programs.get(contender),
+    syncDelayMs,
+    nodeFlags,
+  })
   try {
     await cluster.start()
-    const urls = cluster.servers.map(({ port }) => `https://127.0.0.1:${port}`)
-    if (rate === undefined) return await underApiServer(urls, record)
-    await generate(urls, '-create')
-    await generate(urls, `-duration=${WARMUP_SECONDS}s`)
-    await record(`${rate} updates/s`, () => generate(urls, `-duration=${seconds}s`, `-rate=${rate}`))
-    await record('flat out', () => generate(urls, `-duration=${seconds / 2}s`))
+    return await run(cluster)
   } finally {
     await cluster.close()
   }
 }
 
-async function generate(urls, ...flags) {
-  const { stdout } = await promisify(execFile)(generator, [`-endpoints=${urls}`, `-ca=${lab.path('ca')}.crt`, ...flags])
-  return stdout === '' ? undefined : JSON.parse(stdout)
+async function threeMembers(cluster) {
+  await generate(cluster, ['-create'])
+  const first = await generate(cluster, [lasting(8)])
+  const next = await generate(cluster, [lasting(10)], measure)
+  const paced = await generate(cluster, [lasting(14), '-rate=300'], measure)
+  const [leader] = await cluster.leaderFirst()
+  const failover = await generate(cluster, [lasting(10), `-kill=${leader.pid}`])
+  return {
+    [`updates/s, the first ${seconds(8)} after loading`]: first.rate,
+    [`updates/s, the next ${seconds(10)}`]: next.rate,
+    '... p99 of updates, ms': next.updateP99Ms,
+    '... p99 of watch events, ms': next.eventP99Ms,
+    '... p99 of pages, ms': next.pageP99Ms,
+    "... the leader's main thread per update, µs": next.mainThreadUs,
+    [`300 updates/s: CPU in ${seconds(14)}, s`]: paced.cpuSeconds,
+    '... anonymous memory of all three, MiB': paced.peakMib,
+    "... the leader's main thread per update at that rate, µs": paced.mainThreadUs,
+    [`updates in the ${seconds(10)} after the leader's death`]: failover.inTime,
+    '... longest time without an update, ms': failover.gapMs,
+    '... p99 of watch events in that time, ms': failover.eventP99Ms,
+    '... slowest watch event, ms': failover.eventMaxMs,
+  }
 }
 
-/** Adds the CPU time of all members, and their mean anonymous memory at its peak, to the figures of `load`. */
-async function measure(cluster, load) {
-  const { servers } = cluster
+async function oneMember(cluster) {
+  await generate(cluster, ['-create'])
+  await generate(cluster, [lasting(6)])
+  return {
+    ...rowsOf('1,000 updates/s', await generate(cluster, [lasting(21), '-rate=1000'], measure)),
+    ...rowsOf('flat out', await generate(cluster, [lasting(10)], measure)),
+  }
+}
+
+function rowsOf(load, figures) {
+  return {
+    [`${load}: updates/s`]: figures.rate,
+    [`${load}: CPU per update, µs`]: (figures.cpuSeconds * 1e6) / figures.updates,
+    [`${load}: p99 of updates, ms`]: figures.updateP99Ms,
+    [`${load}: p99 of watch events, ms`]: figures.eventP99Ms,
+    [`${load}: p99 of pages, ms`]: figures.pageP99Ms,
+    [`${load}: anonymous memory, MiB`]: figures.peakMib,
+  }
+}
+
+/** Both loads have a fixed number of updates. Each figure is a list with one count for each role. */
+async function counts(cluster) {
+  const count = async (servers, load) => {
+    const stops = await Promise.all(servers.map(startCounting))
+    const { updates } = await load()
+    const members = await Promise.all(stops.map((stop) => stop()))
+    if ((await cluster.leaderFirst())[0] !== servers[0]) throw new Error('the leader has changed')
+    return Object.keys(members[0]).map((name) => [name, members.map((member) => member[name] / updates)])
+  }
+  await generate(cluster, ['-create'])
+  // Lets V8 compile the path, and the stores write what was loaded.
+  await generate(cluster, [`-alone=${Math.ceil(2000 * scale)}`])
+  const alone = await generate(cluster, [`-alone=${Math.ceil(2000 * scale)}`], (servers, load) =>
+    count(servers.slice(0, 2), load),
+  )
+  const paced = await generate(cluster, [lasting(14), '-rate=300'], count)
+  return Object.fromEntries([
+    ...alone.map(([name, figures]) => [`one at a time (leader / follower): ${name}`, figures]),
+    ...paced.map(([name, figures]) => [`300/s (leader / follower with lists / follower): ${name}`, figures]),
+  ])
+}
+
+function lasting(fullSeconds) {
+  return `-duration=${(fullSeconds * scale).toFixed(3)}s`
+}
+
+function seconds(fullSeconds) {
+  return `${Number((fullSeconds * scale).toFixed(3))} s`
+}
+
+function urlOf({ port }) {
+  return `https://127.0.0.1:${port}`
+}
+
+/** Runs the generator. Once it is ready, `around` gets the servers, the leader first, and a function that starts it. */
+async function generate(cluster, flags, around = (_, load) => load()) {
+  const servers = await cluster.leaderFirst()
+  const args = [`-endpoints=${servers.map(urlOf)}`, `-ca=${lab.path('ca')}.crt`, ...flags]
+  const child = spawn(generator, args, { stdio: ['pipe', 'pipe', 'inherit'], timeout: 300_000 * Math.max(1, scale) })
+  const end = () => child.kill()
+  process.once('exit', end)
+  const exited = once(child, 'close')
+  const lines = createInterface(child.stdout)[Symbol.asyncIterator]()
+  const nextLine = async () => {
+    const { done, value } = await lines.next()
+    if (done && (await exited)[0] !== 0) throw new Error(`the load failed: ${flags.join(' ')}`)
+    return value
+  }
+  try {
+    if ((await nextLine()) === undefined) return undefined
+    return await around(servers, async () => {
+      child.stdin.end('\n')
+      return JSON.parse(await nextLine())
+    })
+  } finally {
+    process.off('exit', end)
+    end()
+  }
+}
+
+/** Adds to the figures of `load` the CPU time and peak anonymous memory of all members, and the leader's busy time. */
+async function measure(servers, load) {
+  const sum = (of) => servers.reduce((total, server) => total + of(server), 0)
+  const [leader] = servers
   let peakMib = 0
+  let lost
   const sample = () => {
-    peakMib = Math.max(peakMib, servers.reduce((sum, server) => sum + server.memory().ownMib, 0) / servers.length)
+    try {
+      peakMib = Math.max(
+        peakMib,
+        sum((server) => server.memory().ownMib),
+      )
+    } catch (error) {
+      lost = error
+    }
   }
   const timer = setInterval(sample, SAMPLE_MS)
-  const before = cluster.cpuSeconds()
+  const [cpuBefore, busyBefore] = [sum((server) => server.cpuSeconds()), leader.mainThreadSeconds()]
   const figures = await load().finally(() => clearInterval(timer))
-  return { ...figures, peakMib, cpuUs: ((cluster.cpuSeconds() - before) * 1e6) / figures.updates }
+  if (lost !== undefined) throw new Error('a member has exited', { cause: lost })
+  const busyUs = ((leader.mainThreadSeconds() - busyBefore) * 1e6) / figures.updates
+  return {
+    ...figures,
+    peakMib,
+    cpuSeconds: sum((server) => server.cpuSeconds()) - cpuBefore,
+    // Go spreads etcd's work over its threads.
+    mainThreadUs: leader.kind === 'etcd' ? undefined : busyUs,
+  }
 }
 
 /** Each writer replaces a ConfigMap of 4 kB again and again, and one client watches them all. */
-async function underApiServer(urls, record) {
-  const api = await ApiServer.start(workbench, lab, urls)
+async function underApiServer(cluster) {
+  const api = await ApiServer.start(workbench, lab, cluster.servers.map(urlOf))
   try {
     const send = async (method, path, metadata) => {
       const { code, body } = await api.call(method, path, {
@@ -149,8 +274,8 @@ async function underApiServer(urls, record) {
       await waitFor('the last events', () => delays.length >= latencies.length)
       return { updates: latencies.length, rate, updateP99Ms: p99(latencies), eventP99Ms: p99(delays) }
     }
-    await load(WARMUP_SECONDS)
-    await record('flat out', () => load(seconds / 2))
+    await load(6 * scale)
+    return rowsOf('flat out', await measure(cluster.servers, () => load(10 * scale)))
   } finally {
     await api.stop()
   }
@@ -158,10 +283,6 @@ async function underApiServer(urls, record) {
 
 function p99(numbers) {
   return numbers.sort((a, b) => a - b)[Math.floor(numbers.length * 0.99)]
-}
-
-function printLine(cells) {
-  console.log(`| ${cells.join(' | ')} |`)
 }
 
 function refuse(text) {

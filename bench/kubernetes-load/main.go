@@ -1,13 +1,16 @@
 // Loads a store as three API servers of Kubernetes do, through the client that they use, and prints one line of JSON.
+// Before the first update it prints "ready" and waits for a line, so that its preparation is not measured.
 // bench/kubernetes.mjs builds and runs it; docs/bench.md describes the traffic.
 package main
 
 import (
+	"bufio"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/binary"
 	"encoding/json"
+	"errors"
 	"flag"
 	"fmt"
 	"log"
@@ -16,8 +19,10 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 )
@@ -28,19 +33,29 @@ const (
 	podCount   = 20_000
 	nodeCount  = 5_000
 	pageKeys   = 500
-	listEvery  = 5 * time.Second
+	// A prime, which spreads consecutive updates over the objects and their sizes.
+	stride    = 7919
+	listEvery = 5 * time.Second
 	// Kubernetes compacts every five minutes. A run is shorter, and should contain a compaction.
 	compactEvery = 20 * time.Second
 	// Time for the watchers to receive their last events.
 	drainTimeout = 60 * time.Second
+	// Time of traffic before the leader is killed, and the pause before a failed request is repeated.
+	killAfter  = 2 * time.Second
+	retryAfter = 50 * time.Millisecond
 )
 
 var (
-	endpoints = flag.String("endpoints", "", "URLs of the members, separated by commas")
+	endpoints = flag.String("endpoints", "", "URLs of the members, separated by commas; the leader first")
 	caFile    = flag.String("ca", "", "file with the CA of the members")
 	create    = flag.Bool("create", false, "store the objects, and exit")
 	rate      = flag.Int("rate", 0, "updates per second; 0 is as many as possible")
 	duration  = flag.Duration("duration", 10*time.Second, "time for which updates are sent")
+	alone     = flag.Int("alone", 0, "send only this many updates, one at a time, to the leader")
+	leaderPid = flag.Int("kill", 0, "process of the leader; kill it, and measure from then on")
+
+	// Requests may fail once the leader is killed.
+	isKilled atomic.Bool
 
 	started = time.Now()
 	noise   = make([]byte, 1<<16)
@@ -70,25 +85,60 @@ func (r *resource) value(i int) string {
 	return string(append(value, noise[rand.IntN(len(noise)-size):][:size]...))
 }
 
+type sample struct {
+	end  time.Time
+	took time.Duration
+}
+
 type samples struct {
 	sync.Mutex
-	all []time.Duration
+	all []sample
 }
 
-func (s *samples) add(d time.Duration) {
+func (s *samples) add(took time.Duration) {
 	s.Lock()
 	defer s.Unlock()
-	s.all = append(s.all, d)
+	s.all = append(s.all, sample{time.Now(), took})
 }
 
-func (s *samples) p99Ms() float64 {
+// quantileMs considers the samples that ended after `from`. It returns nil if there are none.
+func (s *samples) quantileMs(share float64, from time.Time) any {
 	s.Lock()
 	defer s.Unlock()
-	if len(s.all) == 0 {
-		log.Fatal("a figure has no samples")
+	var times []time.Duration
+	for _, each := range s.all {
+		if each.end.After(from) {
+			times = append(times, each.took)
+		}
 	}
-	slices.Sort(s.all)
-	return s.all[len(s.all)*99/100].Seconds() * 1000
+	if len(times) == 0 {
+		return nil
+	}
+	slices.Sort(times)
+	return times[int(share*float64(len(times)-1))].Seconds() * 1000
+}
+
+// within returns the number of samples that ended between two times, and the longest time in which none did.
+func (s *samples) within(from, to time.Time) (count int, gap time.Duration) {
+	last := from
+	for _, each := range s.all {
+		if each.end.After(from) && each.end.Before(to) {
+			count, gap, last = count+1, max(gap, each.end.Sub(last)), each.end
+		}
+	}
+	return count, max(gap, to.Sub(last))
+}
+
+// failed reports whether a request must be repeated. Before the leader's death an error ends the run.
+func failed(err error) bool {
+	if err == nil {
+		return false
+	}
+	if !isKilled.Load() {
+		log.Fatal(err)
+	}
+	time.Sleep(retryAfter)
+	return true
 }
 
 func must[T any](value T, err error) T {
@@ -98,12 +148,16 @@ func must[T any](value T, err error) T {
 	return value
 }
 
-func connect(server int) *clientv3.Client {
+func url(server int) string {
 	urls := strings.Split(*endpoints, ",")
+	return urls[server%len(urls)]
+}
+
+func connect(server int) *clientv3.Client {
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM(must(os.ReadFile(*caFile)))
 	return must(clientv3.New(clientv3.Config{
-		Endpoints: []string{urls[server%len(urls)]},
+		Endpoints: []string{url(server)},
 		TLS:       &tls.Config{RootCAs: roots},
 		Logger:    zap.NewNop(),
 	}))
@@ -128,27 +182,73 @@ func main() {
 		})
 		return
 	}
-	var updates, events, pages samples
 	var revision int64
 	for _, r := range resources {
 		revision = r.readRevisions(clients[0])
+	}
+	if *alone > 0 {
+		awaitStart()
+		for n := range *alone {
+			r := resources[n%len(resources)]
+			r.update(clients[0], n*stride%r.count)
+		}
+		report(map[string]any{"updates": *alone})
+		return
+	}
+	var updates, events, pages samples
+	ofLeader := []*clientv3.Client{clients[0]}
+	for _, r := range resources {
 		for server := range apiServers {
-			go r.watch(connect(server), revision+1, &events)
+			// If the leader is to be killed, it has all watchers, so that all must resume.
+			if *leaderPid != 0 {
+				server = 0
+			}
+			client := connect(server)
+			ofLeader = append(ofLeader, client)
+			go r.watch(client, revision+1, &events)
 		}
 	}
+	awaitStart()
 	go list(clients[1], &pages)
 	go compact(clients[0], revision)
-	from := time.Now()
-	eachWriter(func(writer int) { write(clients[writer%apiServers], writer, from, &updates) })
-	took := time.Since(from)
+	begin := time.Now()
+	from := begin
+	if *leaderPid != 0 {
+		from = begin.Add(killAfter)
+		time.AfterFunc(killAfter, func() { killLeader(ofLeader) })
+	}
+	to := from.Add(*duration)
+	eachWriter(func(writer int) { write(clients[writer%apiServers], writer, begin, to, &updates) })
 	awaitEvents(&events, apiServers*len(updates.all))
-	must(0, json.NewEncoder(os.Stdout).Encode(map[string]float64{
-		"updates":     float64(len(updates.all)),
-		"rate":        float64(len(updates.all)) / took.Seconds(),
-		"updateP99Ms": updates.p99Ms(),
-		"eventP99Ms":  events.p99Ms(),
-		"pageP99Ms":   pages.p99Ms(),
-	}))
+	inTime, gap := updates.within(from, to)
+	report(map[string]any{
+		"updates":     len(updates.all),
+		"inTime":      inTime,
+		"rate":        float64(inTime) / duration.Seconds(),
+		"gapMs":       gap.Seconds() * 1000,
+		"updateP99Ms": updates.quantileMs(0.99, from),
+		"eventP99Ms":  events.quantileMs(0.99, from),
+		"eventMaxMs":  events.quantileMs(1, from),
+		"pageP99Ms":   pages.quantileMs(0.99, from),
+	})
+}
+
+func awaitStart() {
+	fmt.Println("ready")
+	must(bufio.NewReader(os.Stdin).ReadString('\n'))
+}
+
+func report(figures map[string]any) {
+	must(0, json.NewEncoder(os.Stdout).Encode(figures))
+}
+
+// killLeader moves the leader's clients to the other two members, as a load balancer would.
+func killLeader(clients []*clientv3.Client) {
+	isKilled.Store(true)
+	must(0, must(os.FindProcess(*leaderPid)).Kill())
+	for i, client := range clients {
+		client.SetEndpoints(url(1 + i%2))
+	}
 }
 
 func eachWriter(run func(writer int)) {
@@ -172,40 +272,62 @@ func (r *resource) readRevisions(client *clientv3.Client) int64 {
 	return response.Header.Revision
 }
 
-// write updates random objects by compare-and-swap. At a fixed rate, latency counts from the time that an update was due.
-func write(client *clientv3.Client, writer int, from time.Time, latencies *samples) {
-	for n := writer; time.Since(from) < *duration; n += writers {
+// write updates random objects. At a fixed rate, latency counts from the time that an update was due.
+func write(client *clientv3.Client, writer int, from, to time.Time, latencies *samples) {
+	random := rand.New(rand.NewPCG(uint64(writer), uint64(pods.revisions[writer])))
+	for n := writer; ; n += writers {
 		due := time.Now()
 		if *rate > 0 {
 			due = from.Add(time.Duration(n) * time.Second / time.Duration(*rate))
-			if due.Sub(from) >= *duration {
-				return
-			}
-			time.Sleep(time.Until(due))
 		}
-		r := resources[rand.IntN(len(resources))]
-		i := rand.IntN(r.count/writers)*writers + writer
-		key := r.key(i)
-		response := must(client.Txn(context.Background()).
-			If(clientv3.Compare(clientv3.ModRevision(key), "=", r.revisions[i])).
-			Then(clientv3.OpPut(key, r.value(i))).
-			Else(clientv3.OpGet(key)).
-			Commit())
-		if !response.Succeeded {
-			log.Fatalf("%s was changed by nobody", key)
+		if !due.Before(to) {
+			return
 		}
-		r.revisions[i] = response.Header.Revision
+		time.Sleep(time.Until(due))
+		r := resources[random.IntN(len(resources))]
+		r.update(client, random.IntN(r.count/writers)*writers+writer)
 		latencies.add(time.Since(due))
 	}
 }
 
-func (r *resource) watch(client *clientv3.Client, revision int64, delays *samples) {
-	ctx := clientv3.WithRequireLeader(context.Background())
-	options := []clientv3.OpOption{clientv3.WithPrefix(), clientv3.WithPrevKV(), clientv3.WithProgressNotify()}
-	for response := range client.Watch(ctx, r.prefix, append(options, clientv3.WithRev(revision))...) {
-		for _, event := range must(response.Events, response.Err()) {
-			delays.add(time.Since(started) - time.Duration(binary.BigEndian.Uint64(event.Kv.Value)))
+// update changes an object exactly once, by compare-and-swap: an attempt that failed may have taken effect.
+func (r *resource) update(client *clientv3.Client, i int) {
+	key := r.key(i)
+	for attempt := 0; ; attempt++ {
+		response, err := client.Txn(context.Background()).
+			If(clientv3.Compare(clientv3.ModRevision(key), "=", r.revisions[i])).
+			Then(clientv3.OpPut(key, r.value(i))).
+			Else(clientv3.OpGet(key)).
+			Commit()
+		switch {
+		case failed(err):
+			continue
+		case response.Succeeded:
+			r.revisions[i] = response.Header.Revision
+		case attempt > 0:
+			r.revisions[i] = response.Responses[0].GetResponseRange().Kvs[0].ModRevision
+		default:
+			log.Fatalf("%s was changed by nobody", key)
 		}
+		return
+	}
+}
+
+// watch resumes after its last event when a member without a leader ends it.
+func (r *resource) watch(client *clientv3.Client, revision int64, delays *samples) {
+	options := []clientv3.OpOption{clientv3.WithPrefix(), clientv3.WithPrevKV(), clientv3.WithProgressNotify()}
+	for {
+		ctx, cancel := context.WithCancel(clientv3.WithRequireLeader(context.Background()))
+		for response := range client.Watch(ctx, r.prefix, append(options, clientv3.WithRev(revision))...) {
+			if failed(response.Err()) {
+				break
+			}
+			for _, event := range response.Events {
+				delays.add(time.Since(started) - time.Duration(binary.BigEndian.Uint64(event.Kv.Value)))
+				revision = event.Kv.ModRevision + 1
+			}
+		}
+		cancel()
 	}
 }
 
@@ -229,7 +351,10 @@ func list(client *clientv3.Client, latencies *samples) {
 	for ; ; time.Sleep(listEvery) {
 		for key, revision, more := pods.prefix, int64(0), true; more; {
 			sent := time.Now()
-			page := must(client.Get(context.Background(), key, end, clientv3.WithLimit(pageKeys), clientv3.WithRev(revision)))
+			page, err := client.Get(context.Background(), key, end, clientv3.WithLimit(pageKeys), clientv3.WithRev(revision))
+			if failed(err) {
+				continue
+			}
 			latencies.add(time.Since(sent))
 			if revision == 0 {
 				revision = page.Header.Revision
@@ -242,7 +367,11 @@ func list(client *clientv3.Client, latencies *samples) {
 // compact removes the history before the revision of its previous round.
 func compact(client *clientv3.Client, revision int64) {
 	for ; ; time.Sleep(compactEvery) {
-		must(client.Compact(context.Background(), revision))
-		revision = must(client.Get(context.Background(), "/")).Header.Revision
+		if _, err := client.Compact(context.Background(), revision); !errors.Is(err, rpctypes.ErrCompacted) {
+			failed(err)
+		}
+		if response, err := client.Get(context.Background(), "/"); !failed(err) {
+			revision = response.Header.Revision
+		}
 	}
 }

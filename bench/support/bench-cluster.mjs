@@ -38,9 +38,16 @@ export class BenchCluster {
   /** Returns the targets of the load: the `leader`, or `all` members. */
   async targets(where = 'leader') {
     if (where === 'all') return this.#servers.map(({ target }) => target)
-    if (this.#servers.length === 1) return [this.#servers[0].target]
+    return [(await this.leaderFirst())[0].target]
+  }
+
+  /** Returns the servers, with the leader first. */
+  async leaderFirst() {
+    const servers = this.#servers
+    if (servers.length === 1) return servers
     const findLeader = async () => {
-      for (const server of this.#servers) if (await server.isLeader()) return [server.target]
+      for (const server of servers)
+        if (await server.isLeader()) return [server, ...servers.filter((other) => other !== server)]
     }
     return waitFor(`leader of ${this.#kind}`, findLeader, { timeoutMs: LEADER_TIMEOUT_MS, intervalMs: 50 })
   }

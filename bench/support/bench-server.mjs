@@ -35,7 +35,7 @@ export class BenchServer {
   #metricsPort = 0
   port = 0
 
-  /** `ca`: certificate (PEM) that clients check; the flags must name it and its key. */
+  /** `ca`: certificate (PEM) that clients check; the flags must name it and its key. `program`: a build of quorate. */
   constructor(
     kind,
     {
@@ -44,12 +44,13 @@ export class BenchServer {
       name = 'default',
       ca,
       etcd = findTool('etcd', '3.7'),
+      program = join(repositoryRoot, 'bin/quorate.js'),
       proxy = false,
       syncDelayMs = 0,
     } = {},
   ) {
     this.#kind = kind
-    this.#command = kind === 'etcd' ? [etcd] : [process.execPath, ...nodeFlags, join(repositoryRoot, 'bin/quorate.js')]
+    this.#command = kind === 'etcd' ? [etcd] : [process.execPath, ...nodeFlags, program]
     this.#flags = flags
     this.#name = name
     this.ca = ca
@@ -176,6 +177,11 @@ export class BenchServer {
   /** Returns the user and system time of the process so far. */
   cpuSeconds() {
     return cpuSecondsOf(this.pid)
+  }
+
+  /** Returns the time for which the main thread has run so far. */
+  mainThreadSeconds() {
+    return Number.parseInt(readFileSync(`/proc/${this.pid}/task/${this.pid}/schedstat`, 'utf8')) / 1e9
   }
 
   /** Restarts the measurement of `memory().peakMib`. */

@@ -1,0 +1,65 @@
+// The work of three simulated members for an update of 2,000 bytes is that of testdata/costs.json. Each figure is a
+// list: the leader, and the two followers. After a deliberate change, `REWRITE=1` writes the file anew.
+import { readFileSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { pathToFileURL } from 'node:url'
+import { countBytes } from '../support/byte-counts.js'
+import { repositoryRoot } from '../support/repository.js'
+import type { Costs, Load } from './server/costs.js'
+
+const PATH = join(repositoryRoot, 'test/sim/testdata/costs.json')
+const PRODUCT = pathToFileURL(join(repositoryRoot, 'dist/')).href
+/** A change of timing alone moves the batches a little. A figure that has fallen must be recorded, to stay held. */
+const RISE_MAX = 1.05
+const FALL_MAX = 0.85
+/** Covers two rare operations more or less in a run. */
+const SLACK = 0.011
+
+const LOADS: Record<string, Load> = {
+  'one writer at the leader': { writers: 1, hasReaders: false },
+  '20 writers, with watchers and a list': { writers: 20, hasReaders: true },
+}
+
+/** The simulated disks and sockets copy too, and so does Node.js, differently in each version. */
+function isCalledByProduct(): boolean {
+  const before = { stackTraceLimit: Error.stackTraceLimit, prepareStackTrace: Reflect.get(Error, 'prepareStackTrace') }
+  // This function, two callbacks, the wrapper, and its caller.
+  Error.stackTraceLimit = 5
+  Error.prepareStackTrace = (_, sites) => sites.at(-1)?.getFileName()
+  const caller = new Error().stack
+  Object.assign(Error, before)
+  return caller?.startsWith(PRODUCT) === true
+}
+
+let onBytes: Parameters<typeof countBytes>[1] = () => undefined
+countBytes(import.meta.url, (name, amount) => onBytes(name, amount))
+const meter = new (await import('./server/costs.js')).CostMeter()
+onBytes = (name, amount) => {
+  if (meter.isMeasuring && (name.startsWith('peer') || isCalledByProduct())) meter.add(name, amount)
+}
+
+const measured: Record<string, Costs> = {}
+const encoded: Record<string, number[] | undefined> = {}
+for (const [title, load] of Object.entries(LOADS)) {
+  const { 'encoded messages': messages, ...costs } = await meter.measure(load)
+  measured[title] = Object.fromEntries(Object.entries(costs).sort(([a], [b]) => (a < b ? -1 : 1)))
+  encoded[title] = messages
+}
+if (process.env['REWRITE'] !== undefined) {
+  const round = (_: string, value: unknown): unknown => (typeof value === 'number' ? Number(value.toFixed(3)) : value)
+  const text = JSON.stringify(measured, round, 2).replace(/\[[^\]]*\]/g, (list) => list.replace(/\s+/g, ' '))
+  writeFileSync(PATH, `${text}\n`)
+}
+const recorded = JSON.parse(readFileSync(PATH, 'utf8')) as Record<string, Costs>
+
+// Loaded last, as in server.test.ts.
+const { default: t } = await import('tap')
+for (const [title, costs] of Object.entries(measured)) {
+  t.same(costs['peer messages'], encoded[title], `${title}: all encoded messages are found on the wire`)
+  for (const name of new Set([...Object.keys(costs), ...Object.keys(recorded[title] ?? {})])) {
+    const [found = [0, 0, 0], wanted = [0, 0, 0]] = [costs[name], recorded[title]?.[name]]
+    const isHeld = (amount: number, i: number): boolean =>
+      amount <= wanted[i]! * RISE_MAX + SLACK && amount >= wanted[i]! * FALL_MAX - SLACK
+    t.ok(found.every(isHeld), `${title}: ${name} per update are as recorded`, { found, wanted })
+  }
+}
