@@ -4,9 +4,10 @@
 //
 //   node bench/kubernetes.mjs [--rounds 5] [--contender etcd,COMMIT,quorate] [--only three,one,slow-disk,api-server]
 //                             [--scale 1] [--record FILE]
-//   node bench/kubernetes.mjs --only counts [--rounds 1]
+//   node bench/kubernetes.mjs --only counts,paced-counts [--rounds 1]
 //
-// --scale multiplies the length of each phase. --record appends each run to FILE, and skips the runs that it has.
+// --scale multiplies the number of objects and the length of each phase.
+// --record appends each run to FILE, and skips the runs that it has.
 import { execFileSync, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { join } from 'node:path'
@@ -23,11 +24,12 @@ import { BenchCluster } from './support/bench-cluster.mjs'
 import { COUNTING_FLAGS, cannotCount, startCounting } from './support/member-counts.mjs'
 import { Rounds } from './support/rounds.mjs'
 
+const HUNG_MS = 600_000
 const SAMPLE_MS = 250
 const CONFIG_MAPS = '/api/v1/namespaces/default/configmaps'
 const API_WRITERS = 32
-/** Keeps the leader through the stalls of a busy machine. */
-const PATIENT = ['--election-timeout=8000']
+/** The timeout keeps the leader through the stalls of a busy machine. */
+const COUNTED = { members: 3, nodeFlags: COUNTING_FLAGS, flags: ['--election-timeout=8000'] }
 
 /** `run` measures a started cluster, and returns its figures by row. */
 const SETUPS = {
@@ -35,7 +37,8 @@ const SETUPS = {
   one: { title: 'One member', members: 1, run: oneMember },
   'slow-disk': { title: 'One member, syncs 2 ms slower', members: 1, run: oneMember, syncDelayMs: 2, needs: 'strace' },
   'api-server': { title: 'One member under kube-apiserver', members: 1, run: underApiServer, needs: 'kube-apiserver' },
-  counts: { title: 'Per update', members: 3, run: counts, nodeFlags: COUNTING_FLAGS, flags: PATIENT },
+  counts: { title: 'Per update, one at a time: leader / followers', run: counts, ...COUNTED },
+  'paced-counts': { title: 'Per update: leader / followers', run: pacedCounts, ...COUNTED },
 }
 
 const { values: options } = parseArgs({
@@ -60,7 +63,7 @@ for (const commit of commits)
 for (const need of ['go', 'openssl', contenders.includes('etcd') && 'etcd 3.7', ...setups.map(({ needs }) => needs)]) {
   if (need && missingTool(need) !== undefined) refuse(missingTool(need))
 }
-if (setups.includes(SETUPS.counts) && cannotCount()) refuse(cannotCount())
+if (setups.some(({ nodeFlags }) => nodeFlags === COUNTING_FLAGS) && cannotCount()) refuse(cannotCount())
 
 const rounds = new Rounds(contenders, options.record)
 const workbench = new Workbench()
@@ -152,26 +155,35 @@ function rowsOf(load, figures) {
   }
 }
 
-/** Both loads have a fixed number of updates. Each figure is a list with one count for each role. */
+/** One update at a time makes the batches independent of the machine's speed. */
 async function counts(cluster) {
-  const count = async (servers, load) => {
+  const alone = `-alone=${Math.ceil(2000 * scale)}`
+  await generate(cluster, ['-create'])
+  // Lets V8 compile the path, and the stores write what was loaded.
+  await generate(cluster, [alone])
+  return {
+    ...(await count(cluster, 'no readers', [alone])),
+    ...(await count(cluster, 'watchers and a list', [alone, '-readers'])),
+  }
+}
+
+async function pacedCounts(cluster) {
+  await generate(cluster, ['-create'])
+  await generate(cluster, [lasting(6)])
+  return count(cluster, '300 updates/s', [lasting(14), '-rate=300'])
+}
+
+/** Each figure is a list: the leader, the follower that serves the lists, and the other one. */
+function count(cluster, title, flags) {
+  return generate(cluster, flags, async (servers, load) => {
     const stops = await Promise.all(servers.map(startCounting))
     const { updates } = await load()
     const members = await Promise.all(stops.map((stop) => stop()))
     if ((await cluster.leaderFirst())[0] !== servers[0]) throw new Error('the leader has changed')
-    return Object.keys(members[0]).map((name) => [name, members.map((member) => member[name] / updates)])
-  }
-  await generate(cluster, ['-create'])
-  // Lets V8 compile the path, and the stores write what was loaded.
-  await generate(cluster, [`-alone=${Math.ceil(2000 * scale)}`])
-  const alone = await generate(cluster, [`-alone=${Math.ceil(2000 * scale)}`], (servers, load) =>
-    count(servers.slice(0, 2), load),
-  )
-  const paced = await generate(cluster, [lasting(14), '-rate=300'], count)
-  return Object.fromEntries([
-    ...alone.map(([name, figures]) => [`one at a time (leader / follower): ${name}`, figures]),
-    ...paced.map(([name, figures]) => [`300/s (leader / follower with lists / follower): ${name}`, figures]),
-  ])
+    return Object.fromEntries(
+      Object.keys(members[0]).map((name) => [`${title}: ${name}`, members.map((member) => member[name] / updates)]),
+    )
+  })
 }
 
 function lasting(fullSeconds) {
@@ -189,15 +201,16 @@ function urlOf({ port }) {
 /** Runs the generator. Once it is ready, `around` gets the servers, the leader first, and a function that starts it. */
 async function generate(cluster, flags, around = (_, load) => load()) {
   const servers = await cluster.leaderFirst()
-  const args = [`-endpoints=${servers.map(urlOf)}`, `-ca=${lab.path('ca')}.crt`, ...flags]
-  const child = spawn(generator, args, { stdio: ['pipe', 'pipe', 'inherit'], timeout: 300_000 * Math.max(1, scale) })
+  const args = [`-endpoints=${servers.map(urlOf)}`, `-ca=${lab.path('ca')}.crt`, `-scale=${scale}`, ...flags]
+  const child = spawn(generator, args, { stdio: ['pipe', 'pipe', 'inherit'], timeout: HUNG_MS * Math.max(1, scale) })
   const end = () => child.kill()
   process.once('exit', end)
   const exited = once(child, 'close')
   const lines = createInterface(child.stdout)[Symbol.asyncIterator]()
   const nextLine = async () => {
     const { done, value } = await lines.next()
-    if (done && (await exited)[0] !== 0) throw new Error(`the load failed: ${flags.join(' ')}`)
+    if (done && (await exited)[0] !== 0)
+      throw new Error(`the load ${child.killed ? 'hung' : 'failed'}: ${flags.join(' ')}`)
     return value
   }
   try {

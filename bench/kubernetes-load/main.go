@@ -52,10 +52,12 @@ var (
 	rate      = flag.Int("rate", 0, "updates per second; 0 is as many as possible")
 	duration  = flag.Duration("duration", 10*time.Second, "time for which updates are sent")
 	alone     = flag.Int("alone", 0, "send only this many updates, one at a time, to the leader")
+	readers   = flag.Bool("readers", false, "with -alone: send to all members, and add the watchers and one list")
+	scale     = flag.Float64("scale", 1, "factor for the number of objects")
 	leaderPid = flag.Int("kill", 0, "process of the leader; kill it, and measure from then on")
 
-	// Requests may fail once the leader is killed.
-	isKilled atomic.Bool
+	// Requests may fail while the objects are stored, and once the leader is killed.
+	mayFail atomic.Bool
 
 	started = time.Now()
 	noise   = make([]byte, 1<<16)
@@ -129,12 +131,12 @@ func (s *samples) within(from, to time.Time) (count int, gap time.Duration) {
 	return count, max(gap, to.Sub(last))
 }
 
-// failed reports whether a request must be repeated. Before the leader's death an error ends the run.
+// failed reports whether a request must be repeated. Unless requests may fail, an error ends the run.
 func failed(err error) bool {
 	if err == nil {
 		return false
 	}
-	if !isKilled.Load() {
+	if !mayFail.Load() {
 		log.Fatal(err)
 	}
 	time.Sleep(retryAfter)
@@ -165,6 +167,9 @@ func connect(server int) *clientv3.Client {
 
 func main() {
 	flag.Parse()
+	for _, r := range resources {
+		r.count = max(1, int(*scale*float64(r.count))/writers) * writers
+	}
 	for i := range noise {
 		noise[i] = byte(rand.UintN(256))
 	}
@@ -173,10 +178,14 @@ func main() {
 		clients[i] = connect(i)
 	}
 	if *create {
+		mayFail.Store(true)
 		eachWriter(func(writer int) {
 			for _, r := range resources {
 				for i := writer; i < r.count; i += writers {
-					must(clients[writer%apiServers].Put(context.Background(), r.key(i), r.value(i)))
+					for again := true; again; {
+						_, err := clients[writer%apiServers].Put(context.Background(), r.key(i), r.value(i))
+						again = failed(err)
+					}
 				}
 			}
 		})
@@ -186,30 +195,42 @@ func main() {
 	for _, r := range resources {
 		revision = r.readRevisions(clients[0])
 	}
-	if *alone > 0 {
-		awaitStart()
-		for n := range *alone {
-			r := resources[n%len(resources)]
-			r.update(clients[0], n*stride%r.count)
-		}
-		report(map[string]any{"updates": *alone})
-		return
-	}
 	var updates, events, pages samples
 	ofLeader := []*clientv3.Client{clients[0]}
 	for _, r := range resources {
-		for server := range apiServers {
+		for server := 0; server < apiServers && (*alone == 0 || *readers); server++ {
 			// If the leader is to be killed, it has all watchers, so that all must resume.
+			at := server
 			if *leaderPid != 0 {
-				server = 0
+				at = 0
 			}
-			client := connect(server)
+			client := connect(at)
 			ofLeader = append(ofLeader, client)
 			go r.watch(client, revision+1, &events)
 		}
 	}
 	awaitStart()
-	go list(clients[1], &pages)
+	if *alone > 0 {
+		served := clients[:1]
+		if *readers {
+			served = clients[:]
+		}
+		for n := range *alone {
+			r := resources[n%len(resources)]
+			r.update(served[n%len(served)], n/len(resources)*stride%r.count)
+		}
+		if *readers {
+			awaitEvents(&events, apiServers**alone)
+			list(clients[1], &pages)
+		}
+		report(map[string]any{"updates": *alone})
+		return
+	}
+	go func() {
+		for ; ; time.Sleep(listEvery) {
+			list(clients[1], &pages)
+		}
+	}()
 	go compact(clients[0], revision)
 	begin := time.Now()
 	from := begin
@@ -244,7 +265,7 @@ func report(figures map[string]any) {
 
 // killLeader moves the leader's clients to the other two members, as a load balancer would.
 func killLeader(clients []*clientv3.Client) {
-	isKilled.Store(true)
+	mayFail.Store(true)
 	must(0, must(os.FindProcess(*leaderPid)).Kill())
 	for i, client := range clients {
 		client.SetEndpoints(url(1 + i%2))
@@ -346,21 +367,23 @@ func awaitEvents(events *samples, count int) {
 	}
 }
 
+// list reads all pods in pages, and gives up if a compaction overtakes it.
 func list(client *clientv3.Client, latencies *samples) {
 	end := clientv3.WithRange(clientv3.GetPrefixRangeEnd(pods.prefix))
-	for ; ; time.Sleep(listEvery) {
-		for key, revision, more := pods.prefix, int64(0), true; more; {
-			sent := time.Now()
-			page, err := client.Get(context.Background(), key, end, clientv3.WithLimit(pageKeys), clientv3.WithRev(revision))
-			if failed(err) {
-				continue
-			}
-			latencies.add(time.Since(sent))
-			if revision == 0 {
-				revision = page.Header.Revision
-			}
-			key, more = string(page.Kvs[len(page.Kvs)-1].Key)+"\x00", page.More
+	for key, revision, more := pods.prefix, int64(0), true; more; {
+		sent := time.Now()
+		page, err := client.Get(context.Background(), key, end, clientv3.WithLimit(pageKeys), clientv3.WithRev(revision))
+		if errors.Is(err, rpctypes.ErrCompacted) {
+			break
 		}
+		if failed(err) {
+			continue
+		}
+		latencies.add(time.Since(sent))
+		if revision == 0 {
+			revision = page.Header.Revision
+		}
+		key, more = string(page.Kvs[len(page.Kvs)-1].Key)+"\x00", page.More
 	}
 }
 

@@ -11,8 +11,8 @@ export const COUNTING_FLAGS = [`--import=${new URL('counted-member.mjs', import.
 const calls = (...names) => names.map((name) => `syscalls:sys_enter_${name}`)
 const TRACEPOINTS = {
   'system calls': ['raw_syscalls:sys_enter'],
-  '... futex': calls('futex'),
-  '... read, write': calls('read', 'write', 'writev'),
+  'futex calls': calls('futex'),
+  'read and write calls': calls('read', 'write', 'writev'),
   'disk reads (pread)': calls('pread64'),
   'disk writes (pwrite)': calls('pwrite64', 'pwritev'),
   'fsync, fdatasync': calls('fsync', 'fdatasync'),
@@ -40,7 +40,7 @@ export async function startCounting(server) {
     return {
       ...Object.fromEntries(Object.entries(TRACEPOINTS).map(([name, events]) => [name, total(events)])),
       'wake-ups': after.all - before.all,
-      '... of the main thread': after.main - before.main,
+      'wake-ups of the main thread': after.main - before.main,
       ...(await reportOf(server)),
     }
   }
