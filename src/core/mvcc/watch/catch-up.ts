@@ -14,8 +14,11 @@
 //   cold rows        the pass waits for them
 //   large revision   the watcher leaves before it, and receives it from large-revisions.ts
 //   cancel, close    the watcher leaves
+//
+// New watchers reach the queue through arrivals.ts.
 
 import { EventBatch, type Watcher, WatcherGroup, WatcherState } from './watcher.js'
+import { Arrivals } from './arrivals.js'
 import { UNITS_PER_BYTE, UNITS_PER_EVENT } from './cost.js'
 import { EventReader } from './event-reader.js'
 import type { SharedEvent } from './event.js'
@@ -28,6 +31,8 @@ export interface CatchUpLimits {
    * Maximum of revisions in one pass before its watchers queue again, so that a long history does not starve others.
    */
   readonly passRevisions: number
+  /** Work (cost.ts) of passes for new watchers between two ticks, after which further ones are gathered. */
+  readonly arrivalUnits: number
   /** Distinct revisions in one response. */
   readonly batchRevisions: number
   /** A response is cut at the first revision boundary at or past this size, when its pass has few watchers. */
@@ -43,6 +48,7 @@ export interface CatchUpLimits {
 export const DEFAULT_CATCH_UP_LIMITS: CatchUpLimits = {
   passWatchers: 512,
   passRevisions: 50_000,
+  arrivalUnits: 2048,
   batchRevisions: 1000,
   batchBytes: 16 << 20,
   passBytes: 64 << 20,
@@ -79,6 +85,8 @@ class Pass {
   reader: EventReader | undefined = undefined
   /** Whether the reader fetches rows. */
   isWaiting = false
+  /** Whether it is the first pass of one of its watchers. */
+  hasArrivals = false
   batchBytes = 0
 
   constructor(position: number, end: number, to: number) {
@@ -102,21 +110,42 @@ export class CatchUp {
    * `nextRevision` is the one after the batch.
    */
   readonly #outbox = new Set<Watcher>()
+  readonly #arrivals: Arrivals
   readonly #scratch: Set<Watcher>[] = []
   #pass: Pass | undefined = undefined
 
   constructor(host: CatchUpHost) {
     this.#host = host
     this.#limits = host.limits
+    this.#arrivals = new Arrivals(host.limits.passWatchers, host.limits.arrivalUnits)
   }
 
   /** Number of watchers queued or passing. */
   get size(): number {
-    return this.#queue.size + this.#outbox.size + (this.#pass?.members.size ?? 0)
+    return this.#arrivals.waiting.size + this.#queue.size + this.#outbox.size + (this.#pass?.members.size ?? 0)
   }
 
   get hasWork(): boolean {
-    return this.#outbox.size > 0 || (this.#pass === undefined ? this.#queue.size > 0 : !this.#pass.isWaiting)
+    if (this.#outbox.size > 0) return true
+    return this.#pass === undefined ? this.#queue.size > 0 || this.#arrivals.isDue : !this.#pass.isWaiting
+  }
+
+  /** Whether a watcher that arrives now may have to wait for a tick. */
+  get isGathering(): boolean {
+    return this.#arrivals.isSpent || this.#pass?.hasArrivals === true
+  }
+
+  /** Like `add`, for a watcher that was just created. */
+  addNew(watcher: Watcher): void {
+    if (watcher.stream.full) return this.#park(watcher)
+    watcher.state = WatcherState.queued
+    watcher.isNew = true
+    this.#arrivals.waiting.add(watcher)
+  }
+
+  /** A pass that outlasts a tick does not renew the allowance, or such passes would follow each other without a gap. */
+  tick(): void {
+    if (this.#pass?.hasArrivals !== true) this.#arrivals.renew()
   }
 
   /** Queues a watcher that needs `nextRevision` and later; parks it when its stream is full. */
@@ -133,6 +162,7 @@ export class CatchUp {
 
   /** Removes a queued or passing watcher and drops its collected events. */
   delete(watcher: Watcher): void {
+    this.#arrivals.waiting.delete(watcher)
     this.#queue.delete(watcher)
     this.#outbox.delete(watcher)
     this.#pass?.delete(watcher)
@@ -150,7 +180,11 @@ export class CatchUp {
       const pass = this.#pass
       if (pass === undefined) left -= this.#begin()
       else if (pass.members.size === 0) this.#pass = undefined
-      else if (!pass.isWaiting) left -= this.#read(pass)
+      else if (!pass.isWaiting) {
+        const cost = this.#read(pass)
+        if (pass.hasArrivals) this.#arrivals.spend(cost)
+        left -= cost
+      }
     }
   }
 
@@ -161,6 +195,7 @@ export class CatchUp {
   #begin(): number {
     const { history } = this.#host
     const { passWatchers, passRevisions, batchBytes, batchBytesMin, passBytes } = this.#limits
+    const arrived = this.#arrivals.moveTo(this.#queue)
     const candidates: Watcher[] = []
     let seen = 0
     for (const watcher of this.#queue) {
@@ -174,7 +209,7 @@ export class CatchUp {
       } else candidates.push(watcher)
       if (++seen === PASS_CANDIDATES) break
     }
-    const cost = seen - candidates.length * (1 - UNITS_PER_EVENT)
+    const cost = seen - candidates.length * (1 - UNITS_PER_EVENT) + arrived * UNITS_PER_EVENT
     // Sending a cancellation may have closed watchers.
     const queued = candidates.filter(({ state }) => state === WatcherState.queued)
     const first = queued[0]
@@ -195,6 +230,8 @@ export class CatchUp {
     for (const watcher of chosen) {
       this.#queue.delete(watcher)
       watcher.state = WatcherState.passing
+      pass.hasArrivals ||= watcher.isNew
+      watcher.isNew = false
       pass.members.add(watcher)
       pass.group.add(watcher)
     }

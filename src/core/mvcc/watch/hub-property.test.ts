@@ -84,6 +84,7 @@ class Run {
         stepUnits: 1,
         passWatchers: 1 + this.random.below(8),
         passRevisions: 2 + this.random.below(40),
+        arrivalUnits: [1, 30, Infinity][this.random.below(3)]!,
         batchRevisions: 1 + this.random.below(10),
         batchBytes: 50 + this.random.below(500),
         batchBytesMin: 50,
@@ -161,7 +162,8 @@ class Run {
   async settle(): Promise<void> {
     for (let i = 0; i < 10_000; i++) {
       while (this.source.fetches.length > 0) await this.completeFetch()
-      const more = this.turns.run(1000)
+      if (this.hub.behindCount > 0) this.hub.tick(this.nowMs)
+      const more = this.turns.run(1000) || this.hub.behindCount > 0
       let read = 0
       for (const client of [...this.clients]) read += client.read(1000) + client.sink.responses.length
       if (!more && read === 0 && this.source.fetches.length === 0) break

@@ -1,7 +1,7 @@
 // The watch hub: takes every committed transaction from apply and sends each watcher its events, live or from history.
 //
-// It never blocks and owns no timer. Its owner calls `publish` for each new revision, and `tick` for the
-// progress notices.
+// It never blocks and owns no timer. Its owner calls `publish` for each new revision, and `tick` for
+// all that depends on time.
 // No call does work that grows with the number of watchers or the size of a revision: the scheduler runs the rest.
 
 import { type Key, invariant } from '../../../base/index.js'
@@ -135,9 +135,13 @@ export class WatchHub {
     this.#fanOut.advance(changes)
   }
 
-  /** Sends the progress notices that are due, recounts the backlog and ends old holds. Call it every 100 ms. */
+  /**
+   * Sends the progress notices that are due, recounts the backlog, ends old holds and releases gathered watchers. Call
+   * it every 100 ms.
+   */
   tick(nowMs: number): void {
     this.#registry.history.tick(nowMs)
+    this.#registry.tick()
     if (this.#isTicking) return
     this.#isTicking = true
     this.#registry.tasks.run(this.#tickStreams(nowMs))

@@ -102,7 +102,19 @@ export class WatcherRegistry implements StreamHost, CatchUpHost {
   register(watcher: Watcher): void {
     this.watcherCount++
     this.watcherBytes += bytesOf(watcher)
-    this.place(watcher)
+    const { compactRevision } = this.history.source
+    if (watcher.nextRevision > this.revision || watcher.nextRevision < compactRevision) return this.place(watcher)
+    this.catchUp.addNew(watcher)
+    if (watcher.state !== WatcherState.queued) return
+    // The hub causes this wait, so it must not cost events. One hold serves all that wait, wherever they begin.
+    if (this.catchUp.isGathering) watcher.hold = this.history.hold(Math.max(1, compactRevision))
+    if (this.catchUp.hasWork) this.#continueCatchUp()
+  }
+
+  /** Lets the gathered new watchers catch up. */
+  tick(): void {
+    this.catchUp.tick()
+    if (this.catchUp.hasWork) this.#continueCatchUp()
   }
 
   /** A watcher that was never registered is left alone. */

@@ -11,7 +11,7 @@ import type { Change } from './source.js'
 export const WatcherState = {
   /** Receives events from the fan-out. Held by the hub's group of synced watchers. */
   synced: 0,
-  /** Reads history; waits in the queue of the catch-up. */
+  /** Reads history; waits in the queue of the catch-up, or among its arrivals. */
   queued: 1,
   /** Reads history; the running pass of the catch-up collects its events. */
   passing: 2,
@@ -94,6 +94,8 @@ export class Watcher {
   nextRevision: number
   /** Set by events, cleared by a tick of the progress timer, which then skips one progress notice. */
   gotEvents = false
+  /** Set for a watcher that begins in the past, until its first pass (arrivals.ts). */
+  isNew = false
   /** Keeps the history of a watcher that the hub has delayed, until it is synced again. */
   hold: Hold | undefined = undefined
   /** Events collected by the running pass; only set while `passing`. */
