@@ -140,7 +140,7 @@ export class CatchUp {
     if (watcher.stream.full) return this.#park(watcher)
     watcher.state = WatcherState.queued
     watcher.isNew = true
-    this.#arrivals.waiting.add(watcher)
+    this.#arrivals.add(watcher)
   }
 
   /** A pass that outlasts a tick does not renew the allowance, or such passes would follow each other without a gap. */

@@ -37,6 +37,11 @@ t.test('4,000 watchers behind 10,000 changes read them about once for each full 
   t.ok(readings <= 1 + 4000 / 512 + 4, `${readings} readings: the first, the full passes, and one for each tick`)
 })
 
+t.test('watchers that arrive slowly still share, and wait ten ticks at most', async (t) => {
+  const readings = resume(10_000, 200, 4, 1000, t)
+  t.ok(readings >= 5 && readings <= 13, `${readings} readings in 50 ticks`)
+})
+
 t.test('passes that outlast a tick leave a gap in which watchers gather', async (t) => {
   const { bench, client } = behind(10_000)
   client.watch({ on: 'k/0', startRevision: 2 })
@@ -48,6 +53,7 @@ t.test('passes that outlast a tick leave a gap in which watchers gather', async 
   t.same(eventsOf(client), [eventOf(0)])
   client.watch({ on: 'k/2', startRevision: 2 })
   bench.hub.tick(200)
+  bench.hub.tick(300)
   bench.catchUp()
   t.same(eventsOf(client), [eventOf(1), eventOf(2)])
   t.equal(bench.source.visits, 20_000)
