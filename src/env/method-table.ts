@@ -1,8 +1,8 @@
 // The contract between a gRPC transport and the services: the existing methods and their handlers. A transport decodes
 // with `request`, encodes with `response`, and knows nothing else of a service.
 
-import type { LentBytes } from '../base/index.js'
 import type { Caller } from './caller.js'
+import type { MessageSource } from './message-source.js'
 
 /** Encoding of one message type; the codecs of proto/ satisfy it. */
 export interface Codec<T> {
@@ -19,36 +19,6 @@ export interface Codec<T> {
    * not call `encode` for a message that has a source.
    */
   source?(message: T): MessageSource | undefined
-}
-
-/** Encoded message whose size is known before its bytes, which are produced as fast as the client reads them. */
-export interface MessageSource {
-  /** Total size of all pieces. */
-  readonly sizeBytes: number
-  /** Whether all bytes are in memory until they are sent; they then count against the limit of their connection. */
-  readonly isInMemory?: boolean
-  /**
-   * Asks for the next bytes, about 64 to 256 KiB. The source calls one method of `sink` once, before `pull` returns or
-   * in a later turn. Not called while a pull is unanswered, nor after the last byte, a failure or `close`. The answer
-   * must not wait for the progress of another message.
-   */
-  pull(sink: MessageSink): void
-  /**
-   * Releases what the source holds. Called exactly once: after the last byte, after a failure, or when the message is
-   * abandoned. That may happen from within the sink, or during a pull, whose answer is then ignored.
-   */
-  close(): void
-}
-
-/** Receives the answer to one pull. */
-export interface MessageSink {
-  /**
-   * Takes the next bytes, cut anywhere. The list is borrowed; the pieces are frozen, and stay valid after `close`. An
-   * empty list means that the work of one slice gave no bytes: the next pull comes in a later turn.
-   */
-  onPieces(pieces: readonly LentBytes[]): void
-  /** Abandons the message: the call fails, and no client takes the bytes so far for a response. */
-  onFailure(status: Status): void
 }
 
 /** gRPC status codes by their names. */
@@ -196,35 +166,3 @@ export interface Service {
 export const unaryMethod = <Req, Res>(method: Omit<UnaryMethod<Req, Res>, 'kind'>): Method =>
   ({ kind: 'unary', ...method }) as unknown as Method
 export const streamMethod = <Req, Res>(method: StreamMethod<Req, Res>): Method => method
-
-/** Bytes that a `PieceSource` delivers for one pull. */
-const PULL_BYTES = 128 * 1024
-
-/** Source of a message whose pieces are in memory already. */
-export class PieceSource implements MessageSource {
-  readonly sizeBytes: number
-  readonly isInMemory = true
-  /** The pieces that were not delivered yet, last one first. */
-  readonly #rest: LentBytes[]
-
-  /** The list is borrowed, the pieces are frozen. */
-  constructor(pieces: readonly LentBytes[]) {
-    this.#rest = [...pieces].reverse()
-    this.sizeBytes = pieces.reduce((size, { length }) => size + length, 0)
-  }
-
-  pull(sink: MessageSink): void {
-    const pieces: LentBytes[] = []
-    for (let roomBytes = PULL_BYTES; roomBytes > 0 && this.#rest.length > 0; roomBytes -= pieces.at(-1)!.length) {
-      const piece = this.#rest.pop()!
-      pieces.push(piece.length > roomBytes ? piece.subarray(0, roomBytes) : piece)
-      if (piece.length > roomBytes)
-        this.#rest.push(Object.assign(piece.subarray(roomBytes), { release: piece.release }))
-    }
-    sink.onPieces(pieces)
-  }
-
-  close(): void {
-    this.#rest.length = 0
-  }
-}

@@ -1,18 +1,19 @@
 // Large responses from the request to their bytes, on a backend whose fetches settle late and out of order.
 import t from 'tap'
 import { rangeQuery, type ResponseRead } from '../core/apply/index.js'
-import { BLOCK_BYTES, type Key, type LentBytes, leaseId, NO_LEASE } from '../base/index.js'
+import { BLOCK_BYTES, type Key, leaseId, NO_LEASE } from '../base/index.js'
 import { type SeededRandom, hasFixedSeeds, seededRandom, seedsToRun } from '#support/base.js'
 import { ANONYMOUS, type Codec, type MessageSource, noMetrics, silentLogger, type Status } from '../env/index.js'
 import { HandClock } from '#support/env.js'
 import { finish, RangeQuery, Restore, type Store } from '../core/mvcc/index.js'
-import { COMPACTION_GRACE_MS, SNAPSHOT_GRACE_MS } from '../core/mvcc/pinned-view.js'
+import { GRACE_MS } from '../core/mvcc/read-pins.js'
 import { commit, key, MemoryBackend, openStore } from '#support/core/mvcc.js'
 import { Model } from '#support/core/mvcc/model.js'
-import { encodedSize, errors, etcdserverpb as pb, type KvResponse } from '../proto/index.js'
-import { lazyCodec } from '../api/grpc/lazy-codecs.js'
-import { RangeParts } from '../api/grpc/range-parts.js'
-import { bytes, make } from '#support/api/grpc.js'
+import { encodedSize, errors, etcdserverpb as pb, type KvResponse, lazyCodec } from '../proto/index.js'
+import { SourceReader } from '../api/invoker/index.js'
+import { RangeStream } from '../api/grpc/range-stream.js'
+import { Puller } from '#support/api/invoker.js'
+import { bytes, FakeMember, make, StreamProbe } from '#support/api/grpc.js'
 import { READ_QUEUE } from './read-budget.js'
 import { Reads } from './reads.js'
 
@@ -36,15 +37,14 @@ class Client {
   source: MessageSource | undefined
   status: Status | undefined
   isOver = false
-  #leftBytes = 0
-  #isPulling = false
+  #reader: SourceReader | undefined
 
   onResult(response: KvResponse): void {
     const codec = lazyCodec(codecOf(response))
     this.response = response
     this.source = codec.source!(response)
-    this.#leftBytes = this.source?.sizeBytes ?? 0
     if (this.source === undefined) this.pieces.push(codec.encode(response))
+    else this.#reader = new SourceReader(this.source, this)
     if (this.source === undefined || this.call.canceled) this.#end()
   }
 
@@ -54,9 +54,7 @@ class Client {
   }
 
   pull(): void {
-    if (this.isOver || this.#isPulling || this.source === undefined) return
-    this.#isPulling = true
-    this.source.pull({ onPieces: (pieces) => this.#take(pieces), onFailure: (status) => this.onFailed(status) })
+    if (!this.isOver && this.#reader?.isPulling === false) this.#reader.pull()
   }
 
   cancel(): void {
@@ -64,19 +62,20 @@ class Client {
     if (this.source !== undefined && !this.isOver) this.#end()
   }
 
-  #take(pieces: readonly LentBytes[]): void {
-    this.#isPulling = false
-    for (const piece of pieces) {
-      this.pieces.push(Buffer.from(piece))
-      this.#leftBytes -= piece.length
-      piece.release?.()
-    }
-    if (this.#leftBytes <= 0) this.#end()
+  onPulled(): void {
+    const piece = Buffer.allocUnsafe(this.#reader!.readyBytes)
+    this.#reader!.take(piece.length, piece, 0)
+    this.pieces.push(piece)
+    if (this.#reader!.leftBytes === 0) this.#end()
+  }
+
+  onPullFailed(status: Status): void {
+    this.onFailed(status)
   }
 
   #end(): void {
     this.isOver = true
-    this.source?.close()
+    this.#reader?.close()
   }
 }
 
@@ -439,9 +438,9 @@ t.test('a stalled client holds back a compaction, a snapshot and the end for a l
   }
   const first = await world.stalled()
   world.put('k1', bytes('new'))
-  await fails(first, store.compact(store.revision).swept, COMPACTION_GRACE_MS, errors.responseOutlivedCompaction)
+  await fails(first, store.compact(store.revision).swept, GRACE_MS.compaction, errors.responseOutlivedCompaction)
   const next = await world.openStore(true)
-  await fails(await world.stalled(), store.adopt(next), SNAPSHOT_GRACE_MS, errors.responseOutlivedSnapshot)
+  await fails(await world.stalled(), store.adopt(next), GRACE_MS.snapshot, errors.responseOutlivedSnapshot)
   await fails(await world.stalled(), store.close(), 0, errors.stopped)
 })
 
@@ -458,7 +457,7 @@ t.test('a compaction waits for a client that keeps reading, but not for one that
       await world.until(() => client.isOver || client.pieces.length > count)
     }
     if (round === 2) t.notOk(stopping.isOver)
-    clock.tick(COMPACTION_GRACE_MS / 2)
+    clock.tick(GRACE_MS.compaction / 2)
   }
   stopping.pull()
   t.same([steady.status, stopping.status], [undefined, errors.responseOutlivedCompaction])
@@ -478,7 +477,7 @@ t.test('a compaction does not wait for a client that keeps reading once space is
       t.notOk(steady.isOver)
       store.hurryCompaction()
     }
-    clock.tick(COMPACTION_GRACE_MS / 2)
+    clock.tick(GRACE_MS.compaction / 2)
   }
   t.equal(steady.status, errors.responseOutlivedCompaction)
 })
@@ -511,30 +510,71 @@ t.test('previous values outlast a compaction at the revision that deleted them',
   t.ok(Buffer.concat(client.pieces).equals(Buffer.concat(before.pieces)))
 })
 
-t.test('lazy pairs are cut into messages between pairs', async (t) => {
+t.test('a response that is dropped before its first byte releases its memory and its pin', async (t) => {
+  const world = await (await new World(1).open(10_000_000)).fill(100, 10_000)
+  const { store, backend, reads } = world
+  const client = new Client()
+  const success = [all(), all()].map((requestRange) => make(pb.RequestOp, { requestRange }))
+  reads.txn(make(pb.TxnRequest, { success }), ANONYMOUS, client)
+  await world.until(() => client.source !== undefined)
+  t.ok(reads.budget.heldBytes > 0)
+  client.cancel()
+  t.equal(reads.budget.heldBytes, 0)
+  world.put('k1', bytes('new'))
+  store.compact(store.revision)
+  for (let i = 0; i < 200 && store.isCompacting; i++) {
+    await commit(store, backend)
+    await world.turn()
+  }
+  t.notOk(store.isCompacting)
+})
+
+t.test('the pin of the watchers expires like that of a response', async (t) => {
+  const { store, clock } = await (await new World(1).open(1)).fill(10, 10)
+  const expired: unknown[] = []
+  const release = store.pinHistory(2, { onExpired: (...args) => expired.push(args) })
+  store.compact(5)
+  clock.tick(GRACE_MS.compaction)
+  t.same(expired, [['compaction', 5]])
+  release()
+})
+
+const SORTED = all({ sortTarget: pb.SortTarget.MOD, serializable: true })
+
+function streamSorted({ reads, clock }: World, room: number) {
+  const member = Object.assign(new FakeMember(), { range: reads.range.bind(reads) })
+  const call = Object.assign(new StreamProbe<pb.RangeStreamResponse>(), { room })
+  const stream = new RangeStream({ member, clock, requestBytesMax: 200_000 }, call, ANONYMOUS)
+  stream.onMessage(SORTED)
+  return { call, stream }
+}
+
+t.test('a sorted stream sends the batches of one read as they were encoded', async (t) => {
   const world = await new World(1).open(10_000_000)
   for (let i = 0; i < 60; i++) world.put(`k${i}`, Buffer.alloc(world.random.pick([0, 100, 20_000, 300_000]), i))
-  const whole = world.range(all({ sortTarget: pb.SortTarget.MOD }))
-  await world.until(() => whole.isOver)
-  const messages: Uint8Array[] = []
-  let isOver = false
-  world.reads.range(all({ sortTarget: pb.SortTarget.MOD }), ANONYMOUS, {
-    onResult: (response) => {
-      const parts = new RangeParts(response, 200_000, {
-        onPart: (part, isLast) => {
-          messages.push(pb.RangeResponseCodec.encode(part))
-          if (!(isOver = isLast)) parts.next()
-        },
-        onPause: () => world.clock.soon(() => parts.next()),
-        onFailed: () => t.fail(),
-      })
-      parts.next()
-    },
-    onFailed: () => t.fail(),
-  })
-  await world.until(() => isOver)
-  const merged = pb.RangeResponseCodec.encode(pb.RangeResponseCodec.decode(Buffer.concat(messages)))
-  t.ok(Buffer.concat(whole.pieces).equals(merged))
-  t.ok(messages.length > 5 && messages.every(({ length }) => length < 510_000))
-  t.equal(world.reads.budget.heldBytes, 0)
+  const whole = world.range(SORTED)
+  const { call } = streamSorted(world, Infinity)
+  await world.until(() => whole.isOver && call.ended)
+  const sources = call.sent.map((message) => lazyCodec(pb.RangeStreamResponseCodec).source!(message)!)
+  t.ok(sources.length > 5 && sources.every(({ sizeBytes, isInMemory }) => sizeBytes < 301_000 && isInMemory))
+  const parts = sources.map(
+    (source) => pb.RangeStreamResponseCodec.decode(Buffer.concat(new Puller(source).pullAll())).rangeResponse!,
+  )
+  const { kvs } = pb.RangeResponseCodec.decode(Buffer.concat(whole.pieces))
+  t.ok(Buffer.concat(parts.flatMap((part) => part.kvs)).equals(Buffer.concat(kvs)))
+  t.same([parts.findIndex(({ count }) => count === 60), world.reads.budget.heldBytes], [parts.length - 1, 0])
+})
+
+t.test('a sorted stream releases its read when it is canceled, and fails when the read does', async (t) => {
+  const world = await (await new World(1).open(10_000_000)).fill(100, 10_000)
+  const [canceled, stalled] = [streamSorted(world, 1), streamSorted(world, 1)]
+  await world.until(() => canceled.call.sent.length > 0 && stalled.call.sent.length > 0)
+  const { heldBytes } = world.reads.budget
+  canceled.stream.onCancel('canceled')
+  t.equal(world.reads.budget.heldBytes, heldBytes / 2)
+  world.put('k1', bytes('new'))
+  world.store.compact(world.store.revision)
+  world.clock.tick(2 * GRACE_MS.compaction)
+  stalled.stream.onDrain()
+  t.same([stalled.call.status, world.reads.budget.heldBytes], [errors.responseOutlivedCompaction, 0])
 })

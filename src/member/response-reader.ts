@@ -2,12 +2,12 @@
 // size, reserves memory (read-budget.ts), and gets lazy pairs, which are read as fast as its client takes them.
 //
 //   preparing   counts, ranks, waits in the queue; a failure goes to the waiter
-//   answered    the waiter has the response; a failure goes to the caller that pulls its pairs
+//   answered    the waiter has the response; a failure ends the generators of its pairs
 //   ended       view and memory are released: all pairs are in the response or closed, or it has failed
 
 import type { ResponseRead } from '../core/apply/index.js'
-import { BLOCK_BYTES, bytesOfKey, EMPTY_BYTES } from '../base/index.js'
-import type { Clock, MessageSink, Status } from '../env/index.js'
+import { BLOCK_BYTES, bytesOfKey } from '../base/index.js'
+import { type Blocks, type Clock, joinParts, type Produced, sourceOf, type Status, Wakeup } from '../env/index.js'
 import {
   encodingBytes,
   type PairEncoder,
@@ -18,7 +18,7 @@ import {
   type Store,
   type ViewHolder,
 } from '../core/mvcc/index.js'
-import { attachPairs, errors, etcdserverpb, type LazyPairs, pairTagOf } from '../proto/index.js'
+import { attachPairs, errors, etcdserverpb, type PairSource, pairTagOf } from '../proto/index.js'
 import type { ResultWaiter } from './api.js'
 import type { LargeRead, ReadBudget } from './read-budget.js'
 
@@ -69,12 +69,14 @@ export class ResponseReader implements ViewHolder, LargeRead {
   /** Memory for rankings, and the total requested from the budget. */
   #rankingBytes = 0
   #reservedBytes = 0
-  /** Ends the wait in the queue. */
-  #wake: (() => void) | undefined
-  /** The lazy pairs that are not closed. */
-  #open: Map<LazyPairs, { readonly read: RangeRead; readonly encoder: PairEncoder }> | undefined
-  /** Receiver of the pull in progress. */
-  #sink: MessageSink | undefined
+  /** Ends the wait in the queue, or for a window. */
+  readonly #wakeup = new Wakeup()
+  #isWaiting = false
+  /**
+   * The fields whose pairs are not closed. Their generators hold nothing else of a read, so that a response whose client
+   * has stalled frees all memory when it fails.
+   */
+  #open: Map<number, { readonly read: RangeRead; readonly encoder: PairEncoder }> | undefined
 
   /** Pins the revisions from `oldest` on. Only failures go to `waiter`. */
   constructor(
@@ -142,12 +144,11 @@ export class ResponseReader implements ViewHolder, LargeRead {
     // A get holds nothing while it waits, so it is never refused.
     if (reads.length === 1 && reads[0]!.length === 1) this.isRefusable = false
     if (this.#reservedBytes === 0) yield this.#reserve(reads)
-    for (const [i, read] of reads.entries()) if (read.length > 0) this.#attach(parts[i]!.into, read)
+    for (const [i, read] of reads.entries()) if (read.length > 0) this.#attach(i, parts[i]!.into, read)
   }
 
   onAdmitted(): void {
-    this.#wake?.()
-    this.#wake = undefined
+    this.#wake()
   }
 
   onDropped(cause: 'refused' | 'stalled' | 'canceled'): void {
@@ -161,36 +162,80 @@ export class ResponseReader implements ViewHolder, LargeRead {
   /** Returns a promise for the steps to yield; after a refusal they do not continue. */
   #reserve(reads: readonly RangeRead[]): Promise<void> | undefined {
     this.#reservedBytes = this.#rankingBytes + reads.reduce((most, read) => Math.max(most, encodingBytes(read)), 0)
-    const admitted = new Promise<void>((resolve) => (this.#wake = resolve))
+    this.#isWaiting = true
     this.#parts.budget.request(this, this.#reservedBytes)
-    return this.#wake === undefined ? undefined : admitted
+    return this.#waited()
   }
 
-  #attach(into: ResponseRead['into'], read: RangeRead): void {
-    const pairs = new PulledPairs(this, read)
+  #attach(field: number, into: ResponseRead['into'], read: RangeRead): void {
+    const { length: count, sizeBytes, lastKey } = read
     this.#open ??= new Map()
-    this.#open.set(pairs, { read, encoder: this.view.encoder(read, pairTagOf(into)) })
-    attachPairs(into, pairs)
+    this.#open.set(field, { read, encoder: this.view.encoder(read, pairTagOf(into)) })
+    attachPairs(into, this.#source(field, count, sizeBytes, lastKey === undefined ? undefined : bytesOfKey(lastKey)))
   }
 
-  /** Called only by `PulledPairs`, like `close`. The pairs of a response are pulled one after the other. */
-  pull(pairs: LazyPairs, sink: MessageSink): void {
-    if (this.#failure !== undefined) return sink.onFailure(this.#failure)
-    const { read, encoder } = this.#open!.get(pairs)!
-    const deliver = (block: Uint8Array): void => {
-      this.#sink = undefined
-      this.idleSinceMs = this.#parts.clock.monotonicMs()
-      sink.onPieces([block])
+  #source(field: number, count: number, sizeBytes: number, lastKey: Uint8Array | undefined): PairSource {
+    const source = sourceOf(sizeBytes, this.#blocks(field, sizeBytes), () => {
+      if (this.#open?.delete(field) === true && this.#open.size === 0) this.#end()
+    })
+    return { ...source, count, lastKey, batches: (bytesMax) => this.#batches(field, count, bytesMax) }
+  }
+
+  *#blocks(field: number, leftBytes: number): Blocks {
+    while (leftBytes > 0) {
+      while (!this.#prepare(field)) yield this.#wakeup.wait()
+      if (this.#failure !== undefined) return this.#failure
+      const block = this.#take(field, (encoder) => encoder.take()!)
+      leftBytes -= block.length
+      yield block
     }
-    const block = encoder.take()
-    if (block !== undefined) return deliver(block)
-    this.#sink = sink
-    this.idleSinceMs = undefined
-    this.view.runLong(encoder.fillSteps(this.#windowBytes(read, encoder.wantedBytes)), () => deliver(encoder.take()!))
+    return undefined
   }
 
-  close(pairs: LazyPairs): void {
-    if (this.#open?.delete(pairs) === true && this.#open.size === 0) this.#end()
+  *#batches(field: number, leftPairs: number, bytesMax: number): Produced<PairSource> {
+    while (leftPairs > 0) {
+      while (!this.#prepare(field, bytesMax)) yield this.#wakeup.wait()
+      if (this.#failure !== undefined) return this.#failure
+      const batch = this.#take(field, (encoder) => ({ ...joinParts(encoder.takeAll()), count: encoder.windowPairs }))
+      leftPairs -= batch.count
+      yield batch
+    }
+    return undefined
+  }
+
+  /**
+   * Has the next window encoded if the last one is used up. True when blocks are ready, or the response has failed. The
+   * fields of a response are read one after the other.
+   *
+   * The store runs these steps, not the generator: they hold turns of the disk, and a client may stop reading any time.
+   */
+  #prepare(field: number, bytesMax?: number): boolean {
+    if (this.#failure !== undefined) return true
+    const { read, encoder } = this.#open!.get(field)!
+    if (!encoder.hasBlocks && !this.#isWaiting) {
+      this.#isWaiting = true
+      this.idleSinceMs = undefined
+      const windowBytes = Math.min(this.#windowBytes(read, bytesMax ?? encoder.wantedBytes), bytesMax ?? Infinity)
+      this.view.runLong(encoder.fillSteps(windowBytes), () => {
+        this.idleSinceMs = this.#parts.clock.monotonicMs()
+        this.#wake()
+      })
+    }
+    return !this.#isWaiting
+  }
+
+  #take<T>(field: number, take: (encoder: PairEncoder) => T): T {
+    this.idleSinceMs = this.#parts.clock.monotonicMs()
+    return take(this.#open!.get(field)!.encoder)
+  }
+
+  #waited(): Promise<void> | undefined {
+    return this.#isWaiting ? this.#wakeup.wait() : undefined
+  }
+
+  #wake(): void {
+    this.#isWaiting = false
+    this.#wakeup.wake()
   }
 
   /** Returns the largest window up to `wantedBytes` for which the budget has memory to spare, and reserves it. */
@@ -210,7 +255,6 @@ export class ResponseReader implements ViewHolder, LargeRead {
     this.#failure = status
     this.#end()
     if (stage === 'preparing') this.#waiter.onFailed(status)
-    else this.#sink?.onFailure(status)
   }
 
   #end(): void {
@@ -218,7 +262,7 @@ export class ResponseReader implements ViewHolder, LargeRead {
     this.#open = undefined
     this.view.release()
     if (this.#reservedBytes > 0) this.#parts.budget.release(this)
-    this.#wake?.()
+    this.#wake()
   }
 }
 
@@ -230,27 +274,4 @@ function isSmall(reads: readonly RangeRead[], pairBytesMax: number): boolean {
     bytes += sizeBytes
   }
   return bytes <= (pairs <= 1 ? pairBytesMax : SMALL_READ_BYTES)
-}
-
-/** Holds nothing of its read, so that a response whose client has stalled frees all memory when it fails. */
-class PulledPairs implements LazyPairs {
-  readonly count: number
-  readonly sizeBytes: number
-  readonly lastKey: Uint8Array
-  readonly #reader: ResponseReader
-
-  constructor(reader: ResponseReader, { length, sizeBytes, lastKey }: RangeRead) {
-    this.count = length
-    this.sizeBytes = sizeBytes
-    this.lastKey = lastKey === undefined ? EMPTY_BYTES : bytesOfKey(lastKey)
-    this.#reader = reader
-  }
-
-  pull(sink: MessageSink): void {
-    this.#reader.pull(this, sink)
-  }
-
-  close(): void {
-    this.#reader.close(this)
-  }
 }

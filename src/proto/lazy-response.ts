@@ -1,32 +1,36 @@
-// Responses of the KV service whose pairs are not in memory. Lazy pairs are attached to the message in place of `kvs`,
-// `prevKvs` or `prevKv`, at any depth of a transaction. Their number and size are known; their bytes are pulled as the
-// client reads (api/grpc/lazy-codecs.ts). The generated codecs do not see them.
+// Responses of the KV service whose pairs are not in memory. A source of pairs is attached to the message in place of
+// `kvs`, `prevKvs` or `prevKv`, at any depth of a transaction. The generated codecs do not see it: `lazyCodec` does.
 
-import { type LentBytes, putVarint, varintSize } from '../base/index.js'
-import type { ClientError } from './error-catalogue.js'
+import { putVarint, varintSize } from '../base/index.js'
+import {
+  closeSource,
+  type Codec,
+  joinParts,
+  type MessageParts,
+  type MessageSource,
+  type Produced,
+  sizeOfParts,
+} from '../env/index.js'
 import * as pb from './generated/etcdserverpb.js'
 
-/**
- * All pairs of one field, each with its tag and length. Pulled like a `MessageSource` of env/; `close` is idempotent.
- */
-export interface LazyPairs {
+/** Whole pairs of one field, each with its tag and length. */
+export interface PairSource extends MessageSource {
   readonly count: number
-  readonly sizeBytes: number
   /** Key of the last pair, for a range in key order that has more. */
-  readonly lastKey: Uint8Array
-  pull(sink: { onPieces(pieces: readonly LentBytes[]): void; onFailure(status: ClientError): void }): void
-  close(): void
+  readonly lastKey?: Uint8Array | undefined
+  /**
+   * Instead of `blocks`, yields the pairs as sources in memory, each of one pair or of up to `bytesMax`. This source
+   * must still be closed. Absent from such batches.
+   */
+  batches?(bytesMax: number): Produced<PairSource>
 }
 
 export type PairResponse = pb.RangeResponse | pb.DeleteRangeResponse | pb.PutResponse
 export type KvResponse = PairResponse | pb.TxnResponse | pb.RangeStreamResponse
 
-/** The encoding of a response, in order. */
-export type ResponseParts = (Uint8Array | LazyPairs)[]
-
 const PAIRS = Symbol('lazy pairs')
 interface Holder {
-  [PAIRS]?: LazyPairs
+  [PAIRS]?: PairSource
 }
 
 /** Tags of fields with a length. */
@@ -40,22 +44,28 @@ export const pairTagOf = (response: PairResponse): number =>
   response instanceof pb.DeleteRangeResponse ? FIELD_3 : FIELD_2
 
 /** From now on `response` must be sent, or closed by `closeResponse`. */
-export function attachPairs(response: PairResponse, pairs: LazyPairs): void {
+export function attachPairs(response: PairResponse, pairs: PairSource): void {
   ;(response as Holder)[PAIRS] = pairs
 }
 
-export const lazyPairsOf = (response: PairResponse): LazyPairs | undefined => (response as Holder)[PAIRS]
+export const lazyPairsOf = (response: PairResponse): PairSource | undefined => (response as Holder)[PAIRS]
 
 export const pairCount = (response: pb.RangeResponse): number => lazyPairsOf(response)?.count ?? response.kvs.length
 
 /** Releases the lazy pairs of a response that is not sent. Takes any response. */
 export function closeResponse(response: object | undefined): void {
   if (response instanceof pb.TxnResponse) for (const op of response.responses) closeResponse(responseOf(op))
-  else (response as Holder | undefined)?.[PAIRS]?.close()
+  else closeSource((response as Holder | undefined)?.[PAIRS])
 }
 
-/** Reports whether `response` has lazy pairs. */
-export function isLazy(response: KvResponse | undefined): boolean {
+/** Adds `source` to a generated codec. */
+export const lazyCodec = <T extends KvResponse>(codec: Codec<T>): Codec<T> => ({
+  decode: (bytes, start, end) => codec.decode(bytes, start, end),
+  encode: (message) => codec.encode(message),
+  source: (message) => (isLazy(message) ? joinParts(partsOf(message)) : undefined),
+})
+
+function isLazy(response: KvResponse | undefined): boolean {
   if (response instanceof pb.TxnResponse) return response.responses.some(isLazyOp)
   if (response instanceof pb.RangeStreamResponse) return isLazy(response.rangeResponse)
   return response !== undefined && lazyPairsOf(response) !== undefined
@@ -67,16 +77,10 @@ const responseOf = (op: pb.ResponseOp): PairResponse | pb.TxnResponse | undefine
   op.responseRange ?? op.responsePut ?? op.responseDeleteRange ?? op.responseTxn
 
 /** Returns the size of the encoded response, without touching its lazy pairs. */
-export const encodedSize = (response: KvResponse): number => sizeOf(partsOf(response))
-
-export function sizeOf(parts: ResponseParts): number {
-  let sizeBytes = 0
-  for (const part of parts) sizeBytes += part instanceof Uint8Array ? part.length : part.sizeBytes
-  return sizeBytes
-}
+export const encodedSize = (response: KvResponse): number => sizeOfParts(partsOf(response))
 
 /** Encodes all of a response but its lazy pairs. */
-export function partsOf(response: KvResponse): ResponseParts {
+function partsOf(response: KvResponse): MessageParts {
   if (response instanceof pb.RangeStreamResponse)
     return response.rangeResponse === undefined ? [] : field(FIELD_1, partsOf(response.rangeResponse))
   if (response instanceof pb.TxnResponse) {
@@ -93,15 +97,15 @@ export function partsOf(response: KvResponse): ResponseParts {
   return [encode({ header, kvs }), pairs, encode({ more, count })].flat()
 }
 
-function opParts(op: pb.ResponseOp): ResponseParts {
+function opParts(op: pb.ResponseOp): MessageParts {
   if (op.responseRange !== undefined) return field(FIELD_1, partsOf(op.responseRange))
   if (op.responsePut !== undefined) return field(FIELD_2, partsOf(op.responsePut))
   if (op.responseDeleteRange !== undefined) return field(FIELD_3, partsOf(op.responseDeleteRange))
   return op.responseTxn === undefined ? [] : field(FIELD_4, partsOf(op.responseTxn))
 }
 
-function field(tag: number, parts: ResponseParts): ResponseParts {
-  const sizeBytes = sizeOf(parts)
+function field(tag: number, parts: MessageParts): MessageParts {
+  const sizeBytes = sizeOfParts(parts)
   const head = Buffer.allocUnsafe(1 + varintSize(sizeBytes))
   head[0] = tag
   putVarint(head, 1, sizeBytes)

@@ -18,7 +18,7 @@ const shell = [...core, 'host', 'trust', ...storage, 'member', 'net', ...api, ..
 const MAY_IMPORT: Record<string, readonly string[]> = {
   base: [],
   env: ['base'],
-  proto: ['base'],
+  proto: ['base', 'env'],
   host: ['base', 'env'],
   trust: ['base'],
   'core/raft': basics,

@@ -2,9 +2,8 @@
 
 import { type Caller, type Service, type Status, type UnaryCall, streamMethod, unaryMethod } from '../../env/index.js'
 import type { MemberApi, ApplyOutcome, ProposalWaiter } from '../../member/index.js'
-import { etcdserverpb, isReadOnly } from '../../proto/index.js'
+import { etcdserverpb, isReadOnly, lazyCodec } from '../../proto/index.js'
 import { ProposalResponder, ReadCall, failForSpace } from './responses.js'
-import { lazyCodec } from './lazy-codecs.js'
 import { RangeStream, type RangeStreamOptions } from './range-stream.js'
 import { checkDeleteRange, checkPut, checkRange, checkTxn, isSerializable } from './validate.js'
 

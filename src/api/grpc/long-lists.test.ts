@@ -1,5 +1,6 @@
 import t from 'tap'
 import type { UnaryCall } from '../../env/index.js'
+import { Puller } from '#support/api/invoker.js'
 import { HandClock } from '#support/env.js'
 import { etcdserverpb } from '../../proto/index.js'
 import { LongLists } from './long-lists.js'
@@ -24,9 +25,7 @@ t.test('a list of any length arrives as the bytes of the whole response, in smal
     const respond = (response: etcdserverpb.LeaseTimeToLiveResponse): void => {
       const source = lists.codec.source!(response)
       if (source === undefined) return void pieces.push(codec.encode(response))
-      while (Buffer.concat(pieces).length < source.sizeBytes)
-        source.pull({ onPieces: (more) => pieces.push(...more), onFailure: t.error })
-      source.close()
+      pieces.push(...new Puller(source).pullAll())
     }
     const call = { canceled: false, respond } as UnaryCall<etcdserverpb.LeaseTimeToLiveResponse>
     lists.respond(call, Object.assign(new Response(), { ttl: 7 }), keys)

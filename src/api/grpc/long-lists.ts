@@ -1,7 +1,7 @@
 // Responses whose last field is a list of any length. The encodings of a message's parts, one after the other, are the
 // encoding of the whole: so the list is measured in slices, and encoded slice by slice as the client reads.
 
-import type { Clock, Codec, MessageSink, MessageSource, UnaryCall } from '../../env/index.js'
+import { type Clock, type Codec, type MessageSource, type UnaryCall, sourceOf } from '../../env/index.js'
 
 /** A slice has at most this many items, and ends at about this size. */
 const SLICE_ITEMS = 2048
@@ -43,13 +43,11 @@ export class LongLists<Response extends object, Item> {
       await this.#clock.yieldTurn()
       if (call.canceled) break
     }
-    const pieces = this.#pieces(response, items)
-    const pull = (sink: MessageSink): void => sink.onPieces([pieces.next().value!])
-    this.#sources.set(response, { sizeBytes, pull, close: () => void pieces.return() })
+    this.#sources.set(response, sourceOf(sizeBytes, this.#pieces(response, items)))
     call.respond(response)
   }
 
-  *#pieces(response: Response, items: readonly Item[]): Generator<Uint8Array, void> {
+  *#pieces(response: Response, items: readonly Item[]): Generator<Uint8Array, undefined, undefined> {
     const field = this.#field
     yield field.codec.encode(response)
     for (let from = 0, to; from < items.length; from = to) {

@@ -5,21 +5,30 @@
 // checks the revision again, so a compaction beyond it ends the stream.
 //
 // Only key order can be continued from chunk to chunk. With another order the range is one read, like that of Range,
-// whose pairs are cut into chunks. Differs: etcd sorts each chunk separately, which repeats some keys and omits others.
+// and each of its batches is a chunk. Differs: etcd sorts each chunk separately, which repeats some keys and omits
+// others.
 
 import {
   type Caller,
   type CancelCause,
   type Clock,
   MEMBER,
+  type Produced,
   type Status,
   type StreamCall,
   type StreamHandler,
 } from '../../env/index.js'
 import type { MemberApi, ResultWaiter } from '../../member/index.js'
-import { closeResponse, encodedSize, etcdserverpb, keyBytesOf, lazyPairsOf, pairCount } from '../../proto/index.js'
+import {
+  attachPairs,
+  closeResponse,
+  encodedSize,
+  etcdserverpb,
+  keyBytesOf,
+  lazyPairsOf,
+  pairCount,
+} from '../../proto/index.js'
 import { completeResponse } from './responses.js'
-import { RangeParts } from './range-parts.js'
 import { checkRangeStream } from './validate.js'
 
 export interface RangeStreamOptions {
@@ -31,13 +40,24 @@ export interface RangeStreamOptions {
 
 const FIRST_CHUNK_KEYS = 10
 
+/** The response of a range in another order than by key, and its remaining chunks. */
+interface SortedRange {
+  readonly whole: etcdserverpb.RangeResponse
+  readonly chunks: Produced<Chunk>
+}
+
+interface Chunk {
+  /** Has only pairs. */
+  readonly response: etcdserverpb.RangeResponse
+  readonly isLast: boolean
+}
+
 export class RangeStream implements StreamHandler<etcdserverpb.RangeRequest> {
   readonly #options: RangeStreamOptions
   readonly #call: StreamCall<etcdserverpb.RangeStreamResponse>
   #caller: Caller
   #chunks: RangeChunks | undefined
-  /** Remaining parts of a range in another order than by key. */
-  #parts: RangeParts | undefined
+  #sorted: SortedRange | undefined
   #waitsForDrain = false
   #over = false
 
@@ -75,7 +95,7 @@ export class RangeStream implements StreamHandler<etcdserverpb.RangeRequest> {
 
   onCancel(_cause: CancelCause): void {
     this.#over = true
-    this.#parts?.close()
+    closeResponse(this.#sorted?.whole)
   }
 
   onDrain(): void {
@@ -86,12 +106,8 @@ export class RangeStream implements StreamHandler<etcdserverpb.RangeRequest> {
 
   #readAll(request: etcdserverpb.RangeRequest): void {
     if (this.#over) return
-    const waiter = this.#waiter((response) => {
-      this.#parts = new RangeParts(response, this.#options.requestBytesMax, {
-        onPart: (part, isLast) => this.#send(part, isLast),
-        onPause: () => this.#options.clock.soon(() => this.#next()),
-        onFailed: (status) => this.#fail(status),
-      })
+    const waiter = this.#waiter((whole) => {
+      this.#sorted = { whole, chunks: chunksOf(whole, this.#options.requestBytesMax) }
       this.#next()
     })
     this.#options.member.range(request, this.#caller, waiter)
@@ -100,9 +116,23 @@ export class RangeStream implements StreamHandler<etcdserverpb.RangeRequest> {
   #next(): void {
     if (this.#over) return
     const chunks = this.#chunks
-    if (chunks === undefined) return this.#parts?.next()
+    if (chunks === undefined) return this.#nextSorted(this.#sorted!)
     const waiter = this.#waiter((response) => this.#sendChunk(chunks, response))
     this.#options.member.range(chunks.nextRequest(), this.#caller, waiter, !chunks.counted)
+  }
+
+  #nextSorted({ whole, chunks }: SortedRange): void {
+    const { done, value } = chunks.next()
+    if (done === true) {
+      closeResponse(whole)
+      this.#fail(value!)
+    } else if (value === undefined) this.#options.clock.soon(() => this.#next())
+    else if (value instanceof Promise) void value.then(() => this.#next())
+    else if (!value.isLast) this.#send(value.response, false)
+    else {
+      closeResponse(whole)
+      this.#send(Object.assign(value.response, { header: whole.header, more: whole.more, count: whole.count }), true)
+    }
   }
 
   #waiter(onResult: (response: etcdserverpb.RangeResponse) => void): ResultWaiter<etcdserverpb.RangeResponse> {
@@ -137,6 +167,31 @@ export class RangeStream implements StreamHandler<etcdserverpb.RangeRequest> {
     this.#over = true
     this.#call.fail(status)
   }
+}
+
+/** Cuts the pairs of `whole` into chunks of about `targetBytes`; there is at least one. */
+function* chunksOf(whole: etcdserverpb.RangeResponse, targetBytes: number): Produced<Chunk> {
+  const batches = lazyPairsOf(whole)?.batches?.(targetBytes)
+  const count = pairCount(whole)
+  for (let sent = 0, isLast = false; !isLast;) {
+    const response = new etcdserverpb.RangeResponse()
+    if (batches === undefined) {
+      for (let sizeBytes = 0; sent < count && sizeBytes < targetBytes; sizeBytes += whole.kvs[sent++]!.length)
+        response.kvs.push(whole.kvs[sent]!)
+    } else {
+      const { done, value } = batches.next()
+      if (done === true) return value
+      if (value === undefined || value instanceof Promise) {
+        yield value
+        continue
+      }
+      attachPairs(response, value)
+      sent += value.count
+    }
+    isLast = sent === count
+    yield { response, isLast }
+  }
+  return undefined
 }
 
 /** Splits a range in key order into chunks of adaptive size. Call `nextRequest` and `take` alternately until `done`. */

@@ -1,15 +1,8 @@
 import t from 'tap'
 import { seededRandom, seedsToRun } from '#support/base.js'
-import type { MessageSource } from '../../env/index.js'
+import { Puller } from '#support/api/invoker.js'
 import { etcdserverpb as pb } from '../../proto/index.js'
 import { watchCodec } from './watch.js'
-
-function pullAll(source: MessageSource): Uint8Array[][] {
-  const pulls: Uint8Array[][] = []
-  for (let left = source.sizeBytes; left > 0; left -= Buffer.concat(pulls.at(-1)!).length)
-    source.pull({ onPieces: (pieces) => pulls.push([...pieces]), onFailure: t.error })
-  return pulls
-}
 
 t.test('watch responses of any size have the bytes of the generated codec', async (t) => {
   for (const seed of seedsToRun(40)) {
@@ -32,10 +25,10 @@ t.test('watch responses of any size have the bytes of the generated codec', asyn
     })
     const expected = Buffer.from(pb.WatchResponseCodec.encode(response))
     const source = watchCodec.source!(response)
-    const pulls = source === undefined ? [[watchCodec.encode(response)]] : pullAll(source)
-    t.ok(expected.equals(Buffer.concat(pulls.flat())), `seed ${seed}`)
+    const pulls = source === undefined ? [watchCodec.encode(response)] : new Puller(source).pullAll()
+    t.ok(expected.equals(Buffer.concat(pulls)), `seed ${seed}`)
     t.ok(
-      pulls.every((pieces) => Buffer.concat(pieces).length < 512 * 1024),
+      pulls.every(({ length }) => length < 512 * 1024),
       'no call handles a large response whole',
     )
   }

@@ -4,8 +4,8 @@ import {
   type Caller,
   type CancelCause,
   type Codec,
+  joinParts,
   type MessageSource,
-  PieceSource,
   type Service,
   type StreamCall,
   type StreamHandler,
@@ -27,7 +27,7 @@ export const watchCodec: Codec<etcdserverpb.WatchResponse & { source?: MessageSo
     if (response.source !== undefined) return response.source
     if (response instanceof SharedWatchResponse || eventFieldBytes(response.events) <= COPIED_BYTES_MAX)
       return undefined
-    return new PieceSource(watchPieces(response))
+    return joinParts(watchPieces(response))
   },
 }
 

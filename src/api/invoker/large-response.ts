@@ -1,6 +1,6 @@
 // Passes a large response to a receiver inside the process: pulled and decoded in slices, no faster than it is taken.
 
-import { Code, type Codec, type MessageSource, PieceSource, type Status } from '../../env/index.js'
+import { Code, type Codec, joinParts, type MessageSource, type Status } from '../../env/index.js'
 import { PART_BYTES, PartDecoder, PartJoiner, type PartReceiver } from './part-decoder.js'
 import type { SliceQueue, Sliced } from './slice-queue.js'
 import { type PullListener, SourceReader } from './source-reader.js'
@@ -30,11 +30,8 @@ export function encodingOf(codec: Codec<unknown>, message: unknown, prefersParts
   const source = codec.source?.(message)
   if (source !== undefined) return source
   const bytes = codec.encode(message)
-  return prefersParts && bytes.length > PART_BYTES ? new PieceSource([bytes]) : bytes
+  return prefersParts && bytes.length > PART_BYTES ? joinParts([bytes]) : bytes
 }
-
-export const sizeOf = (encoding: Uint8Array | MessageSource): number =>
-  encoding instanceof Uint8Array ? encoding.length : encoding.sizeBytes
 
 /** Collects the whole message for `onMessage`. */
 export class WholeReceiver extends PartJoiner implements LargeReceiver {

@@ -6,17 +6,18 @@
 // deadline and signal until its large messages are delivered.
 
 import { RingQueue } from '../../base/index.js'
-import type { CancelCause, Clock, MessageSource, Status, StreamHandler } from '../../env/index.js'
+import {
+  type CancelCause,
+  type Clock,
+  type MessageSource,
+  type Status,
+  type StreamHandler,
+  closeSource,
+  sizeOfPart,
+} from '../../env/index.js'
 import type { StreamEndpoint } from './endpoint.js'
 import type { InvokedStream, Invoker } from './invoker.js'
-import {
-  type LargeOwner,
-  type LargeReceiver,
-  LargeResponse,
-  WholeReceiver,
-  encodingOf,
-  sizeOf,
-} from './large-response.js'
+import { type LargeOwner, type LargeReceiver, LargeResponse, WholeReceiver, encodingOf } from './large-response.js'
 import { CANCELED, LocalCall, type LocalCallOptions, OK } from './local-call.js'
 
 /** Buffered bytes above which the service has to stop; the same as for a connection. */
@@ -112,13 +113,13 @@ export class LocalStream extends LocalCall implements InvokedStream, LocalReques
   send(message: unknown): boolean {
     const { response } = this.#endpoint.method
     if (this.#isOver) {
-      response.source?.(message)?.close()
+      closeSource(response.source?.(message))
       return true
     }
     const encoding = encodingOf(response, message, this.#receiver?.receiveLarge !== undefined)
-    this.#invoker.sent(this.#endpoint, this, sizeOf(encoding))
+    this.#invoker.sent(this.#endpoint, this, sizeOfPart(encoding))
     this.#waiting.push(encoding)
-    this.#bufferedBytes += sizeOf(encoding)
+    this.#bufferedBytes += sizeOfPart(encoding)
     if (!(encoding instanceof Uint8Array)) this.#sourceCount++
     this.#schedule()
     this.#isBlocked ||= this.#bufferedBytes > HIGH_WATER_BYTES
@@ -168,7 +169,7 @@ export class LocalStream extends LocalCall implements InvokedStream, LocalReques
   onLargeEnd(receiver: LargeReceiver, failure: Status | undefined): void {
     if (failure !== undefined) return this.cut('canceled', failure)
     this.#large = undefined
-    this.#bufferedBytes -= sizeOf(this.#waiting.shift()!)
+    this.#bufferedBytes -= sizeOfPart(this.#waiting.shift()!)
     if (--this.#sourceCount === 0 && this.#lastStatus !== undefined) this.#finish(this.#lastStatus)
     receiver.onComplete()
     this.#schedule()
@@ -189,8 +190,9 @@ export class LocalStream extends LocalCall implements InvokedStream, LocalReques
     for (const [i, item] of this.#waiting.drain().entries()) {
       isKept &&= item instanceof Uint8Array
       if (isKept) this.#waiting.push(item)
-      else this.#bufferedBytes -= sizeOf(item)
-      if (!(item instanceof Uint8Array)) (i === 0 ? (large ?? item) : item).close()
+      else this.#bufferedBytes -= sizeOfPart(item)
+      if (i === 0 && large !== undefined) large.close()
+      else if (!(item instanceof Uint8Array)) closeSource(item)
     }
   }
 

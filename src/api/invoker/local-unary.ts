@@ -1,16 +1,17 @@
 // Unary call from inside the process.
 
-import type { AnswerWatcher, CancelCause, Clock, Status, Requester } from '../../env/index.js'
+import {
+  type AnswerWatcher,
+  type CancelCause,
+  type Clock,
+  type Status,
+  type Requester,
+  closeSource,
+  sizeOfPart,
+} from '../../env/index.js'
 import type { UnaryEndpoint } from './endpoint.js'
 import type { InvokedUnary, Invoker } from './invoker.js'
-import {
-  type LargeOwner,
-  type LargeReceiver,
-  LargeResponse,
-  WholeReceiver,
-  encodingOf,
-  sizeOf,
-} from './large-response.js'
+import { type LargeOwner, type LargeReceiver, LargeResponse, WholeReceiver, encodingOf } from './large-response.js'
 import { CallFailed, LocalCall, type LocalCallOptions, OK } from './local-call.js'
 
 /** Receives the result once, possibly before `start` returns. */
@@ -63,7 +64,7 @@ export class LocalUnary extends LocalCall implements InvokedUnary, LargeOwner {
   }
 
   respond(message: unknown): void {
-    if (this.isEnded || this.#large !== undefined) this.#endpoint.method.response.source?.(message)?.close()
+    if (this.isEnded || this.#large !== undefined) closeSource(this.#endpoint.method.response.source?.(message))
     else this.#deliver(message)
     this.#invoker.answered(this.#endpoint, this, message, undefined)
   }
@@ -104,7 +105,7 @@ export class LocalUnary extends LocalCall implements InvokedUnary, LargeOwner {
     const { response } = this.#endpoint.method
     const outcome = this.#outcome
     const encoding = encodingOf(response, message, outcome.receiveLarge !== undefined)
-    this.#invoker.sent(this.#endpoint, this, sizeOf(encoding))
+    this.#invoker.sent(this.#endpoint, this, sizeOfPart(encoding))
     if (encoding instanceof Uint8Array) {
       this.#succeed()
       outcome.resolve(response.decode(encoding, 0, encoding.length))

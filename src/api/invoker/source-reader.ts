@@ -1,7 +1,8 @@
-// The consumer's side of a `MessageSource`: keeps the pulled bytes until they are taken, and closes the source once.
+// The consumer's side of a `MessageSource`: runs its generator one pull at a time, keeps the pulled bytes until they
+// are taken, and closes the source.
 
-import { EMPTY_BYTES, type LentBytes, RingQueue } from '../../base/index.js'
-import { Code, type MessageSink, type MessageSource, type Status } from '../../env/index.js'
+import { BLOCK_BYTES, EMPTY_BYTES, type LentBytes, RingQueue } from '../../base/index.js'
+import { closeSource, Code, type MessageSource, type Status } from '../../env/index.js'
 
 /** Receives the answer to each pull, possibly before `pull` returns; nothing after `close`. */
 export interface PullListener {
@@ -10,9 +11,14 @@ export interface PullListener {
   onPullFailed(status: Status): void
 }
 
-const TOO_LONG: Status = { code: Code.internal, message: 'response is longer than announced' }
+/** A pull ends with the block that reaches this size, or with this many blocks. */
+const PULL_BYTES = BLOCK_BYTES / 2
+const PULL_BLOCKS = 1024
 
-export class SourceReader implements MessageSink {
+const TOO_LONG: Status = { code: Code.internal, message: 'response is longer than announced' }
+const TOO_SHORT: Status = { code: Code.internal, message: 'response is shorter than announced' }
+
+export class SourceReader {
   /** Size of the message with its prefix. */
   readonly sizeBytes: number
   readonly isInMemory: boolean
@@ -27,15 +33,21 @@ export class SourceReader implements MessageSink {
   readonly #pieces = new RingQueue<LentBytes>(4)
   /** Bytes of the first piece that were taken. */
   #offset = 0
-  #prefix: Uint8Array
+  /** Size of the prefix until the first bytes are ready. */
+  #prefixBytes: number
+  /** Bytes that the unanswered pull has got so far. */
+  #pulledBytes = 0
+  /** Set while the generator runs, which cannot be closed then. */
+  #isRunning = false
 
   /** Owns `source`. `prefix` (frozen) becomes ready together with the first bytes of the source. */
   constructor(source: MessageSource, listener: PullListener, prefix: Uint8Array = EMPTY_BYTES) {
     this.sizeBytes = this.leftBytes = prefix.length + source.sizeBytes
-    this.isInMemory = source.isInMemory === true
+    this.isInMemory = source.isInMemory
     this.#source = source
     this.#listener = listener
-    this.#prefix = prefix
+    this.#prefixBytes = prefix.length
+    if (prefix.length > 0) this.#pieces.push(prefix)
   }
 
   /**
@@ -45,8 +57,7 @@ export class SourceReader implements MessageSink {
   pull(): number {
     const before = this.readyBytes
     this.isPulling = true
-    if (this.#source?.sizeBytes === 0) this.onPieces([EMPTY_BYTES])
-    else this.#source?.pull(this)
+    this.#run()
     return this.isPulling || this.readyBytes > before ? this.readyBytes - before : Number.POSITIVE_INFINITY
   }
 
@@ -72,31 +83,36 @@ export class SourceReader implements MessageSink {
     const source = this.#source
     this.#source = undefined
     this.isPulling = false
-    source?.close()
+    if (!this.#isRunning) closeSource(source)
   }
 
-  onPieces(pieces: readonly LentBytes[]): void {
-    if (!this.isPulling) return
-    for (const piece of pieces) {
-      this.#add(this.#prefix)
-      this.#prefix = EMPTY_BYTES
-      this.#add(piece)
+  readonly #run = (): void => {
+    const source = this.#source
+    if (source === undefined) return
+    const missingBytes = this.leftBytes - this.readyBytes - this.#prefixBytes
+    for (let i = 0; i < PULL_BLOCKS && this.#pulledBytes < Math.min(PULL_BYTES, missingBytes); i++) {
+      this.#isRunning = true
+      const { done, value } = source.blocks.next()
+      this.#isRunning = false
+      if (this.#source === undefined) return closeSource(source)
+      if (done === true) return this.#fail(value ?? TOO_SHORT)
+      if (value === undefined) break
+      if (value instanceof Promise) return void value.then(this.#run)
+      if (value.length > 0) this.#pieces.push(value)
+      this.#pulledBytes += value.length
     }
-    if (this.readyBytes > this.leftBytes) return this.onFailure(TOO_LONG)
+    if (this.#pulledBytes > missingBytes) return this.#fail(TOO_LONG)
+    if (this.#pulledBytes > 0 || missingBytes === 0) {
+      this.readyBytes += this.#prefixBytes + this.#pulledBytes
+      this.#prefixBytes = this.#pulledBytes = 0
+    }
     this.isPulling = false
     if (this.readyBytes === this.leftBytes) this.close()
     this.#listener.onPulled()
   }
 
-  onFailure(status: Status): void {
-    if (!this.isPulling) return
+  #fail(status: Status): void {
     this.close()
     this.#listener.onPullFailed(status)
-  }
-
-  #add(piece: LentBytes): void {
-    if (piece.length === 0) return
-    this.#pieces.push(piece)
-    this.readyBytes += piece.length
   }
 }

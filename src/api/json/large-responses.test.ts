@@ -184,6 +184,7 @@ t.test('a failed source gives an error before the first part, and a broken conne
       if (i < answers) source.answer()
     }
     source.fail(COMPACTED)
+    await Promise.resolve()
     t.equal(source.closeCount, 1)
   }
   const [refused] = await Promise.all([post(harness, '/v3/kv/txn'), failAfter(0)])

@@ -127,10 +127,6 @@ export class Compactor {
     return this.#parts.log.rowBytes - this.#baseBytes
   }
 
-  get isHurried(): boolean {
-    return this.#isHurried
-  }
-
   get #isBehind(): boolean {
     return this.#isHurried || this.#visitedBytes < LEAD * this.addedBytes
   }
@@ -152,7 +148,8 @@ export class Compactor {
     const { index, log, pins } = this.#parts
     if (storesHash) this.#beginCounting()
     // No new read starts below the compact revision.
-    const unblocked = pins.releasedBelow(at).then(() => (this.#unblocked = Math.max(this.#unblocked, at)))
+    const released = pins.releasedBelow(at, 'compaction', () => !this.#isHurried)
+    const unblocked = released.then(() => (this.#unblocked = Math.max(this.#unblocked, at)))
     log.queueRow('meta', Buffer.from(SCHEDULED_COMPACT_KEY), revisionKey(at, 0))
     if (index.lost.compact(at)) log.queueRow('meta', LOST_PUTS_KEY, index.lost.encode())
     // A failed pass leaves everything readable and is resumed at the next start.

@@ -25,6 +25,8 @@ export const encodingBytes = ({ sizeBytes, largestBytes }: RangeRead, windowByte
 export class PairEncoder {
   /** Size of the next window that would save the most work. */
   wantedBytes = BLOCK_BYTES
+  /** Number of pairs in the last window. */
+  windowPairs = 0
   readonly #read: RangeRead
   readonly #tag: number
   readonly #pool: BlockPool
@@ -39,7 +41,17 @@ export class PairEncoder {
     this.#pool = pool
   }
 
-  /** Returns the next block, owned; undefined when `fillSteps` has to encode the next window first. */
+  /** Reports whether a block is left; otherwise `fillSteps` has to encode the next window first. */
+  get hasBlocks(): boolean {
+    return this.#blocks.length > 0
+  }
+
+  /** Returns the rest of the window, owned. */
+  takeAll(): LentBytes[] {
+    return this.#blocks.splice(0)
+  }
+
+  /** Returns the next block, owned. */
   take(): LentBytes | undefined {
     return this.#blocks.shift()
   }
@@ -59,6 +71,7 @@ export class PairEncoder {
       this.#write(blocks, offsets[i]!, bytes, start, end)
     })
     this.#blocks = blocks
+    this.windowPairs = batch.length
     const wastesRows = batch.rowsRead * CHUNK_BYTES > 2 * sizeBytes && sizeBytes < batch.length * SHARING_PAIR_BYTES_MAX
     if (wastesRows) this.wantedBytes = WINDOW_BYTES_MAX
     else if (batch.hasFetched) this.wantedBytes = Math.min(windowBytes * WINDOW_GROWTH, WINDOW_BYTES_MAX)

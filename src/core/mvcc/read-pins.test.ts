@@ -1,48 +1,86 @@
 import t from 'tap'
 import { seededRandom } from '#support/base.js'
-import { ReadPins } from './read-pins.js'
+import { HandClock } from '#support/env.js'
+import { GRACE_MS, type Pin, ReadPins } from './read-pins.js'
 
-t.test('a waiter resolves when the last read below its revision ends', async (t) => {
-  const pins = new ReadPins()
-  const told: number[] = []
-  const wait = (revision: number): void => void pins.releasedBelow(revision).then(() => told.push(revision))
-  const turn = () => new Promise((resolve) => setImmediate(resolve))
-  await pins.releasedBelow(Infinity)
-  for (const revision of [5, 7, 5, 9]) pins.pin(revision)
-  for (const revision of [5, 6, 8, 10]) wait(revision)
-  await turn()
-  t.same(told, [5], 'nothing is below')
-  pins.unpin(5)
-  await turn()
-  t.same(told, [5])
-  pins.unpin(5)
-  await turn()
-  t.same(told, [5, 6])
-  pins.pin(7)
-  pins.unpin(7)
-  pins.unpin(9)
-  await turn()
-  t.same(told, [5, 6])
-  pins.unpin(7)
-  await turn()
-  t.same(told, [5, 6, 8, 10])
+t.test('a wait ends with the last pin below its revision, also one that came later', async (t) => {
+  const random = seededRandom()
+  const clock = new HandClock()
+  const pins = new ReadPins(clock)
+  const held: Pin[] = []
+  let waits: { revision: number; isOver: boolean }[] = []
+  for (let step = 0; step < 2000; step++) {
+    if (held.length < 6 && random.chance(50)) held.push(pins.pin(1 + random.below(4)))
+    else for (const pin of held.splice(random.below(held.length + 1), 1).flatMap((pin) => [pin, pin])) pins.release(pin)
+    const wait = { revision: 2 + random.below(4), isOver: false }
+    void pins.releasedBelow(wait.revision, 'compaction').then(() => (wait.isOver = true))
+    waits.push(wait)
+    await Promise.resolve()
+    for (const { revision, isOver } of waits)
+      if (isOver !== held.every((pin) => pin.revision >= revision)) t.fail(`step ${step}, below ${revision}`)
+    waits = waits.filter(({ isOver }) => !isOver)
+  }
+  for (const pin of held) pins.release(pin)
+  t.equal(clock.timers, 0)
 })
 
-t.test('a revision stays pinned until as many reads end as began', async (t) => {
-  const random = seededRandom()
-  const pins = new ReadPins()
-  const reads: number[] = []
-  for (let step = 0; step < 2000; step++) {
-    if (reads.length < 6 && random.chance(50)) {
-      reads.push(1 + random.below(4))
-      pins.pin(reads.at(-1)!)
-    } else if (reads.length > 0) pins.unpin(reads.splice(random.below(reads.length), 1)[0]!)
-    for (const revision of [2, 3, 4, 5]) {
-      let isFree = false
-      void pins.releasedBelow(revision).then(() => (isFree = true))
-      await Promise.resolve()
-      if (isFree !== reads.every((read) => read >= revision)) t.fail(`step ${step}: ${reads} below ${revision}`)
-    }
+class Holder {
+  idleMs: number | undefined
+  cause: string | undefined
+  readonly #pins: ReadPins
+  #pin: Pin
+
+  constructor(pins: ReadPins, revision: number, idleMs?: number) {
+    this.idleMs = idleMs
+    this.#pins = pins
+    this.#pin = pins.pin(revision, this)
   }
-  t.pass('held exactly as long as one is below')
+
+  moveTo(revision: number): void {
+    const before = this.#pin
+    this.#pin = this.#pins.pin(revision, this)
+    this.#pins.release(before)
+  }
+
+  onExpired(cause: string): void {
+    this.cause = cause
+    this.#pins.release(this.#pin)
+  }
+}
+
+t.test('pins expire after the grace of a wait, moved or not, and those of readers when these pause', async (t) => {
+  const clock = new HandClock()
+  const pins = new ReadPins(clock)
+  const [moving, reading, pausing] = [new Holder(pins, 1), new Holder(pins, 1, 0), new Holder(pins, 1, 4000)]
+  const above = new Holder(pins, 9)
+  const causes = (): unknown[] => [moving, pausing, reading, above].map(({ cause }) => cause)
+  let sparesReaders = true
+  const released = pins.releasedBelow(9, 'compaction', () => sparesReaders)
+  clock.tick(GRACE_MS.compaction - 1)
+  moving.moveTo(8)
+  t.equal(moving.cause, undefined)
+  clock.tick(1)
+  t.strictSame(causes(), ['compaction', undefined, undefined, undefined])
+  pausing.idleMs = GRACE_MS.compaction
+  clock.tick(GRACE_MS.compaction - 4000)
+  t.strictSame(causes(), ['compaction', 'compaction', undefined, undefined])
+  sparesReaders = false
+  clock.tick(GRACE_MS.compaction)
+  await released
+  pins.close()
+  t.strictSame([causes(), clock.timers], [['compaction', 'compaction', 'compaction', 'close'], 0])
+})
+
+t.test('a pin without a holder never expires', async (t) => {
+  const clock = new HandClock()
+  const pins = new ReadPins(clock)
+  const pin = pins.pin(1)
+  let isOver = false
+  const released = pins.releasedBelow(Infinity, 'snapshot').then(() => (isOver = true))
+  await clock.advance(10 * GRACE_MS.snapshot)
+  pins.close()
+  await clock.settle()
+  t.notOk(isOver)
+  pins.release(pin)
+  await released
 })

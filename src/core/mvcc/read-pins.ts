@@ -1,56 +1,98 @@
-// Revisions pinned by sliced reads. Compaction waits for reads below its revision.
+// Pinned revisions. A compaction waits for the pins below its revision, and a snapshot for all pins of the state that it
+// replaces. A pin with a holder expires when such a wait has lasted too long; the others are held for bounded work.
+//
+// The time belongs to the wait, not to the pin: a holder gains nothing by moving its pin to the next revision.
 
-interface Waiter {
+import type { Clock, Timer } from '../../env/index.js'
+
+export type ExpiryCause = 'compaction' | 'snapshot' | 'close'
+
+/** Time for which pins hold back a compaction, and the end of a snapshot's installation. */
+export const GRACE_MS = { compaction: 10_000, snapshot: 5000 } as const
+
+export interface PinHolder {
+  /** Time for which the client has taken nothing of a response that is being sent. Undefined without such a response. */
+  readonly idleMs?: number | undefined
+  /** Must release the pin. The holder may pin `revision` or a later one instead. */
+  onExpired(cause: ExpiryCause, revision: number): void
+}
+
+export interface Pin {
+  readonly revision: number
+  readonly holder: PinHolder | undefined
+}
+
+interface Wait {
   readonly revision: number
   readonly resolve: () => void
+  /** Number of pins below `revision`. */
+  pinCount: number
+  timer: Timer | undefined
 }
 
 export class ReadPins {
-  /**
-   * One pinned revision and its number of reads, if any. Short reads come and go at the newest revision one after the
-   * other, and a Map that becomes empty allocates anew.
-   */
-  #single = 0
-  #singleCount = 0
-  /** Number of further reads by revision. Bounded by the reads in progress. */
-  readonly #others = new Map<number, number>()
-  #waiters: Waiter[] = []
+  readonly #clock: Clock
+  /** Bounded by the reads in progress. */
+  readonly #pins = new Set<Pin>()
+  readonly #waits = new Set<Wait>()
 
-  pin(revision: number): void {
-    if (this.#singleCount === 0) this.#single = revision
-    if (revision === this.#single) this.#singleCount++
-    else this.#others.set(revision, (this.#others.get(revision) ?? 0) + 1)
+  constructor(clock: Clock) {
+    this.#clock = clock
   }
 
-  unpin(revision: number): void {
-    if (revision === this.#single && this.#singleCount > 0) this.#singleCount--
-    else this.#unpinOther(revision)
-    if (this.#waiters.length === 0) return
-    const ready = this.#waiters.filter((waiter) => !this.#heldBelow(waiter.revision))
-    this.#waiters = this.#waiters.filter((waiter) => !ready.includes(waiter))
-    for (const { resolve } of ready) resolve()
+  /** `revision` is readable: not below the compact revision, or not below a pin that is still held. */
+  pin(revision: number, holder?: PinHolder): Pin {
+    const pin = { revision, holder }
+    this.#pins.add(pin)
+    if (this.#waits.size > 0) for (const wait of this.#waits) if (revision < wait.revision) wait.pinCount++
+    return pin
+  }
+
+  /** Idempotent. */
+  release(pin: Pin): void {
+    if (!this.#pins.delete(pin) || this.#waits.size === 0) return
+    for (const wait of this.#waits) {
+      if (pin.revision >= wait.revision || --wait.pinCount > 0) continue
+      this.#waits.delete(wait)
+      wait.timer?.cancel()
+      wait.resolve()
+    }
   }
 
   /**
-   * Resolves once no read below `revision` is left. No new ones start: the store refuses them once the compaction is
-   * accepted.
+   * Resolves once no pin below `revision` is left. They expire after the grace of `cause`; while `sparesReaders` holds,
+   * the pin of a response only once its client has been idle as long.
    */
-  releasedBelow(revision: number): Promise<void> {
-    if (!this.#heldBelow(revision)) return Promise.resolve()
+  releasedBelow(revision: number, cause: keyof typeof GRACE_MS, sparesReaders = (): boolean => false): Promise<void> {
+    const pinCount = this.#below(revision).length
+    if (pinCount === 0) return Promise.resolve()
+    const graceMs = GRACE_MS[cause]
     return new Promise((resolve) => {
-      this.#waiters.push({ revision, resolve })
+      const expire = (): void => {
+        let nextMs = Infinity
+        for (const pin of this.#below(revision)) {
+          const leftMs = sparesReaders() ? graceMs - (pin.holder?.idleMs ?? graceMs) : 0
+          if (leftMs > 0) nextMs = Math.min(nextMs, Math.ceil(leftMs))
+          else this.#expire(pin, cause, revision)
+        }
+        if (nextMs < Infinity && wait.pinCount > 0) wait.timer = this.#clock.after(nextMs, expire)
+      }
+      const wait: Wait = { revision, resolve, pinCount, timer: this.#clock.after(graceMs, expire) }
+      this.#waits.add(wait)
     })
   }
 
-  #unpinOther(revision: number): void {
-    const left = (this.#others.get(revision) ?? 0) - 1
-    if (left > 0) this.#others.set(revision, left)
-    else this.#others.delete(revision)
+  /** Expires all pins that have a holder. */
+  close(): void {
+    for (const pin of this.#below(Infinity)) this.#expire(pin, 'close', Infinity)
   }
 
-  #heldBelow(revision: number): boolean {
-    if (this.#singleCount > 0 && this.#single < revision) return true
-    for (const pinned of this.#others.keys()) if (pinned < revision) return true
-    return false
+  #expire(pin: Pin, cause: ExpiryCause, revision: number): void {
+    // The holder of an earlier pin may have released this one.
+    if (this.#pins.has(pin)) pin.holder?.onExpired(cause, revision)
+  }
+
+  #below(revision: number): Pin[] {
+    return [...this.#pins].filter((pin) => pin.revision < revision)
   }
 }

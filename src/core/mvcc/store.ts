@@ -15,10 +15,10 @@ import { TOMBSTONE_BYTES, deletionBytes } from './index-size.js'
 import { KeyIndex } from './key-index.js'
 import { KeyState } from './key-record.js'
 import { LOST_PUTS_KEY } from './lost-puts.js'
-import { COMPACTION_GRACE_MS, PinnedView, SNAPSHOT_GRACE_MS, type ViewHolder } from './pinned-view.js'
+import { PinnedView, type ViewHolder } from './pinned-view.js'
 import { type PrefixMeter, PrefixMeters } from './prefix-meters.js'
 import { type RangeQuery, type RangeResult, tryGet } from './range.js'
-import { ReadPins } from './read-pins.js'
+import { type PinHolder, ReadPins } from './read-pins.js'
 import { type OnLeasedKey, Restore, type StoreLoadOptions } from './restore.js'
 import { mainOf, REVISION_KEY_BYTES } from './revision-key.js'
 import { RevisionLog } from './revision-log.js'
@@ -105,9 +105,8 @@ export class Store implements WatchSource {
   #state: StoreState
   /** Runs HashKV, which holds back later compactions. */
   readonly #hashing: BackgroundRunner
-  readonly #clock: Clock
-  /** Views that are not released, of replaced states too. */
-  readonly #views = new Set<PinnedView>()
+  /** Pins of the states that snapshots have replaced, until they are released. */
+  readonly #replacedPins = new Set<ReadPins>()
   readonly #found = new KeyState()
   readonly #meters = new PrefixMeters()
   readonly #onFailure: StoreOptions['onFailure']
@@ -127,7 +126,6 @@ export class Store implements WatchSource {
   private constructor(state: StoreState, revision: number, compactRevision: number, options: StoreOptions) {
     this.#state = state
     this.#hashing = new BackgroundRunner(options.clock, () => this.isCompacting)
-    this.#clock = options.clock
     this.#onFailure = options.onFailure
     this.#revision = revision
     this.#compactRevision = compactRevision
@@ -153,7 +151,7 @@ export class Store implements WatchSource {
     await runner.runAsync(restore.fillSteps(options.onLeasedKey ?? (() => undefined)))
     await runner.runAsync(restore.forgetSteps(finished))
     const revision = Math.max(1, restore.lastMain, finished, scheduled)
-    const parts = { backend, index, log, pins: new ReadPins(), hashes: new CompactionHashes() }
+    const parts = { backend, index, log, pins: new ReadPins(options.clock), hashes: new CompactionHashes() }
     const compactor = new Compactor(
       {
         ...parts,
@@ -249,10 +247,11 @@ export class Store implements WatchSource {
     return this.#state.runner.runAsync(previousSteps(this.#state.index, this.#state.log, changes))
   }
 
-  pinHistory(revision: number): () => void {
+  /** Without `holder` the pin never expires. */
+  pinHistory(revision: number, holder?: PinHolder): () => void {
     const { pins } = this.#state
-    pins.pin(revision)
-    return () => pins.unpin(revision)
+    const pin = pins.pin(revision, holder)
+    return () => pins.release(pin)
   }
 
   /** Runs `steps` in rotation with the store's reads; `close` waits for them. */
@@ -291,8 +290,8 @@ export class Store implements WatchSource {
   /** Returns a view of the revisions from `oldest`, which is readable, to the newest. The holder releases it. */
   pin(oldest: number, holder: ViewHolder): PinnedView {
     invariant(!this.#closed && oldest >= this.#compactRevision, 'a pinned revision is readable')
-    const { index, log, runner, pins, compactor } = this.#state
-    const parts = { index, log, runner, pins, compactor, clock: this.#clock, counts: this.#counts, views: this.#views }
+    const { index, log, runner, pins } = this.#state
+    const parts = { index, log, runner, pins, counts: this.#counts }
     return new PinnedView(parts, this.#revision, this.#compactRevision, oldest, holder)
   }
 
@@ -313,7 +312,6 @@ export class Store implements WatchSource {
   #beginCompaction(revision: number): Promise<void> {
     const previous = this.#compactRevision
     this.#compactRevision = revision
-    for (const view of this.#views) if (view.oldest < revision) view.revokeAfter(COMPACTION_GRACE_MS, 'compaction')
     return this.#state.compactor.schedule(revision, previous)
   }
 
@@ -357,12 +355,12 @@ export class Store implements WatchSource {
     const compactRevision = this.#compactRevision
     const at = revision === 0 ? currentRevision : revision
     // Make later compactions wait: with this compact revision, every row above it counts.
-    state.pins.pin(compactRevision)
+    const pin = state.pins.pin(compactRevision)
     try {
       const steps = hashKvSteps(state, at, compactRevision)
       return { kind: 'ok', currentRevision, ...(await this.#hashing.run(steps)) }
     } finally {
-      state.pins.unpin(compactRevision)
+      state.pins.release(pin)
     }
   }
 
@@ -493,16 +491,16 @@ export class Store implements WatchSource {
     next.#closed = true
     this.#meters.restart()
     this.#countMeters()
-    for (const view of this.#views) view.revokeAfter(SNAPSHOT_GRACE_MS, 'snapshot')
-    await before.compactor.stop()
-    await before.pins.releasedBelow(Infinity)
+    this.#replacedPins.add(before.pins)
+    await Promise.all([before.pins.releasedBelow(Infinity, 'snapshot'), before.compactor.stop()])
+    this.#replacedPins.delete(before.pins)
     await before.runner.idle()
   }
 
   /** Ends background work at its next pause and revokes all views. The backend stays open. */
   async close(): Promise<void> {
     this.#closed = true
-    for (const view of this.#views) view.revoke('close')
+    for (const pins of [...this.#replacedPins, this.#state.pins]) pins.close()
     await this.#state.compactor.stop()
     await this.#hashing.idle()
     await this.#state.runner.idle()

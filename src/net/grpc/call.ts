@@ -9,6 +9,7 @@ import {
   type CallMetadata,
   type CancelCause,
   type Clock,
+  closeSource,
   Code,
   type Codec,
   type Method,
@@ -213,13 +214,13 @@ export abstract class BaseCall implements ServerCall, StreamReader, DeadlineOwne
    */
   protected sendMessage(message: unknown, codec: Codec<unknown>): void {
     const source = codec.source?.(message)
-    if (this.#isEnded) source?.close()
+    if (this.#isEnded) closeSource(source)
     else if (source === undefined) {
       const bytes = codec.encode(message)
       this.#writeHead(bytes.length)
       this.#stream.write(HEAD, bytes)
     } else if (source.sizeBytes > GRPC_LIMITS.sendBytes) {
-      source.close()
+      closeSource(source)
       this.cut('canceled', grpcText.tooLargeToSend(source.sizeBytes, GRPC_LIMITS.sendBytes))
     } else {
       this.#writeHead(source.sizeBytes)

@@ -5,7 +5,7 @@ import t from 'tap'
 import { seededRandom, seedsToRun } from '#support/base.js'
 import { TURN_BYTES } from '../../api/invoker/index.js'
 import { ProbeSource } from '#support/api/invoker.js'
-import { Code, PieceSource } from '../../env/index.js'
+import { Code, joinParts } from '../../env/index.js'
 import { Http2Error, HTTP2_LIMITS } from '../http2/index.js'
 import { frame } from '#support/net/http2.js'
 import { framed } from '#support/net.js'
@@ -43,7 +43,7 @@ t.test('messages of streams arrive whole and in order through any windows, pulls
         const source = new ProbeSource(bytes)
         source.isSlow = random.chance(50)
         source.nextBytes = () => random.pick([0, 1, 70_000, 200_000])
-        const message = random.pick([bytes, source, source, new PieceSource([bytes])])
+        const message = random.pick([bytes, source, source, joinParts([bytes])])
         if (message === source) sources.push(source)
         bench.watches[i]!.send(message)
         return framed(bytes)
@@ -162,7 +162,7 @@ t.test('behind too many unread responses reads wait, and nothing is refused', as
   const client = bench.connect(100)
   const lists = [1, 2, 3].map(() => client.call('List'))
   bench.lists[0]!.respond(ZEROS)
-  for (const call of bench.lists.slice(1)) call.respond(new PieceSource([ZEROS]))
+  for (const call of bench.lists.slice(1)) call.respond(joinParts([ZEROS]))
   const [put, dropped, waiting] = [client.call('Put'), client.call('List'), client.call('List')]
   client.cancel(dropped)
   await bench.clock.settle()
@@ -283,7 +283,7 @@ t.test('a source in memory waits for its window without a limit', async (t) => {
   const bench = new Bench()
   const client = bench.connect(1000)
   const exchange = client.call('Watch')
-  bench.watches[0]!.send(new PieceSource([ZEROS.subarray(0, MIB)]))
+  bench.watches[0]!.send(joinParts([ZEROS.subarray(0, MIB)]))
   await bench.clock.advance(2 * HTTP2_LIMITS.stalledWriteMs)
   client.credit(exchange.id, 2 * MIB)
   await bench.clock.settle()

@@ -1,7 +1,7 @@
 // One request and its response on a connection.
 
 import type { LentBytes } from '../../base/index.js'
-import type { MessageSource, Status } from '../../env/index.js'
+import { closeSource, type MessageSource, type Status } from '../../env/index.js'
 import type { PreparedField } from '../hpack/index.js'
 import { HTTP2_LIMITS } from './limits.js'
 import type { Http2Error } from './protocol.js'
@@ -108,7 +108,7 @@ export class Http2Stream {
 
   /** Like `write`, with bytes that are pulled as the client reads them. Owns `source`. */
   writeSource(prefix: Uint8Array, source: MessageSource): void {
-    if (this.isClosed || this.isEnding) source.close()
+    if (this.isClosed || this.isEnding) closeSource(source)
     else this.owner.sources!.writeSource(this, prefix, source)
   }
 

@@ -1,5 +1,5 @@
 import t from 'tap'
-import type { MessageSource, UnaryCall } from '../../env/index.js'
+import { closeSource, type MessageSource, type UnaryCall } from '../../env/index.js'
 import { HandClock } from '#support/env.js'
 import { errors } from '../../proto/index.js'
 import { Admission } from './admission.js'
@@ -45,7 +45,7 @@ t.test('a client that reads no responses gets no further ones, and delays no oth
   let read = 0
   while (unread.length > 0) {
     read += unread.length
-    for (const response of unread.splice(0)) (response as MessageSource).close()
+    for (const response of unread.splice(0)) closeSource(response as MessageSource)
     await clock.settle()
   }
   t.equal(read, 5002)

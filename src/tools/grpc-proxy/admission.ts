@@ -5,9 +5,9 @@
 import {
   type CancelCause,
   type Clock,
-  type MessageSink,
+  type Blocks,
   type MessageSource,
-  PieceSource,
+  joinParts,
   type Status,
   type UnaryCall,
 } from '../../env/index.js'
@@ -147,26 +147,16 @@ class AdmittedCall implements UnaryCall<Encoded> {
 
 export class AdmittedResponse implements MessageSource {
   readonly sizeBytes: number
+  readonly blocks: Blocks
   readonly isInMemory: boolean
   /** The response if it is in one piece. */
   readonly bytes: Uint8Array | undefined
-  readonly #source: MessageSource
-  readonly #onClosed: () => void
 
   constructor(response: Encoded, onClosed: () => void) {
+    const source = joinParts([response], onClosed)
+    this.sizeBytes = source.sizeBytes
+    this.blocks = source.blocks
+    this.isInMemory = source.isInMemory
     this.bytes = response instanceof Uint8Array ? response : undefined
-    this.#source = response instanceof Uint8Array ? new PieceSource([response]) : response
-    this.sizeBytes = this.#source.sizeBytes
-    this.isInMemory = this.bytes !== undefined
-    this.#onClosed = onClosed
-  }
-
-  pull(sink: MessageSink): void {
-    this.#source.pull(sink)
-  }
-
-  close(): void {
-    this.#source.close()
-    this.#onClosed()
   }
 }

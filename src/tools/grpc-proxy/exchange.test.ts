@@ -1,9 +1,17 @@
 // Unary calls on links that the test responds to by hand: repeats, and the memory of large responses.
 import t from 'tap'
-import { Code, type MemberCall, type MemberLink, type ResponseListener, type Status } from '../../env/index.js'
+import {
+  closeSource,
+  Code,
+  type MemberCall,
+  type MemberLink,
+  type ResponseListener,
+  type Status,
+} from '../../env/index.js'
 import { HandClock } from '#support/env.js'
 import { errors } from '../../proto/index.js'
 import { type ExchangeContext, UnaryExchange } from './exchange.js'
+import { Puller } from '#support/api/invoker.js'
 import { RelayedResponse, LargeResponses } from './large-responses.js'
 import { PROXY_LIMITS } from './limits.js'
 import { UpstreamLinks } from './links.js'
@@ -104,14 +112,10 @@ class Scene implements ExchangeContext {
   }
 }
 
-/** Returns the bytes of one pull, or its failure; undefined while it is pending. */
+/** Returns the size of the next block, or the failure; undefined while it is pending. */
 function pull(response: unknown): number | Status | undefined {
-  let result: number | Status | undefined
-  ;(response as RelayedResponse).pull({
-    onPieces: (pieces) => (result = pieces.reduce((sum, { length }) => sum + length, 0)),
-    onFailure: (status) => (result = status),
-  })
-  return result
+  const { done, value } = (response as RelayedResponse).blocks.next()
+  return done === true ? value : value instanceof Promise ? undefined : (value?.length ?? 0)
 }
 
 t.test('a call is repeated only if it was not seen, was refused, or changes nothing', async (t) => {
@@ -155,7 +159,7 @@ t.test('a large response gets its window at once, and is held back while its cli
   }
   t.equal(readBytes, sizeBytes)
   t.ok(heldBytes <= readAheadBytes + 2 * windowBytes)
-  for (const response of scene.outcomes) (response as RelayedResponse).close()
+  for (const response of scene.outcomes) closeSource(response as RelayedResponse)
   t.same([call.isCanceled, scene.clock.timers], [false, 0])
 })
 
@@ -175,7 +179,7 @@ t.test('a response gets a wider window when memory becomes free', async (t) => {
   const other = scene.large.counted(new Uint8Array(responseBytes / 2)) as RelayedResponse
   const call = scene.read(responseBytes)
   t.equal(call.windowBytes, windowBytes)
-  other.close()
+  closeSource(other)
   pull(scene.outcomes[0])
   t.equal(call.windowBytes, windowBytes + readAheadBytes)
 })
@@ -217,15 +221,12 @@ t.test('a pull completes while the member is silent, and fails with the member',
   scene.start()
   const { listener } = scene.sent[0]!
   listener.onBegun!(2 * windowBytes)
-  const results: unknown[] = []
-  const sink = {
-    onPieces: (pieces: unknown) => results.push(pieces),
-    onFailure: (status: Status) => results.push(status),
-  }
-  const response = scene.outcomes[0] as RelayedResponse
-  response.pull(sink)
-  scene.clock.tick(100)
-  response.pull(sink)
+  const puller = new Puller(scene.outcomes[0] as RelayedResponse)
+  puller.pull()
+  await scene.clock.advance(100)
+  await scene.clock.settle()
+  puller.pull()
   listener.onEnd(errors.stopped, true)
-  t.same([results, scene.sent.length], [[[], errors.stopped], 1])
+  await scene.clock.settle()
+  t.same([puller.pieces.map(({ length }) => length), puller.failure, scene.sent.length], [[0], errors.stopped, 1])
 })

@@ -7,13 +7,15 @@
 
 import { RingQueue } from '../../base/index.js'
 import {
+  type Blocks,
   type Clock,
   Code,
   type MemberCall,
-  type MessageSink,
   type MessageSource,
+  sourceOf,
   type Status,
   type Timer,
+  Wakeup,
 } from '../../env/index.js'
 import { PROXY_LIMITS } from './limits.js'
 
@@ -118,6 +120,8 @@ export class LargeResponses {
 /** A response on its way from a member, or from memory, to a client. */
 export class RelayedResponse implements MessageSource {
   readonly sizeBytes: number
+  readonly blocks: Blocks
+  readonly isInMemory = false
   readonly #budget: LargeResponses
   readonly #share: Share
   readonly #call: MemberCall | undefined
@@ -125,8 +129,8 @@ export class RelayedResponse implements MessageSource {
   #heldBytes = 0
   /** Bytes that have not arrived yet. */
   #missingBytes: number
-  /** Receiver of the unanswered pull. */
-  #sink: MessageSink | undefined
+  readonly #wakeup = new Wakeup()
+  /** Runs while the generator waits for bytes. */
   #pullTimer: Timer | undefined
   #pulledMs: number
   #failure: Status | undefined
@@ -134,6 +138,7 @@ export class RelayedResponse implements MessageSource {
   /** `call` brings the pieces, and is canceled if they are no longer needed. */
   constructor(budget: LargeResponses, sizeBytes: number, shareBytes: number, call: MemberCall | undefined) {
     this.sizeBytes = sizeBytes
+    this.blocks = sourceOf(sizeBytes, this.#blocks(), () => this.#abandon(UNREAD)).blocks
     this.#budget = budget
     this.#call = call
     this.#pulledMs = budget.clock.monotonicMs()
@@ -152,7 +157,7 @@ export class RelayedResponse implements MessageSource {
     this.#heldBytes += piece.length
     this.#missingBytes -= piece.length
     // Each delivery costs a write.
-    if (this.#heldBytes >= PULL_BYTES || this.#missingBytes === 0) this.#deliver()
+    if (this.#heldBytes >= PULL_BYTES || this.#missingBytes === 0) this.#wake()
     if (this.#heldBytes > PULL_BYTES) this.#call?.hold()
   }
 
@@ -161,23 +166,32 @@ export class RelayedResponse implements MessageSource {
     if (this.#missingBytes > 0) this.#abandon(status)
   }
 
-  pull(sink: MessageSink): void {
+  *#blocks(): Blocks {
     const { clock } = this.#budget
-    this.#widen()
-    this.#sink = sink
-    this.#pulledMs = clock.monotonicMs()
-    if (this.#heldBytes > 0 || this.#failure !== undefined) this.#deliver()
-    else this.#pullTimer = clock.after(PULL_MS, () => this.#deliver())
+    while (!this.#hasFailed && this.#heldBytes + this.#missingBytes > 0) {
+      this.#widen()
+      this.#pulledMs = clock.monotonicMs()
+      if (this.#heldBytes === 0) this.#pullTimer = clock.after(PULL_MS, () => this.#wake())
+      while (this.#pullTimer !== undefined) yield this.#wakeup.wait()
+      const piece = this.#pieces.shift()
+      if (piece !== undefined) {
+        this.#heldBytes -= piece.length
+        if (this.#heldBytes <= PULL_BYTES) this.#call?.release()
+        yield piece
+      }
+      // The client gets what there is.
+      if (this.#heldBytes === 0 && this.#missingBytes > 0 && !this.#hasFailed) yield
+    }
+    return this.#failure
   }
 
-  close(): void {
-    this.#sink = undefined
-    this.#abandon(UNREAD)
+  get #hasFailed(): boolean {
+    return this.#failure !== undefined
   }
 
   /** Gives the response a wider window if there was no memory for it at its start. */
   #widen(): void {
-    if (this.#share.sizeBytes > 0 || this.#failure !== undefined) return
+    if (this.#share.sizeBytes > 0 || this.#hasFailed) return
     const spareBytes = this.#budget.spareBytes(this.#missingBytes)
     if (spareBytes === 0) return
     this.#budget.remove(this.#share)
@@ -187,26 +201,18 @@ export class RelayedResponse implements MessageSource {
   }
 
   #abandon(status: Status): void {
-    this.#failure ??= status
+    if (this.#hasFailed) return
+    this.#failure = status
     this.#pieces.clear()
     this.#budget.remove(this.#share)
     // After the last byte the member ends the stream by itself.
     if (this.#missingBytes > 0) this.#call?.cancel()
-    this.#deliver()
+    this.#wake()
   }
 
-  #deliver(): void {
-    const sink = this.#sink
-    this.#sink = undefined
+  #wake(): void {
     this.#pullTimer?.cancel()
-    if (sink === undefined) return
-    if (this.#failure !== undefined) return sink.onFailure(this.#failure)
-    const pieces: Uint8Array[] = []
-    for (const leftBytes = Math.max(0, this.#heldBytes - PULL_BYTES); this.#heldBytes > leftBytes;) {
-      pieces.push(this.#pieces.shift()!)
-      this.#heldBytes -= pieces.at(-1)!.length
-    }
-    if (this.#heldBytes <= PULL_BYTES) this.#call?.release()
-    sink.onPieces(pieces)
+    this.#pullTimer = undefined
+    this.#wakeup.wake()
   }
 }

@@ -7,7 +7,7 @@ import {
   type CallHeaders,
   type Codec,
   type MessageSource,
-  PieceSource,
+  joinParts,
   type CallMetadata,
   Code,
   type Status,
@@ -43,7 +43,7 @@ export const ENCODED: Codec<Encoded> = {
   decode: (bytes) => bytes,
   source(response) {
     if (!(response instanceof Uint8Array)) return response
-    return response.length > SOURCE_BYTES_MIN ? new PieceSource([response]) : undefined
+    return response.length > SOURCE_BYTES_MIN ? joinParts([response]) : undefined
   },
 }
 

@@ -1,10 +1,10 @@
 // Calls the services of a member as a transport does: it encodes small responses at once, and pulls large ones once in
 // a turn. It counts the bytes and decodes nothing.
+import { SourceReader } from '#src/api/invoker/index.js'
 import {
   ANONYMOUS,
   type Clock,
   type Codec,
-  type MessageSource,
   type Method,
   type Service,
   type Status,
@@ -67,21 +67,13 @@ export class SimClient {
   async #receive(codec: Codec<unknown>, message: unknown): Promise<number> {
     const source = codec.source?.(message)
     if (source === undefined) return codec.encode(message).length
-    try {
-      let received = 0
-      for (; received < source.sizeBytes; await this.#clock.yieldTurn()) received += await pull(source)
-      if (received !== source.sizeBytes) throw new Error(`${received} bytes instead of ${source.sizeBytes}`)
-      return received
-    } finally {
-      source.close()
-    }
+    return new Promise((resolve, reject) => {
+      const onPulled = (): void => {
+        if (reader.readyBytes === source.sizeBytes) resolve(source.sizeBytes)
+        else this.#clock.soon(() => reader.pull())
+      }
+      const reader = new SourceReader(source, { onPulled, onPullFailed: ({ message }) => reject(new Error(message)) })
+      reader.pull()
+    })
   }
 }
-
-const pull = (source: MessageSource): Promise<number> =>
-  new Promise((resolve, reject) =>
-    source.pull({
-      onPieces: (pieces) => resolve(pieces.reduce((size, { length }) => size + length, 0)),
-      onFailure: ({ message }) => reject(new Error(message)),
-    }),
-  )

@@ -122,17 +122,15 @@ t.test('watchers with equal events share the reading of a huge revision', async 
   t.ok(meter.hub.backlogBytes < 40 * MANY, 'and its bytes')
 })
 
-t.test('a client that stops reading delays a compaction for a bounded time', async (t) => {
-  const meter = new Meter({ backlogBytes: 1 << 16, holdMs: 1000 })
+t.test('a client that stops reading delays a compaction until the pin expires', async (t) => {
+  const meter = new Meter({ backlogBytes: 1 << 16 })
   const client = meter.watchers(1, () => ALL)
   meter.write(names(MANY).map(put))
   meter.write([put('other')])
   await meter.finish([])
-  meter.hub.tick(5000)
   meter.source.compactRevision = 3
-  for (const nowMs of [5100, 6000]) meter.hub.tick(nowMs)
   t.same(meter.source.pins, [1])
-  meter.hub.tick(6100)
+  meter.source.expirePins()
   t.same(meter.source.pins, [])
   t.same(await meter.finish(), [[]])
   t.match(client.sink.failure, { message: /compacted while it was sent/ })

@@ -83,7 +83,6 @@ class Run {
         batchRevisions: 1 + this.random.below(10),
         batchBytes: 50 + this.random.below(500),
         batchBytesMin: 50,
-        holdMs: this.holdsEnd ? 500 : Infinity,
         ...(isTight && {
           revisionEvents: 1 + this.random.below(8),
           revisionBytes: 50 + this.random.below(300),
@@ -127,8 +126,10 @@ class Run {
     else if (dice < 74) this.anyClient()?.cancel()
     else if (dice < 88) this.anyClient()?.read(1 + this.random.below(6))
     else if (dice < 91) this.anyClient()?.stream.requestProgress()
-    else if (dice < 95) this.hub.tick((this.nowMs += 600))
-    else if (dice < 97) this.compact()
+    else if (dice < 95) {
+      if (this.holdsEnd) this.source.expirePins()
+      this.hub.tick((this.nowMs += 600))
+    } else if (dice < 97) this.compact()
     else if (dice < 98) {
       for (let i = this.random.below(4); i > 0; i--) this.commit()
       this.source = this.source.replaced()

@@ -19,7 +19,6 @@ export const DEFAULT_WATCH_LIMITS: WatchHubLimits = {
   watchersMax: 1_000_000,
   controlWhileFullMax: 65_536,
   backlogBytes: 256 << 20,
-  holdMs: 10_000,
   liveUnits: 4096,
   choreUnits: 2048,
 }
@@ -155,9 +154,8 @@ export class WatchHub {
     return this.#fanOut.chores.hasWork || catchUp.hasWork || chores.hasWork || throttled.size > 0
   }
 
-  /** Sends the progress notices that are due, recounts the backlog and ends old holds. Call it every 100 ms. */
+  /** Sends the progress notices that are due, and recounts the backlog. Call it every 100 ms. */
   tick(nowMs: number): void {
-    this.#registry.history.tick(nowMs)
     if (this.#isTicking) return
     this.#isTicking = true
     this.#registry.chores.start(this.#tickStreams(nowMs))

@@ -1,6 +1,6 @@
 // The responses of a large revision (large-revisions.ts), produced as fast as their clients read them.
 
-import { Code, type MessageSink, type MessageSource, type Status } from '../../../env/index.js'
+import { type Blocks, Code, type MessageSource, sourceOf, type Status, Wakeup } from '../../../env/index.js'
 import { etcdserverpb } from '../../../proto/index.js'
 import { type Chore, UNITS_PER_BYTE } from './chores.js'
 import { EventReader } from './event-reader.js'
@@ -10,7 +10,7 @@ import type { Hold } from './retained-history.js'
 import type { Change } from './source.js'
 import type { Watcher } from './watcher.js'
 
-/** Size of the events of one pull. */
+/** Size of the events of one block. */
 const BLOCK_BYTES = 128 * 1024
 /** Estimated memory of a reader: its changes, rows and previous values. */
 const READER_BYTES = 1024 * 1024
@@ -137,50 +137,72 @@ export function largeResponse(
   fields.header = header
   fields.watchId = watcher.id
   fields.fragment = part !== events.parts.at(-1)
-  const source = new PartSource(etcdserverpb.WatchResponseCodec.encode(fields), watcher, events, part)
+  const source = new PartReader(watcher, events, part).source(etcdserverpb.WatchResponseCodec.encode(fields))
   return Object.assign(new LargeWatchResponse(source), fields)
 }
 
-class PartSource implements MessageSource {
-  readonly sizeBytes: number
+/** Produces one response: from the kept blocks of its part, or else from the history. */
+class PartReader {
   readonly #watcher: Watcher
   readonly #events: LargeEvents
   readonly #part: Part
-  /** The fields before the events, until the first pull. */
-  #head: Uint8Array | undefined
-  #leftBytes: number
-  #nextBlock = 0
+  #leftBytes = 0
   #reader: EventReader | undefined
   #closed = false
 
-  constructor(head: Uint8Array, watcher: Watcher, events: LargeEvents, part: Part) {
-    this.sizeBytes = this.#leftBytes = head.length + part.sizeBytes
-    this.#head = head
+  constructor(watcher: Watcher, events: LargeEvents, part: Part) {
     this.#watcher = watcher
     this.#events = events
     this.#part = part
-    events.retain()
-    watcher.stream.largeCount++
-    watcher.stream.unpulledBytes += this.sizeBytes
   }
 
-  pull(sink: MessageSink): void {
-    if (this.#events.isKept) this.#deliver(sink, this.#part.blocks[this.#nextBlock++]!)
-    else this.#events.host.chores.start(this.#read(sink))
+  /** `head` has the fields before the events. */
+  source(head: Uint8Array): MessageSource {
+    const { stream } = this.#watcher
+    this.#leftBytes = head.length + this.#part.sizeBytes
+    this.#events.retain()
+    stream.largeCount++
+    stream.unpulledBytes += this.#leftBytes
+    return sourceOf(this.#leftBytes, this.#blocks(head), () => {
+      this.#closed = true
+      stream.largeCount--
+      stream.unpulledBytes -= this.#leftBytes
+      if (this.#reader !== undefined) this.#events.host.backlog.bytes -= READER_BYTES
+      this.#reader = undefined
+      this.#events.release()
+    })
   }
 
-  close(): void {
-    this.#closed = true
-    this.#watcher.stream.largeCount--
-    this.#watcher.stream.unpulledBytes -= this.#leftBytes
-    if (this.#reader !== undefined) this.#events.host.backlog.bytes -= READER_BYTES
-    this.#reader = undefined
-    this.#events.release()
+  *#blocks(head: Uint8Array): Blocks {
+    yield this.#counted(head)
+    for (const block of this.#part.blocks) yield this.#counted(block)
+    const wakeup = new Wakeup()
+    while (this.#leftBytes > 0) {
+      const results: (Uint8Array | Status)[] = []
+      this.#events.host.chores.start(
+        this.#read((result) => {
+          results.push(result)
+          wakeup.wake()
+        }),
+      )
+      while (results.length === 0) yield wakeup.wait()
+      const result = results.pop()!
+      if (!(result instanceof Uint8Array)) return result
+      yield this.#counted(result)
+    }
+    return undefined
   }
 
-  *#read(sink: MessageSink): Chore {
+  #counted(block: Uint8Array): Uint8Array {
+    this.#leftBytes -= block.length
+    this.#watcher.stream.unpulledBytes -= block.length
+    return block
+  }
+
+  /** Reads the next block from the history. */
+  *#read(done: (result: Uint8Array | Status) => void): Chore {
     const { model } = this.#events
-    const wantedBytes = this.#leftBytes - (this.#head?.length ?? 0)
+    const wantedBytes = this.#leftBytes
     const events: Uint8Array[] = []
     let sizeBytes = 0
     while (!this.#closed && sizeBytes < Math.min(wantedBytes, BLOCK_BYTES)) {
@@ -189,7 +211,7 @@ class PartSource implements MessageSource {
         yield event
         continue
       }
-      if (event === undefined) return sink.onFailure(OVERTAKEN)
+      if (event === undefined) return done(OVERTAKEN)
       let cost = 1 + event.change.kv.length * UNITS_PER_BYTE
       if (this.#wants(event.change)) {
         const encoded = event.bytes(model.prevKv)
@@ -199,9 +221,7 @@ class PartSource implements MessageSource {
       }
       yield cost
     }
-    if (this.#closed) return
-    if (sizeBytes > wantedBytes) sink.onFailure(OVERTAKEN)
-    else this.#deliver(sink, frameEvents(events))
+    if (!this.#closed) done(sizeBytes > wantedBytes ? OVERTAKEN : frameEvents(events))
   }
 
   #open(): EventReader {
@@ -214,14 +234,5 @@ class PartSource implements MessageSource {
   #wants({ key, kind }: Change): boolean {
     const { lo, hi, single } = this.#watcher.range
     return this.#watcher.wants(kind) && (single ? key === lo : key >= lo && (hi === undefined || key < hi))
-  }
-
-  #deliver(sink: MessageSink, block: Uint8Array): void {
-    const pieces = this.#head === undefined ? [block] : [this.#head, block]
-    const sizeBytes = block.length + (this.#head?.length ?? 0)
-    this.#head = undefined
-    this.#leftBytes -= sizeBytes
-    this.#watcher.stream.unpulledBytes -= sizeBytes
-    sink.onPieces(pieces)
   }
 }

@@ -44,8 +44,6 @@ export interface WatchHubLimits extends CatchUpLimits {
   readonly controlWhileFullMax: number
   /** Limit of the backlog (backlog.ts). */
   readonly backlogBytes: number
-  /** Longest time for which delayed watchers keep a compaction from removing their events. */
-  readonly holdMs: number
   /** Work (chores.ts) that `publish` may do in one turn. */
   readonly liveUnits: number
   /** Work that requests, closing streams and ticks may do in one turn before it is left to `catchUp`. */
@@ -91,7 +89,7 @@ export class WatcherRegistry implements StreamHost, CatchUpHost {
     this.recheck = recheck
     this.memory = memory
     this.revision = this.sentRevision = source.revision
-    this.history = new RetainedHistory(source, limits.holdMs)
+    this.history = new RetainedHistory(source)
     this.backlog = new Backlog(limits.backlogBytes, memory)
     this.chores = new Chores(limits.choreUnits, onWork)
     this.catchUp = new CatchUp(this)

@@ -1,6 +1,7 @@
 // The history as the hub may read it. A watcher that the hub itself delays must not lose events to a compaction that
-// follows at once, so holds keep the compaction from removing anything, for a bounded time.
+// follows at once, so holds keep the compaction from removing anything. They share one pin, and end when it expires.
 
+import type { ExpiryCause, PinHolder } from '../read-pins.js'
 import type { WatchSource } from './source.js'
 
 /** Keeps the state at `revision` and all later changes readable while `count` is positive. */
@@ -14,23 +15,18 @@ export class Hold {
   }
 }
 
-export class RetainedHistory {
+export class RetainedHistory implements PinHolder {
   source: WatchSource
   /** Changes when `source` shows another store. */
   epoch = 0
-  readonly #holdMs: number
   readonly #holds = new Map<number, Hold>()
   /** Revision of the lowest hold, which is pinned in the store. */
   #lowest = Infinity
   #unpin: (() => void) | undefined
-  /** The oldest compaction that waits for a hold. */
-  #delayed: { readonly revision: number; readonly sinceMs: number } | undefined
   #closed = false
 
-  /** Holds delay a compaction by `holdMs` at most. */
-  constructor(source: WatchSource, holdMs: number) {
+  constructor(source: WatchSource) {
     this.source = source
-    this.#holdMs = holdMs
   }
 
   /** Takes the part of the compact revision for reads. It never decreases. */
@@ -54,13 +50,8 @@ export class RetainedHistory {
     if (hold.revision === this.#lowest) this.#expireBelow(-Infinity)
   }
 
-  /** Ends the holds that have delayed a compaction for too long. */
-  tick(nowMs: number): void {
-    if (this.#delayed !== undefined && nowMs - this.#delayed.sinceMs >= this.#holdMs)
-      this.#expireBelow(this.#delayed.revision)
-    if (this.#delayed !== undefined && this.#lowest >= this.#delayed.revision) this.#delayed = undefined
-    const { compactRevision } = this.source
-    if (this.#lowest < compactRevision) this.#delayed ??= { revision: compactRevision, sinceMs: nowMs }
+  onExpired(_cause: ExpiryCause, revision: number): void {
+    this.#expireBelow(revision)
   }
 
   /** Continues on a store from a snapshot, in which nothing is held. */
@@ -92,7 +83,7 @@ export class RetainedHistory {
     const unpin = this.#unpin
     this.#lowest = revision
     // The new pin comes first: without any, a waiting compaction would start.
-    this.#unpin = revision === Infinity ? undefined : this.source.pinHistory(revision)
+    this.#unpin = revision === Infinity ? undefined : this.source.pinHistory(revision, this)
     unpin?.()
   }
 }

@@ -1,6 +1,7 @@
 // The interface between watch hub and store. The store implements it; the hub uses nothing else of it.
 
 import type { Key } from '../../../base/index.js'
+import type { PinHolder } from '../read-pins.js'
 
 /** One change of one key. The record and its bytes are frozen: many watchers share them. */
 export interface Change {
@@ -43,8 +44,11 @@ export interface WatchSource {
    * `revision`. At the compact revision itself a tombstone still counts as a change.
    */
   history(from: number, to: number, sub?: number): HistoryReader
-  /** Makes compactions above `revision`, which is valid for reads, wait until the returned function is called. */
-  pinHistory(revision: number): () => void
+  /**
+   * Makes compactions above `revision`, which is valid for reads, wait until the returned function is called. `holder`
+   * learns when one has waited too long.
+   */
+  pinHistory(revision: number, holder: PinHolder): () => void
 }
 
 /** A cursor over the history. It needs no closing: the hub drops it when it has read enough. */

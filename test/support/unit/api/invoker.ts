@@ -1,54 +1,87 @@
-// Test support: a source that records how it is used.
+// Test support: a source that records how it is used, and a reader of sources.
 
-import type { MessageSink, MessageSource, Status } from '#src/env/index.js'
+import { SourceReader } from '#src/api/invoker/index.js'
+import { type Blocks, type MessageSource, sourceOf, type Status, Wakeup } from '#src/env/index.js'
 
 export class ProbeSource implements MessageSource {
   readonly sizeBytes: number
+  readonly blocks: Blocks
+  readonly isInMemory = false
   pulledBytes = 0
   closeCount = 0
   /** While true, pulls are answered only by `answer` or `fail`. */
   isSlow = false
+  isPulling = false
   /** Returns the size of the next answer. */
   nextBytes = (): number => 128 * 1024
-  readonly #bytes: Uint8Array
-  #sink: MessageSink | undefined
+  readonly #wakeup = new Wakeup()
+  #failure: Status | undefined
 
   constructor(bytes: Uint8Array) {
-    this.#bytes = bytes
     this.sizeBytes = bytes.length
-  }
-
-  get isPulling(): boolean {
-    return this.#sink !== undefined
-  }
-
-  pull(sink: MessageSink): void {
-    if (this.isPulling || this.closeCount > 0 || this.pulledBytes === this.sizeBytes) throw new Error('forbidden pull')
-    this.#sink = sink
-    if (!this.isSlow) this.answer()
+    this.blocks = sourceOf(bytes.length, this.#blocks(bytes), () => this.closeCount++).blocks
   }
 
   /** Answers the open pull, if there is one. */
   answer(): void {
-    const sink = this.#take()
-    if (sink === undefined) return
-    const piece = this.#bytes.subarray(this.pulledBytes, this.pulledBytes + this.nextBytes())
-    this.pulledBytes += piece.length
-    const half = piece.length >>> 1
-    sink.onPieces(piece.length === 0 ? [] : [piece.subarray(0, half), piece.subarray(half)])
+    this.isPulling = false
+    this.#wakeup.wake()
   }
 
   fail(status: Status): void {
-    this.#take()!.onFailure(status)
+    if (!this.isPulling) throw new Error('no open pull')
+    this.#failure = status
+    this.answer()
+  }
+
+  *#blocks(bytes: Uint8Array): Blocks {
+    while (this.pulledBytes < this.sizeBytes) {
+      this.isPulling = this.isSlow
+      if (this.isPulling) yield this.#wakeup.wait()
+      if (this.isPulling) throw new Error('resumed before its promise')
+      if (this.#failure !== undefined) return this.#failure
+      const piece = bytes.subarray(this.pulledBytes, this.pulledBytes + this.nextBytes())
+      this.pulledBytes += piece.length
+      yield piece.subarray(0, 1000)
+      yield piece.subarray(1000)
+      if (piece.length < 64 * 1024) yield
+    }
+    return undefined
+  }
+}
+
+/** Reads a source as a transport does, one pull at a time. */
+export class Puller {
+  /** The bytes of each answered pull. */
+  readonly pieces: Uint8Array[] = []
+  failure: Status | undefined
+  readonly #reader: SourceReader
+
+  constructor(source: MessageSource) {
+    const onPulled = (): void => {
+      const piece = Buffer.allocUnsafe(this.#reader.readyBytes)
+      this.#reader.take(piece.length, piece, 0)
+      this.pieces.push(piece)
+    }
+    this.#reader = new SourceReader(source, { onPulled, onPullFailed: (status) => (this.failure = status) })
+  }
+
+  get isOver(): boolean {
+    return this.failure !== undefined || this.#reader.leftBytes === 0
+  }
+
+  /** Does nothing while a pull is unanswered, and after the end. */
+  pull(): void {
+    if (!this.isOver && !this.#reader.isPulling) this.#reader.pull()
+  }
+
+  /** Reads a source that never waits, and returns `pieces`. */
+  pullAll(): Uint8Array[] {
+    while (!this.isOver && !this.#reader.isPulling) this.pull()
+    return this.pieces
   }
 
   close(): void {
-    this.closeCount++
-  }
-
-  #take(): MessageSink | undefined {
-    const sink = this.#sink
-    this.#sink = undefined
-    return sink
+    this.#reader.close()
   }
 }

@@ -104,7 +104,7 @@ export class GatewayHarness {
 const withSources = <T extends object>(codec: Codec<T>): Codec<T | MessageSource> => ({
   decode: (bytes, start, end) => codec.decode(bytes, start, end),
   encode: (message) => codec.encode(message as T),
-  source: (message) => ('pull' in message ? message : undefined),
+  source: (message) => ('blocks' in message ? message : undefined),
 })
 
 function createGateway(harness: GatewayHarness, clock: Clock, gatheredBytes: number | undefined): Gateway {

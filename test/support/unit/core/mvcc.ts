@@ -189,7 +189,7 @@ function pinFor(store: Store, { revision, subLimit }: RangeQuery): PinnedView | 
   const oldest = (revision > 0 ? revision : store.revision) - (subLimit === Infinity ? 0 : 1)
   const view = store.pin(oldest, { canceled: false, onRevoked: (cause) => invariant(false, `revoked: ${cause}`) })
   // The timers of a quick clock would end it at once.
-  view.revokeAfter = () => undefined
+  view.onExpired = () => undefined
   return view
 }
 

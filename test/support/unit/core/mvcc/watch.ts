@@ -1,8 +1,9 @@
 // A store in memory, a sink that can be slow, and decoders of responses; for tests and benchmarks of this directory.
 
 import { bytesOfKey, type Key, NO_LEASE } from '#src/base/index.js'
-import type { Status } from '#src/env/index.js'
+import { closeSource, type Status } from '#src/env/index.js'
 import { encodeDeletion, encodeKeyValue, etcdserverpb, keyOfKeyValue, modRevisionOf, mvccpb } from '#src/proto/index.js'
+import type { PinHolder } from '#src/core/mvcc/read-pins.js'
 import { LargeWatchResponse } from '#src/core/mvcc/watch/large-response.js'
 import {
   type Change,
@@ -46,7 +47,7 @@ export class MemorySource implements WatchSource {
   isCold = (): boolean => false
   /** Fetches in flight; calling one completes it. */
   fetches: (() => void)[] = []
-  readonly pins: number[] = []
+  readonly #pins = new Set<{ readonly revision: number; readonly holder: PinHolder }>()
   readonly #lives = new Map<Key, Life[]>()
   #replaced = false
 
@@ -97,10 +98,21 @@ export class MemorySource implements WatchSource {
     return kvs
   }
 
-  pinHistory(revision: number): () => void {
+  get pins(): number[] {
+    return [...this.#pins].map(({ revision }) => revision)
+  }
+
+  pinHistory(revision: number, holder: PinHolder): () => void {
     this.#mustHave(revision)
-    this.pins.push(revision)
-    return () => void this.pins.splice(this.pins.indexOf(revision), 1)
+    const pin = { revision, holder }
+    this.#pins.add(pin)
+    return () => void this.#pins.delete(pin)
+  }
+
+  /** Expires the pins below the compact revision, like a store whose compaction has waited too long. */
+  expirePins(): void {
+    for (const { revision, holder } of [...this.#pins])
+      if (revision < this.compactRevision) holder.onExpired('compaction', this.compactRevision)
   }
 
   #previous({ key: name, main }: ChangedKey): Uint8Array | undefined {
@@ -115,7 +127,8 @@ export class MemorySource implements WatchSource {
 
   #mustHave(revision: number): void {
     if (this.#replaced) throw new Error('a source was read after it was replaced')
-    if (revision < Math.min(this.compactRevision, ...this.pins)) throw new Error(`revision ${revision} is compacted`)
+    if (revision < this.compactRevision && revision < Math.min(...this.pins))
+      throw new Error(`revision ${revision} is compacted`)
   }
 
   /** Returns the KeyValue at the end of a revision, and ignores compaction. */
@@ -212,25 +225,23 @@ export class TestSink implements WatchSink {
 
   /** Drops the unread responses, like a transport whose call has ended. */
   abandon(): void {
-    for (const response of this.responses.splice(0)) if (response instanceof LargeWatchResponse) response.source.close()
+    for (const response of this.responses.splice(0))
+      if (response instanceof LargeWatchResponse) closeSource(response.source)
   }
 
   #pull({ source }: LargeWatchResponse): etcdserverpb.WatchResponse | undefined {
-    while (!this.#isPulling && this.#pulledBytes < source.sizeBytes) {
-      this.#isPulling = true
-      source.pull({
-        onPieces: (pieces) => {
-          this.#isPulling = false
-          this.#pieces.push(...pieces)
-          for (const { length } of pieces) this.#pulledBytes += length
-          for (const { length } of pieces) this.bufferedBytes -= length
-        },
-        onFailure: (status) => (this.failure = status),
-      })
+    // Polls instead of waiting for a promise, so that tests can stay synchronous.
+    while (this.#pulledBytes < source.sizeBytes) {
+      const { done, value } = source.blocks.next()
+      if (done === true && (this.failure ??= value) === undefined) throw new Error('a source gave less than its size')
+      this.#isPulling = !(value instanceof Uint8Array)
+      if (!(value instanceof Uint8Array)) return undefined
+      this.#pieces.push(value)
+      this.#pulledBytes += value.length
+      this.bufferedBytes -= value.length
     }
-    if (this.#isPulling) return undefined
     if (this.#pulledBytes !== source.sizeBytes) throw new Error('a source gave more than its size')
-    source.close()
+    closeSource(source)
     this.#pulledBytes = 0
     return etcdserverpb.WatchResponseCodec.decode(Buffer.concat(this.#pieces.splice(0)))
   }

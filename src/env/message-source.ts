@@ -1,0 +1,95 @@
+// The one form of a large response: its size, and a generator of its bytes. A transport sends the size first, and runs
+// the generator as fast as the client reads (api/invoker/source-reader.ts).
+//
+// `finally` does not run in a generator that never started, and a response may be dropped before its first byte. So
+// producers do not clean up in their own generators: they pass `release` to `sourceOf`.
+
+import { BLOCK_BYTES, type LentBytes } from '../base/index.js'
+import type { Status } from './method-table.js'
+
+/**
+ * Yields items, none of which may take long or wait for the progress of another message:
+ *
+ *   an item     the next part, frozen; it stays valid after `return`
+ *   a promise   nothing is ready until it resolves; it never rejects
+ *   undefined   nothing more is ready in this turn: the client gets what there is
+ *
+ * Returns a status to abandon the message: the call fails, and no client takes the bytes so far for a response.
+ */
+export type Produced<Item> = Generator<Item | Promise<void> | undefined, Status | undefined, undefined>
+
+/** Bytes of a message, cut anywhere, `BLOCK_BYTES` at most unless they are in memory anyway. */
+export type Blocks = Produced<LentBytes>
+
+/** Encoded message whose size is known before its bytes. Its owner calls `closeSource`, also after the last byte. */
+export interface MessageSource {
+  readonly sizeBytes: number
+  readonly blocks: Blocks
+  /** Whether all bytes are in memory until they are sent; they then count against the limit of their connection. */
+  readonly isInMemory: boolean
+}
+
+/** `release` is called exactly once: when `blocks` end, or when the source is closed, read or not. */
+export function sourceOf(sizeBytes: number, blocks: Blocks, release?: () => void, isInMemory = false): MessageSource {
+  const guarded = releasing(blocks, release)
+  guarded.next()
+  return { sizeBytes, blocks: guarded, isInMemory }
+}
+
+function* releasing(blocks: Blocks, release: (() => void) | undefined): Blocks {
+  try {
+    yield
+    return yield* blocks
+  } finally {
+    release?.()
+  }
+}
+
+/** Releases what a source holds. Idempotent. Not allowed from within its own generator. */
+export const closeSource = (source: MessageSource | undefined): void => void source?.blocks.return(undefined)
+
+/** Parts of a message, in order. */
+export type MessageParts = readonly (LentBytes | MessageSource)[]
+
+export const sizeOfPart = (part: MessageParts[number]): number =>
+  part instanceof Uint8Array ? part.length : part.sizeBytes
+
+export const sizeOfParts = (parts: MessageParts): number => parts.reduce((size, part) => size + sizeOfPart(part), 0)
+
+/** Joins `parts` without a copy, and owns their sources. The list is borrowed, its bytes are frozen. */
+export function joinParts(parts: MessageParts, release?: () => void): MessageSource {
+  const sources = parts.filter((part): part is MessageSource => !(part instanceof Uint8Array))
+  const closeAll = (): void => {
+    for (const source of sources) closeSource(source)
+    release?.()
+  }
+  const isInMemory = sources.every((source) => source.isInMemory)
+  return sourceOf(sizeOfParts(parts), partBlocks(parts.toReversed()), closeAll, isInMemory)
+}
+
+/** Empties `rest`, last part first, so that the bytes that are sent can be freed. */
+function* partBlocks(rest: MessageParts[number][]): Blocks {
+  for (let part = rest.pop(); part !== undefined; part = rest.pop()) {
+    if (!(part instanceof Uint8Array)) {
+      const failure = yield* part.blocks
+      if (failure !== undefined) return failure
+    } else if (part.length <= BLOCK_BYTES) yield part
+    else for (let pos = 0; pos < part.length; pos += BLOCK_BYTES) yield part.subarray(pos, pos + BLOCK_BYTES)
+  }
+  return undefined
+}
+
+/** Lets a generator wait for work that reports its end by a callback. */
+export class Wakeup {
+  #resolve: (() => void) | undefined
+
+  /** Returns a promise for the next `wake`. There is one waiter, which checks its condition again afterwards. */
+  wait(): Promise<void> {
+    return new Promise((resolve) => (this.#resolve = resolve))
+  }
+
+  wake(): void {
+    this.#resolve?.()
+    this.#resolve = undefined
+  }
+}
