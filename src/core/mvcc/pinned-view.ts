@@ -1,6 +1,7 @@
 // The store as of one turn, for reads that last longer: as long as a client takes to read a large response. A view
 // is revoked when its pin expires (read-pins.ts).
 
+import type { TaskQueue } from '../../env/index.js'
 import { IndexReader } from './index-reader.js'
 import type { KeyIndex } from './key-index.js'
 import { PairEncoder } from './pair-encoder.js'
@@ -9,7 +10,7 @@ import { RangeRead } from './range-read.js'
 import type { ExpiryCause, Pin, PinHolder, ReadPins } from './read-pins.js'
 import type { RevisionLog } from './revision-log.js'
 import { RevisionView } from './revision-view.js'
-import type { SliceRunner, Steps } from './slices.js'
+import type { Steps } from './slices.js'
 
 export type RevokeCause = ExpiryCause | 'canceled'
 
@@ -23,7 +24,7 @@ export interface ViewHolder extends Pick<PinHolder, 'idleMs'> {
 export interface ViewParts {
   readonly index: KeyIndex
   readonly log: RevisionLog
-  readonly runner: SliceRunner
+  readonly runner: TaskQueue
   readonly pins: ReadPins
   readonly counts: { ranges: number }
 }
@@ -71,12 +72,12 @@ export class PinnedView implements PinHolder {
     return new PairEncoder(read, tag, this.#parts.log.answerBlocks)
   }
 
-  /** Like `SliceRunner.run`. Once the view is released, the steps end at their next pause and `done` is not called. */
+  /** Like `TaskQueue.run`. Once the view is released, the steps end at their next pause and `done` is not called. */
   run<T>(steps: Steps<T>, done: (result: T) => void): void {
     this.#parts.runner.run(this.#whileHeld(steps, done), ignore)
   }
 
-  /** Like `run`, by `SliceRunner.runLong`. */
+  /** Like `run`, by `TaskQueue.runLong`. */
   runLong<T>(steps: Steps<T>, done: (result: T) => void): void {
     this.#parts.runner.runLong(this.#whileHeld(steps, done), ignore)
   }

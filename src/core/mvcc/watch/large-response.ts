@@ -1,8 +1,8 @@
 // The responses of a large revision (large-revisions.ts), produced as fast as their clients read them.
 
-import { type Blocks, Code, type MessageSource, sourceOf, type Status, Wakeup } from '../../../env/index.js'
+import { type Blocks, Code, type MessageSource, sourceOf, type Status, type Steps, Wakeup } from '../../../env/index.js'
 import { etcdserverpb } from '../../../proto/index.js'
-import { type Chore, UNITS_PER_BYTE } from './chores.js'
+import { UNITS_PER_BYTE } from './cost.js'
 import { EventReader } from './event-reader.js'
 import { FRAGMENT_FLAG_BYTES, eventSize, frameEvents } from './fragments.js'
 import type { Host } from './host.js'
@@ -179,7 +179,7 @@ class PartReader {
     const wakeup = new Wakeup()
     while (this.#leftBytes > 0) {
       const results: (Uint8Array | Status)[] = []
-      this.#events.host.chores.start(
+      this.#events.host.tasks.run(
         this.#read((result) => {
           results.push(result)
           wakeup.wake()
@@ -200,7 +200,7 @@ class PartReader {
   }
 
   /** Reads the next block from the history. */
-  *#read(done: (result: Uint8Array | Status) => void): Chore {
+  *#read(done: (result: Uint8Array | Status) => void): Steps<void> {
     const { model } = this.#events
     const wantedBytes = this.#leftBytes
     const events: Uint8Array[] = []
@@ -219,7 +219,7 @@ class PartReader {
         sizeBytes += eventSize(encoded)
         cost += (model.prevKv ? 1 : 0) + encoded.length * UNITS_PER_BYTE
       }
-      yield cost
+      if (this.#events.host.cost.add(cost)) yield
     }
     if (!this.#closed) done(sizeBytes > wantedBytes ? OVERTAKEN : frameEvents(events))
   }
