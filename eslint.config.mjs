@@ -54,6 +54,22 @@ const shellModules = [
   'node:http2',
   'node:child_process',
 ]
+/** The pure part of the core (docs/architecture.md): it waits for nothing, and has no clock and no backend. */
+const pureFiles = [
+  'src/core/{raft,lease,apply}/**/*.ts',
+  'src/core/auth/!(passwords).ts',
+  'src/core/mvcc/{key-index,key-leaves,key-ordinal,key-record,key-sort,key-tree,revision-chains,slot-pages}.ts',
+  'src/core/mvcc/{chunk,chunk-directory,revision-key,row-memory,tail}.ts',
+]
+const impurities = [
+  ':function[async=true]',
+  'AwaitExpression',
+  "NewExpression[callee.name='Promise']",
+  "MemberExpression[object.name='Promise']",
+  'CallExpression[callee.property.name=/^(then|catch|finally)$/]',
+  'ImportExpression',
+  'ImportSpecifier[imported.name=/^(Clock|Timer|Scheduler|TaskQueue|schedulerOf|Backend|BackendView|FileSystem|RevisionLog)$/]',
+].map((selector) => ({ selector, message: 'This file is pure: take values, and return values or steps.' }))
 
 export default tseslint.config(
   { ignores: ['bundle/**', 'dist/**', 'dist-test/**', 'node_modules/**', '.reference/**', 'src/proto/generated/**'] },
@@ -102,6 +118,11 @@ export default tseslint.config(
         },
       ],
     },
+  },
+  {
+    files: pureFiles,
+    ignores: ['src/**/*.test.ts'],
+    rules: { 'no-restricted-syntax': ['error', ...everywhere, ...seams, ...impurities] },
   },
   {
     files: ['src/**/*.ts'],

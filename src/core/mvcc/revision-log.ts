@@ -11,7 +11,7 @@ import { FoundValue } from './found-value.js'
 import { PageLists } from './page-list.js'
 import type { ReadBackOff } from './read-back-off.js'
 import { compareRevisions, REVISION_KEY_BYTES, revisionKey, TOMBSTONE_KEY_BYTES } from './revision-key.js'
-import { RowMemory } from './row-memory.js'
+import { fitsSlot, RowMemory } from './row-memory.js'
 import { awaitSteps, type Steps } from './slices.js'
 import { Tail, TailRevision } from './tail.js'
 
@@ -35,7 +35,7 @@ export class RevisionLog {
   readonly #cache: ChunkCache
   readonly #builder = new ChunkBuilder()
   readonly #value = new FoundValue()
-  /** Holds the row of the last `tryPeek`, with room for the backend's framing. */
+  /** Holds the row of the last `tryPeek`, or one on its way into a slot, with room for the backend's framing. */
   readonly #scratch = Buffer.allocUnsafeSlow(2 * CHUNK_BYTES)
   /** Page-by-page lists in progress, with values of this log. */
   readonly pageLists: PageLists
@@ -338,7 +338,7 @@ export class RevisionLog {
 
   /**
    * Returns the row that has an existing revision, which is not in the tail; undefined when it must be fetched. The row
-   * is valid until the next call. `cached`: keep it if it had to be read.
+   * is valid until the next read. `cached`: keep it if it had to be read.
    * @throws CorruptStore when the revision is missing.
    */
   tryPeek(main: number, sub: number, cached: boolean): ChunkView | undefined {
@@ -412,8 +412,8 @@ export class RevisionLog {
     if (chunk === this.#recent && this.#recentView !== undefined) {
       return cached ? this.#keep(chunk, this.#recentView.bytes) : this.#recentView
     }
+    if (cached) return this.#keep(chunk, this.#readRow(chunk, fitsSlot(chunk.rowBytes) ? this.#scratch : undefined))
     const row = this.#readRow(chunk, scratch)
-    if (cached) return this.#keep(chunk, row)
     if (scratch !== undefined) return new ChunkView(row)
     this.#recent = chunk
     this.#recentView = new ChunkView(row)

@@ -110,3 +110,20 @@ t.test('the cache grows only by rows that are likely to be read again', async (t
   rangeOf(store, new RangeQuery(names[0]!, names[50]))
   t.ok(store.cachedBytes >= written + 50 * 5000, 'a small list')
 })
+
+t.test('a row that is read into a slot of the cache takes no other memory, and outlasts later reads', async (t) => {
+  const backend = new MemoryBackend()
+  const writer = await openStore(backend)
+  const txn = writer.beginWrite()
+  for (let i = 0; i < 30; i++) txn.put(key(`k${i}`), Buffer.alloc(5000, i), NO_LEASE)
+  txn.end()
+  await commit(writer, backend)
+  const all = new RangeQuery(key('k'), OPEN_END)
+  const expected = rangeOf(writer, all)
+  await writer.close()
+  const store = await openStore(backend, { cacheBytes: 1_000_000 })
+  backend.reads = backend.scratchReads = 0
+  for (const state of ['cold', 'cached']) t.same(rangeOf(store, all), expected, state)
+  t.same([backend.reads, backend.scratchReads], [10, 10])
+  await store.close()
+})

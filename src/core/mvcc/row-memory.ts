@@ -15,6 +15,9 @@ const SPARE_BYTES_MAX = 2048 * SLOT_BYTES
 /** Byte written over reclaimed rows in tests, to reveal late readers. */
 const SPOILED = 0xdb
 
+/** Reports whether a row of this size is kept in a slot, not in memory of its own. */
+export const fitsSlot = (sizeBytes: number): boolean => sizeBytes >= SHARE_BYTES_MIN && sizeBytes <= SLOT_BYTES
+
 /**
  * Allocates memory for rows. A released row stays intact until the next `reclaim`; afterwards another row may take its
  * place. To keep a part of a row for longer than a turn, copy it.
@@ -40,7 +43,7 @@ export class RowMemory {
 
   /** Returns an owned row with arbitrary content. */
   take(sizeBytes: number): Uint8Array {
-    if (sizeBytes < SHARE_BYTES_MIN || sizeBytes > SLOT_BYTES) return Buffer.allocUnsafeSlow(sizeBytes)
+    if (!fitsSlot(sizeBytes)) return Buffer.allocUnsafeSlow(sizeBytes)
     const slot = this.#free.pop()
     if (slot !== undefined) this.reused++
     return (slot ?? Buffer.allocUnsafeSlow(SLOT_BYTES)).subarray(0, sizeBytes)
@@ -48,7 +51,7 @@ export class RowMemory {
 
   /** Returns `row` itself if it has memory of its own anyway, otherwise a copy in a slot. */
   adopt(row: Uint8Array): Uint8Array {
-    if (row.length < SHARE_BYTES_MIN || row.length > SLOT_BYTES) return row
+    if (!fitsSlot(row.length)) return row
     const slot = this.take(row.length)
     slot.set(row)
     return slot
