@@ -60,10 +60,11 @@ export interface Backend extends RowSource {
   get(bucket: Bucket, key: Uint8Array, scratch?: Uint8Array): Uint8Array | undefined
   /**
    * Reads one row of the bucket `key` as of the last write completed before the call, without blocking. The result is
-   * owned. Absent where `get` never waits for a disk.
+   * owned; with `mayShare` it may keep the memory of rows that were read with it. Absent where `get` never waits for a
+   * disk.
    * @throws StoreFileCorrupt
    */
-  fetch?(key: Uint8Array): Promise<Uint8Array | undefined>
+  fetch?(key: Uint8Array, mayShare?: boolean): Promise<Uint8Array | undefined>
   /** Opens a view of all rows, while no write is in flight. Created in this turn; the caller closes it. */
   view(): BackendView
   /**
@@ -92,8 +93,8 @@ export interface Backend extends RowSource {
 }
 
 /** Calls `fetch` where the backend has it. */
-export const fetchRow = async (backend: Backend, key: Uint8Array): Promise<Uint8Array | undefined> =>
-  backend.fetch === undefined ? backend.get('key', key) : backend.fetch(key)
+export const fetchRow = async (backend: Backend, key: Uint8Array, mayShare = false): Promise<Uint8Array | undefined> =>
+  backend.fetch === undefined ? backend.get('key', key) : backend.fetch(key, mayShare)
 
 /** Thrown when files of a store are corrupt, and their content is needed. Nothing was changed. */
 export class StoreFileCorrupt extends Error {

@@ -21,8 +21,12 @@ class LateBackend extends MemoryBackend {
   readonly held: (() => void)[] = []
   fetches = 0
 
-  fetch(name: Uint8Array): Promise<Uint8Array | undefined> {
-    const row = this.get('key', name)
+  /** Rows that may share the memory of a larger read. */
+  readonly shared: Uint8Array[] = []
+
+  fetch(name: Uint8Array, mayShare = false): Promise<Uint8Array | undefined> {
+    let row = this.get('key', name)
+    if (mayShare && row !== undefined) this.shared.push((row = new Uint8Array(row)))
     this.reads--
     this.fetches++
     return new Promise((resolve) => this.held.push(() => resolve(row)))
@@ -384,6 +388,23 @@ t.test('a list is read as its client reads, and not at all once it has gone', as
   const atCancel = rowsRead()
   for (let i = 0; i < 5; i++) await world.turn()
   t.same([rowsRead(), reads.budget.heldBytes], [atCancel, 0])
+})
+
+t.test('a list takes its rows without a copy, and the cache keeps none of their memory', async (t) => {
+  for (const valueBytes of [3000, 5000, 20_000]) {
+    const world = await (await new World(1).open(500_000)).fill(60, valueBytes)
+    const read = async (): Promise<Buffer> => {
+      const client = world.range(all({ key: bytes('k1'), rangeEnd: bytes('k12') }))
+      await world.until(() => client.isOver)
+      return Buffer.concat(client.pieces)
+    }
+    world.clock.lookMs = 3
+    const first = await read()
+    const { shared, fetches } = world.backend
+    t.ok(fetches > 0 && shared.length === (valueBytes < 16_000 ? fetches : 0), `${shared.length} of ${fetches}`)
+    for (const row of shared) row.fill(0)
+    t.ok(first.equals(await read()))
+  }
 })
 
 t.test('a canceled call stops before its response has a size', async (t) => {

@@ -121,7 +121,7 @@ export class PairBatch {
         const chunk = log.chunkOf(main, sub)
         if (chunk.view !== undefined) break
         bytes += chunk.rowBytes
-        fetches.push(log.fetch(chunk, style.cached).then((row) => (rows[pos] = log.checked(row, main, sub))))
+        fetches.push(log.fetch(chunk, style.cached, true).then((row) => (rows[pos] = log.checked(row, main, sub))))
       }
       const fetched = Promise.all(fetches)
       this.hasFetched = true

@@ -433,26 +433,28 @@ export class RevisionLog {
 
   /**
    * Fetches the row of a chunk that is in the directory and not in memory. The result is frozen, and is the row as of
-   * the call: the chunk may have been replaced meanwhile. `cached`: keep the row.
+   * the call: the chunk may have been replaced meanwhile. `cached`: keep the row. `isBrief`: the caller drops the result
+   * soon, so it need not be copied out of a larger read.
    */
-  async fetch(chunk: Chunk, cached = false): Promise<ChunkView> {
-    const fetching = this.#fetches.get(chunk) ?? this.#fetchRow(chunk)
+  async fetch(chunk: Chunk, cached = false, isBrief = false): Promise<ChunkView> {
+    // Readers keep the value of a larger row without a copy.
+    const fetching = this.#fetches.get(chunk) ?? this.#fetchRow(chunk, isBrief && chunk.rowBytes <= CHUNK_BYTES)
     this.#fetches.set(chunk, fetching)
     const { rowBytes } = chunk
     try {
       const view = await fetching
       // A row only changes by growing.
       if (cached && chunk.rowBytes === rowBytes && chunk.view === undefined && !chunk.dropped)
-        this.#keep(chunk, view.bytes)
+        this.#keep(chunk, rowBytes > CHUNK_BYTES || fitsSlot(rowBytes) ? view.bytes : copyBytes(view.bytes))
       return view
     } finally {
       if (this.#fetches.get(chunk) === fetching) this.#fetches.delete(chunk)
     }
   }
 
-  async #fetchRow(chunk: Chunk): Promise<ChunkView> {
+  async #fetchRow(chunk: Chunk, mayShare: boolean): Promise<ChunkView> {
     const { rowBytes } = chunk
-    const row = await fetchRow(this.#backend, revisionKey(chunk.main, chunk.sub))
+    const row = await fetchRow(this.#backend, revisionKey(chunk.main, chunk.sub), mayShare)
     if (row?.length !== rowBytes) throw missingRow(chunk)
     return new ChunkView(row)
   }

@@ -115,7 +115,7 @@ t.test('a row that is read into a slot of the cache takes no other memory, and o
   const backend = new MemoryBackend()
   const writer = await openStore(backend)
   const txn = writer.beginWrite()
-  for (let i = 0; i < 30; i++) txn.put(key(`k${i}`), Buffer.alloc(5000, i), NO_LEASE)
+  for (let i = 0; i < 30; i++) txn.put(key(`k${i}`), Buffer.alloc(9000, i), NO_LEASE)
   txn.end()
   await commit(writer, backend)
   const all = new RangeQuery(key('k'), OPEN_END)
@@ -124,6 +124,6 @@ t.test('a row that is read into a slot of the cache takes no other memory, and o
   const store = await openStore(backend, { cacheBytes: 1_000_000 })
   backend.reads = backend.scratchReads = 0
   for (const state of ['cold', 'cached']) t.same(rangeOf(store, all), expected, state)
-  t.same([backend.reads, backend.scratchReads], [10, 10])
+  t.same([backend.reads, backend.scratchReads], [30, 30])
   await store.close()
 })

@@ -126,10 +126,10 @@ export class DiskStore implements Backend {
     return locator?.file.readNow(locator.record, scratch).value
   }
 
-  async fetch(key: Uint8Array): Promise<Uint8Array | undefined> {
+  async fetch(key: Uint8Array, mayShare = false): Promise<Uint8Array | undefined> {
     this.#mustBeOpen()
     const locator = this.#log.locators.get(keyOf(key))
-    return locator && this.#fetches.fetch(locator.file, locator.record)
+    return locator && this.#fetches.fetch(locator.file, locator.record, mayShare)
   }
 
   scan(

@@ -56,3 +56,20 @@ t.test('the window closes when the disk slows down', async (t) => {
   await disk.run(25)
   t.equal(await disk.run(50), 2)
 })
+
+t.test('records of one read are copied out of it, unless their reader drops them soon', async (t) => {
+  const clock = new HandClock()
+  const queue = new FetchQueue(clock, () => undefined)
+  const bytes = Uint8Array.of(7, 8)
+  const read = async (records: number[]) => records.map((record) => ({ value: bytes.subarray(record, record + 1) }))
+  const file = { readers: 0, continues: () => true, read } as unknown as ValueFile
+  const fetched = Promise.all([queue.fetch(file, 0), queue.fetch(file, 1, true)])
+  await clock.settle()
+  t.same(
+    (await fetched).map((value) => [value[0], value.buffer === bytes.buffer]),
+    [
+      [7, false],
+      [8, true],
+    ],
+  )
+})

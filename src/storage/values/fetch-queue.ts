@@ -15,6 +15,7 @@ const WINDOW_MAX = 32
 interface Fetch {
   readonly file: ValueFile
   readonly record: number
+  readonly mayShare: boolean
   readonly resolve: (value: Uint8Array) => void
   readonly reject: (error: unknown) => void
 }
@@ -39,14 +40,15 @@ export class FetchQueue {
   }
 
   /**
-   * Returns the value of a record; owned. The file is not removed meanwhile.
+   * Returns the value of a record; owned. With `mayShare` it is not copied out of the bytes of its read. The file is
+   * not removed meanwhile.
    * @throws StoreFileCorrupt
    */
-  fetch(file: ValueFile, record: number): Promise<Uint8Array> {
+  fetch(file: ValueFile, record: number, mayShare = false): Promise<Uint8Array> {
     file.readers++
     // Wait for the caller's other records.
     if (this.#waiting.length === 0) this.#clock.afterCallback(this.#dispatch)
-    return new Promise((resolve, reject) => this.#waiting.push({ file, record, resolve, reject }))
+    return new Promise((resolve, reject) => this.#waiting.push({ file, record, mayShare, resolve, reject }))
   }
 
   /**
@@ -110,8 +112,11 @@ export class FetchQueue {
 async function read(file: ValueFile, records: readonly number[], fetches: readonly Fetch[]): Promise<void> {
   try {
     const rows = await file.read(records)
-    // A cached row must not keep its neighbours in memory.
-    for (const [i, { value }] of rows.entries()) fetches[i]!.resolve(rows.length === 1 ? value : copyBytes(value))
+    for (const [i, { value }] of rows.entries()) {
+      const { mayShare, resolve } = fetches[i]!
+      // A row that lives long must not keep its neighbours in memory.
+      resolve(mayShare || rows.length === 1 ? value : copyBytes(value))
+    }
   } catch (error) {
     for (const { reject } of fetches) reject(error)
   }
