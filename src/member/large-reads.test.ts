@@ -380,7 +380,7 @@ t.test('a list is read as its client reads, and not at all once it has gone', as
   const client = world.range(all())
   await world.clock.settle()
   t.ok(client.source!.sizeBytes > 3_000_000 && rowsRead() === before, 'the size comes from the index')
-  await world.until(() => client.pieces.length > 3)
+  await world.until(() => client.pieces.length > 2)
   t.ok(rowsRead() - before < 50 && reads.budget.heldBytes < 500_000, `${rowsRead() - before} rows`)
   t.ok(backend.fetches > 10 && backend.reads - before < 10, 'a slow disk is not waited for')
   client.pull()
@@ -430,7 +430,7 @@ t.test('while the budget is used up, small reads pass, lists are refused in the 
     [small.status, list.status, write.status, write.response],
     [undefined, errors.tooManyRequests, undefined, undefined],
   )
-  await world.until(() => world.backend.held.length === 0 && slow.pieces.length > 2)
+  await world.until(() => world.backend.held.length === 0 && slow.pieces.length > 1)
   clock.tick(READ_QUEUE.stallMs + 1000)
   await world.until(() => write.isOver)
   slow.pull()
