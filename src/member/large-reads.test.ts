@@ -394,7 +394,7 @@ t.test('a list takes its rows without a copy, and the cache keeps none of their 
   for (const valueBytes of [3000, 5000, 20_000]) {
     const world = await (await new World(1).open(500_000)).fill(60, valueBytes)
     const read = async (): Promise<Buffer> => {
-      const client = world.range(all({ key: bytes('k1'), rangeEnd: bytes('k12') }))
+      const client = world.range(all({ key: bytes('k3'), rangeEnd: bytes('k38') }))
       await world.until(() => client.isOver)
       return Buffer.concat(client.pieces)
     }
