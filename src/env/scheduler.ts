@@ -36,9 +36,9 @@ const SMALL_MS = 1
 /** Longest slice of a task while others of its queue wait. */
 const CROWDED_MS = 1
 
-export interface QueueOptions {
+interface QueueOptions {
   /** Receives the errors of later slices, which have no caller; the task is dropped. By default they are uncaught. */
-  readonly onFailure?: ((error: unknown) => void) | undefined
+  readonly onFailure?: (error: unknown) => void
   readonly isUrgent?: () => boolean
 }
 
@@ -86,8 +86,9 @@ class Scheduler {
   #isRunning = false
   /** Start of this turn, while the callback is due: the loop does not sleep then. */
   #startMs = 0
-  /** Time of this turn that is given to async code, which runs after the callback, and the part not yet used. */
+  /** Time of this turn that is given to async code, which runs after the callback. */
   #lentMs = 0
+  /** Start and end of the part of that time that is not yet counted. */
   #lentFromMs = 0
   #lentUntilMs = -Infinity
 
@@ -207,7 +208,7 @@ class Scheduler {
     let usedMs = 0
     do {
       let weights = 0
-      for (let i = 0; i < lanes.length; i++) weights += weightOf(lanes.at(i)!)
+      for (let i = 0; i < lanes.length; i++) weights += weightOf(lanes.at(i))
       // Each lane runs in each round, and later ones get what earlier ones leave.
       for (let left = lanes.length; left > 0; left--) {
         const lane = lanes.shift()!
@@ -367,7 +368,6 @@ const taskOf = <T>(steps: Steps<T>, done: Task<T>['done'], fail: Task['fail'], r
   isKept: false,
 })
 
-// eslint-disable-next-line require-yield -- one step has no pause
 function* single(step: () => void): Steps<void> {
   step()
 }
@@ -381,7 +381,7 @@ const byPriority = <T>(make: (priority: Priority) => T): Record<Priority, T> => 
 const weightOf = (lane: Lane): number => (lane.isUrgent() ? URGENT_WEIGHT : 1)
 
 function hasUrgent(lanes: RingQueue<Lane>): boolean {
-  for (let i = 0; i < lanes.length; i++) if (lanes.at(i)!.isUrgent()) return true
+  for (let i = 0; i < lanes.length; i++) if (lanes.at(i).isUrgent()) return true
   return false
 }
 
