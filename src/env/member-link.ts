@@ -1,6 +1,6 @@
 // Calls to the client port of a member, with encoded messages: the contract between the proxy and its transport.
 
-import type { Status } from './method-table.js'
+import type { Status } from './status.js'
 
 /** Metadata of a request; frozen. Links encode each object once, so callers reuse it. */
 export type CallHeaders = Readonly<Record<string, string>>

@@ -5,7 +5,7 @@
 // producers do not clean up in their own generators: they pass `release` to `sourceOf`.
 
 import { BLOCK_BYTES, type LentBytes } from '../base/index.js'
-import type { Status } from './method-table.js'
+import type { Status } from './status.js'
 
 /**
  * Yields items, none of which may take long or wait for the progress of another message:

@@ -3,6 +3,7 @@
 
 import type { Caller } from './caller.js'
 import type { MessageSource } from './message-source.js'
+import type { Status } from './status.js'
 
 /** Encoding of one message type; the codecs of proto/ satisfy it. */
 export interface Codec<T> {
@@ -19,34 +20,6 @@ export interface Codec<T> {
    * not call `encode` for a message that has a source.
    */
   source?(message: T): MessageSource | undefined
-}
-
-/** gRPC status codes by their names. */
-export const Code = {
-  ok: 0,
-  canceled: 1,
-  unknown: 2,
-  invalidArgument: 3,
-  deadlineExceeded: 4,
-  notFound: 5,
-  alreadyExists: 6,
-  permissionDenied: 7,
-  resourceExhausted: 8,
-  failedPrecondition: 9,
-  aborted: 10,
-  outOfRange: 11,
-  unimplemented: 12,
-  internal: 13,
-  unavailable: 14,
-  dataLoss: 15,
-  unauthenticated: 16,
-} as const
-export type Code = (typeof Code)[keyof typeof Code]
-
-/** Result of a failed call for the client. Instances of the catalogue are compared by identity. */
-export interface Status {
-  readonly code: Code
-  readonly message: string
 }
 
 /** Why a call ended without a response of the server. */
