@@ -1,7 +1,7 @@
 // Every error a client can see, with the gRPC code and the exact text of etcd 3.7 (api/v3rpc/rpctypes/error.go).
 // Clients match on the text; our own code compares these objects by identity.
 
-/** Structurally the `Status` of env/method-table.ts. */
+/** Structurally the `Status` of env/status.ts. */
 export interface ClientError {
   readonly code: 1 | 2 | 3 | 4 | 5 | 7 | 8 | 9 | 11 | 12 | 13 | 14 | 15 | 16
   readonly message: string
