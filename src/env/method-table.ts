@@ -1,8 +1,9 @@
 // The contract between a gRPC transport and the services: the existing methods and their handlers. A transport decodes
 // with `request`, encodes with `response`, and knows nothing else of a service.
 
-import type { LentBytes } from '../base/index.js'
 import type { Caller } from './caller.js'
+import type { MessageSource } from './message-source.js'
+import type { Status } from './status.js'
 
 /** Encoding of one message type; the codecs of proto/ satisfy it. */
 export interface Codec<T> {
@@ -19,64 +20,6 @@ export interface Codec<T> {
    * not call `encode` for a message that has a source.
    */
   source?(message: T): MessageSource | undefined
-}
-
-/** Encoded message whose size is known before its bytes, which are produced as fast as the client reads them. */
-export interface MessageSource {
-  /** Total size of all pieces. */
-  readonly sizeBytes: number
-  /** Whether all bytes are in memory until they are sent; they then count against the limit of their connection. */
-  readonly isInMemory?: boolean
-  /**
-   * Asks for the next bytes, about 64 to 256 KiB. The source calls one method of `sink` once, before `pull` returns or
-   * in a later turn. Not called while a pull is unanswered, nor after the last byte, a failure or `close`. The answer
-   * must not wait for the progress of another message.
-   */
-  pull(sink: MessageSink): void
-  /**
-   * Releases what the source holds. Called exactly once: after the last byte, after a failure, or when the message is
-   * abandoned. That may happen from within the sink, or during a pull, whose answer is then ignored.
-   */
-  close(): void
-}
-
-/** Receives the answer to one pull. */
-export interface MessageSink {
-  /**
-   * Takes the next bytes, cut anywhere. The list is borrowed; the pieces are frozen, and stay valid after `close`. An
-   * empty list means that the work of one slice gave no bytes: the next pull comes in a later turn.
-   */
-  onPieces(pieces: readonly LentBytes[]): void
-  /** Abandons the message: the call fails, and no client takes the bytes so far for a response. */
-  onFailure(status: Status): void
-}
-
-/** gRPC status codes by their names. */
-export const Code = {
-  ok: 0,
-  canceled: 1,
-  unknown: 2,
-  invalidArgument: 3,
-  deadlineExceeded: 4,
-  notFound: 5,
-  alreadyExists: 6,
-  permissionDenied: 7,
-  resourceExhausted: 8,
-  failedPrecondition: 9,
-  aborted: 10,
-  outOfRange: 11,
-  unimplemented: 12,
-  internal: 13,
-  unavailable: 14,
-  dataLoss: 15,
-  unauthenticated: 16,
-} as const
-export type Code = (typeof Code)[keyof typeof Code]
-
-/** Result of a failed call for the client. Instances of the catalogue are compared by identity. */
-export interface Status {
-  readonly code: Code
-  readonly message: string
 }
 
 /** Why a call ended without a response of the server. */
@@ -196,35 +139,3 @@ export interface Service {
 export const unaryMethod = <Req, Res>(method: Omit<UnaryMethod<Req, Res>, 'kind'>): Method =>
   ({ kind: 'unary', ...method }) as unknown as Method
 export const streamMethod = <Req, Res>(method: StreamMethod<Req, Res>): Method => method
-
-/** Bytes that a `PieceSource` delivers for one pull. */
-const PULL_BYTES = 128 * 1024
-
-/** Source of a message whose pieces are in memory already. */
-export class PieceSource implements MessageSource {
-  readonly sizeBytes: number
-  readonly isInMemory = true
-  /** The pieces that were not delivered yet, last one first. */
-  readonly #rest: LentBytes[]
-
-  /** The list is borrowed, the pieces are frozen. */
-  constructor(pieces: readonly LentBytes[]) {
-    this.#rest = [...pieces].reverse()
-    this.sizeBytes = pieces.reduce((size, { length }) => size + length, 0)
-  }
-
-  pull(sink: MessageSink): void {
-    const pieces: LentBytes[] = []
-    for (let roomBytes = PULL_BYTES; roomBytes > 0 && this.#rest.length > 0; roomBytes -= pieces.at(-1)!.length) {
-      const piece = this.#rest.pop()!
-      pieces.push(piece.length > roomBytes ? piece.subarray(0, roomBytes) : piece)
-      if (piece.length > roomBytes)
-        this.#rest.push(Object.assign(piece.subarray(roomBytes), { release: piece.release }))
-    }
-    sink.onPieces(pieces)
-  }
-
-  close(): void {
-    this.#rest.length = 0
-  }
-}

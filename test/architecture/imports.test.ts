@@ -29,7 +29,7 @@ const shell = [
 const MAY_IMPORT: Record<string, readonly string[]> = {
   base: [],
   env: ['base'],
-  proto: ['base'],
+  proto: ['base', 'env'],
   host: ['base', 'env'],
   trust: ['base'],
   kubernetes: ['base', 'proto'],

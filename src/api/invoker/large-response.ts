@@ -3,8 +3,8 @@
 import {
   Code,
   type Codec,
+  joinParts,
   type MessageSource,
-  PieceSource,
   type Status,
   type Steps,
   type TaskQueue,
@@ -37,11 +37,8 @@ export function encodingOf(codec: Codec<unknown>, message: unknown, prefersParts
   const source = codec.source?.(message)
   if (source !== undefined) return source
   const bytes = codec.encode(message)
-  return prefersParts && bytes.length > PART_BYTES ? new PieceSource([bytes]) : bytes
+  return prefersParts && bytes.length > PART_BYTES ? joinParts([bytes]) : bytes
 }
-
-export const sizeOf = (encoding: Uint8Array | MessageSource): number =>
-  encoding instanceof Uint8Array ? encoding.length : encoding.sizeBytes
 
 /** Collects the whole message for `onMessage`. */
 export class WholeReceiver extends PartJoiner implements LargeReceiver {

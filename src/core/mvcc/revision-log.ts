@@ -11,7 +11,7 @@ import { FoundValue } from './found-value.js'
 import { PageLists } from './page-list.js'
 import type { ReadBackOff } from './read-back-off.js'
 import { compareRevisions, REVISION_KEY_BYTES, revisionKey, TOMBSTONE_KEY_BYTES } from './revision-key.js'
-import { RowMemory } from './row-memory.js'
+import { fitsSlot, RowMemory } from './row-memory.js'
 import { awaitSteps, type Steps } from './slices.js'
 import { Tail, TailRevision } from './tail.js'
 
@@ -35,7 +35,7 @@ export class RevisionLog {
   readonly #cache: ChunkCache
   readonly #builder = new ChunkBuilder()
   readonly #value = new FoundValue()
-  /** Holds the row of the last `tryPeek`, with room for the backend's framing. */
+  /** Holds the row of the last `tryPeek`, or one on its way into a slot, with room for the backend's framing. */
   readonly #scratch = Buffer.allocUnsafeSlow(2 * CHUNK_BYTES)
   /** Page-by-page lists in progress, with values of this log. */
   readonly pageLists: PageLists
@@ -338,7 +338,7 @@ export class RevisionLog {
 
   /**
    * Returns the row that has an existing revision, which is not in the tail; undefined when it must be fetched. The row
-   * is valid until the next call. `cached`: keep it if it had to be read.
+   * is valid until the next read. `cached`: keep it if it had to be read.
    * @throws CorruptStore when the revision is missing.
    */
   tryPeek(main: number, sub: number, cached: boolean): ChunkView | undefined {
@@ -412,8 +412,8 @@ export class RevisionLog {
     if (chunk === this.#recent && this.#recentView !== undefined) {
       return cached ? this.#keep(chunk, this.#recentView.bytes) : this.#recentView
     }
+    if (cached) return this.#keep(chunk, this.#readRow(chunk, fitsSlot(chunk.rowBytes) ? this.#scratch : undefined))
     const row = this.#readRow(chunk, scratch)
-    if (cached) return this.#keep(chunk, row)
     if (scratch !== undefined) return new ChunkView(row)
     this.#recent = chunk
     this.#recentView = new ChunkView(row)
@@ -433,26 +433,28 @@ export class RevisionLog {
 
   /**
    * Fetches the row of a chunk that is in the directory and not in memory. The result is frozen, and is the row as of
-   * the call: the chunk may have been replaced meanwhile. `cached`: keep the row.
+   * the call: the chunk may have been replaced meanwhile. `cached`: keep the row. `isBrief`: the caller drops the result
+   * soon, so it need not be copied out of a larger read.
    */
-  async fetch(chunk: Chunk, cached = false): Promise<ChunkView> {
-    const fetching = this.#fetches.get(chunk) ?? this.#fetchRow(chunk)
+  async fetch(chunk: Chunk, cached = false, isBrief = false): Promise<ChunkView> {
+    // Readers keep the value of a larger row without a copy.
+    const fetching = this.#fetches.get(chunk) ?? this.#fetchRow(chunk, isBrief && chunk.rowBytes <= CHUNK_BYTES)
     this.#fetches.set(chunk, fetching)
     const { rowBytes } = chunk
     try {
       const view = await fetching
       // A row only changes by growing.
       if (cached && chunk.rowBytes === rowBytes && chunk.view === undefined && !chunk.dropped)
-        this.#keep(chunk, view.bytes)
+        this.#keep(chunk, rowBytes > CHUNK_BYTES || fitsSlot(rowBytes) ? view.bytes : copyBytes(view.bytes))
       return view
     } finally {
       if (this.#fetches.get(chunk) === fetching) this.#fetches.delete(chunk)
     }
   }
 
-  async #fetchRow(chunk: Chunk): Promise<ChunkView> {
+  async #fetchRow(chunk: Chunk, mayShare: boolean): Promise<ChunkView> {
     const { rowBytes } = chunk
-    const row = await fetchRow(this.#backend, revisionKey(chunk.main, chunk.sub))
+    const row = await fetchRow(this.#backend, revisionKey(chunk.main, chunk.sub), mayShare)
     if (row?.length !== rowBytes) throw missingRow(chunk)
     return new ChunkView(row)
   }

@@ -19,7 +19,6 @@ export const DEFAULT_WATCH_LIMITS: WatchHubLimits = {
   watchersMax: 1_000_000,
   controlWhileFullMax: 65_536,
   backlogBytes: 256 << 20,
-  holdMs: 10_000,
   stepUnits: 64,
 }
 
@@ -135,12 +134,8 @@ export class WatchHub {
     this.#fanOut.advance(changes)
   }
 
-  /**
-   * Sends the progress notices that are due, recounts the backlog, ends old holds and releases gathered watchers. Call
-   * it every 100 ms.
-   */
+  /** Sends the progress notices that are due, recounts the backlog and releases gathered watchers. Call it every 100 ms. */
   tick(nowMs: number): void {
-    this.#registry.history.tick(nowMs)
     this.#registry.tick()
     if (this.#isTicking) return
     this.#isTicking = true

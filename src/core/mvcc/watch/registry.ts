@@ -41,8 +41,6 @@ export interface WatchHubLimits extends CatchUpLimits {
   readonly controlWhileFullMax: number
   /** Limit of the backlog (backlog.ts). */
   readonly backlogBytes: number
-  /** Longest time for which delayed watchers keep a compaction from removing their events. */
-  readonly holdMs: number
   /** Work (cost.ts) of one step. */
   readonly stepUnits: number
 }
@@ -87,7 +85,7 @@ export class WatcherRegistry implements StreamHost, CatchUpHost {
     this.recheck = recheck
     this.memory = memory
     this.revision = this.sentRevision = source.revision
-    this.history = new RetainedHistory(source, limits.holdMs)
+    this.history = new RetainedHistory(source)
     this.backlog = new Backlog(limits.backlogBytes, memory)
     this.tasks = scheduler.queue('large')
     this.#catchUpTasks = scheduler.queue('large')
