@@ -38,8 +38,8 @@ export class LongLists<Response extends object, Item> {
 
   async #respondLater(call: UnaryCall<Response>, response: Response, items: readonly Item[]): Promise<void> {
     let sizeBytes = 0
-    for (const { length } of this.#pieces(response, items)) {
-      sizeBytes += length
+    for (const piece of this.#pieces(response, items)) {
+      sizeBytes += piece?.length ?? 0
       await schedulerOf(this.#clock).pause('large')
       if (call.canceled) break
     }
@@ -47,7 +47,7 @@ export class LongLists<Response extends object, Item> {
     call.respond(response)
   }
 
-  *#pieces(response: Response, items: readonly Item[]): Generator<Uint8Array, undefined, undefined> {
+  *#pieces(response: Response, items: readonly Item[]): Generator<Uint8Array | undefined, undefined, undefined> {
     const field = this.#field
     yield field.codec.encode(response)
     for (let from = 0, to; from < items.length; from = to) {
@@ -55,6 +55,8 @@ export class LongLists<Response extends object, Item> {
       const part = field.create()
       field.set(part, items.slice(from, to))
       yield field.codec.encode(part)
+      // Many small items are enough work for one pull, however few their bytes.
+      if (to - from === SLICE_ITEMS) yield
     }
   }
 
