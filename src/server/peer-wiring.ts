@@ -203,7 +203,11 @@ const NOT_JOINED: Status = { code: Code.unavailable, message: 'the member has no
  * take a closed connection for a refusal of their certificate; an unanswered one would hold up those that ask all
  * members.
  */
-export function createWaitingServers(config: ServerConfig, env: ServerEnvironment, pages: RequestListener): PeerServers {
+export function createWaitingServers(
+  config: ServerConfig,
+  env: ServerEnvironment,
+  pages: RequestListener,
+): PeerServers {
   const ignore = (): void => undefined
   const unused = quoratepeer.VersionRequestCodec
   // Queries are streams here too, so that no request is read.

@@ -166,7 +166,9 @@ t.test('exclusiveSelectors reaches every selector but that of the StatefulSet', 
 
 t.test('the class of the claims', { skip }, (t) => {
   const classOf = (storageClass: string, defaultStorageClass: string): string | undefined =>
-    /storageClassName: (.*)/.exec(template({ persistence: { storageClass }, global: { defaultStorageClass } }).stdout)?.[1]
+    /storageClassName: (.*)/.exec(
+      template({ persistence: { storageClass }, global: { defaultStorageClass } }).stdout,
+    )?.[1]
   t.same(
     [classOf('', ''), classOf('-', 'all'), classOf('', 'all'), classOf('own', 'all'), classOf('', '-')],
     [undefined, '""', '"all"', '"own"', '""'],

@@ -14,7 +14,11 @@ const RELEASE = '235b9f2'
 const SECURE = { auth: { rbac: { create: true }, client: { secureTransport: true }, peer: { secureTransport: true } } }
 
 interface StatefulSet {
-  readonly spec: { readonly replicas: number; readonly template: { metadata: { labels: object } }; readonly ordinals?: object }
+  readonly spec: {
+    readonly replicas: number
+    readonly template: { metadata: { labels: object } }
+    readonly ordinals?: object
+  }
 }
 
 t.setTimeout(10 * 60_000)
@@ -57,7 +61,10 @@ t.test('the chart on an API server', { skip: missing('openssl') }, async (t) => 
         await api.call('DELETE', `${core}/pods`)
         const { labels } = (await set()).spec.template.metadata
         for (const [i, isReady] of ready.entries()) {
-          const pod = { metadata: { name: `etcd-${i}`, labels }, spec: { containers: [{ name: 'etcd', image: 'none' }] } }
+          const pod = {
+            metadata: { name: `etcd-${i}`, labels },
+            spec: { containers: [{ name: 'etcd', image: 'none' }] },
+          }
           const { body } = await api.call('POST', `${core}/pods`, pod)
           const conditions = [{ type: 'Ready', status: isReady ? 'True' : 'False' }]
           await api.call('PUT', `${core}/pods/etcd-${i}/status`, { ...body, status: { conditions } })
@@ -194,8 +201,11 @@ t.test('the chart on an API server', { skip: missing('openssl') }, async (t) => 
     await given.pods([true, true, true])
     const secrets = await given.secrets()
     const selector = async (): Promise<string[]> =>
-      Object.keys((await api.call<{ spec: { selector: object } }>('GET', `${given.core}/services/etcd`)).body.spec.selector)
-    const existing = 'auth.rbac.existingSecret=etcd,auth.client.existingSecret=etcd-tls,auth.peer.existingSecret=etcd-tls'
+      Object.keys(
+        (await api.call<{ spec: { selector: object } }>('GET', `${given.core}/services/etcd`)).body.spec.selector,
+      )
+    const existing =
+      'auth.rbac.existingSecret=etcd,auth.client.existingSecret=etcd-tls,auth.peer.existingSecret=etcd-tls'
     for (let i = 0; i < 2; i++) given.must(`${upgrade} --set=${existing},global.defaultStorageClass=fast`)
     t.same(await given.secrets(), secrets)
     t.same(await selector(), ['app.kubernetes.io/name'], 'the old pods keep their names')

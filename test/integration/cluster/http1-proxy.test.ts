@@ -70,28 +70,36 @@ t.test('a cluster behind proxies serves on followers, adds a member by snapshot,
   t.equal(new Set((await cluster.hashes()).map(({ hash }) => hash)).size, 1)
 })
 
-t.test('a proxy that terminates TLS needs a certificate that the member allows', { skip: missingOpenssl }, async (t) => {
-  const workbench = new Workbench(t)
-  const lab = workbench.own(new CertificateLab())
-  lab.createCa('ca')
-  for (const name of ['peer', 'other']) lab.certificate('ca', name)
-  const as = (name: string) => ({ cert: lab.read(`${name}.crt`), key: lab.read(`${name}.key`), ca: lab.read('ca.crt') })
-  const cluster = await workbench.makeCluster({
-    size: 3,
-    // m2 has no proxy, and m3 never starts.
-    addresses: [await proxied(workbench, as('peer')), await freeAddress(), await proxied(workbench, as('other'))],
-    peerScheme: 'https',
-    flags: [
-      ...FLAGS,
-      ...['--peer-cert-file', lab.path('peer.crt'), '--peer-key-file', lab.path('peer.key')],
-      ...['--peer-trusted-ca-file', lab.path('ca.crt'), '--peer-client-cert-auth', '--peer-cert-allowed-cn=peer'],
-    ],
-  })
-  const [hidden, direct] = cluster.members as [ClusterMember, ClusterMember]
-  await Promise.all([hidden, direct].map((member) => member.start({ initialCluster: cluster.initialCluster() })))
-  await waitForLog(direct, TUNNEL_LINE)
-  await hidden.client.call('KV/Put', { key: Buffer.from('a') }, PATIENT)
-  t.match(await direct.client.call('KV/Range', { key: Buffer.from('a') }, PATIENT), { count: '1' })
-  await waitForLog(hidden, /the tunnel through it failed: [^"]*certificate/)
-  t.notMatch(hidden.log, TUNNEL_LINE)
-})
+t.test(
+  'a proxy that terminates TLS needs a certificate that the member allows',
+  { skip: missingOpenssl },
+  async (t) => {
+    const workbench = new Workbench(t)
+    const lab = workbench.own(new CertificateLab())
+    lab.createCa('ca')
+    for (const name of ['peer', 'other']) lab.certificate('ca', name)
+    const as = (name: string) => ({
+      cert: lab.read(`${name}.crt`),
+      key: lab.read(`${name}.key`),
+      ca: lab.read('ca.crt'),
+    })
+    const cluster = await workbench.makeCluster({
+      size: 3,
+      // m2 has no proxy, and m3 never starts.
+      addresses: [await proxied(workbench, as('peer')), await freeAddress(), await proxied(workbench, as('other'))],
+      peerScheme: 'https',
+      flags: [
+        ...FLAGS,
+        ...['--peer-cert-file', lab.path('peer.crt'), '--peer-key-file', lab.path('peer.key')],
+        ...['--peer-trusted-ca-file', lab.path('ca.crt'), '--peer-client-cert-auth', '--peer-cert-allowed-cn=peer'],
+      ],
+    })
+    const [hidden, direct] = cluster.members as [ClusterMember, ClusterMember]
+    await Promise.all([hidden, direct].map((member) => member.start({ initialCluster: cluster.initialCluster() })))
+    await waitForLog(direct, TUNNEL_LINE)
+    await hidden.client.call('KV/Put', { key: Buffer.from('a') }, PATIENT)
+    t.match(await direct.client.call('KV/Range', { key: Buffer.from('a') }, PATIENT), { count: '1' })
+    await waitForLog(hidden, /the tunnel through it failed: [^"]*certificate/)
+    t.notMatch(hidden.log, TUNNEL_LINE)
+  },
+)
