@@ -214,11 +214,18 @@ t.test('the fine clock follows jumps of the wall clock, and refines it otherwise
 
 t.test('a flood of one message takes few stack traces, and each line has its caller', async (t) => {
   const { memory, logger } = make()
-  t.capture(performance, 'now', () => 5)
-  const traces = t.capture(Error, 'captureStackTrace', Error.captureStackTrace)
-  for (let i = 0; i < 50; i++) logger.warn('slow')
-  logger.warn('other')
-  const taken = traces().length
+  // Not by `t.capture`, which takes stack traces itself.
+  const { captureStackTrace } = Error
+  let taken = 0
+  Error.captureStackTrace = (...args) => (taken++, captureStackTrace(...args))
+  performance.now = () => 5
+  try {
+    for (let i = 0; i < 50; i++) logger.warn('slow')
+    logger.warn('other')
+  } finally {
+    Error.captureStackTrace = captureStackTrace
+    Reflect.deleteProperty(performance, 'now')
+  }
   const callers = memory.lines.map((line) => (JSON.parse(line) as { caller: string }).caller)
   t.equal(taken, 2)
   t.equal(new Set(callers).size, 2)

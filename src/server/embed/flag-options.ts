@@ -252,7 +252,7 @@ export interface FlagOptions {
   readonly quorateAutoDisarm?: boolean | undefined
   /** Memory of this member, such as 512MiB, which sizes its caches and buffers. Default: the cgroup's limit, else the machine's memory. */
   readonly quorateMemoryLimit?: number | string | undefined
-  /** File with limits of the keys and bytes below prefixes, and of the requests per second of clients. It is reloaded when it changes. */
+  /** File with limits of the keys, bytes and writes per second below prefixes, and of the requests per second of clients. It is reloaded when it changes. */
   readonly quorateLimitsFile?: string | undefined
   /** Create the user root with the password in this file and enable authentication, if the cluster never had a user. */
   readonly quorateRootPasswordFile?: string | undefined
