@@ -138,7 +138,8 @@ t.test('reads cold rows asynchronously, shows no open transaction, and outlasts 
   await filled.close()
 
   const turn = (): Promise<void> => setImmediate()
-  const clock = new HandClock({ turns: 'process', isQuick: true })
+  // A quick clock would end the compaction's wait for the watcher at once.
+  const clock = new HandClock({ turns: 'process' })
   const disk = coldBackend(rows, turn)
   let blockingReads = 0
   const get: typeof disk.get = (...args) => {
@@ -146,7 +147,7 @@ t.test('reads cold rows asynchronously, shows no open transaction, and outlasts 
     clock.skip(1000)
     return rows.get(...args)
   }
-  const store = await openStore({ ...disk, get }, { clock, cacheBytes: 0 })
+  const store = await openStore({ ...disk, get }, { clock, cacheBytes: 0, compactionSleepMs: 0 })
   const hub = hubOver(store)
   const [live, behind] = [new TestSink(), new TestSink()]
   const eventsUntil = async (sink: TestSink): Promise<string> => {
