@@ -39,9 +39,14 @@ t.test('released addresses open the keys, and malformed parts have their default
 t.test('every address survives a URL, and every fragment is an address', async (t) => {
   for (let i = 0; i < 2000; i++) {
     const address: Address = {
-      ...{ view: VIEWS[random.below(3)]!, deleted: random.below(2) === 1 },
-      ...{ prefix: text(), search: text(), from: text(), key: text() },
-      ...{ revision: random.below(3) * 2 ** 40, against: random.below(3) },
+      view: VIEWS[random.below(3)]!,
+      deleted: random.below(2) === 1,
+      prefix: text(),
+      search: text(),
+      from: text(),
+      key: text(),
+      revision: random.below(3) * 2 ** 40,
+      against: random.below(3),
     }
     for (const one of [address, parseAddress(`#${text()}${text()}`)]) {
       const back = parseAddress(new URL(`http://member/ui${fragmentOf(one)}`).hash)
