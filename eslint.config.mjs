@@ -58,8 +58,8 @@ const shellModules = [
 const pureFiles = [
   'src/core/{raft,lease,apply}/**/*.ts',
   'src/core/auth/!(passwords).ts',
-  'src/core/mvcc/{key-index,key-leaves,key-ordinal,key-record,key-sort,key-tree,revision-chains,slot-pages}.ts',
-  'src/core/mvcc/{chunk,chunk-directory,revision-key,row-memory,tail}.ts',
+  'src/core/mvcc/keys/*.ts',
+  'src/core/mvcc/{revision-key,log/chunk,log/chunk-directory,log/row-memory,log/tail}.ts',
 ]
 const impurities = [
   ':function[async=true]',

@@ -13,7 +13,7 @@ const setUp = async (endpoint: string, first: readonly string[] | Error | 'never
   }
   const linkTo = (name: string, address: string | undefined): FakeMember =>
     made.set(address, new FakeMember(name, cluster.clock)).get(address)!
-  const { ms } = await cluster.timed(new EndpointAddresses({ links: cluster.links, lookup, linkTo }).start(10_000))
+  const { ms } = await cluster.timed(new EndpointAddresses({ channel: cluster.channel, lookup, linkTo }).start(10_000))
   const inUse = () => [...made].filter(([, { isClosed }]) => !isClosed).map(([address]) => address)
   return { ...cluster, dns, made, inUse, ms }
 }

@@ -7,7 +7,7 @@
 import { endpointHost, isIp, parseEndpoint } from '../base/index.js'
 import type { Clock, Timer } from '../env/index.js'
 import type { Link } from './link.js'
-import type { ServerLinks } from './links.js'
+import type { ServerChannel } from './channel.js'
 import { proxyOf } from './proxy.js'
 
 const INTERVAL_MS = 30_000
@@ -19,7 +19,7 @@ const FIRST_MS = 1_000
 const ADDRESSES_MAX = 32
 
 export interface AddressesOptions {
-  readonly links: ServerLinks
+  readonly channel: ServerChannel
   readonly lookup: (host: string) => Promise<readonly string[]>
   readonly linkTo: (endpoint: string, address: string | undefined) => Link
 }
@@ -43,8 +43,8 @@ export class EndpointAddresses {
 
   constructor(options: AddressesOptions) {
     this.#options = options
-    this.#clock = options.links.clock
-    this.#names = options.links.servers.given.map((link) => ({
+    this.#clock = options.channel.clock
+    this.#names = options.channel.servers.given.map((link) => ({
       endpoint: link.endpoint,
       host: nameIn(link.endpoint),
       links: new Map([[undefined, link]]),
@@ -55,19 +55,19 @@ export class EndpointAddresses {
   /** Resolves after the first lookups, or after a second or `limitMs`. Repeats them until the client closes. */
   async start(limitMs: number): Promise<void> {
     if (this.#names.every(({ host }) => host === undefined)) return
-    const { links } = this.#options
-    links.servers.onLost.add(() =>
+    const { channel } = this.#options
+    channel.servers.onLost.add(() =>
       this.#refreshIn(Math.max(0, this.#refreshedMs + PAUSE_MS - this.#clock.monotonicMs())),
     )
-    links.closed.addEventListener('abort', () => this.#timer?.cancel())
+    channel.closed.addEventListener('abort', () => this.#timer?.cancel())
     const done = new AbortController()
     void this.#refresh().then(() => done.abort())
-    await links.pause(Math.min(FIRST_MS, limitMs), done.signal)
+    await channel.pause(Math.min(FIRST_MS, limitMs), done.signal)
   }
 
   #refreshIn(ms: number): void {
     this.#timer?.cancel()
-    if (!this.#options.links.closed.aborted) this.#timer = this.#clock.after(ms, () => void this.#refresh())
+    if (!this.#options.channel.closed.aborted) this.#timer = this.#clock.after(ms, () => void this.#refresh())
   }
 
   async #refresh(): Promise<void> {
@@ -77,18 +77,18 @@ export class EndpointAddresses {
   }
 
   async #resolve(name: NamedEndpoint): Promise<void> {
-    const { links, lookup, linkTo } = this.#options
+    const { channel, lookup, linkTo } = this.#options
     if (name.host === undefined || name.isLooking) return
     name.isLooking = true
     // The known addresses stay while DNS fails. Without any, the calls report the failure.
     const found = await lookup(name.host).catch(() => [])
     name.isLooking = false
-    if (found.length === 0 || links.closed.aborted) return
+    if (found.length === 0 || channel.closed.aborted) return
     const addresses = [...new Set(found)].slice(0, ADDRESSES_MAX)
     const versions = new Set(addresses.map((address) => address.includes(':')))
     const keys = addresses.length === versions.size && name.links.has(undefined) ? [undefined] : addresses
     name.links = new Map(keys.map((address) => [address, name.links.get(address) ?? linkTo(name.endpoint, address)]))
-    links.servers.replace({ given: this.#names.flatMap((each) => [...each.links.values()]) })
+    channel.servers.replace({ given: this.#names.flatMap((each) => [...each.links.values()]) })
   }
 }
 

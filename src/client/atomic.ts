@@ -23,7 +23,7 @@ import type {
 } from './api.js'
 import { type ErrorCode, EtcdError } from './api.js'
 import { type KeyRange, bytesOf, jsonIn, jsonOf, keyAfter, prefixOf, utf8Text, withJson } from './data.js'
-import type { Links } from './links.js'
+import type { Channel } from './channel.js'
 import { OPTIONS_OF, checked } from './options.js'
 import { comparesOf, guardsOf, notMet, operationOf } from './requests.js'
 import { backOff, hasCode, isTransient } from './retry.js'
@@ -49,19 +49,19 @@ const nameOf = (key: Uint8Array): string => Buffer.from(key).toString('latin1')
 
 export class Transactions {
   readonly #client: EtcdClient
-  readonly #links: Links
+  readonly #channel: Channel
   /** Tails of the queues of retries, by the first key that their runs write. */
   readonly #queues = new Map<string, Promise<void>>()
 
-  constructor(client: EtcdClient, links: Links) {
+  constructor(client: EtcdClient, channel: Channel) {
     this.#client = client
-    this.#links = links
+    this.#channel = channel
   }
 
   async run<T>(change: (store: Atomic) => Promise<T> | T, options: WriteOptions = {}): Promise<T> {
-    const { signal, timeoutMs = this.#links.timeoutMs, if: conditions } = checked(options, OPTIONS_OF.atomically)
+    const { signal, timeoutMs = this.#channel.timeoutMs, if: conditions } = checked(options, OPTIONS_OF.atomically)
     const guards = guardsOf(conditions)
-    return this.#links.within({ signal, timeoutMs }, async (over) => {
+    return this.#channel.within({ signal, timeoutMs }, async (over) => {
       const first = await this.#attempt(change, guards, over, timeoutMs, signal)
       if (first.isDone) return first.result
       return this.#inQueue(first.queue, over, async () => {
@@ -69,7 +69,7 @@ export class Transactions {
           const next = await this.#attempt(change, guards, over, timeoutMs, signal)
           if (next.isDone) return next.result
           // Another client is quicker.
-          await this.#links.pause(Math.min(PAUSE_MS_MAX, 2 ** Math.min(attempt, 10)), over)
+          await this.#channel.pause(Math.min(PAUSE_MS_MAX, 2 ** Math.min(attempt, 10)), over)
         }
       })
     })
@@ -83,7 +83,7 @@ export class Transactions {
     given: AbortSignal | undefined,
   ): Promise<{ readonly isDone: true; readonly result: T } | { readonly isDone: false; readonly queue: string }> {
     over?.throwIfAborted()
-    const run = new AtomicRun(this.#client, this.#links, { signal: over, timeoutMs })
+    const run = new AtomicRun(this.#client, this.#channel, { signal: over, timeoutMs })
     let result: T
     try {
       result = await change(run)
@@ -117,7 +117,7 @@ export class Transactions {
 
 class AtomicRun implements Atomic {
   readonly #client: EtcdClient
-  readonly #links: Links
+  readonly #channel: Channel
   readonly #limits: CallOptions
   /** Revision of all reads; the first one finds it. */
   #revision: Promise<number> | undefined
@@ -126,9 +126,9 @@ class AtomicRun implements Atomic {
   readonly #writes = new Map<string, AtomicWrite>()
   isOver = false
 
-  constructor(client: EtcdClient, links: Links, limits: CallOptions) {
+  constructor(client: EtcdClient, channel: Channel, limits: CallOptions) {
     this.#client = client
-    this.#links = links
+    this.#channel = channel
     this.#limits = limits
   }
 
@@ -198,7 +198,7 @@ class AtomicRun implements Atomic {
     const isRepeatable = [...this.#writes.keys()].some((name) => this.#pairs.get(name) !== undefined)
     const { signal } = this.#limits
     signal?.throwIfAborted()
-    this.#links.closed.throwIfAborted()
+    this.#channel.closed.throwIfAborted()
     /** Failure of the first attempt that may have taken effect. */
     let lost: EtcdError | undefined
     for (let failures = 0; ; failures++) {
@@ -212,7 +212,7 @@ class AtomicRun implements Atomic {
         lost ??= error
         if (!isRepeatable || !isTransient(error) || signal?.aborted === true) break
       }
-      if (failures > 0) await backOff(this.#links, failures - 1, { signal })
+      if (failures > 0) await backOff(this.#channel, failures - 1, { signal })
     }
     if (lost !== undefined) throw new EtcdError(lost.code, `the outcome of the commit is unknown: ${lost.message}`)
     if (guards.length > 0 && !(await this.#send(guardedTxn(guards, [])))) throw notMet()
@@ -222,7 +222,7 @@ class AtomicRun implements Atomic {
   async #send(request: etcdserverpb.TxnRequest): Promise<boolean> {
     const { KVService } = etcdserverpb
     try {
-      return (await this.#links.unary(KVService, KVService.methods.txn, request, this.#limits)).succeeded
+      return (await this.#channel.unary(KVService, KVService.methods.txn, request, this.#limits)).succeeded
     } catch (error) {
       if (hasCode(error, 'OUT_OF_RANGE')) return false
       throw error

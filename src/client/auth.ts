@@ -5,7 +5,7 @@ import type { Access, AuthApi, Permission } from './admin-api.js'
 import type { CallOptions, Keys } from './api.js'
 import { type KeyRange, dataOf, one, prefixOf, rangeOf } from './data.js'
 import type { MethodOf } from './link.js'
-import type { Links } from './links.js'
+import type { Channel } from './channel.js'
 import { OPTIONS_OF, checked } from './options.js'
 
 const { AuthService } = etcdserverpb
@@ -29,19 +29,19 @@ const sendable = <Req>(request: Req): Req => {
   return request
 }
 
-export const authOf = (links: Links): AuthApi => {
+export const authOf = (channel: Channel): AuthApi => {
   const read = async <Req, Res>(
     method: MethodOf<Req, Res, 'unary'>,
     request: Req,
     options?: CallOptions,
   ): Promise<Res> =>
-    links.unary(AuthService, method, sendable(request), { ...checked(options, OPTIONS_OF.call), repeatable: true })
+    channel.unary(AuthService, method, sendable(request), { ...checked(options, OPTIONS_OF.call), repeatable: true })
   const change = async <Req, Res>(
     method: MethodOf<Req, Res, 'unary'>,
     request: Req,
     options?: CallOptions,
   ): Promise<void> =>
-    void (await links.unary(AuthService, method, sendable(request), checked(options, OPTIONS_OF.call)))
+    void (await channel.unary(AuthService, method, sendable(request), checked(options, OPTIONS_OF.call)))
 
   const allow = (role: string, access: Access, keys: KeyRange, options?: CallOptions): Promise<void> => {
     const permType = ACCESSES[access]

@@ -6,12 +6,12 @@ import type { ClusterApi, MemberInfo } from './admin-api.js'
 import { type CallOptions, EtcdError } from './api.js'
 import { withJson } from './data.js'
 import type { MethodOf, ServiceName, UnaryOptions } from './link.js'
-import type { Links } from './links.js'
+import type { Channel } from './channel.js'
 import { OPTIONS_OF, checked } from './options.js'
 
 const { AlarmAction, ClusterService, MaintenanceService } = etcdserverpb
 
-export const clusterOf = (links: Links): ClusterApi => {
+export const clusterOf = (channel: Channel): ClusterApi => {
   const callsOf =
     (service: ServiceName) =>
     async <Req, Res>(
@@ -20,7 +20,7 @@ export const clusterOf = (links: Links): ClusterApi => {
       options?: CallOptions,
       kind?: UnaryOptions,
     ): Promise<Res> =>
-      links.unary(service, method, request, { ...checked(options, OPTIONS_OF.call), ...kind })
+      channel.unary(service, method, request, { ...checked(options, OPTIONS_OF.call), ...kind })
   const [cluster, maintenance] = [callsOf(ClusterService), callsOf(MaintenanceService)]
   const { alarm, defragment, moveLeader, snapshot, status } = MaintenanceService.methods
   const { methods } = ClusterService
@@ -87,7 +87,7 @@ export const clusterOf = (links: Links): ClusterApi => {
     snapshot: async function* (options = {}) {
       const { signal } = checked(options, OPTIONS_OF.signal)
       const over = signal ?? new AbortController().signal
-      const parts = links.stream(MaintenanceService, snapshot, new etcdserverpb.SnapshotRequest(), { signal: over })
+      const parts = channel.stream(MaintenanceService, snapshot, new etcdserverpb.SnapshotRequest(), { signal: over })
       let leftBytes = Infinity
       for await (const { blob, remainingBytes } of parts) {
         leftBytes = remainingBytes

@@ -9,7 +9,7 @@ import { LinkedClient } from './etcd-client.js'
 import { GrpcLink } from './grpc-link.js'
 import type { ClientTls } from './grpc/credentials.js'
 import { type Link, NotSent } from './link.js'
-import { ServerLinks } from './links.js'
+import { ServerChannel } from './channel.js'
 import { MemberDiscovery } from './member-list.js'
 import { checkConnectOptions } from './options.js'
 import type { User } from './user-channel.js'
@@ -42,15 +42,21 @@ export async function connectWith(env: ClientEnvironment, options: ConnectOption
   const tls = options.tls && (await tlsOf(options.tls, env))
   const linkTo = (endpoint: string, address?: string): Link =>
     new GrpcLink({ clock: env.clock, endpoint, address, tls, user, onEvent })
-  const links = new ServerLinks({ ...env, links: endpoints.map((each) => linkTo(each)), timeoutMs, onEvent, onCall })
-  const client = new LinkedClient(links)
+  const channel = new ServerChannel({
+    ...env,
+    links: endpoints.map((each) => linkTo(each)),
+    timeoutMs,
+    onEvent,
+    onCall,
+  })
+  const client = new LinkedClient(channel)
   const untilMs = env.clock.monotonicMs() + timeoutMs
   try {
-    await new EndpointAddresses({ links, lookup: env.lookup, linkTo }).start(timeoutMs)
+    await new EndpointAddresses({ channel, lookup: env.lookup, linkTo }).start(timeoutMs)
     await client.probe()
     if (discoverMembers) {
       const leftMs = Math.max(0, untilMs - env.clock.monotonicMs())
-      await new MemberDiscovery({ ...env, links, linkTo, onEvent }).start(leftMs)
+      await new MemberDiscovery({ ...env, channel, linkTo, onEvent }).start(leftMs)
     }
     return client
   } catch (error) {

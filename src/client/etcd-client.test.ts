@@ -89,10 +89,10 @@ t.test('a lock that was not acquired is no condition', async (t) => {
 })
 
 t.test('leases and watches share one listener at the signal of their client', async (t) => {
-  const { client, links, timed } = fakeCluster(1)
+  const { client, channel, timed } = fakeCluster(1)
   const leases = (await timed(Promise.all([client.lease(600), client.lease(600)]))).result
   const watches = [client.watch('a'), client.watch('b')]
-  const listeners = (): number => getEventListeners(links.closed, 'abort').length
+  const listeners = (): number => getEventListeners(channel.closed, 'abort').length
   t.equal(listeners(), 1)
   for (const watch of watches) watch.close()
   await timed(Promise.all(leases.map((lease) => lease.revoke())))

@@ -46,8 +46,8 @@ import { openLiveMap } from './live-map.js'
 import { leaderOf, observe } from './leader.js'
 import { KeptLease, leaseIds, leaseStatus, revokeLease } from './lease.js'
 import type { MethodOf, ServiceName, UnaryOptions } from './link.js'
-import type { Links } from './links.js'
-import { NamespaceLinks } from './namespace.js'
+import type { Channel } from './channel.js'
+import { NamespaceChannel } from './namespace.js'
 import {
   deleteRequest,
   deleteResult,
@@ -63,7 +63,7 @@ import {
 } from './requests.js'
 import { OPTIONS_OF, checkLease, checkRevision, checked, checkedClose, checkedForRange } from './options.js'
 import { hasCode } from './retry.js'
-import { elect, lock, tryLock } from './turn.js'
+import { elect, lock, tryLock } from './contender.js'
 import { txnOf } from './txn.js'
 import { ClientWatch } from './watch.js'
 
@@ -71,31 +71,31 @@ const { KVService } = etcdserverpb
 const PAGE_SIZE = 1000
 
 export class LinkedClient implements EtcdClient {
-  readonly #links: Links
+  readonly #channel: Channel
   /** Kept leases of this client and its namespaces, and the same of those around it. */
   readonly #leases: readonly [Set<KeptLease>, ...Set<KeptLease>[]]
   readonly #transactions: Transactions
   readonly auth: AuthApi
   readonly cluster: ClusterApi
 
-  constructor(links: Links, outerLeases: readonly Set<KeptLease>[] = []) {
-    this.#links = links
+  constructor(channel: Channel, outerLeases: readonly Set<KeptLease>[] = []) {
+    this.#channel = channel
     this.#leases = [new Set(), ...outerLeases]
-    this.#transactions = new Transactions(this, links)
-    this.auth = authOf(this.#links)
-    this.cluster = clusterOf(this.#links)
+    this.#transactions = new Transactions(this, channel)
+    this.auth = authOf(this.#channel)
+    this.cluster = clusterOf(this.#channel)
   }
 
   async get(key: Data, options?: GetOptions): Promise<KeyValue | undefined> {
-    return keyValueIn(await readRange(this.#links, one(key), checked(options, OPTIONS_OF.get)))
+    return keyValueIn(await readRange(this.#channel, one(key), checked(options, OPTIONS_OF.get)))
   }
 
   async getPrefix(prefix: Data, options?: ListOptions): Promise<KeyValues> {
-    return keyValuesIn(await readRange(this.#links, prefixOf(prefix), checked(options, OPTIONS_OF.getAll)))
+    return keyValuesIn(await readRange(this.#channel, prefixOf(prefix), checked(options, OPTIONS_OF.getAll)))
   }
 
   async getAll(keys: Keys, options?: ListOptions): Promise<KeyValues> {
-    return keyValuesIn(await readRange(this.#links, rangeOf(keys), checkedForRange(options, OPTIONS_OF.getAll)))
+    return keyValuesIn(await readRange(this.#channel, rangeOf(keys), checkedForRange(options, OPTIONS_OF.getAll)))
   }
 
   async *scan(keys: Keys, options: ScanOptions = {}): AsyncGenerator<KeyValue, void, void> {
@@ -104,7 +104,7 @@ export class LinkedClient implements EtcdClient {
     let from = key
     let { revision } = others
     for (;;) {
-      const response = await readRange(this.#links, { key: from, rangeEnd }, { ...others, revision, limit: pageSize })
+      const response = await readRange(this.#channel, { key: from, rangeEnd }, { ...others, revision, limit: pageSize })
       const page = keyValuesIn(response)
       yield* page
       if (!response.more) return
@@ -114,7 +114,7 @@ export class LinkedClient implements EtcdClient {
   }
 
   async count(keys: Keys, options?: GetOptions): Promise<number> {
-    return (await readRange(this.#links, rangeOf(keys), checkedForRange(options, OPTIONS_OF.count), true)).count
+    return (await readRange(this.#channel, rangeOf(keys), checkedForRange(options, OPTIONS_OF.count), true)).count
   }
 
   async getJson<T = unknown>(key: Data, options?: GetOptions): Promise<T | undefined> {
@@ -131,8 +131,8 @@ export class LinkedClient implements EtcdClient {
     const request = putRequest(key, value, options)
     if (!options?.ttl) return await this.#put(request, options)
     if (options.lease || options.keepLease) throw new TypeError('ttl is that of the lease, if there is one')
-    const { ttl, signal, timeoutMs = this.#links.timeoutMs } = options
-    return this.#links.within({ signal, timeoutMs }, async (over) => {
+    const { ttl, signal, timeoutMs = this.#channel.timeoutMs } = options
+    return this.#channel.within({ signal, timeoutMs }, async (over) => {
       const limits = { signal: over, timeoutMs }
       const { LeaseService, LeaseGrantRequest } = etcdserverpb
       const grant = Object.assign(new LeaseGrantRequest(), { ttl })
@@ -162,7 +162,7 @@ export class LinkedClient implements EtcdClient {
     parts: TxnParts<Then, Else>,
   ): Promise<TxnResult<Then, Else>>
   txn(given?: CallOptions): unknown {
-    return txnOf(this.#links, given)
+    return txnOf(this.#channel, given)
   }
 
   atomically<T>(change: (store: Atomic) => Promise<T> | T, options?: WriteOptions): Promise<T> {
@@ -170,59 +170,59 @@ export class LinkedClient implements EtcdClient {
   }
 
   watch(key: Data, options?: WatchOptions): Watch {
-    return new ClientWatch(this.#links, one(key), checked(options, OPTIONS_OF.watch))
+    return new ClientWatch(this.#channel, one(key), checked(options, OPTIONS_OF.watch))
   }
 
   watchPrefix(prefix: Data, options?: WatchOptions): Watch {
-    return new ClientWatch(this.#links, prefixOf(prefix), checked(options, OPTIONS_OF.watch))
+    return new ClientWatch(this.#channel, prefixOf(prefix), checked(options, OPTIONS_OF.watch))
   }
 
   watchAll(keys: Keys, options?: WatchOptions): Watch {
-    return new ClientWatch(this.#links, rangeOf(keys), checkedForRange(options, OPTIONS_OF.watch))
+    return new ClientWatch(this.#channel, rangeOf(keys), checkedForRange(options, OPTIONS_OF.watch))
   }
 
   follow(prefix: Data, options?: FollowOptions): Promise<LiveMap> {
-    return openLiveMap(this.#links, prefix, options)
+    return openLiveMap(this.#channel, prefix, options)
   }
 
   async lease(ttl: number, options: LeaseOptions = {}): Promise<Lease> {
-    return KeptLease.grant(this.#links, ttl, checked(options, OPTIONS_OF.lease), this.#leases)
+    return KeptLease.grant(this.#channel, ttl, checked(options, OPTIONS_OF.lease), this.#leases)
   }
 
   async leases(options?: CallOptions): Promise<readonly bigint[]> {
-    return leaseIds(this.#links, checked(options, OPTIONS_OF.call))
+    return leaseIds(this.#channel, checked(options, OPTIONS_OF.call))
   }
 
   async leaseStatus(lease: Lease | bigint, options?: LeaseStatusOptions): Promise<LeaseStatus | undefined> {
-    return leaseStatus(this.#links, idOf(lease), checked(options, OPTIONS_OF.leaseStatus))
+    return leaseStatus(this.#channel, idOf(lease), checked(options, OPTIONS_OF.leaseStatus))
   }
 
   async revokeLease(lease: Lease | bigint, options?: CallOptions): Promise<void> {
-    await revokeLease(this.#links, idOf(lease), checked(options, OPTIONS_OF.call))
+    await revokeLease(this.#channel, idOf(lease), checked(options, OPTIONS_OF.call))
   }
 
   lock(name: string, options?: TurnOptions): Promise<Lock> {
-    return lock(this, this.#links, name, options)
+    return lock(this, this.#channel, name, options)
   }
 
   tryLock(name: string, options?: TurnOptions): Promise<Lock | undefined> {
-    return tryLock(this, this.#links, name, options)
+    return tryLock(this, this.#channel, name, options)
   }
 
   elect(name: string, value: Data, options?: TurnOptions): Promise<Leadership> {
-    return elect(this, this.#links, name, value, options)
+    return elect(this, this.#channel, name, value, options)
   }
 
   async leader(name: string, options?: CallOptions): Promise<KeyValue | undefined> {
-    return (await leaderOf(this.#links, name, checked(options, OPTIONS_OF.leader))).leader
+    return (await leaderOf(this.#channel, name, checked(options, OPTIONS_OF.leader))).leader
   }
 
   observe(name: string, options?: Pick<CallOptions, 'signal'>): AsyncGenerator<KeyValue, void, void> {
-    return observe(this.#links, name, options)
+    return observe(this.#channel, name, options)
   }
 
   namespace(prefix: Data): EtcdClient {
-    return new LinkedClient(new NamespaceLinks(this.#links, bytesOf(prefix)), this.#leases)
+    return new LinkedClient(new NamespaceChannel(this.#channel, bytesOf(prefix)), this.#leases)
   }
 
   async compact(revision: number, given?: CallOptions): Promise<void> {
@@ -230,15 +230,15 @@ export class LinkedClient implements EtcdClient {
     const options = checked(given, OPTIONS_OF.call)
     const request = new etcdserverpb.CompactionRequest()
     request.revision = revision
-    await this.#links.watches.catchUp(revision)
-    await this.#links.unary(KVService, KVService.methods.compact, request, options)
+    await this.#channel.watches.catchUp(revision)
+    await this.#channel.unary(KVService, KVService.methods.compact, request, options)
   }
 
   async close(options?: CloseOptions): Promise<void> {
     const { revokeLeases = false } = checkedClose(options)
     // Leases that cannot be revoked expire.
     if (revokeLeases) await Promise.allSettled([...this.#leases[0]].map((lease) => lease.revoke()))
-    await this.#links.close()
+    await this.#channel.close()
   }
 
   [Symbol.asyncDispose](): Promise<void> {
@@ -264,7 +264,7 @@ export class LinkedClient implements EtcdClient {
     request: Req,
     options?: UnaryOptions,
   ): Promise<Res> {
-    return this.#links.unary(service, method, request, options)
+    return this.#channel.unary(service, method, request, options)
   }
 
   /** Detects lost leases at once. */

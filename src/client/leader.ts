@@ -1,9 +1,9 @@
-// Reads and observes the head of a queue (`turn.ts`): the holder of a lock, or the leader of an election.
+// Reads and observes the head of a queue (`contender.ts`): the holder of a lock, or the leader of an election.
 
 import { type CallOptions, EtcdError, type KeyValue } from './api.js'
 import { one, prefixOf } from './data.js'
 import { type HistoryPosition, isHistoryLost, positionOf } from './history.js'
-import type { Links } from './links.js'
+import type { Channel } from './channel.js'
 import { OPTIONS_OF, checked } from './options.js'
 import { keyValueIn, readRange } from './requests.js'
 import { persist } from './retry.js'
@@ -23,11 +23,11 @@ export const checkQueued = ({ key, lease }: KeyValue, name: string): void => {
 
 /** Returns the oldest key, which belongs to the leader. */
 export const leaderOf = async (
-  links: Links,
+  channel: Channel,
   name: string,
   { signal, timeoutMs }: CallOptions = {},
 ): Promise<{ readonly leader: KeyValue | undefined; readonly position: HistoryPosition }> => {
-  const response = await readRange(links, prefixOf(`${name}/`), {
+  const response = await readRange(channel, prefixOf(`${name}/`), {
     signal,
     timeoutMs,
     sortBy: 'createRevision',
@@ -39,21 +39,23 @@ export const leaderOf = async (
 }
 
 export async function* observe(
-  links: Links,
+  channel: Channel,
   name: string,
   options: Pick<CallOptions, 'signal'> = {},
 ): AsyncGenerator<KeyValue, void, void> {
   const { signal } = checked(options, OPTIONS_OF.signal)
   let told: KeyValue | undefined
   for (let isPatient = false; ; isPatient = true) {
-    const { leader, position } = await persist(links, { signal, isPatient }, () => leaderOf(links, name, { signal }))
+    const { leader, position } = await persist(channel, { signal, isPatient }, () =>
+      leaderOf(channel, name, { signal }),
+    )
     // The next leader has often written its value before the last one's `proclaim`.
     const isNew = leader?.key !== told?.key || leader?.modRevision !== told?.modRevision
     if (leader !== undefined && isNew) yield (told = leader)
     // Other candidates do not change the leader, so watch only the leader's key.
     const keys = leader === undefined ? prefixOf(`${name}/`) : one(leader.keyBytes)
     let isClosed = true
-    const watch = new ClientWatch(links, keys, { signal }, { after: position, isPatient: true })
+    const watch = new ClientWatch(channel, keys, { signal }, { after: position, isPatient: true })
     try {
       for await (const { type, previous: _, ...found } of watch) {
         isClosed = leader !== undefined && type === 'put'

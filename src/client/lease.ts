@@ -13,7 +13,7 @@ import {
   type LeaseStatusOptions,
 } from './api.js'
 import { dataOf, withJson } from './data.js'
-import type { Links } from './links.js'
+import type { Channel } from './channel.js'
 import type { Renewed } from './renewals.js'
 import { hasCode } from './retry.js'
 import { onAbort } from './signals.js'
@@ -25,7 +25,7 @@ const { LeaseService } = etcdserverpb
 export class KeptLease implements Lease {
   readonly id: bigint
   readonly ttl: number
-  readonly #links: Links
+  readonly #channel: Channel
   /** Sets that hold the lease while it may exist. */
   readonly #holders: readonly Set<KeptLease>[]
   readonly #keepAlive: boolean
@@ -39,12 +39,12 @@ export class KeptLease implements Lease {
   #unlisten: (() => void) | undefined
 
   private constructor(
-    links: Links,
+    channel: Channel,
     { id, ttl }: { readonly id: bigint; readonly ttl: number },
     holders: readonly Set<KeptLease>[],
     keepAlive: boolean,
   ) {
-    this.#links = links
+    this.#channel = channel
     this.id = id
     this.ttl = ttl
     this.#holders = holders
@@ -53,19 +53,19 @@ export class KeptLease implements Lease {
 
   /** `holders` have the lease while it may exist. */
   static async grant(
-    links: Links,
+    channel: Channel,
     ttl: number,
-    { signal, timeoutMs = links.timeoutMs, keepAlive = true }: LeaseOptions,
+    { signal, timeoutMs = channel.timeoutMs, keepAlive = true }: LeaseOptions,
     holders: readonly Set<KeptLease>[],
   ): Promise<KeptLease> {
     if (!Number.isInteger(ttl)) throw new TypeError('a lease lasts a whole number of seconds')
     const request = new etcdserverpb.LeaseGrantRequest()
     request.ttl = ttl
-    const { clock } = links
+    const { clock } = channel
     const untilMs = clock.monotonicMs() + timeoutMs
     for (let leftMs = timeoutMs; ;) {
       const sentMs = clock.monotonicMs()
-      const granted = await links.unary(LeaseService, LeaseService.methods.leaseGrant, request, {
+      const granted = await channel.unary(LeaseService, LeaseService.methods.leaseGrant, request, {
         signal,
         timeoutMs: leftMs,
         // A retry may grant a second lease, which nobody uses and which expires.
@@ -74,7 +74,7 @@ export class KeptLease implements Lease {
       const nowMs = clock.monotonicMs()
       // The TTL counts from the first attempt. A lease with too little left for a renewal is granted anew.
       if (nowMs - sentMs < (granted.ttl * 2000) / 3) {
-        const lease = new KeptLease(links, granted, holders, keepAlive)
+        const lease = new KeptLease(channel, granted, holders, keepAlive)
         lease.#renewed({ ttl: granted.ttl, sentMs })
         return lease
       }
@@ -85,7 +85,8 @@ export class KeptLease implements Lease {
 
   /** Compares with the clock, since timers are late after a pause of the process. */
   get signal(): AbortSignal {
-    if (this.#keepAlive && this.#timer !== undefined && this.#links.clock.monotonicMs() >= this.#untilMs) this.#expire()
+    if (this.#keepAlive && this.#timer !== undefined && this.#channel.clock.monotonicMs() >= this.#untilMs)
+      this.#expire()
     return this.#over.signal
   }
 
@@ -93,15 +94,15 @@ export class KeptLease implements Lease {
     return { id: String(this.id), ttl: this.ttl }
   }
 
-  async renew({ signal, timeoutMs = this.#links.timeoutMs }: CallOptions = {}): Promise<void> {
+  async renew({ signal, timeoutMs = this.#channel.timeoutMs }: CallOptions = {}): Promise<void> {
     this.signal.throwIfAborted()
-    const links = this.#links
-    const renewed = await links.life.run(() =>
-      links.within({ signal, timeoutMs }, (over) => {
+    const channel = this.#channel
+    const renewed = await channel.life.run(() =>
+      channel.within({ signal, timeoutMs }, (over) => {
         over!.throwIfAborted()
-        const nowMs = links.clock.monotonicMs()
+        const nowMs = channel.clock.monotonicMs()
         const untilMs = Math.min(nowMs + timeoutMs, this.#untilMs > nowMs ? this.#untilMs : Infinity)
-        return untilAborted(over, links.renewals.renew(this.id as LeaseId, untilMs, over!))
+        return untilAborted(over, channel.renewals.renew(this.id as LeaseId, untilMs, over!))
       }),
     )
     this.#renewed(renewed)
@@ -110,7 +111,7 @@ export class KeptLease implements Lease {
 
   async revoke(options?: CallOptions): Promise<void> {
     this.#end(new EtcdError('CANCELLED', 'the lease was revoked'))
-    await revokeLease(this.#links, this.id as LeaseId, options)
+    await revokeLease(this.#channel, this.id as LeaseId, options)
   }
 
   [Symbol.asyncDispose](): Promise<void> {
@@ -120,7 +121,7 @@ export class KeptLease implements Lease {
   /** Checks whether the lease still exists. Does nothing without keep-alive. */
   async check(): Promise<void> {
     if (!this.#keepAlive || this.signal.aborted) return
-    const { clock, renewals } = this.#links
+    const { clock, renewals } = this.#channel
     const leftMs = this.#untilMs - clock.monotonicMs()
     if (leftMs <= 0) return this.#expire()
     this.#after(leftMs, this.#expire)
@@ -136,7 +137,7 @@ export class KeptLease implements Lease {
   #renewed({ ttl, sentMs }: Renewed): void {
     if (this.signal.aborted) return
     if (ttl <= 0) return this.#end(new EtcdError('NOT_FOUND', NOT_FOUND))
-    const { clock, closed, renewals } = this.#links
+    const { clock, closed, renewals } = this.#channel
     this.#untilMs = Math.max(this.#untilMs, sentMs + ttl * 1000)
     this.#problem = undefined
     if (closed.aborted) return this.#end(closed.reason)
@@ -151,7 +152,7 @@ export class KeptLease implements Lease {
 
   #after(ms: number, callback: () => void): void {
     this.#timer?.cancel()
-    this.#timer = this.#links.clock.after(Math.max(0, ms), callback)
+    this.#timer = this.#channel.clock.after(Math.max(0, ms), callback)
   }
 
   readonly #check = (): void => void this.check()
@@ -159,7 +160,7 @@ export class KeptLease implements Lease {
   readonly #expire = (): void =>
     this.#end(
       this.#problem ??
-        this.#links.renewals.problem ??
+        this.#channel.renewals.problem ??
         new EtcdError('DEADLINE_EXCEEDED', 'the lease was renewed too late'),
     )
 
@@ -174,39 +175,39 @@ export class KeptLease implements Lease {
   readonly #forget = (): void => {
     this.#timer?.cancel()
     this.#timer = undefined
-    this.#links.renewals.release(this)
+    this.#channel.renewals.release(this)
     this.#unlisten?.()
     for (const holder of this.#holders) holder.delete(this)
   }
 }
 
 /** Succeeds if the lease has already ended. */
-export const revokeLease = async (links: Links, id: LeaseId, options?: CallOptions): Promise<void> => {
+export const revokeLease = async (channel: Channel, id: LeaseId, options?: CallOptions): Promise<void> => {
   const request = Object.assign(new etcdserverpb.LeaseRevokeRequest(), { id })
   try {
-    await links.unary(LeaseService, LeaseService.methods.leaseRevoke, request, { ...options, repeatable: true })
+    await channel.unary(LeaseService, LeaseService.methods.leaseRevoke, request, { ...options, repeatable: true })
   } catch (error) {
     if (!hasCode(error, 'NOT_FOUND')) throw error
   }
 }
 
 /** Ids of the leases of all clients. */
-export const leaseIds = async (links: Links, options?: CallOptions): Promise<LeaseId[]> => {
+export const leaseIds = async (channel: Channel, options?: CallOptions): Promise<LeaseId[]> => {
   const { methods } = LeaseService
   const request = new etcdserverpb.LeaseLeasesRequest()
-  const { leases } = await links.unary(LeaseService, methods.leaseLeases, request, { ...options, repeatable: true })
+  const { leases } = await channel.unary(LeaseService, methods.leaseLeases, request, { ...options, repeatable: true })
   return leases.map(({ id }) => id)
 }
 
 /** Returns undefined if the lease has ended. */
 export const leaseStatus = async (
-  links: Links,
+  channel: Channel,
   id: LeaseId,
   { keys = false, ...options }: LeaseStatusOptions = {},
 ): Promise<LeaseStatus | undefined> => {
   const { methods } = LeaseService
   const request = Object.assign(new etcdserverpb.LeaseTimeToLiveRequest(), { id, keys })
-  const found = await links.unary(LeaseService, methods.leaseTimeToLive, request, { ...options, repeatable: true })
+  const found = await channel.unary(LeaseService, methods.leaseTimeToLive, request, { ...options, repeatable: true })
   if (found.ttl < 0) return undefined
   return withJson({ id, ttl: found.grantedTtl, remaining: found.ttl, keys: found.keys.map(dataOf) })
 }

@@ -14,7 +14,7 @@ import {
 } from './api.js'
 import { type KeyRange, keyAfter, prefixOf, utf8Text, withJson } from './data.js'
 import { type HistoryPosition, checkHistory, isHistoryLost, positionOf } from './history.js'
-import type { Links } from './links.js'
+import type { Channel } from './channel.js'
 import { OPTIONS_OF, checked } from './options.js'
 import { keyValuesIn, readRange } from './requests.js'
 import { persist } from './retry.js'
@@ -25,11 +25,11 @@ const PAGE_SIZE = 1000
 const ESCAPED_BYTE = 0xdc00
 
 /** Resolves when the map is complete. */
-export const openLiveMap = async (links: Links, prefix: Data, options: FollowOptions = {}): Promise<LiveMap> => {
-  const { signal, timeoutMs = links.timeoutMs, onChange } = checked(options, OPTIONS_OF.follow)
+export const openLiveMap = async (channel: Channel, prefix: Data, options: FollowOptions = {}): Promise<LiveMap> => {
+  const { signal, timeoutMs = channel.timeoutMs, onChange } = checked(options, OPTIONS_OF.follow)
   const keys = prefixOf(prefix)
-  const first = await links.within({ signal, timeoutMs }, (over) => read(links, keys, { signal: over, timeoutMs }))
-  return new WatchedMap(links, keys, first, signal, onChange)
+  const first = await channel.within({ signal, timeoutMs }, (over) => read(channel, keys, { signal: over, timeoutMs }))
+  return new WatchedMap(channel, keys, first, signal, onChange)
 }
 
 interface Listing {
@@ -52,22 +52,22 @@ const owned = (pair: KeyValue): KeyValue =>
   withJson({ ...pair, keyBytes: new Uint8Array(pair.keyBytes), valueBytes: new Uint8Array(pair.valueBytes) })
 
 /** Reads all pairs as of one revision, however many there are. */
-const read = async (links: Links, keys: KeyRange, limits: CallOptions): Promise<Listing> => {
+const read = async (channel: Channel, keys: KeyRange, limits: CallOptions): Promise<Listing> => {
   for (;;) {
     try {
-      return await readPages(links, keys, limits)
+      return await readPages(channel, keys, limits)
     } catch (error) {
       if (!isHistoryLost(error)) throw error
     }
   }
 }
 
-const readPages = async (links: Links, keys: KeyRange, limits: CallOptions): Promise<Listing> => {
+const readPages = async (channel: Channel, keys: KeyRange, limits: CallOptions): Promise<Listing> => {
   const pairs = new Map<string, KeyValue>()
   let position: HistoryPosition | undefined
   for (let { key } = keys; ;) {
     const response = await readRange(
-      links,
+      channel,
       { ...keys, key },
       { ...limits, revision: position?.revision, limit: PAGE_SIZE },
     )
@@ -81,7 +81,7 @@ const readPages = async (links: Links, keys: KeyRange, limits: CallOptions): Pro
 }
 
 class WatchedMap implements LiveMap {
-  readonly #links: Links
+  readonly #channel: Channel
   readonly #keys: KeyRange
   readonly #unlisten: (() => void) | undefined
   readonly #onChange: ((change: WatchEvent) => void) | undefined
@@ -92,18 +92,18 @@ class WatchedMap implements LiveMap {
   #watching: ClientWatch | undefined
 
   constructor(
-    links: Links,
+    channel: Channel,
     keys: KeyRange,
     { pairs, position }: Listing,
     signal: AbortSignal | undefined,
     onChange: ((change: WatchEvent) => void) | undefined,
   ) {
-    this.#links = links
+    this.#channel = channel
     this.#keys = keys
     this.#onChange = onChange
     this.#pairs = pairs
     this.#revision = position.revision
-    this.#unlisten = onAbort([signal, links.closed], (reason) => this.#end(reason))
+    this.#unlisten = onAbort([signal, channel.closed], (reason) => this.#end(reason))
     this.#run(position).catch((error: unknown) => this.#end(error))
   }
 
@@ -177,8 +177,8 @@ class WatchedMap implements LiveMap {
         if (!isHistoryLost(error)) throw error
       }
       this.#watching = undefined
-      const listing = await persist(this.#links, { signal, isPatient: true }, () =>
-        read(this.#links, this.#keys, { signal }),
+      const listing = await persist(this.#channel, { signal, isPatient: true }, () =>
+        read(this.#channel, this.#keys, { signal }),
       )
       signal.throwIfAborted()
       after = listing.position
@@ -188,7 +188,7 @@ class WatchedMap implements LiveMap {
 
   /** Applies changes until the watch ends. */
   async #watch(after: HistoryPosition): Promise<void> {
-    const watch = new ClientWatch(this.#links, this.#keys, { signal: this.signal }, { after, isPatient: true })
+    const watch = new ClientWatch(this.#channel, this.#keys, { signal: this.signal }, { after, isPatient: true })
     this.#watching = watch
     let changes: WatchEvent[] = []
     for await (const change of watch) {

@@ -13,7 +13,7 @@ import { etcdserverpb } from '../proto/index.js'
 import { type ClientEvent, EtcdError } from './api.js'
 import { revokeLease } from './lease.js'
 import { type Link, NotSent } from './link.js'
-import type { ServerLinks } from './links.js'
+import type { ServerChannel } from './channel.js'
 
 const INTERVAL_MS = 60_000
 /** Shortest time between two refreshes: lost servers cause one too. */
@@ -26,7 +26,7 @@ const PROOF_TTL_S = 5
 const { ClusterService, LeaseService, MemberListRequest } = etcdserverpb
 
 export interface MemberListParts {
-  readonly links: ServerLinks
+  readonly channel: ServerChannel
   readonly linkTo: (endpoint: string) => Link
   readonly random: Random
   readonly onEvent?: ((event: ClientEvent) => void) | undefined
@@ -49,13 +49,13 @@ export class MemberDiscovery {
    * @throws EtcdError if the cluster refuses to list its members
    */
   async start(limitMs: number): Promise<void> {
-    const { links } = this.#parts
-    links.servers.onLost.add(() => {
-      if (!this.#isRefreshing && links.clock.monotonicMs() - this.#refreshedMs > PAUSE_MS) this.#refreshIn(0)
+    const { channel } = this.#parts
+    channel.servers.onLost.add(() => {
+      if (!this.#isRefreshing && channel.clock.monotonicMs() - this.#refreshedMs > PAUSE_MS) this.#refreshIn(0)
     })
-    links.closed.addEventListener('abort', () => this.#timer?.cancel())
+    channel.closed.addEventListener('abort', () => this.#timer?.cancel())
     await new Promise<void>((resolve, reject) => {
-      const late = links.clock.after(Math.min(FIRST_MS, limitMs), resolve)
+      const late = channel.clock.after(Math.min(FIRST_MS, limitMs), resolve)
       this.#refresh()
         .finally(() => late.cancel())
         .then(resolve, reject)
@@ -64,8 +64,8 @@ export class MemberDiscovery {
 
   #refreshIn(ms: number): void {
     this.#timer?.cancel()
-    if (this.#parts.links.closed.aborted) return
-    this.#timer = this.#parts.links.clock.after(ms, () => void this.#refreshAgain())
+    if (this.#parts.channel.closed.aborted) return
+    this.#timer = this.#parts.channel.clock.after(ms, () => void this.#refreshAgain())
   }
 
   /** After a refusal the previous endpoints stay in use. */
@@ -80,7 +80,7 @@ export class MemberDiscovery {
   /** @throws EtcdError unless the cluster is merely unavailable */
   async #refresh(): Promise<void> {
     this.#isRefreshing = true
-    this.#refreshedMs = this.#parts.links.clock.monotonicMs()
+    this.#refreshedMs = this.#parts.channel.clock.monotonicMs()
     let nextMs = PAUSE_MS
     try {
       await this.#update()
@@ -94,9 +94,9 @@ export class MemberDiscovery {
   }
 
   async #update(): Promise<void> {
-    const { links, random, onEvent } = this.#parts
+    const { channel, random, onEvent } = this.#parts
     const request = Object.assign(new MemberListRequest(), { linearizable: true })
-    const { members } = await links.unary(ClusterService, ClusterService.methods.memberList, request, REPEATABLE)
+    const { members } = await channel.unary(ClusterService, ClusterService.methods.memberList, request, REPEATABLE)
     // A learner refuses most calls.
     const voters = members.filter(({ isLearner }) => !isLearner)
     const isNew = voters.some(({ clientUrls }) => !clientUrls.some((endpoint) => this.#known(endpoint)))
@@ -111,9 +111,9 @@ export class MemberDiscovery {
       }),
     )
     // It expires anyway.
-    if (proof !== undefined) await revokeLease(links, proof).catch(() => undefined)
-    if (links.closed.aborted) {
-      for (const link of found.values()) if (!links.servers.links.includes(link)) link.close()
+    if (proof !== undefined) await revokeLease(channel, proof).catch(() => undefined)
+    if (channel.closed.aborted) {
+      for (const link of found.values()) if (!channel.servers.links.includes(link)) link.close()
       return
     }
     const isSame =
@@ -122,20 +122,20 @@ export class MemberDiscovery {
     const isFirst = this.#found.size === 0
     this.#found = found
     const own = [...found.values()]
-    links.servers.replace({ found: own })
-    if (isFirst) links.servers.prefer(own[random.below(own.length)]!)
+    channel.servers.replace({ found: own })
+    if (isFirst) channel.servers.prefer(own[random.below(own.length)]!)
     onEvent?.({ type: 'members', endpoints: [...found.keys()].sort() })
   }
 
   #known(endpoint: string): Link | undefined {
     const { target } = parseEndpoint(endpoint)
-    const { given } = this.#parts.links.servers
+    const { given } = this.#parts.channel.servers
     return given.find((link) => parseEndpoint(link.endpoint).target === target) ?? this.#found.get(endpoint)
   }
 
   async #grantProof(): Promise<LeaseId> {
     const request = Object.assign(new etcdserverpb.LeaseGrantRequest(), { ttl: PROOF_TTL_S })
-    return (await this.#parts.links.unary(LeaseService, LeaseService.methods.leaseGrant, request, REPEATABLE)).id
+    return (await this.#parts.channel.unary(LeaseService, LeaseService.methods.leaseGrant, request, REPEATABLE)).id
   }
 
   /** Returns a link; undefined if no server of this cluster responds at `endpoint`. */

@@ -9,25 +9,25 @@ import { etcdserverpb, mvccpb } from '../proto/index.js'
 import { type CallOptions, EtcdError } from './api.js'
 import type { KeyRange } from './data.js'
 import type { MethodOf, ServiceName, UnaryOptions } from './link.js'
-import type { Lifetime, Links } from './links.js'
+import type { Lifetime, Channel } from './channel.js'
 import type { StreamOptions } from './servers.js'
 
 const EMPTY_KEY = 'etcdserver: key is not provided'
 
 /** Shares the connections of `outer`, and closes with it or before. */
-export class NamespaceLinks implements Links {
-  readonly #outer: Links
+export class NamespaceChannel implements Channel {
+  readonly #outer: Channel
   readonly #own: Uint8Array
   readonly life: Lifetime
   readonly prefix: Uint8Array
-  readonly clock: Links['clock']
-  readonly timeoutMs: Links['timeoutMs']
-  readonly renewals: Links['renewals']
-  readonly watches: Links['watches']
-  readonly stayAwake: Links['stayAwake']
-  readonly queueKeys: Links['queueKeys']
+  readonly clock: Channel['clock']
+  readonly timeoutMs: Channel['timeoutMs']
+  readonly renewals: Channel['renewals']
+  readonly watches: Channel['watches']
+  readonly stayAwake: Channel['stayAwake']
+  readonly queueKeys: Channel['queueKeys']
 
-  constructor(outer: Links, prefix: Uint8Array) {
+  constructor(outer: Channel, prefix: Uint8Array) {
     this.#outer = outer
     this.#own = prefix
     this.prefix = joined(outer.prefix, prefix)

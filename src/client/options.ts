@@ -110,7 +110,7 @@ export const OPTIONS_OF = {
   watch: { signal: SIGNAL, from: REVISION, previous: FLAG, only: ANYTHING } satisfies Kinds<WatchOptions>,
   lease: { ...CALL, keepAlive: FLAG } satisfies Kinds<LeaseOptions>,
   leaseStatus: { ...CALL, keys: FLAG } satisfies Kinds<LeaseStatusOptions>,
-  turn: { ...CALL, ttl: INTEGER, lease: KEPT_LEASE } satisfies Kinds<TurnOptions>,
+  lock: { ...CALL, ttl: INTEGER, lease: KEPT_LEASE } satisfies Kinds<TurnOptions>,
   follow: { ...CALL, onChange: FUNCTION } satisfies Kinds<FollowOptions>,
   close: { revokeLeases: FLAG } satisfies Kinds<CloseOptions>,
   signal: { signal: SIGNAL },
@@ -171,7 +171,7 @@ const REFUSED = new Map<object | undefined, readonly string[]>([
   [OPTIONS_OF.txn, ['revision', 'lease', 'ttl']],
   // Released programs give the builder the options of their locks.
   [OPTIONS_OF.txnBuilder, ['revision', 'lease']],
-  [OPTIONS_OF.turn, ['if']],
+  [OPTIONS_OF.lock, ['if']],
   [OPTIONS_OF.delete, NOT_FOR_WRITES],
   [OPTIONS_OF.deletePrefix, NOT_FOR_RANGE_DELETES],
   [OPTIONS_OF.deleteAll, NOT_FOR_RANGE_DELETES],

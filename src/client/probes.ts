@@ -29,7 +29,7 @@ const { ClusterService, MemberListRequest } = etcdserverpb
 /**
  * Wait for a response. It doubles with each miss, since the round trip may be long, and shrinks with quick responses.
  */
-export class Patience {
+export class AdaptiveTimeout {
   #ms = ATTEMPT_MS
 
   get ms(): number {
@@ -70,7 +70,7 @@ export interface ProbesOptions {
 
 export class Probes {
   readonly #options: ProbesOptions
-  readonly #patience = new Patience()
+  readonly #patience = new AdaptiveTimeout()
   readonly #healths = new WeakMap<Link, Health>()
   /** Cancels the probes in flight. */
   readonly #cancels = new Set<() => void>()

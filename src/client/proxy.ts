@@ -4,10 +4,8 @@
 import type { Socket } from 'node:net'
 import { type ClientEndpoint, ipBytes } from '../base/index.js'
 
-type Environment = Readonly<Record<string, string | undefined>>
-
 /** Returns the proxy for the server at `url`; undefined if it is dialed directly. */
-export const proxyFor = (url: string, env: Environment = process.env): URL | undefined => {
+export const proxyFor = (url: string, env: NodeJS.ProcessEnv = process.env): URL | undefined => {
   if (!URL.canParse(url)) return undefined
   const { protocol, hostname, port } = new URL(url)
   const isSecure = protocol === 'https:'
@@ -68,7 +66,7 @@ interface ProxiedServer {
   readonly port: string
 }
 
-const settingOf = (env: Environment, name: string): string => env[name] || env[name.toLowerCase()] || ''
+const settingOf = (env: NodeJS.ProcessEnv, name: string): string => env[name] || env[name.toLowerCase()] || ''
 
 const parseProxy = (text: string): URL | undefined => {
   const url = /^(?:https?|socks5h?):\/\//i.test(text) ? text : `http://${text}`

@@ -1,21 +1,21 @@
-// Key of a turn in a lock queue (`turn.ts`), and its withdrawal.
+// Key of a claim in a lock queue (`contender.ts`), and its withdrawal.
 //
 // A key with a lease of its own is withdrawn by revoking the lease, which also refuses every request that is still on
-// its way. A key on a shared lease has to be deleted, and later turns of that lease have the same key:
+// its way. A key on a shared lease has to be deleted, and later claims of that lease have the same key:
 //
 //   in use -> withdrawing -> gone
 //     ^         |     ^
 //     |         |     |  timer
 //     |         v     |
 //     |       failed, or suspect
-//     |____________________|  next turn
+//     |____________________|  next claim
 //
 // `failed`: the key may exist, and no server could be reached. `suspect`: the key is deleted, but a request to create
 // it got no response, and may still arrive. Nothing can refuse that request without leaving a key of its own, so the
 // client checks for the key again, at growing intervals.
 //
-// Invariant: a deletion names one revision of the key, and no turn starts before that revision is known to be gone. So
-// a deletion that arrives late never hits a later turn. After a restore the store reaches that revision again, so a turn
+// Invariant: a deletion names one revision of the key, and no claim starts before that revision is known to be gone. So
+// a deletion that arrives late never hits a later claim. After a restore the store reaches that revision again, so a claim
 // whose key gets it starts over.
 
 import { untilAborted } from '../base/index.js'
@@ -34,8 +34,8 @@ const SUSPECT_MS = 3_600_000
 /** Revisions that are remembered for late deletions; the oldest is forgotten first. */
 const AHEAD_MAX = 100_000
 
-/** The part of `Links` that withdrawals need. */
-type WithdrawalLinks = Pausing & UnaryCalls
+/** The part of `Channel` that withdrawals need. */
+type WithdrawalChannel = Pausing & UnaryCalls
 
 export interface QueueKey {
   /** Notes that the key exists with this create revision. Returns false if a late deletion may name that revision. */
@@ -51,14 +51,14 @@ export interface QueueKey {
 
 /** Key that is the only purpose of its lease. */
 export class OwnKey implements QueueKey {
-  readonly #links: WithdrawalLinks
+  readonly #channel: WithdrawalChannel
   readonly #lease: Lease
   #revoked: Promise<void> | undefined
   #failures = 0
   #pausedMs = 0
 
-  constructor(links: WithdrawalLinks, lease: Lease) {
-    this.#links = links
+  constructor(channel: WithdrawalChannel, lease: Lease) {
+    this.#channel = channel
     this.#lease = lease
   }
 
@@ -75,7 +75,7 @@ export class OwnKey implements QueueKey {
       const pauseMs = backOffMs(this.#failures++)
       // Later than that, the lease has expired by itself.
       const isWorthIt = (this.#pausedMs += pauseMs) < this.#lease.ttl * 1000
-      if (isWorthIt && !this.#links.closed.aborted) this.#links.clock.after(pauseMs, retry)
+      if (isWorthIt && !this.#channel.closed.aborted) this.#channel.clock.after(pauseMs, retry)
       throw error
     }))
   }
@@ -87,7 +87,7 @@ type State =
   | { readonly name: 'failed' | 'suspect'; readonly timer: Timer }
 
 class SharedKey {
-  readonly #links: WithdrawalLinks
+  readonly #channel: WithdrawalChannel
   readonly #key: Uint8Array
   readonly #unlisten: (() => void) | undefined
   readonly #ahead: Set<number>
@@ -96,37 +96,38 @@ class SharedKey {
   /** Create revision to delete; undefined if the key is not known to exist. */
   #revision: number | undefined
   #suspectUntilMs = -Infinity
-  /** Withdrawals since the last turn. */
+  /** Withdrawals since the last claim. */
   #rounds = 0
-  /** Number of turns whose key is known to be gone. */
-  #withdrawnTurns = 0
+  /** Number of claims whose key is known to be gone. */
+  #withdrawnKeys = 0
 
-  constructor(links: WithdrawalLinks, key: Uint8Array, lease: Lease, ahead: Set<number>, onGone: () => void) {
-    this.#links = links
+  constructor(channel: WithdrawalChannel, key: Uint8Array, lease: Lease, ahead: Set<number>, onGone: () => void) {
+    this.#channel = channel
     this.#key = key
     this.#ahead = ahead
     this.#onGone = onGone
     // The key ends with the lease.
-    this.#unlisten = onAbort([lease.signal, links.closed], this.#forget)
+    this.#unlisten = onAbort([lease.signal, channel.closed], this.#forget)
   }
 
   get state(): State['name'] {
     return this.#state.name
   }
 
-  /** Starts a turn. The handle does nothing once that turn's key is gone. */
+  /** Starts a claim. The handle does nothing once that claim's key is gone. */
   use(): QueueKey {
     this.#enter({ name: 'in use' })
     this.#rounds = 0
-    const turn = this.#withdrawnTurns
+    const before = this.#withdrawnKeys
     return {
       created: (revision) => {
         this.#revision = revision
         return !this.#ahead.delete(revision)
       },
-      mayBeCreated: () => void (this.#suspectUntilMs = this.#links.clock.monotonicMs() + SUSPECT_MS),
+      mayBeCreated: () => void (this.#suspectUntilMs = this.#channel.clock.monotonicMs() + SUSPECT_MS),
       withdraw: async (isClosing = false) => {
-        if (turn === this.#withdrawnTurns) await (isClosing && this.state === 'gone' ? this.#delete() : this.withdraw())
+        if (before === this.#withdrawnKeys)
+          await (isClosing && this.state === 'gone' ? this.#delete() : this.withdraw())
       },
     }
   }
@@ -136,7 +137,7 @@ class SharedKey {
     if (this.#state.name === 'withdrawing') return this.#state.done
     const done = this.#delete().then(
       () => {
-        this.#withdrawnTurns++
+        this.#withdrawnKeys++
         if (this.#isSuspect) this.#wait('suspect', CHECK_MS_MAX)
         else this.#forget()
       },
@@ -150,7 +151,7 @@ class SharedKey {
   }
 
   get #isSuspect(): boolean {
-    return this.#links.clock.monotonicMs() < this.#suspectUntilMs
+    return this.#channel.clock.monotonicMs() < this.#suspectUntilMs
   }
 
   #enter(state: State): void {
@@ -161,7 +162,7 @@ class SharedKey {
   #wait(name: 'failed' | 'suspect', maxMs?: number): void {
     if (this.#state.name === 'gone') return
     const again = (): void => void this.withdraw().catch(() => undefined)
-    this.#enter({ name, timer: this.#links.clock.after(backOffMs(this.#rounds++, maxMs), again) })
+    this.#enter({ name, timer: this.#channel.clock.after(backOffMs(this.#rounds++, maxMs), again) })
   }
 
   async #delete(): Promise<void> {
@@ -178,7 +179,7 @@ class SharedKey {
         request.success = [operationOf({ delete: key })]
         request.failure = read
       }
-      const response = await this.#links.unary(KVService, KVService.methods.txn, request, { repeatable: true })
+      const response = await this.#channel.unary(KVService, KVService.methods.txn, request, { repeatable: true })
       if (this.#revision !== undefined && this.#revision > positionOf(response).revision) {
         if (this.#ahead.size >= AHEAD_MAX) this.#ahead.delete(this.#ahead.values().next().value!)
         this.#ahead.add(this.#revision)
@@ -199,19 +200,19 @@ class SharedKey {
 
 /** Keys on shared leases, of a client and all its namespaces. Withdrawals go on when a namespace is closed. */
 export class QueueKeys {
-  readonly #links: WithdrawalLinks
+  readonly #channel: WithdrawalChannel
   /** Shared keys by name, with one character for each byte. */
   readonly #keys = new Map<string, SharedKey>()
   /** Revisions that deletions have named and the store has not reached: one for each key that a restore has lost. */
   readonly #ahead = new Set<number>()
 
-  constructor(links: WithdrawalLinks) {
-    this.#links = links
+  constructor(channel: WithdrawalChannel) {
+    this.#channel = channel
   }
 
   /**
-   * Reserves a key for one turn, as soon as the previous turn's is withdrawn. `signal` must abort with the lease.
-   * @throws EtcdError if the key is in use: a second turn of one lease would have the same key, and so be a second
+   * Reserves a key for one claim, as soon as the previous claim's is withdrawn. `signal` must abort with the lease.
+   * @throws EtcdError if the key is in use: a second claim of one lease would have the same key, and so be a second
    * holder
    */
   async reserve(prefix: Uint8Array, key: string, lease: Lease, signal: AbortSignal): Promise<QueueKey> {
@@ -219,10 +220,10 @@ export class QueueKeys {
     const name = whole.toString('latin1')
     for (;;) {
       signal.throwIfAborted()
-      this.#links.closed.throwIfAborted()
+      this.#channel.closed.throwIfAborted()
       const known = this.#keys.get(name)
       if (known === undefined) {
-        const fresh = new SharedKey(this.#links, whole, lease, this.#ahead, () => this.#keys.delete(name))
+        const fresh = new SharedKey(this.#channel, whole, lease, this.#ahead, () => this.#keys.delete(name))
         this.#keys.set(name, fresh)
         return fresh.use()
       }
@@ -230,7 +231,7 @@ export class QueueKeys {
       if (known.state === 'in use') {
         throw new EtcdError('FAILED_PRECONDITION', `the lease already has or awaits its turn: ${key}`)
       }
-      await persist(this.#links, { signal }, async () => {
+      await persist(this.#channel, { signal }, async () => {
         if (known.state === 'withdrawing' || known.state === 'failed') await untilAborted(signal, known.withdraw())
       })
     }

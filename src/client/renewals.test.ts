@@ -30,13 +30,13 @@ t.test('one background stream renews all leases, and closes with the last', asyn
 t.test('after a pause of the cluster, a short lease still outlives two hung members', async (t) => {
   for (const ttl of [2, 3, 10]) {
     const cluster = fakeCluster()
-    const { members, clock, links, timed } = cluster
+    const { members, clock, channel, timed } = cluster
     const first = await grant(cluster, 60, false)
     const resumeMs = clock.monotonicMs() + 15_000
     for (const member of members) member.delayMs = () => Math.max(1, resumeMs - clock.monotonicMs())
     await timed(first.renew())
     const lease = await grant(cluster, ttl)
-    const at = members.findIndex((member) => member === links.servers.inUse)
+    const at = members.findIndex((member) => member === channel.servers.inUse)
     for (const i of [at, (at + 1) % 3]) members[i]!.hang()
     await clock.advance(3 * ttl * 1000)
     t.notOk(lease.signal.aborted, `TTL ${ttl}`)

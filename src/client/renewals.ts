@@ -12,7 +12,7 @@ import type { Clock, Timer } from '../env/index.js'
 import { etcdserverpb } from '../proto/index.js'
 import { EtcdError } from './api.js'
 import type { Link } from './link.js'
-import { Patience } from './probes.js'
+import { AdaptiveTimeout } from './probes.js'
 import { type Servers, pauseAfter } from './servers.js'
 
 type Request = etcdserverpb.LeaseKeepAliveRequest
@@ -101,7 +101,7 @@ class RenewalStream {
 
 export class Renewals {
   readonly #options: RenewalsOptions
-  readonly #patience = new Patience()
+  readonly #patience = new AdaptiveTimeout()
   readonly #leases = new Set<object>()
   readonly #waiting = new Set<Renewal>()
   /** Ordered oldest first. */

@@ -54,7 +54,7 @@ export const rangeRequest = (keys: KeyRange, options: ListOptions = {}): etcdser
 }
 
 export const readRange = (
-  links: UnaryCalls,
+  channel: UnaryCalls,
   keys: KeyRange,
   options: ListOptions = {},
   countOnly = false,
@@ -62,7 +62,7 @@ export const readRange = (
   const { signal, timeoutMs, serializable: local = false } = options
   const request = rangeRequest(keys, options)
   request.countOnly = countOnly
-  return links.unary(KVService, KVService.methods.range, request, { signal, timeoutMs, repeatable: true, local })
+  return channel.unary(KVService, KVService.methods.range, request, { signal, timeoutMs, repeatable: true, local })
 }
 
 export const putRequest = (key: Data, value: Data, options: PutOptions = {}): etcdserverpb.PutRequest => {

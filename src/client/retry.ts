@@ -42,7 +42,7 @@ export const isRecoverable = (error: unknown): boolean =>
 export const hasCode = (error: unknown, code: EtcdError['code']): boolean =>
   error instanceof EtcdError && error.code === code
 
-/** The part of `Links` that retries need. */
+/** The part of `Channel` that retries need. */
 export interface Pausing {
   readonly clock: Pick<Clock, 'monotonicMs' | 'after'>
   readonly closed: AbortSignal
@@ -63,10 +63,10 @@ export const backOffMs = (failures: number, maxMs = PAUSE_MS_MAX): number =>
 const NOT_AWAKE = (): (() => void) => () => undefined
 
 /** Pauses for a time that doubles with `failures`. Resolves early when the signal aborts or the client closes. */
-export const backOff = (links: Pausing, failures: number, { signal, isBackground }: Persistence): Promise<void> => {
+export const backOff = (channel: Pausing, failures: number, { signal, isBackground }: Persistence): Promise<void> => {
   const ms = backOffMs(failures)
-  if (isBackground !== true) return links.pause(ms, signal)
-  return pause({ clock: links.clock, stayAwake: NOT_AWAKE }, ms, links.closed, signal)
+  if (isBackground !== true) return channel.pause(ms, signal)
+  return pause({ clock: channel.clock, stayAwake: NOT_AWAKE }, ms, channel.closed, signal)
 }
 
 /**
@@ -74,7 +74,7 @@ export const backOff = (links: Pausing, failures: number, { signal, isBackground
  * @throws any other failure, or the reason of the signal
  */
 export async function persist<T>(
-  links: Pausing,
+  channel: Pausing,
   persistence: Persistence,
   attempt: (failures: number) => Promise<T>,
 ): Promise<T> {
@@ -84,9 +84,9 @@ export async function persist<T>(
       return await attempt(failures)
     } catch (error) {
       persistence.signal?.throwIfAborted()
-      const mayPass = persistence.isPatient === true && !links.closed.aborted ? isRecoverable : isTransient
+      const mayPass = persistence.isPatient === true && !channel.closed.aborted ? isRecoverable : isTransient
       if (!mayPass(error)) throw error
     }
-    await backOff(links, failures, persistence)
+    await backOff(channel, failures, persistence)
   }
 }

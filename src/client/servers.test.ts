@@ -4,8 +4,8 @@ import { type FakeCluster, fakeCluster } from '#support/client/links.js'
 
 const { WatchService, WatchRequest } = etcdserverpb
 
-const open = ({ links }: FakeCluster, signal = new AbortController().signal) =>
-  links.stream(WatchService, WatchService.methods.watch, new WatchRequest(), { signal })
+const open = ({ channel }: FakeCluster, signal = new AbortController().signal) =>
+  channel.stream(WatchService, WatchService.methods.watch, new WatchRequest(), { signal })
 
 /** Resolves with the code of the error that ends the stream. */
 const endOf = (stream: AsyncGenerator): Promise<unknown> =>
@@ -131,7 +131,7 @@ t.test('the waits grow with a long round trip, and shrink again', async (t) => {
   for (const member of members) member.delayMs = () => 1
   await clock.advance(10_000)
   const stream = (await timed(reopen())).result
-  members.find((member) => member === cluster.links.servers.inUse)?.hang()
+  members.find((member) => member === cluster.channel.servers.inUse)?.hang()
   const old = endOf(stream)
   t.equal((await timed(endOf(open(cluster)))).ms, 400, 'for a first response')
   t.ok((await timed(old)).ms <= 400, 'for a probe')

@@ -13,7 +13,7 @@ import type { Clock, Timer } from '../env/index.js'
 import { etcdserverpb } from '../proto/index.js'
 import { type ClientEvent, EtcdError } from './api.js'
 import { type Link, type MethodOf, NotSent, type ServiceName } from './link.js'
-import { ATTEMPT_MS, Patience, Probes } from './probes.js'
+import { ATTEMPT_MS, AdaptiveTimeout, Probes } from './probes.js'
 import { backOffMs } from './retry.js'
 import { type Waiting, pause, shared } from './signals.js'
 
@@ -78,7 +78,7 @@ export class Servers {
   readonly #options: ServersOptions
   readonly #probes: Probes
   /** Wait for the first response on a stream. */
-  readonly #patience = new Patience()
+  readonly #patience = new AdaptiveTimeout()
   /** Links to the caller's endpoints, and to the members that were discovered. */
   #sources: { readonly given: readonly Link[]; readonly found: readonly Link[] }
   #links: readonly Link[]
@@ -254,7 +254,7 @@ export class Servers {
     }
   }
 
-  /** See `Links.stream`. */
+  /** See `Channel.stream`. */
   async *stream<Req, Res>(
     service: ServiceName,
     method: MethodOf<Req, Res, 'server_stream' | 'bidi_stream'>,

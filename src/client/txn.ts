@@ -3,7 +3,7 @@
 
 import { etcdserverpb } from '../proto/index.js'
 import type { CallOptions, Guard, Operation, Txn, TxnParts, TxnResult } from './api.js'
-import type { Links } from './links.js'
+import type { Channel } from './channel.js'
 import { OPTIONS_OF, checked } from './options.js'
 import { comparesOf, operationOf, resultOf, revisionOf } from './requests.js'
 
@@ -20,13 +20,13 @@ const READS = ['get', 'getPrefix', 'getAll']
 
 /** Immutable: a partial transaction can be kept and completed in several ways. */
 class TxnBuilder {
-  readonly #links: Links
+  readonly #channel: Channel
   readonly #options: CallOptions
   readonly #parts: Parts
   #sent: Promise<Result> | undefined
 
-  constructor(links: Links, options: CallOptions, parts: Parts) {
-    this.#links = links
+  constructor(channel: Channel, options: CallOptions, parts: Parts) {
+    this.#channel = channel
     this.#options = options
     this.#parts = parts
   }
@@ -48,7 +48,7 @@ class TxnBuilder {
   }
 
   #with(parts: Partial<Parts>): TxnBuilder {
-    return new TxnBuilder(this.#links, this.#options, { ...this.#parts, ...parts })
+    return new TxnBuilder(this.#channel, this.#options, { ...this.#parts, ...parts })
   }
 
   async send(): Promise<Result> {
@@ -60,7 +60,7 @@ class TxnBuilder {
     request.failure = otherwise.map(operationOf)
     const isRead = [...then, ...otherwise].every((operation) => READS.some((name) => name in operation))
     const { signal, timeoutMs } = this.#options
-    const response = await this.#links.unary(KVService, KVService.methods.txn, request, {
+    const response = await this.#channel.unary(KVService, KVService.methods.txn, request, {
       signal,
       timeoutMs,
       repeatable: isRead,
@@ -74,12 +74,12 @@ class TxnBuilder {
 
 /** @throws TypeError, RangeError */
 export const txnOf = (
-  links: Links,
+  channel: Channel,
   given: CallOptions | TxnParts<readonly Operation[], readonly Operation[]> = {},
 ): Txn | Promise<Result> => {
   const isWhole = 'if' in given || 'then' in given || 'else' in given
   const parts = checked(given as TxnParts<[], []>, isWhole ? OPTIONS_OF.txn : OPTIONS_OF.txnBuilder)
   const { if: conditions = [], then = [], else: otherwise = [], ...options } = parts
-  const builder = new TxnBuilder(links, options, { conditions, then, else: otherwise })
+  const builder = new TxnBuilder(channel, options, { conditions, then, else: otherwise })
   return isWhole ? builder.send() : (builder as unknown as Txn)
 }

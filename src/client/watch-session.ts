@@ -37,8 +37,8 @@ const ALL_WATCHERS = -1n
 /** Reason with which the session cancels its calls. Only the hook `onCall` sees it. */
 const LEFT = new EtcdError('CANCELLED', 'the watch has left the stream')
 
-/** The part of `Links` that the session needs. */
-interface SessionLinks extends Pausing {
+/** The part of `Channel` that the session needs. */
+interface SessionChannel extends Pausing {
   stream(
     service: ServiceName,
     method: MethodOf<Request, Response, 'bidi_stream'>,
@@ -86,7 +86,7 @@ class WatchStream {
 }
 
 export class WatchSession {
-  readonly #links: SessionLinks
+  readonly #channel: SessionChannel
   readonly #queued = new Set<Watcher>()
   #stream: WatchStream | undefined
   /** Next tick of the stream, or the end of the pause before the next stream. */
@@ -96,8 +96,8 @@ export class WatchSession {
   /** Aborted by the next progress. */
   readonly #onProgress = new Set<AbortController>()
 
-  constructor(links: SessionLinks) {
-    this.#links = links
+  constructor(channel: SessionChannel) {
+    this.#channel = channel
   }
 
   add(watcher: Watcher): void {
@@ -128,7 +128,7 @@ export class WatchSession {
       const moved = new AbortController()
       this.#onProgress.add(moved)
       requestProgress(this.#stream!)
-      await this.#links.pause(CATCH_UP_MS, moved.signal)
+      await this.#channel.pause(CATCH_UP_MS, moved.signal)
       this.#onProgress.delete(moved)
     }
   }
@@ -152,7 +152,7 @@ export class WatchSession {
     const { signal } = stream.over
     this.#tickLater(stream)
     try {
-      const responses = this.#links.stream(WatchService, WatchService.methods.watch, first, {
+      const responses = this.#channel.stream(WatchService, WatchService.methods.watch, first, {
         signal,
         isBackground: true,
         onOpen: (send) => (stream.send = send),
@@ -202,7 +202,7 @@ export class WatchSession {
   }
 
   #tickLater(stream: WatchStream): void {
-    this.#timer = this.#links.clock.after(TICK_MS, () => {
+    this.#timer = this.#channel.clock.after(TICK_MS, () => {
       if (++stream.silentTicks >= SILENT_TICKS)
         return this.#onLost(new EtcdError('UNAVAILABLE', 'the server is silent'))
       this.#tickLater(stream)
@@ -217,7 +217,7 @@ export class WatchSession {
   #onLost(error: unknown): void {
     for (const watcher of this.#stream?.slots.keys() ?? []) this.#queued.add(watcher)
     this.#drop()
-    this.#timer = this.#links.clock.after(backOffMs(this.#failures++), () => {
+    this.#timer = this.#channel.clock.after(backOffMs(this.#failures++), () => {
       this.#timer = undefined
       this.#create()
     })

@@ -10,7 +10,7 @@ import { EtcdError, type Watch, type WatchEvent, type WatchOptions } from './api
 import { type KeyRange, keyValueOf, withJson } from './data.js'
 import { NO_POSITION, type HistoryPosition, checkCluster, checkHistory, positionOf } from './history.js'
 import { errorOf } from './link.js'
-import type { Links } from './links.js'
+import type { Channel } from './channel.js'
 import { rangeIn, within } from './namespace.js'
 import { readRange } from './requests.js'
 import { backOff, hasCode, isInterruption, isRecoverable } from './retry.js'
@@ -39,7 +39,7 @@ export interface InternalOptions {
 
 export class ClientWatch implements Watch, Watcher {
   readonly ready: Promise<number>
-  readonly #links: Links
+  readonly #channel: Channel
   readonly #keys: KeyRange
   readonly #options: WatchOptions
   readonly #internal: InternalOptions
@@ -73,15 +73,15 @@ export class ClientWatch implements Watch, Watcher {
   #checking: AbortController | undefined
   readonly #unlisten: (() => void) | undefined
 
-  constructor(links: Links, keys: KeyRange, options: WatchOptions = {}, internal: InternalOptions = {}) {
+  constructor(channel: Channel, keys: KeyRange, options: WatchOptions = {}, internal: InternalOptions = {}) {
     const { after } = internal
-    this.#links = links
+    this.#channel = channel
     this.#keys = keys
     this.#options = options
     this.#internal = internal
     this.#from = after === undefined ? (options.from ?? 0) : after.revision + 1
     this.#known = after ?? NO_POSITION
-    this.#unlisten = onAbort([links.closed, options.signal], () => this.close())
+    this.#unlisten = onAbort([channel.closed, options.signal], () => this.close())
     this.ready = this.#open()
     // The loop reports the failure to callers that do not await `ready`.
     this.ready.catch(() => undefined)
@@ -147,7 +147,7 @@ export class ClientWatch implements Watch, Watcher {
   }
 
   request(): etcdserverpb.WatchCreateRequest {
-    const { prefix } = this.#links
+    const { prefix } = this.#channel
     const keys = prefix.length === 0 ? this.#keys : rangeIn(this.#keys, prefix)
     const create = Object.assign(new etcdserverpb.WatchCreateRequest(), keys)
     create.startRevision = this.#earlyStart ?? this.#from
@@ -217,7 +217,7 @@ export class ClientWatch implements Watch, Watcher {
 
   /** Returns the revision that the watch has reached. A progress notification follows all events up to its revision. */
   #onEvents(response: etcdserverpb.WatchResponse, { revision: reached }: HistoryPosition): number {
-    const { prefix } = this.#links
+    const { prefix } = this.#channel
     const { from = 0 } = this.#options
     for (const encoded of (prefix.length === 0 ? response : within(response, prefix)).events) {
       const event = eventOf(encoded)
@@ -239,7 +239,7 @@ export class ClientWatch implements Watch, Watcher {
       return this.#end({ error: new EtcdError('OUT_OF_RANGE', COMPACTED, compactRevision) })
     }
     void this.#rejoinAfter(() => {
-      if (NEEDS_LOGIN.test(cancelReason)) return this.#links.watches.reopen(stream)
+      if (NEEDS_LOGIN.test(cancelReason)) return this.#channel.watches.reopen(stream)
       const text = /code = \w+ desc = (.*)$/s.exec(cancelReason)?.[1] ?? cancelReason
       if (this.#isEstablished && text.includes('too many requests')) return
       this.#end({ error: errorOf(Code.unknown, text || 'the server canceled the watch') })
@@ -257,13 +257,13 @@ export class ClientWatch implements Watch, Watcher {
     try {
       checkHistory(
         this.#known,
-        positionOf(await readRange(this.#links, this.#keys, { signal, limit: 1, keysOnly: true })),
+        positionOf(await readRange(this.#channel, this.#keys, { signal, limit: 1, keysOnly: true })),
       )
       onRead()
     } catch (error) {
       if (!this.#outlasts(error)) this.#end({ error })
     }
-    await backOff(this.#links, this.#failures++, { signal, isBackground: true })
+    await backOff(this.#channel, this.#failures++, { signal, isBackground: true })
     this.#join()
   }
 
@@ -280,13 +280,13 @@ export class ClientWatch implements Watch, Watcher {
   #join(): void {
     if (this.#state === 'ended') return
     this.#state = 'joined'
-    this.#links.watches.add(this)
+    this.#channel.watches.add(this)
   }
 
   #leave(state: 'away' | 'full' | 'ended'): void {
     this.#state = state
     this.#earlyStart = undefined
-    this.#links.watches.remove(this)
+    this.#channel.watches.remove(this)
   }
 
   #change(): Promise<void> {
@@ -300,7 +300,7 @@ export class ClientWatch implements Watch, Watcher {
 
   /** A watch keeps the process alive while it is connected or awaited. */
   #keepAwake(isAwake: boolean): void {
-    if (isAwake && this.#internal.isBackground !== true) return void (this.#sleep ??= this.#links.stayAwake())
+    if (isAwake && this.#internal.isBackground !== true) return void (this.#sleep ??= this.#channel.stayAwake())
     this.#sleep?.()
     this.#sleep = undefined
   }

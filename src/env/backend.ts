@@ -39,7 +39,7 @@ export interface RowSource {
    */
   scan(bucket: Bucket, lo: Uint8Array, hi: Uint8Array | undefined, sliceBytes?: number): AsyncIterable<BackendSlice>
   /**
-   * Yields the hint (core/mvcc/hint.ts) of each row of the bucket `key`, in key order, without reading the rows.
+   * Yields the hint (core/mvcc/log/hint.ts) of each row of the bucket `key`, in key order, without reading the rows.
    * Absent where none are stored.
    */
   hints?(): AsyncIterable<readonly Uint8Array[]>

@@ -6,7 +6,7 @@ import { type SeededRandom, hasFixedSeeds, seededRandom, seedsToRun } from '#sup
 import { ANONYMOUS, type Codec, type MessageSource, noMetrics, silentLogger, type Status } from '../env/index.js'
 import { HandClock } from '#support/env.js'
 import { finish, RangeQuery, Restore, type Store } from '../core/mvcc/index.js'
-import { GRACE_MS } from '../core/mvcc/read-pins.js'
+import { GRACE_MS } from '../core/mvcc/read/read-pins.js'
 import { commit, key, MemoryBackend, openStore } from '#support/core/mvcc.js'
 import { Model } from '#support/core/mvcc/model.js'
 import { encodedSize, errors, etcdserverpb as pb, type KvResponse, lazyCodec } from '../proto/index.js'

@@ -21,7 +21,7 @@ import type { PeerNetworkOptions, RaftNetwork, Sockets } from '../net/index.js'
 import type { Bcrypt } from '../core/auth/index.js'
 import type { DiskStoreOptions } from '../storage/index.js'
 import type { FetchPage } from './bootstrap/existing-cluster.js'
-import type { MemoryBudget } from './memory-budget.js'
+import type { MemoryBudget } from './memory/memory-budget.js'
 import type { MachineFacts } from './start-report.js'
 
 /** Storage of a member's state. */

@@ -1,6 +1,6 @@
 import { SERVER_VERSION, type ServerConfig, isGateOn } from './config/index.js'
 import type { MemberOptions } from '../member/index.js'
-import type { Shares } from './memory-budget.js'
+import type { Shares } from './memory/memory-budget.js'
 
 /** Size at which a batch is written early, which bounds the memory of waiting changes. */
 const BATCH_BYTES = 8 * 1024 * 1024

@@ -3,7 +3,7 @@
 import { SERVER_VERSION, type ServerConfig } from './config/index.js'
 import type { Backend, FileSystem, PeerNetwork } from '../env/index.js'
 import { type LoadedState, type Started, isLowerVersion } from '../member/index.js'
-import { type DatabaseWish, KeptDatabase, OLDEST_ETCD } from './import/index.js'
+import { type KeepDecision, KeptDatabase, OLDEST_ETCD } from './import/index.js'
 import type { DiskSpace } from './disk/disk-space.js'
 import type { ServerEnvironment } from './environment.js'
 
@@ -34,7 +34,7 @@ export async function openEtcdDatabase(
     if (isAuto || etcdDatabaseMs === 0) return undefined
     throw new Error('--quorate-etcd-database needs an unencrypted data directory')
   }
-  const fixed: DatabaseWish = { keep: etcdDatabaseMs !== 0, reason: '--quorate-etcd-database' }
+  const fixed: KeepDecision = { keep: etcdDatabaseMs !== 0, reason: '--quorate-etcd-database' }
   const database = await KeptDatabase.open(
     {
       fs,
@@ -61,8 +61,8 @@ export async function rollbackWish(
   fs: Pick<FileSystem, 'list'>,
   memberDir: string,
   { started, state: { membership }, network }: Omit<RollbackParts, 'backend' | 'space'>,
-): Promise<DatabaseWish | undefined> {
-  const open = (reason: string): DatabaseWish => ({ keep: true, reason })
+): Promise<KeepDecision | undefined> {
+  const open = (reason: string): KeepDecision => ({ keep: true, reason })
   const others = membership.members().filter(({ id }) => id !== started.memberId)
   if (others.some(({ id }) => network.isEtcd(id))) return open('other members run etcd')
   const { clusterVersion: version = '0.0.0' } = membership

@@ -9,10 +9,10 @@ import type { DataDir } from './bootstrap/data-dir.js'
 import type { ServerEnvironment } from './environment.js'
 import type { LoggedEventHistory } from './event-history.js'
 import type { Limits } from './limits/index.js'
-import type { Ports } from './ports.js'
+import type { Ports } from './ports/ports.js'
 import type { Resources } from './resources.js'
 import type { StartReport } from './start-report.js'
-import type { StoreMemory } from './store-memory.js'
+import type { StoreMemory } from './memory/store-memory.js'
 
 export interface StartContext {
   /** Configuration with the ports that the system has chosen, and the members that DNS has named. */

@@ -15,7 +15,7 @@ import {
 } from '#src/member/snapshot/stores.js'
 import { appliedRows } from '#support/member/snapshot.js'
 import { LogLines } from '#support/member.js'
-import { type DatabaseWish, KeptDatabase } from '#src/server/import/index.js'
+import { type KeepDecision, KeptDatabase } from '#src/server/import/index.js'
 import { IDS, WAL_OPTIONS, directoriesIn } from '#support/server/import.js'
 import { walpb } from '#src/proto/index.js'
 import {
@@ -70,7 +70,7 @@ export const settled = async (): Promise<void> => {
 export class Disk {
   readonly fs: SimFileSystem
   readonly directories: SimDirectories
-  wish: DatabaseWish | undefined = { keep: true, reason: 'test' }
+  wish: KeepDecision | undefined = { keep: true, reason: 'test' }
   freeBytes = Infinity
   /** Versions of the cluster. The next entry writes the cluster version to the store. */
   readonly membership: { clusterVersion: string | undefined; downgradeTarget: string | undefined } = {

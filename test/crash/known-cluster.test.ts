@@ -11,7 +11,7 @@ import { type Bootstrap, clusterIdOf } from '#src/server/bootstrap/formation/dec
 import { readClusterRecord, readSeenCluster } from '#src/server/bootstrap/formation/cluster-record.js'
 import { KnownCluster, REMOVALS_MAX } from '#src/server/bootstrap/formation/known-cluster.js'
 import { type ClusterRecord, encodeBootstrap, encodeClusterRecord } from '#src/server/bootstrap/formation/codec.js'
-import { writeRecord } from '#src/server/bootstrap/rebuild-record.js'
+import { writeRecord } from '#src/server/bootstrap/replacement-record.js'
 import { recordingLogger } from '#support/server.js'
 import { writeWhole } from '#src/storage/index.js'
 import { SimFileSystem } from '../support/sim-file-system.js'

@@ -13,13 +13,13 @@ import { IDS, WAL_OPTIONS, databaseOf, metaRows, directoriesIn, writeDirectory }
 import { hintOf } from '#src/core/mvcc/index.js'
 import { encodeKeyValue } from '#src/proto/index.js'
 import { DiskDataDir } from '#src/server/bootstrap/disk-data-dir.js'
-import { Rebuild } from '#src/server/bootstrap/replace/rebuild.js'
-import { writeRecord } from '#src/server/bootstrap/rebuild-record.js'
+import { SelfReplacement } from '#src/server/bootstrap/replace/self-replacement.js'
+import { writeRecord } from '#src/server/bootstrap/replacement-record.js'
 import { bootstrap } from '#src/server/bootstrap/run.js'
 import { recordOf } from '#support/server/bootstrap.js'
-import { MemoryBudget } from '#src/server/memory-budget.js'
+import { MemoryBudget } from '#src/server/memory/memory-budget.js'
 import { Resources } from '#src/server/resources.js'
-import { StoreMemory } from '#src/server/store-memory.js'
+import { StoreMemory } from '#src/server/memory/store-memory.js'
 import {
   type LeafRow,
   encodeMemberRow,
@@ -93,7 +93,7 @@ class Machine {
       indexes: new StoreMemory(memory, logger),
       onRows: () => undefined,
       fetch: alone,
-      rebuild: new Rebuild(config, env, { fetch: alone, ask: alone, eventHistory }),
+      rebuild: new SelfReplacement(config, env, { fetch: alone, ask: alone, eventHistory }),
       formation: undefined,
       firstState: undefined,
     }

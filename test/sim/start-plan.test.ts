@@ -1,7 +1,7 @@
 // The plan of a start over the whole product of disk states, flags, and failures that a step can run into.
 import t from 'tap'
 import { FileLocked } from '#src/env/index.js'
-import { foresee } from '#src/server/bootstrap/forecast.js'
+import { foresee } from '#src/server/forecast.js'
 import { type Intent, type Learnt, type StartStep, seals } from '#src/server/bootstrap/plan.js'
 import type { DirectorySurvey } from '#src/server/bootstrap/survey.js'
 import { DATABASES, LOGS, PLAIN_FLAGS, STORES, recordOf } from '#support/server/bootstrap.js'

@@ -38,11 +38,11 @@ export class BcryptHasher implements PasswordHasher {
 
   async hash(password: string): Promise<Uint8Array> {
     if (Buffer.byteLength(password) > PASSWORD_BYTES_MAX) throw new PasswordRefused(errors.passwordTooLong)
-    return storedHash(await this.#inTurn((bcrypt) => bcrypt.hash(password, this.#cost)))
+    return storedHash(await this.#queued((bcrypt) => bcrypt.hash(password, this.#cost)))
   }
 
   matches(password: string, hash: Uint8Array | undefined, gaveUp?: AbortSignal): Promise<boolean> {
-    return this.#inTurn(async (bcrypt) => {
+    return this.#queued(async (bcrypt) => {
       if (gaveUp?.aborted === true) return false
       const cost = hash === undefined ? undefined : costOf(hash)
       if (hash === undefined || cost === undefined) {
@@ -54,7 +54,7 @@ export class BcryptHasher implements PasswordHasher {
     })
   }
 
-  async #inTurn<T>(work: (bcrypt: Bcrypt) => Promise<T>): Promise<T> {
+  async #queued<T>(work: (bcrypt: Bcrypt) => Promise<T>): Promise<T> {
     if (this.#running === HASHES_RUNNING_MAX) {
       if (this.#waiting.length >= HASHES_WAITING_MAX) throw new PasswordRefused(errors.tooManyRequests)
       // A finished hash passes its slot on.

@@ -78,7 +78,7 @@ class Lease {
   }
 
   /** TTL of the next full turn: the remaining TTL of a checkpoint, else the granted TTL. */
-  get turnSeconds(): number {
+  get periodSeconds(): number {
     return this.remainingSeconds > 0 ? this.remainingSeconds : this.ttlSeconds
   }
 }
@@ -148,7 +148,7 @@ export class Lessor {
     if (this.#leases.has(id)) return { kind: 'exists' }
     const lease = this.#add(id, ttlSeconds, 0)
     putLeaseRow(rows, id, lease.ttlSeconds, 0)
-    if (this.#primary) this.#start(lease, nowMs + lease.turnSeconds * 1000, nowMs)
+    if (this.#primary) this.#start(lease, nowMs + lease.periodSeconds * 1000, nowMs)
     this.#granted.inc()
     this.#ttls.observe(lease.ttlSeconds)
     return { kind: 'ok', ttlSeconds: lease.ttlSeconds }
@@ -434,7 +434,7 @@ export class Lessor {
 
   /** Returns the deadline on a primary; the earliest possible one for a lease that the promotion has not reached. */
   #deadlineOf(lease: Lease): number {
-    return this.#hasDeadline(lease) ? lease.deadlineMs : this.#restartMs + lease.turnSeconds * 1000
+    return this.#hasDeadline(lease) ? lease.deadlineMs : this.#restartMs + lease.periodSeconds * 1000
   }
 
   #start(lease: Lease, deadlineMs: number, nowMs: number): void {
@@ -454,7 +454,7 @@ export class Lessor {
   #scheduleCheckpoint(lease: Lease, nowMs: number): void {
     const { checkpointIntervalMs } = this.#options
     if (checkpointIntervalMs === undefined) return
-    if (lease.turnSeconds * 1000 > checkpointIntervalMs)
+    if (lease.periodSeconds * 1000 > checkpointIntervalMs)
       this.#checkpoints.set(lease.checkpoint, nowMs + checkpointIntervalMs)
     else this.#checkpoints.delete(lease.checkpoint)
   }

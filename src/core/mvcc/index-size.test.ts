@@ -3,7 +3,7 @@ import { runInNewContext } from 'node:vm'
 import t from 'tap'
 import { type Key, keyOf } from '../../base/index.js'
 import { type IndexSize, indexSize } from './index-size.js'
-import { KeyIndex } from './key-index.js'
+import { KeyIndex } from './keys/key-index.js'
 
 setFlagsFromString('--expose-gc')
 const collect = runInNewContext('gc') as () => void

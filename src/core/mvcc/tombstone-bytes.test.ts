@@ -2,7 +2,7 @@ import t from 'tap'
 import { seededRandom, seedsToRun } from '#support/base.js'
 import { RandomHistory } from '#support/core/mvcc/histories.js'
 import { commit, openStore } from '#support/core/mvcc.js'
-import { FIRST_KEY, OPEN_END } from './key-index.js'
+import { FIRST_KEY, OPEN_END } from './keys/key-index.js'
 import { finish } from './slices.js'
 
 t.test('the size of all tombstones equals a naive sum, also after a restart', async (t) => {

@@ -3,10 +3,10 @@
 import { invariant, type Key, type LeaseId } from '../../base/index.js'
 import { encodeDeletion, encodeKeyValue, encodeTombstone, leaseBytesOf } from '../../proto/index.js'
 import { StoredChange } from './change.js'
-import { type KeyIndex, OPEN_END } from './key-index.js'
-import { type KeyRecord, KeyState } from './key-record.js'
-import type { PrefixMeters } from './prefix-meters.js'
-import type { RevisionLog } from './revision-log.js'
+import { type KeyIndex, OPEN_END } from './keys/key-index.js'
+import { type KeyRecord, KeyState } from './keys/key-record.js'
+import type { PrefixMeters } from './keys/prefix-meters.js'
+import type { RevisionLog } from './log/revision-log.js'
 import type { Steps } from './slices.js'
 
 /** Shared, never written to. */

@@ -21,15 +21,15 @@ export async function planEtcdFile(
   sliceBytes: number,
   pause: () => Promise<void>,
 ): Promise<EtcdFile> {
-  async function* inTurns<T>(slices: AsyncIterable<T>): AsyncGenerator<T, void, undefined> {
+  async function* paced<T>(slices: AsyncIterable<T>): AsyncGenerator<T, void, undefined> {
     for await (const slice of slices) {
       yield slice
       await pause()
     }
   }
   const source: RowSource = {
-    scan: (bucket, lo, hi) => inTurns(view.scan(bucket, lo, hi, sliceBytes)),
-    hints: () => inTurns(hintsOf(view)),
+    scan: (bucket, lo, hi) => paced(view.scan(bucket, lo, hi, sliceBytes)),
+    hints: () => paced(hintsOf(view)),
   }
   const file = await planFile(databaseBuckets(source))
   return { sizeBytes: file.sizeBytes, pages: withoutChecksum(file) }

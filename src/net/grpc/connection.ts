@@ -12,7 +12,7 @@ import {
   Http2Connection,
   type Http2Stream,
   type Http2Request,
-  type Turns,
+  type IoBatcher,
 } from '../http2/index.js'
 import { PingPolicy } from './ping-policy.js'
 import { failureFields } from './response-fields.js'
@@ -27,7 +27,7 @@ import { UnaryRpc } from './unary-call.js'
 export interface ConnectionSetup {
   readonly socket: Socket
   readonly options: GrpcServerOptions
-  readonly turns: Turns
+  readonly batcher: IoBatcher
   readonly server: ServerContext
   readonly http: HttpBridge | undefined
   /** Called when the connection is closed and all its calls have ended. */
@@ -60,7 +60,7 @@ export class GrpcConnection implements ConnectionOwner, ConnectionContext {
     this.#http2 = new Http2Connection({
       socket,
       clock: options.clock,
-      turns: setup.turns,
+      batcher: setup.batcher,
       owner: this,
       concurrentStreamsMax: options.concurrentStreamsMax,
       firstWindowBytes: options.largeRequestBytes === undefined ? undefined : GRPC_LIMITS.firstWindowBytes,

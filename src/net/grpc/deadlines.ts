@@ -47,7 +47,7 @@ export class Deadlines {
   add(deadline: Deadline): void {
     if (this.#timer === undefined) {
       this.#tick = Math.floor(this.#clock.monotonicMs() / TICK_MS) - 1
-      this.#timer = this.#clock.every(TICK_MS, () => this.#turn())
+      this.#timer = this.#clock.every(TICK_MS, () => this.#onTick())
     }
     const slot = Math.floor(deadline.atMs / TICK_MS) % SLOTS
     const head = this.#slots[slot]
@@ -77,7 +77,7 @@ export class Deadlines {
   }
 
   /** Processes a slot once its tick is over, so nothing fires early. */
-  #turn(): void {
+  #onTick(): void {
     const nowMs = this.#clock.monotonicMs()
     const over = Math.floor(nowMs / TICK_MS) - 1
     const first = Math.max(this.#tick + 1, over - SLOTS + 1)

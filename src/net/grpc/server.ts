@@ -3,7 +3,7 @@
 import type { Socket } from 'node:net'
 import type { Timer } from '../../env/index.js'
 import type { GrpcServer, GrpcServerOptions } from '../grpc-server.js'
-import { HTTP2_LIMITS, OutputTotal, Turns } from '../http2/index.js'
+import { HTTP2_LIMITS, OutputTotal, IoBatcher } from '../http2/index.js'
 import type { ServerContext } from './call.js'
 import { GrpcConnection } from './connection.js'
 import { Deadlines } from './deadlines.js'
@@ -17,7 +17,7 @@ export function createGrpcServer(options: GrpcServerOptions): GrpcServer {
 
 class OwnGrpcServer implements GrpcServer {
   readonly #options: GrpcServerOptions
-  readonly #turns: Turns
+  readonly #batcher: IoBatcher
   readonly #context: ServerContext
   readonly #http: HttpBridge | undefined
   readonly #connections = new Set<GrpcConnection>()
@@ -27,7 +27,7 @@ class OwnGrpcServer implements GrpcServer {
 
   constructor(options: GrpcServerOptions) {
     this.#options = options
-    this.#turns = new Turns(
+    this.#batcher = new IoBatcher(
       options.clock,
       new OutputTotal(options.sendQueueBytes, () => options.memory?.outputBytesMax() ?? Infinity),
     )
@@ -37,7 +37,7 @@ class OwnGrpcServer implements GrpcServer {
       invoker: options.invoker,
       receiveBytesMax: options.receiveBytesMax,
       deadlines: new Deadlines(options.clock),
-      slices: this.#turns.slices,
+      slices: this.#batcher.slices,
       largeRequests: new LargeRequests(options.clock, options.largeRequestBytes ?? Number.POSITIVE_INFINITY),
       partialBytesMax: options.partialRequestBytes ?? Number.POSITIVE_INFINITY,
       partialBytes: 0,
@@ -76,7 +76,7 @@ class OwnGrpcServer implements GrpcServer {
     const connection = new GrpcConnection({
       socket,
       options: this.#options,
-      turns: this.#turns,
+      batcher: this.#batcher,
       server: this.#context,
       http: this.#http,
       onClosed: (closed) => this.#onClosed(closed),
@@ -133,7 +133,7 @@ class OwnGrpcServer implements GrpcServer {
 
   #checkAll(): void {
     const nowMs = this.#options.clock.monotonicMs()
-    const isShort = this.#turns.output.isShort
+    const isShort = this.#batcher.output.isShort
     for (const connection of [...this.#connections]) connection.check(nowMs, isShort)
   }
 }

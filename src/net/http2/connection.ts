@@ -11,7 +11,7 @@ import { verifiedCommonName } from '../tls/tls-settings.js'
 import { StreamEnd } from './closed-streams.js'
 import { ControlFrames } from './control-frames.js'
 import { HTTP2_LIMITS } from './limits.js'
-import { type ChunkReader, Output, type Turns } from './output.js'
+import { type ChunkReader, Output, type IoBatcher } from './output.js'
 import { Http2Error, INITIAL_WINDOW_BYTES, STREAM_ID_MAX } from './protocol.js'
 import { Receiver, type ReceiverHost } from './receiver.js'
 import type { Http2Request } from './request.js'
@@ -38,7 +38,7 @@ export interface ConnectionOptions {
   /** Owned. */
   readonly socket: Socket
   readonly clock: Clock
-  readonly turns: Turns
+  readonly batcher: IoBatcher
   readonly owner: ConnectionOwner
   /** Maximum of open streams, 1..2^32-1. */
   readonly concurrentStreamsMax: number
@@ -65,7 +65,7 @@ export class Http2Connection implements StreamOwner, SenderOwner, ReceiverHost, 
   /** Set by the first request for it. */
   #commonName: { readonly value: string | undefined } | undefined
   readonly #clock: Clock
-  readonly #turns: Turns
+  readonly #batcher: IoBatcher
   readonly #owner: ConnectionOwner
   readonly #output: Output
   readonly #receiver: Receiver
@@ -92,13 +92,13 @@ export class Http2Connection implements StreamOwner, SenderOwner, ReceiverHost, 
     const { socket, clock } = options
     this.#socket = socket
     this.#clock = clock
-    this.#turns = options.turns
+    this.#batcher = options.batcher
     this.#owner = options.owner
     this.peer = addressOf(socket)
     this.lastReceivedMs = clock.monotonicMs()
-    this.#output = new Output(socket, options.turns, clock, () => this.#onOutputTaken())
+    this.#output = new Output(socket, options.batcher, clock, () => this.#onOutputTaken())
     this.control = new ControlFrames(this.#output, () => this.onQueued())
-    this.sender = new Sender(this.#output, this, options.turns.output)
+    this.sender = new Sender(this.#output, this, options.batcher.output)
     this.sender.reservedBytes = HTTP2_LIMITS.reservedWindowBytes
     this.#receiver = new Receiver(this, clock, options.concurrentStreamsMax)
     this.#firstWindowBytes = options.firstWindowBytes ?? HTTP2_LIMITS.streamWindowBytes
@@ -113,7 +113,7 @@ export class Http2Connection implements StreamOwner, SenderOwner, ReceiverHost, 
     socket.on('close', () => this.#onSocketClosed())
     // A half-closed connection is useless in HTTP/2: the client no longer reads responses.
     socket.on('end', () => socket.destroy())
-    this.#turns.arrivals.listen(socket, (chunk) => this.#onArrived(chunk))
+    this.#batcher.arrivals.listen(socket, (chunk) => this.#onArrived(chunk))
     if (socket.destroyed) this.#clock.soon(() => this.#onSocketClosed())
   }
 
@@ -249,7 +249,7 @@ export class Http2Connection implements StreamOwner, SenderOwner, ReceiverHost, 
   onQueued(): void {
     if (this.#turnDue || this.#isClosed) return
     this.#turnDue = true
-    this.#turns.add(this)
+    this.#batcher.add(this)
   }
 
   onStreamEnded(stream: Http2Stream): void {
@@ -360,9 +360,9 @@ export class Http2Connection implements StreamOwner, SenderOwner, ReceiverHost, 
     if (this.#unended.length > 0 || (sender.canPumpSmall && !isBlocked)) this.onQueued()
     if (!this.#sliceDue && this.#hasLargeWork) {
       this.#sliceDue = true
-      this.#turns.slices.add(this.#largeSteps())
+      this.#batcher.slices.add(this.#largeSteps())
     }
-    if (sender.isStarved) this.#turns.output.wait(this)
+    if (sender.isStarved) this.#batcher.output.wait(this)
     this.#owner.onWritten?.()
     this.#balanceReading()
     const isLeft = this.#isLeaving && this.streams.size === 0 && this.#receiver.streamIdLimit !== STREAM_ID_MAX
@@ -421,7 +421,7 @@ export class Http2Connection implements StreamOwner, SenderOwner, ReceiverHost, 
 
   #onArrived(chunk: Buffer): void {
     this.#unreadBytes += chunk.length
-    this.#turns.read(this, chunk)
+    this.#batcher.read(this, chunk)
     if (this.#unreadBytes > 0) this.#balanceReading()
   }
 
@@ -447,7 +447,7 @@ export class Http2Connection implements StreamOwner, SenderOwner, ReceiverHost, 
     this.#isEnding = true
     this.#receiver.stop()
     this.#output.close()
-    this.#turns.output.forget(this)
+    this.#batcher.output.forget(this)
     this.#onPong = undefined
     this.#loseStreams()
   }
@@ -467,7 +467,7 @@ export class Http2Connection implements StreamOwner, SenderOwner, ReceiverHost, 
       this.sender.drop(stream)
       reader?.onReset(true)
     }
-    if (this.#lost.length > 0) this.#turns.slices.soon(() => this.#tellLost())
+    if (this.#lost.length > 0) this.#batcher.slices.soon(() => this.#tellLost())
     else if (this.#isClosed) this.#owner.onClosed(this)
   }
 

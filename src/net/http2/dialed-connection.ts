@@ -10,7 +10,7 @@ import { ControlFrames } from './control-frames.js'
 import { FrameReader, type FrameSink } from './frame-reader.js'
 import { HeaderBlock, headerFragment } from './header-block.js'
 import { HTTP2_LIMITS } from './limits.js'
-import { CHUNK_BYTES, Output, type Turns } from './output.js'
+import { CHUNK_BYTES, Output, type IoBatcher } from './output.js'
 import {
   Http2Error,
   Flag,
@@ -71,7 +71,7 @@ export class DialedConnection implements StreamOwner, SenderOwner, FrameSink {
 
   readonly #socket: Socket
   readonly #clock: Clock
-  readonly #turns: Turns
+  readonly #batcher: IoBatcher
   readonly #owner: DialedOwner
   readonly #output: Output
   readonly #control: ControlFrames
@@ -97,16 +97,16 @@ export class DialedConnection implements StreamOwner, SenderOwner, FrameSink {
   constructor(
     socket: Socket,
     clock: Clock,
-    turns: Turns,
+    batcher: IoBatcher,
     owner: DialedOwner,
     windowBytes: number = HTTP2_LIMITS.streamWindowBytes,
   ) {
     this.#windowBytes = windowBytes
     this.#socket = socket
     this.#clock = clock
-    this.#turns = turns
+    this.#batcher = batcher
     this.#owner = owner
-    this.#output = new Output(socket, turns, clock, () => this.onQueued())
+    this.#output = new Output(socket, batcher, clock, () => this.onQueued())
     this.#control = new ControlFrames(this.#output, () => this.onQueued())
     this.#sender = new Sender(this.#output, this)
   }
@@ -121,7 +121,7 @@ export class DialedConnection implements StreamOwner, SenderOwner, FrameSink {
       for (const stream of this.#streams()) this.#forget(stream)
       this.#owner.onClosed(this.#error)
     })
-    this.#turns.arrivals.listen(socket, (chunk) => {
+    this.#batcher.arrivals.listen(socket, (chunk) => {
       if (this.reads++ === 0 && chunk.toString('latin1', 0, 7) === 'HTTP/1.') {
         socket.destroy(new ProtocolError(ONLY_HTTP1))
         return
@@ -210,7 +210,7 @@ export class DialedConnection implements StreamOwner, SenderOwner, FrameSink {
   onQueued(): void {
     if (this.#turnDue) return
     this.#turnDue = true
-    this.#turns.add(this)
+    this.#batcher.add(this)
   }
 
   // ---- writing

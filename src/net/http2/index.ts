@@ -7,7 +7,7 @@ export {
   type ResponseReceiver,
 } from './dialed-connection.js'
 export { HTTP2_LIMITS } from './limits.js'
-export { Turns } from './output.js'
+export { IoBatcher } from './output.js'
 export { Http2Error } from './protocol.js'
 export type { Http2Request } from './request.js'
 export type { Http2Stream, StreamReader } from './stream.js'

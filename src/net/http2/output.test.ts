@@ -2,7 +2,7 @@ import t from 'tap'
 import { type Clock, REQUEST_MS } from '../../env/index.js'
 import { realClock } from '#support/net.js'
 import { HTTP2_LIMITS } from './limits.js'
-import { Turns } from './output.js'
+import { IoBatcher } from './output.js'
 
 /** A clock whose turns end on demand, and whose time moves only with `time`. */
 const handTurns = (time = { ms: 0 }) => {
@@ -11,14 +11,14 @@ const handTurns = (time = { ms: 0 }) => {
   const endTurn = (): void => {
     for (const callback of soon.splice(0)) callback()
   }
-  return { turns: new Turns(clock), endTurn, soon }
+  return { batcher: new IoBatcher(clock), endTurn, soon }
 }
 
 t.test('few connections write at the end of the callback, many at the end of the turn', async (t) => {
-  const { turns, endTurn, soon } = handTurns()
+  const { batcher, endTurn, soon } = handTurns()
   const ended: number[] = []
   const add = (count: number): void => {
-    for (let i = 0; i < count; i++) turns.add({ onTurnEnd: () => ended.push(i) })
+    for (let i = 0; i < count; i++) batcher.add({ onTurnEnd: () => ended.push(i) })
   }
   add(1)
   t.same(ended, [], 'not inside the callback that has something to send')
@@ -36,15 +36,15 @@ t.test('few connections write at the end of the callback, many at the end of the
 })
 
 t.test('a connection with more output waits for the next turn, even if this one was short', async (t) => {
-  const { turns, endTurn } = handTurns()
+  const { batcher, endTurn } = handTurns()
   let ended = 0
   const member = {
     onTurnEnd: () => {
       ended++
-      turns.add(member)
+      batcher.add(member)
     },
   }
-  turns.add(member)
+  batcher.add(member)
   for (let i = 0; i < 10; i++) await Promise.resolve()
   t.equal(ended, 1)
   endTurn()
@@ -55,10 +55,10 @@ t.test('a connection with more output waits for the next turn, even if this one 
 
 t.test('connections cut off by the deadline go first next turn', async (t) => {
   const time = { ms: 0 }
-  const { turns, endTurn, soon } = handTurns(time)
+  const { batcher, endTurn, soon } = handTurns(time)
   const ended: string[] = []
   const add = (name: string): void => {
-    turns.add({
+    batcher.add({
       onTurnEnd: () => {
         ended.push(name)
         time.ms += REQUEST_MS / 2
@@ -78,10 +78,10 @@ t.test('connections cut off by the deadline go first next turn', async (t) => {
 })
 
 t.test('hundreds of connections reuse the buffers of the previous turn', async (t) => {
-  const { turns } = handTurns()
-  const first = Array.from({ length: 600 }, () => turns.take())
-  for (const chunk of first) turns.give(chunk)
+  const { batcher } = handTurns()
+  const first = Array.from({ length: 600 }, () => batcher.take())
+  for (const chunk of first) batcher.give(chunk)
   const known = new Set(first)
-  const again = Array.from({ length: 600 }, () => turns.take())
+  const again = Array.from({ length: 600 }, () => batcher.take())
   t.equal(again.filter((chunk) => known.has(chunk)).length, HTTP2_LIMITS.pooledBuffers, 'as many as are kept')
 })

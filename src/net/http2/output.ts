@@ -26,7 +26,7 @@ export interface ChunkReader {
   readChunk(chunk: Buffer): void
 }
 
-interface TurnMember {
+interface BatchMember {
   onTurnEnd(): void
 }
 
@@ -34,7 +34,7 @@ interface TurnMember {
  * Shared by the connections of a server: flushes their output once per turn, lends them buffers and lets them read in
  * turn.
  */
-export class Turns {
+export class IoBatcher {
   /** Work on large messages, which follows the output of small ones. */
   readonly slices: TaskQueue
   readonly output: OutputTotal
@@ -48,8 +48,8 @@ export class Turns {
   readonly #chunks = new RingQueue<Buffer>()
   readonly #alwaysGathers: boolean
   readonly #pool: Buffer[] = []
-  #members: TurnMember[] = []
-  #spare: TurnMember[] = []
+  #members: BatchMember[] = []
+  #spare: BatchMember[] = []
   #isEnding = false
   /** Number of connections in the last turn. */
   #lastCount = 0
@@ -95,7 +95,7 @@ export class Turns {
    * Calls `onTurnEnd` once, after everything that arrives in this turn was read; when few connections have output,
    * already after the current callback. Call it once per turn.
    */
-  add(member: TurnMember): void {
+  add(member: BatchMember): void {
     if (this.#members.length === 0) this.#schedule()
     this.#members.push(member)
   }
@@ -131,7 +131,7 @@ export class Turns {
   }
 
   /** Moves members that the deadline has cut off to the front of the next slice. */
-  #putOff(members: readonly TurnMember[]): void {
+  #putOff(members: readonly BatchMember[]): void {
     if (this.#members.length === 0) this.#writing.soon(this.#run)
     this.#members.unshift(...members)
   }
@@ -140,7 +140,7 @@ export class Turns {
 /** Output of one connection. Writers call `reserve`, then fill `chunk` at the returned position. */
 export class Output {
   readonly #socket: Socket
-  readonly #turns: Turns
+  readonly #batcher: IoBatcher
   readonly #clock: Clock
   readonly #onProgress: () => void
   /** The buffer being filled; undefined while there is no output. */
@@ -161,9 +161,9 @@ export class Output {
   readonly #report = (): void => this.#onWritten()
 
   /** `onProgress` is called when a delayed write has completed. */
-  constructor(socket: Socket, turns: Turns, clock: Clock, onProgress: () => void) {
+  constructor(socket: Socket, batcher: IoBatcher, clock: Clock, onProgress: () => void) {
     this.#socket = socket
-    this.#turns = turns
+    this.#batcher = batcher
     this.#clock = clock
     this.#onProgress = onProgress
     this.#isSecure = 'encrypted' in socket
@@ -193,10 +193,10 @@ export class Output {
    * Makes room for `sizeBytes` (at most `CHUNK_BYTES`) at the returned position of `chunk`, and counts them as written.
    */
   reserve(sizeBytes: number): number {
-    if (this.#chunk === undefined) this.#chunk = this.#turns.take()
+    if (this.#chunk === undefined) this.#chunk = this.#batcher.take()
     else if (this.#length + sizeBytes > CHUNK_BYTES) {
       this.#seal()
-      this.#chunk = this.#turns.take()
+      this.#chunk = this.#batcher.take()
     }
     const pos = this.#length
     this.#length = pos + sizeBytes
@@ -246,7 +246,7 @@ export class Output {
     this.#socket.write(sizeBytes === chunk.length ? chunk : chunk.subarray(0, sizeBytes), this.#report)
     // The system has taken the bytes already, though the write is reported later.
     if (this.#socket.writableLength === 0) {
-      this.#turns.give(chunk)
+      this.#batcher.give(chunk)
       this.#written.push(RETURNED)
       return
     }
@@ -258,7 +258,7 @@ export class Output {
   #onWritten(): void {
     const chunk = this.#written.shift()
     if (chunk === RETURNED || chunk === undefined || this.#closed) return
-    this.#turns.give(chunk)
+    this.#batcher.give(chunk)
     this.#inFlightBytes = 0
     const nowMs = this.#clock.monotonicMs()
     if (nowMs - this.#inFlightSinceMs > HTTP2_LIMITS.slowWriteMs) this.#slowUntilMs = nowMs + SLOW_FOR_MS

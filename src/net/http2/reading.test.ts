@@ -5,7 +5,7 @@ import { type Clock, REQUEST_MS } from '../../env/index.js'
 import { HTTP2_PREFACE } from '../sniff.js'
 import { realClock } from '#support/net.js'
 import { Http2Connection } from './connection.js'
-import { Turns } from './output.js'
+import { IoBatcher } from './output.js'
 import type { Http2Stream } from './stream.js'
 import { frame, POST, SETTINGS } from '#support/net/http2.js'
 
@@ -14,10 +14,10 @@ const setup = (chunkMs: number) => {
   let nowMs = 1000
   const soon: (() => void)[] = []
   const clock: Clock = { ...realClock, monotonicMs: () => nowMs, soon: (callback) => void soon.push(callback) }
-  const turns = new Turns(clock)
+  const batcher = new IoBatcher(clock)
   const read: string[] = []
   const add = (name: string): void => {
-    turns.read(
+    batcher.read(
       {
         readChunk: (chunk) => {
           read.push(chunk.toString())
@@ -87,7 +87,7 @@ t.test('pauses a socket at the unread-bytes limit', async (t) => {
   const connection = new Http2Connection({
     socket: socket as unknown as Socket,
     clock,
-    turns: new Turns(clock),
+    batcher: new IoBatcher(clock),
     owner: {
       onRequest: (stream: Http2Stream) => {
         stream.reader = {

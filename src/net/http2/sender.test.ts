@@ -2,7 +2,7 @@ import type { Socket } from 'node:net'
 import t from 'tap'
 import { realClock } from '#support/net.js'
 import { HTTP2_LIMITS } from './limits.js'
-import { Output, Turns } from './output.js'
+import { Output, IoBatcher } from './output.js'
 import { Sender } from './sender.js'
 import { Http2Stream } from './stream.js'
 
@@ -19,7 +19,7 @@ t.test('limits the output per turn even if the socket takes everything at once',
     },
   }
   const nothing = (): undefined => undefined
-  const output = new Output(socket as unknown as Socket, new Turns(realClock), realClock, nothing)
+  const output = new Output(socket as unknown as Socket, new IoBatcher(realClock), realClock, nothing)
   const sender = new Sender(output, { onQueued: nothing, onStreamEnded: nothing })
   sender.onConnectionCredit(WINDOW)
   const owner = {

@@ -5,7 +5,7 @@ import type { Socket } from 'node:net'
 import { type MemberId, hexId } from '../../base/index.js'
 import type { quoratepeer, raftpb } from '../../proto/index.js'
 import type { PreparedField } from '../hpack/index.js'
-import { Turns } from '../http2/index.js'
+import { IoBatcher } from '../http2/index.js'
 import { DialedChannel } from './dialed-channel.js'
 import { BatchWriter } from './frames.js'
 import { helloOf } from './handshake.js'
@@ -48,7 +48,7 @@ export class PeerContext {
   server: TunnelServer | undefined
   /** Set once another running process is known to be this member. From then on it is reached by no detour. */
   isCopy = false
-  #turns: Turns | undefined
+  #batcher: IoBatcher | undefined
 
   constructor(options: PeerNetworkOptions) {
     this.options = options
@@ -71,11 +71,11 @@ export class PeerContext {
     metadata?: readonly PreparedField[],
   ): DialedChannel {
     const { clock, sockets, tls, localAddress } = this.options
-    const turns = (this.#turns ??= new Turns(clock))
+    const batcher = (this.#batcher ??= new IoBatcher(clock))
     const overHttp1 = connect === undefined ? () => dialTunnel(url, this.options) : undefined
     return new DialedChannel(
       url,
-      { clock, sockets, tls, localAddress, turns, connect, overHttp1 },
+      { clock, sockets, tls, localAddress, batcher, connect, overHttp1 },
       receiveBytesMax,
       metadata,
     ).open()

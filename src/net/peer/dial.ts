@@ -6,7 +6,7 @@ import type { LookupAddress } from 'node:dns'
 import { type NetConnectOpts, type Socket, isIP } from 'node:net'
 import type { HostPort, MemberAddress } from '../../base/index.js'
 import type { Timer } from '../../env/index.js'
-import { DialedConnection, type DialedOwner, ONLY_HTTP1, ProtocolError, type Turns } from '../http2/index.js'
+import { DialedConnection, type DialedOwner, ONLY_HTTP1, ProtocolError, type IoBatcher } from '../http2/index.js'
 import { memberAddresses } from '../name-lookup.js'
 import { systemSockets } from '../sockets.js'
 import { secured } from '../tls/peer-tls.js'
@@ -14,7 +14,7 @@ import { closedFailure, connectFailure, handshakeFailure } from './dial-failure.
 import type { PeerNetworkOptions } from './options.js'
 
 export interface DialOptions extends Pick<PeerNetworkOptions, 'clock' | 'sockets' | 'tls' | 'localAddress'> {
-  readonly turns: Turns
+  readonly batcher: IoBatcher
   /**
    * Makes the connection instead of a dial.
    * @throws Error when it cannot
@@ -137,7 +137,7 @@ export class Dial {
 
   /** `carrier` is `socket`, or TLS on top of it. */
   #greet(socket: Socket, carrier: Socket): void {
-    const { clock, turns, windowBytes } = this.#options
+    const { clock, batcher, windowBytes } = this.#options
     const owner: DialedOwner = {
       onChanged: () => {
         if (!this.#sockets.has(socket)) return
@@ -151,7 +151,7 @@ export class Dial {
         else this.#onFailed(socket, error?.message ?? 'Failed to connect')
       },
     }
-    const connection = new DialedConnection(carrier, clock, turns, owner, windowBytes)
+    const connection = new DialedConnection(carrier, clock, batcher, owner, windowBytes)
     connection.open()
   }
 

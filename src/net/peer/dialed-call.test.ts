@@ -6,7 +6,7 @@ import { type AddressInfo, type Server, type Socket, createServer } from 'node:n
 import t, { type Test } from 'tap'
 import { runSeed, seededRandom, until } from '#support/base.js'
 import { HandClock } from '#support/env.js'
-import { Turns } from '../http2/index.js'
+import { IoBatcher } from '../http2/index.js'
 import { SETTINGS, frame, hex, literal, setting, uint32 } from '#support/net/http2.js'
 import { framed, realClock, textCodec } from '#support/net.js'
 import type { DialOptions } from './dial.js'
@@ -17,7 +17,7 @@ const ROUNDS = Number(process.env['FUZZ_ROUNDS'] ?? 200)
 const SEED = runSeed()
 const MIB = 1024 * 1024
 const OK = '0 ended by the remote member'
-const turns = new Turns(realClock)
+const batcher = new IoBatcher(realClock)
 
 async function listen(t: Test, server: Server): Promise<number> {
   const sockets: Socket[] = []
@@ -31,7 +31,7 @@ async function listen(t: Test, server: Server): Promise<number> {
 }
 
 const dial = (port: number, host = '127.0.0.1', more: Partial<DialOptions> = {}): DialedChannel =>
-  new DialedChannel(`http://${host}:${port}`, { clock: realClock, turns, ...more }, 16 * MIB).open()
+  new DialedChannel(`http://${host}:${port}`, { clock: realClock, batcher, ...more }, 16 * MIB).open()
 
 const serve = (t: Test, onStream: (stream: ServerHttp2Stream) => void, settings: Settings = {}): Promise<number> =>
   listen(
@@ -178,5 +178,5 @@ t.test('tries the next address of a name after one that closes, and beside one t
 t.test('explains a name without an address, and refuses a secure URL without TLS', async (t) => {
   const addressesOf = (host: string) => Promise.reject(new Error(`getaddrinfo ENOTFOUND ${host}`))
   t.equal(await call(dial(1, 'a.invalid', { addressesOf })).ended, '14 dial tcp: lookup a.invalid: no such host')
-  t.throws(() => new DialedChannel('https://a.invalid:1', { clock: realClock, turns }, 1), /no TLS for/)
+  t.throws(() => new DialedChannel('https://a.invalid:1', { clock: realClock, batcher }, 1), /no TLS for/)
 })

@@ -3,7 +3,7 @@
 
 import type { CallHeaders, Clock, MemberCall, MemberLink, ResponseListener, Timer } from '../../env/index.js'
 import { PreparedField } from '../hpack/index.js'
-import { Http2Error, Turns } from '../http2/index.js'
+import { Http2Error, IoBatcher } from '../http2/index.js'
 import type { DialOptions } from './dial.js'
 import { DialedChannel } from './dialed-channel.js'
 import { RelayedCall } from './relayed-call.js'
@@ -33,8 +33,8 @@ const CHECK_MS = 250
 /** Returns a maker of links that share their buffers. `windowBytes` is the initial window of each response. */
 export function memberLinks(clock: Clock, windowBytes: number): (target: LinkTarget) => MemberLink {
   // Requests of all clients leave in one write at the end of the turn, instead of one write for each client.
-  const turns = new Turns(clock, undefined, true)
-  return (target) => new DialedLink(target, { clock, turns, windowBytes, tls: target.tls, tunnel: target.tunnel })
+  const batcher = new IoBatcher(clock, undefined, true)
+  return (target) => new DialedLink(target, { clock, batcher, windowBytes, tls: target.tls, tunnel: target.tunnel })
 }
 
 class DialedLink implements MemberLink {

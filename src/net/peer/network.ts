@@ -31,14 +31,14 @@ import { Peer } from './peer.js'
 import { AcceptedSnapshot, IncomingSnapshots } from './snapshot-receiver.js'
 import { SnapshotSender } from './snapshot-sender.js'
 import type { AcceptedControl } from './tunnel.js'
-import { LinkTurns, type TurnsOwner } from './turns.js'
+import { LinkDriver, type LinkOwner } from './link-driver.js'
 
 const { RaftService, QueryService } = quoratepeer
 
 export const createPeerNetwork = (options: PeerNetworkOptions): RaftNetwork =>
   new GrpcPeerNetwork(new PeerContext(options))
 
-export class GrpcPeerNetwork implements RaftNetwork, LinkSurvey, NetworkHooks, ListedMembers, TurnsOwner {
+export class GrpcPeerNetwork implements RaftNetwork, LinkSurvey, NetworkHooks, ListedMembers, LinkOwner {
   readonly services: readonly Service[]
   readonly survey: LinkSurvey = this
   readonly #context: PeerContext
@@ -47,7 +47,7 @@ export class GrpcPeerNetwork implements RaftNetwork, LinkSurvey, NetworkHooks, L
   readonly #peers = new Map<MemberId, Peer>()
   #removed: ReadonlySet<MemberId> = new Set()
   #receiver: PeerReceiver<raftpb.Message> | undefined
-  readonly #turns: LinkTurns
+  readonly #driver: LinkDriver
   readonly #snapshots: IncomingSnapshots
   readonly #senders = new Map<MemberId, { readonly sender: SnapshotSender; readonly task: Promise<boolean> }>()
   #isClosed = false
@@ -57,7 +57,7 @@ export class GrpcPeerNetwork implements RaftNetwork, LinkSurvey, NetworkHooks, L
   constructor(context: PeerContext) {
     const { options } = context
     this.#context = context
-    this.#turns = new LinkTurns(context, this)
+    this.#driver = new LinkDriver(context, this)
     this.#snapshots = new IncomingSnapshots(context)
     this.#inbox = new Inbox(options.memberId, options.clock)
     this.#admitted = new AdmittedStreams(this.#context, this)
@@ -71,7 +71,7 @@ export class GrpcPeerNetwork implements RaftNetwork, LinkSurvey, NetworkHooks, L
     this.#inbox.open(receiver)
     this.#snapshots.receiver = receiver
     this.#admitted.isReady = true
-    this.#turns.open()
+    this.#driver.open()
     for (const peer of this.#peers.values()) peer.start()
   }
 
@@ -84,13 +84,13 @@ export class GrpcPeerNetwork implements RaftNetwork, LinkSurvey, NetworkHooks, L
       const peer = this.#peers.get(message.to)
       if (peer !== undefined && isForLanes(message.type)) peer.send(message)
     }
-    this.#turns.schedule()
+    this.#driver.schedule()
   }
 
   sendTraced(request: quoratepeer.TracedRequest): void {
     if (this.#isClosed) return
     for (const peer of this.#peers.values()) peer.tell(request)
-    this.#turns.schedule()
+    this.#driver.schedule()
   }
 
   activeSinceMs(id: MemberId): number | undefined {
@@ -261,7 +261,7 @@ export class GrpcPeerNetwork implements RaftNetwork, LinkSurvey, NetworkHooks, L
   }
 
   onUnreachable(id: MemberId): void {
-    this.#turns.noteUnreachable(id)
+    this.#driver.noteUnreachable(id)
   }
 
   onTooOld(id: MemberId): void {
@@ -300,7 +300,7 @@ export class GrpcPeerNetwork implements RaftNetwork, LinkSurvey, NetworkHooks, L
   async #close(): Promise<void> {
     this.#isClosed = true
     this.#context.closed.abort()
-    this.#turns.close()
+    this.#driver.close()
     this.#receiver = this.#snapshots.receiver = undefined
     this.#inbox.close()
     this.#admitted.close()

@@ -12,7 +12,7 @@ import { PEER_LIMITS } from '../peer/limits.js'
 import { isForLanes, isForwarded, isProposal } from '../peer/messages.js'
 import type { LinkReport } from '../peer/options.js'
 import { IncomingSnapshots } from '../peer/snapshot-receiver.js'
-import { LinkTurns, type TurnsOwner } from '../peer/turns.js'
+import { LinkDriver, type LinkOwner } from '../peer/link-driver.js'
 import { Dialer } from './dialer.js'
 import { EtcdPeer, type PeerEvents } from './etcd-peer.js'
 import { type EndpointOwner, type StreamTaker, respond } from './endpoints.js'
@@ -30,7 +30,7 @@ export interface LinksOwner {
   onProtocol(id: MemberId, isEtcd: boolean): void
 }
 
-export class EtcdLinks implements PeerEvents, EndpointOwner, TurnsOwner {
+export class EtcdLinks implements PeerEvents, EndpointOwner, LinkOwner {
   readonly #context: PeerContext
   readonly #owner: LinksOwner
   readonly #parts: StreamReaderParts
@@ -38,7 +38,7 @@ export class EtcdLinks implements PeerEvents, EndpointOwner, TurnsOwner {
   readonly #peers = new Map<MemberId, EtcdPeer>()
   #removed: ReadonlySet<MemberId> = new Set()
   #receiver: PeerReceiver<raftpb.Message> | undefined
-  readonly #turns: LinkTurns
+  readonly #driver: LinkDriver
   readonly #uploads = new Set<Promise<boolean>>()
   readonly #closed = new AbortController()
   #wasRemoved = false
@@ -46,14 +46,14 @@ export class EtcdLinks implements PeerEvents, EndpointOwner, TurnsOwner {
   constructor(context: PeerContext, owner: LinksOwner) {
     this.#context = context
     this.#owner = owner
-    this.#turns = new LinkTurns(context, this)
+    this.#driver = new LinkDriver(context, this)
     this.#snapshots = new IncomingSnapshots(context)
     this.#parts = { context, dialer: new Dialer(context), complaints: new Complaints(context) }
   }
 
   open(receiver: PeerReceiver<raftpb.Message>): void {
     this.#receiver = this.#snapshots.receiver = receiver
-    this.#turns.open()
+    this.#driver.open()
   }
 
   isEtcd(id: MemberId): boolean {
@@ -84,7 +84,7 @@ export class EtcdLinks implements PeerEvents, EndpointOwner, TurnsOwner {
     const isBound = isProposal(message.type) && message.logTerm !== NO_TERM
     if (isBound || !isForLanes(message.type)) return
     this.#peers.get(message.to)?.send(message)
-    this.#turns.schedule()
+    this.#driver.schedule()
   }
 
   /** See `PeerNetwork.sendSnapshot`. */
@@ -135,7 +135,7 @@ export class EtcdLinks implements PeerEvents, EndpointOwner, TurnsOwner {
 
   async close(): Promise<void> {
     this.#closed.abort(new Error('the network is closed'))
-    this.#turns.close()
+    this.#driver.close()
     this.#receiver = this.#snapshots.receiver = undefined
     for (const peer of this.#peers.values()) this.#drop(peer)
     this.#parts.dialer.close()
@@ -203,7 +203,7 @@ export class EtcdLinks implements PeerEvents, EndpointOwner, TurnsOwner {
   }
 
   onUnreachable(id: MemberId): void {
-    this.#turns.noteUnreachable(id)
+    this.#driver.noteUnreachable(id)
   }
 
   onProtocol(id: MemberId, isEtcd: boolean): void {

@@ -7,7 +7,7 @@ import { listenSpecs } from '../address.js'
 import { opensslCiphers } from './cipher-suites.js'
 import { ServicePort } from '../service-port.js'
 import { createGrpcServer } from '../grpc/index.js'
-import { Turns } from '../http2/index.js'
+import { IoBatcher } from '../http2/index.js'
 import { getFromMember } from '../http-client.js'
 import { DialedCall } from '../peer/dialed-call.js'
 import { DialedChannel } from '../peer/dialed-channel.js'
@@ -72,7 +72,7 @@ const serve = async (t: Test, tls: TlsSettings) => {
 
 /** Makes a call as members do, and returns the response or the error. */
 const sayAsMember = (url: string, tls: PeerDialTls): Promise<string> => {
-  const channel = new DialedChannel(url, { clock: realClock, turns: new Turns(realClock), tls }, 100).open()
+  const channel = new DialedChannel(url, { clock: realClock, batcher: new IoBatcher(realClock), tls }, 100).open()
   return new Promise<string>((resolve) => {
     const listener = { onReply: resolve, onWritable: () => undefined, onEnd: resolve }
     new DialedCall(channel, path('Say'), textCodec, listener).write(Buffer.from('hello'), true)

@@ -26,7 +26,7 @@ import {
 } from '../../storage/index.js'
 import type { DiskStep, StartStep } from './plan.js'
 import { FIRST_STATE_FILE } from './formation/first-state.js'
-import { removeRecord } from './rebuild-record.js'
+import { removeRecord } from './replacement-record.js'
 import { type DirectorySurvey, isTemporary } from './survey.js'
 
 export interface DiskParts extends Omit<ImportParts, 'serverVersion'> {

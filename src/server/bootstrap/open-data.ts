@@ -30,7 +30,7 @@ import type { CompactionObserver, Restore } from '../../core/mvcc/index.js'
 import type { ServerEnvironment } from '../environment.js'
 import type { Resources } from '../resources.js'
 import type { StartReport } from '../start-report.js'
-import type { StoreMemory } from '../store-memory.js'
+import type { StoreMemory } from '../memory/store-memory.js'
 import type { DataDir } from './data-dir.js'
 
 export interface OpenData {

@@ -1,7 +1,7 @@
 // Pairs of features that meet in a start. test/sim/start-plan.test.ts checks the rules that hold for all of them.
 import t from 'tap'
 import { FileLocked } from '../../env/index.js'
-import { foresee } from './forecast.js'
+import { foresee } from '../forecast.js'
 import type { Intent, Learnt } from './plan.js'
 import { EMPTY_DIRECTORY, type DirectorySurvey } from './survey.js'
 import { DATABASES, LOGS, PLAIN_FLAGS, STORES, recordOf } from '#support/server/bootstrap.js'

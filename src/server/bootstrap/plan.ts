@@ -8,7 +8,7 @@ import { type FirstStart, SnapshotLost } from '../../member/index.js'
 import { WalCorrupt } from '../../storage/index.js'
 import { ImportRefused } from '../import/index.js'
 import type { FoundLog } from './log-survey.js'
-import type { RebuildRecord } from './rebuild-record.js'
+import type { ReplacementRecord } from './replacement-record.js'
 import type { DirectorySurvey } from './survey.js'
 
 /** The flags that a plan depends on, and the circumstances of the start. */
@@ -87,9 +87,9 @@ export type StartStep =
   /** Steps that ask other members. */
   | { readonly kind: 'check membership' | 'bootstrap' | 'join' | 'find cluster' }
   | { readonly kind: 'begin replacement'; readonly corruption: Error }
-  | { readonly kind: 'replace'; readonly record: RebuildRecord }
+  | { readonly kind: 'replace'; readonly record: ReplacementRecord }
   /** `record`: undefined for the log of a lost bootstrap. */
-  | { readonly kind: 'set data aside'; readonly record: RebuildRecord | undefined }
+  | { readonly kind: 'set data aside'; readonly record: ReplacementRecord | undefined }
   | { readonly kind: 'restore'; readonly start: FirstStart & { readonly kind: 'new' } }
   /** `start`: undefined for a member with a log that is not joining. `order` is recorded once the member is forced. */
   | {
@@ -241,7 +241,7 @@ const hasLostEnd = ({ wal, store, database }: DirectorySurvey): boolean =>
 /** A disk that corrupts a member's data twice within a day will do it again, and needs an operator. */
 const REPEAT_MS = 24 * 60 * 60_000
 
-export const isRepeat = (record: RebuildRecord | undefined, nowMs: number): boolean =>
+export const isRepeat = (record: ReplacementRecord | undefined, nowMs: number): boolean =>
   record !== undefined &&
   record.stage !== 'replacing' &&
   record.reason !== 'empty' &&

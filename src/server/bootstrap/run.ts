@@ -20,12 +20,12 @@ import { planJoin, planNew, planRestart } from './new-member.js'
 import { type OpenData, type OpenParts, openData, withRemedies } from './open-data.js'
 import { type Learnt, type StartStep, intentOf, nextStep, seals } from './plan.js'
 import { setOldDataAside } from './replace/old-data.js'
-import type { Rebuild } from './replace/rebuild.js'
+import type { SelfReplacement } from './replace/self-replacement.js'
 import type { DirectorySurvey } from './survey.js'
 
 export interface BootstrapParts extends OpenParts {
   readonly fetch: FetchPage
-  readonly rebuild: Rebuild
+  readonly rebuild: SelfReplacement
   readonly known?: KnownCluster
   /** Cluster formation of a member that finds its cluster by itself. */
   readonly formation: Formation | undefined
@@ -33,7 +33,7 @@ export interface BootstrapParts extends OpenParts {
   readonly firstState: FirstState | undefined
 }
 
-type Environment = Pick<
+type StepEnvironment = Pick<
   ServerEnvironment,
   'clock' | 'directories' | 'fs' | 'logger' | 'lookup' | 'metrics' | 'onFatal' | 'peers' | 'signal'
 >
@@ -44,7 +44,7 @@ type Outcome = { readonly data: OpenData } | { readonly learnt: Learnt; readonly
 /** `resources` gets the store and the log. A failure leaves nothing open. */
 export async function bootstrap(
   config: ServerConfig,
-  env: Environment,
+  env: StepEnvironment,
   parts: BootstrapParts,
   resources: Resources,
 ): Promise<OpenData> {
@@ -91,7 +91,7 @@ async function run(
   step: Exclude<StartStep, { kind: 'refuse' }>,
   survey: DirectorySurvey,
   config: ServerConfig,
-  env: Environment,
+  env: StepEnvironment,
   parts: BootstrapParts,
   resources: Resources,
 ): Promise<Outcome> {
@@ -147,7 +147,7 @@ async function open(
   { start: first, isForced, order }: StartStep & { kind: 'open' },
   survey: DirectorySurvey,
   config: ServerConfig,
-  env: Environment,
+  env: StepEnvironment,
   parts: BootstrapParts,
   resources: Resources,
 ): Promise<OpenData> {
@@ -174,7 +174,7 @@ async function open(
  * Turns the failures from which the plan continues into knowledge.
  * @throws all others
  */
-function learnFrom(error: unknown, { kind }: StartStep, { logger }: Environment): Outcome {
+function learnFrom(error: unknown, { kind }: StartStep, { logger }: StepEnvironment): Outcome {
   if (error instanceof BootstrapLost) {
     logger.warn('removing a log without content', { error })
     return { learnt: { isBootstrapLost: true } }
@@ -215,7 +215,7 @@ async function withSpace<T>(
 }
 
 /** Lets etcd and earlier releases use the directory after a first start with keys that has failed. */
-async function removeUnusedKeyring(dataDir: DataDir, { logger }: Environment): Promise<void> {
+async function removeUnusedKeyring(dataDir: DataDir, { logger }: StepEnvironment): Promise<void> {
   try {
     const survey = await dataDir.survey()
     if (survey.keyring === 'unused') await dataDir.change({ kind: 'remove keyring' }, survey)

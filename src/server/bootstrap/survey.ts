@@ -23,7 +23,7 @@ import {
   surveyLog,
 } from '../../storage/index.js'
 import { type FoundLog, findLog } from './log-survey.js'
-import { type RebuildRecord, readRecord } from './rebuild-record.js'
+import { type ReplacementRecord, readRecord } from './replacement-record.js'
 
 export interface DirectorySurvey {
   /** Refusal of the log's lock, while another process holds it. */
@@ -47,7 +47,7 @@ export interface DirectorySurvey {
   readonly database: DatabaseSurvey | { readonly kind: 'unknown'; readonly error: WalCorrupt }
   /** An import has kept etcd's files and was interrupted before its end. */
   readonly isImportUnfinished: boolean
-  readonly record: RebuildRecord | undefined
+  readonly record: ReplacementRecord | undefined
   /** Names of the files that record orders. */
   readonly orders: readonly string[]
 }

@@ -6,8 +6,6 @@ import { quote } from './go-text.js'
 import { type DeferredLine, line } from './outcome.js'
 import type { Settings } from './settings.js'
 
-export type Environment = Readonly<Record<string, string | undefined>>
-
 export interface EnvironmentResult {
   readonly lines: readonly DeferredLine[]
   /** Error of the last invalid value in the order of the flag names, as etcd reports it. */
@@ -22,7 +20,7 @@ const NAMES_BY_TEXT = [...FLAG_NAMES].sort()
 const SECRET: ReadonlySet<FlagName> = new Set<FlagName>(['discovery-password', 'discovery-user'])
 
 /** Applies `env` to the settings that the command line left unset. An empty variable counts as missing. */
-export const applyEnvironment = (env: Environment, settings: Settings): EnvironmentResult => {
+export const applyEnvironment = (env: NodeJS.ProcessEnv, settings: Settings): EnvironmentResult => {
   const lines: DeferredLine[] = []
   const fromCommandLine = new Set(FLAG_NAMES.filter((name) => settings.isSet(name)).map(variableOf))
   const used = new Set<string>()

@@ -7,7 +7,7 @@ import { parseCommandLine } from './command-line.js'
 import { type ReadFile, applyConfigFile } from './config-file.js'
 import { type DefaultHost, fillDefaultCluster } from './default-cluster.js'
 import { MILLISECOND_NS, SECOND_NS } from './duration.js'
-import { type Environment, applyEnvironment } from './environment.js'
+import { applyEnvironment } from './environment.js'
 import { applySuccessors, deprecationLines, removedFlagsProblem } from './successors.js'
 import { quote } from './go-text.js'
 import { type RuntimeNames, versionText } from './help.js'
@@ -41,7 +41,7 @@ const RAFT_TIMEOUT_MIN_NS = 5 * SECOND_NS
  */
 export const loadConfig = (
   argv: readonly string[],
-  env: Environment,
+  env: NodeJS.ProcessEnv,
   readFile: ReadFile,
   platform: Platform = UNKNOWN_PLATFORM,
 ): ConfigOutcome => {
@@ -72,7 +72,7 @@ class Loading {
     this.#settings = settings
   }
 
-  readFlags(env: Environment): ExitOutcome | undefined {
+  readFlags(env: NodeJS.ProcessEnv): ExitOutcome | undefined {
     const settings = this.#settings
     const removed = removedFlagsProblem(settings)
     if (removed !== undefined) return this.refuse(removed)

@@ -1,6 +1,6 @@
 // Controls that embedded servers and clusters share: client, clock, faults and fixtures.
 
-import { LinkedClient, ServerLinks } from '../../client/index.js'
+import { LinkedClient, ServerChannel } from '../../client/index.js'
 import { stayAwake, systemClock } from '../../host/index.js'
 import { type MemoryDisk } from '../../storage/index.js'
 import type { Embedded } from './api.js'
@@ -24,7 +24,7 @@ export interface ControlParts {
 export function createControls({ members, clock, disk, stop }: ControlParts): Embedded {
   // The client uses real time: advancing the clock only affects the servers.
   const links = members.map((member) => new LocalLink(() => member.channel))
-  const client = new LinkedClient(new ServerLinks({ links, clock: systemClock, stayAwake, timeoutMs: TIMEOUT_MS }))
+  const client = new LinkedClient(new ServerChannel({ links, clock: systemClock, stayAwake, timeoutMs: TIMEOUT_MS }))
   const slowDisk = (delayMs: number): void => {
     if (disk === undefined) throw new Error('only the log and the store in memory can be slowed down')
     if (!(delayMs >= 0)) throw new RangeError('a delay is 0 or more milliseconds')

@@ -1,6 +1,6 @@
 export { type DatabaseSurvey, measureDatabase, findDatabase, surveyDatabase } from './database-survey.js'
 export { type ImportParts, finishImport, importEtcd, sourceOf } from './import-etcd.js'
-export { type DatabaseWish, KeptDatabase } from './kept-database.js'
+export { type KeepDecision, KeptDatabase } from './kept-database.js'
 export { moveLog } from './log-move.js'
 export { type EtcdDirectory, Original } from './original.js'
 export { ReceivedDatabase } from './received-database.js'

@@ -54,7 +54,7 @@ const REST_MS = 1
 /** Pause before a joining member starts its first file again, after a received snapshot has aborted it. */
 const AGAIN_MS = 100
 
-export interface DatabaseWish {
+export interface KeepDecision {
   readonly keep: boolean
   /** Reason for the log line. */
   readonly reason: string
@@ -74,7 +74,7 @@ export interface KeptDatabaseParts {
   /** Greatest age of the file; undefined: by its size. */
   readonly intervalMs: number | undefined
   /** Reports whether the file is wanted now; undefined leaves that as it is. */
-  readonly wish: () => Promise<DatabaseWish | undefined>
+  readonly wish: () => Promise<KeepDecision | undefined>
 }
 
 export type KeptMember = Pick<Member, 'applied' | 'capture' | 'snapshotLog'>
@@ -98,7 +98,7 @@ export class KeptDatabase {
   readonly #path: string
   #member: KeptMember | undefined
   #timer: Timer | undefined
-  #wish: DatabaseWish = { keep: false, reason: '' }
+  #wish: KeepDecision = { keep: false, reason: '' }
   /** Cluster version at the last query of the wish. */
   #wishVersion: string | undefined
   /** The member had no state at its start. */

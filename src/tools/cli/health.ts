@@ -20,8 +20,6 @@ import {
 import { JSON_FLAG, wantsJson } from './common/format.js'
 import { type CommandHelp, helpText, usageText } from './common/run.js'
 
-export type Environment = Readonly<Record<string, string | undefined>>
-
 const NAME = 'quorate health'
 const WRONG_ARGUMENTS = 2
 
@@ -60,7 +58,7 @@ const SCHEMES = /^(?:http|unix)s?:/
 const PRINTED_MAX = 4_096
 
 export interface HealthCommandOptions {
-  readonly env?: Environment
+  readonly env?: NodeJS.ProcessEnv
   readonly print?: (text: string, stream: 'stdout' | 'stderr') => void
 }
 
@@ -112,7 +110,7 @@ export const health = async (
 }
 
 /** Reads the ETCDCTL_ variables only for endpoints: a container's check of itself must not follow them to others. */
-function parseWords(words: readonly string[], env: Environment): ParsedFlags {
+function parseWords(words: readonly string[], env: NodeJS.ProcessEnv): ParsedFlags {
   const parsed = parseFlags(FLAGS, words)
   if (parsed.kind !== 'ok' || parsed.args.length > 0) return parsed
   const hasEndpoints = parsed.flags.isGiven('endpoints')
@@ -122,7 +120,7 @@ function parseWords(words: readonly string[], env: Environment): ParsedFlags {
 }
 
 /** @throws Error for wrong arguments */
-async function checksOf(flags: FlagValues, args: readonly string[], env: Environment): Promise<Checks> {
+async function checksOf(flags: FlagValues, args: readonly string[], env: NodeJS.ProcessEnv): Promise<Checks> {
   const listed = flags.list('endpoints')
   if (args.length > (listed.length > 0 ? 0 : 1)) throw new Error('health takes either one URL or --endpoints')
   const given = await tlsOf(flags)
@@ -156,7 +154,7 @@ async function checksOf(flags: FlagValues, args: readonly string[], env: Environ
  * URL of the listener, derived from the server's variables: the first of `listeners` that is set. Addresses that mean
  * every interface are replaced by the loopback.
  */
-export const ownUrl = (env: Environment, listeners: readonly string[] = LISTENERS): string => {
+export const ownUrl = (env: NodeJS.ProcessEnv, listeners: readonly string[] = LISTENERS): string => {
   const lists = listeners.map((name) => (env[name] ?? '').split(',').map((url) => url.trim()))
   const urls = lists.map((list) => list.filter((url) => SCHEMES.test(url))).find((list) => list.length > 0) ?? []
   // Prefer URLs without TLS, which need no certificate. Socket files come last, as they may be relative to another
@@ -182,7 +180,7 @@ const causeOf = (error: unknown): string => {
 }
 
 /** Certificate and key of the server itself, for servers that require client certificates. */
-export const ownPair = (env: Environment): { cert?: Buffer; key?: Buffer } => {
+export const ownPair = (env: NodeJS.ProcessEnv): { cert?: Buffer; key?: Buffer } => {
   const pair = ['ETCD_CLIENT_', 'ETCD_'].map((prefix) => [env[`${prefix}CERT_FILE`], env[`${prefix}KEY_FILE`]] as const)
   const [cert = '', key = ''] = pair.find(([cert = '', key = '']) => cert !== '' && key !== '') ?? []
   return cert === '' ? {} : { cert: readFileSync(cert), key: readFileSync(key) }

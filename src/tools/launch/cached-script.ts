@@ -22,7 +22,7 @@ import {
 import { createRequire } from 'node:module'
 import { basename, dirname, join } from 'node:path'
 import { Script } from 'node:vm'
-import { type Environment, cacheDirectory, removeOld } from './compiled-code.js'
+import { cacheDirectory, removeOld } from './compiled-code.js'
 
 export type Exports = Readonly<Record<string, unknown>>
 
@@ -44,7 +44,7 @@ const V8_HEADER_BYTES = 16
  * it, or from `cacheDirectory`. Missing code is written there: for `whole` at once and with every function, so that it
  * does not depend on the work of this process; for `used` by `keep`, which V8 accepts only if no flag has changed.
  */
-export function loadScript(path: string, extent: Extent, env: Environment = process.env): LoadedScript {
+export function loadScript(path: string, extent: Extent, env: NodeJS.ProcessEnv = process.env): LoadedScript {
   const files = new BorrowedFiles()
   const { script, keep } = compiled(path, extent, env, files)
   files.release()
@@ -57,7 +57,7 @@ export function loadScript(path: string, extent: Extent, env: Environment = proc
 function compiled(
   path: string,
   extent: Extent,
-  env: Environment,
+  env: NodeJS.ProcessEnv,
   files: BorrowedFiles,
 ): { readonly script: Script; readonly keep?: () => void } {
   const source = files.read(path, '(function (exports, require, module, __filename, __dirname) {', '\n})')

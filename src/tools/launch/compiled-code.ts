@@ -4,8 +4,6 @@ import { existsSync, lstatSync, mkdirSync, readdirSync, rmSync, statSync } from 
 import * as nodeModule from 'node:module'
 import { isAbsolute, join, resolve } from 'node:path'
 
-export type Environment = Readonly<Record<string, string | undefined>>
-
 const KEPT_MS = 30 * 24 * 3600 * 1000
 /** Write permission of the group and of others. */
 const WRITABLE_BY_OTHERS = 0o022
@@ -14,7 +12,7 @@ const WRITABLE_BY_OTHERS = 0o022
  * Lets Node.js 22.1 and later cache the ES modules of the subcommands in `cacheDirectory`. If NODE_COMPILE_CACHE is
  * set, Node.js uses that directory by itself. Never fails: without a directory the code is compiled.
  */
-export const useCompiledCode = (env: Environment = process.env): void => {
+export const useCompiledCode = (env: NodeJS.ProcessEnv = process.env): void => {
   // Older versions lack the function.
   const enable: unknown = Reflect.get(nodeModule, 'enableCompileCache')
   if (typeof enable !== 'function' || env['NODE_COMPILE_CACHE'] !== undefined) return
@@ -40,7 +38,7 @@ export const removeOld = (directory: string, nowMs: number): void => {
  * Code in it is executed, so it must belong to the user that runs the program, and be writable only by that user.
  * Returns undefined when there is none and it cannot be created.
  */
-export const cacheDirectory = (env: Environment, userId = process.getuid?.()): string | undefined => {
+export const cacheDirectory = (env: NodeJS.ProcessEnv, userId = process.getuid?.()): string | undefined => {
   const { NODE_COMPILE_CACHE: named = '', XDG_CACHE_HOME: chosen = '', HOME: home = '' } = env
   if (userId === undefined) return undefined
   try {

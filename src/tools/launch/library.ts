@@ -5,7 +5,6 @@ import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { runInThisContext } from 'node:vm'
 import { type Exports as Library, loadScript } from './cached-script.js'
-import type { Environment } from './compiled-code.js'
 import { platformProblem } from './platforms.js'
 
 type Start = (...options: readonly unknown[]) => Promise<unknown>
@@ -18,7 +17,11 @@ const KEEP_AFTER_MS = 50
  * bundled into one file with it.
  * @throws Error with advice if the native packages have no build for this platform
  */
-export const loadLibrary = (directory: string, plainly: () => Library, env: Environment = process.env): Library => {
+export const loadLibrary = (
+  directory: string,
+  plainly: () => Library,
+  env: NodeJS.ProcessEnv = process.env,
+): Library => {
   try {
     const path = join(directory, 'library.cjs')
     if (!isOwnRealm() || !existsSync(path)) return plainly()

@@ -4,7 +4,7 @@
 //   bytes   bytes copied into typed arrays
 //   reads   blocking reads of rows
 import type { HandClock } from '#support/env.js'
-import { KeyRecord } from '#src/core/mvcc/key-record.js'
+import { KeyRecord } from '#src/core/mvcc/keys/key-record.js'
 
 export interface Work {
   items: number

@@ -8,7 +8,7 @@
 //   4. The programs end, and the clients close while they join a queue. No key, watcher, stream or timer may be left.
 
 import { seededRandom } from '#support/base.js'
-import { type Link, LinkedClient, ServerLinks } from '#src/client/index.js'
+import { type Link, LinkedClient, ServerChannel } from '#src/client/index.js'
 import { MEMBER } from '#src/env/index.js'
 import type { EtcdClient } from '#src/index.js'
 import { ProcessClock, Timeline } from './clock.js'
@@ -266,4 +266,4 @@ export class World {
 }
 
 const clientOver = (links: readonly Link[], clock: ProcessClock): EtcdClient =>
-  new LinkedClient(new ServerLinks({ links, clock, stayAwake: () => () => undefined, timeoutMs: 10_000 }))
+  new LinkedClient(new ServerChannel({ links, clock, stayAwake: () => () => undefined, timeoutMs: 10_000 }))

@@ -3,7 +3,7 @@
 import type { MethodDescriptor } from '#src/api/invoker/index.js'
 import { Code, type MemberCall, type Status } from '#src/env/index.js'
 import { PreparedField } from '#src/net/hpack/index.js'
-import { Turns } from '#src/net/http2/index.js'
+import { IoBatcher } from '#src/net/http2/index.js'
 import type { DialOptions } from '#src/net/peer/dial.js'
 import { DialedChannel } from '#src/net/peer/dialed-channel.js'
 import { RelayedCall } from '#src/net/peer/relayed-call.js'
@@ -58,7 +58,7 @@ export class Client {
     this.#world = world
     this.#clock = clock
     const sockets = world.network.socketsOf(CLIENT_HOST, clock)
-    this.#dial = { clock, sockets, turns: new Turns(clock), windowBytes: 65_535 }
+    this.#dial = { clock, sockets, batcher: new IoBatcher(clock), windowBytes: 65_535 }
   }
 
   sleep(ms: number): Promise<void> {

@@ -13,8 +13,8 @@ import '#src/server/limits/index.js'
 import '#src/storage/encryption/index.js'
 import '#src/storage/values/sealed-store.js'
 import { DiskDataDir } from '#src/server/bootstrap/disk-data-dir.js'
-import { KeyRecord } from '#src/core/mvcc/key-record.js'
-import { Rebuild } from '#src/server/bootstrap/replace/rebuild.js'
+import { KeyRecord } from '#src/core/mvcc/keys/key-record.js'
+import { SelfReplacement } from '#src/server/bootstrap/replace/self-replacement.js'
 import { SpaceGuard } from '#src/member/space-guard.js'
 import { DiskSpace } from '#src/server/disk/disk-space.js'
 import { SegmentReader } from '#src/storage/wal/segment-reader.js'
@@ -27,10 +27,10 @@ export const BUGS = {
   'a lock key is taken over without a write': () => patch(KeysInUse.prototype, 'isKept', () => () => true),
   'a removed member gives up its data without proof': () =>
     patch(
-      Rebuild.prototype,
+      SelfReplacement.prototype,
       'checkRemoved',
       (original) =>
-        function (this: Rebuild) {
+        function (this: SelfReplacement) {
           return original.call(this, undefined)
         },
     ),

@@ -2,8 +2,8 @@
 
 import type { Index } from '#src/base/index.js'
 import type { BackendRow } from '#src/env/index.js'
-import type { Bootstrapped } from '#src/server/bootstrap/wiring.js'
-import { MemberWiring } from '#src/server/member-wiring.js'
+import type { Bootstrapped } from '#src/server/wiring/bootstrap.js'
+import { MemberWiring } from '#src/server/wiring/member.js'
 import { DiskStore } from '#src/storage/values/disk-store.js'
 import { Wal } from '#src/storage/wal/wal.js'
 import { patch } from './patch.js'

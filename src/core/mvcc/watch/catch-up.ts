@@ -18,7 +18,7 @@
 // New watchers reach the queue through arrivals.ts.
 
 import { EventBatch, type Watcher, WatcherGroup, WatcherState } from './watcher.js'
-import { Arrivals } from './arrivals.js'
+import { ResumingWatchers } from './resuming.js'
 import { UNITS_PER_BYTE, UNITS_PER_EVENT } from './cost.js'
 import { EventReader } from './event-reader.js'
 import type { SharedEvent } from './event.js'
@@ -110,29 +110,29 @@ export class CatchUp {
    * `nextRevision` is the one after the batch.
    */
   readonly #outbox = new Set<Watcher>()
-  readonly #arrivals: Arrivals
+  readonly #resuming: ResumingWatchers
   readonly #scratch: Set<Watcher>[] = []
   #pass: Pass | undefined = undefined
 
   constructor(host: CatchUpHost) {
     this.#host = host
     this.#limits = host.limits
-    this.#arrivals = new Arrivals(host.limits.passWatchers, host.limits.arrivalUnits)
+    this.#resuming = new ResumingWatchers(host.limits.passWatchers, host.limits.arrivalUnits)
   }
 
   /** Number of watchers queued or passing. */
   get size(): number {
-    return this.#arrivals.waiting.size + this.#queue.size + this.#outbox.size + (this.#pass?.members.size ?? 0)
+    return this.#resuming.waiting.size + this.#queue.size + this.#outbox.size + (this.#pass?.members.size ?? 0)
   }
 
   get hasWork(): boolean {
     if (this.#outbox.size > 0) return true
-    return this.#pass === undefined ? this.#queue.size > 0 || this.#arrivals.isDue : !this.#pass.isWaiting
+    return this.#pass === undefined ? this.#queue.size > 0 || this.#resuming.isDue : !this.#pass.isWaiting
   }
 
   /** Whether a watcher that arrives now may have to wait for a tick. */
   get isGathering(): boolean {
-    return this.#arrivals.isSpent || this.#pass?.hasArrivals === true
+    return this.#resuming.isSpent || this.#pass?.hasArrivals === true
   }
 
   /** Like `add`, for a watcher that was just created. */
@@ -140,12 +140,12 @@ export class CatchUp {
     if (watcher.stream.full) return this.#park(watcher)
     watcher.state = WatcherState.queued
     watcher.isNew = true
-    this.#arrivals.add(watcher)
+    this.#resuming.add(watcher)
   }
 
   /** A pass that outlasts a tick does not renew the allowance, or such passes would follow each other without a gap. */
   tick(): void {
-    if (this.#pass?.hasArrivals !== true) this.#arrivals.renew()
+    if (this.#pass?.hasArrivals !== true) this.#resuming.renew()
   }
 
   /** Queues a watcher that needs `nextRevision` and later; parks it when its stream is full. */
@@ -162,7 +162,7 @@ export class CatchUp {
 
   /** Removes a queued or passing watcher and drops its collected events. */
   delete(watcher: Watcher): void {
-    this.#arrivals.waiting.delete(watcher)
+    this.#resuming.waiting.delete(watcher)
     this.#queue.delete(watcher)
     this.#outbox.delete(watcher)
     this.#pass?.delete(watcher)
@@ -182,7 +182,7 @@ export class CatchUp {
       else if (pass.members.size === 0) this.#pass = undefined
       else if (!pass.isWaiting) {
         const cost = this.#read(pass)
-        if (pass.hasArrivals) this.#arrivals.spend(cost)
+        if (pass.hasArrivals) this.#resuming.spend(cost)
         left -= cost
       }
     }
@@ -195,7 +195,7 @@ export class CatchUp {
   #begin(): number {
     const { history } = this.#host
     const { passWatchers, passRevisions, batchBytes, batchBytesMin, passBytes } = this.#limits
-    const arrived = this.#arrivals.moveTo(this.#queue)
+    const arrived = this.#resuming.moveTo(this.#queue)
     const candidates: Watcher[] = []
     let seen = 0
     for (const watcher of this.#queue) {

@@ -1,7 +1,7 @@
 // The history as the hub may read it. A watcher that the hub itself delays must not lose events to a compaction that
 // follows at once, so holds keep the compaction from removing anything. They share one pin, and end when it expires.
 
-import type { ExpiryCause, PinHolder } from '../read-pins.js'
+import type { ExpiryCause, PinHolder } from '../read/read-pins.js'
 import type { WatchSource } from './source.js'
 
 /** Keeps the state at `revision` and all later changes readable while `count` is positive. */

@@ -1,7 +1,7 @@
 // The interface between watch hub and store. The store implements it; the hub uses nothing else of it.
 
 import type { Key } from '../../../base/index.js'
-import type { PinHolder } from '../read-pins.js'
+import type { PinHolder } from '../read/read-pins.js'
 
 /** One change of one key. The record and its bytes are frozen: many watchers share them. */
 export interface Change {

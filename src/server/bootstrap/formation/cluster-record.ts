@@ -4,7 +4,7 @@
 import { hexId } from '../../../base/index.js'
 import type { FileSystem } from '../../../env/index.js'
 import { writeWhole } from '../../../storage/index.js'
-import { readRecord } from '../rebuild-record.js'
+import { readRecord } from '../replacement-record.js'
 import { type Bootstrap, clusterIdOf } from './decide.js'
 import { type ClusterRecord, decodeBootstrap, decodeClusterRecord, encodeClusterRecord } from './codec.js'
 

@@ -2,7 +2,7 @@
 // Other releases read it, so the keys and their order are fixed, also where the types use other names.
 
 import { type KeptLog, asLogEnd } from '../../../member/index.js'
-import { isObject, objectOf } from '../rebuild-record.js'
+import { isObject, objectOf } from '../replacement-record.js'
 import type { ProbeResponse, Bootstrap, AgreedMember, BootstrapPlan, FormationStage } from './decide.js'
 import type { TokenReport } from './tokens.js'
 

@@ -70,11 +70,14 @@ export class BootstrapLost extends Error {
   override readonly name = 'BeginningLost'
 }
 
-type Environment = Pick<ServerEnvironment, 'clock' | 'fs' | 'logger' | 'lookup' | 'random' | 'resolver' | 'signal'>
+type FormationEnvironment = Pick<
+  ServerEnvironment,
+  'clock' | 'fs' | 'logger' | 'lookup' | 'random' | 'resolver' | 'signal'
+>
 
 export class Formation {
   readonly #config: ServerConfig
-  readonly #env: Environment
+  readonly #env: FormationEnvironment
   readonly #parts: FormationParts
   readonly #lister: SlotLister
   #urls: SlotUrls
@@ -84,7 +87,7 @@ export class Formation {
   #recalled: Bootstrap | undefined
   #member: Member | undefined
 
-  constructor(config: ServerConfig, env: Environment, parts: FormationParts) {
+  constructor(config: ServerConfig, env: FormationEnvironment, parts: FormationParts) {
     this.#config = config
     this.#env = env
     this.#parts = parts

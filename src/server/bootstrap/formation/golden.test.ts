@@ -1,6 +1,6 @@
 // Texts that earlier releases write to their data directories and send to each other. They must never change.
 import t from 'tap'
-import { decodeRecord, encodeRecord } from '../rebuild-record.js'
+import { decodeRecord, encodeRecord } from '../replacement-record.js'
 import { UNREAD, clusterIdOf } from './decide.js'
 import {
   decodeProbeResponse,

@@ -27,7 +27,7 @@ const CAUSE_PAUSE_MS = 250
 /** Number of removals that are remembered; the oldest go first. */
 export const REMOVALS_MAX = 1024
 
-type Environment = Pick<ServerEnvironment, 'clock' | 'fs' | 'logger' | 'peers' | 'signal'>
+type KnownClusterEnvironment = Pick<ServerEnvironment, 'clock' | 'fs' | 'logger' | 'peers' | 'signal'>
 type Identity = Pick<Started, 'memberId' | 'clusterId'>
 type RunningMember = Pick<Member, 'id'> & {
   readonly state: { readonly membership: Pick<Member['state']['membership'], 'members' | 'removedIds'> }
@@ -35,7 +35,7 @@ type RunningMember = Pick<Member, 'id'> & {
 
 export class KnownCluster implements ClusterFacts {
   readonly #config: ServerConfig
-  readonly #env: Environment
+  readonly #env: KnownClusterEnvironment
   readonly #fetch: FetchPage
   /** The record has a file. A member in memory has none. */
   readonly #isOnDisk: boolean
@@ -54,7 +54,7 @@ export class KnownCluster implements ClusterFacts {
   #timer: Timer | undefined
   #isClosed = false
 
-  constructor(config: ServerConfig, env: Environment, fetch: FetchPage, isOnDisk = true) {
+  constructor(config: ServerConfig, env: KnownClusterEnvironment, fetch: FetchPage, isOnDisk = true) {
     this.#config = config
     this.#env = env
     this.#fetch = fetch

@@ -33,15 +33,15 @@ export interface SlotListing {
 
 export type ListingOutcome = SlotListing | { readonly unknown: string }
 
-type Environment = Pick<ServerEnvironment, 'clock' | 'logger' | 'lookup' | 'resolver' | 'signal'>
+type ListingEnvironment = Pick<ServerEnvironment, 'clock' | 'logger' | 'lookup' | 'resolver' | 'signal'>
 
 export class SlotLister {
   readonly #config: ServerConfig
-  readonly #env: Environment
+  readonly #env: ListingEnvironment
   #discovery: DiscoveryView | undefined
   #registered: { readonly atMs: number; readonly outcome: ListingOutcome } | undefined
 
-  constructor(config: ServerConfig, env: Environment) {
+  constructor(config: ServerConfig, env: ListingEnvironment) {
     this.#config = config
     this.#env = env
   }

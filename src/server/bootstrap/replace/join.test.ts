@@ -8,7 +8,7 @@ import { type MemberRecord, encodeMemberJson, errors, etcdserverpb, quoratepeer 
 import type { FetchPage } from '../existing-cluster.js'
 import { make } from '#support/server.js'
 import { type JoinParts, joinCluster } from './join.js'
-import { type RebuildRecord, decodeRecord, encodeRecord } from '../rebuild-record.js'
+import { type ReplacementRecord, decodeRecord, encodeRecord } from '../replacement-record.js'
 import type { AskPeer } from './replace.js'
 
 const urlOf = (id: bigint): string => `http://m${id}:2380`
@@ -42,7 +42,7 @@ const silent = new PeerUnavailable('no answer in time')
 
 /** `outcomes` by member, in order; the last one is repeated. `members`: those that the cluster lists later on. */
 const setup = (outcomes: Record<string, Answer[]>, members: readonly MemberRecord[] = EXISTING.members) => {
-  const records: RebuildRecord[] = []
+  const records: ReplacementRecord[] = []
   const asked: { readonly by: bigint; readonly to: bigint; readonly durable: bigint | undefined }[] = []
   const waits: (string | undefined)[] = []
   const ask: AskPeer = async (as, { id }, _method, request) => {
@@ -80,7 +80,7 @@ const setup = (outcomes: Record<string, Answer[]>, members: readonly MemberRecor
     eventHistory: { did: () => undefined, waits: (_task, why) => void (why !== waits.at(-1) && waits.push(why)) },
     write: async (record) => void records.push(record),
   }
-  const join = (last?: RebuildRecord): Promise<void> => joinCluster(EXISTING, last, CONFIG, parts)
+  const join = (last?: ReplacementRecord): Promise<void> => joinCluster(EXISTING, last, CONFIG, parts)
   return { join, records, asked, waits }
 }
 

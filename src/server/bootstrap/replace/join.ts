@@ -8,7 +8,7 @@ import { readQueryStatus } from '../../../member/index.js'
 import { type MemberRecord, computeMemberId, errors, quoratepeer } from '../../../proto/index.js'
 import { isRemovalReport } from '../../../net/index.js'
 import { type ExistingCluster, clusterWithId } from '../existing-cluster.js'
-import type { RebuildRecord } from '../rebuild-record.js'
+import type { ReplacementRecord } from '../replacement-record.js'
 import { type AskPeer, MEMBERS_LIMIT_MS, type ReplaceParts, urlsBeside } from './replace.js'
 
 const PAUSE_MS = 1_000
@@ -32,7 +32,7 @@ export interface JoinParts extends ReplaceParts {
   readonly random: Pick<Random, 'uint64'>
   readonly eventHistory: EventHistory
   /** Makes the record durable. */
-  readonly write: (record: RebuildRecord) => Promise<void>
+  readonly write: (record: ReplacementRecord) => Promise<void>
 }
 
 /**
@@ -41,7 +41,7 @@ export interface JoinParts extends ReplaceParts {
  */
 export async function joinCluster(
   existing: ExistingCluster,
-  last: RebuildRecord | undefined,
+  last: ReplacementRecord | undefined,
   config: JoinConfig,
   parts: JoinParts,
 ): Promise<void> {
@@ -77,10 +77,10 @@ export async function joinCluster(
 }
 
 const isOfSameJoin = (
-  last: RebuildRecord | undefined,
+  last: ReplacementRecord | undefined,
   { clusterId }: ExistingCluster,
   config: JoinConfig,
-): last is RebuildRecord =>
+): last is ReplacementRecord =>
   last?.reason === 'empty' &&
   last.stage === 'replacing' &&
   last.clusterId === clusterId &&
@@ -92,9 +92,9 @@ async function newRecord(
   { clusterId }: ExistingCluster,
   config: JoinConfig,
   { clock, random, write }: Pick<JoinParts, 'clock' | 'random' | 'write'>,
-): Promise<RebuildRecord> {
+): Promise<ReplacementRecord> {
   const peerUrls = ownUrls(config)
-  const record: RebuildRecord = {
+  const record: ReplacementRecord = {
     stage: 'replacing',
     reason: 'empty',
     beganMs: clock.wallMs(),
@@ -130,7 +130,7 @@ type JoinOutcome =
 
 /** Asks all members at once: only the leader decides, and a repeated request changes nothing. */
 async function requestJoin(
-  { newId, clusterId, peerUrls, isVoter }: RebuildRecord,
+  { newId, clusterId, peerUrls, isVoter }: ReplacementRecord,
   token: string,
   others: readonly PeerEndpoint[],
   { name, requestTimeoutMs, maxLearners }: JoinConfig,

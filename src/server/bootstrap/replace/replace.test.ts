@@ -4,7 +4,7 @@ import { type Clock, Code, PeerUnavailable } from '../../../env/index.js'
 import { queryStatus } from '../../../member/index.js'
 import { encodeMemberJson, errors, quoratepeer } from '../../../proto/index.js'
 import type { FetchPage } from '../existing-cluster.js'
-import { decodeRecord, encodeRecord } from '../rebuild-record.js'
+import { decodeRecord, encodeRecord } from '../replacement-record.js'
 import { type AskPeer, NotReplaced, isRemoved, isReplaced, recordOf, replaceMember } from './replace.js'
 
 const MEMBERS = [1n, 2n, 3n].map((id) => ({ id: id as MemberId, peerUrls: [`http://m${id}:2380`], isLearner: false }))

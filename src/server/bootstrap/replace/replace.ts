@@ -20,7 +20,7 @@ import { recordedClusterId } from '../formation/cluster-record.js'
 import { fetchClusterRecord } from '../formation/probe.js'
 import type { FoundLog } from '../log-survey.js'
 import { lossRefusal, whyLoss } from './loss.js'
-import type { RebuildReason, RebuildRecord } from '../rebuild-record.js'
+import type { RebuildReason, ReplacementRecord } from '../replacement-record.js'
 
 /** Timeout of asking one address for the members. */
 export const MEMBERS_LIMIT_MS = 2_000
@@ -67,7 +67,7 @@ export async function planReplacement(
   reason: RebuildReason,
   config: ServerConfig,
   { fs, clock, fetch }: Omit<ReplaceParts, 'ask'>,
-): Promise<RebuildRecord> {
+): Promise<ReplacementRecord> {
   const { identity, peerUrls } = await surveyLog(fs, config.walDir, config.snapDir)
   const own = urlTexts(config.advertisePeerUrls)
   const urls = urlsBeside(peerUrls, config)
@@ -101,7 +101,7 @@ export interface OwnMembership {
 
 /** Returns this member's identity by its log, or by a join that has not begun one yet. */
 export async function ownMembership(
-  record: RebuildRecord | undefined,
+  record: ReplacementRecord | undefined,
   config: ServerConfig,
   fs: FileSystem,
 ): Promise<OwnMembership | undefined> {
@@ -208,7 +208,7 @@ export function urlsBeside(
 }
 
 /** Tells whether the other members report that the old member was removed. Returns false if none responds. */
-export async function isReplaced({ oldId, clusterId, others }: RebuildRecord, fetch: FetchPage): Promise<boolean> {
+export async function isReplaced({ oldId, clusterId, others }: ReplacementRecord, fetch: FetchPage): Promise<boolean> {
   const urls = others.flatMap((peer) => peer.urls)
   const cluster = await clusterWithId(hexId(clusterId), urls, MEMBERS_LIMIT_MS, fetch)
   return cluster !== undefined && cluster.members.every(({ id }) => id !== oldId)
@@ -220,7 +220,7 @@ export function recordOf(
   clusterId: ClusterId,
   members: readonly { readonly id: MemberId; readonly peerUrls: readonly string[]; readonly isLearner: boolean }[],
   beganMs: number,
-): RebuildRecord {
+): ReplacementRecord {
   const old = members.find(({ id }) => id === oldId)!
   return {
     stage: 'replacing',
@@ -240,7 +240,7 @@ export function recordOf(
  * @throws NotReplaced
  */
 export async function replaceMember(
-  record: RebuildRecord,
+  record: ReplacementRecord,
   { clock, ask, signal }: Pick<ReplaceParts, 'clock' | 'ask' | 'signal'>,
   requestTimeoutMs: number,
 ): Promise<void> {

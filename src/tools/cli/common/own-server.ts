@@ -2,7 +2,7 @@
 
 import { readFileSync } from 'node:fs'
 import type { ClientOptions } from '../../../client/index.js'
-import { type Environment, ownPair, ownUrl } from '../health.js'
+import { ownPair, ownUrl } from '../health.js'
 import type { FlagValues } from './flags.js'
 
 const LISTENERS = ['ETCD_LISTEN_CLIENT_URLS']
@@ -23,7 +23,11 @@ export interface OwnServer {
  * verified, since it need not name the loopback address. Other members are verified with the server's CA; without a
  * CA, they get no password.
  */
-export const ownServer = (connection: Connection, flags: FlagValues, env: Environment = process.env): OwnServer => {
+export const ownServer = (
+  connection: Connection,
+  flags: FlagValues,
+  env: NodeJS.ProcessEnv = process.env,
+): OwnServer => {
   const endpoint = ownUrl(env, LISTENERS)
   const isSecure = /^(?:http|unix)s:/.test(endpoint)
   if (!isSecure || TLS_FLAGS.some((name) => flags.isGiven(name))) {

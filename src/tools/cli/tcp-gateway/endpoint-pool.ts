@@ -44,8 +44,8 @@ export class EndpointPool {
     const priority = Math.min(...active.map((endpoint) => endpoint.priority))
     const best = active.filter((endpoint) => endpoint.priority === priority)
     const weightless = best.filter(({ weight }) => weight === 0)
-    const isTheirTurn = weightless.length > 0 && this.#random.below(WEIGHTLESS_SHARE) === 0
-    return weightless.length === best.length || isTheirTurn ? this.#nextOf(weightless) : this.#byWeight(best)
+    const isWeightlessNext = weightless.length > 0 && this.#random.below(WEIGHTLESS_SHARE) === 0
+    return weightless.length === best.length || isWeightlessNext ? this.#nextOf(weightless) : this.#byWeight(best)
   }
 
   get failed(): readonly PooledEndpoint[] {

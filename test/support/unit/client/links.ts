@@ -4,7 +4,7 @@ import { HandClock } from '../env.js'
 import { etcdserverpb } from '#src/proto/index.js'
 import { LinkedClient } from '#src/client/etcd-client.js'
 import { type Link, type LinkOptions, type MethodOf, NotSent, type ServiceName, errorOf } from '#src/client/link.js'
-import { ServerLinks } from '#src/client/links.js'
+import { ServerChannel } from '#src/client/channel.js'
 
 const CANCELED = 1
 
@@ -121,7 +121,7 @@ export class FakeMember implements Link {
 export interface FakeCluster {
   readonly clock: HandClock
   readonly members: readonly [FakeMember, FakeMember, FakeMember]
-  readonly links: ServerLinks
+  readonly channel: ServerChannel
   readonly client: LinkedClient
   /** Moves the clock until the promise has settled. Returns its result and the time that it took. */
   readonly timed: <T>(promise: Promise<T>) => Promise<{ readonly result: T; readonly ms: number }>
@@ -133,7 +133,7 @@ export const fakeCluster = (size = 3, endpoints = ['a', 'b', 'c']): FakeCluster 
   const member = (i: number): FakeMember => new FakeMember(endpoints[i] ?? '', clock)
   const members = [member(0), member(1), member(2)] as const
   const stayAwake = () => (): void => undefined
-  const links = new ServerLinks({ links: members.slice(0, size), clock, timeoutMs: 30_000, stayAwake })
+  const channel = new ServerChannel({ links: members.slice(0, size), clock, timeoutMs: 30_000, stayAwake })
   const timed: FakeCluster['timed'] = async (promise) => {
     const startMs = clock.monotonicMs()
     let endMs: number | undefined
@@ -143,5 +143,5 @@ export const fakeCluster = (size = 3, endpoints = ['a', 'b', 'c']): FakeCluster 
     if (endMs === undefined) throw new Error('not within a minute')
     return { result: await promise, ms: endMs - startMs }
   }
-  return { clock, members, links, client: new LinkedClient(links), timed }
+  return { clock, members, channel, client: new LinkedClient(channel), timed }
 }

@@ -6,7 +6,7 @@ import { HpackDecoder, PreparedField } from '#src/net/hpack/index.js'
 import { HTTP2_PREFACE } from '#src/net/sniff.js'
 import { Http2Connection } from '#src/net/http2/connection.js'
 import { HTTP2_LIMITS } from '#src/net/http2/limits.js'
-import { Turns } from '#src/net/http2/output.js'
+import { IoBatcher } from '#src/net/http2/output.js'
 import { FRAME_HEAD_BYTES, readUint31, readUint32, writeFrameHead, writeUint32 } from '#src/net/http2/protocol.js'
 import type { Http2Request } from '#src/net/http2/request.js'
 import type { Http2Stream } from '#src/net/http2/stream.js'
@@ -193,7 +193,7 @@ export async function serveBare(clock: Clock, concurrentStreamsMax = 100): Promi
   const sockets: Socket[] = []
   const events: string[] = []
   const streams: Http2Stream[] = []
-  const turns = new Turns(clock)
+  const batcher = new IoBatcher(clock)
   const respond = (stream: Http2Stream, sizeBytes: number, trailers: boolean): void => {
     stream.respond(RESPONSE_FIELDS, false)
     stream.write(Buffer.alloc(0), Buffer.alloc(sizeBytes, 'x'))
@@ -219,7 +219,7 @@ export async function serveBare(clock: Clock, concurrentStreamsMax = 100): Promi
     onClosed: (connection: Http2Connection) => connections.delete(connection),
   }
   const server: Server = createServer({ noDelay: true }, (socket) => {
-    const connection = new Http2Connection({ socket, clock, turns, owner, concurrentStreamsMax })
+    const connection = new Http2Connection({ socket, clock, batcher, owner, concurrentStreamsMax })
     connections.add(connection)
     sockets.push(socket)
     connection.open()

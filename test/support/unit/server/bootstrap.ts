@@ -4,7 +4,7 @@ import { NO_MEMBER, clusterId, index } from '#src/base/index.js'
 import { StoreFileCorrupt } from '#src/env/index.js'
 import { BboltCorrupt, NO_VOLUME, WalCorrupt } from '#src/storage/index.js'
 import type { Intent } from '#src/server/bootstrap/plan.js'
-import type { RebuildRecord } from '#src/server/bootstrap/rebuild-record.js'
+import type { ReplacementRecord } from '#src/server/bootstrap/replacement-record.js'
 import type { DirectorySurvey } from '#src/server/bootstrap/survey.js'
 
 const NOW_MS = 1e12
@@ -75,7 +75,11 @@ export const LOGS = {
   corrupt: { kind: 'corrupt', error: DATABASES.unknown.error },
 } as const satisfies Record<string, DirectorySurvey['wal']>
 
-export const recordOf = (stage: RebuildRecord['stage'], reason: RebuildRecord['reason'], ageMs = 0): RebuildRecord => ({
+export const recordOf = (
+  stage: ReplacementRecord['stage'],
+  reason: ReplacementRecord['reason'],
+  ageMs = 0,
+): ReplacementRecord => ({
   stage,
   reason,
   beganMs: NOW_MS - ageMs,

@@ -1,6 +1,5 @@
 // Helpers of this directory's tests.
 
-import type { Environment } from '#src/server/config/environment.js'
 import { type Platform, UNKNOWN_PLATFORM, loadConfig } from '#src/server/config/load-config.js'
 import type { ConfigOutcome, ExitOutcome, DeferredLine, RunOutcome } from '#src/server/config/outcome.js'
 
@@ -10,7 +9,7 @@ const noFiles = (path: string): Uint8Array => {
 
 export interface Given {
   readonly argv?: readonly string[]
-  readonly env?: Environment
+  readonly env?: NodeJS.ProcessEnv
   /** Content of the configuration file `c.yml`; if set, the file is used. */
   readonly file?: string | Uint8Array
   readonly platform?: Partial<Platform>

@@ -3,7 +3,7 @@
 import { crc32c } from '@node-rs/crc32'
 import { compareBytes, type Key, type LeaseId } from '#src/base/index.js'
 import { encodeKeyValue, encodeTombstone, valueOf } from '#src/proto/index.js'
-import { type RangeQuery, SortOrder, SortTarget } from '#src/core/mvcc/range.js'
+import { type RangeQuery, SortOrder, SortTarget } from '#src/core/mvcc/read/range.js'
 import { writeRevisionKey } from '#src/core/mvcc/revision-key.js'
 import type { RangeOutcome } from '../mvcc.js'
 

@@ -3,7 +3,7 @@
 import { bytesOfKey, type Key, NO_LEASE } from '#src/base/index.js'
 import { closeSource, type Status } from '#src/env/index.js'
 import { encodeDeletion, encodeKeyValue, etcdserverpb, keyOfKeyValue, modRevisionOf, mvccpb } from '#src/proto/index.js'
-import type { PinHolder } from '#src/core/mvcc/read-pins.js'
+import type { PinHolder } from '#src/core/mvcc/read/read-pins.js'
 import { LargeWatchResponse } from '#src/core/mvcc/watch/large-response.js'
 import {
   type Change,

@@ -1,0 +1,379 @@
+// Runs compactions in the order of their requests, in slices between reads and writes. Stages: wait for reads below the
+// revision, pass over the chunks (sweep.ts), prune the index, record the end.
+//
+// Three rules keep it ahead of the writers:
+// - It pauses after each batch of revisions, as etcd does, but not while it is *behind*: until it has visited twice
+//   the bytes written since it began. Then it also takes half of the event loop's time (background.ts).
+// - It waits for the backend only because of its own rows, which may fill half of each commit.
+// - Compactions that were requested while another one ran share one pass. As in etcd they store no hash.
+//
+// A defragmentation repeats the last finished compaction, and rewrites every chunk that has a dead revision. It is a
+// series of short passes, each within the room that the backend grants, so a compaction waits for one of them at most.
+
+import { type Key, formatMs, humanBytes } from '../../../base/index.js'
+import { type Backend, type Clock, type Logger, type TaskQueue, schedulerOf } from '../../../env/index.js'
+import type { Chunk } from '../log/chunk-directory.js'
+import { type CompactionHashes, STEP_REVISIONS } from './hash.js'
+import { FIRST_KEY, type KeyIndex, OPEN_END } from '../keys/key-index.js'
+import { LOST_PUTS_KEY } from '../keys/lost-puts.js'
+import { ReadAhead } from '../log/read-ahead.js'
+import type { ReadPins } from '../read/read-pins.js'
+import { revisionKey } from '../revision-key.js'
+import type { RevisionLog } from '../log/revision-log.js'
+import { awaitSteps, type Steps } from '../slices.js'
+import { survivorSteps, WALK_STEP } from './survivors.js'
+import { type Rewriting, Sweep } from './sweep.js'
+
+export const SCHEDULED_COMPACT_KEY = 'scheduledCompactRev'
+export const FINISHED_COMPACT_KEY = 'finishedCompactRev'
+
+/** The pass pauses while more of its own bytes wait to be written than this, and than bytes of the writers. */
+const UNWRITTEN_BYTES_MAX = 8 * 1024 * 1024
+/** Bytes that a pass visits for each byte written meanwhile. The store then grows by half at most during a pass. */
+const LEAD = 2
+/**
+ * Row bytes that one pass of a defragmentation visits, and that a compaction on a low disk changes before it asks
+ * again.
+ */
+const STRETCH_BYTES = 64 * 1024 * 1024
+
+/** Receives figures about compactions, for the metrics. */
+export interface CompactionObserver {
+  /** Called after each slice of a pass with its duration. */
+  onSlice(tookMs: number): void
+  /** Called at the end of a compaction; `tookMs` includes its pauses. */
+  onFinished(tookMs: number): void
+}
+
+export interface CompactorParts {
+  readonly index: KeyIndex
+  readonly log: RevisionLog
+  readonly pins: ReadPins
+  readonly hashes: CompactionHashes
+  readonly backend: Backend
+  readonly clock: Clock
+  readonly logger: Logger
+  /** Revisions between two pauses of a pass that is not behind. */
+  readonly batchLimit: number
+  /** Length of such a pause. */
+  readonly sleepMs: number
+  /** Called when rows wait to be committed. */
+  readonly onRows: () => void
+  readonly onFailure: (error: unknown) => void
+  readonly observer: CompactionObserver | undefined
+  /** Returns the sizes of the store, for the log. */
+  readonly sizes: () => { readonly allocatedBytes: number; readonly inUseBytes: number }
+}
+
+/** Revision from which a defragmentation continues. */
+type Position = Pick<Chunk, 'main' | 'sub'>
+
+interface Waiter {
+  /** Batch number or revision to wait for. */
+  readonly at: number
+  readonly resolve: () => void
+}
+
+export class Compactor {
+  readonly #parts: CompactorParts
+  readonly #runner: TaskQueue
+  readonly #defragmentRunner: TaskQueue
+  /** The last defragmentation; they run one at a time. Never rejects. */
+  #defragmented: Promise<void> = Promise.resolve()
+  /** Resolves when all passes requested so far are over, written or not. */
+  #passes: Promise<void> = Promise.resolve()
+  #written: Promise<void> = Promise.resolve()
+  #flushWaiters: Waiter[] = []
+  #finishWaiters: Waiter[] = []
+  #writtenBatch = 0
+  #scheduled: number
+  #finished: number
+  /** The batch with the row that records the end of the newest finished compaction. */
+  #finishedBatch = 0
+  /** The newest compaction that waits for no read. */
+  #unblocked = -1
+  /** Cost of the passes' row changes that the backend does not have yet, by batch, oldest first. */
+  readonly #unwritten = new Map<number, number>()
+  /** Size that the log would have now without the writes since the current compaction began. */
+  #baseBytes = 0
+  #visitedBytes = 0
+  #isHurried = false
+  #stopped = false
+  #wake: (() => void) | undefined
+  /** Counts revisions removed so far. */
+  removed = 0
+
+  /**
+   * `scheduled` and `finished` are the revisions of the compaction last begun and last ended, as recorded in the
+   * backend; -1 for none.
+   */
+  constructor(parts: CompactorParts, scheduled: number, finished: number) {
+    this.#parts = parts
+    this.#runner = schedulerOf(parts.clock).queue('background', { isUrgent: () => this.#isBehind })
+    this.#defragmentRunner = schedulerOf(parts.clock).queue('background', { isUrgent: () => this.isBusy })
+    this.#scheduled = scheduled
+    this.#finished = finished
+    this.#beginCounting()
+  }
+
+  /** Reports whether a compaction runs or waits. */
+  get isBusy(): boolean {
+    return this.#scheduled > this.#finished && !this.#stopped
+  }
+
+  /** Bytes written to the log since the current compaction began. */
+  get addedBytes(): number {
+    return this.#parts.log.rowBytes - this.#baseBytes
+  }
+
+  get #isBehind(): boolean {
+    return this.#isHurried || this.#visitedBytes < LEAD * this.addedBytes
+  }
+
+  /** Has the current compaction count as behind until its end. */
+  hurry(): void {
+    this.#isHurried = this.isBusy
+    this.#wake?.()
+  }
+
+  /**
+   * Begins a compaction at `at`; `previous` was the compact revision before. Rows change only in later turns, in
+   * batches after (or with) the row that records the beginning. Resolves when the pass is written to the backend, or
+   * when the compactor stops.
+   */
+  schedule(at: number, previous: number): Promise<void> {
+    const storesHash = this.#scheduled === this.#finished
+    this.#scheduled = at
+    const { index, log, pins } = this.#parts
+    if (storesHash) this.#beginCounting()
+    // No new read starts below the compact revision.
+    const released = pins.releasedBelow(at, 'compaction', () => !this.#isHurried)
+    const unblocked = released.then(() => (this.#unblocked = Math.max(this.#unblocked, at)))
+    log.queueRow('meta', Buffer.from(SCHEDULED_COMPACT_KEY), revisionKey(at, 0))
+    if (index.lost.compact(at)) log.queueRow('meta', LOST_PUTS_KEY, index.lost.encode())
+    // A failed pass leaves everything readable and is resumed at the next start.
+    const pass = Promise.all([this.#passes, unblocked])
+      .then(async () => {
+        if (this.#stopped || this.#finished >= at) return
+        await this.#runner.runAsync(storesHash ? this.#steps(at, previous) : this.#steps(this.#unblocked, undefined))
+      })
+      .catch(this.#parts.onFailure)
+    // The next pass does not wait until this one is written: batches keep their order, and a write may be 100 ms away.
+    this.#passes = pass
+    this.#written = pass.then(() => this.#writtenUpTo(this.#finishedBatch))
+    return this.#written
+  }
+
+  /**
+   * Resolves when no row of the backend holds a revision that the compactions requested so far remove.
+   * @throws Error when the disk has no room, or the compactor stops first
+   */
+  defragment(): Promise<void> {
+    const done = this.#defragmented.then(() => this.#defragment())
+    this.#defragmented = done.catch(() => undefined)
+    return done
+  }
+
+  /** Resolves when the pass of the compaction at `at` is over, or when the compactor stops. */
+  finished(at: number): Promise<void> {
+    if (this.#stopped || this.#finished >= at) return Promise.resolve()
+    return new Promise((resolve) => {
+      this.#finishWaiters.push({ at, resolve })
+    })
+  }
+
+  /** Resolves when all compactions requested so far are written. */
+  idle(): Promise<void> {
+    return this.#written
+  }
+
+  /** Reports that the backend has all batches up to `batch`. */
+  flushed(batch: number): void {
+    this.#writtenBatch = batch
+    for (const number of this.#unwritten.keys()) if (number <= batch) this.#unwritten.delete(number)
+    this.#flushWaiters = release(this.#flushWaiters, batch)
+  }
+
+  /** Stops at the next pause; the next start resumes the rest. */
+  async stop(): Promise<void> {
+    this.#stopped = true
+    this.#wake?.()
+    this.flushed(Infinity)
+    this.#finishWaiters = release(this.#finishWaiters, Infinity)
+    await this.#written
+    await this.#passes
+  }
+
+  async #defragment(): Promise<void> {
+    const { backend, log, onFailure } = this.#parts
+    await this.#written
+    for (let from: Position | undefined = { main: 0, sub: 0 }; from && log.deadBytes > 0 && !this.#stopped;) {
+      const start: Position = from
+      const bytesMax = (await backend.makeRoom?.()) ?? Infinity
+      const pass = this.#passes.then(() => this.#defragmentRunner.runAsync(this.#defragmentSteps(start, bytesMax)))
+      this.#passes = pass.then(() => undefined, onFailure)
+      from = await pass
+      await this.#writtenUpTo(Math.max(0, ...this.#unwritten.keys()))
+    }
+    if (this.#stopped) throw new Error('defragmentation was interrupted: the store was closed or replaced')
+  }
+
+  /** Writes about `bytesMax` at most. Returns the position for the next pass; undefined at the end. */
+  *#defragmentSteps(from: Position, bytesMax: number): Steps<Position | undefined> {
+    const { index, log, backend } = this.#parts
+    const rows = new ReadAhead(log, backend, this.#finished)
+    const pos = Math.max(0, log.placeOf(from.main, from.sub) - 1)
+    const sweep = new Sweep(index, log, rows, this.#finished, undefined, pos)
+    try {
+      while (!this.#stopped && sweep.changedBytes < bytesMax && sweep.visitedBytes < STRETCH_BYTES) {
+        const wait = sweep.prepare() ?? this.#roomInBatch()
+        if (wait === undefined && this.#step(sweep, STEP_REVISIONS, 'any dead', bytesMax)) return undefined
+        yield wait
+      }
+      const { next } = sweep
+      log.endReplacing()
+      return next
+    } finally {
+      yield* rows.closeSteps()
+    }
+  }
+
+  #beginCounting(): void {
+    this.#baseBytes = this.#parts.log.rowBytes
+    this.#visitedBytes = 0
+    this.#isHurried = false
+  }
+
+  /** Compacts at `at`. Stores the hash if `previous`, the compact revision before, is given. */
+  *#steps(at: number, previous: number | undefined): Steps<void> {
+    const { index, log, backend, hashes, logger, clock, observer } = this.#parts
+    const begun = clock.monotonicMs()
+    const rule = previous === undefined ? undefined : { previous, filtered: yield* survivorSteps(index, at, true) }
+    const rows = new ReadAhead(log, backend, at)
+    const sweep = new Sweep(index, log, rows, at, rule)
+    try {
+      yield* this.#sweepSteps(sweep)
+    } finally {
+      yield* rows.closeSteps()
+    }
+    for (let from: Key | undefined = FIRST_KEY; from !== undefined;) {
+      if (this.#stopped) return
+      from = prune(index, from, at)
+      if (from !== undefined) yield
+    }
+    this.#beginCounting()
+    this.#finished = at
+    this.#finishWaiters = release(this.#finishWaiters, at)
+    log.queueRow('meta', Buffer.from(FINISHED_COMPACT_KEY), revisionKey(at, 0))
+    if (index.lost.forget(at, sweep.keptLost)) log.queueRow('meta', LOST_PUTS_KEY, index.lost.encode())
+    // Read before the owner hears of the row, since it may begin that batch at once.
+    this.#finishedBatch = log.nextBatch
+    this.#parts.onRows()
+    const hash = sweep.hash()
+    if (hash !== undefined) hashes.store(hash)
+    observer?.onFinished(clock.monotonicMs() - begun)
+    const { allocatedBytes, inUseBytes } = this.#parts.sizes()
+    logger.info('finished scheduled compaction', {
+      'compact-revision': at,
+      took: formatMs(clock.monotonicMs() - begun),
+      'number-of-keys-compacted': sweep.removed,
+      ...(hash !== undefined && { hash: hash.hash }),
+      'current-db-size-bytes': allocatedBytes,
+      'current-db-size': humanBytes(allocatedBytes),
+      'current-db-size-in-use-bytes': inUseBytes,
+      'current-db-size-in-use': humanBytes(inUseBytes),
+      removed: sweep.removed,
+      'took-ms': Math.round(clock.monotonicMs() - begun),
+    })
+  }
+
+  *#sweepSteps(sweep: Sweep): Steps<void> {
+    const { batchLimit, sleepMs, backend, clock, observer } = this.#parts
+    let rewriting: Rewriting = 'half dead'
+    let changedBytesMax = backend.spareBytes === undefined ? Infinity : 0
+    for (let batchEnd = batchLimit; !this.#stopped;) {
+      if (sweep.changedBytes >= changedBytesMax) {
+        const spareBytes = yield* awaitSteps(backend.spareBytes!())
+        rewriting = spareBytes > 0 ? 'half dead' : 'none'
+        changedBytesMax = sweep.changedBytes + (spareBytes > 0 ? spareBytes : STRETCH_BYTES)
+        continue
+      }
+      const wait = sweep.prepare() ?? this.#roomInBatch()
+      if (wait !== undefined) {
+        yield wait
+        continue
+      }
+      const startedMs = clock.monotonicMs()
+      const isOver = this.#step(sweep, batchEnd - sweep.visited, rewriting, changedBytesMax)
+      this.#visitedBytes = sweep.visitedBytes
+      observer?.onSlice(clock.monotonicMs() - startedMs)
+      if (isOver) return
+      // A batch of large values takes several steps.
+      const isBatchOver = sweep.visited >= batchEnd
+      if (isBatchOver) batchEnd = sweep.visited + batchLimit
+      yield isBatchOver && sleepMs > 0 && !this.#isBehind ? this.#pause() : undefined
+    }
+  }
+
+  /** Returns true when the pass is over. */
+  #step(sweep: Sweep, revisionsMax: number, rewriting: Rewriting, changedBytesMax: number): boolean {
+    const { log, onRows } = this.#parts
+    const { removed, changedBytes } = sweep
+    const { rowBytes, nextBatch } = log
+    const isOver = sweep.step(revisionsMax, rewriting, changedBytesMax)
+    this.removed += sweep.removed - removed
+    this.#baseBytes += log.rowBytes - rowBytes
+    if (sweep.changedBytes > changedBytes)
+      this.#unwritten.set(nextBatch, (this.#unwritten.get(nextBatch) ?? 0) + sweep.changedBytes - changedBytes)
+    if (log.queuedRows > 0) onRows()
+    return isOver
+  }
+
+  /** Returns a promise for the next commit while too many of the passes' own rows are unwritten. */
+  #roomInBatch(): Promise<void> | undefined {
+    const { log } = this.#parts
+    let ownBytes = 0
+    for (const bytes of this.#unwritten.values()) ownBytes += bytes
+    if (ownBytes <= Math.max(UNWRITTEN_BYTES_MAX, (log.pendingBytes + log.writingBytes) / 2)) return undefined
+    return this.#writtenUpTo(this.#writtenBatch + 1)
+  }
+
+  #writtenUpTo(batch: number): Promise<void> {
+    if (this.#stopped || this.#writtenBatch >= batch) return Promise.resolve()
+    return new Promise((resolve) => {
+      this.#flushWaiters.push({ at: batch, resolve })
+    })
+  }
+
+  #pause(): Promise<void> {
+    return new Promise((resolve) => {
+      const timer = this.#parts.clock.after(this.#parts.sleepMs, () => {
+        this.#wake = undefined
+        resolve()
+      })
+      this.#wake = () => {
+        timer.cancel()
+        resolve()
+      }
+    })
+  }
+}
+
+/** Resolves the waiters for `at` and below, and returns the others. */
+const release = (waiters: readonly Waiter[], at: number): Waiter[] => {
+  for (const waiter of waiters) if (waiter.at <= at) waiter.resolve()
+  return waiters.filter((waiter) => waiter.at > at)
+}
+
+/**
+ * Removes the revisions that a compaction at `at` drops from some keys of the index. Returns the key to continue from,
+ * undefined at the end.
+ */
+function prune(index: KeyIndex, from: Key, at: number): Key | undefined {
+  const gone: Key[] = []
+  const next = index.walk(from, OPEN_END, WALK_STEP, (record) => {
+    if (!record.compact(at)) gone.push(record.key)
+  })
+  for (const key of gone) index.remove(key)
+  return next
+}

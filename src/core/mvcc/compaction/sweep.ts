@@ -1,0 +1,243 @@
+// One pass over the chunks: hashes their revisions, drops dead chunks, and rewrites others without their dead
+// revisions.
+
+import { KeyValueView } from '../../../proto/index.js'
+import { Chunk } from '../log/chunk-directory.js'
+import {
+  CHUNK_BYTES,
+  CHUNK_ENTRY_BYTES,
+  ChunkBuilder,
+  type ChunkView,
+  isDead,
+  markDead,
+  SMALL_CHUNK_BYTES,
+} from '../log/chunk.js'
+import { digestsOf, type HashKvResult, RevisionHasher, STEP_BYTES, STEP_REVISIONS } from './hash.js'
+import type { KeyIndex } from '../keys/key-index.js'
+import type { KeyRecord } from '../keys/key-record.js'
+import { RevisionSet } from '../keys/lost-puts.js'
+import type { ReadAhead } from '../log/read-ahead.js'
+import type { RevisionLog } from '../log/revision-log.js'
+import { Survivors } from './survivors.js'
+
+/** Cost of a changed chunk for the batch that commits it, besides its bytes. */
+const CHANGE_BYTES = 2048
+
+/** Inputs of a compaction's hash. */
+export interface HashRule {
+  /** The compact revision before this compaction. */
+  readonly previous: number
+  /** Whether some revision at or below the new compact revision stays. */
+  readonly filtered: boolean
+}
+
+/**
+ * Chunks with live revisions that a step rewrites: none (a compaction on a low disk), the half-dead and small ones (a
+ * compaction), or also those with any dead revision (a defragmentation).
+ */
+export type Rewriting = 'none' | 'half dead' | 'any dead'
+
+/** Result of the pass for one chunk. */
+interface Verdict {
+  readonly dead: Uint8Array
+  readonly deadCount: number
+  /** Bytes that the dead revisions take in the row. */
+  readonly deadBytes: number
+}
+
+/**
+ * Processes the rows at or below `at`. The index is pruned only after the pass, since it tells which revisions the
+ * compaction keeps. The pass goes upwards, so that after a crash no put is visible whose tombstone was removed.
+ */
+export class Sweep {
+  readonly #index: KeyIndex
+  readonly #log: RevisionLog
+  readonly #at: number
+  readonly #rows: ReadAhead
+  readonly #survivors: Survivors
+  /** Rule of the hash; undefined when the pass makes none. */
+  readonly #rule: HashRule | undefined
+  readonly #hasher = new RevisionHasher()
+  /** Second hasher, which includes lost puts; undefined when there are none. */
+  readonly #whole: RevisionHasher | undefined
+  /** Lost puts that stay. */
+  readonly keptLost = new RevisionSet()
+  readonly #kv = new KeyValueView()
+  /** Position of the next chunk. Only passes move chunks, and passes run one after the other. */
+  #pos: number
+  /** Number of revisions removed by the pass so far. */
+  removed = 0
+  /** Number of revisions that the pass has looked at, and the size of their rows. */
+  visited = 0
+  visitedBytes = 0
+  /** Cost of the row changes so far for the backend. */
+  changedBytes = 0
+
+  /** `pos`: position of the first chunk. */
+  constructor(index: KeyIndex, log: RevisionLog, rows: ReadAhead, at: number, rule: HashRule | undefined, pos = 0) {
+    this.#pos = pos
+    this.#index = index
+    this.#log = log
+    this.#rows = rows
+    this.#at = at
+    this.#survivors = new Survivors(at)
+    this.#rule = rule
+    if (!index.lost.isEmpty) this.#whole = new RevisionHasher()
+  }
+
+  /** Returns etcd's hash of this compaction, if it makes one; valid when the pass is over. */
+  hash(): HashKvResult | undefined {
+    if (this.#rule === undefined) return undefined
+    return { ...digestsOf(this.#hasher, this.#whole), compactRevision: this.#rule.previous, hashRevision: this.#at }
+  }
+
+  /** The chunk that the next step begins with. */
+  get next(): Chunk | undefined {
+    return this.#log.chunkAt(this.#pos)
+  }
+
+  /** Returns a promise while the next row is being fetched. Call it again afterwards. */
+  prepare(): Promise<void> | undefined {
+    return this.#rows.prepare(this.#pos)
+  }
+
+  /**
+   * Processes up to about `revisionsMax` further revisions, as far as their rows are there, and stops once
+   * `changedBytes` has reached `changedBytesMax`. Returns true when the pass is over.
+   */
+  step(revisionsMax: number, rewriting: Rewriting, changedBytesMax: number): boolean {
+    this.#log.pack()
+    const rewrite = new Rewrite(this.#log)
+    const visitedMax = this.visited + Math.min(revisionsMax, STEP_REVISIONS)
+    const bytesMax = this.visitedBytes + STEP_BYTES
+    let chunk = this.#log.chunkAt(this.#pos)
+    while (chunk !== undefined && chunk.main <= this.#at && this.visited < visitedMax && this.visitedBytes < bytesMax) {
+      const view = this.#rows.view(chunk)
+      if (view === undefined || this.changedBytes + rewrite.changedBytes >= changedBytesMax) break
+      const verdict = this.#judge(view)
+      this.removed += verdict.deadCount - chunk.deadCount
+      if (this.#isWorthRewriting(chunk, view, verdict, rewriting)) {
+        rewrite.take(chunk, view, verdict)
+        this.#pos++
+      } else {
+        this.#pos = rewrite.finish(this.#pos) + 1
+        if (verdict.deadCount > chunk.deadCount) {
+          this.#log.setDead(chunk, verdict.deadCount, verdict.deadBytes, verdict.dead)
+          this.changedBytes += CHANGE_BYTES
+        }
+      }
+      this.visited += view.count
+      this.visitedBytes += view.bytes.length
+      chunk = this.#log.chunkAt(this.#pos)
+    }
+    // Finish the rewrite before each pause: the newest chunk may be extended meanwhile, and rows are borrowed only for
+    // the turn.
+    this.#pos = rewrite.finish(this.#pos)
+    this.changedBytes += rewrite.changedBytes
+    this.#hasher.settle()
+    this.#whole?.settle()
+    const isOver = chunk === undefined || chunk.main > this.#at
+    if (isOver) this.#log.endReplacing()
+    return isOver
+  }
+
+  #judge(view: ChunkView): Verdict {
+    const dead = new Uint8Array((view.count + 7) >> 3)
+    let deadCount = 0
+    let deadBytes = 0
+    for (let i = 0; i < view.count; i++) {
+      const main = view.main(i)
+      if (main > this.#at) break
+      const sub = view.sub(i)
+      const record = this.#index.get(this.#kv.load(view.bytes, view.valueStart(i), view.end(i)).key())
+      // A defragmentation finds no record for the tombstones of the compact revision.
+      const available =
+        (main === this.#at && view.tombstone(i)) || (record !== undefined && this.#survivors.has(record, main, sub))
+      if (this.#rule !== undefined) this.#hash(this.#rule, view, i, record, available)
+      if (available && this.#index.lost.has(main, sub)) this.keptLost.add(main, sub)
+      if (available) continue
+      markDead(dead, i)
+      deadCount++
+      deadBytes += view.end(i) - view.start(i) + CHUNK_ENTRY_BYTES
+    }
+    return { dead, deadCount, deadBytes }
+  }
+
+  #hash(
+    { previous, filtered }: HashRule,
+    view: ChunkView,
+    i: number,
+    record: KeyRecord | undefined,
+    available: boolean,
+  ): void {
+    const main = view.main(i)
+    const sub = view.sub(i)
+    const existed = main > previous || (filtered ? available : (record?.contains(main, sub) ?? false))
+    if (!existed || (main === previous && view.tombstone(i))) return
+    // The compaction that loses a put still hashes it.
+    if (main > previous || !this.#index.lost.has(main, sub)) this.#hasher.add(view, i)
+    this.#whole?.add(view, i)
+  }
+
+  #isWorthRewriting(chunk: Chunk, view: ChunkView, { deadCount, deadBytes }: Verdict, rewriting: Rewriting): boolean {
+    if (rewriting === 'none') return deadCount === view.count
+    if (rewriting === 'any dead' && deadCount > 0) return true
+    if (deadBytes * 2 >= view.end(view.count - 1) - view.start(0) + CHUNK_ENTRY_BYTES * view.count) return true
+    // The newest chunk is still being extended.
+    return chunk.rowBytes < SMALL_CHUNK_BYTES && this.#log.chunkAt(this.#pos + 1) !== undefined
+  }
+}
+
+/** Merges a run of adjacent chunks into fewer, fuller ones. */
+class Rewrite {
+  readonly #log: RevisionLog
+  readonly #builder = new ChunkBuilder()
+  #sources: Chunk[] = []
+  #results: Chunk[] = []
+  #open: Chunk | undefined
+  #gone = 0
+  changedBytes = 0
+
+  constructor(log: RevisionLog) {
+    this.#log = log
+  }
+
+  /** Adds the chunk right after the previous one. */
+  take(chunk: Chunk, view: ChunkView, { dead, deadCount }: Verdict): void {
+    this.#sources.push(chunk)
+    this.#gone += deadCount
+    for (let i = 0; i < view.count; i++) {
+      if (isDead(dead, i)) continue
+      const bytes = view.end(i) - view.start(i) + CHUNK_ENTRY_BYTES
+      if (this.#open !== undefined && this.#builder.rowBytes + bytes > CHUNK_BYTES) this.#close(this.#open)
+      this.#open ??= new Chunk(view.main(i), view.sub(i))
+      this.#builder.add(view.bytes, view.start(i), view.end(i), view.tombstone(i))
+    }
+  }
+
+  /** Ends the run before `pos`, inserts the new chunks and returns the position after them. */
+  finish(pos: number): number {
+    const sources = this.#sources
+    if (sources.length === 0) return pos
+    const changed = sources.length > 1 || this.#gone > 0
+    if (changed) {
+      if (this.#open !== undefined) this.#close(this.#open)
+      this.#log.replace(pos - sources.length, sources.length, this.#results)
+      pos += this.#results.length - sources.length
+      this.changedBytes += CHANGE_BYTES * sources.length
+    }
+    this.#builder.clear()
+    this.#open = undefined
+    this.#sources = []
+    this.#results = []
+    this.#gone = 0
+    return pos
+  }
+
+  #close(chunk: Chunk): void {
+    this.#log.setRow(chunk, this.#builder.build(this.#log.takeRow))
+    this.#results.push(chunk)
+    this.changedBytes += chunk.rowBytes
+    this.#open = undefined
+  }
+}

@@ -1,0 +1,123 @@
+// The key index: every key with its revisions, in key order, in memory.
+
+import { type Key, OPEN_END, keyOf } from '../../../base/index.js'
+import { KeyRecord, KeyRecords, KeyState } from './key-record.js'
+import { KeyTree, NOTHING } from './key-tree.js'
+import { LostPuts } from './lost-puts.js'
+import type { Steps } from '../slices.js'
+
+export { OPEN_END }
+
+/** Decodes the range end of a request: empty for a single key, one zero byte for an open end. */
+export const rangeEnd = (bytes: Uint8Array): Key | undefined =>
+  bytes.length === 0 ? undefined : bytes.length === 1 && bytes[0] === 0 ? OPEN_END : keyOf(bytes)
+
+/** Sorts before every other key. */
+export const FIRST_KEY = '' as Key
+
+/** Returns the key right after `key` in byte order. */
+export const nextKey = (key: Key): Key => (key + '\u0000') as Key
+
+/** Leaves or keys counted between two chances to pause. */
+const COUNT_STEP = 2048
+
+export class KeyIndex {
+  readonly records = new KeyRecords()
+  readonly lost = new LostPuts()
+  readonly #tree = new KeyTree(this.records)
+  readonly #found = new KeyRecord(this.records)
+  readonly #visited = new KeyRecord(this.records)
+
+  /** Number of keys with a known revision, deleted ones included. */
+  get size(): number {
+    return this.#tree.size
+  }
+
+  /** Returns the record of `key`, borrowed until the next call of `get`, `put` or `lookup`. */
+  get(key: Key): KeyRecord | undefined {
+    const id = this.#tree.get(key)
+    return id === NOTHING ? undefined : this.#found.moveTo(id)
+  }
+
+  /** Records a put and returns the key's record, borrowed as by `get`. */
+  put(key: Key, main: number, sub: number): KeyRecord {
+    const known = this.get(key)
+    if (known !== undefined) {
+      this.putAgain(known, main, sub)
+      return known
+    }
+    const id = this.records.add(key, main, 1, main, sub)
+    this.#tree.add(key, id)
+    return this.#found.moveTo(id)
+  }
+
+  /** Records a put of a known key, live or deleted. */
+  putAgain(record: KeyRecord, main: number, sub: number): void {
+    const wasLive = record.live
+    if (sub > 0 && record.deletedAt === main) this.lost.expose(main, sub)
+    record.put(main, sub)
+    if (!wasLive) this.#tree.changed(record.key)
+  }
+
+  /** Records a deletion of a live key. */
+  tombstone(record: KeyRecord, main: number, sub: number): void {
+    record.tombstone(main, sub)
+    this.#tree.changed(record.key)
+  }
+
+  /** Returns the id of the key's record in `records`. */
+  idOf(key: Key): number | undefined {
+    const id = this.#tree.get(key)
+    return id === NOTHING ? undefined : id
+  }
+
+  /** Adds a key whose record already exists under `id`. */
+  add(key: Key, id: number): void {
+    this.#tree.add(key, id)
+  }
+
+  /** Fills the empty index with record ids in ascending order of their keys. */
+  loadSteps(ids: readonly number[]): Steps<void> {
+    return this.#tree.loadSteps(ids)
+  }
+
+  remove(key: Key): void {
+    const id = this.#tree.remove(key)
+    if (id !== NOTHING) this.records.remove(id)
+  }
+
+  /** Reports whether `key` exists at revision `at`, and fills `found` if it does. */
+  lookup(key: Key, at: number, found: KeyState, subLimit = Infinity): boolean {
+    return this.get(key)?.lookup(at, found, subLimit) ?? false
+  }
+
+  /**
+   * Visits up to `max` records of [lo, hi) in key order, deleted ones included; `hi` may be OPEN_END. Each is borrowed
+   * by `visit`, which must not add or remove keys. Returns the key to continue from, undefined at the end.
+   */
+  walk(lo: Key, hi: Key, max: number, visit: (record: KeyRecord) => void): Key | undefined {
+    const last = this.#tree.walk(lo, hi, max, (id) => visit(this.#visited.moveTo(id)))
+    return last === undefined ? undefined : nextKey(last)
+  }
+
+  /** Counts the keys of [lo, hi) that exist at revision `at`, as `lookup` sees them; `hi` may be OPEN_END. */
+  *countSteps(lo: Key, hi: Key, at: number, subLimit = Infinity): Steps<number> {
+    const counted = { keys: 0 }
+    let from: Key | undefined = lo
+    const state = new KeyState()
+    const visit = (id: number): void => {
+      if (this.#visited.moveTo(id).lookup(at, state, subLimit)) counted.keys++
+    }
+    for (;;) {
+      // The counts of the leaves know whole revisions only.
+      const last: Key | undefined =
+        subLimit === Infinity
+          ? this.#tree.count(from, hi, at, COUNT_STEP, counted)
+          : this.#tree.walk(from, hi, COUNT_STEP, visit)
+      if (last === undefined) return counted.keys
+      from = nextKey(last)
+      if (hi !== OPEN_END && from >= hi) return counted.keys
+      yield
+    }
+  }
+}

@@ -1,0 +1,85 @@
+// Puts that etcd loses, so that hashes and database files can leave them out.
+//
+// One transaction at revision 4 deletes `k` with an open end and puts it again: rows 4.0 (tombstone) and 4.1. A
+// compaction at exactly 4 keeps one revision of each key that is not newer; etcd takes the tombstone and removes 4.1,
+// though its index still has it. Here the key stays. Its row counts in no hash and no database file from that
+// compaction on, until the key is put again and a later compaction removes the row. New transactions of this kind are
+// refused (api/grpc/txn-conflicts.ts), but logs of etcd may have them.
+
+import type { BackendView } from '../../../env/index.js'
+import { concatBytes } from '../../../base/index.js'
+import { REVISION_KEY_BYTES, mainOf, revisionKey, subOf } from '../revision-key.js'
+
+/** Key in the bucket `meta` of the lost puts, as revision keys one after the other. */
+export const LOST_PUTS_KEY = Buffer.from('lostPuts')
+
+export class RevisionSet {
+  /** Sub revisions by main revision; never empty. */
+  readonly byMain = new Map<number, Set<number>>()
+
+  has(main: number, sub: number): boolean {
+    return this.byMain.size > 0 && this.byMain.get(main)?.has(sub) === true
+  }
+
+  add(main: number, sub: number): void {
+    this.byMain.set(main, (this.byMain.get(main) ?? new Set<number>()).add(sub))
+  }
+}
+
+export class LostPuts {
+  /** Puts behind a tombstone of the same transaction, which no compaction has reached. */
+  readonly #exposed = new RevisionSet()
+  readonly #lost = new RevisionSet()
+
+  get isEmpty(): boolean {
+    return this.#lost.byMain.size === 0
+  }
+
+  has(main: number, sub: number): boolean {
+    return this.#lost.has(main, sub)
+  }
+
+  /** Notes a put of a key that its own transaction has deleted before. */
+  expose(main: number, sub: number): void {
+    this.#exposed.add(main, sub)
+  }
+
+  /** A compaction at `at` begins. Returns true when it loses a put. */
+  compact(at: number): boolean {
+    const exposed = this.#exposed.byMain
+    const subs = [...(exposed.get(at) ?? [])].filter((sub) => !this.has(at, sub))
+    for (const sub of subs) this.#lost.add(at, sub)
+    for (const main of exposed.keys()) if (main <= at) exposed.delete(main)
+    return subs.length > 0
+  }
+
+  /** Forgets those at or below `at` that are not in `stored`. Returns true when there were any. */
+  forget(at: number, stored: RevisionSet): boolean {
+    let hasForgotten = false
+    for (const [main, subs] of this.#lost.byMain) {
+      if (main > at) continue
+      for (const sub of subs) if (!stored.has(main, sub)) hasForgotten = subs.delete(sub)
+      if (subs.size === 0) this.#lost.byMain.delete(main)
+    }
+    return hasForgotten
+  }
+
+  /** Returns the value of the row; undefined when it must not exist. */
+  encode(): Uint8Array | undefined {
+    const keys = [...this.#lost.byMain].flatMap(([main, subs]) => [...subs].map((sub) => revisionKey(main, sub)))
+    return keys.length === 0 ? undefined : concatBytes(keys)
+  }
+
+  load(value: Uint8Array | undefined): void {
+    for (let at = 0; value !== undefined && at + REVISION_KEY_BYTES <= value.length; at += REVISION_KEY_BYTES)
+      this.#lost.add(mainOf(value, at), subOf(value, at))
+  }
+}
+
+/** Reads the lost puts of a view. */
+export async function lostPutsOf(source: Pick<BackendView, 'scan'>): Promise<LostPuts> {
+  const lost = new LostPuts()
+  for await (const slice of source.scan('meta', LOST_PUTS_KEY, Buffer.concat([LOST_PUTS_KEY, Buffer.alloc(1)])))
+    for (const { value } of slice) lost.load(value)
+  return lost
+}

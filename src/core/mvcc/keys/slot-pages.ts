@@ -1,0 +1,112 @@
+// Allocates slots of one size in pages of numbers, and gives up a page when its last slot is freed. Otherwise the
+// memory of a compacted history would be lost to keys, and that of deleted keys to history.
+
+import { invariant } from '../../../base/index.js'
+
+const NO_SLOT = -1
+
+export interface SlotPage {
+  /** The first number of a free slot holds the next free one. */
+  readonly numbers: Float64Array
+}
+
+/** Use of one page. */
+class Occupancy {
+  readonly number: number
+  used = 0
+  firstFree = NO_SLOT
+  /** Slots from this one on were never used. */
+  fresh = 0
+
+  constructor(number: number) {
+    this.number = number
+  }
+}
+
+/** Pages by number. Several `SlotSupply` may share them. */
+export class PageTable<Page extends SlotPage> {
+  /** `none` stands for pages that were given up. */
+  readonly pages: Page[] = []
+  readonly #none: Page
+  readonly #pagesMax: number
+  readonly #unused: number[] = []
+  /** Size of the numbers of all pages. */
+  bytes = 0
+
+  constructor(none: Page, pagesMax: number) {
+    this.#none = none
+    this.#pagesMax = pagesMax
+  }
+
+  add(page: Page): number {
+    const number = this.#unused.pop() ?? this.pages.length
+    invariant(number < this.#pagesMax, 'too many pages in the key index')
+    this.pages[number] = page
+    this.bytes += page.numbers.byteLength
+    return number
+  }
+
+  remove(number: number): void {
+    this.bytes -= this.pages[number]!.numbers.byteLength
+    this.pages[number] = this.#none
+    this.#unused.push(number)
+  }
+}
+
+export interface SlotShape<Page> {
+  readonly slotsPerPage: number
+  readonly numbersPerSlot: number
+  readonly newPage: () => Page
+}
+
+export class SlotSupply<Page extends SlotPage> {
+  /** Page of the slot that `take` returned last. */
+  pageNumber = 0
+  readonly #table: PageTable<Page>
+  readonly #shape: SlotShape<Page>
+  readonly #occupancies = new Map<number, Occupancy>()
+  /** The page that is being filled. It stays when it is empty, so that one slot does not allocate a page each time. */
+  #current: Occupancy | undefined
+  /** Other pages with free slots. */
+  readonly #roomy = new Set<Occupancy>()
+
+  constructor(table: PageTable<Page>, shape: SlotShape<Page>) {
+    this.#table = table
+    this.#shape = shape
+  }
+
+  /** Returns a free slot of the page `pageNumber`. Until the first `giveBack`, slots and pages ascend. */
+  take(): number {
+    let page = this.#current
+    if (page === undefined || page.used === this.#shape.slotsPerPage) page = this.#current = this.#nextPage()
+    this.pageNumber = page.number
+    page.used++
+    const slot = page.firstFree
+    if (slot === NO_SLOT) return page.fresh++
+    page.firstFree = this.#table.pages[page.number]!.numbers[slot * this.#shape.numbersPerSlot]!
+    return slot
+  }
+
+  giveBack(pageNumber: number, slot: number): void {
+    const page = this.#occupancies.get(pageNumber)!
+    this.#table.pages[pageNumber]!.numbers[slot * this.#shape.numbersPerSlot] = page.firstFree
+    page.firstFree = slot
+    const wasFull = page.used-- === this.#shape.slotsPerPage
+    if (page === this.#current) return
+    if (wasFull) this.#roomy.add(page)
+    if (page.used > 0) return
+    this.#roomy.delete(page)
+    this.#occupancies.delete(pageNumber)
+    this.#table.remove(pageNumber)
+  }
+
+  #nextPage(): Occupancy {
+    for (const page of this.#roomy) {
+      this.#roomy.delete(page)
+      return page
+    }
+    const page = new Occupancy(this.#table.add(this.#shape.newPage()))
+    this.#occupancies.set(page.number, page)
+    return page
+  }
+}

@@ -1,0 +1,18 @@
+// Lets one long read fetch rows at a time, in order of arrival.
+
+export class FetchQueue {
+  /** Resolves when the last read in line has left; undefined when there is none. */
+  #last: Promise<void> | undefined
+
+  /** The read may fetch when `ready` resolves, or at once without it. `leave` frees its place, and is idempotent. */
+  enter(): { readonly ready: Promise<void> | undefined; readonly leave: () => void } {
+    const ready = this.#last
+    let resolve: () => void
+    const left = (this.#last = new Promise<void>((done) => (resolve = done)))
+    const leave = (): void => {
+      if (this.#last === left) this.#last = undefined
+      resolve()
+    }
+    return { ready, leave }
+  }
+}

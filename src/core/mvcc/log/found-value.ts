@@ -1,0 +1,33 @@
+// The result of looking up a revision.
+
+import { EMPTY_BYTES } from '../../../base/index.js'
+import { CHUNK_BYTES, type ChunkView } from './chunk.js'
+
+/** Location of a KeyValue; refilled by each lookup, and valid within the turn. */
+export class FoundValue {
+  bytes: Uint8Array = EMPTY_BYTES
+  start = 0
+  end = 0
+  /** The row that holds the value; undefined while it is in no row. */
+  view: ChunkView | undefined = undefined
+  /** `placeOf` the revision, after a lookup that did not find it in memory. */
+  place = 0
+
+  /**
+   * True when the value fills a row of its own. The memory of such a row is never reused, so the value can be kept
+   * without a copy.
+   */
+  get isLarge(): boolean {
+    return this.bytes.length > CHUNK_BYTES
+  }
+
+  /** Returns the KeyValue, frozen and valid without limit. */
+  keep(): Uint8Array {
+    const { bytes, start, end } = this
+    if (this.view === undefined) return bytes
+    if (this.isLarge) return bytes.subarray(start, end)
+    const kv = Buffer.allocUnsafe(end - start)
+    kv.set(bytes.subarray(start, end))
+    return kv
+  }
+}

@@ -1,0 +1,105 @@
+// Rows for a pass over all chunks in order. Cold rows are fetched ahead of the pass and never with a blocking call.
+// They come from range scans, which read neighbouring rows with one call: a fetch for each row would need a turn of the
+// event loop for a few rows, or fill the thread pool that the raft log needs too.
+
+import { keyOf } from '../../../base/index.js'
+import type { Backend } from '../../../env/index.js'
+import { ChunkView } from './chunk.js'
+import type { Chunk } from './chunk-directory.js'
+import { CorruptStore } from '../corrupt-store.js'
+import { revisionKey } from '../revision-key.js'
+import type { RevisionLog } from './revision-log.js'
+import type { Steps } from '../slices.js'
+
+/** Extent of the chunks ahead of the pass whose rows may be held. A scan starts when half of it is used up. */
+const WINDOW_BYTES = 4 * 1024 * 1024
+const WINDOW_CHUNKS = 1024
+
+export class ReadAhead {
+  readonly #log: RevisionLog
+  readonly #backend: Backend
+  readonly #lastMain: number
+  /** Rows as of their scan. A replaced chunk is another object, and an extended one has a longer row. */
+  #rows = new Map<Chunk, ChunkView>()
+  /** The scan in progress. Never rejects. */
+  #scan: Promise<void> | undefined
+  #failure: { readonly error: unknown } | undefined
+
+  /** `lastMain`: the pass needs no chunk that starts after this revision. */
+  constructor(log: RevisionLog, backend: Backend, lastMain: number) {
+    this.#log = log
+    this.#backend = backend
+    this.#lastMain = lastMain
+  }
+
+  /** Returns the row of a chunk in the directory, valid within this turn; undefined when it has not been fetched. */
+  view(chunk: Chunk): ChunkView | undefined {
+    return this.#isCold(chunk) ? this.#fetched(chunk) : this.#log.view(chunk, false)
+  }
+
+  /**
+   * Fetches the rows from the chunk at `pos` on. Returns a promise while that chunk's row is missing; after it the
+   * caller finds its position again and repeats the call.
+   * @throws CorruptStore, StoreFileCorrupt
+   */
+  prepare(pos: number): Promise<void> | undefined {
+    if (this.#failure !== undefined) throw this.#failure.error
+    if (this.#scan === undefined && this.#backend.fetch !== undefined) this.#maybeScan(pos)
+    const chunk = this.#log.chunkAt(pos)
+    return chunk !== undefined && this.#isCold(chunk) && this.#fetched(chunk) === undefined ? this.#scan : undefined
+  }
+
+  /** Waits until the backend is no longer in use. */
+  *closeSteps(): Steps<void> {
+    if (this.#scan !== undefined) yield this.#scan
+  }
+
+  #isCold(chunk: Chunk): boolean {
+    return chunk.view === undefined && this.#backend.fetch !== undefined
+  }
+
+  #fetched(chunk: Chunk): ChunkView | undefined {
+    const view = this.#rows.get(chunk)
+    return view?.bytes.length === chunk.rowBytes ? view : undefined
+  }
+
+  #maybeScan(pos: number): void {
+    const kept = new Map<Chunk, ChunkView>()
+    const wanted: Chunk[] = []
+    for (let i = 0, bytes = 0; i < WINDOW_CHUNKS && bytes < WINDOW_BYTES; i++) {
+      if (wanted.length === 0 && (2 * i >= WINDOW_CHUNKS || 2 * bytes >= WINDOW_BYTES)) return
+      const chunk = this.#log.chunkAt(pos + i)
+      if (chunk === undefined || chunk.main > this.#lastMain) break
+      bytes += chunk.rowBytes
+      const view = this.#fetched(chunk)
+      if (view !== undefined) kept.set(chunk, view)
+      else if (this.#isCold(chunk)) wanted.push(chunk)
+    }
+    if (wanted.length === 0) return
+    this.#rows = kept
+    this.#scan = this.#read(wanted)
+      .catch((error: unknown) => void (this.#failure = { error }))
+      .finally(() => (this.#scan = undefined))
+  }
+
+  /** Reads the rows of ascending chunks, at least the first one. The backend has them: unwritten rows are not cold. */
+  async #read(chunks: readonly Chunk[]): Promise<void> {
+    const wanted = chunks.map((chunk) => ({ chunk, key: revisionKey(chunk.main, chunk.sub), bytes: chunk.rowBytes }))
+    const last = chunks.at(-1)!
+    let next = 0
+    let scannedBytes = 0
+    for await (const slice of this.#backend.scan('key', wanted[0]!.key, revisionKey(last.main, last.sub + 1))) {
+      for (const { key, value } of slice) {
+        scannedBytes += value.length
+        const row = wanted[next]
+        if (row === undefined || keyOf(key) !== keyOf(row.key) || value.length !== row.bytes) continue
+        this.#rows.set(row.chunk, new ChunkView(value))
+        next++
+      }
+      // Any number of rows may lie between two chunks, while their deletion is not committed.
+      if (next > 0 && scannedBytes > 2 * WINDOW_BYTES) return
+    }
+    const missing = chunks[next]
+    if (missing !== undefined) throw new CorruptStore(`row of chunk ${missing.main}.${missing.sub} is missing`)
+  }
+}

@@ -1,0 +1,490 @@
+// All revisions in revision order: packed in chunks (chunk.ts) of which the backend has the rows, the newest ones still
+// in the tail. What a batch being written holds stays in memory until the backend has it, so reads never see a gap.
+
+import { BlockPool, copyBytes, keyOf } from '../../../base/index.js'
+import { type Backend, type BackendRow, type Bucket, type RowSink, fetchRow } from '../../../env/index.js'
+import { CHUNK_BYTES, CHUNK_ENTRY_BYTES, ChunkBuilder, ChunkView, deadRowKey, SMALL_CHUNK_BYTES } from './chunk.js'
+import { Chunk, ChunkCache, ChunkDirectory } from './chunk-directory.js'
+import { CorruptStore } from '../corrupt-store.js'
+import { FetchQueue } from './fetch-queue.js'
+import { FoundValue } from './found-value.js'
+import { PageLists } from './page-list.js'
+import type { ReadBackOff } from './read-back-off.js'
+import { compareRevisions, REVISION_KEY_BYTES, revisionKey, TOMBSTONE_KEY_BYTES } from '../revision-key.js'
+import { fitsSlot, RowMemory } from './row-memory.js'
+import { awaitSteps, type Steps } from '../slices.js'
+import { Tail, TailRevision } from './tail.js'
+
+/**
+ * Revisions are packed whenever the tail reaches this size, not all at once for a batch: that spreads the work, and
+ * packed revisions no longer live in many small objects.
+ */
+const TAIL_BYTES_MAX = CHUNK_BYTES
+
+interface WrittenBatch {
+  readonly batch: number
+  readonly chunks: readonly Chunk[]
+  readonly bytes: number
+}
+
+export class RevisionLog {
+  readonly #backend: Backend
+  readonly #tail = new Tail()
+  readonly #directory = new ChunkDirectory()
+  readonly #memory: RowMemory
+  readonly #cache: ChunkCache
+  readonly #builder = new ChunkBuilder()
+  readonly #value = new FoundValue()
+  /** Holds the row of the last `tryPeek`, or one on its way into a slot, with room for the backend's framing. */
+  readonly #scratch = Buffer.allocUnsafeSlow(2 * CHUNK_BYTES)
+  /** Page-by-page lists in progress, with values of this log. */
+  readonly pageLists: PageLists
+  /** Long reads fetch their rows in turns. */
+  readonly longFetches = new FetchQueue()
+  /** Memory for the responses of long lists. */
+  readonly answerBlocks = new BlockPool()
+  /** Limits blocking reads; undefined when reads never wait for a disk. Set when the store opens. */
+  blocking: ReadBackOff | undefined
+  /** Allocates an owned row of the given size for `setRow`. */
+  readonly takeRow = (sizeBytes: number): Uint8Array => this.#memory.take(sizeBytes)
+
+  /** Row changes for the next batch, by bucket and row key: only the last change of a row counts. */
+  #queued = new Map<string, BackendRow>()
+  #queuedChunks: Chunk[] = []
+  #queuedBytes = 0
+  /** Batches handed to the owner and not yet reported as flushed, oldest first. */
+  readonly #writing: WrittenBatch[] = []
+  #writingBytes = 0
+  #batch = 0
+  #rowBytes = 0
+  #deadBytes = 0
+  /** Fetches in progress, which readers of the same row share. */
+  readonly #fetches = new Map<Chunk, Promise<ChunkView>>()
+  /** The last row that was read without being cached: its neighbours are often read next. */
+  #recent: Chunk | undefined
+  #recentView: ChunkView | undefined
+
+  /** `cacheBytes` limits the rows kept in memory only because they were read or written. */
+  constructor(backend: Backend, cacheBytes: number, memory = new RowMemory(), aheadBytes?: number) {
+    this.pageLists = new PageLists(aheadBytes)
+    this.#backend = backend
+    this.#memory = memory
+    this.#cache = new ChunkCache(cacheBytes, memory)
+  }
+
+  /** Size of all rows, keys and values, including those not written yet. */
+  get rowBytes(): number {
+    return this.#rowBytes + this.#tailRowBytes
+  }
+
+  /** Part of `rowBytes` that removed revisions and their lists take. */
+  get deadBytes(): number {
+    return this.#deadBytes
+  }
+
+  /** Estimated size of the tail once it is packed in chunks. */
+  get #tailRowBytes(): number {
+    return this.#tail.bytes + (CHUNK_ENTRY_BYTES + TOMBSTONE_KEY_BYTES) * this.#tail.length
+  }
+
+  /** Number of revisions that are in no chunk yet. */
+  get tailRevisions(): number {
+    return this.#tail.length
+  }
+
+  /** Number of row changes that wait for `collect`, without the tail. */
+  get queuedRows(): number {
+    return this.#queued.size
+  }
+
+  /** Bytes that wait for `collect`. */
+  get pendingBytes(): number {
+    return this.#tail.bytes + this.#queuedBytes
+  }
+
+  /** Bytes handed to `collect`'s sinks and not yet reported as flushed. */
+  get writingBytes(): number {
+    return this.#writingBytes
+  }
+
+  /** Limit of `cachedBytes`. */
+  get cacheBytesMax(): number {
+    return this.#cache.bytesMax
+  }
+
+  get cachedBytes(): number {
+    return this.#cache.bytes
+  }
+
+  /** Memory that waits for the next rows. */
+  get spareBytes(): number {
+    return this.#memory.spareBytes
+  }
+
+  get chunkCount(): number {
+    return this.#directory.length
+  }
+
+  /** Number of the batch that the next `collect` returns. */
+  get nextBatch(): number {
+    return this.#batch + 1
+  }
+
+  // Writing
+
+  /** Adds a revision after all others; `kv` is its KeyValue in stored form, frozen. */
+  append(main: number, sub: number, tombstone: boolean, kv: Uint8Array): void {
+    this.#tail.push(new TailRevision(main, sub, tombstone, kv))
+    if (this.#tail.bytes >= TAIL_BYTES_MAX) this.pack()
+  }
+
+  /** Packs the tail into chunks, so that all revisions can be walked. */
+  pack(): void {
+    if (this.#tail.length === 0) return
+    let open = this.#reopenLast()
+    for (const revision of this.#tail.take()) {
+      const bytes = CHUNK_ENTRY_BYTES + TOMBSTONE_KEY_BYTES + revision.kv.length
+      if (open !== undefined && this.#builder.rowBytes + bytes > CHUNK_BYTES) {
+        this.#close(open)
+        open = undefined
+      }
+      if (open === undefined) {
+        open = new Chunk(revision.main, revision.sub)
+        this.#directory.append(open)
+      }
+      this.#builder.addRevision(revision.main, revision.sub, revision.tombstone, revision.kv)
+    }
+    if (open !== undefined) this.#close(open)
+  }
+
+  /**
+   * Returns the newest chunk to be extended while it is small and in memory, so that slow writes do not leave a row
+   * each. Not when more arrives than fits into it: then its row, once handed out, need not be written again among newer
+   * ones (docs/internals/design/0006).
+   */
+  #reopenLast(): Chunk | undefined {
+    const last = this.#directory.last
+    if (last?.view === undefined || last.rowBytes >= SMALL_CHUNK_BYTES) return undefined
+    if (last.batch !== this.nextBatch && last.rowBytes + this.#tailRowBytes > CHUNK_BYTES) return undefined
+    const { view } = last
+    for (let i = 0; i < view.count; i++) this.#builder.add(view.bytes, view.start(i), view.end(i), view.tombstone(i))
+    return last
+  }
+
+  #close(chunk: Chunk): void {
+    this.setRow(chunk, this.#builder.build(this.takeRow))
+  }
+
+  /** Sets the row of a chunk in the directory and queues it for writing. `row` becomes frozen. */
+  setRow(chunk: Chunk, row: Uint8Array): void {
+    this.#forgetRecent()
+    this.#fetches.delete(chunk)
+    this.#cache.remove(chunk)
+    this.#rowBytes += row.length - chunk.rowBytes + (chunk.rowBytes === 0 ? REVISION_KEY_BYTES : 0)
+    chunk.rowBytes = row.length
+    chunk.view = new ChunkView(row)
+    if (chunk.batch !== this.nextBatch) this.#queuedChunks.push(chunk)
+    chunk.batch = this.nextBatch
+    this.queueRow('key', revisionKey(chunk.main, chunk.sub), row)
+  }
+
+  /** Replaces `count` chunks from `pos` on by others that already have their rows, and deletes the old rows. */
+  replace(pos: number, count: number, chunks: readonly Chunk[]): void {
+    this.#forgetRecent()
+    for (let i = pos; i < pos + count; i++) {
+      const old = this.#directory.at(i)!
+      this.#cache.remove(old)
+      if (old.batch === 0 && old.view !== undefined) this.#memory.letGo(old.view)
+      this.#rowBytes -= old.rowBytes + REVISION_KEY_BYTES + old.deadRowBytes
+      this.#deadBytes -= old.deadBytes + old.deadRowBytes
+      if (old.deadRowBytes > 0) this.queueRow('key', deadRowKey(old.main, old.sub), undefined)
+      if (!chunks.some(({ main, sub }) => main === old.main && sub === old.sub))
+        this.queueRow('key', revisionKey(old.main, old.sub), undefined)
+    }
+    this.#directory.replace(pos, count, chunks)
+  }
+
+  /** Called after the last `replace` of a pass. */
+  endReplacing(): void {
+    this.#directory.closeGap()
+  }
+
+  /** Queues a row change; an undefined value deletes. The arguments become frozen. */
+  queueRow(bucket: Bucket, key: Uint8Array, value: Uint8Array | undefined): void {
+    const id = bucket + keyOf(key)
+    const before = this.#queued.get(id)
+    if (before !== undefined) {
+      this.#queuedBytes -= rowBytes(before)
+      this.#queued.delete(id)
+    }
+    const row = { bucket, key, value }
+    this.#queued.set(id, row)
+    this.#queuedBytes += rowBytes(row)
+  }
+
+  /** Records which revisions of a chunk are removed; `bits` as in the row (chunk.ts), frozen. */
+  setDead(chunk: Chunk, deadCount: number, deadBytes: number, bits: Uint8Array): void {
+    const key = deadRowKey(chunk.main, chunk.sub)
+    this.#countDead(chunk, deadCount, deadBytes, key.length + bits.length)
+    this.queueRow('key', key, bits)
+  }
+
+  #countDead(chunk: Chunk, deadCount: number, deadBytes: number, deadRowBytes: number): void {
+    this.#rowBytes += deadRowBytes - chunk.deadRowBytes
+    this.#deadBytes += deadBytes - chunk.deadBytes + deadRowBytes - chunk.deadRowBytes
+    chunk.deadCount = deadCount
+    chunk.deadBytes = deadBytes
+    chunk.deadRowBytes = deadRowBytes
+  }
+
+  /** Passes everything not written yet to `sink`; returns the batch number to report with `flushed`. */
+  collect(sink: RowSink): number {
+    this.pack()
+    if (this.#queued.size === 0) return this.#batch
+    this.#batch++
+    for (const { bucket, key, value } of this.#queued.values()) {
+      if (value === undefined) sink.delete(bucket, key)
+      else sink.put(bucket, key, value)
+    }
+    this.#writing.push({ batch: this.#batch, chunks: this.#queuedChunks, bytes: this.#queuedBytes })
+    this.#writingBytes += this.#queuedBytes
+    this.#queued = new Map()
+    this.#queuedChunks = []
+    this.#queuedBytes = 0
+    return this.#batch
+  }
+
+  /**
+   * Reports that the backend has all batches up to `batch`, and no longer reads their rows. Called in a turn of its
+   * own.
+   */
+  flushed(batch: number): void {
+    this.#memory.reclaim()
+    while (this.#writing.length > 0 && this.#writing[0]!.batch <= batch) {
+      const written = this.#writing.shift()!
+      this.#writingBytes -= written.bytes
+      for (const chunk of written.chunks) {
+        if (chunk.batch !== written.batch) continue
+        chunk.batch = 0
+        if (!chunk.dropped) this.#cache.add(chunk, 'written')
+        else if (chunk.view !== undefined) this.#memory.letGo(chunk.view)
+      }
+    }
+  }
+
+  /**
+   * Adds a chunk that the backend already holds, with the size of the row that lists its removed revisions. Called in
+   * order, by a restore.
+   */
+  adopt(main: number, sub: number, bytes: number, deadCount: number, deadBytes: number, deadRowBytes: number): void {
+    const chunk = new Chunk(main, sub)
+    chunk.rowBytes = bytes
+    this.#rowBytes += bytes + REVISION_KEY_BYTES
+    this.#countDead(chunk, deadCount, deadBytes, deadRowBytes)
+    this.#directory.append(chunk)
+  }
+
+  // Reading
+
+  /**
+   * Returns the KeyValue of an existing revision; frozen, and valid without limit. Undefined when its row must be
+   * fetched.
+   * @throws CorruptStore when the revision is missing.
+   */
+  tryRead(main: number, sub: number): Uint8Array | undefined {
+    const found = this.#value
+    if (this.isResident(main, sub, found, true)) return found.keep()
+    const view = this.tryView(this.chunkOf(main, sub), true)
+    if (view === undefined) return undefined
+    this.#place(view, main, sub, found)
+    return found.keep()
+  }
+
+  /** Like `tryRead` for a value that is read only once: it is not cached, and is valid until the next read. */
+  tryBorrow(main: number, sub: number): Uint8Array | undefined {
+    const found = this.#value
+    if (!this.isResident(main, sub, found, false)) {
+      const view = this.tryPeek(main, sub, false)
+      if (view === undefined) return undefined
+      this.#place(view, main, sub, found)
+    }
+    return found.bytes.subarray(found.start, found.end)
+  }
+
+  /**
+   * Like `tryRead` for the revisions `(mains[i], subs[i])`. Fetches their cold rows in parallel, so callers limit
+   * their number. `cached`: keep those rows.
+   */
+  *readSteps(mains: readonly number[], subs: readonly number[], cached = true): Steps<Uint8Array[]> {
+    const kvs = mains.map((main, i) => {
+      const kv = cached ? this.tryRead(main, subs[i]!) : this.tryBorrow(main, subs[i]!)
+      return cached || kv === undefined ? kv : copyBytes(kv)
+    })
+    const fetches = new Map<Chunk, Promise<ChunkView>>()
+    const reads: Promise<void>[] = []
+    for (const [i, kv] of kvs.entries()) {
+      if (kv !== undefined) continue
+      const chunk = this.chunkOf(mains[i]!, subs[i]!)
+      if (!fetches.has(chunk)) fetches.set(chunk, this.fetch(chunk, cached))
+      const keep = (view: ChunkView): void => {
+        this.#place(view, mains[i]!, subs[i]!, this.#value)
+        kvs[i] = this.#value.keep()
+      }
+      reads.push(fetches.get(chunk)!.then(keep))
+    }
+    if (reads.length > 0) yield* awaitSteps(Promise.all(reads))
+    return kvs as Uint8Array[]
+  }
+
+  /**
+   * Returns the row that has an existing revision, which is not in the tail; undefined when it must be fetched. The row
+   * is valid until the next read. `cached`: keep it if it had to be read.
+   * @throws CorruptStore when the revision is missing.
+   */
+  tryPeek(main: number, sub: number, cached: boolean): ChunkView | undefined {
+    const chunk = this.chunkOf(main, sub)
+    const view = this.tryView(chunk, cached, cached || chunk.rowBytes > CHUNK_BYTES ? undefined : this.#scratch)
+    return view && this.checked(view, main, sub)
+  }
+
+  /**
+   * Returns `view`.
+   * @throws CorruptStore when it does not have the revision.
+   */
+  checked(view: ChunkView, main: number, sub: number): ChunkView {
+    if (view.find(main, sub) < 0) throw missing(main, sub)
+    return view
+  }
+
+  /** Returns the chunk of an existing revision that is not in the tail. */
+  chunkOf(main: number, sub: number): Chunk {
+    const chunk = this.#directory.at(this.#directory.locate(main, sub))
+    if (chunk === undefined) throw missing(main, sub)
+    return chunk
+  }
+
+  /**
+   * Finds the KeyValue of an existing revision if it is in memory: `found.bytes[found.start, found.end)`, frozen, valid
+   * within this turn. False when its row would have to be read. `cached`: the read counts for keeping the row.
+   * @throws CorruptStore when the row that must hold it does not.
+   */
+  isResident(main: number, sub: number, found: FoundValue, cached: boolean): boolean {
+    const first = this.#tail.first
+    if (first !== undefined && compareRevisions(first.main, first.sub, main, sub) <= 0) {
+      const revision = this.#tail.find(main, sub)
+      if (revision === undefined) throw missing(main, sub)
+      found.view = undefined
+      found.bytes = revision.kv
+      found.start = 0
+      found.end = revision.kv.length
+      return true
+    }
+    found.place = this.placeOf(main, sub)
+    const chunk = this.#directory.at(found.place - 1)
+    const view = chunk?.view
+    if (chunk === undefined || view === undefined) return false
+    if (cached) chunk.used = true
+    this.#place(view, main, sub, found)
+    return true
+  }
+
+  #place(view: ChunkView, main: number, sub: number, found: FoundValue): void {
+    const i = view.find(main, sub)
+    if (i < 0) throw missing(main, sub)
+    found.view = view
+    found.bytes = view.bytes
+    found.start = view.valueStart(i)
+    found.end = view.end(i)
+  }
+
+  /** Returns a sort key: equal for revisions of one chunk, ascending with the revision. */
+  placeOf(main: number, sub: number): number {
+    return this.#directory.locate(main, sub) + 1
+  }
+
+  /**
+   * Returns the row of a chunk in the directory, from memory or the backend, valid within this turn. `cached`: keep it
+   * if it had to be read. Otherwise it may be read into `scratch`.
+   */
+  view(chunk: Chunk, cached: boolean, scratch?: Uint8Array): ChunkView {
+    if (cached) chunk.used = true
+    if (chunk.view !== undefined) return chunk.view
+    if (chunk === this.#recent && this.#recentView !== undefined) {
+      return cached ? this.#keep(chunk, this.#recentView.bytes) : this.#recentView
+    }
+    if (cached) return this.#keep(chunk, this.#readRow(chunk, fitsSlot(chunk.rowBytes) ? this.#scratch : undefined))
+    const row = this.#readRow(chunk, scratch)
+    if (scratch !== undefined) return new ChunkView(row)
+    this.#recent = chunk
+    this.#recentView = new ChunkView(row)
+    return this.#recentView
+  }
+
+  /** Like `view`; undefined when the row must be fetched, because a blocking read is not allowed now. */
+  tryView(chunk: Chunk, cached: boolean, scratch?: Uint8Array): ChunkView | undefined {
+    const { blocking } = this
+    if (blocking === undefined || chunk.view !== undefined || chunk === this.#recent)
+      return this.view(chunk, cached, scratch)
+    if (!blocking.begin()) return undefined
+    const view = this.view(chunk, cached, scratch)
+    blocking.end(chunk.rowBytes)
+    return view
+  }
+
+  /**
+   * Fetches the row of a chunk that is in the directory and not in memory. The result is frozen, and is the row as of
+   * the call: the chunk may have been replaced meanwhile. `cached`: keep the row. `isBrief`: the caller drops the result
+   * soon, so it need not be copied out of a larger read.
+   */
+  async fetch(chunk: Chunk, cached = false, isBrief = false): Promise<ChunkView> {
+    // Readers keep the value of a larger row without a copy.
+    const fetching = this.#fetches.get(chunk) ?? this.#fetchRow(chunk, isBrief && chunk.rowBytes <= CHUNK_BYTES)
+    this.#fetches.set(chunk, fetching)
+    const { rowBytes } = chunk
+    try {
+      const view = await fetching
+      // A row only changes by growing.
+      if (cached && chunk.rowBytes === rowBytes && chunk.view === undefined && !chunk.dropped)
+        this.#keep(chunk, rowBytes > CHUNK_BYTES || fitsSlot(rowBytes) ? view.bytes : copyBytes(view.bytes))
+      return view
+    } finally {
+      if (this.#fetches.get(chunk) === fetching) this.#fetches.delete(chunk)
+    }
+  }
+
+  async #fetchRow(chunk: Chunk, mayShare: boolean): Promise<ChunkView> {
+    const { rowBytes } = chunk
+    const row = await fetchRow(this.#backend, revisionKey(chunk.main, chunk.sub), mayShare)
+    if (row?.length !== rowBytes) throw missingRow(chunk)
+    return new ChunkView(row)
+  }
+
+  chunkAt(pos: number): Chunk | undefined {
+    return this.#directory.at(pos)
+  }
+
+  #readRow(chunk: Chunk, scratch: Uint8Array | undefined): Uint8Array {
+    const row = this.#backend.get('key', revisionKey(chunk.main, chunk.sub), scratch)
+    if (row?.length !== chunk.rowBytes) throw missingRow(chunk)
+    return row
+  }
+
+  #keep(chunk: Chunk, row: Uint8Array): ChunkView {
+    const view = new ChunkView(this.#memory.adopt(row))
+    chunk.view = view
+    this.#cache.add(chunk, 'read')
+    this.#forgetRecent()
+    return view
+  }
+
+  #forgetRecent(): void {
+    this.#recent = undefined
+    this.#recentView = undefined
+  }
+}
+
+const rowBytes = (row: BackendRow): number => row.key.length + (row.value?.length ?? 0)
+
+const missingRow = ({ main, sub }: Chunk): CorruptStore => new CorruptStore(`row of chunk ${main}.${sub} is missing`)
+
+const missing = (main: number, sub: number): CorruptStore => new CorruptStore(`revision ${main}.${sub} is missing`)

@@ -1,0 +1,100 @@
+// Converts between chunk rows and etcd's form of the bucket `key`, one row per revision: import and export of a
+// database.
+
+import { concatBytes, EMPTY_BYTES } from '../../../base/index.js'
+import type { RowSink, RowSource } from '../../../env/index.js'
+import { CHUNK_BYTES, CHUNK_ENTRY_BYTES, ChunkBuilder, ChunkView, isDead, isDeadRowKey } from './chunk.js'
+import { lostPutsOf } from '../keys/lost-puts.js'
+import { HintReader } from './hint.js'
+import { isTombstoneKey, mainOf, REVISION_KEY_BYTES, revisionKey, subOf, TOMBSTONE_KEY_BYTES } from '../revision-key.js'
+
+export interface RevisionRow {
+  /** 17 bytes, 18 for a tombstone. */
+  readonly key: Uint8Array
+  /** KeyValue. */
+  readonly value: Uint8Array
+}
+
+/** Packs revision rows into chunk rows. */
+export class RevisionRows {
+  readonly #builder = new ChunkBuilder()
+  #main = 0
+  #sub = 0
+
+  /**
+   * Adds a row after all earlier ones; both parts become frozen.
+   * @throws CorruptStore for a malformed key.
+   */
+  add(sink: RowSink, { key, value }: RevisionRow): void {
+    const tombstone = isTombstoneKey(key)
+    const bytes = concatBytes([key, value])
+    if (this.#builder.count > 0 && this.#builder.rowBytes + bytes.length + CHUNK_ENTRY_BYTES > CHUNK_BYTES)
+      this.finish(sink)
+    if (this.#builder.count === 0) {
+      this.#main = mainOf(key, 0)
+      this.#sub = subOf(key, 0)
+    }
+    this.#builder.add(bytes, 0, bytes.length, tombstone)
+  }
+
+  /** Writes the last, unfinished chunk. */
+  finish(sink: RowSink): void {
+    if (this.#builder.count > 0) sink.put('key', revisionKey(this.#main, this.#sub), this.#builder.build())
+  }
+}
+
+/**
+ * Yields all revisions of a backend that etcd would have, as of the call, in order and in slices; views into the rows
+ * read.
+ */
+export async function* scanRevisions(source: RowSource, sliceBytes?: number): AsyncGenerator<RevisionRow[]> {
+  const lost = await lostPutsOf(source)
+  for await (const chunks of scanChunks(source, sliceBytes)) {
+    const rows: RevisionRow[] = []
+    for (const { view, dead } of chunks) {
+      for (let i = 0; i < view.count; i++) {
+        if (isDead(dead, i) || lost.has(view.main(i), view.sub(i))) continue
+        rows.push({
+          key: view.bytes.subarray(view.start(i), view.valueStart(i)),
+          value: view.bytes.subarray(view.valueStart(i), view.end(i)),
+        })
+      }
+    }
+    if (rows.length > 0) yield rows
+  }
+}
+
+/** Measures the same rows in the same order, without reading them. */
+export const measureRevisions = async (
+  source: RowSource,
+  row: (keyBytes: number, valueBytes: number) => void,
+): Promise<void> => {
+  const lost = await lostPutsOf(source)
+  await new HintReader((chunk) => {
+    while (chunk.next()) {
+      if (chunk.isDead || lost.has(chunk.main, chunk.sub)) continue
+      row(chunk.isTombstone ? TOMBSTONE_KEY_BYTES : REVISION_KEY_BYTES, chunk.valueBytes)
+    }
+  }).readAll(source)
+}
+
+interface StoredChunk {
+  readonly view: ChunkView
+  /** Bits of the removed revisions. */
+  readonly dead: Uint8Array | undefined
+}
+
+async function* scanChunks(source: RowSource, sliceBytes?: number): AsyncGenerator<StoredChunk[]> {
+  // The list of a chunk's removed revisions is the next row, perhaps in the next slice.
+  let open: ChunkView | undefined
+  for await (const slice of source.scan('key', EMPTY_BYTES, undefined, sliceBytes)) {
+    const chunks: StoredChunk[] = []
+    for (const { key, value } of slice) {
+      const isDeadRow = isDeadRowKey(key)
+      if (open !== undefined) chunks.push({ view: open, dead: isDeadRow ? value : undefined })
+      open = isDeadRow ? undefined : new ChunkView(value)
+    }
+    yield chunks
+  }
+  if (open !== undefined) yield [{ view: open, dead: undefined }]
+}

@@ -1,0 +1,67 @@
+// Walks the keys that match a range query, in key order, a step at a time.
+
+import type { Key } from '../../../base/index.js'
+import { type KeyIndex, nextKey, OPEN_END } from '../keys/key-index.js'
+import { type KeyRecord, KeyState } from '../keys/key-record.js'
+import type { RangeQuery } from './range.js'
+
+/** Most index records that one step visits: well below a millisecond. */
+export const WALK_STEP = 512
+
+/** Takes a match, whose arguments are borrowed. Returns false to leave it for the next step. */
+export type OnMatch = (record: KeyRecord, state: KeyState) => boolean
+
+export class MatchWalk {
+  /** Keys so far that exist at the revision, and those of them that pass the filters. */
+  keys = 0
+  matches = 0
+  /** First key that was not visited; undefined at the end of the range. */
+  from: Key | undefined
+  readonly end: Key
+  readonly #index: KeyIndex
+  readonly #query: RangeQuery
+  readonly #at: number
+  readonly #matchesMax: number
+  readonly #state = new KeyState()
+  #visited = 0
+
+  /** Ends after `matchesMax` matches. Revision `at` must stay readable. */
+  constructor(index: KeyIndex, query: RangeQuery, at: number, matchesMax: number, from = query.key) {
+    this.#index = index
+    this.#query = query
+    this.#at = at
+    this.#matchesMax = matchesMax
+    this.end = query.end ?? nextKey(query.key)
+    this.#moveTo(from)
+  }
+
+  get isDone(): boolean {
+    return this.from === undefined || this.matches >= this.#matchesMax
+  }
+
+  /** Returns false when `onMatch` left a match. */
+  step(onMatch: OnMatch): boolean {
+    const query = this.#query
+    const state = this.#state
+    const { filters, subLimit } = query
+    let left: Key | undefined
+    const visit = (record: KeyRecord): void => {
+      if (left !== undefined || !record.lookup(this.#at, state, subLimit)) return
+      if (!filters || query.admits(state)) {
+        if (this.matches >= this.#matchesMax || !onMatch(record, state)) return void (left = record.key)
+        this.matches++
+      }
+      this.keys++
+    }
+    // Few matches are usually near; among many deleted keys the steps grow.
+    const records = Math.min(WALK_STEP, Math.max(this.#matchesMax - this.matches, this.#visited))
+    this.#visited += records
+    const next = this.#index.walk(this.from!, this.end, records, visit)
+    this.#moveTo(left ?? next)
+    return left === undefined
+  }
+
+  #moveTo(key: Key | undefined): void {
+    this.from = key !== undefined && (this.end === OPEN_END || key < this.end) ? key : undefined
+  }
+}

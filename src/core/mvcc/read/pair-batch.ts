@@ -1,0 +1,178 @@
+// Some pairs of a response, by revision and size, and the reading of their values. Adjacent keys were written at
+// different times, so values that are not in memory are read in log order: each row once, and neighbouring rows
+// together. Since the sizes are known, each value can go straight to its place in the response, in whatever order it
+// arrives.
+
+import { varintSize } from '../../../base/index.js'
+import type { ChunkView } from '../log/chunk.js'
+import { FoundValue } from '../log/found-value.js'
+import type { PageList } from '../log/page-list.js'
+import type { RevisionLog } from '../log/revision-log.js'
+import type { Steps } from '../slices.js'
+
+/** Takes the KeyValue `bytes[start, end)`, borrowed, of pair `i`. */
+export type OnPair = (i: number, bytes: Uint8Array, start: number, end: number) => void
+
+/**
+ * Work between two chances to pause, in bytes copied. A lookup counts as `PAIR_COST`, a read from the backend as
+ * `ROW_COST`.
+ */
+const STEP_BYTES = 256 * 1024
+const PAIR_COST = 1024
+const ROW_COST = 16 * 1024
+/** Limits of the rows that are fetched together. */
+const FETCH_ROWS = 32
+const FETCH_BYTES = 1024 * 1024
+
+/** Returns the size of a KeyValue as a field of a response, with tag and length. */
+export const fieldBytes = (sizeBytes: number): number => 1 + varintSize(sizeBytes) + sizeBytes
+
+export interface ReadStyle {
+  /** Keep the rows that had to be read. */
+  readonly cached: boolean
+  /** The pairs belong to a large read. Such reads take turns to fetch, so that they never fill the disk's queue. */
+  readonly isLong: boolean
+  /** Has values that were read ahead. */
+  readonly list?: PageList | undefined
+}
+
+export class PairBatch {
+  readonly mains: number[] = []
+  readonly subs: number[] = []
+  /** Offset of each pair's field in the encoded batch, and the end of the last one. */
+  readonly offsets: number[] = [0]
+  /** Rows that `readSteps` has read from the backend, and whether it had to wait for any. */
+  rowsRead = 0
+  hasFetched = false
+  #work = 0
+
+  get length(): number {
+    return this.mains.length
+  }
+
+  get sizeBytes(): number {
+    return this.offsets[this.mains.length]!
+  }
+
+  /** Adds the pair of a revision; `sizeBytes` is its size in the response, without tag and length. */
+  add(main: number, sub: number, sizeBytes: number): void {
+    this.offsets.push(this.sizeBytes + fieldBytes(sizeBytes))
+    this.mains.push(main)
+    this.subs.push(sub)
+  }
+
+  /** Passes each stored KeyValue to `onPair` once, in any order. The revisions must stay readable. */
+  *readSteps(log: RevisionLog, style: ReadStyle, onPair: OnPair): Steps<void> {
+    const { mains, subs } = this
+    const found = new FoundValue()
+    const missing: number[] = []
+    const places: number[] = []
+    for (let i = 0; i < mains.length; i++) {
+      if (
+        style.list?.find(mains[i]!, subs[i]!, found) === true ||
+        log.isResident(mains[i]!, subs[i]!, found, style.cached)
+      ) {
+        onPair(i, found.bytes, found.start, found.end)
+        this.#work += found.end - found.start
+      } else {
+        missing.push(i)
+        places.push(found.place)
+      }
+      if (this.#isStepOver(PAIR_COST)) yield
+    }
+    if (missing.length > 0) yield* this.#missingSteps(log, yield* byPlaceSteps(missing, places), style, onPair)
+  }
+
+  /** Compaction may move revisions meanwhile: the order of `missing` is then less efficient, never wrong. */
+  *#missingSteps(log: RevisionLog, missing: Missing, style: ReadStyle, onPair: OnPair): Steps<void> {
+    const { pairs } = missing
+    for (let n = 0; n < pairs.length;) {
+      const view = log.tryPeek(this.mains[pairs[n]!]!, this.subs[pairs[n]!]!, style.cached)
+      for (const row of view === undefined ? yield* this.#fetchSteps(log, missing, n, style) : [view]) {
+        n = this.#readRow(row, pairs, n, onPair)
+        this.rowsRead++
+        if (this.#isStepOver(ROW_COST + row.bytes.length)) yield
+      }
+    }
+  }
+
+  /** Passes on the pairs from `pairs[n]` on that `row` has, and returns the position after them. */
+  #readRow(row: ChunkView, pairs: readonly number[], n: number, onPair: OnPair): number {
+    for (; n < pairs.length; n++) {
+      const i = pairs[n]!
+      const pos = row.find(this.mains[i]!, this.subs[i]!)
+      if (pos < 0) break
+      onPair(i, row.bytes, row.valueStart(pos), row.end(pos))
+      this.#work += PAIR_COST
+    }
+    return n
+  }
+
+  /** Fetches the next rows from `pairs[from]` on; none when the first one has come into memory meanwhile. */
+  *#fetchSteps(log: RevisionLog, { pairs, places }: Missing, from: number, style: ReadStyle): Steps<ChunkView[]> {
+    const place = style.isLong || pairs.length > FETCH_ROWS ? log.longFetches.enter() : undefined
+    try {
+      if (place?.ready !== undefined) yield place.ready
+      const rows: ChunkView[] = []
+      const fetches: Promise<unknown>[] = []
+      for (let n = from, bytes = 0; n < pairs.length && fetches.length < FETCH_ROWS && bytes < FETCH_BYTES; n++) {
+        if (n > from && places[n] === places[n - 1]) continue
+        const [main, sub, pos] = [this.mains[pairs[n]!]!, this.subs[pairs[n]!]!, fetches.length]
+        const chunk = log.chunkOf(main, sub)
+        if (chunk.view !== undefined) break
+        bytes += chunk.rowBytes
+        fetches.push(log.fetch(chunk, style.cached, true).then((row) => (rows[pos] = log.checked(row, main, sub))))
+      }
+      const fetched = Promise.all(fetches)
+      this.hasFetched = true
+      yield place === undefined ? fetched : fetched.finally(place.leave)
+      return rows
+    } finally {
+      place?.leave()
+    }
+  }
+
+  #isStepOver(work: number): boolean {
+    this.#work += work
+    if (this.#work < STEP_BYTES) return false
+    this.#work = 0
+    return true
+  }
+}
+
+/** Positions of pairs in their batch, and the positions of their rows in the log. */
+interface Missing {
+  readonly pairs: readonly number[]
+  readonly places: readonly number[]
+}
+
+const DIGIT_BITS = 8
+const DIGITS = 1 << DIGIT_BITS
+const SORT_STEP = 8192
+
+/** Sorts by position in the log with a radix sort, which is several times faster here than comparisons. */
+function* byPlaceSteps(pairs: number[], places: number[]): Steps<Missing> {
+  const { length } = pairs
+  let bits = 0
+  for (let n = 1; n < length; n++) {
+    bits |= places[n]! ^ places[0]!
+    if (n % SORT_STEP === 0) yield
+  }
+  for (let shift = 0; shift < 32 && bits >>> shift > 0; shift += DIGIT_BITS) {
+    const starts = new Uint32Array(DIGITS + 1)
+    for (let n = 0; n < length; n++) {
+      starts[((places[n]! >>> shift) % DIGITS) + 1]!++
+      if (n % SORT_STEP === SORT_STEP - 1) yield
+    }
+    for (let digit = 1; digit < DIGITS; digit++) starts[digit]! += starts[digit - 1]!
+    const sorted = { pairs: new Array<number>(length), places: new Array<number>(length) }
+    for (let n = 0; n < length; n++) {
+      const to = starts[(places[n]! >>> shift) % DIGITS]!++
+      sorted.pairs[to] = pairs[n]!
+      sorted.places[to] = places[n]!
+      if (n % SORT_STEP === SORT_STEP - 1) yield
+    }
+    ;({ pairs, places } = sorted)
+  }
+  return { pairs, places }
+}

@@ -1,0 +1,89 @@
+// Range queries, and the read of a single key. All other reads go in stages (range-read.ts).
+
+import type { Key } from '../../../base/index.js'
+import type { KeyIndex } from '../keys/key-index.js'
+import { KeyState } from '../keys/key-record.js'
+import type { RevisionLog } from '../log/revision-log.js'
+
+/** Values of RangeRequest.SortOrder. */
+export const SortOrder = { none: 0, ascend: 1, descend: 2 } as const
+export type SortOrder = (typeof SortOrder)[keyof typeof SortOrder]
+
+/** Values of RangeRequest.SortTarget. */
+export const SortTarget = { key: 0, version: 1, create: 2, mod: 3, value: 4 } as const
+export type SortTarget = (typeof SortTarget)[keyof typeof SortTarget]
+
+/** One range read, with the defaults of RangeRequest. Frozen once the caller has set its fields. */
+export class RangeQuery {
+  readonly key: Key
+  /** End of the range, exclusive. Undefined selects the single key, OPEN_END every key from `key` on. */
+  readonly end: Key | undefined
+  /** Revision to read; zero or negative means the newest. */
+  revision = 0
+  /** Sub revision from which the changes of `revision` itself are hidden. */
+  subLimit = Infinity
+  /** Maximum number of pairs; zero or negative means no limit. */
+  limit = 0
+  countOnly = false
+  keysOnly = false
+  /** Whether the count is needed. Without it, a read may stop one key after its limit. */
+  needsCount = true
+  /** Inclusive bounds; 0 is off. */
+  minMod = 0
+  maxMod = 0
+  minCreate = 0
+  maxCreate = 0
+  order: SortOrder = SortOrder.none
+  target: SortTarget = SortTarget.key
+
+  constructor(key: Key, end: Key | undefined) {
+    this.key = key
+    this.end = end
+  }
+
+  get filters(): boolean {
+    return this.minMod !== 0 || this.maxMod !== 0 || this.minCreate !== 0 || this.maxCreate !== 0
+  }
+
+  get isInKeyOrder(): boolean {
+    return this.target === SortTarget.key && this.order !== SortOrder.descend
+  }
+
+  /**
+   * True for complete pairs of the first `limit` keys in key order, as clients request them to read a list page by
+   * page.
+   */
+  get isPage(): boolean {
+    return this.limit > 0 && this.isInKeyOrder && !this.countOnly && !this.keysOnly && !this.filters
+  }
+
+  /** Reports whether a key passes the filters. */
+  admits({ mod, create }: KeyState): boolean {
+    return (
+      (this.minMod === 0 || mod >= this.minMod) &&
+      (this.maxMod === 0 || mod <= this.maxMod) &&
+      (this.minCreate === 0 || create >= this.minCreate) &&
+      (this.maxCreate === 0 || create <= this.maxCreate)
+    )
+  }
+}
+
+export interface RangeResult {
+  /** Keys in the range, before filters and limit. */
+  readonly count: number
+  readonly more: boolean
+  /** Owned list of KeyValue bytes, which are frozen. */
+  readonly kvs: Uint8Array[]
+}
+
+/**
+ * Reads a single key at revision `at`, the most frequent read. Undefined for other queries, and when the value is cold.
+ */
+export function tryGet(index: KeyIndex, log: RevisionLog, query: RangeQuery, at: number): RangeResult | undefined {
+  if (query.end !== undefined || query.keysOnly) return undefined
+  const state = new KeyState()
+  if (!index.lookup(query.key, at, state, query.subLimit)) return { count: 0, more: false, kvs: [] }
+  if (query.countOnly || (query.filters && !query.admits(state))) return { count: 1, more: false, kvs: [] }
+  const kv = log.tryRead(state.mod, state.sub)
+  return kv && { count: 1, more: false, kvs: [kv] }
+}

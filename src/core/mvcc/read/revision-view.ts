@@ -1,0 +1,80 @@
+// The store at one revision, for conditions over ranges of any size.
+
+import type { Key } from '../../../base/index.js'
+import { type KeyIndex, OPEN_END } from '../keys/key-index.js'
+import { type KeyRecord, KeyState } from '../keys/key-record.js'
+import type { RevisionLog } from '../log/revision-log.js'
+import type { Steps } from '../slices.js'
+
+/** Index records visited per step. */
+const WALK_STEP = 512
+/** A step reads at most this many values, and ends at this size. */
+const VALUES_STEP = 32
+const VALUES_STEP_BYTES = 256 * 1024
+
+/** The revision must stay readable while the view is used: it is the newest one, or the caller has pinned it. */
+export class RevisionView {
+  readonly revision: number
+  readonly #index: KeyIndex
+  readonly #log: RevisionLog
+  readonly #counts: { ranges: number }
+
+  /** Each lookup or condition adds one to `counts.ranges`. */
+  constructor(index: KeyIndex, log: RevisionLog, revision: number, counts: { ranges: number }) {
+    this.#counts = counts
+    this.#index = index
+    this.#log = log
+    this.revision = revision
+  }
+
+  /** Returns the state of a key that exists. Owned. */
+  lookup(key: Key): KeyState | undefined {
+    this.#counts.ranges++
+    const state = new KeyState()
+    return this.#index.lookup(key, this.revision, state) ? state : undefined
+  }
+
+  /** Reports whether the state, borrowed, of every key of [key, end) passes `test`; undefined when there is no key. */
+  *everyStateSteps(key: Key, end: Key, test: (state: KeyState) => boolean): Steps<boolean | undefined> {
+    this.#counts.ranges++
+    const state = new KeyState()
+    let verdict: boolean | undefined
+    const visit = (record: KeyRecord): void => {
+      if (verdict !== false && record.lookup(this.revision, state)) verdict = test(state)
+    }
+    for (let from: Key | undefined = key; isBefore(from, end) && verdict !== false;) {
+      from = this.#index.walk(from, end, WALK_STEP, visit)
+      yield
+    }
+    return verdict
+  }
+
+  /** Like `everyStateSteps`, for the KeyValues. */
+  *everyValueSteps(key: Key, end: Key, test: (kv: Uint8Array) => boolean): Steps<boolean | undefined> {
+    this.#counts.ranges++
+    const state = new KeyState()
+    const mains: number[] = []
+    const subs: number[] = []
+    let bytes = 0
+    let skipped: Key | undefined
+    const visit = (record: KeyRecord): void => {
+      if (!record.lookup(this.revision, state)) return
+      if (bytes >= VALUES_STEP_BYTES) return void (skipped ??= record.key)
+      bytes += state.sizeBytes
+      mains.push(state.mod)
+      subs.push(state.sub)
+    }
+    let verdict: boolean | undefined
+    for (let from: Key | undefined = key; isBefore(from, end) && verdict !== false;) {
+      mains.length = subs.length = bytes = 0
+      skipped = undefined
+      const next = this.#index.walk(from, end, VALUES_STEP, visit)
+      from = skipped ?? next
+      if (mains.length > 0) verdict = (yield* this.#log.readSteps(mains, subs)).every(test)
+      yield
+    }
+    return verdict
+  }
+}
+
+const isBefore = (key: Key | undefined, end: Key): key is Key => key !== undefined && (end === OPEN_END || key < end)

@@ -1,0 +1,73 @@
+// Drives a network's links: what one callback queues leaves together, and all links are checked at an interval.
+
+import type { MemberId } from '../../base/index.js'
+import type { Timer } from '../../env/index.js'
+import type { PeerContext } from './context.js'
+import { PEER_LIMITS } from './limits.js'
+
+/** If the loop itself was stalled for longer than this, apparent silence of other members does not count. */
+const OWN_PAUSE_MS = 1000
+
+export interface LinkOwner {
+  /** Sends everything that is queued. */
+  flush(): void
+  /** Checks all links. `pausedMs`: time for which this process was stalled, and neither read nor sent anything. */
+  check(nowMs: number, pausedMs: number): void
+  /** Reports a member to consensus. */
+  reportUnreachable(id: MemberId): void
+}
+
+export class LinkDriver {
+  readonly #context: PeerContext
+  readonly #owner: LinkOwner
+  readonly #unreachable = new Set<MemberId>()
+  #timer: Timer | undefined
+  #checkedMs = 0
+  #isFlushDue = false
+  #isClosed = false
+
+  constructor(context: PeerContext, owner: LinkOwner) {
+    this.#context = context
+    this.#owner = owner
+  }
+
+  open(): void {
+    this.#checkedMs = this.#context.nowMs()
+    this.#timer = this.#context.options.clock.every(PEER_LIMITS.checkMs, () => this.#check())
+  }
+
+  close(): void {
+    this.#isClosed = true
+    this.#timer?.cancel()
+  }
+
+  /** Flushes at the end of the current callback. */
+  schedule(): void {
+    if (this.#isFlushDue) return
+    this.#isFlushDue = true
+    this.#context.options.clock.afterCallback(this.#flush)
+  }
+
+  /** Reports the member with the next flush, however often it is noted until then. */
+  noteUnreachable(id: MemberId): void {
+    this.#unreachable.add(id)
+    this.schedule()
+  }
+
+  readonly #flush = (): void => {
+    this.#isFlushDue = false
+    if (this.#isClosed) return
+    this.#owner.flush()
+    if (this.#unreachable.size === 0) return
+    const unreachable = [...this.#unreachable]
+    this.#unreachable.clear()
+    for (const id of unreachable) this.#owner.reportUnreachable(id)
+  }
+
+  #check(): void {
+    const nowMs = this.#context.nowMs()
+    const sinceMs = nowMs - this.#checkedMs
+    this.#checkedMs = nowMs
+    this.#owner.check(nowMs, sinceMs > OWN_PAUSE_MS ? sinceMs : 0)
+  }
+}

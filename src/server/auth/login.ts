@@ -1,0 +1,56 @@
+// Sets up authentication from the flags: the kind of tokens and the hashing of passwords.
+
+import { createRequire } from 'node:module'
+import type { ServerEnvironment } from '../environment.js'
+import {
+  BcryptHasher,
+  SimpleTokens,
+  type TokenKeeper,
+  noTokens,
+  openJwtTokens,
+  storedHash,
+} from '../../core/auth/index.js'
+import type { ServerConfig } from '../config/index.js'
+import type { LoginParts } from '../../member/index.js'
+
+type LoginConfig = Pick<ServerConfig, 'authToken' | 'authTokenTtlSeconds' | 'bcryptCost' | 'tls'>
+type LoginEnvironment = Pick<ServerEnvironment, 'bcrypt' | 'clock' | 'random' | 'logger' | 'fs'>
+
+/**
+ * The caller has to close the tokens. `authRevision` is called at each login, not before.
+ * @throws Error with etcd's message when the tokens cannot be set up
+ */
+export async function openLogin(
+  config: LoginConfig,
+  env: LoginEnvironment,
+  authRevision: () => number,
+): Promise<LoginParts> {
+  return {
+    tokens: await openTokens(config, env, authRevision),
+    hasher: new BcryptHasher(config.bcryptCost, env.bcrypt),
+    hashNow: (password) => hashNow(password, config.bcryptCost),
+    certificatesNameUsers: config.tls.client.clientCertAuth,
+  }
+}
+
+async function openTokens(
+  { authToken, authTokenTtlSeconds }: LoginConfig,
+  { clock, random, logger, fs }: LoginEnvironment,
+  authRevision: () => number,
+): Promise<TokenKeeper> {
+  switch (authToken.kind) {
+    case 'none':
+      return noTokens
+    case 'simple':
+      logger.warn('simple token is not cryptographically signed')
+      return new SimpleTokens({ clock, random, ttlSeconds: authTokenTtlSeconds, authRevision })
+    case 'jwt':
+      return openJwtTokens(authToken, { clock, logger, readFile: (path) => fs.readFile(path) })
+  }
+}
+
+/** Blocks for the duration of a hash. Each member chooses another salt, as in etcd 3.4. */
+function hashNow(password: string, cost: number): Uint8Array {
+  const bcrypt = createRequire(import.meta.url)('@node-rs/bcrypt') as Pick<typeof import('@node-rs/bcrypt'), 'hashSync'>
+  return storedHash(bcrypt.hashSync(password, cost))
+}

@@ -1,0 +1,66 @@
+import t from 'tap'
+import { CHECK_EVERY_MS, watchRootPassword } from './root-password.js'
+import { HandClock } from '#support/env.js'
+import { authpb } from '../../proto/index.js'
+
+const rootWith = (password: string): authpb.User =>
+  Object.assign(new authpb.User(), { password: Buffer.from(password) })
+
+/** A member whose "hash" is the password itself. An undefined `file` cannot be read. */
+const start = async (file: string | undefined, stored: string) => {
+  const world = { file, root: rootWith(stored), enabled: true, hashes: 0, errors: [] as string[], wait: '' }
+  const clock = new HandClock()
+  let gauge = (): number => NaN
+  const end = watchRootPassword({
+    authStore: {
+      get enabled() {
+        return world.enabled
+      },
+      user: () => world.root,
+    },
+    hasher: { matches: async (password, hash) => (world.hashes++, password === Buffer.from(hash!).toString()) },
+    read: async () => world.file ?? Promise.reject(new Error('no such file')),
+    clock,
+    eventHistory: { did: () => undefined, waits: (_task, why = '') => void (world.wait = why) },
+    logger: { error: (message) => void world.errors.push(message), info: () => undefined },
+    metrics: { gaugeFrom: (_name, _help, read) => void (gauge = read) },
+  })
+  await clock.settle()
+  /** Returns the metric after the next check. */
+  const next = async (): Promise<number> => {
+    clock.tick(CHECK_EVERY_MS)
+    await clock.settle()
+    return gauge()
+  }
+  return { world, next, end }
+}
+
+t.test('reports a wrong file at once, and until it is corrected', async (t) => {
+  const { world, next } = await start('new', 'old')
+  t.same(world.errors, ['--quorate-root-password-file does not match the password of root'])
+  t.match(world.wait, 'does not match')
+  t.equal(await next(), 1)
+  world.file = undefined
+  t.equal(await next(), 1, 'an unreadable file changes nothing')
+  world.file = 'old'
+  t.equal(await next(), 0)
+  t.match(world, { wait: /^$/, errors: { length: 1 }, hashes: 2 })
+})
+
+t.test('notices a password that is changed in the cluster, while authentication is on', async (t) => {
+  const { world, next } = await start('old', 'old')
+  t.equal(await next(), 0)
+  world.root = rootWith('new')
+  t.equal(await next(), 1)
+  world.enabled = false
+  t.equal(await next(), 0)
+  world.enabled = true
+  t.equal(await next(), 1)
+})
+
+t.test('checks nothing after its end', async (t) => {
+  const { world, next, end } = await start('old', 'old')
+  end()
+  world.file = 'new'
+  t.equal(await next(), 0)
+})

@@ -1,0 +1,68 @@
+// Compares --quorate-root-password-file with the password of root. The file only sets the password of a cluster without
+// users, so old volumes, a restored archive or `user passwd` leave a file with which nobody can log in.
+
+import { type AuthStore, type PasswordHasher, ROOT } from '../../core/auth/index.js'
+import type { Clock, EventHistory, Logger, Metrics } from '../../env/index.js'
+
+export const CHECK_EVERY_MS = 5_000
+const TASK = 'match the password of root'
+const MISMATCH = '--quorate-root-password-file does not match the password of root'
+const REMEDY = 'put the password that the data has into the file, or change it with `etcdctl user passwd root`'
+
+export interface RootPasswordParts {
+  readonly authStore: Pick<AuthStore, 'enabled' | 'user'>
+  readonly hasher: Pick<PasswordHasher, 'matches'>
+  readonly read: () => Promise<string>
+  readonly clock: Pick<Clock, 'every'>
+  readonly eventHistory: EventHistory
+  readonly logger: Pick<Logger, 'error' | 'info'>
+  readonly metrics: Pick<Metrics, 'gaugeFrom'>
+}
+
+/**
+ * Reports a mismatch in the log, the event history and a metric, and returns the function that ends the checks. The
+ * member stays ready: its other users are not affected. A hash is computed only when the file or the stored password
+ * has changed.
+ */
+export function watchRootPassword(parts: RootPasswordParts): () => void {
+  const { authStore, hasher, eventHistory, logger } = parts
+  let compared: { readonly password: string; readonly hash: Uint8Array | undefined } | undefined
+  let differs = false
+  let state: 'idle' | 'checking' | 'ended' = 'idle'
+  const help = '1 if --quorate-root-password-file does not match the password of root.'
+  parts.metrics.gaugeFrom('quorate_root_password_mismatch', help, () => Number(differs))
+
+  const compare = async (): Promise<boolean> => {
+    if (!authStore.enabled) {
+      compared = undefined
+      return false
+    }
+    const password = await parts.read()
+    const hash = authStore.user(ROOT)?.password
+    if (compared?.password === password && compared.hash === hash) return differs
+    const matches = await hasher.matches(password, hash)
+    compared = { password, hash }
+    return !matches
+  }
+  const report = (found: boolean): void => {
+    if (state === 'ended') return
+    state = 'idle'
+    if (found === differs) return
+    differs = found
+    if (differs) logger.error(MISMATCH, { remedy: REMEDY })
+    else logger.info('the password of root and its file no longer conflict')
+    eventHistory.waits(TASK, differs ? `${MISMATCH}: ${REMEDY}` : undefined)
+  }
+  const check = (): void => {
+    if (state !== 'idle') return
+    state = 'checking'
+    // A file that is being replaced, or a full queue of hashes, leaves the last result until the next check.
+    compare().then(report, () => report(differs))
+  }
+  check()
+  const timer = parts.clock.every(CHECK_EVERY_MS, check)
+  return () => {
+    state = 'ended'
+    timer.cancel()
+  }
+}

@@ -1,0 +1,180 @@
+// Updates the peer URLs of a member that has moved, with --initial-cluster-state=auto or join.
+//
+// The member compares its advertised URLs with the member list once it has caught up. It changes the list only after
+// `decide` has found for `STEADY_MS` that nobody reaches it at the listed URLs, and that it is reached at the
+// advertised ones. It does so at most once in a process, and never after somebody else has changed its URLs: an
+// operator who announces a move with `etcdctl member update` is not overruled.
+
+import { type ServerConfig, urlTexts } from '../config/index.js'
+import type { Clock, EventHistory, Status, Timer } from '../../env/index.js'
+import type { Member } from '../../member/index.js'
+import type { LinkReport, LinkSurvey, Occupant, RaftNetwork } from '../../net/index.js'
+import { findsCluster } from './plan.js'
+
+const TASK = 'update its peer URLs'
+const ROUND_MS = 1000
+/** Long enough for a proxy that starts with the member, and for every other member to dial it several times. */
+export const STEADY_MS = 10_000
+
+export interface AddressFacts {
+  readonly listed: readonly string[]
+  readonly advertised: readonly string[]
+  /** Listed URLs of the other members. */
+  readonly taken: readonly string[]
+  readonly atListed: readonly Occupant[]
+  readonly atAdvertised: readonly Occupant[]
+  readonly links: readonly Pick<LinkReport, 'isEtcd' | 'works' | 'dialedAt' | 'isDuplicate'>[]
+}
+
+export type AddressStep =
+  | { readonly kind: 'keep' }
+  | { readonly kind: 'refuse' | 'wait'; readonly why: string }
+  | { readonly kind: 'update'; readonly urls: readonly string[] }
+
+/** Decides for a member whose listed URLs differ from its advertised ones. `keep` and `refuse` are final. */
+export function decide({ listed, advertised, taken, atListed, atAdvertised, links }: AddressFacts): AddressStep {
+  const [old, own] = [listed.join(', '), advertised.join(', ')]
+  if (atListed.includes('twin')) {
+    const why = `another process answered as this member at ${old}: stop this copy, or stop that process and restart this one`
+    return { kind: 'refuse', why }
+  }
+  if (links.some(({ isDuplicate }) => isDuplicate)) {
+    return { kind: 'wait', why: 'other members have seen another process with the ID of this one' }
+  }
+  const dialed = links.flatMap(({ dialedAt }) => dialedAt ?? [])
+  const isAside = isSame(listed, advertised.map(respelled))
+  // A proxy or NAT may let the others through, and not the member itself.
+  const isListedReached = atListed.includes('self') || dialed.some((url) => url === '' || listed.includes(url))
+  if (isListedReached && !isAside) return { kind: 'keep' }
+  if (atListed.includes('etcd'))
+    return { kind: 'wait', why: `an etcd member answers at ${old}, and may be this member` }
+  // etcd members dial only listed URLs. With them, and alone, the member's own dial is the only evidence.
+  const isOwnReached = links.some(({ isEtcd, works }) => works && !isEtcd)
+    ? dialed.some((url) => advertised.includes(url))
+    : atAdvertised.includes('self')
+  if (!isOwnReached && !isAside) return { kind: 'wait', why: `it is reached neither at ${old} nor at ${own}` }
+  if (!advertised.some((url) => taken.includes(url))) return { kind: 'update', urls: advertised }
+  // Members that have swapped addresses would wait for each other: a URL may be listed only once.
+  if (atListed.includes('member')) return { kind: 'update', urls: advertised.map(respelled) }
+  return { kind: 'wait', why: `the member list has ${own} for another member` }
+}
+
+/** Returns another text for the same TCP address: its port with a leading zero. */
+const respelled = (url: string): string => url.replace(/(?<=^https?:.*:)\d+$/, '0$&')
+
+const isSame = (a: readonly string[], b: readonly string[]): boolean => [...a].sort().join() === [...b].sort().join()
+
+export interface AddressHost {
+  readonly advertised: readonly string[]
+  readonly clock: Pick<Clock, 'after' | 'monotonicMs'>
+  readonly eventHistory: EventHistory
+  readonly survey: LinkSurvey
+  /** Returns this member's listed URLs, those of the others, and its position in the list; undefined while unlisted. */
+  entry(): (Pick<AddressFacts, 'listed' | 'taken'> & { readonly pos: number }) | undefined
+  /** Resolves with true when the member has applied all that was committed before the call. */
+  isCurrent(): Promise<boolean>
+  update(urls: readonly string[]): Promise<Status | undefined>
+}
+
+export class OwnAddress {
+  readonly #host: AddressHost
+  #timer: Timer | undefined
+  #isOver = false
+  /** The listed URLs when the member had caught up. */
+  #found: readonly string[] | undefined
+  /** The URLs that it proposed last; a proposal that timed out may still take effect. */
+  #proposed: readonly string[] | undefined
+  #steadySinceMs: number | undefined
+
+  constructor(host: AddressHost) {
+    this.#host = host
+  }
+
+  open(): this {
+    void this.#round().then(() => {
+      if (!this.#isOver) this.#timer = this.#host.clock.after(ROUND_MS, () => this.open())
+    })
+    return this
+  }
+
+  close(): void {
+    this.#isOver = true
+    this.#timer?.cancel()
+  }
+
+  async #round(): Promise<void> {
+    const { advertised, clock, eventHistory, survey } = this.#host
+    const isCurrent = await this.#host.isCurrent()
+    const entry = this.#host.entry()
+    if (entry === undefined || this.#isOver) return
+    const { listed } = entry
+    if (isCurrent) this.#found ??= listed
+    const isOwnChange = this.#proposed !== undefined && isSame(listed, this.#proposed)
+    if (isSame(listed, advertised)) {
+      const fields = { 'old-peer-urls': this.#found, 'peer-urls': listed }
+      if (isOwnChange) eventHistory.did('updated its peer URLs', fields)
+      return this.#found === undefined ? undefined : this.#end(undefined)
+    }
+    const isAside = isSame(listed, advertised.map(respelled))
+    if (this.#found !== undefined && !isSame(listed, this.#found) && !isAside) return this.#end(undefined)
+
+    // A copy must find its twin before it has caught up: by then the twin would be down.
+    const occupants = (urls: readonly string[]) => Promise.all(urls.map((url) => survey.occupantOf(url)))
+    const [atListed, atAdvertised] = await Promise.all([occupants(listed), occupants(advertised)])
+    if (this.#isOver || !isSame(this.#host.entry()?.listed ?? [], listed)) return
+    const step = decide({ ...entry, advertised, atListed, atAdvertised, links: survey.links() })
+    if (step.kind === 'refuse') return this.#end(step.why)
+    if (step.kind === 'keep' && isCurrent) return this.#end(undefined)
+    eventHistory.waits(TASK, step.kind === 'wait' ? step.why : undefined)
+    if (step.kind !== 'update' || !isCurrent) {
+      if (!isAside) this.#steadySinceMs = undefined
+      return
+    }
+    const nowMs = clock.monotonicMs()
+    this.#steadySinceMs ??= nowMs
+    // Members take turns, because raft drops a membership change while another one is under way.
+    if (nowMs - this.#steadySinceMs < STEADY_MS + entry.pos * ROUND_MS) return
+    this.#proposed = step.urls
+    const refusal = await this.#host.update(step.urls)
+    if (!this.#isOver) eventHistory.waits(TASK, refusal?.message)
+  }
+
+  #end(why: string | undefined): void {
+    this.#isOver = true
+    this.#host.eventHistory.waits(TASK, why)
+  }
+}
+
+/** Starts an `OwnAddress`, if the flags ask for one. */
+export function keepOwnAddress(
+  config: ServerConfig,
+  {
+    clock,
+    eventHistory,
+    member,
+    network,
+  }: Pick<AddressHost, 'clock' | 'eventHistory'> & { readonly member: Member; readonly network: RaftNetwork },
+): OwnAddress | undefined {
+  if (!findsCluster(config) || !config.arePeerUrlsGiven || network.survey === undefined) return undefined
+  return new OwnAddress({
+    clock,
+    eventHistory,
+    advertised: urlTexts(config.advertisePeerUrls).sort(),
+    survey: network.survey,
+    entry: () => {
+      const members = member.state.membership.members()
+      const pos = members.findIndex(({ id }) => id === member.id)
+      const taken = members.flatMap(({ id, peerUrls }) => (id === member.id ? [] : peerUrls))
+      return pos === -1 ? undefined : { listed: members[pos]!.peerUrls, taken, pos }
+    },
+    isCurrent: () =>
+      new Promise((resolve) => {
+        if (member.leader === 0n) resolve(false)
+        else member.readBarrier({ onReady: () => resolve(true), onFailed: () => resolve(false) })
+      }),
+    update: async (urls) => {
+      const outcome = await member.cluster.update(member.id, urls)
+      return outcome.kind === 'ok' ? undefined : outcome.status
+    },
+  }).open()
+}

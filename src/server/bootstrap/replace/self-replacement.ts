@@ -1,0 +1,224 @@
+// Replaces a member whose data is corrupt or differs from that of the others by a new, empty one
+// (docs/internals/design/0018). record.ts describes the stages, and ../plan.ts chooses among the steps of a start.
+
+import { NO_MEMBER, hexId, untilAborted } from '../../../base/index.js'
+import { pause } from '../../../env/index.js'
+import type { ServerConfig } from '../../config/index.js'
+import type { Member } from '../../../member/index.js'
+import { errors } from '../../../proto/index.js'
+import type { ServerEnvironment } from '../../environment.js'
+import type { ExistingCluster } from '../existing-cluster.js'
+import type { FoundLog } from '../log-survey.js'
+import { type Learnt, isRepeat } from '../plan.js'
+import { type JoinParts, joinCluster } from './join.js'
+import { setOldDataAside } from './old-data.js'
+import { type ReplacementRecord, readRecord, writeRecord } from '../replacement-record.js'
+import {
+  NotReplaced,
+  isRemoved,
+  isReplaced,
+  ownMembership,
+  planReplacement,
+  recordOf,
+  refusalToLose,
+  replaceMember,
+} from './replace.js'
+
+const PROMOTE_PAUSE_MS = 250
+const VOTE_PAUSE_MS = 1_000
+
+const VOTE = 'become a voter'
+const HELP = 'Times that this member was rebuilt from the others since the process started.'
+
+type ReplacementEnvironment = Pick<
+  ServerEnvironment,
+  'clock' | 'directories' | 'fs' | 'logger' | 'metrics' | 'random' | 'signal'
+>
+
+/** Holds no state: the record on the disk is the only one. */
+export class SelfReplacement {
+  readonly #config: ServerConfig
+  readonly #env: ReplacementEnvironment
+  readonly #parts: JoinParts
+
+  constructor(
+    config: ServerConfig,
+    env: ReplacementEnvironment,
+    { fetch, ask, eventHistory }: Pick<JoinParts, 'fetch' | 'ask' | 'eventHistory'>,
+  ) {
+    this.#config = config
+    this.#env = env
+    const { fs, clock, random, signal } = env
+    this.#parts = { fs, clock, random, signal, fetch, ask, eventHistory, write: (record) => this.#write(record) }
+  }
+
+  /**
+   * Asks the cluster whether it has removed this member, and records that. Returns true if it has, and a refusal if the
+   * member has to keep its data nevertheless.
+   */
+  async checkRemoved(log: FoundLog | undefined): Promise<boolean | Error> {
+    const { clock, fs, signal } = this.#env
+    const own = await ownMembership(await this.#read(), this.#config, fs)
+    if (own === undefined || !(await untilAborted(signal, isRemoved(own, this.#config, this.#parts)))) return false
+    const refusal = await untilAborted(signal, refusalToLose(own, log, this.#config, this.#parts))
+    if (refusal !== undefined) return refusal
+    await this.#write({
+      stage: 'replaced',
+      reason: 'empty',
+      beganMs: clock.wallMs(),
+      clusterId: own.clusterId,
+      oldId: own.id,
+      newId: NO_MEMBER,
+      peerUrls: [],
+      isVoter: true,
+      others: [],
+    })
+    return true
+  }
+
+  /**
+   * Asks a running cluster to add this member, which has no data, or to give it its old slot. Returns false if the
+   * cluster no longer responds.
+   */
+  async join(existing: ExistingCluster): Promise<boolean> {
+    await joinCluster(existing, await this.#read(), this.#config, this.#parts)
+    return (await this.#read())?.stage === 'joining'
+  }
+
+  /** Has the cluster replace this member, whose data could not be opened. */
+  async begin(corruption: Error): Promise<Learnt['replacement']> {
+    this.#env.logger.warn('the data of this member is corrupt', { error: corruption })
+    const record = await this.#plan('damaged')
+    return record !== undefined && (await this.#replace(record)) ? undefined : 'refused'
+  }
+
+  /** Continues a replacement that an earlier process has planned. */
+  async resume(record: ReplacementRecord, log: FoundLog | undefined): Promise<Learnt['replacement'] | Error> {
+    const { fs, signal } = this.#env
+    if (await untilAborted(signal, isReplaced(record, this.#parts.fetch))) {
+      // Another member may have been forced since.
+      const own = { id: record.oldId, clusterId: record.clusterId, urls: record.others.flatMap(({ urls }) => urls) }
+      const refusal = await untilAborted(signal, refusalToLose(own, log, this.#config, this.#parts))
+      if (refusal !== undefined) return refusal
+    } else if (record.reason === 'damaged') {
+      // An operator may have replaced the corrupt data.
+      return 'not begun'
+    }
+    if (await this.#replace(record)) return undefined
+    if (record.reason !== 'lost') return 'refused'
+    const isOldLog = (await ownMembership(undefined, this.#config, fs))?.id === record.oldId
+    return isOldLog ? 'forbidden' : 'refused'
+  }
+
+  /** Sets aside the data of a member that the cluster has replaced or removed. */
+  async setAside(record: ReplacementRecord): Promise<void> {
+    await setOldDataAside(this.#config, this.#env)
+    await this.#write({ ...record, stage: record.reason === 'empty' ? 'done' : 'joining' })
+    if (record.reason !== 'empty') return this.#env.metrics.counter('quorate_member_rebuilds_total', HELP).inc()
+    this.#parts.eventHistory.did('set the data of a removed member aside', { 'removed-member-id': hexId(record.oldId) })
+  }
+
+  /**
+   * Handles the loss of acknowledged log entries on a running member. The next start rebuilds it, however recent the
+   * last rebuild was, because it must not vote with such a log. With only one other voter it may, and is not rebuilt:
+   * that voter has all entries, and leads.
+   */
+  async planAfterLostEntries(): Promise<void> {
+    if (this.#config.selfHealing) await this.#plan('lost')
+  }
+
+  /** Handles data of a running member that differs from all others'. Returns true if the next start rebuilds it. */
+  async planAfterDivergence({ id, clusterId, state }: Member): Promise<boolean> {
+    if (!this.#config.selfHealing) return false
+    const nowMs = this.#env.clock.wallMs()
+    const last = await this.#read()
+    if (last !== undefined && isRepeat(last, nowMs)) {
+      this.reportRepeat(last)
+      return false
+    }
+    const members = state.membership.members()
+    if (!members.some((member) => member.id === id)) return false
+    await this.#writeNext(recordOf('different', id, clusterId, members, nowMs))
+    return true
+  }
+
+  reportRepeat({ beganMs }: ReplacementRecord): void {
+    this.#env.logger.error('this member was rebuilt not long ago, and is not rebuilt again; its disk may be failing', {
+      'rebuilt-at': new Date(beganMs).toISOString(),
+    })
+  }
+
+  /** Promotes the rebuilt member when it has caught up, if the old one was a voter. */
+  async finish(member: Member): Promise<void> {
+    const record = await this.#read()
+    if (record?.stage !== 'joining') return
+    const { clock, logger, signal } = this.#env
+    const { eventHistory } = this.#parts
+    const isJoin = record.reason === 'empty'
+    while (!member.isClosing && signal?.aborted !== true) {
+      const known = member.state.membership.get(member.id)
+      if (known !== undefined && (!known.isLearner || !record.isVoter)) {
+        await this.#write({ ...record, stage: 'done' })
+        const fields = { 'local-member-id': hexId(member.id) }
+        if (!isJoin) logger.info('rebuilt this member from the others', fields)
+        eventHistory.waits(VOTE, undefined)
+        if (isJoin) eventHistory.did(known.isLearner ? 'became a read replica' : 'became a voter', fields)
+        return
+      }
+      if (known !== undefined && isJoin) {
+        const why = await member.cluster.becomeVoter()
+        if (why !== errors.tooManyRequests) eventHistory.waits(VOTE, why?.message)
+      } else if (known !== undefined) await member.cluster.promote(member.id)
+      // The promotion is refused while the member lags behind. Its own log will soon tell whether it has succeeded.
+      await pause(clock, isJoin ? VOTE_PAUSE_MS : PROMOTE_PAUSE_MS, signal)
+    }
+  }
+
+  /** Records a replacement. The other members know the membership better than a corrupt or old log. */
+  async #plan(reason: 'damaged' | 'lost'): Promise<ReplacementRecord | undefined> {
+    try {
+      return await this.#writeNext(await planReplacement(reason, this.#config, this.#parts))
+    } catch (error) {
+      this.#giveUp(error)
+      return undefined
+    }
+  }
+
+  async #replace(record: ReplacementRecord): Promise<boolean> {
+    const { logger, signal } = this.#env
+    logger.warn('rebuilding this member from the others', {
+      'removed-member-id': hexId(record.oldId),
+      'added-member-id': hexId(record.newId),
+    })
+    try {
+      await untilAborted(signal, replaceMember(record, this.#parts, this.#config.requestTimeoutMs))
+    } catch (error) {
+      this.#giveUp(error)
+      return false
+    }
+    await this.#write({ ...record, stage: 'replaced' })
+    return true
+  }
+
+  /** @throws `error` unless it is NotReplaced */
+  #giveUp(error: unknown): void {
+    if (!(error instanceof NotReplaced)) throw error
+    this.#env.logger.error('this member cannot be rebuilt from the others now', { error })
+  }
+
+  /** A learner that an unfinished rebuild should have promoted still becomes a voter. */
+  async #writeNext(next: ReplacementRecord): Promise<ReplacementRecord> {
+    const last = await this.#read()
+    const record = { ...next, isVoter: next.isVoter || (last?.stage === 'joining' && last.isVoter) }
+    await this.#write(record)
+    return record
+  }
+
+  #read(): Promise<ReplacementRecord | undefined> {
+    return readRecord(this.#env.fs, this.#config.memberDir)
+  }
+
+  #write(record: ReplacementRecord): Promise<void> {
+    return writeRecord(this.#env.fs, this.#config.memberDir, record)
+  }
+}

@@ -1,0 +1,106 @@
+// Stage of a rebuild, in `member/rebuild.json`, which survives the replacement of the data.
+//
+//   replacing   the leader is asked to replace this member by a new one, which may have happened already
+//   replaced    the member was replaced or removed; the data in the usual directories is the old member's
+//   joining     the old data is set aside; the new member joins and catches up
+//   done        the cluster is as it was before
+
+import { type ClusterId, type MemberId, clusterId, hexId, memberId } from '../../base/index.js'
+import type { FileSystem, PeerEndpoint } from '../../env/index.js'
+import { writeWhole } from '../../storage/index.js'
+
+type RebuildStage = 'replacing' | 'replaced' | 'joining' | 'done'
+const STAGES: readonly string[] = ['replacing', 'replaced', 'joining', 'done'] satisfies RebuildStage[]
+
+/**
+ * Corrupt data (`damaged`) cannot be opened. Different data can, but must not be used for long. A log that has lost
+ * acknowledged entries must not be used: a vote of this member could elect a leader without the same entries. An empty
+ * member joins a running cluster; its record begins with the lost disk, and `oldId` is unknown.
+ */
+export type RebuildReason = 'damaged' | 'different' | 'lost' | 'empty'
+const REASONS: readonly unknown[] = ['damaged', 'different', 'lost', 'empty'] satisfies RebuildReason[]
+
+export interface ReplacementRecord {
+  readonly stage: RebuildStage
+  readonly reason: RebuildReason
+  /** Start of the rebuild in Unix milliseconds. */
+  readonly beganMs: number
+  readonly clusterId: ClusterId
+  readonly oldId: MemberId
+  readonly newId: MemberId
+  /** Peer URLs of the member itself; sorted. */
+  readonly peerUrls: readonly string[]
+  /** The new member has to become a voter, as the old one was. */
+  readonly isVoter: boolean
+  readonly others: readonly PeerEndpoint[]
+}
+
+const NAME = 'rebuild.json'
+const pathIn = (directory: string): string => `${directory}/${NAME}`
+
+/** Returns undefined if there is no valid record. */
+export async function readRecord(fs: FileSystem, directory: string): Promise<ReplacementRecord | undefined> {
+  if (!(await fs.exists(pathIn(directory)))) return undefined
+  return decodeRecord(Buffer.from(await fs.readFile(pathIn(directory))).toString())
+}
+
+/** Writes the record atomically and durably. */
+export const writeRecord = (fs: FileSystem, directory: string, record: ReplacementRecord): Promise<void> =>
+  writeWhole(fs, directory, NAME, encodeRecord(record))
+
+export async function removeRecord(fs: FileSystem, directory: string): Promise<void> {
+  await fs.remove(pathIn(directory))
+  await fs.syncDirectory(directory)
+}
+
+export const encodeRecord = (record: ReplacementRecord): string =>
+  JSON.stringify(record, (_, value: unknown) => (typeof value === 'bigint' ? hexId(value) : value), 2)
+
+export function decodeRecord(text: string): ReplacementRecord | undefined {
+  const value = objectOf(text)
+  if (value === undefined) return undefined
+  const { stage, reason, beganMs, peerUrls, isVoter, others } = value
+  const [cluster, oldId, newId] = [value['clusterId'], value['oldId'], value['newId']].map(idOf)
+  const peers = Array.isArray(others) ? others.map(endpointOf) : [undefined]
+  const isWhole =
+    typeof stage === 'string' && STAGES.includes(stage) && Number.isSafeInteger(beganMs) && typeof isVoter === 'boolean'
+  if (!REASONS.includes(reason)) return undefined
+  if (!isWhole || !areTexts(peerUrls) || !peers.every((peer) => peer !== undefined)) return undefined
+  if (cluster === undefined || oldId === undefined || newId === undefined) return undefined
+  return {
+    stage: stage as RebuildStage,
+    reason: reason as RebuildReason,
+    beganMs: beganMs as number,
+    clusterId: clusterId(cluster),
+    oldId: memberId(oldId),
+    newId: memberId(newId),
+    peerUrls,
+    isVoter,
+    others: peers,
+  }
+}
+
+function endpointOf(value: unknown): PeerEndpoint | undefined {
+  if (!isObject(value)) return undefined
+  const [id, urls] = [idOf(value['id']), value['urls']]
+  return id === undefined || !areTexts(urls) ? undefined : { id: memberId(id), urls }
+}
+
+/** Returns undefined unless the text is the JSON of an object. */
+export function objectOf(text: string): Readonly<Record<string, unknown>> | undefined {
+  try {
+    const value: unknown = JSON.parse(text)
+    return isObject(value) ? value : undefined
+  } catch {
+    return undefined
+  }
+}
+
+export const isObject = (value: unknown): value is Readonly<Record<string, unknown>> =>
+  typeof value === 'object' && value !== null
+
+const areTexts = (value: unknown): value is readonly string[] =>
+  Array.isArray(value) && value.every((text) => typeof text === 'string')
+
+const idOf = (value: unknown): bigint | undefined =>
+  typeof value === 'string' && /^[0-9a-f]{1,16}$/.test(value) ? BigInt(`0x${value}`) : undefined

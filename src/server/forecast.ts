@@ -1,0 +1,300 @@
+// Predicts the steps of the next start, for `quorate verify --plan`. It surveys once, and assumes that each step
+// succeeds.
+
+import { NO_INDEX, NO_MEMBER, clusterId, errorText } from '../base/index.js'
+import { type LookupHost, type ServerConfig, joinProblem, newClusterProblem } from './config/index.js'
+import { readRootPassword } from './auth/initial-auth.js'
+import { readLimits } from './wiring/limits.js'
+import { openClientTls, openPeerTls } from './ports/tls.js'
+import { startFailure } from './start-failed.js'
+import type { FirstStart } from '../member/index.js'
+import { NO_VOLUME, openLevelCopy, surveyLog } from '../storage/index.js'
+import { DiskDataDir, type DiskEnvironment } from './bootstrap/disk-data-dir.js'
+import { bytesIn } from './bootstrap/disk-steps.js'
+import { whyNoBootstrap } from './bootstrap/formation/decide.js'
+import { readSeenCluster } from './bootstrap/formation/cluster-record.js'
+import { KnownCluster } from './bootstrap/formation/known-cluster.js'
+import { plannedClusterId, seenBefore } from './bootstrap/new-member.js'
+import { urlsBeside } from './bootstrap/replace/replace.js'
+import { type Intent, type Learnt, type StartStep, intentOf, nextStep } from './bootstrap/plan.js'
+import type { ReplacementRecord } from './bootstrap/replacement-record.js'
+import { EMPTY_DIRECTORY, type DirectorySurvey } from './bootstrap/survey.js'
+
+export interface ForecastStep {
+  readonly kind: StartStep['kind']
+  readonly description: string
+  /** Disk space of the step; undefined if it needs next to none. */
+  readonly space: { readonly path: string; readonly neededBytes: number; readonly freeBytes: number } | undefined
+  /** Rough duration on two cores and an SSD. Undefined for a step that waits for other members. */
+  readonly seconds: number | undefined
+}
+
+export interface Forecast {
+  /** A server runs on the directory. The steps are those after its stop. */
+  readonly isInUse: boolean
+  /** The last step is `open` or `refuse`. */
+  readonly steps: readonly ForecastStep[]
+}
+
+/** Bytes a second at which a store is built, and at which a start reads indexes and log. */
+const BUILD_RATE = 20e6
+const LOAD_RATE = 30e6
+/** Surveys of a directory in use that must all end in a refusal: its server changes files while they are read. */
+const LIVE_SURVEYS = 10
+
+type ForecastEnvironment = DiskEnvironment & { readonly lookup: LookupHost }
+
+/**
+ * Changes nothing.
+ * @throws KeyRefused for wrong keys, and errors of the disk
+ */
+export async function forecastStart(config: ServerConfig, env: ForecastEnvironment): Promise<Forecast> {
+  const dataDir = await DiskDataDir.open(config, env, { onProgress: () => undefined, openCatalogue: openLevelCopy })
+  const intent = intentOf(config, true, env.clock.wallMs())
+  const found = await steadySurvey(dataDir, intent)
+  const seen = await readSeenCluster(dataDir.fs, config.memberDir, config.initialClusterToken)
+  const noBootstrap = whyNoBootstrap({ remembers: seen?.clusterId, onlyJoins: config.initialClusterState === 'join' })
+  const steps: ForecastStep[] = []
+  const isInUse = found.inUse !== undefined
+  const refused = (description: string): Forecast => ({
+    isInUse,
+    steps: [...steps, { kind: 'refuse', description, space: undefined, seconds: 0 }],
+  })
+  const wrongFile = await fileProblem(config, env)
+  if (wrongFile !== undefined) return refused(wrongFile)
+  const isAlone = async (): Promise<boolean> =>
+    urlsBeside((await surveyLog(dataDir.fs, config.walDir, config.snapDir)).peerUrls, config).length === 0
+  const learnt: Learnt = isTroubled(intent, found) && (await isAlone()) ? { replacement: 'refused' } : {}
+  for (const { step, survey } of foresee(intent, { ...found, inUse: undefined }, learnt)) {
+    const problem = await clusterProblem(step, config, { ...env, fs: dataDir.fs })
+    if (problem !== undefined) return refused(problem)
+    const needs = await dataDir.needs(step, { ...survey, inUse: found.inUse })
+    const { store } = survey
+    const opens = step.kind === 'open' && store.kind === 'found'
+    const loadBytes = opens ? await bytesIn(env.fs, `${config.memberDir}/${store.directory}`, /\.idx$/) : 0
+    const seconds = (needs?.workBytes ?? 0) / BUILD_RATE + loadBytes / LOAD_RATE
+    steps.push({
+      kind: step.kind,
+      description:
+        step.kind === 'find cluster' && noBootstrap !== undefined
+          ? `join the running cluster, or wait: ${noBootstrap}`
+          : describe(step, survey, config),
+      space: needs && { path: needs.path, neededBytes: needs.spaceBytes, freeBytes: needs.freeBytes },
+      seconds: ASKS_OTHERS.includes(step.kind) ? undefined : Math.max(1, Math.round(seconds)),
+    })
+  }
+  return { isInUse, steps }
+}
+
+const isTroubled = (intent: Intent, survey: DirectorySurvey): boolean =>
+  survey.database.kind === 'corrupt' ||
+  [...foresee(intent, { ...survey, inUse: undefined })].some(({ step }) =>
+    ['refuse', 'begin replacement'].includes(step.kind),
+  )
+
+async function steadySurvey(dataDir: DiskDataDir, intent: Intent): Promise<DirectorySurvey> {
+  for (let left = LIVE_SURVEYS; ; left--) {
+    try {
+      const survey = await dataDir.survey()
+      if (left === 1 || survey.inUse === undefined || !isTroubled(intent, survey)) return survey
+    } catch (error) {
+      if (left === 1 || (error as NodeJS.ErrnoException).code !== 'ENOENT') throw error
+    }
+  }
+}
+
+/** Returns why a start would refuse a file that the flags name. */
+async function fileProblem(config: ServerConfig, env: ForecastEnvironment): Promise<string | undefined> {
+  const { client, peer } = config.tls
+  try {
+    if (config.rootPasswordFile !== '') await readRootPassword(env.fs, config.rootPasswordFile)
+    await readLimits(config, env)
+    // Automatic TLS would create files.
+    if (!peer.autoTls) await openPeerTls(config, env)
+    if (!client.autoTls) await openClientTls(config, env)
+    return undefined
+  } catch (error) {
+    const { message, fields } = startFailure(error)
+    return fields['error'] === undefined ? message : errorText(fields['error'])
+  }
+}
+
+/** Returns why a first start would refuse its list of members. Discovery gives the list only then. */
+async function clusterProblem(
+  { kind }: StartStep,
+  config: ServerConfig,
+  env: ForecastEnvironment,
+): Promise<string | undefined> {
+  if (config.discovery.srvDomain !== '' || config.discovery.endpoints.length > 0) return undefined
+  if (kind === 'join') return joinProblem(config)
+  if (kind !== 'bootstrap') return undefined
+  const known = new KnownCluster(config, env, () => Promise.reject(new Error('a forecast asks no member')))
+  // A name that does not resolve yet may do so at the start.
+  const lookup: LookupHost = (host) => env.lookup(host).catch(() => host)
+  return (await newClusterProblem(config, lookup)) ?? (await seenBefore(config, plannedClusterId(config), known))
+}
+
+const ASKS_OTHERS: readonly StartStep['kind'][] = [
+  'check membership',
+  'begin replacement',
+  'replace',
+  'bootstrap',
+  'join',
+  'find cluster',
+]
+
+/** Yields each step with the survey that leads to it, up to `open` or `refuse`. */
+export function* foresee(
+  intent: Intent,
+  first: DirectorySurvey,
+  known: Learnt = {},
+): Generator<{ readonly step: StartStep; readonly survey: DirectorySurvey }> {
+  for (let [survey, learnt] = [first, known]; ;) {
+    const step = nextStep(intent, survey, learnt)
+    yield { step, survey }
+    if (step.kind === 'open' || step.kind === 'refuse') return
+    const effect = effectOf(step, survey, intent)
+    survey = { ...survey, ...effect.survey }
+    learnt = { ...learnt, ...effect.learnt }
+  }
+}
+
+// The plan depends only on the kinds of these. Their ids come from other members.
+const NEW_CLUSTER: FirstStart = { kind: 'new', initial: [], ownName: '', token: '' }
+const RUNNING_CLUSTER: FirstStart = { kind: 'join', memberId: NO_MEMBER, clusterId: clusterId(0n), remotes: [] }
+const REPLACED: ReplacementRecord = {
+  stage: 'replaced',
+  reason: 'damaged',
+  beganMs: 0,
+  clusterId: clusterId(0n),
+  oldId: NO_MEMBER,
+  newId: NO_MEMBER,
+  peerUrls: [],
+  isVoter: true,
+  others: [],
+}
+
+/** Returns what a successful step changes, as far as the plan depends on it. */
+function effectOf(
+  step: StartStep,
+  survey: DirectorySurvey,
+  intent: Intent,
+): { survey?: Partial<DirectorySurvey>; learnt?: Learnt } {
+  const { store, database, record, wal, orders } = survey
+  const isSealed = intent.hasKeys
+  const converted = store.kind === 'found' ? { ...store, needsUpgrade: false, isSealed } : store
+  const index = 'index' in database ? database.index : NO_INDEX
+  const built = { kind: 'found', directory: 'store', index, needsUpgrade: false, isSealed, volume: NO_VOLUME } as const
+  switch (step.kind) {
+    case 'clean up':
+      return { survey: { hasLeftovers: false } }
+    case 'record order':
+      return { survey: { orders: [...orders, step.name] } }
+    case 'cut tail':
+      return { survey: { wal: wal?.kind === 'read' ? { ...wal, tail: undefined } : wal } }
+    case 'create keyring':
+      return { survey: { keyring: 'unused' } }
+    case 'remove keyring':
+      return { survey: { keyring: 'missing' } }
+    case 'cancel replacement':
+      return { survey: { record: undefined } }
+    case 'set database aside':
+      return { survey: { database: { kind: 'missing' } } }
+    case 'move log': {
+      // Without its log, the survey could not relate the database to it.
+      const isState = database.kind === 'unrelated'
+      const logs = { log: 'present', wal: survey.otherWal, otherWal: undefined } as const
+      return { survey: { ...logs, database: isState ? { kind: 'newer', index, isInLog: true } : database } }
+    }
+    case 'import':
+    case 'finish import': {
+      const next = { store: built, database: { kind: 'missing' }, isImportUnfinished: false } as const
+      // The new store is where the log begins, or later.
+      const continued = wal?.kind === 'read' ? { ...wal, first: NO_INDEX } : wal
+      return { survey: { ...next, wal: continued }, learnt: { isImported: true, corruption: undefined } }
+    }
+    case 'upgrade':
+      return { survey: { store: converted } }
+    case 'encrypt':
+      return { survey: { store: converted }, learnt: { isEncrypted: true } }
+    case 'check membership':
+      return { learnt: { isMember: true } }
+    case 'begin replacement':
+    case 'replace':
+      return { survey: { record: REPLACED } }
+    case 'set data aside': {
+      const stage = step.record?.reason === 'empty' ? 'done' : 'joining'
+      const next = step.record === undefined ? record : ({ ...step.record, stage } as const)
+      const learnt = { corruption: undefined, start: undefined, isBootstrapLost: false }
+      return { survey: { ...EMPTY_DIRECTORY, keyring: survey.keyring, record: next, orders }, learnt }
+    }
+    case 'bootstrap':
+    case 'find cluster':
+      return { learnt: { start: NEW_CLUSTER, isMember: true } }
+    case 'join':
+      return { learnt: { start: RUNNING_CLUSTER } }
+    case 'restore':
+      return { learnt: { isRestored: true } }
+    case 'open':
+    case 'refuse':
+      return {}
+  }
+}
+
+function describe(step: StartStep, { store, database, log, wal }: DirectorySurvey, config: ServerConfig): string {
+  const { memberDir, snapDir, walDir } = config
+  switch (step.kind) {
+    case 'clean up':
+      return 'remove temporary files that an interrupted process has left'
+    case 'record order':
+      return `record the order ${config.forceId} as done: this member has no data to force`
+    case 'cut tail':
+      return `cut a torn write off the log in ${walDir}, and keep a copy as *.broken`
+    case 'create keyring':
+      return `create ${memberDir}/keyring; once data is encrypted, every start needs the keys`
+    case 'remove keyring':
+      return `remove ${memberDir}/keyring, which has encrypted nothing`
+    case 'cancel replacement':
+      return 'drop the planned replacement of this member, and go on with its data'
+    case 'set database aside':
+      return `move the ${database.kind === 'corrupt' ? 'corrupt' : 'unused'} database ${snapDir}/db to ${memberDir}`
+    case 'move log':
+      return `move the log from ${memberDir}/wal to ${walDir}`
+    case 'import':
+      if (store.kind === 'found') return `replace the store by ${snapDir}/db, on which etcd has run since`
+      return `build the store from ${snapDir}/db, and keep etcd's files in ${memberDir}/etcd`
+    case 'finish import':
+      return 'finish an interrupted import'
+    case 'upgrade':
+      return 'rewrite the store in the current format, which earlier releases cannot open'
+    case 'encrypt':
+      return 'replace store, log and kept files by encrypted copies, which etcd cannot open'
+    case 'check membership':
+      return 'ask the other members whether this one was removed; if so, join anew, or refuse if they may lack its data'
+    case 'begin replacement':
+      return `ask the other members to replace this one, whose data is corrupt (${step.corruption.message})`
+    case 'replace':
+      return 'go on asking the other members to replace this one'
+    case 'set data aside':
+      return 'rename the old data to *.damaged, or remove it if space is short'
+    case 'bootstrap':
+      return 'bootstrap a new cluster with the members of --initial-cluster, or of discovery'
+    case 'join':
+      return 'join the running cluster to which this member was added'
+    case 'find cluster':
+      return 'join the running cluster, or bootstrap one if all its initial members are empty; in doubt, wait'
+    case 'restore':
+      return `if the cluster is new, give it the newest state of ${config.restoreFrom}`
+    case 'open': {
+      if (log !== 'present') return 'create the log, and serve'
+      if (step.start?.kind === 'join' && wal?.kind === 'read' && wal.stage !== 'member')
+        return 'go on joining, and serve'
+      const from = store.kind === 'found' ? `after entry ${store.index}` : 'from its beginning'
+      const repair = store.kind === 'corrupt' ? `set the corrupt store aside (${store.error.message}), ` : ''
+      const forced = step.isForced ? ', remove all other members' : ''
+      return `${repair}replay the log ${from}${forced}, and serve`
+    }
+    case 'refuse':
+      return step.remedy === undefined ? step.error.message : `${step.error.message}; ${step.remedy}`
+  }
+}

@@ -1,0 +1,37 @@
+import t from 'tap'
+import { finish } from '../../core/mvcc/index.js'
+import { Code } from '../../env/index.js'
+import { etcdserverpb as pb } from '../../proto/index.js'
+import { DeletionLimit } from './deletion-limit.js'
+import { MemoryBackend, key, openStore, value } from '#support/core/mvcc.js'
+import { NO_LEASE } from '../../base/index.js'
+import { bytes, make } from '#support/server.js'
+
+const nameOf = (i: number): string => `k${String(i).padStart(4, '0')}`
+const upTo = (end: number): pb.DeleteRangeRequest =>
+  make(pb.DeleteRangeRequest, { key: bytes('k'), rangeEnd: bytes(nameOf(end)) })
+
+t.test('a range whose tombstones do not fit into memory is refused, with a number of keys that fit', async (t) => {
+  const store = await openStore(new MemoryBackend())
+  const txn = store.beginWrite()
+  for (let i = 0; i < 2000; i++) txn.put(key(nameOf(i)), value(''), NO_LEASE)
+  txn.end()
+  // A tombstone of these keys has 30 bytes, and takes 45 on its way to the disk.
+  const memory = { deletionBytesMax: 2000 * 45 }
+  const limit = new DeletionLimit({ store, memory, disk: undefined })
+  const check = (request: Partial<pb.InternalRaftRequest>) => limit.check(make(pb.InternalRaftRequest, request))
+  t.equal(check({ deleteRange: upTo(2000) }), undefined, 'nothing is counted while all keys fit')
+
+  memory.deletionBytesMax = 1000 * 45
+  t.equal(finish(check({ deleteRange: upTo(1000) })!), undefined)
+  t.same(finish(check({ deleteRange: upTo(1001) })!), {
+    code: Code.resourceExhausted,
+    message:
+      'etcdserver: no memory to delete 1001 keys at once: the key index is nearly full; delete at most 500 keys, and repeat',
+  })
+  const half = make(pb.RequestOp, { requestDeleteRange: upTo(600) })
+  t.match(finish(check({ txn: make(pb.TxnRequest, { success: [half, half] }) })!), { code: Code.resourceExhausted })
+  t.equal(check({ deleteRange: make(pb.DeleteRangeRequest, { key: bytes(nameOf(1)) }) }), undefined)
+  memory.deletionBytesMax = 0
+  t.equal(finish(check({ deleteRange: upTo(100) })!), undefined, 'some keys may always go')
+})

@@ -1,0 +1,78 @@
+// Refuses the deletion of a range whose tombstones do not fit: applying it would end the member, and again at each
+// replay. The refusal names a number of keys that do fit. Usually all keys fit, and then nothing is checked.
+//
+// Memory holds the tombstones of one request until the next commit. It is too small for all of them only beside an
+// index that is nearly full.
+//
+// On the disk, a complete reserve holds the tombstones of all keys. It is incomplete on a disk that filled under a
+// release without that part, or that another program filled before the reserve was written.
+
+import { keyOf } from '../../base/index.js'
+import { type Steps, type Store, rangeEnd } from '../../core/mvcc/index.js'
+import { Code, type DiskSizes, type Status, roomFor } from '../../env/index.js'
+import { type etcdserverpb, operationsOf } from '../../proto/index.js'
+
+/** Keys that one request may always delete, so that an operator can make room. */
+const DELETABLE_MIN = 100
+/** Memory for each byte of rows on their way to the disk. */
+const MEMORY_GROWTH = 1.5
+
+export interface DeletionLimitOptions {
+  readonly store: Pick<Store, 'tombstoneBytes' | 'tombstoneSteps' | 'pendingBytes' | 'writingBytes'>
+  readonly memory: { readonly deletionBytesMax: number }
+  readonly disk: { readonly data: DiskSizes & { readonly path: string }; readonly tombstoneGrowth: number } | undefined
+}
+
+export class DeletionLimit {
+  readonly #options: DeletionLimitOptions
+
+  constructor(options: DeletionLimitOptions) {
+    this.#options = options
+  }
+
+  /** Returns the check of a client's request, as `Guard.check` does. */
+  check({ deleteRange, txn }: etcdserverpb.InternalRaftRequest): Steps<Status | undefined> | undefined {
+    if (deleteRange === undefined && txn === undefined) return undefined
+    if (this.#options.store.tombstoneBytes <= Math.min(this.#memoryRowBytes, this.#diskRowBytes)) return undefined
+    const ranges = [deleteRange, ...operationsOf(txn).map((op) => op.requestDeleteRange)]
+      .filter((range) => range !== undefined)
+      .filter((range) => range.rangeEnd.length > 0)
+    return ranges.length === 0 ? undefined : this.#checkSteps(ranges)
+  }
+
+  /** Size of the rows that fit into memory. */
+  get #memoryRowBytes(): number {
+    return this.#options.memory.deletionBytesMax / MEMORY_GROWTH
+  }
+
+  /** Size of the rows that fit on the disk. */
+  get #diskRowBytes(): number {
+    const { disk } = this.#options
+    return disk === undefined ? Infinity : roomFor('deletion', disk.data) / disk.tombstoneGrowth
+  }
+
+  *#checkSteps(ranges: readonly etcdserverpb.DeleteRangeRequest[]): Steps<Status | undefined> {
+    const { store, disk } = this.#options
+    const onDisk = Math.max(0, this.#diskRowBytes - store.pendingBytes - store.writingBytes)
+    const roomBytes = Math.min(onDisk, this.#memoryRowBytes)
+    const keys = { all: 0, fitting: 0, advised: 0 }
+    let bytes = 0
+    for (const range of ranges) {
+      yield* store.tombstoneSteps(keyOf(range.key), rangeEnd(range.rangeEnd)!, (rowBytes) => {
+        bytes += rowBytes
+        keys.all++
+        if (bytes <= roomBytes) keys.fitting++
+        // The room changes a little until the next attempt.
+        if (bytes <= roomBytes / 2) keys.advised++
+      })
+    }
+    if (keys.all <= Math.max(keys.fitting, DELETABLE_MIN)) return undefined
+    const what = `to delete ${keys.all} keys at once`
+    const remedy = `delete at most ${Math.max(keys.advised, DELETABLE_MIN)} keys`
+    const message =
+      disk !== undefined && roomBytes === onDisk
+        ? `no disk space ${what}: ${disk.data.path} has ${Math.floor(onDisk * disk.tombstoneGrowth)} bytes for their tombstones; ${remedy}, compact, defragment, and repeat`
+        : `no memory ${what}: the key index is nearly full; ${remedy}, and repeat`
+    return { code: Code.resourceExhausted, message: `etcdserver: ${message}` }
+  }
+}

@@ -1,0 +1,122 @@
+// Keeps the key index within its memory limit: warns, then refuses new keys, and at last everything that makes
+// history longer. Like the quota this is decided before the proposal. A member applies whatever others have accepted.
+//
+// Deletions and compactions always pass: a deleted key is no larger than a live one.
+
+import { type Key, keyOf } from '../../base/index.js'
+import { Code, type LabelledMetrics, type Logger, type Status } from '../../env/index.js'
+import type { IndexSize, Steps } from '../../core/mvcc/index.js'
+import { type etcdserverpb, operationsOf } from '../../proto/index.js'
+import { mib } from './memory-budget.js'
+
+export const INDEX_CHECK_MS = 200
+
+/** Stages, and the part of the limit from which each begins. */
+const ROOMY = 0
+const WARNING = 1
+const NO_KEYS = 2
+/** This stage is reached only by history that is not compacted, or by keys that other members accepted. */
+const NO_PUTS = 3
+const STAGE_STARTS = [0, 0.8, 1, 1.05]
+/** A stage ends this far below its start, so that it does not flap. */
+const HYSTERESIS = 0.98
+
+/** Kubernetes' API server writes a revision to this key before each compaction, and does not compact if that fails. */
+const COMPACTOR_KEY = 'compact_rev_key'
+const COMPACTOR_VALUE_BYTES_MAX = 20
+/** Such puts that a full index accepts between two checks. Each API server makes one in five minutes. */
+const COMPACTOR_PUTS_MAX = 4
+
+const LOG_LINES = [
+  'the key index has enough memory again',
+  'the key index nears its memory limit; new keys will be refused there',
+  'the key index has reached its memory limit; new keys are refused',
+  'the key index is far beyond its memory limit; all puts and new leases are refused',
+]
+
+export interface IndexLimitOptions {
+  readonly bytesMax: () => IndexSize
+  readonly size: () => IndexSize
+  readonly isLive: (key: Key) => boolean
+  readonly logger: Logger
+  readonly metrics: LabelledMetrics
+}
+
+export class IndexLimit {
+  readonly #options: IndexLimitOptions
+  #stage = ROOMY
+  #fullness = 0
+  #refusal: Status | undefined
+  #compactorPuts = 0
+  #refused = 0
+
+  constructor(options: IndexLimitOptions) {
+    this.#options = options
+    const { metrics } = options
+    const ratio = 'Size of the key index relative to its memory limit; from 1 on new keys are refused.'
+    metrics.gaugeFrom('quorate_memory_key_index_ratio', ratio, () => this.#fullness)
+  }
+
+  /** Status of the writes that are refused now. */
+  get refusal(): Status | undefined {
+    return this.#refusal
+  }
+
+  get isShort(): boolean {
+    return this.#stage >= WARNING
+  }
+
+  /** Counts refused requests. */
+  get refused(): number {
+    return this.#refused
+  }
+
+  /** Measures the index. Called every `INDEX_CHECK_MS`. */
+  check(): void {
+    const { logger } = this.#options
+    const bytesMax = this.#options.bytesMax()
+    const { bytes, heapBytes } = this.#options.size()
+    const isHeap = heapBytes / bytesMax.heapBytes > bytes / bytesMax.bytes
+    const [used, limit] = isHeap ? [heapBytes, bytesMax.heapBytes] : [bytes, bytesMax.bytes]
+    this.#fullness = used / limit
+    this.#compactorPuts = 0
+    const before = this.#stage
+    this.#stage = STAGE_STARTS.findLastIndex((start, i) => this.#fullness >= (i > before ? start : start * HYSTERESIS))
+    this.#refusal = undefined
+    if (this.#stage === before && before < NO_KEYS) return
+    const raise = isHeap ? "V8's heap limit (--max-old-space-size in NODE_OPTIONS)" : '--quorate-memory-limit'
+    const remedy = `compact the history, delete keys and compact, or give the member more memory and raise ${raise}`
+    if (this.#stage >= NO_KEYS) {
+      const what = this.#stage === NO_KEYS ? 'new keys' : 'new keys, revisions or leases'
+      const message = `etcdserver: no memory for ${what}: the key index takes ${mib(used)} of ${mib(limit)}; ${remedy}`
+      this.#refusal = { code: Code.resourceExhausted, message }
+    }
+    if (this.#stage === before) return
+    const fields = { 'index-size': mib(used), 'index-limit': mib(limit) }
+    if (this.#stage === ROOMY) logger.info(LOG_LINES[ROOMY]!, fields)
+    else logger[this.#stage === WARNING ? 'warn' : 'error'](LOG_LINES[this.#stage]!, { ...fields, remedy })
+  }
+
+  /** Returns the check of a client's request, as `Guard.check` does. */
+  readonly admit = (request: etcdserverpb.InternalRaftRequest): Steps<Status | undefined> | undefined =>
+    this.#refusal === undefined ? undefined : this.#checkSteps(request);
+
+  *#checkSteps({ put, txn, leaseGrant }: etcdserverpb.InternalRaftRequest): Steps<Status | undefined> {
+    if (leaseGrant !== undefined && this.#stage === NO_PUTS) return this.#refuse()
+    for (const each of [put, ...operationsOf(txn).map((op) => op.requestPut)]) {
+      if (each === undefined || (isCompactorPut(each) && ++this.#compactorPuts <= COMPACTOR_PUTS_MAX)) continue
+      if (this.#stage === NO_PUTS || !this.#options.isLive(keyOf(each.key))) return this.#refuse()
+      yield
+    }
+    return undefined
+  }
+
+  /** Returns undefined if the index has got room during the check. */
+  #refuse(): Status | undefined {
+    if (this.#refusal !== undefined) this.#refused++
+    return this.#refusal
+  }
+}
+
+const isCompactorPut = ({ key, value }: etcdserverpb.PutRequest): boolean =>
+  value.length <= COMPACTOR_VALUE_BYTES_MAX && keyOf(key) === COMPACTOR_KEY

@@ -1,0 +1,163 @@
+// Builds key indexes within the memory budget, at a start and from a received snapshot. One that cannot fit ends with
+// an error that names the memory it needs, before the system or V8 ends the process.
+
+import type { Key } from '../../base/index.js'
+import type { Backend, Logger } from '../../env/index.js'
+import type { IndexBuilder } from '../../member/index.js'
+import { type IndexSize, type LeaseCounts, Restore, RowMemory, indexSize, hintsOf } from '../../core/mvcc/index.js'
+import { type MemoryBudget, NODE_BYTES, mib } from './memory-budget.js'
+import { StartFailed } from '../start-failed.js'
+
+/** Memory of a process whose buffers are empty, and the part of it in V8's heap. */
+const IDLE: IndexSize = { bytes: NODE_BYTES, heapBytes: 16 * 1024 * 1024 }
+/** Part of its heap limit that V8 can fill without collecting all the time. */
+const HEAP_USABLE = 0.8
+/** Part of two indexes below which giving up the member's own gains nothing. */
+const OWN_PART_MIN = 1 / 16
+/** Temporary heap for each key of an index that is sorted at the end. */
+const SORTING_BYTES = 100
+
+export class StoreMemory implements IndexBuilder {
+  readonly #budget: MemoryBudget
+  readonly #logger: Logger
+  #current: Restore | undefined
+  /** Index of an arriving snapshot. Weak, so that an aborted transfer holds its memory only until it is collected. */
+  #arriving: WeakRef<Restore> | undefined
+  #leases: LeaseCounts = { size: 0, attachedKeys: 0 }
+
+  constructor(budget: MemoryBudget, logger: Logger) {
+    this.#budget = budget
+    this.#logger = logger
+    budget.meter('key_index', () => this.size().bytes)
+    budget.meter('snapshots', () => sizeOf(this.#arriving?.deref()).bytes)
+    budget.meter('row_cache', () => this.#current?.log.cachedBytes ?? 0)
+    budget.meter('row_slots', () => this.#current?.log.spareBytes ?? 0)
+  }
+
+  /** Size of the index in use. */
+  size(): IndexSize {
+    return sizeOf(this.#current, this.#leases)
+  }
+
+  isLive(key: Key): boolean {
+    return this.#current!.index.get(key)?.live === true
+  }
+
+  /** Makes `restored` the index in use. */
+  use(restored: Restore, leases = this.#leases): void {
+    this.#current = restored
+    this.#leases = leases
+    this.#arriving = undefined
+  }
+
+  /**
+   * Reads the index of the member's own store. Only physical limits count, so that an operator can delete keys from a
+   * store that is beyond its share.
+   * @throws StartFailed, CorruptStore
+   */
+  async load(backend: Backend): Promise<Restore> {
+    try {
+      return await this.#scan(backend, false)
+    } catch (error) {
+      if (!(error instanceof DoesNotFit)) throw error
+    }
+    try {
+      // Slower, but without temporary memory.
+      return await this.#scan(backend, true)
+    } catch (error) {
+      if (!(error instanceof DoesNotFit)) throw error
+      let hintBytes = 0
+      for await (const hints of hintsOf(backend)) hintBytes += lengthOf(hints)
+      const whole = hintBytes / error.hintBytes
+      const size = { bytes: error.size.bytes * whole, heapBytes: error.size.heapBytes * whole }
+      throw new StartFailed(`not enough memory for the key index of this store: ${this.#shortage(size)}`)
+    }
+  }
+
+  begin(backend: Backend): Restore {
+    const restore = this.#restore(backend, true)
+    this.#arriving = new WeakRef(restore)
+    return restore
+  }
+
+  check(arriving: Restore): boolean {
+    const own = this.size()
+    const both = add(own, sizeOf(arriving))
+    const { bytes, heapBytes } = this.#budget.twoIndexesMax
+    const shortage = this.#shortage(both)
+    const isTight = shortage !== undefined || both.bytes > bytes || both.heapBytes > heapBytes
+    if (isTight && own.bytes > both.bytes * OWN_PART_MIN) {
+      this.#arriving = undefined
+      return false
+    }
+    if (shortage === undefined) return true
+    throw new Error(`not enough memory for the key index of the new store: so far ${shortage}`)
+  }
+
+  async #scan(backend: Backend, indexesAtOnce: boolean): Promise<Restore> {
+    const restore = this.#restore(backend, indexesAtOnce)
+    let hintBytes = 0
+    await restore.scan((hints) => {
+      hintBytes += lengthOf(hints)
+      const sorting = indexesAtOnce ? 0 : restore.index.records.size * SORTING_BYTES
+      const size = add(sizeOf(restore), { bytes: sorting, heapBytes: sorting })
+      // An index that is given up remains as garbage while the next one grows.
+      const isTooLarge = !indexesAtOnce && size.bytes > this.#budget.shares.key_index
+      if (isTooLarge || this.#shortage(size) !== undefined) throw new DoesNotFit(size, hintBytes)
+    })
+    return restore
+  }
+
+  #restore(backend: Backend, indexesAtOnce: boolean): Restore {
+    const { shares } = this.#budget
+    const rowMemory = new RowMemory(false, shares.row_slots)
+    return new Restore(backend, {
+      logger: this.#logger,
+      cacheBytes: shares.row_cache,
+      aheadBytes: shares.page_lists,
+      rowMemory,
+      indexesAtOnce,
+    })
+  }
+
+  /** Describes what the process lacks for indexes of this size; undefined when they fit. */
+  #shortage(size: IndexSize): string | undefined {
+    const { availableBytes, heapLimitBytes, source } = this.#budget.process
+    const { bytes, heapBytes } = add(size, IDLE)
+    const lacks: string[] = []
+    if (bytes > availableBytes && size.bytes > IDLE.heapBytes)
+      lacks.push(`the process needs about ${mib(bytes)}, but its ${source} has ${mib(availableBytes)}`)
+    if (heapBytes > heapLimitBytes * HEAP_USABLE && size.heapBytes > IDLE.heapBytes) {
+      const needed = mib(heapBytes / HEAP_USABLE)
+      lacks.push(
+        `V8's heap needs about ${needed}, but has ${mib(heapLimitBytes)} (--max-old-space-size in NODE_OPTIONS)`,
+      )
+    }
+    return lacks.length === 0 ? undefined : lacks.join('; ')
+  }
+}
+
+/** Ends a scan after `hintBytes`, with an index of `size`. */
+class DoesNotFit extends Error {
+  override readonly name = 'DoesNotFit'
+  readonly size: IndexSize
+  readonly hintBytes: number
+
+  constructor(size: IndexSize, hintBytes: number) {
+    super('the key index does not fit into memory')
+    this.size = size
+    this.hintBytes = hintBytes
+  }
+}
+
+const sizeOf = (restore: Restore | undefined, leases?: LeaseCounts): IndexSize =>
+  restore === undefined
+    ? { bytes: 0, heapBytes: 0 }
+    : indexSize(restore.index, restore.log, leases ?? { size: 0, attachedKeys: restore.leasedKeys })
+
+const add = (a: IndexSize, b: IndexSize): IndexSize => ({
+  bytes: a.bytes + b.bytes,
+  heapBytes: a.heapBytes + b.heapBytes,
+})
+
+const lengthOf = (hints: readonly Uint8Array[]): number => hints.reduce((bytes, { length }) => bytes + length, 0)

@@ -1,0 +1,65 @@
+// Reports when the certificates and CAs in use expire: as a metric, and for `quorate status`.
+
+import type { MetricsRegistry } from '../../telemetry/metrics/index.js'
+import { certificatesIn } from '../../trust/index.js'
+
+export interface CertificateEnd {
+  readonly file: string
+  readonly subject: string
+  /** Serial number in hex. */
+  readonly serial: string
+  /** End of the validity, in RFC 3339. */
+  readonly notAfter: string
+}
+
+/** The member's certificates, as a part of /quorate/journal. */
+export interface CertificatesBody {
+  readonly certificates?: readonly CertificateEnd[]
+}
+
+/** Returns PEM texts: the same object until the file is replaced. */
+type Content = () => Uint8Array | readonly string[]
+
+export class CertificateExpiry {
+  readonly #files = new Map<string, { readonly content: Content; seen?: unknown; ends: CertificateEnd[] }>()
+
+  watch(file: string, content: Content): void {
+    if (!this.#files.has(file)) this.#files.set(file, { content, ends: [] })
+  }
+
+  /** Describes what a new connection would use. A file is decoded once after each change. */
+  ends(): CertificateEnd[] {
+    return [...this.#files].flatMap(([file, state]) => {
+      const now = state.content()
+      if (now === state.seen) return state.ends
+      state.seen = now
+      const pem = now instanceof Uint8Array ? Buffer.from(now).toString('latin1') : now.join('\n')
+      const ends = certificatesIn(pem).flatMap(({ subject = '', serialNumber, validTo }) => {
+        const notAfter = new Date(validTo).toJSON() as string | null
+        if (notAfter === null) return []
+        return [{ file, subject: subject.replaceAll('\n', ','), serial: serialNumber.toLowerCase(), notAfter }]
+      })
+      // A bundle may repeat a certificate, and a metric must not repeat its labels.
+      state.ends = [...new Map(ends.map((end) => [`${end.serial} ${end.subject}`, end])).values()]
+      return state.ends
+    })
+  }
+
+  page(): CertificatesBody {
+    return this.#files.size === 0 ? {} : { certificates: this.ends() }
+  }
+
+  addMetrics(metrics: MetricsRegistry): void {
+    metrics.seriesFrom(
+      'quorate_certificate_expiry_timestamp_seconds',
+      'Unix time at which a certificate or CA in use expires.',
+      'gauge',
+      ['file', 'serial', 'subject'],
+      () =>
+        this.ends().map(({ file, serial, subject, notAfter }) => [
+          [file, serial, subject],
+          Date.parse(notAfter) / 1000,
+        ]),
+    )
+  }
+}

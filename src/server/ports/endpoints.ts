@@ -1,0 +1,145 @@
+// Connects the HTTP endpoints to the running server.
+
+import { formatMs, hexId } from '../../base/index.js'
+import { SERVER_VERSION, type ServerConfig } from '../config/index.js'
+import { type Clock, type Logger, MEMBER, type Status } from '../../env/index.js'
+import { openFileLimit } from '../../host/index.js'
+import {
+  type AccessOptions,
+  type ClientHttpDeps,
+  type HealthSource,
+  type MonitoringDeps,
+  type PeerHttpDeps,
+  type RespondAt,
+  type VersionSource,
+} from '../../api/http/index.js'
+import { type RecentFigures } from '../../telemetry/metrics/index.js'
+import type { Member } from '../../member/index.js'
+import { closeResponse, errors, etcdserverpb } from '../../proto/index.js'
+import { alarmName } from './gauges.js'
+
+/** Key that health checks read; it need not exist. */
+const HEALTH_KEY = Buffer.from('health')
+
+const NOT_SERVING = 'the client ports are not serving'
+
+/** Longest start without progress: the total timeout of kubeadm's startup probe. */
+const STALLED_MAX_MS = 240_000
+
+/**
+ * Returns the health before the member runs, since monitoring is served from the beginning. `/livez` succeeds as long
+ * as the start makes progress, however much data it imports. `movedMs` returns the time of the last progress; undefined
+ * while the member only waits for the others.
+ */
+export const startingHealth = (clock: Pick<Clock, 'monotonicMs'>, movedMs: () => number | undefined): HealthSource => ({
+  alarms: () => [],
+  leaderKnown: () => false,
+  isLearner: () => false,
+  refusal: () => NOT_SERVING,
+  serializableRead: async () => {
+    const stalledMs = clock.monotonicMs() - (movedMs() ?? Infinity)
+    if (stalledMs > STALLED_MAX_MS) throw new Error(`startup has made no progress for ${formatMs(stalledMs)}`)
+  },
+  linearizableRead: () => Promise.reject(new Error('etcdserver: no leader')),
+})
+
+/** `isServing`: true from when the client ports take calls until the server begins to close. */
+export function memberHealth(member: Member, isServing: () => boolean): HealthSource {
+  const read = (): Promise<void> =>
+    new Promise((resolve, reject) => {
+      const request = new etcdserverpb.RangeRequest()
+      request.key = HEALTH_KEY
+      request.keysOnly = true
+      const onResult = (response: etcdserverpb.RangeResponse): void => {
+        closeResponse(response)
+        resolve()
+      }
+      member.range(request, MEMBER, { onResult, onFailed: (status) => reject(statusError(status)) })
+    })
+  return {
+    alarms: () => [...new Set(member.state.alarms.list().map(({ alarm }) => alarmName(alarm)))],
+    leaderKnown: () => member.leader !== 0n,
+    isLearner: () => member.isLearner && !member.isReadReplica,
+    refusal: () =>
+      !isServing() ? NOT_SERVING : member.isCapable ? member.lagRefusal?.message : errors.notCapable.message,
+    serializableRead: read,
+    linearizableRead: async () => {
+      const { lagRefusal } = member
+      if (lagRefusal !== undefined) throw statusError(lagRefusal)
+      await barrierOf(member, true)
+      await read()
+    },
+  }
+}
+
+/** `server` returns the version that the endpoint reports for this server. */
+function versionsOf(member: Member, server: () => string): VersionSource {
+  const cluster = (): string | undefined => member.state.membership.clusterVersion
+  return { server, cluster, storage: () => member.status().storageVersion || undefined }
+}
+
+export function clientEndpoints(
+  config: ServerConfig,
+  member: Member,
+  monitoring: MonitoringDeps,
+  logger: Logger,
+  gateway: RespondAt | undefined,
+  recentFigures: RecentFigures,
+): ClientHttpDeps {
+  return {
+    ...monitoring,
+    versions: versionsOf(member, () => SERVER_VERSION),
+    access: accessTo(config, logger),
+    debugVars: () => ({
+      commandLine: process.argv,
+      fileDescriptorLimit: openFileLimit() ?? 0,
+      memory: { ...process.memoryUsage() },
+      raft: {
+        id: hexId(member.id),
+        term: member.term,
+        commit: member.committedIndex,
+        applied: member.applied.index,
+        lead: hexId(member.leader),
+      },
+    }),
+    gateway,
+    statusPage: config.enableUi ? { logger, clientUrls: () => clientUrlsOf(member), recentFigures } : undefined,
+  }
+}
+
+export const accessTo = ({ corsOrigins, hostWhitelist }: ServerConfig, logger: Logger): AccessOptions => ({
+  corsOrigins,
+  hostWhitelist,
+  logger,
+})
+
+const clientUrlsOf = (member: Member): readonly string[] =>
+  member.state.membership.members().flatMap(({ clientUrls }) => clientUrls)
+
+export function peerEndpoints(
+  member: Member,
+  requestTimeoutMs: number,
+  logger: Logger,
+  pages: PeerHttpDeps['pages'] = new Map(),
+): PeerHttpDeps {
+  const { membership } = member.state
+  return {
+    requestTimeoutMs,
+    versions: versionsOf(member, () => member.cluster.reportedVersion),
+    member,
+    logger,
+    pages,
+    members: () => membership.members(),
+    isDowngrading: async () => {
+      await barrierOf(member)
+      return membership.downgradeTarget !== undefined
+    },
+  }
+}
+
+const barrierOf = (member: Pick<Member, 'readBarrier'>, isProbe = false): Promise<void> =>
+  new Promise((resolve, reject) => {
+    member.readBarrier({ isProbe, onReady: resolve, onFailed: (status) => reject(statusError(status)) })
+  })
+
+const statusError = (status: Status): Error => new Error(status.message)

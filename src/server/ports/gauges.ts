@@ -1,0 +1,103 @@
+// Metrics whose values are read from the running parts at each collection.
+
+import { hexId } from '../../base/index.js'
+import { SERVER_VERSION, type ServerConfig } from '../config/index.js'
+import { addServerFacts, type MetricsRegistry } from '../../telemetry/metrics/index.js'
+import type { Member } from '../../member/index.js'
+import { etcdserverpb } from '../../proto/index.js'
+
+export function addServerGauges(metrics: MetricsRegistry, config: ServerConfig, member: Member): void {
+  const { store } = member.state
+  const { hub } = member.watches
+  const gauge = (name: string, read: () => number): void => metrics.gaugeFrom(name, '', read)
+  const counter = (name: string, read: () => number): void => metrics.counterFrom(name, '', read)
+  gauge('etcd_server_proposals_committed_total', () => member.committedIndex)
+  gauge('etcd_server_proposals_applied_total', () => member.applied.index)
+  gauge('etcd_server_proposals_pending', () => member.pendingProposals)
+  gauge('etcd_server_is_learner', () => (member.state.membership.get(member.id)?.isLearner === true ? 1 : 0))
+  gauge('etcd_mvcc_db_total_size_in_bytes', () => store.allocatedBytes)
+  gauge('etcd_mvcc_db_total_size_in_use_in_bytes', () => store.inUseBytes)
+  gauge('etcd_debugging_mvcc_keys_total', () => store.liveKeys)
+  gauge('etcd_debugging_mvcc_current_revision', () => store.revision)
+  gauge('etcd_debugging_mvcc_compact_revision', () => store.compactRevision)
+  gauge('etcd_debugging_mvcc_total_put_size_in_bytes', () => store.counts.putBytes)
+  counter('etcd_mvcc_put_total', () => store.counts.puts)
+  counter('etcd_mvcc_delete_total', () => store.counts.deletes)
+  counter('etcd_mvcc_range_total', () => store.counts.ranges)
+  counter('etcd_debugging_mvcc_range_total', () => store.counts.ranges)
+  counter('etcd_mvcc_txn_total', () => store.counts.txns)
+  counter('etcd_debugging_mvcc_db_compaction_keys_total', () => store.counts.compactedRevisions)
+  counter('etcd_debugging_mvcc_events_total', () => hub.eventsSent)
+  gauge('etcd_debugging_mvcc_watcher_total', () => hub.watcherCount)
+  gauge('etcd_debugging_mvcc_watch_stream_total', () => hub.streamCount)
+  gauge('etcd_debugging_mvcc_slow_watcher_total', () => hub.behindCount)
+  gauge('etcd_debugging_auth_revision', () => member.state.authStore.revision)
+  metrics.gaugeFrom('quorate_leases', 'Number of leases.', () => member.state.lessor.size)
+  const held = 'Whether the cluster keeps its version until an operator raises it: 1 if so.'
+  metrics.gaugeFrom('quorate_cluster_version_held', held, () => (member.cluster.version.isHeld ? 1 : 0))
+  if (config.readReplica !== undefined) {
+    const lag = 'Upper bound of the age of the state of this read replica; 0 on a voter.'
+    metrics.gaugeFrom('quorate_learner_lag_seconds', lag, () => member.lagMs / 1000)
+  }
+  addSeries(metrics, 'quorate_etcd_members', 'etcd members in the cluster: 1, and 0 for former ones.', ['Remote'], () =>
+    member.cluster.etcdMembers.ids().map((id) => [[hexId(id)], 1]),
+  )
+  addFacts(metrics, config, member)
+  const progress = 'Index up to which a member has the log, as the leader knows it; 0 on others.'
+  addSeries(metrics, 'quorate_raft_match_index', progress, ['To'], () =>
+    member.peerProgress.map(({ id, match }) => [[hexId(id)], match]),
+  )
+  addSeries(metrics, 'etcd_debugging_server_alarms', '', ['server_id', 'alarm_type'], () =>
+    member.state.alarms.list().map(({ memberId, alarm }) => [[hexId(memberId), alarmName(alarm)], 1]),
+  )
+  // The known peers include this member.
+  addSeries(metrics, 'etcd_network_known_peers', '', ['Local', 'Remote'], () =>
+    member.state.membership.members().map(({ id }) => [[hexId(member.id), hexId(id)], 1]),
+  )
+}
+
+function addFacts(metrics: MetricsRegistry, config: ServerConfig, member: Member): void {
+  const { setClusterVersion } = addServerFacts(metrics, {
+    version: SERVER_VERSION,
+    serverId: member.id,
+    runtimeVersion: `node ${process.version}`,
+    quotaBytes: config.quotaBytes ?? config.quotaConfiguredBytes,
+    gates: [...config.gates, ...wholeStages(config)],
+  })
+  metrics.beforeRender(() => {
+    const { clusterVersion } = member.state.membership
+    if (clusterVersion !== undefined) setClusterVersion(clusterVersion)
+  })
+}
+
+/** Feature gates that switch whole stages; 1 if they are set, as in the start line. */
+const wholeStages = ({ startFields }: ServerConfig) => {
+  const set = String(startFields['feature-gates']).split(',')
+  return [
+    { name: 'AllAlpha', stage: 'ALPHA', enabled: set.includes('AllAlpha=true') },
+    { name: 'AllBeta', stage: 'BETA', enabled: set.includes('AllBeta=true') },
+  ]
+}
+
+/** Adds a gauge whose current series `read` returns, as labels and value. Former series stay, with the value 0. */
+function addSeries(
+  metrics: MetricsRegistry,
+  name: string,
+  help: string,
+  labelNames: readonly string[],
+  read: () => readonly (readonly [labels: string[], value: number])[],
+): void {
+  const gauges = metrics.gauges(name, help, labelNames)
+  const known = new Map<string, string[]>()
+  metrics.beforeRender(() => {
+    for (const labels of known.values()) gauges(...labels).set(0)
+    for (const [labels, value] of read()) {
+      known.set(labels.join(), labels)
+      gauges(...labels).set(value)
+    }
+  })
+}
+
+/** Name of an alarm as in etcd's messages. */
+export const alarmName = (alarm: number): string =>
+  Object.entries(etcdserverpb.AlarmType).find(([, value]) => value === alarm)?.[0] ?? 'UNKNOWN'

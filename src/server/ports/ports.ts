@@ -1,0 +1,123 @@
+// The ports of a server. They are bound before the data directory changes, so that a taken port costs nothing, and
+// their connections wait until something serves them.
+
+import { Invoker } from '../../api/invoker/index.js'
+import { type ListenUrl, type ServerConfig, parseListenUrl } from '../config/index.js'
+import { errors } from '../../proto/index.js'
+import {
+  type GrpcServerOptions,
+  type PeerDialTls,
+  type RequestListener,
+  ServicePort,
+  type TlsSettings,
+  createGrpcServer,
+  listenSpecs,
+} from '../../net/index.js'
+import type { CertificateExpiry } from './certificate-expiry.js'
+import { connectionsMaxOf } from './connections-max.js'
+import type { ServerEnvironment } from '../environment.js'
+import { GRPC_OVERHEAD_BYTES } from '../member-options.js'
+import type { Resources } from '../resources.js'
+import type { StartReport } from '../start-report.js'
+import { openClientTls, openPeerTls } from './tls.js'
+
+/** Assumed size of a store without a quota. */
+const UNLIMITED_STORE_BYTES = 64 * 2 ** 30
+
+export interface Ports {
+  readonly peer: ServicePort
+  readonly client: ServicePort
+  /** Listeners of `--listen-client-http-urls`. Without any, HTTP shares `client` with gRPC. */
+  readonly http: ServicePort
+  readonly metrics: ServicePort
+  /** TLS for connections to other members. */
+  readonly dial: PeerDialTls
+}
+
+export async function openPorts(
+  config: ServerConfig,
+  env: ServerEnvironment,
+  report: StartReport,
+  resources: Resources,
+  expiry: CertificateExpiry,
+): Promise<Ports> {
+  const { clock, logger, openFilesMax, sockets } = env
+  const bind = async (
+    endpoint: 'client' | 'peer' | 'metrics',
+    urls: readonly ListenUrl[],
+    tls: TlsSettings | undefined,
+  ): Promise<ServicePort> => {
+    const port = new ServicePort({
+      specs: listenSpecs(urls.map((url) => url.text)),
+      tls,
+      sockets,
+      clock,
+      logger,
+      endpoint,
+      connectionsMax: connectionsMaxOf(openFilesMax, config.quotaBytes ?? UNLIMITED_STORE_BYTES),
+      reusePort: config.socketReusePort,
+    })
+    try {
+      await port.open()
+    } catch (error) {
+      if (endpoint === 'peer') logger.error('creating peer listener failed', { error })
+      throw error
+    }
+    // GOAWAY and endless streams end at once; calls in progress get as long as a request may take.
+    resources.defer(() => port.close(config.requestTimeoutMs))
+    return port
+  }
+  report.configuring('peer')
+  const peerTls = await openPeerTls(config, { clock, logger, expiry })
+  const peer = await bind('peer', config.listenPeerUrls, peerTls.listen)
+  report.configuring('client')
+  const clientTls = await openClientTls(config, { clock, logger, expiry })
+  return {
+    peer,
+    client: await bind('client', config.listenClientUrls, clientTls.listen),
+    http: await bind('client', config.listenClientHttpUrls, clientTls.listen),
+    metrics: await bind('metrics', config.listenMetricsUrls, clientTls.metrics),
+    dial: peerTls.dial,
+  }
+}
+
+/** Over TLS the endpoints are also available by HTTP/2, which browsers and curl choose by default. */
+export function serveHttp(
+  port: ServicePort,
+  http: RequestListener,
+  config: ServerConfig,
+  env: ServerEnvironment,
+): void {
+  const secure = port.listeners.some(({ spec }) => spec.secure)
+  const nobody = new Invoker({ services: [], clock: env.clock })
+  port.serve({ http, grpc: secure ? createGrpcServer({ ...grpcOptions(nobody, config, env), http }) : undefined })
+}
+
+export const grpcOptions = (
+  invoker: Invoker,
+  config: ServerConfig,
+  { clock, memory }: ServerEnvironment,
+): GrpcServerOptions => ({
+  invoker,
+  clock,
+  receiveBytesMax: config.maxRequestBytes + GRPC_OVERHEAD_BYTES,
+  partialRequestBytes: memory.partialRequestBytes,
+  sendQueueBytes: memory.shares.send_queues,
+  concurrentStreamsMax: config.maxConcurrentStreams,
+  keepaliveTimeMs: config.grpcKeepaliveIntervalMs,
+  keepaliveTimeoutMs: config.grpcKeepaliveTimeoutMs,
+  keepaliveMinTimeMs: config.grpcKeepaliveMinTimeMs,
+  stoppedStatus: errors.stopped,
+})
+
+/** Replaces port 0 in the advertised URLs by the bound ports, in the order of the listen URLs. */
+export function withBoundPorts(config: ServerConfig, { listeners }: ServicePort): ServerConfig {
+  const bound = listeners.filter(({ spec: { address } }) => address.kind === 'tcp' && address.port === 0)
+  const ports = bound.map(({ port }) => port)
+  const advertiseClientUrls = config.advertiseClientUrls.map((url) => {
+    const port = url.text.endsWith(':0') ? ports.shift() : undefined
+    const known = port === undefined ? undefined : parseListenUrl(url.text.replace(/:0$/, `:${port}`))
+    return known?.ok === true ? known.value : url
+  })
+  return { ...config, advertiseClientUrls }
+}

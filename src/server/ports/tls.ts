@@ -1,0 +1,236 @@
+// Sets up TLS of the ports from the flags: selects the files, checks them, and logs them.
+
+import { join } from 'node:path'
+import { HTTP2_SUITES, type ListenUrl, type ServerConfig, type TlsFiles, isTls } from '../config/index.js'
+import {
+  type PeerDialTls,
+  type TlsMaterial,
+  type TlsSettings,
+  trustedCas,
+  opensslCiphers,
+  revokedSerials,
+  selfSignedPair,
+  suitesFit,
+  systemNames,
+  tlsFiles,
+} from '../../net/index.js'
+import type { CertificateExpiry } from './certificate-expiry.js'
+import type { ServerEnvironment } from '../environment.js'
+import { StartFailed } from '../start-failed.js'
+
+type TlsParts = Pick<ServerEnvironment, 'clock' | 'logger'> & { readonly expiry?: CertificateExpiry }
+
+export interface PeerTls {
+  /** TLS of the listeners; undefined without a key pair, and every URL is then plain. */
+  readonly listen: TlsSettings | undefined
+  /** TLS for the https URLs of other members. */
+  readonly dial: PeerDialTls
+}
+
+export interface ClientPortTls {
+  readonly listen: TlsSettings | undefined
+  /** Like `listen`, but also compares names in certificates with addresses. */
+  readonly metrics: TlsSettings | undefined
+}
+
+/** @throws Error with etcd's message when files cannot be used; StartFailed when the certificate cannot be generated */
+export async function openPeerTls(config: ServerConfig, parts: TlsParts): Promise<PeerTls> {
+  const { logger } = parts
+  const files = await effectiveFiles('peer', config, config.listenPeerUrls, parts)
+  if (isConfigured(files)) logger.info('starting with peer TLS', tlsFields(files, config))
+  for (const url of config.listenPeerUrls) {
+    if (url.scheme !== 'http') continue
+    if (isConfigured(files)) {
+      logger.warn('scheme is HTTP while key and cert files are present; ignoring key and cert files', {
+        'peer-url': url.text,
+      })
+    }
+    if (files.clientCertAuth) {
+      const text = 'scheme is HTTP while --peer-client-cert-auth is enabled; ignoring client cert auth for this URL'
+      logger.warn(text, { 'peer-url': url.text })
+    }
+  }
+  try {
+    const used = openFiles(files, parts)
+    const listen = isConfigured(files) ? await listenSettings(files, used, config) : undefined
+    const names = files.skipSanVerification ? undefined : systemNames()
+    return { listen: listen && { ...listen, clientNames: names }, dial: dialSettings(files, used, config) }
+  } catch (error) {
+    if (config.listenPeerUrls.some(isTls)) logger.error('creating peer listener failed', { error })
+    throw error
+  }
+}
+
+/**
+ * Differs: unusable files end the start here; etcd detects them when its member already runs.
+ * @throws StartFailed
+ */
+export async function openClientTls(config: ServerConfig, parts: TlsParts): Promise<ClientPortTls> {
+  const { logger } = parts
+  const clientUrls = [...config.listenClientUrls, ...config.listenClientHttpUrls]
+  const files = await effectiveFiles('client', config, clientUrls, parts)
+  for (const url of clientUrls) {
+    if (isTls(url)) continue
+    if (isConfigured(files)) {
+      const text = 'scheme is http or unix while key and cert files are present; ignoring key and cert files'
+      logger.warn(text, { 'client-url': url.text })
+    }
+    if (files.clientCertAuth) {
+      const text = 'scheme is http or unix while --client-cert-auth is enabled; ignoring client cert auth for this URL'
+      logger.warn(text, { 'client-url': url.text })
+    }
+  }
+  if (isConfigured(files)) logger.info('starting with client TLS', tlsFields(files, config))
+  const secure = [...clientUrls, ...config.listenMetricsUrls].some(isTls)
+  if (!secure) return { listen: undefined, metrics: undefined }
+  try {
+    if (clientUrls.some(isTls)) checkHttp2Suites(config)
+    const listen = await listenSettings(files, openFiles(files, parts), config)
+    return { listen, metrics: { ...listen, clientNames: systemNames() } }
+  } catch (error) {
+    throw new StartFailed('listener failed', { error })
+  }
+}
+
+/**
+ * A configured pair takes precedence over a generated one, which has no other settings: no required certificates, no
+ * lists.
+ */
+async function effectiveFiles(
+  side: 'client' | 'peer',
+  config: ServerConfig,
+  urls: readonly ListenUrl[],
+  parts: TlsParts,
+): Promise<EffectiveFiles> {
+  const files = config.tls[side]
+  if (hasNames(files) && !files.clientCertRequired) {
+    // etcd logs nothing here, but an operator who lists names expects them to be checked.
+    parts.logger.warn(`no ${side} certificates are asked for, so that the names in them are not checked`)
+  }
+  if (!files.autoTls) return { ...files, selfMade: false }
+  if (isConfigured(files)) {
+    parts.logger.warn(`ignoring ${side} auto TLS since certs given`)
+    return { ...files, selfMade: false }
+  }
+  if (files.clientCertRequired || files.crlFile !== '' || hasNames(files)) {
+    parts.logger.warn(`${side} certificates are not checked with ${side} auto TLS; ignoring the flags that ask for it`)
+  }
+  const request = {
+    directory: join(config.dataDir, 'fixtures', side),
+    hosts: urls.map(({ hostname }) => hostname),
+    validityYears: config.tls.selfSignedValidityYears,
+  }
+  try {
+    const pair = await selfSignedPair(request, parts)
+    return {
+      ...pair,
+      clientCertFile: pair.certFile,
+      clientKeyFile: pair.keyFile,
+      trustedCaFile: '',
+      crlFile: '',
+      clientCertRequired: false,
+      clientCertAuth: false,
+      allowedCommonNames: [],
+      allowedHostnames: [],
+      autoTls: true,
+      skipSanVerification: false,
+      selfMade: true,
+    }
+  } catch (error) {
+    throw new StartFailed(`failed to get ${side} self-signed certs`, { error })
+  }
+}
+
+interface EffectiveFiles extends TlsFiles {
+  /** Whether the certificate is self-signed, so that others cannot verify it. */
+  readonly selfMade: boolean
+}
+
+const isConfigured = ({ certFile, keyFile }: TlsFiles): boolean => certFile !== '' || keyFile !== ''
+
+const hasNames = ({ allowedCommonNames, allowedHostnames }: TlsFiles): boolean =>
+  allowedCommonNames.length > 0 || allowedHostnames.length > 0
+
+const tlsFields = (files: TlsFiles, { tls }: ServerConfig): Record<string, unknown> => ({
+  'tls-info': `cert = ${files.certFile}, key = ${files.keyFile}, client-cert=${files.clientCertFile}, client-key=${files.clientKeyFile}, trusted-ca = ${files.trustedCaFile}, client-cert-auth = ${files.clientCertAuth}, crl-file = ${files.crlFile}`,
+  'cipher-suites': tls.cipherSuites,
+})
+
+/** Content of the files, as it is now. */
+interface FilesInUse {
+  readonly pair: (() => TlsMaterial) | undefined
+  /** Key pair presented to other servers. */
+  readonly clientPair: (() => TlsMaterial) | undefined
+  readonly cas: (() => readonly string[]) | undefined
+}
+
+function openFiles(files: TlsFiles, { logger, expiry }: TlsParts): FilesInUse {
+  const { certFile, keyFile, clientCertFile, clientKeyFile, trustedCaFile } = files
+  const onReplaced = (paths: readonly string[], error: Error | undefined): void => {
+    if (error === undefined) logger.info('replaced TLS files are in force for new connections', { files: paths })
+    else logger.warn('changed TLS files cannot be used; the last good ones stay in force', { files: paths, error })
+  }
+  const cas = (): FilesInUse['cas'] => {
+    if (trustedCaFile === '') return undefined
+    const trusted = trustedCas(trustedCaFile, onReplaced)
+    expiry?.watch(trustedCaFile, trusted)
+    return trusted
+  }
+  if (!isConfigured(files)) return { pair: undefined, clientPair: undefined, cas: cas() }
+  if (certFile === '' || keyFile === '') {
+    throw new Error(`KeyFile and CertFile must both be present[key: ${keyFile}, cert: ${certFile}]`)
+  }
+  const pair = tlsFiles(certFile, keyFile, onReplaced)
+  if ((clientCertFile === '') !== (clientKeyFile === '')) {
+    throw new Error(
+      `ClientKeyFile and ClientCertFile must both be present or both absent: key: ${clientKeyFile}, cert: ${clientCertFile}]`,
+    )
+  }
+  const isSame = clientCertFile === '' || (clientCertFile === certFile && clientKeyFile === keyFile)
+  const clientPair = isSame ? pair : tlsFiles(clientCertFile, clientKeyFile, onReplaced)
+  expiry?.watch(certFile, () => pair().cert)
+  if (!isSame) expiry?.watch(clientCertFile, () => clientPair().cert)
+  return { pair, clientPair, cas: cas() }
+}
+
+async function listenSettings(files: EffectiveFiles, used: FilesInUse, { tls }: ServerConfig): Promise<TlsSettings> {
+  const { pair, cas } = used
+  if (pair === undefined) throw new Error('KeyFile and CertFile must both be present[key: , cert: ]')
+  if (tls.maxVersion === 'TLSv1.2' && !suitesFit(tls.cipherSuites, pair().cert)) {
+    throw new Error('tls: certificate cannot be used with the selected cipher suites')
+  }
+  return {
+    material: pair,
+    clientCas: cas,
+    requireClientCert: files.clientCertRequired,
+    minVersion: tls.minVersion,
+    maxVersion: tls.maxVersion,
+    ciphers: opensslCiphers(tls.cipherSuites),
+    allowedCommonNames: files.allowedCommonNames,
+    allowedHostnames: files.allowedHostnames,
+    revoked: files.crlFile === '' ? undefined : await revokedSerials(files.crlFile),
+    clientNames: undefined,
+  }
+}
+
+const dialSettings = (files: EffectiveFiles, used: FilesInUse, { tls }: ServerConfig): PeerDialTls => ({
+  material: used.clientPair,
+  cas: used.cas,
+  verifyServer: !files.selfMade,
+  serverName: undefined,
+  allowedCommonNames: isConfigured(files) ? files.allowedCommonNames : [],
+  allowedHostnames: isConfigured(files) ? files.allowedHostnames : [],
+  minVersion: tls.minVersion,
+  maxVersion: tls.maxVersion,
+  ciphers: opensslCiphers(tls.cipherSuites),
+})
+
+/** HTTP/2 requires at least one of its suites wherever TLS 1.2 is allowed (RFC 9113, 9.2.2). */
+const checkHttp2Suites = ({ tls }: ServerConfig): void => {
+  const { cipherSuites, minVersion } = tls
+  if (cipherSuites.length === 0 || minVersion === 'TLSv1.3') return
+  if (HTTP2_SUITES.some((suite) => cipherSuites.includes(suite))) return
+  throw new Error(
+    `http2: TLSConfig.CipherSuites is missing an HTTP/2-required AES_128_GCM_SHA256 cipher (need at least one of ${HTTP2_SUITES.join(' or ')})`,
+  )
+}

@@ -1,0 +1,124 @@
+// Connects the start of a member with the server around it: its data directory, DNS, and the other members.
+
+import { untilAborted } from '../../base/index.js'
+import type { ServerConfig } from '../config/index.js'
+import { KeyRefused } from '../../env/index.js'
+import { type Respond, createWaitingHandler, notFound, route } from '../../api/http/index.js'
+import { queryPeer } from '../../net/index.js'
+import type { ServerEnvironment } from '../environment.js'
+import { accessTo } from '../ports/endpoints.js'
+import { createWaitingServers, networkOptions, pageFetcher } from './peers.js'
+import { serveHttp, withBoundPorts } from '../ports/ports.js'
+import type { StartContext } from '../start-context.js'
+import { type DataDir, memoryDataDir } from '../bootstrap/data-dir.js'
+import { identifyDataDir } from '../bootstrap/directory-checks.js'
+import { DiskDataDir, type DiskOptions } from '../bootstrap/disk-data-dir.js'
+import { PROBE_PATH } from '../bootstrap/formation/probe.js'
+import { FirstState } from '../bootstrap/formation/first-state.js'
+import { KnownCluster } from '../bootstrap/formation/known-cluster.js'
+import { Formation, awaitSrvRecords } from '../bootstrap/formation/formation.js'
+import { membersFromDns } from '../bootstrap/found-members.js'
+import type { OpenData } from '../bootstrap/open-data.js'
+import { findsCluster } from '../bootstrap/plan.js'
+import { SelfReplacement } from '../bootstrap/replace/self-replacement.js'
+import { bootstrap } from '../bootstrap/run.js'
+
+export interface Bootstrapped extends OpenData {
+  /** Drives self-healing. Undefined for a member in memory or without a peer port, and in a forced cluster. */
+  readonly rebuild: SelfReplacement | undefined
+  /** Cluster formation of a member that finds its cluster by itself. */
+  readonly formation: Formation | undefined
+  /** Undefined without --quorate-restore-from. */
+  readonly firstState: FirstState | undefined
+  readonly known: KnownCluster
+  /** Endpoints of the peer port by which other members find the cluster. */
+  readonly pages: ReadonlyMap<string, Respond>
+}
+
+/**
+ * Writes nothing.
+ * @throws StartFailed, KeyRefused, and Error for flags that the environment does not support
+ */
+export async function openDataDir(
+  config: ServerConfig,
+  env: ServerEnvironment,
+  options: DiskOptions,
+): Promise<DataDir> {
+  const { archives, fs, peers, storage } = env
+  if (findsCluster(config) && (storage ?? peers) !== undefined) {
+    throw new Error(`--initial-cluster-state=${config.initialClusterState} needs a data directory and peer ports`)
+  }
+  if (config.restoreFrom !== '' && (archives === undefined || storage !== undefined)) {
+    throw new Error('--quorate-restore-from works in the program etcd, not in a server inside of another program')
+  }
+  if (storage !== undefined) {
+    if (config.encryptionKeys !== '') throw new KeyRefused('--quorate-encryption-keys needs a data directory')
+    if (config.forceId !== '') throw new Error('--quorate-force-once needs a data directory')
+    return memoryDataDir(fs, storage)
+  }
+  await identifyDataDir(config, env)
+  return DiskDataDir.open(config, env, options)
+}
+
+/** Completes the configuration with the bound ports and with the members that SRV records name. */
+export async function findMembers(
+  given: ServerConfig,
+  context: Omit<StartContext, 'config' | 'dial' | 'tracing' | 'audit' | 'limits'>,
+): Promise<Pick<StartContext, 'config' | 'dial'>> {
+  const { env, dataDir, ports, report, eventHistory } = context
+  const hasLog = await dataDir.hasLog()
+  const bound = withBoundPorts(given, ports.client)
+  if (findsCluster(given)) {
+    // The wait for others has no limit, and health checks may use any port. Clients of gRPC wait.
+    report.waiting()
+    serveWhileWaiting(given, context)
+  }
+  const finding = findsCluster(given)
+    ? awaitSrvRecords(bound, hasLog, env, eventHistory)
+    : membersFromDns(bound, hasLog, env)
+  const { config, peerNames } = await untilAborted(env.signal, finding)
+  report.starting(config, env.machine, hasLog)
+  return { config, dial: { ...ports.dial, ...peerNames } }
+}
+
+/** Serves monitoring on the client port, which otherwise stays unread until the member is ready. */
+export function serveWhileWaiting(
+  config: ServerConfig,
+  { env, ports, monitoring }: Pick<StartContext, 'env' | 'ports' | 'monitoring'>,
+): void {
+  const http = createWaitingHandler(monitoring, accessTo(config, env.logger))
+  ports.client.serve({ grpc: 'later', http: ports.http.listeners.length > 0 ? undefined : http })
+  serveHttp(ports.http, http, config, env)
+}
+
+/** Gets the member's data ready and opens it. `onRows` is called when the state has rows for the store. */
+export async function bootstrapMember(context: StartContext, onRows: () => void): Promise<Bootstrapped> {
+  const { config, env, dataDir, ports, dial, report, eventHistory, indexes, resources } = context
+  const fetch = pageFetcher(config, env, dial)
+  const onProgress = (): void => report.progress()
+  const firstState =
+    config.restoreFrom === ''
+      ? undefined
+      : new FirstState(config, env, { eventHistory, stores: dataDir.stores, onProgress })
+  const onWaiting = (): void => report.waiting()
+  const known = resources.use(new KnownCluster(config, env, fetch, dataDir.isOnDisk))
+  const formationParts = { fetch, eventHistory, known, firstState, onWaiting }
+  const formation = findsCluster(config) ? new Formation(config, env, formationParts) : undefined
+  const pages = new Map([known.page])
+  if (formation !== undefined) {
+    // The other members probe this one while it looks for its cluster.
+    const http = route(pages.set(PROBE_PATH, formation.page), notFound)
+    ports.peer.serve(createWaitingServers(config, env, http))
+  }
+  const rebuild = new SelfReplacement(config, env, {
+    fetch,
+    eventHistory,
+    ask: (as, to, method, request, timeoutMs) =>
+      queryPeer(networkOptions(config, env, as, dial), to, method, request, timeoutMs),
+  })
+  const parts = { dataDir, report, indexes, onRows, fetch, rebuild, known, formation, firstState }
+  const data = await bootstrap(config, env, parts, resources)
+  await known.adopt(data.started)
+  const canRebuild = dataDir.isOnDisk && env.peers === undefined && !config.forceNewCluster
+  return { ...data, formation, firstState, known, pages, rebuild: canRebuild ? rebuild : undefined }
+}

@@ -1,0 +1,89 @@
+// The last stage of a start: serves the clients of a running member.
+
+import { untilAborted } from '../../base/index.js'
+import { type Invoker, LocalChannel } from '../../api/invoker/index.js'
+import { createClientHandler } from '../../api/http/index.js'
+import { FIGURES_EVERY_MS, RecentFigures } from '../../telemetry/metrics/index.js'
+import type { Member } from '../../member/index.js'
+import { createGrpcServer } from '../../net/index.js'
+import { openInitialAuth, readRootPassword } from '../auth/initial-auth.js'
+import { LateGateway } from './gateway.js'
+import { addServerGauges } from '../ports/gauges.js'
+import { createInvoker } from './invoker.js'
+import { GRPC_OVERHEAD_BYTES } from '../member-options.js'
+import type { MemberWiring } from './member.js'
+import { LentMemory } from '../memory/client-memory.js'
+import { meterClients } from './memory.js'
+import { clientEndpoints } from '../ports/endpoints.js'
+import { grpcOptions, serveHttp } from '../ports/ports.js'
+import { watchRootPassword } from '../auth/root-password.js'
+import type { StartContext } from '../start-context.js'
+
+/** Returns a channel to all services for code in the same process; undefined if the member was removed meanwhile. */
+export async function serveClients(
+  context: StartContext,
+  wiring: MemberWiring,
+  rootPassword: string | undefined,
+): Promise<LocalChannel | undefined> {
+  const { config, env, ports, eventHistory, monitoring, resources } = context
+  const { member } = wiring
+  const { clock, logger } = env
+  if (member.isClosing) return undefined
+  addServerGauges(env.metrics, config, member)
+  const invoker = createInvoker(context, wiring)
+  const channel = new LocalChannel(invoker, clock)
+  if (rootPassword !== undefined) {
+    const { authStore } = member.state
+    await untilAborted(env.signal, openInitialAuth({ member, authStore, channel, clock, eventHistory }, rootPassword))
+    if (member.isClosing) return undefined
+    const read = (): Promise<string> => readRootPassword(env.fs, config.rootPasswordFile)
+    const { hasher } = wiring
+    resources.defer(watchRootPassword({ authStore, hasher, read, clock, eventHistory, logger, metrics: env.metrics }))
+  }
+  const gateway = createGateway(context, invoker, member)
+  const figures = recordFigures(context)
+  const pages = createClientHandler(clientEndpoints(config, member, monitoring, logger, gateway?.respond, figures))
+  // Clients close before the member, so that their calls can still complete.
+  resources.defer(async () => {
+    gateway?.close()
+    await Promise.all([ports.client, ports.http].map((port) => port.close(config.requestTimeoutMs)))
+  })
+  // Leadership is transferred first: the clients of other members must not wait for this member's clients.
+  resources.defer(() => member.handOver())
+  const http = ports.http.listeners.length > 0 ? undefined : pages
+  const grpc = createGrpcServer({
+    ...grpcOptions(invoker, config, env),
+    http,
+    // Less than large proposals may use, so that a request that has waited is not refused.
+    largeRequestBytes: env.memory.shares.proposals * 0.75,
+    memory: new LentMemory(env.memory),
+  })
+  meterClients(env.memory, grpc, gateway)
+  ports.client.serve({ grpc, http })
+  serveHttp(ports.http, pages, config, env)
+  return channel
+}
+
+function createGateway({ config, env }: StartContext, invoker: Invoker, member: Member): LateGateway | undefined {
+  const { clock, logger, memory } = env
+  if (!config.enableGrpcGateway) return undefined
+  return new LateGateway({
+    invoker,
+    clock,
+    logger,
+    receiveBytesMax: config.maxRequestBytes + GRPC_OVERHEAD_BYTES,
+    partialRequestBytes: memory.partialRequestBytes,
+    gatheredBytes: memory.shares.send_queues,
+    usesCommonNames: () => config.tls.client.clientCertAuth && member.state.authStore.enabled,
+  })
+}
+
+/** Records figures from the start on, for the charts of the status page. */
+function recordFigures({ config, env: { clock, metrics }, resources }: StartContext): RecentFigures {
+  const figures = new RecentFigures(metrics)
+  if (config.enableUi) {
+    const timer = clock.every(FIGURES_EVERY_MS, () => figures.take(clock.wallMs()))
+    resources.defer(() => timer.cancel())
+  }
+  return figures
+}

@@ -1,0 +1,83 @@
+// Sets up the JSON gateway of the client port. It is loaded by its first request, as most servers never get one.
+
+import type { Logger } from '../../env/index.js'
+import type { Gateway, GatewayOptions } from '../../api/json/index.js'
+import { type RespondAt, sendError } from '../../api/http/index.js'
+import { errors } from '../../proto/index.js'
+import { addressOf, commonNameOf } from '../../net/index.js'
+
+export interface GatewayWiring extends Pick<
+  GatewayOptions,
+  'invoker' | 'clock' | 'receiveBytesMax' | 'partialRequestBytes' | 'gatheredBytes'
+> {
+  readonly logger: Logger
+  /** Whether gRPC authenticates users by certificates. The gateway does not, and tells clients that rely on it. */
+  readonly usesCommonNames: () => boolean
+}
+
+const NAME_IGNORED = 'CommonName of client sending a request against gateway will be ignored and not used as expected'
+
+export class LateGateway {
+  readonly #wiring: GatewayWiring
+  #loading: Promise<Gateway> | undefined
+  #gateway: Gateway | undefined
+  #isClosed = false
+
+  constructor(wiring: GatewayWiring) {
+    this.#wiring = wiring
+  }
+
+  /** Bytes of incomplete requests. */
+  get partialBytes(): number {
+    return this.#gateway?.partialBytes ?? 0
+  }
+
+  get gatheredBytes(): number {
+    return this.#gateway?.gatheredBytes ?? 0
+  }
+
+  readonly respond: RespondAt = (request, response, path) => {
+    const { logger, usesCommonNames } = this.#wiring
+    if (usesCommonNames() && (commonNameOf(request.socket) ?? '') !== '') sendError(response, 400, NAME_IGNORED)
+    else if (this.#gateway !== undefined) this.#gateway.respond(request, response, path)
+    else {
+      this.#respondLater(request, response, path).catch((error: unknown) => {
+        logger.error('the JSON gateway cannot be loaded', { error })
+        sendError(response, 500, 'Internal Server Error')
+      })
+    }
+  }
+
+  /** Ends the calls that would last until their clients disconnect. Idempotent. */
+  close(): void {
+    this.#isClosed = true
+    this.#gateway?.close()
+  }
+
+  async #respondLater(...[request, response, path]: Parameters<RespondAt>): Promise<void> {
+    this.#loading ??= this.#load()
+    const gateway = await this.#loading
+    if (!response.destroyed) gateway.respond(request, response, path)
+  }
+
+  async #load(): Promise<Gateway> {
+    const { GATEWAY_LIMITS, Gateway } = await import('../../api/json/index.js')
+    const { clock, invoker, receiveBytesMax, gatheredBytes } = this.#wiring
+    const partialRequestBytes = Math.min(
+      this.#wiring.partialRequestBytes ?? Infinity,
+      GATEWAY_LIMITS.partialRequestBytes,
+    )
+    this.#gateway = new Gateway({
+      clock,
+      invoker,
+      receiveBytesMax,
+      partialRequestBytes,
+      gatheredBytes,
+      stoppedStatus: errors.stopped,
+      peerOf: addressOf,
+      commonNameOf,
+    })
+    if (this.#isClosed) this.#gateway.close()
+    return this.#gateway
+  }
+}

@@ -1,0 +1,110 @@
+// Puts the services of a member behind the gate, the metrics, the logs and the traces of calls.
+
+import { messageOf, quoratepb } from '../../proto/index.js'
+import { CallSamples, activityReporter } from '../../telemetry/activity/index.js'
+import { Invoker, LocalChannel } from '../../api/invoker/index.js'
+import { parsePeerUrls } from '../config/index.js'
+import type { ServerCall, CallObserver, Caller, Counter, Service } from '../../env/index.js'
+import { GrpcMetrics, STANDARD_METHODS } from '../../telemetry/metrics/index.js'
+import type { Member } from '../../member/index.js'
+import { RequestGate, coordinationServices, createServices, inspectService } from '../../api/grpc/index.js'
+import type { ServerEnvironment } from '../environment.js'
+import { RequestLog } from '../../telemetry/request-log/index.js'
+import type { Limits } from '../limits/index.js'
+import type { MemberWiring } from './member.js'
+import type { StartContext } from '../start-context.js'
+
+/** Creates the invoker for all calls of clients. */
+export function createInvoker(context: StartContext, wiring: MemberWiring): Invoker {
+  const { config, env, tracing, audit, limits, resources } = context
+  const { member, traces, grpcHealth: health } = wiring
+  const { clock, metrics, logger } = env
+  const requests = rememberingLast(
+    metrics.counters('etcd_server_client_requests_total', '', ['type', 'client_api_version']),
+  )
+  const openGate = (onClientRequest?: (kind: string, version: string) => void): RequestGate => {
+    const gate = new RequestGate({ member, clock, electionTimeoutMs: config.electionMs, onClientRequest })
+    gate.open()
+    return resources.use(gate)
+  }
+  const traced = (services: readonly Service[]): readonly Service[] => tracing?.services(services) ?? services
+  const basic = traced(
+    createServices({
+      member,
+      health,
+      clock,
+      txnOpsMax: config.maxTxnOps,
+      requestBytesMax: config.maxRequestBytes,
+      parsePeerUrls,
+    }),
+  )
+  const observer: CallObserver = new GrpcMetrics(metrics, STANDARD_METHODS, config.extensiveMetrics)
+  const log = new RequestLog({
+    clock,
+    logger,
+    metrics,
+    warningUnaryMs: config.warningUnaryMs,
+    warningApplyMs: config.warningApplyMs,
+    onSlowRead: () => wiring.countSlowApply(),
+    traces,
+  })
+  const identify = (call: ServerCall): Caller | undefined => member.auth.callerNow(call)
+  const identifyLater = (call: ServerCall, gaveUp: AbortSignal): Promise<Caller> =>
+    member.auth.callerLater(call, gaveUp)
+  // Services that build on others call them like a client, but do not count as clients in the metrics.
+  const innerOptions = { gate: openGate(), requests: log, identify, identifyLater, services: basic, clock }
+  const inner = audit?.invoker(innerOptions, 'services') ?? new Invoker(innerOptions)
+  const channel = new LocalChannel(inner, clock)
+  const samples = resources.use(new CallSamples(clock, env.random))
+  const inspect = createInspect(env, member, samples, limits)
+  const services = [...basic, ...traced([...coordinationServices({ clock, channel }), inspect])]
+  const clients = openGate((kind, version) => requests(kind, version).inc())
+  const gate = env.outerGate?.(clients) ?? clients
+  const options = {
+    gate: tracing?.gate(gate) ?? gate,
+    observer,
+    requests: log,
+    limiter: limits?.limiter,
+    load: samples,
+    identify,
+    identifyLater,
+    services,
+    clock,
+  }
+  return audit?.invoker(options, 'clients') ?? new Invoker(options)
+}
+
+function createInspect(
+  { clock, memory }: ServerEnvironment,
+  member: Member,
+  samples: CallSamples,
+  limits: Limits | undefined,
+): Service {
+  const report = activityReporter({
+    clock,
+    samples,
+    lagSteps: (visit) => member.watches.hub.lagSteps(visit),
+    memory: () =>
+      [...memory.held()].map(([name, usedBytes]) =>
+        messageOf(quoratepb.MemoryHolder, {
+          name,
+          usedBytes,
+          shareBytes: name === 'watchers' || name === 'connections' ? 0 : memory.shares[name],
+        }),
+      ),
+    limits: () => limits?.states() ?? [],
+  })
+  return inspectService(member, report)
+}
+
+/** Remembers the last instrument, since consecutive clients often have the same version. */
+function rememberingLast(counters: (...labels: string[]) => Counter): (type: string, version: string) => Counter {
+  const last = new Map<string, { readonly version: string; readonly counter: Counter }>()
+  return (type, version) => {
+    const known = last.get(type)
+    if (known?.version === version) return known.counter
+    const counter = counters(type, version)
+    last.set(type, { version, counter })
+    return counter
+  }
+}

@@ -1,0 +1,308 @@
+// Builds a member from its open data, connects it with the other members, and handles the cases in which it stops by
+// itself.
+
+import { untilAborted } from '../../base/index.js'
+import { exponentialBuckets } from '../../env/index.js'
+import { createPeerHandler } from '../../api/http/index.js'
+import {
+  DataInconsistent,
+  type LoginParts,
+  Member,
+  type MemberParts,
+  SnapshotSpace,
+  type VersionMark,
+} from '../../member/index.js'
+import type { KeptDatabase } from '../import/index.js'
+import { EntriesLost } from '../../core/raft/index.js'
+import { HealthState, peerQueryService } from '../../api/grpc/index.js'
+import { encodeV2Store, planSnapshotFile } from '../../storage/index.js'
+import type { RaftNetwork } from '../../net/index.js'
+import { ApplyWatch } from '../../telemetry/request-log/index.js'
+import { snapshotLoader } from '../bootstrap/open-data.js'
+import { findsCluster } from '../bootstrap/plan.js'
+import type { Bootstrapped } from './bootstrap.js'
+import { LentMemory } from '../memory/client-memory.js'
+import { isGateOn } from '../config/index.js'
+import { gatherDiskMetrics } from '../disk/disk-metrics.js'
+import { memberOptions } from '../member-options.js'
+import { limitIndex, meterMember } from './memory.js'
+import { keepOwnAddress } from '../bootstrap/own-address.js'
+import { peerEndpoints } from '../ports/endpoints.js'
+import {
+  type LinksBody,
+  createNetwork,
+  createPeerServers,
+  linksPage,
+  peerListener,
+  queriesOf,
+  receiverOf,
+} from './peers.js'
+import type { StartContext } from '../start-context.js'
+import { TraceLines } from '../../telemetry/request-log/index.js'
+import { DeletionLimit } from '../memory/deletion-limit.js'
+import { openEtcdDatabase } from '../rollback.js'
+
+/** Time for the response to a member that has reported different data, before this one closes. */
+const RESPONSE_MS = 100
+
+/** The server around the member. */
+export interface MemberOwner {
+  readonly isServing: boolean
+  readonly isClosing: boolean
+  close(): Promise<void>
+}
+
+/** Parts that are opened for the member before it is built. */
+interface Opened {
+  readonly login: LoginParts
+  readonly network: RaftNetwork
+  readonly versionMark: VersionMark | undefined
+  /** etcd's database file; undefined for a member whose directory etcd cannot take over. */
+  readonly database: KeptDatabase | undefined
+}
+
+export class MemberWiring {
+  readonly member: Member
+  /** Status that the gRPC health service reports. */
+  readonly grpcHealth = new HealthState()
+  readonly traces: TraceLines
+  readonly #context: StartContext
+  readonly #data: Bootstrapped
+  readonly #owner: MemberOwner
+  readonly #opened: Opened
+  /** Number of defragmentations in progress. */
+  #defragmenting = 0
+
+  private constructor(context: StartContext, data: Bootstrapped, opened: Opened, owner: MemberOwner) {
+    const { config, env } = context
+    const { clock, random, logger, metrics } = env
+    this.#context = context
+    this.#data = data
+    this.#owner = owner
+    this.#opened = opened
+    const onSlow = (): void => this.countSlowApply()
+    const applies = new ApplyWatch({ clock, logger, metrics, warningMs: config.warningApplyMs, onSlow })
+    this.traces = new TraceLines({
+      clock,
+      random,
+      logger,
+      applyBeganMs: (response) => applies.beganMsOf(response) ?? 0,
+      readBeganMs: () => this.member.readBeganMs,
+    })
+    this.member = this.#createMember(applies)
+  }
+
+  static async create(
+    context: StartContext,
+    data: Bootstrapped,
+    login: LoginParts,
+    owner: MemberOwner,
+  ): Promise<MemberWiring> {
+    const { config, env, dataDir, dial, tracing, resources } = context
+    const { backend, started, state } = data
+    const network = createNetwork(config, env, data, dial, tracing)
+    const versionMark = await dataDir.openVersionMark()
+    const parts = { space: dataDir.space, backend, started, state, network }
+    const database = resources.use(await openEtcdDatabase(config, env, parts))
+    return new MemberWiring(context, data, { login, network, versionMark, database }, owner)
+  }
+
+  get hasher(): LoginParts['hasher'] {
+    return this.#opened.login.hasher
+  }
+
+  get links(): LinksBody {
+    return linksPage(this.member, this.#opened.network)
+  }
+
+  get isDefragmenting(): boolean {
+    return this.#defragmenting > 0
+  }
+
+  countSlowApply(): void {
+    this.#context.env.metrics.counter('etcd_server_slow_apply_total', '').inc()
+  }
+
+  /** Serves the other members and starts consensus. Resolves when the cluster knows the member, or when it closes. */
+  async open(): Promise<void> {
+    const { config, env, dataDir, ports, report, eventHistory, resources } = this.#context
+    const { member } = this
+    const { started, known, pages, formation, rebuild } = this.#data
+    const { network, database } = this.#opened
+    database?.start(member)
+    report.bootstrapped(started, member)
+    meterMember(env.memory, member, network)
+    if (dataDir.space !== undefined) resources.defer(gatherDiskMetrics(config, env, dataDir.space))
+    // Consensus has its own list, and drops entries as they are applied. This one would keep them all.
+    Object.assign(started.recovered, { entries: [] })
+    const http = peerListener(
+      network,
+      createPeerHandler(peerEndpoints(member, config.requestTimeoutMs, env.logger, pages)),
+    )
+    env.peers?.answer(member.id, peerQueryService(member))
+    const servers = createPeerServers(config, env, [...network.services, queriesOf(member)], http)
+    ports.peer.serve(servers)
+    report.serving(member.id, ports.peer)
+    resources.defer(() => report.stopping())
+    // The member closes before the network: should it have been elected meanwhile, it hands over while it can.
+    resources.use(network)
+    resources.use(member)
+    resources.defer(() => database?.stop())
+    network.open(receiverOf(member), servers.grpc)
+    resources.use(keepOwnAddress(config, { clock: env.clock, eventHistory, member, network }))
+    void formation?.monitor(member, env.onFatal)
+    if (env.memberHooks !== undefined) await untilAborted(env.signal, env.memberHooks.beforeOpen(member))
+    try {
+      await untilAborted(env.signal, member.open())
+    } catch (error) {
+      if (error instanceof DataInconsistent && error.isAlone) await rebuild?.planAfterDivergence(member)
+      throw error
+    }
+    void rebuild?.finish(member).catch((error: unknown) => {
+      env.logger.error('failed to finish rebuilding this member', { error })
+    })
+    if (!member.isClosing) void this.#data.firstState?.recordOrder()
+    if (!member.isClosing) await known.track(member)
+    if (database !== undefined && !member.isClosing) await untilAborted(env.signal, database.firstFile())
+  }
+
+  #createMember(applyWatch: ApplyWatch): Member {
+    const { config, env, dataDir, eventHistory, indexes, tracing, audit, limits, resources } = this.#context
+    const { store: opened, backend, state, started, known } = this.#data
+    const { applied, rows, store, lessor, alarms, membership, authStore } = state
+    const { clock, random, busyPoll, logger, metrics } = env
+    const { stores: directories, receiveDatabase, space: disk } = dataDir
+    const { login, network, versionMark, database } = this.#opened
+    const load = snapshotLoader(config, env, indexes, () => this.member.noteRows())
+    const space =
+      disk && new SnapshotSpace(clock, config.memberDir, (enough) => disk.data.spareBytes('snapshot', enough))
+    const observers = [
+      applyWatch,
+      tracing?.observe(started.memberId, (request) => network.sendTraced(request)),
+      audit?.observe({ store, authStore, membership, started, clock }),
+    ].filter((observer) => observer !== undefined)
+    resources.use(limits)?.open(store, eventHistory)
+    const parts: MemberParts = {
+      clock,
+      random,
+      busyPoll,
+      logger,
+      metrics,
+      applied,
+      rows,
+      store,
+      lessor,
+      alarms,
+      membership,
+      authStore,
+      backend,
+      snapshots: {
+        directories,
+        store: opened,
+        switched: backend,
+        indexes,
+        load,
+        reopen: () => this.#reopen(),
+        receiveDatabase,
+        space,
+        onReceived: database?.onReceived,
+      },
+      started: { ...started, log: database?.log ?? started.log },
+      eventHistory,
+      observers,
+      disk,
+      guards: {
+        prefix_limit: limits && {
+          check: (request, caller) =>
+            limits.admit(request, () => member.check((request.put ?? request.txn)!, caller) === undefined),
+        },
+        key_index: limitIndex(env, indexes, resources),
+        tombstones: new DeletionLimit({ store, memory: env.memory, disk }),
+      },
+      onFatal: (error) => this.#end(error),
+      onRemoved: () => void this.#endAsRemoved(),
+      onLongBarrier: (barrier) => this.traces.writeBarrier(barrier),
+      network,
+      login,
+      versionMark,
+      storage: database,
+      clusterFacts: known,
+      onDiffers: () => this.#endToRebuild(),
+      aroundDefragment: (run) => this.#defragment(run),
+      membershipData: (of) =>
+        encodeV2Store({ members: of.members(), removed: of.removedIds(), clusterVersion: of.clusterVersion }),
+      planDatabaseFile: planSnapshotFile,
+    }
+    const fixed = memberOptions(config, env.memory.shares, disk?.data.unitBytes, () => env.memory.unlentSnapshotBytes)
+    const options = { ...fixed, watch: { ...fixed.watch, memory: new LentMemory(env.memory) } }
+    const member: Member = new Member(...(env.memberHooks?.adjust(parts, options) ?? [parts, options]))
+    return member
+  }
+
+  #reopen(): void {
+    const { onReopen, onFatal } = this.#context.env
+    // A signal has ended the server meanwhile.
+    if (this.#owner.isClosing) return
+    void this.#owner.close().then(onReopen, onFatal)
+  }
+
+  /** Called when the other members report that the data of this member differs from theirs. */
+  async #endToRebuild(): Promise<boolean> {
+    if ((await this.#data.rebuild?.planAfterDivergence(this.member)) !== true) return false
+    const { clock, onFatal } = this.#context.env
+    const end = (): void =>
+      onFatal(new Error('the data of this member differs from that of all others; the next start rebuilds it'))
+    // A leader transfers its leadership as it closes.
+    clock.after(RESPONSE_MS, () => void this.#owner.close().finally(end))
+    return true
+  }
+
+  /**
+   * Exits the process with success, as etcd does. A member that finds its cluster by itself fails instead, so that its
+   * supervisor restarts it and it joins anew, unless an operator removed it while it served.
+   */
+  async #endAsRemoved(): Promise<void> {
+    const { config, env } = this.#context
+    const hasServed = this.#owner.isServing
+    if (!findsCluster(config)) return env.onRemoved()
+    if (hasServed && (await this.#data.known.isRemovedByOperator(this.member))) return env.onRemoved()
+    // A signal has ended the server meanwhile.
+    if (this.#owner.isClosing) return
+    const how = hasServed ? 'by the other members' : 'before it served'
+    const error = new Error(`this member was removed from its cluster ${how}; the next start joins it anew`)
+    void this.#owner
+      .close()
+      .finally(env.beforeRejoin)
+      .finally(() => env.onFatal(error))
+  }
+
+  /** Exits the process. If acknowledged log entries were lost, prepares a rebuild first. */
+  #end(error: Error): void {
+    const { logger, onFatal } = this.#context.env
+    const { rebuild } = this.#data
+    if (!(error instanceof EntriesLost) || rebuild === undefined) return onFatal(error)
+    logger.warn('the log of this member misses entries that it had acknowledged', { error })
+    void rebuild
+      .planAfterLostEntries()
+      .catch((failure: unknown) => logger.error('failed to prepare the rebuilding of this member', { error: failure }))
+      .finally(() => onFatal(error))
+  }
+
+  /** With the feature gate, health checks fail during a defragmentation, so that load balancers avoid the member. */
+  async #defragment(run: () => Promise<void>): Promise<void> {
+    const { config, env } = this.#context
+    const drains = isGateOn(config.gates, 'StopGRPCServiceOnDefrag')
+    const startedMs = env.clock.monotonicMs()
+    this.#defragmenting++
+    if (drains) this.grpcHealth.set(false)
+    try {
+      await run()
+    } finally {
+      this.#defragmenting--
+      if (this.#defragmenting === 0) this.grpcHealth.set(true)
+      env.metrics
+        .histogram('etcd_disk_backend_defrag_duration_seconds', '', exponentialBuckets(0.1, 2, 13))
+        .observe((env.clock.monotonicMs() - startedMs) / 1000)
+    }
+  }
+}

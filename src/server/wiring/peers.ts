@@ -1,0 +1,230 @@
+// Sets up the peer port, which serves the links between members, their queries, and plain HTTP endpoints.
+
+import type { ServerEnvironment } from '../environment.js'
+import { FIRST_REVISION } from '../../core/auth/index.js'
+import { type MemberId, NO_MEMBER, hexId } from '../../base/index.js'
+import { Invoker } from '../../api/invoker/index.js'
+import { SERVER_VERSION, type ServerConfig, urlTexts } from '../config/index.js'
+import { Code, MEMBER, type PeerReceiver, type Service, type Status, streamMethod } from '../../env/index.js'
+import type { LoadedState, Member, Started } from '../../member/index.js'
+import { errors, quoratepeer, type raftpb } from '../../proto/index.js'
+import { peerQueryService } from '../../api/grpc/index.js'
+import {
+  AcceptedTunnels,
+  type GrpcServer,
+  type KnownEntries,
+  type LinkReport,
+  type PeerDialTls,
+  type PeerNetworkOptions,
+  type RaftNetwork,
+  type RequestListener,
+  createGrpcServer,
+  createPeerNetwork,
+  getFromMemberAfterLookup,
+  guardedQueries,
+  peerFrameBytes,
+  peerRequestOptions,
+  plainAgent,
+} from '../../net/index.js'
+import type { Tracing } from '../../telemetry/tracing/index.js'
+import type { FetchPage } from '../bootstrap/existing-cluster.js'
+import { MIN_CLUSTER_VERSION } from '../bootstrap/new-member.js'
+import { findsCluster } from '../bootstrap/plan.js'
+
+/** Generous limit of the streams and queries that one member has open here at once. */
+const PEER_STREAMS_MAX = 1024
+/** HTTP/2 pings are the liveness check of the dialling member, so any rate is accepted. */
+const PEER_PING_MIN_MS = 100
+
+export function createNetwork(
+  config: ServerConfig,
+  env: ServerEnvironment,
+  { started, state }: { readonly started: Started; readonly state: Pick<LoadedState, 'authStore' | 'membership'> },
+  tls: PeerDialTls,
+  tracing: Pick<Tracing, 'onTraced'> | undefined,
+): RaftNetwork {
+  const onTraced = tracing === undefined ? undefined : tracing.onTraced.bind(tracing)
+  if (env.peers !== undefined) return env.peers.connect(started.memberId, onTraced)
+  const { authStore, membership } = state
+  const isEnough = ({ hasAccounts, hasDowngrades }: KnownEntries): boolean =>
+    (hasAccounts || authStore.revision === FIRST_REVISION) &&
+    (hasDowngrades || membership.downgradeTarget === undefined)
+  // Members that have all moved at once find each other by their flags.
+  const otherUrlsOf = (id: MemberId): readonly string[] =>
+    findsCluster(config) ? urlTexts(config.initialCluster.get(membership.get(id)?.name ?? '') ?? []) : []
+  return createPeerNetwork({ ...networkOptions(config, env, started, tls), onTraced, isEnough, otherUrlsOf })
+}
+
+export function networkOptions(
+  config: ServerConfig,
+  env: ServerEnvironment,
+  { memberId, clusterId }: Pick<Started, 'memberId' | 'clusterId'>,
+  tls: PeerDialTls,
+): PeerNetworkOptions {
+  return {
+    sockets: env.sockets,
+    clock: env.clock,
+    random: env.random,
+    logger: env.logger,
+    metrics: env.metrics,
+    memberId,
+    clusterId,
+    serverVersion: SERVER_VERSION,
+    minClusterVersion: MIN_CLUSTER_VERSION,
+    peerUrls: config.advertisePeerUrls.map(({ text }) => text),
+    dialTimeoutMs: config.peerDialTimeoutMs,
+    readTimeoutMs: config.peerReadTimeoutMs,
+    writeTimeoutMs: config.peerWriteTimeoutMs,
+    localAddress: config.peerLocalAddress,
+    maxRequestBytes: config.maxRequestBytes,
+    // Queued proposals share their bytes with the pending ones, and none of them should be dropped.
+    queueBytes: env.memory.shares.peer_queues + env.memory.shares.proposals,
+    tls,
+    requestOptions: () => peerRequestOptions(tls),
+  }
+}
+
+/** Fetches HTTP endpoints on the peer ports of other members. */
+export const pageFetcher =
+  ({ peerLocalAddress }: ServerConfig, { clock, peers, sockets }: ServerEnvironment, dial: PeerDialTls): FetchPage =>
+  async (url, page, limitMs) => {
+    if (peers?.fetchPage !== undefined) return peers.fetchPage(url, page, limitMs)
+    if (peers !== undefined) throw new Error('members of one process have no peer HTTP endpoints')
+    return getFromMemberAfterLookup(url, page, limitMs, {
+      ...(/^(?:https|unixs):/.test(url) ? peerRequestOptions(dial) : { agent: plainAgent(sockets) }),
+      clock,
+      localAddress: peerLocalAddress,
+    })
+  }
+
+/** Handles plain HTTP on the peer port: the links to etcd members, and `pages`. */
+export const peerListener =
+  (network: RaftNetwork, pages: RequestListener): RequestListener =>
+  (request, response) => {
+    if (network.respond?.(request, response) !== true) pages(request, response)
+  }
+
+/** The member's view of its cluster, as a part of /quorate/journal. */
+export interface LinksBody {
+  /** One link for each other member; `id` is in hex. */
+  readonly links?: readonly (Omit<LinkReport, 'id' | 'dialedAt' | 'isDuplicate'> & {
+    readonly id: string
+    readonly name: string
+    /** Peer URLs in the member list. */
+    readonly urls: readonly string[]
+    /** Whether the other member has dialled this one. */
+    readonly dialsUs: boolean
+  })[]
+  /** The cluster version, while this member holds it for etcd members. */
+  readonly heldVersion?: string
+  /** The member list, for `quorate status`: without a quorum, nobody can log in to request it. */
+  readonly members?: readonly {
+    readonly id: string
+    readonly name: string
+    readonly peerUrls: readonly string[]
+    readonly clientUrls: readonly string[]
+    readonly isLearner: boolean
+  }[]
+  /** Whether this member knows a leader. */
+  readonly hasLeader?: boolean
+}
+
+export function linksPage(member: Member, { survey }: RaftNetwork): LinksBody {
+  const { reportedVersion } = member.cluster
+  const links = survey?.links().map(({ id, isEtcd, works, dialError, detour, dialedAt }) => {
+    const { name = '', peerUrls: urls = [] } = member.state.membership.get(id) ?? {}
+    return { id: hexId(id), name, urls, isEtcd, works, dialError, detour, dialsUs: dialedAt !== undefined }
+  })
+  return {
+    ...(links !== undefined && { links }),
+    ...(reportedVersion !== SERVER_VERSION && { heldVersion: reportedVersion }),
+    members: member.state.membership.members().map(({ id, name, peerUrls, clientUrls, isLearner }) => ({
+      id: hexId(id),
+      name,
+      peerUrls,
+      clientUrls,
+      isLearner,
+    })),
+    hasLeader: member.leader !== NO_MEMBER,
+  }
+}
+
+/** Passes received messages to the member. */
+export const receiverOf = (member: Member): PeerReceiver<raftpb.Message> => ({
+  onMessages: (messages) => member.receive(messages),
+  onUnreachable: (id) => member.onUnreachable(id),
+  onRemoved: () => member.onRemoved(),
+  beginSnapshot: (message) => member.beginSnapshot(message),
+})
+
+/** Queries that other members of this cluster may make. */
+export const queriesOf = (member: Member): Service =>
+  guardedQueries(peerQueryService(member), {
+    memberId: member.id,
+    clusterId: member.clusterId,
+    isRemoved: (id) => member.state.membership.isRemoved(id),
+  })
+
+interface PeerServers {
+  readonly grpc: GrpcServer
+  readonly http: RequestListener
+}
+
+/** Returns the servers of the peer port. `pages` handles requests other than gRPC and its tunnels. */
+export function createPeerServers(
+  config: ServerConfig,
+  env: ServerEnvironment,
+  services: readonly Service[],
+  pages: RequestListener,
+): PeerServers {
+  const { clock } = env
+  const http: RequestListener = (request, response) => {
+    if (!tunnels.respond(request, response)) pages(request, response)
+  }
+  const grpc = createGrpcServer({
+    invoker: new Invoker({ services, clock, identify: () => MEMBER }),
+    clock,
+    receiveBytesMax: peerFrameBytes(config.maxRequestBytes),
+    concurrentStreamsMax: PEER_STREAMS_MAX,
+    keepaliveTimeMs: 0,
+    keepaliveTimeoutMs: 0,
+    keepaliveMinTimeMs: PEER_PING_MIN_MS,
+    stoppedStatus: errors.stopped,
+    http,
+  })
+  const tunnels = new AcceptedTunnels(clock, grpc)
+  return { grpc, http }
+}
+
+const NOT_JOINED: Status = { code: Code.unavailable, message: 'the member has not joined its cluster yet' }
+
+/**
+ * Refuses every call of other members while this one bootstraps or joins its cluster. After a TLS handshake they would
+ * take a closed connection for a refusal of their certificate; an unanswered one would hold up those that ask all
+ * members.
+ */
+export function createWaitingServers(
+  config: ServerConfig,
+  env: ServerEnvironment,
+  pages: RequestListener,
+): PeerServers {
+  const ignore = (): void => undefined
+  const unused = quoratepeer.VersionRequestCodec
+  // Queries are streams here too, so that no request is read.
+  const refusing = ({ name }: { readonly name: string }) =>
+    streamMethod({
+      name,
+      kind: 'bidi_stream',
+      request: unused,
+      response: unused,
+      open: (call) => {
+        call.fail(NOT_JOINED)
+        return { onMessage: ignore, onHalfClose: ignore, onCancel: ignore, onDrain: ignore }
+      },
+    })
+  const services = [quoratepeer.RaftService, quoratepeer.QueryService].map(({ name, methods }) => ({
+    name,
+    methods: Object.values(methods).map(refusing),
+  }))
+  return createPeerServers(config, env, services, pages)
+}
