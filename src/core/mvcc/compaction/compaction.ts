@@ -3,7 +3,7 @@
 //
 // Three rules keep it ahead of the writers:
 // - It pauses after each batch of revisions, as etcd does, but not while it is *behind*: until it has visited twice
-//   the bytes written since it began. Then it also takes half of the event loop's time (background.ts).
+//   the bytes written since it began. Then it also takes half of the event loop's time.
 // - It waits for the backend only because of its own rows, which may fill half of each commit.
 // - Compactions that were requested while another one ran share one pass. As in etcd they store no hash.
 //

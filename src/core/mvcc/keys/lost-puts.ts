@@ -6,7 +6,6 @@
 // compaction on, until the key is put again and a later compaction removes the row. New transactions of this kind are
 // refused (api/grpc/txn-conflicts.ts), but logs of etcd may have them.
 
-import type { BackendView } from '../../../env/index.js'
 import { concatBytes } from '../../../base/index.js'
 import { REVISION_KEY_BYTES, mainOf, revisionKey, subOf } from '../revision-key.js'
 
@@ -74,12 +73,4 @@ export class LostPuts {
     for (let at = 0; value !== undefined && at + REVISION_KEY_BYTES <= value.length; at += REVISION_KEY_BYTES)
       this.#lost.add(mainOf(value, at), subOf(value, at))
   }
-}
-
-/** Reads the lost puts of a view. */
-export async function lostPutsOf(source: Pick<BackendView, 'scan'>): Promise<LostPuts> {
-  const lost = new LostPuts()
-  for await (const slice of source.scan('meta', LOST_PUTS_KEY, Buffer.concat([LOST_PUTS_KEY, Buffer.alloc(1)])))
-    for (const { value } of slice) lost.load(value)
-  return lost
 }

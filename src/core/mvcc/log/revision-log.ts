@@ -39,7 +39,7 @@ export class RevisionLog {
   readonly #scratch = Buffer.allocUnsafeSlow(2 * CHUNK_BYTES)
   /** Page-by-page lists in progress, with values of this log. */
   readonly pageLists: PageLists
-  /** Long reads fetch their rows in turns. */
+  /** Long reads fetch their rows one after another. */
   readonly longFetches = new FetchQueue()
   /** Memory for the responses of long lists. */
   readonly answerBlocks = new BlockPool()

@@ -4,7 +4,7 @@
 import { concatBytes, EMPTY_BYTES } from '../../../base/index.js'
 import type { RowSink, RowSource } from '../../../env/index.js'
 import { CHUNK_BYTES, CHUNK_ENTRY_BYTES, ChunkBuilder, ChunkView, isDead, isDeadRowKey } from './chunk.js'
-import { lostPutsOf } from '../keys/lost-puts.js'
+import { LOST_PUTS_KEY, LostPuts } from '../keys/lost-puts.js'
 import { HintReader } from './hint.js'
 import { isTombstoneKey, mainOf, REVISION_KEY_BYTES, revisionKey, subOf, TOMBSTONE_KEY_BYTES } from '../revision-key.js'
 
@@ -97,4 +97,11 @@ async function* scanChunks(source: RowSource, sliceBytes?: number): AsyncGenerat
     yield chunks
   }
   if (open !== undefined) yield [{ view: open, dead: undefined }]
+}
+
+async function lostPutsOf(source: RowSource): Promise<LostPuts> {
+  const lost = new LostPuts()
+  for await (const slice of source.scan('meta', LOST_PUTS_KEY, Buffer.concat([LOST_PUTS_KEY, Buffer.alloc(1)])))
+    for (const { value } of slice) lost.load(value)
+  return lost
 }

@@ -15,7 +15,7 @@
 //   large revision   the watcher leaves before it, and receives it from large-revisions.ts
 //   cancel, close    the watcher leaves
 //
-// New watchers reach the queue through arrivals.ts.
+// New watchers reach the queue through resuming.ts.
 
 import { EventBatch, type Watcher, WatcherGroup, WatcherState } from './watcher.js'
 import { ResumingWatchers } from './resuming.js'

@@ -94,7 +94,7 @@ export class Watcher {
   nextRevision: number
   /** Set by events, cleared by a tick of the progress timer, which then skips one progress notice. */
   gotEvents = false
-  /** Set for a watcher that begins in the past, until its first pass (arrivals.ts). */
+  /** Set for a watcher that begins in the past, until its first pass (resuming.ts). */
   isNew = false
   /** Keeps the history of a watcher that the hub has delayed, until it is synced again. */
   hold: Hold | undefined = undefined
