@@ -43,10 +43,16 @@ export function* holdsSteps(view: RevisionView, compare: etcdserverpb.Compare): 
 
 /** Returns undefined for a compare that needs `holdsSteps`. */
 function holdsNow(view: RevisionView, compare: etcdserverpb.Compare): boolean | undefined {
-  if (compare.rangeEnd.length > 0 || needsValue(compare)) return undefined
-  const state = view.lookup(keyOf(compare.key))
-  return state === undefined ? holdsWithoutKey(compare) : holdsForState(compare, state)
+  return isOfOneState(compare) ? holdsForKey(compare, view.lookup(keyOf(compare.key))) : undefined
 }
+
+/** Reports whether the index entry of one key decides the compare. */
+export const isOfOneState = (compare: etcdserverpb.Compare): boolean =>
+  compare.rangeEnd.length === 0 && !needsValue(compare)
+
+/** Evaluates a compare for which `isOfOneState` holds; `state` is undefined for a missing key. */
+export const holdsForKey = (compare: etcdserverpb.Compare, state: KeyState | undefined): boolean =>
+  state === undefined ? holdsWithoutKey(compare) : holdsForState(compare, state)
 
 /** Reports whether a compare needs the stored pair: the index has everything but values and leases. */
 const needsValue = ({ target }: etcdserverpb.Compare): boolean => target === Target.VALUE || target === Target.LEASE

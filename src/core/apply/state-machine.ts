@@ -182,14 +182,23 @@ export class StateMachine {
       if (!(error instanceof MalformedMessage)) throw error
       return this.#deepSteps(entry)
     }
-    const { put } = request
-    if (put === undefined || put.prevKv || put.ignoreValue) return this.#requestSteps(entry, request, request.txn)
-    // The most frequent request, without the cost of steps.
+    // The most frequent requests go without the cost of steps.
+    const { put, txn } = request
+    if (txn !== undefined && this.#trySwap(entry, request, txn)) return undefined
+    if (put === undefined || put.prevKv || put.ignoreValue) return this.#requestSteps(entry, request, txn)
     const refusal = this.#checkAlarms(request, put, PUT) ?? this.#checkCaller(request.header, put, PUT)
     if (isPending(refusal)) return this.#requestSteps(entry, request, undefined)
     const hasRoom = this.#hasRoom(put, PUT)
     this.#report(entry, request, refusal === undefined ? this.#executor.put(put) : refused(refusal), hasRoom)
     return undefined
+  }
+
+  #trySwap(entry: raftpb.Entry, request: etcdserverpb.InternalRaftRequest, txn: etcdserverpb.TxnRequest): boolean {
+    if (this.#parts.authStore.enabled || this.#checkAlarms(request, txn, TXN) !== undefined) return false
+    const hasRoom = this.#hasRoom(txn, TXN)
+    const outcome = this.#executor.trySwap(txn)
+    if (outcome !== undefined) this.#report(entry, request, outcome, hasRoom)
+    return outcome !== undefined
   }
 
   *#deepSteps(entry: raftpb.Entry): Steps<void> {

@@ -9,7 +9,7 @@ import type { Status } from '../../env/index.js'
 import type { Lessor } from '../lease/index.js'
 import { RangeQuery, type Steps, type Store, type WriteTxn, sortSteps } from '../mvcc/index.js'
 import { errors, etcdserverpb, valueOf } from '../../proto/index.js'
-import { type TxnPath, choosePathSteps } from './compare.js'
+import { type TxnPath, choosePathSteps, holdsForKey, isOfOneState } from './compare.js'
 import { type AppliedResponse, type ApplyOutcome, type ResponseRead, refused, succeeded } from './outcome.js'
 import { type RequestRange, covers, rangeQuery, requestRange } from './read-view.js'
 
@@ -67,6 +67,30 @@ export class TxnExecutor {
     const txn = this.#store.beginWrite()
     this.#put(txn, keyOf(request.key), request.value, request)
     const response = new PutResponse()
+    response.header = headerAt(txn.end())
+    return succeeded(response)
+  }
+
+  /**
+   * Applies a compare-and-swap that succeeds, with which Kubernetes creates and updates objects. Any other transaction
+   * gives undefined, has no effect, and needs `txnSteps`.
+   */
+  trySwap({ compare, success }: etcdserverpb.TxnRequest): ApplyOutcome | undefined {
+    if (compare.length !== 1 || success.length !== 1) return undefined
+    const guard = compare[0]!
+    const put = success[0]!.requestPut
+    if (put === undefined || put.prevKv || put.ignoreValue || put.ignoreLease || !isOfOneState(guard)) return undefined
+    const key = keyOf(guard.key)
+    if (!holdsForKey(guard, this.#store.stateOf(key)) || this.#checkPut(put, NO_WRITES) !== undefined) return undefined
+    this.#store.countRead()
+    const txn = this.#store.beginWrite()
+    this.#put(txn, keyOf(put.key), put.value, put)
+    const answer = new ResponseOp()
+    answer.responsePut = new PutResponse()
+    answer.responsePut.header = headerAt(txn.revision)
+    const response = new TxnResponse()
+    response.succeeded = true
+    response.responses.push(answer)
     response.header = headerAt(txn.end())
     return succeeded(response)
   }

@@ -279,6 +279,11 @@ export class Store implements WatchSource {
     return this.stateOf(key)
   }
 
+  /** Counts a `stateOf` as a read after all. */
+  countRead(): void {
+    this.#counts.ranges++
+  }
+
   /** Like `lookup`, without counting a read. */
   stateOf(key: Key): KeyState | undefined {
     const state = new KeyState()
