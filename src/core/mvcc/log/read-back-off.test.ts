@@ -20,25 +20,55 @@ t.test('fast reads block until a millisecond after the deadline', async (t) => {
   t.ok(read(reads, clock, 0.125))
 })
 
-t.test('the first slow read makes reads asynchronous for a while', async (t) => {
+t.test('a step that lost the processor may still read for a millisecond', async (t) => {
   const clock = new HandClock()
-  const reads = new ReadBackOff(schedulerOf(clock))
-  t.ok(read(reads, clock, 2))
-  await clock.advance(399)
-  t.notOk(read(reads, clock, 2))
-  await clock.advance(1)
-  t.ok(read(reads, clock, 2))
+  const scheduler = schedulerOf(clock)
+  const reads = new ReadBackOff(scheduler)
+  const deadlineMs = scheduler.deadline()
+  clock.skip(20)
+  t.notOk(scheduler.hasTime(deadlineMs))
+  let count = 0
+  while (count < 1000 && read(reads, clock, 0.125)) count++
+  t.equal(count, 8)
 })
 
-t.test('a slow read after many fast ones makes reads asynchronous only briefly', async (t) => {
+/** Tries a read of `ms(i)` in each of `turns` turns of 1 ms. Returns the number of blocking reads, and their share of the time. */
+async function readInTurns(reads: ReadBackOff, clock: HandClock, turns: number, ms: (i: number) => number) {
+  let count = 0
+  let blockedMs = 0
+  for (let turn = 0; turn < turns; turn++) {
+    if (read(reads, clock, ms(count))) blockedMs += ms(count++)
+    await clock.advance(1)
+  }
+  return { count, share: blockedMs / (turns + blockedMs) }
+}
+
+t.test('reads that wait for a processor now and then stay blocking', async (t) => {
   const clock = new HandClock()
   const reads = new ReadBackOff(schedulerOf(clock))
-  for (let i = 0; i < 72; i++) read(reads, clock, 0.01)
-  t.ok(read(reads, clock, 2))
-  await clock.advance(39)
-  t.notOk(read(reads, clock, 2))
-  await clock.advance(1)
-  t.ok(read(reads, clock, 2), 'a second slow one is a slow disk')
-  await clock.advance(399)
-  t.notOk(read(reads, clock, 2))
+  t.equal((await readInTurns(reads, clock, 1000, (i) => (i % 30 === 29 ? 12 : 0.02))).count, 1000)
+})
+
+t.test('a slow disk blocks for a hundredth of the time at most, and a cache that is warm again is used', async (t) => {
+  for (const coldEvery of [1, 10]) {
+    const clock = new HandClock()
+    const reads = new ReadBackOff(schedulerOf(clock))
+    const ms = (i: number): number => (i % coldEvery === 0 ? 2 : 0.02)
+    await readInTurns(reads, clock, 1000, ms)
+    const { share } = await readInTurns(reads, clock, 2000, ms)
+    t.ok(share < 0.01, `one of ${coldEvery} rows is cold: ${share}`)
+    t.ok((await readInTurns(reads, clock, 1000, () => 0.02)).count >= 1000 - 512)
+  }
+})
+
+t.test('one read that stalls makes reads asynchronous, and each further one for longer', async (t) => {
+  const clock = new HandClock()
+  const reads = new ReadBackOff(schedulerOf(clock))
+  await readInTurns(reads, clock, 200, () => 0.02)
+  for (const pauseMs of [400, 800, 1600, 3200, 6400, 12_800, 12_800]) {
+    t.ok(read(reads, clock, 50))
+    await clock.advance(pauseMs - 1)
+    t.notOk(read(reads, clock, 50))
+    await clock.advance(1)
+  }
 })

@@ -1,31 +1,38 @@
 // Decides whether a row may be read with a blocking call. From the page cache such a call takes microseconds, far less
 // than a trip through the thread pool; from a disk it stops the event loop.
+//
+// On a busy machine up to 3 % of the reads from the page cache are slow, because they wait for a processor. So fast
+// reads earn credit, slow ones spend it, and only an overdraft makes reads asynchronous.
 
-import type { Scheduler } from '../../../env/index.js'
+import { type Scheduler, TURN_MS } from '../../../env/index.js'
 
-/** Time beyond its slice for which a step may still read, so that a small request need not take the slow way. */
+/** Time for reads in a step whose slice is over, so that a small request need not take the slow way. */
 const OVERRUN_MS = 1
-/** A read that takes longer than this, and 1 ms for each MiB, has waited for the disk. */
+/** A read that takes longer than this, and 1 ms for each MiB, is slow. */
 const SLOW_READ_MS = 0.25
 const BYTES_PER_MS = 1024 * 1024
-/** After a slow read, reads are asynchronous for this multiple of its duration, up to a maximum. */
-const BACK_OFF_FACTOR = 200
-const BACK_OFF_MS_MAX = 60_000
+/** A fast read earns 1. A read of more than `STALL_MS` overdraws any credit. */
+const SLOW_READ_COST = 20
+const CREDIT_MAX = 5 * SLOW_READ_COST
+const STALL_MS = 2 * TURN_MS
 /**
- * The factor is divided by one more for each this many fast reads before the slow one, down to a minimum. Such a read
- * has more likely waited for a processor or the collector than for the disk, and asynchronous reads cost several times
- * as much.
+ * After an overdraft, reads are asynchronous for a multiple of the last one's duration, up to a maximum. The multiple
+ * is least at first and after a full credit, and doubles with each overdraft.
  */
-const FAST_READS_PER_STEP = 8
-const BACK_OFF_FACTOR_MIN = 2
+const FACTOR_MIN = 8
+const FACTOR_MAX = 256
+const BACK_OFF_MS_MAX = 60_000
 
 export class ReadBackOff {
   readonly #scheduler: Scheduler
   #startedMs = 0
   #deadlineMs = 0
   #asyncUntilMs = 0
-  /** Reads since the last slow one. */
-  #fastReads = 0
+  #credit = 0
+  #factor = FACTOR_MIN
+  /** Time of the reads that began after the end of their slice. */
+  #overrunMs = 0
+  #isInSlice = true
 
   constructor(scheduler: Scheduler) {
     this.#scheduler = scheduler
@@ -34,7 +41,9 @@ export class ReadBackOff {
   /** False when the read must be asynchronous; otherwise `end` follows it. */
   begin(): boolean {
     const scheduler = this.#scheduler
-    if (scheduler.leftMs <= -OVERRUN_MS) return false
+    this.#isInSlice = scheduler.leftMs > 0
+    if (this.#isInSlice) this.#overrunMs = 0
+    else if (this.#overrunMs >= OVERRUN_MS) return false
     this.#deadlineMs = scheduler.deadline()
     this.#startedMs = scheduler.nowMs
     return this.#startedMs >= this.#asyncUntilMs
@@ -45,9 +54,16 @@ export class ReadBackOff {
     const { nowMs } = this.#scheduler
     const tookMs = nowMs - this.#startedMs
     if (tookMs === 0) return
-    if (tookMs <= SLOW_READ_MS + sizeBytes / BYTES_PER_MS) return void this.#fastReads++
-    const factor = Math.max(BACK_OFF_FACTOR / (1 + this.#fastReads / FAST_READS_PER_STEP), BACK_OFF_FACTOR_MIN)
-    this.#asyncUntilMs = nowMs + Math.min(tookMs * factor, BACK_OFF_MS_MAX)
-    this.#fastReads = 0
+    if (!this.#isInSlice) this.#overrunMs += tookMs
+    if (tookMs <= SLOW_READ_MS + sizeBytes / BYTES_PER_MS) {
+      if (this.#credit < CREDIT_MAX) this.#credit++
+      else this.#factor = FACTOR_MIN
+      return
+    }
+    this.#credit -= SLOW_READ_COST
+    if (this.#credit >= 0 && tookMs <= STALL_MS) return
+    this.#asyncUntilMs = nowMs + Math.min(tookMs * this.#factor, BACK_OFF_MS_MAX)
+    this.#factor = Math.min(2 * this.#factor, FACTOR_MAX)
+    this.#credit = 0
   }
 }
