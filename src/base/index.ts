@@ -31,3 +31,4 @@ export {
   parseUrl,
 } from './url.js'
 export { putVarint, varintSize } from './varint.js'
+export { TokenBucket } from './token-bucket.js'

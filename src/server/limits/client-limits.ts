@@ -1,10 +1,10 @@
 // Limits of the requests per second of clients. Each client of a rule has a token bucket that holds one second's worth.
 // A client is one combination of the fields that the rule names, over all its connections to this member.
 
+import { TokenBucket } from '../../base/index.js'
 import type { CallLimiter, Clock } from '../../env/index.js'
 import { type ClientMethod, etcdserverpb, operationsOf } from '../../proto/index.js'
 import { type ClientName, clientNameOf } from '../../telemetry/activity/index.js'
-import { Bucket } from './bucket.js'
 import { Limit } from './limit.js'
 import { type Network, contains } from './network.js'
 import { type ClientRule, RATE } from './rules.js'
@@ -25,7 +25,7 @@ class RuleBuckets {
   busiest = { rate: 0, client: '' }
   hasMatched = false
   readonly #rule: ClientRule
-  readonly #buckets = new Map<string, Bucket>()
+  readonly #buckets = new Map<string, TokenBucket>()
 
   constructor(rule: ClientRule) {
     this.#rule = rule
@@ -33,7 +33,7 @@ class RuleBuckets {
   }
 
   /** Counts a request, and returns the filled bucket of its client; undefined if the rule does not apply. */
-  count(client: ClientName, nowMs: number): Bucket | undefined {
+  count(client: ClientName, nowMs: number): TokenBucket | undefined {
     const { patterns, rate } = this.#rule
     let id = ''
     for (const [field, pattern] of patterns) {
@@ -43,7 +43,7 @@ class RuleBuckets {
     }
     if (this.#buckets.size >= CLIENTS_MAX && !this.#buckets.has(id)) id = OTHERS
     let bucket = this.#buckets.get(id)
-    if (bucket === undefined) this.#buckets.set(id, (bucket = new Bucket(rate.hard, nowMs)))
+    if (bucket === undefined) this.#buckets.set(id, (bucket = new TokenBucket(rate.hard, nowMs)))
     this.hasMatched = true
     bucket.fill(nowMs).requests++
     return bucket

@@ -3,8 +3,9 @@
 // When the rate is used up, Kubernetes still deletes and renews (kubernetes-writes.ts), a few times a second for each
 // key. Writes that only may be such share a second rate, so a flood of them is limited too.
 
+import { TokenBucket } from '../../base/index.js'
+
 import type { Key } from '../../base/index.js'
-import { Bucket } from './bucket.js'
 import type { Purpose } from './kubernetes-writes.js'
 
 /** Writes beyond the rate that one key may have between two calls of `measure`; also the least second rate. */
@@ -15,14 +16,14 @@ const KEYS_PER_SHARE = 4096
 export class WriteRate {
   /** Writes per second at the last `measure`, refused ones included. */
   measured = 0
-  readonly #bucket: Bucket
+  readonly #bucket: TokenBucket
   /** The second rates, by the shares of the purpose. */
-  readonly #spares: Readonly<Record<number, Bucket>>
+  readonly #spares: Readonly<Record<number, TokenBucket>>
   readonly #writesBeyond = new Map<Key, number>()
 
   constructor(hard: number, nowMs: number) {
-    const spare = (): Bucket => new Bucket(Math.max(hard, KEY_WRITES_MAX), nowMs)
-    this.#bucket = new Bucket(hard, nowMs)
+    const spare = (): TokenBucket => new TokenBucket(Math.max(hard, KEY_WRITES_MAX), nowMs)
+    this.#bucket = new TokenBucket(hard, nowMs)
     this.#spares = { 1: spare(), 2: spare() }
   }
 

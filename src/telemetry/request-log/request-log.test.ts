@@ -31,10 +31,10 @@ const world = (options: { debug?: boolean } = {}) => {
     ['Range', 'Put', 'Txn'].map((method) => [method, log.watch({ service, method, kind: 'unary' })]),
   )
   let decoded = 0
-  const call = (name: string, request: object, tookMs: number, answer?: object): void => {
-    const startedMs = clock.monotonicMs()
+  const call = (name: string, request: object, tookMs: number, answer?: object, endsNow = false): void => {
+    const startedMs = clock.monotonicMs() - (endsNow ? tookMs : 0)
     const watcher = watches.get(name)!(request)
-    clock.tick(tookMs)
+    if (!endsNow) clock.tick(tookMs)
     const decodeRequest = (): object => {
       decoded++
       return request
@@ -171,4 +171,16 @@ t.test('slow reads count as slow applies; slow writes are reported where they ar
   t.equal(slowReads(), 3)
   t.match(render(), 'etcd_server_request_duration_seconds_count{success="true",type="ReadonlyTxn"} 1')
   t.notMatch(render(), /type="Txn",success="true"} [1-9]/)
+})
+
+t.test('a flood of slow calls is counted whole, and logged ten times a second', async (t) => {
+  const flood = (debug: boolean) => {
+    const { call, lines, decoded, slowReads } = world({ debug })
+    for (let i = 0; i < 50; i++) call('Range', new RangeRequest(), 400, new RangeResponse(), true)
+    const logged = lines.length
+    call('Range', new RangeRequest(), 400, new RangeResponse())
+    return { logged, later: lines.length - logged, decoded: decoded(), slowReads: slowReads() }
+  }
+  t.same(flood(false), { logged: 20, later: 2, decoded: 22, slowReads: 51 })
+  t.same(flood(true), { logged: 100, later: 2, decoded: 102, slowReads: 51 })
 })

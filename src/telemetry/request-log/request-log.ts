@@ -2,7 +2,7 @@
 // Writes are measured where they are proposed (member/inflight/request-durations.ts). No state is kept per call; the
 // request of a slow one is decoded again for its log line.
 
-import { formatMs } from '../../base/index.js'
+import { TokenBucket, formatMs } from '../../base/index.js'
 import {
   type AnswerWatcher,
   type Clock,
@@ -38,6 +38,12 @@ export interface RequestLogOptions {
   /** Writes traces of calls that took longer than `TRACE_MS`. */
   readonly traces?: TraceLines | undefined
 }
+
+/**
+ * Lines per second with each message, for each method. In an overloaded member most calls are slow, and at etcd's 100 a
+ * second their lines would take a tenth of the thread.
+ */
+const SLOW_LINES_PER_SECOND = 10
 
 /** Names of the metric's label. */
 type ReadKind = 'Range' | 'ReadonlyTxn'
@@ -87,29 +93,42 @@ class KindOfRequest implements AnswerWatcher {
   /** Path of the method, `/service/method`. */
   readonly #path: string
   readonly #reads: ReadMetrics | undefined
+  readonly #lines: Readonly<Record<'stats' | 'trace' | 'read', TokenBucket>>
 
   constructor(options: RequestLogOptions, path: string, reads?: ReadMetrics) {
     this.#options = options
     this.#path = path
     this.#reads = reads
+    const bucket = (): TokenBucket => new TokenBucket(SLOW_LINES_PER_SECOND, options.clock.monotonicMs())
+    this.#lines = { stats: bucket(), trace: bucket(), read: bucket() }
   }
 
   answered(call: WatchedCall, response: unknown, status: Status | undefined): void {
-    const { clock, warningUnaryMs, warningApplyMs, logger, traces } = this.#options
+    const { clock, warningUnaryMs, warningApplyMs, logger, traces, onSlowRead } = this.#options
     const reads = this.#reads
     const tookMs = clock.monotonicMs() - call.startedMs
     if (reads !== undefined && (status === undefined || !reads.isUnread(status))) {
       reads.durations.observe(status === undefined, tookMs / 1000)
     }
-    if (tookMs > warningUnaryMs) logger.warn('request stats', this.#stats(call, response, tookMs))
-    else if (logger.debugEnabled) logger.debug('request stats', this.#stats(call, response, tookMs))
-    if (tookMs > TRACE_MS) traces?.write(call, response, tookMs)
-    if (reads !== undefined && tookMs > warningApplyMs) this.#slowRead(call.decodeRequest(), response, status, tookMs)
+    if (tookMs > warningUnaryMs) {
+      if (this.#mayLog(this.#lines.stats)) logger.warn('request stats', this.#stats(call, response, tookMs))
+    } else if (logger.debugEnabled) logger.debug('request stats', this.#stats(call, response, tookMs))
+    if (tookMs > TRACE_MS && this.#mayLog(this.#lines.trace)) traces?.write(call, response, tookMs)
+    if (reads === undefined || tookMs <= warningApplyMs) return
+    onSlowRead()
+    if (this.#mayLog(this.#lines.read)) this.#logSlowRead(call.decodeRequest(), response, status, tookMs)
   }
 
-  #slowRead(request: unknown, response: unknown, status: Status | undefined, tookMs: number): void {
-    const { logger, warningApplyMs, onSlowRead } = this.#options
-    onSlowRead()
+  #mayLog(lines: TokenBucket): boolean {
+    const { clock, logger } = this.#options
+    if (logger.debugEnabled) return true
+    if (lines.fill(clock.monotonicMs()).tokens < 1) return false
+    lines.tokens--
+    return true
+  }
+
+  #logSlowRead(request: unknown, response: unknown, status: Status | undefined, tookMs: number): void {
+    const { logger, warningApplyMs } = this.#options
     logger.warn('apply request took too long', {
       took: formatMs(tookMs),
       'expected-duration': formatMs(warningApplyMs),

@@ -1,5 +1,5 @@
 /** A token bucket that holds one second's worth. */
-export class Bucket {
+export class TokenBucket {
   /** Negative after a request that took more than was there. */
   tokens: number
   /** Requests since the owner last measured, refused ones included. */
