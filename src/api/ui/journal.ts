@@ -56,6 +56,7 @@ export function eventHistoryOf(page: unknown): ShownHistory {
   const member = textField(page, 'name')
   const broken = listField(page, 'links').filter((link) => textField(link, 'dialError') !== '')
   const build = fieldOf(page, 'build')
+  const entries = (name: string) => listField(page, name).filter((entry) => fieldOf(entry, 'isAlias') !== true)
   return {
     id: textField(page, 'id'),
     build:
@@ -69,7 +70,7 @@ export function eventHistoryOf(page: unknown): ShownHistory {
       works: fieldOf(link, 'works') === true,
     })),
     heldVersion: textField(page, 'heldVersion'),
-    steps: listField(page, 'steps').map((step) => ({
+    steps: entries('steps').map((step) => ({
       atMs: Date.parse(textField(step, 'time')),
       member,
       text: textField(step, 'step'),
@@ -77,7 +78,7 @@ export function eventHistoryOf(page: unknown): ShownHistory {
         .map(([name, value]) => `${name} ${String(value)}`)
         .join(', '),
     })),
-    waits: listField(page, 'waits').map((wait) => ({
+    waits: entries('waits').map((wait) => ({
       sinceMs: Date.parse(textField(wait, 'since')),
       member,
       task: textField(wait, 'task'),

@@ -19,7 +19,8 @@ const MEASURED_MS_MIN = 900
 /** Time after which a rule that has matched nothing is reported. */
 const UNMATCHED_MS = 30_000
 /** Tasks in the event history. `quorate status` finds a full prefix by the first. */
-const [SIZE_TASK, RATE_TASK] = ['accept more data', 'accept more requests']
+const SIZE_TASK = 'accept more data'
+const RATE_TASK = 'accept more requests'
 
 export interface LimitsEnvironment {
   readonly fs: Pick<FileSystem, 'open'>

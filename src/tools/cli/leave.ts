@@ -39,7 +39,7 @@ export const leaveCommand = (serviceAccount = SERVICE_ACCOUNT): Subcommand => ({
     'A leader transfers its leadership first. The server process then exits with code 0.\n' +
     'Without --endpoints, it connects to the server that ETCD_LISTEN_CLIENT_URLS configures, else to 127.0.0.1:2379.',
   environment: 'ETCDCTL',
-  isService: true,
+  hasAllVariables: true,
   flags: [
     textFlag('endpoints', '', 'gRPC endpoint of the member that leaves'),
     boolFlag(

@@ -39,6 +39,14 @@ t.test("variables set only etcdctl's global flags", async (t) => {
   t.match(await run(save, { ...env, ETCDCTL_DATA_DIR: workbench.directory() }), { code: 0, stdout: /saved/ })
 })
 
+t.test('variables set every flag of the commands that etcdctl lacks', async (t) => {
+  await run(`${at} put gone/a 1`)
+  await run(`${at} del gone/a`)
+  const env = { ETCDCTL_ENDPOINTS: endpoint, ETCDCTL_PREFIX: 'true', ETCDCTL_APPLY: 'true' }
+  t.match(await run('undelete gone/', env), { code: 0 })
+  t.match(await run('get gone/a', env), { code: 0, stdout: 'gone/a\n1\n' })
+})
+
 t.test("etcdctl's other commands point to it", async (t) => {
   t.match(await run('lease grant 5'), { code: 1, stderr: /^Error: [^\n]*Use "etcdctl lease"[^\n]*\n$/ })
   t.match(await run(`${at} member list`), { code: 1, stderr: /Use "etcdctl member"/ })

@@ -17,7 +17,7 @@ export const run: Subcommand = {
   usage: '--endpoints {members} --to {archive} [flags]',
   summary: 'Archives a cluster: a full snapshot, then every change as it happens',
   environment: 'ETCDCTL',
-  isService: true,
+  hasAllVariables: true,
   flags: [
     textFlag('endpoints', '127.0.0.1:2379', 'comma-separated members to start with; the others are discovered'),
     TO_FLAG,

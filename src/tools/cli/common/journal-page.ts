@@ -53,17 +53,19 @@ export const pageOf = (value: unknown): MemberPage => {
   return {
     name: stringIn(name),
     id: stringIn(id),
-    steps: listOf(steps).map(({ time, step, fields }) => ({
+    steps: listOf(steps).map(({ time, step, fields, isAlias }) => ({
       time: stringIn(time),
       step: stringIn(step),
       fields: Object.fromEntries(
         Object.entries(recordOf(fields)).map(([key, text]) => [stringIn(key), stringIn(text)]),
       ),
+      ...(isAlias === true && { isAlias }),
     })),
-    waits: listOf(waits).map(({ since, task, why }) => ({
+    waits: listOf(waits).map(({ since, task, why, isAlias }) => ({
       since: stringIn(since),
       task: stringIn(task),
       why: stringIn(why),
+      ...(isAlias === true && { isAlias }),
     })),
     ...(Array.isArray(links) && { links: listOf(links).map(linkOf) }),
     ...(stringIn(heldVersion) !== '' && { heldVersion: stringIn(heldVersion) }),

@@ -32,8 +32,8 @@ export interface CommandHelp {
   readonly flags: readonly Flag[]
   /** Prefix of the variables that replace flags. */
   readonly environment?: string
-  /** Whether variables replace all flags, for a command that runs as a service. Otherwise only etcdctl's global ones. */
-  readonly isService?: boolean
+  /** Whether variables replace all flags. Otherwise only etcdctl's global ones: `ETCDCTL_PREFIX` must not widen `del`. */
+  readonly hasAllVariables?: boolean
 }
 
 export interface Subcommand extends CommandHelp {
@@ -56,7 +56,7 @@ export const usageText = (name: string, { usage, flags }: CommandHelp): string =
 
 export function helpText(name: string, command: CommandHelp): string {
   const { summary, details, environment: prefix } = command
-  const which = command.isService === true ? 'Each flag' : 'Each connection flag'
+  const which = command.hasAllVariables === true ? 'Each flag' : 'Each connection flag'
   const variables = `\n${which} can also be set by a variable, such as ${prefix}_ENDPOINTS for --endpoints.\n`
   const head = details === undefined ? summary : `${summary}\n\n${details}`
   return `${head}\n\n${usageText(name, command)}${prefix === undefined ? '' : variables}`
@@ -81,7 +81,7 @@ export const runSubcommand = async (
   { out, err }: CommandOutput = standard,
 ): Promise<number> => {
   const { environment: prefix } = command
-  const names = command.isService === true ? undefined : ETCDCTL_FLAGS
+  const names = command.hasAllVariables === true ? undefined : ETCDCTL_FLAGS
   const environment = prefix === undefined ? undefined : { prefix, variables: process.env, names }
   const parsed = parseFlags(command.flags, words, environment)
   if (parsed.kind === 'help') {

@@ -82,7 +82,7 @@ export const statusText = (state: ClusterState, terminal: Terminal): string => {
   section('Can be stopped now', lines(stopTexts(members)))
   section('Certificates', lines(members.flatMap((member) => expiryTexts(member, terminal.nowMs))))
   section('Cluster version', lines(heldText(state)))
-  const waits = members.flatMap((member) => member.waits.map((wait) => ({ ...wait, who: titleOf(member) })))
+  const waits = members.flatMap((member) => member.waits.filter(isShown).map((wait) => ({ ...wait, who: titleOf(member) })))
   section(
     'Waiting',
     waits.map(({ who, task, why, since }) =>
@@ -90,7 +90,7 @@ export const statusText = (state: ClusterState, terminal: Terminal): string => {
     ),
   )
   const steps = members
-    .flatMap((member) => member.steps.map((step) => ({ ...step, who: titleOf(member) })))
+    .flatMap((member) => member.steps.filter(isShown).map((step) => ({ ...step, who: titleOf(member) })))
     .sort((a, b) => Date.parse(a.time) - Date.parse(b.time))
     .slice(-STEPS_SHOWN)
   section(
@@ -103,6 +103,8 @@ export const statusText = (state: ClusterState, terminal: Terminal): string => {
   )
   return parts.join('\n')
 }
+
+const isShown = ({ isAlias }: HistoryStep | HistoryWait): boolean => isAlias !== true
 
 const titleOf = ({ name, id, endpoint }: MemberState): string => name || id || endpoint
 

@@ -53,6 +53,7 @@ export const du = keyCommand('du', {
   usage: '[prefix] [flags]',
   summary: 'Shows the space that prefixes and keys take, and what a compaction would free',
   details: 'A quorate member answers from its key index. From etcd, all keys and values are read, at a slow pace.',
+  hasAllVariables: true,
   flags: [
     uintFlag('depth', '2', 'levels of prefixes to show'),
     uintFlag('limit', '30', 'number of prefixes to show'),

@@ -26,6 +26,7 @@ export const top = keyCommand('top', {
   usage: '[flags]',
   summary: 'Shows the busiest clients, prefixes and keys, slow calls, watchers and memory of all members',
   details: 'Rates are those of the last ten seconds. With authentication it needs root. The key q quits.',
+  hasAllVariables: true,
   flags: [
     textFlag('sort', 'calls', 'order of clients, prefixes and keys: calls, bytes or time'),
     uintFlag('depth', '2', 'levels of the prefixes; a level ends with a slash'),

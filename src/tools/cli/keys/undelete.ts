@@ -37,6 +37,7 @@ export const undelete = keyCommand('undelete', {
     'Without --apply it only shows what it would do. It never overwrites a key that exists.\n' +
     'By default, deleted keys get their last value. With --to-revision, --to-time or --snapshot, the keys that existed\n' +
     'then get the value that they had. Kubernetes objects come back as they were before their deletion began.',
+  hasAllVariables: true,
   flags: [
     boolFlag('prefix', 'all keys with this prefix'),
     boolFlag('apply', 'write the keys'),
