@@ -3,6 +3,7 @@
 import { readFileSync } from 'node:fs'
 import { join, relative } from 'node:path'
 import ts from 'typescript'
+import { ALIASES } from '#src/server/event-history.js'
 import { repositoryRoot } from '../../support/repository.js'
 
 /** Directories of the packages. */
@@ -69,14 +70,15 @@ export class Source {
     const [first, second] = args
     if (first === undefined) return
     if (callee === 'did') {
+      if (this.#valuesOf(first).length === 0) throw new Error(`src/${pathOf(call)}: a step must be a constant text`)
       const fields = second === undefined ? [] : this.#checker.getTypeAtLocation(second).getProperties()
-      for (const step of this.#mustValuesOf(first)) {
+      for (const step of this.#valuesOf(first).flatMap(withAlias)) {
         yield `metric quorate_autopilot_steps_total step="${step}"`
         yield `json /quorate/journal .steps[].step="${step}"`
         for (const { name } of fields) yield `json /quorate/journal .steps[].step="${step}" .fields.${name}`
       }
     } else if (callee === 'waits') {
-      for (const task of this.#valuesOf(first)) yield `json /quorate/journal .waits[].task="${task}"`
+      for (const task of this.#valuesOf(first).flatMap(withAlias)) yield `json /quorate/journal .waits[].task="${task}"`
     } else if (callee === 'CommandFailed' && second !== undefined) {
       for (const code of this.#valuesOf(second)) yield `exit ${code}`
     } else if (callee === 'field' && pathOf(call).startsWith(AUDIT)) {
@@ -174,12 +176,6 @@ export class Source {
       one.isStringLiteral() || one.isNumberLiteral() ? [String(one.value)] : [],
     )
   }
-
-  #mustValuesOf(node: ts.Node): string[] {
-    const values = this.#valuesOf(node)
-    if (values.length === 0) throw new Error(`src/${pathOf(node)}: ${node.getText()} must be a constant text`)
-    return values
-  }
 }
 
 /** Reads only the project's own files and no comments: the rest would take most of the time. */
@@ -195,6 +191,8 @@ function programOf(entries: readonly string[]): ts.Program {
     })
   return ts.createProgram(entries, options, host)
 }
+
+const withAlias = (name: string): string[] => [name, ALIASES.get(name) ?? name]
 
 const pathOf = (node: ts.Node): string => relative(join(repositoryRoot, 'src'), node.getSourceFile().fileName)
 
