@@ -61,6 +61,7 @@ const SMOKE = [
   'docs/coverage',
   'docs/links',
   'docs/reference',
+  'docs/surface',
   'smoke/',
   'support/ledger',
   'support/tap-results',

@@ -4,6 +4,7 @@ import { join } from 'node:path'
 import protobuf from 'protobufjs'
 import { parse } from 'yaml'
 import { gatewayRoutes } from '#src/proto/generated/gateway.js'
+import { PROBE_PATH } from '#src/server/bootstrap/formation/probe.js'
 import { GATE_SPECS } from '#src/server/config/feature-gates.js'
 import { FLAG_NAMES, fileKeyOf, rowOf, variableOf } from '#src/server/config/flag-table.js'
 import { STANDARD_METRICS } from '#src/telemetry/metrics/standard-metrics.js'
@@ -43,6 +44,8 @@ function* metrics(): Generator<string> {
 
 /** The names of the fields are also those of the JSON gateway. */
 function* protocol(): Generator<string> {
+  // Served only until a member has found its cluster, so programs.ts cannot see it.
+  yield `route peer ${PROBE_PATH}`
   for (const { path, service, method } of gatewayRoutes) yield `route client ${path} calls ${service}.${method}`
   for (const path of filesBelow('proto', /\.proto$/)) yield* declared(protobuf.parse(read(path), { keepCase: true }).root)
 }
