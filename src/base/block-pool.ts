@@ -2,6 +2,7 @@
 // sent, and each one visits the whole key index: a third of the processor time of a list in a large store.
 
 export const BLOCK_BYTES = 128 * 1024
+/** Sent blocks that are kept for the next response: 16 MiB, outside the memory budget. Further ones are freed. */
 const SPARE_BLOCKS_MAX = 128
 
 /** Bytes whose memory may go back to a pool. */

@@ -24,6 +24,7 @@ export const proxyOf = ({ target, fileName }: ClientEndpoint): URL | undefined =
 
 /** grpc-go's timeout of a connection. */
 const CONNECT_MS = 20_000
+/** Maximum of an HTTP proxy's response; beyond it the connection fails. */
 const HEAD_BYTES_MAX = 65_536
 
 /** Resolves when the socket leads to `target`. The caller closes it after a failure. */

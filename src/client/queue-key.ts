@@ -28,6 +28,10 @@ import { comparesOf, keyValueIn, operationOf } from './requests.js'
 import { type Pausing, backOffMs, persist } from './retry.js'
 import { onAbort } from './signals.js'
 
+/**
+ * Longest interval of the search for a key whose creation got no response. The search ends after `SUSPECT_MS`: a key
+ * that appears later stays until its lease expires, or takes that lock again.
+ */
 const CHECK_MS_MAX = 30_000
 /** Time for which a request without a response is expected to arrive. */
 const SUSPECT_MS = 3_600_000

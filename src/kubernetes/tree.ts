@@ -6,6 +6,7 @@ export type Mapping = Map<string, Tree>
 
 /** The schemas of the largest custom resources are about 50 levels deep. */
 const DEPTH_MAX = 200
+/** Maximum of values in an object. A remark replaces a larger or deeper one. */
 const NODES_MAX = 500_000
 
 /** An object exceeds a bound on its depth or its size. */

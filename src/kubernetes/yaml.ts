@@ -3,6 +3,7 @@
 
 import { type Mapping, TooComplex, type Tree } from './tree.js'
 
+/** Maximum of an object's YAML. A remark replaces a longer one. */
 const CHARACTERS_MAX = 16 * 1024 * 1024
 /** A text is folded at its first space beyond this column. */
 const WIDTH = 80

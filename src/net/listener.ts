@@ -66,6 +66,7 @@ const REASONS: Readonly<Record<string, string>> = {
 }
 
 const KEEPALIVE_MS = 30_000
+/** Time for a TLS handshake, after which the connection is closed. */
 const HANDSHAKE_TIMEOUT_MS = 10_000
 /** Clients of gRPC give up a connection that gets no response in 20 s, and open another one. */
 const WAIT_MAX_MS = 30_000

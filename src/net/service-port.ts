@@ -22,6 +22,7 @@ export interface ServicePortOptions {
   readonly headerTimeoutMs?: number
 }
 
+/** Time for a new connection to show its protocol, after which it is closed. */
 const HEADER_TIMEOUT_MS = 5 * 60_000
 const REPLACED_GRACE_MS = 1_000
 

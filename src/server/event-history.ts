@@ -5,8 +5,11 @@ import { hexId } from '../base/index.js'
 import type { Clock, Counter, EventHistory, LogFields, Logger } from '../env/index.js'
 import type { MetricsRegistry } from '../telemetry/metrics/index.js'
 
+/** Maximum of steps; the oldest is dropped. */
 const STEPS_MAX = 100
+/** Maximum of waits that are reported at once. */
 const WAITS_MAX = 100
+/** Maximum of fields of a step, and of characters in a text; the rest is cut. */
 const FIELDS_MAX = 12
 const TEXT_MAX = 500
 

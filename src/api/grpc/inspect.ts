@@ -18,7 +18,9 @@ const { InspectService } = quoratepb
 const { methods } = InspectService
 
 const LIMIT_DEFAULT = 20
+/** Maximum of rows in a list; the rest is cut. */
 const LIMIT_MAX = 1000
+/** Maximum of prefix levels; a request for more is refused. */
 const DEPTH_MAX = 16
 const TOO_DEEP: Status = { code: Code.invalidArgument, message: `etcdserver: depth is above ${DEPTH_MAX}` }
 

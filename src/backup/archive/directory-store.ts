@@ -6,6 +6,7 @@ import { type ByteSource, fileSource } from '../../storage/index.js'
 import { isArchiveName } from './names.js'
 import type { ArchiveFile, ArchiveReader, ArchiveStore, ArchiveWriter } from './store.js'
 
+/** Size and age at which the next log starts. */
 const LOG_BYTES_MAX = 64 * 1024 * 1024
 const LOG_AGE_MAX_MS = 3_600_000
 /** Unfinished snapshots: `.ID.part`. */

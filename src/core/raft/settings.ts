@@ -86,8 +86,8 @@ export interface RaftState {
 }
 
 /**
- * etcd's limits and our own (docs/reference/limits.md). The window to one follower is smaller than etcd's: otherwise
- * all entries since a snapshot would leave in one turn of the leader once a member has installed it.
+ * etcd's limits and our own. The window to one follower is smaller than etcd's: otherwise all entries since a snapshot
+ * would leave in one turn of the leader once a member has installed it.
  */
 export const DEFAULT_LIMITS = {
   maxSizePerMessageBytes: 256 * 1024,

@@ -39,6 +39,7 @@ export const PageFlag = { BRANCH: 1, LEAF: 2, META: 4, FREELIST: 16 } as const
 /** Flag of a leaf element whose value is a bucket. */
 export const BUCKET_FLAG = 1
 
+/** Range of the page sizes that are read; a file with another one is refused. */
 export const PAGE_BYTES_MIN = 512
 export const PAGE_BYTES_MAX = 16 * 1024 * 1024
 export const KEY_BYTES_MAX = 32_768

@@ -37,6 +37,7 @@ const NONCE_BYTES = 12
 const TAG_BYTES = 16
 /** Sealed bytes after which the next subkey is drawn. With heads and tags counted, that is fewer than 2^27 messages. */
 const SUBKEY_BYTES_MAX = 2 ** 32
+/** Subkeys that are cached for reading; others are derived again. */
 const KNOWN_SUBKEYS_MAX = 1024
 
 interface Subkey {

@@ -26,6 +26,7 @@ const ABANDONED = /^(?:db\.tmp(?:\.\d+)?|tmp\d+)$/
 const DISPOSABLE = /^(?:db|first-state\.db)(?:\.part)?$/
 const UNFINISHED = '.sealing'
 const CHUNK_BYTES = 1024 * 1024
+/** Files that the warning about unencrypted data names; the others are counted. */
 const NAMED_MAX = 20
 
 /**

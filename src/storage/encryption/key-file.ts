@@ -5,6 +5,7 @@ import { equalBytes } from '../../base/index.js'
 import { type Clock, type FileSystem, KeyRefused, type Logger, type Metrics } from '../../env/index.js'
 import type { SecretKey } from './cipher.js'
 
+/** A larger file, or one with more keys, ends a start. A running process keeps its keys. */
 const FILE_BYTES_MAX = 64 * 1024
 const KEYS_MAX = 64
 const CHECK_EVERY_MS = 1000

@@ -4,7 +4,9 @@ import { EMPTY_BYTES, type Key, keyOfRange } from '../../base/index.js'
 import type { Caller, ServerCall } from '../../env/index.js'
 import { etcdserverpb, quoratepb, v3electionpb, v3lockpb } from '../../proto/index.js'
 
+/** Characters of a client's user, certificate or agent that `top` and rules see; the rest is cut. */
 export const CLIENT_TEXT_MAX = 128
+/** Bytes of a key that `top` sees; the rest is cut. */
 export const KEY_BYTES_MAX = 256
 
 /** The fields of `quoratepb.ClientIdentity`; each is empty if it is unknown. */

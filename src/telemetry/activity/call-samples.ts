@@ -13,11 +13,13 @@ import { TopList } from '../../base/index.js'
 import type { Clock, LoadRecorder, MeasuredCall, MethodInfo, Random, Timer } from '../../env/index.js'
 import { type CallKey, type ClientName, callKeyOf, clientNameOf } from './call-facts.js'
 
+/** Calls that are kept of each second. Beyond it the figures are estimates. */
 export const SAMPLES_MAX = 256
 const PERIOD_MS = 1000
 const PERIODS = 10
 /** Bytes that count as much as one call, or one millisecond. */
 const BYTES_PER_UNIT = 1024
+/** Slowest calls that are kept of each of the last two minutes. */
 const SLOWEST_MAX = 20
 /** The slowest calls are kept for one to two times this many periods. */
 const SLOWEST_PERIODS = 60

@@ -7,6 +7,7 @@
 import { createHash } from 'node:crypto'
 import { type Key, escapeKey, keyOf, unescapeKey } from '../../base/index.js'
 
+/** A longer key is cut, and followed by its length and SHA-256. */
 export const KEY_BYTES_MAX = 1024
 const CUT = '%~'
 

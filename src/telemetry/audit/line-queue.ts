@@ -28,8 +28,10 @@ export interface QueueEnvironment {
 
 /** Longest wait of a line for others. A write for each turn would compete with the syncs of the raft log. */
 const GATHER_MS = 100
+/** Pause after a failed write or dial. */
 const RETRY_MS = 250
 const WARN_MS = 10_000
+/** Time for the last lines at a stop; the rest is dropped and counted. */
 const CLOSE_MS = 2000
 /** Lines that can wait do so above this size of the buffer, while the output takes some within `STALL_MS`. */
 const PACED_BYTES = 4 * 1024 * 1024

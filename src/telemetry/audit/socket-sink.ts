@@ -7,6 +7,7 @@ import type { Sink } from './line-queue.js'
 
 export type SinkAddress = { readonly path: string } | { readonly host: string; readonly port: number }
 
+/** Timeout of a dial, which is then retried like a failed write. */
 const CONNECT_MS = 5000
 const KEEPALIVE_MS = 30_000
 

@@ -4,6 +4,7 @@ import { existsSync, lstatSync, mkdirSync, readdirSync, rmSync, statSync } from 
 import * as nodeModule from 'node:module'
 import { isAbsolute, join, resolve } from 'node:path'
 
+/** Age from which other caches, about 5 MiB for each installation and Node.js version, go when a new one is written. */
 const KEPT_MS = 30 * 24 * 3600 * 1000
 /** Write permission of the group and of others. */
 const WRITABLE_BY_OTHERS = 0o022

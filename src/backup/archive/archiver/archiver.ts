@@ -42,6 +42,7 @@ export interface ArchiverOptions {
   readonly leaseIntervalMs: number
 }
 
+/** Bounds of the pause between two sessions. The archiver retries without end. */
 const RETRY_MIN_MS = 100
 const RETRY_MAX_MS = 5_000
 /** A session that lasted this long resets the backoff. */

@@ -23,6 +23,7 @@ import { hasStatus, plainError } from './errors.js'
 const READ_BYTES = 8 * 1024 * 1024
 /** Larger objects are uploaded in parts of at least this size. */
 const PART_BYTES = 16 * 1024 * 1024
+/** S3's limit. Parts grow beyond `PART_BYTES` to stay within it; one part is in memory at a time. */
 const PARTS_MAX = 10_000
 /** Attempts to read one block when responses break off. */
 const READ_ATTEMPTS = 5

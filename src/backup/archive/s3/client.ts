@@ -10,6 +10,7 @@ import { defaultProvider } from '@aws-sdk/credential-provider-node'
 const CREDENTIALS_MS = 60_000
 /** The client renews credentials this long before they expire. */
 const RENEWED_BEFORE_MS = 300_000
+/** Timeout of a connection. A request has three attempts with back-off, or `AWS_MAX_ATTEMPTS`. */
 const CONNECT_TIMEOUT_MS = 10_000
 /** Longest time without a byte in either direction. */
 const SILENT_MAX_MS = 30_000

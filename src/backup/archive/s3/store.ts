@@ -7,6 +7,7 @@ import { isArchiveName } from '../names.js'
 import type { ArchiveFile, ArchiveReader, ArchiveStore, ArchiveWriter } from '../store.js'
 import type { S3Bucket } from './bucket.js'
 
+/** Size and age at which the next log starts. Each append uploads the whole log, which is in memory twice. */
 const LOG_BYTES_MAX = 1024 * 1024
 const LOG_AGE_MAX_MS = 300_000
 /** Log age limit of directories, whose archives may have been copied into the bucket. */
@@ -14,6 +15,7 @@ const ANY_LOG_AGE_MAX_MS = 3_600_000
 const APPEND_PAUSE_MS = 1_000
 /** Uploads older than this are abandoned. */
 const UPLOAD_MAX_MS = 86_400_000
+/** Larger files are read through a temporary file. */
 const MEMORY_BYTES_MAX = 16 * 1024 * 1024
 /** Eight logs, or as many as fit. */
 const AHEAD_BYTES_MAX = 8 * LOG_BYTES_MAX

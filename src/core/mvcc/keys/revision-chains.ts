@@ -41,6 +41,7 @@ export const isBefore = (main: number, sub: number, at: number, subLimit: number
 /** Receives a revision with its sizes (see `sizesAt`), which are 0 for a tombstone. Returns whether to continue. */
 export type RevisionVisitor = (main: number, sub: number, sizes: number) => boolean
 
+/** Limits one revision to 2^28 changes; beyond that an assertion stops the member. No key index holds so many keys. */
 const SUB_BITS = 28
 const SUB_MASK = (1 << SUB_BITS) - 1
 /** The field of a lease has less than this many bytes. */

@@ -8,6 +8,7 @@ import { type ClusterRecord, decodeProbeResponse, decodeClusterRecord } from './
 export const PROBE_PATH = '/quorate/place'
 export const CLUSTER_PATH = '/quorate/cluster'
 
+/** Counted from the lookup of the peer's name. After it the peer's state is unknown, and the probe is repeated. */
 const PROBE_TIMEOUT_MS = 2_000
 
 /** Error codes that prove that no member listens at an address. */

@@ -6,6 +6,7 @@ import { type FileHandle, open, unlink } from 'node:fs/promises'
 import { join } from 'node:path'
 import { fileError } from '../common/file-error.js'
 
+/** Values beyond this size go into the file. */
 const MEMORY_BYTES_MAX = 32 * 1024 * 1024
 
 /** A value, or its place in the file. */

@@ -19,6 +19,7 @@ import { EndpointPool, PooledEndpoint } from './endpoint-pool.js'
 import { type GatewayEndpoint, type TcpGatewayOptions, gatewayOptions, parseGatewayArgs } from './options.js'
 import { TcpProxy } from './tcp-proxy.js'
 
+/** After this time an endpoint counts as failed until it responds; it is tried again every `--retry-delay`. */
 const DIAL_TIMEOUT_MS = 5_000
 /** Files that the process itself needs. Each client takes two of the others. */
 const OWN_FILES = 150
