@@ -6,7 +6,7 @@ import type { Codec } from './method-table.js'
 
 export interface PeerEndpoint {
   readonly id: MemberId
-  /** URLs of the member, `scheme://host:port`; tried in turn. */
+  /** URLs of the member, `scheme://host:port`; tried in order. */
   readonly urls: readonly string[]
 }
 

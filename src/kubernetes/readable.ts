@@ -36,7 +36,7 @@ export function describeValue(key: Uint8Array, value: Uint8Array, options: Descr
     const provider = PROVIDER.exec(keyOf(value.subarray(0, MARK_BYTES_MAX)))?.[1]
     return { format: 'encrypted', text: `(encrypted by the API server${provider ? ` with ${provider}` : ''})` }
   }
-  // A damaged Secret is still a secret.
+  // A corrupt Secret is still a secret.
   const hasSecretKey = keyOf(key).startsWith(SECRETS_PREFIX)
   try {
     const object = decodeObject(value)

@@ -15,6 +15,7 @@ export const shortText = (value: number): string => (value < 10 ? precise.format
 const UNITS = ['bytes', 'KiB', 'MiB', 'GiB', 'TiB']
 
 export const bytesText = (bytes: number): string => {
+  if (bytes === 1) return '1 byte'
   let [value, unit] = [bytes, 0]
   for (; value >= 1024 && unit < UNITS.length - 1; unit++) value /= 1024
   return `${value.toLocaleString('en', { maximumFractionDigits: value < 10 ? 1 : 0 })} ${UNITS[unit]}`

@@ -7,7 +7,7 @@ const AHEAD_MAX = 8
 /**
  * Opens the files in order. A store that fetches whole files fetches the next ones during the reading: up to
  * `aheadBytesMax` of the store in total, or one larger file. Each reader is closed when the next one is requested.
- * @throws the error of opening a file when its turn comes
+ * @throws the error of opening a file when that file is next
  */
 export async function* openAhead<T extends ArchiveFile>(
   store: ArchiveSource,

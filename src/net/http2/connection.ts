@@ -70,7 +70,7 @@ export class Http2Connection implements StreamOwner, SenderOwner, ReceiverHost, 
   readonly #output: Output
   readonly #receiver: Receiver
   readonly #firstWindowBytes: number
-  /** Bytes received that wait for their turn to be read. */
+  /** Bytes received that wait to be read. */
   #unreadBytes = 0
   #prefaceBytes = 0
   #turnDue = false

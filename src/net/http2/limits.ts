@@ -45,7 +45,7 @@ export const HTTP2_LIMITS = {
   smallBytes: 64 * 1024,
   /** Part of the client's connection window that only small responses use, unless the client waits for its use. */
   reservedWindowBytes: 4096,
-  /** Bytes of large responses that one connection writes before the next one has its turn. */
+  /** Bytes of large responses that one connection writes before the next one may write. */
   sliceBytes: 256 * 1024,
   /**
    * Unanswered pulls of a connection's large sources, and pulls of its small ones per turn. Beyond: the others wait.

@@ -1,6 +1,6 @@
 // Decides which stream of a connection sends the next frame, and which source is pulled next.
 //
-// A stream with queued bytes and an open window waits in one of five queues, each served in turn:
+// A stream with queued bytes and an open window waits in one of five queues, each served round-robin:
 //
 //   small    at most `smallBytes` are queued   goes first
 //   urgent   its source is that small          is pulled at once, then joins `small`

@@ -181,7 +181,7 @@ export class Dial {
   }
 }
 
-/** Orders addresses so that IPv4 and IPv6 take turns: a whole family may be unreachable. */
+/** Orders addresses so that IPv4 and IPv6 alternate: a whole family may be unreachable. */
 function alternating(found: readonly LookupAddress[]): string[] {
   const first = found.filter(({ family }) => family === found[0]!.family)
   const second = found.filter((address) => !first.includes(address))

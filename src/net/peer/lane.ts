@@ -30,7 +30,7 @@ import { Tunnels } from './tunnel.js'
 
 export interface LaneOwner {
   readonly id: MemberId
-  /** Routes to try in turn. */
+  /** Routes to try in order. */
   readonly routes: readonly Route[]
   onOpen(lane: Lane): void
   /** Called when the member itself has responded to a dial, with any code. */

@@ -40,7 +40,7 @@ export class Routes {
     this.setUrls(urls)
   }
 
-  /** Routes to try in turn. */
+  /** Routes to try in order. */
   get current(): readonly Route[] {
     return this.#detour === undefined ? this.#listed : [this.#detour]
   }

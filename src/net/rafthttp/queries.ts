@@ -29,7 +29,7 @@ export interface EtcdQuerier {
 const RESPONSE_BYTES_MAX = 100 * 1024 * 1024
 
 /**
- * Queries the etcd member at `urls`, which are tried in turn. Errors have the form that quorate members give them:
+ * Queries the etcd member at `urls`, which are tried in order. Errors have the form that quorate members give them:
  * anything that another attempt may cure reads as `NOT_LEADER`.
  * @throws PeerUnavailable when no URL responds in time, and for methods that etcd does not know.
  */

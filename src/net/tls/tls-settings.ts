@@ -91,7 +91,7 @@ export const REJECTED = 'client certificate authentication failed'
  */
 export function verifiedCommonName(socket: Socket): string | undefined {
   if (!(socket instanceof TLSSocket) || !socket.authorized) return undefined
-  // Null once the socket is destroyed, while its requests may still wait for their turn.
+  // Null once the socket is destroyed, while its requests may still be queued.
   const certificate = socket.getPeerCertificate() as PeerCertificate | null
   // Without a certificate it is an empty object. The last of several names is used, as in Go.
   if (certificate === null || Object.keys(certificate).length === 0) return undefined

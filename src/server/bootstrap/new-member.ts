@@ -73,7 +73,7 @@ export async function planNew(
   const plan = newClusterOf(config)
   const initial = initialMembers(plan.initial, plan.token)
   const own = initial.find(({ name }) => name === config.name)!
-  // A member that has lost its data must not return under the same id, as it may vote twice. A rebuilt member has a new
+  // A member that has lost its data must not return under the same id, as it may vote twice. Its successor has a new
   // id by now.
   const known = await clusterFrom(otherUrls(config), KNOWN_LIMIT_MS, parts.fetch, undefined).catch(() => undefined)
   const planned = plannedClusterId(config)

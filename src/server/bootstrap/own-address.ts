@@ -132,7 +132,7 @@ export class OwnAddress {
     }
     const nowMs = clock.monotonicMs()
     this.#steadySinceMs ??= nowMs
-    // Members take turns, because raft drops a membership change while another one is under way.
+    // Members go one by one, because raft drops a membership change while another one is under way.
     if (nowMs - this.#steadySinceMs < STEADY_MS + entry.pos * ROUND_MS) return
     this.#proposed = step.urls
     const refusal = await this.#host.update(step.urls)

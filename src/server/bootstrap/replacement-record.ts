@@ -1,4 +1,4 @@
-// Stage of a rebuild, in `member/rebuild.json`, which survives the replacement of the data.
+// Stage of a replacement, in `member/rebuild.json`, which stays when the old data is set aside.
 //
 //   replacing   the leader is asked to replace this member by a new one, which may have happened already
 //   replaced    the member was replaced or removed; the data in the usual directories is the old member's
@@ -23,7 +23,7 @@ const REASONS: readonly unknown[] = ['damaged', 'different', 'lost', 'empty'] sa
 export interface ReplacementRecord {
   readonly stage: RebuildStage
   readonly reason: RebuildReason
-  /** Start of the rebuild in Unix milliseconds. */
+  /** Start of the replacement in Unix milliseconds. */
   readonly beganMs: number
   readonly clusterId: ClusterId
   readonly oldId: MemberId

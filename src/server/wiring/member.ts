@@ -276,7 +276,7 @@ export class MemberWiring {
       .finally(() => env.onFatal(error))
   }
 
-  /** Exits the process. If acknowledged log entries were lost, prepares a rebuild first. */
+  /** Exits the process. If acknowledged log entries were lost, prepares a replacement first. */
   #end(error: Error): void {
     const { logger, onFatal } = this.#context.env
     const { rebuild } = this.#data

@@ -1,4 +1,4 @@
-// The members that calls can go to: the connected ones take turns, and calls wait while there is none.
+// The members that calls can go to: the connected ones alternate, and calls wait while there is none.
 
 import type { Clock, Logger, MemberLink, Timer } from '../../env/index.js'
 

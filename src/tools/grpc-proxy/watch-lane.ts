@@ -94,7 +94,7 @@ export class WatchLane implements FeedLane {
     this.#lastWaiting = undefined
   }
 
-  /** Ends the watch of an open feed. Other feeds are dropped when their turn comes without watchers. */
+  /** Ends the watch of an open feed. Other feeds are dropped when they are next, and have no watchers. */
   cancel(feed: Feed): void {
     const { id } = feed
     feed.id = undefined

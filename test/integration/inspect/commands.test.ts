@@ -116,7 +116,7 @@ t.test('history shows changes and their authors, back to the compaction', async 
   )
   t.equal(
     text.replace(/\d{4}-\S+ | address=\S+|\/[\d.]+/g, ''),
-    `revision 6: created, 1 bytes\n  Put agent=third\n  (binary value)\n
+    `revision 6: created, 1 byte\n  Put agent=third\n  (binary value)\n
 revision 5: deleted\n  DeleteRange agent=grpc-node-js\n
 revision 3: version 2, 9 bytes\n  Put agent=second\n   a: 1\n  -b: 1\n  +b: 2\n
 revision 2: created, 9 bytes\n  Put agent=first\n  +a: 1\n  +b: 1\n\n`,

@@ -116,7 +116,7 @@ t.test('the history of a prefix is the same in a member and its snapshot, and pa
     found.push(...lines)
   }
   t.strictSame(found, expected)
-  t.match(await both(expected.at(-1)!.split(' ').at(-1)!), /: created, 1 bytes\n {2}\+0\n\n$/)
+  t.match(await both(expected.at(-1)!.split(' ').at(-1)!), /: created, 1 byte\n {2}\+0\n\n$/)
   t.match(
     await both('--prefix', '/o'),
     `${first}  created  /other\nThe history before revision ${first} is compacted.\n`,

@@ -1,4 +1,4 @@
-// Endpoints to connect to in turn: the configured ones and those that the cluster reports, so that all members may be
+// Endpoints to connect to in order: the configured ones and those that the cluster reports, so that all members may be
 // replaced one by one.
 
 import { parseEndpoint } from '../../../client/index.js'

@@ -30,7 +30,7 @@ export const fieldBytes = (sizeBytes: number): number => 1 + varintSize(sizeByte
 export interface ReadStyle {
   /** Keep the rows that had to be read. */
   readonly cached: boolean
-  /** The pairs belong to a large read. Such reads take turns to fetch, so that they never fill the disk's queue. */
+  /** The pairs belong to a large read. Such reads queue to fetch, so that they never fill the disk's queue. */
   readonly isLong: boolean
   /** Has values that were read ahead. */
   readonly list?: PageList | undefined

@@ -54,7 +54,7 @@ export class Backlog {
     return false
   }
 
-  /** Gives the oldest waiting streams their turn, as far as their events fit. */
+  /** Serves the oldest waiting streams, as far as their events fit. */
   callWaiting(): void {
     if (this.#waiting.size === 0) return
     let roomBytes = this.#roomBytes

@@ -38,7 +38,7 @@ export async function readClusterRecord(fs: FileSystem, memberDir: string): Prom
   const bare = { flag: '', hasData: true, removals: new Map<string, boolean>() }
   const text = await readText(fs, `${memberDir}/${CLUSTER_FILE}`)
   if (text !== undefined) return decodeClusterRecord(text) ?? { ...bare, clusterId: UNKNOWN_CLUSTER }
-  // Earlier releases wrote no such file, but the record of a rebuild names the cluster too. A request to join proves
+  // Earlier releases wrote no such file, but the replacement record names the cluster too. A request to join proves
   // nothing: that cluster may never have had a leader.
   const rebuild = await readRecord(fs, memberDir)
   if (rebuild === undefined || (rebuild.stage === 'replacing' && rebuild.reason === 'empty')) return undefined

@@ -1,11 +1,11 @@
-// Sets the data of a replaced member aside: one copy is kept as `*.damaged` if the disk also has room for the rebuilt
+// Sets the data of a replaced member aside: one copy is kept as `*.damaged` if the disk also has room for the new
 // data.
 
 import type { ServerConfig } from '../../config/index.js'
 import { type FileSystem, type Logger, STORE_DIRECTORIES } from '../../../env/index.js'
 import type { Directories } from '../../../host/index.js'
 
-/** The rebuilt data will be about as large as the old data, and grows. */
+/** The new data will be about as large as the old data, and grows. */
 const ROOM_FACTOR = 2
 /** Belongs to the volume that is mounted at the directory. */
 const LOST_AND_FOUND = 'lost+found'

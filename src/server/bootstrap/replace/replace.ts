@@ -53,7 +53,7 @@ export interface ReplaceParts {
   readonly signal?: AbortSignal | undefined
 }
 
-/** This member cannot be rebuilt, or not now. */
+/** This member cannot be replaced, or not now. */
 export class NotReplaced extends Error {
   override readonly name = 'NotReplaced'
 }

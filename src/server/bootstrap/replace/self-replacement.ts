@@ -119,15 +119,15 @@ export class SelfReplacement {
   }
 
   /**
-   * Handles the loss of acknowledged log entries on a running member. The next start rebuilds it, however recent the
-   * last rebuild was, because it must not vote with such a log. With only one other voter it may, and is not rebuilt:
+   * Handles the loss of acknowledged log entries on a running member. The next start replaces it, however recently
+   * that last happened, because it must not vote with such a log. With only one other voter it may, and is not replaced:
    * that voter has all entries, and leads.
    */
   async planAfterLostEntries(): Promise<void> {
     if (this.#config.selfHealing) await this.#plan('lost')
   }
 
-  /** Handles data of a running member that differs from all others'. Returns true if the next start rebuilds it. */
+  /** Handles data of a running member that differs from all others'. Returns true if the next start replaces it. */
   async planAfterDivergence({ id, clusterId, state }: Member): Promise<boolean> {
     if (!this.#config.selfHealing) return false
     const nowMs = this.#env.clock.wallMs()
@@ -148,7 +148,7 @@ export class SelfReplacement {
     })
   }
 
-  /** Promotes the rebuilt member when it has caught up, if the old one was a voter. */
+  /** Promotes the new member when it has caught up, if the old one was a voter. */
   async finish(member: Member): Promise<void> {
     const record = await this.#read()
     if (record?.stage !== 'joining') return
@@ -206,7 +206,7 @@ export class SelfReplacement {
     this.#env.logger.error('this member cannot be rebuilt from the others now', { error })
   }
 
-  /** A learner that an unfinished rebuild should have promoted still becomes a voter. */
+  /** A learner that an unfinished replacement should have promoted still becomes a voter. */
   async #writeNext(next: ReplacementRecord): Promise<ReplacementRecord> {
     const last = await this.#read()
     const record = { ...next, isVoter: next.isVoter || (last?.stage === 'joining' && last.isVoter) }

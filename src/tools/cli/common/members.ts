@@ -13,7 +13,7 @@ export type MemberResponse<T> =
   | { readonly kind: 'ok'; readonly endpoint: string; readonly value: T }
   | { readonly kind: 'failed'; readonly reason: string; readonly isSilent: boolean }
 
-/** Runs `ask` on each of `endpoints` in turn until it succeeds. Never rejects. */
+/** Runs `ask` on each of `endpoints` in order until it succeeds. Never rejects. */
 export const askAt = async <T>(
   endpoints: readonly string[],
   options: Omit<ClientOptions, 'endpoint'>,

@@ -82,7 +82,9 @@ export const statusText = (state: ClusterState, terminal: Terminal): string => {
   section('Can be stopped now', lines(stopTexts(members)))
   section('Certificates', lines(members.flatMap((member) => expiryTexts(member, terminal.nowMs))))
   section('Cluster version', lines(heldText(state)))
-  const waits = members.flatMap((member) => member.waits.filter(isShown).map((wait) => ({ ...wait, who: titleOf(member) })))
+  const waits = members.flatMap((member) =>
+    member.waits.filter(isShown).map((wait) => ({ ...wait, who: titleOf(member) })),
+  )
   section(
     'Waiting',
     waits.map(({ who, task, why, since }) =>
@@ -208,6 +210,7 @@ export function versionText({
 const UNITS = ['bytes', 'KiB', 'MiB', 'GiB', 'TiB']
 
 export function bytesText(bytes: number): string {
+  if (bytes === 1) return '1 byte'
   let [value, unit] = [bytes, 0]
   for (; value >= 1024 && unit < UNITS.length - 1; unit++) value /= 1024
   return `${value.toLocaleString('en', { maximumFractionDigits: value < 10 ? 1 : 0 })} ${UNITS[unit]}`

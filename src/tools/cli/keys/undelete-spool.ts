@@ -1,4 +1,4 @@
-// Keeps values until their turn comes, so that a compaction cannot take them meanwhile. The first megabytes stay in
+// Keeps values until they are written, so that a compaction cannot take them meanwhile. The first megabytes stay in
 // memory. The rest goes into a file without a name, encrypted with a key that only this process has: they are secrets.
 
 import { createCipheriv, randomBytes, randomUUID } from 'node:crypto'

@@ -10,7 +10,7 @@ export class PooledEndpoint {
   readonly address: string
   /** Endpoints of a higher number are used only when all with a lower one have failed. */
   readonly priority: number
-  /** Share of the connections among endpoints of the same priority. If all are 0, the endpoints take turns. */
+  /** Share of the connections among endpoints of the same priority. If all are 0, the endpoints alternate. */
   readonly weight: number
   isActive = true
 
