@@ -27,6 +27,7 @@ const OTHERS: Readonly<Record<string, readonly [directory: string, words: string
   'no memory for another stream': ['src/net', 'etcdserver: no memory for another stream'],
   'limit "RULE" exceeded': ['src/server', 'etcdserver: limit "'],
   'depth is above': ['src/api', 'etcdserver: depth is above'],
+  'grpc: received message larger than max': ['src/net', '`grpc: received message larger than max ('],
 }
 
 const sourceOf = (directory: string): string =>

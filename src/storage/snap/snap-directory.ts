@@ -1,7 +1,8 @@
 // Raft snapshot files in member/snap: `<term, 16 hex>-<index, 16 hex>.snap`.
 //
 // A checkpoint is such a file with the ending `.checkpoint`, and without a record in the log. etcd ignores it, and
-// starts from an older snapshot that its database contains (server/import/kept-database.ts).
+// starts from an older snapshot that its database contains (server/import/kept-database.ts). So do releases
+// that know no checkpoints.
 
 import { type FileSystem, type Logger, type LogSnapshot, isSealed, replaceFile, sealerFor } from '../../env/index.js'
 import { MalformedRecord, WalCorrupt } from '../format/errors.js'

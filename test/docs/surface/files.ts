@@ -47,7 +47,8 @@ function* protocol(): Generator<string> {
   // Served only until a member has found its cluster, so programs.ts cannot see it.
   yield `route peer ${PROBE_PATH}`
   for (const { path, service, method } of gatewayRoutes) yield `route client ${path} calls ${service}.${method}`
-  for (const path of filesBelow('proto', /\.proto$/)) yield* declared(protobuf.parse(read(path), { keepCase: true }).root)
+  for (const path of filesBelow('proto', /\.proto$/))
+    yield* declared(protobuf.parse(read(path), { keepCase: true }).root)
 }
 
 function* declared(object: protobuf.ReflectionObject): Generator<string> {

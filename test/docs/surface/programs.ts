@@ -61,7 +61,8 @@ class Programs {
       const below = table.split('\n').map((line) => this.help(`${command} ${line.trim().split(' ')[0]}`))
       return (await Promise.all(below)).flat()
     }
-    const [, which, prefix] = /^Each (connection )?flag can also be set by a variable, such as ([A-Z]+)_/m.exec(help) ?? []
+    const [, which, prefix] =
+      /^Each (connection )?flag can also be set by a variable, such as ([A-Z]+)_/m.exec(help) ?? []
     const names = [`command ${command}`]
     for (const [, short, flag = ''] of help.matchAll(/^ {2}(?:(-\w),| {3}) --([\w-]+)/gm)) {
       const name = `command ${command} --${flag}`
@@ -82,7 +83,12 @@ class Programs {
     const keys = `--quorate-encryption-keys=${file('keys')}`
     const server = await this.#workbench.start('quorate', {
       dataDir: file('data'),
-      flags: ['--enable-ui', `--quorate-limits-file=${file('limits')}`, `--quorate-audit-output=${file('audit')}`, keys],
+      flags: [
+        '--enable-ui',
+        `--quorate-limits-file=${file('limits')}`,
+        `--quorate-audit-output=${file('audit')}`,
+        keys,
+      ],
     })
     const at = `--endpoints=${server.endpoint}`
     const names = [
@@ -133,7 +139,9 @@ class Programs {
       ...(await this.#json('del', at, 'k1', '--prev-kv')),
     ]
     const watch = this.#start('watch', at, 'k1', '--rev=1', '--prev-kv', '--write-out=json')
-    await waitFor('the deletion', () => /"type":1.*\n/.test(watch.stdout), { detail: () => watch.stdout + watch.stderr })
+    await waitFor('the deletion', () => /"type":1.*\n/.test(watch.stdout), {
+      detail: () => watch.stdout + watch.stderr,
+    })
     await watch.kill()
     await post('kv/compaction', { revision: 4, physical: true })
     const { code } = await quorateCommand(this.#workbench, ['watch', at, 'k1', '--rev=1'])

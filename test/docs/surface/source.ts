@@ -60,7 +60,9 @@ export class Source {
   /** Returns the texts that look like the path of a URL. Only a running program can tell which of them are routes. */
   paths(): string[] {
     const texts = this.#texts.filter((node) => (ts.isTemplateExpression(node) ? node.head : node).text.startsWith('/'))
-    return [...new Set(texts.flatMap((node) => this.#valuesOf(node)))].filter((text) => /^(\/\w[\w.-]*)+\/?$/.test(text))
+    return [...new Set(texts.flatMap((node) => this.#valuesOf(node)))].filter((text) =>
+      /^(\/\w[\w.-]*)+\/?$/.test(text),
+    )
   }
 
   /** Names that a call introduces: a metric, a step or task of the event history, an exit code, or an audit field. */
@@ -88,7 +90,9 @@ export class Source {
       if (name === undefined) return
       const [metric] = this.#valuesOf(name)
       yield `metric ${metric}`
-      const labels = args.filter(ts.isArrayLiteralExpression).flatMap(({ elements }) => elements.filter(ts.isStringLiteral))
+      const labels = args
+        .filter(ts.isArrayLiteralExpression)
+        .flatMap(({ elements }) => elements.filter(ts.isStringLiteral))
       for (const { text } of labels) yield `metric ${metric} ${text}`
     }
   }
@@ -115,12 +119,14 @@ export class Source {
   *#fieldsOf(type: ts.Type, path: string, above: readonly ts.Type[] = []): Generator<string> {
     const checker = this.#checker
     if (above.includes(type)) return
-    const inner = (next: ts.Type, nextPath: string): Generator<string> => this.#fieldsOf(next, nextPath, [...above, type])
+    const inner = (next: ts.Type, nextPath: string): Generator<string> =>
+      this.#fieldsOf(next, nextPath, [...above, type])
     const toJson = type.getProperty('toJSON')
     if (type.isUnion()) for (const one of type.types) yield* inner(one, path)
     else if (type.isStringLiteral()) yield `${path}="${type.value}"`
     else if (checker.isArrayLikeType(type)) yield* inner(type.getNumberIndexType() ?? type, `${path}[]`)
-    else if (toJson !== undefined) yield* inner(checker.getTypeOfSymbol(toJson).getCallSignatures()[0]!.getReturnType(), path)
+    else if (toJson !== undefined)
+      yield* inner(checker.getTypeOfSymbol(toJson).getCallSignatures()[0]!.getReturnType(), path)
     else if (isObject(type))
       for (const property of type.getProperties()) {
         yield `${path}.${property.name}`
