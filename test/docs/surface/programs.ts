@@ -38,8 +38,8 @@ export async function namesOfPrograms(workbench: Workbench, paths: readonly stri
   const programs = new Programs(workbench, paths)
   const parts = await Promise.all([
     programs.member(),
-    ...Object.keys(SUBCOMMANDS).map((command) => programs.help(command)),
-    ...MISUSES.map(async (words) => [`exit ${(await quorateCommand(workbench, words.split(' '))).code} ${words}`]),
+    oneByOne(Object.keys(SUBCOMMANDS), (command) => programs.help(command)),
+    oneByOne(MISUSES, async (words) => [`exit ${(await quorateCommand(workbench, words.split(' '))).code} ${words}`]),
   ])
   return parts.flat()
 }
@@ -58,8 +58,7 @@ class Programs {
     const help = await this.#run(command, '--help')
     const table = /^Available Commands:\n(.*?)\n\n/ms.exec(help)?.[1]
     if (table !== undefined) {
-      const below = table.split('\n').map((line) => this.help(`${command} ${line.trim().split(' ')[0]}`))
-      return (await Promise.all(below)).flat()
+      return oneByOne(table.split('\n'), (line) => this.help(`${command} ${line.trim().split(' ')[0]}`))
     }
     const [, which, prefix] =
       /^Each (connection )?flag can also be set by a variable, such as ([A-Z]+)_/m.exec(help) ?? []
@@ -173,6 +172,13 @@ class Programs {
     const [path, first] = serverCommand('quorate')
     return this.#workbench.spawn(path, [...first, ...command.split(' '), ...args])
   }
+}
+
+/** Dozens of processes at once would starve the tests that run beside this one. */
+async function oneByOne(items: readonly string[], namesOf: (item: string) => Promise<string[]>): Promise<string[]> {
+  const names = []
+  for (const item of items) names.push(...(await namesOf(item)))
+  return names
 }
 
 async function pageWith(url: string, pattern: RegExp): Promise<string> {

@@ -120,8 +120,8 @@ export class SelfReplacement {
 
   /**
    * Handles the loss of acknowledged log entries on a running member. The next start replaces it, however recently
-   * that last happened, because it must not vote with such a log. With only one other voter it may, and is not replaced:
-   * that voter has all entries, and leads.
+   * that last happened, because it must not vote with such a log. With only one other voter it may, and is not
+   * replaced: that voter has all entries, and leads.
    */
   async planAfterLostEntries(): Promise<void> {
     if (this.#config.selfHealing) await this.#plan('lost')

@@ -32,7 +32,7 @@ export interface CommandHelp {
   readonly flags: readonly Flag[]
   /** Prefix of the variables that replace flags. */
   readonly environment?: string
-  /** Whether variables replace all flags. Otherwise only etcdctl's global ones: `ETCDCTL_PREFIX` must not widen `del`. */
+  /** Whether variables replace all flags, or only etcdctl's global ones: `ETCDCTL_PREFIX` must not widen `del`. */
   readonly hasAllVariables?: boolean
 }
 
