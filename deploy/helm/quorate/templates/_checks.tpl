@@ -156,14 +156,18 @@ this upgrade scales down from {{ $before }} to {{ $after }} members and restarts
 {{- else if ne (get $status "currentRevision") (get $status "updateRevision") -}}
 members are still being restarted, and scaling down now can lose the quorum: wait for `kubectl rollout status statefulset/{{ $root.quorate.name }}`
 {{- else }}
-{{- /* A pod that is not ready cannot leave, and still counts as a member afterwards. */}}
+{{- /* A pod that is not ready cannot leave, and still counts as a member afterwards. But if only Pending pods go,
+a ready pod proves that the others have a quorum without them. */}}
+{{- $removesOnlyPending := true }}
 {{- $members := $after }}
 {{- $serving := 0 }}
 {{- $unready := list }}
 {{- range $i := until $before }}
 {{- $pod := printf "%s-%d" $root.quorate.name $i }}
 {{- $isReady := false }}
-{{- range ((lookup "v1" "Pod" $root.Release.Namespace $pod).status).conditions }}
+{{- $podStatus := (lookup "v1" "Pod" $root.Release.Namespace $pod).status | default dict }}
+{{- if and (ge $i $after) (ne (get $podStatus "phase") "Pending") }}{{ $removesOnlyPending = false }}{{ end }}
+{{- range $podStatus.conditions }}
 {{- if and (eq .type "Ready") (eq .status "True") }}{{ $isReady = true }}{{ end }}
 {{- end }}
 {{- if not $isReady }}
@@ -171,7 +175,7 @@ members are still being restarted, and scaling down now can lose the quorum: wai
 {{- if ge $i $after }}{{ $members = add1 $members }}{{ end }}
 {{- else if lt $i $after }}{{ $serving = add1 $serving }}{{ end }}
 {{- end }}
-{{- if le (mul 2 $serving) $members -}}
+{{- if and (le (mul 2 $serving) $members) (not (and $removesOnlyPending $serving)) -}}
 scaling down to {{ $after }} would leave no quorum while these pods are not ready: {{ join ", " $unready }}
 {{- end }}
 {{- end }}
