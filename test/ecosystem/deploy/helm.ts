@@ -1,5 +1,5 @@
 // Runs Helm for the tests of the chart.
-import { spawnSync } from 'node:child_process'
+import { execFileSync, spawnSync } from 'node:child_process'
 import { cpSync, mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { mustFindTool, repositoryRoot } from '../../support/repository.js'
@@ -19,6 +19,13 @@ export const helm = (args: readonly string[], values: object = {}, kubeconfig = 
   const input = args[0] === 'uninstall' || args[0] === 'rollback' ? [] : ['--values', '-']
   const { status, stdout, stderr } = spawnSync(mustFindTool('helm'), [...args, ...input], options)
   return { code: status, stdout, stderr }
+}
+
+/** Writes the chart of a released commit into `directory`, and returns its path. */
+export const unpackChart = (commit: string, directory: string): string => {
+  const archive = execFileSync('git', ['archive', commit, 'deploy/helm'], { cwd: repositoryRoot })
+  execFileSync('tar', ['-x', '-C', directory], { input: archive })
+  return join(directory, 'deploy/helm/quorate')
 }
 
 /** Makes `directory` the chart of an application with `chart` as its dependency, and returns it. */

@@ -1,11 +1,9 @@
 // Installs and upgrades the Helm chart on Kubernetes' API server, where its lookups work. No pods run: the test writes
 // their status.
-import { spawnSync } from 'node:child_process'
-import { join } from 'node:path'
 import t, { type Test } from 'tap'
 import { CertificateLab } from '#support/net/tls/certificates.js'
-import { CHART, type HelmResult, helm, writeParentChart } from '../deploy/helm.js'
-import { missing, repositoryRoot } from '../../support/repository.js'
+import { CHART, type HelmResult, helm, unpackChart, writeParentChart } from '../deploy/helm.js'
+import { missing } from '../../support/repository.js'
 import { Workbench } from '../../support/workbench.js'
 import { cannotBuild } from '../../integration/upgrade/build-release.js'
 import { ApiServer } from './api-server.js'
@@ -16,7 +14,7 @@ const SECURE = { auth: { rbac: { create: true }, client: { secureTransport: true
 interface StatefulSet {
   readonly spec: {
     readonly replicas: number
-    readonly template: { metadata: { labels: object } }
+    readonly template: { metadata: { labels: object }; spec: { containers: { image: string }[] } }
     readonly ordinals?: object
   }
 }
@@ -57,7 +55,7 @@ t.test('the chart on an API server', { skip: missing('openssl') }, async (t) => 
           ),
         ),
       /** Plays controller and kubelet: there is a pod for each entry of `ready`. */
-      pods: async (ready: readonly boolean[], updateRevision = 'a'): Promise<void> => {
+      pods: async (ready: readonly (boolean | 'Pending')[], updateRevision = 'a'): Promise<void> => {
         await api.call('DELETE', `${core}/pods`)
         const { labels } = (await set()).spec.template.metadata
         for (const [i, isReady] of ready.entries()) {
@@ -66,10 +64,11 @@ t.test('the chart on an API server', { skip: missing('openssl') }, async (t) => 
             spec: { containers: [{ name: 'etcd', image: 'none' }] },
           }
           const { body } = await api.call('POST', `${core}/pods`, pod)
+          if (isReady === 'Pending') continue
           const conditions = [{ type: 'Ready', status: isReady ? 'True' : 'False' }]
-          await api.call('PUT', `${core}/pods/etcd-${i}/status`, { ...body, status: { conditions } })
+          await api.call('PUT', `${core}/pods/etcd-${i}/status`, { ...body, status: { phase: 'Running', conditions } })
         }
-        const readyReplicas = ready.filter(Boolean).length
+        const readyReplicas = ready.filter((state) => state === true).length
         const status = { replicas: ready.length, readyReplicas, currentRevision: 'a', updateRevision }
         await api.call('PUT', `${sets}/etcd/status`, { ...(await set()), status })
       },
@@ -182,10 +181,40 @@ t.test('the chart on an API server', { skip: missing('openssl') }, async (t) => 
     t.equal((await set()).spec.ordinals, undefined)
   })
 
+  await t.test('scales away Pending pods if the others are ready without them', async (t) => {
+    const { must, refuses, pods } = await namespace(t, 'pending')
+    must(install)
+    for (const states of [
+      [false, 'Pending', 'Pending'],
+      [true, true, 'Pending'],
+      [true, false, 'Pending'],
+    ] as const) {
+      await pods(states)
+      refuses(`${upgrade} --set=replicaCount=1`, /no quorum while these pods are not ready/)
+    }
+    await pods([true, 'Pending', 'Pending'])
+    must(`${upgrade} --set=replicaCount=1`)
+  })
+
+  for (const [commit, registry] of Object.entries({ [RELEASE]: 'own.example', '4626e09': 'global.example' })) {
+    await t.test(`the values of ${commit} give the same image`, { skip: cannotBuild(commit) }, async (t) => {
+      const { must, set, sets } = await namespace(t, `image-${commit}`)
+      const values = { global: { imageRegistry: 'global.example' }, image: { registry: 'own.example', tag: 'a' } }
+      const image = async (): Promise<string | undefined> => (await set()).spec.template.spec.containers[0]?.image
+      must(`install etcd ${unpackChart(commit, workbench.directory())}`, values)
+      t.equal(await image(), `${registry}/quorate:a`)
+      must(`upgrade etcd ${CHART}`, values)
+      t.equal(await image(), `${registry}/quorate:a`)
+      await api.call('DELETE', `${sets}/etcd`)
+      must(upgrade)
+      t.equal(await image(), `${registry}/quorate:a`, 'also in a new StatefulSet, as after growing the volumes')
+      must(`${upgrade} --set=global.imageRegistry=new.example`)
+      t.equal(await image(), 'new.example/quorate:a')
+    })
+  }
+
   await t.test('upgrades the released chart, also as a subchart', { skip: cannotBuild(RELEASE) }, async (t) => {
-    const directory = workbench.directory()
-    spawnSync('sh', ['-c', `git archive ${RELEASE} deploy/helm | tar -x -C ${directory}`], { cwd: repositoryRoot })
-    const released = join(directory, 'deploy/helm/quorate')
+    const released = unpackChart(RELEASE, workbench.directory())
     const alone = await namespace(t, 'released')
     alone.must(`install etcd ${released} --set=replicaCount=5`, { ...SECURE, backup: { to: 's3://backups/etcd' } })
     const before = await alone.secrets()

@@ -108,8 +108,21 @@ annotations:
 {{- end }}
 {{- end }}
 
+{{/* Not empty if global.imageRegistry must not apply. The chart of 235b9f2 ignored it, so the clusters of that chart
+keep their registry until the value changes. The bootstrap ConfigMap records it for later upgrades. */}}
+{{- define "quorate.ignoredRegistry" -}}
+{{- $name := include "quorate.name" . }}
+{{- with (.Values.global).imageRegistry }}
+{{- $ignored := get ((lookup "v1" "ConfigMap" $.Release.Namespace (printf "%s-bootstrap" $name)).data | default dict) "ignored-registry" }}
+{{- $annotations := ($.quorate.live.metadata).annotations | default dict }}
+{{- if and (hasKey $annotations "meta.helm.sh/release-name") (not (hasKey $annotations "quorate/chart")) }}{{ $ignored = . }}{{ end }}
+{{- if eq . $ignored }}{{ . }}{{ end }}
+{{- end }}
+{{- end }}
+
 {{- define "quorate.image" -}}
-{{- with (.Values.global).imageRegistry | default .Values.image.registry }}{{ . }}/{{ end }}
+{{- $global := include "quorate.ignoredRegistry" . | empty | ternary (.Values.global).imageRegistry "" }}
+{{- with $global | default .Values.image.registry }}{{ . }}/{{ end }}
 {{- with .Values.image }}{{ .repository }}{{ if .digest }}@{{ .digest }}{{ else }}:{{ .tag | default $.Chart.AppVersion }}{{ end }}{{ end }}
 {{- end }}
 
