@@ -138,7 +138,7 @@ t.test('forcing and restoring to a time are orders with an ID', { skip }, (t) =>
   const toTime = '2026-01-31T19:00:00+01:00'
   const joins = { initialClusterState: 'join', backup: { to: 's3://backups/etcd' } }
   const [, advice = ''] = /^helm install .*?(--set .*)$/m.exec(
-    example('docs/operating/kubernetes.md', 'helm uninstall'),
+    example('docs/operating/kubernetes.md', 'helm uninstall etcd --wait'),
   )!
   t.has(configOf(joins, ...advice.replace('"$TIME"', toTime).split(' ')), {
     initialClusterState: 'auto',
@@ -188,6 +188,21 @@ t.test('names no user and no group on OpenShift', { skip }, (t) => {
   const { stdout } = template(values, '--api-versions=security.openshift.io/v1')
   t.match(stdout, 'runAsNonRoot: true')
   t.notMatch(stdout, ids)
+  t.end()
+})
+
+t.test('global.imageRegistry replaces image.registry unless it is empty', { skip }, (t) => {
+  for (const [imageRegistry, registry, image] of [
+    ['', undefined, 'registry.example/quorate:a'],
+    ['', '', 'quorate:a'],
+    ['', 'own.example', 'own.example/quorate:a'],
+    ['global.example', undefined, 'global.example/quorate:a'],
+    ['global.example', '', 'global.example/quorate:a'],
+    ['global.example', 'own.example', 'global.example/quorate:a'],
+  ]) {
+    const values = { global: { imageRegistry }, image: { registry, tag: 'a' }, backup: { to: 's3://backups/etcd' } }
+    t.same(template(values).stdout.match(/(?<= image: ).*/g), [image, image])
+  }
   t.end()
 })
 

@@ -1,6 +1,6 @@
 // The Helm chart on a real Kubernetes whose own store is quorate, with generated secrets. No `member` command is
 // needed.
-import t, { type Test } from 'tap'
+import t from 'tap'
 import { parse } from 'yaml'
 import { CertificateLab } from '#support/net/tls/certificates.js'
 import { example } from '../../docs/examples.js'
@@ -17,14 +17,6 @@ const workbench = new Workbench(t)
 const node = await KubernetesNode.start(workbench)
 await node.addVolumes(20)
 
-/** After a failure the later steps cannot run. */
-const step = async (name: string, run: (t: Test) => Promise<void>): Promise<void> => {
-  if (!t.passing()) return
-  await t.test(name, async (t) => {
-    await run(t).catch((error: unknown) => t.error(error))
-    if (!t.passing()) t.comment(await release.describe())
-  })
-}
 const wanted = parse(example('docs/operating/kubernetes.md', 'image:')) as { auth: object; backup: object }
 const release = await Release.prepare(node, 'store', workbench.directory(), {
   ...wanted,
@@ -60,7 +52,7 @@ const lose = (...pods: readonly string[]): Promise<string> =>
   release.sh(`kubectl delete ${pods.map((pod) => `pvc/data-${pod}`).join(' ')} --wait=false
     kubectl delete pod ${pods.join(' ')} --force --grace-period=0`)
 
-await step('installs with encryption, JWT, a private CA of the bucket, and any user', async (t) => {
+await release.step(t, 'installs with encryption, JWT, a private CA of the bucket, and any user', async (t) => {
   const lab = workbench.own(new CertificateLab())
   const { port, hostname } = new URL(STORAGE)
   lab.createCa('ca')
@@ -86,7 +78,7 @@ await step('installs with encryption, JWT, a private CA of the bucket, and any u
   t.match(await release.until('kubectl exec etcd-0 -- cat /audit/audit.log', (text) => /first/.test(text)), /root/)
 })
 
-await step('scales to 5, 3, 1 and 3 without a restart and without a failed hook', async (t) => {
+await release.step(t, 'scales to 5, 3, 1 and 3 without a restart and without a failed hook', async (t) => {
   const writing = await startWriting(t, node, await release.connection())
   const life = await release.lifeOf('etcd-0')
   await release.sh(
@@ -108,7 +100,7 @@ await step('scales to 5, 3, 1 and 3 without a restart and without a failed hook'
   t.equal(await release.sh('kubectl get events --field-selector reason=FailedPreStopHook --no-headers'), '')
 })
 
-await step('grows the volumes while the pods run', async (t) => {
+await release.step(t, 'grows the volumes while the pods run', async (t) => {
   const life = await release.lifeOf('etcd-2')
   await t.rejects(release.upgrade('--set persistence.size=16Gi'), /Grow the volumes/)
   await release.sh(example('docs/operating/kubernetes.md', 'for claim in'))
@@ -117,7 +109,7 @@ await step('grows the volumes while the pods run', async (t) => {
   t.equal(await release.lifeOf('etcd-2'), life)
 })
 
-await step('replaces the member of a lost node, and survives a killed pod', async (t) => {
+await release.step(t, 'replaces the member of a lost node, and survives a killed pod', async (t) => {
   const writing = await startWriting(t, node, await release.connection())
   await release.sh(example('docs/operating/kubernetes.md', 'kubectl delete pvc data-etcd-2'))
   await release.until('kubectl exec etcd-2 -- quorate status')
@@ -127,7 +119,7 @@ await step('replaces the member of a lost node, and survives a killed pod', asyn
   await writing.done()
 })
 
-await step('changes the password', async (t) => {
+await release.step(t, 'changes the password', async (t) => {
   await t.rejects(release.upgrade('--set auth.rbac.rootPassword=second'), /Change the password/)
   await release.sh(`PASSWORD=second\n${example('docs/operating/kubernetes.md', 'echo "$PASSWORD"')}`)
   t.same(await release.secret('etcd'), { 'etcd-root-password': 'second' })
@@ -135,7 +127,7 @@ await step('changes the password', async (t) => {
   t.notMatch(await release.until('kubectl exec etcd-0 -- quorate status'), /does not match/)
 })
 
-await step('restores the backup by itself when all volumes are lost', async (t) => {
+await release.step(t, 'restores the backup by itself when all volumes are lost', async (t) => {
   const last = await putAndArchive('last')
   await lose('etcd-0', 'etcd-1', 'etcd-2')
   await release.hasMembers(3)
@@ -145,7 +137,7 @@ await step('restores the backup by itself when all volumes are lost', async (t) 
 })
 
 let time = ''
-await step('comes back from a lost majority', async (t) => {
+await release.step(t, 'comes back from a lost majority', async (t) => {
   await putAndArchive('kept')
   time = new Date().toISOString()
   await release.etcdctl('get kept', (text) => text !== '', 'etcd-2')
@@ -167,10 +159,10 @@ await step('comes back from a lost majority', async (t) => {
   t.equal(await get('kept'), 'x')
 })
 
-await step('restores a point in time, asks for its password, and reports a wrong one', async (t) => {
+await release.step(t, 'restores a point in time, asks for its password, and reports a wrong one', async (t) => {
   await putAndArchive('later')
   await release.sh('kubectl delete secret etcd')
-  const restore = `TIME=${time}\n${example('docs/operating/kubernetes.md', 'helm uninstall')}`
+  const restore = `TIME=${time}\n${example('docs/operating/kubernetes.md', 'helm uninstall etcd --wait')}`
   await t.rejects(release.sh(restore), /the archive s3:\S+ which a new cluster restores, may hold a password/)
   await release.sh(`helm install etcd deploy/helm/quorate -f values.yaml --set restore.toTime=${time} \\
     --set auth.rbac.rootPassword=wrong`)

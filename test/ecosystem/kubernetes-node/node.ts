@@ -19,7 +19,9 @@ export class KubernetesNode {
   }
 
   static async start(workbench: Workbench): Promise<KubernetesNode> {
-    const env = { ...cleanEnvironment(), KUBERNETES_NODE: join(workbench.directory(), 'node') }
+    // npm installs the packages of the images, maybe from a registry with a private CA.
+    const { NODE_EXTRA_CA_CERTS = '' } = process.env
+    const env = { ...cleanEnvironment(), NODE_EXTRA_CA_CERTS, KUBERNETES_NODE: join(workbench.directory(), 'node') }
     // SIGTERM also when this process is killed: the script then takes all that belongs to the node away.
     const child = new Child('setpriv', ['--pdeathsig', 'TERM', SCRIPT, 'run'], { env })
     workbench.own({ close: () => child.terminate(END_TIMEOUT_MS) })

@@ -4,13 +4,33 @@ import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Test } from 'tap'
 import type { ConnectOptions } from '#src/connect.js'
+import { example } from '../../docs/examples.js'
 import { repositoryRoot } from '../../support/repository.js'
 import { waitFor } from '../../support/wait.js'
+import type { Dialed } from './dialer.js'
 import type { KubernetesNode } from './node.js'
 import type { Written } from './writer.js'
 
-const WRITER = join(import.meta.dirname, 'writer.js')
 const PATIENT = { timeoutMs: 180_000, intervalMs: 500 }
+
+/** Starts a program of this directory. The returned function ends it, and returns its outcome. */
+const startClient = async <Outcome>(
+  node: KubernetesNode,
+  file: string,
+  ...args: readonly string[]
+): Promise<() => Promise<Outcome>> => {
+  const child = node.spawn(process.execPath, join(import.meta.dirname, file), ...args)
+  await waitFor(file, () => child.stdout.includes('started') || !child.running, {
+    timeoutMs: 60_000,
+    detail: () => child.stderr,
+  })
+  return async () => {
+    child.endInput()
+    const { code } = await child.exited
+    if (code !== 0) throw new Error(`${file}: ${child.stderr}`)
+    return JSON.parse(child.stdout.split('\n')[1]!) as Outcome
+  }
+}
 
 /** Writes until `done` is called, which checks that no acknowledged write is lost. */
 export const startWriting = async (
@@ -18,21 +38,26 @@ export const startWriting = async (
   node: KubernetesNode,
   options: ConnectOptions,
 ): Promise<{ done(): Promise<void> }> => {
-  const child = node.spawn(process.execPath, WRITER, JSON.stringify(options))
-  await waitFor('writer', () => child.stdout.includes('writing') || !child.running, {
-    timeoutMs: 60_000,
-    detail: () => child.stderr,
-  })
+  const end = await startClient<Written>(node, 'writer.js', JSON.stringify(options))
   return {
     done: async () => {
-      child.endInput()
-      await child.exited
-      const written = JSON.parse(
-        child.stdout.split('\n')[1] || `{ "error": ${JSON.stringify(child.stderr)} }`,
-      ) as Written
-      t.comment(JSON.stringify({ ...written, missing: written.missing?.length }))
+      const written = await end()
+      t.comment(JSON.stringify({ ...written, missing: written.missing.length }))
       t.same(written.missing, [], 'no acknowledged write is lost')
       t.ok(written.count > 100)
+    },
+  }
+}
+
+/** Connects to the client service until `done` is called, which checks that every connection was accepted. */
+export const startDialing = async (t: Test, node: KubernetesNode): Promise<{ done(): Promise<void> }> => {
+  const address = await node.kubectl('get', 'service/etcd-client', '--output=jsonpath={.spec.clusterIP}')
+  const end = await startClient<Dialed>(node, 'dialer.js', address, '2379')
+  return {
+    done: async () => {
+      const { count, failures } = await end()
+      t.same(failures, [], `${failures.length} of ${count + failures.length} connections failed`)
+      t.ok(count > 100)
     },
   }
 }
@@ -101,7 +126,8 @@ export class Release {
     const namesIn = (text: string): string[] =>
       text.split('\n').map((line) => line.split(', ')[2] + (line.endsWith('true') ? ' learns' : ''))
     await this.etcdctl('member list', (text) => namesIn(text).sort().join() === wanted)
-    const pods = "kubectl get pods -l app.kubernetes.io/name=etcd -o jsonpath='{.items[*].metadata.name}'"
+    const pods =
+      "kubectl get pods -l app.kubernetes.io/name=etcd,quorate/cluster=etcd -o jsonpath='{.items[*].metadata.name}'"
     await this.until(pods, (text) => text.replaceAll(' ', ',') === wanted)
   }
 
@@ -115,6 +141,24 @@ export class Release {
     return Object.fromEntries(Object.entries(data).map(([key, text]) => [key, Buffer.from(text, 'base64').toString()]))
   }
 
+  /** Changes the password in the data and in the secret, as the manual does, but restarts no pod. */
+  changePassword(password: string): Promise<string> {
+    const [steps] = example('docs/operating/kubernetes.md', 'echo "$PASSWORD"').split(/^kubectl rollout/m)
+    return this.sh(`PASSWORD=${password}\n${steps}`)
+  }
+
+  /** Returns the generated password and certificates. */
+  secrets(): Promise<object> {
+    return Promise.all(['etcd', 'etcd-tls', 'etcd-client-tls'].map((name) => this.secret(name)))
+  }
+
+  /** Returns the names of the pods behind a service, ready or not. */
+  async podsOf(service: string): Promise<string[]> {
+    const names = await this.sh(`kubectl get endpointslices --selector kubernetes.io/service-name=${service} \\
+      -o jsonpath='{.items[*].endpoints[*].targetRef.name}'`)
+    return names.split(' ').sort()
+  }
+
   /** Returns the options of a client with the generated password and certificate. */
   async connection(): Promise<ConnectOptions> {
     const path = (name: string): string => join(this.directory, 'tls', name)
@@ -126,8 +170,17 @@ export class Release {
     }
   }
 
+  /** Runs a subtest that needs the earlier ones, so none runs after a failure. */
+  async step(t: Test, name: string, run: (t: Test) => Promise<void>): Promise<void> {
+    if (!t.passing()) return
+    await t.test(name, async (t) => {
+      await run(t).catch((error: unknown) => t.error(error))
+      if (!t.passing()) t.comment(await this.#describe())
+    })
+  }
+
   /** Returns pods, warnings and the ends of the logs, which are gone with the node. */
-  describe(): Promise<string> {
+  #describe(): Promise<string> {
     return this.sh(
       `kubectl get pods; kubectl get events --field-selector type=Warning
       kubectl logs --selector app.kubernetes.io/name --prefix --tail=30 --ignore-errors`,

@@ -2,36 +2,54 @@
 import { spawnSync } from 'node:child_process'
 import { join } from 'node:path'
 import t from 'tap'
-import { CHART, writeParentChart } from '../deploy/helm.js'
+import { example } from '../../docs/examples.js'
+import { CHART, unpackChart, writeParentChart } from '../deploy/helm.js'
 import { mustFindTool, repositoryRoot } from '../../support/repository.js'
 import { Workbench } from '../../support/workbench.js'
-import { buildPackage, cannotBuild } from '../../integration/upgrade/build-release.js'
+import { buildRelease, cannotBuild } from '../../integration/upgrade/build-release.js'
 import { KubernetesNode } from './node.js'
 import { Release, startWriting } from './release.js'
 
-/** Release that running clusters have, and its image on the node. */
+/** Release that running clusters have. */
 const RELEASE = 'aa2450f'
-const RELEASE_IMAGE = 'registry.example/quorate:release'
 /** First release with a chart. */
 const CHART_RELEASE = '235b9f2'
+/** Last release whose revisions hold the secrets. */
+const SECRETS_RELEASE = '4626e09'
+const SECURE = { auth: { rbac: { create: true }, client: { secureTransport: true }, peer: { secureTransport: true } } }
 const ROLLOUT = ['--timeout=240s']
 
 t.setTimeout(30 * 60_000)
 const workbench = new Workbench(t)
 const node = await KubernetesNode.start(workbench)
-await node.addVolumes(7)
+await node.addVolumes(10)
+
+/** Adds the image of a release, with its commit as the tag. */
+const addImage = async (commit: string): Promise<string> => {
+  const name = `registry.example/quorate:${commit}`
+  await node.addImage(name, join(buildRelease(commit, workbench.directory()), '../..'))
+  return name
+}
+
+/** Installs the chart and the image of a release. Without client certificates, the server's settings name no CA. */
+const installReleased = async (commit: string): Promise<Release> => {
+  await addImage(commit)
+  const values = { ...SECURE, image: { tag: commit } }
+  const release = await Release.prepare(node, `chart-${commit}`, workbench.directory(), values)
+  await release.sh(`helm install etcd ${unpackChart(commit, workbench.directory())} -f values.yaml`)
+  await release.rollout()
+  return release
+}
 
 t.test(
   'members of an earlier release continue with the current manifest, and with the chart',
   { skip: cannotBuild(RELEASE) },
   async (t) => {
-    const directory = workbench.directory()
-    buildPackage(RELEASE, directory)
-    await node.addImage(RELEASE_IMAGE, directory)
+    const image = await addImage(RELEASE)
     const file = ['show', `${RELEASE}:deploy/kubernetes/statefulset.yaml`]
     const before = spawnSync('git', file, { cwd: repositoryRoot, encoding: 'utf8' }).stdout
     await node.kubectl('create', 'namespace', 'old')
-    await node.apply('old', before.replace(/image: .*/, `image: ${RELEASE_IMAGE}`))
+    await node.apply('old', before.replace(/image: .*/, `image: ${image}`))
     const rollout = (): Promise<string> =>
       node.kubectl('rollout', 'status', 'statefulset/etcd', '-n', 'old', ...ROLLOUT)
     await rollout()
@@ -59,26 +77,54 @@ t.test(
   'an installation of the released chart keeps password, CA and data: upgraded, uninstalled, installed again',
   { skip: cannotBuild(CHART_RELEASE) },
   async (t) => {
-    const old = workbench.directory()
-    buildPackage(CHART_RELEASE, old)
-    await node.addImage(`registry.example/quorate:${CHART_RELEASE}`, old)
-    // Without client certificates, the server's settings name no CA.
-    const auth = { rbac: { create: true }, client: { secureTransport: true }, peer: { secureTransport: true } }
-    const release = await Release.prepare(node, 'released', workbench.directory(), { auth })
-    await release.sh(`helm install etcd ${old}/deploy/helm/quorate -f values.yaml --set image.tag=${CHART_RELEASE}`)
-    await release.rollout()
-    const secrets = (): Promise<object> => Promise.all(['etcd', 'etcd-tls'].map((name) => release.secret(name)))
-    const before = await secrets()
+    const release = await installReleased(CHART_RELEASE)
+    const before = await release.secrets()
     const writing = await startWriting(t, node, await release.connection())
     await release.upgrade('--set image.tag=')
     await release.rollout()
     await writing.done()
     t.match(await release.until('kubectl exec etcd-1 -- quorate status'), /\bhealthy/)
 
-    await release.sh('helm uninstall etcd --wait && helm install etcd deploy/helm/quorate -f values.yaml')
+    await release.sh(
+      'helm uninstall etcd --wait && helm install etcd deploy/helm/quorate -f values.yaml --set image.tag=',
+    )
     await release.rollout()
-    t.same(await secrets(), before)
+    t.same(await release.secrets(), before)
     t.equal(await release.etcdctl('get ledger/0 --print-value-only'), 'ledger/0')
+    await release.remove()
+  },
+)
+
+t.test(
+  'a rollback to a released chart keeps password, CA and data',
+  { skip: cannotBuild(SECRETS_RELEASE) },
+  async (t) => {
+    const release = await installReleased(SECRETS_RELEASE)
+    await release.step(t, 'upgrades and rolls back', async (t) => {
+      const before = await release.secrets()
+      const writing = await startWriting(t, node, await release.connection())
+      await release.upgrade('--set image.tag=')
+      await release.rollout()
+      await release.sh(example('docs/operating/kubernetes.md', 'helm rollback'))
+      await writing.done()
+      t.match(await release.sh("kubectl get pod etcd-0 -o jsonpath='{.spec.containers[0].image}'"), SECRETS_RELEASE)
+      t.same(await release.secrets(), before)
+      t.match(await release.until('kubectl exec etcd-0 -- quorate status'), /\bhealthy/)
+    })
+    await release.step(t, 'after a change of the password, returns by an upgrade', async (t) => {
+      await release.upgrade('--set image.tag=')
+      await release.changePassword('second')
+      const before = await release.secrets()
+      const writing = await startWriting(t, node, await release.connection())
+      await t.rejects(release.sh('helm rollback etcd'), /conflict .*etcd-root-password/)
+      t.same(await release.secrets(), before)
+      const chart = unpackChart(SECRETS_RELEASE, workbench.directory())
+      await release.sh(`CHART=${chart}\n${example('docs/operating/kubernetes.md', 'helm upgrade etcd "$CHART"')}`)
+      await writing.done()
+      t.same(await release.secrets(), before)
+      t.match(await release.sh('helm list'), /deployed\s+quorate-0\.2\.0/)
+      t.match(await release.until('kubectl exec etcd-2 -- env ETCDCTL_PASSWORD=second quorate status'), /\bhealthy/)
+    })
     await release.remove()
   },
 )

@@ -14,7 +14,7 @@ export interface Written {
 }
 
 const client = await connect(JSON.parse(process.argv[2]!) as ConnectOptions)
-process.stdout.write('writing\n')
+process.stdout.write('started\n')
 const ledger = new Ledger({ pauseMs: 5 })
 const writer = ledger.startWritingWith(({ key, value }) =>
   client.put(key, value).then(
