@@ -13,6 +13,7 @@ export default {
     // Programs that tests and benchmarks start by their path.
     'bench/support/{load-keys,counted-member}.mjs',
     'scripts/coverage/record.cjs',
+    'scripts/dist/start.cjs',
     'scripts/test/current-tap.mjs',
     'test/integration/embed/{rounds,client-rounds}.ts',
     'test/stress/floods/attacker.ts',
@@ -42,6 +43,8 @@ export default {
     'openssl',
     'perf',
     'prlimit',
+    'readelf',
+    'sha256sum',
     'systemd-analyze',
     'umount',
     'unshare',

@@ -35,11 +35,19 @@ const PACKAGES = {
   initdb: 'postgresql',
   nghttp: 'nghttp2-client',
   pgrep: 'procps',
+  readelf: 'binutils',
   'systemd-analyze': 'systemd',
 }
 
 /** Checks for requirements that are more than one program. */
 const COMPOSITE = {
+  /** Namespaces for a root file system that has only the executable. */
+  'bare system': () =>
+    works('unshare', ['--map-root-user', '--mount', 'unshare', '--map-user=1', 'true'])
+      ? undefined
+      : 'this machine allows no user namespaces (unshare of util-linux 2.38)',
+  /** Runs the executable of the other architecture. */
+  qemu: missingEmulator,
   /** Runs docker-compose.yml. */
   'container engine': missingEngine,
   /** etcd's alert rules and dashboard. */
@@ -92,6 +100,13 @@ function postgresDirectories() {
   if (!existsSync(POSTGRES_ROOT)) return []
   const versions = readdirSync(POSTGRES_ROOT).sort((a, b) => Number(b) - Number(a))
   return versions.map((version) => join(POSTGRES_ROOT, version, 'bin'))
+}
+
+function missingEmulator() {
+  const [machine, debian] = process.arch === 'arm64' ? ['x86_64', 'amd64'] : ['aarch64', 'arm64']
+  return findTool(`qemu-${machine}-static`) !== undefined && existsSync(`/usr/${machine}-linux-gnu/lib/libstdc++.so.6`)
+    ? undefined
+    : `qemu or its libraries are missing (apt-get install qemu-user-static libstdc++6-${debian}-cross)`
 }
 
 /** Checks the unpacked package, and the libraries that it needs. */

@@ -6,7 +6,7 @@ import { readFileSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
 
 const PACKAGE_DIRECTORY = /^.*node_modules\/(?:@[^/]+\/)?[^/]+/
-const SEPARATOR = `\n\n${'-'.repeat(80)}\n\n`
+export const SEPARATOR = `\n\n${'-'.repeat(80)}\n\n`
 
 /** Returns the inputs of an esbuild metafile whose code reached an output. Tree shaking drops the others. */
 export const bundledInputs = ({ outputs }) =>

@@ -16,6 +16,7 @@ const NEEDS = {
   'cluster/session': ['etcd', 'etcdctl'],
   'cluster/starts': ['etcd', 'etcdctl'],
   'differential/': ['etcd 3.7'],
+  'executable/': ['bare system', 'qemu', 'readelf', 'etcd 3.7', 'etcdctl 3.7', 'etcdutl 3.7', 'openssl'],
   'http2/': ['h2spec'],
   'kubernetes/api-server': ['kube-apiserver', 'etcdctl'],
   'kubernetes/chart-': ['kube-apiserver', 'helm'],
@@ -30,6 +31,7 @@ const ALONE = ['floods/', 'kubernetes/', 'kubernetes-node/', 'load/', 'patroni/'
 /** Files that take a minute or more start first, so that none is left for the end. */
 const LONG = [
   'containers/',
+  'executable/',
   'sim/',
   'crash/kill',
   'crash/start-crash',
@@ -72,7 +74,7 @@ const SMOKE = [
 const QUICK_SIMULATIONS = ['sim/client.test', 'sim/cluster/']
 
 /** Files that only `npm run test:all` runs, besides the group `stress`. They need containers or a whole machine. */
-const OUTSIDE_GATE = ['containers/', 'kubernetes/', 'kubernetes-node/', 'patroni/']
+const OUTSIDE_GATE = ['containers/', 'executable/', 'kubernetes/', 'kubernetes-node/', 'patroni/']
 
 const testDirectory = join('dist-test', 'test')
 

@@ -32,3 +32,4 @@ export {
 } from './url.js'
 export { putVarint, varintSize } from './varint.js'
 export { TokenBucket } from './token-bucket.js'
+export { embeddedFiles } from './embedded-files.js'

@@ -79,7 +79,7 @@ const MAY_IMPORT: Record<string, readonly string[]> = {
     'server/config',
     'client',
   ],
-  'tools/launch': [],
+  'tools/launch': ['base'],
   'tools/grpc-proxy': [...basics, 'client'],
   'tools/cli': [...shell, 'server', 'client', 'backup/snapshot', 'backup/archive', 'tools/launch', 'tools/grpc-proxy'],
 }

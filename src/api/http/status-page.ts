@@ -5,6 +5,7 @@ import { existsSync } from 'node:fs'
 import { readFile, readdir } from 'node:fs/promises'
 import { extname } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { embeddedFiles } from '../../base/index.js'
 import type { Logger } from '../../env/index.js'
 import type { RecentFigures } from '../../telemetry/metrics/index.js'
 import { type RespondAt, notFound, send, sendError } from './respond.js'
@@ -30,12 +31,7 @@ const TYPES: Readonly<Record<string, string>> = {
 const DIRECTORIES = ['ui/', '../../../bundle/ui/'].map((path) => fileURLToPath(new URL(path, import.meta.url)))
 
 export async function openStatusPage({ clientUrls, recentFigures }: StatusPageOptions): Promise<RespondAt> {
-  const directory = DIRECTORIES.find((path) => existsSync(`${path}page.html`))
-  if (directory === undefined) throw new Error(`${DIRECTORIES[0]} has no page.html`)
-  const names = (await readdir(directory, { recursive: true })).filter((name) => name.includes('.'))
-  const files = new Map(
-    await Promise.all(names.map(async (name) => [pathOf(name), await readFile(directory + name)] as const)),
-  )
+  const files = new Map((await readPage()).map(([name, bytes]) => [pathOf(name), bytes]))
   return (request, response, path) => {
     const body = path === HISTORY ? JSON.stringify(recentFigures) : files.get(path)
     if (path === '/ui/') send(response, 307, { Location: '../ui' }, '')
@@ -53,6 +49,19 @@ export async function openStatusPage({ clientUrls, recentFigures }: StatusPageOp
       send(response, 200, headers, body)
     }
   }
+}
+
+/** Returns the names and bytes of the page's files. */
+async function readPage(): Promise<(readonly [string, Buffer])[]> {
+  const embedded = embeddedFiles()
+  const directory = DIRECTORIES.find((path) => embedded?.has(`${path}page.html`) ?? existsSync(`${path}page.html`))
+  if (directory === undefined) throw new Error(`${DIRECTORIES[0]} has no page.html`)
+  if (embedded !== undefined) {
+    const inside = [...embedded].filter(([path]) => path.startsWith(directory))
+    return inside.map(([path, bytes]) => [path.slice(directory.length), bytes])
+  }
+  const names = (await readdir(directory, { recursive: true })).filter((name) => name.includes('.'))
+  return Promise.all(names.map(async (name) => [name, await readFile(directory + name)] as const))
 }
 
 /** Returns the URL path of a file: `page.html` is the status page, `manual/limits.html` a page of the manual. */

@@ -22,6 +22,7 @@ import {
 import { createRequire } from 'node:module'
 import { basename, dirname, join } from 'node:path'
 import { Script } from 'node:vm'
+import { embeddedFiles } from '../../base/index.js'
 import { cacheDirectory, removeOld } from './compiled-code.js'
 
 export type Exports = Readonly<Record<string, unknown>>
@@ -158,22 +159,36 @@ class BorrowedFiles {
 
   /** Returns the file's bytes between two ASCII texts. */
   read(path: string, before = '', after = ''): Buffer {
+    const embedded = embeddedFiles()?.get(path)
+    if (embedded !== undefined) {
+      const bytes = this.#allocate(before, embedded.length, after)
+      bytes.set(embedded, before.length)
+      return bytes
+    }
     const fd = openSync(path, 'r')
     try {
-      const end = before.length + fstatSync(fd).size
-      const memory = new Resizable(end + after.length, { maxByteLength: end + after.length })
-      this.#memories.push(memory)
-      const bytes = Buffer.from(memory)
-      for (let pos = bytes.write(before); pos < end;) {
+      const bytes = this.#allocate(before, fstatSync(fd).size, after)
+      const end = bytes.length - after.length
+      for (let pos = before.length; pos < end;) {
         const sizeBytes = readSync(fd, bytes, pos, end - pos, null)
         if (sizeBytes === 0) throw new Error(`${path} was truncated while it was read`)
         pos += sizeBytes
       }
-      bytes.write(after, end)
       return bytes
     } finally {
       closeSync(fd)
     }
+  }
+
+  /** Returns both texts with room for a file between them. */
+  #allocate(before: string, fileBytes: number, after: string): Buffer {
+    const sizeBytes = before.length + fileBytes + after.length
+    const memory = new Resizable(sizeBytes, { maxByteLength: sizeBytes })
+    this.#memories.push(memory)
+    const bytes = Buffer.from(memory)
+    bytes.write(before)
+    bytes.write(after, sizeBytes - after.length)
+    return bytes
   }
 
   release(): void {

@@ -11,6 +11,7 @@
 import { readFileSync } from 'node:fs'
 import { isAbsolute } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { embeddedFiles } from '../../base/index.js'
 
 const COLUMN_BITS = 12
 const COLUMN_MAX = (1 << COLUMN_BITS) - 1
@@ -44,7 +45,8 @@ const headOf = (error: unknown): string => {
 const openTable = (file: string): PositionTable | undefined => {
   if (!file.startsWith('file:') && !isAbsolute(file)) return undefined
   try {
-    return new PositionTable(readFileSync(`${file.startsWith('file:') ? fileURLToPath(file) : file}.positions`))
+    const path = `${file.startsWith('file:') ? fileURLToPath(file) : file}.positions`
+    return new PositionTable(embeddedFiles()?.get(path) ?? readFileSync(path))
   } catch {
     // Not a file of the bundle.
     return undefined

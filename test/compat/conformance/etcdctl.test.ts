@@ -8,39 +8,17 @@ import type { EtcdctlVersion } from '../../support/etcdctl.js'
 import { QUICK_START } from '../../support/reference-etcd.js'
 import { missing } from '../../support/repository.js'
 import { type Server, subjectKind } from '../../support/server.js'
-import { waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 import { deliberateDifferences } from './allowed-differences.js'
-import { compareSteps, partyDirectory, Party } from './runner.js'
-import type { Topic } from './step.js'
-import { authTopics } from './topics/auth.js'
-import { coordinationTopics } from './topics/coordination.js'
-import { kvTopics } from './topics/kv.js'
-import { leaseTopics } from './topics/lease.js'
-import { maintenanceTopics } from './topics/maintenance.js'
-import { txnTopics } from './topics/txn.js'
-import { watchTopics } from './topics/watch.js'
-
-const topics: readonly Topic[] = [
-  ...kvTopics,
-  ...txnTopics,
-  ...watchTopics,
-  ...leaseTopics,
-  ...maintenanceTopics,
-  ...coordinationTopics,
-  ...authTopics,
-]
+import { compareSteps, partyDirectory, Party, storageVersionSet } from './runner.js'
+import { topics } from './topics/index.js'
 
 const DEFAULT_CLIENTS: readonly EtcdctlVersion[] = ['3.7']
 
 t.setTimeout(14 * 60_000)
 
-/** etcd serves before it has stored this version, which its status and its snapshots show. */
-const storageVersionSet = ({ url }: Server): Promise<unknown> =>
-  waitFor('storage version', async () => {
-    const response = await fetch(`${url}/v3/maintenance/status`, { method: 'POST', body: '{}' })
-    return ((await response.json()) as { storageVersion?: string }).storageVersion === '3.7.0'
-  })
+const statusOf = async ({ url }: Server): Promise<object> =>
+  (await (await fetch(`${url}/v3/maintenance/status`, { method: 'POST', body: '{}' })).json()) as object
 
 let compared = 0
 const used = new Map<string, number>()
@@ -52,7 +30,7 @@ for (const { name, steps, clients = DEFAULT_CLIENTS, flags = [] } of topics) {
     t.test(`${name} (etcdctl ${version})`, { skip }, async (t) => {
       const workbench = new Workbench(t)
       const servers = await workbench.startBoth({ version: '3.7', flags: [...QUICK_START, ...flags] })
-      await Promise.all(Object.values(servers).map(storageVersionSet))
+      await Promise.all(Object.values(servers).map((server) => storageVersionSet(() => statusOf(server))))
       const directory = workbench.directory()
       const party = (side: 'reference' | 'subject'): Party => {
         const own = partyDirectory(directory, side)

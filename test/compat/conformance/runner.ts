@@ -3,7 +3,7 @@ import { join } from 'node:path'
 import { Child } from '../../support/child.js'
 import { etcdctl, EtcdctlSession, type CommandResult, type EtcdctlVersion } from '../../support/etcdctl.js'
 import { mustFindTool } from '../../support/repository.js'
-import type { Server } from '../../support/server.js'
+import { waitFor } from '../../support/wait.js'
 import { deliberateDifferences, translate, type AllowedDifference } from './allowed-differences.js'
 import { inOrder, normalise } from './normalise.js'
 import type { Observation } from './observation.js'
@@ -32,16 +32,31 @@ const PATIENT = ['--dial-timeout=25s', '--command-timeout=25s']
 /** Maximum number of characters of a step's input in its title. */
 const STDIN_SHOWN_MAX = 80
 
+/** The server that etcdctl talks to. */
+export interface Target {
+  readonly endpoint: string
+  /** Flags of etcdctl for the connection. */
+  readonly flags?: readonly string[]
+  /** Texts of the steps, and what stands for them here. */
+  readonly inputs?: ReadonlyMap<string, string>
+  /** Texts of the output that differ between the parties, and their common replacements. */
+  readonly places?: ReadonlyMap<string, string>
+}
+
+/** etcd serves before it has stored this version, which its status and its snapshots show. */
+export const storageVersionSet = (status: () => Promise<object>): Promise<unknown> =>
+  waitFor('storage version', async () => Reflect.get(await status(), 'storageVersion') === '3.7.0')
+
 /** One server with the values saved by its steps. */
 export class Party {
-  readonly #server: Server
+  readonly #server: Target
   readonly #version: EtcdctlVersion
   readonly #directory: string
   readonly #saved = new Map<string, string>()
   #firstGrantMs: number | undefined
 
   /** `directory` is for files that steps write as $DIRECTORY/name. */
-  constructor(server: Server, version: EtcdctlVersion, directory: string) {
+  constructor(server: Target, version: EtcdctlVersion, directory: string) {
     this.#server = server
     this.#version = version
     this.#directory = directory
@@ -52,7 +67,7 @@ export class Party {
     if (run.includes('lease grant')) this.#firstGrantMs ??= performance.now()
     const result =
       tool === undefined
-        ? await etcdctl(this.#server.endpoint, [...PATIENT, ...words], {
+        ? await etcdctl(this.#server.endpoint, [...this.#flags, ...words], {
             version: this.#version,
             ...(stdin === undefined ? {} : { stdin }),
           })
@@ -69,7 +84,7 @@ export class Party {
   }
 
   async startSession({ session, say = [] }: Session): Promise<EtcdctlSession> {
-    const running = new EtcdctlSession(this.#server.endpoint, [...PATIENT, ...this.#words(session)], this.#version)
+    const running = new EtcdctlSession(this.#server.endpoint, [...this.#flags, ...this.#words(session)], this.#version)
     for (const [line, until] of say) {
       running.say(line)
       await running.expect(until, SESSION_TIMEOUT_MS)
@@ -87,8 +102,13 @@ export class Party {
     }
   }
 
+  get #flags(): string[] {
+    return [...PATIENT, ...(this.#server.flags ?? [])]
+  }
+
   #words(text: string): string[] {
-    const replaced = text.replace(/\$([A-Z]+)\b/g, (_, name: string) => {
+    const own = [...(this.#server.inputs ?? [])].reduce((all, [from, to]) => all.replaceAll(from, to), text)
+    const replaced = own.replace(/\$([A-Z]+)\b/g, (_, name: string) => {
       if (name === 'DIRECTORY') return this.#directory
       if (name === 'ENDPOINT') return this.#server.endpoint
       const value = this.#saved.get(name)
@@ -107,6 +127,7 @@ export class Party {
     const places = new Map([
       [this.#server.endpoint, '<endpoint>'],
       [this.#directory, '<directory>'],
+      ...(this.#server.places ?? []),
     ])
     const names = { places, saved: this.#saved, firstGrantMs: this.#firstGrantMs }
     return {

@@ -3,8 +3,8 @@
 import { execFileSync } from 'node:child_process'
 import { cpSync, readFileSync, readdirSync, symlinkSync } from 'node:fs'
 import { join } from 'node:path'
-import { Ajv } from 'ajv'
 import t from 'tap'
+import { cycloneDxErrors } from '../../support/cyclonedx.js'
 import { repositoryRoot } from '../../support/repository.js'
 import { Workbench } from '../../support/workbench.js'
 
@@ -36,16 +36,6 @@ const bundledPackages = (directory: string): string[] => {
   return distinct(distinct(paths).map((path) => label(JSON.parse(read(path, 'package.json')) as Manifest)))
 }
 
-/** Returns an official schema. The package is installed only for these files. */
-const schema = (name: string): object =>
-  JSON.parse(read('node_modules/@cyclonedx/cyclonedx-library/res/schema', `${name}.SNAPSHOT.schema.json`)) as object
-
-const ajv = new Ajv({ strict: false, validateFormats: false })
-for (const name of ['spdx', 'jsf-0.82']) {
-  ajv.addSchema(schema(name), `http://cyclonedx.org/schema/${name}.SNAPSHOT.schema.json`)
-}
-const isCycloneDx = ajv.compile(schema('bom-1.6'))
-
 const { packages } = JSON.parse(read('package-lock.json')) as {
   packages: Record<string, { version: string; dev?: boolean }>
 }
@@ -61,7 +51,7 @@ for (const [directory, manifest, installed] of [
 
   t.test(`${directory}: the SBOM lists exactly the bundled packages and the runtime dependencies`, async (t) => {
     const text = read(directory, 'sbom.cdx.json')
-    t.ok(isCycloneDx(JSON.parse(text)), ajv.errorsText(isCycloneDx.errors))
+    t.same(cycloneDxErrors(JSON.parse(text)), [])
     const { metadata, components } = JSON.parse(text) as Sbom
     t.equal(label(metadata.component), label(JSON.parse(read(manifest)) as Manifest))
     t.same(components.map(label).sort(), distinct([...bundled, ...installed]))
