@@ -12,7 +12,7 @@ const MACHINES = {
   arm64: { name: 'aarch64', linker: '/lib/ld-linux-aarch64.so.1' },
 } as const
 const GLIBC = ['libc.so.6', 'libdl.so.2', 'libm.so.6', 'libpthread.so.0', 'librt.so.1']
-const LIBRARIES = [...GLIBC, 'libgcc_s.so.1', 'libstdc++.so.6']
+export const LIBRARIES = [...GLIBC, 'libgcc_s.so.1', 'libstdc++.so.6']
 
 /** Runs in new namespaces. `$0` is the root; `$1` and `$2` are lists of writable and of read-only directories. */
 const SETUP = `set -e

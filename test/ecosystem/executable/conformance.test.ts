@@ -29,29 +29,29 @@ t.setTimeout(25 * 60_000)
 const shared = new Workbench(t)
 const system = new BareSystem(shared, archivesUnderTest(shared), ownArchitecture)
 const lab = shared.own(new CertificateLab())
-  const { flags: tlsFlags = [], ...secure } = secured(lab, { size: 3 })
-  for (const { name, steps, flags = [] } of topics) {
-    if (!name.includes(process.env['TOPIC'] ?? '')) continue
-    t.test(name, { timeout: 5 * 60_000 }, async (t) => {
-      const workbench = new Workbench(t)
-      const options = { ...secure, flags: [...tlsFlags, ...FLAGS, ...flags] }
-      const directory = workbench.directory()
-      const command = system.command('etcd', { writable: [directory], readOnly: [lab.directory] })
-      const clusters = await Promise.all([
-        start(workbench, { ...options, kind: 'reference', version: '3.7' }),
-        start(workbench, { ...options, directory }, command),
-      ])
-      const term = Math.max(...(await Promise.all(clusters.map(termOf)))) + 2
-      await Promise.all(clusters.map((cluster) => leadFirst(cluster, term)))
-      const files = workbench.directory()
-      const [reference, subject] = await Promise.all(
-        clusters.map((cluster) => partyOf(cluster, lab, partyDirectory(files, cluster.options.kind))),
-      )
-      for await (const step of compareSteps(steps, reference!, subject!, true)) {
-        t.same(step.found, step.expected, `etcdctl ${step.title}`)
-      }
-    })
-  }
+const { flags: tlsFlags = [], ...secure } = secured(lab, { size: 3 })
+for (const { name, steps, flags = [] } of topics) {
+  if (!name.includes(process.env['TOPIC'] ?? '')) continue
+  t.test(name, { timeout: 5 * 60_000 }, async (t) => {
+    const workbench = new Workbench(t)
+    const options = { ...secure, flags: [...tlsFlags, ...FLAGS, ...flags] }
+    const directory = workbench.directory()
+    const command = system.command('etcd', { writable: [directory], readOnly: [lab.directory] })
+    const clusters = await Promise.all([
+      start(workbench, { ...options, kind: 'reference', version: '3.7' }),
+      start(workbench, { ...options, directory }, command),
+    ])
+    const term = Math.max(...(await Promise.all(clusters.map(termOf)))) + 2
+    await Promise.all(clusters.map((cluster) => leadFirst(cluster, term)))
+    const files = workbench.directory()
+    const [reference, subject] = await Promise.all(
+      clusters.map((cluster) => partyOf(cluster, lab, partyDirectory(files, cluster.options.kind))),
+    )
+    for await (const step of compareSteps(steps, reference!, subject!, true)) {
+      t.same(step.found, step.expected, `etcdctl ${step.title}`)
+    }
+  })
+}
 
 async function start(
   workbench: Workbench,
@@ -98,7 +98,11 @@ async function partyOf({ members }: Cluster, lab: CertificateLab, directory: str
     [NAMED_MEMBER.peerUrl, first.peerUrl],
     [NAMED_MEMBER.id, hex(await first.id())],
   ])
-  const flags = [`--cacert=${lab.path('ca.crt')}`, `--cert=${lab.path('client.crt')}`, `--key=${lab.path('client.key')}`]
+  const flags = [
+    `--cacert=${lab.path('ca.crt')}`,
+    `--cert=${lab.path('client.crt')}`,
+    `--key=${lab.path('client.key')}`,
+  ]
   mkdirSync(directory)
   return new Party({ endpoint: first.endpoint, flags, inputs, places }, '3.7', directory)
 }

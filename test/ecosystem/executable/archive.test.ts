@@ -1,0 +1,95 @@
+// The archives as users download them: their files, the checksums, the SBOM, and the manual's installation.
+import { execFileSync, spawnSync } from 'node:child_process'
+import { copyFileSync, mkdirSync, readFileSync, readdirSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import t from 'tap'
+import { example } from '../../docs/examples.js'
+import { cycloneDxErrors } from '../../support/cyclonedx.js'
+import { Workbench } from '../../support/workbench.js'
+import {
+  ARCHITECTURES,
+  archiveName,
+  archivesUnderTest,
+  buildArchives,
+  ownArchitecture,
+  unpack,
+  version,
+} from './archives.js'
+import { LIBRARIES } from './bare-system.js'
+
+/** The manual states it. */
+const GLIBC_MINOR_MAX = 28
+
+t.setTimeout(20 * 60_000)
+
+const workbench = new Workbench(t)
+const archives = archivesUnderTest(workbench)
+
+for (const arch of ARCHITECTURES) {
+  t.test(`linux-${arch}: the archive has the program, its licences and its SBOM`, async (t) => {
+    const directory = workbench.directory()
+    unpack(archives, arch, directory)
+    t.strictSame(readdirSync(directory).sort(), [
+      ...['LICENSE', 'NOTICE', 'THIRD-PARTY-LICENSES.txt'],
+      ...['etcd', 'etcd-backup.service', 'etcd.service', 'quorate', 'sbom.cdx.json'],
+    ])
+
+    const elf = execFileSync('readelf', ['--file-header', '--dynamic', '--version-info', join(directory, 'etcd')], {
+      encoding: 'utf8',
+    })
+    t.match(elf, arch === 'x64' ? /Machine:.*X86-64/ : /Machine:.*AArch64/)
+    const needed = [...elf.matchAll(/\(NEEDED\).*\[(.*)\]/g)].map(([, name]) => name!)
+    t.ok(needed.includes('libc.so.6'))
+    t.strictSame(
+      needed.filter((name) => !LIBRARIES.includes(name) && !name.startsWith('ld-linux')),
+      [],
+      'no other library, such as libatomic',
+    )
+    t.equal(Math.max(...[...elf.matchAll(/GLIBC_2\.(\d+)/g)].map(([, minor]) => Number(minor))), GLIBC_MINOR_MAX)
+
+    const sbom = JSON.parse(readFileSync(join(directory, 'sbom.cdx.json'), 'utf8')) as {
+      components: { name: string }[]
+    }
+    t.strictSame(cycloneDxErrors(sbom), [])
+    const names = sbom.components.map(({ name }) => name)
+    for (const name of ['node', 'classic-level', '@grpc/grpc-js']) t.ok(names.includes(name), name)
+    t.strictSame(names.filter((name) => /^@node-rs\/\w+-/.test(name)).sort(), [
+      `@node-rs/bcrypt-linux-${arch}-gnu`,
+      `@node-rs/crc32-linux-${arch}-gnu`,
+    ])
+    const licences = readFileSync(join(directory, 'THIRD-PARTY-LICENSES.txt'), 'utf8')
+    for (const text of ['Node.js is licensed', 'The LevelDB Authors', '@grpc/grpc-js', '@node-rs/bcrypt']) {
+      t.ok(licences.includes(text), text)
+    }
+  })
+}
+
+t.test('a second build gives the same bytes', async (t) => {
+  const again = buildArchives(workbench)
+  for (const name of ARCHITECTURES.map(archiveName)) {
+    t.ok(readFileSync(join(again, name)).equals(readFileSync(join(archives, name))), name)
+  }
+})
+
+/** Runs the manual's commands in `downloads`, with `prefix` for /usr/local. */
+const install = (downloads: string, prefix: string) => {
+  const commands = example('docs/getting-started.md', 'sha256sum')
+    .replaceAll('linux-x64', `linux-${ownArchitecture}`)
+    .replaceAll('/usr/local', prefix)
+    .replaceAll('sudo ', '')
+  mkdirSync(join(prefix, 'bin'))
+  const env = { PATH: `${prefix}/bin:/usr/bin:/bin` }
+  return spawnSync('sh', ['-ec', commands], { cwd: downloads, env, encoding: 'utf8' })
+}
+
+t.test('docs/getting-started.md installs the archive, and refuses a damaged one', async (t) => {
+  const [downloads, prefix, name] = [workbench.directory(), workbench.directory(), archiveName(ownArchitecture)]
+  for (const file of ['SHA256SUMS', name]) copyFileSync(join(archives, file), join(downloads, file))
+  const { status, stdout, stderr } = install(downloads, prefix)
+  t.equal(status, 0, stderr)
+  t.match(stdout, new RegExp(`^quorate.*${version}`, 'm'))
+  t.match(execFileSync(join(prefix, 'bin/etcd'), ['--version'], { env: {} }).toString(), /^etcd Version: 3\.7/)
+
+  writeFileSync(join(downloads, name), '\0', { flag: 'a' })
+  t.match(install(downloads, workbench.directory()), { status: 1, stdout: `${name}: FAILED` })
+})
