@@ -1,11 +1,12 @@
 #!/usr/bin/env bash
 # Installs programs that operators run with etcd into .reference/:
-#   prometheus   the server
-#   promtool     its tool that tests alert rules
-#   patroni      the Python package; it needs Debian's python3-etcd, python3-psycopg2 and others, and PostgreSQL
-#   mixin        etcd's own alert rules and dashboard (contrib/mixin of its source) as alerts.json and dashboard.json
-# The first three are unpacked from Debian's packages, since an installation would start services.
-#   scripts/operator-tools.sh [prometheus|promtool|patroni|mixin]...      default: all
+#   prometheus       the server
+#   promtool         its tool that tests alert rules
+#   patroni          the Python package; it needs Debian's python3-etcd, python3-psycopg2 and others, and PostgreSQL
+#   docker-registry  a registry of images and charts
+#   mixin            etcd's own alert rules and dashboard (contrib/mixin of its source) as alerts.json and dashboard.json
+# All but the last are unpacked from Debian's packages, since an installation would start services.
+#   scripts/operator-tools.sh [prometheus|promtool|patroni|docker-registry|mixin]...      default: all
 # Exits at the first failure; suites that need the tool are then skipped.
 set -euo pipefail
 scripts=$(cd "$(dirname "$0")" && pwd)
@@ -29,6 +30,10 @@ fetch() {
       unpack prometheus
       mkdir -p "$work/new" && cp "$work/prometheus/usr/bin/$1" "$work/new/"
       ;;
+    docker-registry)
+      unpack "$1"
+      mkdir -p "$work/new" && cp "$work/$1/usr/bin/$1" "$work/new/"
+      ;;
     patroni)
       unpack patroni
       mkdir -p "$work/new" && cp -r "$work/patroni/usr/lib/python3/dist-packages/patroni" "$work/new/"
@@ -49,6 +54,6 @@ fetch() {
   mkdir -p "$root" && mv "$work/new" "$dir"
 }
 
-[ $# -gt 0 ] || set -- prometheus promtool patroni mixin
+[ $# -gt 0 ] || set -- prometheus promtool patroni docker-registry mixin
 command -v apt-get >/dev/null || { echo "operator-tools: apt-get is missing" >&2; exit 1; }
 for tool in "$@"; do fetch "$tool"; done

@@ -16,6 +16,7 @@ const SCRIPTS = {
   actionlint: 'scripts/actionlint.sh',
   bun: 'scripts/runtimes.sh',
   deno: 'scripts/runtimes.sh',
+  'docker-registry': 'scripts/operator-tools.sh',
   h2spec: 'scripts/h2spec.sh',
   helm: 'scripts/kubernetes.sh',
   'kube-apiserver': 'scripts/kubernetes.sh',

@@ -25,6 +25,7 @@ const NEEDS = {
   'monitoring/alerts': ['promtool', 'helm'],
   'monitoring/': ['prometheus', 'mixin'],
   'patroni/': ['patroni', 'initdb'],
+  'publishing/': ['container engine', 'docker-registry', 'helm', 'etcdctl', 'etcdutl', 'openssl'],
 }
 /** Files that measure time or need the whole machine run alone. */
 const ALONE = ['floods/', 'kubernetes/', 'kubernetes-node/', 'load/', 'patroni/']
@@ -32,6 +33,7 @@ const ALONE = ['floods/', 'kubernetes/', 'kubernetes-node/', 'load/', 'patroni/'
 const LONG = [
   'containers/',
   'executable/',
+  'publishing/',
   'sim/',
   'crash/kill',
   'crash/start-crash',
@@ -74,7 +76,7 @@ const SMOKE = [
 const QUICK_SIMULATIONS = ['sim/client.test', 'sim/cluster/']
 
 /** Files that only `npm run test:all` runs, besides the group `stress`. They need containers or a whole machine. */
-const OUTSIDE_GATE = ['containers/', 'executable/', 'kubernetes/', 'kubernetes-node/', 'patroni/']
+const OUTSIDE_GATE = ['containers/', 'executable/', 'kubernetes/', 'kubernetes-node/', 'patroni/', 'publishing/']
 
 const testDirectory = join('dist-test', 'test')
 

@@ -3,6 +3,7 @@ import { spawnSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { Child, cleanEnvironment, type Exit } from '../../support/child.js'
+import { mustFindTool, repositoryRoot } from '../../support/repository.js'
 import { waitFor } from '../../support/wait.js'
 import type { Workbench } from '../../support/workbench.js'
 
@@ -69,6 +70,15 @@ export class Engine {
     })
     if (!daemon.running) throw new Error(`dockerd ended: ${daemon.stderr.trim().split('\n').at(-1)}`)
     return engine
+  }
+
+  /** An engine that the test started cannot pull the base images of the Dockerfile, and gets stand-ins. */
+  provideBaseImages(): void {
+    if (!this.isOwn) return
+    const script = join(repositoryRoot, 'test/ecosystem/containers/base-image.sh')
+    const programs = [process.execPath, mustFindTool('etcdctl'), mustFindTool('etcdutl')]
+    const { status, stderr } = spawnSync(script, programs, { env: this.env, encoding: 'utf8' })
+    if (status !== 0) throw new Error(`no stand-in for the base images: ${stderr}`)
   }
 
   async run(program: string, ...args: readonly string[]): Promise<Output> {

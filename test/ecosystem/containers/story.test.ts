@@ -1,12 +1,11 @@
 // The image and docker-compose.yml with a real engine, as one story: each step continues from the one before.
-import { spawnSync } from 'node:child_process'
 import { chownSync, copyFileSync, mkdirSync } from 'node:fs'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
 import { example } from '../../docs/examples.js'
 import { HEALTHY } from '../../docs/machine.js'
 import { type CommandResult, etcdctl } from '../../support/etcdctl.js'
-import { mustFindTool, repositoryRoot } from '../../support/repository.js'
+import { repositoryRoot } from '../../support/repository.js'
 import { delay, waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 import { Engine } from './engine.js'
@@ -36,7 +35,7 @@ async function story(engine: Engine): Promise<void> {
   const stateOf = async (service: Service): Promise<string> =>
     project.inspect(service, 'print .State.Status " " .State.ExitCode')
 
-  if (engine.isOwn) standIn(engine)
+  engine.provideBaseImages()
 
   await step('docs/operating/containers.md: one member', async (t) => {
     if (engine.isOwn) await engine.docker('network', 'create', project.lone)
@@ -183,14 +182,6 @@ async function story(engine: Engine): Promise<void> {
 interface Image {
   readonly Size: number
   readonly Config: Readonly<Record<string, unknown>>
-}
-
-/** The engine started here cannot pull images, since it has no network access. */
-function standIn(engine: Engine): void {
-  const script = join(repositoryRoot, 'test/ecosystem/containers/base-image.sh')
-  const programs = [process.execPath, mustFindTool('etcdctl'), mustFindTool('etcdutl')]
-  const { status, stderr } = spawnSync(script, programs, { env: engine.env, encoding: 'utf8' })
-  if (status !== 0) throw new Error(`no stand-in for the base images: ${stderr}`)
 }
 
 async function must(command: Promise<CommandResult>): Promise<CommandResult> {

@@ -1,0 +1,65 @@
+// Registries on 127.0.0.1 that end with the test.
+import { once } from 'node:events'
+import { writeFileSync } from 'node:fs'
+import { createServer } from 'node:http'
+import type { AddressInfo } from 'node:net'
+import { join } from 'node:path'
+import { json } from 'node:stream/consumers'
+import type { CertificateLab } from '#support/net/tls/certificates.js'
+import { freePort, isListening } from '../../support/ports.js'
+import { mustFindTool } from '../../support/repository.js'
+import { waitFor } from '../../support/wait.js'
+import type { Workbench } from '../../support/workbench.js'
+
+/** Starts the registry of the project Distribution, with a certificate of `ca.crt`. Returns host:port. */
+export async function startImageRegistry(workbench: Workbench, lab: CertificateLab): Promise<string> {
+  lab.createCa('ca')
+  lab.certificate('ca', 'registry')
+  const [directory, port] = [workbench.directory(), await freePort()]
+  const tls = { certificate: lab.path('registry.crt'), key: lab.path('registry.key') }
+  const storage = { filesystem: { rootdirectory: directory } }
+  const config = join(directory, 'config.yml')
+  writeFileSync(config, JSON.stringify({ version: '0.1', storage, http: { addr: `127.0.0.1:${port}`, tls } }))
+  const child = workbench.spawn(mustFindTool('docker-registry'), ['serve', config])
+  await waitFor('the registry', () => isListening(port), { detail: () => child.stderr })
+  return `127.0.0.1:${port}`
+}
+
+interface Publication {
+  readonly _attachments: Readonly<Record<string, { readonly data: string }>>
+}
+
+/** A mock of npm's registry, which takes each package once. */
+export class PackageRegistry {
+  readonly #published = new Map<string, Publication>()
+  /** Name of a package that it refuses. */
+  refused: string | undefined
+  readonly #server = createServer((request, response) => {
+    const name = request.url!.slice(1)
+    const known = this.#published.get(name)
+    const respond = (status: number, body = {}): void => {
+      response.writeHead(status, { 'content-type': 'application/json' }).end(JSON.stringify(body))
+    }
+    if (request.method !== 'PUT') return respond(known === undefined ? 404 : 200, known)
+    void json(request).then((body) => {
+      if (known !== undefined || name === this.refused) return respond(403)
+      this.#published.set(name, body as Publication)
+      respond(201)
+    })
+  })
+
+  /** Returns the URL. */
+  async open(): Promise<string> {
+    await once(this.#server.listen(0, '127.0.0.1'), 'listening')
+    return `http://127.0.0.1:${(this.#server.address() as AddressInfo).port}/`
+  }
+
+  tarballOf(name: string): Buffer | undefined {
+    const [attachment] = Object.values(this.#published.get(name)?._attachments ?? {})
+    return attachment && Buffer.from(attachment.data, 'base64')
+  }
+
+  close(): void {
+    this.#server.close()
+  }
+}

@@ -1,0 +1,143 @@
+// The steps of scripts/release.sh in their order, with registries of this test.
+import { execFileSync } from 'node:child_process'
+import { copyFileSync, mkdirSync, readFileSync, readdirSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import t from 'tap'
+import { CertificateLab } from '#support/net/tls/certificates.js'
+import { example } from '../../docs/examples.js'
+import { cleanEnvironment } from '../../support/child.js'
+import { mustFindTool, repositoryRoot } from '../../support/repository.js'
+import { Workbench } from '../../support/workbench.js'
+import { Engine } from '../containers/engine.js'
+import { ARCHITECTURES, archiveName, version } from '../executable/archives.js'
+import { PackageRegistry, startImageRegistry } from './registries.js'
+
+const LONG = { timeout: 20 * 60_000 }
+t.setTimeout(50 * 60_000)
+
+const workbench = new Workbench(t)
+const lab = workbench.own(new CertificateLab())
+const files = workbench.directory()
+const imageRegistry = `${await startImageRegistry(workbench, lab)}/team`
+
+type Variables = Readonly<Record<string, string | undefined>>
+/** Has no registry and no login of the person who runs the test. */
+const home = workbench.directory()
+const isolated = { PATH: process.env['PATH'], HOME: home, RELEASE_DIR: files, SSL_CERT_FILE: lab.path('ca.crt') }
+/** For steps that download from npm's registry, and publish nothing. */
+const downloading = { ...cleanEnvironment(), NODE_EXTRA_CA_CERTS: process.env['NODE_EXTRA_CA_CERTS'] }
+
+async function run(program: string, args: readonly string[], variables: Variables, cwd = repositoryRoot) {
+  const entries = Object.entries(variables).filter((pair): pair is [string, string] => pair[1] !== undefined)
+  const child = workbench.spawn(program, args, { cwd, env: Object.fromEntries(entries) })
+  child.endInput()
+  return { code: (await child.exited).code, stdout: child.stdout, stderr: child.stderr }
+}
+async function must(...args: Parameters<typeof run>): Promise<string> {
+  const { code, stdout, stderr } = await run(...args)
+  if (code !== 0) throw new Error(`${args[1].join(' ')}: code ${code}\n${(stdout + stderr).slice(-4000)}`)
+  return stdout
+}
+const RELEASE = 'scripts/release.sh'
+
+await t.test('check wants the tag of this commit and version, a clean clone and a date', LONG, async (t) => {
+  const clone = workbench.directory()
+  mkdirSync(join(clone, 'scripts'))
+  for (const path of [RELEASE, 'package.json']) copyFileSync(join(repositoryRoot, path), join(clone, path))
+  const git = (...args: string[]) =>
+    must('git', ['-c', 'user.name=a', '-c', 'user.email=a@example.com', ...args], isolated, clone)
+  const tag = `v${version}`
+  const check = (name = tag) => run(RELEASE, ['check', name], isolated, clone)
+  writeFileSync(join(clone, 'CHANGELOG.md'), `## ${version} (unreleased)\n`)
+  await git('init')
+  await git('add', '.')
+  await git('commit', '--message=first')
+  await git('tag', '--annotate', '--message=release', tag)
+  t.match(await check('v0.0.1'), { code: 1, stderr: `must be ${tag}` })
+  t.match(await check(), { code: 1, stderr: 'CHANGELOG.md' })
+  writeFileSync(join(clone, 'CHANGELOG.md'), `## ${version} (2026-01-31)\n`)
+  t.match(await check(), { code: 1, stderr: 'uncommitted' })
+  await git('commit', '--all', '--message=second')
+  t.match(await check(), { code: 1, stderr: 'does not name this commit' })
+  await git('tag', '--force', '--annotate', '--message=release', tag)
+  t.match(await check(), { code: 0 })
+})
+
+await t.test('no registry has a default', LONG, async (t) => {
+  for (const step of ['publish-image', 'publish-chart', 'publish-packages']) {
+    t.match(await run(RELEASE, [step], isolated), { code: 1, stderr: /^release: set \w+_REGISTRY\n$/ }, step)
+  }
+})
+
+await t.test('build writes all files with their checksums', LONG, async (t) => {
+  await must(RELEASE, ['build'], { ...downloading, RELEASE_DIR: files, IMAGE_REGISTRY: imageRegistry })
+  const names = [
+    ...ARCHITECTURES.map(archiveName),
+    ...['', 'client-', 'chart-'].map((n) => `quorate-${n}${version}.tgz`),
+  ]
+  t.strictSame(readdirSync(files).sort(), ['SHA256SUMS', ...names].sort())
+  t.equal(await must('sha256sum', ['--check', 'SHA256SUMS'], isolated, files), names.map((n) => `${n}: OK\n`).join(''))
+})
+
+await t.test('docs/getting-started.md installs the package beside etcd', LONG, async (t) => {
+  const [prefix, other] = [workbench.directory(), workbench.directory()]
+  const etcd = join(prefix, 'bin/etcd')
+  mkdirSync(join(prefix, 'bin'))
+  writeFileSync(etcd, 'the old etcd')
+  const commands = example('docs/getting-started.md', 'sudo npm install').replaceAll('sudo ', '')
+  const inPrefixes = (own: string): string => commands.replaceAll('/usr/local', prefix).replaceAll('/opt/quorate', own)
+  t.match(await run('sh', ['-ec', inPrefixes(prefix)], downloading, files), { code: 1, stderr: 'EEXIST' })
+  await must('sh', ['-ec', inPrefixes(other)], downloading, files)
+  t.match(await must(join(prefix, 'bin/quorate'), ['version'], isolated), version)
+  t.match(await must(join(other, 'bin/etcd'), ['--version'], isolated), /^etcd Version: /)
+  t.equal(readFileSync(etcd, 'utf8'), 'the old etcd')
+})
+
+await t.test('publish-packages sends both packages, and continues after a failure', LONG, async (t) => {
+  const registry = workbench.own(new PackageRegistry())
+  const url = await registry.open()
+  writeFileSync(join(home, '.npmrc'), `${url.slice('http:'.length)}:_authToken=test\nupdate-notifier=false\n`)
+  const variables = { ...isolated, NPM_REGISTRY: url }
+  registry.refused = 'quorate'
+  t.match(await run(RELEASE, ['publish-packages'], variables), { code: 1, stderr: 'E403' })
+  t.ok(registry.tarballOf('quorate-client'))
+  registry.refused = undefined
+  await must(RELEASE, ['publish-packages'], variables)
+  for (const name of ['quorate', 'quorate-client']) {
+    t.ok(registry.tarballOf(name)?.equals(readFileSync(join(files, `${name}-${version}.tgz`))), name)
+  }
+})
+
+await t.test('publish-chart pushes a chart that names the published image', LONG, async (t) => {
+  await must(RELEASE, ['publish-chart'], { ...isolated, IMAGE_REGISTRY: imageRegistry })
+  const args = ['template', 'etcd', `oci://${imageRegistry}/charts/quorate`, '--version', version]
+  t.match(await must(mustFindTool('helm'), args, isolated), `${imageRegistry}/quorate:${version}`)
+})
+
+await t.test('image builds and tries the image; publish-image gives both architectures one name', LONG, async (t) => {
+  const engine = await Engine.open(workbench)
+  engine.provideBaseImages()
+  const variables = { ...isolated, DOCKER_HOST: engine.env['DOCKER_HOST'], IMAGE_REGISTRY: imageRegistry }
+  await must(RELEASE, ['image', ...(engine.isOwn ? ['--network=host'] : [])], { ...engine.env, RELEASE_DIR: files })
+  const [own, other] = process.arch === 'x64' ? ['amd64', 'arm64'] : ['arm64', 'amd64']
+  t.match(await run(RELEASE, ['publish-image'], variables), { code: 1, stderr: `${other}.tar` })
+
+  // Another machine builds the other image. One without a program stands for it.
+  const [layer, standIn] = [join(workbench.directory(), 'layer.tar'), `quorate:${version}-${other}`]
+  execFileSync('tar', ['-cf', layer, '-C', repositoryRoot, 'LICENSE'])
+  await engine.docker('import', `--platform=linux/${other}`, layer, standIn)
+  await engine.docker('save', '--output', join(files, `images/${other}.tar`), standIn)
+  await must(RELEASE, ['publish-image'], variables)
+
+  const name = `${imageRegistry}/quorate:${version}`
+  const { manifests } = JSON.parse(await must('docker', ['manifest', 'inspect', name], variables)) as {
+    manifests: { platform: { os: string; architecture: string } }[]
+  }
+  t.strictSame(manifests.map(({ platform }) => `${platform.os}/${platform.architecture}`).sort(), [
+    'linux/amd64',
+    'linux/arm64',
+  ])
+  t.match(await engine.docker('run', '--rm', '--network=none', name, 'quorate', 'version'), version)
+  const tags = [name, ...[own, other].map((arch) => `${name}-${arch}`)]
+  await engine.docker('rmi', ...tags, ...[own, other, 'release'].map((each) => `quorate:${version}-${each}`))
+})
