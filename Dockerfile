@@ -25,15 +25,15 @@ RUN cp /src/package-lock.json . \
   && npm ci --omit=dev --ignore-scripts --no-audit --no-fund \
   && npm rebuild --global --prefix /opt/quorate --ignore-scripts quorate
 # Node.js 26 links libatomic (Debian's libatomic1), which its image has and the system's lacks.
-RUN mkdir /opt/libraries \
-  && for file in /usr/lib/*/libatomic.so.1; do [ ! -e "$file" ] || install -D -m 0644 "$file" "/opt/libraries$file"; done
+# The licence keeps the directory from being empty: after a COPY that changes nothing, Docker's legacy builder can fail.
+RUN install -D -m 0644 /usr/local/LICENSE /opt/system/usr/local/share/doc/node/LICENSE \
+  && for file in /usr/lib/*/libatomic.so.1; do [ ! -e "$file" ] || install -D -m 0644 "$file" "/opt/system$file"; done
 
 # Debian, etcd's tools, Node.js without its package manager, and the package, which includes NOTICE and the SBOM.
 FROM ${SYSTEM_IMAGE}
 COPY --from=etcd /usr/local/bin/etcdctl /usr/local/bin/etcdutl /usr/local/bin/
-COPY --from=build /opt/libraries /
+COPY --from=build /opt/system /
 COPY --from=build /usr/local/bin/node /usr/local/bin/node
-COPY --from=build /usr/local/LICENSE /usr/local/share/doc/node/LICENSE
 COPY --from=build /opt/quorate /usr/local
 # Compiled code beside the server's script serves every user from the first start on, also on a read-only file system.
 RUN XDG_CACHE_HOME=/tmp etcd --version \
