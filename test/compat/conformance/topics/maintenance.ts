@@ -41,7 +41,8 @@ export const maintenanceTopics: readonly Topic[] = [
       'endpoint health',
       'endpoint health -w json',
       'endpoint health -w table',
-      'endpoint health --cluster',
+      // etcdctl asks all members at once, and prints the responses as they arrive.
+      { run: 'endpoint health --cluster', anyOrder: true },
       'endpoint hashkv',
       'endpoint hashkv -w json',
       'endpoint hashkv -w fields',
