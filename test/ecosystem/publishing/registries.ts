@@ -2,8 +2,9 @@
 import { once } from 'node:events'
 import { writeFileSync } from 'node:fs'
 import { createServer } from 'node:http'
-import type { AddressInfo } from 'node:net'
+import { type AddressInfo, connect, createServer as createTcpServer } from 'node:net'
 import { join } from 'node:path'
+import { pipeline } from 'node:stream'
 import { json } from 'node:stream/consumers'
 import type { CertificateLab } from '#support/net/tls/certificates.js'
 import { freePort, isListening } from '../../support/ports.js'
@@ -11,18 +12,38 @@ import { mustFindTool } from '../../support/repository.js'
 import { waitFor } from '../../support/wait.js'
 import type { Workbench } from '../../support/workbench.js'
 
-/** Starts the registry of the project Distribution, with a certificate of `ca.crt`. Returns host:port. */
+const TLS_HANDSHAKE = 22
+
+/**
+ * Starts the registry of the project Distribution, with a certificate of `ca.crt`, and returns host:port. The port also
+ * serves plain HTTP: on a loopback address `docker manifest` reads with TLS, but writes without.
+ */
 export async function startImageRegistry(workbench: Workbench, lab: CertificateLab): Promise<string> {
   lab.createCa('ca')
   lab.certificate('ca', 'registry')
-  const [directory, port] = [workbench.directory(), await freePort()]
-  const tls = { certificate: lab.path('registry.crt'), key: lab.path('registry.key') }
-  const storage = { filesystem: { rootdirectory: directory } }
-  const config = join(directory, 'config.yml')
-  writeFileSync(config, JSON.stringify({ version: '0.1', storage, http: { addr: `127.0.0.1:${port}`, tls } }))
-  const child = workbench.spawn(mustFindTool('docker-registry'), ['serve', config])
-  await waitFor('the registry', () => isListening(port), { detail: () => child.stderr })
-  return `127.0.0.1:${port}`
+  const directory = workbench.directory()
+  const start = async (tls: object): Promise<number> => {
+    const port = await freePort()
+    const config = join(directory, `${port}.yml`)
+    const storage = { filesystem: { rootdirectory: directory } }
+    writeFileSync(config, JSON.stringify({ version: '0.1', storage, http: { addr: `127.0.0.1:${port}`, tls } }))
+    const child = workbench.spawn(mustFindTool('docker-registry'), ['serve', config])
+    await waitFor('the registry', () => isListening(port), { detail: () => child.stderr })
+    return port
+  }
+  const plain = await start({})
+  const secure = await start({ certificate: lab.path('registry.crt'), key: lab.path('registry.key') })
+  const front = createTcpServer((socket) => {
+    // A client that leaves reports its own failure.
+    socket.on('error', () => socket.destroy())
+    socket.once('data', (first) => {
+      const behind = connect(first[0] === TLS_HANDSHAKE ? secure : plain, '127.0.0.1')
+      behind.write(first)
+      pipeline(socket, behind, socket, () => socket.destroy())
+    })
+  })
+  await once(workbench.own(front).listen(0, '127.0.0.1'), 'listening')
+  return `127.0.0.1:${(front.address() as AddressInfo).port}`
 }
 
 interface Publication {
