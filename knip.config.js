@@ -13,7 +13,7 @@ export default {
     // Programs that tests and benchmarks start by their path.
     'bench/support/{load-keys,counted-member}.mjs',
     'scripts/coverage/record.cjs',
-    'scripts/dist/start.cjs',
+    'scripts/executable/start.cjs',
     'scripts/test/current-tap.mjs',
     'test/integration/embed/{rounds,client-rounds}.ts',
     'test/stress/floods/attacker.ts',
@@ -44,7 +44,6 @@ export default {
     'perf',
     'prlimit',
     'readelf',
-    'sha256sum',
     'systemd-analyze',
     'umount',
     'unshare',

@@ -8,11 +8,11 @@ import { createHash } from 'node:crypto'
 import { copyFileSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { basename, join, resolve } from 'node:path'
-import { applicationOf } from './dist/application.mjs'
-import { contentsOf } from './dist/contents.mjs'
-import { executableOf } from './dist/elf.mjs'
-import { entryCode } from './dist/entry-code.mjs'
-import { ARCHITECTURES, addonsFor, nodeFor } from './dist/inputs.mjs'
+import { applicationOf } from './executable/application.mjs'
+import { contentsOf } from './executable/contents.mjs'
+import { executableOf } from './executable/elf.mjs'
+import { entryCode } from './executable/entry-code.mjs'
+import { ARCHITECTURES, addonsFor, nodeFor } from './executable/inputs.mjs'
 
 const root = join(import.meta.dirname, '..')
 const bundle = join(root, 'bundle')

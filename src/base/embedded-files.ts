@@ -1,4 +1,4 @@
-// Files of the bundle when they are inside the executable, whose first script (scripts/dist/start.cjs) provides them.
+// Files of the bundle when they are inside the executable, whose first script (scripts/executable/start.cjs) provides them.
 
 type Files = ReadonlyMap<string, Buffer>
 

@@ -1,6 +1,5 @@
 // Data written on one architecture opens on the other. The one that is not this machine's runs under qemu.
 import { execFileSync } from 'node:child_process'
-import { randomBytes } from 'node:crypto'
 import { readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { brotliDecompressSync } from 'node:zlib'
@@ -36,11 +35,11 @@ for (const [i, from] of systems.entries()) {
     t.test(`${isEncrypted ? 'encrypted' : 'plain'} data of ${from.arch} opens on ${to.arch}`, LONG, async (t) => {
       const bare = await BareMember.make(new Workbench(t))
       const keys = join(bare.directory, 'keys')
-      writeFileSync(keys, `first: ${randomBytes(32).toString('base64')}\n`, { mode: 0o600 })
+      writeFileSync(keys, `first: ${'ab'.repeat(32)}\n`, { mode: 0o600 })
       await bare.start(from.system, { extra: isEncrypted ? [`--quorate-encryption-keys=${keys}`] : [] })
       const lease = (await bare.etcdctl('lease', 'grant', '3600')).split(' ')[1]!
       await bare.etcdctl('put', 'leased', 'value', `--lease=${lease}`)
-      for (let n = 0; n < 10; n++) await bare.etcdctl('put', `key/${n % 4}`, randomBytes(3 ** n).toString('hex'))
+      for (let n = 0; n < 10; n++) await bare.etcdctl('put', `key/${n % 4}`, `ä${n}`.repeat(3 ** n))
       await bare.etcdctl('del', 'key/0')
       await bare.etcdctl('compact', '4', '--physical')
       await bare.etcdctl('user', 'add', 'root:secret')

@@ -1,5 +1,4 @@
 // Each executable in a bare system. The parts of the bundle that load on demand must all come from inside it.
-import { randomBytes } from 'node:crypto'
 import { readFileSync, readdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
@@ -25,7 +24,7 @@ for (const arch of ARCHITECTURES) {
     const bare = await BareMember.make(new Workbench(t))
     const { member, directory } = bare
     const secret = join(directory, 'secret')
-    writeFileSync(secret, randomBytes(32).toString('hex'))
+    writeFileSync(secret, 'secret'.repeat(10))
     await bare.start(system, { extra: ['--enable-ui', `--auth-token=jwt,sign-method=HS256,priv-key=${secret}`] })
 
     const root = `/proc/${member.pid}/root`

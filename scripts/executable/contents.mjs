@@ -20,7 +20,11 @@ export function contentsOf(bundle, arch, node, addons) {
     nodeComponent(arch, node),
     ...sbom.components
       .filter(({ name, version }) => native.includes(name) || bundled.includes(`${SEPARATOR}${name} ${version} (`))
-      .map((each) => ({ ...each, scope: 'required', properties: [{ name: 'cdx:npm:package:bundled', value: 'true' }] })),
+      .map((each) => ({
+        ...each,
+        scope: 'required',
+        properties: [{ name: 'cdx:npm:package:bundled', value: 'true' }],
+      })),
   ]
   const dependencies = [{ ref: sbom.metadata.component.purl, dependsOn: components.map(({ purl }) => purl) }]
   return [
