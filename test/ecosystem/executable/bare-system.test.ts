@@ -9,7 +9,7 @@ import { waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 import { ARCHITECTURES, archivesUnderTest, ownArchitecture, version } from './archives.js'
 import { BareSystem } from './bare-system.js'
-import { BareMember } from './member.js'
+import { BareMember, PATIENT, START_TIMEOUT_MS } from './member.js'
 
 const LONG = { timeout: 10 * 60_000 }
 t.setTimeout(40 * 60_000)
@@ -42,7 +42,7 @@ for (const arch of ARCHITECTURES) {
 
     await bare.etcdctl('user', 'add', 'root:secret')
     await bare.etcdctl('auth', 'enable')
-    const connection = [`--endpoints=${member.endpoint}`, '--user=root:secret', '--command-timeout=100s']
+    const connection = [`--endpoints=${member.endpoint}`, '--user=root:secret', ...PATIENT]
     t.match(await system.run(['put', 'key', 'value', ...connection]), { code: 0, stderr: /^$/ })
     t.equal(await bare.etcdctl('--user=root:secret', 'get', 'key'), 'key\nvalue')
     await t.rejects(bare.etcdctl('--user=root:wrong', 'get', 'key'), /authentication failed/)
@@ -63,7 +63,9 @@ for (const arch of ARCHITECTURES) {
     writeFileSync(file, [...lines, 'client-transport-security: { auto-tls: true }'].join('\n'))
     const [program, ...first] = system.command('etcd', { writable: [directory] })
     const child = workbench.spawn(program, [...first, '--config-file', file])
-    await waitFor('the start', () => child.stderr.includes(READY_LINE) || !child.running)
+    await waitFor('the start', () => child.stderr.includes(READY_LINE) || !child.running, {
+      timeoutMs: START_TIMEOUT_MS,
+    })
     const args = ['--insecure-skip-tls-verify', '--dial-timeout=25s', '--command-timeout=25s', 'put', 'a', 'b']
     t.match(await etcdctl(url, args, { version: '3.7' }), { code: 0 }, child.running ? 'put' : child.stderr)
   })

@@ -5,8 +5,9 @@ import type { Workbench } from '../../support/workbench.js'
 import type { BareSystem } from './bare-system.js'
 
 /** qemu on a busy machine is slow. */
-const PATIENT = ['--dial-timeout=100s', '--command-timeout=100s']
+export const PATIENT = ['--dial-timeout=100s', '--command-timeout=100s']
 const COMMAND_TIMEOUT_MS = 200_000
+export const START_TIMEOUT_MS = 6 * 60_000
 
 export class BareMember {
   /** The parent of the data directory. */
@@ -28,7 +29,8 @@ export class BareMember {
   }
 
   start(system: BareSystem, flags: StartFlags = {}): Promise<void> {
-    return this.member.start({ ...flags, command: system.command('etcd', { writable: [this.directory] }) })
+    this.member.launch({ ...flags, command: system.command('etcd', { writable: [this.directory] }) })
+    return this.member.ready(START_TIMEOUT_MS)
   }
 
   /**
