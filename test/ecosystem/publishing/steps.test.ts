@@ -1,5 +1,6 @@
 // The steps of scripts/release.sh in their order, with registries of this test.
 import { execFileSync } from 'node:child_process'
+import { createHash } from 'node:crypto'
 import { copyFileSync, mkdirSync, readFileSync, readdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
@@ -39,6 +40,18 @@ async function must(...args: Parameters<typeof run>): Promise<string> {
   return stdout
 }
 const RELEASE = 'scripts/release.sh'
+
+/** Writes an image without a program as `docker save` would. It stands for the one that another machine builds. */
+function saveStandIn(architecture: string): void {
+  const cwd = workbench.directory()
+  const layer = execFileSync('tar', ['-c', '-C', repositoryRoot, 'LICENSE'])
+  const rootfs = { type: 'layers', diff_ids: [`sha256:${createHash('sha256').update(layer).digest('hex')}`] }
+  const manifest = { Config: 'config.json', Layers: ['layer.tar'], RepoTags: [`quorate:${version}-${architecture}`] }
+  writeFileSync(join(cwd, 'layer.tar'), layer)
+  writeFileSync(join(cwd, 'config.json'), JSON.stringify({ architecture, os: 'linux', config: {}, rootfs }))
+  writeFileSync(join(cwd, 'manifest.json'), JSON.stringify([manifest]))
+  execFileSync('tar', ['-cf', join(files, `images/${architecture}.tar`), ...readdirSync(cwd)], { cwd })
+}
 
 await t.test('check wants the tag of this commit and version, a clean clone and a date', LONG, async (t) => {
   const clone = workbench.directory()
@@ -119,14 +132,10 @@ await t.test('image builds and tries the image; publish-image gives both archite
   engine.provideBaseImages()
   const variables = { ...isolated, DOCKER_HOST: engine.env['DOCKER_HOST'], IMAGE_REGISTRY: imageRegistry }
   await must(RELEASE, ['image', ...(engine.isOwn ? ['--network=host'] : [])], { ...engine.env, RELEASE_DIR: files })
-  const [own, other] = process.arch === 'x64' ? ['amd64', 'arm64'] : ['arm64', 'amd64']
+  const [own, other] = process.arch === 'x64' ? (['amd64', 'arm64'] as const) : (['arm64', 'amd64'] as const)
   t.match(await run(RELEASE, ['publish-image'], variables), { code: 1, stderr: `${other}.tar` })
 
-  // Another machine builds the other image. One without a program stands for it.
-  const [layer, standIn] = [join(workbench.directory(), 'layer.tar'), `quorate:${version}-${other}`]
-  execFileSync('tar', ['-cf', layer, '-C', repositoryRoot, 'LICENSE'])
-  await engine.docker('import', `--platform=linux/${other}`, layer, standIn)
-  await engine.docker('save', '--output', join(files, `images/${other}.tar`), standIn)
+  saveStandIn(other)
   await must(RELEASE, ['publish-image'], variables)
 
   const name = `${imageRegistry}/quorate:${version}`
