@@ -1,9 +1,9 @@
 // Runs the topics of the suite `conformance` on three members with TLS: etcd 3.7 beside the executable in a bare system.
 //
 //   TOPIC=watch     only topics whose name contains the word
-import { createHash } from 'node:crypto'
 import { mkdirSync } from 'node:fs'
 import t from 'tap'
+import { computeClusterId, computeMemberId } from '#src/proto/index.js'
 import { CertificateLab } from '#support/net/tls/certificates.js'
 import { Party, compareSteps, partyDirectory, storageVersionSet } from '../../compat/conformance/runner.js'
 import { topics } from '../../compat/conformance/topics/index.js'
@@ -19,6 +19,7 @@ import { BareSystem } from './bare-system.js'
 const NAMED_MEMBER = { peerUrl: 'http://127.0.0.1:2380', id: 'b71f75320dc06a6c' }
 /** Otherwise a young cluster refuses new members. */
 const FLAGS = [...STEADY_LEADER, '--strict-reconfig-check=false']
+const SIXTEEN_DIGITS = 16n ** 15n
 
 const statusOf = (member: ClusterMember): Promise<StatusResponse> =>
   waitFor(`the status of ${member.name}`, () => member.status())
@@ -65,11 +66,15 @@ async function start(
   return cluster
 }
 
-/** Members are listed by ID, a hash of peer URL and token. Returns a token that orders them by name, in 16 digits. */
+/**
+ * Members are listed by ID, a hash of peer URL and token. Returns a token that orders them by name, and gives 16 digits
+ * to them and to the cluster's ID, a hash of theirs: etcdctl pads shorter ones.
+ */
 function tokenFor({ members }: Cluster): string {
   for (let i = 0; ; i++) {
-    const ids = members.map(({ peerUrl }) => createHash('sha1').update(`${peerUrl}token-${i}`).digest('hex'))
-    if (ids.every((id, at) => id > (ids[at - 1] ?? '1'))) return `token-${i}`
+    const ids = members.map(({ peerUrl }) => computeMemberId([peerUrl], `token-${i}`))
+    const isOrdered = ids.every((id, at) => id > (ids[at - 1] ?? SIXTEEN_DIGITS))
+    if (isOrdered && computeClusterId(ids) >= SIXTEEN_DIGITS) return `token-${i}`
   }
 }
 
