@@ -7,6 +7,7 @@ import { type CallHook, type CallOptions, EtcdError } from './api.js'
 import type { MethodOf, ServiceName, UnaryCalls, UnaryOptions } from './link.js'
 import { QueueKeys } from './queue-key.js'
 import { Renewals } from './renewals.js'
+import { hasCode } from './retry.js'
 import { Servers, type ServersOptions, type StreamOptions } from './servers.js'
 import { WatchSession } from './watch-session.js'
 import { pause, untilFirstOf } from './signals.js'
@@ -49,6 +50,8 @@ export interface Channel extends UnaryCalls {
 
 /** Number of references to inner lifetimes above which the ended ones are removed. */
 const INNER_MIN = 64
+/** Deadlines and timers are rounded to milliseconds, so they may pass this much early. */
+const TIMER_SLACK_MS = 5
 
 /** Takes calls until it ends. */
 export class Lifetime {
@@ -211,12 +214,16 @@ export class ServerChannel implements Channel {
     if (timeoutMs === undefined) return run(signal)
     if (!(timeoutMs >= 0)) throw new RangeError('a call may take 0 or more milliseconds')
     const late = new AbortController()
-    const timer = this.clock.after(timeoutMs, () =>
-      late.abort(new EtcdError('DEADLINE_EXCEEDED', `no answer within ${timeoutMs} ms`)),
-    )
+    const untilMs = this.clock.monotonicMs() + timeoutMs
+    const lateness = (): EtcdError => new EtcdError('DEADLINE_EXCEEDED', `no answer within ${timeoutMs} ms`)
+    const timer = this.clock.after(timeoutMs, () => late.abort(lateness()))
     const sleep = this.#options.stayAwake()
     try {
       return await (signal === undefined ? run(late.signal) : untilFirstOf([signal, late.signal], run))
+    } catch (error) {
+      // The link and the server have the same deadline, and either may notice it before the timer.
+      const isOwn = !late.signal.aborted && signal?.aborted !== true && hasCode(error, 'DEADLINE_EXCEEDED')
+      throw isOwn && this.clock.monotonicMs() > untilMs - TIMER_SLACK_MS ? lateness() : error
     } finally {
       sleep()
       timer.cancel()

@@ -1,8 +1,10 @@
 import { getEventListeners } from 'node:events'
 import t from 'tap'
 import { fakeCluster } from '#support/client/links.js'
+import { Code } from '../env/index.js'
 import { etcdserverpb } from '../proto/index.js'
 import type { EtcdClient } from './api.js'
+import { errorOf } from './link.js'
 
 t.test('a lease that was granted after its TTL is granted anew', async (t) => {
   const { members, client, clock, timed } = fakeCluster(1)
@@ -37,6 +39,19 @@ t.test('inner calls have the timeout of their caller', async (t) => {
     const { ms } = await timed(call(client).catch(() => undefined))
     t.ok(ms > 49_000, `${name} tries for ${ms} ms`)
   }
+})
+
+t.test('a timeout has one error, also if the link notices it first', async (t) => {
+  const errorAfter = async (ms: number, call: (client: EtcdClient) => Promise<unknown>): Promise<unknown> => {
+    const { members, client, clock, timed } = fakeCluster(1)
+    const late = errorOf(Code.deadlineExceeded, 'from the link')
+    Object.assign(members[0], { unary: () => new Promise((_, reject) => clock.after(ms, () => reject(late))) })
+    return (await timed(call(client).catch((error: Error) => error.message))).result
+  }
+  const limit = { timeoutMs: 100 }
+  t.equal(await errorAfter(99, (client) => client.get('a', limit)), 'no answer within 100 ms')
+  t.equal(await errorAfter(99, (client) => client.lock('a', limit)), 'no answer within 100 ms')
+  t.equal(await errorAfter(50, (client) => client.get('a', limit)), 'from the link', 'a proxy with a shorter limit')
 })
 
 t.test('closing withdraws the key of a claim that does not hold the lock', async (t) => {
