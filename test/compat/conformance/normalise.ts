@@ -31,6 +31,8 @@ const RULES: readonly (readonly [RegExp, string])[] = [
   [/(true|false), (\d+), \d+, \d+,/g, '$1, $2, <index>, <index>,'],
   [/((?:true|false) │ +(?:true|false) │ +\d+ │) +\d+ │ +\d+ │/g, '$1 <index> │ <index> │'],
   [/((?:true|false) \| +(?:true|false) \| +\d+ \|) +\d+ \| +\d+ \|/g, '$1 <index> | <index> |'],
+  // etcdctl pads an id to 16 digits, and that of an added member depends on the time.
+  [/^Member +(<\w+>)/gm, 'Member $1'],
   // etcdutl logs the address of its logger.
   [/Logger: 0x[0-9a-f]+/g, 'Logger: <address>'],
   [/\b\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ/g, '<time>'],

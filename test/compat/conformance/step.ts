@@ -47,6 +47,8 @@ export interface Topic {
   /** Clients that run the topic, each on fresh servers; default: only 3.7. */
   readonly clients?: readonly EtcdctlVersion[]
   readonly flags?: readonly string[]
+  /** Set if etcd's own output in a cluster differs from run to run. */
+  readonly isForOneMember?: boolean
 }
 
 export const isSession = (step: Step): step is Session => typeof step === 'object' && 'session' in step

@@ -31,8 +31,8 @@ const shared = new Workbench(t)
 const system = new BareSystem(shared, archivesUnderTest(shared), ownArchitecture)
 const lab = shared.own(new CertificateLab())
 const { flags: tlsFlags = [], ...secure } = secured(lab, { size: 3 })
-for (const { name, steps, flags = [] } of topics) {
-  if (!name.includes(process.env['TOPIC'] ?? '')) continue
+for (const { name, steps, flags = [], isForOneMember = false } of topics) {
+  if (isForOneMember || !name.includes(process.env['TOPIC'] ?? '')) continue
   t.test(name, { timeout: 5 * 60_000 }, async (t) => {
     const workbench = new Workbench(t)
     const options = { ...secure, flags: [...tlsFlags, ...FLAGS, ...flags] }

@@ -3,6 +3,22 @@ import { txn, type Topic } from '../step.js'
 
 const writes = ['put a 1', 'put a 2', 'put b 1', 'del b', 'put a 3', 'put c x']
 
+const FILL = { run: 'put fill', stdin: 'f'.repeat(1_000_000) }
+const WITHOUT_SPACE = [
+  'alarm list',
+  'put one more',
+  'get fill --keys-only',
+  'lease grant 100',
+  txn('', [], ['get fill --keys-only'], ['put one more']),
+  txn('', [], ['del nothing'], []),
+  'endpoint health',
+  'del fill',
+  'put still refused',
+  'get still',
+  'alarm disarm',
+  'alarm list',
+]
+
 export const maintenanceTopics: readonly Topic[] = [
   {
     name: 'compact',
@@ -81,23 +97,20 @@ export const maintenanceTopics: readonly Topic[] = [
   },
   {
     name: 'out of space',
+    // One member raises the alarm if the write is refused before its proposal, all if it is applied. In etcd that depends
+    // on the moment of its last commit.
+    isForOneMember: true,
     flags: ['--quota-backend-bytes=8388608'],
     steps: [
       // The number of values that fit differs between the stores, so only the last result is compared.
-      { repeat: { run: 'put fill', stdin: 'f'.repeat(1_000_000) }, until: /database space exceeded/, timesMax: 50 },
-      'alarm list',
-      'put one more',
-      'get fill --keys-only',
-      'lease grant 100',
-      txn('', [], ['get fill --keys-only'], ['put one more']),
-      txn('', [], ['del nothing'], []),
-      'endpoint health',
-      'del fill',
-      'put still refused',
-      'get still',
-      'alarm disarm',
-      'alarm list',
+      { repeat: FILL, until: /database space exceeded/, timesMax: 50 },
+      ...WITHOUT_SPACE,
     ],
+  },
+  {
+    name: 'a value above the quota',
+    flags: ['--quota-backend-bytes=900000'],
+    steps: ['put fill small', FILL, ...WITHOUT_SPACE],
   },
   {
     name: 'members',

@@ -1,0 +1,30 @@
+// Each member that applies a write beyond its own quota raises its own alarm, as in etcd.
+import t from 'tap'
+import { etcdserverpb } from '#src/proto/index.js'
+import { STEADY_LEADER } from '../../support/cluster.js'
+import { waitFor } from '../../support/wait.js'
+import { Workbench } from '../../support/workbench.js'
+
+const { NOSPACE } = etcdserverpb.AlarmType
+
+t.setTimeout(5 * 60_000)
+
+for (const kind of ['reference', 'quorate'] as const) {
+  t.test(`${kind}: the two members with the smaller quota raise NOSPACE`, async (t) => {
+    const cluster = await new Workbench(t).makeCluster({ kind, version: '3.7', size: 3, flags: STEADY_LEADER })
+    const [first, ...small] = cluster.members
+    for (const member of small) member.useFlags({ extra: ['--quota-backend-bytes=900000'] })
+    await Promise.all(cluster.members.map((member) => member.start({ initialCluster: cluster.initialCluster() })))
+    await cluster.leader()
+    await first!.client.call('KV/Put', { key: Buffer.from('k'), value: Buffer.alloc(1_000_000) })
+    const alarms = await waitFor('two alarms', async () => {
+      const { alarms } = await first!.client.call<{ alarms: { memberID: string; alarm: number }[] }>(
+        'Maintenance/Alarm',
+        { action: 'GET' },
+      )
+      return alarms.length >= 2 && alarms.map(({ memberID, alarm }) => `${memberID} ${alarm}`)
+    })
+    const expected = await Promise.all(small.map(async (member) => `${await member.id()} ${NOSPACE}`))
+    t.strictSame(alarms.sort(), expected.sort())
+  })
+}
