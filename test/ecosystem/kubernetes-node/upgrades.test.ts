@@ -6,7 +6,7 @@ import { example } from '../../docs/examples.js'
 import { CHART, unpackChart, writeParentChart } from '../deploy/helm.js'
 import { mustFindTool, repositoryRoot } from '../../support/repository.js'
 import { Workbench } from '../../support/workbench.js'
-import { buildRelease, cannotBuild } from '../../integration/upgrade/build-release.js'
+import { buildToPack, cannotBuild } from '../../integration/upgrade/build-release.js'
 import { KubernetesNode } from './node.js'
 import { Release, startWriting } from './release.js'
 
@@ -27,7 +27,9 @@ await node.addVolumes(10)
 /** Adds the image of a release, with its commit as the tag. */
 const addImage = async (commit: string): Promise<string> => {
   const name = `registry.example/quorate:${commit}`
-  await node.addImage(name, join(buildRelease(commit, workbench.directory()), '../..'))
+  const directory = workbench.directory()
+  buildToPack(commit, directory)
+  await node.addImage(name, directory)
   return name
 }
 

@@ -64,6 +64,21 @@ export const buildRelease = (commit: string, directory: string): string => {
   return join(built, existsSync(join(built, 'bundle')) ? 'bin/quorate.js' : 'dist/main.js')
 }
 
+/**
+ * Builds the release's program in the empty `directory`, with packages of its own. Through a link to this repository's,
+ * `npm pack` takes a bundled dependency without those that it needs.
+ * @throws with the output of the failed step
+ */
+export const buildToPack = (commit: string, directory: string): void => {
+  unpack(commit, directory)
+  compile(directory)
+  rmSync(join(directory, 'node_modules'), { recursive: true })
+  installPackages(directory)
+}
+
+const installPackages = (directory: string): void =>
+  run('npm', ['ci', '--omit=dev', '--ignore-scripts', '--no-audit', '--no-fund'], directory)
+
 /** Makes the bundle if the release has one: it starts in half the time. */
 const compile = (directory: string): void => {
   if (existsSync(join(directory, 'scripts/bundle.mjs'))) return run(process.execPath, ['scripts/bundle.mjs'], directory)
@@ -93,7 +108,7 @@ const unpack = (commit: string, directory: string): void => {
   run('tar', ['-x', '-f', archive], directory)
   if (hasPackagesOf(join(directory, 'package-lock.json')))
     symlinkSync(join(repositoryRoot, 'node_modules'), join(directory, 'node_modules'))
-  else run('npm', ['ci', '--omit=dev', '--ignore-scripts', '--no-audit', '--no-fund'], directory)
+  else installPackages(directory)
 }
 
 /** Returns whether the run-time packages of the release are installed here in the same versions. */
