@@ -31,6 +31,14 @@ t.test('finds the separator of keys that slashes do not divide', async (t) => {
   t.strictSame(prefixesOf(['a:1:x', 'a:1:y', 'a:2'], 1, 30, 'a:'), [['a:1:', 2]], 'below a prefix')
 })
 
+t.test('shows namespaces with similar names, however many there are', async (t) => {
+  const keys = many(2000, (i) => `/pods/tenant-${i % 1000}/web${i}`)
+  t.strictSame(prefixesOf(keys, 1, 2, '/pods/'), [
+    ['/pods/tenant-0/', 2],
+    ['/pods/tenant-1/', 2],
+  ])
+})
+
 t.test('each row has all keys of its prefix, follows its parents, and is within the depth', async (t) => {
   const random = seededRandom()
   const wrong: unknown[] = []

@@ -46,6 +46,8 @@ const SLASH = 0x2f
 const GROUPS_MAX = 8
 /** A level with a slash that has less than this part of its group says nothing about it. */
 const TELLING_SHARE = 0.01
+/** Separators that also occur in names, such as those of namespaces. After them, a level of any size counts. */
+const IN_NAMES = /[._-]$/
 
 /** The requested prefix, a level with a slash, or a group. */
 class Prefix extends Usage {
@@ -130,7 +132,8 @@ export class UsageReport {
     const { branches, looseBytes, slashBytesMax } = closed
     parent.looseBytes += looseBytes
     parent.slashBytesMax = Math.max(parent.slashBytesMax, slashBytesMax)
-    closed.isLevel = branches > 1 && slashBytesMax < Math.max(looseBytes, TELLING_SHARE * bytesOf(closed))
+    const tellingBytes = IN_NAMES.test(closed.name) ? 0 : TELLING_SHARE * bytesOf(closed)
+    closed.isLevel = branches > 1 && slashBytesMax < Math.max(looseBytes, tellingBytes)
     if (closed.isLevel) this.#groups.add(closed)
   }
 }
