@@ -71,6 +71,19 @@ await release.step(t, 'a new cluster waits for pods without a node, and starts w
   t.same(await release.secrets(), secrets)
 })
 
+await release.step(t, 'a member that stops refuses no connection, also if the service learns of it late', async (t) => {
+  const dialing = await startDialing(t, node)
+  // On a single node kube-proxy reacts within milliseconds. The script sees only the processes of the node.
+  await release.sh(`proxy=$(pgrep -x kube-proxy)
+    kill -STOP $proxy
+    kubectl delete pod etcd-2 --wait=false
+    sleep 3
+    kill -CONT $proxy`)
+  await release.until("kubectl get pod etcd-2 -o jsonpath='{.metadata.deletionTimestamp}'", (text) => text === '')
+  await release.sh('kubectl wait pod/etcd-2 --for=condition=Ready --timeout=200s')
+  await dialing.done()
+})
+
 await release.step(t, 'services lead to the members of their own release', async (t) => {
   await release.sh('helm install second-etcd deploy/helm/quorate --set replicaCount=1,resources.requests.cpu=50m')
   await isPending('second-etcd-0', UNBOUND)
