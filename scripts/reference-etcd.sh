@@ -9,7 +9,7 @@ scripts=$(cd "$(dirname "$0")" && pwd)
 root=$scripts/../.reference
 . "$scripts/debian.sh"
 declare -A suite_of=([3.5]=sid [3.4]=bookworm)
-declare -A module_of=([3.6]=v3.6.14 [3.7]=v3.7.1)
+declare -A module_of=([3.6]=v3.6.14 [3.7]=v3.7.5)
 
 fetch() {
   local version=$1 suite=${suite_of[$1]:-} dir=$root/$1 work
