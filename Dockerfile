@@ -43,6 +43,7 @@ RUN XDG_CACHE_HOME=/tmp etcd --version \
 # A new named volume gets the owner and mode of the directory that it covers.
 RUN groupadd --gid 1000 etcd \
   && useradd --uid 1000 --gid etcd --create-home --shell /usr/sbin/nologin etcd \
+  && install --directory --owner=etcd --group=etcd --mode=0700 /home/etcd/.cache \
   && install --directory --owner=etcd --group=etcd --mode=0700 /var/lib/etcd
 USER 1000:1000
 WORKDIR /var/lib/etcd

@@ -33,6 +33,8 @@ export default {
     'typescript-native',
     // A test calls the copy that classic-level uses.
     'node-gyp-build',
+    // Loaded by the name of the platform.
+    /^@koromix\//,
   ],
   // System programs; scripts/tools.mjs and the tests check for them.
   ignoreBinaries: [
@@ -44,6 +46,7 @@ export default {
     'perf',
     'prlimit',
     'readelf',
+    'strip',
     'systemd-analyze',
     'umount',
     'unshare',

@@ -11,7 +11,7 @@ import { basename, join, resolve } from 'node:path'
 import { applicationOf } from './executable/application.mjs'
 import { contentsOf } from './executable/contents.mjs'
 import { executableOf } from './executable/elf.mjs'
-import { entryCode } from './executable/entry-code.mjs'
+import { SPARE_FLAG, entryCode } from './executable/entry-code.mjs'
 import { ARCHITECTURES, addonsFor, nodeFor } from './executable/inputs.mjs'
 
 const root = join(import.meta.dirname, '..')
@@ -49,7 +49,9 @@ function archiveFor(arch, node, ownNode) {
   mkdirSync(directory)
   const addons = addonsFor(arch, work)
   const blob = applicationOf(bundle, addons, ownNode.program, work)
-  const parts = executableOf(readFileSync(node.program), blob, (next) => entryCode(arch, addons.length, next))
+  const parts = executableOf(readFileSync(node.program), blob, (next, addressOf) =>
+    entryCode(arch, { count: addons.length, spareFlag: addressOf(SPARE_FLAG), next }),
+  )
   writeFileSync(join(directory, 'etcd'), Buffer.concat(parts), { mode: 0o755 })
   symlinkSync('etcd', join(directory, 'quorate'))
   for (const [file, text] of contentsOf(bundle, arch, node, addons)) writeFileSync(join(directory, file), text)

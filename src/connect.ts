@@ -2,7 +2,7 @@
 
 import type { ConnectOptions, EtcdClient, TestHooks } from './client/api.js'
 import { connectWith, tieTo } from './client/index.js'
-import { lookupAddresses, nodeFileSystem, stayAwake, systemClock, systemRandom } from './host/index.js'
+import { lookupAddresses, readFile, stayAwake, systemClock, systemRandom } from './host/index.js'
 
 export * from './client/api.js'
 
@@ -11,7 +11,6 @@ export * from './client/api.js'
  * @throws EtcdError with the reason, after `timeoutMs` at the latest
  */
 export function connect(options: ConnectOptions): Promise<EtcdClient> {
-  const readFile = (path: string): Promise<Uint8Array> => nodeFileSystem().readFile(path)
   return connectWith(
     { clock: systemClock, random: systemRandom, stayAwake, readFile, lookup: lookupAddresses },
     options,

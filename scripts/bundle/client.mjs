@@ -102,11 +102,14 @@ export async function clientPackage(root, common) {
     minify: false,
     define: timeDefines,
     plugins: [onlyClient],
+    // Only modules that are left out use it, which is checked below.
+    logOverride: { 'empty-import-meta': 'silent' },
   }
   const [module, script] = await Promise.all([
     build({ ...options, format: 'esm', banner: { js: timeObject }, plugins: [onlyClient, importsOnly] }),
     build({ ...options, format: 'cjs', outExtension: { '.js': '.cjs' }, banner: { js: `'use strict'; ${timeObject}` } }),
   ])
+  if (module.outputFiles[0].text.includes('import.meta')) throw new Error('the client must load no file of its own')
   const types = typesOf(join(root, 'src'), `${ENTRY}.ts`)
   const files = new Map([
     ['index.js', module.outputFiles[0].contents],

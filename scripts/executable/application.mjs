@@ -3,9 +3,12 @@ import { execFileSync } from 'node:child_process'
 import { copyFileSync, readFileSync, readdirSync, statSync, writeFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
+import { SPARE_FLAG } from './entry-code.mjs'
 
 /** Files of the bundle that only the library, the client package or people need. */
 const NOT_FOR_THE_PROGRAM = /^(client\/|types\/|index\.|library[.-]|sbom\.|build\.json|THIRD-PARTY)/
+
+const LOAD = "globalThis[Symbol.for('quorate.loadAddon')](module)\n"
 
 /**
  * Returns the blob of a single executable application. `node` is the path of the same version of Node.js for this
@@ -21,13 +24,14 @@ export function applicationOf(bundle, addons, node, directory) {
     if (!NOT_FOR_THE_PROGRAM.test(name) && statSync(join(bundle, name)).isFile()) assets[name] = join(bundle, name)
   }
   generate('import-main.cjs', "import('./main.js')\n")
-  for (const { specifier, path } of addons) {
+  for (const { specifier, path, isOnlyRequired } of addons) {
     assets[`addons/${specifier}.node`] = path
-    generate(`addons/${specifier}.cjs`, moduleOf(specifier))
+    generate(`addons/${specifier}.cjs`, isOnlyRequired ? LOAD : moduleOf(specifier))
   }
   // The blob contains the script's path, so it is relative.
   copyFileSync(join(import.meta.dirname, 'start.cjs'), join(directory, 'start.cjs'))
-  const config = { main: 'start.cjs', output: 'blob', disableExperimentalSEAWarning: true, assets }
+  const execArgv = ['--disable-sigusr1', SPARE_FLAG]
+  const config = { main: 'start.cjs', output: 'blob', disableExperimentalSEAWarning: true, execArgv, assets }
   writeFileSync(join(directory, 'config.json'), JSON.stringify(config))
   execFileSync(node, ['--experimental-sea-config', 'config.json'], { cwd: directory, env: {}, stdio: 'pipe' })
   return readFileSync(join(directory, 'blob'))
@@ -36,5 +40,5 @@ export function applicationOf(bundle, addons, node, directory) {
 /** Returns the module that stands for an addon's package. Its second line never runs: it tells `import()` the names. */
 function moduleOf(specifier) {
   const names = Object.keys(createRequire(import.meta.url)(specifier)).sort()
-  return `globalThis[Symbol.for('quorate.loadAddon')](module)\n0 && (module.exports = { ${names.join(', ')} })\n`
+  return `${LOAD}0 && (module.exports = { ${names.join(', ')} })\n`
 }

@@ -2,9 +2,12 @@
 // two segments are appended:
 //
 //   read, execute   the new entry point
-//   read            the table of segments, which has grown, and the note NODE_SEA_BLOB with the application
+//   read, write     the table of segments, which has grown, and the note NODE_SEA_BLOB with the application
 //
 // Both lie at the same distance from their addresses as the first segment: Linux before 5.18 assumes that of the table.
+//
+// The table of sections goes, with the symbols for debuggers. `strip` would keep only what lies in a section and so
+// break the file; one without sections it refuses, and the tools that build packages skip it.
 
 /** Node.js looks for the note if this text ends with 1. */
 const FUSE = 'NODE_SEA_FUSE_fce680ab2cc467b6e072b8b5df1996b2:0'
@@ -13,17 +16,18 @@ const NOTE_NAME = 'NODE_SEA_BLOB\0'
 const PAGE_BYTES = 0x10000
 
 /** Offsets in the file's header. */
-const HEADER = { type: 16, entry: 24, table: 32, count: 56 }
+const HEADER = { type: 16, entry: 24, table: 32, sections: 40, count: 56, sectionCount: 60, sectionNames: 62 }
 const ET_EXEC = 2
 /** Offsets of the 64-bit fields in a row of the table, after its type and flags. */
 const ROW = { offset: 8, address: 16, physical: 24, fileBytes: 32, memoryBytes: 40, alignment: 48 }
 const ROW_BYTES = 56
 const [PT_LOAD, PT_NOTE, PT_PHDR] = [1, 4, 6]
-const [EXECUTE, READ] = [1, 4]
+const [EXECUTE, WRITE, READ] = [1, 2, 4]
 
 /**
  * Returns the parts of the new file. `node` is changed. `blob` comes from `node --experimental-sea-config`.
- * `entryCode` gets the address of Node.js' entry point, and returns the code that runs first.
+ * `entryCode` gets the address of Node.js' entry point and a function that finds a string of the blob in memory. It
+ * returns the code that runs first, one page at most.
  */
 export function executableOf(node, blob, entryCode) {
   if (node.readUInt16LE(HEADER.type) !== ET_EXEC) throw new Error('Node.js is not linked at a fixed address')
@@ -41,21 +45,33 @@ export function executableOf(node, blob, entryCode) {
     return { type, flags, offset, address, physical: address, fileBytes: bytes, memoryBytes: bytes, alignment }
   }
 
-  const code = entryCode(readLong(node, HEADER.entry))
+  const loaded = node.subarray(0, Math.max(...rows.map(({ offset, fileBytes }) => offset + fileBytes)))
   const note = noteOf(blob)
-  const codeAt = roundUp(Math.max(node.length, loads.at(-1).address + loads.at(-1).memoryBytes - base), PAGE_BYTES)
-  const tableAt = roundUp(codeAt + code.length, PAGE_BYTES)
+  const codeAt = roundUp(Math.max(loaded.length, loads.at(-1).address + loads.at(-1).memoryBytes - base), PAGE_BYTES)
+  const tableAt = codeAt + PAGE_BYTES
   const tableBytes = (rows.length + 3) * ROW_BYTES
+  const code = entryCode(readLong(node, HEADER.entry), (text) => base + tableAt + tableBytes + stringIn(note, text))
   const table = [
     ...rows.map((each) => (each.type === PT_PHDR ? row(PT_PHDR, READ, tableAt, tableBytes, 8) : each)),
     row(PT_LOAD, READ | EXECUTE, codeAt, code.length, PAGE_BYTES),
-    row(PT_LOAD, READ, tableAt, tableBytes + note.length, PAGE_BYTES),
+    row(PT_LOAD, READ | WRITE, tableAt, tableBytes + note.length, PAGE_BYTES),
     row(PT_NOTE, READ, tableAt + tableBytes, note.length, 4),
   ]
   node.writeBigUInt64LE(BigInt(base + codeAt), HEADER.entry)
   node.writeBigUInt64LE(BigInt(tableAt), HEADER.table)
   node.writeUInt16LE(table.length, HEADER.count)
-  return [node, Buffer.alloc(codeAt - node.length), padded(code, PAGE_BYTES), ...table.map(rowBytes), note]
+  node.writeBigUInt64LE(0n, HEADER.sections)
+  for (const field of [HEADER.sectionCount, HEADER.sectionNames]) node.writeUInt16LE(0, field)
+  return [loaded, Buffer.alloc(codeAt - loaded.length), padded(code, PAGE_BYTES), ...table.map(rowBytes), note]
+}
+
+/** Returns the offset of a string of the blob, where each follows its length in 64 bits. */
+function stringIn(note, text) {
+  const stored = Buffer.concat([Buffer.alloc(8), Buffer.from(text)])
+  stored.writeUInt32LE(text.length)
+  const at = note.indexOf(stored)
+  if (at === -1 || at !== note.lastIndexOf(stored)) throw new Error(`the blob must contain ${text} once`)
+  return at + 8
 }
 
 function noteOf(blob) {

@@ -23,7 +23,8 @@ export function nodeFor(arch, directory) {
 
 /**
  * Unpacks the addons below `directory`. Each has the `specifier` by which the bundle loads it, the `path` of its shared
- * library, the `packages` that it comes from, and the paths of its `licences`.
+ * library, the `packages` that it comes from, and the paths of its `licences`. One that `isOnlyRequired` is never
+ * imported.
  */
 export function addonsFor(arch, directory) {
   const locked = readJson(join(root, 'package-lock.json')).packages
@@ -38,7 +39,16 @@ export function addonsFor(arch, directory) {
     'deps/leveldb/leveldb-1.20/LICENSE',
     'deps/snappy/snappy/COPYING',
   ])
+  const koffi = `@koromix/koffi-linux-${arch}`
+  const [binding] = from(koffi, [`linux_${arch}/koffi.node`])
   return [
+    {
+      specifier: koffi,
+      path: binding,
+      packages: [koffi],
+      licences: from('koffi', ['LICENSE.txt']),
+      isOnlyRequired: true,
+    },
     inRust('bcrypt', ['LICENSE', 'LICENSE.rust-bcrypt']),
     inRust('crc32', ['LICENSE']),
     { specifier: 'classic-level/binding.js', path, packages: ['classic-level'], licences },

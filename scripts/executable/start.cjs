@@ -3,8 +3,9 @@
 // An asset has the path EXECUTABLE/NAME. The executable is no directory, so no file can have that path, and modules
 // there load only other assets and built-in modules: no code comes from the disk.
 'use strict'
-const { closeSync, readdirSync, readlinkSync, writeFileSync, writeSync } = require('node:fs')
+const { closeSync, mkdtempSync, readdirSync, readlinkSync, rmSync, writeFileSync, writeSync } = require('node:fs')
 const { createRequire, isBuiltin, registerHooks } = require('node:module')
+const { tmpdir } = require('node:os')
 const { getAssetKeys, getRawAsset } = require('node:sea')
 const { fileURLToPath, pathToFileURL } = require('node:url')
 
@@ -12,6 +13,13 @@ const DIRECTORY = `${process.execPath}/`
 const DIRECTORY_URL = pathToFileURL(DIRECTORY).href
 /** Name in /proc of the files that entry-code.mjs creates, one for each addon. */
 const MEMORY_FILE = '/memfd:quorate-addon'
+/** The name that entry-code.mjs gives to NODE_OPTIONS. */
+const HIDDEN_OPTIONS = 'nODE_OPTIONS'
+/** Options that load code from the disk, or let a debugger run it. */
+const RUNS_CODE =
+  /^(-r|--(require|import|loader|experimental-loader|inspect|inspect-brk|inspect-wait|snapshot-blob))(=|$)/
+
+applyNodeOptions()
 
 const files = new Map(getAssetKeys().map((name) => [DIRECTORY + name, Buffer.from(getRawAsset(name))]))
 // See src/base/embedded-files.ts.
@@ -38,29 +46,78 @@ registerHooks({
 // This script cannot import modules itself.
 createRequire(`${DIRECTORY}start.cjs`)('./import-main.cjs')
 
-/** Loads the shared library beside `module`, or exits with the remedy. */
-function loadAddon(module) {
-  const fd = freeMemoryFile()
-  try {
-    writeFileSync(fd, files.get(module.filename.replace(/\.cjs$/, '.node')))
-    // The dynamic linker knows a library by its path. All files were open at once, so each has another number.
-    process.dlopen(module, `/proc/self/fd/${fd}`)
-  } catch (error) {
-    fail(`${error.message}. Allow the process to write and execute files in memory (SELinux, AppArmor, ulimit -f)`)
-  }
-  closeSync(fd)
+/**
+ * Takes from NODE_OPTIONS what only tunes Node.js, and starts again with it; returns if there is nothing. Hosts set the
+ * variable for other programs, to load agents for example, and such code does not belong into a database.
+ */
+function applyNodeOptions() {
+  const { [HIDDEN_OPTIONS]: given, ...env } = process.env
+  if (given === undefined) return
+  delete process.env[HIDDEN_OPTIONS]
+  // As Node.js splits them. A word without a dash is the value of the option before it.
+  const words = given.match(/(?:"(?:\\.|[^"\\])*"|[^ "])+/gs) ?? []
+  let isKept = false
+  const kept = words.filter((word) => {
+    const plain = word.replace(/["\\]/g, '').replaceAll('_', '-')
+    return plain.startsWith('-') ? (isKept = !RUNS_CODE.test(plain)) : isKept
+  })
+  if (kept.length === 0) return
+  // The entry code swaps the names again, so this time Node.js sees the options.
+  process.execve(process.execPath, [process.argv0, ...process.argv.slice(2)], {
+    ...env,
+    [HIDDEN_OPTIONS]: kept.join(' '),
+  })
 }
 
-function freeMemoryFile() {
-  let names = []
+/** Loads the shared library beside `module`, or exits with the remedy. */
+function loadAddon(module) {
+  const library = files.get(module.filename.replace(/\.cjs$/, '.node'))
   try {
-    names = readdirSync('/proc/self/fd')
+    loadFromMemory(module, library)
   } catch (error) {
-    fail(`${error.message}. Mount /proc`)
+    try {
+      loadFromDisk(module, library)
+    } catch (second) {
+      const remedies = `${error.message}; set TMPDIR to a directory for programs (${second.message})`
+      writeSync(2, `quorate cannot load its native code: ${remedies}; or install quorate's npm package instead.\n`)
+      process.exit(1)
+    }
   }
+}
+
+function loadFromMemory(module, library) {
+  const names = orAdvise('Mount /proc', () => readdirSync('/proc/self/fd'))
   const name = names.find((each) => targetOf(`/proc/self/fd/${each}`).startsWith(MEMORY_FILE))
-  if (name === undefined) fail('memfd_create failed. Allow this system call (seccomp, SystemCallFilter of systemd)')
-  return Number(name)
+  if (name === undefined)
+    throw new Error('memfd_create failed. Allow this system call (seccomp, SystemCallFilter of systemd)')
+  try {
+    orAdvise('Allow the process to write and execute files in memory (SELinux, AppArmor, ulimit -f)', () => {
+      writeFileSync(Number(name), library)
+      // The dynamic linker knows a library by its path. All files were open at once, so each has another number.
+      process.dlopen(module, `/proc/self/fd/${name}`)
+    })
+  } finally {
+    closeSync(Number(name))
+  }
+}
+
+/** Only this user can enter the temporary directory, and it is gone when the library is loaded. */
+function loadFromDisk(module, library) {
+  const directory = mkdtempSync(`${tmpdir()}/quorate-`)
+  try {
+    writeFileSync(`${directory}/addon.node`, library)
+    process.dlopen(module, `${directory}/addon.node`)
+  } finally {
+    rmSync(directory, { recursive: true })
+  }
+}
+
+function orAdvise(advice, step) {
+  try {
+    return step()
+  } catch (error) {
+    throw new Error(`${error.message}. ${advice}`, { cause: error })
+  }
 }
 
 function targetOf(link) {
@@ -70,9 +127,4 @@ function targetOf(link) {
     // Closed since it was listed, like the descriptor of the listing itself.
     return ''
   }
-}
-
-function fail(reason) {
-  writeSync(2, `quorate cannot load its native code: ${reason}, or install quorate's npm package instead.\n`)
-  process.exit(1)
 }

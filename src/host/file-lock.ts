@@ -1,26 +1,25 @@
-// Whole-file locks that end with the process, without native code.
+// Whole-file locks that end with the process, however it ends.
 //
-// Linux: a listening abstract Unix socket whose name holds the device and inode of the file. The kernel gives each name
-// to one socket only and frees it when the process ends, however it ends; nothing stays on disk. Elsewhere: a file
-// `<path>.lock` that names the process (pid-lock.ts).
-//
-// Differs: etcd takes fcntl locks on its segments and flock on its database. Node.js offers neither, so these locks
-// only exclude other quorate processes. On Linux a running etcd is detected (kernel-locks.ts), but an etcd started
-// later does not detect us. Abstract names belong to a network namespace: two containers that share a volume but no
-// network do not detect each other here. (The LevelDB store beside the log takes a real fcntl lock.)
+// Linux: the kernel's locks, which etcd takes too, so that each keeps the other out. Releases up to 0.3.0, and a process
+// without the binding, hold only a listening abstract Unix socket whose name has the device and inode of the file, so
+// that is taken as well. Elsewhere: a file `<path>.lock` that names the process (pid-lock.ts).
 
+import { close, open } from 'node:fs'
 import { stat } from 'node:fs/promises'
 import { createServer } from 'node:net'
+import { promisify } from 'node:util'
 import { FileLocked, type FileLock } from '../env/index.js'
-import { isLockedByOthers } from './kernel-locks.js'
+import { lockOpenFile } from './libc.js'
 import { takePidLock } from './pid-lock.js'
+
+type Release = () => Promise<void>
 
 /**
  * Locks a file.
  * @throws FileLocked when it is held; any other error (no such file) unchanged.
  */
 export const lockFile = (path: string): Promise<FileLock> =>
-  hasAbstractSockets ? lockBySocket(path) : lockByPidFile(path)
+  hasAbstractSockets ? lockInKernel(path) : lockByPidFile(path)
 
 /** libuv supports names that start with a zero byte since 1.46; earlier versions pass an empty name. */
 const hasAbstractSockets = ((): boolean => {
@@ -28,7 +27,27 @@ const hasAbstractSockets = ((): boolean => {
   return process.platform === 'linux' && (major > 1 || (major === 1 && minor >= 46))
 })()
 
-const lockBySocket = async (path: string): Promise<FileLock> => {
+async function lockInKernel(path: string): Promise<FileLock> {
+  // A plain descriptor: Node.js closes a `FileHandle` that nobody refers to, which would end the lock.
+  const fd = await promisify(open)(path, 'r')
+  try {
+    const outcome = lockOpenFile(fd)
+    if (outcome === 'held') throw new FileLocked(path)
+    const releaseName = await takeSocketName(path).catch((error: unknown) => {
+      // A sandbox may forbid Unix sockets.
+      if (error instanceof FileLocked || outcome !== 'locked') throw error
+    })
+    return onceReleased(async () => {
+      await releaseName?.()
+      await promisify(close)(fd)
+    })
+  } catch (error) {
+    await promisify(close)(fd)
+    throw error
+  }
+}
+
+async function takeSocketName(path: string): Promise<Release> {
   const { dev, ino } = await stat(path, { bigint: true })
   const server = createServer((socket) => socket.destroy())
   server.unref()
@@ -38,23 +57,13 @@ const lockBySocket = async (path: string): Promise<FileLock> => {
     })
     server.listen(`\0quorate-lock-${dev}-${ino}`, resolve)
   })
-  const lock = onceReleased(
-    () =>
-      new Promise((resolve) => {
-        server.close(() => {
-          resolve()
-        })
-      }),
-  )
-  if (!(await isLockedByOthers(path, ino))) return lock
-  await lock.release()
-  throw new FileLocked(path)
+  return () => new Promise((resolve) => server.close(() => resolve()))
 }
 
 /** For systems without abstract sockets; exported for its test. */
 export const lockByPidFile = async (path: string): Promise<FileLock> => onceReleased(await takePidLock(path))
 
-const onceReleased = (release: () => Promise<void>): FileLock => {
+const onceReleased = (release: Release): FileLock => {
   let released: Promise<void> | undefined
   return { release: () => (released ??= release()) }
 }

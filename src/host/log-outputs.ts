@@ -1,14 +1,15 @@
 // Outputs for log lines.
 
-import { closeSync, constants, fstatSync, mkdirSync, openSync, writeSync } from 'node:fs'
-import { dirname } from 'node:path'
+import { closeSync, constants, existsSync, fstatSync, openSync, writeSync } from 'node:fs'
+import { JOURNAL_SOCKET, type LogLevel, isJournalStream, journalEntry, messageOf, withPriority } from './journal.js'
+import { type DatagramSocket, datagramSocket } from './libc.js'
 import { RotatingFile, type RotationOptions } from './rotating-file.js'
 
 /** Accepts whole lines. */
 export interface LogOutput {
   /** Lines that the output did not take. */
   readonly droppedLines?: number
-  write(text: string): void
+  write(text: string, level: LogLevel): void
   close(): Promise<void>
 }
 
@@ -22,13 +23,16 @@ export class LogOutputFailed extends Error {
  * process are not lost.
  */
 export const openOutput = (target: string, rotation: RotationOptions | undefined): LogOutput => {
-  // Node.js makes a pipe or socket non-blocking when it creates the stream.
-  if (target === 'stderr' || target === 'stdout') return new Descriptor(process[target].fd ?? STANDARD[target], false)
+  if (target === 'stderr' || target === 'stdout') return new QueuedOutput(standardStream(target))
+  if (target === 'systemd/journal') return openJournal(JOURNAL_SOCKET)
+  if (rotation !== undefined) {
+    return new RotatingFile(target, rotation, ({ message }) => {
+      openOutput('stderr', undefined).write(`write error: ${message}; log lines are lost until it opens\n`, 'error')
+    })
+  }
   try {
-    if (rotation === undefined) return new Descriptor(openFile(target), true)
-    // As in etcd, only a rotated file gets its directory.
-    mkdirSync(dirname(target), { recursive: true, mode: 0o755 })
-    return new RotatingFile(target, rotation)
+    const fd = openFile(target)
+    return new QueuedOutput({ encode: plain, write: (bytes) => writeSync(fd, bytes), close: () => closeSync(fd) })
   } catch (error) {
     const { code, message } = error as NodeJS.ErrnoException
     const why = OPEN_ERRORS[code ?? ''] ?? message
@@ -50,6 +54,45 @@ const RETRY_MS = 20
 /** Retries for which the end of the process waits for a slow reader. */
 const LAST_RETRIES = 50
 
+/** The destination of an output. */
+interface Sink {
+  encode(text: string, level: LogLevel): Buffer
+  /** Returns the number of bytes that it took. Never waits. */
+  write(bytes: Buffer): number
+  /** Undefined for a standard stream, which stays open. */
+  readonly close?: () => void
+}
+
+const plain = (text: string): Buffer => Buffer.from(text)
+
+function standardStream(name: keyof typeof STANDARD): Sink {
+  // Node.js makes a pipe or socket non-blocking when it creates the stream.
+  const fd = process[name].fd ?? STANDARD[name]
+  return { encode: isJournalStream(fd) ? withPriority : plain, write: (bytes) => writeSync(fd, bytes) }
+}
+
+/** Differs: without the journal's socket, lines go to standard error; etcd does not start. Exported for its test. */
+export function openJournal(path: string): LogOutput {
+  let socket: DatagramSocket | undefined
+  try {
+    socket = existsSync(path) ? datagramSocket(path) : undefined
+  } catch {
+    // A sandbox may forbid Unix sockets.
+  }
+  if (socket === undefined) return openOutput('stderr', undefined)
+  const write = (bytes: Buffer): number => {
+    try {
+      socket.send(bytes)
+    } catch (error) {
+      if ((error as NodeJS.ErrnoException).code === 'EAGAIN') throw error
+      // As in etcd, an entry that the journal refuses goes to standard error.
+      writeSync(STANDARD.stderr, messageOf(bytes))
+    }
+    return bytes.length
+  }
+  return new QueuedOutput({ encode: journalEntry, write, close: () => socket.close() })
+}
+
 /** A named pipe is opened twice: first to wait for its reader, as etcd does, then for writes that never wait. */
 function openFile(path: string): number {
   const fd = openSync(path, 'a', 0o644)
@@ -62,23 +105,21 @@ function openFile(path: string): number {
 }
 
 /** Never waits for a reader. An error cannot be reported anywhere, so the lines wait, and the server continues. */
-class Descriptor implements LogOutput {
+class QueuedOutput implements LogOutput {
   droppedLines = 0
-  readonly #fd: number
-  readonly #isOwned: boolean
+  readonly #sink: Sink
   readonly #unwritten: Buffer[] = []
   #unwrittenBytes = 0
   #retry: NodeJS.Timeout | undefined
   #isClosed = false
 
-  constructor(fd: number, isOwned: boolean) {
-    this.#fd = fd
-    this.#isOwned = isOwned
+  constructor(sink: Sink) {
+    this.#sink = sink
   }
 
-  write(text: string): void {
+  write(text: string, level: LogLevel): void {
     if (this.#isClosed) return
-    const line = Buffer.from(text)
+    const line = this.#sink.encode(text, level)
     if (this.#unwrittenBytes > 0) this.#flush()
     if (this.#unwrittenBytes > 0 && this.#unwrittenBytes + line.length > UNWRITTEN_MAX) {
       this.droppedLines++
@@ -93,17 +134,17 @@ class Descriptor implements LogOutput {
   }
 
   async close(): Promise<void> {
-    if (!this.#isOwned || this.#isClosed) return
+    if (this.#sink.close === undefined || this.#isClosed) return
     this.#finish()
     this.#isClosed = true
-    closeSync(this.#fd)
+    this.#sink.close()
   }
 
   /** Returns true if lines wait for a reader that may yet take them. */
   #flush(): boolean {
     try {
       for (let line = this.#unwritten[0]; line !== undefined; line = this.#unwritten[0]) {
-        const count = writeSync(this.#fd, line)
+        const count = this.#sink.write(line)
         this.#unwrittenBytes -= count
         if (count < line.length) this.#unwritten[0] = line.subarray(count)
         else this.#unwritten.shift()

@@ -2,6 +2,8 @@
 
 import { readFileSync, readdirSync } from 'node:fs'
 import { availableParallelism, cpus, networkInterfaces } from 'node:os'
+import { basename } from 'node:path'
+import { errorText } from '../base/index.js'
 
 /** Returns Go's name of the processor architecture, which other members and tools use. */
 export const goArch = (): string => {
@@ -12,9 +14,18 @@ export const goArch = (): string => {
 /** Returns Go's name of the operating system. */
 export const goOs = (): string => (process.platform === 'win32' ? 'windows' : process.platform)
 
+/** Returns the name by which the program was started, such as `etcd`. */
+export const invokedName = (): string => basename(process.argv[1] ?? 'etcd', '.js')
+
 /** Returns the address of the interface with the default route, IPv4 before IPv6. */
 export const defaultHost = (): { readonly address: string } | { readonly error: string } => {
-  const interfaces = networkInterfaces()
+  let interfaces: ReturnType<typeof networkInterfaces>
+  try {
+    interfaces = networkInterfaces()
+  } catch (error) {
+    // A sandbox may forbid netlink.
+    return { error: `could not list the network interfaces: ${errorText(error)}` }
+  }
   for (const [family, name] of [
     ['IPv4', defaultInterface(readText('/proc/net/route'))],
     ['IPv6', defaultInterface6(readText('/proc/net/ipv6_route'))],

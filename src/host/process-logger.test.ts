@@ -5,7 +5,8 @@ import t from 'tap'
 import { LogOutputFailed } from './log-outputs.js'
 import { LogSampler } from './log-sampler.js'
 import { FineWallClock, formatLogTime } from './log-time.js'
-import { type LogLevel, loggerOver, openLogger } from './process-logger.js'
+import type { LogLevel } from './journal.js'
+import { loggerOver, openLogger } from './process-logger.js'
 import { temporaryDirectory } from '#support/host.js'
 
 class Memory {

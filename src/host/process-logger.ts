@@ -4,17 +4,16 @@
 import pino from 'pino'
 import { hexId } from '../base/index.js'
 import type { LogFields, Logger } from '../env/index.js'
+import type { LogLevel } from './journal.js'
 import { LogSampler } from './log-sampler.js'
 import { FineWallClock, formatLogTime } from './log-time.js'
 import { type LogOutput, openOutput } from './log-outputs.js'
 import type { RotationOptions } from './rotating-file.js'
 
-export type LogLevel = 'debug' | 'info' | 'warn' | 'error' | 'dpanic' | 'panic' | 'fatal'
-
 export interface LoggingOptions {
   readonly level: LogLevel
   readonly format: 'json' | 'console'
-  /** `stderr`, `stdout` or paths; empty discards everything. */
+  /** `stderr`, `stdout`, `systemd/journal` or paths; empty discards everything. */
   readonly outputs: readonly string[]
   /** Applies to the single file among the outputs. */
   readonly rotation: RotationOptions | undefined
@@ -130,13 +129,11 @@ export const openLogger = (
   options: LoggingOptions,
   exit: (code: number) => never = (code) => process.exit(code),
 ): ProcessLogger => {
-  const outputs: LogOutput[] = []
-  for (const target of options.outputs) {
-    const isFile = target !== 'stderr' && target !== 'stdout'
-    outputs.push(openOutput(target, isFile ? options.rotation : undefined))
-  }
+  const outputs = options.outputs.map((target) => openOutput(target, options.rotation))
   return loggerOver(outputs, options, exit)
 }
+
+const LEVEL_AT = '{"level":"'.length
 
 /** Creates a logger for open outputs. */
 export const loggerOver = (
@@ -147,7 +144,8 @@ export const loggerOver = (
   const clock = new FineWallClock()
   const write = (text: string): void => {
     const line = format === 'json' ? text : toConsole(text)
-    for (const output of outputs) output.write(line)
+    const level = text.slice(LEVEL_AT, text.indexOf('"', LEVEL_AT)) as LogLevel
+    for (const output of outputs) output.write(line, level)
   }
   const sink = pino(
     {

@@ -21,7 +21,7 @@ const open = (changes: Partial<RotationOptions> = {}, before?: string) => {
   const path = join(directory, 'etcd.log')
   if (before !== undefined) writeFileSync(path, before)
   let nowMs = START
-  const file = new RotatingFile(path, options(changes), () => nowMs)
+  const file = new RotatingFile(path, options(changes), t.error, () => nowMs)
   const advance = (byMs: number): void => {
     nowMs += byMs
   }
@@ -109,7 +109,7 @@ t.test('the next rotation creates a manually deleted file again', async (t) => {
 })
 
 t.test('a full disk loses lines, but causes no error', { skip: !existsSync('/dev/full') }, async (t) => {
-  const full = new RotatingFile('/dev/full', options())
+  const full = new RotatingFile('/dev/full', options(), t.error)
   full.write('lost\n')
   full.write('lost too\n')
   t.equal(full.droppedLines, 2)
@@ -124,4 +124,19 @@ t.test('a full disk loses lines, but causes no error', { skip: !existsSync('/dev
   await file.close()
   t.equal(names().length, 2)
   t.equal(readFileSync(join(directory, names()[0]!), 'utf8'), '1234567\nnot renamed\n')
+})
+
+t.test('a file that cannot be created is reported once, and takes lines as soon as it can be', async (t) => {
+  const obstacle = join(temporaryDirectory(t), 'logs')
+  writeFileSync(obstacle, '')
+  const errors: Error[] = []
+  const file = new RotatingFile(join(obstacle, 'etcd.log'), options(), (error) => errors.push(error))
+  file.write('lost\n')
+  rmSync(obstacle)
+  file.write('kept\n')
+  await file.close()
+  file.write('late\n')
+  t.match(errors, { length: 1, 0: { message: obstacle } })
+  t.equal(readFileSync(join(obstacle, 'etcd.log'), 'utf8'), 'kept\n')
+  t.equal(file.droppedLines, 2)
 })

@@ -1,10 +1,11 @@
 // A log file that is renamed when it grows too large; old ones are compressed and deleted in the background.
 
-import { closeSync, existsSync, fstatSync, openSync, renameSync, writeSync } from 'node:fs'
+import { closeSync, existsSync, fstatSync, mkdirSync, openSync, renameSync, writeSync } from 'node:fs'
 import { readFile, readdir, rename, rm, writeFile } from 'node:fs/promises'
 import { basename, dirname, extname, join } from 'node:path'
 import { promisify } from 'node:util'
 import { gzip } from 'node:zlib'
+import { asError } from '../base/index.js'
 
 export interface RotationOptions {
   readonly maxSizeBytes: number
@@ -25,26 +26,33 @@ export class RotatingFile {
   readonly #path: string
   readonly #options: RotationOptions
   readonly #rotated: RotatedFiles
-  #fd: number
-  #sizeBytes: number
+  /** Undefined until the file can be opened. */
+  #fd: number | undefined
+  #sizeBytes = 0
   /** The file ends with an incomplete line, because the disk was full. */
   #isTorn = false
+  #isClosed = false
 
-  /** @throws the error of opening the file. */
-  constructor(path: string, options: RotationOptions, nowMs: () => number = Date.now) {
+  /** As in etcd, a file that cannot be opened ends nothing: each line tries again. `onOpenFailed` is called once. */
+  constructor(path: string, options: RotationOptions, onOpenFailed: (error: Error) => void, nowMs = Date.now) {
     this.#path = path
     this.#options = options
     this.#rotated = new RotatedFiles(path, options, nowMs)
-    this.#fd = openSync(path, 'a', MODE)
-    this.#sizeBytes = fstatSync(this.#fd).size
+    const error = this.#open()
+    if (error !== undefined) onOpenFailed(error)
   }
 
   /** Writes a line; one longer than the limit gets a file of its own. Never fails: on a full disk lines are lost. */
   write(text: string): void {
+    if (this.#fd === undefined && !this.#isClosed) this.#open()
+    if (this.#fd === undefined) {
+      this.droppedLines++
+      return
+    }
     const bytes = Buffer.from(this.#isTorn ? `\n${text}` : text)
     let done = 0
     try {
-      if (this.#sizeBytes > 0 && this.#sizeBytes + bytes.length > this.#options.maxSizeBytes) this.#rotate()
+      if (this.#sizeBytes > 0 && this.#sizeBytes + bytes.length > this.#options.maxSizeBytes) this.#rotate(this.#fd)
     } catch {
       // Continue with the open file; the next line tries to rotate again.
     }
@@ -60,14 +68,27 @@ export class RotatingFile {
 
   /** Resolves when the background work is done too. */
   async close(): Promise<void> {
-    closeSync(this.#fd)
+    if (this.#fd !== undefined) closeSync(this.#fd)
+    this.#fd = undefined
+    this.#isClosed = true
     await this.#rotated.idle()
   }
 
-  #rotate(): void {
-    const fd = openRenamed(this.#path, this.#rotated.nextPath())
-    closeSync(this.#fd)
-    this.#fd = fd
+  #open(): Error | undefined {
+    try {
+      // As in etcd, only a rotated file gets its directory.
+      mkdirSync(dirname(this.#path), { recursive: true, mode: 0o755 })
+      this.#fd = openSync(this.#path, 'a', MODE)
+      this.#sizeBytes = fstatSync(this.#fd).size
+      return undefined
+    } catch (error) {
+      return asError(error)
+    }
+  }
+
+  #rotate(oldFd: number): void {
+    this.#fd = openRenamed(this.#path, this.#rotated.nextPath())
+    closeSync(oldFd)
     this.#sizeBytes = 0
     this.#rotated.tidy()
   }

@@ -1,5 +1,10 @@
+import { join } from 'node:path'
 import t from 'tap'
+import { until } from '#support/base.js'
+import { temporaryDirectory } from '#support/host.js'
+import { DatagramReceiver, missingDatagrams as skip } from '#support/host/datagrams.js'
 import { silentLogger } from '../env/index.js'
+import { datagramSocket } from './libc.js'
 import { notifyReady } from './sd-notify.js'
 
 const recording = () => {
@@ -12,21 +17,41 @@ const recording = () => {
   return { lines, logger: { ...silentLogger, info: write('info'), error: write('error') } }
 }
 
-t.test('notifies systemd when NOTIFY_SOCKET is set, and only logs a failure', async (t) => {
-  const calls: string[] = []
-  const run = async (program: string, args: readonly string[]): Promise<void> => {
-    calls.push([program, ...args].join(' '))
+t.test('logs as etcd does, also without systemd', async (t) => {
+  const { logger, lines } = recording()
+  await notifyReady(logger, '')
+  t.same(lines, ['info notifying init daemon', 'info successfully notified init daemon'])
+})
+
+t.test('sends READY=1 to a path and to an abstract name', { skip }, async (t) => {
+  const path = join(temporaryDirectory(t), 'notify')
+  for (const address of [path, `@${path}`]) {
+    const systemd = new DatagramReceiver(t, address)
+    await notifyReady(silentLogger, address)
+    t.same(systemd.take(), ['READY=1'], address)
   }
-  const silent = recording()
-  await notifyReady(silent.logger, {}, run)
-  t.same(calls, [])
-  t.same(silent.lines, ['info notifying init daemon', 'info successfully notified init daemon'])
-  await notifyReady(silentLogger, { NOTIFY_SOCKET: '/run/x' }, run)
-  t.same(calls, ['systemd-notify --ready'])
-  const failing = recording()
-  await notifyReady(failing.logger, { NOTIFY_SOCKET: '/run/x' }, () => Promise.reject(new Error('no such program')))
-  t.same(failing.lines, [
-    'info notifying init daemon',
-    'error failed to notify systemd for readiness {"error":"no such program"}',
-  ])
+})
+
+t.test('waits while the queue of systemd is full', { skip }, async (t) => {
+  const path = join(temporaryDirectory(t), 'notify')
+  const systemd = new DatagramReceiver(t, path)
+  const other = datagramSocket(path)!
+  t.teardown(() => other.close())
+  t.throws(
+    () => {
+      for (;;) other.send(Buffer.from('other'))
+    },
+    { code: 'EAGAIN' },
+  )
+  const { logger, lines } = recording()
+  const notified = notifyReady(logger, path)
+  await until(() => systemd.take().includes('READY=1'))
+  await notified
+  t.equal(lines.at(-1), 'info successfully notified init daemon')
+})
+
+t.test('only logs a failure', { skip }, async (t) => {
+  const { logger, lines } = recording()
+  await notifyReady(logger, '/missing')
+  t.equal(lines[1], 'error failed to notify systemd for readiness {"error":"sendto /missing: ENOENT"}')
 })

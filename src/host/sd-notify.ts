@@ -1,42 +1,49 @@
 // Tells systemd that the server is ready (units with Type=notify).
 
 import { spawn } from 'node:child_process'
+import { setTimeout as sleep } from 'node:timers/promises'
 import type { Logger } from '../env/index.js'
+import { type DatagramSocket, datagramSocket } from './libc.js'
 
 /** Time limit of the notification. */
 const LIMIT_MS = 5_000
+const RETRY_MS = 20
 
-/** Runs a program to its end. Rejects when it cannot start or fails. */
-export type RunProgram = (program: string, args: readonly string[]) => Promise<void>
-
-/**
- * Sends `READY=1` when `NOTIFY_SOCKET` is set. Never rejects: a failure is logged. Differs: Node.js has no datagram
- * unix sockets, so the program `systemd-notify` sends it, and a unit that does not run as root needs
- * `NotifyAccess=all`.
- */
-export const notifyReady = async (
-  logger: Logger,
-  env: Readonly<Record<string, string | undefined>> = process.env,
-  run: RunProgram = runProgram,
-): Promise<void> => {
+/** Sends `READY=1` when `NOTIFY_SOCKET` is set. Never rejects: a failure is logged. */
+export const notifyReady = async (logger: Logger, address = process.env['NOTIFY_SOCKET'] ?? ''): Promise<void> => {
   logger.info('notifying init daemon')
-  if ((env['NOTIFY_SOCKET'] ?? '') !== '') {
-    try {
-      await run('systemd-notify', ['--ready'])
-    } catch (error) {
-      logger.error('failed to notify systemd for readiness', { error })
-      return
-    }
+  try {
+    const socket = address === '' ? undefined : datagramSocket(address)
+    if (socket !== undefined) await send(socket).finally(() => socket.close())
+    else if (address !== '') await sendFromChild(logger)
+  } catch (error) {
+    logger.error('failed to notify systemd for readiness', { error })
+    return
   }
   logger.info('successfully notified init daemon')
 }
 
-const runProgram: RunProgram = (program, args) =>
+/** While a machine boots, the queue of systemd may be full. */
+async function send(socket: DatagramSocket): Promise<void> {
+  for (let waitedMs = 0; ; waitedMs += RETRY_MS) {
+    try {
+      return socket.send(Buffer.from('READY=1'))
+    } catch (error) {
+      if ((error as NodeJS.ErrnoException).code !== 'EAGAIN' || waitedMs >= LIMIT_MS) throw error
+    }
+    await sleep(RETRY_MS)
+  }
+}
+
+const sendFromChild = (logger: Logger): Promise<void> =>
   new Promise((resolve, reject) => {
-    const child = spawn(program, args, { stdio: 'ignore', timeout: LIMIT_MS })
+    logger.warn(
+      'the optional packages are missing, so systemd-notify reports readiness; the unit needs NotifyAccess=all',
+    )
+    const child = spawn('systemd-notify', ['--ready'], { stdio: 'ignore', timeout: LIMIT_MS })
     child.once('error', reject)
     child.once('exit', (code, signal) => {
       if (code === 0) resolve()
-      else reject(new Error(`${program} ended with ${code === null ? String(signal) : `code ${code}`}`))
+      else reject(new Error(`systemd-notify ended with ${code === null ? String(signal) : `code ${code}`}`))
     })
   })

@@ -88,16 +88,14 @@ t.test('undoing onStopSignal removes its listeners', async (t) => {
   t.equal(control.listeners.size, 0)
 })
 
-t.test('a real process ends by the signal, and its title is etcd', async (t) => {
+t.test('a real process ends by the signal', async (t) => {
   const door = join(import.meta.dirname, 'index.js')
   const script = `
-    import { onStopSignal, setProcessTitle, systemClock } from ${JSON.stringify(door)}
-    import { readFileSync } from 'node:fs'
-    setProcessTitle()
+    import { onStopSignal, systemClock } from ${JSON.stringify(door)}
     const alive = setInterval(() => {}, 1000)
     const quiet = { debugEnabled: false, debug() {}, info() {}, warn() {}, error() {} }
     onStopSignal(quiet, async () => { console.log('stopping'); await systemClock.yieldTurn() })
-    console.log(readFileSync('/proc/self/cmdline', 'utf8').split('\\0')[0])
+    console.log('ready')
   `
   const child = spawn(process.execPath, ['--input-type=module', '-e', script], { stdio: ['ignore', 'pipe', 'inherit'] })
   let output = ''
@@ -114,5 +112,5 @@ t.test('a real process ends by the signal, and its title is etcd', async (t) => 
   })
   child.kill('SIGTERM')
   t.equal(await ending, 'SIGTERM')
-  t.same(output.trim().split('\n'), ['etcd', 'stopping'])
+  t.same(output.trim().split('\n'), ['ready', 'stopping'])
 })

@@ -48,8 +48,3 @@ export const onStopSignal = (
   for (const { signal, listener } of listeners) control.on(signal, listener)
   return restore
 }
-
-/** Scripts find the server by the name `etcd`, in the command line and as the name of the command. */
-export const setProcessTitle = (): void => {
-  process.title = 'etcd'
-}

@@ -51,8 +51,7 @@ export const loggingConfig = (settings: Settings): LoggingConfig | { readonly er
       error: `running with systemd/journal but other '--log-outputs' values (${quoteList(targets)}) are configured with 'default'; override 'default' value with something else`,
     }
   }
-  // Differs: journald needs a type of socket that Node.js does not support. Under systemd, standard error reaches it too.
-  if (usesJournald) return { level, format, outputs: ['stderr'], rotation }
+  if (usesJournald) return { level, format, outputs: targets, rotation }
   if (targets.includes('')) return { error: 'open sink "": open : no such file or directory' }
   if (targets.includes('/dev/null')) return { level, format, outputs: [], rotation }
   const outputs = new Set<string>()

@@ -3,7 +3,7 @@
 import { formatMs, hexId } from '../../base/index.js'
 import { SERVER_VERSION, type ServerConfig } from '../config/index.js'
 import { type Clock, type Logger, MEMBER, type Status } from '../../env/index.js'
-import { openFileLimit } from '../../host/index.js'
+import { memoryUsage, openFileLimit } from '../../host/index.js'
 import {
   type AccessOptions,
   type ClientHttpDeps,
@@ -93,7 +93,7 @@ export function clientEndpoints(
     debugVars: () => ({
       commandLine: process.argv,
       fileDescriptorLimit: openFileLimit() ?? 0,
-      memory: { ...process.memoryUsage() },
+      memory: { ...memoryUsage() },
       raft: {
         id: hexId(member.id),
         term: member.term,

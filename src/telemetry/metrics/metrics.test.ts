@@ -3,6 +3,7 @@ import t from 'tap'
 import { Code, type LoopDelay, type MethodInfo, exponentialBuckets } from '../../env/index.js'
 import { GrpcMetrics, STANDARD_METHODS } from './grpc-metrics.js'
 import { MetricsRegistry } from './metrics-registry.js'
+import { memoryUsage } from 'node:process'
 import { addProcessMetrics, addThreadMetrics } from './process-metrics.js'
 import { addServerFacts } from './server-facts.js'
 import { STANDARD_METRICS } from './standard-metrics.js'
@@ -202,7 +203,11 @@ const stillLoop: LoopDelay = {
 
 t.test("has the names and types of etcd's metrics", async (t) => {
   const registry = new MetricsRegistry()
-  const process = addProcessMetrics(registry, { openFileCount: () => 5, openFileLimit: () => undefined }, stillLoop)
+  const process = addProcessMetrics(
+    registry,
+    { memoryUsage, openFileCount: () => 5, openFileLimit: () => undefined },
+    stillLoop,
+  )
   t.teardown(() => {
     process.close()
   })
@@ -264,7 +269,11 @@ t.test('gRPC latencies need extensive metrics', async (t) => {
 
 t.test('process metrics have plausible values', async (t) => {
   const registry = new MetricsRegistry()
-  const process = addProcessMetrics(registry, { openFileCount: () => 5, openFileLimit: () => 20 }, stillLoop)
+  const process = addProcessMetrics(
+    registry,
+    { memoryUsage, openFileCount: () => 5, openFileLimit: () => 20 },
+    stillLoop,
+  )
   const text = registry.render()
   process.close()
   const valueOf = (name: string) => Number(new RegExp(`^${name} (.*)$`, 'm').exec(text)?.[1])
@@ -294,7 +303,7 @@ t.test('the delay of the event loop has quantiles per period, and totals', async
       delay.maxSeconds = 0
     },
   }
-  const process = addProcessMetrics(registry, { openFileCount: () => 5, openFileLimit: () => 20 }, delay)
+  const process = addProcessMetrics(registry, { memoryUsage, openFileCount: () => 5, openFileLimit: () => 20 }, delay)
   t.teardown(() => process.close())
   const name = 'quorate_event_loop_delay_seconds'
   const first = registry.render()

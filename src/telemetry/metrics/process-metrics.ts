@@ -5,7 +5,8 @@ import { PerformanceObserver, constants, performance } from 'node:perf_hooks'
 import type { LoopDelay, Scheduler } from '../../env/index.js'
 import type { MetricsRegistry } from './metrics-registry.js'
 
-export interface FileCounts {
+export interface ProcessFacts {
+  readonly memoryUsage: () => Omit<NodeJS.MemoryUsage, 'arrayBuffers'>
   /** Returns undefined where the system does not tell. */
   readonly openFileCount: () => number | undefined
   readonly openFileLimit: () => number | undefined
@@ -21,13 +22,13 @@ const GC_KINDS: Readonly<Record<number, string>> = {
 /** Registers the metrics. Returns a function that stops sampling; takes ownership of `delay`. */
 export const addProcessMetrics = (
   registry: MetricsRegistry,
-  files: FileCounts,
+  facts: ProcessFacts,
   delay: LoopDelay,
 ): { close(): void } => {
-  const { openFileCount, openFileLimit } = files
+  const { memoryUsage, openFileCount, openFileLimit } = facts
   const startSeconds = Date.now() / 1000 - process.uptime()
   registry.counterFrom('process_cpu_seconds_total', 'CPU time of the process in seconds.', () => cpuSeconds())
-  registry.gaugeFrom('process_resident_memory_bytes', 'Memory of the process.', () => process.memoryUsage.rss())
+  registry.gaugeFrom('process_resident_memory_bytes', 'Memory of the process.', () => memoryUsage().rss)
   registry.gaugeFrom('process_virtual_memory_bytes', 'Address space of the process.', virtualBytes)
   registry.gaugeFrom('process_virtual_memory_max_bytes', 'Most address space the process may have.', virtualBytesMax)
   const network = (name: string, help: string, field: string): void =>
@@ -42,9 +43,9 @@ export const addProcessMetrics = (
     registry.gaugeFrom(name, 'Most files the process may open.', () => openFileLimit() ?? 0)
   }
   const heap = 'nodejs_heap_size'
-  registry.gaugeFrom(`${heap}_total_bytes`, 'Size of the heap.', () => process.memoryUsage().heapTotal)
-  registry.gaugeFrom(`${heap}_used_bytes`, 'Used part of the heap.', () => process.memoryUsage().heapUsed)
-  registry.gaugeFrom('nodejs_external_memory_bytes', 'Memory outside the heap.', () => process.memoryUsage().external)
+  registry.gaugeFrom(`${heap}_total_bytes`, 'Size of the heap.', () => memoryUsage().heapTotal)
+  registry.gaugeFrom(`${heap}_used_bytes`, 'Used part of the heap.', () => memoryUsage().heapUsed)
+  registry.gaugeFrom('nodejs_external_memory_bytes', 'Memory outside the heap.', () => memoryUsage().external)
   registry.gauges('nodejs_version_info', 'Version of the runtime.', ['version'])(process.version).set(1)
   addDelayMetrics(registry, delay)
   const collections = observeCollections(registry)

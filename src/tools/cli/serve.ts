@@ -14,6 +14,7 @@ import {
   keepYoungObjectsYoung,
   lookupHost,
   loopDelay,
+  memoryUsage,
   nodeFileSystem,
   nodeDirectories,
   notifyReady,
@@ -24,11 +25,12 @@ import {
   optimiseEarly,
   processMemory,
   processorCounts,
-  setProcessTitle,
+  setUpProcess,
   systemClock,
   systemRandom,
   systemResolver,
   unsyncedFileSystem,
+  warnOfHostLimits,
 } from '../../host/index.js'
 import { MetricsRegistry, addProcessMetrics, addThreadMetrics } from '../../telemetry/metrics/index.js'
 import { MemoryBudget, Server, type ServerEnvironment, startFailure } from '../../server/index.js'
@@ -40,7 +42,6 @@ const OPEN_FILES_DEFAULT = 20_000
 
 /** `args` are the flags. Resolves when the server runs; a signal ends the process. */
 export async function serve(args: readonly string[]): Promise<void> {
-  setProcessTitle()
   keepYoungObjectsYoung()
   optimiseEarly()
   const outcome = loadServerConfig(args)
@@ -56,18 +57,20 @@ export async function serve(args: readonly string[]): Promise<void> {
 }
 
 async function run({ config, lines }: RunOutcome): Promise<void> {
+  setUpProcess('etcd')
   const { garbageBytes } = new MemoryBudget(config, processMemory())
   boundYoungGeneration(garbageBytes / 2)
   boundFullCollections(garbageBytes)
   const logger = mustOpenLogger(config.logging)
   write(logger, lines)
+  warnOfHostLimits(logger)
   const onFatal = (error: Error): void => logger.fatal('fatal error; shutting down', { error })
   process.on('uncaughtException', onFatal)
   const delay = loopDelay()
   let server: Server
   const open = async (): Promise<void> => {
     const metrics = new MetricsRegistry()
-    const processMetrics = addProcessMetrics(metrics, { openFileCount, openFileLimit }, delay)
+    const processMetrics = addProcessMetrics(metrics, { memoryUsage, openFileCount, openFileLimit }, delay)
     addThreadMetrics(metrics, schedulerOf(systemClock))
     metrics.counterFrom(
       'quorate_log_lines_dropped_total',

@@ -9,6 +9,7 @@ const us = process.getuid?.() ?? 0
 t.test('creates the directory in the user’s cache directory, accessible only to the user', async (t) => {
   const HOME = temporaryDirectory(t)
   const directory = join(HOME, '.cache/quorate')
+  mkdirSync(join(HOME, '.cache'))
   t.equal(cacheDirectory({ HOME }), directory)
   t.equal(statSync(directory).mode & 0o777, 0o700)
   t.equal(cacheDirectory({ HOME }), directory, 'again')
@@ -26,6 +27,18 @@ t.test('writes nothing without a home directory owned by the user', async (t) =>
   t.equal(cacheDirectory({ HOME: join(HOME, 'missing') }), undefined)
   t.equal(cacheDirectory({ HOME }, us + 1), undefined)
   t.same(readdirSync(HOME), [])
+})
+
+t.test('leaves nothing in a home that is, or may become, a data directory', async (t) => {
+  const HOME = temporaryDirectory(t)
+  t.equal(cacheDirectory({ HOME }), undefined)
+  t.same(readdirSync(HOME), [])
+  for (const path of ['member/snap', '.cache/quorate/v24']) mkdirSync(join(HOME, path), { recursive: true })
+  t.equal(cacheDirectory({ HOME }), undefined)
+  t.same(readdirSync(HOME), ['member'], 'what 0.3.0 left is removed')
+  for (const path of ['.cache/other', '.cache/quorate']) mkdirSync(join(HOME, path), { recursive: true })
+  t.equal(cacheDirectory({ HOME }), undefined)
+  t.same(readdirSync(join(HOME, '.cache')), ['other'], 'but not what other programs keep there')
 })
 
 t.test('does not run code that another user could have written', async (t) => {

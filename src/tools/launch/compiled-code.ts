@@ -1,6 +1,6 @@
 // The directory for compiled code between starts: compiling is a third of a start.
 
-import { existsSync, lstatSync, mkdirSync, readdirSync, rmSync, statSync } from 'node:fs'
+import { existsSync, lstatSync, mkdirSync, readdirSync, rmSync, rmdirSync, statSync } from 'node:fs'
 import * as nodeModule from 'node:module'
 import { isAbsolute, join, resolve } from 'node:path'
 
@@ -35,7 +35,8 @@ export const removeOld = (directory: string, nowMs: number): void => {
 }
 
 /**
- * Returns the directory `quorate` in $NODE_COMPILE_CACHE, $XDG_CACHE_HOME or $HOME/.cache, created when it is missing.
+ * Returns the directory `quorate` in $NODE_COMPILE_CACHE, $XDG_CACHE_HOME or an existing $HOME/.cache, created when it
+ * is missing.
  * Code in it is executed, so it must belong to the user that runs the program, and be writable only by that user.
  * Returns undefined when there is none and it cannot be created.
  */
@@ -48,6 +49,9 @@ export const cacheDirectory = (env: NodeJS.ProcessEnv, userId = process.getuid?.
       // With `sudo` the home may belong to another user, who could not write there any more.
       if (!isAbsolute(home) || statSync(home).uid !== userId) return undefined
       parent = join(home, '.cache')
+      // The home of a service is often its data directory, which must be empty for a restore.
+      if (existsSync(join(home, 'member/snap'))) removeCache(parent)
+      if (!existsSync(parent)) return undefined
     }
     const directory = join(parent, 'quorate')
     // One by one: Node.js' recursive mkdir never returns where a directory cannot be created in an existing one, as in
@@ -61,6 +65,12 @@ export const cacheDirectory = (env: NodeJS.ProcessEnv, userId = process.getuid?.
     // Missing, read-only or full: the program starts without the cache.
     return undefined
   }
+}
+
+/** Releases up to 0.3.0 created it in any home. Throws if other programs use `parent` too. */
+const removeCache = (parent: string): void => {
+  rmSync(join(parent, 'quorate'), { recursive: true, force: true })
+  rmdirSync(parent)
 }
 
 /** Another member may have created it at the same time. */

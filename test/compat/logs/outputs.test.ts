@@ -72,7 +72,3 @@ t.test("refuses with etcd's words", { skip }, async (t) => {
     t.equal(errorOf({ argv }), (JSON.parse(stderr.trim().split('\n').at(-1)!) as { error: string }).error, form)
   }
 })
-
-t.test('systemd/journal is standard error', async (t) => {
-  t.same(mustRun({ argv: ['--log-outputs=systemd/journal'] }).config.logging.outputs, ['stderr'])
-})

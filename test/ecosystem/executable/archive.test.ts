@@ -34,7 +34,7 @@ for (const arch of ARCHITECTURES) {
       ...['etcd', 'etcd-backup.service', 'etcd.service', 'quorate', 'sbom.cdx.json'],
     ])
 
-    const elf = execFileSync('readelf', ['--file-header', '--dynamic', '--version-info', join(directory, 'etcd')], {
+    const elf = execFileSync('readelf', ['--file-header', '--dynamic', join(directory, 'etcd')], {
       encoding: 'utf8',
     })
     t.match(elf, arch === 'x64' ? /Machine:.*X86-64/ : /Machine:.*AArch64/)
@@ -45,20 +45,29 @@ for (const arch of ARCHITECTURES) {
       [],
       'no other library, such as libatomic',
     )
-    t.equal(Math.max(...[...elf.matchAll(/GLIBC_2\.(\d+)/g)].map(([, minor]) => Number(minor))), GLIBC_MINOR_MAX)
+    // Those of the addons count too.
+    const versions = readFileSync(join(directory, 'etcd'), 'latin1').matchAll(/\0GLIBC_2\.(\d+)/g)
+    t.equal(Math.max(...[...versions].map(([, minor]) => Number(minor))), GLIBC_MINOR_MAX)
 
     const sbom = JSON.parse(readFileSync(join(directory, 'sbom.cdx.json'), 'utf8')) as {
       components: { name: string }[]
     }
     t.strictSame(cycloneDxErrors(sbom), [])
     const names = sbom.components.map(({ name }) => name)
-    for (const name of ['node', 'classic-level', '@grpc/grpc-js']) t.ok(names.includes(name), name)
+    for (const name of ['node', 'classic-level', '@grpc/grpc-js', `@koromix/koffi-linux-${arch}`])
+      t.ok(names.includes(name), name)
     t.strictSame(names.filter((name) => /^@node-rs\/\w+-/.test(name)).sort(), [
       `@node-rs/bcrypt-linux-${arch}-gnu`,
       `@node-rs/crc32-linux-${arch}-gnu`,
     ])
     const licences = readFileSync(join(directory, 'THIRD-PARTY-LICENSES.txt'), 'utf8')
-    for (const text of ['Node.js is licensed', 'The LevelDB Authors', '@grpc/grpc-js', '@node-rs/bcrypt']) {
+    for (const text of [
+      'Node.js is licensed',
+      'The LevelDB Authors',
+      '@grpc/grpc-js',
+      '@node-rs/bcrypt',
+      'Martignène',
+    ]) {
       t.ok(licences.includes(text), text)
     }
   })

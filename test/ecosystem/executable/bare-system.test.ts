@@ -89,6 +89,6 @@ t.test('it keeps compiled code where the unit of systemd says', LONG, async (t) 
   }
 })
 
-t.test('without /proc it says what it needs', LONG, async (t) => {
-  t.match(await system.run(['--version'], { withoutProc: true }), { code: 1, stderr: /Mount \/proc/ })
+t.test('without /proc it needs a temporary directory, and says so', LONG, async (t) => {
+  t.match(await system.run(['--version'], { withoutProc: true }), { code: 1, stderr: /Mount \/proc; set TMPDIR/ })
 })

@@ -4,7 +4,14 @@ import { Archiver } from '../../../backup/archive/index.js'
 import { Client } from '../../../client/index.js'
 import { splitHostPort } from '../../../server/config/index.js'
 import { watchKeyFile } from '../../../storage/encryption/index.js'
-import { EARLY_LOGGING, nodeFileSystem, onStopSignal, openLogger, systemClock } from '../../../host/index.js'
+import {
+  EARLY_LOGGING,
+  nodeFileSystem,
+  onStopSignal,
+  setUpProcess,
+  openLogger,
+  systemClock,
+} from '../../../host/index.js'
 import { metricsPage } from '../../../api/http/index.js'
 import { MetricsRegistry } from '../../../telemetry/metrics/index.js'
 import { CONNECTION_FLAGS, connectionOf, tlsOf } from '../common/connection.js'
@@ -68,6 +75,7 @@ export const run: Subcommand = {
       keyFile === ''
         ? undefined
         : await watchKeyFile(keyFile, parts, async (keys) => archiver.noteKeys(store.useKeys(keys)))
+    setUpProcess()
     // The archiver's timers do not keep the process alive, and there may be no connection.
     const alive = setInterval(() => undefined, TIMER_MAX_MS)
     await new Promise<void>((resolve) => {

@@ -9,7 +9,9 @@ import {
   boundYoungGeneration,
   keepYoungObjectsYoung,
   loopDelay,
+  memoryUsage,
   notifyReady,
+  setUpProcess,
   onStopSignal,
   openFileCount,
   openFileLimit,
@@ -55,6 +57,7 @@ export const grpcProxy = (args: readonly string[]): Promise<number> => runGroup(
 async function run(flags: FlagValues): Promise<void> {
   const problem = flagProblem(flags)
   if (problem !== undefined) throw new CommandFailed(problem)
+  setUpProcess()
   keepYoungObjectsYoung()
   boundYoungGeneration()
   const logger = openLogger({ ...EARLY_LOGGING, level: flags.isOn('debug') ? 'debug' : 'info' })
@@ -105,7 +108,7 @@ async function run(flags: FlagValues): Promise<void> {
     })
     // With TLS, clients may request the HTTP endpoints over HTTP/2.
     metricsPort.serve({ http, grpc: serverOf(flags, new Invoker({ services: [], clock }), http) })
-    addProcessMetrics(metrics, { openFileCount, openFileLimit }, loopDelay())
+    addProcessMetrics(metrics, { memoryUsage, openFileCount, openFileLimit }, loopDelay())
     onStopSignal(logger, close)
     logger.info('started gRPC proxy', { address: bound })
   } catch (error) {

@@ -7,6 +7,7 @@ import type { Logger } from '../../../env/index.js'
 import {
   EARLY_LOGGING,
   notifyReady,
+  setUpProcess,
   onStopSignal,
   openFileLimit,
   openLogger,
@@ -33,6 +34,7 @@ export const gateway = async (args: readonly string[]): Promise<number | undefin
     process.stderr.write(request.stderr)
     return request.code
   }
+  setUpProcess()
   const logger = openLogger(EARLY_LOGGING)
   logger.info('Running: ', { args: ['etcd', 'gateway', ...args] })
   const { discovery } = request.values

@@ -1,5 +1,5 @@
 import t from 'tap'
-import { cgroupLimit } from './memory.js'
+import { cgroupLimit } from './cgroup.js'
 
 const v2 = (root = '/'): string =>
   `30 25 0:26 ${root} /sys/fs/cgroup rw,nosuid shared:4 - cgroup2 cgroup2 rw,nsdelegate`
@@ -11,7 +11,7 @@ const limitOf = (mounts: string, groups: string, files: Record<string, string>):
   cgroupLimit((path) => {
     if (path === '/proc/self/mountinfo') return mounts
     return path === '/proc/self/cgroup' ? groups : (files[path.replace('/sys/fs/cgroup/', '')] ?? '')
-  })
+  }, 'memory')
 
 void t.test('the lowest limit of a cgroup and its ancestors counts', async (t) => {
   t.equal(limitOf(v2(), '0::/\n', { 'memory.max': '500\n' }), 500, 'version 2, in a container')

@@ -1,0 +1,38 @@
+// Limits of the control group of this process.
+
+const FILES = {
+  memory: { v1: ['memory.limit_in_bytes'], v2: ['memory.max', 'memory.high'] },
+  pids: { v1: ['pids.max'], v2: ['pids.max'] },
+} as const
+
+/**
+ * Returns the lowest limit of this process's cgroup and its visible ancestors, in version 1 or 2; Infinity
+ * without one. `process.constrainedMemory` ignores ancestors, where systemd slices and pods have their limits. `read`
+ * returns an empty text for a missing file.
+ */
+export function cgroupLimit(read: (path: string) => string, controller: keyof typeof FILES): number {
+  const groups = read('/proc/self/cgroup')
+  const inV1 = new RegExp(`^\\d+:(?:[^:\\n]*,)?${controller}(?:,[^:\\n]*)?:(.*)$`, 'm')
+  let lowest = Infinity
+  for (const mount of read('/proc/self/mountinfo').split('\n')) {
+    const [, root, point, type, options] = /^\S+ \S+ \S+ (\S+) (\S+) .* - (cgroup2?) \S+ (\S+)/.exec(mount) ?? []
+    if (root === undefined || point === undefined) continue
+    const isV2 = type === 'cgroup2'
+    if (!isV2 && !options!.split(',').includes(controller)) continue
+    const path = (isV2 ? /^0::(.*)$/m : inV1).exec(groups)?.[1]
+    if (path === undefined) continue
+    // A container's mount shows only its own part of the hierarchy.
+    const base = root === '/' ? '' : root
+    const isBelow = `${path}/`.startsWith(`${base}/`) && !path.includes('/..')
+    const names = isBelow ? path.slice(base.length).split('/').filter(Boolean) : []
+    for (let depth = 0; depth <= names.length; depth++) {
+      const directory = [point, ...names.slice(0, depth)].join('/')
+      for (const file of FILES[controller][isV2 ? 'v2' : 'v1']) {
+        // Version 2 writes no limit as "max", version 1 as a number near 2^63.
+        const limit = Number(read(`${directory}/${file}`))
+        if (limit > 0 && Number.isSafeInteger(limit)) lowest = Math.min(lowest, limit)
+      }
+    }
+  }
+  return lowest
+}

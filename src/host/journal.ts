@@ -1,0 +1,40 @@
+// Log lines as systemd's journal takes them, with their priority: on a standard stream (sd-daemon(3)), or as datagrams
+// (systemd.io/JOURNAL_NATIVE_PROTOCOL).
+
+import { fstatSync } from 'node:fs'
+import { invokedName } from './machine.js'
+
+export const JOURNAL_SOCKET = '/run/systemd/journal/socket'
+
+/** The priorities of syslog(3), as etcd chooses them. */
+const PRIORITIES = { debug: 7, info: 6, warn: 4, error: 3, dpanic: 2, panic: 2, fatal: 2 } as const
+export type LogLevel = keyof typeof PRIORITIES
+
+/** A longer message is cut: a datagram must fit into the socket's buffer, 208 KiB by default. */
+const MESSAGE_BYTES_MAX = 128 * 1024
+const MESSAGE = '\nMESSAGE\n'
+const SIZE_BYTES = 8
+
+/** Reports whether systemd has connected this descriptor to the journal. A child may inherit only the variable. */
+export function isJournalStream(fd: number, stream = process.env['JOURNAL_STREAM']): boolean {
+  if (stream === undefined) return false
+  const { dev, ino } = fstatSync(fd, { bigint: true })
+  return stream === `${dev}:${ino}`
+}
+
+/** Returns lines for a stream. The journal removes the prefix. Lines of the level info keep the unit's `SyslogLevel`. */
+export const withPriority = (text: string, level: LogLevel): Buffer =>
+  Buffer.from(level === 'info' ? text : text.replace(/[^\n]+/g, `<${PRIORITIES[level]}>$&`))
+
+/** Returns one entry for the socket. The message is preceded by its size, so no text in it can become a field. */
+export function journalEntry(text: string, level: LogLevel): Buffer {
+  const message = Buffer.from(text.trimEnd()).subarray(0, MESSAGE_BYTES_MAX)
+  const size = Buffer.alloc(SIZE_BYTES)
+  size.writeUInt32LE(message.length)
+  const name = invokedName().replaceAll('\n', ' ')
+  const fields = `PRIORITY=${PRIORITIES[level]}\nSYSLOG_IDENTIFIER=${name}${MESSAGE}`
+  return Buffer.concat([Buffer.from(fields), size, message, Buffer.from('\n')])
+}
+
+/** Returns the message of an entry as a line. */
+export const messageOf = (entry: Buffer): Buffer => entry.subarray(entry.indexOf(MESSAGE) + MESSAGE.length + SIZE_BYTES)

@@ -1,0 +1,115 @@
+// System calls that Node.js lacks, one typed function for each. Only this file sees the binding, koffi's build for the
+// platform. It is optional and loads at the first call. Without it, without a symbol, and on other systems than Linux,
+// a function says so in its result, and its caller does without.
+//
+// No call blocks, and none takes a callback: that would need memory that is both writable and executable.
+
+import { closeSync } from 'node:fs'
+import { createRequire } from 'node:module'
+import { constants } from 'node:os'
+import { getSystemErrorName } from 'node:util'
+import type * as Koffi from 'koffi'
+
+/** A call of a C function. Returns its result, or the negated `errno`. */
+type Call = (...args: readonly (number | Uint8Array | null)[]) => number
+
+// Linux has these values on x64, arm64 and arm.
+const [AF_UNIX, SOCK_DGRAM, SOCK_NONBLOCK, SOCK_CLOEXEC] = [1, 2, 0o4000, 0o2000000]
+const [LOCK_EX, LOCK_NB, F_OFD_SETLK] = [2, 4, 37]
+const PR_SET_NAME = 15
+const SA_RESTORER = 0x04000000
+/** Offset of `sa_flags` in `struct sigaction` on x64. */
+const SA_FLAGS_AT = 136
+/** More than any structure that is passed here. */
+const STRUCT_BYTES = 256
+
+/** Sends datagrams to one address. */
+export interface DatagramSocket {
+  /** @throws Error with the `code` of the system; EAGAIN while the receiver's queue is full */
+  send(bytes: Uint8Array): void
+  close(): void
+}
+
+/**
+ * Opens a socket for the Unix address `path`, which is abstract if it starts with `@`. Undefined without the binding.
+ * @throws Error with the `code` of the system
+ */
+export function datagramSocket(path: string): DatagramSocket | undefined {
+  const socket = bind('int socket(int, int, int)')
+  const sendto = bind('long sendto(int, const void *, size_t, int, const void *, unsigned int)')
+  if (socket === undefined || sendto === undefined) return undefined
+  const address = Buffer.concat([new Uint8Array(Uint16Array.of(AF_UNIX).buffer), Buffer.from(path.replace(/^@/, '\0'))])
+  const fd = checked(socket(AF_UNIX, SOCK_DGRAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0), `socket for ${path}`)
+  return {
+    send: (bytes) => void checked(sendto(fd, bytes, bytes.length, 0, address, address.length), `sendto ${path}`),
+    close: () => closeSync(fd),
+  }
+}
+
+/**
+ * Locks an open file until it is closed, in both ways of etcd: with `flock`, as on its database, and with `fcntl`, as
+ * on the segments of its log. The second is a read lock, which needs no permission to write and excludes etcd's as
+ * well. `unsupported` means that the file system or the process has neither kind.
+ */
+export function lockOpenFile(fd: number): 'locked' | 'held' | 'unsupported' {
+  const { EAGAIN, EACCES } = constants.errno
+  const results = [
+    bind('int flock(int, int)')?.(fd, LOCK_EX | LOCK_NB),
+    // A `struct flock` of zeros is a read lock on the whole file.
+    bind('int fcntl(int, int, void *)')?.(fd, F_OFD_SETLK, Buffer.alloc(STRUCT_BYTES)),
+  ]
+  if (results.includes(-EAGAIN) || results.includes(-EACCES)) return 'held'
+  return results.includes(0) ? 'locked' : 'unsupported'
+}
+
+/** Names the calling thread, which for the main thread is the command in `ps`. Reports whether it could. */
+export const setThreadName = (name: string): boolean =>
+  bind('int prctl(int, const void *, long, long, long)')?.(PR_SET_NAME, Buffer.from(`${name}\0`), 0, 0, 0) === 0
+
+/**
+ * Reports whether this program has ever set the action of a signal; undefined where that cannot be told. `execve`
+ * clears the flags of all actions, and on x64 the C library adds SA_RESTORER to each one that it sets.
+ */
+export function wasActionSet(signal: NodeJS.Signals): boolean | undefined {
+  if (process.arch !== 'x64') return undefined
+  const action = Buffer.alloc(STRUCT_BYTES)
+  if (bind('int sigaction(int, const void *, void *)')?.(constants.signals[signal], null, action) !== 0)
+    return undefined
+  return (action.readUInt32LE(SA_FLAGS_AT) & SA_RESTORER) !== 0
+}
+
+const checked = (result: number, what: string): number => {
+  if (result >= 0) return result
+  const code = getSystemErrorName(result)
+  throw Object.assign(new Error(`${what}: ${code}`), { code })
+}
+
+/** Functions by their prototype. A library is loaded once for the process, and so are these. */
+const bound = new Map<string, Call | undefined>()
+let binding: { readonly koffi: typeof Koffi; readonly libc: Koffi.LibraryHandle } | 'missing' | undefined
+
+function bind(prototype: string): Call | undefined {
+  if (!bound.has(prototype)) bound.set(prototype, declare(prototype))
+  return bound.get(prototype)
+}
+
+function declare(prototype: string): Call | undefined {
+  if (process.platform !== 'linux' || binding === 'missing') return undefined
+  try {
+    if (binding === undefined) {
+      binding = 'missing'
+      // The package `koffi` only chooses among these builds, and has an install script.
+      const koffi = createRequire(import.meta.url)(`@koromix/koffi-linux-${process.arch}`) as typeof Koffi
+      binding = { koffi, libc: koffi.load(null) }
+    }
+    const { koffi, libc } = binding
+    const call = libc.func(prototype) as Call
+    return (...args) => {
+      const result = call(...args)
+      return result < 0 ? -koffi.errno() : result
+    }
+  } catch {
+    // No build for this platform, or no such symbol in its C library.
+    return undefined
+  }
+}

@@ -1,0 +1,25 @@
+import t from 'tap'
+import { silentLogger } from '../env/index.js'
+import { warnOfHostLimits } from './process-setup.js'
+
+const warningsWith = (ofUser: string, ofSlice: string): unknown[] => {
+  const files: Record<string, string> = {
+    '/proc/self/limits': `Max stack size  8388608  unlimited  bytes\nMax processes   ${ofUser}   100   processes`,
+    '/proc/self/mountinfo': '30 25 0:26 / /cgroup rw - cgroup2 cgroup2 rw',
+    '/proc/self/cgroup': '0::/slice/unit',
+    '/cgroup/slice/pids.max': `${ofSlice}\n`,
+  }
+  const limits: unknown[] = []
+  warnOfHostLimits(
+    { ...silentLogger, warn: (_, fields) => limits.push(fields?.['limit']) },
+    (path) => files[path] ?? '',
+  )
+  return limits
+}
+
+t.test('warns of too few threads, whether the user or a cgroup has the limit', async (t) => {
+  t.same(warningsWith('unlimited', 'max'), [])
+  t.same(warningsWith('16', '16'), [])
+  t.same(warningsWith('15', 'max'), [15])
+  t.same(warningsWith('unlimited', '12'), [12])
+})
