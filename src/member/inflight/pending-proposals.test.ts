@@ -265,3 +265,13 @@ t.test('proposals complete once in any order, and leave nothing behind', async (
   t.ok([...waiting.values()].every(({ answers }) => answers.length === 1))
   t.same([pending.count, pending.bytes], [0, 0])
 })
+
+t.test('proposals that fail before consensus takes them leave nothing queued', async (t) => {
+  const pending = open()
+  for (let i = 0; i < 50; i++) {
+    pending.add(BigInt(i), data('x'), new Told(), i)
+    pending.expire(i, cause)
+  }
+  pending.expire(149, cause)
+  t.same([pending.count, pending.hasUnsent], [0, false])
+})

@@ -63,6 +63,11 @@ class Pending {
   }
 }
 
+/** Drops the completed proposals at the head of a queue. Those behind it follow within one timeout. */
+function dropCompleted(queue: RingQueue<Pending>): void {
+  while (queue.length > 0 && queue.peek()!.waiter === undefined) queue.shift()
+}
+
 /**
  * Ids ascend and all proposals have the same timeout, so order of arrival, order of ids and order of expiry are the
  * same. One queue therefore serves as the table of ids, and one periodic check of its head replaces a timer per
@@ -272,11 +277,10 @@ export class PendingProposals {
     const pending = this.#find(id)
     if (pending === undefined) return undefined
     const waiter = this.#complete(pending, isApplied)
-    let head = this.#byAge.peek()
-    while (head !== undefined && head.waiter === undefined) {
-      this.#byAge.shift()
-      head = this.#byAge.peek()
-    }
+    dropCompleted(this.#byAge)
+    // Without a leader nothing else empties these.
+    dropCompleted(this.#unsent)
+    dropCompleted(this.#held)
     return waiter
   }
 
