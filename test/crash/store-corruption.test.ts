@@ -153,7 +153,7 @@ t.test(
       )
       t.match(
         refusal,
-        new RegExp(`${values}: corrupt record at offset \\d+; .*put back a copy .* or remove the member`),
+        new RegExp(`${values}: corrupt record at offset \\d+; .*remove the member .* a copy or a snapshot only if`),
       )
     }
     flip(values, 1_000_000)

@@ -11,7 +11,7 @@ import { withRemedies } from './open-data.js'
 t.test('reports a lost state with the data that was kept and the remedies', async (t) => {
   const memberDir = temporaryDirectory(t)
   const parts = { fs: nodeFileSystem() }
-  const wayOut = 'put back a copy of the data directory, or remove the member from its cluster'
+  const wayOut = 'remove the member from its cluster .* a copy or a snapshot only if no other member has data'
   const damaged = await withRemedies(new StoreFileCorrupt('/store/000005.ldb', 'damaged'), { memberDir }, parts)
   t.match(damaged, { message: new RegExp(`^/store/000005.ldb: damaged; the log does not reach back .*${wayOut}`) })
 

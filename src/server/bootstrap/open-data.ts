@@ -32,6 +32,7 @@ import type { Resources } from '../resources.js'
 import type { StartReport } from '../start-report.js'
 import type { StoreMemory } from '../memory/store-memory.js'
 import type { DataDir } from './data-dir.js'
+import { REPLACE_BY_HAND } from './plan.js'
 
 export interface OpenData {
   readonly store: OpenStore
@@ -151,9 +152,8 @@ export async function withRemedies(
   const broken = names.flat().filter((name) => name.endsWith('.broken'))
   const kept = broken.length === 0 ? '' : `; corrupt parts were set aside as ${broken.join(', ')}`
   return new Error(
-    `${error.message}${kept}; the log does not reach back far enough to repair the store: put back a copy of the data directory, ` +
-      'or remove the member from its cluster and add it again with an empty one; without other members or a copy, ' +
-      `\`quorate snapshot save FILE --data-dir ${dirname(memberDir)} --salvage\` saves what is readable`,
+    `${error.message}${kept}; the log does not reach back far enough to repair the store: ${REPLACE_BY_HAND}; ` +
+      `then \`quorate snapshot save FILE --data-dir ${dirname(memberDir)} --salvage\` saves what is readable`,
     { cause: error },
   )
 }

@@ -127,9 +127,11 @@ export const findsCluster = ({ initialClusterState: state }: Pick<Intent, 'initi
 
 const refuse = (error: Error, remedy?: string): StartStep => ({ kind: 'refuse', error, ...(remedy && { remedy }) })
 
-const REPLACE_BY_HAND =
-  'put back a copy of the data directory, or remove the member from its cluster and add it again; ' +
-  'restore a snapshot only on a single member, or on all members together'
+/** An older copy of the data is no remedy beside other members: it would vote with a log that lacks their writes. */
+export const REPLACE_BY_HAND =
+  'start all other members that have their data; when they have a quorum, remove the member from its cluster and add it ' +
+  'again with an empty data directory; if they cannot have one, force a new cluster from the one with the most recent log; ' +
+  'go back to a copy or a snapshot only if no other member has data'
 
 const openOrder = ({ forceOrder }: Intent, { orders }: DirectorySurvey): string | undefined =>
   forceOrder === undefined || orders.includes(forceOrder) ? undefined : forceOrder

@@ -118,7 +118,7 @@ export class Operator {
       if (/not enough disk space|ENOSPC/.test(cause)) this.#enlargeDisks(machine)
       else if (/two logs/.test(cause)) await this.#emptyWalDir(machine)
       else if (/--quorate-accept-loss=/.test(cause)) machine.start([...machine.flags, cause.split(' ').at(-1)!])
-      else if (!/remedy: put back a copy|^removed|permanently removed/.test(cause)) continue
+      else if (!/remedy: start all other members|^removed|permanently removed/.test(cause)) continue
       else if (machine.isReplica || this.#voters.length >= 3) await this.#replaceByHand(machine)
       else return this.#restore()
     }

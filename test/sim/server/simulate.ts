@@ -169,7 +169,7 @@ export const RARE_PATHS: Readonly<Record<string, RegExp>> = {
   'cluster restored': /^runbook: restore/,
   'refused: two logs': /^exit: .*two logs/,
   'refused: loss of data': /^exit: .*--quorate-accept-loss/,
-  'refused: corruption': /^exit: .*remedy: put back/,
+  'refused: corruption': /^exit: .*remedy: start all other members/,
   'order ignored': /^log: the order to force a new cluster is done/,
   'space freed': /^runbook: free space/,
 }
