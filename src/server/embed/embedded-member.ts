@@ -19,7 +19,14 @@ import {
   unsyncedFileSystem,
 } from '../../host/index.js'
 import { MetricsRegistry } from '../../telemetry/metrics/index.js'
-import { MemoryBudget, Server, type ProcessPeers, type StateStorage } from '../index.js'
+import {
+  MemoryBudget,
+  type ProcessPeers,
+  type Server,
+  type ServerEnvironment,
+  ServerRunner,
+  type StateStorage,
+} from '../index.js'
 import type { EtcdOptions } from './api.js'
 import { WatchStreams } from './watch-streams.js'
 
@@ -41,44 +48,48 @@ export interface EmbeddedParts {
 
 export class EmbeddedMember {
   readonly #parts: EmbeddedParts
-  #config: ServerConfig
-  #server: Server | undefined
+  readonly #runner: ServerRunner
+  readonly #logger: Logger
   #started: Promise<void> | undefined
   readonly #watches = new WatchStreams()
 
   constructor(config: ServerConfig, parts: EmbeddedParts) {
-    this.#config = config
     this.#parts = parts
+    this.#logger = parts.logger === undefined ? silentLogger : loggerTo(parts.logger)
+    this.#runner = new ServerRunner(config, {
+      environment: (next) => this.#environment(next),
+      onReopen: (opened) => this.#onReopen(opened),
+    })
   }
 
   get name(): string {
-    return this.#config.name
+    return this.#runner.config.name
   }
 
   get electionMs(): number {
-    return this.#config.electionMs
+    return this.#runner.config.electionMs
   }
 
   /** Client URLs, which stay the same while the member is stopped. */
   get clientUrls(): readonly string[] {
-    return urlTexts(this.#config.advertiseClientUrls)
+    return urlTexts(this.#runner.config.advertiseClientUrls)
   }
 
   get isRunning(): boolean {
-    return this.#server !== undefined
+    return this.#runner.server !== undefined
   }
 
   get id(): MemberId | undefined {
-    return this.#server?.memberId
+    return this.#runner.server?.memberId
   }
 
   get isLeader(): boolean {
-    return this.#server?.isLeader ?? false
+    return this.#runner.server?.isLeader ?? false
   }
 
   /** Channel for in-process calls; undefined while the member is stopped. */
   get channel(): LocalChannel | undefined {
-    return this.#server?.channel
+    return this.#runner.server?.channel
   }
 
   dropWatches(): void {
@@ -87,24 +98,41 @@ export class EmbeddedMember {
 
   /** Resolves when clients are served. Idempotent. */
   start(signal?: AbortSignal): Promise<void> {
-    this.#started ??= this.#start(signal)
+    this.#started ??= this.#open(this.#runner.open(signal), signal)
     return this.#started
   }
 
-  async #start(signal: AbortSignal | undefined): Promise<void> {
+  async #open(opened: Promise<void>, signal?: AbortSignal): Promise<void> {
+    const runner = this.#runner
+    try {
+      await opened
+    } catch (error) {
+      if (runner.server === undefined) this.#started = undefined
+      throw signal?.aborted === true ? error : withCauses(error)
+    }
+    if (runner.server?.isServing === true) runner.config = withBoundPorts(runner.config, runner.server)
+  }
+
+  #onReopen(opened: Promise<void>): void {
+    this.#watches.cut()
+    this.#started = this.#open(opened)
+    this.#started.catch((error: unknown) => this.#logger.error('failed to reopen the member', { error }))
+  }
+
+  #environment(config: ServerConfig): Omit<ServerEnvironment, 'onReopen'> {
     const { clock, storage, peers } = this.#parts
-    const logger = this.#parts.logger === undefined ? silentLogger : loggerTo(this.#parts.logger)
+    const logger = this.#logger
     const files = nodeFileSystem()
-    const server = new Server(this.#config, {
+    return {
       clock,
       random: systemRandom,
       busyPoll: NO_BUSY_POLL,
-      fs: this.#config.unsafeNoFsync ? unsyncedFileSystem(files) : files,
+      fs: config.unsafeNoFsync ? unsyncedFileSystem(files) : files,
       directories: nodeDirectories,
       lookup: lookupHost,
       resolver: systemResolver,
       machine: { nodeVersion: process.version, os: goOs(), arch: goArch(), processors: processorCounts() },
-      memory: new MemoryBudget(this.#config, processMemory(SERVERS_SHARE / this.#parts.members)),
+      memory: new MemoryBudget(config, processMemory(SERVERS_SHARE / this.#parts.members)),
       logger,
       metrics: new MetricsRegistry(),
       openFilesMax: openFileLimit() ?? OPEN_FILES_DEFAULT,
@@ -113,36 +141,20 @@ export class EmbeddedMember {
         void this.stop()
       },
       onRemoved: () => void this.stop(),
-      onReopen: () => {
-        if (this.#server !== server) return
-        this.#watches.cut()
-        this.#started = this.#start(undefined)
-        this.#started.catch((error: unknown) => logger.error('failed to reopen the member', { error }))
-      },
-      signal,
       outerGate: (gate) => this.#watches.inFrontOf(gate),
       ...(storage && { storage }),
       ...(peers && { peers }),
-    })
-    this.#server = server
-    try {
-      await server.open()
-    } catch (error) {
-      if (this.#server === server) this.#server = this.#started = undefined
-      throw signal?.aborted === true ? error : withCauses(error)
     }
-    this.#config = withBoundPorts(this.#config, server)
   }
 
   /** Stops the member and ends its pending calls, as the program `etcd` does. Idempotent. */
   async stop(): Promise<void> {
-    const server = this.#server
-    this.#server = this.#started = undefined
+    this.#started = undefined
     // The server's timers do not keep the process alive, and the program may wait for nothing else.
     const release = stayAwake()
     // The server ends the watches of network clients, but not in-process ones.
     this.#watches.cut()
-    await server?.close()
+    await this.#runner.close()
     release()
   }
 }

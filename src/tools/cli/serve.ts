@@ -33,7 +33,7 @@ import {
   warnOfHostLimits,
 } from '../../host/index.js'
 import { MetricsRegistry, addProcessMetrics, addThreadMetrics } from '../../telemetry/metrics/index.js'
-import { MemoryBudget, Server, type ServerEnvironment, startFailure } from '../../server/index.js'
+import { MemoryBudget, type ServerEnvironment, ServerRunner, startFailure } from '../../server/index.js'
 import { loadServerConfig } from './common/server-config.js'
 import { outliveLeave } from './leave-hook.js'
 
@@ -66,37 +66,26 @@ async function run({ config, lines }: RunOutcome): Promise<void> {
   warnOfHostLimits(logger)
   const onFatal = (error: Error): void => logger.fatal('fatal error; shutting down', { error })
   process.on('uncaughtException', onFatal)
-  const delay = loopDelay()
-  let server: Server
-  const open = async (): Promise<void> => {
-    const metrics = new MetricsRegistry()
-    const processMetrics = addProcessMetrics(metrics, { memoryUsage, openFileCount, openFileLimit }, delay)
-    addThreadMetrics(metrics, schedulerOf(systemClock))
-    metrics.counterFrom(
-      'quorate_log_lines_dropped_total',
-      'Log lines that an output did not take.',
-      () => logger.droppedLines,
-    )
-    server = new Server(config, {
-      ...hostOf(config),
-      logger,
-      metrics,
-      onFatal,
+  let processMetrics: { close(): void } | undefined
+  const runner: ServerRunner = new ServerRunner(config, {
+    environment: () => {
+      const metrics = new MetricsRegistry()
+      processMetrics?.close()
+      processMetrics = addProcessMetrics(metrics, { memoryUsage, openFileCount, openFileLimit }, loopDelay())
+      addThreadMetrics(metrics, schedulerOf(systemClock))
+      metrics.counterFrom(
+        'quorate_log_lines_dropped_total',
+        'Log lines that an output did not take.',
+        () => logger.droppedLines,
+      )
       // As in etcd, a removed member exits successfully.
-      onRemoved: () => void server.close().finally(() => outliveLeave().then(() => process.exit(0))),
-      onReopen: () => {
-        processMetrics.close()
-        if (!isStopping) open().catch(onFatal)
-      },
-    })
-    await mustOpen(server, logger)
-  }
-  let isStopping = false
-  onStopSignal(logger, () => {
-    isStopping = true
-    return server.close()
+      const onRemoved = (): void => void runner.close().finally(() => outliveLeave().then(() => process.exit(0)))
+      return { ...hostOf(config), logger, metrics, onFatal, onRemoved }
+    },
+    onReopen: (opened) => void mustOpen(opened, runner, logger).catch(onFatal),
   })
-  await open()
+  onStopSignal(logger, () => runner.close())
+  await mustOpen(runner.open(), runner, logger)
 }
 
 function hostOf(
@@ -121,16 +110,16 @@ function hostOf(
 }
 
 /** Exits when the start fails. */
-async function mustOpen(server: Server, logger: ProcessLogger): Promise<void> {
+async function mustOpen(opened: Promise<void>, runner: ServerRunner, logger: ProcessLogger): Promise<void> {
   try {
-    await server.open()
+    await opened
   } catch (error) {
     const failure = startFailure(error)
     logger.log(failure.level, failure.message, failure.fields)
     if (failure.advice !== undefined) logger.log(failure.level, failure.advice)
     process.exit(failure.exitCode)
   }
-  if (server.isServing) await notifyReady(logger)
+  if (runner.server?.isServing === true) await notifyReady(logger)
 }
 
 /** Exits when an output cannot be opened, which is an error of the flags, as in etcd. */

@@ -5,7 +5,7 @@ import { EMPTY_BYTES } from '#src/base/index.js'
 import type { SeededRandom } from '#support/base.js'
 import type { LogFields, Logger } from '#src/env/index.js'
 import { loadConfig } from '#src/server/config/index.js'
-import { MemoryBudget, Server, type ServerEnvironment, startFailure } from '#src/server/index.js'
+import { MemoryBudget, type Server, type ServerEnvironment, ServerRunner, startFailure } from '#src/server/index.js'
 import { MetricsRegistry } from '#src/telemetry/metrics/index.js'
 import { ProcessClock } from '../client/clock.js'
 import { DATA_DIR, Disks, WAL_DIR } from './disks.js'
@@ -27,6 +27,8 @@ const FILES = {
 
 interface Process {
   readonly clock: ProcessClock
+  readonly runner: ServerRunner
+  /** The newest server, also when it is closed, and its budget. */
   readonly server: Server
   readonly memory: MemoryBudget
 }
@@ -91,7 +93,7 @@ export class Machine {
 
   terminate(): void {
     const { process } = this
-    process?.clock.run(() => void process.server.close().then(() => this.#end(process)))
+    process?.clock.run(() => void process.runner.close().then(() => this.#end(process)))
   }
 
   kill(): void {
@@ -161,43 +163,49 @@ export class Machine {
     this.incarnation++
     world.note(this.name, `starts ${this.flags.join(' ')}`)
     const clock = Object.assign(new ProcessClock(world.timeline), { skewMs: this.#skewMs, lookMs: scenario.lookMs })
-    const memory = new MemoryBudget(loaded.config, {
-      availableBytes: 4 * GIB,
-      source: 'machine',
-      heapLimitBytes: scenario.heapBytes,
-      share: 1,
-      residentBytes: () => 0,
-    })
     let remedy = ''
     const logger = this.#logger(clock, (text) => (remedy = `; remedy: ${text}`))
     const exit = (cause: string): void => this.#end(process, cause + remedy)
     clock.onUncaught = (error) => exit(`uncaught: ${error instanceof Error ? error.stack : String(error)}`)
-    const server = new Server(loaded.config, {
-      ...this.#host(clock),
-      memory,
-      logger,
-      onFatal: (error) => exit(textOf(error)),
-      onRemoved: () => void server.close().finally(() => exit('removed')),
-      onReopen: () => this.#end(process),
+    const host = this.#host(clock)
+    const limits = { availableBytes: 4 * GIB, heapLimitBytes: scenario.heapBytes, share: 1, residentBytes: () => 0 }
+    let memory: MemoryBudget
+    const follow = (opened: Promise<void>): void => {
+      const server = runner.server!
+      this.process = Object.assign(process, { server, memory })
+      opened.then(
+        () => {
+          if (!server.isServing || clock.isEnded) return
+          // The store trails the log, so a member may serve for a moment before it finds its disk full again.
+          this.exits = this.exits.filter((cause) => cause.includes('ENOSPC'))
+          this.hasServed = true
+          this.#mayBeTorn = false
+          world.note(this.name, 'serves')
+        },
+        (error: unknown) => {
+          const { message, fields } = startFailure(error)
+          exit(`${message}: ${textOf(fields['error'] ?? '')}`)
+        },
+      )
+    }
+    const runner: ServerRunner = new ServerRunner(loaded.config, {
+      environment: (config) => ({
+        ...host,
+        memory: (memory = new MemoryBudget(config, { ...limits, source: 'machine' })),
+        metrics: new MetricsRegistry(),
+        logger,
+        onFatal: (error) => exit(textOf(error)),
+        onRemoved: () => void runner.close().finally(() => exit('removed')),
+      }),
+      onReopen: follow,
     })
-    const process = (this.process = { clock, server, memory })
-    server.open().then(
-      () => {
-        if (!server.isServing || clock.isEnded) return
-        // The store trails the log, so a member may serve for a moment before it finds its disk full again.
-        this.exits = this.exits.filter((cause) => cause.includes('ENOSPC'))
-        this.hasServed = true
-        this.#mayBeTorn = false
-        world.note(this.name, 'serves')
-      },
-      (error: unknown) => {
-        const { message, fields } = startFailure(error)
-        exit(`${message}: ${textOf(fields['error'] ?? '')}`)
-      },
-    )
+    const process = { clock, runner }
+    follow(runner.open())
   }
 
-  #host(clock: ProcessClock): Omit<ServerEnvironment, 'memory' | 'logger' | 'onFatal' | 'onRemoved' | 'onReopen'> {
+  #host(
+    clock: ProcessClock,
+  ): Omit<ServerEnvironment, 'memory' | 'metrics' | 'logger' | 'onFatal' | 'onRemoved' | 'onReopen'> {
     const { fs, ...disks } = this.disks.mount(clock)
     const etc = new Disks(this.#random, Infinity, false)
     const isReady = etc.data.makeDirectory('/etc').then(async () => {
@@ -224,7 +232,6 @@ export class Machine {
       lookup: async (host) => host,
       resolver: { addresses: noName, services: noName },
       machine: { nodeVersion: '', os: 'linux', arch: 'amd64', processors: { usable: 1, present: 1 } },
-      metrics: new MetricsRegistry(),
       openFilesMax: 20_000,
     }
   }
@@ -246,7 +253,7 @@ export class Machine {
   }
 
   /** Ends the process. `cause`: it has exited by itself. */
-  #end(process: Process, cause?: string): void {
+  #end(process: Pick<Process, 'clock'>, cause?: string): void {
     if (this.process !== process) return
     this.process = undefined
     process.clock.end()
