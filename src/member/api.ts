@@ -177,7 +177,7 @@ export interface LeaseApi {
   /** Returns a positive id that no lease has. */
   newId(): LeaseId
   /**
-   * Renews a lease: on the leader once its leadership is confirmed, else by forwarding to the leader. Returns the
+   * Renews a lease: on the leader, else by forwarding to it. Once a quorum has confirmed that leader, returns the
    * granted TTL in seconds, or 0 for an unknown lease. For a lease past its deadline it waits until the revocation is
    * applied.
    */

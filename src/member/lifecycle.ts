@@ -139,6 +139,7 @@ export class Lifecycle {
     cluster.close()
     this.#leaseKeeper.close()
     barrier.close()
+    this.#loop.termCheck.close()
     appliedWaits.close()
     // Stop the driver first, so that an aborted installation is not reported as a failure.
     const stopped = driver.stop()
@@ -177,6 +178,7 @@ export class Lifecycle {
     proposer.close()
     proposer.failAll(errors.stopped)
     barrier.close()
+    this.#loop.termCheck.close()
     appliedWaits.close()
   }
 
@@ -199,6 +201,7 @@ export class Lifecycle {
     const expired = proposer.tick(nowMs) + cluster.tick(nowMs)
     if (expired > 0) metrics.proposalsFailed.inc(expired)
     if (barrier.tick(nowMs)) metrics.readIndexesFailed.inc()
+    this.#loop.termCheck.tick(nowMs)
     appliedWaits.tick(nowMs)
     this.#loop.admission.tick()
     if (this.#leaderlessSinceMs === undefined) return

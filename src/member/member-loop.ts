@@ -61,6 +61,7 @@ import { WatchPump } from './watch-pump.js'
 
 /** Maximum of readers that wait for a barrier. */
 const READERS_MAX = 100_000
+const EVERY_INDEX = Number.MAX_SAFE_INTEGER as Index
 
 export interface LoopHost {
   header(revision: number): etcdserverpb.ResponseHeader
@@ -79,6 +80,8 @@ export class MemberLoop implements StateMachineListener, RaftObserver, ApplierLi
   readonly leaseClock: LeaseClock
   readonly driver: RaftDriver
   readonly barrier: ReadBarrier
+  /** Confirms renewals of leases. It never waits for applying, and so not for a disk that hangs. */
+  readonly termCheck: ReadBarrier
   /** Lag of a read replica; undefined on other members. */
   readonly lag: ReplicaLag | undefined
   readonly leadership: LeaderTracker
@@ -167,6 +170,15 @@ export class MemberLoop implements StateMachineListener, RaftObserver, ApplierLi
       busyPoll: parts.busyPoll,
       isMidEntry: () => machine.isMidEntry,
     }))
+    this.termCheck = new ReadBarrier({
+      clock,
+      ids,
+      driver,
+      timeoutMs: options.requestTimeoutMs,
+      waitersMax: READERS_MAX,
+      applied: EVERY_INDEX,
+      slow: metrics.slowReadIndexes,
+    })
     this.lag = options.readReplica && new ReplicaLag({ clock, ids, driver, machine })
     const leadership = (this.leadership = new LeaderTracker({ self, clock, barrier, tickMs: heartbeatMs }))
     const committer = (this.committer = new BackendCommitter({
@@ -300,6 +312,7 @@ export class MemberLoop implements StateMachineListener, RaftObserver, ApplierLi
   onReadIndex(context: Uint8Array, index: Index): void {
     this.lag?.onReadIndex(context, index)
     this.barrier.onReadIndex(context, index)
+    this.termCheck.onReadIndex(context, index)
   }
 
   onLeadership(leader: MemberId, term: Term): void {
@@ -311,7 +324,10 @@ export class MemberLoop implements StateMachineListener, RaftObserver, ApplierLi
       this.metrics.leaderChanges.inc()
     }
     if (isOther) this.barrier.onLeaderChanged()
-    if (lost) lessor.demote()
+    if (lost) {
+      lessor.demote()
+      this.termCheck.onLeaderChanged()
+    }
     this.metrics.hasLeader.set(leader === NO_MEMBER ? 0 : 1)
     this.metrics.isLeader.set(this.leadership.isLeader ? 1 : 0)
     if (leader === NO_MEMBER) return

@@ -94,6 +94,8 @@ export class Member implements MemberApi {
       ids,
       appliedWaits,
       barrier,
+      termCheck: this.#loop.termCheck,
+      driver: this.#loop.driver,
       member: this,
       leaderCalls: cluster.leaderCalls,
     })

@@ -1,25 +1,14 @@
 // etcdserverpb.Lease.
 
-import { type Key, type LeaseId, NO_LEASE, RingQueue, bytesOfKey } from '../../base/index.js'
-import {
-  type Caller,
-  type CancelCause,
-  type Clock,
-  type Service,
-  type Status,
-  type StreamCall,
-  type StreamHandler,
-  type UnaryCall,
-  streamMethod,
-  unaryMethod,
-} from '../../env/index.js'
-import type { MemberApi, ResultWaiter } from '../../member/index.js'
+import { type Key, type LeaseId, NO_LEASE, bytesOfKey } from '../../base/index.js'
+import { type Caller, type Clock, type Service, type UnaryCall, streamMethod, unaryMethod } from '../../env/index.js'
+import type { MemberApi } from '../../member/index.js'
 import { etcdserverpb, messageOf } from '../../proto/index.js'
 import { ProposalResponder, failForSpace } from './responses.js'
-import { errors } from './error-catalogue.js'
+import { KeepAliveCall } from './keep-alive.js'
 import { type ListField, LongLists } from './long-lists.js'
 
-const { InternalRaftRequest, LeaseKeepAliveResponse, LeaseService, LeaseStatus } = etcdserverpb
+const { InternalRaftRequest, LeaseService, LeaseStatus } = etcdserverpb
 const { LeaseLeasesResponse, LeaseTimeToLiveResponse } = etcdserverpb
 const { methods } = LeaseService
 
@@ -115,103 +104,4 @@ function leases(
     onResult: (ids) => lists.respond(call, response, ids),
     onFailed: (status) => call.fail(status),
   })
-}
-
-/** Maximum of renewals that wait on one stream; beyond it the stream ends. */
-const WAITING_MAX = 65_536
-
-interface Renewal {
-  readonly id: LeaseId
-  readonly caller: Caller
-}
-
-/** One stream of renewals, answered one by one in order; the first failure ends the stream. */
-class KeepAliveCall implements StreamHandler<etcdserverpb.LeaseKeepAliveRequest>, ResultWaiter<number> {
-  readonly #member: MemberApi
-  readonly #call: StreamCall<etcdserverpb.LeaseKeepAliveResponse>
-  readonly #caller: Caller
-  readonly #waiting = new RingQueue<Renewal>()
-  /** Response to the renewal in progress. */
-  #renewing: etcdserverpb.LeaseKeepAliveResponse | undefined
-  #halfClosed = false
-  #pumping = false
-  #over = false
-
-  constructor(member: MemberApi, call: StreamCall<etcdserverpb.LeaseKeepAliveResponse>, caller: Caller) {
-    this.#member = member
-    this.#call = call
-    this.#caller = caller
-  }
-
-  onMessage({ id }: etcdserverpb.LeaseKeepAliveRequest, caller = this.#caller): void {
-    if (this.#over) return
-    if (this.#waiting.length >= WAITING_MAX) {
-      this.onFailed(errors.tooManyRequests)
-      return
-    }
-    this.#waiting.push({ id, caller })
-    this.#renewNext()
-  }
-
-  onHalfClose(): void {
-    this.#halfClosed = true
-    this.#renewNext()
-  }
-
-  onCancel(_cause: CancelCause): void {
-    this.#over = true
-    this.#waiting.clear()
-  }
-
-  onDrain(): void {
-    // Each request causes one small response, and the transport stops reading requests by itself.
-  }
-
-  onResult(ttlSeconds: number): void {
-    const response = this.#renewing
-    this.#renewing = undefined
-    if (this.#over || response === undefined) return
-    response.ttl = ttlSeconds
-    this.#call.send(response)
-    this.#renewNext()
-  }
-
-  onFailed(status: Status): void {
-    if (this.#over) return
-    this.#over = true
-    this.#waiting.clear()
-    this.#call.fail(status)
-  }
-
-  /**
-   * Starts waiting renewals in a loop: a renewal may complete before the call returns, and recursion would grow with
-   * the queue.
-   */
-  #renewNext(): void {
-    if (this.#pumping) return
-    this.#pumping = true
-    while (!this.#over && this.#renewing === undefined) {
-      const renewal = this.#waiting.shift()
-      if (renewal === undefined) {
-        if (this.#halfClosed) this.#end()
-        break
-      }
-      this.#renew(renewal)
-    }
-    this.#pumping = false
-  }
-
-  #renew({ id, caller }: Renewal): void {
-    const response = new LeaseKeepAliveResponse()
-    // Created before the renewal: a client that reads at this revision sees nothing newer than the renewal.
-    response.header = this.#member.header()
-    response.id = id
-    this.#renewing = response
-    this.#member.leases.renew(id, caller, this)
-  }
-
-  #end(): void {
-    this.#over = true
-    this.#call.end()
-  }
 }

@@ -296,22 +296,22 @@ t.test('Lease.LeaseGrant and LeaseRevoke propose', async (t) => {
   t.equal(revoked.status, errors.stopped)
 })
 
-t.test('Lease.LeaseKeepAlive responds one by one, in order', async (t) => {
+t.test('Lease.LeaseKeepAlive starts renewals on arrival, and responds in order', async (t) => {
   const { member, stream } = setUp()
   const { call, handler } = stream<etcdserverpb.LeaseKeepAliveResponse>('etcdserverpb.Lease/LeaseKeepAlive')
   const ask = (id: bigint): void => handler.onMessage(make(LeaseKeepAliveRequest, { id: id as LeaseId }))
   ask(1n)
+  member.put('k', 'v')
   ask(2n)
   ask(3n)
   t.same(
     member.leases.renewals.map(({ id }) => id),
-    [1n],
-    'the next one waits for the first',
+    [1n, 2n, 3n],
   )
-  member.put('k', 'v')
+  member.leases.renewals[1]!.waiter.onResult(0)
+  t.same(call.sent, [], 'the second response waits for the first')
   member.leases.renewals[0]!.waiter.onResult(10)
   t.match(call.sent, [{ id: 1n, ttl: 10, header: header(1) }], 'the header is from before the renewal')
-  member.leases.renewals[1]!.waiter.onResult(0)
   t.match(call.sent[1], { id: 2n, ttl: 0, header: header(2) }, 'no such lease is no failure')
   handler.onHalfClose()
   t.equal(call.ended, false, 'what was asked is answered first')
@@ -327,11 +327,12 @@ t.test('Lease.LeaseKeepAlive ends with the first failure', async (t) => {
   const ask = (): void => handler.onMessage(new LeaseKeepAliveRequest())
   ask()
   ask()
+  member.leases.renewals[1]!.waiter.onResult(3)
   member.leases.renewals[0]!.waiter.onFailed(errors.notPrimaryLessor)
   t.equal(call.status, errors.notPrimaryLessor)
   ask()
   handler.onHalfClose()
-  t.equal(member.leases.renewals.length, 1)
+  t.equal(member.leases.renewals.length, 2)
   t.equal(call.sent.length, 0)
 
   const idle = stream('etcdserverpb.Lease/LeaseKeepAlive')
@@ -341,7 +342,7 @@ t.test('Lease.LeaseKeepAlive ends with the first failure', async (t) => {
   const gone = stream('etcdserverpb.Lease/LeaseKeepAlive')
   gone.handler.onMessage(new LeaseKeepAliveRequest())
   gone.handler.onCancel('transport')
-  member.leases.renewals[1]!.waiter.onResult(3)
+  member.leases.renewals[2]!.waiter.onResult(3)
   t.equal(gone.call.sent.length, 0)
 })
 
@@ -349,13 +350,15 @@ t.test('Lease.LeaseKeepAlive processes a long queue without recursion, and limit
   const { member, stream } = setUp()
   const { call, handler } = stream<etcdserverpb.LeaseKeepAliveResponse>('etcdserverpb.Lease/LeaseKeepAlive')
   for (let i = 0; i < 50_000; i++) handler.onMessage(new LeaseKeepAliveRequest())
+  const running = member.leases.renewals.length
+  t.ok(running > 1 && running <= 4096, `${running} run at once`)
   member.leases.ttl = 5
-  member.leases.renewals[0]!.waiter.onResult(5)
+  for (const { waiter } of member.leases.renewals) waiter.onResult(5)
   t.equal(call.sent.length, 50_000)
 
   member.leases.ttl = undefined
   const greedy = stream('etcdserverpb.Lease/LeaseKeepAlive')
-  for (let i = 0; i < 65_537; i++) greedy.handler.onMessage(new LeaseKeepAliveRequest())
+  for (let i = 0; i < 65_536 + running; i++) greedy.handler.onMessage(new LeaseKeepAliveRequest())
   t.equal(greedy.call.status, undefined)
   greedy.handler.onMessage(new LeaseKeepAliveRequest())
   t.equal(greedy.call.status, errors.tooManyRequests)

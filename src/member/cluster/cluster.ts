@@ -329,6 +329,7 @@ export class Cluster implements MemberClusterApi {
 
   /** A leader is known. */
   onLeader(): void {
+    this.leaderCalls.onLeader()
     this.#config.flush()
   }
 

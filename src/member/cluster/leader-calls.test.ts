@@ -35,24 +35,24 @@ const version = (server: string): Uint8Array => {
   return quoratepeer.VersionResponseCodec.encode(response)
 }
 
-t.test('48 calls run at once; further calls wait until the timeout', async (t) => {
+t.test('96 calls run at once; further calls wait until the timeout', async (t) => {
   const { clock, network, ask, timer, calls } = setup()
   const held: ((bytes: Uint8Array) => void)[] = []
   network.answer = () => new Promise((resolve) => held.push(resolve))
-  const all = Array.from({ length: 60 }, () => ask())
+  const all = Array.from({ length: 108 }, () => ask())
   await clock.settle()
-  t.equal(network.asked.length, 48)
+  t.equal(network.asked.length, 96)
   for (const resolve of held.splice(0, 4)) resolve(version('3.7.1'))
   await clock.settle()
-  t.equal(network.asked.length, 52)
+  t.equal(network.asked.length, 100)
   await clock.advance(1000)
   t.same(
-    all.slice(52).map(([answer]) => answer),
+    all.slice(100).map(([answer]) => answer),
     Array.from({ length: 8 }, () => refusedWith(errors.timeout)),
   )
   for (const resolve of held.splice(0)) resolve(version('3.7.1'))
   await clock.settle()
-  t.ok(all.slice(0, 52).every(([answer]) => answer?.kind === 'ok'))
+  t.ok(all.slice(0, 100).every(([answer]) => answer?.kind === 'ok'))
   const next = ask()
   await clock.settle()
   held[0]!(version('3.8.0'))

@@ -2,15 +2,22 @@
 // server/etcdserver/v3_server.go).
 
 import { type MemberId, NO_MEMBER, RingQueue } from '../../base/index.js'
-import { type Clock, type PeerNetwork, PeerUnavailable, type QueryMethod, type Status } from '../../env/index.js'
+import {
+  type Clock,
+  type PeerNetwork,
+  PeerUnavailable,
+  type QueryMethod,
+  type Status,
+  type Timer,
+} from '../../env/index.js'
 import { errors, type quoratepeer } from '../../proto/index.js'
 import type { LeaderTracker } from '../consensus/leadership.js'
 import { readQueryStatus } from './query-status.js'
 
 /** Pause between two attempts, and between two checks for a leader. */
 const PAUSE_MS = 50
-/** Maximum of concurrent calls, below the limit of the receiving member. Further calls wait. */
-const IN_FLIGHT_MAX = 48
+/** Maximum of concurrent calls, below the limit of a link. Further calls wait. */
+export const LEADER_CALLS_MAX = 96
 /** Maximum of waiting calls; more are refused. */
 const WAITING_MAX = 100_000
 
@@ -38,6 +45,8 @@ export function readResult<T>(
 export interface LeaderQuery<Req, Res, T> {
   readonly method: QueryMethod<Req, Res>
   readonly request: Req
+  /** Whether a new leader may be asked while the old one has not answered. */
+  readonly isRepeatable?: boolean
   /** Answers locally when this member leads. Returns undefined when it does not lead, or not yet. */
   local(): Promise<LeaderResult<T> | undefined>
   /** Reads the response of another member. Returns undefined when that one does not lead, or not yet. */
@@ -61,7 +70,8 @@ interface WaitingCall {
 export class LeaderCalls {
   readonly #options: LeaderCallsOptions
   readonly #waiting = new RingQueue<WaitingCall>()
-  readonly #pauses = new Set<() => void>()
+  /** Functions that end the pauses, and the repeatable attempts, that a new leader makes needless. */
+  readonly #wakers = new Set<() => void>()
   #inFlight = 0
   #closed = false
 
@@ -95,18 +105,26 @@ export class LeaderCalls {
   close(): void {
     this.#closed = true
     for (const { go } of this.#waiting.drain()) go(errors.stopped)
-    for (const wake of [...this.#pauses]) wake()
+    this.onLeader()
+  }
+
+  /** A leader was elected: it is asked at once. */
+  onLeader(): void {
+    for (const wake of [...this.#wakers]) wake()
   }
 
   async #askUntil<Req, Res, T>(deadlineMs: number, query: LeaderQuery<Req, Res, T>): Promise<LeaderResult<T>> {
-    const { clock } = this.#options
+    const { clock, leadership } = this.#options
     for (;;) {
       if (this.#closed) return refusedWith(errors.stopped)
       const leftMs = deadlineMs - clock.monotonicMs()
       if (leftMs <= 0) return refusedWith(this.#lateStatus())
-      const answer = await this.#try(query, leftMs)
+      const asked = leadership.leader
+      const attempt = this.#try(query, leftMs)
+      const answer = await (query.isRepeatable === true ? this.#untilNewLeader(attempt) : attempt)
       if (answer !== undefined) return answer
-      await this.#pause(Math.min(PAUSE_MS, Math.max(0, deadlineMs - clock.monotonicMs())))
+      const pauseMs = Math.min(PAUSE_MS, Math.max(0, deadlineMs - clock.monotonicMs()))
+      if (leadership.leader === asked && !this.#closed) await this.#pause(pauseMs)
     }
   }
 
@@ -132,7 +150,7 @@ export class LeaderCalls {
 
   #takeSlot(deadlineMs: number): Promise<Status | undefined> {
     if (this.#closed) return Promise.resolve(errors.stopped)
-    if (this.#inFlight < IN_FLIGHT_MAX) {
+    if (this.#inFlight < LEADER_CALLS_MAX) {
       this.#inFlight++
       return Promise.resolve(undefined)
     }
@@ -147,15 +165,21 @@ export class LeaderCalls {
     next.go(undefined)
   }
 
-  #pause(ms: number): Promise<void> {
-    return new Promise((resolve) => {
+  async #pause(ms: number): Promise<void> {
+    let timer: Timer | undefined
+    await this.#untilNewLeader(new Promise<void>((resolve) => (timer = this.#options.clock.after(ms, resolve))))
+    timer?.cancel()
+  }
+
+  /** Settles like `wait`, or resolves with undefined when a leader is elected before. */
+  #untilNewLeader<T>(wait: Promise<T>): Promise<T | undefined> {
+    return new Promise((resolve, reject) => {
       const wake = (): void => {
-        timer.cancel()
-        this.#pauses.delete(wake)
-        resolve()
+        this.#wakers.delete(wake)
+        resolve(undefined)
       }
-      const timer = this.#options.clock.after(ms, wake)
-      this.#pauses.add(wake)
+      this.#wakers.add(wake)
+      wait.finally(() => this.#wakers.delete(wake)).then(resolve, reject)
     })
   }
 }

@@ -39,7 +39,7 @@ const setup = (checkpoints = false) => {
     clock,
     requestTimeoutMs: 7000,
     leaderCalls,
-    leads: true as boolean | 'asking',
+    isConfirmed: true,
     isCurrent: true,
     confirmations: [] as ReadWaiter[],
     waits: [] as ReadWaiter[],
@@ -51,11 +51,21 @@ const setup = (checkpoints = false) => {
         host.proposals.push({ request, waiter })
       },
     },
-    leadership: {
-      isLeader: true,
-      confirm: (waiter: ReadWaiter) => {
-        if (host.leads === true) waiter.onReady()
-        else if (host.leads === false) waiter.onFailed(errors.notPrimaryLessor)
+    leadership: { isLeader: true },
+    term: 1,
+    driver: {
+      tenure: () => {
+        const term: number = host.term
+        return {
+          get canceled(): boolean {
+            return host.term !== term
+          },
+        }
+      },
+    },
+    termCheck: {
+      wait: (waiter: ReadWaiter) => {
+        if (host.isConfirmed) waiter.onReady()
         else host.confirmations.push(waiter)
       },
     },
@@ -163,7 +173,6 @@ t.test('a renewal of an expired lease goes to the new leader, or fails when the 
   const { clock, lessor, host, leadership, network, renew } = setup()
   clock.skip(10_000)
   const told = renew()
-  host.leads = false
   host.leadership.isLeader = false
   leadership.leader = OTHER
   lessor.demote()
@@ -179,21 +188,33 @@ t.test('a renewal of an expired lease goes to the new leader, or fails when the 
   t.same([waiting.last, other.renew().last], [errors.stopped.message, errors.stopped.message])
 })
 
-t.test('a leader in doubt confirms its leadership first', async (t) => {
-  const { host, renew } = setup()
-  host.leads = 'asking'
+t.test('a renewal extends the lease on arrival, and is answered once a quorum has confirmed the term', async (t) => {
+  const { clock, host, lessor, renew } = setup()
+  host.isConfirmed = false
+  clock.skip(9000)
   const told = [renew(), renew(), renew()]
-  t.same(
-    told.map(({ last }) => last),
-    [undefined, undefined, undefined],
-  )
+  t.same([told.flatMap(({ answers }) => answers), lessor.expired(18_999)], [[], []])
   host.confirmations[0]!.onReady()
   host.confirmations[1]!.onFailed(errors.timeout)
   host.confirmations[2]!.onFailed(errors.stopped)
   t.same(
     told.map(({ last }) => last),
-    ['ok 10', errors.notPrimaryLessor.message, errors.stopped.message],
+    ['ok 10', errors.timeout.message, errors.stopped.message],
   )
+})
+
+t.test('a renewal whose term has ended goes to the new leader', async (t) => {
+  const { clock, host, leadership, leases, network, renew } = setup()
+  host.isConfirmed = false
+  const [failed, late, forwarded] = [renew(), renew(), new Told()]
+  leases.renewHere(id(1n), forwarded)
+  host.term++
+  leadership.leader = OTHER
+  host.confirmations[0]!.onFailed(errors.leaderChanged)
+  for (const waiter of host.confirmations.slice(1)) waiter.onReady()
+  await clock.settle()
+  t.same([failed.answers, late.answers, network.asked], [[], [], ['2 LeaseRenew', '2 LeaseRenew']])
+  t.same(forwarded.answers, [errors.notPrimaryLessor.message])
 })
 
 t.test('the first renewal after a checkpoint logs a reset before it responds', async (t) => {
@@ -241,7 +262,6 @@ const renewed = (ttl: number, status?: Status): Uint8Array => {
 const following = () => {
   const world = setup()
   world.host.leadership.isLeader = false
-  world.host.leads = false
   world.lessor.demote()
   world.leadership.leader = OTHER
   return world
@@ -312,7 +332,6 @@ t.test('a member that is elected meanwhile answers the call itself', async (t) =
   host.leadership.isLeader = true
   await clock.advance(500)
   t.same([told.answers, left], [[], []], 'not before it counts the time of leases')
-  host.leads = true
   lessor.promote(clock.monotonicMs(), 0)
   await clock.advance(50)
   t.same(told.answers, ['ok 10'])
@@ -333,4 +352,15 @@ t.test('a leader whose lessor is not primary yet retries its own calls, and refu
   host.member.isClosing = true
   leases.renewHere(id(1n), here)
   t.equal(here.last, errors.stopped.message)
+})
+
+t.test('a new leader is asked at once, while the old one is silent', async (t) => {
+  const { clock, host, leadership, network, renew } = following()
+  network.answer = (to) => (to === OTHER ? new Promise(() => undefined) : Promise.resolve(renewed(9)))
+  const told = renew()
+  await clock.advance(1000)
+  leadership.leader = 3n as MemberId
+  host.leaderCalls.onLeader()
+  await clock.settle()
+  t.same([told.answers, network.asked], [['ok 9'], ['2 LeaseRenew', '3 LeaseRenew']])
 })

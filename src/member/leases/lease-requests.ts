@@ -10,6 +10,7 @@ import { errors, etcdserverpb, quoratepeer } from '../../proto/index.js'
 import type { LeaseApi, LeaseTimeToLive, MemberApi, ReadWaiter, ResultWaiter } from '../api.js'
 import { type LeaderResult, type LeaderCalls, answered, refusedWith, readResult } from '../cluster/leader-calls.js'
 import type { LeaderTracker } from '../consensus/leadership.js'
+import type { RaftDriver } from '../consensus/raft-driver.js'
 import type { AppliedWaits } from '../inflight/applied-waits.js'
 import type { ReadBarrier } from '../inflight/read-barrier.js'
 import type { RequestIds } from '../inflight/request-ids.js'
@@ -24,11 +25,14 @@ export interface LeaseHost {
   readonly onFatal: (error: Error) => void
   readonly requestTimeoutMs: number
   readonly member: Pick<MemberApi, 'propose'> & { readonly isClosing: boolean }
-  readonly leadership: Pick<LeaderTracker, 'isLeader' | 'confirm'>
+  readonly leadership: Pick<LeaderTracker, 'isLeader'>
+  readonly driver: Pick<RaftDriver, 'tenure'>
   readonly leaderCalls: Pick<LeaderCalls, 'ask'>
   readonly ids: Pick<RequestIds, 'next'>
   readonly appliedWaits: Pick<AppliedWaits, 'wait'>
   readonly barrier: Pick<ReadBarrier, 'wait'>
+  /** A barrier that does not wait for applying. */
+  readonly termCheck: Pick<ReadBarrier, 'wait'>
 }
 
 /** Maximum of renewals that wait for the revocation of an expired lease; more are refused. */
@@ -70,30 +74,25 @@ export class LeaseRequests implements LeaseApi {
 
   #renewAnywhere(id: LeaseId, waiter: ResultWaiter<number>): void {
     if (this.#host.member.isClosing) return waiter.onFailed(errors.stopped)
-    if (this.#host.leadership.isLeader) this.#renewAsLeader(id, waiter, true)
+    if (this.#host.leadership.isLeader) this.#renew(id, waiter, true, false)
     else this.#forwardRenewal(id, waiter)
   }
 
   renewHere(id: LeaseId, waiter: ResultWaiter<number>): void {
     if (this.#host.member.isClosing) return waiter.onFailed(errors.stopped)
-    this.#renewAsLeader(id, waiter, false)
+    this.#renew(id, waiter, false, false)
   }
 
-  /** `mayForward`: forward the call to the leader when this member's lessor is not primary. */
-  #renewAsLeader(id: LeaseId, waiter: ResultWaiter<number>, mayForward: boolean): void {
-    this.#host.leadership.confirm({
-      onReady: () => this.#renew(id, waiter, mayForward, false),
-      onFailed: (status) => waiter.onFailed(status === errors.stopped ? status : errors.notPrimaryLessor),
-    })
-  }
-
-  /** `isCurrent`: everything committed when the renewal arrived has been applied. */
+  /**
+   * `mayForward`: forward the call to the leader when this member's lessor is not primary. `isCurrent`: everything
+   * committed when the renewal arrived has been applied.
+   */
   #renew(id: LeaseId, waiter: ResultWaiter<number>, mayForward: boolean, isCurrent: boolean): void {
     const { lessor, leaseClock } = this.#host
     const outcome = lessor.renew(id, leaseClock.nowMs())
     switch (outcome.kind) {
       case 'ok':
-        return waiter.onResult(outcome.ttlSeconds)
+        return this.#confirmRenewal(id, outcome.ttlSeconds, waiter, mayForward)
       case 'not-found':
         if (isCurrent) return waiter.onResult(0)
         return this.#whenCertain({
@@ -112,6 +111,21 @@ export class LeaseRequests implements LeaseApi {
           onFailed: (status) => waiter.onFailed(status),
         })
     }
+  }
+
+  /**
+   * The lease was extended on arrival, so the wait costs it no time. A quorum that follows this term after that moment
+   * proves that every later leader restarts the lease after it. No timeout enters into that promise.
+   */
+  #confirmRenewal(id: LeaseId, ttlSeconds: number, waiter: ResultWaiter<number>, mayForward: boolean): void {
+    const { driver, termCheck } = this.#host
+    const tenure = driver.tenure()
+    const onDeposed = (): void =>
+      mayForward ? this.#forwardRenewal(id, waiter) : waiter.onFailed(errors.notPrimaryLessor)
+    termCheck.wait({
+      onReady: () => (tenure.canceled ? onDeposed() : waiter.onResult(ttlSeconds)),
+      onFailed: (status) => (status === errors.leaderChanged ? onDeposed() : waiter.onFailed(status)),
+    })
   }
 
   /**
@@ -154,6 +168,7 @@ export class LeaseRequests implements LeaseApi {
     const asked = this.#host.leaderCalls.ask({
       method: quoratepeer.QueryService.methods.leaseRenew,
       request,
+      isRepeatable: true,
       local: () => askLocally((here: ResultWaiter<number>) => this.renewHere(id, here)),
       read: (response) => readResult(response.status, errors.leaseNotFound, response.ttl),
     })
@@ -185,6 +200,7 @@ export class LeaseRequests implements LeaseApi {
     const asked = leaderCalls.ask({
       method: quoratepeer.QueryService.methods.leaseTimeToLive,
       request,
+      isRepeatable: true,
       local: () => askLocally((here: ResultWaiter<LeaseTimeToLive>) => this.timeToLiveHere(id, false, here)),
       read: ({ status, ttl, grantedTtl }) =>
         readResult<LeaseTimeToLive>(status, errors.leaseNotFound, { ttl, grantedTtl, keys: [] }),

@@ -68,7 +68,7 @@ export const PEER_LIMITS = {
   /** Members with metrics of their own since the start. Beyond: they share those of member 0. */
   measuredMembers: 256,
   /** Pending queries to one member. Beyond: `PeerUnavailable`. */
-  queries: 64,
+  queries: 128,
   /** Size of replies on a lane, which are small. */
   replyBytes: 4 * MIB,
   /** Snapshots received at once, and sent at once. */

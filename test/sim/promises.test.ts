@@ -1,0 +1,109 @@
+// Promises that rest on the order of a few events: scripted runs of real servers (docs/guarantees.md).
+import assert from 'node:assert/strict'
+import { leaseId } from '#src/base/index.js'
+import { etcdserverpb, messageOf } from '#src/proto/index.js'
+import { StoreMemory } from '#src/server/memory/store-memory.js'
+import { KV, LEASE, MAINTENANCE, rpcsOf } from './server/client.js'
+import type { Machine } from './server/machine.js'
+import { patch } from './server/patch.js'
+import { BASE_FLAGS } from './server/scenario.js'
+import { type Stage, play } from './server/stage.js'
+
+const CLUSTER = rpcsOf(etcdserverpb.ClusterService)
+const id = leaseId(7n)
+
+async function leaderOf(stage: Stage, machines: readonly Machine[]): Promise<[Machine, ...Machine[]]> {
+  const leads = ({ process }: Machine): boolean => process?.server.isLeader === true
+  await stage.until('a leader', () => machines.some(leads))
+  return [machines.find(leads)!, ...machines.filter((each) => !leads(each))]
+}
+
+async function grant({ client }: Stage, at: Machine, ttl: number): Promise<void> {
+  await client.call(at, LEASE.leaseGrant, messageOf(etcdserverpb.LeaseGrantRequest, { id, ttl }))
+  await client.call(at, KV.put, messageOf(etcdserverpb.PutRequest, { key: Buffer.from('held'), lease: id }))
+}
+
+const renew = ({ client }: Stage, at: Machine, patienceMs: number) =>
+  client.call(at, LEASE.leaseKeepAlive, messageOf(etcdserverpb.LeaseKeepAliveRequest, { id }), { patienceMs })
+
+/** The old leader hears nothing after its order to campaign has left. */
+async function renewAtDeposedLeader(stage: Stage): Promise<void> {
+  const { timeline, network } = stage.world
+  const machines = await stage.bootstrap(3)
+  await timeline.sleep(3000)
+  const [old, ...others] = await leaderOf(stage, machines)
+  let promisedMs = timeline.nowMs + 5000
+  await grant(stage, old, 5)
+  const targetId = others[0]!.process!.server.memberId!
+  void stage.client.call(old, MAINTENANCE.moveLeader, messageOf(etcdserverpb.MoveLeaderRequest, { targetId }))
+  for (const { host } of others) network.cut.add(`${host}>${old.host}`)
+  for (;;) {
+    const sentMs = timeline.nowMs
+    const renewed = await renew(stage, old, 500)
+    if (typeof renewed === 'string') break
+    promisedMs = sentMs + renewed.ttl * 1000
+    await timeline.sleep(50)
+  }
+  assert.equal(await stage.count(others[0]!, 'held'), 1)
+  await stage.until('the end of the lease', async () => (await stage.count(others[0]!, 'held')) === 0)
+  assert(timeline.nowMs >= promisedMs, `the lease ended ${promisedMs - timeline.nowMs} ms early`)
+}
+
+/** The renewal is on its way to the leader when that falls silent. */
+async function renewAcrossElection(stage: Stage): Promise<void> {
+  const machines = await stage.bootstrap(3)
+  const [old, ...others] = await leaderOf(stage, machines)
+  await grant(stage, old, 5)
+  assert.equal(typeof (await renew(stage, others[0]!, 1000)), 'object')
+  for (const { host } of others) stage.world.network.cut.add(`${host}>${old.host}`).add(`${old.host}>${host}`)
+  const renewed = await renew(stage, others[0]!, 5000)
+  assert.equal(typeof renewed === 'string' ? renewed : renewed.ttl, 5)
+}
+
+/** The forced member lags, and has no memory for the index of a snapshot beside its own. */
+async function reopenAfterForce(stage: Stage): Promise<void> {
+  const { world, client } = stage
+  const [forced] = (await stage.bootstrap(1)) as [Machine]
+  await forced.stop()
+  forced.start([...stage.flags('new'), '--force-new-cluster'])
+  await stage.serving(forced)
+  const others: Machine[] = []
+  while (others.length < 2) {
+    const added = stage.newMachine()
+    const request = messageOf(etcdserverpb.MemberAddRequest, { peerUrls: [added.peerUrl] })
+    await stage.until(
+      'an addition',
+      async () => typeof (await client.call(forced, CLUSTER.memberAdd, request)) !== 'string',
+    )
+    added.start(stage.flags('existing'))
+    await stage.serving(added)
+    others.push(added)
+  }
+  const links = others.flatMap(({ host }) => [`${host}>${forced.host}`, `${forced.host}>${host}`])
+  for (const link of links) world.network.cut.add(link)
+  for (let i = 0; i < 100; i++) await stage.put(others[0]!, `k/${i}`)
+  const { server } = forced.process!
+  const restore = patch(StoreMemory.prototype, 'check', () => () => false)
+  try {
+    for (const link of links) world.network.cut.delete(link)
+    world.network.retransmit()
+    await stage.until('the member to reopen', () => forced.process!.server !== server)
+  } finally {
+    restore()
+  }
+  await stage.serving(forced)
+  assert.equal(await stage.count(forced, 'k/'), 100)
+  const listed = await client.call(forced, CLUSTER.memberList, new etcdserverpb.MemberListRequest())
+  assert.equal(typeof listed === 'string' ? listed : listed.members.length, 3)
+}
+
+const SHORT_LOG = { flags: [...BASE_FLAGS, '--snapshot-count=20', '--snapshot-catchup-entries=5'] }
+const results = new Map([
+  ['a deposed leader renews no lease', await play(renewAtDeposedLeader)],
+  ['a follower takes a renewal to the new leader at once', await play(renewAcrossElection)],
+  ['a member that reopens does not force a new cluster again', await play(reopenAfterForce, SHORT_LOG)],
+])
+
+// Loaded last, as in server.test.ts.
+const { default: t } = await import('tap')
+for (const [name, failures] of results) t.same(failures, [], name)
