@@ -4,9 +4,10 @@
 #   promtool         its tool that tests alert rules
 #   patroni          the Python package; it needs Debian's python3-etcd, python3-psycopg2 and others, and PostgreSQL
 #   docker-registry  a registry of images and charts
+#   haproxy          a reverse proxy, with the libraries that a base system lacks
 #   mixin            etcd's own alert rules and dashboard (contrib/mixin of its source) as alerts.json and dashboard.json
 # All but the last are unpacked from Debian's packages, since an installation would start services.
-#   scripts/operator-tools.sh [prometheus|promtool|patroni|docker-registry|mixin]...      default: all
+#   scripts/operator-tools.sh [prometheus|promtool|patroni|docker-registry|haproxy|mixin]...      default: all
 # Exits at the first failure; suites that need the tool are then skipped.
 set -euo pipefail
 scripts=$(cd "$(dirname "$0")" && pwd)
@@ -34,6 +35,18 @@ fetch() {
       unpack "$1"
       mkdir -p "$work/new" && cp "$work/$1/usr/bin/$1" "$work/new/"
       ;;
+    haproxy)
+      unpack haproxy
+      mkdir -p "$work/new/lib" && cp "$work/haproxy/usr/sbin/haproxy" "$work/new/lib/"
+      local library
+      for library in $(apt-cache depends --recurse --important haproxy | grep -E '^lib(lua|opentracing|jemalloc)'); do
+        unpack "$library"
+        cp -P "$work/$library"/usr/lib/*/*.so.* "$work/new/lib/"
+      done
+      printf '%s\n' '#!/bin/sh' 'lib=$(dirname "$0")/lib' 'LD_LIBRARY_PATH=$lib exec "$lib/haproxy" "$@"' >"$work/new/haproxy"
+      chmod +x "$work/new/haproxy"
+      "$work/new/haproxy" -v >/dev/null
+      ;;
     patroni)
       unpack patroni
       mkdir -p "$work/new" && cp -r "$work/patroni/usr/lib/python3/dist-packages/patroni" "$work/new/"
@@ -54,6 +67,6 @@ fetch() {
   mkdir -p "$root" && mv "$work/new" "$dir"
 }
 
-[ $# -gt 0 ] || set -- prometheus promtool patroni docker-registry mixin
+[ $# -gt 0 ] || set -- prometheus promtool patroni docker-registry haproxy mixin
 command -v apt-get >/dev/null || { echo "operator-tools: apt-get is missing" >&2; exit 1; }
 for tool in "$@"; do fetch "$tool"; done

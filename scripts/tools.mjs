@@ -18,6 +18,7 @@ const SCRIPTS = {
   deno: 'scripts/runtimes.sh',
   'docker-registry': 'scripts/operator-tools.sh',
   h2spec: 'scripts/h2spec.sh',
+  haproxy: 'scripts/operator-tools.sh',
   helm: 'scripts/kubernetes.sh',
   'kube-apiserver': 'scripts/kubernetes.sh',
   'kube-controller-manager': 'scripts/kubernetes.sh',

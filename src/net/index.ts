@@ -1,6 +1,5 @@
 export { type ListenSpec, listenSpecOf, listenSpecs } from './address.js'
 export { ServicePort } from './service-port.js'
-export { ONLY_HTTP1 } from './http2/index.js'
 export type { Sockets } from './sockets.js'
 export { createGrpcServer } from './grpc/index.js'
 

@@ -6,7 +6,6 @@ import { type MemberId, hexId } from '../base/index.js'
 import type { LocalChannel } from '../api/invoker/index.js'
 import { SERVER_VERSION, type ServerConfig, urlTexts } from './config/index.js'
 import { type HealthSource, type MonitoringDeps, createMetricsHandler } from '../api/http/index.js'
-import { ONLY_HTTP1 } from '../net/index.js'
 import type { Audit } from '../telemetry/audit/index.js'
 import type { Tracing } from '../telemetry/tracing/index.js'
 import { bootstrapMember, findMembers, openDataDir, serveWhileWaiting } from './wiring/bootstrap.js'
@@ -26,7 +25,7 @@ import { StartFailed } from './start-failed.js'
 import { StartReport } from './start-report.js'
 import { StoreMemory } from './memory/store-memory.js'
 
-const PROXY_CHECK_MS = 1_000
+const DIAL_CHECK_MS = 1_000
 
 export class Server {
   readonly #config: ServerConfig
@@ -102,14 +101,15 @@ export class Server {
     const data = await bootstrapMember(context, () => this.#wiring?.member.noteRows())
     const wiring = await MemberWiring.create(context, data, login, this)
     this.#wiring = wiring
-    // Behind an HTTP/1.1 proxy that passes no tunnel the member never becomes ready: `quorate status` needs the cause.
-    const proxyCheck = env.clock.every(PROXY_CHECK_MS, () => {
+    // A member that cannot dial the others may never become ready: `quorate status` needs the cause. Members that
+    // merely have not started yet leave the client port unread, as in etcd.
+    const dialCheck = env.clock.every(DIAL_CHECK_MS, () => {
       const { hasLeader, links = [] } = wiring.links
-      if (hasLeader === true || !links.some(({ dialError }) => dialError.includes(ONLY_HTTP1))) return
-      proxyCheck.cancel()
+      if (hasLeader === true || links.every(({ dialError }) => /^$|connection refused$/.test(dialError))) return
+      dialCheck.cancel()
       serveWhileWaiting(config, context)
     })
-    await wiring.open().finally(() => proxyCheck.cancel())
+    await wiring.open().finally(() => dialCheck.cancel())
     const channel = await serveClients(context, wiring, rootPassword)
     // The member was removed before it ever served.
     if (channel === undefined) return

@@ -26,6 +26,8 @@ export interface Route {
    * @throws Error when it cannot
    */
   readonly connect?: () => Socket
+  /** Reason why dials skip HTTP/2 and use the tunnel; `fallback.ts` sets it. */
+  tunnelCause?: string | undefined
 }
 
 export class PeerContext {
@@ -66,16 +68,16 @@ export class PeerContext {
    * @throws as the constructor of `DialedChannel`
    */
   dial(
-    { url, connect }: Route,
+    { url, connect, tunnelCause }: Route,
     receiveBytesMax: number = PEER_LIMITS.replyBytes,
     metadata?: readonly PreparedField[],
   ): DialedChannel {
     const { clock, sockets, tls, localAddress } = this.options
     const batcher = (this.#batcher ??= new IoBatcher(clock))
-    const overHttp1 = connect === undefined ? () => dialTunnel(url, this.options) : undefined
+    const overHttp1 = connect === undefined ? () => dialTunnel(url, this.options, tunnelCause) : undefined
     return new DialedChannel(
       url,
-      { clock, sockets, tls, localAddress, batcher, connect, overHttp1 },
+      { clock, sockets, tls, localAddress, batcher, connect, overHttp1, skipsHttp2: tunnelCause !== undefined },
       receiveBytesMax,
       metadata,
     ).open()

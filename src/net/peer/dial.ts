@@ -22,6 +22,8 @@ export interface DialOptions extends Pick<PeerNetworkOptions, 'clock' | 'sockets
   readonly connect?: (() => Socket) | undefined
   /** Makes a connection to a URL that has turned out to speak only HTTP/1.1. Without it the dial fails. */
   readonly overHttp1?: (() => Socket) | undefined
+  /** Calls `overHttp1` at once. */
+  readonly skipsHttp2?: boolean
   /** Initial flow-control window of each response. Default: as for requests to our server. */
   readonly windowBytes?: number
   /** HTTP proxy that is dialled instead of the member. */
@@ -50,7 +52,7 @@ export class Dial {
   connection: DialedConnection | undefined
   /** Set once an address has accepted the TCP connection. */
   isConnected = false
-  /** Set once an address has turned out to speak only HTTP/1.1, and `overHttp1` was called. */
+  /** Set once `overHttp1` was called. */
   isOverHttp1 = false
   readonly #address: MemberAddress
   readonly #options: DialOptions
@@ -71,7 +73,9 @@ export class Dial {
 
   /** @throws as `options.connect` */
   start(): void {
-    const socket = this.#options.connect?.()
+    const { connect, overHttp1, skipsHttp2 = false } = this.#options
+    this.isOverHttp1 = skipsHttp2
+    const socket = (skipsHttp2 ? overHttp1 : connect)?.()
     if (socket !== undefined) {
       this.#sockets.add(socket)
       this.isConnected = true

@@ -17,6 +17,9 @@ export interface CallListener<Reply> {
   onEnd(reason: string, code: Code): void
 }
 
+/** Statuses that proxies give to a call that they cannot route, or whose response is not gRPC. */
+const UNROUTED: readonly Code[] = [Code.unimplemented, Code.unknown, Code.internal]
+
 export class DialedCall<Reply> implements QueuedCall, ResponseReceiver {
   readonly #channel: DialedChannel
   readonly #path: string
@@ -29,6 +32,7 @@ export class DialedCall<Reply> implements QueuedCall, ResponseReceiver {
   #unsent: Uint8Array | undefined
   #isLast = false
   #status: Status | undefined
+  #hasReply = false
   #isOver = false
 
   /** `channel` must not be spent. */
@@ -51,6 +55,12 @@ export class DialedCall<Reply> implements QueuedCall, ResponseReceiver {
    */
   get isWritable(): boolean {
     return this.#unsent === undefined && !this.#isOver
+  }
+
+  /** Tells whether the URL itself has accepted HTTP/2, but nothing shows that the call has reached a member. */
+  get isUncarried(): boolean {
+    if (this.#channel.connection === undefined || this.#channel.isOverHttp1 || this.#hasReply) return false
+    return this.#status === undefined || UNROUTED.includes(this.#status.code)
   }
 
   /** Allowed only while `isWritable`; `bytes` must stay unchanged until then again. `isLast` ends the request. */
@@ -124,6 +134,7 @@ export class DialedCall<Reply> implements QueuedCall, ResponseReceiver {
       if (!(error instanceof Error) || error.name !== 'MalformedMessage') throw error
       return this.finish({ code: Code.internal, message: 'malformed response' })
     }
+    this.#hasReply = true
     this.#listener.onReply(reply)
   }
 }

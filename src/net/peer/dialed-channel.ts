@@ -53,7 +53,7 @@ export class DialedChannel implements DialOwner {
     return this.#dial.isConnected
   }
 
-  /** Tells whether the URL speaks only HTTP/1.1, so that the channel uses a tunnel. */
+  /** Tells whether the channel uses a tunnel over HTTP/1.1. */
   get isOverHttp1(): boolean {
     return this.#dial.isOverHttp1
   }

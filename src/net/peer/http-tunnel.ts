@@ -1,4 +1,4 @@
-// Connections to a member behind a reverse proxy that speaks only HTTP/1.1. HTTP/2 runs in a tunnel of plain requests,
+// Connections to a member behind a reverse proxy that does not carry gRPC. HTTP/2 runs in a tunnel of plain requests,
 // so lanes, queries and snapshots work unchanged, with their own handshakes.
 //
 //   dialer                                                 member
@@ -25,7 +25,7 @@ import type { PeerNetworkOptions, TunnelServer } from './options.js'
 import { type Carrier, Tunnel } from './tunnel.js'
 
 /** Below `/raft`, for proxies that forward only etcd's paths. */
-const PATH = '/raft/tunnel'
+export const TUNNEL_PATH = '/raft/tunnel'
 const TUNNEL = 'x-quorate-tunnel'
 const SEQUENCE = 'x-quorate-sequence'
 const NEW = 'new'
@@ -35,23 +35,24 @@ const OCTETS = 'application/octet-stream'
 
 const BYPASS = 'let the proxy forward TCP, or advertise a URL that bypasses it'
 
-const tunnelFailure = (reason: string): string => `${ONLY_HTTP1}, and the tunnel through it failed: ${reason}`
+const tunnelFailure = (cause: string, reason: string): string => `${cause}, and the tunnel through it failed: ${reason}`
 
-/** Explains a tunnel in which nothing arrives. */
-export const SILENT_TUNNEL = tunnelFailure(`i/o timeout; if the member runs, turn off response buffering, ${BYPASS}`)
+/** Explains a tunnel in which nothing arrives. `cause` is the reason for the tunnel. */
+export const silentTunnel = (cause = ONLY_HTTP1): string =>
+  tunnelFailure(cause, `i/o timeout; if the member runs, turn off response buffering, ${BYPASS}`)
 
 function statusFailure(status: number): string {
   if (status >= 500) return `status ${status}; check that the member runs, and that the proxy reaches it`
   if (status === 413) return `status 413; let the proxy accept request bodies of 1 MiB`
-  return `status ${status}; the member needs quorate 0.3.0 or later, and the proxy must forward ${PATH}; or ${BYPASS}`
+  return `status ${status}; the member needs quorate 0.3.0 or later, and the proxy must forward ${TUNNEL_PATH}; or ${BYPASS}`
 }
 
 type TunnelOptions = Pick<PeerNetworkOptions, 'clock' | 'sockets' | 'tls' | 'localAddress'>
 
-/** Returns a connection to the member at `url`; it closes with an error that names the cause. */
-export function dialTunnel(url: string, options: TunnelOptions): Socket {
+/** Returns a connection to the member at `url`; it closes with an error that names `cause` and its own failure. */
+export function dialTunnel(url: string, options: TunnelOptions, cause = ONLY_HTTP1): Socket {
   const tunnel = new Tunnel()
-  new DialedTunnel(url, options, tunnel).open()
+  new DialedTunnel(url, options, tunnel, cause).open()
   return tunnel.socket
 }
 
@@ -60,6 +61,7 @@ class DialedTunnel implements Carrier {
   readonly #url: string
   readonly #options: TunnelOptions
   readonly #tunnel: Tunnel
+  readonly #cause: string
   readonly #agent: Agent
   #download: ClientRequest | undefined
   #id = ''
@@ -71,10 +73,11 @@ class DialedTunnel implements Carrier {
   #isCut = false
   #linger: Timer | undefined
 
-  constructor(url: string, options: TunnelOptions, tunnel: Tunnel) {
+  constructor(url: string, options: TunnelOptions, tunnel: Tunnel, cause: string) {
     this.#url = url
     this.#options = options
     this.#tunnel = tunnel
+    this.#cause = cause
     const settings = { keepAlive: true }
     this.#agent = memberAddress(url).secure ? secureAgent(settings) : plainAgent(options.sockets, settings)
   }
@@ -161,7 +164,7 @@ class DialedTunnel implements Carrier {
     return {
       host: name,
       ...socket,
-      path: PATH,
+      path: TUNNEL_PATH,
       lookup: socketLookup(isIP(localAddress ?? '')),
       ...(localAddress !== undefined && { localAddress }),
       ...(secure && peerRequestOptions(tls!)),
@@ -170,7 +173,7 @@ class DialedTunnel implements Carrier {
   }
 
   #fail(reason: string): void {
-    this.#tunnel.destroy(new Error(tunnelFailure(reason)))
+    this.#tunnel.destroy(new Error(tunnelFailure(this.#cause, reason)))
   }
 }
 
@@ -196,7 +199,7 @@ export class AcceptedTunnels {
   /** Handles one request. False for those of no tunnel. */
   respond(request: IncomingMessage, response: ServerResponse): boolean {
     const id = request.headers[TUNNEL]
-    if (request.url !== PATH || typeof id !== 'string') return false
+    if (request.url !== TUNNEL_PATH || typeof id !== 'string') return false
     if (request.method === 'POST') this.#receive(id, request, response)
     else if (request.method !== 'GET' || id !== NEW) refuse(response, 400)
     else if (this.#open.size >= PEER_LIMITS.httpTunnels) refuse(response, 503)

@@ -2,34 +2,47 @@
 
 import { NO_MEMBER, errorText } from '../../base/index.js'
 import { quoratepeer } from '../../proto/index.js'
-import type { PeerContext } from './context.js'
+import type { PeerContext, Route } from './context.js'
 import { DialedCall } from './dialed-call.js'
 import type { DialedChannel } from './dialed-channel.js'
 import { helloFrame } from './frames.js'
 import { Lane } from './handshake.js'
 import { CONTROL_LANE } from './lane.js'
 
-/** Resolves with the response, or with the reason why there is none. Never rejects. */
-export function identify(context: PeerContext, url: string): Promise<quoratepeer.HelloAck | string> {
+/** The member's response, or the reason why there is none. */
+type Identity = quoratepeer.HelloAck | string
+
+/** Explains a call that `isUncarried`. */
+export const noGrpc = (reason: string): string => `the URL accepts HTTP/2, but gRPC reaches no member (${reason})`
+
+/** Tries gRPC, and then the tunnel if a proxy may be in the way. Never rejects. */
+export async function identify(context: PeerContext, url: string): Promise<Identity> {
+  const route = { url, isDetour: false }
+  const { identity, isUncarried } = await identifyOn(context, route)
+  if (typeof identity !== 'string' || !isUncarried) return identity
+  return (await identifyOn(context, { ...route, tunnelCause: noGrpc(identity) })).identity
+}
+
+/** Makes one attempt. Never rejects. */
+export function identifyOn(context: PeerContext, route: Route): Promise<{ identity: Identity; isUncarried: boolean }> {
   const { clock, dialTimeoutMs } = context.options
   const { signal } = context.closed
-  const route = { url, isDetour: false }
   return new Promise((resolve) => {
     let channel: DialedChannel
     try {
       signal.throwIfAborted()
       channel = context.dial(route)
     } catch (error) {
-      return resolve(errorText(error))
+      return resolve({ identity: errorText(error), isUncarried: false })
     }
-    const settle = (response: quoratepeer.HelloAck | string): void => {
+    const settle = (identity: Identity): void => {
       timer.cancel()
       signal.removeEventListener('abort', giveUp)
       call.cancel()
       channel.cut()
-      resolve(response)
+      resolve({ identity, isUncarried: call.isUncarried })
     }
-    const giveUp = (): void => settle(`dial ${url}: i/o timeout`)
+    const giveUp = (): void => settle(`dial ${route.url}: i/o timeout`)
     let timer = clock.after(dialTimeoutMs, () => {
       // A member on a busy machine takes the connection at once, and responds late.
       if (channel.isConnected) timer = clock.after(context.readTimeoutMs, giveUp)

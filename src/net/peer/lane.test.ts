@@ -11,6 +11,7 @@ import { ServicePort } from '../service-port.js'
 import { createGrpcServer } from '../grpc/index.js'
 import { exchange, grpcOptions, realClock } from '#support/net.js'
 import { ReceivedBatch, type ReceivedFrame, receivedFrameCodec } from './frames.js'
+import { AcceptedTunnels } from './http-tunnel.js'
 import { PEER_LIMITS } from './limits.js'
 import { CLUSTER, TestLog, type TestMember, entries, message, startMember } from '#support/net/peer.js'
 import { HandClock } from '#support/env.js'
@@ -104,9 +105,10 @@ async function setup(t: { teardown(run: () => unknown): void }) {
   })
   await port.open()
   const methods = [play(RaftService.methods.control.name), play(RaftService.methods.append.name)]
-  port.serve({
-    grpc: createGrpcServer({ ...grpcOptions([{ name: RaftService.name, methods }]), receiveBytesMax: 1 << 25 }),
-  })
+  const grpc = createGrpcServer({ ...grpcOptions([{ name: RaftService.name, methods }]), receiveBytesMax: 1 << 25 })
+  // The dial after an unanswered one uses the tunnel.
+  const tunnels = new AcceptedTunnels(realClock, grpc)
+  port.serve({ grpc, http: (request, response) => void tunnels.respond(request, response) })
   const clock = new HandClock({ turns: 'process' })
   const a = await startMember(1, { clock })
   t.teardown(async () => {
@@ -127,7 +129,7 @@ async function setup(t: { teardown(run: () => unknown): void }) {
     const count = (): number => streams.reduce((sum, { messages }) => sum + messages.length, 0)
     for (let before = -1; before !== count();) {
       before = count()
-      await exchange(port.listeners[0]!.port, '\0\0\0\0')
+      await exchange(port.listeners[0]!.port, '\0\0\0\0\r\n\r\n')
     }
   }
   return { a, b, clock, streams, stream, quiet }

@@ -21,7 +21,7 @@ import type { DialedChannel } from './dialed-channel.js'
 import { creditOf, helloFrame, pingFrame, tracesFrame } from './frames.js'
 import { PeerCode, codeText } from './handshake.js'
 import { LaneQueue } from './lane-queue.js'
-import { SILENT_TUNNEL } from './http-tunnel.js'
+import { silentTunnel } from './http-tunnel.js'
 import { PEER_LIMITS } from './limits.js'
 import { isProposal, isUrgent } from './messages.js'
 import type { KnownEntries } from './options.js'
@@ -111,6 +111,7 @@ export class Lane implements CallListener<quoratepeer.LaneReply> {
   #complaint = ''
   #complainedMs = 0
   #failure = ''
+  #wasUncarried = false
   /** Kinds of entries known to the member at the other end, as far as it has reported them. */
   #known: KnownEntries = { hasAccounts: false, hasDowngrades: false }
   /** The call whose other end is being asked for its release. */
@@ -144,6 +145,11 @@ export class Lane implements CallListener<quoratepeer.LaneReply> {
   /** Reason why the lane is not open: the last failed dial, or its end. Empty at first. */
   get failure(): string {
     return this.#failure
+  }
+
+  /** `DialedCall.isUncarried` at the time of `failure`. */
+  get wasUncarried(): boolean {
+    return this.#wasUncarried
   }
 
   /** Tells whether the lane is stopped, as it is before the first dial. */
@@ -288,7 +294,7 @@ export class Lane implements CallListener<quoratepeer.LaneReply> {
 
   /** Explains a dial that timed out. */
   #silence(): string {
-    if (this.isOverHttp1) return SILENT_TUNNEL
+    if (this.isOverHttp1) return silentTunnel(this.#route?.tunnelCause)
     if (this.#channel?.isConnected === true) return 'i/o timeout: the connection was taken, and nothing was answered'
     return `dial ${this.#route?.url}: i/o timeout`
   }
@@ -402,6 +408,7 @@ export class Lane implements CallListener<quoratepeer.LaneReply> {
     if (this.#state !== 'open' && this.#state !== 'dialing') return
     const wasOpen = this.#state === 'open'
     this.#failure = reason
+    this.#wasUncarried = this.#call?.isUncarried === true
     this.#channel?.cut()
     const dropped = this.#hangUp()
     this.#state = 'waiting'

@@ -26,6 +26,8 @@ export interface LinkReport {
   readonly works: boolean
   /** Reason why this member cannot dial the listed URLs of the other one; empty when it can, or has not tried yet. */
   readonly dialError: string
+  /** For an etcd member: reason why the tunnel may not reach it once it runs quorate; empty when nothing shows one. */
+  readonly tunnelError?: string
   /** Route in use instead of the listed URLs: another URL, or `callback`. Empty without one. */
   readonly detour: string
   /**

@@ -4,6 +4,7 @@ import type { Socket } from 'node:net'
 import { type MemberId, hexId } from '../../base/index.js'
 import { quoratepeer, type raftpb } from '../../proto/index.js'
 import type { NetworkHooks, PeerContext, Route } from './context.js'
+import { Fallback } from './fallback.js'
 import { PeerCode, areUrls } from './handshake.js'
 import { identify } from './identify.js'
 import { APPEND_LANE, CONTROL_LANE, Lane, type LaneOwner } from './lane.js'
@@ -31,6 +32,7 @@ export class Peer implements LaneOwner, RoutesOwner {
   readonly #append: Lane
   readonly #health: LinkHealth
   readonly #routes: Routes
+  readonly #fallback: Fallback
   /** Time since which the member has refused us because another process has our ID. */
   #duplicateSinceMs: number | undefined
   /** The member speaks another protocol. */
@@ -43,6 +45,9 @@ export class Peer implements LaneOwner, RoutesOwner {
     this.id = id
     this.#urls = urls
     this.#routes = new Routes(this, urls)
+    this.#fallback = new Fallback(context, (route) => {
+      if (route === this.#control.route) this.onDetour()
+    })
     this.isStranger = isStranger
     this.#control = new Lane(context, hooks, this, CONTROL_LANE)
     this.#append = new Lane(context, hooks, this, APPEND_LANE)
@@ -149,7 +154,9 @@ export class Peer implements LaneOwner, RoutesOwner {
     this.#probedMs = nowMs
     const isOld = nowMs - (this.activeSinceMs ?? nowMs) >= UNHEALTHY_AGAIN_MS
     const { failure } = this.#routes
-    if (!this.#control.isOpen) this.#health.reportUnhealthy(this.urls, this.#control.failure)
+    // The failure of a tunnel includes that of the gRPC dial before it.
+    const last = (this.#control.wasUncarried && failure) || this.#control.failure
+    if (!this.#control.isOpen) this.#health.reportUnhealthy(this.urls, last)
     else if (failure !== '') this.#health.reportUnhealthy(this.urls, failure)
     else if (!isHeard && isOld) this.#health.reportUnhealthy(this.urls, UNHEARD)
   }
@@ -192,17 +199,21 @@ export class Peer implements LaneOwner, RoutesOwner {
   onOpen(lane: Lane): void {
     if (lane !== this.#control) return
     this.#health.activate()
+    const route = lane.route!
+    void this.#fallback.onOpen(route)
     if (lane.isOverHttp1) {
-      this.#context.options.logger.info('the peer URL of a member speaks only HTTP/1.1; using a slower tunnel', {
-        'remote-peer-id': hexId(this.id),
-        'remote-peer-url': lane.route?.url,
-      })
+      const message =
+        route.tunnelCause === undefined
+          ? 'the peer URL of a member speaks only HTTP/1.1; using a slower tunnel'
+          : 'the peer URL of a member does not carry gRPC; using a slower tunnel'
+      const fields = { 'remote-peer-id': hexId(this.id), 'remote-peer-url': route.url, error: route.tunnelCause }
+      this.#context.options.logger.info(message, fields)
     }
-    if (lane.route?.isDetour === true) {
+    if (route.isDetour) {
       this.#context.options.logger.warn('cannot dial the peer URLs of a member; took a detour', {
         'remote-peer-id': hexId(this.id),
         'remote-peer-urls': this.urls,
-        detour: nameOf(lane.route),
+        detour: nameOf(route),
         error: this.#routes.failure,
       })
     } else if (lane.incarnationId !== 0n) this.#hooks.onListed(this.id, lane.incarnationId)
@@ -223,7 +234,10 @@ export class Peer implements LaneOwner, RoutesOwner {
     if (lane !== this.#control) return
     // The link stays active while its lanes change their route.
     this.#health.deactivate(reason)
-    if (!hasResponded) this.#duplicateSinceMs = undefined
+    if (!hasResponded) {
+      this.#duplicateSinceMs = undefined
+      if (this.#fallback.onFailed(route, reason, lane.wasUncarried)) return this.queries.reroute()
+    }
     if (!hasResponded || route.isDetour) this.#routes.onFailed(route, reason)
   }
 

@@ -18,6 +18,7 @@ import { PeerContext, type Route } from './context.js'
 import { DialedCall } from './dialed-call.js'
 import type { DialedChannel } from './dialed-channel.js'
 import { REMOVED_TEXT } from './handshake.js'
+import { identifyOn, noGrpc } from './identify.js'
 import { PEER_LIMITS } from './limits.js'
 import type { PeerNetworkOptions } from './options.js'
 
@@ -70,6 +71,8 @@ const idOf = (text: string | undefined): bigint | undefined =>
 
 /** Queries to one member, on a connection of their own. */
 export class QueryLane {
+  /** `DialedCall.isUncarried` of the last query that the other side ended. */
+  wasUncarried = false
   readonly #context: PeerContext
   readonly #routes: () => readonly Route[]
   readonly #metadata: readonly PreparedField[]
@@ -129,6 +132,7 @@ export class QueryLane {
         },
         onWritable: () => undefined,
         onEnd: (message, code) => {
+          this.wasUncarried = call.isUncarried
           settle()
           if (code === Code.unavailable) this.#hangUp(connection)
           if (code !== Code.ok)
@@ -214,10 +218,21 @@ export async function queryPeer<Req, Res>(
   request: Req,
   timeoutMs: number,
 ): Promise<Res> {
-  const routes = urls.map((url) => ({ url, isDetour: false }))
-  const lane = new QueryLane(new PeerContext({ ...options, metrics: noMetrics }), id, () => routes)
+  let routes: readonly Route[] = urls.map((url) => ({ url, isDetour: false }))
+  const context = new PeerContext({ ...options, metrics: noMetrics })
+  const lane = new QueryLane(context, id, () => routes)
+  const query = () => lane.query(quoratepeer.QueryService.name, method, request, timeoutMs)
   try {
-    return await lane.query(quoratepeer.QueryService.name, method, request, timeoutMs)
+    return await query().catch(async (error: Error) => {
+      if (!lane.wasUncarried) throw error
+      // Repeat the query only if the member responds through the tunnel, and not without it.
+      const isAt = async (route: Route) => typeof (await identifyOn(context, route)).identity !== 'string'
+      const tunneled = { ...routes[0]!, tunnelCause: noGrpc(error.message) }
+      if (!(await isAt(tunneled)) || (await isAt(routes[0]!))) throw error
+      routes = [tunneled]
+      lane.reroute()
+      return query()
+    })
   } finally {
     lane.stop()
   }

@@ -1,0 +1,45 @@
+// Chooses between gRPC and the tunnel (`http-tunnel.ts`) at a URL that accepts HTTP/2. A proxy there may forward the
+// calls as HTTP/1.1, refuse them, reset them or buffer them. A proxy that carries gRPC does the same while its member is
+// down, so no failure tells the two apart:
+//
+//   gRPC --no member responds--> tunnel --the lane opens--> probe gRPC once --no response--> stay in the tunnel
+//     ^                            |                            |
+//     +------- the dial fails -----+------ the member responds -+
+//
+// The control lane decides, and marks its route. The other lane, queries and snapshots share that route, and follow.
+// Rejected: a trial call before every connection, which costs direct links a round trip.
+
+import type { PeerContext, Route } from './context.js'
+import { identifyOn, noGrpc } from './identify.js'
+
+export class Fallback {
+  readonly #context: PeerContext
+  readonly #onReturn: (route: Route) => void
+  /** Routes that returned to gRPC, and on which no lane has opened since. */
+  readonly #returned = new WeakSet<Route>()
+
+  /** `onReturn` is called when a route with an open lane has turned out to carry gRPC. */
+  constructor(context: PeerContext, onReturn: (route: Route) => void) {
+    this.#context = context
+    this.#onReturn = onReturn
+  }
+
+  /** Notes a dial without a response. Returns true if the tunnel is yet to be tried, so the route has not failed. */
+  onFailed(route: Route, reason: string, isUncarried: boolean): boolean {
+    const triesTunnel = isUncarried && route.connect === undefined
+    route.tunnelCause = triesTunnel ? noGrpc(reason) : undefined
+    if (!triesTunnel) this.#returned.delete(route)
+    return triesTunnel
+  }
+
+  /** Notes an open lane. Never rejects. */
+  async onOpen(route: Route): Promise<void> {
+    // A proxy that buffers responses passes the probe, whose response ends, but no lane.
+    if (this.#returned.delete(route) || route.tunnelCause === undefined) return
+    const { identity } = await identifyOn(this.#context, { ...route, tunnelCause: undefined })
+    if (typeof identity === 'string' || route.tunnelCause === undefined) return
+    route.tunnelCause = undefined
+    this.#returned.add(route)
+    this.#onReturn(route)
+  }
+}
