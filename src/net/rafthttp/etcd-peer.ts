@@ -8,7 +8,7 @@ import type { LinkReport } from '../peer/options.js'
 import { versionIn } from './headers.js'
 import { ETCD_LINK_LIMITS } from './limits.js'
 import { Posts } from './posts.js'
-import { probe } from './probe.js'
+import { probe, probeTunnel } from './probe.js'
 import type { StreamKind } from './stream-codecs.js'
 import { type StreamReaderParts, type EtcdStreamOwner, EtcdStreamReader } from './stream-reader.js'
 import { EtcdStreamWriter } from './stream-writer.js'
@@ -45,6 +45,7 @@ export class EtcdPeer implements EtcdStreamOwner {
   #probedMs = Number.NEGATIVE_INFINITY
   #complainedMs: number
   #failure = ''
+  #tunnelError = 'its URL has not responded to a probe yet'
 
   constructor(
     parts: StreamReaderParts,
@@ -90,6 +91,7 @@ export class EtcdPeer implements EtcdStreamOwner {
       works: isDialed || isHeard,
       detour: '',
       dialError: isDialed ? '' : this.#failure,
+      tunnelError: this.#tunnelError,
       dialedAt: isHeard ? '' : undefined,
       isDuplicate: this.#parts.context.isCopy,
     }
@@ -148,6 +150,7 @@ export class EtcdPeer implements EtcdStreamOwner {
     if (nowMs - this.#probedMs >= ETCD_LINK_LIMITS.probeMs) {
       this.#probedMs = nowMs
       void probe(this.#parts, this.id, this.urls.current, this.#health)
+      void probeTunnel(this.#parts, this.id, this.urls.current).then((error) => (this.#tunnelError = error))
     }
     if (this.activeSinceMs !== undefined || nowMs - this.#complainedMs < UNHEALTHY_AGAIN_MS) return
     this.#complainedMs = nowMs

@@ -1,6 +1,8 @@
-// Measures the round trip to an etcd member, and how far its clock is off.
+// Probes an etcd member: its round trip, how far its clock is off, and whether its URL would carry our tunnel.
 
 import { type MemberId, NO_MEMBER } from '../../base/index.js'
+import { requestFailure } from '../peer/dial-failure.js'
+import { TUNNEL_PATH } from '../peer/http-tunnel.js'
 import type { LinkHealth } from '../peer/link-health.js'
 import { isFromQuorate } from './headers.js'
 import type { StreamReaderParts } from './stream-reader.js'
@@ -22,6 +24,20 @@ export async function probe(
   const wallMs = context.options.clock.wallMs() - roundTripMs / 2
   const theirMs = Date.parse(NOW.exec(response.body.toString())?.[1] ?? '')
   if (!Number.isNaN(theirMs)) health.onRoundTrip(roundTripMs / 1000, wallMs - theirMs)
+}
+
+/**
+ * Returns the reason why requests of the tunnel do not reach the etcd member; empty if they do. etcd does not know their
+ * path, so any response but its own 404 comes from a proxy. Never rejects.
+ */
+export async function probeTunnel({ context, dialer }: StreamReaderParts, id: MemberId, url: string): Promise<string> {
+  try {
+    const { status, body } = await dialer.get(url, TUNNEL_PATH, id, context.readTimeoutMs)
+    if (status === 404 && body.toString().trim() === '404 page not found') return ''
+    return `a proxy responds to ${url}${TUNNEL_PATH} with status ${status}`
+  } catch (error) {
+    return `${url}${TUNNEL_PATH}: ${requestFailure(error as Error)}`
+  }
 }
 
 /** Tells whether an etcd member of any cluster responds at `url`. Never rejects. */

@@ -12,7 +12,7 @@ import type { Timer } from '../../env/index.js'
 import { MalformedMessage, type raftpb } from '../../proto/index.js'
 import type { Complaints } from '../peer/complaints.js'
 import type { PeerContext } from '../peer/context.js'
-import { requestFailure } from '../peer/dial-failure.js'
+import { closedFailure, requestFailure } from '../peer/dial-failure.js'
 import { REMOVED_TEXT } from '../peer/handshake.js'
 import { PEER_LIMITS } from '../peer/limits.js'
 import type { Dialer } from './dialer.js'
@@ -105,8 +105,12 @@ export class EtcdStreamReader {
     }
     this.#request = request
     const isCurrent = (): boolean => this.#request === request
-    request.on('error', (error) => {
-      if (isCurrent()) this.#fail(requestFailure(error))
+    let isSecured = false
+    request.once('socket', (socket) => socket.once('secureConnect', () => (isSecured = true)))
+    request.on('error', (error: NodeJS.ErrnoException) => {
+      // A quorate member that has replaced the etcd member refuses our certificate without an alert.
+      const isRefused = isSecured && !this.#isOpen && error.code === 'ECONNRESET'
+      if (isCurrent()) this.#fail(isRefused ? closedFailure(undefined) : requestFailure(error))
     })
     request.on('response', (response) => {
       response.on('error', () => undefined) // 'close' follows

@@ -131,9 +131,10 @@ export interface LinksBody {
 
 export function linksPage(member: Member, { survey }: RaftNetwork): LinksBody {
   const { reportedVersion } = member.cluster
-  const links = survey?.links().map(({ id, isEtcd, works, dialError, detour, dialedAt }) => {
+  const links = survey?.links().map(({ id, isEtcd, works, dialError, tunnelError = '', detour, dialedAt }) => {
     const { name = '', peerUrls: urls = [] } = member.state.membership.get(id) ?? {}
-    return { id: hexId(id), name, urls, isEtcd, works, dialError, detour, dialsUs: dialedAt !== undefined }
+    const link = { id: hexId(id), name, urls, isEtcd, works, dialError, detour, dialsUs: dialedAt !== undefined }
+    return tunnelError === '' ? link : { ...link, tunnelError }
   })
   return {
     ...(links !== undefined && { links }),

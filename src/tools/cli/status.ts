@@ -5,13 +5,14 @@ import type { ClientOptions } from '../../client/index.js'
 import type { etcdserverpb } from '../../proto/index.js'
 import type { Command } from './command.js'
 import { CLUSTER_FLAGS, connectionOf } from './common/connection.js'
-import type { FlagValues } from './common/flags.js'
+import { type FlagValues, textFlag } from './common/flags.js'
 import { JSON_FLAG, plainText, wantsJson } from './common/format.js'
 import { type MemberPage, isHealthyAt, eventHistoryAt, membersIn } from './common/journal-page.js'
 import { askAt, membersOf, statusOf } from './common/members.js'
 import { type ChosenServers, chosenServers } from './common/own-server.js'
 import { CommandFailed, type Subcommand, exitWith, refuseArguments, runSubcommand } from './common/run.js'
 import { LinkMap, type LinkedMember } from './common/status-links.js'
+import { replacingObstacles } from './common/status-replacing.js'
 import { type ClusterState, type MemberState, statusText } from './common/status-text.js'
 
 const command: Subcommand = {
@@ -22,17 +23,31 @@ const command: Subcommand = {
     'Without --endpoints, it connects to the server that ETCD_LISTEN_CLIENT_URLS configures, else to 127.0.0.1:2379.\n' +
     'Exit code 0: the cluster and all its members are healthy; 1: they are not.',
   environment: 'ETCDCTL',
-  flags: [...CLUSTER_FLAGS, JSON_FLAG],
+  flags: [
+    ...CLUSTER_FLAGS,
+    textFlag(
+      'before-replacing',
+      '',
+      'name or ID of the next member to move from etcd; exit with 1 unless that is safe',
+    ),
+    JSON_FLAG,
+  ],
   run: async (flags, args) => {
     refuseArguments('status', args)
     const isJson = wantsJson(flags)
     // gRPC sends the host name in TLS even for an IP address, for which Node.js would print a warning.
     process.noDeprecation = true
-    const state = await new Survey(flags, await connectionOf(flags)).run()
+    const { state, linked } = await new Survey(flags, await connectionOf(flags)).run()
     const { stdout } = process
     const isPlain = !stdout.isTTY || Boolean(process.env['NO_COLOR']) || process.env['TERM'] === 'dumb'
     const terminal = { columns: stdout.isTTY ? stdout.columns : Infinity, colours: !isPlain, nowMs: Date.now() }
     stdout.write(isJson ? `${JSON.stringify(state)}\n` : statusText(state, terminal))
+    const next = flags.text('before-replacing')
+    const obstacles = next === '' ? [] : replacingObstacles(linked, next)
+    if (obstacles.length > 0) {
+      const reasons = state.healthy ? obstacles : [state.problem, ...obstacles]
+      throw new CommandFailed([`do not replace ${plainText(next)} now:`, ...reasons].join('\n  '))
+    }
     if (!state.healthy) throw new CommandFailed(state.problem)
   },
 }
@@ -67,7 +82,7 @@ class Survey {
     this.#timeoutMs = flags.durationMs('command-timeout') || Infinity
   }
 
-  async run(): Promise<ClusterState> {
+  async run(): Promise<{ state: ClusterState; linked: readonly LinkedMember[] }> {
     const given = await Promise.all(this.#servers.endpoints.map((endpoint) => this.#probe([endpoint])))
     const listed = await this.#members(given)
     const members = (listed.length > 0 ? [...listed] : membersWithoutLogin(given)).sort((a, b) =>
@@ -98,7 +113,7 @@ class Survey {
       )
       return isListed ? [] : [unlistedState(endpoint, probe)]
     })
-    return clusterOf([...known, ...others], probes, map)
+    return { state: clusterOf([...known, ...others], probes, map), linked }
   }
 
   async #linked(member: ListedMember, state: MemberState, probe: Probe, isGiven: boolean): Promise<LinkedMember> {

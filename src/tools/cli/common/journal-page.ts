@@ -105,7 +105,7 @@ const memberOf = ({
 })
 
 const linkOf = (link: Readonly<Record<string, unknown>>): ReportedLink => {
-  const { id, name, urls, isEtcd, works, dialError, detour, dialsUs } = link
+  const { id, name, urls, isEtcd, works, dialError, tunnelError, detour, dialsUs } = link
   return {
     id: stringIn(id),
     name: stringIn(name),
@@ -114,6 +114,7 @@ const linkOf = (link: Readonly<Record<string, unknown>>): ReportedLink => {
     works: works === true,
     dialsUs: dialsUs === true,
     dialError: stringIn(dialError),
+    tunnelError: stringIn(tunnelError),
     detour: stringIn(detour),
   }
 }

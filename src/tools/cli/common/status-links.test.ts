@@ -2,6 +2,7 @@ import t from 'tap'
 import { seededRandom } from '#support/base.js'
 import { type ReportedLink, membersIn, pageOf } from './journal-page.js'
 import { LinkMap, type LinkedMember } from './status-links.js'
+import { replacingObstacles } from './status-replacing.js'
 
 interface Scene {
   /** One letter a member; the first leads. */
@@ -89,6 +90,27 @@ t.test('names broken and unknown links', async (t) => {
     { from: 'c', to: 'b', urls: ['b'], error: /does not report/, works: false },
   ])
   t.same(map.unknown, [['c', 'd']])
+})
+
+t.test('a member may be replaced only if nothing relies on it', async (t) => {
+  const etcd = { b: ETCD, c: ETCD }
+  /** a runs quorate and leads; its links to the etcd members work, with these details. */
+  const withLinks = (details: Partial<ReportedLink>): Scene => {
+    const links = membersOf({ names: 'abc' })[0]!.links!.map((link) => ({ ...link, isEtcd: true, ...details }))
+    return { names: 'abc', changes: { ...etcd, a: { links } } }
+  }
+  const cases: readonly (readonly [string, Scene, RegExp])[] = [
+    ['b', withLinks({}), /^$/],
+    ['b', withLinks({ dialError: 'i/o timeout' }), /^a cannot dial b at b: i\/o timeout; .*firewall/],
+    ['b', withLinks({ dialError: 'lookup b: no such host' }), /no such host; let a resolve the name/],
+    ['b', withLinks({ dialsUs: false }), /^b cannot dial a at a: it does not report why/],
+    ['b', withLinks({ tunnelError: '403' }), /^a may not reach b once that runs quorate: 403/],
+    ['b', { names: 'abc', changes: { ...etcd, a: ETCD } }, /^$/],
+    ['a', { names: 'abc', changes: { ...etcd, a: ETCD } }, /^the cluster may depend on a: .*move-leader/],
+    ['b', { names: 'ab' }, /^the cluster depends on b: a quorum needs 2 of 2/],
+    ['x', { names: 'abc' }, /^no member has this name/],
+  ]
+  for (const [name, scene, expected] of cases) t.match(replacingObstacles(membersOf(scene), name).join('\n'), expected)
 })
 
 t.test('the links of an older release give the members', async (t) => {

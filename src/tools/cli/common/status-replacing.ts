@@ -1,0 +1,40 @@
+// The check before a step of a migration from etcd: may one member be replaced now?
+//
+// Nobody can tell what the member will be able to dial once it runs quorate. So the step is safe only if the others
+// have a quorum without it, and if no link relies on its dials. A link that works in one direction is healthy, but fails
+// this check: the member that cannot dial shows what its successors will do with the same settings.
+
+import { LinkMap, type LinkedMember } from './status-links.js'
+
+/** Returns the reasons against replacing the member with this name or ID, each with its remedy. */
+export function replacingObstacles(members: readonly LinkedMember[], nameOrId: string): string[] {
+  const member = members.find(({ name, id }) => name === nameOrId || id === nameOrId)
+  if (member === undefined) return [`no member has this name or ID; name one that the status lists`]
+  const map = new LinkMap(members)
+  const undialed = map.broken.map(
+    ({ from, to, urls, error }) => `${from} cannot dial ${to} at ${urls.join(', ')}: ${error}${remedyOf(from, error)}`,
+  )
+  const untunneled = members.flatMap(({ name, links = [] }) =>
+    links
+      .filter(({ dialError, tunnelError = '' }) => dialError === '' && tunnelError !== '')
+      .map(
+        (link) =>
+          `${name} may not reach ${link.name} once that runs quorate: ${link.tunnelError}; ` +
+          'if there is a proxy, let it forward /raft/tunnel and its responses',
+      ),
+  )
+  const obstacles = [...undialed, ...untunneled]
+  const { canStop, canStopReason } = map.verdictOf(member)
+  if (canStop === 'yes') return obstacles
+  const remedy = canStop === 'unknown' && member.isLeader ? '; move the leadership with "etcdctl move-leader"' : ''
+  const verb = canStop === 'no' ? 'depends' : 'may depend'
+  return [...obstacles, `the cluster ${verb} on ${member.name}: ${canStopReason}${remedy}`]
+}
+
+function remedyOf(from: string, error: string): string {
+  if (/\b(?:tls|x509): /.test(error)) return '; check the peer certificates and --peer-trusted-ca-file of both'
+  // The failure of a tunnel names its own remedy.
+  if (error.includes('the tunnel through it failed')) return ''
+  if (error.includes('no such host')) return `; let ${from} resolve the name, or run "etcdctl member update"`
+  return '; check that it runs, and the firewall or proxy, or correct the URL with "etcdctl member update"'
+}

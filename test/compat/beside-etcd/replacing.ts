@@ -1,0 +1,34 @@
+// The steps of docs/operating/migration.md, "Member by member".
+import type { Cluster, ClusterMember } from '../../support/cluster.js'
+import type { CommandResult } from '../../support/etcdctl.js'
+import { quorateCommand } from '../../support/quorate-command.js'
+import { waitFor } from '../../support/wait.js'
+import type { Workbench } from '../../support/workbench.js'
+
+const LONG = { timeoutMs: 60_000, intervalMs: 1000 }
+
+/** Repeats the check before the replacement of `member` until it has the expected result. */
+async function check(workbench: Workbench, member: ClusterMember, isExpected: (result: CommandResult) => boolean) {
+  const args = ['status', `--endpoints=${member.endpoint}`, `--before-replacing=${member.name}`]
+  let last: CommandResult | undefined
+  const run = async () => isExpected((last = await quorateCommand(workbench, args)))
+  await waitFor(`the check of ${member.name}`, run, { ...LONG, detail: () => `\n${last?.stdout}${last?.stderr}` })
+}
+
+export const checkPasses = (workbench: Workbench, member: ClusterMember): Promise<void> =>
+  check(workbench, member, ({ code }) => code === 0)
+
+export const checkFails = (workbench: Workbench, member: ClusterMember, cause: RegExp): Promise<void> =>
+  check(workbench, member, ({ code, stderr }) => code === 1 && cause.test(stderr))
+
+export async function replace(member: ClusterMember, extra: readonly string[] = []): Promise<void> {
+  await member.terminate()
+  await member.start({ kind: 'quorate', extra })
+}
+
+export async function writeOnEach({ members }: Cluster): Promise<void> {
+  for (const { name, client } of members) {
+    const put = async () => (await client.attempt('KV/Put', { key: Buffer.from(name) }, { timeoutMs: 2000 })).ok
+    await waitFor(`a write on ${name}`, put, LONG)
+  }
+}
