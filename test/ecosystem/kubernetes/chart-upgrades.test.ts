@@ -196,7 +196,8 @@ t.test('the chart on an API server', { skip: missing('openssl') }, async (t) => 
     must(`${upgrade} --set=replicaCount=1`)
   })
 
-  for (const [commit, registry] of Object.entries({ [RELEASE]: 'own.example', '4626e09': 'global.example' })) {
+  const registries = { [RELEASE]: 'own.example', '4626e09': 'global.example', e527203: 'global.example' }
+  for (const [commit, registry] of Object.entries(registries)) {
     await t.test(`the values of ${commit} give the same image`, { skip: cannotBuild(commit) }, async (t) => {
       const { must, set, sets } = await namespace(t, `image-${commit}`)
       const values = { global: { imageRegistry: 'global.example' }, image: { registry: 'own.example', tag: 'a' } }

@@ -127,4 +127,34 @@ export const RELEASES: readonly Release[] = [
       authStore: { users: ['ann', 'root'], roles: ['app'] },
     },
   },
+  {
+    commit: 'e527203',
+    dataVersion: 2,
+    hasAuth: true,
+    hasArchive: true,
+    stored: {
+      revision: 217,
+      hash: 153646438,
+      compactRevision: 100,
+      contents: {
+        180: 'cdf061f753268c0c306b540e4519df5a788397010f8ee4f051f66d6b300afc0f',
+        217: '68bc21175fe41d7d0a58a7d9e29ddffed4ff80594b19e450720921ab34566f85',
+      },
+      member: '99bca5ffd3b6b513, started, keeper, http://127.0.0.1:27380, http://127.0.0.1:29379, false',
+      lease: { id: '3513a2c09dc8a5b1', keys: ['leased/one'] },
+      authStore: { users: ['ann', 'root'], roles: ['app'] },
+    },
+    encrypted: {
+      revision: 217,
+      hash: 1548405355,
+      compactRevision: 100,
+      contents: {
+        180: '932e8da4d6b3bdd087cb58a6bbbd07ba9ebbf1f692cbb7027f5a1303241bc5f7',
+        217: '4b518b90a903e85d39c50e20e5726d23e4045fff4acc58b3dc0d62f8e003fc20',
+      },
+      member: '99bca5ffd3b6b513, started, keeper, http://127.0.0.1:27380, http://127.0.0.1:29379, false',
+      lease: { id: '3513a2c09e16a2b1', keys: ['leased/one'] },
+      authStore: { users: ['ann', 'root'], roles: ['app'] },
+    },
+  },
 ]
