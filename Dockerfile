@@ -5,7 +5,7 @@
 ARG NODE_IMAGE=node:24-bookworm-slim
 ARG SYSTEM_IMAGE=debian:bookworm-slim
 # etcd's own image, for etcdctl and etcdutl.
-ARG ETCD_IMAGE=registry.k8s.io/etcd:v3.7.1
+ARG ETCD_IMAGE=registry.k8s.io/etcd:v3.7.5
 
 FROM ${ETCD_IMAGE} AS etcd
 

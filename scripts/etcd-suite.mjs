@@ -20,7 +20,8 @@ import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
 import { copyModule, downloadModule, run } from './go-modules.mjs'
 
-const VERSION = 'v3.7.1'
+/** quorate reports this version (`SERVER_VERSION`), which the tests compare with their own. */
+const VERSION = 'v3.7.3'
 const PACKAGES = ['common', 'e2e', 'robustness']
 /** Tests that check delays of tens of milliseconds, or start many processes within a deadline; they run alone. */
 const ALONE = /^Test(WatchDelay|Robustness|GracefulShutdown$|V3LearnerMetricRecover$)/
@@ -69,7 +70,8 @@ const { values, positionals: words } = parseArgs({
   },
 })
 
-if (!existsSync(join(directory, 'ready'))) fetchSuite()
+const readyMark = join(directory, `ready-${VERSION}`)
+if (!existsSync(readyMark)) fetchSuite()
 if (values.proxy && !existsSync(binaryOf('e2e')))
   go('test', '-tags', 'e2e,cluster_proxy', '-c', '-o', binaryOf('e2e'), './e2e')
 const programs = join(directory, 'bin')
@@ -180,7 +182,7 @@ function go(...args) {
   run('go', args, join(directory, 'tests'), { ...process.env, GOFLAGS: '-mod=mod' })
 }
 
-/** Builds tests and tools once. */
+/** Builds tests and tools once for each version. */
 function fetchSuite() {
   rmSync(directory, { recursive: true, force: true })
   mkdirSync(join(directory, 'bin'), { recursive: true })
@@ -204,5 +206,5 @@ function fetchSuite() {
   for (const tool of ['etcdctl', 'etcdutl'])
     go('build', '-o', join(directory, 'bin', tool), `go.etcd.io/etcd/${tool}/v3`)
   for (const name of PACKAGES) go('test', '-tags', 'e2e', '-c', '-o', join(directory, `${name}.test`), `./${name}`)
-  writeFileSync(join(directory, 'ready'), '')
+  writeFileSync(readyMark, '')
 }

@@ -2,7 +2,7 @@
 # Installs real etcd, etcdctl and etcdutl (from 3.5 on) into .reference/VERSION/.
 #   scripts/reference-etcd.sh [3.4|3.5|3.6|3.7]...      default: all
 # 3.4 and 3.5 are Debian's packages, fetched from other suites without changing the machine's apt configuration.
-# 3.6 and 3.7 are built by Go from its module proxy.
+# 3.6 and 3.7 are built by Go from its module proxy, and replace an older patch release.
 # On failure it prints the reason and exits with 1; suites that compare with etcd are then skipped.
 set -euo pipefail
 scripts=$(cd "$(dirname "$0")" && pwd)
@@ -11,9 +11,17 @@ root=$scripts/../.reference
 declare -A suite_of=([3.5]=sid [3.4]=bookworm)
 declare -A module_of=([3.6]=v3.6.14 [3.7]=v3.7.5)
 
+# Succeeds if the directory has the programs, and not of a release before the module's, where one is given.
+is_current() {
+  local dir=$1 wanted=${2#v} found
+  [ -x "$dir/etcd" ] && [ -x "$dir/etcdctl" ] || return 1
+  found=$("$dir/etcd" --version | sed -n 's/^etcd Version: //p')
+  printf '%s\n' "$wanted" "$found" | sort --check=quiet --version-sort
+}
+
 fetch() {
   local version=$1 suite=${suite_of[$1]:-} dir=$root/$1 work
-  if [ -x "$dir/etcd" ] && [ -x "$dir/etcdctl" ]; then "$dir/etcd" --version | sed -n 1p; return; fi
+  if is_current "$dir" "${module_of[$version]:-}"; then "$dir/etcd" --version | sed -n 1p; return; fi
   work=$(mktemp -d)
   if [ -n "${module_of[$version]:-}" ]; then build "$version" "${module_of[$version]}" "$dir" "$work"; return; fi
   debian_apt "$work" "$suite" || { echo "reference-etcd: cannot fetch the package lists" >&2; return 1; }

@@ -9,7 +9,7 @@ export const referenceRoot = join(dirname(fileURLToPath(import.meta.url)), '..',
 
 /** etcd's programs, which tests need in specific versions, and the argument that prints the version. */
 const ETCD_PROGRAMS = { etcd: '--version', etcdctl: 'version', etcdutl: 'version' }
-const DEFAULT_VERSION = '3.5'
+const DEFAULT_VERSION = '3.7'
 
 /** Installation script of each other tool. */
 const SCRIPTS = {
@@ -91,7 +91,7 @@ export function missingTool(need) {
 const works = (program, args, options) =>
   spawnSync(program, args, { stdio: 'ignore', timeout: 20_000, ...options }).status === 0
 
-/** Debian's etcd-client is 3.4, whose output differs from 3.5's. */
+/** Debian's etcd-client is 3.4, whose output differs from that of later versions. */
 function isVersion(path, name, version) {
   const env = { ...process.env, ETCDCTL_API: '3' }
   const { stdout } = spawnSync(path, [ETCD_PROGRAMS[name]], { encoding: 'utf8', timeout: 20_000, env })

@@ -112,7 +112,7 @@ export const startControlPlane = async (workbench: Workbench, nodes: readonly No
     }
     mkdirSync(machine.path(dirname(MANIFEST)))
     writeFileSync(machine.path(MANIFEST), manifestOf(nodes[i]!, nodes))
-    await machine.begin(`PATH=${dirname(mustFindTool('etcd'))}:$PATH\n${KUBELET}`)
+    await machine.begin(`PATH=${dirname(mustFindTool('etcd', '3.5'))}:$PATH\n${KUBELET}`)
   })
   await each((machine) => machine.run(HEALTHY, ETCDCTL))
   // Members that join one after the other have a list of the earlier ones. With data, etcd ignores it.

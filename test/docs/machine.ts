@@ -75,7 +75,7 @@ export class Machine {
     })
     if (!holder.running) throw new Error(holder.stderr)
     const machine = new Machine(holder)
-    const tools = ['etcd', 'etcdctl', 'etcdutl'].flatMap((name) => findTool(name) ?? [])
+    const tools = ['etcd', 'etcdctl', 'etcdutl'].flatMap((name) => findTool(name, '3.5') ?? [])
     // Some machines already have Node.js in this directory.
     await machine.run(`cd /usr/local/bin
 for tool in ${[process.execPath, ...tools].join(' ')}; do

@@ -25,7 +25,7 @@ export interface Address {
 
 export interface ClusterOptions {
   readonly kind: ServerKind
-  /** Version of the reference etcd; default 3.5. */
+  /** Version of the reference etcd; default 3.7. */
   readonly version?: string
   readonly size: number
   /** `mainPath` for the first start of each member. */

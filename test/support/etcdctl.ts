@@ -24,14 +24,12 @@ const SESSION_END_TIMEOUT_MS = 10_000
 const QUIET_MS = 50
 
 const launch = (endpoint: string, args: readonly string[], version: EtcdctlVersion): Child =>
-  new Child(mustFindTool('etcdctl', version), [`--endpoints=${endpoint}`, ...args], {
-    env: { ...cleanEnvironment(), ETCDCTL_API: '3' },
-  })
+  new Child(mustFindTool('etcdctl', version), [`--endpoints=${endpoint}`, ...args], { env: cleanEnvironment() })
 
 export const etcdctl = async (
   endpoint: string,
   args: readonly string[],
-  { version = '3.5', stdin = '', timeoutMs = COMMAND_TIMEOUT_MS }: CommandOptions = {},
+  { version = '3.7', stdin = '', timeoutMs = COMMAND_TIMEOUT_MS }: CommandOptions = {},
 ): Promise<CommandResult> => {
   const child = launch(endpoint, args, version)
   child.endInput(stdin)
@@ -46,7 +44,7 @@ export class EtcdctlSession {
   readonly #child: Child
   readonly #name: string
 
-  constructor(endpoint: string, args: readonly string[], version: EtcdctlVersion = '3.5') {
+  constructor(endpoint: string, args: readonly string[], version: EtcdctlVersion = '3.7') {
     this.#child = launch(endpoint, args, version)
     this.#name = `etcdctl ${args.join(' ')}`
   }

@@ -48,7 +48,7 @@ export class ReferenceEtcd {
   }
 
   async ctl(...args: string[]): Promise<string> {
-    const env = { PATH: process.env.PATH, ETCDCTL_API: '3' }
+    const env = { PATH: process.env.PATH }
     return (await run(mustFindTool('etcdctl', this.#version), ['--endpoints', this.clientUrl, ...args], { env })).stdout
   }
 

@@ -11,7 +11,7 @@ interface Tools {
 
 /**
  * `findTool` returns the path of a program, undefined when this machine has none; etcd's tools are selected by version,
- * by default 3.5.
+ * by default 3.7.
  * @public
  */
 export const { findTool, missingTool } = (await import(
@@ -31,8 +31,8 @@ export const missing = (...needs: readonly string[]): string | false => {
 }
 
 /** @throws when the tool is missing: for tests that have already declared that they need it. */
-export const mustFindTool = (name: string, version = '3.5'): string => {
+export const mustFindTool = (name: string, version?: string): string => {
   const path = findTool(name, version)
-  if (path === undefined) throw new Error(missingTool(`${name} ${version}`))
+  if (path === undefined) throw new Error(missingTool(version === undefined ? name : `${name} ${version}`))
   return path
 }

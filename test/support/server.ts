@@ -23,7 +23,7 @@ const ADVERTISED_PEER_URL = 'http://127.0.0.1:2380'
 
 export interface ServerOptions {
   readonly kind: ServerKind
-  /** Version of the reference etcd; default 3.5. */
+  /** Version of the reference etcd; default 3.7. */
   readonly version?: string
   /** Must be missing or hold the data of an earlier run. */
   readonly dataDir: string

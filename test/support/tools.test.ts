@@ -21,7 +21,7 @@ t.test('etcdctl on PATH is used only for its own version, which is 3.4 in Debian
   t.equal(findTool('etcdctl', '3.4'), fakeEtcdctl)
   t.equal(findTool('etcdctl', '3.5'), undefined)
   t.equal(missingTool('etcdctl 3.4'), undefined)
-  t.equal(missingTool('etcdctl'), 'etcdctl 3.5 is missing (scripts/reference-etcd.sh gets it)')
+  t.equal(missingTool('etcdctl'), 'etcdctl 3.7 is missing (scripts/reference-etcd.sh gets it)')
 })
 
 t.test('says how to install a missing program', async (t) => {

@@ -114,7 +114,7 @@ t.test('-h and --version ignore the environment and the file', async (t) => {
   const platform = { nodeVersion: 'v20.1.2', os: 'linux', arch: 'arm64' }
   const version = mustExit({ argv: ['--version', '--name=x'], env, platform })
   t.same(version.stdout.split('\n').slice(0, 4), [
-    'etcd Version: 3.7.1',
+    'etcd Version: 3.7.3',
     'Git SHA: quorate',
     'Go Version: node v20.1.2',
     'Go OS/Arch: linux/arm64',

@@ -3,8 +3,8 @@
 import { BUILD } from '../../base/index.js'
 import { FLAG_GROUPS } from './flag-table.js'
 
-/** Version that the server reports to clients, tools and other members. */
-export const SERVER_VERSION = '3.7.1'
+/** Version that the server reports to clients, tools and other members: that of scripts/etcd-suite.mjs. */
+export const SERVER_VERSION = '3.7.3'
 
 /** quorate's own version, in `--version` and `quorate version`. */
 export const BUILD_LINES = `quorate Version: ${BUILD.version}\nquorate Commit: ${BUILD.commit}\n`

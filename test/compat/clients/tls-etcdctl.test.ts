@@ -55,15 +55,9 @@ const skip = missing('openssl', 'etcdctl', 'etcd')
 
 t.test('fails as it does against etcd', { skip }, async (t) => {
   const site = new Site(t)
-  const crl = (kind: ServerKind): string[] => [
-    '--client-crl-file',
-    site.path(kind === 'reference' ? 'ca.crl.pem' : 'ca.crl'),
-  ]
-  /** 3.5 also reads such lists as PEM; ours are DER as in 3.6 and later. */
-  const flagsOf: Record<string, (kind: ServerKind) => string[]> = { crl }
   const ca = ['--cacert', site.path('ca.crt')]
   const as = (name: string): string[] => ['--cert', site.path(`${name}.crt`), '--key', site.path(`${name}.key`)]
-  const groups: { mode: Mode; pair?: string; flags?: string[]; extra?: string; cases: Record<string, string[]> }[] = [
+  const groups: { mode: Mode; pair?: string; flags?: string[]; cases: Record<string, string[]> }[] = [
     {
       mode: 'tls',
       cases: {
@@ -75,7 +69,7 @@ t.test('fails as it does against etcd', { skip }, async (t) => {
     { mode: 'tls', pair: 'elsewhere', cases: { 'a server of another name': ca } },
     {
       mode: 'mutual',
-      extra: 'crl',
+      flags: ['--client-crl-file', site.path('ca.crl')],
       cases: {
         works: [...ca, ...as('client')],
         'no certificate': ca,
@@ -90,12 +84,12 @@ t.test('fails as it does against etcd', { skip }, async (t) => {
       cases: { 'an allowed name': [...ca, ...as('revoked')], 'no allowed name': [...ca, ...as('client')] },
     },
   ]
-  const compareGroup = async ({ mode, pair, flags = [], extra, cases }: (typeof groups)[number]): Promise<void> => {
+  const compareGroup = async ({ mode, pair, flags = [], cases }: (typeof groups)[number]): Promise<void> => {
     const startAs = (kind: ServerKind) =>
       site.start(mode, {
         kind,
         ...(pair !== undefined && { pair }),
-        flags: [...flags, ...(flagsOf[extra ?? '']?.(kind) ?? [])],
+        flags,
       })
     const [reference, subject] = await Promise.all([startAs('reference'), startAs('quorate')])
     const compare = async ([rule, args]: [string, string[]]): Promise<void> => {

@@ -14,9 +14,6 @@ const skip = missing('openssl', 'curl', 'etcd')
 /** Exit codes of curl for a connection closed in the handshake, without a response, while sending, while receiving. */
 const CLOSED = [35, 52, 55, 56]
 
-const nameIn35 = (flag: string): string =>
-  flag === '--peer-skip-client-san-verification' ? '--experimental-peer-skip-client-san-verification' : flag
-
 t.test('the peer port accepts only members', { skip }, async (t) => {
   const site = new Site(t)
   site.lab.certificate('ca', 'afar', { names: 'IP:10.9.8.7' })
@@ -48,14 +45,10 @@ t.test('the peer port accepts only members', { skip }, async (t) => {
   ]
   const ask = async (kind: ServerKind, flags: readonly string[], clients: readonly string[]): Promise<string[]> => {
     const url = `https://127.0.0.1:${await freePort()}`
-    const crl = site.path(kind === 'reference' ? 'ca.crl.pem' : 'ca.crl')
+    const crl = site.path('ca.crl')
     const server = await site.start('clear', {
       kind,
-      flags: [
-        ...flags.map((flag) => (flag === 'CRL' ? crl : kind === 'reference' ? nameIn35(flag) : flag)),
-        '--listen-peer-urls',
-        url,
-      ],
+      flags: [...flags.map((flag) => (flag === 'CRL' ? crl : flag)), '--listen-peer-urls', url],
     })
     const answers: string[] = []
     for (const client of clients) {

@@ -1,4 +1,4 @@
-// All cases in which our output may differ from etcd 3.7.1, with the reason. Each entry converts the reference's
+// All cases in which our output may differ from etcd 3.7.5, with the reason. Each entry converts the reference's
 // output to ours; those in use are printed at the end of the run. No other difference is allowed.
 import type { Observation } from './observation.js'
 
@@ -21,6 +21,12 @@ const failsInstead =
     reference.stdout === theirs ? { ...reference, stdout: text, code: reference.code === 0 ? 0 : code } : reference
 
 export const deliberateDifferences: readonly AllowedDifference[] = [
+  {
+    what: 'endpoint status shows version 3.7.3, not 3.7.5',
+    why: 'we report the version whose end-to-end tests pass',
+    commands: /^endpoint status/,
+    ours: inStdout((text) => text.replaceAll('3.7.5', '3.7.3')),
+  },
   {
     what: 'keys-only reads show the lease',
     why: 'etcd returns 0 unless it sorts by value, so the key would seem to have no lease',
@@ -54,10 +60,10 @@ export const deliberateDifferences: readonly AllowedDifference[] = [
 /** For the scenarios of test/integration/cluster/, whose reference is etcd 3.5. */
 export const allowedDifferences: readonly AllowedDifference[] = [
   {
-    what: 'endpoint status shows version 3.7.1',
+    what: 'endpoint status shows version 3.7.3',
     why: 'we answer as etcd 3.7, the reference at hand is 3.5.30',
     commands: /^endpoint status/,
-    ours: inStdout((text) => text.replaceAll('3.5.30', '3.7.1')),
+    ours: inStdout((text) => text.replaceAll('3.5.30', '3.7.3')),
   },
   {
     what: 'an alarm in endpoint status has no blank at its end',

@@ -1,4 +1,4 @@
-// All known differences from etcd 3.7.1 that a history can meet.
+// All known differences from etcd 3.7.5 that a history can meet.
 //
 //   keys-only reads    etcd returns lease 0 unless it sorts by value; quorate returns the lease. The rule below.
 //   HashKV after       Both keep the hash that a compaction computed, and after Compact(0) return it for revision 0,

@@ -86,7 +86,7 @@ docker() {
 }
 ${this.#engine.composeCommand === 'docker compose' ? own : own.replace(/^(.*) --wait(.*)$/gm, `$1$2\n${waiting}`)}`
     const path = `${dirname(mustFindTool('etcdctl'))}${delimiter}${process.env['PATH'] ?? ''}`
-    const env = { ...this.#engine.env, ...this.#variables, PATH: path, ETCDCTL_API: '3' }
+    const env = { ...this.#engine.env, ...this.#variables, PATH: path }
     const child = new Child('bash', ['-c', script], { cwd: directory, env })
     child.endInput()
     const { code } = await child.exited

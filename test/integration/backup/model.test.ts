@@ -180,10 +180,10 @@ const restoreAndServe = async (t: Test, { workbench, archivers, clients, model }
   const member = await workbench.start('quorate', { dataDir: ours, flags: ['--name=m1'] })
   t.equal(await stateOf(member.endpoint), expected)
 
-  await t.test('etcd serves the file', { skip: missing('etcdutl') || missingReference('3.5') }, async (t) => {
+  await t.test('etcd serves the file', { skip: missing('etcdutl') || missingReference('3.7') }, async (t) => {
     const dataDir = join(workbench.directory(), 'etcd')
     await run(mustFindTool('etcdutl'), ['snapshot', 'restore', file, `--data-dir=${dataDir}`, ...flags])
-    const etcd = await ReferenceEtcd.start('3.5', dataDir, [], peer)
+    const etcd = await ReferenceEtcd.start('3.7', dataDir, [], peer)
     try {
       t.equal(await stateOf(etcd.clientUrl.replace('http://', '')), expected)
     } finally {
@@ -193,7 +193,7 @@ const restoreAndServe = async (t: Test, { workbench, archivers, clients, model }
 }
 
 for (const kind of ['reference', 'quorate'] as const) {
-  const skip = kind === 'reference' && missingReference('3.5')
+  const skip = kind === 'reference' && missingReference('3.7')
   t.test(`archives ${kind === 'reference' ? 'etcd' : 'quorate'}`, { skip }, async (t) => {
     const scene = await setUp(t, kind)
     const { random, model, traffic, archivers } = scene

@@ -65,10 +65,10 @@ t.test('--version and the command version name the release', async (t) => {
   t.match(JSON.parse(readFileSync(join(repositoryRoot, 'package.json'), 'utf8')), { version })
   const own = [`quorate Version: ${version}`, `quorate Commit: ${commit}`]
   const lines = (await quorateCommand(workbench, ['--version'])).stdout.trimEnd().split('\n')
-  t.same([lines[0], ...lines.slice(4)], ['etcd Version: 3.7.1', ...own])
+  t.same([lines[0], ...lines.slice(4)], ['etcd Version: 3.7.3', ...own])
   t.same((await quorateCommand(workbench, ['version'])).stdout.split('\n').slice(0, 2), own)
   const { stdout } = await quorateCommand(workbench, ['version', '-w', 'json'])
-  t.has(JSON.parse(stdout), { version, commit, etcdVersion: '3.7.1', nodeVersion: process.version })
+  t.has(JSON.parse(stdout), { version, commit, etcdVersion: '3.7.3', nodeVersion: process.version })
   const library = readFileSync(join(repositoryRoot, 'bundle/library.cjs'), 'utf8')
   t.ok(library.includes(`"${commit}"`) && !library.includes('QUORATE_COMMIT'), 'the library has the stamp too')
 })
@@ -82,6 +82,6 @@ t.test('a member names its release in the start line, a metric and status', asyn
   const status = ['status', `--endpoints=${member.endpoint}`]
   t.match((await quorateCommand(workbench, status)).stdout, ` quorate ${version} (${commit}) `)
   t.has(JSON.parse((await quorateCommand(workbench, [...status, '-w', 'json'])).stdout), {
-    members: [{ version: '3.7.1', program: 'quorate', build: { version, commit } }],
+    members: [{ version: '3.7.3', program: 'quorate', build: { version, commit } }],
   })
 })

@@ -200,8 +200,7 @@ t.test('discovers by SRV records', { skip: missingOwnNetwork() }, async (t) => {
       const child = member(kind, 'd.mixed.test', `--data-dir=${workbench.directory()}`, ...flags)
       const { code } = await child.exited
       const last = linesOf(child.stderr).find(({ level }) => level === 'fatal')
-      // etcd 3.5 joins the reasons with semicolons, 3.7 with line breaks.
-      return { code, msg: last?.msg, error: last?.error?.replaceAll('; ', '\n') }
+      return { code, msg: last?.msg, error: last?.error }
     }
     for (const flag of [`--discovery-srv=${DOMAIN}`, '--discovery-srv=gone.test']) {
       const [theirs, ours] = await Promise.all([outcomeOf('reference', flag), outcomeOf('quorate', flag)])

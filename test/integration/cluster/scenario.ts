@@ -1,4 +1,4 @@
-// Runs one scenario on real etcd, then on the subject, with the same ports, so that all ids are equal: the recorded
+// Runs one scenario on real etcd 3.5, then on the subject, with the same ports, so that all ids are equal: the recorded
 // results must be equal too.
 import { allowedDifferences, translate } from '../../compat/conformance/allowed-differences.js'
 import { freeAddress, type Address, type Cluster } from '../../support/cluster.js'
@@ -84,7 +84,7 @@ const perform = async (
   const workbench = new Workbench()
   let operator: Operator | undefined
   try {
-    const cluster = await workbench.startCluster({ kind, size, flags, token: 'operators', addresses })
+    const cluster = await workbench.startCluster({ kind, version: '3.5', size, flags, token: 'operators', addresses })
     operator = new Operator(cluster, client)
     await play(operator, cluster, addresses.slice(size))
     return { recorded: operator.recorded, error: undefined }

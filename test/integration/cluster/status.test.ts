@@ -59,7 +59,7 @@ t.test('a cluster of etcd', { skip: missing('etcd') }, async (t) => {
     t,
     workbench,
     await workbench.startCluster({ kind: 'reference', size: 3, flags: STEADY_LEADER }),
-    / 3\.5\.\d+ /,
+    / 3\.7\.\d+ /,
   )
 })
 

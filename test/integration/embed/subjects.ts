@@ -92,7 +92,7 @@ const realEtcd = async (t: Test): Promise<Subject> => {
 export const SUBJECTS: readonly [string, (t: Test) => Promise<Subject>, false | string][] = [
   ['a server in this process', inProcess, false],
   ['the same by URL', byUrl, false],
-  ['real etcd 3.5', realEtcd, missingReference('3.5')],
+  ['real etcd 3.7', realEtcd, missingReference('3.7')],
 ]
 
 /** Repeats a write whose outcome is unknown, as programs do. */

@@ -10,7 +10,7 @@ import { filesIn, keysFlag, plainFiles, stampOf, addSecretUsers, secretLedger } 
 
 t.setTimeout(10 * 60_000)
 
-const flags = ['--snapshot-count=50', '--experimental-snapshot-catchup-entries=10']
+const flags = ['--snapshot-count=50', '--snapshot-catchup-entries=10']
 
 t.test('a wrong key is refused, while corruption is healed', async (t) => {
   const workbench = new Workbench(t)

@@ -17,7 +17,7 @@ const inBody = (change: (fields: Fields) => Fields) => (answer: CurlResponse) =>
 })
 
 const NEW_IN_STATUS = {
-  version: '3.7.1',
+  version: '3.7.3',
   storageVersion: '3.7.0',
   dbSizeQuota: '2147483648',
   downgradeInfo: {},

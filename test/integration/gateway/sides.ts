@@ -17,6 +17,7 @@ export const startSides = (workbench: Workbench): Promise<[reference: Side, subj
   const start = async (kind: ServerKind): Promise<Side> => {
     const [clear, secure] = [`http://127.0.0.1:${await freePort()}`, `https://127.0.0.1:${await freePort()}`]
     await workbench.start(kind, {
+      version: '3.5',
       flags: [
         ...['--listen-client-urls', `${clear},${secure}`, '--advertise-client-urls', 'http://127.0.0.1:2379'],
         ...['--cert-file', lab.path('server.crt'), '--key-file', lab.path('server.key'), '--bcrypt-cost', '4'],

@@ -16,7 +16,7 @@ import { Workbench } from '../../support/workbench.js'
 const workbench = new Workbench(t)
 const directory = workbench.directory()
 /** Debian has etcdctl 3.4. */
-const VERSION = findTool('etcdctl') === undefined && findTool('etcdctl', '3.4') !== undefined ? '3.4' : '3.5'
+const VERSION = findTool('etcdctl') === undefined && findTool('etcdctl', '3.4') !== undefined ? '3.4' : '3.7'
 const skip = missing('openssl', `etcdctl ${VERSION}`)
 
 const start = async (flags: readonly string[]): Promise<Child> => {

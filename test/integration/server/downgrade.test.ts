@@ -36,7 +36,7 @@ const answersOf = async ({ endpoint }: Server, minor: number): Promise<string[]>
 }
 
 t.test('responds with the texts of etcd 3.5', { skip: missingReference('3.5') }, async (t) => {
-  t.same(await answersOf(server, 7), await answersOf(await workbench.start('reference'), 5))
+  t.same(await answersOf(server, 7), await answersOf(await workbench.start('reference', { version: '3.5' }), 5))
 })
 
 t.test('enables a downgrade, takes a snapshot, survives a crash, and cancels the downgrade', async (t) => {
@@ -52,8 +52,8 @@ t.test('enables a downgrade, takes a snapshot, survives a crash, and cancels the
   await waitFor('the lower version', async () => {
     return (await client.call<Shown>('Maintenance/Status')).storageVersion === LOWERED.storageVersion
   })
-  t.match(await client.call('Maintenance/Status'), { version: '3.7.1', ...LOWERED })
-  t.equal(await page('/version'), '{"etcdserver":"3.7.1","etcdcluster":"3.6.0","storage":"3.6.0"}')
+  t.match(await client.call('Maintenance/Status'), { version: '3.7.3', ...LOWERED })
+  t.equal(await page('/version'), '{"etcdserver":"3.7.3","etcdcluster":"3.6.0","storage":"3.6.0"}')
 
   const chunks = await client.collect<{ blob: Buffer; version: string }>('Maintenance/Snapshot', {})
   t.equal(chunks[0]?.version, '3.6.0')

@@ -66,7 +66,7 @@ t.test('logs the lines of a start and a stop in order', async (t) => {
   t.match(
     lines.find(({ msg }) => msg === 'starting an etcd server'),
     {
-      'etcd-version': '3.7.1',
+      'etcd-version': '3.7.3',
       'go-version': `node ${process.version}`,
       'member-initialized': false,
       'data-dir': server.options.dataDir,

@@ -30,11 +30,11 @@ t.test('keeps its cluster version over restarts until the operator raises it', a
   await server.restart()
   const lowered = { etcdcluster: '3.6.0', storage: '3.6.0' }
   t.same(await versions(server.peerPort), { etcdserver: '3.6.0', ...lowered }, 'other members see the held version')
-  t.same(await versions(server.clientPort), { etcdserver: '3.7.1', ...lowered }, 'clients see the real one')
+  t.same(await versions(server.clientPort), { etcdserver: '3.7.3', ...lowered }, 'clients see the real one')
   t.equal(await heldMetric(), '1')
   t.match(server.log, /"etcdctl downgrade cancel\\" raises it|etcdctl downgrade cancel/)
 
   t.equal(await change('CANCEL'), '3.7')
-  t.match(await versions(server.peerPort), { etcdserver: '3.7.1', etcdcluster: '3.7.0' })
+  t.match(await versions(server.peerPort), { etcdserver: '3.7.3', etcdcluster: '3.7.0' })
   t.equal(await heldMetric(), '0')
 })

@@ -42,7 +42,7 @@ const answerTo = (port: number, method: string, path: string): Promise<string> =
   })
 
 for (const kind of ['quorate', 'reference'] satisfies ServerKind[]) {
-  const skip = kind === 'reference' && missingReference('3.5')
+  const skip = kind === 'reference' && missingReference('3.7')
   t.test(`returns the expected status for HTTP/1.1 methods: ${kind}`, { skip }, async (t) => {
     const { clientPort } = await new Workbench(t).start(kind)
     for (const [path, forGet, forOthers] of CASES) {

@@ -52,14 +52,15 @@ async function answerOf(port: number, fields: readonly [string, string][]): Prom
 }
 
 for (const kind of ['quorate', 'reference'] satisfies ServerKind[]) {
-  const skip = kind === 'reference' && missingReference('3.5')
+  const skip = kind === 'reference' && missingReference('3.7')
   t.test(`handles unusual header fields: ${kind}`, { skip }, async (t) => {
     const server = await new Workbench(t).start(kind)
     for (let i = 0; i < ODD_CASES.length; i += TOGETHER) {
       await Promise.all(
         ODD_CASES.slice(i, i + TOGETHER).map(async (odd) => {
           const fields = fieldsOf(odd)
-          t.equal(await answerOf(server.clientPort, fields), odd.answer, JSON.stringify({ ...odd, answer: undefined }))
+          const expected = kind === 'reference' ? (odd.etcdAnswer ?? odd.answer) : odd.answer
+          t.equal(await answerOf(server.clientPort, fields), expected, JSON.stringify({ ...odd, answer: undefined }))
         }),
       )
     }

@@ -1,4 +1,4 @@
-// Header fields that clients should not send, but do, with the responses of etcd 3.7.1 on a plain connection.
+// Header fields that clients should not send, but do, with the responses of etcd 3.7.5 on a plain connection.
 
 type Fields = readonly (readonly [name: string, value: string])[]
 
@@ -11,6 +11,8 @@ export interface OddCase {
   readonly added?: Fields
   /** `served`, `reset` (RST_STREAM, PROTOCOL_ERROR), or HTTP status, gRPC status and text. */
   readonly answer: string
+  /** etcd's response, where it differs. */
+  readonly etcdAnswer?: string
 }
 
 const each = (answer: string, name: string, ...values: string[]): OddCase[] =>
@@ -65,7 +67,12 @@ export const ODD_CASES: readonly OddCase[] = [
   },
   // Pseudo fields.
   ...instead('served', ':scheme', undefined, '', 'ftp', 'HTTPS'),
-  ...instead('served', ':authority', undefined, '', 'a b', 'x ', 'user@x', '%'),
+  {
+    replaced: { ':authority': undefined },
+    answer: 'served',
+    etcdAnswer: '400 13 no host or :authority header present',
+  },
+  ...instead('served', ':authority', '', 'a b', 'x ', 'user@x', '%'),
   ...instead(notPost(''), ':method', undefined, ''),
   ...['GET', 'post', 'PUT', 'CONNECT', 'OPTIONS'].flatMap((method) => instead(notPost(method), ':method', method)),
   { replaced: { ':method': 'CONNECT', ':scheme': undefined, ':path': undefined }, answer: notPost('CONNECT') },

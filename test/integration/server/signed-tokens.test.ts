@@ -108,7 +108,7 @@ t.test('a signed token of another history is treated as in etcd', async (t) => {
     const answers = await answersOf('quorate', signed(revision))
     const refused = answers.filter((answer) => answer.endsWith(OLD)).length
     t.equal(refused, revision === 99 ? 4 : 7, answers.join('\n'))
-    if (missingReference('3.5') === false) t.same(answers, await answersOf('reference', signed(revision)))
+    if (missingReference('3.7') === false) t.same(answers, await answersOf('reference', signed(revision)))
   }
 })
 

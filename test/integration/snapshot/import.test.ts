@@ -190,9 +190,16 @@ for (const version of ['3.4', '3.5', '3.7'] as const) {
       const snapshot = join(directory, 'snapshot.db')
       t.equal((await etcdctl(subject.endpoint, ['snapshot', 'save', snapshot])).code, 0)
       const back = join(directory, 'back')
-      const restore = workbench.spawn(mustFindTool('etcdutl'), ['snapshot', 'restore', snapshot, '--data-dir', back])
+      const restore = workbench.spawn(mustFindTool('etcdutl', '3.5'), [
+        'snapshot',
+        'restore',
+        snapshot,
+        '--data-dir',
+        back,
+      ])
       t.equal((await restore.exited).code, 0)
-      const { members: _, ...returned } = await ask(await workbench.start('reference', { dataDir: back, flags: FLAGS }))
+      const older = await workbench.start('reference', { version: '3.5', dataDir: back, flags: FLAGS })
+      const { members: _, ...returned } = await ask(older)
       const { members: __, ...sent } = found
       t.same(returned, sent, 'back in etcd 3.5')
     })

@@ -17,7 +17,9 @@ t.setTimeout(5 * 60_000)
 const membersOn = async (workbench: Workbench, kind: ServerKind, directory: string, old: Cluster): Promise<Cluster> => {
   const addresses = old.members.map(({ address }) => address)
   const spawn = old.options.spawn
-  return workbench.own(await Cluster.make({ kind, size: addresses.length, directory, addresses, spawn }))
+  return workbench.own(
+    await Cluster.make({ kind, version: '3.5', size: addresses.length, directory, addresses, spawn }),
+  )
 }
 
 const startAll = async ({ members }: Cluster, initialCluster?: string): Promise<void> => {
@@ -28,7 +30,7 @@ const startAll = async ({ members }: Cluster, initialCluster?: string): Promise<
 const stopAll = ({ members }: Cluster): Promise<unknown> => Promise.all(members.map((member) => member.terminate()))
 
 const run = async (t: Test, endpoint: string, ...args: string[]): Promise<void> => {
-  const { code, stderr } = await etcdctl(endpoint, args)
+  const { code, stderr } = await etcdctl(endpoint, args, { version: '3.5' })
   t.equal(code, 0, `etcdctl ${args.join(' ')} ${code === 0 ? '' : stderr}`)
 }
 
@@ -41,7 +43,7 @@ const writeSome = async (t: Test, { endpoint }: ClusterMember, prefix: string): 
 /** Runs `etcdutl snapshot restore` for each member. */
 const restoreAll = async (t: Test, workbench: Workbench, cluster: Cluster, snapshot: string): Promise<void> => {
   for (const { name, peerUrl, dataDir } of cluster.members) {
-    const child = workbench.spawn(mustFindTool('etcdutl'), [
+    const child = workbench.spawn(mustFindTool('etcdutl', '3.5'), [
       ...['snapshot', 'restore', snapshot, '--data-dir', dataDir, '--name', name],
       ...['--initial-cluster', cluster.initialCluster(), '--initial-advertise-peer-urls', peerUrl],
     ])
@@ -51,7 +53,7 @@ const restoreAll = async (t: Test, workbench: Workbench, cluster: Cluster, snaps
 
 t.test('migrates an etcd cluster to quorate and back', { skip: missingReference('3.5') }, async (t) => {
   const workbench = new Workbench(t)
-  const etcd = await workbench.startCluster({ kind: 'reference', size: 3 })
+  const etcd = await workbench.startCluster({ kind: 'reference', version: '3.5', size: 3 })
   await writeSome(t, etcd.members[0]!, 'etcd')
   await etcd.hashes()
   const before = await factsOf(etcd.members[0]!.client)
@@ -116,7 +118,7 @@ t.test(
   { skip: missingReference('3.5') },
   async (t) => {
     const workbench = new Workbench(t)
-    const etcd = await workbench.startCluster({ kind: 'reference', size: 1 })
+    const etcd = await workbench.startCluster({ kind: 'reference', version: '3.5', size: 1 })
     const [old] = etcd.members as [ClusterMember]
     await writeSome(t, old, 'etcd')
     const before = await factsOf(old.client)
@@ -149,7 +151,7 @@ t.test(
 
 t.test('one of three directories becomes a cluster of its own', { skip: missingReference('3.5') }, async (t) => {
   const workbench = new Workbench(t)
-  const etcd = await workbench.startCluster({ kind: 'reference', size: 3 })
+  const etcd = await workbench.startCluster({ kind: 'reference', version: '3.5', size: 3 })
   await writeSome(t, etcd.members[0]!, 'etcd')
   await etcd.hashes()
   const { members: _, ...before } = await factsOf(etcd.members[2]!.client)
