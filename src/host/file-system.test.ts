@@ -152,3 +152,17 @@ t.test('reports a read-only file system as the cause', { skip: cannotMount }, as
   const args = [...ownMount, path, process.execPath, '--input-type=module', '-e', code]
   t.equal(spawnSync('unshare', args, { encoding: 'utf8' }).stdout, 'EROFS\n')
 })
+
+t.test('a copy is whole, private, and replaces a longer file; a failed one leaves nothing', async (t) => {
+  const dir = temporaryDirectory(t)
+  const [from, to] = [join(dir, 'from'), join(dir, 'to')]
+  for (const size of [3 * 2 ** 20 + 5, 2 ** 20, 1, 0]) {
+    const bytes = Buffer.alloc(size, 'seven b')
+    writeFileSync(from, bytes)
+    await fs.copy(from, to)
+    t.ok(bytes.equals(await fs.readFile(to)), `${size} bytes`)
+  }
+  t.equal(statSync(to).mode & 0o777, 0o600)
+  await t.rejects(fs.copy(dir, to), { code: 'EISDIR' })
+  t.notOk(existsSync(to))
+})

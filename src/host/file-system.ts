@@ -2,7 +2,7 @@
 // per call.
 
 import * as fs from 'node:fs'
-import { copyFile, mkdir, readdir, readFile, rename, rm } from 'node:fs/promises'
+import { mkdir, readdir, readFile, rename, rm } from 'node:fs/promises'
 import { dirname, resolve } from 'node:path'
 import { promisify } from 'node:util'
 import type { FileHandle, FileSystem } from '../env/index.js'
@@ -39,10 +39,7 @@ export const nodeFileSystem = (): FileSystem => ({
   rename,
   remove: (path) => rm(path, { force: true }),
   removeTree: (path) => rm(path, { force: true, recursive: true }),
-  copy: async (from, to) => {
-    await copyFile(from, to)
-    await syncPath(to, fs.constants.O_RDWR)
-  },
+  copy,
   syncDirectory,
   lock: lockFile,
 })
@@ -184,6 +181,41 @@ const readAll = (fd: number, bytes: Uint8Array, position: number): Promise<numbe
     step(0)
   })
 
+const COPY_BLOCK_BYTES = 1024 * 1024
+
+/** copyFile of newer Node.js calls fchown, for which systemd's `SystemCallFilter=~@privileged` kills the process. */
+const copy = async (from: string, to: string): Promise<void> => {
+  const { O_RDONLY, O_WRONLY, O_CREAT, O_TRUNC } = fs.constants
+  const source = await openDescriptor(from, O_RDONLY)
+  try {
+    const target = await openDescriptor(to, O_WRONLY | O_CREAT | O_TRUNC)
+    try {
+      await copyBlocks(source, target).finally(() => close(target))
+    } catch (error) {
+      await rm(to, { force: true }).catch(() => undefined)
+      if (error instanceof Error) error.message += ` '${from}' -> '${to}'`
+      throw error
+    }
+  } finally {
+    await close(source)
+  }
+}
+
+/** Reads each block while the one before is written, and syncs the target. */
+const copyBlocks = async (source: number, target: number): Promise<void> => {
+  let [block, next] = [Buffer.allocUnsafeSlow(COPY_BLOCK_BYTES), Buffer.allocUnsafeSlow(COPY_BLOCK_BYTES)]
+  for (let position = 0, count = await readAll(source, block, 0); count > 0; [block, next] = [next, block]) {
+    const writing = writeAll(target, block.subarray(0, count), position)
+    position += count
+    const reading = readAll(source, next, position)
+    // Both must end before a failure closes their descriptors.
+    await Promise.allSettled([writing, reading])
+    await writing
+    count = await reading
+  }
+  await fsync(target)
+}
+
 const makeDirectory = async (path: string): Promise<void> => {
   const first = await makeDirectories(path)
   if (first === undefined) return
@@ -213,11 +245,7 @@ const makeDirectories = async (path: string): Promise<string | undefined> => {
 /** Some systems cannot open or sync a directory (Windows): renames are not made durable there. */
 const syncDirectory = async (path: string): Promise<void> => {
   if (process.platform === 'win32') return
-  await syncPath(path, fs.constants.O_RDONLY)
-}
-
-const syncPath = async (path: string, flags: number): Promise<void> => {
-  const fd = await openDescriptor(path, flags)
+  const fd = await openDescriptor(path, fs.constants.O_RDONLY)
   try {
     await fsync(fd)
   } finally {

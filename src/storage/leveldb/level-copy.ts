@@ -1,7 +1,7 @@
 // Reads a LevelDB without changing it. LevelDB rewrites its log and its manifest when it opens a directory, so it gets
 // a temporary one with copies of those, and links to the tables, which it never changes.
 
-import { copyFile, mkdtemp, readdir, rm, symlink } from 'node:fs/promises'
+import { mkdtemp, readFile, readdir, rm, symlink, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import type { Backend } from '../../env/index.js'
@@ -21,8 +21,8 @@ export async function openLevelCopy(path: string): Promise<Backend> {
     for (const name of await readdir(path)) {
       const [from, to] = [resolve(path, name), join(copy, name)]
       // Windows allows links only to privileged users.
-      if (TABLE.test(name)) await symlink(from, to).catch(() => copyFile(from, to))
-      else if (REWRITTEN.test(name)) await copyFile(from, to)
+      if (TABLE.test(name)) await symlink(from, to).catch(() => copyWhole(from, to))
+      else if (REWRITTEN.test(name)) await copyWhole(from, to)
     }
     const level = await LevelBackend.open(copy, { syncWrites: false })
     const refuse = (): Promise<void> => Promise.reject(new Error(`${path} is open for reading only`))
@@ -41,3 +41,6 @@ export async function openLevelCopy(path: string): Promise<Backend> {
     throw error
   }
 }
+
+/** Node.js' copyFile calls fchown, which a sandbox may forbid. */
+const copyWhole = async (from: string, to: string): Promise<void> => writeFile(to, await readFile(from))
