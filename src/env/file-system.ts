@@ -21,6 +21,7 @@ export interface FileSystem {
   /** Does nothing when the file does not exist. */
   remove(path: string): Promise<void>
   removeTree(path: string): Promise<void>
+  /** Creates or replaces `to`, with mode 0600, and syncs it. A failure leaves no part of the copy. */
   copy(from: string, to: string): Promise<void>
   /** Makes creations, renames and removals in the directory durable. */
   syncDirectory(path: string): Promise<void>
@@ -92,6 +93,29 @@ export async function replaceFile(
   }
   await fs.syncDirectory(dirname(path))
 }
+
+/**
+ * Moves a file, also to another disk. There a crash can leave it under both names, but never under neither. The caller
+ * syncs both directories.
+ */
+export async function moveFile(fs: FileSystem, from: string, to: string): Promise<void> {
+  try {
+    await fs.rename(from, to)
+  } catch (error) {
+    if ((error as { readonly code?: unknown }).code !== 'EXDEV') throw error
+    await fs.copy(from, `${to}.part`)
+    await fs.rename(`${to}.part`, to)
+    await fs.syncDirectory(dirname(to))
+    await fs.remove(from)
+  }
+}
+
+/**
+ * Returns the mode that closes a file or directory to other users; undefined if it is closed. The group keeps its
+ * access only if it may write: then it shares the data on purpose, as with Kubernetes' `fsGroup`.
+ */
+export const closedMode = (mode: number): number | undefined =>
+  (mode & 0o007) === 0 ? undefined : mode & ((mode & 0o020) === 0 ? 0o7700 : 0o7770)
 
 export class FileLocked extends Error {
   override readonly name = 'FileLocked'

@@ -1,7 +1,8 @@
 // State of directories and free disk space, for the checks of a data directory.
 
-import { lchown, lstat, readdir, rm, stat, writeFile } from 'node:fs/promises'
+import { chmod, lchown, lstat, readdir, rm, stat, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
+import { closedMode } from '../env/index.js'
 import { FileSystemSpace } from './file-system-space.js'
 
 type DirectoryState =
@@ -35,6 +36,8 @@ export interface Directories {
   disk(path: string): Promise<DiskState>
   /** Yields each file below a directory with its relative path and allocated bytes. Skips what vanishes meanwhile. */
   files(path: string): AsyncIterable<{ readonly path: string; readonly bytes: number }>
+  /** Closes all below a directory to other users, as far as this user may. Follows no link below it. */
+  closeToOthers(path: string): Promise<void>
 }
 
 const PROBE_NAME = '.touch'
@@ -81,6 +84,18 @@ export const nodeDirectories: Directories = {
         yield { path: `${name}/${path}`, bytes }
     }
   },
+  closeToOthers: async (directory) => {
+    if (process.platform === 'win32') return
+    for (const name of (await readdir(directory).catch(unlessGone)) ?? []) {
+      const path = join(directory, name)
+      const found = await lstat(path).catch(unlessGone)
+      if (found === undefined || found.isSymbolicLink()) continue
+      const mode = closedMode(found.mode)
+      // Some volumes have no modes, or belong to another user.
+      if (mode !== undefined) await chmod(path, mode).catch(() => undefined)
+      if (found.isDirectory()) await nodeDirectories.closeToOthers(path)
+    }
+  },
 }
 
 /** A volume's `lost+found` is closed to all but root. */
@@ -89,11 +104,16 @@ const unlessGone = (error: unknown): undefined => {
   return undefined
 }
 
-/** Gives files that root has made in a directory of another user to that user, whose server could not read them. */
+/**
+ * Gives files that root has made in a directory of another user to that user, whose server could not read them. Only
+ * commands call it: a sandbox may kill a server for `chown`.
+ */
 export const giveToOwner = async (path: string): Promise<void> => {
   if (process.getuid?.() !== 0) return
   const { uid, gid } = await stat(path)
-  if (uid !== 0) for (const name of await readdir(path)) await lchown(join(path, name), uid, gid)
+  if (uid === 0) return
+  for (const name of await readdir(path)) await lchown(join(path, name), uid, gid)
+  await nodeDirectories.closeToOthers(path)
 }
 
 /** Formats a mode as `d` and nine letters. */

@@ -9,6 +9,7 @@ import { openClientTls, openPeerTls } from './ports/tls.js'
 import { startFailure } from './start-failed.js'
 import type { FirstStart } from '../member/index.js'
 import { NO_VOLUME, openLevelCopy, surveyLog } from '../storage/index.js'
+import { SNAP_APART, isSnapApart } from './bootstrap/directory-checks.js'
 import { DiskDataDir, type DiskEnvironment } from './bootstrap/disk-data-dir.js'
 import { bytesIn } from './bootstrap/disk-steps.js'
 import { whyNoBootstrap } from './bootstrap/formation/decide.js'
@@ -34,6 +35,7 @@ export interface Forecast {
   readonly isInUse: boolean
   /** The last step is `open` or `refuse`. */
   readonly steps: readonly ForecastStep[]
+  readonly warnings: readonly string[]
 }
 
 /** Bytes a second at which a store is built, and at which a start reads indexes and log. */
@@ -56,8 +58,10 @@ export async function forecastStart(config: ServerConfig, env: ForecastEnvironme
   const noBootstrap = whyNoBootstrap({ remembers: seen?.clusterId, onlyJoins: config.initialClusterState === 'join' })
   const steps: ForecastStep[] = []
   const isInUse = found.inUse !== undefined
+  const warnings = (await isSnapApart(config, env)) ? [`${SNAP_APART.message}; ${SNAP_APART.remedy}`] : []
   const refused = (description: string): Forecast => ({
     isInUse,
+    warnings,
     steps: [...steps, { kind: 'refuse', description, space: undefined, seconds: 0 }],
   })
   const wrongFile = await fileProblem(config, env)
@@ -83,7 +87,7 @@ export async function forecastStart(config: ServerConfig, env: ForecastEnvironme
       seconds: ASKS_OTHERS.includes(step.kind) ? undefined : Math.max(1, Math.round(seconds)),
     })
   }
-  return { isInUse, steps }
+  return { isInUse, steps, warnings }
 }
 
 const isTroubled = (intent: Intent, survey: DirectorySurvey): boolean =>

@@ -36,7 +36,12 @@ export class FailingDisk {
   /** Makes calls on some files fail from now on; the first time on those of the log, which ends the server for sure. */
   fail(random: SeededRandom): void {
     const file = this.#failures++ === 0 ? LOG : random.pick(FILES)
-    writeFileSync(this.#control, `${file} ${random.pick(ERRORS)}`)
+    this.failOn(file, random.pick(ERRORS))
+  }
+
+  /** Makes calls on the files whose path contains `part` fail from now on. */
+  failOn(part: string, errno: number): void {
+    writeFileSync(this.#control, `${part} ${errno}`)
   }
 
   heal(): void {

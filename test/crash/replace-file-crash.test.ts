@@ -1,7 +1,7 @@
-// `replaceFile` on a simulated disk that crashes or fails at each operation.
+// `replaceFile` and `moveFile` on a simulated disk that crashes or fails at each operation.
 import t from 'tap'
 import { seededRandom, seedsToRun } from '#support/base.js'
-import { type FileHandle, type Random, replaceFile } from '#src/env/index.js'
+import { type FileHandle, type Random, moveFile, replaceFile } from '#src/env/index.js'
 import { SimCrashed, SimFileSystem } from '../support/sim-file-system.js'
 
 const DIR = '/data'
@@ -74,3 +74,29 @@ for (const [name, content] of Object.entries(CONTENTS)) {
     }
   })
 }
+
+t.test('a file that moves to another disk has a whole copy after a crash at any operation', async (t) => {
+  const to = '/other/file'
+  const found = new Set<string>()
+  for (const seed of seedsToRun(50)) {
+    const random = seededRandom(seed)
+    for (let crashAt = 1, isDone = false; !isDone; crashAt++) {
+      const fs = await diskWith(NEW, random, {})
+      await fs.makeDirectory('/other')
+      fs.crash({ random, crashAt })
+      const rename = fs.rename.bind(fs)
+      fs.rename = (from, to) =>
+        from === PATH ? Promise.reject(Object.assign(new Error('other disk'), { code: 'EXDEV' })) : rename(from, to)
+      try {
+        await moveFile(fs, PATH, to)
+        isDone = true
+      } catch (error) {
+        if (!(error instanceof SimCrashed)) throw error
+      }
+      fs.crash({ random })
+      const isMoved = (await fs.exists(to)) && NEW.equals(await fs.readFile(to))
+      found.add(`${(await stateOf(fs)) === 'new' ? 'source' : ''}+${isMoved ? 'target' : ''}`)
+    }
+  }
+  t.same([...found].sort(), ['+target', 'source+', 'source+target'])
+})

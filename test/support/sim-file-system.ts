@@ -252,6 +252,7 @@ export class SimFileSystem implements FileSystem {
   readonly directories: Directories = {
     inspect: async () => ({ kind: 'missing' }),
     probe: async () => undefined,
+    closeToOthers: async () => undefined,
     freeBytes: async () => this.freeBytes,
     disk: async (path) => {
       const node = this.#find(path)

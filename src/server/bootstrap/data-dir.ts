@@ -37,6 +37,8 @@ export interface DataDir {
   log(startMax: Index | undefined): LogProvider
   /** Ends the conversion to encryption, and watches the key file from then on. Store and log must be open. */
   watchKeys(resources: Resources): Promise<void>
+  /** Closes the files to other users: etcd and earlier releases leave some open. */
+  closeToOthers(): Promise<void>
   openVersionMark(): Promise<VersionMark | undefined>
 }
 
@@ -57,5 +59,6 @@ export const memoryDataDir = (fs: FileSystem, { stores, log }: StateStorage): Da
   logReaches: () => log.exists(),
   log: () => log,
   watchKeys: nothing,
+  closeToOthers: nothing,
   openVersionMark: nothing,
 })

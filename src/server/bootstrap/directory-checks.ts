@@ -51,9 +51,28 @@ export async function prepareDataDir(config: ServerConfig, parts: DataDirParts):
     await makeDirectory(config.memberDir, 'access member directory', parts)
   }
   await makeDirectory(config.snapDir, 'access snap directory', parts)
+  if (await isSnapApart(config, parts)) {
+    const { message, remedy } = SNAP_APART
+    parts.logger.warn(message, { 'snap-dir': config.snapDir, 'member-dir': config.memberDir, remedy })
+  }
   if (!(await hasWal(parts.fs, config.walDir))) return
   await failAs('write to WAL directory', () => parts.directories.probe(config.walDir))
 }
+
+/** etcd keeps its data in `member/snap`, so operators give that directory a disk. The store is not on it. */
+export async function isSnapApart(
+  { memberDir, snapDir }: ServerConfig,
+  { directories }: Pick<DataDirParts, 'directories'>,
+): Promise<boolean> {
+  // A start reports a directory that it cannot reach with etcd's message.
+  const disks = await Promise.all([memberDir, snapDir].map((path) => directories.disk(path))).catch(() => [])
+  return disks[0]?.device !== disks[1]?.device
+}
+
+export const SNAP_APART = {
+  message: 'member/snap is on a disk of its own, which the store does not use',
+  remedy: 'mount that disk at --data-dir and give the log a --wal-dir, as docs/operating/migration.md describes',
+} as const
 
 async function makeDirectory(path: string, purpose: string, { directories, fs, logger }: DataDirParts): Promise<void> {
   await failAs(purpose, async () => {

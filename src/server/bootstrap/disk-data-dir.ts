@@ -35,7 +35,7 @@ import { DiskSpace } from '../disk/disk-space.js'
 import type { ServerEnvironment } from '../environment.js'
 import type { Resources } from '../resources.js'
 import type { DataDir } from './data-dir.js'
-import { prepareDataDir } from './directory-checks.js'
+import { isSnapApart, prepareDataDir } from './directory-checks.js'
 import { type DiskParts, needsOf, runDiskStep } from './disk-steps.js'
 import type { DiskStep, StartStep } from './plan.js'
 import { type DirectorySurvey, surveyDirectory } from './survey.js'
@@ -116,7 +116,8 @@ export class DiskDataDir implements DataDir {
   }
 
   async needs(step: StartStep, survey: DirectorySurvey): ReturnType<DataDir['needs']> {
-    const needs = await needsOf(step, survey, this.#config, this.#diskParts())
+    const isApart = step.kind === 'import' && (await isSnapApart(this.#config, this.#env))
+    const needs = await needsOf(step, survey, this.#config, this.#diskParts(), isApart)
     return needs && { ...needs, freeBytes: await this.#env.directories.freeBytes(needs.path) }
   }
 
@@ -159,6 +160,11 @@ export class DiskDataDir implements DataDir {
 
   async watchKeys(resources: Resources): Promise<void> {
     if (this.#encryption !== undefined) resources.defer(await this.#encryption.start())
+  }
+
+  async closeToOthers(): Promise<void> {
+    // `snapDir` may be a link.
+    for (const path of [this.#config.memberDir, this.#config.snapDir]) await this.#env.directories.closeToOthers(path)
   }
 
   openVersionMark(): Promise<VersionMark> {

@@ -3,7 +3,7 @@
 
 import { SERVER_VERSION } from '../config/index.js'
 import type { MemberEncryption } from '../../storage/encryption/index.js'
-import { type FileSystem, STORE_DIRECTORIES } from '../../env/index.js'
+import { type FileSystem, STORE_DIRECTORIES, moveFile } from '../../env/index.js'
 import { type LogReaches, appliedIndexOf, openNewest } from '../../member/index.js'
 import {
   type EtcdDirectory,
@@ -75,7 +75,7 @@ export async function runDiskStep(
       return removeRecord(fs, memberDir)
     case 'set database aside': {
       const to = `${memberDir}/db.${database.kind === 'corrupt' ? 'broken' : 'unused'}`
-      await whileLocked(fs, path, () => fs.rename(path, to))
+      await whileLocked(fs, path, () => moveFile(fs, path, to))
       for (const dir of [memberDir, snapDir]) await fs.syncDirectory(dir)
       if (database.kind !== 'corrupt') return logger.info('set an unused database of etcd aside', { path: to })
       return logger.warn('set a corrupt database of etcd aside', { path: to, error: database.error })
@@ -125,7 +125,8 @@ export interface Needs {
 const withSlack = (bytes: number): number => Math.ceil(bytes * 1.02) + 1024 * 1024
 
 /**
- * Returns undefined for a step that needs no space to speak of. Changes nothing.
+ * Returns undefined for a step that needs no space to speak of. Changes nothing. `isSnapApart`: `member/snap` is on
+ * another disk than the store.
  * @throws BboltCorrupt
  */
 export async function needsOf(
@@ -133,6 +134,7 @@ export async function needsOf(
   { store, database, log, inUse }: DirectorySurvey,
   directory: EtcdDirectory,
   { fs, encryption, keepsDatabase, onProgress }: Pick<DiskParts, 'fs' | 'encryption' | 'keepsDatabase' | 'onProgress'>,
+  isSnapApart: boolean,
 ): Promise<Needs | undefined> {
   const { memberDir, snapDir, walDir } = directory
   // A forecast asks before the log has moved.
@@ -162,7 +164,8 @@ export async function needsOf(
     case 'import': {
       const bytes = await newStoreBytes(await sourceOf(fs, directory))
       if (store.kind === 'found' && database.kind === 'newer') return needs(bytes, bytes)
-      const keptBytes = (await logBytes()) + (await bytesIn(fs, snapDir, keepsDatabase ? /\.snap$|db$/ : /\.snap$/))
+      const copiesDatabase = keepsDatabase || isSnapApart
+      const keptBytes = (await logBytes()) + (await bytesIn(fs, snapDir, copiesDatabase ? /\.snap$|db$/ : /\.snap$/))
       return needs(bytes + keptBytes, bytes)
     }
     case 'restore': {

@@ -166,6 +166,7 @@ async function open(
   else if (config.forceId !== '') env.logger.info('the order to force a new cluster is done', { id: config.forceId })
   await formation?.settle(data.started)
   await dataDir.watchKeys(resources)
+  await dataDir.closeToOthers()
   report.step('bootstrap successfully')
   return data
 }

@@ -9,7 +9,7 @@
 // The database gets its name in the decisive step: after an earlier crash the import starts again, after a later one it
 // is finished.
 
-import type { FileSystem } from '../../env/index.js'
+import { type FileSystem, moveFile } from '../../env/index.js'
 
 /** Directories of a member's data. */
 export interface EtcdDirectory {
@@ -93,6 +93,6 @@ export class Original {
   async #take(name: string, isCopied: boolean): Promise<void> {
     const [from, to] = [`${this.#from.snapDir}/${name}`, `${this.#temporary}/member/snap/${name}`]
     if (isCopied) await this.#fs.copy(from, `${to}.part`)
-    await this.#fs.rename(isCopied ? `${to}.part` : from, to)
+    await moveFile(this.#fs, isCopied ? `${to}.part` : from, to)
   }
 }

@@ -1,4 +1,4 @@
-import { existsSync, mkdirSync, readdirSync, readFileSync, statSync, symlinkSync } from 'node:fs'
+import { existsSync, mkdirSync, readdirSync, readFileSync, rmdirSync, statSync, symlinkSync } from 'node:fs'
 import { join } from 'node:path'
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -279,5 +279,54 @@ t.test('a large batch yields between its pieces, and becomes visible whole or no
   t.ok(turns > 10, `${turns} turns`)
   t.equal((await scanned(backend, 'key')).length, 202)
   t.equal(backend.get('meta', bytes('gone')), undefined)
+  await backend.close()
+})
+
+/** Puts directories in the place of the files that LevelDB may create next. Returns a function that removes them. */
+const block = (path: string, ending: string, from = 1): (() => void) => {
+  const paths = Array.from({ length: 40 }, (_, i) => join(path, `${String(from + i).padStart(6, '0')}.${ending}`))
+  const free = paths.filter((name) => !existsSync(name))
+  for (const name of free) mkdirSync(name)
+  return () => free.forEach((name) => rmdirSync(name))
+}
+
+for (const method of ['sync', 'reclaim'] as const) {
+  for (const [ending, error] of Object.entries({ ldb: /\.ldb: Is a directory/, log: /cannot create a file/ })) {
+    t.test(`${method} fails if no .${ending} file can be created, and loses no row`, async (t) => {
+      const path = directory()
+      const backend = await LevelBackend.open(path, { syncWrites: false })
+      await backend.write([put('meta', 'k', 'v')])
+      const unblock = block(path, ending)
+      await t.rejects(backend[method](), error)
+      await backend.close()
+      unblock()
+      const again = await LevelBackend.open(path)
+      await again[method]()
+      t.same(await scanned(again, 'meta'), ['k=v'])
+      await again.close()
+    })
+  }
+}
+
+t.test('reclaim fails if the log becomes a table, but the tables cannot be rewritten', async (t) => {
+  const path = directory()
+  const backend = await LevelBackend.open(path)
+  await backend.write([put('meta', 'k', 'v')])
+  // The files 4 to 7 are two new logs, and the tables of the logs before them.
+  block(path, 'ldb', 8)
+  await t.rejects(backend.reclaim(), /000008\.ldb: Is a directory/)
+  await backend.close()
+})
+
+t.test('closes the files that LevelDB creates by itself to other users', async (t) => {
+  const umask = process.umask(0o022)
+  t.teardown(() => void process.umask(umask))
+  const path = directory()
+  const backend = await LevelBackend.open(path, { memoryBytes: 256 * 1024 })
+  for (let i = 0; i < 10; i++) await backend.write([put('key', `k${i}`, 'v'.repeat(50_000))])
+  const modes = (): number[] =>
+    readdirSync(path).flatMap((name) => statSync(join(path, name), { throwIfNoEntry: false })?.mode ?? [])
+  while (modes().some((mode) => (mode & 0o777) !== 0o600)) await new Promise((resolve) => setImmediate(resolve))
+  t.ok(readdirSync(path).some((name) => name.endsWith('.ldb')))
   await backend.close()
 })

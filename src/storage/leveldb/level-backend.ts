@@ -12,6 +12,7 @@ import {
   type Bucket,
   BUCKETS,
 } from '../../env/index.js'
+import { PrivateFiles } from './private-files.js'
 import { checkStore, type StoreRepair } from './store-check.js'
 
 /**
@@ -65,6 +66,8 @@ const PIECE_BYTES = 256 * 1024
 const ROW_BYTES = 1024
 /** More rows than any slice holds, so that only the byte limit applies. */
 const SLICE_ROWS_MAX = 100_000
+/** LevelDB drops a request for a new log that it happens to group with a write, so one attempt proves no failure. */
+const COMPACT_ATTEMPTS = 3
 
 // These numbers are stored: `key` is the last bucket.
 const BUCKET_BYTES = Object.fromEntries(
@@ -84,14 +87,16 @@ export class LevelBackend implements Backend {
   readonly #path: string
   readonly #level: Level
   readonly #syncWrites: boolean
+  readonly #files: PrivateFiles
   /** The last write; later ones wait for it, since LevelDB does not order overlapping writes. */
   #lastWrite: Promise<void> = Promise.resolve()
   #closing: Promise<void> | undefined
 
-  private constructor(path: string, level: Level, syncWrites: boolean) {
+  private constructor(path: string, level: Level, syncWrites: boolean, files: PrivateFiles) {
     this.#path = path
     this.#level = level
     this.#syncWrites = syncWrites
+    this.#files = files
   }
 
   /**
@@ -111,10 +116,12 @@ export class LevelBackend implements Backend {
         await repair.apply()
       }
       const level = await openLevel(directory, options.memoryBytes)
+      const files = new PrivateFiles(directory)
+      await files.open()
       options.meter?.(() =>
         level.status === 'open' ? Number(level.getProperty('leveldb.approximate-memory-usage')) : 0,
       )
-      return new LevelBackend(directory, level, options.syncWrites ?? true)
+      return new LevelBackend(directory, level, options.syncWrites ?? true, files)
     } catch (error) {
       OPEN_HERE.delete(directory)
       if (isLocked(error)) throw new BackendLocked(path, error)
@@ -206,7 +213,8 @@ export class LevelBackend implements Backend {
     await this.#lastWrite
     // Compact a range after all rows: LevelDB then writes the log's rows into a table, which it syncs, and rewrites no
     // row.
-    await this.#level.compactRange(AFTER_LAST_BUCKET, AFTER_LAST_BUCKET)
+    const isInTable = await this.#compact(AFTER_LAST_BUCKET)
+    if (!isInTable && !this.#syncWrites) throw noNewLog(this.#path)
   }
 
   /**
@@ -214,11 +222,37 @@ export class LevelBackend implements Backend {
    * higher one overlaps it. So the log becomes a table first, and another one that spans all rows follows.
    */
   async reclaim(): Promise<void> {
-    await this.sync()
-    const ends = [BEFORE_FIRST_BUCKET, AFTER_LAST_BUCKET].map((key) => ({ type: 'del' as const, key }))
-    this.#lastWrite = this.#lastWrite.then(() => this.#level.batch(ends, { sync: this.#syncWrites }))
     await this.#lastWrite
-    await this.#level.compactRange(BEFORE_FIRST_BUCKET, AFTER_LAST_BUCKET)
+    if (!(await this.#compact(AFTER_LAST_BUCKET))) throw noNewLog(this.#path)
+    await this.#deleteAbsent(BEFORE_FIRST_BUCKET, AFTER_LAST_BUCKET)
+    if (!(await this.#compact(BEFORE_FIRST_BUCKET))) throw noNewLog(this.#path)
+    // Only a write tells whether the tables were rewritten.
+    await this.#deleteAbsent(BEFORE_FIRST_BUCKET)
+    await this.#files.closeToOthers()
+  }
+
+  /**
+   * Turns the log into a table, and rewrites the tables from `lo` on. LevelDB's compactRange reports no failure, but
+   * the old log is removed only once its table is durable, and the next write fails with the error of a table.
+   * Resolves with false if LevelDB could not begin a new log: it then continues the old one, and forgets the error.
+   */
+  async #compact(lo: Uint8Array): Promise<boolean> {
+    const old = (await logsIn(this.#path)).at(-1)!
+    for (let left = COMPACT_ATTEMPTS; left > 0; left--) {
+      await this.#level.compactRange(lo, AFTER_LAST_BUCKET)
+      const logs = await logsIn(this.#path)
+      if (!logs.includes(old)) return true
+      await this.#deleteAbsent(BEFORE_FIRST_BUCKET)
+      if (logs.at(-1) !== old) return true
+    }
+    return false
+  }
+
+  /** Writes a batch that changes no row. */
+  #deleteAbsent(...keys: Uint8Array[]): Promise<void> {
+    const batch = keys.map((key) => ({ type: 'del' as const, key }))
+    this.#lastWrite = this.#lastWrite.then(() => this.#level.batch(batch, { sync: this.#syncWrites }))
+    return this.#lastWrite
   }
 
   close(): Promise<void> {
@@ -228,10 +262,20 @@ export class LevelBackend implements Backend {
 
   async #close(): Promise<void> {
     await this.#lastWrite.catch(() => undefined)
-    await this.#level.close()
+    await this.#level.close().finally(() => this.#files.close())
     OPEN_HERE.delete(this.#path)
   }
 }
+
+/** Returns the numbers of LevelDB's logs, oldest first. */
+const logsIn = async (path: string): Promise<number[]> =>
+  (await readdir(path, { withFileTypes: true }))
+    .filter((entry) => entry.isFile() && /^\d+\.log$/.test(entry.name))
+    .map(({ name }) => Number.parseInt(name, 10))
+    .sort((a, b) => a - b)
+
+const noNewLog = (path: string): Error =>
+  new Error(`${path}: cannot create a file; check the free space, the permissions and the limit of open files`)
 
 /**
  * Throws LevelDB's error when another process has the store open: its files change while they are read, and must not be

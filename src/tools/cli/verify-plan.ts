@@ -38,7 +38,7 @@ export async function verifyPlan(words: readonly string[]): Promise<number> {
 
 const lacksSpace = ({ space }: ForecastStep): boolean => space !== undefined && space.freeBytes < space.neededBytes
 
-function planText(dataDir: string, { isInUse, steps }: Forecast): string {
+function planText(dataDir: string, { isInUse, steps, warnings }: Forecast): string {
   const lines = [`The next start on ${dataDir}${isInUse ? ', after the server that runs there has stopped' : ''}:`]
   for (const [i, { kind, description, space, seconds }] of steps.entries()) {
     lines.push(`${i + 1}. ${kind}: ${description}`)
@@ -50,6 +50,7 @@ function planText(dataDir: string, { isInUse, steps }: Forecast): string {
     if (seconds === undefined) lines.push('   time: depends on the other members')
     else if (space !== undefined || kind === 'open') lines.push(`   time: about ${formatMs(seconds * 1000)}`)
   }
+  for (const warning of warnings) lines.push(`Warning: ${warning}`)
   return `${lines.join('\n')}\n`
 }
 
