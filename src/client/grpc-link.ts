@@ -4,7 +4,7 @@ import { parseEndpoint } from '../base/index.js'
 import { type Clock, Code } from '../env/index.js'
 import type { ClientEvent } from './api.js'
 import { GrpcChannel, callFailure } from './grpc/channel.js'
-import type { ClientTls } from './grpc/credentials.js'
+import { type ClientTls, credentialsOf } from './grpc/credentials.js'
 import { type Link, type LinkOptions, type MethodOf, NotSent, type ServiceName, errorOf } from './link.js'
 import { type LoginClock, type User, UserChannel } from './user-channel.js'
 
@@ -43,7 +43,9 @@ export class GrpcLink implements Link {
 
   constructor({ clock, endpoint, address, tls, user, onEvent }: GrpcLinkOptions) {
     this.endpoint = endpoint
-    this.#channel = new GrpcChannel({ clock, endpoint: parseEndpoint(endpoint), address, tls, settings: SETTINGS })
+    const parsed = parseEndpoint(endpoint)
+    const credentials = credentialsOf(parsed, tls, 'runtime')
+    this.#channel = new GrpcChannel({ clock, endpoint: parsed, address, credentials, settings: SETTINGS })
     this.#calls = new UserChannel(this.#channel, user, clock)
     if (onEvent === undefined) return
     this.#channel.onConnectivity((isUp) => onEvent({ type: isUp ? 'connected' : 'disconnected', endpoint }))

@@ -8,7 +8,7 @@ import tls from 'node:tls'
 import type { TlsMaterial } from './tls/tls-files.js'
 import { errorText, invariant, joinHostPort } from '../base/index.js'
 import type { Clock, LogFields, Logger } from '../env/index.js'
-import { type Admitted, TrustedCas, clientVerdict } from '../trust/index.js'
+import { type TrustedCas, clientCasOf, withGoKeySizes } from '../trust/index.js'
 import { type ListenSpec, addressText, bindChoices, isWildcard } from './address.js'
 import { alternativeNames } from './tls/client-names.js'
 import { acceptFailure } from './tls/handshake-text.js'
@@ -85,6 +85,8 @@ export class Listener {
   #material: TlsMaterial | undefined
   #cas: readonly string[] | undefined
   #trusted: TrustedCas | undefined
+  /** The CAs in the context of each connection: the file may be replaced during a handshake. */
+  readonly #trustedBy = new WeakMap<Socket, TrustedCas | undefined>()
   #servers: ProtocolServers | undefined
   #address: string
   #closing: Promise<void> | undefined
@@ -283,20 +285,22 @@ export class Listener {
 
   #startTls(socket: Socket, server: tls.Server): void {
     try {
-      const { material: pair, clientCas } = this.#options.tls!
+      const { material: pair, clientCas, requireClientCert } = this.#options.tls!
       const [material, cas] = [pair(), clientCas?.()]
       if (material !== this.#material || cas !== this.#cas) {
         this.#material = undefined
-        server.setSecureContext(this.#contextOptions(material, cas))
+        const trusted = requireClientCert ? clientCasOf(cas) : undefined
+        server.setSecureContext(this.#contextOptions(material, trusted?.ca ?? []))
         this.#material = material
         this.#cas = cas
-        this.#trusted = cas && new TrustedCas(cas)
+        this.#trusted = trusted?.cas
       }
     } catch (error) {
       this.#logRejected(socket, errorText(error))
       socket.end(INTERNAL_ERROR_ALERT, () => socket.destroy())
       return
     }
+    this.#trustedBy.set(socket, this.#trusted)
     const name = addressOf(socket)
     if (name !== UNNAMED) this.#handshakes.set(name, socket)
     socket.once('close', () => this.#forgetHandshake(name, socket))
@@ -317,9 +321,9 @@ export class Listener {
       maxVersion: settings.maxVersion,
     })
     // Node.js ties two things to `rejectUnauthorized`: the alert for a client without a certificate, and closing every
-    // connection that OpenSSL has not verified. `clientVerdict` replaces the second; no other event has the socket in
+    // connection that OpenSSL has not verified. `refusalOf` replaces the second; no other event has the socket in
     // time. A runtime that ignores this refuses more clients, never fewer.
-    if (settings.requireClientCert && settings.clientCas !== undefined) {
+    if (settings.requireClientCert) {
       server.on('keylog', (_line, socket) => Object.assign(socket, { _rejectUnauthorized: false }))
     }
     server.on('tlsClientError', (error: Error, socket) => {
@@ -337,21 +341,20 @@ export class Listener {
       this.#claimLater(socket)
       // When certificates are not required the client presented none, and etcd checks no names either.
       if (!settings.requireClientCert) return this.#sniff(socket, true)
-      const verdict = clientVerdict(socket, this.#trusted)
-      if ('refusal' in verdict) return this.#reject(socket, verdict.refusal)
-      const refusal = refusalOf(socket, settings)
-      if (refusal !== undefined) this.#reject(socket, refusal)
-      else if (checksLate(settings)) this.#sniffUnlessRefused(socket, verdict, settings)
-      else this.#sniff(socket, true)
+      const cas = this.#trustedBy.get(underneath(socket)) ?? this.#trusted!
+      if (checksLate(settings)) return this.#sniffUnlessRefused(socket, cas, settings)
+      const refusal = refusalOf(socket, cas, settings)
+      if (refusal === undefined) this.#sniff(socket, true)
+      else this.#reject(socket, refusal)
     })
     return server
   }
 
-  /** Not read until the names were looked up, which may take as long as a handshake. */
-  #sniffUnlessRefused(socket: tls.TLSSocket, client: Admitted, settings: TlsSettings): void {
+  /** Not read until the revocation list is decoded and the names are looked up, which may take as long as a handshake. */
+  #sniffUnlessRefused(socket: tls.TLSSocket, cas: TrustedCas, settings: TlsSettings): void {
     const timer = this.#options.clock.after(HANDSHAKE_TIMEOUT_MS, () => this.#reject(socket, 'i/o timeout'))
     socket.once('close', () => timer.cancel())
-    void lateRefusalOf(socket, client, settings).then((refusal) => {
+    void lateRefusalOf(socket, cas, settings).then((refusal) => {
       timer.cancel()
       if (socket.destroyed) return
       if (refusal === undefined) this.#sniff(socket, true)
@@ -363,14 +366,14 @@ export class Listener {
     if (this.#handshakes.get(name) === socket) this.#handshakes.delete(name)
   }
 
-  #contextOptions(material: TlsMaterial, cas: readonly string[] | undefined): tls.SecureContextOptions {
+  #contextOptions(material: TlsMaterial, ca: string[]): tls.SecureContextOptions {
     const settings = this.#options.tls!
     return {
       cert: Buffer.from(material.cert),
       key: Buffer.from(material.key),
       // An empty list trusts no CA; without one the runtime's own would be used.
-      ...(cas !== undefined && { ca: [...cas] }),
-      ...(settings.ciphers !== undefined && { ciphers: settings.ciphers }),
+      ca,
+      ciphers: withGoKeySizes(settings.ciphers),
       minVersion: settings.minVersion,
       maxVersion: settings.maxVersion,
       honorCipherOrder: true,

@@ -1,263 +1,225 @@
-// Reads the fields of a certificate that Go's verification uses and Node.js does not expose. OpenSSL has parsed
-// it before. A certificate that Go's parser would refuse is refused here too.
+// Decodes a certificate (RFC 5280, 4.1) into a record. It checks only the structure; rules.ts judges the values.
 
 import type { X509Certificate } from 'node:crypto'
-import { ipBytes } from '../base/index.js'
-import { type DerItem, derItems } from './der.js'
+import { type DerItem, DerReader, Tag, demand, nestedField, plainField } from './der.js'
+import { Extension, KeyType, Pss } from './oids.js'
 
 /** Alternative names, or the subtrees of a name constraint. An address of a subtree is followed by its mask. */
 export interface Names {
-  readonly dns: string[]
-  readonly ips: Buffer[]
-  readonly emails: string[]
-  readonly uris: string[]
+  readonly dns: readonly string[]
+  readonly ips: readonly Buffer[]
+  readonly emails: readonly string[]
+  readonly uris: readonly string[]
+  /** Number of names of other kinds, which Go does not understand. */
+  readonly otherCount: number
+}
+
+interface Algorithm {
+  readonly id: string
+  readonly parameters: DerItem | undefined
+  readonly bytes: Buffer
+}
+
+interface DistinguishedName {
+  /** The encoding, which Go compares. */
+  readonly bytes: Buffer
+  readonly values: readonly DerItem[]
 }
 
 export interface Certificate {
   readonly x509: X509Certificate
-  readonly isV3: boolean
-  /** Names as encoded: Go compares their bytes. */
-  readonly issuer: Buffer
-  readonly subject: Buffer
+  readonly version: number
+  readonly serial: bigint
+  /** The signature algorithm as the signed part names it, and as the part around it does. */
+  readonly signature: Algorithm
+  readonly outerSignature: Algorithm
+  /** Parameters of an RSA-PSS signature, if they are all given. */
+  readonly pss: { readonly hash: string; readonly maskHash: string; readonly saltBytes: number } | undefined
+  readonly issuer: DistinguishedName
+  readonly subject: DistinguishedName
+  /** NaN for a time that does not exist, or is not in UTC. */
   readonly notBeforeMs: number
   readonly notAfterMs: number
-  /** Whether Go accepts the algorithm that signed this certificate. */
-  readonly isSoundlySigned: boolean
-  /** Undefined without basic constraints. */
-  isCa: boolean | undefined
-  pathLengthMax: number
-  /** False if a key usage is given that lacks `keyCertSign`. */
-  maySign: boolean
-  /** Extended key usages, as encoded OIDs in hex. */
-  usages: readonly string[]
-  names: Names
-  constraints: { readonly permitted: Names; readonly excluded: Names } | undefined
-  hasUnknownCritical: boolean
-  /** Whether it constrains or maps certificate policies. */
-  hasPolicyRules: boolean
+  readonly key: Algorithm & { readonly curve: string | undefined; readonly value: Buffer }
+  readonly extensions: readonly { readonly id: string; readonly isCritical: boolean }[]
+  readonly basicConstraints: { readonly isCa: boolean; readonly pathLengthMax: number } | undefined
+  /** Undefined if the extension is missing or allows nothing, which Go does not tell apart. */
+  readonly keyUsage: { readonly maySignCertificates: boolean } | undefined
+  readonly extendedUsages: readonly string[]
+  readonly names: Names
+  readonly constraints: { readonly permitted: Names; readonly excluded: Names } | undefined
+  readonly policies: readonly string[]
 }
 
-const [BOOLEAN, INTEGER, BITS, OCTETS, OID, SEQUENCE, SET] = [0x01, 0x02, 0x03, 0x04, 0x06, 0x30, 0x31]
-const [EMAIL, DNS, URI, IP] = [0x81, 0x82, 0x86, 0x87]
-const [FIELD_0, FIELD_1, FIELD_3] = [0xa0, 0xa1, 0xa3]
-
-/** RSA and ECDSA with SHA-256 to SHA-512, and Ed25519. */
-const SIGNATURES = /^30..(06092a864886f70d01010[bcd](0500)?|06082a8648ce3d04030[234]|06032b6570)$/
-/** RSA-PSS with one of these hashes, the same for its mask, and a salt of the hash's length. */
-const PSS = ['120', '230', '340'].map(([hash, ...salt]) => {
-  const digest = `30..060960864801650304020${hash}(0500)?`
-  return new RegExp(
-    `^30..06092a864886f70d01010a30..a0..${digest}a1..30..06092a864886f70d010108${digest}a2030201${salt.join('')}$`,
-  )
-})
-
-/** A key on a curve must name one that Go knows, and be an uncompressed point. An RSA key has NULL as parameters. */
-const KEYS: Readonly<Record<string, RegExp>> = {
-  '2a8648ce3d0201': /^(06082a8648ce3d030107|06052b8104002[123]) 0004/,
-  '2a864886f70d010101': /^0500 /,
-}
-/** A URI that Go parses: without a host, or with a domain that has no empty label or an IPv6 address, and a port. */
-const URI_FORM =
-  /^([a-z][a-z0-9+.-]*:(?!\/\/)|([a-z][a-z0-9+.-]*:)?\/\/([\w.~!$&'()*+,;=:%-]*@)?([\w*-]+(\.[\w*-]+)*|\[[0-9a-f]*:[0-9a-f:]*\])?(:\d*)?([/?#]|$)|(?!\/\/)[^:/?#]*([/?#]|$))/i
-
-/** Characters of the string types that names may have, by tag. */
-const STRINGS: Readonly<Record<number, (bytes: Buffer) => boolean>> = {
-  0x0c: (bytes) => Buffer.from(bytes.toString()).equals(bytes),
-  0x12: (bytes) => /^[0-9 ]*$/.test(bytes.toString('latin1')),
-  0x13: (bytes) => /^[A-Za-z0-9 '()+,./:=?*&-]*$/.test(bytes.toString('latin1')),
-  0x14: () => true,
-  0x16: (bytes) => bytes.every((byte) => byte < 0x80),
-  0x1e: (bytes) => bytes.length % 2 === 0,
-}
-
-/** @throws Error with Go's text */
-export function readCertificate(x509: X509Certificate): Certificate {
-  try {
-    return read(x509)
-  } catch (error) {
-    throw new Error('x509: malformed certificate', { cause: error })
+/** @throws MalformedDer */
+export function decodeCertificate(x509: X509Certificate): Certificate {
+  const whole = new DerReader(x509.raw).enter()
+  const body = whole.enter()
+  const version = (body.maybeEnter(nestedField(0))?.int64() ?? 0) + 1
+  const serial = body.integer()
+  const signature = algorithmOf(body)
+  const issuer = distinguishedNameOf(body)
+  const validity = body.enter()
+  const subject = distinguishedNameOf(body)
+  const key = keyOf(body.enter())
+  // Unique identifiers of issuer and subject.
+  for (const tag of [plainField(1), plainField(2)]) if (body.has(tag)) body.item()
+  const extensions = (version === 3 ? body.maybeEnter(nestedField(3))?.enter().all(extensionOf) : undefined) ?? []
+  for (const { id, value } of extensions) UNUSED_EXTENSIONS.get(id)?.(new DerReader(value))
+  const read = <T>(wanted: string, decode: (value: DerReader) => T): T | undefined => {
+    const found = extensions.find(({ id }) => id === wanted)
+    return found && decode(new DerReader(found.value))
   }
-}
-
-function read(x509: X509Certificate): Certificate {
-  const [body, algorithm] = itemsOf(decode(x509.raw))
-  const fields = [...itemsOf(body)]
-  const version = tagOf(fields[0]) === FIELD_0 ? numberOf(itemsOf(fields.shift(), FIELD_0)[0]) + 1 : 1
-  const [serial, innerAlgorithm, issuer, validity, subject, key] = fields
-  demand(version <= 3 && contentOf(serial, INTEGER)[0]! < 0x80 && bytesOf(algorithm).equals(bytesOf(innerAlgorithm)))
-  for (const attribute of [issuer, subject].flatMap((name) => itemsOf(name).flatMap((set) => itemsOf(set, SET)))) {
-    const value = itemsOf(attribute)[1]
-    demand(STRINGS[tagOf(value)]?.(contentOf(value, tagOf(value))) === true)
-  }
-  demand(itemsOf(validity).every((time) => /^\d+Z$/.test(contentOf(time, tagOf(time)).toString('latin1'))))
-  checkKey(key)
-  const signature = bytesOf(algorithm).toString('hex')
-  const certificate: Certificate = {
+  const outerSignature = algorithmOf(whole)
+  whole.bits()
+  return {
     x509,
-    isV3: version === 3,
-    issuer: bytesOf(issuer),
-    subject: bytesOf(subject),
-    notBeforeMs: Date.parse(x509.validFrom),
-    notAfterMs: Date.parse(x509.validTo),
-    isSoundlySigned: [SIGNATURES, ...PSS].some((pattern) => pattern.test(signature)),
-    isCa: undefined,
-    pathLengthMax: Infinity,
-    maySign: true,
-    usages: [],
-    names: namesOf([]),
-    constraints: undefined,
-    hasUnknownCritical: false,
-    hasPolicyRules: false,
-  }
-  const extensions = fields.find((field) => tagOf(field) === FIELD_3)
-  if (version < 3 || extensions === undefined) return certificate
-  const seen = new Set<string>()
-  for (const extension of itemsOf(itemsOf(extensions, FIELD_3)[0])) {
-    const parts = itemsOf(extension)
-    const id = contentOf(parts[0], OID).toString('hex')
-    const isCritical = parts.length === 3 && isTrue(parts[1])
-    demand(!seen.has(id))
-    seen.add(id)
-    const isKnown = readExtension(certificate, id, contentOf(parts.at(-1), OCTETS), isCritical)
-    if (isCritical && !isKnown) certificate.hasUnknownCritical = true
-  }
-  return certificate
-}
-
-function checkKey(key: DerItem | undefined): void {
-  const [algorithm, bits] = itemsOf(key)
-  const [id, parameters] = itemsOf(algorithm)
-  const form = KEYS[contentOf(id, OID).toString('hex')]
-  demand(form?.test(`${bytesOf(parameters).toString('hex')} ${contentOf(bits, BITS).toString('hex')}`) ?? true)
-}
-
-/** Returns false if Go does not understand the whole extension. */
-function readExtension(into: Certificate, id: string, value: Buffer, isCritical: boolean): boolean {
-  switch (id) {
-    case '551d0f': {
-      const [, first = 0, second = 0] = contentOf(decode(value), BITS)
-      into.maySign = (first === 0 && second < 0x80) || (first & 0x04) !== 0
-      return true
-    }
-    case '551d13': {
-      const items = [...itemsOf(decode(value))]
-      into.isCa = tagOf(items[0]) === BOOLEAN && isTrue(items.shift())
-      if (items.length > 0) into.pathLengthMax = numberOf(items[0])
-      return true
-    }
-    case '551d11': {
-      into.names = namesOf(itemsOf(decode(value)))
-      demand(into.names.ips.every(({ length }) => length === 4 || length === 16))
-      demand(into.names.uris.every((uri) => URI_FORM.test(uri) && !/[^ -~]|%(?![0-9a-f]{2})/i.test(uri)))
-      return countOf(into.names) > 0
-    }
-    case '551d1e': {
-      const halves = itemsOf(decode(value))
-      demand(/^(a0)?(a1)?$/.test(Buffer.from(halves.map(tagOf)).toString('hex')))
-      const [permitted, excluded] = [FIELD_0, FIELD_1].map((tag) =>
-        halves.flatMap((half) => (tagOf(half) === tag ? itemsOf(half, tag) : [])).map((tree) => itemsOf(tree)[0]!),
-      ) as [DerItem[], DerItem[]]
-      into.constraints = { permitted: subtreesOf(permitted), excluded: subtreesOf(excluded) }
-      const known = countOf(into.constraints.permitted) + countOf(into.constraints.excluded)
-      demand(permitted.length + excluded.length > 0)
-      return known === permitted.length + excluded.length
-    }
-    case '551d25':
-      into.usages = itemsOf(decode(value)).map((usage) => contentOf(usage, OID).toString('hex'))
-      return true
-    // Policy mappings and policy constraints.
-    case '551d21':
-    case '551d24':
-      for (const item of itemsOf(decode(value))) {
-        if (id === '551d21') demand(itemsOf(item).map(tagOf).join() === [OID, OID].join())
-        else demand(/^8[01]0[1-4]/.test(bytesOf(item).toString('hex')))
-      }
-      into.hasPolicyRules = true
-      return true
-    // Distribution points of revocation lists: a name must be a full one.
-    case '551d1f':
-      for (const [name] of itemsOf(decode(value)).map((point) => itemsOf(point))) {
-        if (tagOf(name) === FIELD_0) itemsOf(itemsOf(name, FIELD_0)[0], FIELD_0)
-      }
-      return true
-    case '551d20': {
-      const policies = itemsOf(decode(value)).map((policy) => contentOf(itemsOf(policy)[0], OID).toString('hex'))
-      demand(new Set(policies).size === policies.length)
-      return true
-    }
-    // Inhibit anyPolicy, which matters only with policy constraints.
-    case '551d36':
-      numberOf(decode(value))
-      return true
-    // Key identifiers, and authority information access.
-    case '551d0e':
-    case '551d23':
-    case '2b06010505070101':
-      demand(!isCritical && tagOf(decode(value)) === (id === '551d0e' ? OCTETS : SEQUENCE))
-      if (id === '2b06010505070101') for (const access of itemsOf(decode(value))) contentOf(itemsOf(access)[0], OID)
-      return true
-    default:
-      return false
+    version,
+    serial,
+    signature,
+    outerSignature,
+    pss: pssOf(signature),
+    issuer,
+    subject,
+    notBeforeMs: timeOf(validity.item()),
+    notAfterMs: timeOf(validity.item()),
+    key,
+    extensions,
+    basicConstraints: read(Extension.basicConstraints, basicConstraintsOf),
+    keyUsage: read(Extension.keyUsage, keyUsageOf),
+    extendedUsages: read(Extension.extendedKeyUsage, (value) => value.enter().all((list) => list.oid())) ?? [],
+    names: namesOf(read(Extension.subjectAltName, (value) => value.enter().all((list) => list.item())) ?? []),
+    constraints: read(Extension.nameConstraints, constraintsOf),
+    policies: read(Extension.policies, (value) => value.enter().all((list) => list.enter().oid(POLICY_BITS_MAX))) ?? [],
   }
 }
 
+/** Enough for a UUID as one number of an identifier. */
+const POLICY_BITS_MAX = 256n
+
+function algorithmOf(reader: DerReader): Algorithm {
+  const { bytes, content } = reader.item(Tag.sequence)
+  const fields = new DerReader(content)
+  return { bytes, id: fields.oid(), parameters: fields.isDone ? undefined : fields.item() }
+}
+
+/** RFC 4055, 3.1. A field that is left out means SHA-1. */
+function pssOf({ id, parameters }: Algorithm): Certificate['pss'] {
+  if (id !== Pss.signature || parameters === undefined) return undefined
+  const fields = new DerReader(parameters.bytes).enter()
+  const [hash, mask, salt] = [0, 1, 2].map((n) => fields.maybeEnter(nestedField(n)))
+  if (hash === undefined || mask === undefined || salt === undefined || !fields.isDone) return undefined
+  const maskFields = mask.enter()
+  if (maskFields.oid() !== Pss.mask) return undefined
+  const [own, ofMask] = [algorithmOf(hash), algorithmOf(maskFields)]
+  if ([own, ofMask].some((one) => (one.parameters?.tag ?? Tag.null) !== Tag.null)) return undefined
+  return { hash: own.id, maskHash: ofMask.id, saltBytes: salt.int64() }
+}
+
+function distinguishedNameOf(reader: DerReader): DistinguishedName {
+  const { bytes, content } = reader.item(Tag.sequence)
+  const valueOf = (set: DerReader): DerItem => {
+    const attribute = set.enter()
+    attribute.oid()
+    return attribute.item()
+  }
+  return { bytes, values: new DerReader(content).all((sets) => sets.enter(Tag.set).all(valueOf)).flat() }
+}
+
+/** RFC 5280, 4.1.2.5. Like Go, it takes a UTCTime without seconds. */
+function timeOf({ tag, content }: DerItem): number {
+  demand(tag === Tag.utcTime || tag === Tag.generalizedTime, 'unsupported time format')
+  let text = content.toString('latin1')
+  if (tag === Tag.utcTime) text = (text < '50' ? '20' : '19') + text.replace(/(?<=^\d{10})Z$/, '00Z')
+  const [, year, month, day, hour, minute, second] = /^(\d{4})(\d\d)(\d\d)(\d\d)(\d\d)(\d\d)Z$/.exec(text) ?? []
+  const iso = `${year}-${month}-${day}T${hour}:${minute}:${second}.000Z`
+  return new Date(iso).toJSON() === iso ? Date.parse(iso) : NaN
+}
+
+function keyOf(info: DerReader): Certificate['key'] {
+  const algorithm = algorithmOf(info)
+  const { id, parameters } = algorithm
+  const curve = id === KeyType.ec && parameters?.tag === Tag.oid ? new DerReader(parameters.bytes).oid() : undefined
+  const { bytes, unused } = info.bits()
+  demand(unused === 0, 'a key ends within a byte')
+  if (id === KeyType.rsa) {
+    const numbers = new DerReader(bytes).enter()
+    demand(numbers.integer() > 0n && numbers.int64() > 0, 'invalid RSA public key')
+  }
+  return { ...algorithm, curve, value: bytes }
+}
+
+function extensionOf(list: DerReader): Certificate['extensions'][number] & { readonly value: Buffer } {
+  const fields = list.enter()
+  return { id: fields.oid(), isCritical: fields.flag(), value: fields.item(Tag.octets).content }
+}
+
+function basicConstraintsOf(value: DerReader): Certificate['basicConstraints'] {
+  const fields = value.enter()
+  return { isCa: fields.flag(), pathLengthMax: fields.has(Tag.integer) ? fields.int64() : Infinity }
+}
+
+const KEY_CERT_SIGN = 0x04
+const DECIPHER_ONLY = 0x80
+
+function keyUsageOf(value: DerReader): Certificate['keyUsage'] {
+  const [first = 0, second = 0] = value.bits().bytes
+  if (first === 0 && (second & DECIPHER_ONLY) === 0) return undefined
+  return { maySignCertificates: (first & KEY_CERT_SIGN) !== 0 }
+}
+
+function constraintsOf(value: DerReader): Certificate['constraints'] {
+  const halves = value.enter()
+  const half = (n: number): Names =>
+    namesOf(halves.maybeEnter(nestedField(n))?.all((list) => list.enter().item()) ?? [])
+  const constraints = { permitted: half(0), excluded: half(1) }
+  demand(value.isDone && halves.isDone, 'data after name constraints')
+  return constraints
+}
+
+/** Sorts the choices of GeneralName (RFC 5280, 4.2.1.6). */
 function namesOf(items: readonly DerItem[]): Names {
-  const all = (tag: number): Buffer[] => items.filter((item) => tagOf(item) === tag).map((item) => contentOf(item, tag))
-  const texts = (tag: number): string[] =>
-    all(tag).map((bytes) => {
-      demand(bytes.every((byte) => byte < 0x80))
-      return bytes.toString('latin1')
-    })
-  return { dns: texts(DNS), ips: all(IP), emails: texts(EMAIL), uris: texts(URI) }
+  const all = (n: number): Buffer[] => items.filter(({ tag }) => tag === plainField(n)).map(({ content }) => content)
+  const texts = (n: number): string[] => all(n).map((bytes) => bytes.toString('latin1'))
+  const names = { emails: texts(1), dns: texts(2), uris: texts(6), ips: all(7) }
+  return { ...names, otherCount: items.length - Object.values(names).flat().length }
 }
 
-function subtreesOf(items: readonly DerItem[]): Names {
-  const names = namesOf(items)
-  for (const range of names.ips) {
-    const mask = [...range.subarray(range.length / 2)].map((byte) => byte.toString(2).padStart(8, '0')).join('')
-    demand((range.length === 8 || range.length === 32) && /^1*0*$/.test(mask))
-  }
-  demand([...names.dns, ...names.uris, ...names.emails].every((domain) => !/[^!-~]|\.\.|\.$/.test(domain)))
-  demand(names.uris.every((domain) => ipBytes(domain) === undefined))
-  demand(names.emails.every((tree) => /^([\w+-]+(\.[\w+-]+)*@[^.@])?[^@]*$/.test(tree)))
-  return names
-}
-
-const countOf = ({ dns, ips, emails, uris }: Names): number => dns.length + ips.length + emails.length + uris.length
-
-function demand(condition: boolean): asserts condition {
-  if (!condition) throw new Error('not what Go accepts')
-}
-
-function decode(bytes: Buffer): DerItem {
-  const [item, ...others] = derItems(bytes)
-  demand(item !== undefined && others.length === 0)
-  return item
-}
-
-const tagOf = (item: DerItem | undefined): number => item?.bytes[0] ?? -1
-
-function bytesOf(item: DerItem | undefined): Buffer {
-  demand(item !== undefined)
-  return item.bytes
-}
-
-function contentOf(item: DerItem | undefined, tag: number): Buffer {
-  demand(item !== undefined && tagOf(item) === tag)
-  return item.content
-}
-
-const itemsOf = (item: DerItem | undefined, tag = SEQUENCE): readonly DerItem[] => derItems(contentOf(item, tag))
-
-function numberOf(item: DerItem | undefined): number {
-  const bytes = contentOf(item, INTEGER)
-  const value = bytes.readIntBE(0, bytes.length)
-  demand(value >= 0)
-  return value
-}
-
-function isTrue(item: DerItem | undefined): boolean {
-  const text = contentOf(item, BOOLEAN).toString('hex')
-  demand(text === 'ff' || text === '00')
-  return text === 'ff'
-}
+/** Extensions whose values no rule needs. They are read as far as Go's `processExtensions` does, which may fail. */
+const UNUSED_EXTENSIONS = new Map<string, (value: DerReader) => unknown>([
+  [Extension.subjectKeyId, (value) => value.item(Tag.octets)],
+  [Extension.authorityKeyId, (value) => value.enter().maybeEnter(plainField(0))],
+  [Extension.inhibitAnyPolicy, (value) => value.int64()],
+  [
+    Extension.authorityInfoAccess,
+    (value) =>
+      value.enter().all((list) => {
+        const access = list.enter()
+        return [access.oid(), access.maybeEnter(plainField(6))]
+      }),
+  ],
+  [
+    Extension.crlDistributionPoints,
+    (value) =>
+      value.enter().all((list) => {
+        // The name of a point must be a full one.
+        const names = list.enter().maybeEnter(nestedField(0))?.enter(nestedField(0))
+        while (names?.has(plainField(6)) === true) names.item()
+      }),
+  ],
+  [
+    Extension.policyConstraints,
+    (value) => {
+      const fields = value.enter()
+      for (const tag of [plainField(0), plainField(1)]) if (fields.has(tag)) fields.int64(tag)
+    },
+  ],
+  [
+    Extension.policyMappings,
+    (value) =>
+      value.enter().all((list) => {
+        const pair = list.enter()
+        return [pair.item(Tag.oid), pair.item(Tag.oid)]
+      }),
+  ],
+])

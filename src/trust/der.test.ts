@@ -1,11 +1,13 @@
 import { OctetString, Sequence } from 'asn1js'
 import t from 'tap'
 import { seededRandom, seedsToRun } from '#support/base.js'
-import { derItems } from './der.js'
+import { type DerItem, DerReader, MalformedDer } from './der.js'
+
+const derItems = (bytes: Buffer): DerItem[] => new DerReader(bytes).all((reader) => reader.item())
 
 t.test('refuses what is not DER', async (t) => {
   for (const hex of ['04', '0402ff', '0481', '048101ff', `04820080${'00'.repeat(128)}`, '30800000', '1f0100', '0488'])
-    t.throws(() => derItems(Buffer.from(hex, 'hex')), hex.slice(0, 10))
+    t.throws(() => derItems(Buffer.from(hex, 'hex')), MalformedDer, hex.slice(0, 10))
 })
 
 t.test('splits what a library encodes, and accounts for every byte of a changed encoding or refuses it', async (t) => {
@@ -24,8 +26,8 @@ t.test('splits what a library encodes, and accounts for every byte of a changed 
       changed[random.below(6)] = random.below(256)
       try {
         if (!Buffer.concat(derItems(changed).map(({ bytes }) => bytes)).equals(changed)) wrong++
-      } catch {
-        // A refusal is right too.
+      } catch (error) {
+        if (!(error instanceof MalformedDer)) wrong++
       }
     }
     t.equal(wrong, 0)

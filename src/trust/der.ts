@@ -1,24 +1,142 @@
-// Splits DER into its items, one level at a time. Rejected: asn1js, which accepts all of BER, and would make the bundle
-// of the client a quarter larger.
+// Reads DER, one item at a time, like Go's cryptobyte: bytes after the last item that is asked for are ignored.
+// Rejected: asn1js, which accepts all of BER, stops at 10,000 items, and would make the client a quarter larger.
+
+/** The only error that bad input causes here. Any other is a fault of ours. */
+export class MalformedDer extends Error {
+  override readonly name = 'MalformedDer'
+}
+
+export const Tag = {
+  boolean: 0x01,
+  integer: 0x02,
+  bits: 0x03,
+  octets: 0x04,
+  null: 0x05,
+  oid: 0x06,
+  utcTime: 0x17,
+  generalizedTime: 0x18,
+  sequence: 0x30,
+  set: 0x31,
+} as const
+
+/** Tags of the context-specific field `[n]`: with a plain value, and with items inside. */
+export const plainField = (n: number): number => 0x80 + n
+export const nestedField = (n: number): number => 0xa0 + n
 
 export interface DerItem {
+  readonly tag: number
   /** Tag, length and content. */
   readonly bytes: Buffer
   readonly content: Buffer
 }
 
-/** @throws Error for a tag of several bytes, and for a length that is cut off, indefinite or not in its shortest form */
-export function derItems(bytes: Buffer): DerItem[] {
-  const items: DerItem[] = []
-  for (let at = 0; at < bytes.length;) {
-    const first = bytes.readUInt8(at + 1)
-    const lengthBytes = first < 0x80 ? 0 : first - 0x80
-    const length = first < 0x80 ? first : bytes.readUIntBE(at + 2, lengthBytes)
-    const start = at + 2 + lengthBytes
-    const isShortest = first < 0x80 || (length >= 0x80 && bytes[at + 2] !== 0)
-    if ((bytes[at]! & 0x1f) === 0x1f || !isShortest || start + length > bytes.length) throw new Error('not DER')
-    items.push({ bytes: bytes.subarray(at, start + length), content: bytes.subarray(start, start + length) })
-    at = start + length
+/** Every method throws MalformedDer if the next item is missing, has another tag, or is not in its shortest form. */
+export class DerReader {
+  readonly #bytes: Buffer
+  #at = 0
+
+  constructor(bytes: Buffer) {
+    this.#bytes = bytes
   }
-  return items
+
+  get isDone(): boolean {
+    return this.#at === this.#bytes.length
+  }
+
+  has(tag: number): boolean {
+    return this.#bytes[this.#at] === tag
+  }
+
+  /** Reads an item with this tag, or with any. */
+  item(wanted?: number): DerItem {
+    const [bytes, at] = [this.#bytes, this.#at]
+    const [tag, first] = [bytes[at], bytes[at + 1]]
+    demand(tag !== undefined && first !== undefined, 'an item is missing')
+    demand((tag & 0x1f) !== 0x1f && tag === (wanted ?? tag), 'unexpected tag')
+    let [start, length] = [at + 2, first]
+    if (first >= 0x80) {
+      const count = first - 0x80
+      demand(count >= 1 && count <= 4 && start + count <= bytes.length, 'invalid length')
+      length = bytes.readUIntBE(start, count)
+      demand(length >= 0x80 && bytes[start] !== 0, 'padded length')
+      start += count
+    }
+    demand(start + length <= bytes.length, 'an item is cut off')
+    this.#at = start + length
+    return { tag, bytes: bytes.subarray(at, this.#at), content: bytes.subarray(start, this.#at) }
+  }
+
+  /** Returns a reader of the items inside the next one. */
+  enter(tag: number = Tag.sequence): DerReader {
+    return new DerReader(this.item(tag).content)
+  }
+
+  maybeEnter(tag: number): DerReader | undefined {
+    return this.has(tag) ? this.enter(tag) : undefined
+  }
+
+  /** Calls `read`, which must take an item, until none is left. */
+  all<T>(read: (reader: DerReader) => T): T[] {
+    const values: T[] = []
+    while (!this.isDone) values.push(read(this))
+    return values
+  }
+
+  /** Reads `BOOLEAN DEFAULT FALSE`. */
+  flag(): boolean {
+    if (!this.has(Tag.boolean)) return false
+    const { content } = this.item()
+    demand(content.length === 1 && (content[0] === 0 || content[0] === 0xff), 'invalid boolean')
+    return content[0] !== 0
+  }
+
+  integer(tag: number = Tag.integer): bigint {
+    const { content } = this.item(tag)
+    demand(content.length > 0, 'empty integer')
+    // The first nine bits must not all be equal.
+    demand(content.length === 1 || ![0, -1].includes(content.readInt16BE() >> 7), 'padded integer')
+    return signedInteger(content)
+  }
+
+  /** Reads an integer that fits into Go's `int`. */
+  int64(tag: number = Tag.integer): number {
+    const value = this.integer(tag)
+    demand(value === BigInt.asIntN(64, value), 'integer too large')
+    return Number(value)
+  }
+
+  /** Returns the bytes of a bit string, and how many bits of the last one are padding. */
+  bits(): { readonly bytes: Buffer; readonly unused: number } {
+    const { content } = this.item(Tag.bits)
+    const [unused = 8, bytes] = [content[0], content.subarray(1)]
+    demand(unused < 8 && ((bytes.at(-1) ?? 0xff) & ((1 << unused) - 1)) === 0, 'invalid bit string')
+    return { bytes, unused }
+  }
+
+  /** Returns an object identifier in dotted form. Go limits its numbers to 31 bits, except in policies. */
+  oid(bitsMax = 31n): string {
+    const { content } = this.item(Tag.oid)
+    demand((content.at(-1) ?? 0x80) < 0x80, 'an identifier is cut off')
+    const numbers: bigint[] = []
+    let value = 0n
+    for (const byte of content) {
+      demand(value !== 0n || byte !== 0x80, 'padded identifier')
+      value = (value << 7n) | BigInt(byte & 0x7f)
+      demand(value >> bitsMax === 0n, 'identifier too large')
+      if (byte >= 0x80) continue
+      numbers.push(value)
+      value = 0n
+    }
+    const [both = 0n, ...rest] = numbers
+    const first = both < 80n ? both / 40n : 2n
+    return [first, both - 40n * first, ...rest].join('.')
+  }
+}
+
+/** Decodes two's complement. */
+export const signedInteger = (content: Buffer): bigint =>
+  BigInt.asIntN(8 * content.length, BigInt(`0x0${content.toString('hex')}`))
+
+export function demand(condition: boolean, problem: string): asserts condition {
+  if (!condition) throw new MalformedDer(problem)
 }

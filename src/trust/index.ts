@@ -1,10 +1,15 @@
+export { MalformedDer } from './der.js'
 export { matchesHost } from './names.js'
+export { serialsIn } from './revocation-list.js'
 export {
   type ServerChecks,
-  type Admitted,
-  clientVerdict,
+  clientCasOf,
+  clientRefusal,
   connectTrusted,
   serverRefusal,
+  trustingContext,
   trustingOptions,
+  withGoKeySizes,
 } from './sockets.js'
-export { TrustedCas, certificatesIn } from './verify.js'
+export { systemCas } from './system-cas.js'
+export { type TrustedCas, certificatesIn } from './verify.js'

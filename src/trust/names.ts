@@ -10,7 +10,7 @@ const DOMAIN = /^[!-\-/-~]+(\.[!-\-/-~]+)*$/
 /** Tells whether a certificate with these alternative names is valid for a host name or address. */
 export function matchesHost({ dns, ips }: Record<'dns' | 'ips', readonly string[]>, host: string): boolean {
   const addresses = ips.map((ip) => Buffer.from(ipBytes(ip) ?? [])).filter(({ length }) => length > 0)
-  return hostRefusal({ dns: [...dns], ips: addresses }, host) === undefined
+  return hostRefusal({ dns, ips: addresses }, host) === undefined
 }
 
 /** Returns Go's reason why `names` do not cover `host`; undefined if they do. */
@@ -38,12 +38,18 @@ export function constraintRefusal(
   { permitted, excluded }: NonNullable<Certificate['constraints']>,
   { dns, ips, emails, uris }: Names,
 ): string | undefined {
-  const judge = <T>(label: string, allowed: T[], denied: T[], has: (tree: T) => boolean, touches = has) => {
+  const judge = <T>(
+    label: string,
+    allowed: readonly T[],
+    denied: readonly T[],
+    has: (tree: T) => boolean,
+    touches = has,
+  ) => {
     if (allowed.length > 0 && !allowed.some(has)) return `${label} is not permitted by any constraint`
     return denied.some(touches) ? `${label} is excluded by constraint` : undefined
   }
-  const judgeDomain = (label: string, name: string, allowed: string[], denied: string[]) => {
-    if (!DOMAIN.test(name)) return `${label} cannot be matched against constraints`
+  const judgeDomain = (label: string, name: string, allowed: readonly string[], denied: readonly string[]) => {
+    if (name !== '' && !DOMAIN.test(name)) return `${label} cannot be matched against constraints`
     // A wildcard could stand for an excluded name.
     const touches = (tree: string): boolean =>
       isWithin(name, tree) || (name.startsWith('*') && parentOf(name) === parentOf(tree))
@@ -53,8 +59,9 @@ export function constraintRefusal(
     ...ips.map((ip) => judge(`IP address "${ipText(ip)}"`, permitted.ips, excluded.ips, (range) => isIn(ip, range))),
     ...dns.map((name) => judgeDomain(`DNS name "${name}"`, name, permitted.dns, excluded.dns)),
     ...uris.map((uri) => {
-      const host = /^[a-z][a-z0-9+.-]*:\/\/([\w.-]+)(?::\d*)?(?:[/?#]|$)/i.exec(uri)?.[1] ?? ''
-      return judgeDomain(`URI "${uri}"`, ipBytes(host) === undefined ? host : '', permitted.uris, excluded.uris)
+      const host = /^[a-z][a-z0-9+.-]*:\/\/([\w.-]+)(?::\d*)?(?:[/?#]|$)/i.exec(uri)?.[1]
+      if (host === undefined || ipBytes(host) !== undefined) return `URI "${uri}" cannot be matched against constraints`
+      return judgeDomain(`URI "${uri}"`, host, permitted.uris, excluded.uris)
     }),
     ...emails.map((email) => {
       const [, local, domain = ''] = /^([\w+-]+(?:\.[\w+-]+)*)@([\w.-]+)$/.exec(email) ?? []

@@ -1,12 +1,23 @@
 // Decides whether the other side of a TLS connection is trusted: for listeners, peer links, commands, the proxy and the
 // client. It is trusted if OpenSSL has verified it during the handshake, or else if Go's rules admit it. So what etcd
-// admits is admitted, and no certificate stops working with an upgrade. Without a list of CAs, OpenSSL decides alone.
+// admits is admitted, and no certificate stops working with an upgrade. Without a list of CAs, the system's are used.
 
-import { X509Certificate } from 'node:crypto'
-import { type ConnectionOptions, type PeerCertificate, type TLSSocket, checkServerIdentity, connect } from 'node:tls'
+import {
+  type ConnectionOptions,
+  DEFAULT_CIPHERS,
+  type PeerCertificate,
+  type SecureContext,
+  type TLSSocket,
+  checkServerIdentity,
+  connect,
+  createSecureContext,
+} from 'node:tls'
 import { asError } from '../base/index.js'
-import { SentChains, type VerifiedChain } from './sent-chains.js'
-import { type Purpose, TrustedCas } from './verify.js'
+import { serialText } from './revocation-list.js'
+import { type Purpose, UNKNOWN_CA } from './rules.js'
+import { type Chain, type Judge, SentChains } from './sent-chains.js'
+import { systemCas } from './system-cas.js'
+import { type Refusal, TrustedCas } from './verify.js'
 
 /** Options of `tls.connect`, with two of our own. */
 export interface ServerChecks extends ConnectionOptions {
@@ -16,94 +27,116 @@ export interface ServerChecks extends ConnectionOptions {
   readonly checkCertificate?: (certificate: PeerCertificate) => Error | undefined
 }
 
-export interface Admitted {
-  /**
-   * Returns the first serial number (hex) of the client's chain that is revoked, if any.
-   * @throws Error when the chain cannot be read
-   */
-  findRevoked(isRevoked: (serial: string) => boolean): string | undefined
-}
-
-export type Verdict = Admitted | { readonly refusal: string }
-
 const UNVERIFIED = 'tls: failed to verify certificate: '
 /** One for the process, since the memory that it guards is lost to the process. */
 const chains = new SentChains(32 * 1024 * 1024)
 
-const verifyByGo = (socket: TLSSocket, cas: TrustedCas, usage: Purpose['usage'], hosts: string[]) =>
-  chains.verify(socket, cas, { usage, hosts, nowMs: Date.now() })
+/**
+ * Adds to a cipher list the security level at which OpenSSL takes the keys that Go takes: RSA from 1024 bits. That is
+ * the default of Node.js 20, and Node.js 24 has a higher one. Bun and Deno have no levels.
+ */
+export const withGoKeySizes = (ciphers = DEFAULT_CIPHERS): string =>
+  'bun' in process.versions || 'deno' in process.versions || ciphers.includes('@SECLEVEL')
+    ? ciphers
+    : // OpenSSL wants a suite of TLS 1.2 in the list. Without a pre-shared key, this one is never negotiated.
+      `${ciphers}${ciphers.split(':').every((name) => name.startsWith('TLS_')) ? ':PSK-AES128-GCM-SHA256' : ''}:@SECLEVEL=1`
+
+/** Returns the CAs for the context of a listener, and for `clientRefusal`. `pems` is undefined without a CA file. */
+export function clientCasOf(pems: readonly string[] | undefined): { readonly ca: string[]; readonly cas: TrustedCas } {
+  if (pems !== undefined) return { ca: [...pems], cas: new TrustedCas(pems) }
+  const { all, extra } = systemCas()
+  // OpenSSL names its CAs to clients, and some then offer no certificate of another one. So it gets all, or none as in Go.
+  return { ca: extra.length === 0 ? [] : all.anchors.map(String), cas: all }
+}
 
 /**
- * Judges a client after its handshake, and sets `socket.authorized`. The session must not be a resumed one, which has
- * no chain. Never throws.
+ * Judges a client after its handshake, and sets `socket.authorized`. Returns undefined if it is admitted. As in etcd's
+ * `checkCRL`, `revoked` applies to the certificates that the client sent, whoever issued them. Never throws.
  */
-export function clientVerdict(socket: TLSSocket, cas: TrustedCas | undefined): Verdict {
+export function clientRefusal(socket: TLSSocket, cas: TrustedCas, revoked?: ReadonlySet<string>): string | undefined {
   const isVerified = socket.authorized
   socket.authorized = false
   try {
-    if (socket.isSessionReused()) return { refusal: 'tls: a resumed session cannot be verified' }
-    if (Object.keys(socket.getPeerCertificate() ?? {}).length === 0) {
-      return { refusal: "tls: client didn't provide a certificate" }
+    if (socket.isSessionReused()) return 'tls: a resumed session cannot be verified'
+    if (!hasCertificate(socket.getPeerCertificate())) return "tls: client didn't provide a certificate"
+    if (!isVerified || revoked !== undefined) {
+      const nowMs = Date.now()
+      const judge = isVerified
+        ? afterOpenssl(cas, nowMs, revoked)
+        : byGo(cas, { usage: 'client', hosts: [], nowMs }, revoked)
+      const refusal = chains.refusalOf(socket, judge)
+      if (refusal !== undefined) return refusal
     }
-    const verified = isVerified || cas === undefined ? undefined : verifyByGo(socket, cas, 'client', [])
-    if (verified !== undefined && 'refusal' in verified) return { refusal: UNVERIFIED + verified.refusal }
-    if (!isVerified && verified === undefined)
-      return { refusal: `${UNVERIFIED}x509: certificate signed by unknown authority` }
     socket.authorized = true
-    return {
-      findRevoked: (isRevoked) => {
-        const serial = (verified === undefined ? opensslSerials(socket, cas) : sentSerials(verified)).find(isRevoked)
-        // A client that has replaced a revoked intermediate is judged by its new chain.
-        if (serial !== undefined) chains.forget(socket, 'client')
-        return serial
-      },
-    }
+    return undefined
   } catch (error) {
-    return { refusal: UNVERIFIED + asError(error).message }
+    return UNVERIFIED + asError(error).message
   }
 }
 
+/** Null for a closed socket, and an empty object without a certificate. */
+const hasCertificate = (certificate: PeerCertificate | null): boolean => certificate?.raw !== undefined
+
+export const byGo = (cas: TrustedCas, purpose: Purpose, revoked?: ReadonlySet<string>): Judge => ({
+  cas,
+  nowMs: purpose.nowMs,
+  leafRefusal: (leaf) => textOf(cas.leafRefusal(leaf, purpose)),
+  settle: (sent) => {
+    const refusal = revocationIn(sent, revoked)
+    return refusal === undefined ? undefined : { refusal }
+  },
+  refusalOf: (sent) => textOf(cas.refusalOf(sent, purpose)) ?? revocationIn(sent, revoked),
+})
+
 /**
- * Returns the serial numbers of a client that OpenSSL has verified, without the root's. Node.js links the first
- * certificate that has the issuer's name, which may be a decoy for a revoked one. So unless the linked chain is a valid
- * one, all that were sent count. Differs: an intermediate that only this server has is included.
- * @throws Error when the sent certificates cannot be read
+ * Looks for revoked certificates in a chain that OpenSSL has verified. A linked certificate may be a decoy for a revoked
+ * one, so a part of the chain counts only if it leads to a trusted CA.
  */
-function opensslSerials(socket: TLSSocket, cas: TrustedCas | undefined): string[] {
-  const linked: X509Certificate[] = []
-  let next = socket.getPeerCertificate(true)
-  // A root is its own issuer. A missing issuer is undefined, whatever its type says.
-  do linked.push(new X509Certificate(next.raw))
-  while (next !== next.issuerCertificate && (next = next.issuerCertificate) !== undefined)
-  const isValid = cas === undefined || cas.isSignedPath(linked, Date.now())
-  const read = isValid ? undefined : verifyByGo(socket, cas, 'client', [])
-  if (read !== undefined && 'refusal' in read && read.isPartial) throw new Error(UNVERIFIED + read.refusal)
-  return [...linked, ...(read?.sent ?? [])]
-    .filter((one, i) => i === 0 || !one.checkIssued(one))
-    .map(({ serialNumber }) => serialNumber)
+const afterOpenssl = (cas: TrustedCas, nowMs: number, revoked: ReadonlySet<string> | undefined): Judge => ({
+  cas,
+  nowMs,
+  leafRefusal: () => undefined,
+  settle: (sent) => {
+    const refusal = revocationIn(sent, revoked)
+    if (refusal !== undefined) return { refusal }
+    // Only the whole chain tells whether a trusted certificate was sent.
+    return revocationIn(cas.anchors, revoked) === undefined && cas.hasSignedPath(sent, nowMs) ? { refusal } : undefined
+  },
+  refusalOf: (sent, isExact) =>
+    revocationIn(sent, revoked) ?? (isExact || cas.hasSignedPath(sent, nowMs) ? undefined : UNVERIFIED + UNKNOWN_CA),
+})
+
+const textOf = (refusal: Refusal | undefined): string | undefined => refusal && UNVERIFIED + refusal.text
+
+function revocationIn(chain: Chain, revoked: ReadonlySet<string> | undefined): string | undefined {
+  const serial = chain.map(({ serialNumber }) => serialText(serialNumber)).find((one) => revoked?.has(one))
+  return serial && `transport: certificate serial ${serial} revoked`
 }
 
-const sentSerials = ({ sent, path }: Extract<VerifiedChain, { path: unknown }>): string[] =>
-  [...sent, ...path.filter(({ issuer, subject }) => issuer !== subject)].map(({ serialNumber }) => serialNumber)
+/** Returns the options for the context and the handshake after which `serverRefusal` must be asked. */
+export const trustingOptions = <Options extends ServerChecks>(options: Options): Options => ({
+  ...options,
+  ca: options.ca ?? (options.rejectUnauthorized === false ? [] : [...systemCas().extra]),
+  ciphers: withGoKeySizes(options.ciphers),
+  rejectUnauthorized: false,
+})
 
-/** Returns the options for a handshake after which `serverRefusal` must be asked, before anything is sent. */
-export const trustingOptions = <Options extends ServerChecks>(options: Options): Options =>
-  options.ca === undefined ? options : { ...options, rejectUnauthorized: false }
+/** Returns the context for a library that makes the handshake itself, with `rejectUnauthorized: false`. */
+export const trustingContext = (options: ServerChecks): SecureContext => createSecureContext(trustingOptions(options))
 
-/** Judges a server after a handshake with `trustingOptions(options)`. Never throws. */
+/** Judges a server after a handshake with `trustingOptions(options)`, before anything is sent. Never throws. */
 export function serverRefusal(socket: TLSSocket, options: ServerChecks): Error | undefined {
   const { ca, servername, host, otherName, rejectUnauthorized, checkCertificate } = options
   if (rejectUnauthorized === false) return undefined
   try {
     const certificate = socket.getPeerCertificate()
+    if (!hasCertificate(certificate)) return new Error("tls: server didn't provide a certificate")
     const name = (servername || host || 'localhost').replace(/%.*$/, '')
     const hosts = otherName === undefined ? [name] : [name, otherName]
-    // Without `ca`, Node.js has ended the handshake of any server that it does not trust.
-    const isNamed = (): boolean => hosts.some((one) => checkServerIdentity(one, certificate) === undefined)
-    if (ca !== undefined && !(socket.authorized && isNamed())) {
-      const verified = verifyByGo(socket, new TrustedCas([ca].flat()), 'server', hosts)
-      if (verified === undefined) return new Error("tls: server didn't provide a certificate")
-      if ('refusal' in verified) return new Error(UNVERIFIED + verified.refusal)
+    if (!(socket.authorized && hosts.some((one) => checkServerIdentity(one, certificate) === undefined))) {
+      const cas = ca === undefined ? systemCas().all : new TrustedCas([ca].flat())
+      const refusal = chains.refusalOf(socket, byGo(cas, { usage: 'server', hosts, nowMs: Date.now() }))
+      if (refusal !== undefined) return new Error(refusal)
     }
     return checkCertificate?.(certificate)
   } catch (error) {

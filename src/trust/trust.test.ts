@@ -1,25 +1,51 @@
-// The verdicts themselves are compared with etcd's in test/compat/certificates.
+// The verdicts themselves are compared with etcd's and with Go's in test/compat/certificates.
 
 import { X509Certificate } from 'node:crypto'
-import type { TLSSocket } from 'node:tls'
+import { mkdirSync, writeFileSync } from 'node:fs'
+import { type TLSSocket, rootCertificates } from 'node:tls'
 import t from 'tap'
-import { seededRandom, seedsToRun } from '#support/base.js'
 import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.js'
-import { readCertificate } from './certificate.js'
 import { hostRefusal } from './names.js'
 import { SentChains } from './sent-chains.js'
+import { byGo } from './sockets.js'
+import { readSystemCas } from './system-cas.js'
 import { TrustedCas } from './verify.js'
 
 const skip = missingOpenssl
 const lab = new CertificateLab()
 t.teardown(() => lab.close())
+const CA = { extensions: ['basicConstraints=CA:TRUE'] }
+/** Signs the key and name of the CA `like` again. */
+function crossSign(by: string, like: string, name: string): void {
+  writeFileSync(lab.path('ca.ext'), CA.extensions.join())
+  const signer = ['-CA', `${by}.crt`, '-CAkey', `${by}.key`, '-extfile', 'ca.ext']
+  lab.openssl(
+    'x509',
+    '-new',
+    '-subj',
+    `/CN=${like}`,
+    '-force_pubkey',
+    publicKeyFile(like),
+    ...signer,
+    '-out',
+    `${name}.crt`,
+  )
+}
+function publicKeyFile(name: string): string {
+  lab.openssl('pkey', '-in', `${name}.key`, '-pubout', '-out', `${name}.pub`)
+  return `${name}.pub`
+}
 if (skip === false) {
-  lab.createCa('ca')
-  lab.certificate('ca', 'middle', { extensions: ['basicConstraints=CA:TRUE', 'nameConstraints=excluded;DNS:no.test'] })
-  for (const name of ['a', 'b']) lab.certificate('middle', name)
+  for (const name of ['ca', 'other', 'third']) lab.createCa(name)
+  lab.certificate('ca', 'middle', CA)
+  crossSign('other', 'middle', 'twin')
+  crossSign('other', 'third', 'third-by-other')
+  crossSign('third', 'other', 'other-by-third')
+  for (const name of ['a', 'b', 'c']) lab.certificate('middle', name)
 }
 const read = (name: string): X509Certificate => new X509Certificate(lab.read(`${name}.crt`))
-const purposeAt = (nowMs: number) => ({ usage: 'client', hosts: [], nowMs }) as const
+const casOf = (...names: string[]): TrustedCas => new TrustedCas(names.map((name) => lab.text(`${name}.crt`)))
+const DAY_MS = 86_400_000
 
 t.test('a wildcard stands for one whole label', async (t) => {
   const names = { dns: ['*.local', 'x*.a.test', 'B.test'], ips: [], emails: [], uris: [] }
@@ -30,55 +56,100 @@ t.test('a wildcard stands for one whole label', async (t) => {
   )
 })
 
-t.test(
-  'a runtime that leaks intermediates reads them within a limit, and verifies kept ones again',
-  { skip },
-  async (t) => {
-    const [chains, cas] = [new SentChains(1), new TrustedCas([lab.text('ca.crt')])]
-    const startMs = Date.parse(read('b').validFrom)
-    let reads = 0
-    const verify = (name: string, trusted = cas, nowMs = startMs): string => {
-      const leaf = read(name)
-      const once = [Object.defineProperty(read(name), 'issuerCertificate', { value: read('middle') })]
-      const socket = {
-        getPeerCertificate: () => leaf.toLegacyObject(),
-        getPeerX509Certificate: () => {
-          reads += once.length
-          return once.pop() ?? leaf
-        },
-      }
-      const verified = chains.verify(socket as unknown as TLSSocket, trusted, purposeAt(nowMs))!
-      return 'refusal' in verified ? verified.refusal : 'admitted'
-    }
-    t.same([verify('a'), verify('a'), reads], ['admitted', 'admitted', 1])
-    t.match(verify('b'), /unknown authority .*add the issuing CA/)
-    t.equal(verify('b', new TrustedCas([lab.text('middle.crt')])), 'admitted', 'the remedy works')
-    t.match(verify('a', new TrustedCas([])), /unknown authority/, 'its CA was removed')
-    t.not(verify('a', cas, startMs + 31 * 86_400_000), 'admitted', 'expired')
-    t.not(verify('a', cas, startMs - 86_400_000), 'admitted', 'not yet valid')
-    t.equal(reads, 1)
-  },
-)
+/** Connections of a runtime that leaks the whole chain, and links only the first two certificates. */
+class LeakingRuntime {
+  wholeReads = 0
+  linkedReads = 0
+  cas = casOf('ca')
+  nowMs = Date.parse(read('c').validFrom)
+  revoked = new Set<string>()
+  readonly #chains: SentChains
 
-t.test('a corrupt certificate is read or called malformed, and never admitted', { skip }, async (t) => {
-  const cas = new TrustedCas([lab.text('ca.crt')])
-  const { raw, validFrom } = read('middle')
-  const purpose = purposeAt(Date.parse(validFrom))
-  t.ok('path' in cas.verify([read('middle')], purpose))
-  const faults: string[] = []
-  for (const seed of seedsToRun(300)) {
-    const random = seededRandom(seed)
-    const bytes = Buffer.from(raw)
-    // The signed part only.
-    bytes[8 + random.below(raw.readUInt16BE(6))]! ^= 1 + random.below(255)
-    let certificate: X509Certificate | undefined
-    try {
-      certificate = new X509Certificate(bytes)
-      if ('path' in cas.verify([certificate], purpose)) faults.push(`seed ${seed}: admitted`)
-      readCertificate(certificate)
-    } catch (error) {
-      if (certificate !== undefined && !/x509: malformed/.test(String(error))) faults.push(`seed ${seed}: ${error}`)
-    }
+  constructor(lostBytesMax: number) {
+    this.#chains = new SentChains(lostBytesMax)
   }
-  t.same(faults, [])
+
+  verdict(...names: string[]): string {
+    const chain = names.map(read)
+    const once = [chain.reduceRight((above, one) => Object.defineProperty(one, 'issuerCertificate', { value: above }))]
+    const socket = {
+      getPeerCertificate: (isLinked: boolean) => {
+        if (isLinked) this.linkedReads++
+        return { raw: chain[0]!.raw, issuerCertificate: isLinked ? { raw: chain[1]!.raw } : undefined }
+      },
+      getPeerX509Certificate: () => {
+        this.wholeReads += once.length
+        return once.pop() ?? read(names[0]!)
+      },
+    }
+    const judge = byGo(this.cas, { usage: 'client', hosts: [], nowMs: this.nowMs }, this.revoked)
+    return this.#chains.refusalOf(socket as unknown as TLSSocket, judge) ?? 'admitted'
+  }
+}
+
+t.test('an expired or revoked client costs no leaking read', { skip }, async (t) => {
+  const runtime = new LeakingRuntime(1)
+  for (const name of ['a', 'middle']) {
+    runtime.revoked = new Set([BigInt(`0x${read(name).serialNumber}`).toString(16)])
+    t.match(runtime.verdict('a', 'middle'), /revoked$/)
+  }
+  runtime.nowMs += 31 * DAY_MS
+  t.match(runtime.verdict('a', 'middle'), /expired/)
+  t.equal(runtime.wholeReads, 0)
+})
+
+t.test('a refused chain is read again ever more rarely, and a mended one is admitted', { skip }, async (t) => {
+  const runtime = new LeakingRuntime(Infinity)
+  const verdicts = new Set<string>()
+  for (let i = 0; i < 100; i++, runtime.nowMs += 1000) verdicts.add(runtime.verdict('a', 'twin'))
+  t.match([...verdicts], [/unknown authority$/])
+  t.equal(runtime.wholeReads, 7)
+  t.equal(runtime.verdict('a', 'middle'), 'admitted', 'at once with another intermediate')
+  runtime.cas = casOf('other')
+  t.equal(runtime.verdict('a', 'twin'), 'admitted', 'at once with other CAs')
+  runtime.cas = casOf('ca')
+  runtime.nowMs += 3_600_000
+  t.equal(runtime.verdict('a', 'twin', 'middle'), 'admitted', 'after the wait with a further intermediate')
+})
+
+t.test('past the limit of the leak, valid linked chains and kept ones are admitted', { skip }, async (t) => {
+  const runtime = new LeakingRuntime(1)
+  t.equal(runtime.verdict('a', 'twin', 'middle'), 'admitted')
+  t.same([runtime.verdict('a', 'twin', 'middle'), runtime.verdict('b', 'middle')], ['admitted', 'admitted'])
+  t.match(runtime.verdict('c', 'twin', 'middle'), /unknown authority .*add the issuing CA/)
+  runtime.cas = casOf('middle')
+  t.equal(runtime.verdict('c', 'twin', 'middle'), 'admitted', 'the remedy works')
+  runtime.cas = casOf('third')
+  t.match(runtime.verdict('a', 'twin', 'middle'), /unknown authority/, 'a kept chain is judged again')
+  t.equal(runtime.wholeReads, 1)
+})
+
+t.test('Node.js is never asked to walk trusted CAs that form a cycle', { skip }, async (t) => {
+  const runtime = new LeakingRuntime(Infinity)
+  runtime.cas = casOf('ca', 'third-by-other', 'other-by-third')
+  t.same([runtime.verdict('a', 'middle'), runtime.linkedReads], ['admitted', 0])
+  t.equal(casOf('ca', 'middle', 'twin', 'third-by-other', 'other').hasCycle, false)
+})
+
+t.test("finds the system's CAs like Go, and takes those of Node.js only without a store", { skip }, async (t) => {
+  mkdirSync(lab.path('store/nested'), { recursive: true })
+  writeFileSync(lab.path('store/any-name'), lab.text('third.crt'))
+  writeFileSync(lab.path('store/garbage'), 'BEGIN')
+  const usual = {
+    files: ['missing', 'ca.crt', 'other.crt'].map((name) => lab.path(name)),
+    directories: [lab.path('store')],
+  }
+  const found = (env: NodeJS.ProcessEnv, places = usual): string =>
+    readSystemCas(env, places)
+      .all.anchors.map(({ subject }) => subject.slice(3))
+      .join()
+  t.equal(found({}), 'ca,third')
+  t.equal(found({ SSL_CERT_FILE: '', SSL_CERT_DIR: '' }), 'ca,third')
+  t.equal(found({ SSL_CERT_FILE: lab.path('other.crt') }), 'other,third')
+  t.equal(found({ SSL_CERT_DIR: lab.path('missing') }), 'ca')
+  t.equal(found({ SSL_CERT_FILE: lab.path('missing'), SSL_CERT_DIR: `/missing:${lab.path('store')}` }), 'third')
+  t.equal(found({ NODE_EXTRA_CA_CERTS: lab.path('other.crt') }), 'ca,third,other')
+  const nowhere = { files: [], directories: [] }
+  t.equal(found({ SSL_CERT_FILE: lab.path('missing') }, nowhere), '')
+  t.equal(readSystemCas({}, nowhere).all.anchors.length, new Set(rootCertificates).size)
 })

@@ -1,35 +1,32 @@
-// Verifies a certificate chain by the rules of Go's crypto/x509, which etcd uses. Every certificate of the trusted file
-// is an anchor, issuers are found by name and signature, and one valid path is enough. OpenSSL checks the signatures.
+// Verifies a certificate chain like Go's crypto/x509, which etcd uses. Every certificate of the trusted file is an
+// anchor, issuers are found by name and signature, and one path that breaks none of rules.ts is enough. OpenSSL checks
+// the signatures.
 //
 // Paths are built from the anchors down, where Go builds them from the leaf up. So only keys that a trusted CA has
-// signed are used, and nothing is decoded for a leaf that no trusted CA has signed.
+// signed are used.
 
-import { type KeyObject, X509Certificate } from 'node:crypto'
-import { errorText } from '../base/index.js'
-import { type Certificate, readCertificate } from './certificate.js'
-import { constraintRefusal, hostRefusal } from './names.js'
+import { X509Certificate, createHash } from 'node:crypto'
+import { type Certificate, decodeCertificate } from './certificate.js'
+import { MalformedDer } from './der.js'
+import { FORM_RULES, PATH_RULES, type Purpose, type Rule, UNKNOWN_CA } from './rules.js'
 
-export interface Purpose {
-  readonly usage: 'server' | 'client'
-  /** The leaf must be valid for one of these hosts, if there are any. */
-  readonly hosts: readonly string[]
-  readonly nowMs: number
+export interface Refusal {
+  /** Name of a rule in rules.ts, or of one of the three here: `structure`, `signed path` and `steps`. */
+  readonly rule: string
+  readonly text: string
 }
 
-/** The path from the leaf to its anchor, or Go's text for the refusal. */
-export type Verified = { readonly path: readonly X509Certificate[] } | { readonly refusal: string }
-
-/** Signatures checked and paths tried for one chain, as in Go. */
+/** Signatures checked for one chain, as in Go's `buildChains`. Each path costs one, so this bounds the search. */
 const STEPS_MAX = 100
-const USAGES = { server: '2b06010505070301', client: '2b06010505070302', any: '551d2500' }
-const CURVES: ReadonlySet<unknown> = new Set(['prime256v1', 'secp384r1', 'secp521r1'])
-const RSA_BITS_MAX = 8192
-const UNSOUND_KEY = 'x509: unsupported or insecure public key'
-const UNKNOWN_CA = 'x509: certificate signed by unknown authority'
+const NO_PATH: Refusal = { rule: 'signed path', text: UNKNOWN_CA }
+const TOO_MANY_STEPS: Refusal = {
+  rule: 'steps',
+  text: 'x509: signature check attempts limit reached while verifying certificate chain',
+}
 
-/** Returns the certificates of a PEM text, without those that cannot be read. */
+/** Returns the certificates of a PEM text, each once, without those that cannot be read. */
 export const certificatesIn = (pem: string): X509Certificate[] =>
-  (pem.match(/-----BEGIN CERTIFICATE-----[^-]*-----END CERTIFICATE-----/g) ?? []).flatMap((block) => {
+  [...new Set(pem.match(/-----BEGIN CERTIFICATE-----[^-]*-----END CERTIFICATE-----/g))].flatMap((block) => {
     try {
       return [new X509Certificate(block)]
     } catch {
@@ -41,121 +38,156 @@ export class TrustedCas {
   readonly #pems: readonly (string | Buffer)[]
   /** Read on first use: most connections never need them. */
   #anchors: readonly X509Certificate[] | undefined
+  #hasCycle: boolean | undefined
+  #digest: string | undefined
 
   constructor(pems: readonly (string | Buffer)[]) {
     this.#pems = pems
   }
 
-  /** `sent` is the other side's chain: its leaf, then the rest in any order. Never throws. */
-  verify(sent: readonly X509Certificate[], purpose: Purpose): Verified {
-    let first: string | undefined
-    try {
-      for (const path of this.#paths(sent)) {
-        const refusal = refusalOf(path, purpose)
-        if (refusal !== undefined) first ??= refusal
-        else {
-          for (const extra of sent) if (!path.includes(extra)) checkUnused(extra)
-          return { path }
-        }
-      }
-    } catch (error) {
-      return { refusal: errorText(error) }
+  get anchors(): readonly X509Certificate[] {
+    return (this.#anchors ??= certificatesIn(this.#pems.join('\n')))
+  }
+
+  /** Equal for equal CAs. */
+  get digest(): string {
+    return (this.#digest ??= createHash('sha256').update(this.#pems.join('\n')).digest('base64'))
+  }
+
+  has({ raw }: X509Certificate): boolean {
+    return this.anchors.some((anchor) => anchor.raw.equals(raw))
+  }
+
+  /** Tells whether a walk from issuer to issuer among the anchors may never end. */
+  get hasCycle(): boolean {
+    if (this.#hasCycle !== undefined) return this.#hasCycle
+    // OpenSSL also reads these kinds of blocks, which are no anchors here.
+    if (/BEGIN (TRUSTED|X509) CERTIFICATE/.test(this.#pems.join())) return (this.#hasCycle = true)
+    // A walk ends at a root. Remove those whose walks all end, until only cycles and the ways into them are left.
+    let open = this.anchors.filter((one) => !one.checkIssued(one))
+    for (let before = Infinity; open.length < before;) {
+      before = open.length
+      const subjects = new Set(open.map(({ subject }) => wordsOf(subject)))
+      open = open.filter(({ issuer }) => subjects.has(wordsOf(issuer)))
     }
-    return { refusal: first ?? UNKNOWN_CA }
+    return (this.#hasCycle = open.length > 0)
   }
 
-  /** Tells whether each certificate is valid now and signed by the next, up to a trusted one. Applies no other rule. */
-  isSignedPath(chain: readonly X509Certificate[], nowMs: number): boolean {
-    const end = chain.findIndex(({ raw }) => this.#read().some((anchor) => anchor.raw.equals(raw)))
-    const isValid = (one: X509Certificate, i: number): boolean =>
-      Date.parse(one.validFrom) <= nowMs && nowMs <= Date.parse(one.validTo) && one.verify(chain[i + 1]!.publicKey)
-    return end >= 0 && chain.slice(0, end).every(isValid)
+  /** `sent` is the other side's chain: its leaf, then the rest in any order. Returns undefined if it is valid. */
+  refusalOf(sent: readonly X509Certificate[], purpose: Purpose): Refusal | undefined {
+    let first: Refusal | undefined
+    for (const path of this.#paths(sent)) {
+      if ('rule' in path) return path
+      const refusal = pathRefusal(path, purpose, true)
+      // Go parses every certificate that was sent, also one beside the path.
+      if (refusal === undefined)
+        return sent.map((one) => (path.includes(one) ? undefined : wellFormed(one))).find(isRefusal)
+      first ??= refusal
+    }
+    return first ?? NO_PATH
   }
 
-  #read(): readonly X509Certificate[] {
-    return (this.#anchors ??= this.#pems.flatMap((pem) => certificatesIn(pem.toString())))
+  /** Returns a refusal of a leaf that no chain can mend. */
+  leafRefusal(leaf: X509Certificate, purpose: Purpose): Refusal | undefined {
+    return pathRefusal([leaf], purpose, this.has(leaf))
   }
 
-  /** Yields the paths whose signatures are valid, each from the leaf to an anchor. */
-  *#paths([leaf, ...others]: readonly X509Certificate[]): Generator<X509Certificate[]> {
+  /** Tells whether signatures lead from the leaf to an anchor through unexpired certificates. Applies no other rule. */
+  hasSignedPath(sent: readonly X509Certificate[], nowMs: number): boolean {
+    const isCurrent = (one: X509Certificate): boolean =>
+      Date.parse(one.validFrom) <= nowMs && nowMs <= Date.parse(one.validTo)
+    for (const path of this.#paths(sent)) if (!('rule' in path) && path.every(isCurrent)) return true
+    return false
+  }
+
+  /** Yields the paths whose signatures are valid, each from the leaf to an anchor; last a refusal if it gives up. */
+  *#paths([leaf, ...others]: readonly X509Certificate[]): Generator<X509Certificate[] | Refusal, void, void> {
     if (leaf === undefined) return
-    const anchors = this.#read()
-    if (anchors.some(({ raw }) => raw.equals(leaf.raw))) {
-      yield [leaf]
-      return
-    }
+    if (this.has(leaf)) return yield [leaf]
+    const children: readonly X509Certificate[] = [leaf, ...others]
     let steps = 0
-    const signs = (parent: X509Certificate, child: X509Certificate): boolean => {
-      if (child.issuer !== parent.subject) return false
-      if (++steps > STEPS_MAX) {
-        throw new Error('x509: signature check attempts limit reached while verifying certificate chain')
-      }
-      return child.verify(parent.publicKey)
-    }
-    const paths = anchors.map((anchor) => [anchor])
+    const paths: X509Certificate[][] = this.anchors.map((anchor) => [anchor])
     // Shorter paths first; the loop sees what it appends.
     for (const path of paths) {
-      if (signs(path[0]!, leaf)) yield [leaf, ...path]
-      for (const next of others) {
-        const isRepeated = [leaf, ...path].some((known) => isSameCa(known, next))
-        if (!isRepeated && signs(path[0]!, next)) paths.push([next, ...path])
+      for (const child of children) {
+        if (!mayIssue(path[0]!, child)) continue
+        if (child !== leaf && [leaf, ...path].some((known) => isSameCa(known, child))) continue
+        if (++steps > STEPS_MAX) return yield TOO_MANY_STEPS
+        if (!hasKey(path[0]!) || !child.verify(path[0]!.publicKey)) continue
+        if (child === leaf) yield [leaf, ...path]
+        else paths.push([child, ...path])
       }
     }
   }
 }
 
-/** @throws Error for a certificate beside the path that would end Go's handshake. */
-function checkUnused(certificate: X509Certificate): void {
-  readCertificate(certificate)
-  if ((certificate.publicKey.asymmetricKeyDetails?.modulusLength ?? 0) > RSA_BITS_MAX) throw new Error(UNSOUND_KEY)
-}
+/** Compares names as Go does or as OpenSSL does, which ignores case and spaces. */
+const mayIssue = (parent: X509Certificate, child: X509Certificate): boolean =>
+  child.issuer === parent.subject || child.checkIssued(parent)
 
+/** Equal for all names that OpenSSL takes for equal. An empty name is undefined, whatever its type says. */
+const wordsOf = (name = ''): string =>
+  String(
+    name
+      .replace(/\\[0-9A-F]{2}/g, ' ')
+      .toLowerCase()
+      .match(/[a-z0-9]+/g)
+      ?.sort(),
+  )
+
+/** Go's `alreadyInChain`. */
 const isSameCa = (a: X509Certificate, b: X509Certificate): boolean =>
-  a.subject === b.subject && a.subjectAltName === b.subjectAltName && a.publicKey.equals(b.publicKey)
+  a.subject === b.subject &&
+  a.subjectAltName === b.subjectAltName &&
+  hasKey(a) &&
+  hasKey(b) &&
+  a.publicKey.equals(b.publicKey)
 
-function refusalOf(signed: readonly X509Certificate[], { usage, hosts, nowMs }: Purpose): string | undefined {
-  let path: Certificate[]
+/** OpenSSL parses a certificate without its key, which may be of an unknown kind or no point of its curve. */
+function hasKey(x509: X509Certificate): boolean {
   try {
-    path = signed.map(readCertificate)
-  } catch (error) {
-    return errorText(error)
+    return x509.publicKey.type === 'public'
+  } catch {
+    return false
   }
-  for (const [i, certificate] of path.entries()) {
-    const { notBeforeMs, notAfterMs, usages, x509 } = certificate
-    if (certificate.hasUnknownCritical) return 'x509: unhandled critical extension'
-    if (!(nowMs >= notBeforeMs && nowMs <= notAfterMs)) return 'x509: certificate has expired or is not yet valid'
-    if (!isSoundKey(x509.publicKey, i === 0)) return UNSOUND_KEY
-    // Differs: Go evaluates the policies of such a path. It ignores those of the anchor.
-    if (certificate.hasPolicyRules && i < path.length - 1)
-      return 'x509: policy constraints and policy mappings are not supported'
-    if (usages.length > 0 && !usages.includes(USAGES[usage]) && !usages.includes(USAGES.any)) {
-      return 'x509: certificate specifies an incompatible key usage'
-    }
-    const refusal = i === 0 ? undefined : issuerRefusal(certificate, path.slice(0, i), i === path.length - 1)
+}
+
+/** `isAnchored` tells whether the last certificate is an anchor. */
+function pathRefusal(signed: readonly X509Certificate[], purpose: Purpose, isAnchored: boolean): Refusal | undefined {
+  const below: Certificate[] = []
+  for (const [i, x509] of signed.entries()) {
+    const certificate = wellFormed(x509)
+    if (isRefusal(certificate)) return certificate
+    const isAnchor = isAnchored && i === signed.length - 1
+    const refusal = firstBroken(PATH_RULES, certificate, { purpose, below, isAnchor })
     if (refusal !== undefined) return refusal
+    below.push(certificate)
   }
-  const refusals = hosts.map((host) => hostRefusal(path[0]!.names, host))
-  return refusals.includes(undefined) ? undefined : refusals[0]
+  return undefined
 }
 
-/** `below` is the path from the leaf to the certificate that `ca` has signed. */
-function issuerRefusal(ca: Certificate, below: readonly Certificate[], isAnchor: boolean): string | undefined {
-  const child = below.at(-1)!
-  if (!child.issuer.equals(ca.subject)) return UNKNOWN_CA
-  if (!child.isSoundlySigned) return 'x509: cannot verify signature: insecure algorithm'
-  // Only an anchor may be older than basic constraints.
-  if (!(ca.isCa ?? (isAnchor && !ca.isV3)) || !ca.maySign) {
-    return 'x509: invalid signature: parent certificate cannot sign this kind of certificate'
+function wellFormed(x509: X509Certificate): Certificate | Refusal {
+  const malformed = (why: string): Refusal => ({ rule: 'structure', text: `x509: malformed certificate: ${why}` })
+  if (!hasKey(x509)) return malformed('unreadable public key')
+  try {
+    const certificate = decodeCertificate(x509)
+    return firstBroken(FORM_RULES, certificate, undefined) ?? certificate
+  } catch (error) {
+    if (error instanceof MalformedDer) return malformed(error.message)
+    throw error
   }
-  if (below.length - 1 > ca.pathLengthMax) return 'x509: too many intermediates for path length constraint'
-  const { constraints } = ca
-  const refusal = constraints && below.map(({ names }) => constraintRefusal(constraints, names)).find(Boolean)
-  return refusal && `x509: a root or intermediate certificate is not authorized to sign for this name: ${refusal}`
 }
 
-function isSoundKey({ asymmetricKeyType: type, asymmetricKeyDetails: details }: KeyObject, isLeaf: boolean): boolean {
-  if (type === 'ec') return CURVES.has(details?.namedCurve) || (!isLeaf && details?.namedCurve === 'secp224r1')
-  if (type !== 'rsa') return type === 'ed25519'
-  const { modulusLength = 0, publicExponent = 0n } = details ?? {}
-  return modulusLength >= 1024 && modulusLength <= RSA_BITS_MAX && publicExponent >= 3n && publicExponent < 2n ** 31n
+const isRefusal = (value: Certificate | Refusal | undefined): value is Refusal => value !== undefined && 'rule' in value
+
+function firstBroken<Context>(
+  rules: readonly Rule<Context>[],
+  certificate: Certificate,
+  context: Context,
+): Refusal | undefined {
+  for (const { name, check } of rules) {
+    const text = check(certificate, context)
+    if (typeof text === 'string') return { rule: name, text }
+  }
+  return undefined
 }

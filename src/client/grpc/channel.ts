@@ -25,7 +25,7 @@ export interface ChannelOptions {
   /** Ignores the proxy of the environment. */
   readonly isDirect?: boolean
   readonly tls?: ClientTls | undefined
-  /** Result of `handshakeCredentials`, in place of `tls`. */
+  /** Result of `handshakeCredentials` or `credentialsOf`, in place of `tls`. */
   readonly credentials?: ChannelCredentials | undefined
   /** Channel options of gRPC. */
   readonly settings: Readonly<Record<string, number>>

@@ -6,10 +6,10 @@ import type { Socket } from 'node:net'
 import type { TLSSocket } from 'node:tls'
 import { type ChannelCredentials, credentials } from '@grpc/grpc-js'
 import { type ClientEndpoint, isIp } from '../../base/index.js'
-import { type ServerChecks, serverRefusal, trustingOptions } from '../../trust/index.js'
+import { type ServerChecks, serverRefusal, trustingContext } from '../../trust/index.js'
 
 export interface ClientTls {
-  /** CA certificates in PEM; undefined uses those of Node.js. */
+  /** CA certificates in PEM; see `DefaultCas` for undefined. */
   readonly ca?: Buffer | undefined
   readonly cert?: Buffer | undefined
   readonly key?: Buffer | undefined
@@ -17,6 +17,9 @@ export interface ClientTls {
   /** Reads the files again, for a new connection. Undefined if the settings never change. */
   readonly again?: (() => Promise<ClientTls>) | undefined
 }
+
+/** The CAs without `ca`: the system's, as in etcd's programs, or those that a Node.js program has set up for itself. */
+type DefaultCas = 'system' | 'runtime'
 
 /** Makes the TLS handshake for HTTP/2 on a connected socket. */
 export type TlsHandshake = (socket: Socket) => Promise<Socket>
@@ -28,21 +31,22 @@ type Connector = ReturnType<ChannelCredentials['_createSecureConnector']>
  * Uses TLS if the endpoint demands it, or leaves it open and `tls` is given.
  * @throws Error for bad PEM
  */
-export const credentialsOf = ({ secure }: ClientEndpoint, tls: ClientTls | undefined): ChannelCredentials => {
+export const credentialsOf = (
+  { secure }: ClientEndpoint,
+  tls: ClientTls | undefined,
+  defaults: DefaultCas = 'system',
+): ChannelCredentials => {
   if (!(secure ?? tls !== undefined)) return credentials.createInsecure()
-  let last = sslOf(tls ?? {})
-  let { ca, skipVerify } = tls ?? {}
-  return connectingBy(last, async (socket, connector, parts) => {
-    if (tls?.again === undefined) return connectTo(socket, withoutIpName(connector), { ca, skipVerify })
+  let last = sslOf(tls ?? {}, defaults)
+  return connectingBy(last.credentials, async (socket, connector, parts) => {
+    if (tls?.again === undefined) return connectTo(socket, withoutIpName(connector), last.checks)
     try {
-      const now = await tls.again()
-      last = sslOf(now)
-      ;({ ca, skipVerify } = now)
+      last = sslOf(await tls.again(), defaults)
     } catch {
       // Files that are just being replaced may not fit together: the last good ones are used.
     }
     if (socket.destroyed) throw socket.errored ?? new Error('the connection was closed before the TLS handshake')
-    return connectTo(socket, withoutIpName(last._createSecureConnector(...parts)), { ca, skipVerify })
+    return connectTo(socket, withoutIpName(last.credentials._createSecureConnector(...parts)), last.checks)
   })
 }
 
@@ -81,17 +85,33 @@ export const connectingBy = (
   return outer
 }
 
-const sslOf = ({ ca, cert, key, skipVerify }: ClientTls): ChannelCredentials =>
-  credentials.createSsl(ca ?? null, key ?? null, cert ?? null, { rejectUnauthorized: skipVerify !== true })
+/** Without `checks`, Node.js decides about the server alone. */
+function sslOf(
+  { ca, cert, key, skipVerify }: ClientTls,
+  defaults: DefaultCas,
+): { readonly credentials: ChannelCredentials; readonly checks?: ServerChecks } {
+  const checks = { ca, rejectUnauthorized: skipVerify !== true }
+  // This also reports a key without its certificate, and the reverse.
+  if ((ca === undefined && defaults === 'runtime') || (cert === undefined) !== (key === undefined)) {
+    return { credentials: credentials.createSsl(ca ?? null, key ?? null, cert ?? null, checks) }
+  }
+  const context = trustingContext({ ...checks, cert, key, ciphers: process.env.GRPC_SSL_CIPHER_SUITES })
+  return { credentials: credentials.createFromSecureContext(context, { rejectUnauthorized: false }), checks }
+}
 
 /** Makes the handshake, and leaves the decision about the server to `serverRefusal`. */
-async function connectTo(socket: Socket, connector: Connector, tls: ClientTls): ReturnType<Connector['connect']> {
+async function connectTo(
+  socket: Socket,
+  connector: Connector,
+  checks: ServerChecks | undefined,
+): ReturnType<Connector['connect']> {
+  const connected = await connector.connect(socket)
+  if (checks === undefined) return connected
   const { connectionOptions } = connector as { connectionOptions?: ServerChecks }
-  if (connectionOptions === undefined || tls.ca === undefined) return connector.connect(socket)
-  const checks = { ...connectionOptions, ca: tls.ca, rejectUnauthorized: tls.skipVerify !== true }
-  const trusting = Object.assign(Object.create(connector) as Connector, { connectionOptions: trustingOptions(checks) })
-  const connected = await trusting.connect(socket)
-  const refusal = serverRefusal(connected.socket as TLSSocket, checks)
+  const refusal =
+    connectionOptions === undefined
+      ? new Error('grpc-js does not tell the name of the server')
+      : serverRefusal(connected.socket as TLSSocket, { ...connectionOptions, ...checks })
   if (refusal === undefined) return connected
   connected.socket.destroy()
   throw refusal

@@ -137,7 +137,7 @@ t.test('verifies CA, name and allowed names of the other side', skip, async (t) 
   }
   await failed({ cas: () => [lab.text('other-ca.crt')] }, /x509: certificate signed by unknown authority/)
   await failed({ cas: () => [] }, /x509: certificate signed by unknown authority/)
-  await failed({ cas: undefined }, /self-signed certificate in certificate chain/)
+  await failed({ cas: undefined }, /x509: certificate signed by unknown authority/)
   await failed({ serverName: 'two.example' }, /two\.example/)
   await failed({ serverName: 'two.example', otherName: 'three.example' }, /two\.example/)
   t.equal(await dial(tcpPort, dialing({ serverName: 'two.example', otherName: 'one.example' })), WELCOME)

@@ -2,7 +2,7 @@
 
 import type { RequestOptions } from 'node:https'
 import { type Socket, isIP } from 'node:net'
-import { type PeerCertificate, type SecureVersion, checkServerIdentity, createSecureContext } from 'node:tls'
+import { type PeerCertificate, type SecureVersion, checkServerIdentity } from 'node:tls'
 import { connectTrusted } from '../../trust/index.js'
 import type { TlsMaterial } from './tls-files.js'
 import { type AllowedNames, REJECTED, hasNames, namesAdmit } from './tls-settings.js'
@@ -10,7 +10,7 @@ import { type AllowedNames, REJECTED, hasNames, namesAdmit } from './tls-setting
 export interface PeerDialTls extends AllowedNames {
   /** Returns the certificate and key to present, for each connection. Undefined presents none. */
   readonly material: (() => TlsMaterial) | undefined
-  /** Returns the CAs (PEM) that verify the peer's certificate, for each connection. Undefined uses the runtime's. */
+  /** Returns the CAs (PEM) that verify the peer's certificate, for each connection. Undefined uses the system's. */
   readonly cas: (() => readonly string[]) | undefined
   /** Verifies the peer's certificate. Off for generated certificates, which are self-signed. */
   readonly verifyServer: boolean
@@ -28,15 +28,13 @@ export interface PeerDialTls extends AllowedNames {
 export const secured = (socket: Socket, settings: PeerDialTls, host: string): Promise<Socket> =>
   new Promise((resolve, reject) => {
     const name = settings.serverName ?? host
-    const context = contextOf(settings)
     const tls = connectTrusted({
-      ca: context.ca,
+      ...contextOf(settings),
       ...checks(settings),
       socket,
       host: name,
       servername: isIP(name) === 0 ? name : '',
       ALPNProtocols: ['h2'],
-      secureContext: createSecureContext(context),
     })
     const closed = (): void => reject(new Error('the connection was closed during the handshake'))
     tls.once('close', closed)
@@ -72,7 +70,7 @@ const checks = (settings: PeerDialTls) => ({
   otherName: settings.otherName,
   checkCertificate: (certificate: PeerCertificate): Error | undefined =>
     namesAdmit(certificate, settings) ? undefined : new Error(REJECTED),
-  // The check of Node.js, which decides alone without a list of CAs.
+  // Part of OpenSSL's verdict.
   checkServerIdentity: (host: string, certificate: PeerCertificate): Error | undefined => {
     const failure = checkServerIdentity(host.replace(/%.*$/, ''), certificate)
     const { otherName } = settings

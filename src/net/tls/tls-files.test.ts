@@ -2,7 +2,7 @@ import { renameSync, rmSync, writeFileSync } from 'node:fs'
 import t from 'tap'
 import { opensslCiphers, suitesFit } from './cipher-suites.js'
 import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.js'
-import { trustedCas, readPair, revokedSerials, tlsFiles } from './tls-files.js'
+import { trustedCas, readPair, tlsFiles } from './tls-files.js'
 
 t.test("refuses an invalid pair with Go's text", { skip: missingOpenssl }, async (t) => {
   const lab = new CertificateLab()
@@ -146,30 +146,6 @@ t.test('the last good files stay in use until others can be used', { skip: missi
   put(trusted, both)
   t.equal(cas().length, 2)
   t.same(said, ['used'])
-})
-
-t.test('reads the serial numbers of a revocation list', { skip: missingOpenssl }, async (t) => {
-  const lab = new CertificateLab()
-  t.teardown(() => lab.close())
-  lab.createCa('ca')
-  lab.certificate('ca', 'a')
-  lab.certificate('ca', 'b')
-  lab.revoke('ca')
-  const serials = await revokedSerials(lab.path('ca.crl'))
-  t.same([...serials()], [], 'a list without entries')
-  t.equal(serials(), serials(), 'read once')
-  lab.revoke('ca', 'a')
-  const serial = lab.openssl('x509', '-in', 'a.crt', '-noout', '-serial').trim().replace('serial=', '')
-  t.same([...serials()], [serial.toLowerCase().replace(/^0+/, '')])
-  for (const content of [
-    Buffer.alloc(0),
-    Buffer.from([0x30, 0x80]),
-    lab.read('ca.crl.pem'),
-    lab.read('ca.crl').subarray(5),
-  ]) {
-    writeFileSync(lab.path('ca.crl'), content)
-    t.throws(serials, { message: 'x509: malformed crl' })
-  }
 })
 
 t.test("converts Go's names of cipher suites", async (t) => {

@@ -1,10 +1,10 @@
-// Loads certificates, keys, CAs and revocation lists from files, again after each change. Errors have Go's
-// text.
+// Loads certificates, keys and CAs from files, again after each change. Errors have Go's text.
 
 import { type KeyObject, X509Certificate, createPrivateKey } from 'node:crypto'
 import { readFileSync, statSync } from 'node:fs'
 import { createSecureContext } from 'node:tls'
 import { asError } from '../../base/index.js'
+import { withGoKeySizes } from '../../trust/index.js'
 import { type TlsError, plainText } from './handshake-text.js'
 
 /** PEM texts; chains are allowed. */
@@ -82,31 +82,6 @@ const checkWhole = (pem: Uint8Array): void => {
   }
 }
 
-/**
- * Returns a function for the serial numbers in a revocation list (DER), read again when it changes. Like etcd it does
- * not check signature and dates of the list. The function throws with Go's text when the list is missing or malformed.
- */
-export async function revokedSerials(path: string): Promise<() => ReadonlySet<string>> {
-  // Imported here: only few servers need it, and it takes a tenth of a second.
-  const { CertificateRevocationList } = await import('pkijs')
-  const parse = (list: Uint8Array): ReadonlySet<string> => {
-    try {
-      const { revokedCertificates = [] } = CertificateRevocationList.fromBER(Uint8Array.from(list).buffer)
-      return new Set(
-        revokedCertificates.map(({ userCertificate }) =>
-          plainHex(Buffer.from(userCertificate.valueBlock.valueHexView).toString('hex')),
-        ),
-      )
-    } catch (error) {
-      throw new Error('x509: malformed crl', { cause: error })
-    }
-  }
-  return whenChanged([path], () => parse(readFile(path)))
-}
-
-/** Formats a serial number like Go: lower case, no leading zeros. */
-export const plainHex = (hex: string): string => hex.toLowerCase().replace(/^0+(?=.)/, '')
-
 function readCas(path: string): string[] {
   return pemBlocks(readFile(path).toString('latin1'))
     .filter(({ type }) => type === 'CERTIFICATE')
@@ -118,7 +93,7 @@ function readCas(path: string): string[] {
 
 /**
  * Reads a certificate and its key, and checks that a handshake with them can succeed: Go clients accept fewer kinds of
- * keys than OpenSSL, and OpenSSL refuses short ones.
+ * keys than OpenSSL.
  * @throws with Go's text
  */
 export function readPair(certFile: string, keyFile: string): TlsMaterial {
@@ -132,7 +107,7 @@ export function readPair(certFile: string, keyFile: string): TlsMaterial {
   }
   if (!certificate.checkPrivateKey(privateKey)) throw new Error('tls: private key does not match public key')
   try {
-    createSecureContext({ cert, key })
+    createSecureContext({ cert, key, ciphers: withGoKeySizes() })
   } catch (error) {
     throw new Error(plainText(error as TlsError), { cause: error })
   }
@@ -212,7 +187,7 @@ const parseKey = (pem: string): ReturnType<typeof createPrivateKey> => {
   }
 }
 
-function readFile(path: string): Buffer {
+export function readFile(path: string): Buffer {
   try {
     return readFileSync(path)
   } catch (error) {
@@ -220,21 +195,8 @@ function readFile(path: string): Buffer {
   }
 }
 
-function whenChanged<T>(paths: readonly string[], read: () => T): () => T {
-  let seen = ''
-  let value: T | undefined
-  return () => {
-    const now = paths.map(stamp).join(' ')
-    if (value === undefined || now !== seen) {
-      value = undefined
-      value = read()
-      seen = now
-    }
-    return value
-  }
-}
-
-const stamp = (path: string): string => {
+/** Differs after each change of the file. */
+export const stamp = (path: string): string => {
   try {
     const { mtimeMs, size, ino } = statSync(path)
     return `${mtimeMs}/${size}/${ino}`

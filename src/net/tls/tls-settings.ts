@@ -3,10 +3,11 @@
 import type { Socket } from 'node:net'
 import { type PeerCertificate, type SecureVersion, TLSSocket } from 'node:tls'
 import { errorText } from '../../base/index.js'
-import { type Admitted, matchesHost } from '../../trust/index.js'
+import { type TrustedCas, clientRefusal, matchesHost } from '../../trust/index.js'
 import { type NameLookup, addressRefusal, alternativeNames } from './client-names.js'
 import { addressOf } from '../remote.js'
-import { type TlsMaterial, plainHex } from './tls-files.js'
+import type { RevocationFile } from './revocation-file.js'
+import type { TlsMaterial } from './tls-files.js'
 
 /** If one of the lists is not empty, the certificate of the other side must have one of its names. */
 export interface AllowedNames {
@@ -17,7 +18,7 @@ export interface AllowedNames {
 export interface TlsSettings extends AllowedNames {
   /** Returns the certificate and key, for each connection: the same object until valid new files appear. */
   readonly material: () => TlsMaterial
-  /** Returns the CAs (PEM) that verify client certificates, like `material`. Undefined uses the runtime's. */
+  /** Returns the CAs (PEM) that verify client certificates, like `material`. Undefined uses the system's. */
   readonly clientCas: (() => readonly string[]) | undefined
   /** Set with `--client-cert-auth` or `--trusted-ca-file`. */
   readonly requireClientCert: boolean
@@ -25,49 +26,40 @@ export interface TlsSettings extends AllowedNames {
   readonly maxVersion: SecureVersion
   /** Cipher list of OpenSSL for TLS 1.2; undefined: the default. */
   readonly ciphers: string | undefined
-  /**
-   * Returns the revoked serial numbers (lower-case hex), for every connection with a certificate, if there is a list.
-   */
-  readonly revoked: (() => ReadonlySet<string>) | undefined
+  /** Asked for every connection with a certificate. */
+  readonly revoked: RevocationFile | undefined
   /** If set, names in a client's certificate must belong to its address. */
   readonly clientNames: NameLookup | undefined
 }
 
-/**
- * Returns why a verified client is refused by its names; undefined admits it. Contains the checks that need no lookup.
- */
-export function refusalOf(socket: TLSSocket, settings: TlsSettings): string | undefined {
-  return namesAdmit(socket.getPeerCertificate(), settings) ? undefined : REJECTED
-}
+/** Returns why a client is refused by its chain or its names; undefined admits it. These checks need no waiting. */
+export const refusalOf = (
+  socket: TLSSocket,
+  cas: TrustedCas,
+  settings: TlsSettings,
+  revoked?: ReadonlySet<string>,
+): string | undefined =>
+  clientRefusal(socket, cas, revoked) ?? (namesAdmit(socket.getPeerCertificate(), settings) ? undefined : REJECTED)
 
-/**
- * Returns a refusal by the remaining checks: whether the certificate is valid from that address, and whether it was
- * revoked.
- */
+/** Like `refusalOf`, but also checks the revocation list, and whether the certificate is valid from that address. */
 export async function lateRefusalOf(
   socket: TLSSocket,
-  client: Admitted,
+  cas: TrustedCas,
   settings: TlsSettings,
 ): Promise<string | undefined> {
-  const certificate = socket.getPeerCertificate()
-  if (settings.clientNames !== undefined) {
+  try {
+    const refusal = refusalOf(socket, cas, settings, await settings.revoked?.serials())
+    if (refusal !== undefined || settings.clientNames === undefined) return refusal
     const address = addressOf(socket)
       .replace(/:\d+$/, '')
       .replace(/^\[|\]$/g, '')
-    const refusal = await addressRefusal(certificate, address, settings.clientNames)
-    if (refusal !== undefined) return refusal
-  }
-  if (settings.revoked === undefined) return undefined
-  try {
-    const revoked = settings.revoked()
-    const serial = client.findRevoked((number) => revoked.has(plainHex(number)))
-    return serial === undefined ? undefined : `transport: certificate serial ${plainHex(serial)} revoked`
+    return await addressRefusal(socket.getPeerCertificate(), address, settings.clientNames)
   } catch (error) {
     return errorText(error)
   }
 }
 
-/** Tells whether `lateRefusalOf` has anything to check. */
+/** Tells whether `lateRefusalOf` has more to check than `refusalOf`. */
 export const checksLate = ({ clientNames, revoked }: TlsSettings): boolean =>
   clientNames !== undefined || revoked !== undefined
 

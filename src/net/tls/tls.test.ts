@@ -15,7 +15,8 @@ import { ServicePort } from '../service-port.js'
 import { createGrpcServer } from '../grpc/index.js'
 import { echoService, exchange, grpcOptions, realClock, say } from '#support/net.js'
 import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.js'
-import { trustedCas, revokedSerials, tlsFiles } from './tls-files.js'
+import { RevocationFile } from './revocation-file.js'
+import { trustedCas, tlsFiles } from './tls-files.js'
 import type { TlsSettings } from './tls-settings.js'
 
 const skip = missingOpenssl === false ? {} : { skip: missingOpenssl }
@@ -314,7 +315,7 @@ t.test('refuses revoked certificates, and reads the list again when it changes',
   const served = await serveTls({
     requireClientCert: true,
     clientCas: () => [read('ca.crt').toString()],
-    revoked: await revokedSerials(file('ca.crl')),
+    revoked: new RevocationFile(file('ca.crl')),
   })
   t.teardown(() => served.port.close(1000))
   const ask = async (name: string): Promise<string> => {

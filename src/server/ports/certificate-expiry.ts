@@ -1,5 +1,7 @@
-// Reports when the certificates and CAs in use expire: as a metric, and for `quorate status`.
+// Reports when the certificates and CAs in use expire, and which revocation lists cannot be read: as metrics, and for
+// `quorate status`.
 
+import type { RevocationFile } from '../../net/index.js'
 import type { MetricsRegistry } from '../../telemetry/metrics/index.js'
 import { certificatesIn } from '../../trust/index.js'
 
@@ -15,6 +17,8 @@ export interface CertificateEnd {
 /** The member's certificates, as a part of /quorate/journal. */
 export interface CertificatesBody {
   readonly certificates?: readonly CertificateEnd[]
+  /** Revocation lists that cannot be read, so that their port refuses every new connection. */
+  readonly unreadableCrls?: readonly { readonly file: string; readonly error: string }[]
 }
 
 /** Returns PEM texts: the same object until the file is replaced. */
@@ -22,9 +26,14 @@ type Content = () => Uint8Array | readonly string[]
 
 export class CertificateExpiry {
   readonly #files = new Map<string, { readonly content: Content; seen?: unknown; ends: CertificateEnd[] }>()
+  readonly #lists = new Map<string, RevocationFile>()
 
   watch(file: string, content: Content): void {
     if (!this.#files.has(file)) this.#files.set(file, { content, ends: [] })
+  }
+
+  watchList(list: RevocationFile): void {
+    this.#lists.set(list.path, list)
   }
 
   /** Describes what a new connection would use. A file is decoded once after each change. */
@@ -46,7 +55,14 @@ export class CertificateExpiry {
   }
 
   page(): CertificatesBody {
-    return this.#files.size === 0 ? {} : { certificates: this.ends() }
+    const unreadableCrls = [...this.#lists].flatMap(([file, list]) => {
+      const error = list.problem()
+      return error === undefined ? [] : [{ file, error }]
+    })
+    return {
+      ...(this.#files.size > 0 && { certificates: this.ends() }),
+      ...(unreadableCrls.length > 0 && { unreadableCrls }),
+    }
   }
 
   addMetrics(metrics: MetricsRegistry): void {
@@ -60,6 +76,13 @@ export class CertificateExpiry {
           [file, serial, subject],
           Date.parse(notAfter) / 1000,
         ]),
+    )
+    metrics.seriesFrom(
+      'quorate_crl_unreadable',
+      '1 while a revocation list cannot be read, and its port refuses every new connection.',
+      'gauge',
+      ['file'],
+      () => [...this.#lists].map(([file, list]) => [[file], list.problem() === undefined ? 0 : 1]),
     )
   }
 }

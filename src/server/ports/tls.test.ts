@@ -187,7 +187,7 @@ t.test('flags become settings of listeners and outgoing connections', skip, asyn
     maxVersion: 'TLSv1.2',
   })
   t.same(Buffer.from(listen?.material().cert ?? []), lab.read('a.crt'))
-  t.same([...(listen?.revoked?.() ?? ['?'])], [])
+  t.same([...((await listen?.revoked?.serials()) ?? ['?'])], [])
   t.equal(listen?.clientCas?.().length, 1)
   t.not(listen?.clientNames, undefined)
   t.same(Buffer.from(dial.material?.().cert ?? []), lab.read('b.crt'), 'its own pair for dialling')

@@ -8,7 +8,8 @@ import {
   type TlsSettings,
   trustedCas,
   opensslCiphers,
-  revokedSerials,
+  RevocationFile,
+  warnOfWeakKeys,
   selfSignedPair,
   suitesFit,
   systemNames,
@@ -52,7 +53,7 @@ export async function openPeerTls(config: ServerConfig, parts: TlsParts): Promis
   }
   try {
     const used = openFiles(files, parts)
-    const listen = isConfigured(files) ? await listenSettings(files, used, config) : undefined
+    const listen = isConfigured(files) ? listenSettings(files, used, config, parts) : undefined
     const names = files.skipSanVerification ? undefined : systemNames()
     return { listen: listen && { ...listen, clientNames: names }, dial: dialSettings(files, used, config) }
   } catch (error) {
@@ -85,7 +86,7 @@ export async function openClientTls(config: ServerConfig, parts: TlsParts): Prom
   if (!secure) return { listen: undefined, metrics: undefined }
   try {
     if (clientUrls.some(isTls)) checkHttp2Suites(config)
-    const listen = await listenSettings(files, openFiles(files, parts), config)
+    const listen = listenSettings(files, openFiles(files, parts), config, parts)
     return { listen, metrics: { ...listen, clientNames: systemNames() } }
   } catch (error) {
     throw new StartFailed('listener failed', { error })
@@ -170,10 +171,14 @@ function openFiles(files: TlsFiles, { logger, expiry }: TlsParts): FilesInUse {
     if (error === undefined) logger.info('replaced TLS files are in force for new connections', { files: paths })
     else logger.warn('changed TLS files cannot be used; the last good ones stay in force', { files: paths, error })
   }
+  const watch = (file: string, content: () => Uint8Array | readonly string[]): void => {
+    warnOfWeakKeys(logger, file, content())
+    expiry?.watch(file, content)
+  }
   const cas = (): FilesInUse['cas'] => {
     if (trustedCaFile === '') return undefined
     const trusted = trustedCas(trustedCaFile, onReplaced)
-    expiry?.watch(trustedCaFile, trusted)
+    watch(trustedCaFile, trusted)
     return trusted
   }
   if (!isConfigured(files)) return { pair: undefined, clientPair: undefined, cas: cas() }
@@ -188,17 +193,24 @@ function openFiles(files: TlsFiles, { logger, expiry }: TlsParts): FilesInUse {
   }
   const isSame = clientCertFile === '' || (clientCertFile === certFile && clientKeyFile === keyFile)
   const clientPair = isSame ? pair : tlsFiles(clientCertFile, clientKeyFile, onReplaced)
-  expiry?.watch(certFile, () => pair().cert)
-  if (!isSame) expiry?.watch(clientCertFile, () => clientPair().cert)
+  watch(certFile, () => pair().cert)
+  if (!isSame) watch(clientCertFile, () => clientPair().cert)
   return { pair, clientPair, cas: cas() }
 }
 
-async function listenSettings(files: EffectiveFiles, used: FilesInUse, { tls }: ServerConfig): Promise<TlsSettings> {
+function listenSettings(
+  files: EffectiveFiles,
+  used: FilesInUse,
+  { tls }: ServerConfig,
+  { expiry }: TlsParts,
+): TlsSettings {
   const { pair, cas } = used
   if (pair === undefined) throw new Error('KeyFile and CertFile must both be present[key: , cert: ]')
   if (tls.maxVersion === 'TLSv1.2' && !suitesFit(tls.cipherSuites, pair().cert)) {
     throw new Error('tls: certificate cannot be used with the selected cipher suites')
   }
+  const revoked = files.crlFile === '' || !files.clientCertRequired ? undefined : new RevocationFile(files.crlFile)
+  if (revoked !== undefined) expiry?.watchList(revoked)
   return {
     material: pair,
     clientCas: cas,
@@ -208,7 +220,7 @@ async function listenSettings(files: EffectiveFiles, used: FilesInUse, { tls }: 
     ciphers: opensslCiphers(tls.cipherSuites),
     allowedCommonNames: files.allowedCommonNames,
     allowedHostnames: files.allowedHostnames,
-    revoked: files.crlFile === '' ? undefined : await revokedSerials(files.crlFile),
+    revoked,
     clientNames: undefined,
   }
 }

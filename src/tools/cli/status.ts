@@ -199,10 +199,11 @@ const hostOf = (url: string): string => url.replace(/^\w+:\/\//, '').replace(/\/
 
 const eventHistoryOf = ({
   eventHistory,
-}: Probe): Pick<MemberState, 'program' | 'build' | 'steps' | 'waits' | 'certificates'> => ({
+}: Probe): Pick<MemberState, 'program' | 'build' | 'steps' | 'waits' | 'certificates' | 'unreadableCrls'> => ({
   ...(eventHistory !== undefined && { program: 'quorate' }),
   ...(eventHistory?.build !== undefined && { build: eventHistory.build }),
   ...(eventHistory?.certificates !== undefined && { certificates: eventHistory.certificates }),
+  ...(eventHistory?.unreadableCrls !== undefined && { unreadableCrls: eventHistory.unreadableCrls }),
   steps: eventHistory?.steps ?? [],
   waits: eventHistory?.waits ?? [],
 })

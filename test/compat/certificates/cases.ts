@@ -114,6 +114,10 @@ const PLANS: Readonly<Record<string, (make: Maker) => Plan>> = {
     const [a, b] = [ca(undefined), ca(undefined)]
     return { sent: [leaf(a)], trusted: [ca(b, { like: a }), ca(a, { like: b })] }
   },
+  'chain that leads into trusted CAs that signed each other': ({ ca, leaf }) => {
+    const [root, a, b] = [ca(undefined), ca(undefined), ca(undefined)]
+    return { sent: [leaf(root), ca(a, { like: root })], trusted: [root, ca(b, { like: a }), ca(a, { like: b })] }
+  },
   'second CA of one name': ({ ca, leaf }) => {
     const first = ca(undefined)
     const second = ca(undefined, { subject: first.subject })
@@ -210,6 +214,20 @@ const PLANS: Readonly<Record<string, (make: Maker) => Plan>> = {
   'SHA-1': line({ args: ['-sha1'] }),
   'revoked leaf': line({}, {}, {}, 0),
   'revoked intermediate': line({}, {}, {}, 1),
+  'serial number of a trusted intermediate is revoked': ({ ca, leaf }) => {
+    const root = ca(undefined)
+    const middle = ca(root)
+    return { sent: [leaf(middle)], trusted: [root, middle], revoked: middle }
+  },
+  'revoked intermediate that is trusted and sent': ({ ca, leaf }) => {
+    const root = ca(undefined)
+    const middle = ca(root)
+    return { sent: [leaf(middle), middle], trusted: [root, middle], revoked: middle }
+  },
+  'revoked root that is sent': (make) => {
+    const { sent, trusted } = line({})(make)
+    return { sent: [...sent, ...trusted], trusted, revoked: trusted[0]! }
+  },
   'revoked intermediate behind its expired twin': (make) => {
     const plan = PLANS['expired twin of the intermediate']!(make)
     return { ...plan, revoked: plan.sent[2]! }

@@ -281,7 +281,7 @@ t.test('saves from servers with TLS and with users, and explains failures', { sk
   t.match((await save(`--endpoints=${secure.endpoint}`, `--cacert=${certificate}`)).stdout, /^Snapshot saved at /)
   const stranger = await failureOf(save(`--endpoints=${secure.url}`))
   t.equal(stranger.code, 5)
-  t.match(stranger.stderr, /self-signed certificate/)
+  t.match(stranger.stderr, /x509: certificate signed by unknown authority/)
 
   const etcd = await ReferenceEtcd.start('3.5', join(dir, 'data'))
   try {

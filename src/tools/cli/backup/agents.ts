@@ -10,7 +10,7 @@ import { HttpProxyAgent } from 'http-proxy-agent'
 import { HttpsProxyAgent } from 'https-proxy-agent'
 import { proxyFor } from '../../../client/index.js'
 import { secureAgent } from '../../../net/index.js'
-import { type ServerChecks, serverRefusal, trustingOptions } from '../../../trust/index.js'
+import { type ServerChecks, serverRefusal, systemCas, trustingOptions } from '../../../trust/index.js'
 
 /** `ca` replaces the system's CAs. */
 export const storeAgents = (ca: Uint8Array | undefined): { readonly httpAgent: Agent; readonly httpsAgent: Agent } => ({
@@ -56,7 +56,11 @@ class TunnelAgent extends HttpsProxyAgent<string> {
   readonly #ca: Buffer | undefined
 
   constructor(proxy: URL, ca: Buffer | undefined) {
-    super(proxy, { ...SETTINGS, ca })
+    // Node.js verifies a proxy that is reached by HTTPS.
+    super(proxy, {
+      ...SETTINGS,
+      ca: ca ?? (proxy.protocol === 'https:' ? systemCas().all.anchors.map(String) : undefined),
+    })
     this.#ca = ca
   }
 

@@ -49,7 +49,7 @@ const jsonAt = async (
 export const pageOf = (value: unknown): MemberPage => {
   const { name, id, steps, waits, links, heldVersion, members, hasLeader, build } = recordOf(value)
   const { version, commit } = recordOf(build)
-  const { certificates } = recordOf(value)
+  const { certificates, unreadableCrls } = recordOf(value)
   return {
     name: stringIn(name),
     id: stringIn(id),
@@ -75,6 +75,12 @@ export const pageOf = (value: unknown): MemberPage => {
         subject: stringIn(subject),
         serial: stringIn(serial),
         notAfter: stringIn(notAfter),
+      })),
+    }),
+    ...(Array.isArray(unreadableCrls) && {
+      unreadableCrls: listOf(unreadableCrls).map(({ file, error }) => ({
+        file: stringIn(file),
+        error: stringIn(error),
       })),
     }),
     ...(Array.isArray(members) && { members: listOf(members).map(memberOf) }),

@@ -1,7 +1,7 @@
 // Text of `quorate status` for a terminal of any width.
 
 import type { Build } from '../../../base/index.js'
-import type { CertificateEnd } from '../../../server/index.js'
+import type { CertificateEnd, CertificatesBody } from '../../../server/index.js'
 import type { HistoryStep, HistoryWait } from './journal-page.js'
 import type { BrokenLink, LostQuorum, StopVerdict } from './status-links.js'
 
@@ -29,6 +29,7 @@ export interface MemberState extends Partial<StopVerdict> {
   readonly quotaBytes?: number
   /** Certificates and CAs in use. */
   readonly certificates?: readonly CertificateEnd[]
+  readonly unreadableCrls?: CertificatesBody['unreadableCrls']
   readonly waits: readonly HistoryWait[]
   readonly steps: readonly HistoryStep[]
 }
@@ -81,6 +82,7 @@ export const statusText = (state: ClusterState, terminal: Terminal): string => {
   section('Links', lines([...state.links.map(linkText), ...unknownText(state)]))
   section('Can be stopped now', lines(stopTexts(members)))
   section('Certificates', lines(members.flatMap((member) => expiryTexts(member, terminal.nowMs))))
+  section('Revocation lists', lines(members.flatMap(crlTexts)))
   section('Cluster version', lines(heldText(state)))
   const waits = members.flatMap((member) =>
     member.waits.filter(isShown).map((wait) => ({ ...wait, who: titleOf(member) })),
@@ -150,6 +152,12 @@ const expiryTexts = (member: MemberState, nowMs: number): string[] =>
       `${titleOf(member)}: ${subject} in ${file} ${leftMs < 0 ? 'expired' : 'expires'} at ${notAfter}; replace it`,
     ]
   })
+
+const crlTexts = (member: MemberState): string[] =>
+  (member.unreadableCrls ?? []).map(
+    ({ file, error }) =>
+      `${titleOf(member)}: cannot read ${file} (${error}), so its port refuses new connections; replace it`,
+  )
 
 const heldText = ({ heldVersion }: ClusterState): string[] =>
   heldVersion === undefined

@@ -12,7 +12,8 @@ import {
   type TlsSettings,
   trustedCas,
   opensslCiphers,
-  revokedSerials,
+  RevocationFile,
+  warnOfWeakKeys,
   selfSignedPair,
   tlsFiles,
 } from '../../../net/index.js'
@@ -33,12 +34,12 @@ export async function listenTls(flags: FlagValues, host: string, logger: Logger)
   }
   return {
     material: pairOf(files.certFile, files.keyFile, logger),
-    clientCas: caFile === '' ? undefined : trustedCas(caFile, logging(logger)),
+    clientCas: caFile === '' ? undefined : casOf(caFile, logger),
     requireClientCert: caFile !== '',
     minVersion: flags.text('tls-min-version') === 'TLS1.3' ? 'TLSv1.3' : 'TLSv1.2',
     maxVersion: flags.text('tls-max-version') === 'TLS1.2' ? 'TLSv1.2' : 'TLSv1.3',
     ciphers: opensslCiphers(flags.list('listen-cipher-suites')),
-    revoked: crlFile === '' ? undefined : await revokedSerials(crlFile),
+    revoked: crlFile === '' ? undefined : new RevocationFile(crlFile),
     allowedCommonNames: [],
     allowedHostnames: [],
     clientNames: undefined,
@@ -56,7 +57,7 @@ export function memberTls(flags: FlagValues, logger: Logger): MemberTls {
   const [caFile, certFile, keyFile] = [flags.text('cacert'), flags.text('cert'), flags.text('key')]
   const skipVerify = flags.isOn('insecure-skip-tls-verify')
   if (skipVerify) logger.warn('certificates of members are not verified (--insecure-skip-tls-verify)')
-  const cas = caFile === '' ? undefined : trustedCas(caFile, logging(logger))
+  const cas = caFile === '' ? undefined : casOf(caFile, logger)
   const pair =
     certFile + keyFile === '' ? undefined : withoutCommonName(pairOf(certFile, keyFile, logger), certFile, logger)
   // A common name is refused at the start, not at the first connection.
@@ -83,8 +84,18 @@ const dialing = (material: PeerDialTls['material'], cas: PeerDialTls['cas'], ver
 })
 
 function pairOf(certFile: string, keyFile: string, logger: Logger): () => TlsMaterial {
-  if (certFile !== '' && keyFile !== '') return tlsFiles(certFile, keyFile, logging(logger))
-  throw new Error(`KeyFile and CertFile must both be present[key: ${keyFile}, cert: ${certFile}]`)
+  if (certFile === '' || keyFile === '') {
+    throw new Error(`KeyFile and CertFile must both be present[key: ${keyFile}, cert: ${certFile}]`)
+  }
+  const pair = tlsFiles(certFile, keyFile, logging(logger))
+  warnOfWeakKeys(logger, certFile, pair().cert)
+  return pair
+}
+
+function casOf(caFile: string, logger: Logger): () => readonly string[] {
+  const cas = trustedCas(caFile, logging(logger))
+  warnOfWeakKeys(logger, caFile, cas())
+  return cas
 }
 
 /** Refuses a common name, also in a replaced file: members would take every client without a token for that user. */

@@ -14,7 +14,7 @@ export interface DiscoveryOptions {
   readonly serviceName: string
   /** Accepts endpoints without TLS, and does not check the others. */
   readonly insecure: boolean
-  /** Path of a CA bundle; empty for the CAs of Node.js. */
+  /** Path of a CA bundle; empty for the system's CAs. */
   readonly caFile: string
 }
 

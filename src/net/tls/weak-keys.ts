@@ -1,0 +1,27 @@
+// Warns of keys that etcd and quorate take, and that many other programs refuse.
+
+import type { X509Certificate } from 'node:crypto'
+import type { Logger } from '../../env/index.js'
+import { certificatesIn } from '../../trust/index.js'
+
+const RSA_BITS_STRONG = 2048
+
+/** `pem` is the content of `file`. */
+export function warnOfWeakKeys(logger: Logger, file: string, pem: Uint8Array | readonly string[]): void {
+  const text = pem instanceof Uint8Array ? Buffer.from(pem).toString('latin1') : pem.join('\n')
+  for (const certificate of certificatesIn(text)) {
+    const bits = rsaBitsOf(certificate)
+    if (bits === undefined || bits >= RSA_BITS_STRONG) continue
+    logger.warn('certificate has a weak RSA key; replace it with one of at least 2048 bits', {
+      file,
+      subject: certificate.subject,
+      bits,
+    })
+  }
+}
+
+/** Unlike `publicKey`, the legacy object does not throw for a key that OpenSSL cannot read. */
+function rsaBitsOf(certificate: X509Certificate): number | undefined {
+  const { modulus, bits } = certificate.toLegacyObject()
+  return modulus === undefined ? undefined : bits
+}

@@ -1,0 +1,62 @@
+// Finds the CAs that are trusted without a CA file: the system's, where Go's `loadSystemRoots` looks for them, and those
+// of NODE_EXTRA_CA_CERTS. The public CAs of Node.js stand in only where there is no store to read, so an operator who
+// has narrowed the system's store does not get them back.
+
+import { readFileSync, readdirSync, statSync } from 'node:fs'
+import { join } from 'node:path'
+import { rootCertificates } from 'node:tls'
+import { TrustedCas } from './verify.js'
+
+export interface SystemCas {
+  readonly all: TrustedCas
+  /** The part from NODE_EXTRA_CA_CERTS, in PEM. It is small enough to hand to OpenSSL for each connection. */
+  readonly extra: readonly string[]
+}
+
+/** The first of the files that can be read counts, and every file in all of the directories. */
+const LINUX = {
+  files: [
+    '/etc/ssl/certs/ca-certificates.crt',
+    '/etc/pki/tls/certs/ca-bundle.crt',
+    '/etc/ssl/ca-bundle.pem',
+    '/etc/pki/tls/cacert.pem',
+    '/etc/pki/ca-trust/extracted/pem/tls-ca-bundle.pem',
+    '/etc/ssl/cert.pem',
+  ],
+  directories: ['/etc/ssl/certs', '/etc/pki/tls/certs'],
+}
+
+let loaded: SystemCas | undefined
+
+/** Reads them once for the process, as Go does. */
+export const systemCas = (): SystemCas =>
+  (loaded ??= readSystemCas(process.env, process.platform === 'linux' ? LINUX : { files: [], directories: [] }))
+
+export function readSystemCas(env: NodeJS.ProcessEnv, usual: typeof LINUX): SystemCas {
+  const { SSL_CERT_FILE: file, SSL_CERT_DIR: directories, NODE_EXTRA_CA_CERTS: extraFile } = env
+  const store = [
+    ...(file ? [file] : usual.files).flatMap(textsOf).slice(0, 1),
+    ...(directories ? directories.split(':') : usual.directories).flatMap(filesIn).flatMap(textsOf),
+  ]
+  const extra = extraFile ? textsOf(extraFile) : []
+  const hasStore = Boolean(file || directories) || store.some((text) => text.includes('BEGIN CERTIFICATE'))
+  return { all: new TrustedCas([...(hasStore ? store : rootCertificates), ...extra]), extra }
+}
+
+/** Returns the text of a file; nothing if it cannot be read. */
+function textsOf(path: string): string[] {
+  try {
+    // Reading a pipe would block the process.
+    return statSync(path).isFile() ? [readFileSync(path, 'latin1')] : []
+  } catch {
+    return []
+  }
+}
+
+function filesIn(directory: string): string[] {
+  try {
+    return readdirSync(directory).map((name) => join(directory, name))
+  } catch {
+    return []
+  }
+}
