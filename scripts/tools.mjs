@@ -35,10 +35,12 @@ const PACKAGES = {
   flock: 'util-linux',
   h2load: 'nghttp2-client',
   initdb: 'postgresql',
+  ip: 'iproute2',
   nghttp: 'nghttp2-client',
   pgrep: 'procps',
   readelf: 'binutils',
   'systemd-analyze': 'systemd',
+  'systemd-nspawn': 'systemd-container',
 }
 
 /** Checks for requirements that are more than one program. */
@@ -50,6 +52,8 @@ const COMPOSITE = {
       : 'this machine allows no user namespaces (unshare of util-linux 2.38)',
   /** Runs the executable of the other architecture. */
   qemu: missingEmulator,
+  /** Boots systemd in a container. */
+  'debian machine': missingMachine,
   /** Runs docker-compose.yml. */
   'container engine': missingEngine,
   /** etcd's alert rules and dashboard. */
@@ -144,6 +148,18 @@ function missingNode() {
   return works('unshare', namespaces)
     ? undefined
     : 'this machine allows no Kubernetes node (root, namespaces, overlay mounts)'
+}
+
+function missingMachine() {
+  if (!existsSync(join(referenceRoot, 'debian-machine')))
+    return 'the files of a Debian machine are missing (scripts/debian-machine.sh gets them)'
+  const program = ['systemd-nspawn', 'ip'].map(missingTool).find((reason) => reason !== undefined)
+  if (program !== undefined) return program
+  const trial = `${NODE_MOUNTS} && ip link add type bridge && ip link add type veth &&
+    test -w "$(findmnt --types cgroup2 --first-only --noheadings --output TARGET)"`
+  return works('unshare', ['--mount', '--net', '--pid', '--cgroup', '--fork', 'sh', '-c', trial])
+    ? undefined
+    : 'systemd cannot boot here (root, namespaces, overlay mounts, bridges, control groups of version 2)'
 }
 
 /** Tests use the engine that `docker` reaches; where there is none, root can start one for them. */

@@ -19,7 +19,8 @@ jobs:
       fail-fast: false
       matrix:
         node: [20, 26]
-    # Several tools come from Debian's packages. Tests create namespaces and mounts, and start a container engine.
+    # Several tools come from Debian's packages. Tests create namespaces and mounts, start a container engine, and
+    # boot systemd.
     container:
       image: node:${{ matrix.node }}-bookworm
       options: --privileged --init

@@ -17,6 +17,7 @@ const NEEDS = {
   'cluster/starts': ['etcd', 'etcdctl'],
   'differential/': ['etcd 3.7'],
   'executable/': ['bare system', 'qemu', 'readelf', 'etcd 3.7', 'etcdctl 3.7', 'etcdutl 3.7', 'openssl'],
+  'hosts/': ['debian machine', 'etcd 3.7', 'etcdctl 3.7', 'openssl'],
   'http2/': ['h2spec'],
   'kubernetes/api-server': ['kube-apiserver', 'etcdctl'],
   'kubernetes/chart-': ['kube-apiserver', 'helm'],
@@ -33,6 +34,7 @@ const ALONE = ['floods/', 'kubernetes/', 'kubernetes-node/', 'load/', 'patroni/'
 const LONG = [
   'containers/',
   'executable/',
+  'hosts/',
   'publishing/',
   'sim/',
   'crash/kill',
@@ -76,7 +78,15 @@ const SMOKE = [
 const QUICK_SIMULATIONS = ['sim/client.test', 'sim/cluster/']
 
 /** Files that only `npm run test:all` runs, besides the group `stress`. They need containers or a whole machine. */
-const OUTSIDE_GATE = ['containers/', 'executable/', 'kubernetes/', 'kubernetes-node/', 'patroni/', 'publishing/']
+const OUTSIDE_GATE = [
+  'containers/',
+  'executable/',
+  'hosts/',
+  'kubernetes/',
+  'kubernetes-node/',
+  'patroni/',
+  'publishing/',
+]
 
 const testDirectory = join('dist-test', 'test')
 

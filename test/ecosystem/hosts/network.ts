@@ -1,0 +1,71 @@
+// A private network between machines: a bridge in a namespace of its own, with no route to anywhere else. The test
+// reaches a machine's port through a relay on that bridge.
+import { execFileSync } from 'node:child_process'
+import { existsSync } from 'node:fs'
+import { join } from 'node:path'
+import type { Child } from '../../support/child.js'
+import { waitFor } from '../../support/wait.js'
+import type { Workbench } from '../../support/workbench.js'
+import type { Machine } from './machine.js'
+
+/** Reserved for documentation by RFC 5737. */
+const SUBNET = '192.0.2'
+const BRIDGE = `set -e
+ip link add switch type bridge
+ip address add ${SUBNET}.254/24 dev switch
+ip link set switch up
+echo ready
+exec sleep infinity`
+
+/** Passes each connection to a Unix socket on to a TCP port. Arguments: path, address, port. */
+const RELAY = `const net = require('node:net')
+const [path, host, port] = process.argv.slice(1)
+net.createServer((client) => {
+  const server = net.connect({ host, port, noDelay: true })
+  require('node:stream').pipeline(client, server, client, () => {})
+}).listen(path)`
+
+export class Network {
+  readonly #workbench: Workbench
+  readonly #bridge: Child
+  #machineCount = 0
+
+  private constructor(workbench: Workbench, bridge: Child) {
+    this.#workbench = workbench
+    this.#bridge = bridge
+  }
+
+  /** The network exists as long as the workbench. */
+  static async open(workbench: Workbench): Promise<Network> {
+    const bridge = workbench.spawn('unshare', ['--net', 'sh', '-c', BRIDGE])
+    await waitFor('the bridge', () => bridge.stdout.includes('ready') || !bridge.running)
+    if (!bridge.running) throw new Error(bridge.stderr)
+    return new Network(workbench, bridge)
+  }
+
+  /** Gives a machine the interface eth0, and returns its address. Both survive a reboot. */
+  connect(machine: Machine): string {
+    const number = ++this.#machineCount
+    const address = `${SUBNET}.${number}`
+    configure(this.#bridge.pid, [
+      `link add port${number} type veth peer name eth0 netns ${machine.networkPid}`,
+      `link set port${number} master switch up`,
+    ])
+    configure(machine.networkPid, [`address add ${address}/24 dev eth0`, 'link set eth0 up'])
+    return address
+  }
+
+  /** Returns a gRPC target by which this process reaches a port. TLS expects the name `localhost` there. */
+  async reach(address: string, port: number): Promise<string> {
+    const path = join(this.#workbench.directory(), 'relay')
+    const relay = [process.execPath, '--input-type=commonjs', '--eval', RELAY, path, address, String(port)]
+    const child = this.#workbench.spawn('nsenter', [`--target=${this.#bridge.pid}`, '--net', ...relay])
+    await waitFor('the relay', () => existsSync(path), { detail: () => child.stderr })
+    return `unix:${path}`
+  }
+}
+
+/** Runs commands of `ip` in the network namespace of a process. */
+function configure(pid: number, commands: readonly string[]): void {
+  execFileSync('nsenter', [`--target=${pid}`, '--net', 'ip', '-batch', '-'], { input: `${commands.join('\n')}\n` })
+}
