@@ -110,6 +110,21 @@ async function checkCluster(t: Test, member: Member): Promise<void> {
   )
 }
 
+/** The manual's check before each step. It also fails while a member lags, and then says to wait. */
+async function waitUntilReplaceable({ name, machine, address }: Member): Promise<void> {
+  const check = `quorate status --before-replacing ${name} ${CLIENT_FLAGS} --endpoints=https://${address}:2379 2>&1`
+  let output = ''
+  await waitFor(
+    `permission to replace ${name}`,
+    async () => {
+      const { code, stdout } = await machine.attempt(check)
+      output = stdout
+      return code === 0
+    },
+    { intervalMs: 1000, detail: () => output },
+  )
+}
+
 const isLeader = async (member: Member): Promise<boolean> => {
   const { header, leader } = (await statusesAt(member))[0]!
   return header.member_id === leader
@@ -187,6 +202,7 @@ for (const step of ['first', 'second', 'last']) {
       const [successor] = await statusesAt(members.find((other) => other !== member)!)
       await etcdctl(member, `move-leader ${BigInt(successor!.header.member_id).toString(16)}`)
     }
+    await waitUntilReplaceable(member)
     await member.machine.run('install /usr/local/bin/quorate /usr/bin/etcd; systemctl restart etcd')
     await ledger.progress(WRITES_PER_STEP)
     await checkReplaced(t, member)
