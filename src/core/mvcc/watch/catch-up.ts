@@ -35,7 +35,10 @@ export interface CatchUpLimits {
   readonly arrivalUnits: number
   /** Distinct revisions in one response. */
   readonly batchRevisions: number
-  /** A response is cut at the first revision boundary at or past this size, when its pass has few watchers. */
+  /**
+   * Revisions are joined into one response up to this size, when its pass has few watchers. gRPC clients accept 4 MiB
+   * by default. Differs: etcd joins a thousand revisions of any size.
+   */
   readonly batchBytes: number
   /** Maximum of bytes in all batches of one pass; each gets an equal share, but at least `batchBytesMin`. */
   readonly passBytes: number
@@ -50,7 +53,7 @@ export const DEFAULT_CATCH_UP_LIMITS: CatchUpLimits = {
   passRevisions: 50_000,
   arrivalUnits: 2048,
   batchRevisions: 1000,
-  batchBytes: 16 << 20,
+  batchBytes: 2 << 20,
   passBytes: 64 << 20,
   batchBytesMin: 256 << 10,
   revisionEvents: 2048,
@@ -279,6 +282,8 @@ export class CatchUp {
           (count > 1 && batch.sizeBytes - batch.earlierBytes > backlog.allow(revisionBytes))
         )
           this.#leaveBeforeLarge(pass, watcher)
+        // The first event of this revision had room, but a later one has none.
+        else if (batch.lastRevisionAt > 0 && batch.sizeBytes > pass.batchBytes) this.#leaveBeforeLarge(pass, watcher)
       }
     }
     return cost
@@ -300,12 +305,10 @@ export class CatchUp {
       return undefined
     }
     if (batch.lastRevision === revision) return batch
-    const hasRoom = batch.events.length < BATCH_EVENTS && batch.sizeBytes < this.#host.backlog.allow(pass.batchBytes)
-    if (
-      hasRoom &&
-      batch.revisions < this.#limits.batchRevisions &&
-      watcher.stream.claim(event.bytes(watcher.prevKv).length)
-    ) {
+    const { length } = event.bytes(watcher.prevKv)
+    const hasRoom =
+      batch.events.length < BATCH_EVENTS && batch.sizeBytes + length <= this.#host.backlog.allow(pass.batchBytes)
+    if (hasRoom && batch.revisions < this.#limits.batchRevisions && watcher.stream.claim(length)) {
       batch.revisions++
       batch.lastRevision = revision
       batch.lastRevisionAt = batch.events.length

@@ -99,7 +99,7 @@ t.test('limits the revisions in a catch-up batch and cuts between revisions', as
   t.equal(DEFAULT_WATCH_LIMITS.batchRevisions, 1000)
 })
 
-t.test('cuts catch-up batches by size between revisions, and sends 10 MiB whole', async (t) => {
+t.test('cuts catch-up batches by size between revisions', async (t) => {
   const bench = new Bench({ batchBytes: 100 })
   const big = bytes('v'.repeat(60))
   for (let i = 0; i < 4; i++) {
@@ -112,7 +112,23 @@ t.test('cuts catch-up batches by size between revisions, and sends 10 MiB whole'
     client.read().slice(1),
     [2, 3, 4, 5].map((revision) => `id=0 rev=5, put a@${revision}, put b@${revision}`),
   )
-  t.ok(DEFAULT_WATCH_LIMITS.batchBytes > 11 << 20)
+})
+
+t.test('joins no revision that would make a response too large, whichever of its events does', async (t) => {
+  const bench = new Bench()
+  const value = bytes('v'.repeat(700_000))
+  for (const changes of [[put('a')], [put('a'), put('b')], [put('a')], [put('a')], [put('a')]]) {
+    bench.source.commit(changes, value)
+    bench.hub.publish(bench.source.revision, bench.source.log.slice(-changes.length))
+  }
+  const client = bench.open().watch({ on: 'a', end: 'c', startRevision: 2 })
+  bench.catchUp()
+  t.same(client.read().slice(1), [
+    'id=0 rev=6, put a@2',
+    'id=0 rev=6, put a@3, put b@3',
+    'id=0 rev=6, put a@4, put a@5',
+    'id=0 rev=6, put a@6',
+  ])
 })
 
 t.test('watchers that are behind share one reading of history', async (t) => {
