@@ -57,38 +57,33 @@ t.test('namespaces see only their own keys', async (t) => {
   t.same(await client.getAll().keys(), ['other'])
 })
 
-t.test(
-  'bursts of large values reach watchers with the default limit of 4 MiB, live and from the history',
-  async (t) => {
-    const { client } = await open(t)
-    const watch = async (prefix: string, startRevision: string): Promise<{ events: number; error?: Error }> => {
-      const seen: { events: number; error?: Error } = { events: 0 }
-      const watcher = client.watch().prefix(prefix).startRevision(startRevision).watcher()
-      watcher.on('put', () => seen.events++).on('disconnected', (error) => (seen.error ??= error))
-      await new Promise((connected) => watcher.once('connected', connected))
-      return seen
+t.test('bursts of large values reach watchers that accept 4 MiB, live and from the history', async (t) => {
+  const { client } = await open(t)
+  const watch = async (prefix: string, startRevision: string) => {
+    const seen: { events: number; error?: Error } = { events: 0 }
+    const watcher = client.watch().prefix(prefix).startRevision(startRevision).watcher()
+    watcher.on('put', () => seen.events++).on('disconnected', (error) => (seen.error ??= error))
+    await new Promise((connected) => watcher.once('connected', connected))
+    return { seen, watcher }
+  }
+  for (const count of [8, 120]) {
+    const [prefix, value] = [`${count}/`, Buffer.alloc(Math.floor(8_000_000 / count))]
+    const live = await watch(prefix, '0')
+    await Promise.all(
+      Array.from({ length: count }, (_, i) =>
+        client
+          .put(prefix + i)
+          .value(value)
+          .exec(),
+      ),
+    )
+    for (const { seen, watcher } of [live, await watch(prefix, '1')]) {
+      await waitFor('the events', () => seen.events === count || seen.error !== undefined)
+      t.same(seen, { events: count })
+      await watcher.cancel()
     }
-    for (const [count, sizeBytes] of [
-      [8, 1_000_000],
-      [120, 50_000],
-    ] as const) {
-      const prefix = `${count}/`
-      const live = await watch(prefix, '0')
-      await Promise.all(
-        Array.from({ length: count }, (_, i) =>
-          client
-            .put(prefix + i)
-            .value(Buffer.alloc(sizeBytes))
-            .exec(),
-        ),
-      )
-      for (const seen of [live, await watch(prefix, '1')]) {
-        await waitFor('the events', () => seen.events === count || seen.error !== undefined)
-        t.same(seen, { events: count })
-      }
-    }
-  },
-)
+  }
+})
 
 t.test('a watcher continues through a restart of the server and misses nothing', async (t) => {
   const { server, client } = await open(t)
