@@ -47,6 +47,9 @@ function statusFailure(status: number): string {
   return `status ${status}; the member needs quorate 0.3.0 or later, and the proxy must forward ${TUNNEL_PATH}; or ${BYPASS}`
 }
 
+/** Tells whether a failure came from a server without tunnels: etcd, or a release before 0.3.0. */
+export const lacksTunnel = (failure: string): boolean => failure.endsWith(statusFailure(404))
+
 type TunnelOptions = Pick<PeerNetworkOptions, 'clock' | 'sockets' | 'tls' | 'localAddress'>
 
 /** Returns a connection to the member at `url`; it closes with an error that names `cause` and its own failure. */

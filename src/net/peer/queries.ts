@@ -18,6 +18,7 @@ import { PeerContext, type Route } from './context.js'
 import { DialedCall } from './dialed-call.js'
 import type { DialedChannel } from './dialed-channel.js'
 import { REMOVED_TEXT } from './handshake.js'
+import { lacksTunnel } from './http-tunnel.js'
 import { identifyOn, noGrpc } from './identify.js'
 import { PEER_LIMITS } from './limits.js'
 import type { PeerNetworkOptions } from './options.js'
@@ -224,6 +225,8 @@ export async function queryPeer<Req, Res>(
   const query = () => lane.query(quoratepeer.QueryService.name, method, request, timeoutMs)
   try {
     return await query().catch(async (error: Error) => {
+      // etcd 3.7 serves no gRPC on its peer port, where earlier versions refuse the method.
+      if (lacksTunnel(error.message)) throw new PeerUnavailable(error.message, { cause: { code: Code.unimplemented } })
       if (!lane.wasUncarried) throw error
       // Repeat the query only if the member responds through the tunnel, and not without it.
       const isAt = async (route: Route) => typeof (await identifyOn(context, route)).identity !== 'string'

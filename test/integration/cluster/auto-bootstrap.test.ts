@@ -118,14 +118,20 @@ t.test('a member in state new keeps the others waiting until it starts in state 
   t.same(await memberList(one), cluster.initialCluster().split(','))
 })
 
-t.test('a member waits next to members of etcd 3.5, and logs why', { skip: missing('etcd 3.5') }, async (t) => {
-  const cluster = await makeCluster(t, 3)
-  const [one, two, three] = cluster.members as [ClusterMember, ClusterMember, ClusterMember]
-  for (const member of [one, two]) member.launch({ state: 'new', kind: 'reference', version: '3.5' })
-  await Promise.all([one, two].map((member) => member.ready()))
-  three.launch()
-  await waitForLog(three, /"waiting".*the leader may be of etcd or an older release/)
-  await three.kill()
-  three.launch({ state: 'new' })
-  await three.ready()
-})
+for (const version of ['3.5', '3.7']) {
+  t.test(
+    `a member waits next to members of etcd ${version}, and logs why`,
+    { skip: missing(`etcd ${version}`) },
+    async (t) => {
+      const cluster = await makeCluster(t, 3)
+      const [one, two, three] = cluster.members as [ClusterMember, ClusterMember, ClusterMember]
+      for (const member of [one, two]) member.launch({ state: 'new', kind: 'reference', version })
+      await Promise.all([one, two].map((member) => member.ready()))
+      three.launch()
+      await waitForLog(three, /"waiting".*the leader may be of etcd or an older release/)
+      await three.kill()
+      three.launch({ state: 'new' })
+      await three.ready()
+    },
+  )
+}
