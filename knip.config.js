@@ -33,13 +33,10 @@ export default {
     'typescript-native',
     // A test calls the copy that classic-level uses.
     'node-gyp-build',
-    // Loaded by the name of the platform.
-    /^@koromix\//,
   ],
   // System programs; scripts/tools.mjs and the tests check for them.
   ignoreBinaries: [
     'cc',
-    'flock',
     'go',
     'nsenter',
     'openssl',
@@ -48,6 +45,7 @@ export default {
     'readelf',
     'strip',
     'systemd-analyze',
+    'systemd-notify',
     'umount',
     'unshare',
   ],

@@ -17,21 +17,7 @@ t.test('explains connections that could not be made', async (t) => {
 })
 
 t.test('explains handshakes that failed on this side', async (t) => {
-  const wrongName = (host: string, subjectaltname?: string): Error =>
-    failed('ERR_TLS_CERT_ALTNAME_INVALID', { host, cert: { subjectaltname } })
-  const unverified = 'tls: failed to verify certificate: x509: '
   for (const [error, expected] of [
-    [failed('CERT_HAS_EXPIRED'), `${unverified}certificate has expired or is not yet valid`],
-    [failed('SELF_SIGNED_CERT_IN_CHAIN'), `${unverified}certificate signed by unknown authority`],
-    [
-      wrongName('c.d', 'DNS:a.b, IP Address:1.2.3.4, DNS:*.b'),
-      `${unverified}certificate is valid for a.b, *.b, not c.d`,
-    ],
-    [wrongName('c.d'), `${unverified}certificate is not valid for any names, but wanted to match c.d`],
-    [
-      wrongName('1.2.3.4', 'DNS:a.b'),
-      `${unverified}cannot validate certificate for 1.2.3.4 because it doesn't contain any IP SANs`,
-    ],
     [failed('ERR_SSL_TLSV13_ALERT_CERTIFICATE_REQUIRED'), 'remote error: tls: certificate required'],
     [failed('ERR_SSL_TLSV1_ALERT_UNKNOWN_CA'), 'remote error: tls: unknown certificate authority'],
     [failed('ECONNRESET'), 'EOF'],

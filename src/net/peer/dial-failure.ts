@@ -1,12 +1,6 @@
 // Explains why a member could not be reached, with Go's texts: operators and tools search the log for them.
 
-import { isIP } from 'node:net'
-import { type TlsError, alertOf, alertText, plainText, unverifiedText } from '../tls/handshake-text.js'
-
-interface SocketError extends TlsError {
-  readonly host?: string
-  readonly cert?: { readonly subjectaltname?: string }
-}
+import { type TlsError, alertOf, alertText, plainText } from '../tls/handshake-text.js'
 
 const SYSTEM: Readonly<Record<string, string>> = {
   ECONNREFUSED: 'connect: connection refused',
@@ -17,27 +11,13 @@ const SYSTEM: Readonly<Record<string, string>> = {
   ENOENT: 'connect: no such file or directory',
 }
 
-/** Explains a TLS handshake that failed on this side. */
-export function handshakeFailure(error: SocketError): string {
+/** Explains a TLS handshake that failed on this side. A refusal by `trust/` has Go's text already. */
+export function handshakeFailure(error: TlsError): string {
   const code = error.code ?? ''
-  if (code === 'ERR_TLS_CERT_ALTNAME_INVALID') return `tls: failed to verify certificate: x509: ${wrongName(error)}`
-  const unverified = unverifiedText(code)
-  if (unverified !== undefined) return unverified
   const alert = alertOf(code)
   if (alert !== undefined) return alert
   if (code === 'ERR_SSL_WRONG_VERSION_NUMBER') return 'tls: first record does not look like a TLS handshake'
   return code === 'ECONNRESET' ? 'EOF' : plainText(error)
-}
-
-function wrongName({ host = '', cert }: SocketError): string {
-  const kind = isIP(host) === 0 ? 'DNS:' : 'IP Address:'
-  const names = (cert?.subjectaltname ?? '').split(', ').filter((name) => name.startsWith(kind))
-  if (names.length > 0) {
-    return `certificate is valid for ${names.map((name) => name.slice(kind.length)).join(', ')}, not ${host}`
-  }
-  return isIP(host) === 0
-    ? `certificate is not valid for any names, but wanted to match ${host}`
-    : `cannot validate certificate for ${host} because it doesn't contain any IP SANs`
 }
 
 /**

@@ -62,7 +62,7 @@ const FAILURES: Readonly<Record<string, string>> = {
 }
 
 /** Returns undefined when `code` is not about the verification of a certificate. */
-export const unverifiedText = (code: string): string | undefined => {
+const unverifiedText = (code: string): string | undefined => {
   const reason = UNVERIFIED[code]
   return reason === undefined ? undefined : `tls: failed to verify certificate: x509: ${reason}`
 }
