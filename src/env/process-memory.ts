@@ -10,3 +10,12 @@ export interface ProcessMemory {
   readonly share: number
   residentBytes(): number
 }
+
+/** Memory that a buffer may hold beside the other buffers of its server. It changes with what those hold. */
+export interface Allowance {
+  /**
+   * Reports whether the buffer may add `addedBytes` to what it has counted; 0 asks whether it may keep that. It must
+   * count them in the same turn.
+   */
+  fits(addedBytes: number): boolean
+}

@@ -5,6 +5,7 @@ import type { PeerSnapshotParts } from './snapshot/peer-snapshots.js'
 import type { AlarmSet, Membership } from '../core/apply/index.js'
 import type { AuthStore, HashNow, PasswordHasher, TokenKeeper } from '../core/auth/index.js'
 import type {
+  Allowance,
   Backend,
   BusyPoll,
   Clock,
@@ -66,6 +67,8 @@ export interface MemberOptions {
   readonly readReplica?: { readonly lagMaxMs: number } | undefined
   /** Memory of all large reads together. Default 256 MiB. */
   readonly largeReadBytes?: number | undefined
+  /** Lowers `largeReadBytes` while memory is short. */
+  readonly largeReadAllowance?: Allowance | undefined
   readonly corruption: CorruptionOptions
   /** Interval of the leader's check whether a downgrade is complete; 0 disables it. */
   readonly downgradeCheckMs: number

@@ -61,7 +61,7 @@ export class Member implements MemberApi {
 
   constructor(parts: MemberParts, options: MemberOptions) {
     const { store, lessor, alarms, membership, authStore, login, clock, logger, metrics, onFatal } = parts
-    const { requestTimeoutMs, largeReadBytes } = options
+    const { requestTimeoutMs, largeReadBytes, largeReadAllowance } = options
     this.#parts = parts
     this.#options = options
     this.state = { store, lessor, alarms, membership, authStore }
@@ -99,7 +99,7 @@ export class Member implements MemberApi {
       member: this,
       leaderCalls: cluster.leaderCalls,
     })
-    const reads = (this.#reads = new Reads({ store, permissions, metrics, clock, largeReadBytes }))
+    const reads = (this.#reads = new Reads({ store, permissions, metrics, clock, largeReadBytes, largeReadAllowance }))
     this.inspection = new Inspection({ store, lessor, permissions })
     const runner = schedulerOf(clock).queue('large', {
       onFailure: (cause) => onFatal(new Error('a check of a request failed', { cause })),

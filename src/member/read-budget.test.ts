@@ -1,10 +1,11 @@
 import t from 'tap'
 import { HandClock } from '#support/env.js'
+import type { Allowance } from '../env/index.js'
 import { type LargeRead, READ_QUEUE, ReadBudget } from './read-budget.js'
 
-function setUp(bytesMax = 100) {
+function setUp(bytesMax = 100, allowance?: Allowance) {
   const clock = new HandClock()
-  const budget = new ReadBudget(clock, bytesMax)
+  const budget = new ReadBudget(clock, bytesMax, allowance)
   const events: string[] = []
   /** The first letter of `name` is the client. */
   const ask = (name: string, sizeBytes: number, isRefusable = true) => {
@@ -91,4 +92,14 @@ t.test('a read grows only into spare memory', async (t) => {
   ask('b', 80)
   t.same([budget.resize(read, 41), events()], [false, ['a']])
   t.same([budget.resize(read, 10), events(), budget.heldBytes], [true, ['b'], 90])
+})
+
+t.test('reads take turns while other holders have the memory', async (t) => {
+  let fits = false
+  const { clock, budget, ask, events } = setUp(100, { fits: () => fits })
+  const [a] = [ask('a', 10), ask('b', 10), ask('c', 10)]
+  t.same([events(), budget.resize(a, 20)], [['a'], false])
+  fits = true
+  await clock.advance(500)
+  t.same(events(), ['b', 'c'])
 })

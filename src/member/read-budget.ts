@@ -1,7 +1,7 @@
 // The memory that large reads may hold together, and the queue of those that wait for it. The queue is fair among
 // clients: the next read is the oldest one of the client that holds the least, and no client gets all of the memory.
 
-import type { Clock, Timer } from '../env/index.js'
+import type { Allowance, Clock, Timer } from '../env/index.js'
 
 const LARGE_READ_BYTES = 256 * 1024 * 1024
 export const READ_QUEUE = {
@@ -40,6 +40,7 @@ interface QueuedRead {
 export class ReadBudget {
   readonly #clock: Clock
   readonly #bytesMax: number
+  readonly #allowance: Allowance | undefined
   readonly #held = new Map<LargeRead, number>()
   readonly #heldByClient = new Map<string, number>()
   #heldBytes = 0
@@ -50,9 +51,10 @@ export class ReadBudget {
   /** Timer that runs while reads wait. */
   #timer: Timer | undefined
 
-  constructor(clock: Clock, bytesMax = LARGE_READ_BYTES) {
+  constructor(clock: Clock, bytesMax = LARGE_READ_BYTES, allowance?: Allowance) {
     this.#clock = clock
     this.#bytesMax = bytesMax
+    this.#allowance = allowance
   }
 
   /** Reserved bytes; above the limit only while a single read needs more than that. */
@@ -75,7 +77,7 @@ export class ReadBudget {
   resize(read: LargeRead, sizeBytes: number): boolean {
     const change = sizeBytes - this.#held.get(read)!
     if (change === 0) return true
-    if (change > 0 && (this.#queue.length > 0 || this.#heldBytes + change > this.#bytesMax * SPARE_SHARE)) return false
+    if (change > 0 && (this.#queue.length > 0 || !this.#hasRoom(change, SPARE_SHARE))) return false
     this.#hold(read, sizeBytes)
     this.#admit()
     return true
@@ -126,7 +128,11 @@ export class ReadBudget {
   #fits({ read, sizeBytes }: QueuedRead): boolean {
     const ownBytes = this.#heldBy(read)
     if (ownBytes > 0 && ownBytes + sizeBytes > this.#bytesMax * CLIENT_SHARE) return false
-    return this.#heldBytes === 0 || this.#heldBytes + sizeBytes <= this.#bytesMax
+    return this.#heldBytes === 0 || this.#hasRoom(sizeBytes, 1)
+  }
+
+  #hasRoom(addedBytes: number, share: number): boolean {
+    return this.#heldBytes + addedBytes <= this.#bytesMax * share && this.#allowance?.fits(addedBytes) !== false
   }
 
   #refuseOne(): void {

@@ -10,7 +10,7 @@ import {
   rangeQuery,
 } from '../core/apply/index.js'
 import type { Permissions } from '../core/auth/index.js'
-import type { Caller, Clock, LabelledMetrics, Status } from '../env/index.js'
+import type { Allowance, Caller, Clock, LabelledMetrics, Status } from '../env/index.js'
 import type { RangeQuery, Steps, Store } from '../core/mvcc/index.js'
 import { closeResponse, errors, etcdserverpb } from '../proto/index.js'
 import type { ResultWaiter } from './api.js'
@@ -34,6 +34,8 @@ export interface ReadsOptions {
   readonly clock: Clock
   /** Memory of all large reads together. Default 256 MiB. */
   readonly largeReadBytes?: number | undefined
+  /** Lowers `largeReadBytes` while memory is short. */
+  readonly largeReadAllowance?: Allowance | undefined
 }
 
 /** Permissions are checked in the same turn in which the state to read is fixed. */
@@ -44,8 +46,8 @@ export class Reads {
   readonly #permissions: ReadsOptions['permissions']
   readonly #durations: RangeDurations
 
-  constructor({ store, permissions, metrics, clock, largeReadBytes }: ReadsOptions) {
-    this.budget = new ReadBudget(clock, largeReadBytes)
+  constructor({ store, permissions, metrics, clock, largeReadBytes, largeReadAllowance }: ReadsOptions) {
+    this.budget = new ReadBudget(clock, largeReadBytes, largeReadAllowance)
     this.#store = store
     this.#parts = { store, clock, budget: this.budget }
     this.#permissions = permissions

@@ -3,14 +3,20 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
 import type { Invoker } from '../api/invoker/index.js'
-import type { Clock, Status } from '../env/index.js'
+import type { Allowance, Clock, Status } from '../env/index.js'
 
 /** Memory that the clients of a server may use now. */
 interface ClientMemory {
+  /** The least that `outputBytesMax` returns. Default: `sendQueueBytes`. */
+  readonly outputFloorBytes?: number
   /** Limit of all queued responses. Beyond: large ones wait, and streams whose clients read nothing are reset. */
   outputBytesMax(): number
   /** Reports whether there is memory for another connection, or streaming call. Otherwise it is refused. */
   hasRoomFor(kind: 'connection' | 'stream'): boolean
+  /** Lowers `partialRequestBytes` while memory is short. */
+  readonly partialRequests?: Allowance
+  /** Lowers `largeRequestBytes` while memory is short. */
+  readonly largeRequests?: Allowance
 }
 
 export interface GrpcServerOptions {
@@ -55,6 +61,10 @@ export interface GrpcServer {
   readonly connectionBytes: number
   /** Bytes of responses in memory that wait for their clients. Visits every connection. */
   readonly queuedBytes: number
+  /** Part of `queuedBytes` that is not framed yet. Visits no connection. */
+  readonly outputBytes: number
+  /** Bytes that large requests have reserved. */
+  readonly reservedBytes: number
   /** Bytes of requests that are incomplete, or wait to start. */
   readonly partialBytes: number
   /**

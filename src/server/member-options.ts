@@ -1,6 +1,6 @@
 import { SERVER_VERSION, type ServerConfig, isGateOn } from './config/index.js'
 import type { MemberOptions } from '../member/index.js'
-import type { Shares } from './memory/memory-budget.js'
+import { GRPC_OVERHEAD_BYTES, type MemoryBudget } from './memory/memory-budget.js'
 
 /** Size at which a batch is written early, which bounds the memory of waiting changes. */
 const BATCH_BYTES = 8 * 1024 * 1024
@@ -9,16 +9,9 @@ const SNAPSHOT_BYTES = 128 * 1024 * 1024
 /** Most log bytes in memory while another member receives a snapshot. */
 const HELD_BYTES = 512 * 1024 * 1024
 
-/** Bytes that etcd adds to max-request-bytes, for the gRPC receive limit and for splitting watch responses. */
-export const GRPC_OVERHEAD_BYTES = 512 * 1024
-
 /** `fileBytes`: size of the store's files, which a batch should not exceed by much. */
-export function memberOptions(
-  config: ServerConfig,
-  shares: Shares,
-  fileBytes = Infinity,
-  unlentBytes = (): number => Infinity,
-): MemberOptions {
+export function memberOptions(config: ServerConfig, budget: MemoryBudget, fileBytes = Infinity): MemberOptions {
+  const { shares, accounts } = budget
   return {
     name: config.name,
     clientUrls: config.advertiseClientUrls.map((url) => url.text),
@@ -35,6 +28,7 @@ export function memberOptions(
       operationsMax: config.backendBatchLimit,
       bytesMax: Math.min(BATCH_BYTES, shares.unflushed / 4, fileBytes / 4),
       unflushedBytesMax: shares.unflushed,
+      allowance: accounts.unflushed,
     },
     snapshot: {
       everyEntries: config.snapshotCount,
@@ -46,9 +40,11 @@ export function memberOptions(
       proposalBytes: shares.proposals,
       logBytes: shares.raft_log,
       heldLogBytes: Math.min(HELD_BYTES, shares.raft_log + shares.snapshots),
-      unlentLogBytes: () => shares.raft_log + unlentBytes(),
+      unlentLogBytes: () => shares.raft_log + budget.unlentSnapshotBytes,
+      allowedLogBytes: () => accounts.raft_log.bytesMax,
     },
     largeReadBytes: shares.large_reads,
+    largeReadAllowance: accounts.large_reads,
     segmentsMax: config.maxWals,
     snapshotsMax: config.maxSnapshots,
     autoDisarm: config.autoDisarm,
@@ -68,6 +64,11 @@ export function memberOptions(
       fragmentBytes: config.maxRequestBytes + GRPC_OVERHEAD_BYTES,
       backlogBytes: shares.watch_backlogs,
       progressIntervalMs: config.watchProgressNotifyMs,
+      memory: {
+        outputFloorBytes: accounts.watch_backlogs.terms.floorBytes,
+        outputBytesMax: () => accounts.watch_backlogs.bytesMax,
+        hasRoomFor: (kind) => budget.hasRoomFor(kind),
+      },
     },
   }
 }

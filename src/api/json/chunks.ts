@@ -1,10 +1,13 @@
 // Frames the messages of a stream as HTTP/1.1 chunks, one for each message as in etcd: clients such as etcd3gw parse
 // chunk by chunk. A chunk begins with its length, so the parts of a large message are gathered until it is complete.
 
+import type { Allowance } from '../../env/index.js'
+
 /** Memory of the gathered messages of all streams. */
 export interface GatherBudget {
   gatheredBytes: number
   readonly gatheredBytesMax: number
+  readonly gatheredAllowance?: Allowance | undefined
 }
 
 const LINE_END = Buffer.from('\r\n')
@@ -26,8 +29,9 @@ export class MessageChunks {
   add(part: Buffer, isLast: boolean): Buffer[] {
     this.#parts.push(part)
     this.#partBytes += part.length
-    const { gatheredBytes, gatheredBytesMax } = this.#budget
-    if (!isLast && !this.#isSplitting && gatheredBytes + part.length <= gatheredBytesMax) {
+    const { gatheredBytes, gatheredBytesMax, gatheredAllowance } = this.#budget
+    const gathers = !isLast && !this.#isSplitting && gatheredBytes + part.length <= gatheredBytesMax
+    if (gathers && gatheredAllowance?.fits(part.length) !== false) {
       this.#heldBytes += part.length
       this.#budget.gatheredBytes += part.length
       return []

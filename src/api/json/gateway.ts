@@ -2,7 +2,7 @@
 
 import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from 'node:http'
 import type { Invoker } from '../invoker/index.js'
-import type { ServerCall, Clock, Status } from '../../env/index.js'
+import type { Allowance, ServerCall, Clock, Status } from '../../env/index.js'
 import { type GatewayRoute, gatewayRoutes } from '../../proto/json/index.js'
 import type { GatherBudget } from './chunks.js'
 import { type ErrorForm, errorFormFor, failureJson, routingFailures } from './failures.js'
@@ -23,6 +23,8 @@ export interface GatewayOptions {
   readonly partialRequestBytes?: number | undefined
   /** Replaces `GATEWAY_LIMITS.gatheredBytes`. */
   readonly gatheredBytes?: number | undefined
+  /** Lowers those two limits while memory is short. */
+  readonly memory?: { readonly partialRequests: Allowance; readonly gathered: Allowance } | undefined
   /** Status of endless calls when the server stops. */
   readonly stoppedStatus: Status
   /** Returns address and port of a client, for logs. */
@@ -55,6 +57,8 @@ export class Gateway {
     this.#budget = {
       gatheredBytes: 0,
       gatheredBytesMax: options.gatheredBytes ?? GATEWAY_LIMITS.gatheredBytes,
+      gatheredAllowance: options.memory?.gathered,
+      partialAllowance: options.memory?.partialRequests,
       partialBytes: 0,
       partialBytesMax: options.partialRequestBytes ?? GATEWAY_LIMITS.partialRequestBytes,
     }

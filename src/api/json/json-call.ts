@@ -2,17 +2,21 @@
 // same path as requests of gRPC clients.
 
 import { CallFailed } from '../invoker/index.js'
-import { Code, type Status } from '../../env/index.js'
+import { type Allowance, Code, type Status } from '../../env/index.js'
 import { EMPTY_OBJECT, JsonReader, JsonRefused, type JsonValue } from '../../proto/json/index.js'
 import { failureJson } from './failures.js'
 import { type Invocation, type InvocationSetup, startInvocation } from './invocation.js'
 import { GATEWAY_LIMITS } from './limits.js'
+
+/** Size up to which a request passes while memory is short: it may be one that frees memory. */
+const SMALL_REQUEST_BYTES = 64 * 1024
 
 /** Memory used by all calls of a gateway. */
 export interface SharedBudget {
   /** Bytes of incomplete requests. */
   partialBytes: number
   readonly partialBytesMax: number
+  readonly partialAllowance?: Allowance | undefined
 }
 
 export interface CallSetup extends Omit<InvocationSetup, 'onBlocked'> {
@@ -161,7 +165,9 @@ export class JsonCall {
     const addedBytes = sizeBytes - this.#partialBytes
     this.#partialBytes = sizeBytes
     budget.partialBytes += addedBytes
-    if (addedBytes > 0 && budget.partialBytes > budget.partialBytesMax) throw new CallFailed(TOO_MANY_PARTIAL)
+    if (addedBytes <= 0) return
+    const isShort = sizeBytes > SMALL_REQUEST_BYTES && budget.partialAllowance?.fits(0) === false
+    if (isShort || budget.partialBytes > budget.partialBytesMax) throw new CallFailed(TOO_MANY_PARTIAL)
   }
 }
 

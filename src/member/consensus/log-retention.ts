@@ -27,7 +27,8 @@ export class LogRetention {
   readonly #entriesMax: number
   readonly #run: number
   readonly #bytesMax: number
-  readonly #heldBytesMax: () => number
+  readonly #heldBytesMax: number
+  readonly #allowedBytes: (() => number) | undefined
   readonly #sizes = new RingQueue<number>()
   #bytes = 0
   #last: number
@@ -38,13 +39,15 @@ export class LogRetention {
     entriesMax: number
     bytesMax: number
     heldBytesMax: number
-    unlentBytes?: (() => number) | undefined
+    /** Lowers both bounds on bytes. */
+    allowedBytes?: (() => number) | undefined
     after: Index
   }) {
     this.#entriesMax = options.entriesMax
     this.#run = Math.max(1, Math.min(RUN, options.entriesMax))
     this.#bytesMax = options.bytesMax
-    this.#heldBytesMax = () => Math.min(options.heldBytesMax, options.unlentBytes?.() ?? Infinity)
+    this.#heldBytesMax = options.heldBytesMax
+    this.#allowedBytes = options.allowedBytes
     this.#last = options.after
   }
 
@@ -82,7 +85,8 @@ export class LogRetention {
    */
   takeDue(readers: EntryReaders): Index | undefined {
     const entriesMax = readers === 'newcomer' ? Infinity : readers === 'nobody' ? 0 : this.#entriesMax
-    const bytesMax = readers === 'newcomer' ? this.#heldBytesMax() : this.#bytesMax
+    const ownMax = readers === 'newcomer' ? this.#heldBytesMax : this.#bytesMax
+    const bytesMax = Math.min(ownMax, this.#allowedBytes?.() ?? Infinity)
     const before = this.#sizes.length
     if (before < entriesMax + this.#run && this.#bytes <= bytesMax) return undefined
     const keepsMore = (): boolean => this.#sizes.length > entriesMax || this.#bytes > bytesMax

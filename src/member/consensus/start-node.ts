@@ -20,8 +20,10 @@ export interface LogMemory {
   readonly logBytes: number
   /** The same bound while a member receives a snapshot and will need the entries after it. */
   readonly heldLogBytes: number
-  /** Lowers `heldLogBytes` while the key index has borrowed that memory. */
+  /** Lowers the size of the log between two snapshots while the key index has borrowed that memory. */
   readonly unlentLogBytes?: () => number
+  /** Lowers `logBytes` and `heldLogBytes` while memory is short. */
+  readonly allowedLogBytes?: () => number
 }
 
 const UNLIMITED: LogMemory = { proposalBytes: Infinity, logBytes: Infinity, heldLogBytes: Infinity }
@@ -88,7 +90,7 @@ export function startRetention(
     entriesMax: catchUpEntries,
     bytesMax: memory.logBytes,
     heldBytesMax: memory.heldLogBytes,
-    unlentBytes: memory.unlentLogBytes,
+    allowedBytes: memory.allowedLogBytes,
     after: recovered.snapshot?.index ?? NO_INDEX,
   })
   retention.note(recovered.entries.filter(({ index }) => index <= applied.index))

@@ -3,7 +3,7 @@ import { type Index, type LeaseId, type Term, keyOf } from '../../base/index.js'
 import { RowBuffer, readAppliedPoint } from '../../core/apply/index.js'
 import type { BackendRow, BackendView } from '../../env/index.js'
 import { MemoryBackend, openStore } from '#support/core/mvcc.js'
-import { BackendCommitter, CommitFailed } from './backend-committer.js'
+import { BackendCommitter, CommitFailed, type CommitPacing } from './backend-committer.js'
 import { HandClock } from '#support/env.js'
 
 /** A backend whose batches run until `finish` is called. */
@@ -33,7 +33,7 @@ const NO_VOTERS = { voters: [], learners: [], votersOutgoing: [], learnersNext: 
 const PACING = { intervalMs: 100, operationsMax: 10, bytesMax: 5000, unflushedBytesMax: 10_000 }
 
 /** `below` returns the share by which an interval is shorter than its setting, given the bound. */
-const setup = async (pacing = PACING, below = (_bound: number): number => 0) => {
+const setup = async (pacing: CommitPacing = PACING, below = (_bound: number): number => 0) => {
   const clock = new HandClock()
   const backend = new SlowBackend()
   const store = await openStore(backend)
@@ -386,4 +386,15 @@ t.test('a pause holds back changes, and can end without an exchange', async (t) 
   backend.finish()
   await committed
   t.equal(committer.committed.index, 1)
+})
+
+t.test('changes are written early while other holders have the memory', async (t) => {
+  let fits = true
+  const { clock, backend, committer, apply } = await setup({ ...PACING, allowance: { fits: () => fits } })
+  apply()
+  t.equal(committer.relief(), undefined)
+  fits = false
+  t.ok(committer.overloaded(() => undefined))
+  await clock.settle()
+  t.equal(backend.waiting.length, 1)
 })

@@ -3,7 +3,7 @@
 
 import { asError } from '../../base/index.js'
 import { type AppliedPoint, type RowBuffer, type StateMachine, collectBatch } from '../../core/apply/index.js'
-import type { Backend, BackendView, Clock, Histogram, LogSnapshot, Random, Timer } from '../../env/index.js'
+import type { Allowance, Backend, BackendView, Clock, Histogram, LogSnapshot, Random, Timer } from '../../env/index.js'
 import type { Store } from '../../core/mvcc/index.js'
 
 export interface CommitPacing {
@@ -15,6 +15,8 @@ export interface CommitPacing {
   readonly bytesMax: number
   /** Bytes of changes not yet in the backend above which proposals and committed entries wait. */
   readonly unflushedBytesMax: number
+  /** Lowers `unflushedBytesMax` while memory is short. */
+  readonly allowance?: Allowance
 }
 
 /** A state of the member and the rows that hold it. */
@@ -113,7 +115,7 @@ export class BackendCommitter {
    * after a batch, and should check again. One listener at a time.
    */
   overloaded(listener: () => void): boolean {
-    if (this.unflushedBytes <= this.#options.pacing.unflushedBytesMax) return false
+    if (!this.#isOverloaded) return false
     this.#onRelief = listener
     void this.#start()
     return true
@@ -122,7 +124,12 @@ export class BackendCommitter {
   /** Returns the end of the running or the next batch while too much is unflushed. It never rejects. */
   relief(): Promise<void> | undefined {
     if (this.#closed || this.#failure !== undefined) return undefined
-    return this.unflushedBytes > this.#options.pacing.unflushedBytesMax ? this.#start() : undefined
+    return this.#isOverloaded ? this.#start() : undefined
+  }
+
+  get #isOverloaded(): boolean {
+    const { unflushedBytesMax, allowance } = this.#options.pacing
+    return this.unflushedBytes > unflushedBytesMax || allowance?.fits(0) === false
   }
 
   /** Called between two entries. Begins a postponed batch at once, or a run of large entries would starve it. */

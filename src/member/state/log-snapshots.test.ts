@@ -262,3 +262,15 @@ t.test('keeps the log shorter while the key index has the memory of a restart', 
   await clock.settle()
   t.same(log.calls, ['commit 2'])
 })
+
+t.test('keeps fewer entries while other holders have the memory', async (t) => {
+  let allowed = Infinity
+  const bounds = { entriesMax: 5000, bytesMax: 1e9, heldBytesMax: 1e9 }
+  const retention = new LogRetention({ ...bounds, allowedBytes: () => allowed, after: index(0) })
+  retention.note([1, 2, 3, 4].map((i) => ({ index: index(i), term: term(1), type: 0, data: new Uint8Array(800) })))
+  t.equal(retention.takeDue('laggards'), undefined)
+  allowed = 3000
+  t.equal(retention.takeDue('newcomer'), 1)
+  allowed = 2000
+  t.equal(retention.takeDue('laggards'), 2)
+})

@@ -4,6 +4,7 @@
 
 import { type Endpoint, type Invoker, NOT_STARTED } from '../../api/invoker/index.js'
 import {
+  type Allowance,
   ANONYMOUS,
   type ServerCall,
   type CallMetadata,
@@ -33,6 +34,7 @@ export interface ServerContext {
   readonly slices: TaskQueue
   readonly largeRequests: LargeRequests
   readonly partialBytesMax: number
+  readonly partialAllowance: Allowance | undefined
   /** Sum of the connections' `partialBytes`. */
   partialBytes: number
   openCalls: number
@@ -163,6 +165,11 @@ export abstract class BaseCall implements ServerCall, StreamReader, DeadlineOwne
     return this.#context
   }
 
+  /** Whether the request has a reservation (large-requests.ts). */
+  protected get isReserved(): boolean {
+    return false
+  }
+
   protected get server(): ServerContext {
     return this.#context.server
   }
@@ -179,8 +186,11 @@ export abstract class BaseCall implements ServerCall, StreamReader, DeadlineOwne
     context.partialBytes += addedBytes
     server.partialBytes += addedBytes
     if (addedBytes <= 0) return true
-    if (context.partialBytes <= GRPC_LIMITS.partialRequestBytes && server.partialBytes <= server.partialBytesMax)
-      return true
+    const isWithin =
+      context.partialBytes <= GRPC_LIMITS.partialRequestBytes && server.partialBytes <= server.partialBytesMax
+    // A first window arrives unasked, into a buffer of up to twice its size. A reservation has its memory already.
+    const needsMemory = sizeBytes > 2 * GRPC_LIMITS.firstWindowBytes && !this.isReserved
+    if (isWithin && (!needsMemory || server.partialAllowance?.fits(0) !== false)) return true
     this.cut('canceled', grpcText.tooManyPartial)
     return false
   }

@@ -2,13 +2,14 @@ import t from 'tap'
 import { framed } from '#support/net.js'
 import { Bench } from '#support/net/grpc.js'
 import { frame } from '#support/net/http2.js'
+import type { GrpcServerOptions } from '../grpc-server.js'
 import { GRPC_LIMITS } from './limits.js'
 
 const PIECE_BYTES = 16_000
 
 /** A server with room for two requests of 100,000 bytes, and one client. */
-function setup() {
-  const bench = new Bench({ receiveBytesMax: 1 << 20, largeRequestBytes: 200_000 })
+function setup(memory?: GrpcServerOptions['memory']) {
+  const bench = new Bench({ receiveBytesMax: 1 << 20, largeRequestBytes: 200_000, memory })
   const client = bench.connect()
   /** Sends the first piece of a request; `finish` sends the rest. */
   const begin = (sizeBytes = 100_000) => {
@@ -73,4 +74,29 @@ t.test('a client that sends beyond its first window is reset', async (t) => {
   const eager = begin()
   await eager.finish()
   t.equal(eager.exchange.end, 'reset 3')
+})
+
+t.test('without memory one request passes at a time, and only a slow sender is refused', async (t) => {
+  const none = { fits: () => false }
+  const memory = { outputBytesMax: () => Infinity, hasRoomFor: () => true, largeRequests: none, partialRequests: none }
+  const { bench, begin, credited } = setup(memory)
+  const [first, slow] = [begin(190_000), begin(190_000), begin(20_000)]
+  t.same(await credited(), [1])
+  await first.finish()
+  bench.lists[0]!.respond(Buffer.of(1))
+  t.same([await credited(), first.exchange.end], [[1, 3], 'status 0'])
+  await bench.clock.advance(2 * GRPC_LIMITS.uploadMs)
+  await slow.finish()
+  t.equal(slow.exchange.end, 'status 8')
+})
+
+t.test('a request waits for memory that other holders have', async (t) => {
+  const state = { fits: false }
+  const largeRequests = { fits: () => state.fits }
+  const { client, begin, credited } = setup({ outputBytesMax: () => Infinity, hasRoomFor: () => true, largeRequests })
+  const [first] = [begin(70_000), begin(70_000), begin(70_000)]
+  t.same(await credited(), [1])
+  state.fits = true
+  client.cancel(first.exchange)
+  t.same(await credited(), [1, 3, 5])
 })

@@ -3,7 +3,7 @@
 //
 // Rejected: pausing the socket. Small requests, pings and window updates would wait behind the large ones.
 
-import type { Clock, Timer } from '../../env/index.js'
+import type { Allowance, Clock, Timer } from '../../env/index.js'
 import { GRPC_LIMITS } from './limits.js'
 
 export interface LargeRequest {
@@ -16,6 +16,7 @@ export interface LargeRequest {
 export class LargeRequests {
   readonly #clock: Clock
   readonly #bytesMax: number
+  readonly #allowance: Allowance | undefined
   readonly #reserved = new Map<LargeRequest, { readonly sizeBytes: number; readonly sinceMs: number }>()
   /** Sizes of the waiting requests, oldest first. */
   readonly #waiting = new Map<LargeRequest, number>()
@@ -23,9 +24,18 @@ export class LargeRequests {
   /** Runs while requests wait. */
   #timer: Timer | undefined
 
-  constructor(clock: Clock, bytesMax: number) {
+  constructor(clock: Clock, bytesMax: number, allowance?: Allowance) {
     this.#clock = clock
     this.#bytesMax = bytesMax
+    this.#allowance = allowance
+  }
+
+  get reservedBytes(): number {
+    return this.#reservedBytes
+  }
+
+  has(request: LargeRequest): boolean {
+    return this.#reserved.has(request)
   }
 
   /** Reports whether `request` has its reservation; otherwise `onReserved` follows. Idempotent. */
@@ -52,7 +62,8 @@ export class LargeRequests {
   }
 
   #take(request: LargeRequest, sizeBytes: number): boolean {
-    if (this.#reservedBytes > 0 && this.#reservedBytes + sizeBytes > this.#bytesMax) return false
+    const fits = this.#reservedBytes + sizeBytes <= this.#bytesMax && this.#allowance?.fits(sizeBytes) !== false
+    if (this.#reservedBytes > 0 && !fits) return false
     this.#reserved.set(request, { sizeBytes, sinceMs: this.#clock.monotonicMs() })
     this.#reservedBytes += sizeBytes
     return true

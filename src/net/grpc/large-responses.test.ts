@@ -384,6 +384,21 @@ t.test('incomplete requests count against one limit for all connections', async 
   t.same([exchanges.map(({ end }) => end), bench.server.partialBytes], [[undefined, undefined, 'status 8'], 20_010])
 })
 
+t.test('large responses stop below their share while memory is short, and go on when it is not', async (t) => {
+  let bytesMax = PULL_BYTES
+  const memory = { outputFloorBytes: PULL_BYTES, outputBytesMax: () => bytesMax, hasRoomFor: () => true }
+  const bench = new Bench({ sendQueueBytes: 8 * PULL_BYTES, memory })
+  const stalled = list(bench, bench.connect(1), MIB)
+  await bench.clock.settle()
+  const { exchange } = list(bench, bench.connect(), MIB)
+  await bench.clock.settle()
+  t.same([pulledOf([stalled]), exchange.end], [PULL_BYTES, undefined])
+  bytesMax = Infinity
+  await bench.clock.advance(HTTP2_LIMITS.checkPeriodMs)
+  await bench.clock.settle()
+  t.same([exchange.end, stalled.exchange.end], ['status 0', undefined])
+})
+
 t.test('large responses of all connections stop at one limit, and clients that read nothing give way', async (t) => {
   const memory = { outputBytesMax: () => 4 * PULL_BYTES, hasRoomFor: () => true }
   const bench = new Bench({ sendQueueBytes: PULL_BYTES, memory })

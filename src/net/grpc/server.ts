@@ -29,7 +29,11 @@ class OwnGrpcServer implements GrpcServer {
     this.#options = options
     this.#batcher = new IoBatcher(
       options.clock,
-      new OutputTotal(options.sendQueueBytes, () => options.memory?.outputBytesMax() ?? Infinity),
+      new OutputTotal(
+        options.sendQueueBytes,
+        () => options.memory?.outputBytesMax() ?? Infinity,
+        options.memory?.outputFloorBytes,
+      ),
     )
     this.#http = options.http === undefined ? undefined : new HttpBridge(options.http)
     this.#context = {
@@ -38,8 +42,13 @@ class OwnGrpcServer implements GrpcServer {
       receiveBytesMax: options.receiveBytesMax,
       deadlines: new Deadlines(options.clock),
       slices: this.#batcher.slices,
-      largeRequests: new LargeRequests(options.clock, options.largeRequestBytes ?? Number.POSITIVE_INFINITY),
+      largeRequests: new LargeRequests(
+        options.clock,
+        options.largeRequestBytes ?? Number.POSITIVE_INFINITY,
+        options.memory?.largeRequests,
+      ),
       partialBytesMax: options.partialRequestBytes ?? Number.POSITIVE_INFINITY,
+      partialAllowance: options.memory?.partialRequests,
       partialBytes: 0,
       openCalls: 0,
       openStreams: 0,
@@ -60,6 +69,14 @@ class OwnGrpcServer implements GrpcServer {
 
   get partialBytes(): number {
     return this.#context.partialBytes
+  }
+
+  get reservedBytes(): number {
+    return this.#context.largeRequests.reservedBytes
+  }
+
+  get outputBytes(): number {
+    return this.#batcher.output.bytes
   }
 
   get queuedBytes(): number {
@@ -133,6 +150,7 @@ class OwnGrpcServer implements GrpcServer {
 
   #checkAll(): void {
     const nowMs = this.#options.clock.monotonicMs()
+    this.#batcher.output.callWaiting()
     const isShort = this.#batcher.output.isShort
     for (const connection of [...this.#connections]) connection.check(nowMs, isShort)
   }

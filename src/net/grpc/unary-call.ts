@@ -111,6 +111,10 @@ export class UnaryRpc extends BaseCall implements InvokedUnary, LargeRequest {
     this.#invoke(this.#flag, bytes, 0, bytes.length)
   }
 
+  protected override get isReserved(): boolean {
+    return this.server.largeRequests.has(this)
+  }
+
   protected override reportEnd(status: Status): void {
     if (this.connection.waiting.size > 0) this.connection.waiting.delete(this)
     this.#release()

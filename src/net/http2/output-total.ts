@@ -14,17 +14,27 @@ export class OutputTotal {
   /** Bytes of all other responses. */
   #heldBytes = 0
   readonly #shareBytes: number
+  readonly #floorBytes: number
   readonly #bytesMax: () => number
   readonly #waiting = new Set<Waiter>()
 
-  /** `bytesMax` never returns less than `shareBytes`. */
-  constructor(shareBytes = Number.POSITIVE_INFINITY, bytesMax = (): number => Number.POSITIVE_INFINITY) {
+  /** `bytesMax` never returns less than `floorBytes`, and is not called below that. */
+  constructor(
+    shareBytes = Number.POSITIVE_INFINITY,
+    bytesMax = (): number => Number.POSITIVE_INFINITY,
+    floorBytes = shareBytes,
+  ) {
+    this.#floorBytes = floorBytes
     this.#shareBytes = shareBytes
     this.#bytesMax = bytesMax
   }
 
+  get bytes(): number {
+    return this.#pulledBytes + this.#heldBytes
+  }
+
   get isShareUsed(): boolean {
-    return this.#pulledBytes >= this.#shareBytes
+    return this.#pulledBytes >= this.#shareBytes || this.stopsPulls
   }
 
   get stopsPulls(): boolean {
@@ -32,14 +42,19 @@ export class OutputTotal {
   }
 
   get isShort(): boolean {
-    return this.#reaches(this.#pulledBytes + this.#heldBytes)
+    return this.#reaches(this.bytes)
   }
 
   /** Both arguments are changes, and may be negative. */
   add(pulledBytes: number, heldBytes: number): void {
     this.#pulledBytes += pulledBytes
     this.#heldBytes += heldBytes
-    if (pulledBytes >= 0 || this.#waiting.size === 0 || this.stopsPulls) return
+    if (pulledBytes < 0) this.callWaiting()
+  }
+
+  /** Ends the waits if there is memory. Also called now and then, since other holders may have released some. */
+  callWaiting(): void {
+    if (this.#waiting.size === 0 || this.stopsPulls) return
     for (const waiter of this.#waiting) waiter.onQueued()
     this.#waiting.clear()
   }
@@ -54,6 +69,6 @@ export class OutputTotal {
   }
 
   #reaches(sizeBytes: number): boolean {
-    return sizeBytes >= this.#shareBytes && sizeBytes >= this.#bytesMax()
+    return sizeBytes >= this.#floorBytes && sizeBytes >= this.#bytesMax()
   }
 }

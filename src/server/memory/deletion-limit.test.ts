@@ -17,10 +17,15 @@ t.test('a range whose tombstones do not fit into memory is refused, with a numbe
   for (let i = 0; i < 2000; i++) txn.put(key(nameOf(i)), value(''), NO_LEASE)
   txn.end()
   // A tombstone of these keys has 30 bytes, and takes 45 on its way to the disk.
-  const memory = { deletionBytesMax: 2000 * 45 }
+  const claims: number[] = []
+  const memory = { deletionBytesMax: 2000 * 45, freeBytes: 2000 * 45, claimForDeletion: (n: number) => claims.push(n) }
   const limit = new DeletionLimit({ store, memory, disk: undefined })
   const check = (request: Partial<pb.InternalRaftRequest>) => limit.check(make(pb.InternalRaftRequest, request))
   t.equal(check({ deleteRange: upTo(2000) }), undefined, 'nothing is counted while all keys fit')
+
+  memory.freeBytes = 0
+  t.equal(finish(check({ deleteRange: upTo(2000) })!), undefined, 'memory that others have borrowed refuses nothing')
+  t.same(claims, [2000 * 45])
 
   memory.deletionBytesMax = 1000 * 45
   t.equal(finish(check({ deleteRange: upTo(1000) })!), undefined)
@@ -31,6 +36,8 @@ t.test('a range whose tombstones do not fit into memory is refused, with a numbe
   })
   const half = make(pb.RequestOp, { requestDeleteRange: upTo(600) })
   t.match(finish(check({ txn: make(pb.TxnRequest, { success: [half, half] }) })!), { code: Code.resourceExhausted })
+  const nested = make(pb.RequestOp, { requestTxn: make(pb.TxnRequest, { failure: [half, half] }) })
+  t.match(finish(check({ txn: make(pb.TxnRequest, { success: [nested] }) })!), { code: Code.resourceExhausted })
   t.equal(check({ deleteRange: make(pb.DeleteRangeRequest, { key: bytes(nameOf(1)) }) }), undefined)
   memory.deletionBytesMax = 0
   t.equal(finish(check({ deleteRange: upTo(100) })!), undefined, 'some keys may always go')

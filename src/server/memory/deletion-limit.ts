@@ -2,7 +2,7 @@
 // replay. The refusal names a number of keys that do fit. Usually all keys fit, and then nothing is checked.
 //
 // Memory holds the tombstones of one request until the next commit. It is too small for all of them only beside an
-// index that is nearly full.
+// index that is nearly full. A request whose tombstones may need more than is free claims their memory.
 //
 // On the disk, a complete reserve holds the tombstones of all keys. It is incomplete on a disk that filled under a
 // release without that part, or that another program filled before the reserve was written.
@@ -11,6 +11,7 @@ import { keyOf } from '../../base/index.js'
 import { type Steps, type Store, rangeEnd } from '../../core/mvcc/index.js'
 import { Code, type DiskSizes, type Status, roomFor } from '../../env/index.js'
 import { type etcdserverpb, operationsOf } from '../../proto/index.js'
+import type { MemoryBudget } from './memory-budget.js'
 
 /** Keys that one request may always delete, so that an operator can make room. */
 const DELETABLE_MIN = 100
@@ -19,7 +20,7 @@ const MEMORY_GROWTH = 1.5
 
 export interface DeletionLimitOptions {
   readonly store: Pick<Store, 'tombstoneBytes' | 'tombstoneSteps' | 'pendingBytes' | 'writingBytes'>
-  readonly memory: { readonly deletionBytesMax: number }
+  readonly memory: Pick<MemoryBudget, 'deletionBytesMax' | 'freeBytes' | 'claimForDeletion'>
   readonly disk: { readonly data: DiskSizes & { readonly path: string }; readonly tombstoneGrowth: number } | undefined
 }
 
@@ -33,11 +34,15 @@ export class DeletionLimit {
   /** Returns the check of a client's request, as `Guard.check` does. */
   check({ deleteRange, txn }: etcdserverpb.InternalRaftRequest): Steps<Status | undefined> | undefined {
     if (deleteRange === undefined && txn === undefined) return undefined
-    if (this.#options.store.tombstoneBytes <= Math.min(this.#memoryRowBytes, this.#diskRowBytes)) return undefined
+    // Most transactions end here, without a look at the ledger.
+    if (deleteRange?.rangeEnd.length === 0 || (txn !== undefined && !deletesRange(txn))) return undefined
+    const { store, memory } = this.#options
+    const freeRowBytes = memory.freeBytes / MEMORY_GROWTH
+    if (store.tombstoneBytes <= Math.min(freeRowBytes, this.#memoryRowBytes, this.#diskRowBytes)) return undefined
     const ranges = [deleteRange, ...operationsOf(txn).map((op) => op.requestDeleteRange)]
       .filter((range) => range !== undefined)
       .filter((range) => range.rangeEnd.length > 0)
-    return ranges.length === 0 ? undefined : this.#checkSteps(ranges)
+    return this.#checkSteps(ranges)
   }
 
   /** Size of the rows that fit into memory. */
@@ -52,7 +57,7 @@ export class DeletionLimit {
   }
 
   *#checkSteps(ranges: readonly etcdserverpb.DeleteRangeRequest[]): Steps<Status | undefined> {
-    const { store, disk } = this.#options
+    const { store, memory, disk } = this.#options
     const onDisk = Math.max(0, this.#diskRowBytes - store.pendingBytes - store.writingBytes)
     const roomBytes = Math.min(onDisk, this.#memoryRowBytes)
     const keys = { all: 0, fitting: 0, advised: 0 }
@@ -66,7 +71,10 @@ export class DeletionLimit {
         if (bytes <= roomBytes / 2) keys.advised++
       })
     }
-    if (keys.all <= Math.max(keys.fitting, DELETABLE_MIN)) return undefined
+    if (keys.all <= Math.max(keys.fitting, DELETABLE_MIN)) {
+      memory.claimForDeletion(bytes * MEMORY_GROWTH)
+      return undefined
+    }
     const what = `to delete ${keys.all} keys at once`
     const remedy = `delete at most ${Math.max(keys.advised, DELETABLE_MIN)} keys`
     const message =
@@ -76,3 +84,9 @@ export class DeletionLimit {
     return { code: Code.resourceExhausted, message: `etcdserver: ${message}` }
   }
 }
+
+const deletesRange = ({ success, failure }: etcdserverpb.TxnRequest): boolean =>
+  success.some(isRangeDeletion) || failure.some(isRangeDeletion)
+
+const isRangeDeletion = ({ requestDeleteRange, requestTxn }: etcdserverpb.RequestOp): boolean =>
+  (requestDeleteRange?.rangeEnd.length ?? 0) > 0 || (requestTxn !== undefined && deletesRange(requestTxn))

@@ -1,8 +1,8 @@
 import t from 'tap'
 import type { ProcessMemory } from '../../env/index.js'
 import { MetricsRegistry } from '../../telemetry/metrics/index.js'
-import { LentMemory } from './client-memory.js'
 import { type BudgetConfig, MemoryBudget } from './memory-budget.js'
+import { seededRandom, seedsToRun } from '#support/base.js'
 
 const MIB = 2 ** 20
 const budgetOf = (config: Partial<BudgetConfig>, process: Partial<ProcessMemory> = {}): MemoryBudget =>
@@ -71,31 +71,201 @@ void t.test('the key index borrows the share of snapshots, which shrinks by as m
   t.same(unlent, [snapshots, snapshots - MIB, 0])
 })
 
-void t.test('clients borrow what the index leaves, and connections are refused last', async (t) => {
-  const budget = budgetOf({ memoryLimitBytes: 256 * MIB })
-  const used = { key_index: 0, watchers: 30 * MIB }
-  budget.meter('key_index', () => used.key_index)
-  budget.meter('watchers', () => used.watchers)
-  const lent = new LentMemory(budget)
-  const room = (): boolean[] => (['watcher', 'stream', 'connection'] as const).map((kind) => lent.hasRoomFor(kind))
-  t.same(room(), [true, true, true])
-  t.ok(lent.outputBytesMax() > 30 * MIB)
-  used.key_index = 200 * MIB
-  t.same(room(), [false, false, false])
-  t.ok(lent.outputBytesMax() < 20 * MIB)
-  used.watchers = 20 * MIB
-  t.same(room(), [false, false, true])
+const QUEUES = ['partial_requests', 'proposals', 'unflushed', 'large_reads', 'snapshots'] as const
+const OUTPUTS = ['raft_log', 'watch_backlogs', 'send_queues'] as const
+const HOLDERS = [...QUEUES, ...OUTPUTS, 'key_index', 'watchers', 'connections'] as const
+type Name = (typeof HOLDERS)[number]
+
+/** Holders that ask for memory in the way of the real ones. */
+class Holders {
+  readonly budget: MemoryBudget
+  readonly used = Object.fromEntries(HOLDERS.map((name) => [name, 0])) as Record<Name, number>
+  #cachePart = 1
+
+  constructor(limitBytes: number, config: Partial<BudgetConfig> = {}) {
+    const budget = (this.budget = budgetOf({ memoryLimitBytes: limitBytes, ...config }))
+    for (const name of HOLDERS) budget.meter(name, () => this.used[name])
+    budget.onCachePart(() => (this.#cachePart = budget.cachePart))
+  }
+
+  /** All memory with full caches. Below 512 MiB, V8's young generation is smaller than the 16 MiB of `runtime`. */
+  get totalBytes(): number {
+    const { shares, garbageBytes } = this.budget
+    const runtime = shares.runtime - 16 * MIB + Math.min(16 * MIB, garbageBytes / 2)
+    const caches = (shares.row_cache + shares.row_slots + shares.page_lists) * this.#cachePart
+    return HOLDERS.reduce((bytes, name) => bytes + this.used[name], runtime + shares.leveldb + shares.audit + caches)
+  }
+
+  take(name: Name, sizeBytes: number): boolean {
+    const { budget } = this
+    if (!this.#mayTake(name, sizeBytes)) return false
+    this.used[name] += sizeBytes
+    // These learn a size afterwards, and look again before they take more.
+    if (OUTPUTS.some((each) => each === name)) void budget.accounts[name as (typeof OUTPUTS)[number]].bytesMax
+    if (name === 'key_index') budget.balance()
+    return true
+  }
+
+  fill(name: Name, stepBytes = STEP_BYTES): number {
+    while (this.take(name, stepBytes));
+    return this.used[name]
+  }
+
+  #mayTake(name: Name, sizeBytes: number): boolean {
+    const { budget, used } = this
+    switch (name) {
+      case 'watchers':
+        return budget.hasRoomFor('watcher')
+      case 'connections':
+        return budget.hasRoomFor('connection')
+      case 'key_index':
+        return used.key_index + sizeBytes <= budget.indexLimit.bytes
+      case 'raft_log':
+      case 'watch_backlogs':
+      case 'send_queues':
+        return used[name] + sizeBytes <= budget.accounts[name].bytesMax
+      default:
+        return budget.accounts[name].fits(sizeBytes)
+    }
+  }
+}
+
+/** Size of a connection. */
+const STEP_BYTES = 32 * 1024
+const LIMITS = [192, 224, 256, 320, 384, 512, 1024, 2048, 4096].map((mib) => mib * MIB)
+
+void t.test('what all holders have at once never exceeds the limit', async (t) => {
+  for (const seed of seedsToRun(40)) {
+    const random = seededRandom(seed)
+    const limitBytes = Math.floor(192 * MIB * (4096 / 192) ** random.fraction())
+    const holders = new Holders(limitBytes, { audit: random.chance(20) ? { bufferBytes: 16 * MIB } : undefined })
+    let peakBytes = 0
+    for (let round = 0; round < 60; round++) {
+      const name = random.pick(HOLDERS)
+      if (random.chance(20)) holders.used[name] = Math.floor(holders.used[name] * random.fraction())
+      if (random.chance(30)) holders.budget.balance()
+      if (random.chance(5)) holders.budget.claimForDeletion(random.below(Math.floor(limitBytes / 4)))
+      const isClient = name === 'watchers' || name === 'connections'
+      for (let steps = random.below(isClient ? 8000 : 400); steps > 0; steps--) {
+        if (!holders.take(name, isClient ? STEP_BYTES : 1 + random.below(Math.floor(limitBytes / 256)))) break
+        // The index is measured, not asked: it stops a number of checks after its memory has run out.
+        if (name === 'key_index' && holders.budget.freeBytes < 0) {
+          holders.used.key_index += holders.budget.freeBytes
+          break
+        }
+        peakBytes = Math.max(peakBytes, holders.totalBytes)
+      }
+    }
+    t.ok(peakBytes <= limitBytes + 1, `seed ${seed}: ${Math.round(peakBytes)} of ${limitBytes}`)
+    t.ok(peakBytes > 0.85 * limitBytes, 'and the limit is used')
+  }
+})
+
+void t.test('a full index, its clients and full buffers fit together', async (t) => {
+  for (const limitBytes of LIMITS) {
+    const holders = new Holders(limitBytes)
+    holders.fill('key_index', limitBytes / 1024)
+    for (const name of ['watchers', 'connections', ...QUEUES, ...OUTPUTS] as const) holders.fill(name)
+    t.ok(holders.totalBytes <= limitBytes + 1, `${holders.totalBytes / limitBytes} of ${limitBytes / MIB} MiB`)
+    t.ok(holders.used.partial_requests >= 2 * MIB && holders.used.proposals >= 1.5 * MIB, 'the largest request passes')
+  }
+})
+
+/** Capacities of 0.3.0 in bytes, by its formulas. */
+function released({ shares, limitBytes }: MemoryBudget, indexBytes: number) {
+  const { key_index: own, snapshots, runtime, audit } = shares
+  const bufferBytes = Object.values(shares).reduce((a, b) => a + b) - own - snapshots - runtime - audit
+  const lentBytes = Math.max(own + snapshots - indexBytes, limitBytes / 8)
+  return {
+    index: own + snapshots + Math.floor(Math.min(bufferBytes, limitBytes - runtime - own - snapshots) / 2),
+    clients: (lentBytes * 2) / 3,
+    output: shares.send_queues + shares.watch_backlogs + lentBytes / 3,
+    partial: shares.partial_requests + Math.floor(snapshots / 2),
+    deletion: Math.max(shares.unflushed, limitBytes - runtime - indexBytes),
+  }
+}
+
+void t.test('keys, clients, requests and deletions have the capacity of 0.3.0', async (t) => {
+  const keys = [256, 512, 1024].map((mib) => Math.round(new Holders(mib * MIB).budget.indexLimit.bytes / MIB))
+  t.same(keys, [119, 317, 713])
+  const configs = [
+    {},
+    { maxRequestBytes: 10 * MIB },
+    { maxRequestBytes: 100 * MIB },
+    { audit: { bufferBytes: 2 ** 27 } },
+  ]
+  const differences: string[] = []
+  for (const limitBytes of LIMITS) {
+    for (const [i, config] of configs.entries()) {
+      for (const fullness of [0, 0.5, 1]) {
+        const { budget, used } = new Holders(limitBytes, config)
+        used.key_index = Math.floor(released(budget, 0).index * fullness)
+        const was = released(budget, used.key_index)
+        const same = (what: string, now: number | boolean, before: number | boolean): void => {
+          if (Math.abs(Number(now) - Number(before)) < 1) return
+          differences.push(
+            `${what} of ${limitBytes / MIB} MiB, flags ${i}, index at ${fullness}: ${now}, not ${before}`,
+          )
+        }
+        for (let balances = 0; balances < 20; balances++) budget.balance()
+        same('index', budget.indexLimit.bytes, was.index)
+        same('deletion', budget.deletionBytesMax, was.deletion)
+        if (i === 0 && fullness < 1) {
+          same('requests', budget.accounts.partial_requests.bytesMax, was.partial)
+          same('output', budget.accounts.send_queues.bytesMax, was.output)
+        }
+        for (const [kind, part] of Object.entries({ watcher: 0.85, stream: 0.9, connection: 1 })) {
+          for (const offset of [-1, 1]) {
+            used.watchers = was.clients * part + offset
+            same(kind, budget.hasRoomFor(kind as 'watcher'), offset < 0)
+          }
+        }
+      }
+    }
+  }
+  t.same(differences, [])
+})
+
+void t.test('the index keeps its limit while loans return, and stops only if they do not', async (t) => {
+  const holders = new Holders(256 * MIB)
+  const { budget, used } = holders
+  budget.balance()
+  for (const name of [...OUTPUTS, ...QUEUES]) holders.fill(name)
+  t.ok(budget.freeBytes >= 16 * MIB, 'borrowers leave what the index has claimed')
+  holders.fill('key_index')
+  t.ok(used.key_index < budget.indexMax.bytes / 2 && budget.freeBytes > -12 * STEP_BYTES)
+  t.notOk(holders.take('send_queues', 1))
+  for (const name of [...OUTPUTS, ...QUEUES]) used[name] = 0
+  budget.balance()
+  t.ok(holders.fill('key_index') > budget.indexMax.bytes - STEP_BYTES)
+})
+
+void t.test('work that can wait leaves memory to requests and connections', async (t) => {
+  const holders = new Holders(256 * MIB)
+  holders.fill('key_index', MIB)
+  for (const name of [...OUTPUTS, 'large_reads', 'proposals', 'unflushed'] as const) holders.fill(name)
+  t.ok(holders.fill('partial_requests') >= 8 * MIB)
+  t.ok(holders.fill('connections') >= 4 * MIB)
 })
 
 void t.test('neither the index nor a deletion gets what clients have borrowed', async (t) => {
-  const budget = budgetOf({ memoryLimitBytes: 256 * MIB })
-  const used = { key_index: 0, watchers: 20 * MIB }
-  budget.meter('key_index', () => used.key_index)
-  budget.meter('watchers', () => used.watchers)
-  const lent = new LentMemory(budget)
-  t.same(lent.indexMax, budget.indexMax, 'their least part is not borrowed')
+  const { budget, used } = new Holders(256 * MIB)
+  used.watchers = 20 * MIB
+  t.same(budget.indexLimit, budget.indexMax, 'their least part is not borrowed')
   used.watchers = 50 * MIB
-  t.ok(lent.indexMax.bytes < budget.indexMax.bytes - 28 * MIB)
+  t.ok(budget.indexLimit.bytes < budget.indexMax.bytes - 28 * MIB)
   used.key_index = 80 * MIB
   t.equal(budget.deletionBytesMax, 14 * MIB)
+})
+
+void t.test('a deletion takes the memory of caches and queues, and all is released in the end', async (t) => {
+  const { budget, used } = new Holders(256 * MIB)
+  Object.assign(used, { key_index: 100 * MIB, raft_log: MIB, proposals: 5 })
+  budget.claimForDeletion(budget.deletionBytesMax)
+  t.ok(budget.cachePart <= 1 / 16)
+  t.notOk(budget.accounts.large_reads.fits(2 * MIB))
+  t.same(Object.fromEntries(budget.unreleased()), { proposals: 5, deletions: 44 * MIB })
+  used.proposals = 0
+  for (let i = 0; i < 5; i++) budget.balance()
+  t.same([budget.unreleased().size, budget.cachePart], [0, 1])
 })

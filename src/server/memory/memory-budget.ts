@@ -1,26 +1,52 @@
-// Divides a member's memory limit into shares, and reports their use.
+// Divides a member's memory limit into shares, opens an account in the ledger for each holder, and reports their use.
 //
-// Node.js and its garbage come first. Each holder gets a percentage of the rest, up to the size beyond which it gains
-// nothing. The key index takes what the others leave. It also borrows what is idle: the share of snapshots, and half of
-// the shares of buffers, which are rarely full at once.
-//
-// Rejected: one pool that all holders draw from. A burst of one kind would starve the others, and no operator could
-// calculate how many keys fit.
+// Node.js and its garbage come first. Each buffer's share is a percentage of the rest, up to the size beyond which it
+// gains nothing. The key index and snapshots share what the buffers leave. Shares size the holders: floors and ceilings
+// follow from them. The ceilings overlap, since few holders are full at once; the ledger decides who gets the overlap.
 
 import { MEMORY_BYTES_MIN, type ServerConfig } from '../config/index.js'
 import type { IndexSize } from '../../core/mvcc/index.js'
 import type { ProcessMemory } from '../../env/index.js'
 import type { MetricsRegistry } from '../../telemetry/metrics/index.js'
+import { type Account, Ledger, Rank } from './ledger.js'
 
 const MIB = 1024 * 1024
+/** Bytes that etcd adds to max-request-bytes, for the gRPC receive limit and for splitting watch responses. */
+export const GRPC_OVERHEAD_BYTES = 512 * 1024
 /** Node.js, compiled code, V8's young generation, and dead buffers between two collections. */
 export const NODE_BYTES = 96 * MIB
+/** Part of `NODE_BYTES` for the young generation. A small limit bounds that to half of the garbage. */
+const YOUNG_BYTES = 16 * MIB
 /** Part of the buffers' shares that the key index may borrow. */
 const LENT_PART = 1 / 2
 /** Part of the limit for garbage in V8's old generation. */
 const GARBAGE_PART = 1 / 16
 /** Part of V8's heap limit for key indexes: the program and garbage need the rest. */
 const INDEX_HEAP_PART = 2 / 3
+
+/** Part of the limit that clients may borrow however large the index is. */
+const CLIENTS_PART_MIN = 1 / 8
+/** Most of that part that the floors leave free: more than the largest number of watchers takes. */
+const CLIENTS_KEPT_BYTES_MAX = 512 * MIB
+/** Floors shrink to this part of their size at most, to fit beside a full index and its clients. */
+const FLOOR_PART_MIN = 1 / 4
+/** Part of the clients' memory for responses that wait. Watchers, streams and connections get the rest. */
+const OUTPUT_PART = 1 / 3
+/**
+ * For each kind, the part of the clients' ceiling from which it is refused, and the memory that it leaves free.
+ * Watchers are refused first and connections last, so that an operator can still connect.
+ */
+const CLIENT_KINDS = {
+  watcher: { part: 0.85, spareBytes: MIB },
+  stream: { part: 0.9, spareBytes: MIB / 2 },
+  connection: { part: 1, spareBytes: 32 * 1024 },
+} as const
+/** Parts of the limit that are claimed ahead of their use, so that lower ranks have time to drain. */
+const AHEAD_PARTS = { key_index: 1 / 16, partial_requests: 1 / 32, clients: 1 / 64 } as const
+/** Calls of `balance` for which a deletion keeps its claim. By then its tombstones count as `unflushed`. */
+const DELETION_BALANCES = 5
+/** Calls of `balance` for which the index grows without memory, before loans that do not return lower its limit. */
+const SHORT_BALANCES = 10
 
 /** For each buffer its percentage of the memory that Node.js leaves, and its largest size in MiB. */
 const BUFFERS = {
@@ -41,10 +67,29 @@ const BUFFERS = {
 /** Buffers that hold two requests of the largest size under any limit. */
 const OF_REQUESTS: readonly Holder[] = ['unflushed', 'proposals', 'partial_requests']
 
+/** Holders that are empty when no client is connected and every write is in the store. */
+const TRANSIENT = [
+  'unflushed',
+  'proposals',
+  'large_reads',
+  'watch_backlogs',
+  'send_queues',
+  'partial_requests',
+  'watchers',
+  'connections',
+] as const
+
 export type Holder = keyof typeof BUFFERS | 'audit' | 'key_index' | 'snapshots' | 'runtime'
 export type Shares = Readonly<Record<Holder, number>>
-/** Holders without a share: they borrow what the key index leaves (client-memory.ts). */
+/** Holders without a share: they borrow what the key index leaves, in the account `clients`. */
 export type Borrower = 'watchers' | 'connections'
+type Cache = 'row_cache' | 'row_slots' | 'page_lists'
+type AccountName = Exclude<Holder, Cache | 'leveldb' | 'audit' | 'runtime'> | 'clients' | 'deletions'
+
+interface Meter {
+  readonly usedBytes: () => number
+  readonly chargedBytes: () => number
+}
 
 export type BudgetConfig = Pick<ServerConfig, 'memoryLimitBytes' | 'maxRequestBytes'> & {
   readonly audit: { readonly bufferBytes: number } | undefined
@@ -54,14 +99,19 @@ export class MemoryBudget {
   readonly limitBytes: number
   readonly source: 'flag' | ProcessMemory['source']
   readonly shares: Shares
-  /** Limit of the key index: its share, and what it borrows. */
+  /** Ceiling of the key index while clients borrow little: its share, and what it borrows. */
   readonly indexMax: IndexSize
   /** Limit of the member's key index together with that of an arriving snapshot. */
   readonly twoIndexesMax: IndexSize
   /** Growth of V8's heap between two full collections, at most. */
   readonly garbageBytes: number
   readonly process: ProcessMemory
-  readonly #meters: (readonly [Holder | Borrower, () => number])[] = []
+  readonly accounts: Readonly<Record<AccountName, Account>>
+  readonly #ledger: Ledger
+  readonly #meters = new Map<Holder | Borrower, Meter[]>()
+  #resizeCaches: (() => void) | undefined
+  #deletionBalances = 0
+  #shortBalances = 0
 
   constructor(config: BudgetConfig, process: ProcessMemory) {
     this.limitBytes = config.memoryLimitBytes ?? Math.floor(process.availableBytes * process.share)
@@ -77,19 +127,73 @@ export class MemoryBudget {
     const idleBytes = Math.min(bufferBytes, limitBytes - this.shares.runtime - this.twoIndexesMax.bytes)
     this.indexMax = { bytes: this.twoIndexesMax.bytes + Math.floor(idleBytes * LENT_PART), heapBytes }
     this.process = process
+    const { runtime, leveldb, audit } = this.shares
+    const fixedBytes = runtime - Math.max(0, YOUNG_BYTES - this.garbageBytes / 2) + leveldb + audit
+    const clientBytes = Math.min(limitBytes * CLIENTS_PART_MIN * (1 - OUTPUT_PART), CLIENTS_KEPT_BYTES_MAX)
+    const plannedBytes = this.indexMax.bytes + Math.ceil(clientBytes) + CLIENT_KINDS.connection.spareBytes
+    const floors = floorsOf(this.shares, config.maxRequestBytes, limitBytes - fixedBytes - plannedBytes)
+    // Flags that size a buffer win here too: they do not take keys or clients away.
+    this.#ledger = new Ledger(Math.max(limitBytes - fixedBytes, plannedBytes + sum(Object.values(floors))), {
+      floorBytes: floors.caches,
+      ceilingBytes: () => cacheBytesOf(this.shares),
+      resize: () => this.#resizeCaches?.(),
+    })
+    this.accounts = this.#openAccounts(floors)
   }
 
-  /**
-   * Limit of incomplete requests. They are refused at it, not delayed, and are short-lived: so that a burst of large
-   * writes passes, they may borrow from the share of snapshots.
-   */
-  get partialRequestBytes(): number {
-    return this.shares.partial_requests + Math.floor(this.shares.snapshots / 2)
+  #openAccounts(floors: Floors): Record<AccountName, Account> {
+    const { shares } = this
+    const open = (rank: Rank, floorBytes: number, ceilingBytes: () => number, ...holders: (Holder | Borrower)[]) => {
+      const meters = holders.map((holder) => this.#metersOf(holder))
+      const heldBytes = (): number => {
+        let sizeBytes = 0
+        for (const each of meters) sizeBytes += chargeOf(each)
+        return sizeBytes
+      }
+      return this.#ledger.open({ rank, floorBytes, ceilingBytes, heldBytes })
+    }
+    const queue = (holder: Holder & keyof Floors, ceilingBytes = (): number => shares[holder]): Account =>
+      open(Rank.waits, floors[holder], ceilingBytes, holder)
+    const output = (): number => shares.send_queues + shares.watch_backlogs + this.#clientBytes * OUTPUT_PART
+    // Incomplete requests are refused at their ceiling, not delayed: so that a burst passes, it is above their share.
+    const partial = (): number => shares.partial_requests + Math.floor(shares.snapshots / 2)
+    const index = (): number => this.indexMax.bytes - this.#borrowedBytes
+    return {
+      key_index: open(Rank.stays, 0, index, 'key_index'),
+      clients: open(Rank.stays, MIB, () => this.#clientBytes * (1 - OUTPUT_PART), 'watchers', 'connections'),
+      deletions: open(Rank.refuses, 0, () => this.deletionBytesMax),
+      snapshots: open(Rank.refuses, 0, () => this.twoIndexesMax.bytes, 'snapshots'),
+      partial_requests: open(Rank.refuses, floors.partial_requests, partial, 'partial_requests'),
+      proposals: queue('proposals'),
+      unflushed: queue('unflushed'),
+      raft_log: queue('raft_log', () => shares.raft_log + this.unlentSnapshotBytes),
+      peer_queues: open(Rank.waits, 0, () => shares.peer_queues, 'peer_queues'),
+      large_reads: queue('large_reads'),
+      watch_backlogs: queue('watch_backlogs', output),
+      send_queues: queue('send_queues', output),
+    }
   }
 
-  /** Memory for the tombstones of one request: all that the index and the clients leave. */
+  /** Part of their shares that the caches may use now. */
+  get cachePart(): number {
+    return Math.min(1, this.#ledger.cacheBytes / cacheBytesOf(this.shares))
+  }
+
+  /** Memory that is neither held nor a floor, with full caches. */
+  get freeBytes(): number {
+    return this.#ledger.freeBytes
+  }
+
+  /** Limit of the key index now. */
+  get indexLimit(): IndexSize {
+    const { ceilingBytes, heldBytes } = this.accounts.key_index.terms
+    const bytes = Math.min(ceilingBytes(), this.#shortBalances > SHORT_BALANCES ? heldBytes() : Infinity)
+    return { bytes, heapBytes: this.indexMax.heapBytes }
+  }
+
+  /** Most memory for the tombstones of one request: all that the index and the clients leave. */
   get deletionBytesMax(): number {
-    const heldBytes = this.heldBy('key_index') + this.heldBy('watchers') + this.heldBy('connections')
+    const heldBytes = this.heldBy('key_index') + this.accounts.clients.terms.heldBytes()
     return Math.max(this.shares.unflushed, this.limitBytes - this.shares.runtime - heldBytes)
   }
 
@@ -99,22 +203,69 @@ export class MemoryBudget {
     return Math.max(0, Math.min(this.shares.snapshots, this.twoIndexesMax.bytes - indexBytes))
   }
 
-  /** Counts the result of `heldBytes` for `holder`, in addition to its other meters. */
-  meter(holder: Exclude<Holder, 'runtime'> | Borrower, heldBytes: () => number): void {
-    this.#meters.push([holder, heldBytes])
+  /** Reports whether there is memory for another watcher, streaming call or connection. */
+  hasRoomFor(kind: keyof typeof CLIENT_KINDS): boolean {
+    const { clients } = this.accounts
+    const { part, spareBytes } = CLIENT_KINDS[kind]
+    const usedBytes = clients.terms.heldBytes()
+    return (
+      usedBytes < clients.terms.ceilingBytes() * part &&
+      usedBytes + spareBytes <= this.#ledger.roomFor(clients, usedBytes + spareBytes)
+    )
+  }
+
+  /** Makes room for the tombstones of a request. It frees memory, so it neither waits nor is refused. */
+  claimForDeletion(sizeBytes: number): void {
+    const { deletions } = this.accounts
+    deletions.claim(Math.max(deletions.claimedBytes, sizeBytes))
+    this.#deletionBalances = DELETION_BALANCES
+    this.#ledger.balance()
+  }
+
+  /** Renews the claims, and resizes the caches. Called before each check of the key index. */
+  balance(): void {
+    const { accounts } = this
+    for (const name of ['key_index', 'partial_requests', 'clients'] as const)
+      accounts[name].claim(accounts[name].terms.heldBytes() + this.limitBytes * AHEAD_PARTS[name])
+    if (this.#deletionBalances > 0 && --this.#deletionBalances === 0) accounts.deletions.release()
+    this.#ledger.balance()
+    this.#shortBalances = this.freeBytes < 0 ? this.#shortBalances + 1 : 0
+  }
+
+  /** Sets the function that applies a new `cachePart`. */
+  onCachePart(resize: () => void): void {
+    this.#resizeCaches = resize
+  }
+
+  /**
+   * Counts the result of `usedBytes` for `holder`, in addition to its other meters. The ledger reads `chargedBytes`,
+   * often.
+   */
+  meter(holder: Exclude<Holder, 'runtime'> | Borrower, usedBytes: () => number, chargedBytes = usedBytes): void {
+    this.#metersOf(holder).push({ usedBytes, chargedBytes })
   }
 
   heldBy(holder: Holder | Borrower): number {
     let sizeBytes = 0
-    for (const [each, read] of this.#meters) if (each === holder) sizeBytes += read()
+    for (const { usedBytes } of this.#metersOf(holder)) sizeBytes += usedBytes()
     return sizeBytes
   }
 
   /** Returns the bytes of each holder that has a meter. `runtime` is the rest of the resident memory. */
   held(): ReadonlyMap<Holder | Borrower, number> {
     const held = new Map<Holder | Borrower, number>()
-    for (const [holder, read] of this.#meters) held.set(holder, (held.get(holder) ?? 0) + read())
+    for (const [holder, meters] of this.#meters) if (meters.length > 0) held.set(holder, this.heldBy(holder))
     return held.set('runtime', Math.max(0, this.process.residentBytes() - sum(held.values())))
+  }
+
+  /**
+   * Returns the bytes that requests and clients have not released, by holder. It is empty a second after the last
+   * client has left and the store was committed.
+   */
+  unreleased(): ReadonlyMap<Holder | Borrower | 'deletions', number> {
+    const charges = TRANSIENT.map((holder) => [holder, chargeOf(this.#metersOf(holder))] as const)
+    const all = [...charges, ['deletions', this.accounts.deletions.claimedBytes] as const]
+    return new Map(all.filter(([, bytes]) => bytes !== 0))
   }
 
   addMetrics(metrics: MetricsRegistry): void {
@@ -124,6 +275,51 @@ export class MemoryBudget {
     const used = metrics.gauges('quorate_memory_used_bytes', 'Memory that a holder uses now.', ['holder'])
     metrics.beforeRender(() => this.held().forEach((bytes, holder) => used(holder).set(bytes)))
   }
+
+  /** Memory that clients may borrow: what the key index and snapshots do not use. */
+  get #clientBytes(): number {
+    const idleBytes = this.twoIndexesMax.bytes - this.heldBy('key_index') - this.heldBy('snapshots')
+    return Math.max(idleBytes, this.limitBytes * CLIENTS_PART_MIN)
+  }
+
+  /** Memory that clients have borrowed beyond their least part. The key index cannot take it back. */
+  get #borrowedBytes(): number {
+    const leastBytes = this.limitBytes * CLIENTS_PART_MIN * (1 - OUTPUT_PART)
+    return Math.max(0, this.accounts.clients.terms.heldBytes() - leastBytes)
+  }
+
+  #metersOf(holder: Holder | Borrower): Meter[] {
+    let meters = this.#meters.get(holder)
+    if (meters === undefined) this.#meters.set(holder, (meters = []))
+    return meters
+  }
+}
+
+type Floors = ReturnType<typeof floorsOf>
+
+/** Returns floors that let one request of the largest size pass, or smaller ones if they exceed `roomBytes`. */
+function floorsOf(shares: Shares, requestBytes: number, roomBytes: number) {
+  const wanted = {
+    caches: cacheBytesOf(shares) / 16,
+    partial_requests: Math.min(requestBytes + GRPC_OVERHEAD_BYTES, shares.partial_requests),
+    proposals: Math.min(Math.max(requestBytes, shares.proposals / 8), shares.proposals),
+    unflushed: shares.unflushed / 4,
+    raft_log: shares.raft_log / 4,
+    large_reads: shares.large_reads / 8,
+    watch_backlogs: shares.watch_backlogs / 4,
+    send_queues: shares.send_queues / 4,
+  }
+  const part = Math.min(1, Math.max(roomBytes / sum(Object.values(wanted)), FLOOR_PART_MIN))
+  const floors = Object.entries(wanted).map(([name, bytes]) => [name, Math.floor(bytes * part)])
+  return Object.fromEntries(floors) as Readonly<typeof wanted>
+}
+
+const cacheBytesOf = (shares: Shares): number => shares.row_cache + shares.row_slots + shares.page_lists
+
+function chargeOf(meters: readonly Meter[]): number {
+  let sizeBytes = 0
+  for (const { chargedBytes } of meters) sizeBytes += chargedBytes()
+  return sizeBytes
 }
 
 function divide(limitBytes: number, runtime: number, { maxRequestBytes, audit }: BudgetConfig): Shares {

@@ -42,6 +42,28 @@ void t.test('a store beyond its share loads, and no second index is built beside
   t.equal(fits, false)
 })
 
+void t.test('the row cache evicts when another holder needs its memory, and grows again', async (t) => {
+  const config = { memoryLimitBytes: 256 * MIB, maxRequestBytes: MIB, audit: undefined }
+  const process = { availableBytes: 2 ** 32, heapLimitBytes: 2 ** 32, share: 1, residentBytes: () => 0 }
+  const budget = new MemoryBudget(config, { ...process, source: 'cgroup' })
+  const memory = new StoreMemory(budget, silentLogger)
+  const restored = await memory.load(backend)
+  memory.use(restored)
+  const readAll = (): void => {
+    for (let i = 0; i < KEYS; i++) restored.log.tryRead(i + 2, 0)
+  }
+  readAll()
+  t.ok(budget.heldBy('row_cache') > 8 * MIB)
+  let watcherBytes = budget.freeBytes
+  budget.meter('watchers', () => watcherBytes)
+  budget.balance()
+  t.ok(budget.heldBy('row_cache') < 4 * MIB)
+  watcherBytes = 0
+  budget.balance()
+  readAll()
+  t.ok(budget.heldBy('row_cache') > 8 * MIB)
+})
+
 void t.test('an index that does not fit alone is given up', async (t) => {
   const memory = within({ availableBytes: 115 * MIB })
   const arriving = memory.begin(backend)

@@ -10,6 +10,7 @@ import { StartFailed } from '../start-failed.js'
 
 /** Memory of a process whose buffers are empty, and the part of it in V8's heap. */
 const IDLE: IndexSize = { bytes: NODE_BYTES, heapBytes: 16 * 1024 * 1024 }
+const NO_INDEX: IndexSize = { bytes: 0, heapBytes: 0 }
 /** Part of its heap limit that V8 can fill without collecting all the time. */
 const HEAP_USABLE = 0.8
 /** Part of two indexes below which giving up the member's own gains nothing. */
@@ -32,6 +33,7 @@ export class StoreMemory implements IndexBuilder {
     budget.meter('snapshots', () => sizeOf(this.#arriving?.deref()).bytes)
     budget.meter('row_cache', () => this.#current?.log.cachedBytes ?? 0)
     budget.meter('row_slots', () => this.#current?.log.spareBytes ?? 0)
+    budget.onCachePart(() => this.#resizeCaches())
   }
 
   /** Size of the index in use. */
@@ -48,6 +50,7 @@ export class StoreMemory implements IndexBuilder {
     this.#current = restored
     this.#leases = leases
     this.#arriving = undefined
+    this.#resizeCaches()
   }
 
   /**
@@ -85,7 +88,8 @@ export class StoreMemory implements IndexBuilder {
     const both = add(own, sizeOf(arriving))
     const { bytes, heapBytes } = this.#budget.twoIndexesMax
     const shortage = this.#shortage(both)
-    const isTight = shortage !== undefined || both.bytes > bytes || both.heapBytes > heapBytes
+    const fits = this.#budget.accounts.snapshots.fits(0)
+    const isTight = !fits || shortage !== undefined || both.bytes > bytes || both.heapBytes > heapBytes
     if (isTight && own.bytes > both.bytes * OWN_PART_MIN) {
       this.#arriving = undefined
       return false
@@ -106,6 +110,11 @@ export class StoreMemory implements IndexBuilder {
       if (isTooLarge || this.#shortage(size) !== undefined) throw new DoesNotFit(size, hintBytes)
     })
     return restore
+  }
+
+  #resizeCaches(): void {
+    const { shares, cachePart: part } = this.#budget
+    this.#current?.log.resizeCaches(shares.row_cache * part, shares.row_slots * part, shares.page_lists * part)
   }
 
   #restore(backend: Backend, indexesAtOnce: boolean): Restore {
@@ -152,7 +161,7 @@ class DoesNotFit extends Error {
 
 const sizeOf = (restore: Restore | undefined, leases?: LeaseCounts): IndexSize =>
   restore === undefined
-    ? { bytes: 0, heapBytes: 0 }
+    ? NO_INDEX
     : indexSize(restore.index, restore.log, leases ?? { size: 0, attachedKeys: restore.leasedKeys })
 
 const add = (a: IndexSize, b: IndexSize): IndexSize => ({

@@ -16,7 +16,7 @@ import {
 import type { CertificateExpiry } from './certificate-expiry.js'
 import { connectionsMaxOf } from './connections-max.js'
 import type { ServerEnvironment } from '../environment.js'
-import { GRPC_OVERHEAD_BYTES } from '../member-options.js'
+import { GRPC_OVERHEAD_BYTES } from '../memory/memory-budget.js'
 import type { Resources } from '../resources.js'
 import type { StartReport } from '../start-report.js'
 import { openClientTls, openPeerTls } from './tls.js'
@@ -101,7 +101,7 @@ export const grpcOptions = (
   invoker,
   clock,
   receiveBytesMax: config.maxRequestBytes + GRPC_OVERHEAD_BYTES,
-  partialRequestBytes: memory.partialRequestBytes,
+  partialRequestBytes: memory.accounts.partial_requests.terms.ceilingBytes(),
   sendQueueBytes: memory.shares.send_queues,
   concurrentStreamsMax: config.maxConcurrentStreams,
   keepaliveTimeMs: config.grpcKeepaliveIntervalMs,

@@ -10,10 +10,9 @@ import { openInitialAuth, readRootPassword } from '../auth/initial-auth.js'
 import { LateGateway } from './gateway.js'
 import { addServerGauges } from '../ports/gauges.js'
 import { createInvoker } from './invoker.js'
-import { GRPC_OVERHEAD_BYTES } from '../member-options.js'
+import { GRPC_OVERHEAD_BYTES } from '../memory/memory-budget.js'
 import type { MemberWiring } from './member.js'
-import { LentMemory } from '../memory/client-memory.js'
-import { meterClients } from './memory.js'
+import { clientMemory, gatewayMemory, meterClients } from './memory.js'
 import { clientEndpoints } from '../ports/endpoints.js'
 import { grpcOptions, serveHttp } from '../ports/ports.js'
 import { watchRootPassword } from '../auth/root-password.js'
@@ -56,7 +55,7 @@ export async function serveClients(
     http,
     // Less than large proposals may use, so that a request that has waited is not refused.
     largeRequestBytes: env.memory.shares.proposals * 0.75,
-    memory: new LentMemory(env.memory),
+    memory: clientMemory(env.memory),
   })
   meterClients(env.memory, grpc, gateway)
   ports.client.serve({ grpc, http })
@@ -72,7 +71,8 @@ function createGateway({ config, env }: StartContext, invoker: Invoker, member: 
     clock,
     logger,
     receiveBytesMax: config.maxRequestBytes + GRPC_OVERHEAD_BYTES,
-    partialRequestBytes: memory.partialRequestBytes,
+    partialRequestBytes: memory.accounts.partial_requests.terms.ceilingBytes(),
+    memory: gatewayMemory(memory),
     gatheredBytes: memory.shares.send_queues,
     usesCommonNames: () => config.tls.client.clientCertAuth && member.state.authStore.enabled,
   })

@@ -8,7 +8,7 @@ import { addressOf, commonNameOf } from '../../net/index.js'
 
 export interface GatewayWiring extends Pick<
   GatewayOptions,
-  'invoker' | 'clock' | 'receiveBytesMax' | 'partialRequestBytes' | 'gatheredBytes'
+  'invoker' | 'clock' | 'receiveBytesMax' | 'partialRequestBytes' | 'gatheredBytes' | 'memory'
 > {
   readonly logger: Logger
   /** Whether gRPC authenticates users by certificates. The gateway does not, and tells clients that rely on it. */
@@ -62,7 +62,7 @@ export class LateGateway {
 
   async #load(): Promise<Gateway> {
     const { GATEWAY_LIMITS, Gateway } = await import('../../api/json/index.js')
-    const { clock, invoker, receiveBytesMax, gatheredBytes } = this.#wiring
+    const { clock, invoker, receiveBytesMax, gatheredBytes, memory } = this.#wiring
     const partialRequestBytes = Math.min(
       this.#wiring.partialRequestBytes ?? Infinity,
       GATEWAY_LIMITS.partialRequestBytes,
@@ -73,6 +73,7 @@ export class LateGateway {
       receiveBytesMax,
       partialRequestBytes,
       gatheredBytes,
+      memory,
       stoppedStatus: errors.stopped,
       peerOf: addressOf,
       commonNameOf,

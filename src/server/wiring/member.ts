@@ -21,7 +21,6 @@ import { ApplyWatch } from '../../telemetry/request-log/index.js'
 import { snapshotLoader } from '../bootstrap/open-data.js'
 import { findsCluster } from '../bootstrap/plan.js'
 import type { Bootstrapped } from './bootstrap.js'
-import { LentMemory } from '../memory/client-memory.js'
 import { isGateOn } from '../config/index.js'
 import { gatherDiskMetrics } from '../disk/disk-metrics.js'
 import { memberOptions } from '../member-options.js'
@@ -233,8 +232,7 @@ export class MemberWiring {
         encodeV2Store({ members: of.members(), removed: of.removedIds(), clusterVersion: of.clusterVersion }),
       planDatabaseFile: planSnapshotFile,
     }
-    const fixed = memberOptions(config, env.memory.shares, disk?.data.unitBytes, () => env.memory.unlentSnapshotBytes)
-    const options = { ...fixed, watch: { ...fixed.watch, memory: new LentMemory(env.memory) } }
+    const options = memberOptions(config, env.memory, disk?.data.unitBytes)
     const member: Member = new Member(...(env.memberHooks?.adjust(parts, options) ?? [parts, options]))
     return member
   }

@@ -2,10 +2,9 @@
 
 import { MEMORY_BYTES_MIN } from '../config/index.js'
 import type { Guard, Member } from '../../member/index.js'
-import type { GrpcServer, RaftNetwork } from '../../net/index.js'
-import { LentMemory } from '../memory/client-memory.js'
+import type { GrpcServer, GrpcServerOptions, RaftNetwork } from '../../net/index.js'
 import type { ServerEnvironment } from '../environment.js'
-import type { LateGateway } from './gateway.js'
+import type { GatewayWiring, LateGateway } from './gateway.js'
 import { INDEX_CHECK_MS, IndexLimit } from '../memory/index-limit.js'
 import { type MemoryBudget, mib } from '../memory/memory-budget.js'
 import type { Resources } from '../resources.js'
@@ -23,15 +22,14 @@ export function reportBudget({ memory, logger }: ServerEnvironment): void {
   }
 }
 
-/** Returns the guard of clients' writes against the size of the key index. */
+/** Returns the guard of clients' writes against the size of the key index. Its checks also balance the ledger. */
 export function limitIndex(
   { memory, clock, logger, metrics }: ServerEnvironment,
   indexes: StoreMemory,
   resources: Resources,
 ): Guard {
-  const lent = new LentMemory(memory)
   const limit = new IndexLimit({
-    bytesMax: () => lent.indexMax,
+    bytesMax: () => memory.indexLimit,
     size: () => indexes.size(),
     isLive: (key) => indexes.isLive(key),
     logger,
@@ -39,8 +37,12 @@ export function limitIndex(
   })
   const help = 'Writes that were refused because the key index is at its memory limit.'
   metrics.counterFrom('quorate_memory_refused_writes_total', help, () => limit.refused)
-  limit.check()
-  const timer = clock.every(INDEX_CHECK_MS, () => limit.check())
+  const check = (): void => {
+    memory.balance()
+    limit.check()
+  }
+  check()
+  const timer = clock.every(INDEX_CHECK_MS, check)
   resources.defer(() => timer.cancel())
   return { check: limit.admit, refusal: () => limit.refusal?.message, isShort: () => limit.isShort }
 }
@@ -54,13 +56,48 @@ export function meterMember(budget: MemoryBudget, member: Member, network: RaftN
   budget.meter('watch_backlogs', () => member.watches.hub.backlogBytes)
   budget.meter('watchers', () => member.watches.hub.watcherBytes)
   budget.meter('proposals', () => member.proposalBytes)
-  budget.meter('raft_log', () => Math.min(member.logBytes, logMax))
-  budget.meter('snapshots', () => Math.max(0, member.logBytes - logMax))
-  budget.meter('peer_queues', () => network.queuedBytes ?? 0)
+  // The log beyond its share is reported with the snapshot that it is held for, but is charged to the log.
+  const logBytes = (): number => member.logBytes
+  budget.meter('raft_log', () => Math.min(logBytes(), logMax), logBytes)
+  budget.meter(
+    'snapshots',
+    () => Math.max(0, logBytes() - logMax),
+    () => 0,
+  )
+  // A queue grows beyond its share only by entries, whose bytes the log or the proposals are charged for.
+  const queuedBytes = (): number => network.queuedBytes ?? 0
+  budget.meter('peer_queues', queuedBytes, () => Math.min(queuedBytes(), budget.shares.peer_queues))
 }
 
 export function meterClients(budget: MemoryBudget, grpc: GrpcServer, gateway: LateGateway | undefined): void {
   budget.meter('connections', () => grpc.connectionBytes)
-  budget.meter('send_queues', () => grpc.queuedBytes + (gateway?.gatheredBytes ?? 0))
+  budget.meter(
+    'send_queues',
+    () => grpc.queuedBytes,
+    () => grpc.outputBytes,
+  )
+  budget.meter('send_queues', () => gateway?.gatheredBytes ?? 0)
   budget.meter('partial_requests', () => grpc.partialBytes + (gateway?.partialBytes ?? 0))
+  // A large request is charged from its reservation on, and once only when it has become a proposal.
+  budget.meter(
+    'proposals',
+    () => 0,
+    () => Math.max(0, grpc.reservedBytes - budget.heldBy('proposals')),
+  )
 }
+
+export function clientMemory(budget: MemoryBudget): GrpcServerOptions['memory'] {
+  const { send_queues: output, proposals, partial_requests: partial } = budget.accounts
+  return {
+    outputFloorBytes: output.terms.floorBytes,
+    outputBytesMax: () => output.bytesMax,
+    hasRoomFor: (kind) => budget.hasRoomFor(kind),
+    largeRequests: proposals,
+    partialRequests: partial,
+  }
+}
+
+export const gatewayMemory = ({ accounts }: MemoryBudget): GatewayWiring['memory'] => ({
+  partialRequests: accounts.partial_requests,
+  gathered: accounts.send_queues,
+})

@@ -121,7 +121,7 @@ const WRITTEN_SHARE = 1 / 4
  * never are, and would fill the budget with copies of the page cache.
  */
 export class ChunkCache {
-  readonly bytesMax: number
+  #bytesMax: number
   readonly #memory: RowMemory
   readonly #read = new Set<Chunk>()
   readonly #written = new Set<Chunk>()
@@ -131,12 +131,23 @@ export class ChunkCache {
 
   /** Evicted rows go back to `memory`. */
   constructor(bytesMax: number, memory: RowMemory) {
-    this.bytesMax = bytesMax
+    this.#bytesMax = bytesMax
     this.#memory = memory
   }
 
   get bytes(): number {
     return this.#bytes
+  }
+
+  get bytesMax(): number {
+    return this.#bytesMax
+  }
+
+  /** Changes the limit, and evicts what is beyond it. */
+  resize(bytesMax: number): void {
+    this.#bytesMax = bytesMax
+    if (this.#writtenBytes > bytesMax * WRITTEN_SHARE) this.#shrinkWritten()
+    if (this.#bytes > bytesMax) this.#shrink()
   }
 
   /** Caches `chunk.view`, which must be set, until it is evicted. */

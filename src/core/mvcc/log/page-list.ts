@@ -104,12 +104,22 @@ export class PageList {
 
 /** Remembers one list, so that memory is bounded for any number of clients: the others read page by page. */
 export class PageLists {
-  /** Limit of `heldBytes`. */
-  readonly bytesMax: number
+  #bytesMax: number
   #list: PageList | undefined
 
   constructor(bytesMax = AHEAD_BYTES_MAX) {
-    this.bytesMax = bytesMax
+    this.#bytesMax = bytesMax
+  }
+
+  /** Limit of `heldBytes`. */
+  get bytesMax(): number {
+    return this.#bytesMax
+  }
+
+  /** Changes the limit, and drops a larger list. A read that has taken the list finishes its page. */
+  resize(bytesMax: number): void {
+    this.#bytesMax = bytesMax
+    if (this.heldBytes > bytesMax) this.#list = undefined
   }
 
   /** Size of the values that were read ahead. */
@@ -139,6 +149,8 @@ export class PageLists {
     if (this.#list?.used === true) this.#list.used = false
     else {
       this.#list?.clear()
+      // It was dropped by `resize` during this page.
+      if (list.heldBytes > this.#bytesMax) list.clear()
       this.#list = list
     }
   }

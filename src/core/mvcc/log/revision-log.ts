@@ -112,6 +112,13 @@ export class RevisionLog {
     return this.#cache.bytesMax
   }
 
+  /** Changes the limits of cached rows, spare slots and values read ahead. Rows in use stay valid within this turn. */
+  resizeCaches(cacheBytes: number, spareBytes: number, aheadBytes: number): void {
+    this.#memory.resize(spareBytes)
+    this.#cache.resize(cacheBytes)
+    this.pageLists.resize(aheadBytes)
+  }
+
   get cachedBytes(): number {
     return this.#cache.bytes
   }

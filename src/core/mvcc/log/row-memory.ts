@@ -24,7 +24,7 @@ export const fitsSlot = (sizeBytes: number): boolean => sizeBytes >= SHARE_BYTES
  */
 export class RowMemory {
   readonly #spoils: boolean
-  readonly #spareBytesMax: number
+  #spareBytesMax: number
   readonly #free: Uint8Array[] = []
   #left: ChunkView[] = []
   /** Counts slots that were reused. */
@@ -39,6 +39,12 @@ export class RowMemory {
   /** Size of the unused slots. */
   get spareBytes(): number {
     return (this.#free.length + this.#left.length) * SLOT_BYTES
+  }
+
+  /** Changes the limit of unused slots, and frees those beyond it. */
+  resize(spareBytesMax: number): void {
+    this.#spareBytesMax = spareBytesMax
+    while (this.spareBytes > spareBytesMax) if (this.#free.pop() === undefined) this.#left.pop()
   }
 
   /** Returns an owned row with arbitrary content. */

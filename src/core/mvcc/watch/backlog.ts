@@ -9,6 +9,8 @@ export const SMALL_BYTES = 32 * 1024
 
 /** Memory that watchers may use now. */
 export interface WatchMemory {
+  /** The least that `outputBytesMax` returns, if that can be below the backlog's own limit. */
+  readonly outputFloorBytes?: number
   /** Limit of the backlog with all that it may borrow. */
   outputBytesMax(): number
   hasRoomFor(kind: 'watcher'): boolean
@@ -34,7 +36,8 @@ export class Backlog {
   }
 
   get isFull(): boolean {
-    return this.bytes >= this.bytesMax
+    if (this.bytes >= this.bytesMax) return true
+    return this.bytes >= (this.#memory?.outputFloorBytes ?? Infinity) && this.#roomBytes <= 0
   }
 
   get hasWaiting(): boolean {

@@ -225,6 +225,19 @@ t.test('large events of all streams share one limit, and none is lost', async (t
   t.ok(meter.mostBacklogBytes < 600_000, `at most ${meter.mostBacklogBytes} bytes`)
 })
 
+t.test('the backlog stops below its own limit while other holders have the memory', async (t) => {
+  const meter = new Meter({ backlogBytes: 1 << 30 }, { ...TIGHT, outputFloorBytes: 50_000 })
+  const streams = Array.from({ length: 20 }, () => meter.watchers(1, () => ALL, 1 << 20))
+  for (const name of names(5)) meter.write([put(name)], LARGE)
+  let events = 0
+  for (let round = 0; round < 200; round++) {
+    meter.hub.tick(0)
+    events += (await meter.finish(streams)).flat().flatMap((response) => response.events).length
+  }
+  t.equal(events, 100)
+  t.ok(meter.mostBacklogBytes < 600_000, `at most ${meter.mostBacklogBytes} bytes`)
+})
+
 t.test('a stream that reads nothing is ended only while others wait for its memory', async (t) => {
   const meter = new Meter({ backlogBytes: 50_000 }, TIGHT)
   const stalled = Array.from({ length: 3 }, () => meter.watchers(1, () => ALL, 1 << 20))
