@@ -9,6 +9,8 @@ export interface ProcessMemory {
   /** Part of both that one server takes by default: less than 1 beside other servers or a host program. */
   readonly share: number
   residentBytes(): number
+  /** Collects garbage if dead buffers may exceed `bytesMax`. Cheap enough to call often. Absent in a shared process. */
+  readonly boundDeadBuffers?: ((bytesMax: () => number) => void) | undefined
 }
 
 /** Memory that a buffer may hold beside the other buffers of its server. It changes with what those hold. */

@@ -78,6 +78,9 @@ export function wasActionSet(signal: NodeJS.Signals): boolean | undefined {
   return (action.readUInt32LE(SA_FLAGS_AT) & SA_RESTORER) !== 0
 }
 
+/** Returns the free pages of the C library's heap to the system. Does nothing without glibc. */
+export const trimHeap = (): void => void bind('int malloc_trim(size_t)')?.(0)
+
 const checked = (result: number, what: string): number => {
   if (result >= 0) return result
   const code = getSystemErrorName(result)

@@ -5,6 +5,7 @@ import { getHeapStatistics } from 'node:v8'
 import type { ProcessMemory } from '../env/index.js'
 import { cgroupLimit } from './cgroup.js'
 import { readText } from './machine.js'
+import { DeadBuffers } from './dead-buffers.js'
 
 /** Part of V8's default `heap_size_limit` that belongs to the old generation, at least. */
 const OLD_PART = 0.95
@@ -15,12 +16,14 @@ export function processMemory(share = 1): ProcessMemory {
   const groupBytes = cgroupLimit(readText, 'memory')
   const flags = [process.env['NODE_OPTIONS'] ?? '', ...process.execArgv].join(' ')
   const oldMib = Number([...flags.matchAll(/max[-_]old[-_]space[-_]size=(\d+)/g)].at(-1)?.[1] ?? 0)
+  const deadBuffers = new DeadBuffers()
   return {
     availableBytes: Math.min(machineBytes, groupBytes),
     heapLimitBytes: Math.min(getHeapStatistics().heap_size_limit * OLD_PART, oldMib * 2 ** 20 || Infinity),
     source: groupBytes < machineBytes ? 'cgroup' : 'machine',
     share,
     residentBytes,
+    boundDeadBuffers: share === 1 ? (bytesMax) => deadBuffers.bound(bytesMax) : undefined,
   }
 }
 

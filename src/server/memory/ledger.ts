@@ -43,12 +43,14 @@ export interface Caches {
 export class Ledger {
   readonly #limitBytes: number
   readonly #caches: Caches
+  readonly #onAsked: () => void
   readonly #accounts: Account[] = []
   /** Limit of the caches. They count as full. */
   #cacheBytes: number
 
-  /** `limitBytes`: memory of all accounts and the caches. */
-  constructor(limitBytes: number, caches: Caches) {
+  /** `limitBytes`: memory of all accounts and the caches. `onAsked` is called before memory above a floor is lent. */
+  constructor(limitBytes: number, caches: Caches, onAsked: () => void) {
+    this.#onAsked = onAsked
     this.#limitBytes = limitBytes
     this.#caches = caches
     this.#cacheBytes = caches.ceilingBytes()
@@ -80,6 +82,7 @@ export class Ledger {
     const roomBytes = leftBytes - this.#caches.floorBytes
     const forCaches = leftBytes - Math.max(wantedBytes, account.terms.floorBytes)
     if (forCaches < this.#cacheBytes) this.#resizeCaches(forCaches)
+    this.#onAsked()
     return roomBytes
   }
 

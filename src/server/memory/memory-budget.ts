@@ -21,6 +21,8 @@ const YOUNG_BYTES = 16 * MIB
 const LENT_PART = 1 / 2
 /** Part of the limit for garbage in V8's old generation. */
 const GARBAGE_PART = 1 / 16
+/** Dead buffers that remain when no memory is free, relative to that garbage. */
+const DEAD_PART = 1 / 2
 /** Part of V8's heap limit for key indexes: the program and garbage need the rest. */
 const INDEX_HEAP_PART = 2 / 3
 
@@ -112,6 +114,9 @@ export class MemoryBudget {
   #resizeCaches: (() => void) | undefined
   #deletionBalances = 0
   #shortBalances = 0
+  /** Dead buffers may fill the memory that is free, beyond the part of `runtime` for them. */
+  readonly #deadBytesMax = (): number => this.garbageBytes * DEAD_PART + Math.max(0, this.freeBytes)
+  readonly #boundGarbage = (): void => this.process.boundDeadBuffers?.(this.#deadBytesMax)
 
   constructor(config: BudgetConfig, process: ProcessMemory) {
     this.limitBytes = config.memoryLimitBytes ?? Math.floor(process.availableBytes * process.share)
@@ -133,11 +138,15 @@ export class MemoryBudget {
     const plannedBytes = this.indexMax.bytes + Math.ceil(clientBytes) + CLIENT_KINDS.connection.spareBytes
     const floors = floorsOf(this.shares, config.maxRequestBytes, limitBytes - fixedBytes - plannedBytes)
     // Flags that size a buffer win here too: they do not take keys or clients away.
-    this.#ledger = new Ledger(Math.max(limitBytes - fixedBytes, plannedBytes + sum(Object.values(floors))), {
-      floorBytes: floors.caches,
-      ceilingBytes: () => cacheBytesOf(this.shares),
-      resize: () => this.#resizeCaches?.(),
-    })
+    this.#ledger = new Ledger(
+      Math.max(limitBytes - fixedBytes, plannedBytes + sum(Object.values(floors))),
+      {
+        floorBytes: floors.caches,
+        ceilingBytes: () => cacheBytesOf(this.shares),
+        resize: () => this.#resizeCaches?.(),
+      },
+      this.#boundGarbage,
+    )
     this.accounts = this.#openAccounts(floors)
   }
 
@@ -229,6 +238,7 @@ export class MemoryBudget {
       accounts[name].claim(accounts[name].terms.heldBytes() + this.limitBytes * AHEAD_PARTS[name])
     if (this.#deletionBalances > 0 && --this.#deletionBalances === 0) accounts.deletions.release()
     this.#ledger.balance()
+    this.#boundGarbage()
     this.#shortBalances = this.freeBytes < 0 ? this.#shortBalances + 1 : 0
   }
 

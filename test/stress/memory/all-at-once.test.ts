@@ -44,7 +44,11 @@ await t.test('a member survives a full index, slow watchers and large requests a
   const member = workbench.own(cluster).members[0]!
   const connect = (): GrpcClient => workbench.own(new GrpcClient(member.endpoint, PATIENT))
   const usedBytes = async (): Promise<Record<string, number>> => {
-    const text = await (await fetch(`${member.clientUrl}/metrics`)).text()
+    // The test reports a member that was killed when its writers have ended.
+    const text = await fetch(`${member.clientUrl}/metrics`).then(
+      (response) => response.text(),
+      () => '',
+    )
     const lines = text.matchAll(/^quorate_memory_used_bytes\{holder="(\w+)"\} (\S+)$/gm)
     return Object.fromEntries([...lines].map(([, holder, bytes]) => [holder!, Number(bytes)]))
   }
@@ -74,7 +78,7 @@ await t.test('a member survives a full index, slow watchers and large requests a
 
   const failures: string[] = []
   const write = async (writer: number): Promise<void> => {
-    for (let i = 0; i < WRITES_EACH; i++) {
+    for (let i = 0; i < WRITES_EACH && member.running; i++) {
       const outcome = await client.attempt('KV/Put', { key: largeKeyOf(writer), value: VALUE })
       if (!outcome.ok) failures.push(outcome.failure.details)
     }
@@ -88,6 +92,8 @@ await t.test('a member survives a full index, slow watchers and large requests a
     for (const [holder, bytes] of Object.entries(await usedBytes())) peaks[holder] = Math.max(peaks[holder] ?? 0, bytes)
   }
   await writing
+  if (!member.running)
+    throw new Error(`the member ended at ${Math.ceil(peakBytes / MIB)} MiB: ${member.log.slice(-500)}`)
   t.same(failures, [], 'large writes wait, and none is refused')
   const { kvs } = await connect().call<RangeResponse>('KV/Range', LARGE)
   t.ok(kvs.length === 8 && kvs.every(({ value }) => value.equals(VALUE)), 'a new client reads them')

@@ -1,0 +1,42 @@
+import { getHeapStatistics } from 'node:v8'
+import { setTimeout as sleep } from 'node:timers/promises'
+import t from 'tap'
+import { DeadBuffers } from './dead-buffers.js'
+
+const MIB = 2 ** 20
+
+t.test('young buffers are collected first, and none while V8 has room for its own bound', async (t) => {
+  const mib = { live: 10, young: 0, old: 0 }
+  let nowMs = 0
+  const collections: string[] = []
+  const buffers = new DeadBuffers({
+    nowMs: () => (nowMs += 10),
+    bufferBytes: () => (mib.live + mib.young + mib.old) * MIB,
+    collect: (type) => {
+      collections.push(type)
+      Object.assign(mib, { young: 0 }, type === 'major' && { old: 0 })
+    },
+  })
+  const after = (change: Partial<typeof mib>, limitMib = 16): string[] => {
+    Object.assign(mib, change)
+    buffers.bound(() => limitMib * MIB)
+    return collections.splice(0)
+  }
+  t.same([after({}), after({ young: 16 }), after({ old: 1 })], [[], [], ['minor']])
+  t.same(after({ old: 20 }), ['minor', 'major'])
+  t.same([after({ live: 40 }), after({})], [['minor', 'major'], []], 'live buffers cost one collection')
+  t.same(after({ old: 100 }, 64), [])
+})
+
+t.test("V8's dead buffers stay within the bound", async (t) => {
+  const buffers = new DeadBuffers()
+  const startBytes = getHeapStatistics().external_memory
+  let peakBytes = 0
+  for (let i = 0; i < 40; i++) {
+    buffers.bound(() => 4 * MIB)
+    Buffer.allocUnsafeSlow(MIB)
+    peakBytes = Math.max(peakBytes, getHeapStatistics().external_memory - startBytes)
+    await sleep(3)
+  }
+  t.ok(peakBytes < 8 * MIB, `${peakBytes} bytes`)
+})

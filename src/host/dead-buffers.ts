@@ -1,0 +1,80 @@
+// Collects dead buffers before V8 would. It lets 32 MiB of young ones and 64 MiB of old ones pile up, whatever the size
+// of its heap, and no flag changes that. Large requests leave several times their size behind, so a member with a full
+// key index in 256 MiB would be killed for its garbage.
+
+import { getHeapStatistics, setFlagsFromString } from 'node:v8'
+import { runInNewContext } from 'node:vm'
+import { trimHeap } from './libc.js'
+
+/** Size of dead buffers from which V8 collects by itself. */
+const V8_BYTES_MAX = 64 * 1024 * 1024
+/** Least time between two looks, so that callers may ask for each response. */
+const LOOK_MS = 2
+
+export interface Heap {
+  nowMs(): number
+  /** Size of all buffers, live or dead. */
+  bufferBytes(): number
+  collect(type: 'minor' | 'major'): void
+}
+
+export class DeadBuffers {
+  readonly #heap: Heap
+  #lookedMs = -Infinity
+  /** Least size of the buffers since the last full collection. All above it may be dead. */
+  #liveBytes = Infinity
+
+  constructor(heap: Heap = new V8Heap()) {
+    this.#heap = heap
+  }
+
+  /** Collects if more than `bytesMax` may be dead. A full collection, which stops the event loop, is the last resort. */
+  bound(bytesMax: () => number): void {
+    const heap = this.#heap
+    const nowMs = heap.nowMs()
+    if (nowMs - this.#lookedMs < LOOK_MS) return
+    this.#lookedMs = nowMs
+    const limitBytes = bytesMax()
+    if (limitBytes >= V8_BYTES_MAX) this.#liveBytes = Infinity
+    if (limitBytes >= V8_BYTES_MAX || this.#grownBytes() <= limitBytes) return
+    heap.collect('minor')
+    if (this.#grownBytes() <= limitBytes * 0.75) return
+    heap.collect('major')
+    this.#liveBytes = heap.bufferBytes()
+  }
+
+  #grownBytes(): number {
+    const sizeBytes = this.#heap.bufferBytes()
+    this.#liveBytes = Math.min(this.#liveBytes, sizeBytes)
+    return sizeBytes - this.#liveBytes
+  }
+}
+
+type Collect = (options?: { type: 'minor' }) => void
+
+class V8Heap implements Heap {
+  #collect: Collect | undefined
+
+  nowMs(): number {
+    return performance.now()
+  }
+
+  bufferBytes(): number {
+    return getHeapStatistics().external_memory
+  }
+
+  collect(type: 'minor' | 'major'): void {
+    if (this.#collect === undefined) {
+      setFlagsFromString('--expose-gc')
+      this.#collect = runInNewContext('gc') as Collect
+    }
+    // Otherwise another thread frees the buffers later, and they would still be counted.
+    setFlagsFromString('--no-concurrent-array-buffer-sweeping')
+    // Node.js 20 takes any argument for a minor collection.
+    if (type === 'minor') this.#collect({ type })
+    else this.#collect()
+    setFlagsFromString('--concurrent-array-buffer-sweeping')
+    // glibc keeps freed memory between blocks that are in use, where V8's heap cannot use it.
+    trimHeap()
+  }
+}
