@@ -197,7 +197,7 @@ void t.test('keys, clients, requests and deletions have the capacity of 0.3.0', 
   const differences: string[] = []
   for (const limitBytes of LIMITS) {
     for (const [i, config] of configs.entries()) {
-      for (const fullness of [0, 0.5, 1]) {
+      for (const fullness of [0, 0.5, 1, 1.6]) {
         const { budget, used } = new Holders(limitBytes, config)
         used.key_index = Math.floor(released(budget, 0).index * fullness)
         const was = released(budget, used.key_index)
@@ -246,6 +246,14 @@ void t.test('work that can wait leaves memory to requests and connections', asyn
   for (const name of [...OUTPUTS, 'large_reads', 'proposals', 'unflushed'] as const) holders.fill(name)
   t.ok(holders.fill('partial_requests') >= 8 * MIB)
   t.ok(holders.fill('connections') >= 4 * MIB)
+})
+
+void t.test('an operator can connect although others have taken more than the limit', async (t) => {
+  const { budget, used } = new Holders(256 * MIB)
+  used.unflushed = 256 * MIB
+  t.ok(budget.hasRoomFor('connection'))
+  used.connections = MIB
+  t.notOk(budget.hasRoomFor('connection'))
 })
 
 void t.test('neither the index nor a deletion gets what clients have borrowed', async (t) => {

@@ -217,10 +217,11 @@ export class MemoryBudget {
     const { clients } = this.accounts
     const { part, spareBytes } = CLIENT_KINDS[kind]
     const usedBytes = clients.terms.heldBytes()
-    return (
-      usedBytes < clients.terms.ceilingBytes() * part &&
-      usedBytes + spareBytes <= this.#ledger.roomFor(clients, usedBytes + spareBytes)
-    )
+    if (usedBytes >= clients.terms.ceilingBytes() * part) return false
+    if (usedBytes < clients.terms.floorBytes * part) return true
+    // An index beyond its limit keeps no client out: only a client can make it smaller.
+    const excessBytes = Math.max(0, this.heldBy('key_index') - this.indexMax.bytes)
+    return usedBytes + spareBytes <= this.#ledger.roomFor(clients, usedBytes + spareBytes) + excessBytes
   }
 
   /** Makes room for the tombstones of a request. It frees memory, so it neither waits nor is refused. */
