@@ -6,12 +6,13 @@ import { DeadBuffers } from './dead-buffers.js'
 const MIB = 2 ** 20
 
 t.test('young buffers are collected first, and none while V8 has room for its own bound', async (t) => {
-  const mib = { live: 10, young: 0, old: 0 }
+  const mib = { live: 10, young: 0, old: 0, objects: 100 }
   let nowMs = 0
   const collections: string[] = []
   const buffers = new DeadBuffers({
     nowMs: () => (nowMs += 10),
     bufferBytes: () => (mib.live + mib.young + mib.old) * MIB,
+    objectBytes: () => mib.objects * MIB,
     collect: (type) => {
       collections.push(type)
       Object.assign(mib, { young: 0 }, type === 'major' && { old: 0 })
@@ -25,6 +26,7 @@ t.test('young buffers are collected first, and none while V8 has room for its ow
   t.same([after({}), after({ young: 16 }), after({ old: 1 })], [[], [], ['minor']])
   t.same(after({ old: 20 }), ['minor', 'major'])
   t.same([after({ live: 40 }), after({})], [['minor', 'major'], []], 'live buffers cost one collection')
+  t.same([after({ old: 20, objects: 200 }), after({})], [['minor'], []], 'no full collection of a large heap')
   t.same(after({ old: 100 }, 64), [])
 })
 

@@ -8,6 +8,8 @@ import { trimHeap } from './libc.js'
 
 /** Size of dead buffers from which V8 collects by itself. */
 const V8_BYTES_MAX = 64 * 1024 * 1024
+/** Size of the objects from which a full collection in one piece would pause the member for too long. */
+const OBJECT_BYTES_MAX = 192 * 1024 * 1024
 /** Least time between two looks, so that callers may ask for each response. */
 const LOOK_MS = 2
 
@@ -15,6 +17,8 @@ export interface Heap {
   nowMs(): number
   /** Size of all buffers, live or dead. */
   bufferBytes(): number
+  /** Size of V8's own objects. */
+  objectBytes(): number
   collect(type: 'minor' | 'major'): void
 }
 
@@ -39,7 +43,8 @@ export class DeadBuffers {
     if (limitBytes >= V8_BYTES_MAX || this.#grownBytes() <= limitBytes) return
     heap.collect('minor')
     if (this.#grownBytes() <= limitBytes * 0.75) return
-    heap.collect('major')
+    // Beside such a heap the dead buffers matter less than the leadership. V8 collects it in steps.
+    if (heap.objectBytes() <= OBJECT_BYTES_MAX) heap.collect('major')
     this.#liveBytes = heap.bufferBytes()
   }
 
@@ -61,6 +66,10 @@ class V8Heap implements Heap {
 
   bufferBytes(): number {
     return getHeapStatistics().external_memory
+  }
+
+  objectBytes(): number {
+    return getHeapStatistics().used_heap_size
   }
 
   collect(type: 'minor' | 'major'): void {
