@@ -3,7 +3,7 @@
 //   npm run sim -- --seed 7                  one seed, with its timeline
 //   npm run sim -- --seed 1 --count 500      many seeds: failures only, and how often each rare path was reached
 //   --verbose                                every call and log line in the timeline
-//   --bug NAME                               plants a bug (test/sim/server/simulate.ts)
+//   --bug NAME                               plants a bug (test/sim/server/bugs.ts)
 //   --options '{"members":1}'                overrides what the seed draws (test/sim/server/scenario.ts)
 //
 //   --raft --options '{"crashes":0}'         overrides what the seed draws (test/sim/raft/options.ts)
@@ -33,7 +33,8 @@ console.log(`${failures} of ${count} seeds failed`)
 process.exit(failures === 0 ? 0 : 1)
 
 async function runServers() {
-  const { BUGS, RARE_PATHS, replayCommand, sweep } = await import('../dist-test/test/sim/server/simulate.js')
+  const { BUGS } = await import('../dist-test/test/sim/server/bugs.js')
+  const { RARE_PATHS, replayCommand, sweep } = await import('../dist-test/test/sim/server/simulate.js')
   const { bug, verbose } = values
   if (bug !== undefined && !(bug in BUGS)) refuse(`--bug takes one of: ${Object.keys(BUGS).join(', ')}`)
   const print = (line, kind) => (kind === 'event' || verbose) && console.log(line)

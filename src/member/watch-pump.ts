@@ -6,7 +6,7 @@
 
 import { type AuthStore, type Permissions, singleKey } from '../core/auth/index.js'
 import { type Caller, type Clock, type Random, type Timer, schedulerOf } from '../env/index.js'
-import { type HubStream, OPEN_END, type Store, WatchHub, type WatchMemory, type WatchSink } from '../core/mvcc/index.js'
+import { type HubStream, OPEN_END, type Store, WatchHub, type WatchHubOptions, type WatchMemory, type WatchSink } from '../core/mvcc/index.js'
 import type { etcdserverpb } from '../proto/index.js'
 import type { WatchRequests } from './api.js'
 
@@ -14,7 +14,7 @@ const PROGRESS_CHECK_MS = 100
 /** Ticks after which watchers are checked although users or roles keep changing. */
 const UNCHECKED_TICKS_MAX = 10
 
-export interface WatchPumpOptions {
+export interface WatchPumpOptions extends Pick<WatchHubOptions, 'limits'> {
   /** Responses to watchers that request fragments are split at this size. */
   readonly fragmentBytes: number
   /** Idle time after which watchers that request progress notifications get one. */
@@ -48,12 +48,12 @@ export class WatchPump {
     this.#store = options.store
     this.#authStore = options.authStore
     this.#toldChanges = options.authStore.changes
-    const { backlogBytes } = options.watch
+    const { backlogBytes, limits } = options.watch
     this.hub = new WatchHub(options.store, {
       random: options.random,
       header: options.header,
       ...options.watch,
-      limits: backlogBytes === undefined ? {} : { backlogBytes },
+      limits: { ...limits, ...(backlogBytes !== undefined && { backlogBytes }) },
       scheduler: schedulerOf(options.clock),
       recheck: (user, { lo, hi = OPEN_END, single }) =>
         options.permissions.checkReader(user, single ? singleKey(lo) : { lo, hi }),

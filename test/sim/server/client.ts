@@ -33,7 +33,7 @@ export const rpcsOf = <Methods extends Record<string, { readonly name: string }>
 export const KV = rpcsOf(etcdserverpb.KVService)
 export const LEASE = rpcsOf(etcdserverpb.LeaseService)
 export const MAINTENANCE = rpcsOf(etcdserverpb.MaintenanceService)
-const AUTH = rpcsOf(etcdserverpb.AuthService)
+export const AUTH = rpcsOf(etcdserverpb.AuthService)
 
 /** The response, or the text of the error. */
 export type Outcome<Res> = Res | string
@@ -43,6 +43,8 @@ export interface CallOptions {
   readonly patienceMs?: number
   /** Time for which it reads nothing. */
   readonly stallMs?: number
+  /** Ends its patience early. */
+  readonly until?: Promise<void>
 }
 
 export class Client {
@@ -51,10 +53,13 @@ export class Client {
   readonly #clock: ProcessClock
   readonly #dial: DialOptions
   readonly #channels = new Map<Machine, DialedChannel>()
+  readonly #user: string
   #token: string | undefined
 
-  constructor(world: World, clock: ProcessClock, name: string) {
+  /** All users have the password of root. */
+  constructor(world: World, clock: ProcessClock, name: string, user = 'root') {
     this.name = name
+    this.#user = user
     this.#world = world
     this.#clock = clock
     const sockets = world.network.socketsOf(CLIENT_HOST, clock)
@@ -89,7 +94,7 @@ export class Client {
     onMessage: (message: Res, send: (request: Req) => void) => boolean,
   ): Promise<string> {
     if (this.#world.scenario.hasAuth && this.#token === undefined && rpc.path !== AUTH.authenticate.path) {
-      const login = messageOf(etcdserverpb.AuthenticateRequest, { name: 'root', password: ROOT_PASSWORD })
+      const login = messageOf(etcdserverpb.AuthenticateRequest, { name: this.#user, password: ROOT_PASSWORD })
       const outcome = await this.call(to, AUTH.authenticate, login, options)
       if (typeof outcome === 'string') return `login: ${outcome}`
       this.#token = outcome.token
@@ -108,18 +113,21 @@ export class Client {
     to: Machine,
     { path, method }: Rpc<Req, Res>,
     request: Req,
-    { patienceMs = 10_000, stallMs }: CallOptions,
+    { patienceMs = 10_000, stallMs, until }: CallOptions,
     onMessage: (message: Res, send: (request: Req) => void) => boolean,
   ): Promise<Status> {
     const channel = this.#channelTo(to)
     const token = this.#token === undefined ? [] : [new PreparedField('token', this.#token)]
     return new Promise((resolve) => {
+      let isOver = false
       const end = (status: Status): void => {
+        isOver = true
         timer.cancel()
         resolve(status)
       }
       const reads = channel.connection?.reads
-      const timer = this.#clock.after(patienceMs, () => {
+      const giveUp = (): void => {
+        if (isOver) return
         call.cancel()
         // A connection that stays silent may lead to a host that has lost it.
         if (patienceMs >= 2000 && channel.connection?.reads === reads) {
@@ -127,8 +135,12 @@ export class Client {
           channel.onLost(GAVE_UP.message)
         }
         end(GAVE_UP)
-      })
-      const send = (next: Req): void => call.write(method.request.encode(next), method.kind !== 'bidi_stream')
+      }
+      const timer = this.#clock.after(patienceMs, giveUp)
+      void until?.then(giveUp)
+      const send = (next: Req): void => {
+        if (!isOver) call.write(method.request.encode(next), method.kind !== 'bidi_stream')
+      }
       const call: MemberCall = new RelayedCall(channel, [...channel.fieldsOf(path), ...token], Infinity, {
         onMessage: (frozen) => {
           if (onMessage(method.response.decode(Buffer.from(frozen), 0, frozen.length), send)) return

@@ -19,6 +19,8 @@ export class Disks {
   syncMs = 2
   /** Called while a write of several sectors is in the cache and not durable yet. */
   onLongWrite: (() => void) | undefined
+  /** Called for each blocking read. */
+  onReadNow: (() => void) | undefined
   readonly #random: SeededRandom
   readonly #openCatalogue: (directory: string) => Promise<Backend>
 
@@ -56,7 +58,11 @@ export class Disks {
           return slow(() => file.writeDurably(bytes, position), 1)
         }),
       read: (position, length) => slow(() => file.read(position, length)),
-      readNow: (target, position) => (clock.isEnded ? 0 : file.readNow(target, position)),
+      readNow: (target, position) => {
+        if (clock.isEnded) return 0
+        this.onReadNow?.()
+        return file.readNow(target, position)
+      },
       syncData: () => slow(() => file.syncData(), 1),
       truncate: (sizeBytes) => slow(() => file.truncate(sizeBytes)),
       preallocate: (sizeBytes) => slow(() => file.preallocate(sizeBytes)),

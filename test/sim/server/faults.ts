@@ -1,6 +1,8 @@
 // Faults that pass by themselves and destroy no durable data, so any number of them may overlap. Those that need an
 // operator are in operator.ts.
 
+import { etcdserverpb, messageOf } from '#src/proto/index.js'
+import { MAINTENANCE } from './client.js'
 import type { Machine } from './machine.js'
 import type { Fault } from './scenario.js'
 import type { World } from './world.js'
@@ -83,6 +85,27 @@ const FAULTS: Readonly<Record<Fault, Begin>> = {
     disks.syncMs = random.pick([30, 300, 2000])
     return () => (disks.syncMs = 2)
   },
+  'hung disk': (_, { disks }) => {
+    disks.syncMs = 20_000
+    return () => (disks.syncMs = 2)
+  },
+  // Another fault may strike the old leader or its successor in the middle of it.
+  'hand-over': (world) => {
+    const { leader, random, scenario, timeline } = world
+    const target = random.pick(world.machines)
+    const targetId = target.process?.server.memberId
+    if (leader === undefined || targetId === undefined) return undefined
+    void world.admin.call(leader, MAINTENANCE.moveLeader, messageOf(etcdserverpb.MoveLeaderRequest, { targetId }))
+    const others = scenario.faults.filter((fault) => fault !== 'hand-over')
+    if (others.length === 0 || random.chance(30)) return undefined
+    let end: (() => void) | undefined
+    const victim = random.pick([leader, leader, target])
+    const timer = timeline.after(random.fraction() * 2, () => (end = beginFault(world, random.pick(others), victim)))
+    return () => {
+      timer.cancel()
+      end?.()
+    }
+  },
   'foreign files': ({ random }, victim) => {
     const disk = random.pick(victim.disks.all)
     victim.suffered.add('foreign files')
@@ -91,27 +114,29 @@ const FAULTS: Readonly<Record<Fault, Begin>> = {
   },
 }
 
+/** Returns the function that ends the fault; undefined if it is over at once. */
+export function beginFault(world: World, fault: Fault, victim: Machine): (() => void) | undefined {
+  world.note('fault', `${fault} at ${victim.name}`)
+  world.count(fault)
+  const end = FAULTS[fault](world, victim)
+  if (end === undefined) return undefined
+  return () => {
+    world.note('fault', `${fault} at ${victim.name} ends`)
+    end()
+  }
+}
+
 /** Injects the faults of the scenario while `world.hasFaults`. Resolves when all have ended. */
 export async function injectFaults(world: World): Promise<void> {
   const { random, scenario, timeline } = world
   const running: Promise<void>[] = []
-  const pauseMs = random.pick([3000, 10_000, 20_000])
   while (scenario.faults.length > 0) {
-    await timeline.until(() => !world.hasFaults, random.below(pauseMs))
+    await timeline.until(() => !world.hasFaults, random.below(scenario.faultGapMs))
     if (!world.hasFaults) break
-    const fault = random.pick(scenario.faults)
-    const leader = world.machines.find(({ process }) => process?.server.isLeader === true)
     const joiner = world.machines.find(({ hasServed }) => !hasServed)
-    const victim = random.pick([leader, joiner, undefined]) ?? random.pick(world.machines)
-    world.note('fault', `${fault} at ${victim.name}`)
-    world.count(fault)
-    const end = FAULTS[fault](world, victim)
-    if (end === undefined) continue
-    const lasting = timeline.sleep(random.below(random.pick([1000, 5000, 15_000]))).then(() => {
-      world.note('fault', `${fault} at ${victim.name} ends`)
-      end()
-    })
-    running.push(lasting)
+    const victim = random.pick([world.leader, joiner, undefined]) ?? random.pick(world.machines)
+    const end = beginFault(world, random.pick(scenario.faults), victim)
+    if (end !== undefined) running.push(timeline.sleep(random.below(random.pick([1000, 5000, 15_000]))).then(end))
   }
   await Promise.all(running)
 }

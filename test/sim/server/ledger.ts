@@ -25,8 +25,8 @@ export const nameOfValue = (value: Uint8Array): string =>
   value.length <= 16 ? textOf(value) : `${textOf(value.subarray(0, 16)).split(';')[0]};${crc32(value).toString(16)}`
 
 export function keyValueOf(encoded: Uint8Array): KeyValue {
-  const { key, value, createRevision, modRevision, version } = mvccpb.KeyValueCodec.decode(encoded)
-  return { key: textOf(key), value: nameOfValue(value), createRevision, modRevision, version }
+  const { key, value, createRevision, modRevision, version, lease } = mvccpb.KeyValueCodec.decode(encoded)
+  return { key: textOf(key), value: nameOfValue(value), createRevision, modRevision, version, lease: Number(lease) || undefined }
 }
 
 export function eventOf(encoded: Uint8Array): WatchEvent {
@@ -43,9 +43,11 @@ export interface Heritage {
 }
 
 export interface LeaseRecord {
+  readonly id: number
   /** Time until which the cluster has promised it. */
   promisedMs: number
-  isRevoked: boolean
+  /** Time at which a client first asked to revoke it. */
+  revokedMs: number
 }
 
 export class Ledger {
@@ -53,8 +55,9 @@ export class Ledger {
   readonly clock: ProcessClock
   readonly operations: Operation[] = []
   readonly segments: WatchSegment[] = []
-  /** Leases by the prefix of their keys. */
-  readonly leases = new Map<string, LeaseRecord>()
+  readonly leases = new Map<number, LeaseRecord>()
+  /** Streams that wait for their member, each with what it lacks. */
+  readonly awaited = new Set<() => string>()
   /** Keys of locks that clients hold, with the revision of the grant. */
   readonly held = new Map<string, number>()
   changes: Change[] = []
@@ -64,8 +67,8 @@ export class Ledger {
   startRevision = 1
   readonly #world: World
   #heritage: Heritage
-  /** Times at which the recorder saw keys of leases end. */
-  readonly #endedMs = new Map<string, number>()
+  /** Times at which the recorder saw the revisions that delete keys. */
+  readonly #deletedMs = new Map<number, number>()
 
   constructor(world: World, heritage: Heritage = { changes: [], keptRevision: 1 }) {
     this.#world = world
@@ -93,7 +96,12 @@ export class Ledger {
       return end < 0 ? segment : { ...segment, messages: segment.messages.slice(0, end) }
     })
     const truth = new Truth(this.changes)
-    const { placed, violations } = placeOperations(operations, truth, (revision) => this.#isExplained(truth, revision))
+    const leaseEnds = leaseEndsIn(truth)
+    const isExplained = (revision: number): boolean =>
+      revision <= this.startRevision ||
+      leaseEnds.has(revision) ||
+      truth.changesAt(revision).every(({ kv }) => kv.key.startsWith('queue/'))
+    const { placed, violations } = placeOperations(operations, truth, isExplained)
     const found = [
       ...violations,
       ...checkTruth(this.changes),
@@ -103,10 +111,10 @@ export class Ledger {
       ...checkWatches(segments, truth),
     ]
     for (const { rule, text } of found) this.#world.violate(rule, text)
-    for (const [prefix, endedMs] of this.#endedMs) {
-      const promisedMs = this.leases.get(prefix)?.promisedMs ?? 0
-      if (endedMs < promisedMs)
-        this.#world.violate('early lease', `${prefix} ended by ${endedMs}, not at ${promisedMs}`)
+    for (const [revision, id] of leaseEnds) {
+      const [lease, endedMs = Infinity] = [this.leases.get(id), this.#deletedMs.get(revision)]
+      if (lease !== undefined && endedMs < Math.min(lease.promisedMs, lease.revokedMs))
+        this.#world.violate('early lease', `lease ${id} ended by ${endedMs}, not at ${lease.promisedMs}`)
     }
     const { changes, keptRevision } = this.#heritage
     const kept = (all: readonly Change[]) =>
@@ -116,16 +124,6 @@ export class Ledger {
       (this.startRevision > 1 && this.startRevision < keptRevision)
     )
       this.#world.violate('lost write', `a runbook has lost or changed revisions up to ${keptRevision}`)
-  }
-
-  /** Reports whether a revision is from before this ledger, of a lock or an election, or the end of a whole lease. */
-  #isExplained(truth: Truth, revision: number): boolean {
-    const changes = truth.changesAt(revision)
-    if (revision <= this.startRevision || changes.every(({ kv }) => kv.key.startsWith('queue/'))) return true
-    const prefix = leasePrefixOf(changes[0]!.kv.key)
-    if (prefix === undefined || changes.some(({ type, kv }) => type === 'put' || !kv.key.startsWith(prefix)))
-      return false
-    return truth.range({ key: prefix, end: `${prefix}~` }, revision).length === 0
   }
 
   async #record(client: Client): Promise<never> {
@@ -144,9 +142,7 @@ export class Ledger {
           this.changes.push({ type, kv })
           this.revision = kv.modRevision
           if (type === 'put') continue
-          const prefix = leasePrefixOf(kv.key)
-          if (prefix !== undefined && this.leases.get(prefix)?.isRevoked === false)
-            this.#endedMs.set(prefix, timeline.nowMs)
+          this.#deletedMs.set(kv.modRevision, timeline.nowMs)
           if (kv.modRevision > (this.held.get(kv.key) ?? Infinity))
             this.#world.violate(
               'two holders',
@@ -172,4 +168,21 @@ export class Ledger {
   }
 }
 
-const leasePrefixOf = (key: string): string | undefined => /^lease\/\d+\//.exec(key)?.[0]
+/** Returns the revisions that delete all keys of one lease and no other, each with that lease. */
+function leaseEndsIn(truth: Truth): Map<number, number> {
+  const ends = new Map<number, number>()
+  const keyCounts = new Map<number | undefined, number>()
+  const count = (lease: number | undefined, more: number) => keyCounts.set(lease, (keyCounts.get(lease) ?? 0) + more)
+  for (let revision = 2; revision <= truth.revision; revision++) {
+    const changes = truth.changesAt(revision)
+    const before = changes.map(({ kv }) => truth.at(kv.key, revision - 1)?.lease)
+    for (const lease of before) count(lease, -1)
+    for (const { kv } of changes) count(kv.lease, 1)
+    const [lease] = before
+    // Clients delete the keys of locks, and no other leased ones.
+    const isEnd = ({ type, kv }: Change, i: number): boolean =>
+      type === 'delete' && before[i] === lease && kv.key.startsWith('lease/')
+    if (lease !== undefined && keyCounts.get(lease) === 0 && changes.every(isEnd)) ends.set(revision, lease)
+  }
+  return ends
+}

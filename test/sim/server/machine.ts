@@ -9,6 +9,7 @@ import { MemoryBudget, type Server, type ServerEnvironment, ServerRunner, startF
 import { MetricsRegistry } from '#src/telemetry/metrics/index.js'
 import { ProcessClock } from '../client/clock.js'
 import { DATA_DIR, Disks, WAL_DIR } from './disks.js'
+import { shrinkBudget, shrinkOptions } from './shrunk.js'
 import type { World } from './world.js'
 
 export const ROOT_PASSWORD = 'secret'
@@ -28,6 +29,8 @@ const FILES = {
 interface Process {
   readonly clock: ProcessClock
   readonly runner: ServerRunner
+  /** `Machine.flags` at its start. */
+  readonly flags: readonly string[]
   /** The newest server, also when it is closed, and its budget. */
   readonly server: Server
   readonly memory: MemoryBudget
@@ -129,8 +132,11 @@ export class Machine {
   }
 
   #newDisks(): Disks {
-    const { diskBytes, log } = this.#world.scenario
-    return new Disks(this.#random, diskBytes, log === 'own disk')
+    const { scenario, timeline } = this.#world
+    const disks = new Disks(this.#random, scenario.diskBytes, scenario.log === 'own disk')
+    // A read misses the page cache. Time passes for all machines, as with `ProcessClock.lookMs`.
+    if (scenario.features.has('cold rows')) disks.onReadNow = () => (timeline.nowMs += this.#random.chance(10) ? 10 : 0)
+    return disks
   }
 
   #launchAfter(delayMs: number): void {
@@ -191,7 +197,11 @@ export class Machine {
     const runner: ServerRunner = new ServerRunner(loaded.config, {
       environment: (config) => ({
         ...host,
-        memory: (memory = new MemoryBudget(config, { ...limits, source: 'machine' })),
+        memory: (memory = shrinkBudget(scenario, new MemoryBudget(config, { ...limits, source: 'machine' }))),
+        memberHooks: {
+          adjust: (parts, options) => [parts, shrinkOptions(scenario, options)],
+          beforeOpen: () => Promise.resolve(),
+        },
         metrics: new MetricsRegistry(),
         logger,
         onFatal: (error) => exit(textOf(error)),
@@ -199,7 +209,7 @@ export class Machine {
       }),
       onReopen: follow,
     })
-    const process = { clock, runner }
+    const process = { clock, runner, flags: this.flags }
     follow(runner.open())
   }
 

@@ -7,12 +7,13 @@ import { silentLogger } from '#src/env/index.js'
 import { etcdserverpb, messageOf } from '#src/proto/index.js'
 import { readRecord } from '#src/server/bootstrap/replacement-record.js'
 import { ProcessClock } from '../client/clock.js'
-import { Client, KV, LEASE, MAINTENANCE, type Outcome, type Rpc, rpcsOf } from './client.js'
+import { type Client, KV, MAINTENANCE, type Outcome, type Rpc, rpcsOf } from './client.js'
 import { DATA_DIR, type Disks, WAL_DIR } from './disks.js'
 import { execute, get, prefix, put, remove } from './kv.js'
 import { type Heritage, keyValueOf } from './ledger.js'
 import { Machine, textOf } from './machine.js'
 import type { Feature } from './scenario.js'
+import { revoke } from './workloads.js'
 import type { World } from './world.js'
 
 const CLUSTER = rpcsOf(etcdserverpb.ClusterService)
@@ -37,7 +38,7 @@ export class Operator {
 
   constructor(world: World) {
     this.#world = world
-    this.#client = new Client(world, new ProcessClock(world.timeline), 'operator')
+    this.#client = world.admin
   }
 
   /** Resolves when a new cluster serves. */
@@ -143,15 +144,12 @@ export class Operator {
     world.count('runbook: free space')
     for (let i = 0; i < 6; i++)
       await execute(world, this.#client, this.#anyVoter, { steps: [remove({ key: `k/one/${i}` })] })
-    for (const { id, record } of world.bulkLeases) {
-      record.isRevoked = true
-      await this.#ask(LEASE.leaseRevoke, messageOf(etcdserverpb.LeaseRevokeRequest, { id }))
-    }
+    for (const lease of world.bulkLeases) await revoke(world, this.#client, this.#anyVoter, lease)
     // The most keys go last, so that the compaction is at the revision of their tombstones.
     for (const keys of ['k/many/', 'bulk/']) await this.#deleteSome(keys)
     const revision = await this.#recorded(this.#anyVoter)
     if (revision === undefined) return
-    world.hasCompacted = true
+    world.compacted = Math.max(world.compacted, revision)
     await this.#ask(KV.compact, messageOf(etcdserverpb.CompactionRequest, { revision, physical: true }))
     for (const machine of world.machines)
       await this.#client.call(machine, MAINTENANCE.defragment, new etcdserverpb.DefragmentRequest())

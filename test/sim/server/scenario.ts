@@ -17,6 +17,8 @@ const WORKLOADS = [
   'bulk load',
   'impatience',
   'slow readers',
+  'transactions',
+  'users',
 ] as const
 const FAULTS = [
   'partition',
@@ -31,6 +33,8 @@ const FAULTS = [
   'restart',
   'crash loop',
   'slow disk',
+  'hung disk',
+  'hand-over',
   'foreign files',
 ] as const
 const RUNBOOKS = [
@@ -46,8 +50,11 @@ const RUNBOOKS = [
 /** Limits that a bulk load reaches. */
 const LIMITS = ['full key index', 'full disk'] as const
 
+/** Internal limits that a seed makes small (shrunk.ts). */
+const SHRUNK = ['cold rows', 'small batches', 'small segments', 'small watch passes', 'small buffers', 'one index'] as const
+
 export type Fault = (typeof FAULTS)[number]
-export type Feature = (typeof LIMITS)[number] | (typeof WORKLOADS)[number] | Fault | (typeof RUNBOOKS)[number]
+export type Feature = (typeof LIMITS | typeof SHRUNK | typeof WORKLOADS | typeof FAULTS | typeof RUNBOOKS)[number]
 
 export interface Scenario {
   readonly members: number
@@ -65,6 +72,8 @@ export interface Scenario {
   readonly faults: readonly Fault[]
   /** Time with faults. */
   readonly durationMs: number
+  /** Longest time between two faults. */
+  readonly faultGapMs: number
   /** A power loss waits for a write of several sectors, which a random moment hardly ever meets. */
   readonly tearsWrites: boolean
 }
@@ -85,10 +94,11 @@ export function drawScenario(random: SeededRandom, fixed: FixedScenario = {}): S
   const faults = some(FAULTS, random.pick([15, 30, 60]))
   const limits = some(LIMITS, 20)
   const features = new Set<Feature>(
-    fixed.features ?? [...some(WORKLOADS, 50), ...faults, ...some(RUNBOOKS, 20), ...limits],
+    fixed.features ?? [...some(WORKLOADS, 50), ...faults, ...some(RUNBOOKS, 20), ...limits, ...some(SHRUNK, 35)],
   )
   if (features.has('full disk') || features.has('full key index')) features.add('bulk load')
   const hasAuth = fixed.hasAuth ?? random.chance(25)
+  if (!hasAuth) features.delete('users')
   const flags = [
     ...BASE_FLAGS,
     ...random.pick([[], [], ['--quorate-encryption-keys=/etc/keys'], ['--quorate-etcd-database=10s']]),
@@ -117,6 +127,7 @@ export function drawScenario(random: SeededRandom, fixed: FixedScenario = {}): S
     heapBytes: features.has('full key index') ? smallHeap : 1024 * MIB,
     lookMs: random.pick([0, 0, 0.002, 0.02]),
     durationMs: random.pick([30_000, 60_000, 120_000]),
+    faultGapMs: random.pick([3000, 10_000, 20_000]),
     tearsWrites: random.chance(25),
     ...fixed,
     flags: [...(fixed.flags ?? flags), ...(hasAuth ? ['--quorate-root-password-file=/etc/password'] : [])],

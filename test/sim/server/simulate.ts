@@ -5,60 +5,18 @@ import type { EventEmitter } from 'node:events'
 import { Server as HttpServer } from 'node:http'
 import { createRequire } from 'node:module'
 import { Socket } from 'node:net'
-import { KeysInUse } from '#src/api/grpc/keys-in-use.js'
 import { seededRandom } from '#support/base.js'
 import { PendingProposals } from '#src/member/inflight/pending-proposals.js'
 // A server loads these when it needs them. The first load reads real files, which takes no fixed simulated time.
 import '#src/server/limits/index.js'
 import '#src/storage/encryption/index.js'
 import '#src/storage/values/sealed-store.js'
-import { DiskDataDir } from '#src/server/bootstrap/disk-data-dir.js'
-import { KeyRecord } from '#src/core/mvcc/keys/key-record.js'
-import { SelfReplacement } from '#src/server/bootstrap/replace/self-replacement.js'
-import { SpaceGuard } from '#src/member/space-guard.js'
-import { DiskSpace } from '#src/server/disk/disk-space.js'
-import { SegmentReader } from '#src/storage/wal/segment-reader.js'
+import { Store } from '#src/core/mvcc/store.js'
+import { COLD } from '#src/core/mvcc/watch/index.js'
+import { BUGS } from './bugs.js'
 import { patch } from './patch.js'
-import { STORAGE_BUGS } from './storage-bugs.js'
+import { shrinkSegments } from './shrunk.js'
 import { type RunOptions, World } from './world.js'
-
-/** Faults that the product once had, and that the simulation must find again. */
-export const BUGS = {
-  'a lock key is taken over without a write': () => patch(KeysInUse.prototype, 'isKept', () => () => true),
-  'a removed member gives up its data without proof': () =>
-    patch(
-      SelfReplacement.prototype,
-      'checkRemoved',
-      (original) =>
-        function (this: SelfReplacement) {
-          return original.call(this, undefined)
-        },
-    ),
-  'an unfinished join is taken for a bootstrap': () =>
-    patch(
-      DiskDataDir.prototype,
-      'survey',
-      (original) =>
-        async function (this: DiskDataDir) {
-          const found = await original.call(this)
-          return found.wal?.kind === 'read' ? { ...found, wal: { ...found.wal, stage: 'member' } } : found
-        },
-    ),
-  'records behind a bad one are ignored': () => patch(SegmentReader.prototype, 'checkRest', () => async (end) => end),
-  'a compaction keeps the keys that its own revision deleted': () =>
-    patch(
-      KeyRecord.prototype,
-      'compact',
-      (original) =>
-        function (this: KeyRecord, at) {
-          return original.call(this, at) || this.deletedAt === at
-        },
-    ),
-  'no disk space is reserved for tombstones': () =>
-    patch(DiskSpace.prototype, 'reserveTombstones', () => () => undefined),
-  'a large write is taken to fit into the margin': () => patch(SpaceGuard.prototype, 'expect', () => () => undefined),
-  ...STORAGE_BUGS,
-}
 
 export interface SimulateOptions extends RunOptions {
   readonly bug?: keyof typeof BUGS | undefined
@@ -136,13 +94,35 @@ export async function simulate(seed: number, options: SimulateOptions = {}): Pro
           if (this.hasUnsent && !hasUnsent) world.count('proposal repeated')
         },
     ),
-    ...(options.bug === undefined ? [] : [BUGS[options.bug]()]),
+    // The budget does not count the records in these queues.
+    patch(
+      PendingProposals.prototype,
+      'expire',
+      (original) =>
+        function (this: PendingProposals, ...args) {
+          const expired = original.apply(this, args)
+          if (this.count === 0 && this.hasUnsent) world.violate('leak', 'proposals that have failed are still queued')
+          return expired
+        },
+    ),
+    patch(
+      Store.prototype,
+      'tryPrevious',
+      (original) =>
+        function (this: Store, change) {
+          const previous = original.call(this, change)
+          if (previous === COLD) world.count('cold row')
+          return previous
+        },
+    ),
+    shrinkSegments(world.scenario),
+    ...(options.bug === undefined ? [] : [BUGS[options.bug](world)]),
   ]
   try {
     const traceHash = await world.run()
     return { violations: world.violations, counts: world.counts, traceHash, simulatedMs: world.timeline.nowMs }
   } finally {
-    for (const restore of restores) restore()
+    for (const restore of restores.toReversed()) restore()
   }
 }
 
@@ -155,6 +135,18 @@ export const RARE_PATHS: Readonly<Record<string, RegExp>> = {
   'member rebuilt': /^log: rebuilt this member/,
   'lock held': /^lock held/,
   'lease expired': /^lease expired/,
+  'key changed its lease': /^key changed its lease/,
+  'nested transaction': /^nested transaction/,
+  'cold row': /^cold row/,
+  'segment cut': /^log: created a new WAL segment/,
+  'handed over': /^log: leadership transfer finished/,
+  'handed over from a slow disk': /^log: the disk holds the cluster back/,
+  'watch: canceled': /^watch: canceled/,
+  'watch: compacted': /^watch: compacted/,
+  'watch: fragment': /^watch: fragment/,
+  'watch: progress on request': /^watch: progress on request/,
+  'watch: permission lost': /^watch: permission lost/,
+  'refused: permission': /^error: .*permission denied/,
   'refused: no space': /^error: .*database space exceeded/,
   'refused: no memory': /^error: .*no memory for/,
   'refused: prefix limit': /^error: .*limit ".*" exceeded: .* (?:bytes|keys)/,

@@ -19,6 +19,7 @@ const PLAIN: FixedScenario = {
   diskBytes: 64 * 1024 * 1024,
   lookMs: 0,
   flags: BASE_FLAGS,
+  features: [],
 }
 
 export class Stage {

@@ -1,12 +1,13 @@
 // The clients of a run. Each picks a member for every call, so a retry may reach another one.
 
-import type { LeaseId } from '#src/base/index.js'
+import { type LeaseId, leaseId } from '#src/base/index.js'
 import { etcdserverpb, messageOf, v3electionpb, v3lockpb } from '#src/proto/index.js'
-import type { WatchSegment } from '../../stress/chaos/history.js'
 import { type CallOptions, Client, KV, LEASE, MAINTENANCE, type Outcome, rpcsOf } from './client.js'
-import { type Plan, execute, get, prefix, put, remove } from './kv.js'
-import { ALL_KEYS, type LeaseRecord, WATCH, bytes, eventOf } from './ledger.js'
+import { type Plan, execute, get, prefix, put, remove, spell } from './kv.js'
+import { type LeaseRecord, bytes } from './ledger.js'
 import type { Machine } from './machine.js'
+import { Guest } from './users.js'
+import { WatchStream } from './watchers.js'
 import type { World } from './world.js'
 
 const LOCK = rpcsOf(v3lockpb.LockService)
@@ -14,6 +15,13 @@ const ELECTION = rpcsOf(v3electionpb.ElectionService)
 /** TTL of leases that outlast a run. */
 const LONG_SECONDS = 3600
 const BULK_BYTES_MAX = 3 * 1024 * 1024
+
+const idOf = ({ id }: LeaseRecord): LeaseId => leaseId(BigInt(id))
+
+export function revoke(world: World, client: Client, to: Machine, lease: LeaseRecord): Promise<Outcome<object>> {
+  lease.revokedMs = Math.min(lease.revokedMs, world.timeline.nowMs)
+  return client.call(to, LEASE.leaseRevoke, messageOf(etcdserverpb.LeaseRevokeRequest, { id: idOf(lease) }))
+}
 
 export class Workloads {
   readonly #world: World
@@ -29,8 +37,12 @@ export class Workloads {
       for (let i = 0; i < count; i++) void loads.#repeat(new Client(world, world.ledger.clock, `${name} ${i}`), turn)
     }
     run('client', 1 + world.random.below(4), (client) => loads.#useKeys(client))
-    if (features.has('watches')) run('watcher', 2, (client) => loads.#watch(client))
-    if (features.has('leases')) run('tenant', 2, (client) => loads.#useLease(client))
+    if (features.has('watches')) run('watcher', 2, (client) => new WatchStream(world, client, loads.#anyMember).run(loads.#options()))
+    if (features.has('users')) {
+      const guest = new Guest(world)
+      run('admin', 1, (client) => guest.visit(client))
+    }
+    if (features.has('leases')) run('tenant', 3, (client) => loads.#useLease(client))
     if (features.has('locks')) run('locker', 3, (client) => loads.#compete(client, `${queue}/lock`))
     if (features.has('elections')) run('candidate', 3, (client) => loads.#compete(client, `${queue}/election`))
     if (features.has('compaction')) run('compactor', 1, (client) => loads.#compact(client))
@@ -76,84 +88,46 @@ export class Workloads {
     const swap = async (): Promise<Plan> => {
       const [at, other] = [`k/one/${random.below(6)}`, `k/many/${random.below(6)}`]
       const read = await execute(world, client, to, { steps: [get({ key: at })] }, this.#options())
-      const modRevision = typeof read === 'string' ? 0 : (read.results[0]![0]?.modRevision ?? 0)
-      const second = random.pick([write(other), remove({ key: other }), get(prefix('k/many/'))])
-      return { compare: { key: at, modRevision }, steps: [write(at), second], otherwise: [get({ key: at })] }
+      const found = typeof read === 'string' ? undefined : read.results[0]![0]
+      const second = random.pick([[], [], [write(other)], [remove({ key: other })], [get(prefix('k/many/'))]])
+      const compare = { key: at, modRevision: found?.modRevision ?? 0 }
+      const plain = { compare, steps: [write(at), ...second], otherwise: [get({ key: at })] }
+      if (!scenario.features.has('transactions')) return plain
+      const readOnly = { steps: [get({ key: at }), get(prefix('k/many/'))], serializable: random.chance(30) }
+      return {
+        ...plain,
+        ...(random.chance(30) && readOnly),
+        spelling: random.chance(50) ? spell(random, at, found) : undefined,
+        nesting: random.pick([undefined, 'same', 'negated'] as const),
+      }
     }
     const list = scenario.features.has('lists') ? prefix('k/') : { key: key() }
     const plan = await random.weighted<() => Plan | Promise<Plan>>([
       [8, () => ({ steps: [write()] })],
-      [3, swap],
+      [scenario.features.has('transactions') ? 12 : 3, swap],
       [2, () => ({ steps: [remove({ key: `k/one/${random.below(6)}` })] })],
       [1, () => ({ steps: [remove(prefix('k/many/'))] })],
       [3, () => ({ steps: [get({ key: key() })], serializable: random.chance(30) })],
       [2, () => ({ steps: [get(list, random.chance(30) ? Math.max(1, ledger.revision - random.below(20)) : 0)] })],
     ])()
-    await execute(world, client, to, plan, this.#options())
-  }
-
-  async #watch(client: Client): Promise<void> {
-    const { random, ledger, scenario, timeline } = this.#world
-    const to = this.#anyMember
-    const range = random.pick([ALL_KEYS, prefix('k/'), { key: 'k/one/0', end: undefined }])
-    // A compaction removes previous values, and the operator compacts to free space.
-    const mayCompact = scenario.features.has('compaction') || this.#world.hasCompacted
-    const previous = !mayCompact && random.chance(50)
-    const startRevision = random.chance(30) ? 0 : Math.max(1, ledger.revision - random.below(50))
-    const filter = { ...range, noPut: false, noDelete: false, previous }
-    const segment: WatchSegment = {
-      watcher: client.name,
-      member: to.name,
-      filter,
-      startRevision,
-      createdRevision: undefined,
-      messages: [],
-      ended: undefined,
-    }
-    ledger.segments.push(segment)
-    const createRequest = messageOf(etcdserverpb.WatchCreateRequest, {
-      key: bytes(range.key),
-      rangeEnd: bytes(range.end ?? ''),
-      startRevision,
-      prevKv: previous,
-      progressNotify: true,
-      fragment: random.chance(30),
-    })
-    const request = messageOf(etcdserverpb.WatchRequest, { createRequest })
-    segment.ended = await client.stream(to, WATCH.watch, request, this.#options(), (response) => {
-      const { header, created, canceled, cancelReason, fragment } = response
-      if (/auth/.test(cancelReason)) client.forgetToken()
-      if (canceled || (previous && this.#world.hasCompacted)) return false
-      const { revision } = header!
-      if (created) segment.createdRevision = revision
-      else segment.messages.push({ revision, events: response.events.map(eventOf), fragment, atMs: timeline.nowMs })
-      return true
-    })
+    const outcome = await execute(world, client, to, plan, this.#options())
+    if (typeof outcome !== 'string' && plan.nesting !== undefined) world.count('nested transaction')
   }
 
   /** Returns undefined if it is unknown whether the lease exists. */
-  async #grant(client: Client, ttl: number): Promise<{ id: LeaseId; keys: string; record: LeaseRecord } | undefined> {
-    const { ledger, timeline } = this.#world
-    const id = BigInt(this.#world.nextId()) as LeaseId
-    const record = { promisedMs: timeline.nowMs + ttl * 1000, isRevoked: false }
-    const granted = await client.call(
-      this.#anyMember,
-      LEASE.leaseGrant,
-      messageOf(etcdserverpb.LeaseGrantRequest, { id, ttl }),
-    )
-    if (typeof granted === 'string') return undefined
-    ledger.leases.set(`lease/${id}/`, record)
-    return { id, keys: `lease/${id}/`, record }
+  async #grant(client: Client, ttl: number): Promise<LeaseRecord | undefined> {
+    const { ledger, timeline, shortLeases } = this.#world
+    const lease = { id: this.#world.nextId(), promisedMs: timeline.nowMs + ttl * 1000, revokedMs: Infinity }
+    if (ttl < LONG_SECONDS) shortLeases.add(lease.id)
+    const request = messageOf(etcdserverpb.LeaseGrantRequest, { id: idOf(lease), ttl })
+    if (typeof (await client.call(this.#anyMember, LEASE.leaseGrant, request)) === 'string') return undefined
+    ledger.leases.set(lease.id, lease)
+    return lease
   }
 
-  async #revoke(client: Client, { id, record }: { id: LeaseId; record: LeaseRecord }): Promise<void> {
-    record.isRevoked = true
+  async #revoke(client: Client, lease: LeaseRecord): Promise<void> {
     for (;;) {
-      const outcome = await client.call(
-        this.#anyMember,
-        LEASE.leaseRevoke,
-        messageOf(etcdserverpb.LeaseRevokeRequest, { id }),
-      )
+      const outcome = await revoke(this.#world, client, this.#anyMember, lease)
       if (typeof outcome !== 'string' || /lease not found/.test(outcome)) return
       await client.sleep(300)
     }
@@ -165,22 +139,36 @@ export class Workloads {
     const ttl = 2 + random.below(6)
     const lease = await this.#grant(client, ttl)
     if (lease === undefined) return
-    const { id, keys, record } = lease
     await execute(world, client, this.#anyMember, {
-      steps: ['a', 'b'].map((name) => put(world, keys + name, 0, 0, id)),
+      steps: ['a', 'b'].map((name) => put(world, `lease/${lease.id}/${name}`, 0, 0, lease.id)),
     })
-    for (let renewals = random.below(8); renewals > 0; renewals--) {
-      await client.sleep(random.below(ttl * 1100))
+    // An eager client renews often at one member, and dies at its first failure.
+    const isEager = random.chance(50)
+    const home = random.pick([world.leader, undefined]) ?? this.#anyMember
+    for (let renewals = random.below(isEager ? 60 : 8); renewals > 0 && world.hasFaults; renewals--) {
+      await client.sleep(random.below(isEager ? 300 : ttl * 1100))
+      if (!isEager || random.chance(10)) await this.#moveKey(client, lease)
       const sentMs = timeline.nowMs
-      const request = messageOf(etcdserverpb.LeaseKeepAliveRequest, { id })
-      const renewed = await client.call(this.#anyMember, LEASE.leaseKeepAlive, request, { patienceMs: 3000 })
-      if (typeof renewed === 'string') continue
-      if (renewed.ttl > 0) record.promisedMs = Math.max(record.promisedMs, sentMs + renewed.ttl * 1000)
-      else if (timeline.nowMs >= record.promisedMs) return world.count('lease expired')
-      else
-        return world.violate('early lease', `${keys} is reported as ended, and was promised until ${record.promisedMs}`)
+      const request = messageOf(etcdserverpb.LeaseKeepAliveRequest, { id: idOf(lease) })
+      const [to, patienceMs] = isEager ? [home, 500] : [this.#anyMember, 3000]
+      const renewed = await client.call(to, LEASE.leaseKeepAlive, request, { patienceMs })
+      if (typeof renewed === 'string') {
+        if (isEager) return
+      } else if (renewed.ttl > 0) lease.promisedMs = Math.max(lease.promisedMs, sentMs + renewed.ttl * 1000)
+      else if (timeline.nowMs >= lease.promisedMs) return world.count('lease expired')
+      else return world.violate('early lease', `lease ${lease.id} is reported as ended before ${lease.promisedMs}`)
     }
     if (random.chance(50)) await this.#revoke(client, lease)
+  }
+
+  /** Writes a key that all tenants share: with this lease, with the one that it has, or without any. */
+  async #moveKey(client: Client, { id }: LeaseRecord): Promise<void> {
+    const world = this.#world
+    const lease = world.random.pick([id, id, 'kept', undefined] as const)
+    const step = put(world, `lease/shared/${world.random.below(3)}`, 0, 0, lease)
+    const outcome = await execute(world, client, this.#anyMember, { steps: [step] }, { patienceMs: 500 })
+    const before = typeof outcome === 'string' ? undefined : outcome.results[0]![0]?.lease
+    if (lease === id && before !== undefined && before !== id) world.count('key changed its lease')
   }
 
   /** Acquires and releases a lock or a leadership with one lease, until the result of a release is unknown. */
@@ -192,7 +180,7 @@ export class Workloads {
     let to = this.#anyMember
     while (world.hasFaults) {
       if (random.chance(30) || !world.machines.includes(to)) to = this.#anyMember
-      const grant = await this.#acquire(client, to, name, lease.id, {
+      const grant = await this.#acquire(client, to, name, idOf(lease), {
         patienceMs: random.below(random.pick([100, 3000, 10_000])),
       })
       await (typeof grant === 'string' ? client.sleep(random.below(random.pick([10, 500]))) : undefined)
@@ -241,6 +229,7 @@ export class Workloads {
     const { random, ledger } = this.#world
     await client.sleep(random.below(10_000))
     const revision = Math.max(1, ledger.revision - random.below(30))
+    this.#world.compacted = Math.max(this.#world.compacted, revision)
     await client.call(
       this.#anyMember,
       KV.compact,
@@ -261,11 +250,11 @@ export class Workloads {
     const isUnlimited = scenario.features.has('full disk') || scenario.features.has('full key index')
     const batchesMax = isUnlimited ? 400 : Math.min(30, BULK_BYTES_MAX / (100 * (nameBytes + valueBytes)))
     const isLeased = random.chance(50)
-    const leases: World['bulkLeases'] = []
+    const leases: LeaseRecord[] = []
     for (let batch = 0; batch < batchesMax && world.hasFaults; batch++) {
       const lease = isLeased ? await this.#grant(client, LONG_SECONDS) : undefined
       if (lease !== undefined) for (const list of [leases, world.bulkLeases]) list.push(lease)
-      const key = (): string => `${lease?.keys ?? 'bulk/'}${String(world.nextId()).padEnd(nameBytes, '.')}`
+      const key = (): string => `${lease === undefined ? 'bulk' : `lease/${lease.id}`}/${String(world.nextId()).padEnd(nameBytes, '.')}`
       const steps = Array.from({ length: 100 }, () => put(world, key(), valueBytes, 0x61, lease?.id))
       const outcome = await execute(world, client, this.#anyMember, { steps })
       if (typeof outcome === 'string' && /space exceeded|no memory|limit "/.test(outcome)) break

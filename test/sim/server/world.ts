@@ -7,12 +7,11 @@
 
 import { createHash } from 'node:crypto'
 import { type SeededRandom, seededRandom } from '#support/base.js'
-import type { LeaseId } from '#src/base/index.js'
 import type { LogFields } from '#src/env/index.js'
 import { etcdserverpb, messageOf } from '#src/proto/index.js'
 import { type Operation, describeOperation } from '../../stress/chaos/history.js'
-import { Timeline } from '../client/clock.js'
-import { Client, MAINTENANCE } from './client.js'
+import { ProcessClock, Timeline } from '../client/clock.js'
+import { Client, LEASE, MAINTENANCE } from './client.js'
 import { injectFaults } from './faults.js'
 import { execute, get } from './kv.js'
 import { ALL_KEYS, type Heritage, type LeaseRecord, Ledger } from './ledger.js'
@@ -20,10 +19,16 @@ import { type Machine, textOf } from './machine.js'
 import { Network } from './network.js'
 import { Operator } from './operator.js'
 import { type FixedScenario, type Scenario, drawScenario } from './scenario.js'
+import { cacheBytesOf } from './shrunk.js'
 import { Workloads } from './workloads.js'
 
 /** Time after the faults within which the cluster must be whole again. */
 const RECOVERY_MS = 10 * 60_000
+
+/** Time within which a whole cluster must end dead leases, feed its watchers and release memory. */
+const SETTLE_MS = 60_000
+/** Holders that are empty once no client is connected and every write is in the store. */
+const TRANSIENT = ['unflushed', 'proposals', 'large_reads', 'watch_backlogs', 'send_queues', 'partial_requests', 'watchers', 'connections'] as const
 
 /** Exits that a fault explains. Any other one is a finding. */
 const EXCUSED_EXITS = [
@@ -56,14 +61,20 @@ export class World {
   hasFaults = true
   /** Whether the last fault has ended. */
   isCalm = false
-  hasCompacted = false
+  /** Highest revision that a client has asked to compact. */
+  compacted = 0
+  /** Client of the operator and of faults. */
+  readonly admin: Client
+  /** Leases that were asked for, and must end by themselves. */
+  readonly shortLeases = new Set<number>()
   /** Leases of bulk loads. They outlast a client that has ended with its ledger. */
-  readonly bulkLeases: { readonly id: LeaseId; readonly record: LeaseRecord }[] = []
+  readonly bulkLeases: LeaseRecord[] = []
   readonly violations: string[] = []
   /** Number of times that each rare path was reached. */
   readonly counts = new Map<string, number>()
   readonly #options: RunOptions
   readonly #trace = createHash('sha256')
+  readonly #adminClock = new ProcessClock(this.timeline)
   #lastId = 0
   #abort = (): void => undefined
 
@@ -71,6 +82,7 @@ export class World {
     this.random = seededRandom(seed)
     this.scenario = drawScenario(this.random.fork(), options.scenario)
     this.network = new Network(this.timeline, this.random.fork())
+    this.admin = new Client(this, this.#adminClock, 'operator')
     this.#options = options
   }
 
@@ -109,7 +121,9 @@ export class World {
     this.beginLedger(undefined, 1)
     await operator.run()
     operator.task = 'the final checks'
+    await this.#checkSettled()
     await this.#checkEnd()
+    await this.#checkReleased()
   }
 
   beginLedger(heritage: Heritage | undefined, revision: number): void {
@@ -120,6 +134,46 @@ export class World {
 
   endLedger(): void {
     this.ledger.close(false)
+  }
+
+  /** Reports a violation unless `problem` returns undefined within `SETTLE_MS`. */
+  async #await(rule: string, problem: () => string | undefined | Promise<string | undefined>): Promise<void> {
+    const endMs = this.timeline.nowMs + SETTLE_MS
+    for (let found = await problem(); found !== undefined; found = await problem()) {
+      if (this.timeline.nowMs > endMs) return this.violate(rule, found)
+      await this.timeline.sleep(250)
+    }
+  }
+
+  async #checkSettled(): Promise<void> {
+    await this.#await('watch silent', () => [...this.ledger.awaited][0]?.())
+    await this.#await('endless lease', async () => {
+      const voter = this.machines.find(({ isReplica }) => !isReplica)!
+      const list = await this.admin.call(voter, LEASE.leaseLeases, new etcdserverpb.LeaseLeasesRequest())
+      if (typeof list === 'string') return `the list of leases: ${list}`
+      const left = list.leases.find(({ id }) => this.shortLeases.has(Number(id)))
+      return left && `lease ${left.id} outlives its client`
+    })
+    // The recorder has to see that the keys of those leases have ended.
+    await this.#await('endless lease', () => {
+      const keys = new Map(this.ledger.changes.map(({ kv }) => [kv.key, kv]))
+      const left = [...keys.values()].find(({ lease = 0 }) => this.shortLeases.has(lease))
+      return left && `${left.key} outlives lease ${left.lease}`
+    })
+  }
+
+  /** Disconnects the last client. */
+  #checkReleased(): Promise<void> {
+    this.#adminClock.end()
+    this.network.release(this.#adminClock)
+    return this.#await('leak', () => {
+      for (const { name, process } of this.machines)
+        for (const holder of TRANSIENT) {
+          const heldBytes = process?.memory.heldBy(holder) ?? 0
+          if (heldBytes !== 0) return `${name} holds ${heldBytes} bytes of ${holder} without a client`
+        }
+      return undefined
+    })
   }
 
   /** Reads all keys from every member, and compares the hashes of their histories. */
@@ -174,8 +228,14 @@ export class World {
         const { memory } = process
         const heldBytes = [...memory.held().values()].reduce((sum, bytes) => sum + bytes, memory.shares.runtime)
         if (heldBytes > memory.limitBytes) this.violate('memory', `${name} holds ${heldBytes} bytes`)
+        const cachedBytes = memory.heldBy('row_cache')
+        if (cachedBytes > cacheBytesOf(this.scenario, memory)) this.violate('memory', `${name} caches ${cachedBytes} bytes`)
       }
     }
+  }
+
+  get leader(): Machine | undefined {
+    return this.machines.find(({ process }) => process?.server.isLeader === true)
   }
 
   /** A script judges by itself what its faults explain. */

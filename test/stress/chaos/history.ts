@@ -7,6 +7,8 @@ export interface KeyValue {
   readonly createRevision: number
   readonly modRevision: number
   readonly version: number
+  /** Undefined without a lease. */
+  readonly lease?: number | undefined
 }
 
 /** Half-open interval [key, end) of keys; a single key when `end` is undefined. */
@@ -15,8 +17,18 @@ export interface KeyRange {
   readonly end?: string | undefined
 }
 
+export interface Put {
+  readonly type: 'put'
+  readonly key: string
+  readonly value: string
+  /** `kept`: the lease that the key has. */
+  readonly lease?: number | 'kept' | undefined
+  /** Whether it does not ask for the previous state. */
+  readonly isBlind?: boolean
+}
+
 export type Action =
-  | { readonly type: 'put'; readonly key: string; readonly value: string }
+  | Put
   | ({ readonly type: 'delete' } & KeyRange)
   /** `revision` 0 means the newest. */
   | ({ readonly type: 'get'; readonly revision: number } & KeyRange)
@@ -27,7 +39,7 @@ export interface Request {
   readonly compare?: { readonly key: string; readonly modRevision: number } | undefined
   readonly then: readonly Action[]
   readonly otherwise: readonly Action[]
-  /** Served from the member's local state. Only for a single get. */
+  /** Served from the member's local state. Only for gets. */
   readonly serializable: boolean
 }
 
@@ -56,6 +68,8 @@ export interface Operation {
   /** Reason for the missing response. */
   failure: string | undefined
   failedMs: number | undefined
+  /** Whether the failure promises that nothing has happened. */
+  isRefused?: boolean
 }
 
 export interface WatchEvent {
@@ -73,6 +87,8 @@ export interface WatchMessage {
   /** Whether more of the same response follows. */
   readonly fragment: boolean
   readonly atMs: number
+  /** Highest revision that may have been compacted by then. Events up to it may lack their previous state. */
+  readonly compacted?: number
 }
 
 export interface WatchFilter extends KeyRange {

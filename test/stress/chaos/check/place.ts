@@ -108,6 +108,11 @@ class Placing implements Placement {
     if (!isWriteRequest(request)) return
     const values = valuesOf(operation)
     const onlyAction = request.then[0]
+    if (operation.isRefused === true) {
+      const revisions = values.flatMap((value) => this.#truth.revisionsOf(value))
+      if (revisions.length > 0) this.#report('refused write', operation, `it is in revision ${revisions[0]}`)
+      return
+    }
     if (values.length === 0) {
       if (onlyAction?.type !== 'delete' || request.then.length !== 1 || request.compare !== undefined)
         throw new Error(`a write without a unique value must be one delete: ${describeOperation(operation)}`)

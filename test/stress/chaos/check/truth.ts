@@ -116,11 +116,10 @@ export class Truth {
         const modRevision = revision + 1
         const createRevision = before?.createRevision ?? modRevision
         const version = (before?.version ?? 0) + 1
-        changes.push({
-          type: 'put',
-          kv: { key: action.key, value: action.value, createRevision, modRevision, version },
-        })
-        return before === undefined ? [] : [before]
+        const kv = { key: action.key, value: action.value, createRevision, modRevision, version }
+        const lease = action.lease === 'kept' ? before?.lease : action.lease
+        changes.push({ type: 'put', kv: lease === undefined ? kv : { ...kv, lease } })
+        return before === undefined || action.isBlind === true ? [] : [before]
       }
       case 'delete': {
         const before = currentIn(action)
@@ -167,7 +166,8 @@ export const sameKv = (a: KeyValue, b: KeyValue): boolean =>
   a.value === b.value &&
   a.createRevision === b.createRevision &&
   a.modRevision === b.modRevision &&
-  a.version === b.version
+  a.version === b.version &&
+  a.lease === b.lease
 
 export const sameChanges = (a: readonly Change[], b: readonly Change[]): boolean =>
   a.length === b.length && a.every(({ type, kv }, i) => type === b[i]!.type && sameKv(kv, b[i]!.kv))
@@ -179,8 +179,8 @@ export const sameAnswer = (a: Omit<KvResponse, 'revision'>, b: Omit<KvResponse, 
 
 const sameResult = (a: Result, b: Result): boolean => a.length === b.length && a.every((kv, i) => sameKv(kv, b[i]!))
 
-export const describeKv = ({ key, value, createRevision, modRevision, version }: KeyValue): string =>
-  `${key}=${value} (create ${createRevision}, mod ${modRevision}, version ${version})`
+export const describeKv = ({ key, value, createRevision, modRevision, version, lease }: KeyValue): string =>
+  `${key}=${value} (create ${createRevision}, mod ${modRevision}, version ${version}${lease ? `, lease ${lease}` : ''})`
 
 export const describeChanges = (changes: readonly Change[]): string =>
   changes.length === 0

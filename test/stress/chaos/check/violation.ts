@@ -6,6 +6,7 @@ export type Rule =
   | 'wrong answer'
   | 'applied twice'
   | 'phantom'
+  | 'refused write'
   | 'stale read'
   | 'future read'
   | 'real-time order'

@@ -70,13 +70,13 @@ class SegmentCheck {
     this.#promised = Math.max(this.#promised, revision)
   }
 
-  #deliver({ revision, events }: WatchMessage): void {
+  #deliver({ revision, events, compacted = 0 }: WatchMessage): void {
     let newest = this.#delivered
     for (const [i, event] of events.entries()) {
       const at = event.kv.modRevision
       if (at > revision) this.#report('watch content', `event of ${at} under header revision ${revision}`)
       this.#checkPosition(event, newest, i === 0)
-      this.#checkExpected(event)
+      this.#checkExpected(event, compacted)
       newest = Math.max(newest, at)
     }
     // A revision must be complete within one message.
@@ -96,7 +96,7 @@ class SegmentCheck {
       this.#report('watch bookmark', `event of ${at} after a progress notice of ${this.#promised}`)
   }
 
-  #checkExpected(event: WatchEvent): void {
+  #checkExpected(event: WatchEvent, compacted: number): void {
     const { kv, type } = event
     const sought = (change: Change): boolean => change.kv.modRevision === kv.modRevision && change.kv.key === kv.key
     let position = this.#arrived
@@ -117,7 +117,7 @@ class SegmentCheck {
     this.#arrived = position + 1
     if (type !== change.type || (type === 'put' && !sameKv(kv, change.kv)))
       this.#report('watch content', `${nameOf({ type, kv })}, expected ${nameOf(change)}`)
-    this.#checkPrevious(event)
+    if (event.previous !== null || kv.modRevision > compacted) this.#checkPrevious(event)
   }
 
   #checkPrevious({ kv, previous }: WatchEvent): void {

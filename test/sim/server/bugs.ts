@@ -1,0 +1,146 @@
+// Bugs that a run can plant, and that the simulation must find (server-findings.test.ts).
+
+import { KeysInUse } from '#src/api/grpc/keys-in-use.js'
+import { KeyRecord } from '#src/core/mvcc/keys/key-record.js'
+import { SelfReplacement } from '#src/server/bootstrap/replace/self-replacement.js'
+import { SpaceGuard } from '#src/member/space-guard.js'
+import { DiskSpace } from '#src/server/disk/disk-space.js'
+import { SegmentReader } from '#src/storage/wal/segment-reader.js'
+import { RingQueue } from '#src/base/index.js'
+import { Permissions } from '#src/core/auth/permissions.js'
+import { Lessor } from '#src/core/lease/lessor.js'
+import { HubStream } from '#src/core/mvcc/watch/stream.js'
+import { PendingProposals } from '#src/member/inflight/pending-proposals.js'
+import { MemberLoop } from '#src/member/member-loop.js'
+import { Member } from '#src/member/member.js'
+import { DiskDataDir } from '#src/server/bootstrap/disk-data-dir.js'
+import { MemoryBudget, ServerRunner } from '#src/server/index.js'
+import { patch } from './patch.js'
+import { STORAGE_BUGS } from './storage-bugs.js'
+import type { World } from './world.js'
+
+/** Faults that the product once had. */
+const PAST_FAULTS = {
+  'a lock key is taken over without a write': () => patch(KeysInUse.prototype, 'isKept', () => () => true),
+  'a removed member gives up its data without proof': () =>
+    patch(
+      SelfReplacement.prototype,
+      'checkRemoved',
+      (original) =>
+        function (this: SelfReplacement) {
+          return original.call(this, undefined)
+        },
+    ),
+  'an unfinished join is taken for a bootstrap': () =>
+    patch(
+      DiskDataDir.prototype,
+      'survey',
+      (original) =>
+        async function (this: DiskDataDir) {
+          const found = await original.call(this)
+          return found.wal?.kind === 'read' ? { ...found, wal: { ...found.wal, stage: 'member' } } : found
+        },
+    ),
+  'records behind a bad one are ignored': () => patch(SegmentReader.prototype, 'checkRest', () => async (end) => end),
+  'a compaction keeps the keys that its own revision deleted': () =>
+    patch(
+      KeyRecord.prototype,
+      'compact',
+      (original) =>
+        function (this: KeyRecord, at) {
+          return original.call(this, at) || this.deletedAt === at
+        },
+    ),
+  'no disk space is reserved for tombstones': () =>
+    patch(DiskSpace.prototype, 'reserveTombstones', () => () => undefined),
+  'a large write is taken to fit into the margin': () => patch(SpaceGuard.prototype, 'expect', () => () => undefined),
+  'a member that reopens is forced again': (world: World) =>
+    patch(
+      ServerRunner.prototype,
+      'open',
+      (original) =>
+        function (this: ServerRunner, signal) {
+          const flags = world.machines.find(({ process }) => process?.runner === this)?.process?.flags
+          if (flags?.includes('--force-new-cluster') === true) this.config = { ...this.config, forceNewCluster: true }
+          return original.call(this, signal)
+        },
+    ),
+  'a renewal is answered without a quorum': () =>
+    patch(
+      MemberLoop.prototype,
+      'onLeadership',
+      (original) =>
+        function (this: MemberLoop, leader, term) {
+          this.termCheck.wait = (waiter) => waiter.onReady()
+          original.call(this, leader, term)
+        },
+    ),
+  // Only the repair looks at the head of the unsent proposals, the last queue that `add` pushes to.
+  'failed proposals stay queued': () =>
+    patch(
+      PendingProposals.prototype,
+      'add',
+      (add) =>
+        function (this: PendingProposals, ...args) {
+          const queues: RingQueue<unknown>[] = []
+          const restore = patch(
+            RingQueue.prototype,
+            'push',
+            (push) =>
+              function (this: RingQueue<unknown>, item) {
+                queues.push(this)
+                push.call(this, item)
+              },
+          )
+          add.apply(this, args)
+          restore()
+          if (args[5] !== true) queues.at(-1)!.peek = () => ({ waiter: {} })
+        },
+    ),
+}
+
+/** Bugs that show that a rule can fire. */
+const PLANTED = {
+  'a refused write is proposed again': (world: World) =>
+    patch(
+      Member.prototype,
+      'propose',
+      (propose) =>
+        function (this: Member, request, caller, waiter) {
+          let isCalling = true
+          const again = (): void => propose.call(this, request, caller, { onApplied: ignore, onFailed: ignore })
+          propose.call(this, request, caller, {
+            onApplied: (outcome) => waiter.onApplied(outcome),
+            onFailed: (status) => {
+              if (isCalling) world.timeline.running?.after(1000, again)
+              waiter.onFailed(status)
+            },
+          })
+          isCalling = false
+        },
+    ),
+  'a key without a lease stays with its last one': () => patch(Lessor.prototype, 'detach', () => ignore),
+  'leases do not expire': () => patch(Lessor.prototype, 'expired', () => () => []),
+  'a watch stream that was full stays so': () => patch(HubStream.prototype, 'drained', () => ignore),
+  'a closed watch stream keeps its watchers': () => patch(HubStream.prototype, 'close', () => ignore),
+  'watchers keep a permission that was revoked': () => patch(Permissions.prototype, 'checkReader', () => ignore),
+  'the cache of rows exceeds its share': () =>
+    patch(
+      MemoryBudget.prototype,
+      'meter',
+      (original) =>
+        function (this: MemoryBudget, ...args) {
+          Object.assign(this.shares, { row_cache: 2 ** 20 })
+          original.apply(this, args)
+        },
+    ),
+}
+
+const ALL = { ...PAST_FAULTS, ...PLANTED, ...STORAGE_BUGS }
+
+/** Each plants its bug until the returned function is called. */
+export const BUGS: Readonly<Record<keyof typeof ALL, (world: World) => () => void>> = ALL
+
+function ignore(): undefined {
+  return undefined
+}

@@ -1,0 +1,49 @@
+// Makes internal limits small, as the scenario says, so that a short run takes the paths of a large store under load.
+
+import type { MemberOptions } from '#src/member/index.js'
+import { DiskDataDir } from '#src/server/bootstrap/disk-data-dir.js'
+import type { MemoryBudget } from '#src/server/index.js'
+import { patch } from './patch.js'
+import type { Scenario } from './scenario.js'
+
+const KIB = 1024
+
+const SMALL_PASSES = {
+  passWatchers: 2,
+  passRevisions: 10,
+  batchRevisions: 3,
+  batchBytes: 4 * KIB,
+  batchBytesMin: 256,
+  revisionEvents: 3,
+  revisionBytes: 2 * KIB,
+}
+
+/** Returns the limit of the cache of rows. */
+export const cacheBytesOf = ({ features }: Scenario, { shares }: MemoryBudget): number =>
+  features.has('cold rows') ? KIB : shares.row_cache
+
+/** Changes a budget that no server uses yet, and returns it. */
+export function shrinkBudget(scenario: Scenario, budget: MemoryBudget): MemoryBudget {
+  const { features } = scenario
+  Object.assign(budget.shares, { row_cache: cacheBytesOf(scenario, budget) })
+  if (features.has('small buffers'))
+    Object.assign(budget.shares, { large_reads: 128 * KIB, watch_backlogs: 64 * KIB, raft_log: 64 * KIB })
+  // The member then reopens to install a snapshot.
+  if (features.has('one index')) Object.assign(budget.twoIndexesMax, { heapBytes: 0 })
+  return budget
+}
+
+export function shrinkOptions({ features }: Scenario, options: MemberOptions): MemberOptions {
+  const { commit, watch } = options
+  return {
+    ...options,
+    ...(features.has('small batches') && { commit: { ...commit, operationsMax: 5, bytesMax: 2 * KIB } }),
+    ...(features.has('small watch passes') && { watch: { ...watch, fragmentBytes: 200, limits: SMALL_PASSES } }),
+  }
+}
+
+/** Lasts until the returned function is called. */
+export const shrinkSegments = ({ features }: Scenario): (() => void) =>
+  patch(DiskDataDir, 'open', (open) =>
+    features.has('small segments') ? (config, env, options) => open(config, env, { ...options, segmentBytes: 8 * KIB }) : open,
+  )

@@ -1,0 +1,143 @@
+// One watch stream of a client: watchers come and go on it, and it asks for progress. Each watcher is a segment of the
+// ledger. The stream ends only when every watcher has caught up, so one that falls silent is noticed.
+
+import { etcdserverpb, messageOf } from '#src/proto/index.js'
+import type { WatchSegment } from '../../stress/chaos/history.js'
+import type { CallOptions, Client } from './client.js'
+import { prefix } from './kv.js'
+import { ALL_KEYS, WATCH, bytes, eventOf } from './ledger.js'
+import type { Machine } from './machine.js'
+import type { World } from './world.js'
+
+const { FilterType, WatchCancelRequest, WatchCreateRequest, WatchProgressRequest, WatchRequest } = etcdserverpb
+const RANGES = [ALL_KEYS, prefix('k/'), prefix('k/many/'), { key: 'k/one/0', end: undefined }]
+/** Watch ID of refusals, and of progress notices for the whole stream. */
+const NO_WATCH = -1n
+const ENDLESS_MS = 3_600_000
+
+export class WatchStream {
+  readonly #world: World
+  readonly #client: Client
+  readonly #to: Machine
+  readonly #watchers = new Map<bigint, WatchSegment>()
+  /** Watchers whose cancellation was sent. */
+  readonly #canceling = new Set<WatchSegment>()
+  /** Undefined until the first response. */
+  #send: ((request: etcdserverpb.WatchRequest) => void) | undefined
+  #isOver = false
+
+  constructor(world: World, client: Client, to: Machine) {
+    this.#world = world
+    this.#client = client
+    this.#to = to
+  }
+
+  async run({ patienceMs = 0, ...options }: CallOptions): Promise<void> {
+    const until = this.#use(patienceMs)
+    const endless = { ...options, patienceMs: ENDLESS_MS, until }
+    await this.#client.stream(this.#to, WATCH.watch, this.#create(), endless, (response, send) => {
+      this.#send = send
+      return this.#onResponse(response)
+    })
+    this.#isOver = true
+  }
+
+  async #use(durationMs: number): Promise<void> {
+    const { random, timeline, ledger } = this.#world
+    const { process } = this.#to
+    const asksProgress = random.chance(50)
+    const askProgress = (): void => {
+      if (asksProgress) this.#send?.(messageOf(WatchRequest, { progressRequest: new WatchProgressRequest() }))
+    }
+    const endMs = timeline.nowMs + durationMs
+    do {
+      await this.#client.sleep(random.below(Math.min(2000, durationMs) + 1))
+      if (this.#send === undefined || this.#isOver) continue
+      if (random.chance(50)) askProgress()
+      else this.#send(random.chance(65) ? this.#create() : this.#cancel())
+    } while (timeline.nowMs < endMs && this.#world.hasFaults && !this.#isOver)
+    // An impatient client leaves in the middle of its responses.
+    if (this.#send === undefined || timeline.nowMs < endMs - durationMs + 100) return
+    const { revision } = ledger
+    const lack = (): string => `${this.#lagging(revision)?.watcher} at ${this.#to.name} waits for revision ${revision}`
+    ledger.awaited.add(lack)
+    // A host that has lost its power ends no connection.
+    while (!this.#isOver && this.#to.process === process && this.#lagging(revision) !== undefined) {
+      askProgress()
+      await this.#client.sleep(300)
+    }
+    ledger.awaited.delete(lack)
+  }
+
+  /** Returns a watcher that has not heard of `revision` or a later one, or of its cancellation. */
+  #lagging(revision: number): WatchSegment | undefined {
+    return [...this.#watchers.values()].find((segment) => {
+      const last = segment.messages.at(-1)
+      const heard = last?.events.at(-1)?.kv.modRevision ?? last?.revision ?? 0
+      return segment.ended === undefined && (heard < revision || this.#canceling.has(segment))
+    })
+  }
+
+  #create(): etcdserverpb.WatchRequest {
+    const { random, ledger } = this.#world
+    const watchId = BigInt(this.#watchers.size + 1)
+    const range = random.pick(RANGES)
+    const startRevision = random.chance(30) ? 0 : Math.max(1, ledger.revision - random.below(50))
+    const [noPut, noDelete, previous] = [random.chance(15), random.chance(15), random.chance(50)]
+    const segment: WatchSegment = {
+      watcher: `${this.#client.name}/${watchId}`,
+      member: this.#to.name,
+      filter: { ...range, noPut, noDelete, previous },
+      startRevision,
+      createdRevision: undefined,
+      messages: [],
+      ended: undefined,
+    }
+    ledger.segments.push(segment)
+    this.#watchers.set(watchId, segment)
+    const createRequest = messageOf(WatchCreateRequest, {
+      watchId,
+      key: bytes(range.key),
+      rangeEnd: bytes(range.end ?? ''),
+      startRevision,
+      filters: [...(noPut ? [FilterType.NOPUT] : []), ...(noDelete ? [FilterType.NODELETE] : [])],
+      prevKv: previous,
+      progressNotify: true,
+      fragment: random.chance(30),
+    })
+    return messageOf(WatchRequest, { createRequest })
+  }
+
+  #cancel(): etcdserverpb.WatchRequest {
+    const [watchId, segment] = this.#world.random.pick([...this.#watchers])
+    this.#canceling.add(segment)
+    return messageOf(WatchRequest, { cancelRequest: messageOf(WatchCancelRequest, { watchId }) })
+  }
+
+  /** Returns false to end the stream. */
+  #onResponse(response: etcdserverpb.WatchResponse): boolean {
+    const world = this.#world
+    const { header, watchId, created, canceled, cancelReason, compactRevision, fragment } = response
+    if (/auth/.test(cancelReason)) this.#client.forgetToken()
+    if (created && canceled) return false
+    const { revision } = header!
+    const message = { revision, events: response.events.map(eventOf), fragment, atMs: world.timeline.nowMs }
+    if (watchId === NO_WATCH) {
+      world.count('watch: progress on request')
+      for (const { createdRevision, ended, messages } of this.#watchers.values())
+        if (createdRevision !== undefined && ended === undefined) messages.push(message)
+      return true
+    }
+    const segment = this.#watchers.get(watchId)!
+    if (created) segment.createdRevision = revision
+    else if (canceled) {
+      const isDue = compactRevision > 0 ? compactRevision <= world.compacted : this.#canceling.has(segment)
+      if (!isDue) world.violate('watch reliable', `${segment.watcher} is canceled without a cause: ${cancelReason}`)
+      segment.ended = compactRevision > 0 ? 'compacted' : 'canceled'
+      world.count(`watch: ${segment.ended}`)
+    } else if (segment.ended !== undefined) world.violate('watch content', `${segment.watcher} goes on after its end`)
+    else segment.messages.push({ ...message, compacted: world.compacted })
+    if (fragment) world.count('watch: fragment')
+    return true
+  }
+}
