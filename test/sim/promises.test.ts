@@ -1,9 +1,11 @@
 // Promises that rest on the order of a few events: scripted runs of real servers (docs/guarantees.md).
 import assert from 'node:assert/strict'
 import { leaseId } from '#src/base/index.js'
+import { Proposer } from '#src/member/inflight/proposer.js'
 import { etcdserverpb, messageOf } from '#src/proto/index.js'
 import { StoreMemory } from '#src/server/memory/store-memory.js'
 import { KV, LEASE, MAINTENANCE, rpcsOf } from './server/client.js'
+import { keyValueOf } from './server/ledger.js'
 import type { Machine } from './server/machine.js'
 import { patch } from './server/patch.js'
 import { BASE_FLAGS } from './server/scenario.js'
@@ -97,13 +99,43 @@ async function reopenAfterForce(stage: Stage): Promise<void> {
   assert.equal(typeof listed === 'string' ? listed : listed.members.length, 3)
 }
 
+/** A follower's write is applied, and reaches it only within a snapshot. Then a new term begins. */
+async function installOwnWrite(stage: Stage): Promise<void> {
+  const { world, client } = stage
+  const machines = await stage.bootstrap(3)
+  const [leader, lagging, third] = (await leaderOf(stage, machines)) as [Machine, Machine, Machine]
+  await stage.put(lagging, 'first')
+  world.network.cut.add(`${leader.host}>${lagging.host}`)
+  const key = Buffer.from('once')
+  const written = client.call(lagging, KV.put, messageOf(etcdserverpb.PutRequest, { key }))
+  await stage.until('the write', async () => (await stage.count(leader, 'once')) === 1)
+  // The entries on their way to the follower are lost with the connections.
+  world.network.filtered.add(`${leader.host}>${lagging.host}`)
+  for (const socket of [...world.network.sockets])
+    if (socket.localAddress === leader.host && socket.remoteAddress === lagging.host) socket.reset()
+  for (let i = 0; i < 60; i++) await stage.put(leader, `k/${i}`)
+  await world.timeline.sleep(2500)
+  world.network.heal()
+  await stage.until('a snapshot', () => [...world.counts.keys()].some((name) => name.startsWith('log: applied snapshot')))
+  const targetId = third.process!.server.memberId!
+  await client.call(leader, MAINTENANCE.moveLeader, messageOf(etcdserverpb.MoveLeaderRequest, { targetId }))
+  const outcome = await written
+  const read = await client.call(third, KV.range, messageOf(etcdserverpb.RangeRequest, { key }))
+  assert.equal(typeof read === 'string' ? read : keyValueOf(read.kvs[0]!).version, 1, 'applied twice')
+  assert.match(typeof outcome === 'string' ? outcome : 'acknowledged', /timed out/)
+}
+
 const SHORT_LOG = { flags: [...BASE_FLAGS, '--snapshot-count=20', '--snapshot-catchup-entries=5'] }
 const results = new Map([
   ['a deposed leader renews no lease', await play(renewAtDeposedLeader)],
   ['a follower takes a renewal to the new leader at once', await play(renewAcrossElection)],
   ['a member that reopens does not force a new cluster again', await play(reopenAfterForce, SHORT_LOG)],
+  ['a write that a snapshot may contain is not proposed again', await play(installOwnWrite, SHORT_LOG)],
 ])
+const restore = patch(Proposer.prototype, 'onInstalled', () => () => undefined)
+const [withoutNotice] = await play(installOwnWrite, SHORT_LOG).finally(restore)
 
 // Loaded last, as in server.test.ts.
 const { default: t } = await import('tap')
 for (const [name, failures] of results) t.same(failures, [], name)
+t.match(withoutNotice, /applied twice/, 'a proposer that is not told of the snapshot repeats the write')
