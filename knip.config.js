@@ -14,6 +14,7 @@ export default {
     'bench/support/{load-keys,counted-member}.mjs',
     'scripts/coverage/record.cjs',
     'scripts/executable/start.cjs',
+    'scripts/mutants/trial.mjs',
     'scripts/test/current-tap.mjs',
     'test/integration/embed/{rounds,client-rounds}.ts',
     'test/stress/floods/attacker.ts',

@@ -4,11 +4,16 @@
 //   npm run sim -- --seed 1 --count 500      many seeds: failures only, and how often each rare path was reached
 //   --verbose                                every call and log line in the timeline
 //   --bug NAME                               plants a bug (test/sim/server/bugs.ts)
+//   --mutant NAME                            plants a mutant (scripts/mutants.mjs)
+//   --coverage                               lists the lines of core/, member/ and storage/wal/ that no seed ran
 //   --options '{"members":1}'                overrides what the seed draws (test/sim/server/scenario.ts)
 //
 //   --raft --options '{"crashes":0}'         overrides what the seed draws (test/sim/raft/options.ts)
 //   --raft --steps N                         events before the faults end (5000, as in the tests)
 import { parseArgs } from 'node:util'
+import { measureCoverage } from './mutants/gaps.mjs'
+import { plant } from './mutants/plant.mjs'
+import { findMutant } from './mutants/sites.mjs'
 import { build } from './test/build.mjs'
 
 const { values } = parseArgs({
@@ -17,6 +22,8 @@ const { values } = parseArgs({
     count: { type: 'string', default: '1' },
     verbose: { type: 'boolean' },
     bug: { type: 'string' },
+    mutant: { type: 'string' },
+    coverage: { type: 'boolean' },
     raft: { type: 'boolean' },
     options: { type: 'string' },
     steps: { type: 'string', default: '5000' },
@@ -26,9 +33,14 @@ const [first, count, steps] = [values.seed, values.count, values.steps].map(Numb
 if (![first, count, steps].every((value) => Number.isSafeInteger(value) && value >= 0))
   refuse('--seed, --count and --steps take whole numbers')
 const seeds = Array.from({ length: count }, (_, i) => first + i)
+if (values.coverage && values.mutant !== undefined) refuse('--coverage measures the product without --mutant')
 
 build()
+if (values.mutant !== undefined) plant(findMutant(values.mutant) ?? refuse(`no such mutant: ${values.mutant}`))
+const withMutant = values.mutant === undefined ? '' : ` --mutant ${values.mutant}`
+const printGaps = values.coverage ? await measureCoverage() : undefined
 const failures = await (values.raft ? runRaft() : runServers())
+await printGaps?.()
 console.log(`${failures} of ${count} seeds failed`)
 process.exit(failures === 0 ? 0 : 1)
 
@@ -42,7 +54,7 @@ async function runServers() {
   const options = { bug, scenario, ...(count === 1 && { print }) }
   const { failed, reached, simulatedMs } = await sweep(seeds, options, (seed, { violations, traceHash }) => {
     if (count === 1) console.log(`trace hash ${traceHash}`)
-    else if (violations.length > 0) console.log(`${replayCommand(seed, options)}\n  ${violations[0]}`)
+    else if (violations.length > 0) console.log(`${replayCommand(seed, options)}${withMutant}\n  ${violations[0]}`)
   })
   if (count > 1)
     for (const name of Object.keys(RARE_PATHS)) console.log(`${String(reached.get(name) ?? 0).padStart(8)}  ${name}`)
@@ -66,7 +78,7 @@ async function runRaft() {
       console.log(`trace hash ${world.traceHash.toString(16)}`)
     }
     if (error !== undefined)
-      console.log(`${replayCommand(seed, steps, options)}: step ${world.steps}: ${error.stack ?? error}`)
+      console.log(`${replayCommand(seed, steps, options)}${withMutant}: step ${world.steps}: ${error.stack ?? error}`)
     return error !== undefined
   }).length
 }

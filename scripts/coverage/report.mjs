@@ -12,13 +12,15 @@ const APART = {
   'src/api/ui/': 'the status page; browsers are not measured',
 }
 
-/** `ranBySource` has the numbers of the lines that ran, for each file that was loaded. */
-export function printReport(ranBySource) {
-  const all = readdirSync(join(root, 'src'), { recursive: true })
+const allSources = () =>
+  readdirSync(join(root, 'src'), { recursive: true })
     .map((name) => `src/${name.replaceAll(sep, '/')}`)
     .filter((source) => source.endsWith('.ts') && !TEST_CODE.test(source))
     .sort()
-    .map((source) => fileOf(source, ranBySource.get(source)))
+
+/** `ranBySource` has the numbers of the lines that ran, for each file that was loaded. */
+export function printReport(ranBySource, sources = allSources()) {
+  const all = sources.map((source) => fileOf(source, ranBySource.get(source)))
   const files = all.filter(({ source }) => !Object.keys(APART).some((folder) => source.startsWith(folder)))
   const withGaps = files.filter(({ missed }) => missed > 0).sort((a, b) => b.missed - a.missed)
   const loaded = withGaps.filter(({ isLoaded }) => isLoaded)

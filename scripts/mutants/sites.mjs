@@ -1,0 +1,68 @@
+// Finds the one-line mutants of compiled files, and applies one. A mutant's name is its kind and its place in the
+// source, such as `flip:src/core/raft/log.ts:41:9`.
+import { existsSync, readFileSync, readdirSync } from 'node:fs'
+import { join, sep } from 'node:path'
+import { decode } from '@jridgewell/sourcemap-codec'
+import { parse } from 'acorn'
+import { root } from '../test/suites.mjs'
+
+const FOLDERS = ['src/core/', 'src/member/', 'src/storage/wal/']
+/** Statements that only report or assert. No guarantee depends on them. */
+const REPORTS =
+  /^(?:[\w#.?]*(?:logger|metrics|eventHistory|durations|observer)\b|[\w#.?]*\.(?:inc|observe)\(|invariant\(|super\()/i
+const WITH_CONDITION = ['IfStatement', 'ConditionalExpression', 'WhileStatement', 'DoWhileStatement']
+
+export const compiledPath = (source) => join(root, source.replace(/^src/, 'dist').replace(/ts$/, 'js'))
+
+/** Returns the files that are mutated, sorted. */
+export const sources = () =>
+  FOLDERS.flatMap((folder) =>
+    readdirSync(join(root, folder), { recursive: true }).map((name) => folder + name.replaceAll(sep, '/')),
+  )
+    .filter((source) => source.endsWith('.ts') && !/\.test\.ts$|metrics/.test(source))
+    .sort()
+
+/** Returns the mutants of a file, each with its name and its range in the compiled text. */
+export function mutantsOf(source) {
+  const path = compiledPath(source)
+  const text = readFileSync(path, 'utf8')
+  const lines = decode(JSON.parse(readFileSync(`${path}.map`, 'utf8')).mappings)
+  const found = new Map()
+  const add = (kind, { start, end, loc }) => {
+    const segment = lines[loc.start.line - 1]?.findLast(([column]) => column <= loc.start.column)
+    if (segment === undefined) return
+    const name = `${kind}:${source}:${segment[2] + 1}:${segment[3] + 1}`
+    if (!found.has(name)) found.set(name, { name, kind, start, end, code: text.slice(start, end) })
+  }
+  const onlyReports = (node) =>
+    node.type === 'BlockStatement'
+      ? node.body.every(onlyReports)
+      : node.type === 'ExpressionStatement' && REPORTS.test(text.slice(node.start, node.end))
+  const visit = (node) => {
+    if (node.type === 'ExpressionStatement' && onlyReports(node)) return
+    if (node.type === 'IfStatement' && [node.consequent, node.alternate ?? node.consequent].every(onlyReports)) return
+    if (node.type === 'ExpressionStatement') add('drop', node)
+    if (WITH_CONDITION.includes(node.type)) add('flip', node.test)
+    // A constructor only stores, and fails at once without a statement.
+    if (node.kind === 'constructor') return
+    for (const child of Object.values(node).flat()) if (typeof child?.type === 'string') visit(child)
+  }
+  visit(parse(text, { ecmaVersion: 'latest', sourceType: 'module', locations: true }))
+  return [...found.values()]
+}
+
+/** Returns undefined if there is no such mutant. */
+export function findMutant(name) {
+  const source = name.split(':')[1] ?? ''
+  if (!source.endsWith('.ts') || !existsSync(compiledPath(source))) return undefined
+  const mutant = mutantsOf(source).find((each) => each.name === name)
+  return mutant && { ...mutant, path: compiledPath(source) }
+}
+
+/** Returns the compiled file with the mutant, which acts while `globalThis.isMutated()` returns true. */
+export function mutatedText({ kind, path, start, end, code }) {
+  const text = readFileSync(path, 'utf8')
+  const changed =
+    kind === 'drop' ? `{ if (!globalThis.isMutated()) { ${code} } }` : `globalThis.isMutated() !== Boolean(${code})`
+  return text.slice(0, start) + changed + text.slice(end)
+}
