@@ -5,11 +5,13 @@ import { type SimulateOptions, replayCommand, simulate } from './server/simulate
 
 const SEEDS_MAX = 150
 const SHORT = { durationMs: 30_000, hasAuth: false }
+const SHORT_LOG = [...BASE_FLAGS, '--snapshot-count=10', '--snapshot-catchup-entries=2']
+const SINGLE = { durationMs: 10_000, hasAuth: false, members: 1, flags: BASE_FLAGS }
 
 const SEARCHES: readonly (SimulateOptions & { finding: RegExp })[] = [
   {
     bug: 'a lock key is taken over without a write',
-    scenario: { ...SHORT, members: 3, features: ['locks', 'elections', 'partition'] },
+    scenario: { ...SHORT, members: 3, faultGapMs: 3000, features: ['locks', 'elections', 'partition'] },
     finding: /^two holders/,
   },
   {
@@ -19,7 +21,7 @@ const SEARCHES: readonly (SimulateOptions & { finding: RegExp })[] = [
   },
   {
     bug: 'an unfinished join is taken for a bootstrap',
-    scenario: { ...SHORT, members: 1, state: 'new', features: ['scale', 'crash loop', 'delay'] },
+    scenario: { ...SHORT, members: 1, state: 'new', faultGapMs: 3000, flags: SHORT_LOG, features: ['scale', 'kill', 'delay', 'slow disk'] },
     finding: /^exit: .*never completed/,
   },
   {
@@ -34,14 +36,52 @@ const SEARCHES: readonly (SimulateOptions & { finding: RegExp })[] = [
   },
   {
     bug: 'no disk space is reserved for tombstones',
-    scenario: { ...SHORT, members: 1, features: ['full disk'] },
+    scenario: { ...SHORT, members: 1, flags: BASE_FLAGS, features: ['full disk'] },
     finding: /^exit: .*ENOSPC/,
   },
   {
     bug: 'a large write is taken to fit into the margin',
-    scenario: { ...SHORT, members: 1, diskBytes: 4 * 2 ** 20, features: ['full disk'] },
+    scenario: { ...SINGLE, log: 'usual', diskBytes: 4 * 2 ** 20, features: ['full disk'] },
     finding: /^exit: .*ENOSPC/,
   },
+  {
+    bug: 'a member that reopens is forced again',
+    scenario: {
+      ...SHORT,
+      durationMs: 20_000,
+      members: 3,
+      state: 'join',
+      faultGapMs: 600_000,
+      flags: SHORT_LOG,
+      features: ['lost majority', 'one index', 'partition'],
+    },
+    finding: /^(lost write|two clusters|exit: .*removed)/,
+  },
+  {
+    bug: 'a renewal is answered without a quorum',
+    scenario: { ...SINGLE, members: 3, faultGapMs: 3000, features: ['leases', 'hand-over', 'one-way link'] },
+    finding: /^(stale renewal|early lease)/,
+  },
+  {
+    bug: 'failed proposals stay queued',
+    scenario: { ...SINGLE, members: 2, faultGapMs: 3000, features: ['partition'] },
+    finding: /^leak/,
+  },
+  {
+    bug: 'a refused write is proposed again',
+    scenario: { ...SINGLE, flags: [...BASE_FLAGS, '--quorate-limits-file=/etc/limits'], features: ['transactions'] },
+    finding: /^refused write/,
+  },
+  { bug: 'a key stays with its first lease', scenario: { ...SINGLE, features: ['leases'] }, finding: /^(phantom|wrong answer|early lease|endless lease)/ },
+  { bug: 'leases do not expire', scenario: { ...SINGLE, features: ['leases'] }, finding: /^endless lease/ },
+  { bug: 'a cancellation silences its whole stream', scenario: { ...SINGLE, features: ['watches'] }, finding: /^watch silent/ },
+  { bug: 'a closed watch stream keeps its watchers', scenario: { ...SINGLE, features: ['watches'] }, finding: /^leak/ },
+  {
+    bug: 'watchers keep a permission that was revoked',
+    scenario: { ...SINGLE, hasAuth: true, features: ['users'] },
+    finding: /^permission/,
+  },
+  { bug: 'the cache of rows exceeds its share', scenario: { ...SINGLE, features: ['cold rows'] }, finding: /^memory/ },
 ]
 
 const found: [string, string][] = []

@@ -18,6 +18,17 @@ const AIMED: readonly [FixedScenario, readonly string[]][] = [
     },
     ['snapshot installed', 'proposal repeated', 'lock held', 'lease expired', 'timed out', 'refused: compacted'],
   ],
+  [
+    {
+      members: 1,
+      hasAuth: true,
+      durationMs: 15_000,
+      features: ['watches', 'leases', 'users', 'transactions', 'compaction', 'cold rows', 'small batches', 'small segments', 'small watch passes'],
+    },
+    ['key changed its lease', 'nested transaction', 'cold row', 'segment cut', 'refused: permission', 'watch: canceled', 'watch: compacted', 'watch: fragment', 'watch: progress on request', 'watch: permission lost'],
+  ],
+  [{ members: 3, durationMs: 15_000, faultGapMs: 3000, features: ['hand-over'] }, ['handed over']],
+  [{ members: 3, features: ['hung disk'] }, ['handed over from a slow disk']],
   [{ members: 1, tearsWrites: true, features: ['power loss', 'large values'] }, ['tail cut']],
   [
     { members: 1, flags: [...BASE_FLAGS, '--quota-backend-bytes=300000'], features: ['bulk load'] },
@@ -27,15 +38,17 @@ const AIMED: readonly [FixedScenario, readonly string[]][] = [
     { members: 1, flags: [...BASE_FLAGS, '--quorate-limits-file=/etc/limits'], features: ['bulk load'] },
     ['refused: prefix limit', 'refused: write rate'],
   ],
+  [{ members: 1, flags: BASE_FLAGS, features: ['full key index'] }, ['refused: no memory']],
   [
     {
       members: 3,
       flags: [...BASE_FLAGS, '--snapshot-count=20', '--snapshot-catchup-entries=2'],
-      features: ['full key index', 'partition'],
+      features: ['one index', 'partition'],
     },
-    ['refused: no memory', 'reopened for a snapshot'],
+    ['reopened for a snapshot'],
   ],
-  [{ members: 3, features: ['corrupt log', 'replace'] }, ['member rebuilt', 'member replaced']],
+  [{ members: 3, features: ['corrupt log', 'replace'] }, ['member rebuilt', 'member replaced', 'fault after a remedy']],
+  [{ members: 2, features: ['corrupt log'] }, ['other voter forced']],
   [
     { members: 1, log: 'own disk', features: ['corrupt log'] },
     ['refused: corruption', 'cluster restored', 'refused: two logs'],

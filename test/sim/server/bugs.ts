@@ -6,7 +6,7 @@ import { SelfReplacement } from '#src/server/bootstrap/replace/self-replacement.
 import { SpaceGuard } from '#src/member/space-guard.js'
 import { DiskSpace } from '#src/server/disk/disk-space.js'
 import { SegmentReader } from '#src/storage/wal/segment-reader.js'
-import { RingQueue } from '#src/base/index.js'
+import { NO_LEASE, RingQueue } from '#src/base/index.js'
 import { Permissions } from '#src/core/auth/permissions.js'
 import { Lessor } from '#src/core/lease/lessor.js'
 import { HubStream } from '#src/core/mvcc/watch/stream.js'
@@ -119,9 +119,26 @@ const PLANTED = {
           isCalling = false
         },
     ),
-  'a key without a lease stays with its last one': () => patch(Lessor.prototype, 'detach', () => ignore),
+  'a key stays with its first lease': () =>
+    patch(
+      Lessor.prototype,
+      'attach',
+      (attach) =>
+        function (this: Lessor, id, key) {
+          return this.leaseOf(key) !== NO_LEASE || attach.call(this, id, key)
+        },
+    ),
   'leases do not expire': () => patch(Lessor.prototype, 'expired', () => () => []),
-  'a watch stream that was full stays so': () => patch(HubStream.prototype, 'drained', () => ignore),
+  'a cancellation silences its whole stream': () =>
+    patch(
+      HubStream.prototype,
+      'cancel',
+      (cancel) =>
+        function (this: HubStream, watchId) {
+          cancel.call(this, watchId)
+          this.close()
+        },
+    ),
   'a closed watch stream keeps its watchers': () => patch(HubStream.prototype, 'close', () => ignore),
   'watchers keep a permission that was revoked': () => patch(Permissions.prototype, 'checkReader', () => ignore),
   'the cache of rows exceeds its share': () =>

@@ -10,11 +10,15 @@ import type { World } from './world.js'
 /** Begins a fault, and returns the function that ends it. */
 type Begin = (world: World, victim: Machine) => (() => void) | undefined
 
+/** A link returns when the last fault that has cut it ends. */
 const cutLinks = (world: World, links: Set<string>, pairs: readonly (readonly [Machine, Machine])[]): (() => void) => {
-  const names = pairs.map(([from, to]) => `${from.host}>${to.host}`)
-  for (const name of names) links.add(name)
+  const cut = { links, names: pairs.map(([from, to]) => `${from.host}>${to.host}`) }
+  world.cuts.add(cut)
+  for (const name of cut.names) links.add(name)
   return () => {
-    for (const name of names) links.delete(name)
+    world.cuts.delete(cut)
+    const kept = [...world.cuts].flatMap((other) => (other.links === links ? other.names : []))
+    for (const name of cut.names) if (!kept.includes(name)) links.delete(name)
     world.network.retransmit()
   }
 }

@@ -56,7 +56,7 @@ export class Ledger {
   readonly operations: Operation[] = []
   readonly segments: WatchSegment[] = []
   readonly leases = new Map<number, LeaseRecord>()
-  /** Streams that wait for their member, each with what it lacks. */
+  /** Open watch streams, each with what it lacks. */
   readonly awaited = new Set<() => string>()
   /** Keys of locks that clients hold, with the revision of the grant. */
   readonly held = new Map<string, number>()
@@ -77,10 +77,10 @@ export class Ledger {
     void this.#record(new Client(world, this.clock, 'recorder'))
   }
 
-  /** Returns the highest revision that a member has reported to a client. */
-  reportedBy(member: string): number {
+  /** Returns the highest revision that a member, or any, has reported to a client. */
+  reportedBy(member?: string): number {
     return this.operations.reduce(
-      (max, each) => Math.max(max, each.member === member ? (each.answer?.revision ?? 0) : 0),
+      (max, each) => Math.max(max, each.member === (member ?? each.member) ? (each.answer?.revision ?? 0) : 0),
       1,
     )
   }

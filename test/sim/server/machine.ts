@@ -4,6 +4,7 @@ import { hashSync, verifySync } from '@node-rs/bcrypt'
 import { EMPTY_BYTES } from '#src/base/index.js'
 import type { SeededRandom } from '#support/base.js'
 import type { LogFields, Logger } from '#src/env/index.js'
+import type { Member } from '#src/member/index.js'
 import { loadConfig } from '#src/server/config/index.js'
 import { MemoryBudget, type Server, type ServerEnvironment, ServerRunner, startFailure } from '#src/server/index.js'
 import { MetricsRegistry } from '#src/telemetry/metrics/index.js'
@@ -60,6 +61,7 @@ export class Machine {
   process: Process | undefined
   readonly #world: World
   readonly #random: SeededRandom
+  #member: Member | undefined
   #isWanted = false
   #skewMs = 0
 
@@ -77,6 +79,11 @@ export class Machine {
 
   get isServing(): boolean {
     return this.process?.server.isServing === true && !this.process.server.isClosing
+  }
+
+  /** Term in which it believes to lead; 0 if it does not. */
+  get ledTerm(): number {
+    return this.process?.server.isLeader === true ? (this.#member?.header().raftTerm ?? 0) : 0
   }
 
   /** Starts the member, and lets the supervisor keep it running. */
@@ -200,7 +207,7 @@ export class Machine {
         memory: (memory = shrinkBudget(scenario, new MemoryBudget(config, { ...limits, source: 'machine' }))),
         memberHooks: {
           adjust: (parts, options) => [parts, shrinkOptions(scenario, options)],
-          beforeOpen: () => Promise.resolve(),
+          beforeOpen: async (member) => void (this.#member = member),
         },
         metrics: new MetricsRegistry(),
         logger,

@@ -1,14 +1,17 @@
 // The operator: follows the runbooks of the manual, and applies the remedy that an error names. It destroys data only
-// while the cluster is whole, as the guarantees demand, and otherwise knows nothing of the faults.
+// while the cluster is whole, as the guarantees demand, and otherwise knows nothing of the faults. After each
+// remedy the treated member meets one more fault. docs/internals/simulation.md lists the remedies.
 
 import { restoreSnapshot } from '#src/backup/snapshot/index.js'
 import type { MemberId } from '#src/base/index.js'
 import { silentLogger } from '#src/env/index.js'
 import { etcdserverpb, messageOf } from '#src/proto/index.js'
+import { REPLACE_BY_HAND } from '#src/server/bootstrap/plan.js'
 import { readRecord } from '#src/server/bootstrap/replacement-record.js'
 import { ProcessClock } from '../client/clock.js'
 import { type Client, KV, MAINTENANCE, type Outcome, type Rpc, rpcsOf } from './client.js'
 import { DATA_DIR, type Disks, WAL_DIR } from './disks.js'
+import { beginFault } from './faults.js'
 import { execute, get, prefix, put, remove } from './kv.js'
 import { type Heritage, keyValueOf } from './ledger.js'
 import { Machine, textOf } from './machine.js'
@@ -17,7 +20,7 @@ import { revoke } from './workloads.js'
 import type { World } from './world.js'
 
 const CLUSTER = rpcsOf(etcdserverpb.ClusterService)
-const TOKEN = 'etcd-cluster'
+const LEARNER_READS = '--quorate-learner-reads'
 /** Exits in a row after which the operator looks at a member. */
 const EXITS_MAX = 3
 const REFUSED_WRITE = /space exceeded|no memory|limit ".*" exceeded/
@@ -33,6 +36,9 @@ export class Operator {
   readonly #client: Client
   #backup: Backup | undefined
   #machinesMade = 0
+  #token = 'etcd-cluster'
+  /** The member of the last remedy, until it has met one more fault. */
+  #treated: Machine | undefined
   /** The last member that was scaled away. */
   #leaving: Machine | undefined
 
@@ -70,14 +76,35 @@ export class Operator {
     const names = [...scenario.features].filter((name) => name in runbooks)
     while (world.hasFaults) {
       await timeline.until(() => !world.hasFaults, random.below(20_000))
-      await this.#repair()
+      await this.#repairAndTry()
       if (!world.hasFaults || names.length === 0) continue
       const name = random.pick(names)
       world.note('operator', name)
       await runbooks[name]!()
     }
     await this.#until('the end of the faults', () => world.isCalm)
+    await this.#repairAndTry()
+  }
+
+  /** Advice can leave a cluster that serves, and loses writes at its next fault. */
+  async #repairAndTry(): Promise<void> {
+    const world = this.#world
     await this.#repair()
+    const machine = this.#treated
+    if (machine === undefined || !world.machines.includes(machine)) return
+    world.count('fault after a remedy')
+    const { random, scenario, timeline } = world
+    if (this.#voters.length >= 3 && random.chance(25)) await this.#loseDisk(machine)
+    else {
+      const end = beginFault(world, scenario.faults.length > 0 ? random.pick(scenario.faults) : 'power loss', machine)
+      // The other clients may have ended.
+      for (let left = 80, endMs = timeline.nowMs + 8000; left > 0 && timeline.nowMs < endMs; left--)
+        await execute(world, this.#client, this.#anyVoter, { steps: [put(world, 'k/probe')] }, { patienceMs: 200 })
+      await timeline.sleep(random.below(5000))
+      end?.()
+    }
+    await this.#repair()
+    this.#treated = undefined
   }
 
   /** Resolves when every member is listed in its role and serves, and writes succeed. */
@@ -89,6 +116,8 @@ export class Operator {
       if (REFUSED_WRITE.test(problem)) await this.#freeSpace()
       await world.timeline.sleep(1000)
     }
+    // Earlier removals excuse no later one.
+    for (const { suffered } of world.machines) suffered.delete('removal')
   }
 
   async #findProblem(): Promise<string | undefined> {
@@ -116,13 +145,31 @@ export class Operator {
       const cause = machine.exits.at(-1)
       if (cause === undefined || machine.exits.length < EXITS_MAX || machine === this.#leaving) continue
       machine.exits = []
+      const before = this.#treated
+      this.#treated = machine
       if (/not enough disk space|ENOSPC/.test(cause)) this.#enlargeDisks(machine)
       else if (/two logs/.test(cause)) await this.#emptyWalDir(machine)
       else if (/--quorate-accept-loss=/.test(cause)) machine.start([...machine.flags, cause.split(' ').at(-1)!])
-      else if (!/remedy: start all other members|^removed|permanently removed/.test(cause)) continue
-      else if (machine.isReplica || this.#voters.length >= 3) await this.#replaceByHand(machine)
-      else return this.#restore()
+      else if (/^removed|permanently removed/.test(cause)) await this.#replaceByHand(machine)
+      else if (cause.includes(REPLACE_BY_HAND)) return this.#treatDamage(machine)
+      else this.#treated = before
     }
+  }
+
+  /** Follows `REPLACE_BY_HAND`. The supervisor starts the other members. */
+  async #treatDamage(machine: Machine): Promise<void> {
+    const world = this.#world
+    const others = world.machines.filter((each) => each !== machine && each.hasServed)
+    if (others.length === 0) return this.#restore()
+    // A voter of two has every acknowledged write. A replica may lag.
+    const survivor = others.find(({ isReplica }) => !isReplica) ?? others[0]!
+    const list = await this.#client.call(survivor, CLUSTER.memberList, new etcdserverpb.MemberListRequest())
+    if (typeof list === 'string') return
+    const voters = list.members.filter(({ isLearner }) => !isLearner)
+    const left = voters.filter(({ peerUrls }) => !peerUrls.includes(machine.peerUrl))
+    if (left.length > voters.length / 2) return this.#replaceByHand(machine)
+    world.count(survivor.isReplica ? 'runbook: force a replica' : 'runbook: force the other voter')
+    await this.#forceFrom(survivor, survivor.isReplica ? undefined : world.ledger.reportedBy())
   }
 
   async #emptyWalDir(machine: Machine): Promise<void> {
@@ -142,6 +189,7 @@ export class Operator {
     const world = this.#world
     world.note('operator', 'frees space')
     world.count('runbook: free space')
+    this.#treated = this.#anyVoter
     for (let i = 0; i < 6; i++)
       await execute(world, this.#client, this.#anyVoter, { steps: [remove({ key: `k/one/${i}` })] })
     for (const lease of world.bulkLeases) await revoke(world, this.#client, this.#anyVoter, lease)
@@ -174,10 +222,11 @@ export class Operator {
   }
 
   /** docs/operating/cluster.md, "Replace a member". */
-  async #loseDisk(): Promise<void> {
+  async #loseDisk(victim?: Machine): Promise<void> {
     const world = this.#world
     if (this.#voters.length < 3) return
-    const machine = this.#damaged ?? world.random.pick(world.machines)
+    const machine = this.#damaged ?? victim ?? world.random.pick(world.machines)
+    this.#treated = machine
     world.count('runbook: replace')
     machine.suffered.add('removal')
     machine.wipe()
@@ -258,24 +307,36 @@ export class Operator {
     if (this.#voters.length < 2) return
     world.count('runbook: lost majority')
     const survivor = world.random.pick(this.#voters.filter((machine) => machine !== this.#damaged))
-    const lost = world.machines.filter((machine) => machine !== survivor)
-    for (const machine of lost) machine.wipe()
+    for (const machine of world.machines) if (machine !== survivor) machine.wipe()
     await this.#dawdle()
-    await survivor.stop()
-    const { changes } = world.ledger
-    const heritage = { changes, keptRevision: Math.min(world.ledger.revision, world.ledger.reportedBy(survivor.name)) }
+    await this.#forceFrom(survivor)
+  }
+
+  /** `promised`: the revision that must be kept. By default it is the last one that the survivor has reported. */
+  async #forceFrom(survivor: Machine, promised?: number): Promise<void> {
+    const world = this.#world
+    const others = world.machines.filter((machine) => machine !== survivor)
+    await Promise.all(world.machines.map((machine) => machine.stop()))
+    const { changes, revision } = world.ledger
+    const heritage = { changes, keptRevision: Math.min(revision, promised ?? world.ledger.reportedBy(survivor.name)) }
     world.endLedger()
     world.machines.splice(0, Infinity, survivor)
+    survivor.isReplica = false
+    survivor.flags = survivor.flags.filter((flag) => flag !== LEARNER_READS)
     for (let times = world.random.pick([1, 1, 2]); times > 0; times--) {
       await survivor.stop()
       await this.#force(survivor)
     }
     await this.#resume(heritage)
-    for (const machine of lost.toSorted((a, b) => Number(a.isReplica) - Number(b.isReplica))) {
+    for (const machine of others.toSorted((a, b) => Number(a.isReplica) - Number(b.isReplica))) {
       world.machines.push(machine)
+      machine.suffered.add('removal')
+      // With `auto` or `join` a member sets its data aside by itself.
+      if (world.scenario.state === 'new') machine.wipe()
       await this.#add(machine)
       await this.#repair()
     }
+    this.#treated = survivor
   }
 
   async #force(machine: Machine): Promise<void> {
@@ -287,8 +348,8 @@ export class Operator {
     }
     machine.start([...usual, '--force-new-cluster'])
     await this.#until(`${machine.name} to serve alone`, () => machine.isServing)
-    await machine.stop()
-    machine.start(usual)
+    // The flag leaves the supervisor's configuration, and the process runs on.
+    machine.flags = usual
   }
 
   /** Follows the runbook for a lost majority on a member that was down, although the others serve. */
@@ -322,6 +383,7 @@ export class Operator {
       }
     }
     await this.#resume(heritage)
+    this.#treated = machine
   }
 
   async #saveBackup(): Promise<void> {
@@ -349,6 +411,7 @@ export class Operator {
     const backup = this.#backup!
     world.note('operator', 'restores the cluster')
     world.count('runbook: restore')
+    this.#token = `restored-${world.nextId()}`
     world.endLedger()
     const oldDisks = new Map(machines.map((machine) => [machine, machine.disks]))
     for (const machine of machines) machine.wipe()
@@ -365,6 +428,7 @@ export class Operator {
     }
     for (const machine of machines) machine.start(this.#flags(scenario.state))
     await this.#resume(backup)
+    this.#treated = this.#anyVoter
   }
 
   /** `forgotten`: disks whose log stays in `--wal-dir`. Returns false if a fault has interrupted the restore. */
@@ -385,7 +449,7 @@ export class Operator {
         clock,
         logger: silentLogger,
         name,
-        token: TOKEN,
+        token: this.#token,
         bumpRevision: 0,
         path: '/snapshot.db',
         skipHashCheck: false,
@@ -481,7 +545,8 @@ export class Operator {
     return [
       `--initial-cluster=${listed.map(({ name, peerUrl }) => `${name}=${peerUrl}`).join()}`,
       `--initial-cluster-state=${state}`,
-      ...(own?.isReplica === true ? ['--quorate-learner-reads'] : []),
+      `--initial-cluster-token=${this.#token}`,
+      ...(own?.isReplica === true ? [LEARNER_READS] : []),
     ]
   }
 

@@ -158,6 +158,8 @@ export const RARE_PATHS: Readonly<Record<string, RegExp>> = {
   'replica added': /^runbook: add a replica/,
   'member removed': /^runbook: remove a member/,
   'cluster forced': /^runbook: lost majority/,
+  'other voter forced': /^runbook: force the other voter/,
+  'fault after a remedy': /^fault after a remedy/,
   'cluster restored': /^runbook: restore/,
   'refused: two logs': /^exit: .*two logs/,
   'refused: loss of data': /^exit: .*--quorate-accept-loss/,

@@ -24,6 +24,8 @@ export class WatchStream {
   readonly #canceling = new Set<WatchSegment>()
   /** Undefined until the first response. */
   #send: ((request: etcdserverpb.WatchRequest) => void) | undefined
+  /** Revision that the watchers must reach before the client leaves. */
+  #due = 0
   #isOver = false
 
   constructor(world: World, client: Client, to: Machine) {
@@ -33,7 +35,10 @@ export class WatchStream {
   }
 
   async run({ patienceMs = 0, ...options }: CallOptions): Promise<void> {
-    const until = this.#use(patienceMs)
+    const { awaited } = this.#world.ledger
+    const lack = (): string => `${this.#lagging()?.watcher ?? this.#client.name} at ${this.#to.name} waits for revision ${this.#due}`
+    awaited.add(lack)
+    const until = this.#use(patienceMs).finally(() => awaited.delete(lack))
     const endless = { ...options, patienceMs: ENDLESS_MS, until }
     await this.#client.stream(this.#to, WATCH.watch, this.#create(), endless, (response, send) => {
       this.#send = send
@@ -57,24 +62,21 @@ export class WatchStream {
       else this.#send(random.chance(65) ? this.#create() : this.#cancel())
     } while (timeline.nowMs < endMs && this.#world.hasFaults && !this.#isOver)
     // An impatient client leaves in the middle of its responses.
-    if (this.#send === undefined || timeline.nowMs < endMs - durationMs + 100) return
-    const { revision } = ledger
-    const lack = (): string => `${this.#lagging(revision)?.watcher} at ${this.#to.name} waits for revision ${revision}`
-    ledger.awaited.add(lack)
+    if (this.#send === undefined || durationMs < 3000) return
+    this.#due = ledger.revision
     // A host that has lost its power ends no connection.
-    while (!this.#isOver && this.#to.process === process && this.#lagging(revision) !== undefined) {
+    while (!this.#isOver && this.#to.process === process && this.#lagging() !== undefined) {
       askProgress()
       await this.#client.sleep(300)
     }
-    ledger.awaited.delete(lack)
   }
 
-  /** Returns a watcher that has not heard of `revision` or a later one, or of its cancellation. */
-  #lagging(revision: number): WatchSegment | undefined {
+  /** Returns a watcher that has not heard of `#due` or a later one, or of its cancellation. */
+  #lagging(): WatchSegment | undefined {
     return [...this.#watchers.values()].find((segment) => {
       const last = segment.messages.at(-1)
       const heard = last?.events.at(-1)?.kv.modRevision ?? last?.revision ?? 0
-      return segment.ended === undefined && (heard < revision || this.#canceling.has(segment))
+      return segment.ended === undefined && (heard < this.#due || this.#canceling.has(segment))
     })
   }
 

@@ -151,7 +151,11 @@ export class Workloads {
       const sentMs = timeline.nowMs
       const request = messageOf(etcdserverpb.LeaseKeepAliveRequest, { id: idOf(lease) })
       const [to, patienceMs] = isEager ? [home, 500] : [this.#anyMember, 3000]
+      const term = Math.max(...world.machines.map(({ ledTerm }) => ledTerm))
       const renewed = await client.call(to, LEASE.leaseKeepAlive, request, { patienceMs })
+      // The lease would end early only in the worst case, which few runs meet.
+      if (typeof renewed !== 'string' && to.ledTerm > 0 && to.ledTerm < term)
+        world.violate('stale renewal', `${to.name} renews in term ${to.ledTerm}, after the election of term ${term}`)
       if (typeof renewed === 'string') {
         if (isEager) return
       } else if (renewed.ttl > 0) lease.promisedMs = Math.max(lease.promisedMs, sentMs + renewed.ttl * 1000)

@@ -59,6 +59,8 @@ export class World {
   readonly machines: Machine[] = []
   ledger!: Ledger
   hasFaults = true
+  /** Links that faults have cut, with the set of the network that names them. */
+  readonly cuts = new Set<{ readonly links: Set<string>; readonly names: readonly string[] }>()
   /** Whether the last fault has ended. */
   isCalm = false
   /** Highest revision that a client has asked to compact. */
