@@ -11,7 +11,7 @@ const SINGLE = { durationMs: 10_000, hasAuth: false, members: 1, flags: BASE_FLA
 const SEARCHES: readonly (SimulateOptions & { finding: RegExp })[] = [
   {
     bug: 'a lock key is taken over without a write',
-    scenario: { ...SHORT, members: 3, faultGapMs: 3000, features: ['locks', 'elections', 'partition'] },
+    scenario: { ...SHORT, members: 3, features: ['locks', 'elections', 'partition'] },
     finding: /^two holders/,
   },
   {
@@ -21,7 +21,7 @@ const SEARCHES: readonly (SimulateOptions & { finding: RegExp })[] = [
   },
   {
     bug: 'an unfinished join is taken for a bootstrap',
-    scenario: { ...SHORT, members: 1, state: 'new', faultGapMs: 3000, flags: SHORT_LOG, features: ['scale', 'kill', 'delay', 'slow disk'] },
+    scenario: { ...SINGLE, durationMs: 15_000, state: 'new', flags: SHORT_LOG, features: ['scale', 'kill'] },
     finding: /^exit: .*never completed/,
   },
   {

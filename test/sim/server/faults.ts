@@ -95,20 +95,12 @@ const FAULTS: Readonly<Record<Fault, Begin>> = {
   },
   // Another fault may strike the old leader or its successor in the middle of it.
   'hand-over': (world) => {
-    const { leader, random, scenario, timeline } = world
+    const { leader, random } = world
     const target = random.pick(world.machines)
     const targetId = target.process?.server.memberId
     if (leader === undefined || targetId === undefined) return undefined
     void world.admin.call(leader, MAINTENANCE.moveLeader, messageOf(etcdserverpb.MoveLeaderRequest, { targetId }))
-    const others = scenario.faults.filter((fault) => fault !== 'hand-over')
-    if (others.length === 0 || random.chance(30)) return undefined
-    let end: (() => void) | undefined
-    const victim = random.pick([leader, leader, target])
-    const timer = timeline.after(random.fraction() * 2, () => (end = beginFault(world, random.pick(others), victim)))
-    return () => {
-      timer.cancel()
-      end?.()
-    }
+    return random.chance(70) ? strike(world, random.pick([leader, leader, target]), 2) : undefined
   },
   'foreign files': ({ random }, victim) => {
     const disk = random.pick(victim.disks.all)
@@ -127,6 +119,20 @@ export function beginFault(world: World, fault: Fault, victim: Machine): (() => 
   return () => {
     world.note('fault', `${fault} at ${victim.name} ends`)
     end()
+  }
+}
+
+/** Begins a fault of the scenario within `withinMs`, to meet a short step. Returns the function that ends it. */
+export function strike(world: World, victim: Machine, withinMs: number): () => void {
+  const { random, scenario, timeline } = world
+  const faults = scenario.faults.filter((fault) => fault !== 'hand-over')
+  let end: (() => void) | undefined
+  const timer = timeline.after(random.fraction() * withinMs, () => {
+    if (faults.length > 0) end = beginFault(world, random.pick(faults), victim)
+  })
+  return () => {
+    timer.cancel()
+    end?.()
   }
 }
 

@@ -11,7 +11,7 @@ import { readRecord } from '#src/server/bootstrap/replacement-record.js'
 import { ProcessClock } from '../client/clock.js'
 import { type Client, KV, MAINTENANCE, type Outcome, type Rpc, rpcsOf } from './client.js'
 import { DATA_DIR, type Disks, WAL_DIR } from './disks.js'
-import { beginFault } from './faults.js'
+import { beginFault, strike } from './faults.js'
 import { execute, get, prefix, put, remove } from './kv.js'
 import { type Heritage, keyValueOf } from './ledger.js'
 import { Machine, textOf } from './machine.js'
@@ -256,7 +256,7 @@ export class Operator {
   /** Adds a member with an empty disk, and waits until it has its role. */
   async #add(machine: Machine): Promise<void> {
     const world = this.#world
-    if (world.scenario.state !== 'new') return machine.start(this.#flags('join', machine))
+    if (world.scenario.state !== 'new') return this.#join(machine, this.#flags('join', machine))
     const isLearner = machine.isReplica || world.random.chance(50)
     const request = messageOf(etcdserverpb.MemberAddRequest, { peerUrls: [machine.peerUrl], isLearner })
     let listed: etcdserverpb.Member[] = []
@@ -269,7 +269,7 @@ export class Operator {
       return listed.some(({ peerUrls, name }) => peerUrls.includes(machine.peerUrl) && name === '')
     })
     const isListed = ({ peerUrl }: Machine): boolean => listed.some(({ peerUrls }) => peerUrls.includes(peerUrl))
-    machine.start(this.#flags('existing', machine, world.machines.filter(isListed)))
+    this.#join(machine, this.#flags('existing', machine, world.machines.filter(isListed)))
     await this.#until(`${machine.name} to join`, async () => {
       const own = machine.hasServed ? await this.#listed(machine) : undefined
       if (typeof own !== 'object') return false
@@ -277,6 +277,14 @@ export class Operator {
       await this.#ask(CLUSTER.memberPromote, messageOf(etcdserverpb.MemberPromoteRequest, { id: own.id }))
       return false
     })
+  }
+
+  /** Starts a new member. Its first steps are too short for a fault at a random moment. */
+  #join(machine: Machine, flags: readonly string[]): void {
+    const world = this.#world
+    machine.start(flags)
+    if (world.hasFaults && world.random.chance(50))
+      world.timeline.after(2000, strike(world, machine, world.random.pick([30, 300])))
   }
 
   async #scale(): Promise<void> {
