@@ -38,8 +38,12 @@ for (const { name, code } of mutants) {
   const last = trial(name)
   verdicts.set(last.verdict, (verdicts.get(last.verdict) ?? 0) + 1)
   console.log(`  ${last.verdict}, after ${last.seed - seed + 1} seeds and ${last.seconds.toFixed(0)} CPU seconds`)
-  if (last.violation === undefined) console.log(`  npm run mutants -- --seed ${seed} --seconds ${seconds} --mutant ${name}`)
-  else console.log(`  ${last.violation.split('\n')[0].slice(0, 200)}\n  npm run sim -- --seed ${last.seed} --mutant ${name}`)
+  if (last.violation === undefined)
+    console.log(`  npm run mutants -- --seed ${seed} --seconds ${seconds} --mutant ${name}`)
+  else
+    console.log(
+      `  ${last.violation.split('\n')[0].slice(0, 200)}\n  npm run sim -- --seed ${last.seed} --mutant ${name}`,
+    )
 }
 console.log([...verdicts].map(([verdict, times]) => `${times} ${verdict}`).join(', '))
 process.exit(verdicts.has('fails without it') ? 1 : 0)
@@ -59,7 +63,11 @@ function trial(name) {
   const { stdout, stderr, status, signal } = spawnSync('sh', ['-c', limited, 'sh', ...program], { encoding: 'utf8' })
   const line = stdout.split('\n').findLast((each) => each.startsWith('{"seed"'))
   if (line === undefined) refuse(`the trial did not start: ${stderr}`)
-  return { verdict: 'ends the simulator', ...(status !== 0 && { violation: signal ?? stderr.trim() }), ...JSON.parse(line) }
+  return {
+    verdict: 'ends the simulator',
+    ...(status !== 0 && { violation: signal ?? stderr.trim() }),
+    ...JSON.parse(line),
+  }
 }
 
 function refuse(text) {

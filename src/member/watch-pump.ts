@@ -6,7 +6,15 @@
 
 import { type AuthStore, type Permissions, singleKey } from '../core/auth/index.js'
 import { type Caller, type Clock, type Random, type Timer, schedulerOf } from '../env/index.js'
-import { type HubStream, OPEN_END, type Store, WatchHub, type WatchHubOptions, type WatchMemory, type WatchSink } from '../core/mvcc/index.js'
+import {
+  type HubStream,
+  OPEN_END,
+  type Store,
+  WatchHub,
+  type WatchHubOptions,
+  type WatchMemory,
+  type WatchSink,
+} from '../core/mvcc/index.js'
 import type { etcdserverpb } from '../proto/index.js'
 import type { WatchRequests } from './api.js'
 

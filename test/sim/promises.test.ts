@@ -116,7 +116,9 @@ async function installOwnWrite(stage: Stage): Promise<void> {
   for (let i = 0; i < 60; i++) await stage.put(leader, `k/${i}`)
   await world.timeline.sleep(2500)
   world.network.heal()
-  await stage.until('a snapshot', () => [...world.counts.keys()].some((name) => name.startsWith('log: applied snapshot')))
+  await stage.until('a snapshot', () =>
+    [...world.counts.keys()].some((name) => name.startsWith('log: applied snapshot')),
+  )
   const targetId = third.process!.server.memberId!
   await client.call(leader, MAINTENANCE.moveLeader, messageOf(etcdserverpb.MoveLeaderRequest, { targetId }))
   const outcome = await written

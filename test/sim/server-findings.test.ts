@@ -72,9 +72,17 @@ const SEARCHES: readonly (SimulateOptions & { finding: RegExp })[] = [
     scenario: { ...SINGLE, flags: [...BASE_FLAGS, '--quorate-limits-file=/etc/limits'], features: ['transactions'] },
     finding: /^refused write/,
   },
-  { bug: 'a key stays with its first lease', scenario: { ...SINGLE, features: ['leases'] }, finding: /^(phantom|wrong answer|early lease|endless lease)/ },
+  {
+    bug: 'a key stays with its first lease',
+    scenario: { ...SINGLE, features: ['leases'] },
+    finding: /^(phantom|wrong answer|early lease|endless lease)/,
+  },
   { bug: 'leases do not expire', scenario: { ...SINGLE, features: ['leases'] }, finding: /^endless lease/ },
-  { bug: 'a cancellation silences its whole stream', scenario: { ...SINGLE, features: ['watches'] }, finding: /^watch silent/ },
+  {
+    bug: 'a cancellation silences its whole stream',
+    scenario: { ...SINGLE, features: ['watches'] },
+    finding: /^watch silent/,
+  },
   { bug: 'a closed watch stream keeps its watchers', scenario: { ...SINGLE, features: ['watches'] }, finding: /^leak/ },
   {
     bug: 'watchers keep a permission that was revoked',

@@ -26,4 +26,11 @@ export { Usage, UsageReport } from './read/usage-report.js'
 export type { WriteTxn } from './write-txn.js'
 
 // The watch hub.
-export { type HubStream, type StreamLag, WatchHub, type WatchHubOptions, type WatchMemory, type WatchSink } from './watch/index.js'
+export {
+  type HubStream,
+  type StreamLag,
+  WatchHub,
+  type WatchHubOptions,
+  type WatchMemory,
+  type WatchSink,
+} from './watch/index.js'

@@ -3,7 +3,16 @@
 import { leaseId } from '#src/base/index.js'
 import type { SeededRandom } from '#support/base.js'
 import { etcdserverpb, messageOf } from '#src/proto/index.js'
-import type { Action, KeyRange, KeyValue, KvResponse, Operation, Put, Request, Result } from '../../stress/chaos/history.js'
+import type {
+  Action,
+  KeyRange,
+  KeyValue,
+  KvResponse,
+  Operation,
+  Put,
+  Request,
+  Result,
+} from '../../stress/chaos/history.js'
 import { type CallOptions, type Client, KV, type Outcome } from './client.js'
 import { bytes, keyValueOf, nameOfValue } from './ledger.js'
 import type { Machine } from './machine.js'
@@ -86,7 +95,11 @@ async function send(client: Client, to: Machine, plan: Plan, options?: CallOptio
   }
   const request = messageOf(TxnRequest, { success: opsOf(steps), failure: opsOf(otherwise) })
   if (compare !== undefined) {
-    const same = messageOf(Compare, { target: CompareTarget.MOD, key: bytes(compare.key), modRevision: compare.modRevision })
+    const same = messageOf(Compare, {
+      target: CompareTarget.MOD,
+      key: bytes(compare.key),
+      modRevision: compare.modRevision,
+    })
     request.compare = spelling ?? [same]
     if (nesting !== undefined) {
       const inner = nesting === 'same' ? same : messageOf(Compare, { ...same, result: CompareResult.NOT_EQUAL })
@@ -135,7 +148,9 @@ function opOf(step: Step, serializable: boolean): etcdserverpb.RequestOp {
 
 const resultsOf = ({ responses }: etcdserverpb.TxnResponse): Result[] =>
   responses.flatMap(({ responseTxn, responsePut, responseRange, responseDeleteRange }) =>
-    responseTxn === undefined ? [resultOf((responsePut ?? responseRange ?? responseDeleteRange)!)] : resultsOf(responseTxn),
+    responseTxn === undefined
+      ? [resultOf((responsePut ?? responseRange ?? responseDeleteRange)!)]
+      : resultsOf(responseTxn),
   )
 
 function resultOf(

@@ -26,7 +26,14 @@ export const nameOfValue = (value: Uint8Array): string =>
 
 export function keyValueOf(encoded: Uint8Array): KeyValue {
   const { key, value, createRevision, modRevision, version, lease } = mvccpb.KeyValueCodec.decode(encoded)
-  return { key: textOf(key), value: nameOfValue(value), createRevision, modRevision, version, lease: Number(lease) || undefined }
+  return {
+    key: textOf(key),
+    value: nameOfValue(value),
+    createRevision,
+    modRevision,
+    version,
+    lease: Number(lease) || undefined,
+  }
 }
 
 export function eventOf(encoded: Uint8Array): WatchEvent {

@@ -51,7 +51,14 @@ const RUNBOOKS = [
 const LIMITS = ['full key index', 'full disk'] as const
 
 /** Internal limits that a seed makes small (shrunk.ts). */
-const SHRUNK = ['cold rows', 'small batches', 'small segments', 'small watch passes', 'small buffers', 'one index'] as const
+const SHRUNK = [
+  'cold rows',
+  'small batches',
+  'small segments',
+  'small watch passes',
+  'small buffers',
+  'one index',
+] as const
 
 export type Fault = (typeof FAULTS)[number]
 export type Feature = (typeof LIMITS | typeof SHRUNK | typeof WORKLOADS | typeof FAULTS | typeof RUNBOOKS)[number]

@@ -45,5 +45,7 @@ export function shrinkOptions({ features }: Scenario, options: MemberOptions): M
 /** Lasts until the returned function is called. */
 export const shrinkSegments = ({ features }: Scenario): (() => void) =>
   patch(DiskDataDir, 'open', (open) =>
-    features.has('small segments') ? (config, env, options) => open(config, env, { ...options, segmentBytes: 8 * KIB }) : open,
+    features.has('small segments')
+      ? (config, env, options) => open(config, env, { ...options, segmentBytes: 8 * KIB })
+      : open,
   )

@@ -31,7 +31,10 @@ export class Guest {
     }
     this.#exists ||=
       (await change(AUTH.roleAdd, messageOf(etcdserverpb.AuthRoleAddRequest, { name: NAME }))) &&
-      (await change(AUTH.userAdd, messageOf(etcdserverpb.AuthUserAddRequest, { name: NAME, password: ROOT_PASSWORD }))) &&
+      (await change(
+        AUTH.userAdd,
+        messageOf(etcdserverpb.AuthUserAddRequest, { name: NAME, password: ROOT_PASSWORD }),
+      )) &&
       (await change(AUTH.userGrantRole, messageOf(etcdserverpb.AuthUserGrantRoleRequest, { user: NAME, role: NAME })))
     if (!this.#exists) return
     const keys = prefix(`guest/${world.nextId()}/`)
@@ -39,10 +42,22 @@ export class Guest {
     const permType = world.random.pick([READ, WRITE, READWRITE])
     const perm = messageOf(authpb.Permission, { ...range, permType })
     await this.#try(keys.key, undefined)
-    if (!(await change(AUTH.roleGrantPermission, messageOf(etcdserverpb.AuthRoleGrantPermissionRequest, { name: NAME, perm })))) return
+    if (
+      !(await change(
+        AUTH.roleGrantPermission,
+        messageOf(etcdserverpb.AuthRoleGrantPermissionRequest, { name: NAME, perm }),
+      ))
+    )
+      return
     const watched = this.#watch(range, `${keys.key}secret`)
     await this.#try(keys.key, permType)
-    if (!(await change(AUTH.roleRevokePermission, messageOf(etcdserverpb.AuthRoleRevokePermissionRequest, { role: NAME, ...range })))) return
+    if (
+      !(await change(
+        AUTH.roleRevokePermission,
+        messageOf(etcdserverpb.AuthRoleRevokePermissionRequest, { role: NAME, ...range }),
+      ))
+    )
+      return
     await execute(world, admin, this.#anyMember, { steps: [put(world, `${keys.key}secret`)] })
     await this.#try(keys.key, undefined)
     await watched
@@ -53,7 +68,8 @@ export class Guest {
     const world = this.#world
     for (const step of [put(world, key), get({ key })]) {
       const needsRead = step.type !== 'put' || step.isBlind !== true
-      const isAllowed = permType === READWRITE || (step.type === 'put' ? permType === WRITE && !needsRead : permType === READ)
+      const isAllowed =
+        permType === READWRITE || (step.type === 'put' ? permType === WRITE && !needsRead : permType === READ)
       const to = this.#anyMember
       const outcome = await execute(world, this.#client, to, { steps: [step] })
       if (typeof outcome === 'string' ? isAllowed && /permission denied/.test(outcome) : !isAllowed)

@@ -36,7 +36,8 @@ export class WatchStream {
 
   async run({ patienceMs = 0, ...options }: CallOptions): Promise<void> {
     const { awaited } = this.#world.ledger
-    const lack = (): string => `${this.#lagging()?.watcher ?? this.#client.name} at ${this.#to.name} waits for revision ${this.#due}`
+    const lack = (): string =>
+      `${this.#lagging()?.watcher ?? this.#client.name} at ${this.#to.name} waits for revision ${this.#due}`
     awaited.add(lack)
     const until = this.#use(patienceMs).finally(() => awaited.delete(lack))
     const endless = { ...options, patienceMs: ENDLESS_MS, until }

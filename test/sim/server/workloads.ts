@@ -37,7 +37,8 @@ export class Workloads {
       for (let i = 0; i < count; i++) void loads.#repeat(new Client(world, world.ledger.clock, `${name} ${i}`), turn)
     }
     run('client', 1 + world.random.below(4), (client) => loads.#useKeys(client))
-    if (features.has('watches')) run('watcher', 2, (client) => new WatchStream(world, client, loads.#anyMember).run(loads.#options()))
+    if (features.has('watches'))
+      run('watcher', 2, (client) => new WatchStream(world, client, loads.#anyMember).run(loads.#options()))
     if (features.has('users')) {
       const guest = new Guest(world)
       run('admin', 1, (client) => guest.visit(client))
@@ -258,7 +259,8 @@ export class Workloads {
     for (let batch = 0; batch < batchesMax && world.hasFaults; batch++) {
       const lease = isLeased ? await this.#grant(client, LONG_SECONDS) : undefined
       if (lease !== undefined) for (const list of [leases, world.bulkLeases]) list.push(lease)
-      const key = (): string => `${lease === undefined ? 'bulk' : `lease/${lease.id}`}/${String(world.nextId()).padEnd(nameBytes, '.')}`
+      const key = (): string =>
+        `${lease === undefined ? 'bulk' : `lease/${lease.id}`}/${String(world.nextId()).padEnd(nameBytes, '.')}`
       const steps = Array.from({ length: 100 }, () => put(world, key(), valueBytes, 0x61, lease?.id))
       const outcome = await execute(world, client, this.#anyMember, { steps })
       if (typeof outcome === 'string' && /space exceeded|no memory|limit "/.test(outcome)) break

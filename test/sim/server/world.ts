@@ -28,7 +28,16 @@ const RECOVERY_MS = 10 * 60_000
 /** Time within which a whole cluster must end dead leases, feed its watchers and release memory. */
 const SETTLE_MS = 60_000
 /** Holders that are empty once no client is connected and every write is in the store. */
-const TRANSIENT = ['unflushed', 'proposals', 'large_reads', 'watch_backlogs', 'send_queues', 'partial_requests', 'watchers', 'connections'] as const
+const TRANSIENT = [
+  'unflushed',
+  'proposals',
+  'large_reads',
+  'watch_backlogs',
+  'send_queues',
+  'partial_requests',
+  'watchers',
+  'connections',
+] as const
 
 /** Exits that a fault explains. Any other one is a finding. */
 const EXCUSED_EXITS = [
@@ -231,7 +240,8 @@ export class World {
         const heldBytes = [...memory.held().values()].reduce((sum, bytes) => sum + bytes, memory.shares.runtime)
         if (heldBytes > memory.limitBytes) this.violate('memory', `${name} holds ${heldBytes} bytes`)
         const cachedBytes = memory.heldBy('row_cache')
-        if (cachedBytes > cacheBytesOf(this.scenario, memory)) this.violate('memory', `${name} caches ${cachedBytes} bytes`)
+        if (cachedBytes > cacheBytesOf(this.scenario, memory))
+          this.violate('memory', `${name} caches ${cachedBytes} bytes`)
       }
     }
   }
