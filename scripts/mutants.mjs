@@ -37,7 +37,8 @@ for (const { name, code } of mutants) {
   if (values.list) continue
   const last = trial(name)
   verdicts.set(last.verdict, (verdicts.get(last.verdict) ?? 0) + 1)
-  console.log(`  ${last.verdict}, after ${last.seed - seed + 1} seeds and ${last.seconds.toFixed(0)} CPU seconds`)
+  const time = last.seconds === undefined ? '' : ` and ${last.seconds.toFixed(0)} CPU seconds`
+  console.log(`  ${last.verdict}, after ${last.seed - seed + 1} seeds${time}`)
   if (last.violation === undefined)
     console.log(`  npm run mutants -- --seed ${seed} --seconds ${seconds} --mutant ${name}`)
   else

@@ -7,7 +7,7 @@ import { findMutant } from './sites.mjs'
 const [name, first, seconds] = process.argv.slice(2)
 const state = plant(findMutant(name))
 const cpuSeconds = () => (process.cpuUsage().user + process.cpuUsage().system) / 1e6
-const tell = (fields) => writeSync(1, `${JSON.stringify({ ...fields, seconds: cpuSeconds() })}\n`)
+const tell = (fields) => writeSync(1, `${JSON.stringify({ ...fields, seconds: fields.verdict && cpuSeconds() })}\n`)
 tell({ seed: Number(first) })
 const { simulate } = await import('../../dist-test/test/sim/server/simulate.js')
 

@@ -27,17 +27,6 @@ const RECOVERY_MS = 10 * 60_000
 
 /** Time within which a whole cluster must end dead leases, feed its watchers and release memory. */
 const SETTLE_MS = 60_000
-/** Holders that are empty once no client is connected and every write is in the store. */
-const TRANSIENT = [
-  'unflushed',
-  'proposals',
-  'large_reads',
-  'watch_backlogs',
-  'send_queues',
-  'partial_requests',
-  'watchers',
-  'connections',
-] as const
 
 /** Exits that a fault explains. Any other one is a finding. */
 const EXCUSED_EXITS = [
@@ -179,10 +168,8 @@ export class World {
     this.network.release(this.#adminClock)
     return this.#await('leak', () => {
       for (const { name, process } of this.machines)
-        for (const holder of TRANSIENT) {
-          const heldBytes = process?.memory.heldBy(holder) ?? 0
-          if (heldBytes !== 0) return `${name} holds ${heldBytes} bytes of ${holder} without a client`
-        }
+        for (const [holder, heldBytes] of process?.memory.unreleased() ?? [])
+          return `${name} holds ${heldBytes} bytes of ${holder} without a client`
       return undefined
     })
   }
