@@ -127,7 +127,7 @@ metadata:
   annotations:
     quorate/chart: quorate
     quorate/members: "3"
-    quorate/pod-template: "c9a0c1b77973bf3928482f0e70d77aa7fe8e98ad1cf44663c683a640e9328db5"
+    quorate/pod-template: "52d594a81e2b831fa34ab6b95efb2d6774ed1fa0203cb0c44e5d8ae85f04cad5"
 spec:
   serviceName: etcd
   replicas: 3
