@@ -26,8 +26,6 @@ export interface Place {
 
 export interface Rule<Context> {
   readonly name: string
-  readonly go: string
-  readonly rfc5280: string
   /** Returns the text of the refusal if the rule is broken. */
   readonly check: (certificate: Certificate, context: Context) => string | false | undefined
 }
@@ -40,61 +38,52 @@ const RSA_BITS_MAX = 8192
 export const FORM_RULES: readonly Rule<undefined>[] = [
   {
     name: 'version',
-    go: 'parseCertificate',
-    rfc5280: '4.1.2.1',
+    // parseCertificate; RFC 5280, 4.1.2.1
     check: ({ version }) => (version < 1 || version > 3) && 'x509: invalid version',
   },
   {
     name: 'serial number',
-    go: 'parseCertificate',
-    rfc5280: '4.1.2.2',
+    // parseCertificate; RFC 5280, 4.1.2.2
     check: ({ serial }) => serial < 0n && 'x509: negative serial number',
   },
   {
     name: 'one signature algorithm',
-    go: 'parseCertificate',
-    rfc5280: '4.1.1.2',
+    // parseCertificate; RFC 5280, 4.1.1.2
     check: ({ signature, outerSignature }) =>
       !signature.bytes.equals(outerSignature.bytes) &&
       "x509: inner and outer signature algorithm identifiers don't match",
   },
   {
     name: 'strings of issuer and subject',
-    go: 'parseASN1String',
-    rfc5280: '4.1.2.4',
+    // parseASN1String; RFC 5280, 4.1.2.4
     check: ({ issuer, subject }) =>
       ![...issuer.values, ...subject.values].every(isString) && 'x509: invalid RDNSequence: invalid attribute value',
   },
   {
     // Differs: Go also takes a time with an offset from UTC.
     name: 'form of times',
-    go: 'parseTime',
-    rfc5280: '4.1.2.5',
+    // parseTime; RFC 5280, 4.1.2.5
     check: ({ notBeforeMs, notAfterMs }) => Number.isNaN(notBeforeMs + notAfterMs) && 'x509: malformed validity',
   },
   {
     name: 'RSA parameters',
-    go: 'parsePublicKey',
-    rfc5280: '4.1.2.7',
+    // parsePublicKey; RFC 5280, 4.1.2.7
     check: ({ key }) =>
       key.id === KeyType.rsa && key.parameters?.tag !== Tag.null && 'x509: RSA key missing NULL parameters',
   },
   {
     name: 'named curve',
-    go: 'parsePublicKey',
-    rfc5280: '4.1.2.7',
+    // parsePublicKey; RFC 5280, 4.1.2.7
     check: ({ key }) => key.id === KeyType.ec && !isAmong(Curve, key.curve) && 'x509: unsupported elliptic curve',
   },
   {
     name: 'uncompressed point',
-    go: 'parsePublicKey',
-    rfc5280: '4.1.2.7',
+    // parsePublicKey; RFC 5280, 4.1.2.7
     check: ({ key }) => key.id === KeyType.ec && key.value[0] !== 4 && 'x509: elliptic curve point is not uncompressed',
   },
   {
     name: 'largest RSA key',
-    go: 'checkKeySize of crypto/tls',
-    rfc5280: '4.1.2.7',
+    // checkKeySize of crypto/tls; RFC 5280, 4.1.2.7
     check: ({ key, x509 }) =>
       key.id === KeyType.rsa &&
       (x509.publicKey.asymmetricKeyDetails?.modulusLength ?? 0) > RSA_BITS_MAX &&
@@ -102,49 +91,42 @@ export const FORM_RULES: readonly Rule<undefined>[] = [
   },
   {
     name: 'unique extensions',
-    go: 'parseCertificate',
-    rfc5280: '4.2',
+    // parseCertificate; RFC 5280, 4.2
     check: ({ extensions }) =>
       repeats(extensions.map(({ id }) => id)) && 'x509: certificate contains duplicate extension',
   },
   {
     name: 'never critical',
-    go: 'processExtensions',
-    rfc5280: '4.2.1.1, 4.2.1.2, 4.2.2.1',
+    // processExtensions; RFC 5280, 4.2.1.1, 4.2.1.2, 4.2.2.1
     check: ({ extensions }) =>
       extensions.some(({ id, isCritical }) => isCritical && NEVER_CRITICAL.includes(id)) &&
       'x509: key identifier or authority info access incorrectly marked critical',
   },
   {
     name: 'sign of the path length',
-    go: 'parseBasicConstraintsExtension',
-    rfc5280: '4.2.1.9',
+    // parseBasicConstraintsExtension; RFC 5280, 4.2.1.9
     check: ({ basicConstraints }) => (basicConstraints?.pathLengthMax ?? 0) < 0 && 'x509: invalid basic constraints',
   },
   {
     name: 'ASCII names',
-    go: 'parseSANExtension',
-    rfc5280: '4.2.1.6',
+    // parseSANExtension; RFC 5280, 4.2.1.6
     check: ({ names }) => textsOf(names).some((text) => /[\x80-\xff]/.test(text)) && 'x509: SAN is malformed',
   },
   {
     name: 'length of addresses',
-    go: 'parseSANExtension',
-    rfc5280: '4.2.1.6',
+    // parseSANExtension; RFC 5280, 4.2.1.6
     check: ({ names }) =>
       names.ips.some(({ length }) => length !== 4 && length !== 16) && 'x509: cannot parse IP address',
   },
   {
     // Differs: Go's url.Parse allows more characters in a host.
     name: 'form of URIs',
-    go: 'parseSANExtension',
-    rfc5280: '4.2.1.6',
+    // parseSANExtension; RFC 5280, 4.2.1.6
     check: ({ names }) => !names.uris.every(isUri) && 'x509: cannot parse URI',
   },
   {
     name: 'some name constraint',
-    go: 'parseNameConstraintsExtension',
-    rfc5280: '4.2.1.10',
+    // parseNameConstraintsExtension; RFC 5280, 4.2.1.10
     check: (certificate) =>
       certificate.constraints !== undefined &&
       subtreesOf(certificate).every((names) => knownCount(names) + names.otherCount === 0) &&
@@ -152,22 +134,19 @@ export const FORM_RULES: readonly Rule<undefined>[] = [
   },
   {
     name: 'form of address constraints',
-    go: 'isValidIPMask',
-    rfc5280: '4.2.1.10',
+    // isValidIPMask; RFC 5280, 4.2.1.10
     check: (certificate) =>
       !subtreesOf(certificate).every(({ ips }) => ips.every(isRange)) && 'x509: IP constraint contained invalid mask',
   },
   {
     // Differs: Go allows more characters in a mailbox.
     name: 'form of domain constraints',
-    go: 'parseNameConstraintsExtension',
-    rfc5280: '4.2.1.10',
+    // parseNameConstraintsExtension; RFC 5280, 4.2.1.10
     check: (certificate) => !subtreesOf(certificate).every(hasDomains) && 'x509: failed to parse name constraint',
   },
   {
     name: 'unique policies',
-    go: 'parseCertificatePoliciesExtension',
-    rfc5280: '4.2.1.4',
+    // parseCertificatePoliciesExtension; RFC 5280, 4.2.1.4
     check: ({ policies }) => repeats(policies) && 'x509: invalid certificate policies',
   },
 ]
@@ -176,31 +155,27 @@ export const FORM_RULES: readonly Rule<undefined>[] = [
 export const PATH_RULES: readonly Rule<Place>[] = [
   {
     name: 'critical extensions',
-    go: 'isValid',
-    rfc5280: '4.2, 6.1.4 (o)',
+    // isValid; RFC 5280, 4.2, 6.1.4 (o)
     check: (certificate) =>
       certificate.extensions.some(({ id, isCritical }) => isCritical && !isUnderstood(id, certificate)) &&
       'x509: unhandled critical extension',
   },
   {
     name: 'validity',
-    go: 'isValid',
-    rfc5280: '6.1.3 (a)(2)',
+    // isValid; RFC 5280, 6.1.3 (a)(2)
     check: ({ notBeforeMs, notAfterMs }, { purpose: { nowMs } }) =>
       !(nowMs >= notBeforeMs && nowMs <= notAfterMs) && 'x509: certificate has expired or is not yet valid',
   },
   {
     name: 'usable key',
-    go: 'checkSignature, and signatureSchemesForPublicKey of crypto/tls',
-    rfc5280: '6.1.3 (a)(1)',
+    // checkSignature, and signatureSchemesForPublicKey of crypto/tls; RFC 5280, 6.1.3 (a)(1)
     check: (certificate, { below }) =>
       !isUsableKey(certificate, below.length === 0) && 'x509: unsupported or insecure public key',
   },
   {
     // Differs: Go evaluates the policies of such a path. It ignores those of the anchor.
     name: 'no policy rules',
-    go: 'policiesValid',
-    rfc5280: '4.2.1.5, 4.2.1.11',
+    // policiesValid; RFC 5280, 4.2.1.5, 4.2.1.11
     check: ({ extensions }, { isAnchor }) =>
       !isAnchor &&
       extensions.some(({ id }) => id === Extension.policyConstraints || id === Extension.policyMappings) &&
@@ -208,8 +183,7 @@ export const PATH_RULES: readonly Rule<Place>[] = [
   },
   {
     name: 'extended key usage',
-    go: 'checkChainForKeyUsage',
-    rfc5280: '4.2.1.12',
+    // checkChainForKeyUsage; RFC 5280, 4.2.1.12
     check: ({ extendedUsages: usages }, { purpose }) =>
       usages.length > 0 &&
       !usages.some((usage) => usage === Usage[purpose.usage] || usage === Usage.any) &&
@@ -217,8 +191,7 @@ export const PATH_RULES: readonly Rule<Place>[] = [
   },
   {
     name: 'host name',
-    go: 'VerifyHostname',
-    rfc5280: '4.2.1.6',
+    // VerifyHostname; RFC 5280, 4.2.1.6
     check: ({ names }, { below, purpose }) => {
       const refusals = below.length === 0 ? purpose.hosts.map((host) => hostRefusal(names, host)) : []
       return !refusals.includes(undefined) && refusals[0]
@@ -226,43 +199,37 @@ export const PATH_RULES: readonly Rule<Place>[] = [
   },
   {
     name: 'name of the issuer',
-    go: 'isValid',
-    rfc5280: '6.1.3 (a)(4)',
+    // isValid; RFC 5280, 6.1.3 (a)(4)
     check: ({ subject }, { below }) => below.at(-1)?.issuer.bytes.equals(subject.bytes) === false && UNKNOWN_CA,
   },
   {
     name: 'secure signature',
-    go: 'checkSignature, getSignatureAlgorithmFromAI',
-    rfc5280: '6.1.3 (a)(1)',
+    // checkSignature, getSignatureAlgorithmFromAI; RFC 5280, 6.1.3 (a)(1)
     check: (_, { below }) =>
       !below.slice(-1).every(isSecurelySigned) && 'x509: cannot verify signature: insecure algorithm',
   },
   {
     name: 'issuer is a CA',
-    go: 'CheckSignatureFrom, isValid',
-    rfc5280: '6.1.4 (k)',
+    // CheckSignatureFrom, isValid; RFC 5280, 6.1.4 (k)
     // Only an anchor may be older than basic constraints.
     check: ({ basicConstraints, version }, { below, isAnchor }) =>
       below.length > 0 && !(basicConstraints?.isCa ?? (isAnchor && version < 3)) && CANNOT_SIGN,
   },
   {
     name: 'issuer may sign',
-    go: 'CheckSignatureFrom',
-    rfc5280: '6.1.4 (n)',
+    // CheckSignatureFrom; RFC 5280, 6.1.4 (n)
     check: ({ keyUsage }, { below }) => below.length > 0 && keyUsage?.maySignCertificates === false && CANNOT_SIGN,
   },
   {
     name: 'path length',
-    go: 'isValid',
-    rfc5280: '6.1.4 (l), (m)',
+    // isValid; RFC 5280, 6.1.4 (l), (m)
     check: ({ basicConstraints }, { below }) =>
       below.length - 1 > (basicConstraints?.pathLengthMax ?? Infinity) &&
       'x509: too many intermediates for path length constraint',
   },
   {
     name: 'name constraints',
-    go: 'checkChainConstraints',
-    rfc5280: '6.1.3 (b), (c)',
+    // checkChainConstraints; RFC 5280, 6.1.3 (b), (c)
     check: ({ constraints }, { below }) => {
       const refusal = constraints && below.map(({ names }) => constraintRefusal(constraints, names)).find(Boolean)
       return refusal && `x509: a root or intermediate certificate is not authorized to sign for this name: ${refusal}`

@@ -50,7 +50,7 @@ const CASES: readonly [string, Rows, LogEntry[] | undefined, RegExp][] = [
   ['no log', whole, undefined, /there is no log in .*\/wal\. .*--wal-dir.*quorate snapshot restore/],
   ['a log that ends before', { meta: metaRows(7, '3.6.0') }, log(), /up to entry 7, but the log holds entries 0 to 6/],
   ['a damaged downgrade', row('cluster', 'downgrade', '{"enabled":true}'), log(), /"cluster", .* without a version/],
-  ['a newer version', row('cluster', 'clusterVersion', '3.8.0'), log(), /version 3\.8\.0, .* newer .* 3\.7\.1/],
+  ['a newer version', row('cluster', 'clusterVersion', '3.8.0'), log(), /version 3\.8\.0, .* newer .* 3\.7\.3/],
   ['a damaged user', row('authUsers', 'ann', 'x'), log(), /member\/snap\/db: bucket "authUsers", key 616e6e/],
 ]
 
