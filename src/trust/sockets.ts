@@ -116,10 +116,16 @@ function revocationIn(chain: Chain, revoked: ReadonlySet<string> | undefined): s
 /** Returns the options for the context and the handshake after which `serverRefusal` must be asked. */
 export const trustingOptions = <Options extends ServerChecks>(options: Options): Options => ({
   ...options,
-  ca: options.ca ?? (options.rejectUnauthorized === false ? [] : [...systemCas().extra]),
+  ca: forOpenssl([options.ca ?? (options.rejectUnauthorized === false ? [] : systemCas().extra)].flat()),
   ciphers: withGoKeySizes(options.ciphers),
   rejectUnauthorized: false,
 })
+
+/**
+ * Node.js itself walks the issuers of a server that OpenSSL has verified, and never returns from a cycle of trusted CAs.
+ * So those CAs are left to Go's rules.
+ */
+const forOpenssl = (pems: (string | Buffer)[]): (string | Buffer)[] => new TrustedCas(pems).withoutCycles() ?? pems
 
 /** Returns the context for a library that makes the handshake itself, with `rejectUnauthorized: false`. */
 export const trustingContext = (options: ServerChecks): SecureContext => createSecureContext(trustingOptions(options))

@@ -26,13 +26,17 @@ const TOO_MANY_STEPS: Refusal = {
 
 /** Returns the certificates of a PEM text, each once, without those that cannot be read. */
 export const certificatesIn = (pem: string): X509Certificate[] =>
-  [...new Set(pem.match(/-----BEGIN CERTIFICATE-----[^-]*-----END CERTIFICATE-----/g))].flatMap((block) => {
-    try {
-      return [new X509Certificate(block)]
-    } catch {
-      return []
-    }
-  })
+  [...new Set(pem.match(/-----BEGIN CERTIFICATE-----[^-]*-----END CERTIFICATE-----/g))].flatMap(parsed)
+
+const OPENSSL_BLOCKS = /-----BEGIN ((?:TRUSTED |X509 )?CERTIFICATE)-----[^-]*-----END \1-----/g
+
+function parsed(block: string): X509Certificate[] {
+  try {
+    return [new X509Certificate(block)]
+  } catch {
+    return []
+  }
+}
 
 export class TrustedCas {
   readonly #pems: readonly (string | Buffer)[]
@@ -58,19 +62,25 @@ export class TrustedCas {
     return this.anchors.some((anchor) => anchor.raw.equals(raw))
   }
 
-  /** Tells whether a walk from issuer to issuer among the anchors may never end. */
+  /** Tells whether a walk from issuer to issuer among the CAs may never end. */
   get hasCycle(): boolean {
-    if (this.#hasCycle !== undefined) return this.#hasCycle
-    // OpenSSL also reads these kinds of blocks, which are no anchors here.
-    if (/BEGIN (TRUSTED|X509) CERTIFICATE/.test(this.#pems.join())) return (this.#hasCycle = true)
+    return (this.#hasCycle ??= this.withoutCycles() !== undefined)
+  }
+
+  /** Returns the PEM blocks from which every walk to the issuers ends; undefined if that holds for all. */
+  withoutCycles(): string[] | undefined {
+    // OpenSSL also reads the two other kinds of blocks, which are no anchors here.
+    const blocks = [...new Set(this.#pems.join('\n').match(OPENSSL_BLOCKS))]
     // A walk ends at a root. Remove those whose walks all end, until only cycles and the ways into them are left.
-    let open = this.anchors.filter((one) => !one.checkIssued(one))
+    let open = blocks.flatMap((block) =>
+      parsed(block).flatMap((x509) => (x509.checkIssued(x509) ? [] : { block, x509 })),
+    )
     for (let before = Infinity; open.length < before;) {
       before = open.length
-      const subjects = new Set(open.map(({ subject }) => wordsOf(subject)))
-      open = open.filter(({ issuer }) => subjects.has(wordsOf(issuer)))
+      const subjects = new Set(open.map(({ x509 }) => wordsOf(x509.subject)))
+      open = open.filter(({ x509 }) => subjects.has(wordsOf(x509.issuer)))
     }
-    return (this.#hasCycle = open.length > 0)
+    return open.length === 0 ? undefined : blocks.filter((one) => open.every(({ block }) => block !== one))
   }
 
   /** `sent` is the other side's chain: its leaf, then the rest in any order. Returns undefined if it is valid. */

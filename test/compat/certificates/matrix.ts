@@ -146,7 +146,9 @@ export function compareVerdicts(t: Test, dials: 'all cases' | 'main cases'): voi
     const clients = all.filter(({ name }) =>
       name.includes('signed each other') ? hasCycle : !hasCycle || main.includes(name) || name.includes('revoked'),
     )
-    const servers = clients.filter(({ name }) => dials === 'all cases' || main.includes(name))
+    const servers = clients.filter(
+      ({ name }) => dials === 'all cases' || main.includes(name) || name.includes('signed each other'),
+    )
     t.test(
       `gives etcd's verdicts with trusted ${trust}${hasCycle ? ' and cycles' : ''}`,
       { skip, timeout: 300_000 },
@@ -195,7 +197,6 @@ export function compareVerdicts(t: Test, dials: 'all cases' | 'main cases'): voi
             }
           }
           await server.kill()
-          if (hasCycle && dials === 'main cases') continue
           note('a member dials', await dialedBy(servers, workbench, (urls) => member(program, urls)))
         }
         for (const [where, [ours, theirs]] of verdicts) compare(where, ours!, theirs!)
