@@ -27,7 +27,7 @@ export function setUpProcess(name = invokedName()): void {
 /** Logs the limits of the host that slow the process down or will end it. Call it before any asynchronous file call. */
 export function warnOfHostLimits(logger: Logger, read = readText): void {
   if (process.execArgv.includes('--jitless')) {
-    logger.warn('running without a compiler, several times slower', {
+    logger.warn('running without a compiler, which takes more CPU time', {
       cause: 'the process may not have memory that is writable and executable',
       remedy: "remove MemoryDenyWriteExecute from the unit, or allow SELinux's execmem",
     })
