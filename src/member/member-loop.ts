@@ -190,6 +190,7 @@ export class MemberLoop implements StateMachineListener, RaftObserver, ApplierLi
       machine,
       pacing: options.commit,
       duration: metrics.backendCommitSeconds,
+      disk: parts.disk,
       describe,
       onFatal,
     }))

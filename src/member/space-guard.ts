@@ -15,6 +15,7 @@ import type { Proposer } from './inflight/proposer.js'
 import type { ReadBarrier } from './inflight/read-barrier.js'
 import type { NoSpaceAlarm } from './no-space.js'
 import { listAlarmsRequest } from './requests.js'
+import type { BackendCommitter } from './state/backend-committer.js'
 
 const { CORRUPT, NOSPACE } = etcdserverpb.AlarmType
 
@@ -27,7 +28,7 @@ const SHORTEN_UNITS = 1 / 8
 const RESUME_UNITS = 1 / 8
 /** Room, in units, from which the alarm may be disarmed automatically. */
 const DISARM_UNITS = 1 / 2
-/** Lack of room, in units, at which the alarm does not wait for the log: a follower cannot slow the writers. */
+/** Lack of room, in units, at which the alarm does not wait for the log: no member can slow the clients of another. */
 const URGENT_UNITS = 1 / 4
 /**
  * Entries that free a segment: one ends it, and the snapshot must come after the first one of the next
@@ -45,12 +46,16 @@ export interface DiskRoom {
   readonly isLogTight: boolean
   /** All writes to the log's disk so far, in its units. */
   readonly logWrittenUnits: number
+  /** All writes so far to files other than those of the log. */
+  readonly storeWrittenBytes: number
   /**
    * Returns the space for new data once the store has written `unflushedBytes`; negative when the reserve is needed.
    */
   roomBytes(unflushedBytes: number): number
   /** Keeps the space for rows of tombstones of this size from all new data. */
   reserveTombstones(rowBytes: number): void
+  /** Lets the disk turn tight in time, also while the store trails the log by this many bytes. */
+  noteUnflushed(bytes: number): void
   shortage(): DiskShortage
   /** Never rejects. */
   measure(): Promise<void>
@@ -65,7 +70,7 @@ export interface SpaceGuardOptions {
   readonly alarms: Pick<AlarmSet, 'has'>
   readonly membership: Pick<Membership, 'size' | 'release'>
   readonly store: { readonly allocatedBytes: number; readonly tombstoneBytes: number }
-  readonly committer: { readonly unflushedBytes: number }
+  readonly committer: Pick<BackendCommitter, 'unflushedBytes' | 'landingBytes'>
   readonly barrier: Pick<ReadBarrier, 'wait'>
   readonly proposer: () => Pick<Proposer, 'flush' | 'isIdle' | 'pending' | 'markHeld' | 'submitAsync'>
   readonly noSpace: () => Pick<NoSpaceAlarm, 'raiseOwn'>
@@ -159,9 +164,11 @@ export class SpaceGuard implements Throttle {
   /** Called after each applied batch, and periodically. */
   tick(): void {
     this.#options.disk.reserveTombstones(this.#options.store.tombstoneBytes)
+    this.#options.disk.noteUnflushed(this.#options.committer.unflushedBytes)
     if (this.#excessBytes > 0 && this.#options.proposer().pending === 0) this.#excessBytes = 0
     const isNewlyShort = !this.#isLow && this.#roomBytes <= 0
-    if (isNewlyShort && this.#checking !== undefined && this.#lacks(-URGENT_UNITS)) this.#raise()
+    const isUrgent = isNewlyShort && this.#options.membership.size > 1 && this.#lacks(-URGENT_UNITS)
+    if (isUrgent && this.#checking !== undefined) this.#raise()
     if (isNewlyShort || this.#isShorteningDue) void this.#check()
   }
 
@@ -177,9 +184,14 @@ export class SpaceGuard implements Throttle {
     }
   }
 
-  /** Reports whether the room is below `units` for good. A defragmentation holds the copy of one file for a while. */
+  /**
+   * Reports whether the room is below `units` for good. A defragmentation holds the copy of one file for a while, and
+   * a running commit counts both as unflushed and as used space.
+   */
   #lacks(units: number): boolean {
-    return !this.#options.isReceiving() && this.#roomUnits + Math.min(1, this.#reclaims) < units
+    const { committer, disk, isReceiving } = this.#options
+    const passingUnits = Math.min(1, this.#reclaims) + committer.landingBytes / disk.unitBytes
+    return !isReceiving() && this.#roomUnits + passingUnits < units
   }
 
   get #isShorteningDue(): boolean {
@@ -207,7 +219,8 @@ export class SpaceGuard implements Throttle {
     if (isShort && disk.isLogTight && disk.logWrittenUnits - this.#emptiedAt >= SHORTEN_UNITS) await this.#emptyLog()
     else if (this.#isShorteningDue) await this.#shorten()
     if (this.#timer === undefined) return
-    if (isShort && this.#lacks(RESUME_UNITS)) return this.#raise()
+    // Writes that got in during the shortening are in the log too. The next check removes them.
+    if (isShort && this.#lacks(RESUME_UNITS)) return this.#isShorteningDue ? undefined : this.#raise()
     if (this.#roomBytes <= 0) return
     if (this.#isLow) logger.info('the disk has room again', disk.shortage())
     this.#isLow = false
@@ -215,14 +228,14 @@ export class SpaceGuard implements Throttle {
   }
 
   async #emptyLog(): Promise<void> {
-    const { disk, hasLeader, proposer } = this.#options
+    const { hasLeader, proposer } = this.#options
     let entries = 0
     while (entries < ENTRIES_TO_RELEASE && hasLeader()) {
       if ((await proposer().submitAsync(listAlarmsRequest())).status !== undefined) break
       entries++
     }
     await this.#shorten()
-    if (entries === ENTRIES_TO_RELEASE) this.#emptiedAt = disk.logWrittenUnits
+    if (entries === ENTRIES_TO_RELEASE) this.#emptiedAt = this.#shortenedAt
   }
 
   async #shorten(): Promise<void> {

@@ -381,6 +381,33 @@ await test(
   },
 )
 
+for (const size of [1, 3]) {
+  await test(`a slow store gets the space of the log before NOSPACE, with ${size} members`, size, async (cluster) => {
+    const { first, members, model } = cluster
+    const disk = first.disks.data
+    for (const other of members.slice(1)) other.disks.data.capacityBytes *= 2
+    const open = disk.open.bind(disk)
+    disk.open = async (path, how) => {
+      const file = await open(path, how)
+      if (!path.includes('/store')) return file
+      const slow =
+        (write: typeof file.write): typeof file.write =>
+        (bytes, position) =>
+          write(bytes, position).then(() => cluster.sleep(400))
+      return { ...file, write: slow(file.write), writeDurably: slow(file.writeDurably) }
+    }
+    await cluster.boot()
+    for (let i = 0; !(await cluster.hasAlarm()); i++) {
+      const value = 'v'.repeat(5 * KIB)
+      const request = messageOf(PutRequest, { key: Buffer.from(keyOf(i)), value: Buffer.from(value) })
+      // A write that waits for the store may time out.
+      if (typeof (await cluster.stage.client.call(first, KV.put, request)) !== 'string')
+        model.set(keyOf(i), value)
+    }
+    assert(model.size * 5 * KIB > 0.8 * CAPACITY_BYTES, `the disk takes only ${model.size} values`)
+  })
+}
+
 await test(
   'a follower with a small disk raises NOSPACE before the entries of the others fill it',
   3,

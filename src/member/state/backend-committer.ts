@@ -64,6 +64,8 @@ export interface CommitterOptions {
   readonly random: Random
   readonly pacing: CommitPacing
   readonly duration: Histogram
+  /** Counts the writes to the files of the store, if it has files. */
+  readonly disk?: { readonly storeWrittenBytes: number } | undefined
   /**
    * Returns the applied index with the configuration and membership at that index. Called in the turn that starts a
    * batch.
@@ -86,6 +88,8 @@ export class BackendCommitter {
   /** Applied index of the last batch begun, and of the last one durable. */
   #collected: AppliedPoint
   #committed: AppliedPoint
+  /** `storeWrittenBytes` when the last batch began. */
+  #writtenAtBytes = 0
   #onRelief: (() => void) | undefined
   #failure: CommitFailed | undefined
   /** Wait that is set while no batch may begin. */
@@ -108,6 +112,12 @@ export class BackendCommitter {
   get unflushedBytes(): number {
     const { rows, store } = this.#options
     return store.pendingBytes + store.writingBytes + rows.bytes
+  }
+
+  /** The part of `unflushedBytes` that the running batch has written to files already. */
+  get landingBytes(): number {
+    const { disk, store } = this.#options
+    return Math.min(store.writingBytes, (disk?.storeWrittenBytes ?? 0) - this.#writtenAtBytes)
   }
 
   /**
@@ -272,6 +282,7 @@ export class BackendCommitter {
     this.#operations = 0
     this.#hasBackgroundRows = false
     this.#begun++
+    this.#writtenAtBytes = this.#options.disk?.storeWrittenBytes ?? 0
     const point = (this.#collected = machine.applied)
     const { rows, token } = collectBatch(machine, store, this.#options.rows)
     const captures = this.#captures

@@ -30,6 +30,7 @@ export class DiskSpace implements DiskRoom {
   readonly fs: FileSystem
   /** Disk of the store, and of the log unless that has its own. */
   readonly data: Disk
+  storeWrittenBytes = 0
   readonly #config: DiskConfig
   readonly #parts: DiskSpaceParts
   #log: Disk
@@ -108,6 +109,10 @@ export class DiskSpace implements DiskRoom {
     this.data.tombstoneBytes = rowBytes * this.tombstoneGrowth
   }
 
+  noteUnflushed(bytes: number): void {
+    this.data.unflushedBytes = bytes
+  }
+
   /** Returns the free space at `path` that `use` must leave: the part that the reserve file does not hold. */
   keptFreeBytes(use: DiskUse, path: string): number {
     const disk = this.#diskOf(path)
@@ -151,8 +156,12 @@ export class DiskSpace implements DiskRoom {
     }
   }
 
+  #isOfLog(path: string): boolean {
+    return `${path}/`.startsWith(`${this.#config.walDir}/`)
+  }
+
   #diskOf(path: string): Disk {
-    return `${path}/`.startsWith(`${this.#config.walDir}/`) ? this.#log : this.data
+    return this.#isOfLog(path) ? this.#log : this.data
   }
 
   /** A sync is never repeated: after a failed one the data may be gone. Neither is a copy, which is never urgent. */
@@ -178,12 +187,13 @@ export class DiskSpace implements DiskRoom {
 
   /** A repeated write covers all of its bytes again, so nothing depends on what the failed one left. */
   #guardFile(path: string, file: FileHandle): FileHandle {
-    const disk = this.#diskOf(path)
+    const [disk, isOfLog] = [this.#diskOf(path), this.#isOfLog(path)]
     const guarded =
       (how: 'write' | 'writeDurably') =>
       (bytes: Uint8Array, position: number): Promise<void> => {
         const written = file[how](bytes, position)
         if (this.#isOpen) disk.noteWritten(bytes.length)
+        if (!isOfLog) this.storeWrittenBytes += bytes.length
         return written.catch((error: unknown) =>
           this.#repeat(error, path, bytes.length, () => file[how](bytes, position)),
         )

@@ -36,6 +36,8 @@ export interface DiskSpaceParts {
 export class Disk implements DiskSizes {
   /** Space that the tombstones of all live keys will take here. */
   tombstoneBytes = 0
+  /** Changes that the store will write here soon. */
+  unflushedBytes = 0
   /** Directory of the member on this disk. */
   readonly path: string
   readonly #reservePath: string
@@ -99,6 +101,10 @@ export class Disk implements DiskSizes {
     return workBytesFor(this.#dataBytes ?? this.#reserveBytes, this.unitBytes)
   }
 
+  get #comingRoomBytes(): number {
+    return this.roomBytes - this.unflushedBytes
+  }
+
   get #pieceBytes(): number {
     return Math.min(PIECE_BYTES, this.unitBytes / 4)
   }
@@ -118,7 +124,7 @@ export class Disk implements DiskSizes {
   noteWritten(bytes: number): void {
     this.#writtenBytes += bytes
     const sinceBytes = this.#writtenBytes - this.#measuredAtBytes
-    if (this.#isMeasuring || sinceBytes < this.roomBytes / 4 || sinceBytes < this.unitBytes / 16) return
+    if (this.#isMeasuring || sinceBytes < this.#comingRoomBytes / 4 || sinceBytes < this.unitBytes / 16) return
     this.#isMeasuring = true
     void this.measure().then(() => (this.#isMeasuring = false))
   }
@@ -178,7 +184,7 @@ export class Disk implements DiskSizes {
     this.#freeBytes = isKnown ? found.freeBytes : Infinity
     this.#reserveBytes = found?.fileBytes ?? 0
     this.#measuredAtBytes = writtenBytes
-    this.#isTight = this.roomBytes < this.unitBytes * TIGHT_UNITS[this.#isTight ? 'until' : 'from']
+    this.#isTight = this.#comingRoomBytes < this.unitBytes * TIGHT_UNITS[this.#isTight ? 'until' : 'from']
   }
 
   /** Frees little more than was asked for: a program that has filled the disk takes the rest too. */
