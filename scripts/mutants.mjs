@@ -9,6 +9,7 @@
 import { spawnSync } from 'node:child_process'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
+import { copyBuild, plant } from './mutants/plant.mjs'
 import { findMutant, mutantsOf, sources } from './mutants/sites.mjs'
 import { build } from './test/build.mjs'
 import { root } from './test/suites.mjs'
@@ -32,10 +33,13 @@ if (![seed, count, seconds].every((value) => Number.isSafeInteger(value) && valu
 build()
 const mutants = values.mutant?.map((name) => findMutant(name) ?? refuse(`no such mutant: ${name}`)) ?? (await draw())
 const verdicts = new Map()
+const copy = values.list ? undefined : copyBuild()
 for (const { name, code } of mutants) {
   console.log(`${name}  ${code.replace(/\s+/g, ' ').slice(0, 100)}`)
   if (values.list) continue
-  const last = trial(name)
+  const restore = plant(findMutant(name), copy)
+  const last = trial()
+  restore()
   verdicts.set(last.verdict, (verdicts.get(last.verdict) ?? 0) + 1)
   const time = last.seconds === undefined ? '' : ` and ${last.seconds.toFixed(0)} CPU seconds`
   console.log(`  ${last.verdict}, after ${last.seed - seed + 1} seeds${time}`)
@@ -58,8 +62,8 @@ async function draw() {
 }
 
 /** Returns the last report of the trial. The shell's limit ends a mutant that loops, however busy the machine is. */
-function trial(name) {
-  const program = [process.execPath, join(root, 'scripts/mutants/trial.mjs'), name, seed, seconds].map(String)
+function trial() {
+  const program = [process.execPath, join(root, 'scripts/mutants/trial.mjs'), copy, seed, seconds].map(String)
   const limited = `ulimit -c 0; ulimit -t ${seconds + OVERTIME_SECONDS}; exec "$@"`
   const { stdout, stderr, status, signal } = spawnSync('sh', ['-c', limited, 'sh', ...program], { encoding: 'utf8' })
   const line = stdout.split('\n').findLast((each) => each.startsWith('{"seed"'))

@@ -10,11 +10,13 @@
 //
 //   --raft --options '{"crashes":0}'         overrides what the seed draws (test/sim/raft/options.ts)
 //   --raft --steps N                         events before the faults end (5000, as in the tests)
+import { pathToFileURL } from 'node:url'
 import { parseArgs } from 'node:util'
 import { measureCoverage } from './mutants/gaps.mjs'
-import { plant } from './mutants/plant.mjs'
+import { copyBuild, plant, switchOn } from './mutants/plant.mjs'
 import { findMutant } from './mutants/sites.mjs'
 import { build } from './test/build.mjs'
+import { root } from './test/suites.mjs'
 
 const { values } = parseArgs({
   options: {
@@ -36,7 +38,12 @@ const seeds = Array.from({ length: count }, (_, i) => first + i)
 if (values.coverage && values.mutant !== undefined) refuse('--coverage measures the product without --mutant')
 
 build()
-if (values.mutant !== undefined) plant(findMutant(values.mutant) ?? refuse(`no such mutant: ${values.mutant}`))
+const built = values.mutant === undefined ? root : copyBuild()
+const load = (path) => import(pathToFileURL(`${built}/dist-test/test/sim/${path}`))
+if (values.mutant !== undefined) {
+  plant(findMutant(values.mutant) ?? refuse(`no such mutant: ${values.mutant}`), built)
+  switchOn()
+}
 const withMutant = values.mutant === undefined ? '' : ` --mutant ${values.mutant}`
 const printGaps = values.coverage ? await measureCoverage() : undefined
 const failures = await (values.raft ? runRaft() : runServers())
@@ -45,8 +52,8 @@ console.log(`${failures} of ${count} seeds failed`)
 process.exit(failures === 0 ? 0 : 1)
 
 async function runServers() {
-  const { BUGS } = await import('../dist-test/test/sim/server/bugs.js')
-  const { RARE_PATHS, replayCommand, sweep } = await import('../dist-test/test/sim/server/simulate.js')
+  const { BUGS } = await load('server/bugs.js')
+  const { RARE_PATHS, replayCommand, sweep } = await load('server/simulate.js')
   const { bug, verbose } = values
   if (bug !== undefined && !(bug in BUGS)) refuse(`--bug takes one of: ${Object.keys(BUGS).join(', ')}`)
   const print = (line, kind) => (kind === 'event' || verbose) && console.log(line)
@@ -64,7 +71,7 @@ async function runServers() {
 }
 
 async function runRaft() {
-  const { replayCommand, simulate } = await import('../dist-test/test/sim/raft/simulate.js')
+  const { replayCommand, simulate } = await load('raft/simulate.js')
   const options = JSON.parse(values.options ?? '{}')
   return seeds.filter((seed) => {
     const { world, error } = simulate(seed, steps, { options }, count === 1 ? (line) => console.log(line) : undefined)

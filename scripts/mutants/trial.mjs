@@ -1,15 +1,15 @@
-// Runs drawn scenarios with one mutant until one fails or the CPU time is used: trial.mjs MUTANT FIRST_SEED SECONDS.
+// Runs drawn scenarios with one mutant until one fails or the CPU time is used: trial.mjs BUILD FIRST_SEED SECONDS.
 // It prints a line of JSON before each run and one with the verdict, so the last line also explains a crash.
 import { writeSync } from 'node:fs'
-import { plant } from './plant.mjs'
-import { findMutant } from './sites.mjs'
+import { pathToFileURL } from 'node:url'
+import { switchOn } from './plant.mjs'
 
-const [name, first, seconds] = process.argv.slice(2)
-const state = plant(findMutant(name))
+const [copy, first, seconds] = process.argv.slice(2)
+const state = switchOn()
 const cpuSeconds = () => (process.cpuUsage().user + process.cpuUsage().system) / 1e6
 const tell = (fields) => writeSync(1, `${JSON.stringify({ ...fields, seconds: fields.verdict && cpuSeconds() })}\n`)
 tell({ seed: Number(first) })
-const { simulate } = await import('../../dist-test/test/sim/server/simulate.js')
+const { simulate } = await import(pathToFileURL(`${copy}/dist-test/test/sim/server/simulate.js`))
 
 let seed = Number(first)
 for (; ; seed++) {
