@@ -401,8 +401,7 @@ for (const size of [1, 3]) {
       const value = 'v'.repeat(5 * KIB)
       const request = messageOf(PutRequest, { key: Buffer.from(keyOf(i)), value: Buffer.from(value) })
       // A write that waits for the store may time out.
-      if (typeof (await cluster.stage.client.call(first, KV.put, request)) !== 'string')
-        model.set(keyOf(i), value)
+      if (typeof (await cluster.stage.client.call(first, KV.put, request)) !== 'string') model.set(keyOf(i), value)
     }
     assert(model.size * 5 * KIB > 0.8 * CAPACITY_BYTES, `the disk takes only ${model.size} values`)
   })

@@ -1,5 +1,6 @@
 // The checks of the simulated cluster can fail: each of these searches has a fault of the product, and must report it.
 // They fix the features that the fault needs, to be short, and try seeds in order, to survive changes of timing.
+import { readFileSync } from 'node:fs'
 import { BASE_FLAGS } from './server/scenario.js'
 import { type SimulateOptions, replayCommand, simulate } from './server/simulate.js'
 
@@ -7,6 +8,7 @@ const SEEDS_MAX = 150
 const SHORT = { durationMs: 30_000, hasAuth: false }
 const SHORT_LOG = [...BASE_FLAGS, '--snapshot-count=10', '--snapshot-catchup-entries=2']
 const SINGLE = { durationMs: 10_000, hasAuth: false, members: 1, flags: BASE_FLAGS }
+const WATCHED = { ...SINGLE, features: ['watches'] } as const
 
 const SEARCHES: readonly (SimulateOptions & { finding: RegExp })[] = [
   {
@@ -60,7 +62,7 @@ const SEARCHES: readonly (SimulateOptions & { finding: RegExp })[] = [
   {
     bug: 'a renewal is answered without a quorum',
     scenario: { ...SINGLE, members: 3, faultGapMs: 3000, features: ['leases', 'hand-over', 'one-way link'] },
-    finding: /^(stale renewal|early lease)/,
+    finding: /^stale renewal/,
   },
   {
     bug: 'failed proposals stay queued',
@@ -75,8 +77,31 @@ const SEARCHES: readonly (SimulateOptions & { finding: RegExp })[] = [
   {
     bug: 'a key stays with its first lease',
     scenario: { ...SINGLE, features: ['leases'] },
-    finding: /^(phantom|wrong answer|early lease|endless lease)/,
+    finding: /^phantom/,
   },
+  { bug: 'a write is proposed twice', scenario: { ...SINGLE, features: [] }, finding: /^applied twice/ },
+  {
+    bug: 'reads skip their barrier',
+    scenario: { ...SINGLE, members: 3, faultGapMs: 3000, features: ['partition'] },
+    finding: /^stale read/,
+  },
+  {
+    bug: 'writes the applied index after the effects',
+    scenario: { ...SINGLE, faultGapMs: 3000, features: ['power loss'] },
+    finding: /^wrong answer/,
+  },
+  {
+    bug: 'a renewal does not extend its lease',
+    scenario: { ...SINGLE, features: ['leases'] },
+    finding: /^early lease/,
+  },
+  { bug: 'a member differs, and nobody checks', scenario: { ...SINGLE, members: 2, features: [] }, finding: /^hash/ },
+  { bug: 'events are sent twice', scenario: WATCHED, finding: /^watch unique/ },
+  { bug: 'events are dropped', scenario: WATCHED, finding: /^watch reliable/ },
+  { bug: 'events are reversed', scenario: WATCHED, finding: /^watch order/ },
+  { bug: 'each event has its own response', scenario: WATCHED, finding: /^watch atomic/ },
+  { bug: 'progress is announced before the events', scenario: WATCHED, finding: /^watch bookmark/ },
+  { bug: 'large revisions are joined', scenario: { ...SINGLE, features: ['bursts'] }, finding: /^watch size/ },
   { bug: 'leases do not expire', scenario: { ...SINGLE, features: ['leases'] }, finding: /^endless lease/ },
   {
     bug: 'a cancellation silences its whole stream',
@@ -95,10 +120,23 @@ const SEARCHES: readonly (SimulateOptions & { finding: RegExp })[] = [
 const found: [string, string][] = []
 for (const options of SEARCHES) {
   let [seed, violation] = [0, undefined as string | undefined]
-  while (violation === undefined && seed < SEEDS_MAX) violation = (await simulate(++seed, options)).violations[0]
+  // One bug may break several rules. An exception means that it no longer fits the code.
+  const isSought = (text: string): boolean => options.finding.test(text) || /TypeError|ReferenceError/.test(text)
+  while (violation === undefined && seed < SEEDS_MAX)
+    violation = (await simulate(++seed, options)).violations.find(isSought)
   found.push([replayCommand(seed, options), violation ?? 'exception: nothing was found'])
 }
 
 // Loaded last, as in server.test.ts.
 const { default: t } = await import('tap')
 for (const [i, [command, violation]] of found.entries()) t.match(violation, SEARCHES[i]!.finding, command)
+
+const guarantees = readFileSync(new URL('../../../docs/guarantees.md', import.meta.url), 'utf8')
+const checks = guarantees.split('\n').flatMap((line) => (line.startsWith('|') ? line.split('|').at(-2)! : []))
+const named = new Set(checks.flatMap((cell) => [...cell.matchAll(/`([a-z -]+)`/g)].map((match) => match[1]!)))
+t.ok(named.size > 15, 'the guarantees name their rules')
+t.same(
+  [...named].filter((rule) => !found.some(([, violation]) => violation.startsWith(`${rule}:`))),
+  [],
+  'each of those rules has fired',
+)

@@ -27,6 +27,7 @@ const AIMED: readonly [FixedScenario, readonly string[]][] = [
         'watches',
         'leases',
         'users',
+        'queries',
         'transactions',
         'compaction',
         'cold rows',
@@ -39,6 +40,8 @@ const AIMED: readonly [FixedScenario, readonly string[]][] = [
       'key changed its lease',
       'nested transaction',
       'cold row',
+      'range streamed',
+      'lease inspected',
       'segment cut',
       'refused: permission',
       'watch: canceled',
@@ -73,6 +76,22 @@ const AIMED: readonly [FixedScenario, readonly string[]][] = [
   [
     { members: 1, log: 'own disk', features: ['corrupt log'] },
     ['refused: corruption', 'cluster restored', 'refused: two logs'],
+  ],
+  [{ members: 1, features: ['corrupt store', 'corrupt log'] }, ['member salvaged']],
+  [{ members: 1, durationMs: 10_000, features: ['archive', 'abandon'] }, ['archive restored', 'cluster abandoned']],
+  [{ members: 1, durationMs: 10_000, log: 'usual', features: ['mislaid log'] }, ['log moved', 'earlier --wal-dir']],
+  [
+    { members: 3, durationMs: 10_000, flags: BASE_FLAGS, features: ['old copy', 'divergence'] },
+    ['old copy noticed', 'diverged member rebuilt'],
+  ],
+  [
+    {
+      members: 3,
+      durationMs: 10_000,
+      flags: [...BASE_FLAGS, '--quorate-self-healing=false'],
+      features: ['divergence'],
+    },
+    ['alarm CORRUPT treated'],
   ],
   [{ members: 1, features: ['scale'] }, ['member added', 'replica added', 'member removed']],
   [

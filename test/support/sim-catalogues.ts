@@ -5,8 +5,10 @@ import { MemoryBackend } from '#support/core/mvcc.js'
 import { writeWhole } from '#src/storage/index.js'
 import type { SimFileSystem } from './sim-file-system.js'
 
-export function simCatalogues(fs: SimFileSystem): (directory: string) => Promise<Backend> {
-  const catalogues: MemoryBackend[] = []
+export function simCatalogues(
+  fs: SimFileSystem,
+  catalogues: MemoryBackend[] = [],
+): (directory: string) => Promise<Backend> {
   return async (directory) => {
     const path = `${directory}/CURRENT`
     if (!(await fs.exists(path)))

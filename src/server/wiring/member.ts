@@ -19,7 +19,7 @@ import { encodeV2Store, planSnapshotFile } from '../../storage/index.js'
 import type { RaftNetwork } from '../../net/index.js'
 import { ApplyWatch } from '../../telemetry/request-log/index.js'
 import { snapshotLoader } from '../bootstrap/open-data.js'
-import { findsCluster } from '../bootstrap/plan.js'
+import { REPLACE_BY_HAND, findsCluster } from '../bootstrap/plan.js'
 import type { Bootstrapped } from './bootstrap.js'
 import { isGateOn } from '../config/index.js'
 import { gatherDiskMetrics } from '../disk/disk-metrics.js'
@@ -279,7 +279,9 @@ export class MemberWiring {
     const { logger, onFatal } = this.#context.env
     const { rebuild } = this.#data
     if (!(error instanceof EntriesLost) || rebuild === undefined) return onFatal(error)
-    logger.warn('the log of this member misses entries that it had acknowledged', { error })
+    const message = 'the log of this member misses entries that it had acknowledged'
+    if (this.#context.config.selfHealing) logger.warn(message, { error })
+    else logger.error(message, { error, remedy: REPLACE_BY_HAND })
     void rebuild
       .planAfterLostEntries()
       .catch((failure: unknown) => logger.error('failed to prepare the rebuilding of this member', { error: failure }))

@@ -59,7 +59,10 @@ interface FileRow {
   readonly dead: readonly number[]
 }
 
-export type SalvageStoreOptions = Pick<DiskStoreOptions, 'fs' | 'clock' | 'hintOf'>
+export type SalvageStoreOptions = Pick<DiskStoreOptions, 'fs' | 'clock' | 'hintOf'> & {
+  /** Opens the catalogue without changing its files. By default it is a copy of LevelDB's. */
+  readonly openCatalogue?: ((directory: string) => Promise<Backend>) | undefined
+}
 
 export class SalvagedStore {
   /** All buckets but `key`, or the reason why they cannot be read. */
@@ -87,7 +90,7 @@ export class SalvagedStore {
   static async open(directory: string, options: SalvageStoreOptions): Promise<SalvagedStore> {
     let catalogue: Backend
     try {
-      catalogue = await openLevelCopy(directory)
+      catalogue = await (options.openCatalogue ?? openLevelCopy)(directory)
     } catch (error) {
       const isCorrupt =
         error instanceof StoreFileCorrupt || (error instanceof BackendNotOpened && /corrupt/i.test(error.message))

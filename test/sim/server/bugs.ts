@@ -10,6 +10,9 @@ import { NO_LEASE, RingQueue } from '#src/base/index.js'
 import { Permissions } from '#src/core/auth/permissions.js'
 import { Lessor } from '#src/core/lease/lessor.js'
 import { HubStream } from '#src/core/mvcc/watch/stream.js'
+import { WatchHub } from '#src/core/mvcc/watch/index.js'
+import { ReadBarrier } from '#src/member/inflight/read-barrier.js'
+import { etcdserverpb, messageOf } from '#src/proto/index.js'
 import { PendingProposals } from '#src/member/inflight/pending-proposals.js'
 import { MemberLoop } from '#src/member/member-loop.js'
 import { Member } from '#src/member/member.js'
@@ -18,6 +21,8 @@ import { MemoryBudget, ServerRunner } from '#src/server/index.js'
 import { patch } from './patch.js'
 import { STORAGE_BUGS } from './storage-bugs.js'
 import type { World } from './world.js'
+
+type WatchResponse = etcdserverpb.WatchResponse
 
 /** Faults that the product once had. */
 const PAST_FAULTS = {
@@ -128,6 +133,57 @@ const PLANTED = {
           return this.leaseOf(key) !== NO_LEASE || attach.call(this, id, key)
         },
     ),
+  'a write is proposed twice': () =>
+    patch(
+      Member.prototype,
+      'propose',
+      (propose) =>
+        function (this: Member, request, caller, waiter) {
+          propose.call(this, request, caller, waiter)
+          if (request.put !== undefined) propose.call(this, request, caller, { onApplied: ignore, onFailed: ignore })
+        },
+    ),
+  'reads skip their barrier': () => patch(ReadBarrier.prototype, 'wait', () => (waiter) => waiter.onReady()),
+  'a renewal does not extend its lease': () =>
+    patch(
+      Lessor.prototype,
+      'renew',
+      (renew) =>
+        function (this: Lessor, id, nowMs) {
+          return renew.call(this, id, nowMs - 1500)
+        },
+    ),
+  'a member differs, and nobody checks': (world: World) =>
+    patch(
+      Member.prototype,
+      'header',
+      (header) =>
+        function (this: Member) {
+          world.machines[0]!.divergedId ??= this.id
+          return header.call(this)
+        },
+    ),
+  'events are sent twice': () =>
+    changeResponses((response) => (hasEvents(response) ? [response, response] : undefined)),
+  'events are dropped': () =>
+    changeResponses((response) => (hasEvents(response) && response.header!.revision % 5 === 0 ? [] : undefined)),
+  'events are reversed': () =>
+    changeResponses((response) =>
+      hasEvents(response) ? [withEvents(response, response.events.toReversed())] : undefined,
+    ),
+  'each event has its own response': () =>
+    changeResponses((response) =>
+      hasEvents(response) ? response.events.map((event) => withEvents(response, [event])) : undefined,
+    ),
+  'progress is announced before the events': () =>
+    changeResponses((response) => (hasEvents(response) ? [withEvents(response, []), response] : undefined)),
+  'large revisions are joined': () => {
+    const held: Uint8Array[] = []
+    return changeResponses((response) => {
+      if (!response.events.some(({ length }) => length > 500_000)) return undefined
+      return held.push(...response.events) < 6 ? [] : [withEvents(response, held.splice(0))]
+    })
+  },
   'leases do not expire': () => patch(Lessor.prototype, 'expired', () => () => []),
   'a cancellation silences its whole stream': () =>
     patch(
@@ -157,6 +213,29 @@ const ALL = { ...PAST_FAULTS, ...PLANTED, ...STORAGE_BUGS }
 
 /** Each plants its bug until the returned function is called. */
 export const BUGS: Readonly<Record<keyof typeof ALL, (world: World) => () => void>> = ALL
+
+/** Replaces each response of a watch stream for which `change` returns a list. */
+function changeResponses(change: (response: WatchResponse) => WatchResponse[] | undefined): () => void {
+  return patch(
+    WatchHub.prototype,
+    'openStream',
+    (open) =>
+      function (this: WatchHub, sink, ...rest) {
+        const send = sink.send.bind(sink)
+        sink.send = (response) => !(change(response) ?? [response]).map(send).includes(false)
+        return open.call(this, sink, ...rest)
+      },
+  )
+}
+
+/** The recorder, whose watcher has the ID 0, must go on to see the truth. */
+function hasEvents({ watchId, events }: WatchResponse): boolean {
+  return watchId > 0n && events.length > 0
+}
+
+function withEvents({ header, watchId }: WatchResponse, events: Uint8Array[]): WatchResponse {
+  return messageOf(etcdserverpb.WatchResponse, { header, watchId, events })
+}
 
 function ignore(): undefined {
   return undefined

@@ -7,12 +7,14 @@ import { IoBatcher } from '#src/net/http2/index.js'
 import type { DialOptions } from '#src/net/peer/dial.js'
 import { DialedChannel } from '#src/net/peer/dialed-channel.js'
 import { RelayedCall } from '#src/net/peer/relayed-call.js'
-import { etcdserverpb, messageOf } from '#src/proto/index.js'
+import { etcdserverpb, messageOf, mvccpb } from '#src/proto/index.js'
 import type { ProcessClock } from '../client/clock.js'
 import { type Machine, ROOT_PASSWORD } from './machine.js'
 import type { World } from './world.js'
 
 const CLIENT_HOST = '10.0.1.1'
+/** Largest message that gRPC clients accept by default. */
+const MESSAGE_BYTES_MAX = 4 * 1024 * 1024
 const GAVE_UP: Status = { code: Code.canceled, message: 'the client gave up' }
 
 /** A method with its service. */
@@ -33,6 +35,7 @@ export const rpcsOf = <Methods extends Record<string, { readonly name: string }>
 export const KV = rpcsOf(etcdserverpb.KVService)
 export const LEASE = rpcsOf(etcdserverpb.LeaseService)
 export const MAINTENANCE = rpcsOf(etcdserverpb.MaintenanceService)
+export const CLUSTER = rpcsOf(etcdserverpb.ClusterService)
 export const AUTH = rpcsOf(etcdserverpb.AuthService)
 
 /** The response, or the text of the error. */
@@ -45,6 +48,12 @@ export interface CallOptions {
   readonly stallMs?: number
   /** Ends its patience early. */
   readonly until?: Promise<void>
+}
+
+function joinsRevisions(message: unknown): boolean {
+  if (!(message instanceof etcdserverpb.WatchResponse)) return false
+  const revisionOf = (event: Uint8Array) => mvccpb.KeyValueCodec.decode(mvccpb.EventCodec.decode(event).kv!).modRevision
+  return new Set(message.events.map(revisionOf)).size > 1
 }
 
 export class Client {
@@ -143,7 +152,10 @@ export class Client {
       }
       const call: MemberCall = new RelayedCall(channel, [...channel.fieldsOf(path), ...token], Infinity, {
         onMessage: (frozen) => {
-          if (onMessage(method.response.decode(Buffer.from(frozen), 0, frozen.length), send)) return
+          const message = method.response.decode(Buffer.from(frozen), 0, frozen.length)
+          if (frozen.length > MESSAGE_BYTES_MAX && joinsRevisions(message))
+            this.#world.violate('watch size', `${to.name} sends several revisions in ${frozen.length} bytes`)
+          if (onMessage(message, send)) return
           call.cancel()
           end({ code: Code.ok, message: '' })
         },

@@ -1,7 +1,9 @@
 // The disks of a simulated machine, as one process sees them: every operation takes time, and none ends once the
 // process has.
 
+import { dirname } from 'node:path/posix'
 import type { SeededRandom } from '#support/base.js'
+import type { MemoryBackend } from '#support/core/mvcc.js'
 import type { Backend, FileHandle, FileSystem } from '#src/env/index.js'
 import type { Directories } from '#src/host/index.js'
 import { simCatalogues } from '../../support/sim-catalogues.js'
@@ -9,6 +11,7 @@ import { SimFileSystem } from '../../support/sim-file-system.js'
 import type { ProcessClock } from '../client/clock.js'
 
 export const DATA_DIR = '/data'
+export const USUAL_WAL_DIR = `${DATA_DIR}/member/wal`
 export const WAL_DIR = '/log/wal'
 
 export class Disks {
@@ -22,6 +25,7 @@ export class Disks {
   /** Called for each blocking read. */
   onReadNow: (() => void) | undefined
   readonly #random: SeededRandom
+  readonly #catalogues: MemoryBackend[] = []
   readonly #openCatalogue: (directory: string) => Promise<Backend>
 
   constructor(random: SeededRandom, capacityBytes: number, hasLogDisk: boolean) {
@@ -29,7 +33,7 @@ export class Disks {
     this.#random = random
     this.data = disk()
     this.log = hasLogDisk ? disk() : this.data
-    this.#openCatalogue = simCatalogues(this.data)
+    this.#openCatalogue = simCatalogues(this.data, this.#catalogues)
   }
 
   get all(): readonly SimFileSystem[] {
@@ -109,11 +113,30 @@ export class Disks {
     return { fs, directories, openCatalogue }
   }
 
-  /** Copies the segments in `WAL_DIR` of other disks, durably. */
-  async takeLog({ log }: Disks): Promise<void> {
+  /** Returns a durable copy of the disks of a stopped member. */
+  async copy(): Promise<Disks> {
+    const copy = new Disks(this.#random, Infinity, this.log !== this.data)
+    copy.#catalogues.push(...this.#catalogues.map((rows) => rows.crashed(Infinity)))
+    for (const root of [DATA_DIR, WAL_DIR]) {
+      const files: [string, Uint8Array][] = []
+      for await (const { path } of this.of(root).directories.files(root))
+        files.push([`${root}/${path}`, this.of(root).content(`${root}/${path}`)])
+      for (const [path, bytes] of files) {
+        await copy.of(root).makeDirectory(dirname(path))
+        await copy.put(path, bytes)
+        await copy.of(root).syncDirectory(dirname(path))
+      }
+    }
+    for (const root of [DATA_DIR, WAL_DIR])
+      copy.of(root).capacityBytes = Math.max(this.of(root).capacityBytes, copy.of(root).usedBytes)
+    return copy
+  }
+
+  /** Copies the segments in `from` of any disks to `WAL_DIR`, durably. */
+  async takeLog(disks: Disks, from = WAL_DIR): Promise<void> {
     await this.log.makeDirectory(WAL_DIR)
-    for (const name of (await log.list(WAL_DIR)).filter((name) => name.endsWith('.wal'))) {
-      const bytes = log.content(`${WAL_DIR}/${name}`)
+    for (const name of (await disks.of(from).list(from)).filter((name) => name.endsWith('.wal'))) {
+      const bytes = disks.of(from).content(`${from}/${name}`)
       this.log.capacityBytes += bytes.length
       await this.put(`${WAL_DIR}/${name}`, bytes)
     }

@@ -102,6 +102,10 @@ const FAULTS: Readonly<Record<Fault, Begin>> = {
     void world.admin.call(leader, MAINTENANCE.moveLeader, messageOf(etcdserverpb.MoveLeaderRequest, { targetId }))
     return random.chance(70) ? strike(world, random.pick([leader, leader, target]), 2) : undefined
   },
+  'memory pressure': ({ random }, victim) => {
+    victim.ballastBytes = (victim.process?.memory.freeBytes ?? 0) + random.below(20) * 2 ** 20
+    return () => (victim.ballastBytes = 0)
+  },
   'foreign files': ({ random }, victim) => {
     const disk = random.pick(victim.disks.all)
     victim.suffered.add('foreign files')

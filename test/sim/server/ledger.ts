@@ -10,7 +10,7 @@ import { checkMembersGoForward, checkNotFromTheFuture, checkRealTime } from '../
 import { placeOperations } from '../../stress/chaos/check/place.js'
 import { type Change, Truth, checkTruth, sameChanges } from '../../stress/chaos/check/truth.js'
 import { checkWatches } from '../../stress/chaos/check/watch.js'
-import type { KeyValue, Operation, WatchEvent, WatchSegment } from '../../stress/chaos/history.js'
+import type { KeyRange, KeyValue, Operation, WatchEvent, WatchSegment } from '../../stress/chaos/history.js'
 import { ProcessClock } from '../client/clock.js'
 import { Client, rpcsOf } from './client.js'
 import type { World } from './world.js'
@@ -18,6 +18,7 @@ import type { World } from './world.js'
 export const WATCH = rpcsOf(etcdserverpb.WatchService)
 export const ALL_KEYS = { key: '!', end: '~' }
 export const bytes = (text: string): Uint8Array => Buffer.from(text, 'latin1')
+export const bytesOf = ({ key, end }: KeyRange) => ({ key: bytes(key), rangeEnd: bytes(end ?? '') })
 const textOf = (data: Uint8Array): string => Buffer.from(data.buffer, data.byteOffset, data.length).toString('latin1')
 
 /** Returns a short text for a value: its unique head, and the checksum of a longer one. */

@@ -1,19 +1,21 @@
 // A simulated machine: its disks, the process of a real server on them, and a supervisor that restarts what exits.
 
 import { hashSync, verifySync } from '@node-rs/bcrypt'
-import { EMPTY_BYTES } from '#src/base/index.js'
+import { EMPTY_BYTES, type MemberId } from '#src/base/index.js'
 import type { SeededRandom } from '#support/base.js'
-import type { LogFields, Logger } from '#src/env/index.js'
-import type { Member } from '#src/member/index.js'
+import type { FileSystem, LogFields, Logger } from '#src/env/index.js'
+import type { Member, MemberParts } from '#src/member/index.js'
 import { loadConfig } from '#src/server/config/index.js'
 import { MemoryBudget, type Server, type ServerEnvironment, ServerRunner, startFailure } from '#src/server/index.js'
+import { type SecretKey, readKeyFile } from '#src/storage/encryption/index.js'
 import { MetricsRegistry } from '#src/telemetry/metrics/index.js'
 import { ProcessClock } from '../client/clock.js'
-import { DATA_DIR, Disks, WAL_DIR } from './disks.js'
+import { DATA_DIR, Disks, USUAL_WAL_DIR, WAL_DIR } from './disks.js'
 import { shrinkBudget, shrinkOptions } from './shrunk.js'
 import type { World } from './world.js'
 
 export const ROOT_PASSWORD = 'secret'
+export const LEARNER_READS = '--quorate-learner-reads'
 const GIB = 2 ** 30
 const SALT = 'sixteen bytes...'
 
@@ -43,6 +45,12 @@ export class Machine {
   disks: Disks
   /** Flags of the next start, besides those of the scenario. */
   flags: readonly string[] = []
+  /** Directory in which its next start looks for the log. */
+  logDir = USUAL_WAL_DIR
+  /** Member whose hashes differ from those of the others. */
+  divergedId: MemberId | undefined
+  /** Memory that its ledger counts as taken. */
+  ballastBytes = 0
   /** Whether it stays a learner. */
   isReplica = false
   /** Counts starts. */
@@ -55,7 +63,9 @@ export class Machine {
   /** Whether a write of its log may have ended halfway since it last served. */
   #mayBeTorn = false
   /** Faults that it has suffered, and that excuse an exit. */
-  readonly suffered = new Set<'corruption' | 'foreign files' | 'removal' | 'old log'>()
+  readonly suffered = new Set<
+    'corruption' | 'foreign files' | 'removal' | 'old log' | 'old copy' | 'mislaid log' | 'divergence'
+  >()
   /** Whether it has served with its present data. */
   hasServed = false
   process: Process | undefined
@@ -133,6 +143,10 @@ export class Machine {
     this.suffered.delete('corruption')
   }
 
+  async encryptionKeys(): Promise<readonly SecretKey[]> {
+    return readKeyFile(await this.#etc(), '/etc/keys')
+  }
+
   skewClock(ms: number): void {
     this.#skewMs = ms
     if (this.process !== undefined) this.process.clock.skewMs = ms
@@ -140,6 +154,7 @@ export class Machine {
 
   #newDisks(): Disks {
     const { scenario, timeline } = this.#world
+    this.logDir = scenario.log === 'usual' ? USUAL_WAL_DIR : WAL_DIR
     const disks = new Disks(this.#random, scenario.diskBytes, scenario.log === 'own disk')
     // A read misses the page cache. Time passes for all machines, as with `ProcessClock.lookMs`.
     if (scenario.features.has('cold rows')) disks.onReadNow = () => (timeline.nowMs += this.#random.chance(10) ? 10 : 0)
@@ -163,7 +178,7 @@ export class Machine {
       ...[
         `--name=${this.name}`,
         `--data-dir=${DATA_DIR}`,
-        ...(scenario.log === 'usual' ? [] : [`--wal-dir=${WAL_DIR}`]),
+        ...(this.logDir === USUAL_WAL_DIR ? [] : [`--wal-dir=${WAL_DIR}`]),
       ],
       ...[`--listen-peer-urls=${this.peerUrl}`, `--initial-advertise-peer-urls=${this.peerUrl}`],
       ...[`--listen-client-urls=${clientUrl}`, `--advertise-client-urls=${clientUrl}`],
@@ -204,9 +219,9 @@ export class Machine {
     const runner: ServerRunner = new ServerRunner(loaded.config, {
       environment: (config) => ({
         ...host,
-        memory: (memory = shrinkBudget(scenario, new MemoryBudget(config, { ...limits, source: 'machine' }))),
+        memory: (memory = this.#withBallast(new MemoryBudget(config, { ...limits, source: 'machine' }))),
         memberHooks: {
-          adjust: (parts, options) => [parts, shrinkOptions(scenario, options)],
+          adjust: (parts, options) => [this.#diverging(parts), shrinkOptions(scenario, options)],
           beforeOpen: async (member) => void (this.#member = member),
         },
         metrics: new MetricsRegistry(),
@@ -220,15 +235,39 @@ export class Machine {
     follow(runner.open())
   }
 
+  #withBallast(budget: MemoryBudget): MemoryBudget {
+    budget.meter(
+      'peer_queues',
+      () => 0,
+      () => this.ballastBytes,
+    )
+    return shrinkBudget(this.#world.scenario, budget)
+  }
+
+  #diverging(parts: MemberParts): MemberParts {
+    const { store, started } = parts
+    const hashKv = store.hashKv.bind(store)
+    store.hashKv = async (revision) => {
+      const outcome = await hashKv(revision)
+      if (outcome.kind !== 'ok' || this.divergedId !== started.memberId) return outcome
+      return { ...outcome, hash: outcome.hash >>> 1, wholeHash: (outcome.wholeHash ?? outcome.hash) >>> 1 }
+    }
+    return parts
+  }
+
+  async #etc(): Promise<FileSystem> {
+    const etc = new Disks(this.#random, Infinity, false)
+    await etc.data.makeDirectory('/etc')
+    for (const [path, text] of Object.entries(FILES)) await etc.put(path, Buffer.from(text))
+    return etc.data
+  }
+
   #host(
     clock: ProcessClock,
   ): Omit<ServerEnvironment, 'memory' | 'metrics' | 'logger' | 'onFatal' | 'onRemoved' | 'onReopen'> {
     const { fs, ...disks } = this.disks.mount(clock)
-    const etc = new Disks(this.#random, Infinity, false)
-    const isReady = etc.data.makeDirectory('/etc').then(async () => {
-      for (const [path, text] of Object.entries(FILES)) await etc.put(path, Buffer.from(text))
-    })
-    const fsOf = async (path: string) => (path in FILES ? isReady.then(() => etc.data) : fs)
+    const etc = this.#etc()
+    const fsOf = async (path: string) => (path in FILES ? etc : fs)
     const noName = (): Promise<never> => Promise.reject(new Error('no such host'))
     const later = <T>(result: T): Promise<T> => new Promise((resolve) => clock.after(20, () => resolve(result)))
     return {
@@ -278,6 +317,7 @@ export class Machine {
     for (const disk of this.disks.all) disk.endProcess()
     if (cause !== undefined) {
       this.exits.push(cause)
+      this.#mayBeTorn ||= cause.includes('ENOSPC')
       this.#world.onExit(this, cause)
     }
     this.#launchAfter(this.#random.pick([10, 300, 2000]) + 1000 * Math.min(5, this.exits.length))

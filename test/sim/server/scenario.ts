@@ -19,6 +19,8 @@ const WORKLOADS = [
   'slow readers',
   'transactions',
   'users',
+  'queries',
+  'bursts',
 ] as const
 const FAULTS = [
   'partition',
@@ -36,12 +38,18 @@ const FAULTS = [
   'hung disk',
   'hand-over',
   'foreign files',
+  'memory pressure',
 ] as const
 const RUNBOOKS = [
   'replace',
   'scale',
   'lost majority',
   'restore',
+  'archive',
+  'abandon',
+  'old copy',
+  'divergence',
+  'mislaid log',
   'corrupt store',
   'corrupt log',
   'force beside a majority',
@@ -99,12 +107,15 @@ export function drawScenario(random: SeededRandom, fixed: FixedScenario = {}): S
   const some = <T>(items: readonly T[], percent: number): T[] => items.filter(() => random.chance(percent))
   const maybe = (percent: number, ...flags: string[]): string[] => (random.chance(percent) ? flags : [])
   const faults = some(FAULTS, random.pick([15, 30, 60]))
-  const limits = some(LIMITS, 20)
+  // These take most of the time of their runs.
+  const workloads = some(WORKLOADS, 50).filter((name) => !['bulk load', 'bursts'].includes(name) || random.chance(20))
+  const limits = some(LIMITS, 8)
   const features = new Set<Feature>(
-    fixed.features ?? [...some(WORKLOADS, 50), ...faults, ...some(RUNBOOKS, 20), ...limits, ...some(SHRUNK, 35)],
+    fixed.features ?? [...workloads, ...faults, ...some(RUNBOOKS, 15), ...limits, ...some(SHRUNK, 35)],
   )
   if (features.has('full disk') || features.has('full key index')) features.add('bulk load')
-  const hasAuth = fixed.hasAuth ?? random.chance(25)
+  if (features.has('full disk')) features.delete('bursts')
+  const hasAuth = fixed.hasAuth ?? random.chance(30)
   if (!hasAuth) features.delete('users')
   const flags = [
     ...BASE_FLAGS,
@@ -115,6 +126,8 @@ export function drawScenario(random: SeededRandom, fixed: FixedScenario = {}): S
     ...maybe(30, '--quorate-auto-disarm'),
     ...maybe(20, '--pre-vote=false'),
     ...maybe(30, '--corrupt-check-time=10s'),
+    ...maybe(15, '--quorate-self-healing=false'),
+    ...maybe(20, '--feature-gates=InitialCorruptCheck=true'),
     ...maybe(30, '--compaction-batch-limit=10'),
   ]
   const smallDisk = random.pick([8, 16]) * MIB
@@ -133,11 +146,15 @@ export function drawScenario(random: SeededRandom, fixed: FixedScenario = {}): S
     diskBytes: features.has('full disk') ? smallDisk : 64 * MIB,
     heapBytes: features.has('full key index') ? smallHeap : 1024 * MIB,
     lookMs: random.pick([0, 0, 0.002, 0.02]),
-    durationMs: random.pick([30_000, 60_000, 120_000]),
+    durationMs: random.pick([15_000, 30_000, 30_000, 60_000, 120_000]),
     faultGapMs: random.pick([3000, 10_000, 20_000]),
     tearsWrites: random.chance(25),
     ...fixed,
-    flags: [...(fixed.flags ?? flags), ...(hasAuth ? ['--quorate-root-password-file=/etc/password'] : [])],
+    flags: [
+      ...(fixed.flags ?? flags),
+      ...(hasAuth ? ['--quorate-root-password-file=/etc/password'] : []),
+      ...(features.has('divergence') ? ['--corrupt-check-time=5s'] : []),
+    ],
     features,
     faults: FAULTS.filter((fault) => features.has(fault)),
   }

@@ -4,8 +4,9 @@ import { type LeaseId, leaseId } from '#src/base/index.js'
 import { etcdserverpb, messageOf, v3electionpb, v3lockpb } from '#src/proto/index.js'
 import { type CallOptions, Client, KV, LEASE, MAINTENANCE, type Outcome, rpcsOf } from './client.js'
 import { type Plan, execute, get, prefix, put, remove, spell } from './kv.js'
-import { type LeaseRecord, bytes } from './ledger.js'
+import { type LeaseRecord, WATCH, bytes, keyValueOf } from './ledger.js'
 import type { Machine } from './machine.js'
+import { query } from './queries.js'
 import { Guest } from './users.js'
 import { WatchStream } from './watchers.js'
 import type { World } from './world.js'
@@ -39,10 +40,9 @@ export class Workloads {
     run('client', 1 + world.random.below(4), (client) => loads.#useKeys(client))
     if (features.has('watches'))
       run('watcher', 2, (client) => new WatchStream(world, client, loads.#anyMember).run(loads.#options()))
-    if (features.has('users')) {
-      const guest = new Guest(world)
-      run('admin', 1, (client) => guest.visit(client))
-    }
+    if (features.has('queries')) run('reader', 2, (client) => query(world, client, loads.#anyMember, loads.#options()))
+    if (features.has('bursts')) run('uploader', 1, (client) => loads.#burst(client))
+    if (features.has('users')) run('admin', 1, (client) => new Guest(world, client).visit())
     if (features.has('leases')) run('tenant', 3, (client) => loads.#useLease(client))
     if (features.has('locks')) run('locker', 3, (client) => loads.#compete(client, `${queue}/lock`))
     if (features.has('elections')) run('candidate', 3, (client) => loads.#compete(client, `${queue}/election`))
@@ -140,15 +140,16 @@ export class Workloads {
     const ttl = 2 + random.below(6)
     const lease = await this.#grant(client, ttl)
     if (lease === undefined) return
-    await execute(world, client, this.#anyMember, {
-      steps: ['a', 'b'].map((name) => put(world, `lease/${lease.id}/${name}`, 0, 0, lease.id)),
-    })
+    const keys = ['a', 'b'].map((name) => `lease/${lease.id}/${name}`)
+    const steps = keys.map((key) => put(world, key, 0, 0, lease.id))
+    const hasKeys = typeof (await execute(world, client, this.#anyMember, { steps })) !== 'string'
     // An eager client renews often at one member, and dies at its first failure.
     const isEager = random.chance(50)
     const home = random.pick([world.leader, undefined]) ?? this.#anyMember
     for (let renewals = random.below(isEager ? 60 : 8); renewals > 0 && world.hasFaults; renewals--) {
       await client.sleep(random.below(isEager ? 300 : ttl * 1100))
       if (!isEager || random.chance(10)) await this.#moveKey(client, lease)
+      if (random.chance(isEager ? 3 : 30)) await this.#inspect(client, lease, ttl, hasKeys ? keys : [])
       const sentMs = timeline.nowMs
       const request = messageOf(etcdserverpb.LeaseKeepAliveRequest, { id: idOf(lease) })
       const [to, patienceMs] = isEager ? [home, 500] : [this.#anyMember, 3000]
@@ -164,6 +165,24 @@ export class Workloads {
       else return world.violate('early lease', `lease ${lease.id} is reported as ended before ${lease.promisedMs}`)
     }
     if (random.chance(50)) await this.#revoke(client, lease)
+  }
+
+  /** A lease that is still promised is listed, with its keys and at least that time. */
+  async #inspect(client: Client, lease: LeaseRecord, grantedTtl: number, keys: readonly string[]): Promise<void> {
+    const world = this.#world
+    const { random, timeline } = world
+    const [to, id, options] = [this.#anyMember, idOf(lease), { patienceMs: 500 }]
+    const request = messageOf(etcdserverpb.LeaseTimeToLiveRequest, { id, keys: random.chance(70) })
+    const found = await client.call(to, LEASE.leaseTimeToLive, request, options)
+    const leftSeconds = (lease.promisedMs - timeline.nowMs) / 1000
+    const list = await client.call(to, LEASE.leaseLeases, new etcdserverpb.LeaseLeasesRequest(), options)
+    if (typeof found === 'string' || typeof list === 'string' || timeline.nowMs >= lease.promisedMs) return
+    world.count('lease inspected')
+    const listed = found.keys.map((key) => Buffer.from(key).toString())
+    if (found.ttl < Math.floor(leftSeconds) || !list.leases.some((each) => each.id === id))
+      world.violate('early lease', `${to.name} lacks lease ${id}, or gives it ${found.ttl} s of ${leftSeconds}`)
+    else if (found.grantedTtl !== grantedTtl || (request.keys && !keys.every((key) => listed.includes(key))))
+      world.violate('wrong answer', `${to.name} has lease ${id} with ${found.grantedTtl} s and ${listed.join()}`)
   }
 
   /** Writes a key that all tenants share: with this lease, with the one that it has, or without any. */
@@ -226,8 +245,40 @@ export class Workloads {
     const campaign = messageOf(v3electionpb.CampaignRequest, { name: bytes(name), lease, value: bytes(client.name) })
     const elected = await client.call(to, ELECTION.campaign, campaign, options)
     if (typeof elected === 'string') return elected
+    if (this.#world.random.chance(50)) await this.#proclaim(client, elected.leader!)
     const request = messageOf(v3electionpb.ResignRequest, { leader: elected.leader })
     return { revision: elected.leader!.rev, release: () => client.call(this.#anyMember, ELECTION.resign, request) }
+  }
+
+  /** Every member names the leader of an election, with the value that it has proclaimed. */
+  async #proclaim(client: Client, leader: v3electionpb.LeaderKey): Promise<void> {
+    const world = this.#world
+    const [value, options] = [`p${world.nextId()}`, { patienceMs: 1000 }]
+    const proclaim = messageOf(v3electionpb.ProclaimRequest, { leader, value: bytes(value) })
+    const proclaimed = await client.call(this.#anyMember, ELECTION.proclaim, proclaim, options)
+    const request = messageOf(v3electionpb.LeaderRequest, { name: leader.name })
+    const rpc = world.random.pick([ELECTION.leader, ELECTION.observe])
+    const found =
+      typeof proclaimed === 'string' ? proclaimed : await client.call(this.#anyMember, rpc, request, options)
+    if (
+      typeof found === 'string' ? /not leader|election: no leader/.test(found) : keyValueOf(found.kv!).value !== value
+    )
+      world.violate('two holders', `${client.name} leads, but is not named as the leader`)
+  }
+
+  /** Writes more than a message may hold, once. A new watcher then asks for all of it. */
+  async #burst(client: Client): Promise<void> {
+    const world = this.#world
+    const { random, ledger, scenario } = world
+    await client.sleep(random.below(scenario.durationMs / 2))
+    const [to, startRevision] = [this.#anyMember, ledger.revision + 1]
+    const steps = Array.from({ length: 6 }, () => put(world, 'burst', 800_000))
+    await Promise.all(steps.map((step) => execute(world, client, to, { steps: [step] })))
+    await execute(world, client, to, { steps: [remove({ key: 'burst' })] })
+    const createRequest = messageOf(etcdserverpb.WatchCreateRequest, { key: bytes('burst'), startRevision })
+    const request = messageOf(etcdserverpb.WatchRequest, { createRequest })
+    await client.stream(to, WATCH.watch, request, { patienceMs: 2000 }, () => true)
+    await client.sleep(scenario.durationMs)
   }
 
   async #compact(client: Client): Promise<void> {

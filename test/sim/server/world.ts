@@ -34,6 +34,9 @@ const EXCUSED_EXITS = [
   ['foreign files', /ENOSPC|not enough disk space/],
   ['removal', /removed/],
   ['old log', /two logs/],
+  ['old copy', /entries were lost|misses entries/],
+  ['mislaid log', /there is no log in/],
+  ['divergence', /differs from that of all others|data inconsistency/],
 ] as const
 /** A joining member of etcd's kind gives up when it reaches nobody, or a member that lags. */
 const JOIN_FAILED =

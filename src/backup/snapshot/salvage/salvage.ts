@@ -43,6 +43,8 @@ export interface SalvageOptions {
   /** The snapshot to write. It is never encrypted. */
   readonly path: string
   readonly onFinding: (finding: SalvageFinding) => void
+  /** Replaces LevelDB. */
+  readonly openCatalogue?: (directory: string) => Promise<Backend>
 }
 
 export type SalvageFinding =
@@ -76,7 +78,7 @@ const ANY_KEY = 'any key may be missing or have an older value, and deleted keys
 
 /** @throws KeyRefused, FileLocked while the member runs, Error if nothing is readable */
 export async function salvageDataDir(options: SalvageOptions): Promise<Salvaged> {
-  const { dataDir, walDir, keys, clock } = options
+  const { dataDir, walDir, keys, clock, openCatalogue } = options
   const memberDir = `${dataDir}/member`
   const keyring = await Keyring.read(options.fs, memberDir, keys)
   const fs = keyring === undefined ? options.fs : sealedFileSystem(options.fs, keyring)
@@ -85,7 +87,8 @@ export async function salvageDataDir(options: SalvageOptions): Promise<Salvaged>
   const stores: SalvagedStore[] = []
   try {
     for (const directory of STORE_DIRECTORIES.map((name) => `${memberDir}/${name}`)) {
-      if (await fs.exists(directory)) stores.push(await SalvagedStore.open(directory, { fs, clock, hintOf }))
+      if (await fs.exists(directory))
+        stores.push(await SalvagedStore.open(directory, { fs, clock, hintOf, openCatalogue }))
     }
     const state = await readState({ ...options, fs }, stores)
     const replayed = await replay(state.rows, state.log, clock)

@@ -1,0 +1,93 @@
+// Runbooks that force a new cluster.
+
+import { readRecord } from '#src/server/bootstrap/replacement-record.js'
+import { DATA_DIR } from '../disks.js'
+import { LEARNER_READS, type Machine } from '../machine.js'
+import type { Operator } from '../operator.js'
+import { addMember } from './members.js'
+import { resume } from './restore.js'
+
+/** docs/operating/lost-majority.md, "With the data of one member". */
+export async function loseMajority(op: Operator): Promise<void> {
+  const { world } = op
+  if (op.voters.length < 2) return
+  world.count('runbook: lost majority')
+  const survivor = world.random.pick(op.voters.filter((machine) => machine !== op.damaged))
+  for (const machine of world.machines) if (machine !== survivor) machine.wipe()
+  await op.dawdle()
+  await forceFrom(op, survivor)
+}
+
+/** `promised`: the revision that must be kept. By default it is the last one that the survivor has reported. */
+export async function forceFrom(op: Operator, survivor: Machine, promised?: number): Promise<void> {
+  const { world } = op
+  const others = world.machines.filter((machine) => machine !== survivor)
+  await Promise.all(world.machines.map((machine) => machine.stop()))
+  const { changes, revision } = world.ledger
+  const heritage = { changes, keptRevision: Math.min(revision, promised ?? world.ledger.reportedBy(survivor.name)) }
+  world.endLedger()
+  world.machines.splice(0, Infinity, survivor)
+  survivor.isReplica = false
+  survivor.flags = survivor.flags.filter((flag) => flag !== LEARNER_READS)
+  for (let times = world.random.pick([1, 1, 2]); times > 0; times--) {
+    await survivor.stop()
+    await force(op, survivor)
+  }
+  await resume(op, heritage)
+  for (const machine of others.toSorted((a, b) => Number(a.isReplica) - Number(b.isReplica))) {
+    world.machines.push(machine)
+    machine.suffered.add('removal')
+    // With `auto` or `join` a member sets its data aside by itself.
+    if (world.scenario.state === 'new') machine.wipe()
+    await addMember(op, machine)
+    await op.repair()
+  }
+  op.treated = survivor
+}
+
+async function force(op: Operator, machine: Machine): Promise<void> {
+  const usual = machine.flags
+  if (op.world.random.chance(50)) {
+    // The order stays in the flags, through all later restarts.
+    machine.start([...usual, `--quorate-force-once=${op.world.nextId()}`])
+    return op.until(`${machine.name} to serve alone`, () => machine.isServing)
+  }
+  machine.start([...usual, '--force-new-cluster'])
+  await op.until(`${machine.name} to serve alone`, () => machine.isServing)
+  // The flag leaves the supervisor's configuration, and the process runs on.
+  machine.flags = usual
+}
+
+/** Follows the runbook for a lost majority on a member that was down, although the others serve. */
+export async function forceLate(op: Operator): Promise<void> {
+  const { world } = op
+  if (op.voters.length < 3 || world.scenario.state === 'new' || op.damaged !== undefined) return
+  const machine = world.random.pick(op.voters)
+  await machine.stop()
+  await op.dawdle()
+  // Clients that wrote now would have two histories, as with etcd.
+  const heritage = { changes: world.ledger.changes, keptRevision: world.ledger.revision }
+  world.endLedger()
+  const all = world.machines.splice(0, Infinity, machine)
+  const others = all.filter((each) => each !== machine)
+  const rebuildOf = async ({ disks }: Machine) => (await readRecord(disks.data, `${DATA_DIR}/member`))?.beganMs
+  const before = await Promise.all(others.map(rebuildOf))
+  for (const each of all) each.suffered.add('removal')
+  await force(op, machine)
+  await world.timeline.sleep(20_000)
+  await Promise.all(all.map((each) => each.stop()))
+  const after = await Promise.all(others.map(rebuildOf))
+  const loyal = others.filter((_, i) => before[i] === after[i])
+  world.machines.splice(0, Infinity, ...all)
+  // Without a quorum of the old cluster, one of those that left it has every acknowledged write.
+  const hasQuorum = loyal.filter(({ isReplica }) => !isReplica).length > op.voters.length / 2
+  for (const each of all) {
+    if (!hasQuorum || loyal.includes(each)) each.start()
+    else {
+      each.wipe()
+      each.start(op.flags('join', each))
+    }
+  }
+  await resume(op, heritage)
+  op.treated = machine
+}
