@@ -2,6 +2,7 @@
 
 import { keyOf } from '../base/index.js'
 import { MalformedMessage } from '../proto/index.js'
+import { decompressed } from './compression.js'
 import { WireMessage, bufferOf, readEnvelope } from './wire.js'
 
 /** Texts that an object lacks are empty. All of them are users' data. */
@@ -21,6 +22,7 @@ export interface ObjectMetadata {
 }
 
 interface OwnerReference {
+  readonly apiVersion: string
   readonly uid: string
   readonly kind: string
   readonly name: string
@@ -39,8 +41,9 @@ type JsonObject = Readonly<Record<string, unknown>>
 
 const OPEN_BRACE = 0x7b
 
-/** Returns undefined for anything but a Kubernetes object in protobuf or JSON. Never throws; `value` is borrowed. */
-export function readMetadata(value: Uint8Array): ObjectMetadata | undefined {
+/** Returns undefined for anything but an object in protobuf or JSON, compressed or not. Never throws. */
+export function readMetadata(stored: Uint8Array): ObjectMetadata | undefined {
+  const value = decompressed(stored)
   try {
     const found = value[0] === OPEN_BRACE ? fromJson(value) : fromProtobuf(value)
     return found && { ...found, manager: latest(found.managedFields).at(-1)?.manager }
@@ -87,7 +90,12 @@ function fromProtobuf(value: Uint8Array): Omit<ObjectMetadata, 'manager'> | unde
     uid: metadata.text(5),
     isDeleting: metadata.bytes(9).length > 0,
     finalizers: metadata.repeated(14).map((bytes) => bufferOf(bytes).toString()),
-    ownerReferences: messages(13).map((owner) => ({ uid: owner.text(4), kind: owner.text(1), name: owner.text(3) })),
+    ownerReferences: messages(13).map((owner) => ({
+      apiVersion: owner.text(5),
+      uid: owner.text(4),
+      kind: owner.text(1),
+      name: owner.text(3),
+    })),
     managedFields: messages(17).map((entry) => ({
       manager: entry.text(1),
       id: [1, 2, 8].map((field) => keyOf(entry.bytes(field))).join('\0'),
@@ -97,10 +105,10 @@ function fromProtobuf(value: Uint8Array): Omit<ObjectMetadata, 'manager'> | unde
   }
 }
 
-const objectOf = (value: unknown): JsonObject =>
+export const objectOf = (value: unknown): JsonObject =>
   typeof value === 'object' && value !== null ? (value as JsonObject) : {}
-const textOf = (value: unknown): string => (typeof value === 'string' ? value : '')
-const listOf = (value: unknown): readonly unknown[] => (Array.isArray(value) ? value : [])
+export const textOf = (value: unknown): string => (typeof value === 'string' ? value : '')
+export const listOf = (value: unknown): readonly unknown[] => (Array.isArray(value) ? value : [])
 
 function fromJson(value: Uint8Array): Omit<ObjectMetadata, 'manager'> | undefined {
   const object = objectOf(JSON.parse(bufferOf(value).toString()))
@@ -117,7 +125,12 @@ function fromJson(value: Uint8Array): Omit<ObjectMetadata, 'manager'> | undefine
     finalizers: listOf(metadata['finalizers']).map(textOf),
     ownerReferences: listOf(metadata['ownerReferences'])
       .map(objectOf)
-      .map((owner) => ({ uid: textOf(owner['uid']), kind: textOf(owner['kind']), name: textOf(owner['name']) })),
+      .map((owner) => ({
+        apiVersion: textOf(owner['apiVersion']),
+        uid: textOf(owner['uid']),
+        kind: textOf(owner['kind']),
+        name: textOf(owner['name']),
+      })),
     managedFields: listOf(metadata['managedFields'])
       .map(objectOf)
       .map((entry) => ({

@@ -4,11 +4,12 @@ import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
 import t from 'tap'
-import { parse } from 'yaml'
+import { parse, parseAllDocuments } from 'yaml'
 import { seededRandom } from '#support/base.js'
+import { compressed, framed, inCbor } from '#support/kubernetes.js'
 import { putVarint } from '../base/index.js'
 import { SCHEMAS } from './generated/schemas.js'
-import { describeValue, diffLines, managerOfChange, readMetadata } from './index.js'
+import { describeValue, diffLines, managerOfChange, readMetadata, yamlOfValue } from './index.js'
 import { schemaOf } from './schema.js'
 
 interface Sample {
@@ -53,6 +54,7 @@ t.test('values of a real API server read as kubectl prints them', async (t) => {
     const { name, uid, namespace = '' } = metadata
     t.has(readMetadata(value), { kind, name, uid, namespace, isDeleting: false })
     t.match(readMetadata(value)?.manager, /^kube/)
+    t.equal(await textOf(compressed(value)), await textOf(value), 'compressed')
   }
 })
 
@@ -154,6 +156,51 @@ t.test('a Secret is masked unless asked for, and its change still shows', async 
   t.match(lines.filter((line) => /^[-+]/.test(line)).join('\n'), /^- {2}a: \(masked \w+\)\n\+ {2}a: \(masked \w+\)$/)
 })
 
+t.test('of a Secret, only harmless fields are shown, wherever else a copy is', async (t) => {
+  const random = seededRandom()
+  const labels = { 'app.kubernetes.io/name': 'shop', hash: 'hunter2' }
+  const annotations = { 'kubernetes.io/service-account.name': 'robot', 'objectset.rio.cattle.io/applied': 'hunter2' }
+  const shown = { name: 'db', uid: 'u', finalizers: ['f'], ownerReferences: [{ kind: 'K', controller: true }] }
+  const secret = { apiVersion: 'v1', kind: 'Secret', type: 'Opaque', data: { password: 'hunter2' } }
+  const mask = /^\(masked \w{8}\)$/
+  t.match(parse(await textOf(json({ ...secret, metadata: { ...shown, labels, annotations } }))), {
+    ...secret,
+    data: { password: mask },
+    metadata: {
+      ...shown,
+      labels: { ...labels, hash: mask },
+      annotations: { ...annotations, 'objectset.rio.cattle.io/applied': mask },
+    },
+  })
+  const leaks = []
+  for (let i = 0; i < 500; i++) {
+    const copy = random.pick(['hunter2', ['hunter2'], { hunter2: 1 }, { a: [{ b: 'hunter2' }] }])
+    const holder = { future: copy }
+    const metadata = random.pick([
+      holder,
+      { labels: holder },
+      { annotations: holder },
+      { ownerReferences: [holder] },
+      { name: holder },
+    ])
+    const inProtobuf = random.pick([
+      field(99, 'hunter2'),
+      field(4, 'hunter2'),
+      field(12, field(1, 'a'), field(2, 'hunter2')),
+    ])
+    const plain = random.pick([
+      json({ ...secret, metadata }),
+      json({ ...secret, ...holder }),
+      json({ ...secret, data: holder }),
+      stored('v1', 'Secret', field(1, inProtobuf)),
+    ])
+    const value = random.pick([plain, compressed(plain), framed(0, plain), framed(2, plain), inCbor('hunter2')])
+    const text = (await textOf(value)) + (await yamlOfValue(Buffer.from('/k'), value, { showSecrets: false }))
+    if (/hunter2|!!binary/.test(text)) leaks.push(text)
+  }
+  t.same(leaks, [])
+})
+
 t.test('other values are text, binary or encrypted', async (t) => {
   t.strictSame(await describe('{"a":1}\x1b\n'), { format: 'text', text: '{"a":1}\\x1B\n' })
   t.strictSame(await describe('k8s\0\x0a\x7f'), { format: 'binary', text: '(binary value)' })
@@ -161,6 +208,8 @@ t.test('other values are text, binary or encrypted', async (t) => {
     format: 'encrypted',
     text: '(encrypted by the API server with aescbc:v1:key1)',
   })
+  t.equal(await textOf(compressed(inCbor(''))), '(a Kubernetes object that is stored as CBOR)')
+  t.equal(await textOf(framed(2, json({}))), '(a Kubernetes object that is compressed in an unknown way, or corrupt)')
   t.equal(await textOf('k8s:enc:kms:v2:\x1b[2J:'), '(encrypted by the API server)')
 })
 
@@ -187,6 +236,8 @@ t.test('any tree is written as YAML that reads back the same', async (t) => {
     '1',
     'no',
     'null',
+    '\r\n',
+    '👩\u200d💻',
     '---',
     'word'.repeat(9),
   ]
@@ -207,6 +258,34 @@ t.test('any tree is written as YAML that reads back the same', async (t) => {
     if (!isDeepStrictEqual(read, spec)) return void t.strictSame(read, spec, yaml)
   }
   t.pass('all trees')
+})
+
+t.test('a YAML parser returns any text or bytes that were stored', async (t) => {
+  const random = seededRandom()
+  const common = ['a', 'word', ' ', '\n', '\n', '\t', '---', '...', '# ', ': ', '- ', '|', '"', "'", '\\', 'é', '😀']
+  const rare = [
+    '\r\n',
+    '\r',
+    '👩\u200d💻',
+    '\\x0D',
+    ...'\0\x1b\x7f\x85\xa0\xad\u2028\u2029\u202e\ufeff\ufffd\uffff\u{e0067}',
+  ]
+  const wrong = []
+  const starts = new Set<string>()
+  for (let i = 0; i < 4000; i++) {
+    const pieces = random.chance(60) ? common : [...common, ...rare]
+    const text = Array.from({ length: random.below(random.pick([5, 20])) }, () => random.pick(pieces)).join('')
+    const value = random.chance(95) ? Buffer.from(text) : random.bytes(random.below(80))
+    const yaml = await yamlOfValue(Buffer.from('/k'), value, { showSecrets: false })
+    starts.add(yaml[0]!)
+    // Alone, as `get KEY` prints it, and between others.
+    const options = { version: random.pick(['1.1', '1.2'] as const) }
+    const read = [yaml, `---\n# k\n${yaml}---\n# next\n`].map((all) => parseAllDocuments(all, options)[0]!)
+    const isSame = read.every((one) => one.errors.length === 0 && value.equals(Buffer.from(one.toJS() as string)))
+    if (!isSame || /(?![\n\t])[\p{C}\p{Zl}\p{Zp}]/u.test(yaml)) wrong.push([value.toString('hex'), yaml])
+  }
+  t.same(wrong.slice(0, 5), [])
+  t.same([...starts].sort(), ['!', '"', '|'])
 })
 
 t.test('damaged values never throw, and stay text in a terminal', async (t) => {

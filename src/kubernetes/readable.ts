@@ -3,14 +3,16 @@
 import { isUtf8 } from 'node:buffer'
 import { keyOf, valueText } from '../base/index.js'
 import { MalformedMessage } from '../proto/index.js'
+import { decompressed } from './compression.js'
+import { hasKubernetesMark, isOfKubernetes, isSecretKey, whyUnreadable } from './formats.js'
 import { decodeJson } from './json.js'
 import { readMetadata } from './metadata.js'
 import { decodeProtobuf } from './protobuf.js'
-import { isSecret, maskOf, maskSecret } from './secrets.js'
+import { isSecret, maskOf, maskedSecret } from './secrets.js'
 import { makeAsServed } from './served.js'
 import { Budget, type Mapping, TooComplex } from './tree.js'
-import { bufferOf, isEncrypted, readEnvelope } from './wire.js'
-import { yamlOf } from './yaml.js'
+import { bufferOf, isEncrypted, isProtobuf, readEnvelope } from './wire.js'
+import { yamlOf, yamlOfText } from './yaml.js'
 
 export { diffLines } from './diff.js'
 
@@ -29,30 +31,40 @@ export interface Description {
 /** The API server's mark on a value that it encrypted: provider, version and the name of the key. */
 const PROVIDER = /^k8s:enc:(\w+:v\d+:[ -9;-~]*):/
 const MARK_BYTES_MAX = 256
-const SECRETS_PREFIX = '/registry/secrets/'
 
 export function describeValue(key: Uint8Array, value: Uint8Array, options: DescribeOptions): Description {
   if (isEncrypted(value)) {
     const provider = PROVIDER.exec(keyOf(value.subarray(0, MARK_BYTES_MAX)))?.[1]
     return { format: 'encrypted', text: `(encrypted by the API server${provider ? ` with ${provider}` : ''})` }
   }
-  // A corrupt Secret is still a secret.
-  const hasSecretKey = keyOf(key).startsWith(SECRETS_PREFIX)
   try {
-    const object = decodeObject(value)
+    const object = decodeObject(decompressed(value))
     if (object !== undefined) {
-      if (!options.showSecrets && (hasSecretKey || isSecret(object))) maskSecret(object)
-      return { format: 'kubernetes', text: objectText(object, options.modRevision) }
+      makeAsShown(object, options.modRevision)
+      const isMasked = !options.showSecrets && (isSecretKey(key) || isSecret(object))
+      return { format: 'kubernetes', text: yamlOf(isMasked ? maskedSecret(object) : object) }
     }
   } catch (error) {
     if (error instanceof TooComplex)
       return { format: 'binary', text: '(a Kubernetes object that is too large or too deeply nested to show)' }
     if (!(error instanceof MalformedMessage)) throw error
   }
+  if (hasKubernetesMark(value) && !isProtobuf(value))
+    return { format: 'binary', text: `(a Kubernetes object that is ${whyUnreadable(value)})` }
   if (!isUtf8(value) || value.includes(0)) return { format: 'binary', text: '(binary value)' }
-  const isMasked = !options.showSecrets && hasSecretKey && value.length > 0
-  return { format: 'text', text: isMasked ? maskOf(value) : valueText(value) }
+  return { format: 'text', text: isSecretText(key, value, options) ? maskOf(value) : valueText(value) }
 }
+
+export function yamlOfValue(key: Uint8Array, value: Uint8Array, options: DescribeOptions): string {
+  const { format, text } = describeValue(key, value, options)
+  if (format === 'kubernetes') return `${text}\n`
+  if (format === 'text') return yamlOfText(isSecretText(key, value, options) ? text : bufferOf(value).toString())
+  return isOfKubernetes(key, value) ? `# ${text}\n` : `!!binary ${bufferOf(value).toString('base64')}\n`
+}
+
+/** A corrupt Secret is still a secret. */
+const isSecretText = (key: Uint8Array, value: Uint8Array, { showSecrets }: DescribeOptions): boolean =>
+  !showSecrets && isSecretKey(key) && value.length > 0
 
 /** @throws MalformedMessage TooComplex */
 function decodeObject(value: Uint8Array): Mapping | undefined {
@@ -61,12 +73,11 @@ function decodeObject(value: Uint8Array): Mapping | undefined {
   return readMetadata(value) && (decodeJson(bufferOf(value).toString(), new Budget()) as Mapping)
 }
 
-function objectText(object: Mapping, modRevision: number | undefined): string {
+function makeAsShown(object: Mapping, modRevision: number | undefined): void {
   const metadata = object.get('metadata')
   if (metadata instanceof Map) {
     metadata.delete('managedFields')
     if (modRevision !== undefined) metadata.set('resourceVersion', String(modRevision))
   }
   makeAsServed(object)
-  return yamlOf(object)
 }

@@ -7,9 +7,9 @@
 //   /registry/  namespaces/                                shop
 
 import { type Key, keyOf } from '../base/index.js'
-import { MalformedMessage } from '../proto/index.js'
+import { decompressed } from './compression.js'
+import { hasKubernetesMark } from './formats.js'
 import { type ObjectMetadata, readMetadata } from './metadata.js'
-import { WireMessage, bufferOf, isEncrypted, readEnvelope } from './wire.js'
 
 export interface StoredObject {
   /** `--etcd-prefix` of the API server, with a slash at its end. */
@@ -20,35 +20,38 @@ export interface StoredObject {
   readonly namespace: string
   /** Key of the CustomResourceDefinition of a custom resource. */
   readonly definition: Key | undefined
-  /** Undefined if the API server has encrypted the value. */
+  /** Undefined if the value cannot be read, as when the API server has encrypted it. */
   readonly metadata: ObjectMetadata | undefined
 }
 
-/** The ties between a claim and its volume. Texts that an object lacks are empty. */
-export interface Binding {
-  /** Set in a bound PersistentVolumeClaim. */
-  readonly volumeName: string
-  /** Set in a bound PersistentVolume. */
-  readonly claim: { readonly namespace: string; readonly name: string; readonly uid: string }
-  /** Whether a PersistentVolume and its storage are deleted with the claim. */
-  readonly isDeletedWithClaim: boolean
-}
-
 export const Directory = {
+  addresses: 'ipaddresses/',
   claims: 'persistentvolumeclaims/',
   definitions: 'apiextensions.k8s.io/customresourcedefinitions/',
+  endpoints: 'services/endpoints/',
   namespaces: 'namespaces/',
+  services: 'services/specs/',
   volumes: 'persistentvolumes/',
 } as const
+
+/** Kinds whose directory is not named after their resource (SpecialDefaultResourcePrefixes of kube-apiserver). */
+const SPECIAL_DIRECTORIES: ReadonlyMap<string, string> = new Map([
+  ['Endpoints', Directory.endpoints],
+  ['Ingress', 'ingress/'],
+  ['Node', 'minions/'],
+  ['ReplicationController', 'controllers/'],
+  ['Service', Directory.services],
+])
 
 const OPEN_BRACE = 0x7b
 /** Built-in groups whose keys look like those of custom resources. */
 const BUILT_IN = /^api(?:extensions|registration)\.k8s\.io\//
 
 /** Returns undefined unless `value` is an object under the key that an API server gives it. Never throws. */
-export function storedObjectOf(key: Key, value: Uint8Array): StoredObject | undefined {
+export function storedObjectOf(key: Key, stored: Uint8Array): StoredObject | undefined {
+  const value = decompressed(stored)
   const metadata = readMetadata(value)
-  const root = metadata === undefined ? encryptedRootOf(key, value) : rootOf(key, metadata)
+  const root = metadata === undefined ? guessedRootOf(key, stored) : rootOf(key, metadata)
   const directory = root === undefined ? undefined : directoryOf(key.slice(root.length))
   if (root === undefined || directory === undefined) return undefined
   const rest = key.slice(root.length + directory.length).split('/')
@@ -64,12 +67,23 @@ export function storedObjectOf(key: Key, value: Uint8Array): StoredObject | unde
 export const directoryOf = (path: string): string | undefined =>
   /^(?:(?:services|[^/.]*\.[^/]*)\/[^/]+|[^/]+)\//.exec(path)?.[0]
 
+/** Returns the directories that may hold a kind, by its name alone. The plural of a custom resource is a guess. */
+export function directoriesOf(apiVersion: string, kind: string): string[] {
+  const name = kind.toLowerCase()
+  const plurals = [name, `${name}s`, `${name}es`, name.replace(/y$/, 'ies'), name.replace(/fe?$/, 'ves')]
+  const group = apiVersion.slice(0, apiVersion.indexOf('/') + 1)
+  const special = SPECIAL_DIRECTORIES.get(kind)
+  // Built-in groups have no directory of their own. Their names have no dot, or end with k8s.io.
+  const builtIn = /^[^.]*$|\.k8s\.io\/$/.test(group) ? (special ? [special] : plurals.map((one) => `${one}/`)) : []
+  return [...builtIn, ...(group.includes('.') ? plurals.map((one) => `${group}${one}/`) : [])]
+}
+
 export const objectKey = (root: Key, directory: string, namespace: string, name: string): Key =>
   `${root}${directory}${namespace === '' ? '' : `${namespace}/`}${keyOf(Buffer.from(name))}` as Key
 
-/** An encrypted value does not tell where the root ends. It has one level unless it ends with "/registry/". */
-const encryptedRootOf = (key: Key, value: Uint8Array): string | undefined =>
-  isEncrypted(value) ? (/^.*?\/registry\//.exec(key) ?? /^\/[^/]+\//.exec(key))?.[0] : undefined
+/** An unreadable value does not tell where the root ends. It has one level unless it ends with "/registry/". */
+const guessedRootOf = (key: Key, value: Uint8Array): string | undefined =>
+  hasKubernetesMark(value) ? (/^.*?\/registry\//.exec(key) ?? /^\/[^/]+\//.exec(key))?.[0] : undefined
 
 function rootOf(key: Key, { apiVersion, namespace, name, uid }: ObjectMetadata): string | undefined {
   const tail = objectKey('/' as Key, '', namespace, name)
@@ -78,36 +92,4 @@ function rootOf(key: Key, { apiVersion, namespace, name, uid }: ObjectMetadata):
   const above = levels.at(-1)
   if (above === 'services' || (above?.includes('.') === true && apiVersion.startsWith(`${above}/`))) levels.pop()
   return levels.length === 0 ? undefined : `${levels.join('/')}/`
-}
-
-/** Reads a PersistentVolume or a PersistentVolumeClaim; undefined if it is unreadable. Never throws. */
-export function readBinding(value: Uint8Array): Binding | undefined {
-  try {
-    const envelope = readEnvelope(value)
-    if (envelope === undefined) return bindingOfJson(JSON.parse(bufferOf(value).toString()))
-    const spec = new WireMessage(envelope.raw).message(2)
-    const isVolume = envelope.kind === 'PersistentVolume'
-    const claim = isVolume ? spec.message(4) : new WireMessage(new Uint8Array(0))
-    return {
-      volumeName: isVolume ? '' : spec.text(3),
-      claim: { namespace: claim.text(2), name: claim.text(3), uid: claim.text(4) },
-      isDeletedWithClaim: isVolume && spec.text(5) === 'Delete',
-    }
-  } catch (error) {
-    if (error instanceof MalformedMessage || error instanceof SyntaxError) return undefined
-    throw error
-  }
-}
-
-function bindingOfJson(object: unknown): Binding {
-  const text = (...path: string[]): string => {
-    const found = path.reduce((at, name) => (at as Record<string, unknown> | null | undefined)?.[name], object)
-    return typeof found === 'string' ? found : ''
-  }
-  const claim = (name: string): string => text('spec', 'claimRef', name)
-  return {
-    volumeName: text('spec', 'volumeName'),
-    claim: { namespace: claim('namespace'), name: claim('name'), uid: claim('uid') },
-    isDeletedWithClaim: text('spec', 'persistentVolumeReclaimPolicy') === 'Delete',
-  }
 }

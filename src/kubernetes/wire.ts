@@ -17,7 +17,9 @@ const FIELDS_MAX = 100_000
 
 export const bufferOf = (bytes: Uint8Array): Buffer => Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
 
-const startsWith = (value: Uint8Array, start: Uint8Array): boolean => start.every((byte, i) => value[i] === byte)
+export const startsWith = (value: Uint8Array, start: Uint8Array): boolean => start.every((byte, i) => value[i] === byte)
+
+export const isProtobuf = (value: Uint8Array): boolean => startsWith(value, MAGIC)
 
 /** Whether the API server encrypted the value. */
 export const isEncrypted = (value: Uint8Array): boolean => startsWith(value, ENCRYPTED)
@@ -83,7 +85,7 @@ export interface Envelope {
  * @throws MalformedMessage
  */
 export function readEnvelope(value: Uint8Array): Envelope | undefined {
-  if (!startsWith(value, MAGIC)) return undefined
+  if (!isProtobuf(value)) return undefined
   const unknown = new WireMessage(value.subarray(MAGIC.length))
   const type = unknown.message(1)
   const kind = type.text(2)

@@ -10,6 +10,8 @@ const WIDTH = 80
 const KEY_BYTES_MAX = 128
 
 const UNSAFE = /(?!\n)[\p{C}\p{Zl}\p{Zp}\u{10000}-\u{10ffff}]/u
+/** Characters that only an escape keeps safely, and a last line of blanks, which some parsers drop. */
+const UNFIT_FOR_BLOCK = /(?![\t\n])[\p{C}\p{Zl}\p{Zp}]|\n[\t ]+\n*$/u
 const ESCAPED = /["\\\p{C}\p{Zl}\p{Zp}\u{10000}-\u{10ffff}\xa0]/gu
 const ESCAPES: Readonly<Record<string, string>> = Object.fromEntries(
   [...'\0\x07\b\t\n\v\f\r\x1b"\\\x85\xa0\u2028\u2029'].map((character, i) => [character, '0abtnvfre"\\N_LP'[i]!]),
@@ -32,6 +34,16 @@ export function yamlOf(root: Mapping): string {
   const writer = new YamlWriter()
   writer.node(root, '', 0)
   return writer.lines.join('\n')
+}
+
+/**
+ * Returns a document of one text, with a final line break. It is a block, unless that would change or hide something.
+ * Parsers disagree on the indentation indicator of a document's root, so a text that needs one is quoted.
+ */
+export function yamlOfText(text: string): string {
+  if (!/^\S/.test(text) || UNFIT_FOR_BLOCK.test(text)) return `"${text.replace(ESCAPED, escape)}"\n`
+  const block = text.replace(/^(?=.)/gm, '  ')
+  return text.endsWith('\n') ? `|+\n${block}` : `|-\n${block}\n`
 }
 
 class YamlWriter {

@@ -1,5 +1,5 @@
-// The parts of node:buffer and node:crypto that src/kubernetes/ uses, for the browser. scripts/bundle/ui.mjs puts them
-// in their place, and test/integration/ui/objects.test.ts compares the results with those of Node.js.
+// The parts of node:buffer, node:crypto and node:zlib that src/kubernetes/ uses, for the browser. scripts/bundle/ui.mjs
+// puts them in their place, and test/integration/ui/objects.test.ts compares the results with those of Node.js.
 
 const lenient = new TextDecoder('utf-8', { ignoreBOM: true })
 const strict = new TextDecoder('utf-8', { fatal: true })
@@ -50,6 +50,30 @@ export function isUtf8(bytes: Uint8Array): boolean {
   } catch {
     return false
   }
+}
+
+/** Results of `inflateAhead`, by the memory of the stream. */
+const inflated = new WeakMap<ArrayBufferLike, Uint8Array>()
+
+/** A browser inflates only asynchronously, so this must precede `inflateRawSync`. It stops beyond `bytesMax`. */
+export async function inflateAhead(stream: Uint8Array, bytesMax: number): Promise<void> {
+  const content = new Uint8Array(bytesMax)
+  let length = 0
+  const write = (chunk: Uint8Array): void => {
+    content.set(chunk, length)
+    length += chunk.length
+  }
+  const chunks = new Blob([Uint8Array.from(stream)]).stream().pipeThrough(new DecompressionStream('deflate-raw'))
+  await chunks.pipeTo(new WritableStream({ write })).then(
+    () => inflated.set(stream.buffer, content.subarray(0, length)),
+    () => inflated.delete(stream.buffer),
+  )
+}
+
+export function inflateRawSync(stream: Uint8Array): Uint8Array {
+  const content = inflated.get(stream.buffer)
+  if (content === undefined) throw new RangeError('the stream is corrupt or too long')
+  return content
 }
 
 export const randomBytes = (length: number): Bytes => crypto.getRandomValues(new Bytes(length))

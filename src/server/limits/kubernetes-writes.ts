@@ -2,10 +2,10 @@
 //
 // Kubernetes deletes a pod, a namespace or an object with finalizers in steps: it adds `deletionTimestamp`, updates the
 // status and the finalizers, and only then deletes the key. Other objects change on the way, such as the status of a
-// Job whose pod ends. Where the API server encrypts the values, only the key tells what a write is for.
+// Job whose pod ends. Where a value cannot be read, as when it is encrypted, only the key tells what a write is for.
 
-import { type Key, keyOfRange } from '../../base/index.js'
-import { readMetadata } from '../../kubernetes/index.js'
+import { type Key, TokenBucket } from '../../base/index.js'
+import { frameOf, hasKubernetesMark, readMetadata } from '../../kubernetes/index.js'
 
 export interface Purpose {
   /** Number of shares of a `Reserve` that the write may use. */
@@ -22,7 +22,12 @@ const UPDATE: Purpose = { shares: 1, isVital: 'no' }
 
 const KEY_BYTES_MAX = 1024
 const COMPACTION_KEY = 'compact_rev_key'
-const ENCRYPTED = 'k8s:enc:'
+/**
+ * Bytes of compressed objects that are read at once, and in a second. A value beyond them counts as unreadable: a
+ * request of one kilobyte can hold a megabyte, so a flood of them would otherwise take whole turns.
+ */
+export const DECOMPRESSED_BYTES_MAX = 256 * 1024
+const DECOMPRESSED_BYTES_PER_SECOND = 2 * 1024 * 1024
 // The API server's --etcd-prefix can be anything, so these match the ends of keys.
 const SERVER_LEASE = /\/(?:master|peerserver)leases\/[^/]+$/
 const LEASE = /\/leases\/[^/]+\/[^/]+$/
@@ -30,17 +35,33 @@ const SYSTEM_LEASE = /\/leases\/kube-(?:system|node-lease)\/[^/]+$/
 const NAMESPACE = /\/namespaces\/[^/]+$/
 const POD = /\/pods\/[^/]+\/[^/]+$/
 
-/** Returns undefined for other clients' writes, and for new objects but leases of the system. `value` is borrowed. */
-export function purposeOf(key: Key, value: Uint8Array, isNew: boolean): Purpose | undefined {
-  if (key === COMPACTION_KEY) return RENEWAL
-  if (key.length > KEY_BYTES_MAX) return undefined
-  const isServerLease = SERVER_LEASE.test(key)
-  if (isNew && !isServerLease && !SYSTEM_LEASE.test(key)) return undefined
-  const isEncrypted = keyOfRange(value, 0, Math.min(value.length, ENCRYPTED.length)) === ENCRYPTED
-  const metadata = isEncrypted ? undefined : readMetadata(value)
-  if (!isEncrypted && metadata === undefined) return undefined
-  if (isServerLease) return RENEWAL
-  if (LEASE.test(key)) return isNew ? LIKELY : RENEWAL
-  if (metadata !== undefined) return metadata.isDeleting ? DELETION : UPDATE
-  return NAMESPACE.test(key) ? DELETION : POD.test(key) ? LIKELY : UNREADABLE
+export class KubernetesWrites {
+  readonly #decompression: TokenBucket
+
+  constructor(nowMs: number) {
+    this.#decompression = new TokenBucket(DECOMPRESSED_BYTES_PER_SECOND, nowMs, DECOMPRESSED_BYTES_MAX)
+  }
+
+  /** Returns undefined for other clients' writes, and for new objects but leases of the system. `value` is borrowed. */
+  purposeOf(key: Key, value: Uint8Array, isNew: boolean, nowMs: number): Purpose | undefined {
+    if (key === COMPACTION_KEY) return RENEWAL
+    if (key.length > KEY_BYTES_MAX) return undefined
+    const isServerLease = SERVER_LEASE.test(key)
+    if (isNew && !isServerLease && !SYSTEM_LEASE.test(key)) return undefined
+    const metadata = this.#mayRead(value, nowMs) ? readMetadata(value) : undefined
+    if (metadata === undefined && !hasKubernetesMark(value)) return undefined
+    if (isServerLease) return RENEWAL
+    if (LEASE.test(key)) return isNew ? LIKELY : RENEWAL
+    if (metadata !== undefined) return metadata.isDeleting ? DELETION : UPDATE
+    return NAMESPACE.test(key) ? DELETION : POD.test(key) ? LIKELY : UNREADABLE
+  }
+
+  #mayRead(value: Uint8Array, nowMs: number): boolean {
+    const frame = frameOf(value)
+    // A stream can be long and yield little.
+    const cost = frame === undefined ? 0 : Math.max(frame.objectBytes, value.length)
+    if (cost > this.#decompression.fill(nowMs).tokens) return false
+    this.#decompression.tokens -= cost
+    return true
+  }
 }

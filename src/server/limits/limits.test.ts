@@ -5,9 +5,11 @@ import { finish } from '../../core/mvcc/index.js'
 import { MemoryBackend, openStore } from '#support/core/mvcc.js'
 import { type Caller, type FileHandle, type LogFields, silentLogger } from '../../env/index.js'
 import { HandClock } from '#support/env.js'
+import { compressed, inCbor } from '#support/kubernetes.js'
 import { etcdserverpb as pb } from '../../proto/index.js'
 import { MetricsRegistry } from '../../telemetry/metrics/index.js'
 import { CLIENTS_MAX } from './client-limits.js'
+import { DECOMPRESSED_BYTES_MAX } from './kubernetes-writes.js'
 import { REACHED_MS } from './limit.js'
 import { CHECK_EVERY_MS, Limits } from './limits.js'
 import { GRANTS_PER_SHARE, KEY_SHARE, SETTLE_MS, SHARE_MIN } from './reserve.js'
@@ -328,6 +330,32 @@ for (const [form, value] of Object.entries(FORMS)) {
     t.equal(written([LEASES[0]!]), 1)
   })
 }
+
+t.test('compressed objects are read within a budget; beyond it, and in CBOR, they count as encrypted', async (t) => {
+  const { clock, force, refusalOf, seconds } = await open('all: { prefix: /r/, writes-per-second: { hard: 0 } }')
+  const keys = Array.from({ length: 30 }, (_, i) => `/r/a.example/widgets/n/${i}`)
+  for (const key of [NAMESPACE, ...keys]) force(key, '')
+  const passes = (key: string, value: Uint8Array): boolean =>
+    refusalOf({ put: Object.assign(new pb.PutRequest(), { key: Buffer.from(key), value }) }) === undefined
+  const passed = (value: Uint8Array): number => keys.filter((key) => passes(key, value)).length
+  const large = compressed(FORMS.json(DECOMPRESSED_BYTES_MAX / 4 - 1000, true))
+  for (const [name, value, count] of [
+    ['deletions', compressed(FORMS.json(2000, true)), keys.length],
+    ['in protobuf', compressed(FORMS.protobuf(2000, true)), keys.length],
+    ['updates', compressed(FORMS.json(2000)), 0],
+    ['four are read, the others share the second rate', large, 4 + KEY_WRITES_MAX],
+    ['too large to be read', compressed(FORMS.json(DECOMPRESSED_BYTES_MAX)), KEY_WRITES_MAX],
+    ['a corrupt frame', compressed(FORMS.json(2000)).subarray(0, -1), KEY_WRITES_MAX],
+    ['CBOR', inCbor(''), KEY_WRITES_MAX],
+  ] as const) {
+    await seconds(1)
+    t.equal(passed(value), count, name)
+  }
+  passed(large)
+  t.ok(passes(NAMESPACE, large), 'a flood does not stop the deletion of a namespace')
+  clock.tick(32)
+  t.equal(passed(large), 1, 'the budget returns with time')
+})
 
 t.test('the reserve comes back, however long a limit is exceeded', async (t) => {
   const { put, force, seconds } = await open('all: { prefix: /r/, bytes: { hard: 1 } }')

@@ -5,7 +5,7 @@ import { type Key, keyOf } from '../../base/index.js'
 import type { PrefixMeter, Steps, Store } from '../../core/mvcc/index.js'
 import type { Clock, Status } from '../../env/index.js'
 import { type etcdserverpb, keyValueBytes, leaseBytesOf, operationsOf } from '../../proto/index.js'
-import { purposeOf } from './kubernetes-writes.js'
+import { KubernetesWrites } from './kubernetes-writes.js'
 import { Limit } from './limit.js'
 import { Reserve } from './reserve.js'
 import { type PrefixRule, WRITE_RATE } from './rules.js'
@@ -38,6 +38,7 @@ export class PrefixLimits {
   readonly limits: Limit[] = []
   readonly #store: MeteredStore
   readonly #clock: Clock
+  readonly #kubernetes: KubernetesWrites
   readonly #meters = new Map<string, PrefixMeter>()
   /** The limits that look at requests: sizes with a hard level, and all rates. */
   readonly #checked = new Map<PrefixMeter, (SizeLimit | RateLimit)[]>()
@@ -46,6 +47,7 @@ export class PrefixLimits {
   constructor(store: MeteredStore, clock: Clock, rules: readonly PrefixRule[]) {
     this.#store = store
     this.#clock = clock
+    this.#kubernetes = new KubernetesWrites(clock.monotonicMs())
     const meters = store.meterPrefixes(rules.map(({ prefix }) => prefix))
     const amounts = {
       bytes: (key: Key) => store.stateOf(key)?.sizeBytes ?? 0,
@@ -147,7 +149,7 @@ export class PrefixLimits {
       // Kubernetes puts one key in a request.
       const key = keyOf(puts[0]!.key)
       const isNew = this.#store.stateOf(key) === undefined
-      const purpose = puts.length === 1 ? purposeOf(key, puts[0]!.value, isNew) : undefined
+      const purpose = puts.length === 1 ? this.#kubernetes.purposeOf(key, puts[0]!.value, isNew, nowMs) : undefined
       for (const [one, demand] of exceeded) {
         if (purpose === undefined) return one.limit.refuse()
         if ('rate' in one) {

@@ -6,9 +6,11 @@ import type { CommandResult } from '../../support/etcdctl.js'
 import { quorateCommand } from '../../support/quorate-command.js'
 import { missing, mustFindTool } from '../../support/repository.js'
 import type { Server } from '../../support/server.js'
-import { waitFor } from '../../support/wait.js'
+import { delay, waitFor } from '../../support/wait.js'
 import type { Workbench } from '../../support/workbench.js'
 import { ApiServer } from './api-server.js'
+
+const CHURN_PAUSE_MS = 300
 
 /** Reason for skipping tests of a control plane; false when they can run. */
 export const missingControlPlane = missing('kube-apiserver', 'kube-controller-manager', 'kubectl', 'openssl')
@@ -88,6 +90,28 @@ export class ControlPlane {
     const { code, stdout, stderr } = await this.attemptKubectl(args, input)
     if (code !== 0) throw new Error(`kubectl ${args.join(' ')}: code ${code}: ${stderr}`)
     return stdout
+  }
+
+  /** Creates and deletes objects in a namespace of its own. The result stops that, and returns their number. */
+  async churn(): Promise<() => Promise<number>> {
+    const path = '/api/v1/namespaces/busy/configmaps'
+    await this.kubectl(['create', 'namespace', 'busy'])
+    const stop = new AbortController()
+    const done = (async () => {
+      for (let count = 0; ; count++) {
+        if (stop.signal.aborted) return count
+        await this.api.call('POST', path, { metadata: { name: `passing-${count}` } })
+        const { code } = await this.api.call('DELETE', `${path}/passing-${count}`)
+        if (code !== 200) throw new Error(`the deletion of passing-${count} ended with ${code}`)
+        await delay(CHURN_PAUSE_MS)
+      }
+    })()
+    // The result reports a failure, unless the test has ended before.
+    done.catch(() => undefined)
+    return () => {
+      stop.abort()
+      return done
+    }
   }
 
   /** Runs a quorate command against the member. */

@@ -209,6 +209,8 @@ t.test('wrong arguments are refused before any connection', async (t) => {
       'undelete',
       'undelete k --deleted-at=9-3',
       'undelete k --to-time=1',
+      'undelete k --namespace=shop',
+      'undelete --prefix k --namespace=a/b',
       'undelete k --from=/tmp',
       'undelete k --deleted-at=1 --to-revision=1',
     ],

@@ -4,6 +4,7 @@ import { join } from 'node:path'
 import t from 'tap'
 import { parseAllDocuments } from 'yaml'
 import { seededRandom } from '#support/base.js'
+import { compressed, framed, inCbor } from '#support/kubernetes.js'
 import { quorateCommand } from '../../support/quorate-command.js'
 import { missing, repositoryRoot } from '../../support/repository.js'
 import { waitFor } from '../../support/wait.js'
@@ -76,6 +77,35 @@ t.test('get, watch and history show objects, mask secrets, and leave bytes to pr
   t.match(terminal, /previous value:\n[^]*\n {2}- {2}colour: green\n[^]*\nPUT\n\/registry\/text\none\n/)
   t.match(piped, `PUT\n${MAP}\nk8s\0`)
   for (const text of [all, history, secretHistory, yaml, terminal]) t.notMatch(text, /hunter|aHVudGVy|(?!\n)\p{C}/u)
+})
+
+t.test('no form of a Secret shows its data to people, and YAML keeps plain text', async (t) => {
+  const workbench = new Workbench(t)
+  const operator = new Operator(workbench, (await workbench.start('quorate')).endpoint)
+  const client = await operator.connect()
+  const metadata = { name: 'login', annotations: { applied: 'hunter2' } }
+  const copied = JSON.stringify({ apiVersion: 'v1', kind: 'Secret', metadata })
+  const secret = valueOf(SECRET)
+  const forms = [copied, compressed(secret), framed(0, secret), framed(2, secret), inCbor('hunter2'), copied.slice(1)]
+  for (const [i, value] of forms.entries()) await client.put(`${SECRET}-${i}`, value)
+  const texts = ['one\r\ntwo\r\n', '👩\u200d💻']
+  for (const [i, text] of texts.entries()) await client.put(`/registry/text/${i}`, text)
+  await client.put('/registry/z', 'end')
+
+  const all = await operator.run('get', '--prefix', '/registry/', '-w', 'yaml')
+  const watch = ['watch', '--prefix', '/registry/', '--rev=1']
+  const watches = [operator.spawn([...watch, '-w', 'yaml']), operator.spawn(watch, 24)]
+  await waitFor('the last event', () => watches.every(({ stdout }) => stdout.endsWith('end\n')), PATIENT)
+  const histories = await Promise.all([0, 1].map((i) => operator.run('history', `${SECRET}-${i}`)))
+  for (const text of [all, ...histories, ...watches.map(({ stdout }) => stdout)]) {
+    t.match(text, '(masked ')
+    t.notMatch(text, /hunter|aHVudGVy/)
+  }
+  for (const yaml of [all, watches[0]!.stdout]) {
+    const documents = parseAllDocuments(yaml).map((document) => document.toJS() as unknown)
+    t.match(documents.slice(0, 5), [{ kind: 'Secret' }, { kind: 'Secret' }, { kind: 'Secret' }, null, null])
+    t.same(documents.slice(forms.length), [...texts, 'end'])
+  }
 })
 
 t.test('the history of a prefix is the same in a member and its snapshot, and pages lose nothing', async (t) => {

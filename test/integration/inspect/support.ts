@@ -47,10 +47,10 @@ export class Operator {
     return JSON.parse(await this.run(...args, '-w', 'json')) as T
   }
 
-  /** Starts a command. With `rows`, it takes its input and output for a terminal of that height. */
-  spawn(args: readonly string[], rows?: number): Child {
+  /** Starts a command. With `rows`, it takes its input and `output` for a terminal of that height. */
+  spawn(args: readonly string[], rows?: number, output: 'stdout' | 'stderr' = 'stdout'): Child {
     const terminal =
-      `--import=data:text/javascript,Object.assign(process.stdout,{isTTY:true,rows:${rows}});` +
+      `--import=data:text/javascript,Object.assign(process.${output},{isTTY:true,rows:${rows}});` +
       'Object.assign(process.stdin.pause(),{isTTY:true,setRawMode(on){process.stderr.write(`raw=${on};`)}})'
     const env = {
       ...cleanEnvironment(),

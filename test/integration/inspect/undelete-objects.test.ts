@@ -1,99 +1,10 @@
 // `quorate undelete` on the histories that Kubernetes leaves behind. Each test has a root of its own.
 import { join } from 'node:path'
 import t from 'tap'
-import { Workbench } from '../../support/workbench.js'
+import { compressed, framed, inCbor } from '#support/kubernetes.js'
 import { relayTo } from '../embed/relay.js'
 import { Operator } from './support.js'
-
-t.setTimeout(5 * 60_000)
-const workbench = new Workbench(t)
-const server = await workbench.start('quorate')
-const operator = new Operator(workbench, server.endpoint)
-const client = await operator.connect()
-
-const DIRECTORIES = {
-  ConfigMap: 'configmaps',
-  CustomResourceDefinition: 'apiextensions.k8s.io/customresourcedefinitions',
-  Deployment: 'deployments',
-  Namespace: 'namespaces',
-  Node: 'minions',
-  PersistentVolume: 'persistentvolumes',
-  PersistentVolumeClaim: 'persistentvolumeclaims',
-  Pod: 'pods',
-  ReplicaSet: 'replicasets',
-  Secret: 'secrets',
-  ServiceAccount: 'serviceaccounts',
-  StatefulSet: 'statefulsets',
-  Widget: 'a.example/widgets',
-}
-const GROUPS: Partial<Record<Kind, string>> = {
-  CustomResourceDefinition: 'apiextensions.k8s.io/',
-  Widget: 'a.example/',
-}
-const MARK = { deletionTimestamp: '2026-01-01T00:00:00Z' }
-
-type Kind = keyof typeof DIRECTORIES
-
-interface Line {
-  readonly key: string
-  readonly outcome: string
-  readonly reason?: string
-  readonly warning?: string
-}
-
-/** An object in the JSON that an API server stores. */
-class Thing {
-  readonly key: string
-  readonly reference: { readonly kind: Kind; readonly name: string; readonly uid: string }
-  readonly #metadata: object
-
-  constructor(root: string, kind: Kind, path: string, owner?: Thing) {
-    const [name, namespace] = path.split('/').reverse() as [string, string?]
-    this.key = `${root}${DIRECTORIES[kind]}/${path}`
-    this.reference = { kind, name, uid: `uid of ${this.key}` }
-    this.#metadata = { name, namespace, uid: this.reference.uid, ownerReferences: owner && [owner.reference] }
-  }
-
-  text(metadata: object = {}, spec: object = {}): string {
-    const { kind } = this.reference
-    return JSON.stringify({
-      apiVersion: `${GROUPS[kind] ?? ''}v1`,
-      kind,
-      metadata: { ...this.#metadata, ...metadata },
-      spec,
-    })
-  }
-
-  async put(metadata?: object, spec?: object): Promise<number> {
-    return (await client.put(this.key, this.text(metadata, spec))).revision
-  }
-}
-
-let roots = 0
-
-function cluster() {
-  const root = `/c${roots++}/registry/`
-  const make = async (kind: Kind, path: string, owner?: Thing, spec?: object): Promise<Thing> => {
-    const thing = new Thing(root, kind, path, owner)
-    await thing.put({}, spec)
-    return thing
-  }
-  const undelete = async (...flags: string[]) => {
-    const { code, stdout, stderr } = await operator.attempt('undelete', '--prefix', root, '-w', 'json', ...flags)
-    const lines = stdout.split('\n').flatMap((line) => (line === '' ? [] : [JSON.parse(line) as Line]))
-    return { code, stderr, lines, of: ({ key }: Thing) => lines.find((line) => line.key === key) }
-  }
-  const state = async () => (await client.getPrefix(root)).map(({ key, value }) => [key, value])
-  return { root, make, undelete, state }
-}
-
-async function remove(...things: Thing[]): Promise<void> {
-  for (const { key } of things) await client.delete(key)
-}
-
-const valueOf = async (key: string): Promise<string | undefined> => (await client.get(key))?.value
-
-const createdAt = async ({ key }: Thing): Promise<number> => (await client.getPrefix(key))[0]!.createRevision
+import { MARK, Thing, client, cluster, createdAt, operator, remove, server, valueOf, workbench } from './things.js'
 
 t.test('a namespace comes back as it was before its deletion began, in an order that lasts', async (t) => {
   const { root, make, undelete, state } = cluster()
@@ -124,7 +35,10 @@ t.test('a namespace comes back as it was before its deletion began, in an order 
   await operator.run('snapshot', 'save', file)
 
   const plan = await operator.run('undelete', '--prefix', root)
-  t.match(plan, `namespaces/shop with its contents: --deleted-at ${began}-${began + 15}\nWould restore 10 keys`)
+  t.match(
+    plan,
+    `namespaces/shop with its contents: --namespace shop --deleted-at ${began}-${began + 15}\nWould restore 10 keys`,
+  )
   t.same(await state(), [])
   for (const flags of [[], ['--snapshot', file, `--deleted-at=${began}-999999`], [`--to-revision=${began - 1}`]]) {
     await client.deletePrefix(root)
@@ -154,7 +68,10 @@ t.test('a namespace comes back as it was before its deletion began, in an order 
   await client.deletePrefix(root)
   const late = await undelete('--apply', `--to-revision=${began + 6}`)
   t.equal(late.code, 1)
-  t.match(late.of(namespace), { outcome: 'restore', warning: `may be missing; use --to-revision ${began - 1}` })
+  t.match(late.of(namespace), {
+    outcome: 'restore',
+    warning: `may be missing; use --to-revision ${began - 1} --namespace shop`,
+  })
   t.same(
     await state(),
     before.filter(([key]) => key !== pod.key),
@@ -237,10 +154,10 @@ t.test('warns where the data of a claim may be gone', async (t) => {
   await remove(kept.claim, erased.claim, erased.volume, taken.claim, unbacked, replaced)
   await replaced.put({ uid: 'new' })
   const { code, stderr, lines, of } = await undelete('--apply', `--to-revision=${revision}`)
-  t.match([code, stderr], [1, '4 keys may not be back for good'])
-  t.equal(lines.filter(({ outcome }) => outcome === 'restore').length, 5)
+  t.match([code, stderr], [1, '1 key could not be restored; 3 keys may not be back for good'])
+  t.equal(lines.filter(({ outcome }) => outcome === 'restore').length, 4)
   t.match(of(erased.volume), { warning: 'its storage may be gone' })
-  t.match(of(taken.claim), { warning: 'is bound to another claim' })
+  t.match(of(taken.claim), { outcome: 'conflict', reason: 'is bound to another claim' })
   t.match(of(unbacked), { warning: 'persistentvolumes/none does not exist' })
   t.match(of(replaced), { outcome: 'exists', warning: 'a new claim' })
   t.ok((await createdAt(erased.claim)) <= (await createdAt(erased.volume)), 'the volume is never without its claim')
@@ -259,6 +176,62 @@ t.test('encrypted objects follow their namespace, and no success is promised', a
   t.ok((await createdAt(namespace)) < (await createdAt(secret)))
   await undelete('--apply', `--to-revision=${began - 1}`)
   for (const { key } of [secret, hidden]) t.match(await valueOf(key), /before$/)
+})
+
+t.test('compressed objects are read, and what cannot be read is treated like an encrypted value', async (t) => {
+  const { root, make, undelete } = cluster()
+  await make('Namespace', 'n')
+  await make('CustomResourceDefinition', 'widgets.a.example')
+  const thing = (...args: [Thing['reference']['kind'], string]): Thing => new Thing(root, ...args)
+  const [packed, widget, homeless] = [thing('ConfigMap', 'n/c'), thing('Widget', 'n/w'), thing('Widget', 'gone/w')]
+  const [future, corrupt] = [thing('Namespace', 'future'), thing('Secret', 'n/s')]
+  await client.put(packed.key, compressed(packed.text()))
+  await client.put(packed.key, compressed(packed.text(MARK)))
+  for (const { key } of [widget, homeless]) await client.put(key, inCbor(''))
+  for (const metadata of [{}, MARK]) await client.put(future.key, framed(2, Buffer.from(future.text(metadata))))
+  await client.put(corrupt.key, compressed(corrupt.text()).subarray(0, -1))
+  await remove(packed, widget, homeless, future, corrupt)
+  for (const flags of [[], ['--apply']]) {
+    const { code, of } = await undelete(...flags)
+    t.equal(code, flags.length)
+    t.match(of(packed), { outcome: 'restore', warning: undefined })
+    t.match(of(widget), { outcome: 'restore', warning: 'it is stored as CBOR: its owners and a mark' })
+    t.match(of(corrupt), { outcome: 'restore', warning: 'or corrupt' })
+    t.match(of(homeless), { outcome: 'needs-parent' })
+    t.match(of(future), { outcome: 'unreadable', reason: 'compressed in an unknown way' })
+  }
+  t.equal(await valueOf(packed.key), compressed(packed.text()).toString())
+})
+
+t.test('encrypted owners are found in their special directories, and in no other', async (t) => {
+  const { root, make, undelete } = cluster()
+  await make('Namespace', 'n')
+  const owners = [
+    new Thing(root, 'Node', 'a'),
+    new Thing(root, 'ReplicationController', 'n/a'),
+    new Thing(root, 'Service', 'n/a'),
+  ]
+  for (const { key } of [...owners, new Thing(root, 'ServiceAccount', 'n/b')])
+    await client.put(key, 'k8s:enc:aescbc:v1:key:')
+  const pods = await Promise.all(
+    [...owners, new Thing(root, 'Service', 'n/b')].map((owner, i) => make('Pod', `n/${i}`, owner)),
+  )
+  await remove(...pods)
+  const { of } = await undelete()
+  t.same(
+    pods.map((pod) => of(pod)?.outcome),
+    ['restore', 'restore', 'restore', 'needs-parent'],
+  )
+})
+
+t.test('shows its progress on a terminal, and leaves no trace of it', async (t) => {
+  const { root, make } = cluster()
+  await remove(await make('Namespace', 'n'))
+  const undelete = operator.spawn(['undelete', '--prefix', root, '--apply'], 24, 'stderr')
+  t.equal((await undelete.exited).code, 0)
+  t.match(undelete.stderr, /Kreading keys[^]*Kwriting objects 100 %[^]*Kchecking that the objects stay 0 %/)
+  t.ok(undelete.stderr.endsWith('\r\x1b[K') && !undelete.stderr.includes('\n'))
+  t.match(undelete.stdout, /^restore [^\r]*\nRestored 1 key [^\r]*$/)
 })
 
 t.test('reports an object that is deleted again', async (t) => {

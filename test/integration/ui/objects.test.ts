@@ -2,6 +2,7 @@
 import t from 'tap'
 import { describeValue } from '#src/kubernetes/index.js'
 import { seededRandom } from '#support/base.js'
+import { compressed, framed, inCbor } from '#support/kubernetes.js'
 import { Browser, missingBrowser } from '../../support/browser.js'
 import { Workbench } from '../../support/workbench.js'
 import { Operator } from '../inspect/support.js'
@@ -102,6 +103,17 @@ t.test('shows the revisions of a key', { skip: missingBrowser }, async (t) => {
     await go(browser, '#keys?key=/other-prefix/damaged')
     await browser.waitForText(/Show secret data[^]*\(binary value\)/)
     t.notMatch(await everything(), secrets, 'a damaged Secret')
+    const copy = field(1, field(12, field(1, 'applied'), field(2, 'hunter2')))
+    for (const [name, value, shown] of [
+      ['compressed', compressed(stored('v1', 'Secret', copy)), /applied: \(masked/],
+      ['future', framed(2, withData('Secret', { password: 'hunter2' })), /compressed in an unknown way/],
+      ['cbor', inCbor('hunter2'), /stored as CBOR/],
+    ] as const) {
+      await put(`/other-prefix/${name}`, value)
+      await go(browser, `#keys?key=/other-prefix/${name}`)
+      await browser.waitForText(shown)
+      t.notMatch(await everything(), secrets, name)
+    }
     await put(key, Buffer.from('k8s:enc:aescbc:v1:key1:\xff\x00\x81', 'latin1'))
     await go(browser, `#keys?key=${key}`)
     await browser.waitForText(/\(encrypted by the API server with aescbc:v1:key1\)/)
@@ -125,7 +137,8 @@ t.test('shows the revisions of a key', { skip: missingBrowser }, async (t) => {
       copy[random.below(copy.length)] = random.below(256)
       return copy
     })
-    const values = [...samples, ...damaged]
+    const frames = [...samples, ...damaged.slice(0, 30)].flatMap((value) => [compressed(value), framed(0, value)])
+    const values = [...samples, ...damaged, ...frames, compressed(samples[1]!, 10), compressed(samples[1]!, 1000)]
     const shown = (await browser.read(`import('./ui/readable.js').then(({ readable }) => Promise.all(
       ${JSON.stringify(values.map((value) => value.toString('base64')))}.map((value) => readable('k', atob(value)))))`)) as {
       masked: string
@@ -137,7 +150,9 @@ t.test('shows the revisions of a key', { skip: missingBrowser }, async (t) => {
       const describe = (showSecrets: boolean) => describeValue(Buffer.from('k'), value, { showSecrets })
       const [open, masked] = [await describe(true), await describe(false)]
       const isSame = shown[i]!.open === open.text && withoutMarks(shown[i]!.masked) === withoutMarks(masked.text)
-      if (open.format !== 'binary' && !isSame) differing.push([shown[i], open.text])
+      const isFrame = i >= samples.length + damaged.length
+      if (open.format === 'binary' ? isFrame && shown[i]!.masked !== masked.text : !isSame)
+        differing.push([shown[i], open.text])
     }
     t.same(differing, [])
     t.match(shown[2]!.open, 'maximum: 2.5')

@@ -16,16 +16,16 @@ export class ProgressLine {
     this.#nowMs = nowMs
   }
 
-  /** `share` is in 0..1. Cheap enough for frequent calls. */
-  show(what: string, share: number): void {
+  /** `share` is in 0..1, and left out where the end is unknown. Cheap enough for frequent calls. */
+  show(what: string, share?: number): void {
     const nowMs = this.#nowMs()
-    if (this.#stream.isTTY !== true || nowMs - this.#shownMs < PERIOD_MS) return
+    if (this.#stream.isTTY !== true || (this.#isOpen && nowMs - this.#shownMs < PERIOD_MS)) return
     this.#shownMs = nowMs
     this.#isOpen = true
-    this.#stream.write(`\r\x1b[K${what} ${Math.floor(100 * share)} %`)
+    this.#stream.write(`\r\x1b[K${what}${share === undefined ? '' : ` ${Math.floor(100 * share)} %`}`)
   }
 
-  /** Clears the line. */
+  /** Clears the line. The next `show` draws it at once. */
   end(): void {
     if (this.#isOpen) this.#stream.write('\r\x1b[K')
     this.#isOpen = false

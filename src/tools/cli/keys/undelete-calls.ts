@@ -18,6 +18,8 @@ const PAUSE_MS_MAX = 1000
 const PATIENCE_MS = 120_000
 /** Long enough for a rate to save up all that it can. */
 const GROUP_PATIENCE_MS = 2000
+/** Revisions of a key in which its last deletion is sought; the most that a member lists. */
+const REVISIONS_MAX = 1000
 const LEASES_MAX = 10_000
 /** A rate of 0 never admits a request. */
 const THROTTLED = /^etcdserver: (?:too many requests|limit ".*" exceeded: at most (?!0 ).* per second)/
@@ -48,14 +50,16 @@ export async function inBatches<T>(
 
 export class PatientCalls {
   readonly #session: Session
+  readonly #notify: (line: string) => void
   readonly #aliveLeases = new Map<LeaseId, Promise<boolean>>()
   /** Throttled calls queue up here, so that only one of them at a time tries again. */
   #queue: Promise<unknown> = Promise.resolve()
   #hasWaited = false
   #stop: CommandFailed | undefined
 
-  constructor(session: Session) {
+  constructor(session: Session, notify: (line: string) => void) {
     this.#session = session
+    this.#notify = notify
   }
 
   range(fields: Partial<pb.RangeRequest>): Promise<pb.RangeResponse> {
@@ -74,6 +78,14 @@ export class PatientCalls {
 
   keys(request: quoratepb.KeysRequest): Promise<quoratepb.KeysResponse> {
     return this.#patiently(() => this.#session.inspect(quoratepb.InspectService.methods.keys, request))
+  }
+
+  /** Returns the revision of the last deletion of a key, which may exist again. */
+  async lastDeletionOf(key: Uint8Array): Promise<number | undefined> {
+    const request = messageOf(quoratepb.HistoryRequest, { key, limit: REVISIONS_MAX })
+    const { history } = quoratepb.InspectService.methods
+    const { revisions } = await this.#patiently(() => this.#session.inspect(history, request))
+    return revisions.find(({ deleted }) => deleted)?.revision
   }
 
   isAlive(id: LeaseId): Promise<boolean> {
@@ -124,7 +136,7 @@ export class PatientCalls {
       return await call()
     } catch (error) {
       if (!isThrottled(error)) throw error
-      if (!this.#hasWaited) process.stderr.write(`Slowing down: ${plainText(callFailure(error)!.details)}\n`)
+      if (!this.#hasWaited) this.#notify(`Slowing down: ${plainText(callFailure(error)!.details)}`)
       this.#hasWaited = true
     }
     const turn = this.#queue.then(() => this.#retry(call, isGroup))

@@ -1,7 +1,7 @@
 // Finds the keys that an owner reference may mean. It names a kind, whereas keys have the name of a resource.
 
 import { type Key, bytesOfKey, keyOf, prefixEnd } from '../../../base/index.js'
-import { type StoredObject, directoryOf, objectKey, storedObjectOf } from '../../../kubernetes/index.js'
+import { type StoredObject, directoriesOf, directoryOf, objectKey, storedObjectOf } from '../../../kubernetes/index.js'
 import { decodeKeyValue } from './etcdctl-output.js'
 import type { PatientCalls } from './undelete-calls.js'
 
@@ -9,6 +9,7 @@ import type { PatientCalls } from './undelete-calls.js'
 const DIRECTORIES_MAX = 10_000
 
 export interface Owner {
+  readonly apiVersion: string
   readonly kind: string
   readonly namespace: string
   readonly name: string
@@ -17,7 +18,7 @@ export interface Owner {
 
 export class Kinds {
   readonly #calls: PatientCalls
-  /** Kinds by root and directory; empty for encrypted objects. */
+  /** Kinds by root and directory; empty for unreadable objects. */
   readonly #roots = new Map<Key, Map<string, string>>()
   readonly #explored = new Map<Key, Promise<void>>()
 
@@ -37,11 +38,11 @@ export class Kinds {
   }
 
   /** An owner is in the namespace of its dependent, or in none. Groups may share the name of a kind. */
-  keysOf(root: Key, { kind, namespace, name }: Owner): Key[] {
-    const stem = `/${kind.toLowerCase().slice(0, -1)}`
+  keysOf(root: Key, { apiVersion, kind, namespace, name }: Owner): Key[] {
+    let guessed: string[] | undefined
     const keys: Key[] = []
     for (const [directory, known] of this.#roots.get(root) ?? []) {
-      if (known === '' ? !`/${directory}`.includes(stem) : known !== kind) continue
+      if (known === '' ? !(guessed ??= directoriesOf(apiVersion, kind)).includes(directory) : known !== kind) continue
       for (const one of new Set([namespace, ''])) keys.push(objectKey(root, directory, one, name))
     }
     return keys

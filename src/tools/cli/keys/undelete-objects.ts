@@ -2,14 +2,15 @@
 
 import { setTimeout as delay } from 'node:timers/promises'
 import { type Key, bytesOfKey } from '../../../base/index.js'
-import { Directory, readBinding, readMetadata } from '../../../kubernetes/index.js'
+import { Directory, type Ties, readMetadata, readTies } from '../../../kubernetes/index.js'
 import { plainText } from '../common/format.js'
 import { keyText } from './text.js'
 import { type PatientCalls, type Put, inBatches, refusalOf } from './undelete-calls.js'
+import { type Conflicts, findConflicts, holdBackStatefulSets } from './undelete-conflicts.js'
 import type { Kinds } from './undelete-kinds.js'
 import { stagesOf } from './undelete-order.js'
 import type { ObjectPlan, PlannedObject } from './undelete-plan.js'
-import type { Outcome, Report } from './undelete-report.js'
+import { type Outcome, type Report, namespaceFlag } from './undelete-report.js'
 import type { Spool } from './undelete-spool.js'
 
 /** Within the defaults of --max-txn-ops and --max-request-bytes. */
@@ -21,11 +22,10 @@ const LOOKUPS_MAX = 10_000
 /** Directories of dependents that their controllers replace at will. */
 const REPLACEABLE: ReadonlySet<string> = new Set(['pods/', 'endpointslices/'])
 
-/** An object that exists. The uids of encrypted ones are unknown. */
+/** An object that exists. The uids of unreadable ones are unknown. */
 interface Present {
   readonly uid: string | undefined
   readonly isDeleting: boolean
-  readonly claimUid: string | undefined
 }
 
 export interface ObjectWriterParts {
@@ -42,30 +42,48 @@ export class ObjectWriter {
   readonly #parts: ObjectWriterParts
   /** Recent reads of parents, which many objects share. */
   readonly #lookups = new Map<Key, Promise<Present | undefined>>()
+  #conflicts: Conflicts = { reasons: new Map(), doubts: new Map() }
 
   constructor(parts: ObjectWriterParts) {
     this.#parts = parts
   }
 
   async run(): Promise<void> {
-    const { plan, report, spool } = this.#parts
-    const objects = await plan.finish()
+    const { calls, plan, report, spool } = this.#parts
+    const objects = await plan.finish(report)
+    if (objects.length === 0) return
+    report.begin('looking for conflicts')
+    this.#conflicts = await findConflicts(calls, objects)
+    holdBackStatefulSets(objects, this.#conflicts)
+    const step = report.begin(spool === undefined ? 'checking objects' : 'writing objects', objects.length)
     for (const groups of stagesOf(objects)) {
-      const hasNewOwner = groups.some(([leader]) => leader!.owners.some(({ isRestored }) => isRestored))
-      if (spool !== undefined && hasNewOwner) await delay(SETTLE_MS)
+      const followsOthers = groups.some(
+        ([leader]) => leader!.directory === Directory.addresses || leader!.owners.some(({ isRestored }) => isRestored),
+      )
+      if (spool !== undefined && followsOthers) await delay(SETTLE_MS)
       this.#lookups.clear()
-      await inBatches(groups, (group) => this.#restoreGroup(group), report.flush)
+      await inBatches(groups, (group) => this.#restoreGroup(group).then(() => step(group.length)), report.flush)
     }
-    const lasting = objects.filter(
-      ({ isRestored, directory, version }) =>
-        isRestored && !(REPLACEABLE.has(directory) && version.references.length > 0),
-    )
-    if (spool === undefined || lasting.length === 0) return
+    if (spool !== undefined) await this.#verify(objects.filter(({ isRestored }) => isRestored))
+  }
+
+  /** Warns of objects that Kubernetes has deleted again, and of conflicts that arose while they were written. */
+  async #verify(restored: readonly PlannedObject[]): Promise<void> {
+    const { calls, report } = this.#parts
+    const lasting = restored.filter((object) => !isReplaceable(object))
+    if (lasting.length === 0) return
+    const step = report.begin('checking that the objects stay', lasting.length)
     await delay(SETTLE_MS)
-    await inBatches(lasting, async ({ key, version }) => {
+    await inBatches(lasting, async ({ key, directory, version }) => {
       const now = await this.#read(key)
-      if (now === undefined || now.isDeleting || now.uid !== version.uid) report.addLoss(bytesOfKey(key))
+      // The Endpoints of a Service with a selector are as good when they are made anew.
+      const isOther = directory !== Directory.endpoints && !maybeSame(now?.uid, version.uid)
+      if (now === undefined || now.isDeleting || isOther)
+        report.addWarning(`Kubernetes has deleted ${keyText(bytesOfKey(key))} again`)
+      step()
     })
+    for (const [{ key }, reason] of (await findConflicts(calls, restored)).reasons)
+      report.addWarning(`${keyText(bytesOfKey(key))} is restored, but by now ${reason}`)
   }
 
   async #restoreGroup(group: readonly PlannedObject[]): Promise<void> {
@@ -96,7 +114,13 @@ export class ObjectWriter {
       for (const object of group) {
         const objectBytes = 2 * object.key.length + object.version.valueBytes
         const fits = fitting.length < GROUP_KEYS_MAX && (fitting.length === 0 || bytes + objectBytes <= GROUP_BYTES_MAX)
-        if (fits && (await this.#obstacleOf(object, fitting[0])) === undefined && !(await this.#read(object.key))) {
+        const isFree = !this.#conflicts.reasons.has(object)
+        if (
+          fits &&
+          isFree &&
+          (await this.#obstacleOf(object, fitting[0])) === undefined &&
+          !(await this.#read(object.key))
+        ) {
           fitting.push(object)
           bytes += objectBytes
         } else if (fitting.length === 0) break
@@ -111,6 +135,9 @@ export class ObjectWriter {
   async #restore(object: PlannedObject): Promise<void> {
     const { calls, spool, dropsLeases } = this.#parts
     if (!object.isRestored) {
+      const conflict = this.#conflicts.reasons.get(object)
+      if (conflict !== undefined) return this.#report(object, 'conflict', { reason: conflict })
+      if (await this.#isUnusedAddress(object)) return this.#report(object, 'unused', {})
       const reason = await this.#obstacleOf(object)
       if (reason !== undefined) return this.#report(object, 'needs-parent', { reason })
       const outcome = spool === undefined ? 'restore' : await calls.create(await this.#putOf(object), dropsLeases)
@@ -123,7 +150,19 @@ export class ObjectWriter {
       }
       object.isRestored = true
     }
-    this.#report(object, 'restore', { warning: await this.#warningOf(object) })
+    this.#report(object, 'restore', { warning: (await this.#warningOf(object)) ?? this.#conflicts.doubts.get(object) })
+  }
+
+  async #isUnusedAddress({ key, root, version }: PlannedObject): Promise<boolean> {
+    const { calls, plan } = this.#parts
+    const service = version.ties?.service
+    if (service === undefined) return false
+    const address = key.slice(root.length + Directory.addresses.length)
+    const lacksIt = (ties: Ties | undefined): boolean => ties?.addresses?.includes(address) === false
+    const planned = plan.objects.get(service)
+    if (planned?.isRestored === true) return lacksIt(planned.version.ties)
+    const now = await calls.get(bytesOfKey(service))
+    return now === undefined || lacksIt(readTies(root, Directory.services, now.value))
   }
 
   /** Returns why an object would not stay. `leader` is written with it. */
@@ -147,7 +186,7 @@ export class ObjectWriter {
         for (const key of kinds.keysOf(root, owner)) {
           const found = await this.#lookUp(key, leader)
           if (found === undefined) continue
-          if ((found.uid ?? owner.uid) !== owner.uid) state = 'was replaced by another one with its name'
+          if (!maybeSame(found.uid, owner.uid)) state = 'was replaced by another one with its name'
           else if (found.isDeleting) state = 'is still being deleted'
           else return undefined
         }
@@ -157,22 +196,21 @@ export class ObjectWriter {
     return obstacle
   }
 
-  async #warningOf({ directory, deletedAt, markedAt, version }: PlannedObject): Promise<string | undefined> {
+  async #warningOf({ key, directory, deletedAt, markedAt, version }: PlannedObject): Promise<string | undefined> {
     if (directory === Directory.namespaces && deletedAt === undefined && markedAt !== undefined)
-      return `it was being deleted at that point, so contents may be missing; use --to-revision ${markedAt - 1}`
-    if (version.volume === undefined || this.#parts.plan.objects.has(version.volume)) return version.warning
-    const volume = await this.#read(version.volume)
-    const name = `its volume ${keyText(bytesOfKey(version.volume))}`
-    if (volume === undefined) return `${name} does not exist`
-    if (volume.isDeleting) return `${name} is being deleted`
-    return volume.claimUid && volume.claimUid !== version.uid ? `${name} is bound to another claim` : version.warning
+      return `it was being deleted at that point, so contents may be missing; use --to-revision ${markedAt - 1} ${namespaceFlag(bytesOfKey(key))}`
+    const { volume } = version.ties ?? {}
+    if (volume === undefined || this.#parts.plan.objects.has(volume)) return version.warning
+    const now = await this.#read(volume)
+    if (now?.isDeleting === false) return version.warning
+    return `its volume ${keyText(bytesOfKey(volume))} ${now === undefined ? 'does not exist' : 'is being deleted'}`
   }
 
   #report(object: PlannedObject, outcome: Outcome, texts: { reason?: string; warning?: string | undefined }): void {
     const { report } = this.#parts
-    const { directory, deletedAt, markedAt, version } = object
+    const { directory, deletedAt, markedAt, belongs, version } = object
     const key = bytesOfKey(object.key)
-    report.add({ key, outcome, valueBytes: version.valueBytes, deletedAt, ...texts })
+    report.add({ key, outcome, valueBytes: version.valueBytes, deletedAt, belongs, ...texts })
     if (directory === Directory.namespaces && markedAt !== undefined && deletedAt !== undefined)
       report.addNamespace(key, markedAt, deletedAt)
   }
@@ -184,7 +222,7 @@ export class ObjectWriter {
   #lookUp(key: Key, leader: PlannedObject | undefined): Promise<Present | undefined> {
     const planned = this.#parts.plan.objects.get(key)
     if (planned !== undefined && (planned.isRestored || planned === leader))
-      return Promise.resolve({ uid: planned.version.uid, isDeleting: false, claimUid: undefined })
+      return Promise.resolve({ uid: planned.version.uid, isDeleting: false })
     if (this.#lookups.size >= LOOKUPS_MAX) this.#lookups.clear()
     if (!this.#lookups.has(key)) this.#lookups.set(key, this.#read(key))
     return this.#lookups.get(key)!
@@ -194,10 +232,16 @@ export class ObjectWriter {
     const kv = await this.#parts.calls.get(bytesOfKey(key))
     if (kv === undefined) return undefined
     const metadata = readMetadata(kv.value)
-    const claimUid = metadata?.kind === 'PersistentVolume' ? readBinding(kv.value)?.claim.uid : undefined
-    return { uid: metadata?.uid, isDeleting: metadata?.isDeleting === true, claimUid }
+    return { uid: metadata?.uid, isDeleting: metadata?.isDeleting === true }
   }
 }
+
+const maybeSame = (uid: string | undefined, other: string | undefined): boolean =>
+  uid === undefined || other === undefined || uid === other
+
+/** Whether Kubernetes deletes an object and makes another at will. */
+const isReplaceable = ({ directory, version }: PlannedObject): boolean =>
+  version.ties?.service !== undefined || (REPLACEABLE.has(directory) && version.references.length > 0)
 
 /** Most objects are as good when they are made anew, but a new claim has none of the data. */
 export const replacementWarning = (

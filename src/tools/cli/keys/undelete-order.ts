@@ -6,6 +6,9 @@
 //
 // A third level must come later. The collector remembers deleted owners for good. If it sees a pod before the pod's
 // ReplicaSet, it examines that ReplicaSet, trusts its memory that the Deployment is gone, and deletes it.
+//
+// IPAddress objects come last of all. The API server deletes one that it sees before its Service, which one transaction
+// would not prevent: it watches each kind separately. It makes the missing ones itself.
 
 import { Directory } from '../../../kubernetes/index.js'
 
@@ -17,8 +20,12 @@ const MADE_FOR_NAMESPACE = /\/(?:serviceaccounts\/[^/]+\/default|configmaps\/[^/
 
 /** Directories of what others use, or would make anew, without owning it. */
 const USED: ReadonlySet<string> = new Set([
-  ...[Directory.claims, Directory.volumes, 'configmaps/', 'ipaddresses/', 'secrets/', 'serviceaccounts/'],
-  'services/endpoints/',
+  Directory.claims,
+  Directory.volumes,
+  Directory.endpoints,
+  'configmaps/',
+  'secrets/',
+  'serviceaccounts/',
 ])
 
 export interface Ordered<T> {
@@ -67,8 +74,10 @@ export function stagesOf<T extends Ordered<T>>(objects: readonly T[]): T[][][] {
     .map((groups) => groups.map(([leader, ...rest]) => [leader!, ...rest.sort((a, b) => rank(a) - rank(b))]))
 }
 
-const firstStageOf = (directory: string): number =>
-  directory === Directory.namespaces || directory === Directory.definitions ? 0 : USED.has(directory) ? 1 : 2
+function firstStageOf(directory: string): number {
+  if (directory === Directory.namespaces || directory === Directory.definitions) return 0
+  return USED.has(directory) ? 1 : directory === Directory.addresses ? 2 * DEPTH_MAX : 2
+}
 
 /** Sorts objects so that each follows its parents, as far as those form no cycle. */
 export function parentsFirst<T>(objects: readonly T[], parentsOf: (object: T) => readonly T[]): Set<T> {

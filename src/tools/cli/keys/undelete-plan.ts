@@ -9,16 +9,18 @@ import { type Key, type LeaseId, bytesOfKey, keyOf } from '../../../base/index.j
 import {
   Directory,
   type StoredObject,
-  objectKey,
-  readBinding,
+  type Ties,
   readMetadata,
+  readTies,
   storedObjectOf,
+  whyUnreadable,
 } from '../../../kubernetes/index.js'
 import type { mvccpb } from '../../../proto/index.js'
 import { CommandFailed } from '../common/run.js'
 import { inBatches } from './undelete-calls.js'
 import type { Kinds, Owner } from './undelete-kinds.js'
 import { type Ordered, parentsFirst } from './undelete-order.js'
+import type { Report } from './undelete-report.js'
 import type { Source } from './undelete-sources.js'
 import type { Spool, Spooled } from './undelete-spool.js'
 
@@ -28,32 +30,40 @@ const NONE: readonly never[] = []
 
 /** The parts of a planned object that depend on its value. */
 interface Version {
-  /** Undefined if the value is encrypted. */
+  /** Undefined if the value is unreadable. */
   readonly uid: string | undefined
   readonly references: readonly Owner[]
   readonly modRevision: number
   readonly valueBytes: number
   /** Undefined if nothing is to be written. */
   readonly value: Spooled | undefined
-  /** Key of the volume of a bound claim. */
-  readonly volume: Key | undefined
+  /** Undefined if it may have ties, but is unreadable. */
+  readonly ties: Ties | undefined
   readonly warning: string | undefined
 }
 
-export interface PlannedObject extends Ordered<PlannedObject> {
-  readonly key: Key
-  readonly root: Key
-  /** Keys of its namespace and its definition. */
-  readonly containerKeys: readonly Key[]
+/** The facts about an object that its value does not tell. */
+interface Origin {
   readonly lease: LeaseId
   readonly deletedAt: number | undefined
   /** Revision that set its deletionTimestamp. */
   readonly markedAt: number | undefined
+  /** Whether it is outside the chosen namespace. */
+  readonly isOutside: boolean
+}
+
+export interface PlannedObject extends Ordered<PlannedObject>, Origin {
+  readonly key: Key
+  readonly root: Key
+  /** Keys of its namespace and its definition. */
+  readonly containerKeys: readonly Key[]
   /** Revision at which its deletion began; Infinity if that is later than the chosen point. */
   beganAt: number
   version: Version
   containers: readonly PlannedObject[]
   owners: readonly PlannedObject[]
+  /** Why an object outside the chosen namespace belongs to it. */
+  belongs: string | undefined
   isRestored: boolean
 }
 
@@ -84,19 +94,10 @@ export class ObjectPlan {
     this.#spool = spool
   }
 
-  /** Plans an object whose last value is `last`, or returns why it cannot be restored. */
-  async add(
-    last: mvccpb.KeyValue,
-    object: StoredObject,
-    lease: LeaseId,
-    deletedAt: number | undefined,
-  ): Promise<'compacted' | 'encrypted' | undefined> {
-    const { root, directory, namespace, definition, metadata } = object
-    const isContainer = directory === Directory.namespaces || directory === Directory.definitions
-    // With a mark, it would take everything in it along once more.
-    if (metadata === undefined && isContainer && deletedAt !== undefined && last.version > 1) return 'encrypted'
-    const { kv, markedAt } = await beforeMark(this.#source, last)
-    if (kv === undefined) return 'compacted'
+  /** Plans an object whose value from before its own mark is `kv`. */
+  async add(kv: mvccpb.KeyValue, object: StoredObject, origin: Origin): Promise<void> {
+    const { root, directory, namespace, definition } = object
+    const { lease, deletedAt, markedAt, isOutside } = origin
     if (this.objects.size >= OBJECTS_MAX)
       throw new CommandFailed(
         `more than ${OBJECTS_MAX} Kubernetes objects; choose fewer with --deleted-at or the prefix`,
@@ -112,17 +113,28 @@ export class ObjectPlan {
       lease,
       deletedAt,
       markedAt,
+      isOutside,
       beganAt: markedAt ?? deletedAt ?? Infinity,
       version: await this.#versionOf(kv, object),
       containers: NONE,
       owners: NONE,
+      belongs: undefined,
       isRestored: false,
     })
-    return undefined
+  }
+
+  /** Drops the objects outside the chosen namespace, but for those to which `choose` gives a reason. */
+  async keepOutside(choose: () => Promise<ReadonlyMap<PlannedObject, string>>): Promise<void> {
+    for (const object of this.objects.values()) this.#link(object)
+    const reasons = await choose()
+    for (const object of this.objects.values()) {
+      object.belongs = reasons.get(object)
+      if (object.isOutside && object.belongs === undefined) this.objects.delete(object.key)
+    }
   }
 
   /** Takes each object back to before the deletion of its parents began. Returns all of them, in key order. */
-  async finish(): Promise<PlannedObject[]> {
+  async finish(report: Report): Promise<PlannedObject[]> {
     const objects = [...this.objects.values()].sort((a, b) => (a.key < b.key ? -1 : 1))
     for (const object of objects) this.#link(object)
     for (const object of parentsFirst(objects, ({ containers, owners }) => [...containers, ...owners])) {
@@ -131,7 +143,9 @@ export class ObjectPlan {
       for (const { beganAt } of object.owners) object.beganAt = Math.min(object.beganAt, beganAt)
     }
     const changed = objects.filter(({ version, beganAt }) => version.modRevision >= beganAt)
+    const step = report.begin('reading earlier values', changed.length)
     await inBatches(changed, async (object) => {
+      step()
       const earlier = await this.#source.at(bytesOfKey(object.key), object.beganAt - 1)
       const kv = earlier && (await beforeMark(this.#source, earlier)).kv
       const stored = kv && storedObjectOf(object.key, kv.value)
@@ -156,14 +170,15 @@ export class ObjectPlan {
     { root, directory, namespace }: StoredObject,
   ): Promise<Version> {
     const metadata = readMetadata(value)
-    const binding = directory === Directory.claims || directory === Directory.volumes ? readBinding(value) : undefined
-    const references: Owner[] =
-      metadata?.ownerReferences.map(({ kind, name, uid }) => ({ kind, namespace, name, uid })) ?? []
+    const ties = readTies(root, directory, value)
+    const references: Owner[] = metadata?.ownerReferences.map((owner) => ({ ...owner, namespace })) ?? []
     let warning =
-      metadata === undefined ? 'it is encrypted: its owners and a mark for deletion cannot be seen' : undefined
+      metadata === undefined
+        ? `it is ${whyUnreadable(value)}: its owners${ties ? '' : ', its conflicts'} and a mark for deletion cannot be seen`
+        : undefined
     // Without its claim, such a volume is released and deleted like a dependent.
-    if (binding?.isDeletedWithClaim === true && binding.claim.uid !== '') {
-      references.push({ kind: 'PersistentVolumeClaim', ...binding.claim })
+    if (ties?.isDeletedWithClaim === true) {
+      references.push({ apiVersion: 'v1', kind: 'PersistentVolumeClaim', ...ties.claim! })
       warning = 'its reclaim policy is Delete, so its storage may be gone'
     }
     return {
@@ -172,7 +187,7 @@ export class ObjectPlan {
       modRevision,
       valueBytes: value.length,
       value: await this.#spool?.put(value),
-      volume: binding?.volumeName ? objectKey(root, Directory.volumes, '', binding.volumeName) : undefined,
+      ties,
       warning,
     }
   }

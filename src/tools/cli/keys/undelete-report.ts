@@ -1,9 +1,10 @@
-// What `quorate undelete` prints: a line for each key, and a summary.
+// What `quorate undelete` prints: a line for each key, a summary, and its progress on a terminal.
 
+import { ProgressLine } from '../common/progress.js'
 import { CommandFailed } from '../common/run.js'
 import { bytesText } from '../common/status-text.js'
 import { print } from './session.js'
-import { keyText, pluralText } from './text.js'
+import { countText, keyText, pluralText } from './text.js'
 
 const DELETIONS_SHOWN = 5
 /** Deletions whose keys are counted. Beyond it, the smaller half is forgotten. */
@@ -14,6 +15,8 @@ const SKIPS = {
   exists: 'exists',
   leased: 'it had a lease, as locks do; --with-lease restores it',
   'lease-ended': 'its lease has ended; --without-lease restores it',
+  earlier: 'its deletion began before that of the namespace',
+  unused: 'its Service does not have this address',
 } as const
 
 /** Why a key cannot be restored, by the outcome in JSON. */
@@ -21,7 +24,11 @@ const FAILURES = {
   compacted: 'its value from before the deletion is compacted; use --snapshot or --from',
   refused: 'the member refused it',
   terminating: 'Kubernetes is still deleting it; save a snapshot now, and try again once it is gone',
-  encrypted: 'it is encrypted, and its last value may be marked for deletion; use --to-revision',
+  encrypted:
+    'it is encrypted, and its last value may be marked for deletion; use --to-revision, for a namespace with --namespace',
+  unreadable:
+    'its last value cannot be read, and may be marked for deletion; use --to-revision, for a namespace with --namespace',
+  conflict: 'it conflicts with another object',
   'needs-parent': 'Kubernetes would delete it again, or not serve it',
 } as const
 
@@ -34,14 +41,22 @@ export interface Result {
   readonly deletedAt?: number | undefined
   /** Details of a failure. */
   readonly reason?: string | undefined
+  /** Why an object outside the chosen namespace belongs to it. */
+  readonly belongs?: string | undefined
   /** Why the key may not be back for good. */
   readonly warning?: string | undefined
 }
+
+/** Returns the flag that chooses the namespace with this key. */
+export const namespaceFlag = (key: Uint8Array): string => `--namespace ${keyText(key).split('/').at(-1)}`
 
 export class Report {
   restored = 0
   readonly #applies: boolean
   readonly #isJson: boolean
+  readonly #offersChoices: boolean
+  readonly #progress = new ProgressLine()
+  #showProgress: (() => void) | undefined
   #lines = ''
   #bytes = 0
   #skipped = 0
@@ -52,9 +67,11 @@ export class Report {
   #hasForgotten = false
   readonly #namespaces: string[] = []
 
-  constructor(applies: boolean, isJson: boolean) {
+  /** With `offersChoices`, the summary of a plan names the flags that narrow it. */
+  constructor(applies: boolean, isJson: boolean, offersChoices: boolean) {
     this.#applies = applies
     this.#isJson = isJson
+    this.#offersChoices = offersChoices
   }
 
   get isEmpty(): boolean {
@@ -63,29 +80,66 @@ export class Report {
 
   /** Counts a result. Its line waits for `flush`. */
   add(result: Result): void {
-    const { outcome, valueBytes, deletedAt, reason, warning } = result
+    const { outcome, valueBytes, deletedAt, reason, belongs, warning } = result
     const key = keyText(result.key)
-    const line = `${this.#count(key, result)}\n${warning === undefined ? '' : `  warning: ${warning}\n`}`
+    const lines = [
+      this.#count(key, result),
+      belongs && `  outside the namespace: ${belongs}`,
+      warning && `  warning: ${warning}`,
+    ]
     if (warning !== undefined) this.#warned++
-    this.#lines += this.#isJson ? `${JSON.stringify({ key, outcome, valueBytes, deletedAt, reason, warning })}\n` : line
+    const json = JSON.stringify({ key, outcome, valueBytes, deletedAt, reason, belongs, warning })
+    this.#lines += `${this.#isJson ? json : lines.filter(Boolean).join('\n')}\n`
   }
 
-  /** Reports a restored key that is deleted again. */
-  addLoss(key: Uint8Array): void {
+  /** Reports that a key, whose line is printed already, may not be back for good. */
+  addWarning(text: string): void {
     this.#warned++
-    process.stderr.write(`Warning: Kubernetes has deleted ${keyText(key)} again\n`)
+    this.notify(`Warning: ${text}`)
   }
 
-  /** Offers the deletion of a namespace as a choice, since it spans many revisions. */
+  /** Offers the deletion of a namespace as a choice. Its revisions alone would also choose what others deleted then. */
   addNamespace(key: Uint8Array, first: number, last: number): void {
+    const flags = `${namespaceFlag(key)} --deleted-at ${first}-${last}`
     if (this.#namespaces.length < DELETIONS_SHOWN)
-      this.#namespaces.push(`The deletion of ${keyText(key)} with its contents: --deleted-at ${first}-${last}\n`)
+      this.#namespaces.push(`The deletion of ${keyText(key)} with its contents: ${flags}\n`)
+  }
+
+  /** Shows the next phase of the work. Returns a function that counts its items. */
+  begin(what: string, total?: number): (items?: number) => void {
+    let done = 0
+    const show = (): void => {
+      if (total === undefined) this.#progress.show(done === 0 ? what : `${what}: ${countText(done)}`)
+      else if (total > 0) this.#progress.show(what, done / total)
+    }
+    this.endProgress()
+    this.#showProgress = show
+    show()
+    return (items = 1) => {
+      done += items
+      show()
+    }
+  }
+
+  endProgress(): void {
+    this.#showProgress = undefined
+    this.#progress.end()
+  }
+
+  /** Writes a line to standard error. */
+  readonly notify = (line: string): void => {
+    this.#progress.end()
+    process.stderr.write(`${line}\n`)
+    this.#showProgress?.()
   }
 
   readonly flush = async (): Promise<void> => {
     const lines = this.#lines
     this.#lines = ''
-    if (lines !== '') await print(lines)
+    if (lines === '') return
+    this.#progress.end()
+    await print(lines)
+    this.#showProgress?.()
   }
 
   /** @throws CommandFailed if keys were to be written, and not all of them are back for good */
@@ -137,7 +191,7 @@ export class Report {
     const several =
       this.#deletions.size > 1 ? `The keys are of ${count} deletions. The largest:\n${choices.join('')}` : ''
     const next = this.restored > 0 ? ': add --apply' : ''
-    return `${several}${this.#namespaces.join('')}Would restore ${keys}${skipped}${failed}. Nothing was written${next}.\n`
+    return `${this.#offersChoices ? several + this.#namespaces.join('') : ''}Would restore ${keys}${skipped}${failed}. Nothing was written${next}.\n`
   }
 }
 

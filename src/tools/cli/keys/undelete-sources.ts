@@ -52,8 +52,13 @@ export const memberSource = (calls: PatientCalls, selection: ChosenKeys, when: D
   at: (key, revision) => calls.get(key, revision),
 })
 
-export const archiveSource = (flags: FlagValues, selection: ChosenKeys, target: RecoveryTarget): Source => ({
-  keys: archivedKeys(flags, selection, target),
+export const archiveSource = (
+  flags: FlagValues,
+  selection: ChosenKeys,
+  target: RecoveryTarget,
+  notify: (line: string) => void,
+): Source => ({
+  keys: archivedKeys(flags, selection, target, notify),
   at: () => Promise.resolve(undefined),
 })
 
@@ -130,7 +135,12 @@ export async function* keysAt(calls: PatientCalls, { key, isPrefix }: ChosenKeys
 }
 
 /** Yields the keys that existed at a point in time of the archive that `--from` names, in the order of their changes. */
-async function* archivedKeys(flags: FlagValues, selection: ChosenKeys, target: RecoveryTarget): FormerKeys {
+async function* archivedKeys(
+  flags: FlagValues,
+  selection: ChosenKeys,
+  target: RecoveryTarget,
+  notify: (line: string) => void,
+): FormerKeys {
   const { Archive, openPointInTime } = await import('../../../backup/archive/index.js')
   const { decodeRevisionRow } = await import('../../../storage/index.js')
   const { openSource } = await import('../backup/place.js')
@@ -141,7 +151,7 @@ async function* archivedKeys(flags: FlagValues, selection: ChosenKeys, target: R
     // Without history, the state has one row for each key.
     historyBytesMax: 0,
     bumpRevision: 0,
-    onCorruption: ({ message }) => process.stderr.write(`Warning: using an older snapshot: ${message}\n`),
+    onCorruption: ({ message }) => notify(`Warning: using an older snapshot: ${message}`),
   })
   try {
     for await (const rows of point.state.buckets.find(({ name }) => name === 'key')!.rows()) {

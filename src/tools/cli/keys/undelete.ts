@@ -2,8 +2,16 @@
 // overwritten, and an interrupted run can be repeated. Keys are written as they are read, each in a revision of its own.
 // Only Kubernetes objects are collected first, because their order matters.
 
-import { NO_LEASE, keyOf, quote } from '../../../base/index.js'
-import { readMetadata, storedObjectOf } from '../../../kubernetes/index.js'
+import { type LeaseId, NO_LEASE, keyOf, quote } from '../../../base/index.js'
+import {
+  Directory,
+  type StoredObject,
+  isEncrypted,
+  readMetadata,
+  storedObjectOf,
+  whyUnreadable,
+} from '../../../kubernetes/index.js'
+import type { mvccpb } from '../../../proto/index.js'
 import { KEYS_FLAG } from '../common/encryption-keys.js'
 import { type FlagValues, boolFlag, textFlag, uintFlag } from '../common/flags.js'
 import { wantsJson } from '../common/format.js'
@@ -12,6 +20,7 @@ import { ESCAPED_FLAG, NoInspection, Session, keyArgument, keyCommand } from './
 import { keyText, pluralText } from './text.js'
 import { PatientCalls, inBatches, refusalOf } from './undelete-calls.js'
 import { Kinds } from './undelete-kinds.js'
+import { NamespaceChoice, type Place, type Span } from './undelete-namespace.js'
 import { ObjectWriter, replacementWarning } from './undelete-objects.js'
 import { ObjectPlan, beforeMark } from './undelete-plan.js'
 import { Report, type Result } from './undelete-report.js'
@@ -29,6 +38,9 @@ import {
 import { Spool } from './undelete-spool.js'
 
 const KUBERNETES_ROOT = '/registry/'
+const NAMESPACE_NAME = /^[a-z\d](?:[-a-z\d]{0,61}[a-z\d])?$/
+
+type Verdict = Omit<Result, 'key'>
 
 export const undelete = keyCommand('undelete', {
   usage: '<key> [--prefix] [--apply] [flags]',
@@ -44,6 +56,7 @@ export const undelete = keyCommand('undelete', {
     boolFlag('with-lease', 'also restore keys whose lease is alive, with that lease'),
     boolFlag('without-lease', 'like --with-lease, and restore the others without a lease'),
     textFlag('deleted-at', '', 'only keys deleted at this revision, or within FIRST-LAST'),
+    textFlag('namespace', '', 'only this Kubernetes namespace, and what belongs to it'),
     uintFlag('to-revision', '0', 'restore the keys that existed at this revision'),
     textFlag('to-time', '', 'restore the keys that existed at this time; needs --from'),
     textFlag('snapshot', '', 'take the keys from this snapshot file'),
@@ -54,13 +67,19 @@ export const undelete = keyCommand('undelete', {
   ],
   run: async (flags, args) => {
     if (args.length !== 1) throw badArguments('undelete needs one key, or one prefix with --prefix')
-    const report = new Report(flags.isOn('apply'), wantsJson(flags))
+    const report = new Report(flags.isOn('apply'), wantsJson(flags), !flags.isGiven('namespace'))
     const selection = { key: keyArgument(flags, args[0]!), isPrefix: flags.isOn('prefix') }
     if (selection.key.length === 0 && !selection.isPrefix) throw badArguments('the key is empty')
-    const when = whenOf(flags)
-    const archive = flags.isGiven('from') ? await archiveOf(flags, selection) : undefined
-    const calls = new PatientCalls(await Session.open(flags))
-    const restore = (source: Source): Promise<void> => new Restorer(flags, calls, source, report).run(selection)
+    const chosen = whenOf(flags)
+    const namespace = namespaceOf(flags, chosen)
+    // What belongs to a namespace may be deleted after it.
+    const when = namespace === undefined || typeof chosen === 'number' ? chosen : { ...chosen, last: Infinity }
+    const archive = flags.isGiven('from') ? await archiveOf(flags, selection, report) : undefined
+    const calls = new PatientCalls(await Session.open(flags), report.notify)
+    const restore = (source: Source): Promise<void> => {
+      const choice = namespace && new NamespaceChoice(namespace.name, namespace.span, calls, source)
+      return new Restorer(flags, calls, source, report, choice).run(selection)
+    }
     try {
       if (archive !== undefined) await restore(archive)
       else if (flags.isGiven('snapshot')) {
@@ -99,15 +118,29 @@ function whenOf(flags: FlagValues): Deletions | number {
   return { first: Number(first), last: Number(last) }
 }
 
-async function archiveOf(flags: FlagValues, selection: ChosenKeys): Promise<Source> {
+function namespaceOf(flags: FlagValues, when: Deletions | number): { name: string; span: Span } | undefined {
+  if (!flags.isGiven('namespace')) return undefined
+  const name = flags.text('namespace')
+  if (!NAMESPACE_NAME.test(name)) throw badArguments(`--namespace is ${quote(name)}, which is no name of a namespace`)
+  if (!flags.isOn('prefix')) throw badArguments(`--namespace needs --prefix, as in --prefix ${KUBERNETES_ROOT}`)
+  return { name, span: typeof when === 'number' ? undefined : flags.isGiven('deleted-at') ? when : 'last' }
+}
+
+async function archiveOf(flags: FlagValues, selection: ChosenKeys, report: Report): Promise<Source> {
   const target = (await import('../backup/recovery-target.js')).targetOf(flags)
   if (target.kind === 'newest') throw badArguments('--from needs --to-revision or --to-time, before the deletion')
-  return archiveSource(flags, selection, target)
+  return archiveSource(flags, selection, target, report.notify)
 }
 
 function notFound(flags: FlagValues, { key, isPrefix }: ChosenKeys): string {
-  const what = isPrefix ? `key with the prefix ${keyText(key)}` : `key ${keyText(key)}`
+  const namespace = flags.isGiven('namespace') ? ` in the namespace ${flags.text('namespace')}` : ''
+  const what = isPrefix ? `key with the prefix ${keyText(key)}${namespace}` : `key ${keyText(key)}`
   if (flags.count('to-revision') > 0 || flags.isGiven('to-time')) return `there was no ${what} at that point`
+  if (namespace !== '' && !flags.isGiven('snapshot') && !flags.isGiven('deleted-at'))
+    return (
+      `the history has no deletion of the namespace ${flags.text('namespace')}, or all of it is back; ` +
+      'for single objects add --deleted-at, and after a compaction --snapshot or --from'
+    )
   if (!flags.isGiven('snapshot'))
     return `the history has no such deletion of a ${what}; after a compaction, use --from with an archive, or --snapshot`
   if (flags.isGiven('deleted-at')) return `the snapshot has no such deletion of a ${what}`
@@ -118,6 +151,7 @@ class Restorer {
   readonly #calls: PatientCalls
   readonly #source: Source
   readonly #report: Report
+  readonly #choice: NamespaceChoice | undefined
   readonly #applies: boolean
   readonly #keepsLeases: boolean
   readonly #dropsLeases: boolean
@@ -125,10 +159,17 @@ class Restorer {
   readonly #kinds: Kinds
   readonly #plan: ObjectPlan
 
-  constructor(flags: FlagValues, calls: PatientCalls, source: Source, report: Report) {
+  constructor(
+    flags: FlagValues,
+    calls: PatientCalls,
+    source: Source,
+    report: Report,
+    choice: NamespaceChoice | undefined,
+  ) {
     this.#calls = calls
     this.#source = source
     this.#report = report
+    this.#choice = choice
     this.#applies = flags.isOn('apply')
     this.#dropsLeases = flags.isOn('without-lease')
     this.#keepsLeases = this.#dropsLeases || flags.isOn('with-lease')
@@ -139,65 +180,117 @@ class Restorer {
 
   async run(selection: ChosenKeys): Promise<void> {
     const { deletions } = this.#source
-    const [calls, report, plan, spool] = [this.#calls, this.#report, this.#plan, this.#spool]
+    const [calls, report, choice, plan, spool] = [this.#calls, this.#report, this.#choice, this.#plan, this.#spool]
     try {
-      for await (const batch of this.#source.keys) await inBatches(batch, (former) => this.#take(former), report.flush)
+      const step = report.begin('reading keys')
+      for await (const batch of this.#source.keys)
+        await inBatches(batch, (former) => this.#take(former).then(() => step()), report.flush)
+      if (choice !== undefined) await plan.keepOutside(() => choice.belonging(plan.objects))
       if (deletions !== undefined && (plan.objects.size > 0 || keyOf(selection.key).startsWith(KUBERNETES_ROOT)))
         await this.#reportTerminating(selection, deletions)
       await new ObjectWriter({ calls, kinds: this.#kinds, plan, report, spool, dropsLeases: this.#dropsLeases }).run()
+      if (choice !== undefined && choice.unreadable > 0)
+        report.notify(
+          `Left out ${pluralText(choice.unreadable, 'object')} outside the namespace whose owners cannot be read.`,
+        )
     } finally {
+      report.endProgress()
       await spool?.close()
     }
   }
 
   async #take(former: FormerKey): Promise<void> {
     const { key, deletedAt } = former
-    const result = await this.#restoreOrPlan(former).catch((error: unknown) => {
+    let verdict: Verdict | undefined
+    // An object outside the namespace gets a line only if it turns out to belong to it.
+    let isListed = this.#choice?.mayContain(keyOf(key)) ?? true
+    try {
+      const kv = await former.read()
+      if (kv === undefined) verdict = { outcome: 'compacted' }
+      else {
+        const object = storedObjectOf(keyOf(key), kv.value)
+        const place = await this.#placeOf(former, object)
+        isListed = place === 'inside'
+        if (place !== undefined) verdict = await this.#restoreOrPlan(kv, object, place, deletedAt)
+        verdict &&= { ...verdict, valueBytes: kv.value.length }
+      }
+    } catch (error) {
       const reason = refusalOf(error)
       if (reason === undefined) throw error
-      return { outcome: 'refused', reason } as const
-    })
-    if (result !== undefined) this.#report.add({ key, deletedAt, ...result })
+      verdict = { outcome: 'refused', reason }
+    }
+    if (verdict !== undefined && isListed) this.#report.add({ key, deletedAt, ...verdict })
+  }
+
+  async #placeOf(
+    { key, deletedAt }: Pick<Result, 'key' | 'deletedAt'>,
+    object: StoredObject | undefined,
+  ): Promise<Place | undefined> {
+    if (this.#choice === undefined) return 'inside'
+    return object && this.#choice.placeOf(keyOf(key), object, deletedAt)
   }
 
   /** Returns undefined for an object that is now in the plan. */
-  async #restoreOrPlan(former: FormerKey): Promise<Omit<Result, 'key'> | undefined> {
-    const { key, deletedAt } = former
-    const kv = await former.read()
-    if (kv === undefined) return { outcome: 'compacted' }
-    const valueBytes = kv.value.length
-    const object = storedObjectOf(keyOf(key), kv.value)
+  async #restoreOrPlan(
+    kv: mvccpb.KeyValue,
+    object: StoredObject | undefined,
+    place: Place,
+    deletedAt: number | undefined,
+  ): Promise<Verdict | undefined> {
+    const { key, value } = kv
     const mayExist = this.#source.deletions === undefined
     if (mayExist && object === undefined) {
-      if ((await this.#calls.range({ key, countOnly: true })).count > 0) return { outcome: 'exists', valueBytes }
+      if ((await this.#calls.range({ key, countOnly: true })).count > 0) return { outcome: 'exists' }
     } else if (mayExist && object !== undefined) {
       const now = await this.#calls.get(key)
       const { isDeleting = false, uid } = (now && readMetadata(now.value)) ?? {}
       const warning = replacementWarning(object.directory, object.metadata?.uid, uid)
-      if (now !== undefined) return { outcome: isDeleting ? 'terminating' : 'exists', valueBytes, warning }
+      if (now !== undefined) return { outcome: isDeleting ? 'terminating' : 'exists', warning }
     }
     const isAlive = kv.lease !== NO_LEASE && (await this.#calls.isAlive(kv.lease))
-    if (isAlive && !this.#keepsLeases) return { outcome: 'leased', valueBytes }
-    if (kv.lease !== NO_LEASE && !isAlive && !this.#dropsLeases) return { outcome: 'lease-ended', valueBytes }
+    if (isAlive && !this.#keepsLeases) return { outcome: 'leased' }
+    if (kv.lease !== NO_LEASE && !isAlive && !this.#dropsLeases) return { outcome: 'lease-ended' }
     const lease = isAlive ? kv.lease : NO_LEASE
-    if (object !== undefined) {
-      const outcome = await this.#plan.add(kv, object, lease, deletedAt)
-      return outcome && { outcome, valueBytes }
-    }
-    const outcome = this.#applies
-      ? await this.#calls.create({ key, value: kv.value, lease }, this.#dropsLeases)
-      : 'restore'
-    return { outcome, valueBytes }
+    if (object !== undefined) return this.#addToPlan(kv, object, { lease, deletedAt, isOutside: place === 'near' })
+    return { outcome: this.#applies ? await this.#calls.create({ key, value, lease }, this.#dropsLeases) : 'restore' }
+  }
+
+  /** Plans an object whose last value is `last`, or returns why it is not restored. */
+  async #addToPlan(
+    last: mvccpb.KeyValue,
+    object: StoredObject,
+    origin: { lease: LeaseId; deletedAt: number | undefined; isOutside: boolean },
+  ): Promise<Verdict | undefined> {
+    const { root, directory, metadata } = object
+    const isContainer = directory === Directory.namespaces || directory === Directory.definitions
+    const mayBeMarked = metadata === undefined && origin.deletedAt !== undefined && last.version > 1
+    // With a mark, it would take everything in it along once more.
+    if (mayBeMarked && isContainer && !origin.isOutside)
+      return isEncrypted(last.value)
+        ? { outcome: 'encrypted' }
+        : { outcome: 'unreadable', reason: `it is ${whyUnreadable(last.value)}` }
+    const { kv, markedAt } = await beforeMark(this.#source, last)
+    if (await this.#choice?.beganEarlier(root, markedAt, origin.deletedAt)) return { outcome: 'earlier' }
+    if (kv === undefined) return { outcome: 'compacted' }
+    await this.#plan.add(kv, object, { ...origin, markedAt })
+    return undefined
   }
 
   /** Names the objects whose deletion Kubernetes has begun. They still exist, so they are not overwritten. */
   async #reportTerminating(selection: ChosenKeys, deletions: Deletions): Promise<void> {
+    const step = this.#report.begin('looking for objects that are still being deleted')
     const check = async (present: FormerKey): Promise<void> => {
+      step()
       const last = (await present.read())!
-      if (storedObjectOf(keyOf(last.key), last.value)?.metadata?.isDeleting !== true) return
+      const object = storedObjectOf(keyOf(last.key), last.value)
+      if (object?.metadata?.isDeleting !== true || this.#choice?.contains(keyOf(last.key), object) === false) return
       const { kv, markedAt } = await beforeMark(this.#source, last)
       // A deletion that began before the last compaction is no part of the history.
-      if (!selection.isPrefix || (kv !== undefined && isWithin(deletions, markedAt!)))
+      const isChosen =
+        kv !== undefined &&
+        isWithin(deletions, markedAt!) &&
+        (await this.#placeOf({ key: last.key, deletedAt: markedAt }, object)) !== undefined
+      if (!selection.isPrefix || isChosen)
         this.#report.add({ key: last.key, outcome: 'terminating', valueBytes: last.value.length })
     }
     try {
@@ -205,7 +298,7 @@ class Restorer {
     } catch (error) {
       const reason = refusalOf(error)
       if (reason === undefined) throw error
-      process.stderr.write(`Warning: cannot look for objects that Kubernetes is still deleting: ${reason}\n`)
+      this.#report.notify(`Warning: cannot look for objects that Kubernetes is still deleting: ${reason}`)
     }
   }
 }

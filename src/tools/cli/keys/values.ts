@@ -1,7 +1,7 @@
 // Values and their changes as `history`, `watch` and `get` show them to people.
 
 import { EMPTY_BYTES, equalBytes } from '../../../base/index.js'
-import { describeValue, diffLines, managerOfChange, readMetadata } from '../../../kubernetes/index.js'
+import { describeValue, diffLines, managerOfChange, readMetadata, yamlOfValue } from '../../../kubernetes/index.js'
 import type { mvccpb } from '../../../proto/index.js'
 import { type Flag, type FlagValues, boolFlag } from '../common/flags.js'
 import { JSON_FLAG, wantsJson } from '../common/format.js'
@@ -45,15 +45,8 @@ function splitJson(text: string): string {
   return isCompactJson ? text.replace(/"(?:[^"\\]|\\.)*"?|,/g, (token) => (token === ',' ? ',\n' : token)) : text
 }
 
-/** Returns the content of a YAML document: a Kubernetes object, a string, or a comment on a value that is neither. */
-export async function yamlText({ key, value, modRevision }: mvccpb.KeyValue, showSecrets: boolean): Promise<string> {
-  const { format, text } = await describeValue(key, value, { showSecrets, modRevision })
-  if (format === 'kubernetes') return `${text}\n`
-  if (format !== 'text') return `# ${text}\n`
-  if (!/^\S/.test(text)) return `${JSON.stringify(text)}\n`
-  const block = text.replace(/^(?=.)/gm, '  ')
-  return text.endsWith('\n') ? `|+\n${block}` : `|-\n${block}\n`
-}
+export const yamlText = ({ key, value, modRevision }: mvccpb.KeyValue, showSecrets: boolean): Promise<string> =>
+  yamlOfValue(key, value, { showSecrets, modRevision })
 
 /** Starts a YAML document with comments, each of which must be one safe line. */
 export const yamlHead = (comments: readonly string[]): string =>

@@ -3,7 +3,7 @@
 import { callFailure } from '../../../client/index.js'
 import { Code, sleep } from '../../../env/index.js'
 import { systemClock } from '../../../host/index.js'
-import { isEncrypted, readMetadata } from '../../../kubernetes/index.js'
+import { isOfKubernetes } from '../../../kubernetes/index.js'
 import { etcdserverpb, messageOf, modRevisionOf, mvccpb } from '../../../proto/index.js'
 import { boolFlag } from '../common/flags.js'
 import { plainText } from '../common/format.js'
@@ -115,14 +115,12 @@ const plainLines = (event: mvccpb.Event, { showsPrevious }: Output): (string | U
   ...pairOf(event.kv),
 ]
 
-const isOfKubernetes = (value: Uint8Array): boolean => isEncrypted(value) || readMetadata(value) !== undefined
-
 /** In YAML, each event is a document whose comments tell the change. A terminal gets only the change. */
 async function readableEvent(event: mvccpb.Event, output: Output): Promise<string | Uint8Array> {
   const { format, showsPrevious, showSecrets } = output
   const [kv, before] = [decodeKeyValue(event.kv!), event.prevKv && decodeKeyValue(event.prevKv)]
   const isPut = event.type === 0
-  if (format === 'simple' && ![kv, before].some((one) => one && isOfKubernetes(one.value)))
+  if (format === 'simple' && ![kv, before].some((one) => one && isOfKubernetes(one.key, one.value)))
     return linesOf(plainLines(event, output))
   const manager = isPut ? managerOf(before?.value, kv.value) : undefined
   const title = `${typeText(event)} ${keyText(kv.key)}, revision ${kv.modRevision}${manager ? `, by ${plainText(manager)}` : ''}`

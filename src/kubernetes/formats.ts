@@ -1,0 +1,29 @@
+// Tells the values of Kubernetes from those of other programs, also where they cannot be read.
+
+import { keyOf } from '../base/index.js'
+import { decompressed, isCompressed } from './compression.js'
+import { readMetadata } from './metadata.js'
+import { isEncrypted, isProtobuf, startsWith } from './wire.js'
+
+/** The tag of self-described CBOR (RFC 8949, section 3.4.6), which other programs use too. */
+const CBOR_TAG = Uint8Array.of(0xd9, 0xd9, 0xf7)
+
+const isCbor = (value: Uint8Array): boolean => startsWith(value, CBOR_TAG) && keyOf(value).includes('apiVersion')
+
+/** Whether a value starts as only those of an API server do. JSON has no such mark. Nothing is decompressed. */
+export const hasKubernetesMark = (value: Uint8Array): boolean =>
+  isEncrypted(value) || isProtobuf(value) || isCompressed(value) || isCbor(value)
+
+/** Says why a value with the mark has no readable metadata, in words that follow "it is". */
+export function whyUnreadable(value: Uint8Array): string {
+  if (isEncrypted(value)) return 'encrypted'
+  const content = decompressed(value)
+  if (isCbor(content)) return 'stored as CBOR'
+  return isCompressed(content) ? 'compressed in an unknown way, or corrupt' : 'corrupt'
+}
+
+export const isSecretKey = (key: Uint8Array): boolean => keyOf(key).includes('/registry/secrets/')
+
+/** Whether a value is an object or may be a Secret, so that people are not shown its bytes unasked. */
+export const isOfKubernetes = (key: Uint8Array, value: Uint8Array): boolean =>
+  hasKubernetesMark(value) || isSecretKey(key) || readMetadata(value) !== undefined

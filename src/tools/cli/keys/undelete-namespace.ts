@@ -1,0 +1,155 @@
+// Chooses the objects of `quorate undelete --namespace`.
+//
+// The deletion of a namespace takes many revisions, in which other objects are deleted too, some of them on purpose. So
+// revisions only narrow the choice. An object is chosen if it is in the namespace, or belongs to it from outside: the
+// volume of a claim, the address of a Service, or a dependent of the Namespace object, at any depth.
+
+import { type Key, bytesOfKey } from '../../../base/index.js'
+import { Directory, type StoredObject, objectKey, readMetadata, whyUnreadable } from '../../../kubernetes/index.js'
+import { plainText } from '../common/format.js'
+import { CommandFailed } from '../common/run.js'
+import { keyText } from './text.js'
+import type { PatientCalls } from './undelete-calls.js'
+import { parentsFirst } from './undelete-order.js'
+import { type PlannedObject, beforeMark } from './undelete-plan.js'
+import { type Deletions, type Source, isWithin } from './undelete-sources.js'
+
+/** An object `near` the namespace is outside it, and may turn out to belong to it. */
+export type Place = 'inside' | 'near'
+
+/** The deletions to choose from. 'last' is the last deletion of the namespace; undefined is for the keys of a point. */
+export type Span = Deletions | 'last' | undefined
+
+export class NamespaceChoice {
+  /** Objects outside the namespace that were left out because they cannot be read. */
+  unreadable = 0
+  readonly #name: string
+  readonly #span: Span
+  readonly #calls: PatientCalls
+  readonly #source: Source
+  readonly #lastDeletions = new Map<Key, Promise<Deletions | undefined>>()
+
+  constructor(name: string, span: Span, calls: PatientCalls, source: Source) {
+    this.#name = name
+    this.#span = span
+    this.#calls = calls
+    this.#source = source
+  }
+
+  /** Guesses from the key alone, for a value that is not to be had. */
+  mayContain(key: Key): boolean {
+    const [parent, name] = key.split('/').slice(-2)
+    return parent === this.#name || (name === this.#name && `${parent}/` === Directory.namespaces)
+  }
+
+  contains(key: Key, { root, namespace }: StoredObject): boolean {
+    return namespace === this.#name || key === this.#keyIn(root)
+  }
+
+  /** Returns undefined for an object that is certainly not chosen. */
+  async placeOf(key: Key, object: StoredObject, deletedAt: number | undefined): Promise<Place | undefined> {
+    const { root, directory, metadata } = object
+    const isInside = this.contains(key, object)
+    const isTied = directory === Directory.volumes || directory === Directory.addresses
+    if (!isInside && !isTied && metadata?.ownerReferences.length === 0) return undefined
+    if (deletedAt === undefined) return isInside ? 'inside' : 'near'
+    const deletions = await this.#deletionsIn(root)
+    if (deletions === undefined) return undefined
+    if (isInside) return isWithin(deletions, deletedAt) ? 'inside' : undefined
+    // Controllers delete volumes and dependents when the namespace is already gone.
+    return deletedAt >= deletions.first ? 'near' : undefined
+  }
+
+  /** Whether an object was on its way out before the namespace was, and only ended during its deletion. */
+  async beganEarlier(root: Key, markedAt: number | undefined, deletedAt: number | undefined): Promise<boolean> {
+    if (markedAt === undefined || deletedAt === undefined) return false
+    if (markedAt >= (await this.#deletionsIn(root))!.first) return false
+    const namespace = await this.#source.at(bytesOfKey(this.#keyIn(root)), deletedAt)
+    return namespace !== undefined && readMetadata(namespace.value)?.isDeleting === true
+  }
+
+  /** Returns those of the objects `near` the namespace that belong to it, each with the reason. */
+  async belonging(objects: ReadonlyMap<Key, PlannedObject>): Promise<Map<PlannedObject, string>> {
+    const all = [...objects.values()]
+    const reasons = new Map<PlannedObject, string>()
+    const users = new Map<Key, PlannedObject>()
+    for (const object of all) {
+      const { volume, addresses = [] } = (!object.isOutside && object.version.ties) || {}
+      if (volume !== undefined) users.set(volume, object)
+      for (const address of addresses) users.set(objectKey(object.root, Directory.addresses, '', address), object)
+    }
+    const near = all.filter(({ isOutside }) => isOutside)
+    const ownersOf = ({ owners }: PlannedObject): PlannedObject[] => owners.filter(({ isOutside }) => isOutside)
+    for (const object of parentsFirst(near, ownersOf)) {
+      const reason =
+        (await this.#tieOf(object, users.get(object.key), objects)) ?? (await this.#ownerOf(object, reasons))
+      if (reason !== undefined) reasons.set(object, reason)
+      else if (object.version.uid === undefined) this.unreadable++
+    }
+    return reasons
+  }
+
+  /** `user` is the planned claim or Service that names the object. After an interrupted run, that may exist already. */
+  async #tieOf(
+    object: PlannedObject,
+    user: PlannedObject | undefined,
+    objects: ReadonlyMap<Key, PlannedObject>,
+  ): Promise<string | undefined> {
+    const { root, directory, deletedAt, version } = object
+    const { claim, service } = version.ties ?? {}
+    const reasonOf = (key: Key): string =>
+      `it is the ${directory === Directory.volumes ? 'volume' : 'address'} of ${keyText(bytesOfKey(key))}`
+    if (version.ties === undefined) return user && reasonOf(user.key)
+    if (claim?.namespace === this.#name) {
+      const now = objects.has(claim.key) ? undefined : await this.#calls.get(bytesOfKey(claim.key))
+      const found = now === undefined ? objects.get(claim.key)?.version : { uid: readMetadata(now.value)?.uid }
+      return found !== undefined && (found.uid ?? claim.uid) === claim.uid ? reasonOf(claim.key) : undefined
+    }
+    if (service?.startsWith(`${root}${Directory.services}${this.#name}/`) !== true) return undefined
+    const isChosen =
+      user !== undefined || deletedAt === undefined || isWithin((await this.#deletionsIn(root))!, deletedAt)
+    return isChosen ? reasonOf(service) : undefined
+  }
+
+  /** The garbage collector deletes an object when all its owners are gone. Otherwise someone else has deleted it. */
+  async #ownerOf(object: PlannedObject, chosen: ReadonlyMap<PlannedObject, string>): Promise<string | undefined> {
+    const { root, deletedAt, owners, version } = object
+    const [first] = version.references
+    const isChosen = version.references.every(
+      ({ kind, name, uid }) =>
+        (kind === 'Namespace' && name === this.#name) ||
+        owners.some((owner) => chosen.has(owner) && (owner.version.uid ?? uid) === uid),
+    )
+    if (first === undefined || !isChosen) return undefined
+    const isLater = deletedAt !== undefined && !isWithin((await this.#deletionsIn(root))!, deletedAt)
+    if (isLater && (await this.#source.at(bytesOfKey(this.#keyIn(root)), deletedAt)) !== undefined) return undefined
+    return `its owner is ${plainText(`${first.kind} ${first.name}`)}`
+  }
+
+  #keyIn(root: Key): Key {
+    return objectKey(root, Directory.namespaces, '', this.#name)
+  }
+
+  async #deletionsIn(root: Key): Promise<Deletions | undefined> {
+    if (this.#span !== 'last') return this.#span
+    if (!this.#lastDeletions.has(root)) this.#lastDeletions.set(root, this.#lastDeletion(bytesOfKey(this.#keyIn(root))))
+    return this.#lastDeletions.get(root)
+  }
+
+  /** Finds it also if it is still going on, or if a namespace of that name exists again. */
+  async #lastDeletion(key: Uint8Array): Promise<Deletions | undefined> {
+    const now = await this.#calls.get(key)
+    const isGoingOn = now !== undefined && readMetadata(now.value)?.isDeleting === true
+    const last = isGoingOn ? Infinity : await this.#calls.lastDeletionOf(key)
+    if (last === undefined) return undefined
+    const final = isGoingOn ? now : await this.#calls.get(key, last - 1)
+    if (final !== undefined && readMetadata(final.value) === undefined)
+      throw new CommandFailed(
+        `${keyText(key)} is ${whyUnreadable(final.value)}, so the start of its deletion is unknown; add --to-revision`,
+      )
+    const { kv, markedAt = last } = final === undefined ? {} : await beforeMark(this.#source, final)
+    if (kv === undefined)
+      throw new CommandFailed(`the start of the deletion of ${keyText(key)} is compacted; add --snapshot or --from`)
+    return { first: markedAt, last }
+  }
+}
