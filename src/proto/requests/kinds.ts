@@ -15,6 +15,7 @@ import {
   compactionText,
   cutText,
   deleteText,
+  headerText,
   hexLease,
   putText,
   rangeAttributes,
@@ -324,9 +325,9 @@ export function requestText(request: unknown): string {
 
 /** Returns the text of a logged request, header first. */
 export function proposalText(request: etcdserverpb.InternalRaftRequest): string {
-  const header = `header:<ID:${request.header?.id ?? request.id}>`
+  const header = `header:<${request.header === undefined ? `ID:${request.id}` : headerText(request.header)}>`
   const found = fieldOf(request)
-  if (found === undefined) return header
+  if (found === undefined) return cutText(header)
   const [name, body] = found
   const field = name.replace(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`)
   return cutText(`${header} ${field}:<${uncutText(body)}>`)

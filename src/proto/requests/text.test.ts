@@ -55,6 +55,11 @@ t.test('names the requests of the log', async (t) => {
     leaseGrant: make(etcdserverpb.LeaseGrantRequest, { id: 0xabn as never, ttl: 5 }),
   })
   t.equal(proposalText(lease), 'header:<ID:99> lease_grant:<ttl:5-second id:00000000000000ab>')
+  const named = make(InternalRaftRequest, {
+    header: make(RequestHeader, { id: 99n, username: 'a"\n', authRevision: 4 }),
+    put: make(PutRequest, { key: Buffer.from('k') }),
+  })
+  t.equal(proposalText(named), 'header:<ID:99 username:"a\\"\\012" auth_revision:4> put:<key:"k" >')
   const secret = make(InternalRaftRequest, {
     header,
     authUserAdd: make(etcdserverpb.AuthUserAddRequest, { name: 'u', password: 'secret' }),

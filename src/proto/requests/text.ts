@@ -93,6 +93,13 @@ export const compactionText = (request: etcdserverpb.CompactionRequest): string 
     ['physical', request.physical],
   ])
 
+export const headerText = ({ id, username, authRevision }: etcdserverpb.RequestHeader): string =>
+  fields([
+    ['ID', id],
+    ['username', Buffer.from(username.slice(0, TEXT_MAX))],
+    ['auth_revision', authRevision],
+  ]).trimEnd()
+
 export const hexLease = (id: LeaseId): string => BigInt.asUintN(64, id).toString(16).padStart(16, '0')
 
 /** Deeper transactions are left out of the log line. */
