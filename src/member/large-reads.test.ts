@@ -362,7 +362,7 @@ t.test('sorts thousands of keys as the model does, and keeps only the best for a
   }
   for (let sortTarget = 0; sortTarget < 5; sortTarget++) {
     for (const limit of [0, 3, 700]) {
-      const request = all({ sortTarget, sortOrder: limit === 3 ? 1 : 2, limit })
+      const request = all({ sortTarget, sortOrder: limit === 3 ? sortTarget % 2 : 2, limit })
       const client = history.range(request)
       if (limit === 3) t.equal(reads.budget.heldBytes, 0)
       await history.until(() => client.isOver)

@@ -86,7 +86,7 @@ export class Generator {
   range(): object {
     const random = this.#random
     const bound = (): string => (random.chance(7) ? this.revision() : '0')
-    return {
+    const request = {
       ...this.keyRange(),
       limit: random.chance(35) ? String(random.below(8) - 1) : '0',
       revision: random.chance(40) ? this.revision() : '0',
@@ -101,6 +101,9 @@ export class Generator {
       max_create_revision: bound(),
       ...(this.#isFor37 && random.chance(2) && this.#badSort()),
     }
+    // See known-deltas.ts.
+    if (request.sort_order === 0 && request.sort_target !== 0 && Number(request.limit) > 0) request.sort_order = 1
+    return request
   }
 
   /** Earlier versions accept a bad sort order, so there it stays out of transactions. */

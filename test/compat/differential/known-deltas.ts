@@ -1,6 +1,8 @@
 // All known differences from etcd 3.7.5 that a history can meet.
 //
 //   keys-only reads    etcd returns lease 0 unless it sorts by value; quorate returns the lease. The rule below.
+//   a sort target and  etcd sorts only the first keys, quorate all. The generator names the order, which to quorate is
+//   limit, no order    the same request (src/core/mvcc/store-property.test.ts).
 //   HashKV after       Both keep the hash that a compaction computed, and after Compact(0) return it for revision 0,
 //   Compact(0)         which means the newest. quorate's is correct. Not generated.
 //   HashKV below       Both return a negative revision as `hash_revision`; quorate's counters end at -(2^53 - 1). Not

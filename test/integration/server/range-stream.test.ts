@@ -3,7 +3,7 @@ import { status } from '@grpc/grpc-js'
 import t from 'tap'
 import { etcdserverpb } from '#src/proto/index.js'
 import { GrpcClient } from '../../support/grpc-client.js'
-import type { RangeResponse, RangeStreamResponse } from '../../support/messages.js'
+import type { RangeResponse, RangeStreamResponse, TxnResponse } from '../../support/messages.js'
 import { Workbench } from '../../support/workbench.js'
 
 const { SortOrder, SortTarget } = etcdserverpb
@@ -55,6 +55,17 @@ t.test('sorts by any target, with limits, revisions and without values', async (
       )
       if (expected.kvs.length >= 100 && !('keys_only' in more)) t.ok(messages.length > 3, `${messages.length} messages`)
     }
+    const sorted = (await client.call<RangeResponse>('KV/Range', { ...ALL, sort_target })).kvs
+    const request_range = { ...ALL, sort_target, limit: '7' }
+    const inTxn = async (...more: object[]): Promise<unknown> =>
+      (await client.call<TxnResponse>('KV/Txn', { success: [{ request_range }, ...more] })).responses[0]!
+        .response_range!.kvs
+    const starts = [
+      (await client.call<RangeResponse>('KV/Range', request_range)).kvs,
+      await inTxn(),
+      await inTxn({ request_put: { key: Buffer.from('other') } }),
+    ]
+    for (const kvs of starts) t.same(kvs, sorted.slice(0, 7), 'a limit returns the start of the sorted list')
     for (const sort_order of [SortOrder.ASCEND, SortOrder.DESCEND]) {
       const request = { ...ALL, sort_target, sort_order }
       if (sort_target === SortTarget.KEY && sort_order === SortOrder.ASCEND) {

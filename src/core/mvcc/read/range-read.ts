@@ -15,7 +15,7 @@ import { KeyRecord, KeyState } from '../keys/key-record.js'
 import { MatchWalk, WALK_STEP } from './match-walk.js'
 import { PageList } from '../log/page-list.js'
 import { fieldBytes, type OnPair, PairBatch, type ReadStyle } from './pair-batch.js'
-import { type RangeQuery, SortOrder } from './range.js'
+import type { RangeQuery } from './range.js'
 import { rankingBytes, rankSteps } from './ranking.js'
 import type { RevisionLog } from '../log/revision-log.js'
 import type { Steps } from '../slices.js'
@@ -77,9 +77,8 @@ export class RangeRead {
     const query = this.#query
     const { countOnly, isInKeyOrder } = query
     const limit = query.limit > 0 ? query.limit : Infinity
-    // Without filters, order NONE sorts only the first keys by any target: a quirk of etcd.
-    const stopsEarly = isInKeyOrder || (query.order === SortOrder.none && !query.filters)
-    const walk = this.#walk(countOnly ? 0 : stopsEarly ? limit + 1 : Infinity)
+    // Differs: with a target but no order, etcd sorts only the first `limit + 1` keys.
+    const walk = this.#walk(countOnly ? 0 : isInKeyOrder ? limit + 1 : Infinity)
     const onMatch = (record: KeyRecord, state: KeyState): boolean => {
       if (walk.matches < limit || !isInKeyOrder) this.#addSize(this.#sizeOf(record, state))
       if (walk.matches === limit - 1) this.lastKey = record.key

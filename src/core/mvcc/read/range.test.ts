@@ -75,10 +75,9 @@ t.test('applies order, target, limit and filters like etcd', async (t) => {
     [{ order: ascend, target: SortTarget.mod }, '321 of 3'],
     [{ order: descend, target: SortTarget.mod, limit: 1 }, '1 of 3, more'],
     [{ order: none, target: SortTarget.mod }, '321 of 3'],
-    // Only the first two keys are fetched, then sorted.
-    [{ order: none, target: SortTarget.mod, limit: 1 }, '2 of 3, more'],
+    // etcd sorts only the first two keys, and returns 2.
+    [{ order: none, target: SortTarget.mod, limit: 1 }, '3 of 3, more'],
     [{ order: ascend, target: SortTarget.mod, limit: 1 }, '3 of 3, more'],
-    // With a filter the whole range is sorted.
     [{ order: none, target: SortTarget.mod, limit: 1, minMod: 1 }, '3 of 3, more'],
     [{ order: ascend, target: SortTarget.value }, '132 of 3'],
     [{ order: descend, target: SortTarget.value }, '213 of 3'],

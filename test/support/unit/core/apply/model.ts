@@ -211,7 +211,6 @@ class Txn {
       request
     const count = found.length
     if (request.countOnly) return { revision: this.revision, count, more: false, kvs: [] }
-    const filters = [minModRevision, maxModRevision, minCreateRevision, maxCreateRevision].some((bound) => bound !== 0)
     let kvs = found.filter(
       ({ main, create }) =>
         (minModRevision === 0 || main >= minModRevision) &&
@@ -219,7 +218,6 @@ class Txn {
         (minCreateRevision === 0 || create >= minCreateRevision) &&
         (maxCreateRevision === 0 || create <= maxCreateRevision),
     )
-    if (sortOrder === 0 && limit > 0 && !filters) kvs = kvs.slice(0, limit + 1)
     kvs = kvs.toSorted((a, b) => (sortOrder === 2 ? -1 : 1) * compareBy(sortTarget, a, b))
     const more = limit > 0 && kvs.length > limit
     if (more) kvs = kvs.slice(0, limit)

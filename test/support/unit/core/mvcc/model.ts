@@ -84,8 +84,6 @@ export class Model {
           (query.minCreate === 0 || create >= query.minCreate) &&
           (query.maxCreate === 0 || create <= query.maxCreate),
       )
-    } else if (query.order === SortOrder.none && query.limit > 0) {
-      kvs = kvs.slice(0, query.limit + 1)
     }
     const sign = query.order === SortOrder.descend ? -1 : 1
     kvs = kvs.toSorted((a, b) => sign * compareBy(query, a, b))
