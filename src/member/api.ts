@@ -151,6 +151,8 @@ export interface MemberAuthApi {
    * waiting.
    */
   callerLater(call: ServerCall, gaveUp: AbortSignal): Promise<Caller>
+  /** Returns the same user, independent of the token and with the permissions of each moment. For reads. */
+  lasting(user: Caller & { kind: 'user' }): Caller
   /** Checks a password and returns a token. Abort `gaveUp` to stop waiting. */
   authenticate(name: string, password: string, gaveUp: AbortSignal): Promise<etcdserverpb.AuthenticateResponse | Status>
   /** Like `propose`, for requests of the Auth service. Passwords are hashed first. */

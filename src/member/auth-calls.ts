@@ -83,6 +83,18 @@ export class AuthCalls implements MemberAuthApi {
     return checked === undefined ? this.#unknown(token) : { kind: 'user', ...checked }
   }
 
+  lasting({ name }: Caller & { kind: 'user' }): Caller {
+    const { authStore } = this.#host
+    return {
+      kind: 'user',
+      name,
+      // Never old, also when roles change while a read waits for its barrier.
+      get authRevision() {
+        return authStore.revision
+      },
+    }
+  }
+
   /** Logs a fingerprint only: the token may be valid in another cluster. */
   #unknown(token: string): Caller {
     const fingerprint = createHash('sha256').update(token).digest('hex').slice(0, FINGERPRINT_DIGITS)

@@ -2,7 +2,7 @@
 // key is the leader, and the key's value is its announcement.
 
 import { CallFailed, type LocalChannel } from '../invoker/index.js'
-import { type Service, type UnaryCall, streamMethod, unaryMethod } from '../../env/index.js'
+import { type Caller, type Service, type UnaryCall, streamMethod, unaryMethod } from '../../env/index.js'
 import { errors, messageOf, v3electionpb } from '../../proto/index.js'
 import { InnerCalls, respondWith } from './inner-calls.js'
 import { Observation } from './observe.js'
@@ -21,7 +21,8 @@ export function electionService(options: LockQueueOptions): Service {
       unaryMethod({
         ...methods.campaign,
         endless: true,
-        handle: (request, call) => respondWith(call, (signal) => campaign(options, request, call, signal)),
+        handle: (request, call, caller) =>
+          respondWith(call, (signal) => campaign(options, request, call, caller, signal)),
       }),
       unaryMethod({
         ...methods.proclaim,
@@ -45,9 +46,10 @@ async function campaign(
   options: LockQueueOptions,
   { name, lease, value }: v3electionpb.CampaignRequest,
   call: UnaryCall<v3electionpb.CampaignResponse>,
+  caller: Caller,
   signal: AbortSignal,
 ): Promise<v3electionpb.CampaignResponse> {
-  const participant = new Participant(options, call, name, signal)
+  const participant = new Participant(options, call, caller, name, signal)
   const queued = await participant.acquire(lease, value)
   // Differs: etcd elects a candidate whose key was deleted during the wait.
   if (queued === undefined) throw new CallFailed(errors.electionNotLeader)

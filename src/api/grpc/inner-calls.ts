@@ -5,7 +5,7 @@
 
 import type { LeaseId } from '../../base/index.js'
 import { CallFailed, type LocalChannel, type LocalCallOptions } from '../invoker/index.js'
-import { type ServerCall, Code, type Status, type UnaryCall } from '../../env/index.js'
+import { type Caller, type ServerCall, Code, type Status, type UnaryCall } from '../../env/index.js'
 import { etcdserverpb, messageOf } from '../../proto/index.js'
 import { errors, unmappedError } from './error-catalogue.js'
 
@@ -16,9 +16,12 @@ const { WatchRequest, WatchService } = etcdserverpb
 export class InnerCalls {
   readonly #channel: LocalChannel
   readonly #origin: ServerCall
+  readonly #reader: Caller | undefined
   readonly #write: LocalCallOptions
 
-  constructor(channel: LocalChannel, origin: ServerCall | UnaryCall<never>) {
+  /** `reader` makes the reads and watches. By default, and for writes, each request is identified by `origin`. */
+  constructor(channel: LocalChannel, origin: ServerCall | UnaryCall<never>, reader?: Caller) {
+    this.#reader = reader
     this.#channel = channel
     this.#origin = origin
     this.#write = { origin, requester: 'canceled' in origin ? origin : undefined }
@@ -26,9 +29,10 @@ export class InnerCalls {
 
   /** Retries when a leader change interrupted the read, as clients of etcd do. */
   async range(request: etcdserverpb.RangeRequest, signal: AbortSignal): Promise<etcdserverpb.RangeResponse> {
+    const options = { origin: this.#origin, caller: this.#reader, signal }
     for (;;) {
       try {
-        return await this.#channel.unary(KVService, KVService.methods.range, request, { origin: this.#origin, signal })
+        return await this.#channel.unary(KVService, KVService.methods.range, request, options)
       } catch (error) {
         if (!(error instanceof CallFailed) || error.status !== errors.leaderChanged) throw error
       }
@@ -56,7 +60,7 @@ export class InnerCalls {
     signal: AbortSignal,
   ): AsyncGenerator<etcdserverpb.WatchResponse, void, void> {
     const request = messageOf(WatchRequest, { createRequest })
-    const options = { origin: this.#origin, signal }
+    const options = { origin: this.#origin, caller: this.#reader, signal }
     for await (const response of this.#channel.messages(WatchService, WatchService.methods.watch, request, options)) {
       if (response.compactRevision !== 0) return
       if (response.canceled) throw new CallFailed({ code: Code.unknown, message: response.cancelReason })

@@ -8,10 +8,14 @@
 //
 // Keys are attached to their leases: a client that stops renewing loses its queue entry, or the lock. When a client
 // disconnects while it waits, its key is removed (withdrawals.ts).
+//
+// The client's token is checked when it enters the queue. It cannot be renewed within the call, so from then on only
+// the permissions of its user count. Differs: etcd fails a call whose token has expired or become old when its turn comes.
 
 import { type LeaseId, EMPTY_BYTES, NO_LEASE, copyBytes, equalBytes } from '../../base/index.js'
-import type { LocalChannel } from '../invoker/index.js'
-import type { Clock, UnaryCall } from '../../env/index.js'
+import { CallFailed, type LocalChannel } from '../invoker/index.js'
+import type { Caller, Clock, UnaryCall } from '../../env/index.js'
+import type { MemberApi } from '../../member/index.js'
 import { createRevisionOf, type etcdserverpb, keyBytesOf, modRevisionOf, valueOf, mvccpb } from '../../proto/index.js'
 import { InnerCalls, throwIfDisconnected } from './inner-calls.js'
 import {
@@ -37,6 +41,7 @@ const SLOW_ENTRY_MS = 500
 export interface LockQueueOptions {
   readonly channel: LocalChannel
   readonly clock: Clock
+  readonly member: Pick<MemberApi, 'auth' | 'check'>
   readonly keysInUse: KeysInUse
 }
 
@@ -56,12 +61,21 @@ export async function openSession(calls: InnerCalls, lease: LeaseId): Promise<Lo
 export class Participant {
   readonly calls: InnerCalls
   readonly name: Uint8Array
+  readonly #user: Caller | undefined
   readonly #signal: AbortSignal
   readonly #options: LockQueueOptions
 
   /** `signal` aborts when the client of `call` disconnects. */
-  constructor(options: LockQueueOptions, call: UnaryCall<never>, name: Uint8Array, signal: AbortSignal) {
-    this.calls = new InnerCalls(options.channel, call)
+  constructor(
+    options: LockQueueOptions,
+    call: UnaryCall<never>,
+    caller: Caller,
+    name: Uint8Array,
+    signal: AbortSignal,
+  ) {
+    // A call from before `auth enable` has no user, but may have a certificate that names one.
+    this.#user = caller.kind === 'user' ? options.member.auth.lasting(caller) : undefined
+    this.calls = new InnerCalls(options.channel, call, this.#user)
     // Copied: the call may wait for hours, and would keep the whole request in memory.
     this.name = copyBytes(name)
     this.#signal = signal
@@ -142,6 +156,10 @@ export class Participant {
     }
     const { header, kvs } = await calls.range(exactly(queued.key), signal)
     throwIfDisconnected(signal)
+    // The reads have shown only that the user may still read.
+    const refusal =
+      this.#user && this.#options.member.check(put(queued.key, EMPTY_BYTES, NO_LEASE).requestPut!, this.#user)
+    if (refusal !== undefined) throw new CallFailed(refusal)
     queued.acquiredHeader = header
     return kvs[0] !== undefined && createRevisionOf(kvs[0]) === queued.createRevision
   }

@@ -1,6 +1,6 @@
 // v3lockpb.Lock: a lock is a queue of keys (lock-queue.ts), and the owner of the oldest key holds it.
 
-import { type Service, type UnaryCall, unaryMethod } from '../../env/index.js'
+import { type Caller, type Service, type UnaryCall, unaryMethod } from '../../env/index.js'
 import { CallFailed } from '../invoker/index.js'
 import { errors, messageOf, v3lockpb } from '../../proto/index.js'
 import { InnerCalls, respondWith } from './inner-calls.js'
@@ -16,7 +16,7 @@ export function lockService(options: LockQueueOptions): Service {
       unaryMethod({
         ...methods.lock,
         endless: true,
-        handle: (request, call) => respondWith(call, (signal) => lock(options, request, call, signal)),
+        handle: (request, call, caller) => respondWith(call, (signal) => lock(options, request, call, caller, signal)),
       }),
       unaryMethod({
         ...methods.unlock,
@@ -34,9 +34,10 @@ async function lock(
   options: LockQueueOptions,
   { name, lease }: v3lockpb.LockRequest,
   call: UnaryCall<v3lockpb.LockResponse>,
+  caller: Caller,
   signal: AbortSignal,
 ): Promise<v3lockpb.LockResponse> {
-  const queued = await new Participant(options, call, name, signal).acquire(lease)
+  const queued = await new Participant(options, call, caller, name, signal).acquire(lease)
   if (queued === undefined) throw new CallFailed(errors.sessionExpired)
   return messageOf(LockResponse, { key: queued.key, header: queued.acquiredHeader })
 }

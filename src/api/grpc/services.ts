@@ -28,15 +28,15 @@ export const createServices = (options: ServicesOptions): readonly Service[] => 
   healthService(options.health),
 ]
 
-export interface CoordinationOptions {
+export interface CoordinationOptions extends Pick<ServicesOptions, 'member'> {
   readonly clock: Clock
   /** Calls the services of `createServices`. */
   readonly channel: LocalChannel
 }
 
 /** Creates the services that are built on other services: Lock and Election. */
-export function coordinationServices({ clock, channel }: CoordinationOptions): readonly Service[] {
+export function coordinationServices({ member, clock, channel }: CoordinationOptions): readonly Service[] {
   const keysInUse = new KeysInUse(new Withdrawals(channel, clock))
-  const options = { channel, clock, keysInUse }
+  const options = { member, channel, clock, keysInUse }
   return [lockService(options), electionService(options)]
 }

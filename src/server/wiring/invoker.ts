@@ -57,7 +57,7 @@ export function createInvoker(context: StartContext, wiring: MemberWiring): Invo
   const channel = new LocalChannel(inner, clock)
   const samples = resources.use(new CallSamples(clock, env.random))
   const inspect = createInspect(env, member, samples, limits)
-  const services = [...basic, ...traced([...coordinationServices({ clock, channel }), inspect])]
+  const services = [...basic, ...traced([...coordinationServices({ member, clock, channel }), inspect])]
   const clients = openGate((kind, version) => requests(kind, version).inc())
   const gate = env.outerGate?.(clients) ?? clients
   const options = {

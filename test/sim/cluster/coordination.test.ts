@@ -50,7 +50,7 @@ class Site {
       this.lostReads--
       return Promise.reject(new CallFailed(errors.leaderChanged))
     }
-    const services = [...basic, ...coordinationServices({ clock, channel: inner })]
+    const services = [...basic, ...coordinationServices({ member, clock, channel: inner })]
     this.channel = new LocalChannel(new Invoker({ services, clock, gate }), clock)
   }
 

@@ -108,6 +108,10 @@ class FakeAuth implements MemberAuthApi {
     return Promise.resolve(MEMBER)
   }
 
+  lasting(caller: Caller): Caller {
+    return caller
+  }
+
   authenticate(name: string, password: string): Promise<etcdserverpb.AuthenticateResponse | Status> {
     const response = make(etcdserverpb.AuthenticateResponse, { token: `${name}.1` })
     response.header = make(etcdserverpb.ResponseHeader, { revision: 5 })
