@@ -36,6 +36,8 @@ export const PROXY_LIMITS = {
   /** Tokens whose user is known, and the size of each with its name. Beyond: watchers share only within their token. */
   logins: 32_768,
   loginBytes: 1024,
+  /** Several revisions in one watch response. Beyond: it is split, since gRPC clients accept 4 MiB by default. */
+  joinedBytes: 2 * MIB,
   /** Responses that a watch stream has not taken. Beyond: its watchers pause, and later continue from history. */
   unreadBytes: 4 * MIB,
   /** Paused watchers of one stream that catch up at a time. The others wait. */

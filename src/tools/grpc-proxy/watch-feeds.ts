@@ -164,7 +164,9 @@ export class WatchFeeds implements WatchLaneOwner {
     response.watchId = 0n
     // Fragments are passed on together: a watcher cannot start again within a revision.
     const pieces = (feed.fragments ??= [])
-    pieces.push(messageOf(SharedWatchResponse, response))
+    const isSplit = pieces.length === 0 && !response.fragment && sizeBytes > PROXY_LIMITS.joinedBytes
+    if (isSplit) yield* split(response, pieces)
+    else pieces.push(messageOf(SharedWatchResponse, response))
     if (response.fragment) return
     feed.fragments = undefined
     const [first, last] = [revisionOf(pieces[0]!.events[0]!), revisionOf(response.events.at(-1)!)]
@@ -172,7 +174,7 @@ export class WatchFeeds implements WatchLaneOwner {
     feed.isLive ||= last >= feed.createdAt
     if (!feed.name.startsWith('+')) this.#hide(feed)
     this.#savedEvents.inc(Math.max(0, feed.watchers.size - 1))
-    const cost = 1 + (pieces.length * sizeBytes) / 1024
+    const cost = 1 + ((isSplit ? 1 : pieces.length) * sizeBytes) / 1024
     for (const watcher of feed.watchers) {
       if (watcher.next <= last) {
         const own = watcher.next <= first ? pieces : piecesFrom(pieces, watcher.next)
@@ -237,6 +239,30 @@ export class WatchFeeds implements WatchLaneOwner {
 }
 
 const revisionOf = (event: Uint8Array): number => modRevisionOf(mvccpb.EventCodec.decode(event, 0, event.length).kv!)
+
+/**
+ * Appends responses of whole revisions to `pieces`. etcd joins a thousand revisions of any size from its history, from
+ * which a watcher that has paused here continues.
+ */
+function* split(response: WatchResponse, pieces: WatchResponse[]): LaneSteps {
+  const { events } = response
+  const cut = (from: number, to: number): void =>
+    void pieces.push(messageOf(SharedWatchResponse, { ...response, events: events.slice(from, to) }))
+  // Positions of the piece's first event and of the current revision's, and the bytes from each on.
+  let [pieceAt, pieceBytes, revisionAt, revisionBytes, revision] = [0, 0, 0, 0, 0]
+  for (const [i, event] of events.entries()) {
+    const own = revisionOf(event)
+    if (own !== revision) [revision, revisionAt, revisionBytes] = [own, i, 0]
+    pieceBytes += event.length
+    revisionBytes += event.length
+    if (pieceBytes > PROXY_LIMITS.joinedBytes && revisionAt > pieceAt) {
+      cut(pieceAt, revisionAt)
+      ;[pieceAt, pieceBytes] = [revisionAt, revisionBytes]
+    }
+    yield 1
+  }
+  cut(pieceAt, events.length)
+}
 
 const piecesFrom = (pieces: readonly WatchResponse[], revision: number): WatchResponse[] =>
   pieces
