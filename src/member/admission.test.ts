@@ -48,7 +48,7 @@ t.test('the guards are asked in order, and the first refusal counts under its re
 t.test('a lasting refusal is reported until it ends, and a shortage hurries the compaction', async (t) => {
   const facts = { hasAlarm: false, isIndexShort: false }
   const throttle = { isActive: false, admits: () => true, tick: () => undefined }
-  const space = { ...throttle, hasRoom: true }
+  const space = { ...throttle, isShort: false }
   const own = ownGuards({ alarms: { has: () => facts.hasAlarm }, backlog: () => 0, throttle, space })
   const { admission, seen, raised } = setup({ ...own, key_index: { isShort: () => facts.isIndexShort } })
   admission.tick()
@@ -57,7 +57,7 @@ t.test('a lasting refusal is reported until it ends, and a shortage hurries the 
   admission.tick()
   t.match([seen, raised()], [{ hurried: 1, why: /disarm/ }, ['quorate_admission_refusing{reason="quota"} 1']])
   Object.assign(facts, { hasAlarm: false, isIndexShort: true })
-  space.hasRoom = false
+  space.isShort = true
   admission.tick()
   t.same([seen, raised()], [{ hurried: 3, why: undefined }, []])
 })

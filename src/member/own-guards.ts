@@ -14,12 +14,12 @@ export interface GuardedParts {
   /** Returns the number of committed entries that are not applied. */
   readonly backlog: () => number
   readonly throttle: Throttle
-  readonly space: (Throttle & { readonly hasRoom: boolean }) | undefined
+  readonly space: (Throttle & { readonly isShort: boolean }) | undefined
 }
 
 export const ownGuards = ({ alarms, backlog, throttle, space }: GuardedParts): Guards => ({
   quota: { refusal: () => (alarms.has(etcdserverpb.AlarmType.NOSPACE) ? NO_SPACE : undefined) },
   apply_backlog: { check: () => (backlog() > BACKLOG_MAX ? errors.tooManyRequests : undefined) },
   compaction: { throttle },
-  disk: space && { throttle: space, isShort: () => !space.hasRoom },
+  disk: space && { throttle: space, isShort: () => space.isShort },
 })

@@ -8,6 +8,7 @@
 // would fill the log of that member with refused entries. Applying an entry never depends on the disk.
 
 import type { AlarmSet, Membership } from '../core/apply/index.js'
+import type { Store } from '../core/mvcc/index.js'
 import { type Clock, DISK_USES, type Logger, type Timer, marginBytesOf, writeBytesOf } from '../env/index.js'
 import { errors, etcdserverpb, operationsOf } from '../proto/index.js'
 import type { Throttle } from './admission.js'
@@ -69,7 +70,7 @@ export interface SpaceGuardOptions {
   readonly logger: Logger
   readonly alarms: Pick<AlarmSet, 'has'>
   readonly membership: Pick<Membership, 'size' | 'release'>
-  readonly store: { readonly allocatedBytes: number; readonly tombstoneBytes: number }
+  readonly store: Pick<Store, 'allocatedBytes' | 'tombstoneBytes' | 'bytesAddedWhileCompacting'>
   readonly committer: Pick<BackendCommitter, 'unflushedBytes' | 'landingBytes'>
   readonly barrier: Pick<ReadBarrier, 'wait'>
   readonly proposer: () => Pick<Proposer, 'flush' | 'isIdle' | 'pending' | 'markHeld' | 'submitAsync'>
@@ -104,6 +105,11 @@ export class SpaceGuard implements Throttle {
   /** Whether an alarm that ended now would not come back at once. */
   get hasRoom(): boolean {
     return this.#roomUnits >= DISARM_UNITS
+  }
+
+  /** Whether a compaction must free its space now: the writes since it began might not fit a second time. */
+  get isShort(): boolean {
+    return !this.hasRoom || this.#roomBytes < DISK_USES.data.growth * this.#options.store.bytesAddedWhileCompacting
   }
 
   get #roomBytes(): number {

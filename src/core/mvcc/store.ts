@@ -75,8 +75,8 @@ export type CompactOutcome = {
    */
   readonly kind: 'ok' | 'compacted' | 'future'
   /**
-   * Resolves when everything that compactions requested so far remove is gone from the backend, or when the store
-   * closes.
+   * Resolves when everything that compactions requested so far remove is gone from the backend, or is only kept for
+   * watchers that are behind; also when the store closes.
    */
   readonly swept: Promise<void>
 }
@@ -343,12 +343,15 @@ export class Store implements WatchSource {
     return this.#state.compactor.addedBytes
   }
 
-  /** Has the current compaction run without pauses, and stop waiting for slow readers, because space is short. */
+  /** Has the current compaction run without pauses, and stop waiting for slow clients, because space is short. */
   hurryCompaction(): void {
     this.#state.compactor.hurry()
   }
 
-  /** Resolves when the compactions requested so far have ended in memory, or when the store closes. */
+  /**
+   * Resolves when the compactions requested so far have ended in memory, or when the store closes. Watchers
+   * that are behind then have little time.
+   */
   compacted(): Promise<void> {
     return this.#state.compactor.finished(this.#compactRevision)
   }

@@ -1,5 +1,6 @@
 // Runs compactions in the order of their requests, in slices between reads and writes. Stages: wait for reads below the
-// revision, pass over the chunks (sweep.ts), prune the index, record the end.
+// revision, pass over the chunks (sweep.ts), prune the index, record the end. Watchers that are behind postpone the last
+// three (postponement.ts); the hash is then made at once, so that it equals that of the other members.
 //
 // Three rules keep it ahead of the writers:
 // - It pauses after each batch of revisions, as etcd does, but not while it is *behind*: until it has visited twice
@@ -13,9 +14,10 @@
 import { type Key, formatMs, humanBytes } from '../../../base/index.js'
 import { type Backend, type Clock, type Logger, type TaskQueue, schedulerOf } from '../../../env/index.js'
 import type { Chunk } from '../log/chunk-directory.js'
-import { type CompactionHashes, STEP_REVISIONS } from './hash.js'
+import { type CompactionHashes, compactionHashSteps, STEP_REVISIONS } from './hash.js'
 import { FIRST_KEY, type KeyIndex, OPEN_END } from '../keys/key-index.js'
 import { LOST_PUTS_KEY } from '../keys/lost-puts.js'
+import { Postponement } from './postponement.js'
 import { ReadAhead } from '../log/read-ahead.js'
 import type { ReadPins } from '../read/read-pins.js'
 import { revisionKey } from '../revision-key.js'
@@ -78,6 +80,7 @@ export class Compactor {
   readonly #parts: CompactorParts
   readonly #runner: TaskQueue
   readonly #defragmentRunner: TaskQueue
+  readonly #postponement: Postponement
   /** The last defragmentation; they run one at a time. Never rejects. */
   #defragmented: Promise<void> = Promise.resolve()
   /** Resolves when all passes requested so far are over, written or not. */
@@ -88,7 +91,7 @@ export class Compactor {
   #writtenBatch = 0
   #scheduled: number
   #finished: number
-  /** The batch with the row that records the end of the newest finished compaction. */
+  /** The batch with the row that records the end of the newest compaction, or its beginning if it is postponed. */
   #finishedBatch = 0
   /** The newest compaction that waits for no read. */
   #unblocked = -1
@@ -111,6 +114,9 @@ export class Compactor {
     this.#parts = parts
     this.#runner = schedulerOf(parts.clock).queue('background', { isUrgent: () => this.#isBehind })
     this.#defragmentRunner = schedulerOf(parts.clock).queue('background', { isUrgent: () => this.isBusy })
+    this.#postponement = new Postponement(parts.pins, parts.clock, (at) => {
+      void this.#enqueue(undefined, () => (this.#finished < at ? this.#steps(at, undefined) : undefined))
+    })
     this.#scheduled = scheduled
     this.#finished = finished
     this.#beginCounting()
@@ -130,32 +136,47 @@ export class Compactor {
     return this.#isHurried || this.#visitedBytes < LEAD * this.addedBytes
   }
 
+  /** The newest compaction that is finished or postponed. */
+  get #settled(): number {
+    return Math.max(this.#finished, this.#postponement.revision)
+  }
+
   /** Has the current compaction count as behind until its end. */
   hurry(): void {
     this.#isHurried = this.isBusy
+    this.#postponement.shorten(this.#scheduled)
     this.#wake?.()
   }
 
   /**
    * Begins a compaction at `at`; `previous` was the compact revision before. Rows change only in later turns, in
-   * batches after (or with) the row that records the beginning. Resolves when the pass is written to the backend, or
-   * when the compactor stops.
+   * batches after (or with) the row that records the beginning. Resolves when the backend has that row and the pass,
+   * unless that is postponed, or when the compactor stops.
    */
   schedule(at: number, previous: number): Promise<void> {
-    const storesHash = this.#scheduled === this.#finished
+    const storesHash = this.#scheduled === this.#settled
+    if (this.#scheduled === this.#finished) this.#beginCounting()
     this.#scheduled = at
     const { index, log, pins } = this.#parts
-    if (storesHash) this.#beginCounting()
     // No new read starts below the compact revision.
     const released = pins.releasedBelow(at, 'compaction', () => !this.#isHurried)
     const unblocked = released.then(() => (this.#unblocked = Math.max(this.#unblocked, at)))
     log.queueRow('meta', Buffer.from(SCHEDULED_COMPACT_KEY), revisionKey(at, 0))
     if (index.lost.compact(at)) log.queueRow('meta', LOST_PUTS_KEY, index.lost.encode())
+    return this.#enqueue(unblocked, () => {
+      if (this.#settled >= at) return undefined
+      const [to, from] = storesHash ? [at, previous] : [this.#unblocked, undefined]
+      return pins.hasBelow(to) ? this.#postponeSteps(to, from) : this.#steps(to, from)
+    })
+  }
+
+  /** Runs the steps of `begin` after `ready` and the earlier passes. Resolves when they are written. */
+  #enqueue(ready: Promise<unknown> | undefined, begin: () => Steps<void> | undefined): Promise<void> {
     // A failed pass leaves everything readable and is resumed at the next start.
-    const pass = Promise.all([this.#passes, unblocked])
+    const pass = Promise.all([this.#passes, ready])
       .then(async () => {
-        if (this.#stopped || this.#finished >= at) return
-        await this.#runner.runAsync(storesHash ? this.#steps(at, previous) : this.#steps(this.#unblocked, undefined))
+        const steps = this.#stopped ? undefined : begin()
+        if (steps !== undefined) await this.#runner.runAsync(steps)
       })
       .catch(this.#parts.onFailure)
     // The next pass does not wait until this one is written: batches keep their order, and a write may be 100 ms away.
@@ -174,15 +195,16 @@ export class Compactor {
     return done
   }
 
-  /** Resolves when the pass of the compaction at `at` is over, or when the compactor stops. */
+  /** Resolves when the pass of the compaction at `at` is over, or when the compactor stops. Shortens a postponement. */
   finished(at: number): Promise<void> {
     if (this.#stopped || this.#finished >= at) return Promise.resolve()
+    this.#postponement.shorten(at)
     return new Promise((resolve) => {
       this.#finishWaiters.push({ at, resolve })
     })
   }
 
-  /** Resolves when all compactions requested so far are written. */
+  /** Resolves when all compactions requested so far are written or postponed. */
   idle(): Promise<void> {
     return this.#written
   }
@@ -206,6 +228,7 @@ export class Compactor {
 
   async #defragment(): Promise<void> {
     const { backend, log, onFailure } = this.#parts
+    await this.finished(this.#scheduled)
     await this.#written
     for (let from: Position | undefined = { main: 0, sub: 0 }; from && log.deadBytes > 0 && !this.#stopped;) {
       const start: Position = from
@@ -242,6 +265,22 @@ export class Compactor {
     this.#baseBytes = this.#parts.log.rowBytes
     this.#visitedBytes = 0
     this.#isHurried = false
+  }
+
+  /** Does all of the compaction at `at` that removes nothing. `previous` as in `#steps`. */
+  *#postponeSteps(at: number, previous: number | undefined): Steps<void> {
+    const { log, hashes, logger, onRows } = this.#parts
+    if (previous !== undefined) {
+      const hash = yield* compactionHashSteps(this.#parts, at, previous, () => this.#stopped)
+      if (hash === undefined) return
+      hashes.store(hash)
+    }
+    // The row is queued again, since only a batch with rows is written.
+    log.queueRow('meta', Buffer.from(SCHEDULED_COMPACT_KEY), revisionKey(this.#scheduled, 0))
+    this.#finishedBatch = log.nextBatch
+    onRows()
+    logger.info('postponed the removal of compacted revisions for slow watchers', { 'compact-revision': at })
+    this.#postponement.add(at)
   }
 
   /** Compacts at `at`. Stores the hash if `previous`, the compact revision before, is given. */

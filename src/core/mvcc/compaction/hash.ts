@@ -75,22 +75,34 @@ export interface HashedState {
   readonly index: KeyIndex
   readonly log: RevisionLog
   readonly backend: Backend
-  readonly compactor: { finished(at: number): Promise<void> }
 }
 
 /** HashKV at `at`, with `compactRevision` in force. The caller keeps later compactions from starting. */
 export function* hashKvSteps(state: HashedState, at: number, compactRevision: number): Steps<HashKvResult> {
-  const { index, log, backend, compactor } = state
-  // When no key is alive at `at`, etcd filters nothing and every row left by the last compaction counts: let it end.
-  const filtered = yield* survivorSteps(index, at, false)
-  if (!filtered && compactRevision >= 0) yield compactor.finished(compactRevision)
-  const hash = new KvHash(index, at, compactRevision, filtered)
+  const hash = new KvHash(state.index, at, compactRevision, yield* survivorSteps(state.index, at, false))
+  yield* fillSteps(state, at, hash, () => false)
+  return hash.result()
+}
+
+/** Returns the hash that the pass of a compaction at `at` makes, without that pass; undefined once `isStopped`. */
+export function* compactionHashSteps(
+  state: HashedState,
+  at: number,
+  previous: number,
+  isStopped: () => boolean,
+): Steps<HashKvResult | undefined> {
+  const hash = new KvHash(state.index, at, previous, yield* survivorSteps(state.index, at, true))
+  yield* fillSteps(state, at, hash, isStopped)
+  return isStopped() ? undefined : hash.result()
+}
+
+function* fillSteps({ log, backend }: HashedState, at: number, hash: KvHash, isStopped: () => boolean): Steps<void> {
   const rows = new ReadAhead(log, backend, at)
   log.pack()
   try {
-    for (;;) {
+    while (!isStopped()) {
       const fetching = rows.prepare(hash.positionIn(log))
-      if (fetching === undefined && hash.step(log, rows)) return hash.result()
+      if (fetching === undefined && hash.step(log, rows)) return
       yield fetching
     }
   } finally {
@@ -102,8 +114,11 @@ class KvHash {
   readonly #index: KeyIndex
   readonly #at: number
   readonly #compactRevision: number
-  /** Revisions that the hash includes; undefined when it is not filtered. */
-  readonly #survivors: Survivors | undefined
+  /**
+   * The compacted revisions that count. When none survives `at`, etcd filters nothing: all count that the last
+   * compaction leaves, whether or not its pass has run here.
+   */
+  readonly #survivors: Survivors
   readonly #hasher = new RevisionHasher()
   readonly #whole: RevisionHasher | undefined
   readonly #kv = new KeyValueView()
@@ -115,7 +130,7 @@ class KvHash {
     this.#index = index
     this.#at = at
     this.#compactRevision = compactRevision
-    this.#survivors = filtered ? new Survivors(at) : undefined
+    this.#survivors = new Survivors(filtered ? at : compactRevision)
     this.#whole = index.lost.isEmpty ? undefined : new RevisionHasher()
   }
 
@@ -152,8 +167,7 @@ class KvHash {
     if (isCompacted) {
       if (main === this.#compactRevision && view.tombstone(i)) return
       const record = this.#index.get(this.#kv.load(view.bytes, view.valueStart(i), view.end(i)).key())
-      if (record === undefined) return
-      if (!(this.#survivors?.has(record, main, sub) ?? record.contains(main, sub))) return
+      if (record === undefined || !this.#survivors.has(record, main, sub)) return
     }
     if (!isCompacted || !this.#index.lost.has(main, sub)) this.#hasher.add(view, i)
     this.#whole?.add(view, i)

@@ -57,6 +57,8 @@ export class Sweep {
   readonly #survivors: Survivors
   /** Rule of the hash; undefined when the pass makes none. */
   readonly #rule: HashRule | undefined
+  /** Revisions that the compaction before leaves; its pass may have been postponed. */
+  readonly #left: Survivors
   readonly #hasher = new RevisionHasher()
   /** Second hasher, which includes lost puts; undefined when there are none. */
   readonly #whole: RevisionHasher | undefined
@@ -82,6 +84,7 @@ export class Sweep {
     this.#at = at
     this.#survivors = new Survivors(at)
     this.#rule = rule
+    this.#left = new Survivors(rule?.previous ?? at)
     if (!index.lost.isEmpty) this.#whole = new RevisionHasher()
   }
 
@@ -172,7 +175,8 @@ export class Sweep {
   ): void {
     const main = view.main(i)
     const sub = view.sub(i)
-    const existed = main > previous || (filtered ? available : (record?.contains(main, sub) ?? false))
+    const existed =
+      main > previous || (filtered ? available : record !== undefined && this.#left.has(record, main, sub))
     if (!existed || (main === previous && view.tombstone(i))) return
     // The compaction that loses a put still hashes it.
     if (main > previous || !this.#index.lost.has(main, sub)) this.#hasher.add(view, i)

@@ -22,8 +22,11 @@ const example = (): KeyRecord => {
   return record
 }
 
+const contains = (record: KeyRecord, main: number, sub: number): boolean =>
+  !record.visitBefore(Infinity, Infinity, (...found) => found[0] !== main || found[1] !== sub)
+
 /** Main revisions that the record still knows. */
-const known = (record: KeyRecord): number[] => [1, 2, 3, 4, 5].filter((main) => record.contains(main, 0))
+const known = (record: KeyRecord): number[] => [1, 2, 3, 4, 5].filter((main) => contains(record, main, 0))
 
 const lookup = (record: KeyRecord, at: number): number[] | undefined => {
   const state = new KeyState()
@@ -88,7 +91,7 @@ t.test('delete and put in one transaction create a new key, which a compaction a
   t.ok(record.compact(5))
   t.same(lookup(record, 5), [5, 5, 1])
   t.ok(record.compact(6))
-  t.same([record.contains(5, 0), record.contains(5, 1)], [false, true])
+  t.same([contains(record, 5, 0), contains(record, 5, 1)], [false, true])
 })
 
 t.test('put and delete in one transaction leave only the tombstone', async (t) => {
@@ -123,7 +126,7 @@ t.test('reuses the ids of removed records without their old state', async (t) =>
     'in the pages that it has',
   )
   t.ok(again.every((id) => lookup(record.moveTo(id), COUNT + 1) === undefined))
-  t.ok(again.every((id) => record.moveTo(id).sub === 7 && record.contains(COUNT + 2, 7)))
+  t.ok(again.every((id) => record.moveTo(id).sub === 7 && contains(record, COUNT + 2, 7)))
   const others = ids.filter((id) => id % 2 === 1)
   t.ok(others.every((id) => lookup(record.moveTo(id), COUNT)?.join() === `${id + 1},${id + 1},1`))
   t.ok(others.every((id) => records.keyOf(id) === `first ${id}` && record.moveTo(id).key === `first ${id}`))

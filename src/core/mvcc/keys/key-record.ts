@@ -416,18 +416,6 @@ export class KeyRecord {
     return true
   }
 
-  /** Reports whether the index still knows this revision. */
-  contains(main: number, sub: number): boolean {
-    const { chains } = this.#records
-    if (this.main === main && this.sub === sub) return true
-    if (this.#deleted === main && this.#deletedSub === sub) return true
-    if (chains.has(this.#older, main, sub)) return true
-    const ended = this.#ended
-    const generation = ended[endedBefore(ended, main, sub)]
-    if (generation === undefined) return false
-    return (generation.main === main && generation.sub === sub) || chains.has(generation.puts, main, sub)
-  }
-
   /**
    * Reports whether a compaction at `at` keeps any revision of this key (with `tombstones`) or any put of it (without).
    * Differs: etcd loses a key that one transaction at `at` deleted and then put again; here the put is kept as well.

@@ -25,9 +25,6 @@ const triplesOf = (chains: RevisionChains, chain: number): number[] => {
   return newestFirst.reverse().flat()
 }
 
-const holds = ({ pairs }: Followed, main: number, sub: number): boolean =>
-  pairs.some((pair) => pair[0] === main && pair[1] === sub)
-
 /** Returns a pair after `last`, mostly with a later main revision. */
 const following = (random: Random, last: Pair | undefined): Pair => {
   if (last === undefined) return [1 + random.below(5), random.below(3)]
@@ -67,13 +64,6 @@ for (const seed of seedsToRun(4))
       }
       if (search(chains, one, at)?.join() !== expectedAt(one, at)?.join())
         t.same(search(chains, one, at), expectedAt(one, at), `step ${step}: newest at ${at}`)
-      const other = all[random.below(all.length)]!
-      for (const [main, sub] of [
-        other.pairs[random.below(other.pairs.length)] ?? [at, 0],
-        [at, random.below(3)],
-      ] as const)
-        if (chains.has(other.chain, main, sub) !== holds(other, main, sub))
-          t.fail(`step ${step}: has ${main}.${sub}, expected ${holds(other, main, sub)}`)
       if (step % 50 === 0)
         t.equal(
           all.map(({ chain }) => triplesOf(chains, chain).join()).join(' '),

@@ -162,20 +162,6 @@ export class RevisionChains {
     return true
   }
 
-  has(chain: number, main: number, sub: number): boolean {
-    for (let block = chain; block !== NO_CHAIN; block = this.#older(block)) {
-      const page = this.#page(block)
-      const { numbers, words } = page
-      const first = place(block) + HEAD_NUMBERS
-      let found = first + 2 * newestIn(page, place(block), main)
-      for (; found >= first && numbers[found] === main; found -= 2)
-        if (subAt(words, 2 * found + SUB_WORD) === sub) return true
-      // Revisions with the same main revision may continue in the next older block.
-      if (found >= first) return false
-    }
-    return false
-  }
-
   /** Drops the revisions before the newest one with a main revision of at most `at`. */
   dropBefore(chain: number, at: number): void {
     for (let block = chain; block !== NO_CHAIN; block = this.#older(block)) {

@@ -1,6 +1,8 @@
 // Pinned revisions. A compaction waits for the pins below its revision, and a snapshot for all pins of the state that it
 // replaces. A pin with a holder expires when such a wait has lasted too long; the others are held for bounded work.
 //
+// A compaction does not wait for a pin that `postpones` it: it leaves its pass for later (compaction/postponement.ts).
+//
 // The time belongs to the wait, not to the pin: a holder gains nothing by moving its pin to the next revision.
 
 import type { Clock, Timer } from '../../../env/index.js'
@@ -13,6 +15,8 @@ export const GRACE_MS = { compaction: 10_000, snapshot: 5000 } as const
 export interface PinHolder {
   /** Time for which the client has taken nothing of a response that is being sent. Undefined without such a response. */
   readonly idleMs?: number | undefined
+  /** Whether a compaction postpones its pass for the pin, instead of waiting. */
+  readonly postpones?: boolean
   /** Must release the pin. The holder may pin `revision` or a later one instead. */
   onExpired(cause: ExpiryCause, revision: number): void
 }
@@ -23,9 +27,9 @@ export interface Pin {
 }
 
 interface Wait {
-  readonly revision: number
+  readonly awaits: (pin: Pin) => boolean
   readonly resolve: () => void
-  /** Number of pins below `revision`. */
+  /** Number of pins that it awaits. */
   pinCount: number
   timer: Timer | undefined
 }
@@ -44,7 +48,7 @@ export class ReadPins {
   pin(revision: number, holder?: PinHolder): Pin {
     const pin = { revision, holder }
     this.#pins.add(pin)
-    if (this.#waits.size > 0) for (const wait of this.#waits) if (revision < wait.revision) wait.pinCount++
+    if (this.#waits.size > 0) for (const wait of this.#waits) if (wait.awaits(pin)) wait.pinCount++
     return pin
   }
 
@@ -52,7 +56,7 @@ export class ReadPins {
   release(pin: Pin): void {
     if (!this.#pins.delete(pin) || this.#waits.size === 0) return
     for (const wait of this.#waits) {
-      if (pin.revision >= wait.revision || --wait.pinCount > 0) continue
+      if (!wait.awaits(pin) || --wait.pinCount > 0) continue
       this.#waits.delete(wait)
       wait.timer?.cancel()
       wait.resolve()
@@ -60,31 +64,49 @@ export class ReadPins {
   }
 
   /**
-   * Resolves once no pin below `revision` is left. They expire after the grace of `cause`; while `sparesReaders` holds,
-   * the pin of a response only once its client has been idle as long.
+   * Resolves once no pin below `revision` is left for which `cause` waits. They expire after its grace; while
+   * `sparesReaders` holds, the pin of a response only once its client has been idle as long.
    */
   releasedBelow(revision: number, cause: keyof typeof GRACE_MS, sparesReaders = (): boolean => false): Promise<void> {
-    const pinCount = this.#below(revision).length
+    const awaits = (pin: Pin): boolean =>
+      pin.revision < revision && (cause !== 'compaction' || pin.holder?.postpones !== true)
+    const pinCount = this.#all(awaits).length
     if (pinCount === 0) return Promise.resolve()
     const graceMs = GRACE_MS[cause]
     return new Promise((resolve) => {
       const expire = (): void => {
         let nextMs = Infinity
-        for (const pin of this.#below(revision)) {
+        for (const pin of this.#all(awaits)) {
           const leftMs = sparesReaders() ? graceMs - (pin.holder?.idleMs ?? graceMs) : 0
           if (leftMs > 0) nextMs = Math.min(nextMs, Math.ceil(leftMs))
           else this.#expire(pin, cause, revision)
         }
         if (nextMs < Infinity && wait.pinCount > 0) wait.timer = this.#clock.after(nextMs, expire)
       }
-      const wait: Wait = { revision, resolve, pinCount, timer: this.#clock.after(graceMs, expire) }
+      const wait: Wait = { awaits, resolve, pinCount, timer: this.#clock.after(graceMs, expire) }
       this.#waits.add(wait)
     })
   }
 
-  /** Expires all pins that have a holder. */
+  hasBelow(revision: number): boolean {
+    return this.#all(below(revision)).length > 0
+  }
+
+  /** Resolves once no pin at all is left below `revision`. Expires none. */
+  unpinnedBelow(revision: number): Promise<void> {
+    const awaits = below(revision)
+    const pinCount = this.#all(awaits).length
+    if (pinCount === 0) return Promise.resolve()
+    return new Promise((resolve) => this.#waits.add({ awaits, resolve, pinCount, timer: undefined }))
+  }
+
+  /** Expires the pins below `revision` that have a holder. */
+  expireBelow(revision: number, cause: ExpiryCause): void {
+    for (const pin of this.#all(below(revision))) this.#expire(pin, cause, revision)
+  }
+
   close(): void {
-    for (const pin of this.#below(Infinity)) this.#expire(pin, 'close', Infinity)
+    this.expireBelow(Infinity, 'close')
   }
 
   #expire(pin: Pin, cause: ExpiryCause, revision: number): void {
@@ -92,7 +114,12 @@ export class ReadPins {
     if (this.#pins.has(pin)) pin.holder?.onExpired(cause, revision)
   }
 
-  #below(revision: number): Pin[] {
-    return [...this.#pins].filter((pin) => pin.revision < revision)
+  #all(matches: (pin: Pin) => boolean): Pin[] {
+    return [...this.#pins].filter(matches)
   }
 }
+
+const below =
+  (revision: number) =>
+  (pin: Pin): boolean =>
+    pin.revision < revision

@@ -7,7 +7,7 @@
 // them:
 //
 //   new revisions    the pass continues with them, so that it ends in step with the store
-//   stream full      its watchers leave the pass and keep only their next revision
+//   stream full      its watchers leave the pass and keep only their next revision, and a hold on it
 //   no memory        a watcher is parked before its large event (backlog.ts)
 //   compaction       beyond the pass's position: complete revisions are delivered, then watchers
 //                    that still need more are cancelled
@@ -64,6 +64,8 @@ export interface CatchUpHost extends Host {
   readonly limits: CatchUpLimits
   /** Takes watchers whose next revision is a large one. */
   readonly large: { add(watcher: Watcher): void }
+  /** Leaves a watcher that is in no collection to its stream. */
+  park(watcher: Watcher): void
   cancelCompacted(watcher: Watcher): void
   /** Calls `resume` when `fetch` has ended, and then continues the catch-up. */
   after(fetch: Promise<void>, resume: () => void): void
@@ -140,7 +142,7 @@ export class CatchUp {
 
   /** Like `add`, for a watcher that was just created. */
   addNew(watcher: Watcher): void {
-    if (watcher.stream.full) return this.#park(watcher)
+    if (watcher.stream.full) return this.#host.park(watcher)
     watcher.state = WatcherState.queued
     watcher.isNew = true
     this.#resuming.add(watcher)
@@ -153,14 +155,9 @@ export class CatchUp {
 
   /** Queues a watcher that needs `nextRevision` and later; parks it when its stream is full. */
   add(watcher: Watcher): void {
-    if (watcher.stream.full) return this.#park(watcher)
+    if (watcher.stream.full) return this.#host.park(watcher)
     watcher.state = WatcherState.queued
     this.#queue.add(watcher)
-  }
-
-  #park(watcher: Watcher): void {
-    watcher.state = WatcherState.parked
-    watcher.stream.parked.add(watcher)
   }
 
   /** Removes a queued or passing watcher and drops its collected events. */
@@ -202,11 +199,10 @@ export class CatchUp {
     const candidates: Watcher[] = []
     let seen = 0
     for (const watcher of this.#queue) {
-      const isHeld = watcher.hold !== undefined && watcher.hold.count > 0
       if (watcher.stream.full) {
         this.#queue.delete(watcher)
         this.add(watcher)
-      } else if (watcher.nextRevision < (isHeld ? history.floor : history.source.compactRevision)) {
+      } else if (!history.has(watcher.nextRevision, watcher.hold)) {
         this.#queue.delete(watcher)
         this.#host.cancelCompacted(watcher)
       } else candidates.push(watcher)
@@ -301,7 +297,7 @@ export class CatchUp {
       if (watcher.stream.claim(event.bytes(watcher.prevKv).length)) return (watcher.batch = new EventBatch(revision))
       pass.delete(watcher)
       watcher.nextRevision = revision
-      this.#park(watcher)
+      this.#host.park(watcher)
       return undefined
     }
     if (batch.lastRevision === revision) return batch

@@ -48,16 +48,36 @@ t.test('compaction never cancels a watcher that is synced or waits for a future 
   t.same(client.read().slice(2), ['id=0 rev=5, put a@5', 'id=0 rev=6, put a@6', 'id=1 rev=6, put a@6'])
 })
 
-t.test('a slow watcher overtaken by compaction is cancelled with the compact revision', async (t) => {
+for (const [title, expires, expected] of [
+  ['gets its events', false, 'id=0 rev=5, put a@2, put a@3, put a@4, put a@5'],
+  ['is cancelled with the compact revision once its hold has expired', true, 'id=0 rev=0 canceled compacted=3'],
+] as const) {
+  t.test(`a slow watcher overtaken by compaction ${title}`, async (t) => {
+    const bench = new Bench()
+    const client = bench.open(10).watch({ on: 'a' })
+    t.same(client.read(0), [], 'the created response filled the stream')
+    for (let i = 0; i < 4; i++) bench.commit(put('a'))
+    bench.source.compactRevision = 3
+    if (expires) bench.source.expirePins()
+    bench.catchUp()
+    t.same(client.read(), ['id=0 rev=1 created'])
+    bench.catchUp()
+    t.same([client.read(), bench.source.pins], [[expected], []])
+  })
+}
+
+t.test('a new watcher gets no compacted events that are held for another one', async (t) => {
   const bench = new Bench()
   const client = bench.open(10).watch({ on: 'a' })
-  t.same(client.read(0), [], 'the created response filled the stream')
   for (let i = 0; i < 4; i++) bench.commit(put('a'))
-  bench.source.compactRevision = 3
-  bench.catchUp()
-  t.same(client.read(), ['id=0 rev=1 created'])
-  bench.catchUp()
-  t.same(client.read(), ['id=0 rev=0 canceled compacted=3'])
+  bench.source.compactRevision = 4
+  client.watch({ on: 'a', startRevision: 3 })
+  const read: string[] = []
+  for (let i = 0; i < 4; i++, bench.catchUp()) read.push(...client.read())
+  t.same(
+    read.filter((line) => line.startsWith('id=1')),
+    ['id=1 rev=5 created', 'id=1 rev=0 canceled compacted=4'],
+  )
 })
 
 t.test('a compaction during a pass delivers complete revisions, then cancels the watcher', async (t) => {

@@ -41,8 +41,8 @@ interface Expected {
   next: number
   compacted: boolean
   /**
-   * True when no compaction may cancel it or take its previous values: holds never end, it started
-   * at the newest revision or later, and its stream is never full.
+   * True when no compaction may cancel it or take its previous values: holds never end, and it started at the newest
+   * revision or later.
    */
   immune: boolean
   pieces: Uint8Array[]
@@ -249,8 +249,7 @@ class ModelClient {
       filters: [[], [], [], [0], [1]][run.random.below(5)]!,
     }
     const notify = run.chance(30)
-    const immune =
-      !this.slow && !run.holdsEnd && (startRevision === 0 || startRevision > revision) && compactRevision >= 0
+    const immune = !run.holdsEnd && (startRevision === 0 || startRevision > revision) && compactRevision >= 0
     this.#asked.push({ lo, hi, ...flags, notify, startRevision, compacted: false, immune, pieces: [] })
     this.stream.create(createRequest({ on: lo, end: hi, startRevision, progressNotify: notify, ...flags }))
   }

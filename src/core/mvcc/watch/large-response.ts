@@ -89,7 +89,7 @@ export class LargeEvents {
     const { backlog, history } = this.host
     // Half of the limit stays for other responses.
     if (backlog.bytes + sizeBytes > backlog.bytesMax / 2) {
-      this.#hold = history.hold(this.revision - 1)
+      this.#hold = history.hold(this.revision - 1, 'client')
       return this.#drop()
     }
     backlog.bytes += sizeBytes

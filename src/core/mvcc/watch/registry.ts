@@ -17,7 +17,7 @@ import { CatchUp, type CatchUpHost, type CatchUpLimits } from './catch-up.js'
 import { StepCost, UNITS_PER_EVENT } from './cost.js'
 import type { WatchRecheck } from './create.js'
 import { LargeRevisions } from './large-revisions.js'
-import { RetainedHistory } from './retained-history.js'
+import { type HoldCause, RetainedHistory } from './retained-history.js'
 import type { etcdserverpb } from '../../../proto/index.js'
 import type { WatchSource } from './source.js'
 import type { HubStream, StreamHost } from './stream.js'
@@ -134,7 +134,7 @@ export class WatcherRegistry implements StreamHost, CatchUpHost {
       case WatcherState.compacted:
         break
     }
-    this.#setHold(watcher, false)
+    this.#setHold(watcher, undefined)
     watcher.state = WatcherState.closed
   }
 
@@ -146,20 +146,22 @@ export class WatcherRegistry implements StreamHost, CatchUpHost {
 
   /** Like `fallBehind`, when the hub may be the cause: the watcher's history is held. */
   delay(watcher: Watcher, revision: number): void {
-    this.fallBehind(watcher, revision)
-    this.#setHold(watcher, true)
+    this.#leaveSynced(watcher, revision)
+    this.#setHold(watcher, 'hub')
+    this.place(watcher)
   }
 
   /** Makes a synced watcher wait for the large revision `revision`. */
   sendLarge(watcher: Watcher, revision: number): void {
     this.#leaveSynced(watcher, revision)
-    this.#setHold(watcher, true)
+    this.#setHold(watcher, 'hub')
     this.large.add(watcher)
   }
 
   place(watcher: Watcher): void {
     const isSynced = watcher.nextRevision > this.revision
-    if (watcher.hold !== undefined) this.#setHold(watcher, !isSynced && watcher.hold.count > 0)
+    const { hold } = watcher
+    if (hold !== undefined) this.#setHold(watcher, !isSynced && hold.count > 0 ? hold.cause : undefined)
     if (isSynced) {
       watcher.state = WatcherState.synced
       watcher.stream.syncedCount++
@@ -170,10 +172,17 @@ export class WatcherRegistry implements StreamHost, CatchUpHost {
     if (watcher.state === WatcherState.queued) this.#continueCatchUp()
   }
 
+  /** The client is the cause of the watcher's delay from now on, until it is synced again. */
+  park(watcher: Watcher): void {
+    watcher.state = WatcherState.parked
+    watcher.stream.parked.add(watcher)
+    this.#setHold(watcher, this.history.has(watcher.nextRevision, watcher.hold) ? 'client' : undefined)
+  }
+
   /** Cancels a watcher that is in no collection. */
   cancelCompacted(watcher: Watcher): void {
     watcher.state = WatcherState.compacted
-    this.#setHold(watcher, false)
+    this.#setHold(watcher, undefined)
     watcher.stream.sendCompacted(watcher, this.history.source.compactRevision)
   }
 
@@ -229,10 +238,10 @@ export class WatcherRegistry implements StreamHost, CatchUpHost {
     watcher.nextRevision = Math.max(watcher.nextRevision, nextRevision)
   }
 
-  /** Holds what the watcher needs from now on, or nothing. */
-  #setHold(watcher: Watcher, isHeld: boolean): void {
+  /** Holds what the watcher needs from now on; nothing without a cause. */
+  #setHold(watcher: Watcher, cause: HoldCause | undefined): void {
     const before = watcher.hold
-    watcher.hold = isHeld ? this.history.hold(watcher.nextRevision - 1) : undefined
+    watcher.hold = cause && this.history.hold(watcher.nextRevision - 1, cause)
     this.history.release(before)
   }
 }

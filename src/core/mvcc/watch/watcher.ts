@@ -96,7 +96,7 @@ export class Watcher {
   gotEvents = false
   /** Set for a watcher that begins in the past, until its first pass (resuming.ts). */
   isNew = false
-  /** Keeps the history of a watcher that the hub has delayed, until it is synced again. */
+  /** Keeps the history of a watcher that was delayed or parked, until it is synced again. */
   hold: Hold | undefined = undefined
   /** Events collected by the running pass; only set while `passing`. */
   batch: EventBatch | undefined = undefined

@@ -1,0 +1,72 @@
+// Postpones the pass of a compaction while watchers whose clients are behind still need its history. The compaction is
+// over for everybody else: reads below it are refused, its hash is stored, and its caller has the response.
+//
+// One wait runs at a time, so that the number of compactions costs nothing. Those that come meanwhile share the next
+// wait, which counts from the last of them. So a watcher has between one and two `POSTPONED_MS.roomy`.
+//
+// Rejected: queueing the events instead, as etcd does. The history already has them, once for all watchers and on disk.
+
+import type { Clock, Timer } from '../../../env/index.js'
+import type { ReadPins } from '../read/read-pins.js'
+
+/**
+ * Length of one wait, and of one whose space is needed. The short one lets a client that reads finish a burst, and ends
+ * before waiting writes or `etcdctl defrag` time out.
+ */
+export const POSTPONED_MS = { roomy: 300_000, short: 2000 } as const
+
+export class Postponement {
+  /** The newest compaction that was postponed. */
+  revision = -1
+  readonly #pins: ReadPins
+  readonly #clock: Clock
+  readonly #onOver: (revision: number) => void
+  /** The newest compaction whose space is needed. */
+  #needed = -1
+  /** Time at which `revision` was postponed. */
+  #addedMs = 0
+  #wait: { readonly revision: number; readonly startedMs: number } | undefined
+  #timer: Timer | undefined
+
+  /** `onOver` is called when nothing below its revision is pinned any more. */
+  constructor(pins: ReadPins, clock: Clock, onOver: (revision: number) => void) {
+    this.#pins = pins
+    this.#clock = clock
+    this.#onOver = onOver
+  }
+
+  add(revision: number): void {
+    this.revision = revision
+    this.#addedMs = this.#clock.monotonicMs()
+    if (this.#wait === undefined) void this.#run()
+  }
+
+  /** Shortens the waits of the compactions up to `revision`, also of those that are postponed later. */
+  shorten(revision: number): void {
+    if (revision <= this.#needed) return
+    this.#needed = revision
+    this.#setTimer()
+  }
+
+  async #run(): Promise<void> {
+    for (let over = -1; over < this.revision;) {
+      const { revision } = this
+      this.#wait = { revision, startedMs: this.#addedMs }
+      this.#setTimer()
+      await this.#pins.unpinnedBelow(revision)
+      this.#timer?.cancel()
+      this.#onOver((over = revision))
+    }
+    this.#wait = undefined
+  }
+
+  #setTimer(): void {
+    if (this.#wait === undefined) return
+    const { revision, startedMs } = this.#wait
+    const endMs = startedMs + (revision <= this.#needed ? POSTPONED_MS.short : POSTPONED_MS.roomy)
+    this.#timer?.cancel()
+    this.#timer = this.#clock.after(Math.max(0, endMs - this.#clock.monotonicMs()), () =>
+      this.#pins.expireBelow(revision, 'compaction'),
+    )
+  }
+}
