@@ -47,6 +47,10 @@ t.test('a store that postpones keeps the history, and has the hashes of one that
     const [{ store: plain }, { store, backend }] = sides
     const history = new RetainedHistory(store)
     let hold = history.hold(1, 'client')
+    const catchUp = (): void => {
+      history.release(hold)
+      hold = history.hold(store.revision, 'client')
+    }
     const changesFrom = (from: number): number => {
       const changes = store.history(from, store.revision).next(10_000)
       return new Set((changes as { main: number }[] | undefined)?.map(({ main }) => main)).size
@@ -66,12 +70,14 @@ t.test('a store that postpones keeps the history, and has the hashes of one that
           if (dice >= 15) txn.put(name, value(`${step}`), NO_LEASE)
           txn.end()
         }
-      } else if (dice < 75) {
-        history.release(hold)
-        hold = history.hold(store.revision, 'client')
-      } else {
+      } else if (dice < 72) catchUp()
+      else {
         const at = store.revision - random.below(3)
-        for (const side of sides) await sweep(side.store, side.backend, side.store.compact(at).swept)
+        await sweep(plain, sides[0].backend, plain.compact(at).swept)
+        const { swept } = store.compact(at)
+        // The pass of this compaction then comes before a postponed one.
+        if (dice < 78) catchUp()
+        await sweep(store, backend, swept)
         if (store.isCompacting) postponed++
         const restarted = await openStore(backend.crashed(Infinity))
         const found = [await hashes(store), await restarted.hashKv(0), changesFrom(hold.revision + 1)]
