@@ -10,7 +10,7 @@
 // disconnects while it waits, its key is removed (withdrawals.ts).
 //
 // The client's token is checked when it enters the queue. It cannot be renewed within the call, so from then on only
-// the permissions of its user count. Differs: etcd fails a call whose token has expired or become old when its turn comes.
+// the permissions of its user count. Differs: etcd checks the token again when the call's turn comes.
 
 import { type LeaseId, EMPTY_BYTES, NO_LEASE, copyBytes, equalBytes } from '../../base/index.js'
 import { CallFailed, type LocalChannel } from '../invoker/index.js'

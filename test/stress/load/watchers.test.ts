@@ -67,6 +67,11 @@ t.test(`serves 1,000 watchers on 100 streams during ${WRITES} writes`, async (t)
   await Promise.all(others.map((stream) => stream.progressTo(middle)))
   await load.compact(middle)
   await load.write(WRITES / 10)
+  // The member keeps their history until a defragmentation, before which every other one reads on.
+  const early = slow.filter((_, i) => i % 2 === 1)
+  for (const stream of early) stream.resume()
+  await Promise.all(early.map((stream) => stream.progressTo(middle)))
+  await load.defragment()
   for (const stream of slow) stream.resume()
 
   // Second half: readers of all kinds pause for seconds and continue, without a compaction.
@@ -84,7 +89,9 @@ t.test(`serves 1,000 watchers on 100 streams during ${WRITES} writes`, async (t)
   const watchers = streams.flatMap((stream) => stream.watchers)
   for (const watcher of watchers) watcher.check(log.changes, middle)
   const overtaken = watchers.filter(({ gap }) => gap !== undefined)
-  const overtakenOthers = others.flatMap((stream) => stream.watchers).filter(({ gap }) => gap !== undefined)
+  const overtakenOthers = [...others, ...early]
+    .flatMap((stream) => stream.watchers)
+    .filter(({ gap }) => gap !== undefined)
   const sum = (of: (watcher: (typeof watchers)[number]) => number): number => watchers.reduce((n, w) => n + of(w), 0)
   const residentMib = Math.round(residentMaxBytes / 2 ** 20)
   t.comment(
@@ -93,7 +100,7 @@ t.test(`serves 1,000 watchers on 100 streams during ${WRITES} writes`, async (t)
       `${sum((w) => w.progressNotices)} progress notices, ${overtaken.length} watchers overtaken by the compaction, ` +
       `server RSS at most ${residentMib} MiB`,
   )
-  t.equal(overtakenOthers.length, 0, 'a compaction cancels no synced watcher')
+  t.equal(overtakenOthers.length, 0, 'a compaction cancels no watcher that is synced, or reads on in time')
   t.ok(overtaken.length > 0, 'slow readers were behind the compaction')
   t.ok(sum((w) => w.batches) > 0, 'some caught up from history')
   t.ok(sum((w) => w.fragments) > 0, 'some responses came in pieces')
@@ -183,6 +190,10 @@ class Load {
 
   async compact(revision: number): Promise<void> {
     await this.#clients[0]!.call('KV/Compact', { revision, physical: true })
+  }
+
+  async defragment(): Promise<void> {
+    await this.#clients[0]!.call('Maintenance/Defragment', {})
   }
 
   #writeOne(client: GrpcClient): Promise<void> {

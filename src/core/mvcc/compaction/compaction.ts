@@ -1,6 +1,6 @@
 // Runs compactions in the order of their requests, in slices between reads and writes. Stages: wait for reads below the
-// revision, pass over the chunks (sweep.ts), prune the index, record the end. Watchers that are behind postpone the last
-// three (postponement.ts); the hash is then made at once, so that it equals that of the other members.
+// revision, pass over the chunks (sweep.ts), prune the index, record the end. Watchers that are behind postpone the
+// last three (postponement.ts); the hash is then made at once, so that it equals that of the other members.
 //
 // Three rules keep it ahead of the writers:
 // - It pauses after each batch of revisions, as etcd does, but not while it is *behind*: until it has visited twice
