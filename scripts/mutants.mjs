@@ -15,7 +15,7 @@ import { build } from './test/build.mjs'
 import { root } from './test/suites.mjs'
 
 /** CPU time beyond its share after which a trial counts as endless. A run that waits for liveness is long too. */
-const OVERTIME_SECONDS = 180
+const OVERTIME_SECONDS = 90
 
 const { values } = parseArgs({
   options: {
