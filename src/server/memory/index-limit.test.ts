@@ -83,3 +83,17 @@ void t.test("a full index accepts the transaction before Kubernetes' compaction,
     )
   }
 })
+
+void t.test('an empty index without any memory is full', async (t) => {
+  const { logger, lines } = recordingLogger()
+  const limit = new IndexLimit({
+    bytesMax: () => ({ bytes: 0, heapBytes: MIB }),
+    size: () => ({ bytes: 0, heapBytes: 0 }),
+    isLive: () => false,
+    logger,
+    metrics: new MetricsRegistry(new Map()),
+  })
+  limit.check()
+  t.match(limit.refusal?.message, 'no memory for new keys:')
+  t.match(lines, [{ level: 'error', message: /new keys are refused/ }])
+})

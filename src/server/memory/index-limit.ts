@@ -78,7 +78,8 @@ export class IndexLimit {
     const { bytes, heapBytes } = this.#options.size()
     const isHeap = heapBytes / bytesMax.heapBytes > bytes / bytesMax.bytes
     const [used, limit] = isHeap ? [heapBytes, bytesMax.heapBytes] : [bytes, bytesMax.bytes]
-    this.#fullness = used / limit
+    // The limit of an empty index is 0 while others have overdrawn the memory.
+    this.#fullness = used === limit ? 1 : used / limit
     this.#compactorPuts = 0
     const before = this.#stage
     this.#stage = STAGE_STARTS.findLastIndex((start, i) => this.#fullness >= (i > before ? start : start * HYSTERESIS))

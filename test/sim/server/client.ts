@@ -58,6 +58,8 @@ function joinsRevisions(message: unknown): boolean {
 
 export class Client {
   readonly name: string
+  /** Whether a call that takes half a minute, or times out, is a violation. */
+  demandsAnswers = false
   readonly #world: World
   readonly #clock: ProcessClock
   readonly #dial: DialOptions
@@ -87,10 +89,18 @@ export class Client {
     options: CallOptions = {},
   ): Promise<Outcome<Res>> {
     let response: Res | undefined
-    const end = await this.stream(to, rpc, request, options, (message) => {
-      response = message
-      return rpc.method.kind === 'unary'
-    })
+    const end = await this.stream(
+      to,
+      rpc,
+      request,
+      this.demandsAnswers ? { patienceMs: 30_000 } : options,
+      (message) => {
+        response = message
+        return rpc.method.kind === 'unary'
+      },
+    )
+    if (this.demandsAnswers && (end === GAVE_UP.message || /timed out/.test(end)))
+      this.#world.violate('liveness', `${to.name} does not answer ${rpc.path} in a whole cluster: ${end}`)
     return response ?? end
   }
 

@@ -51,6 +51,19 @@ export class Workloads {
     if (features.has('bulk load')) run('loader', 1, (client) => loads.#load(client))
   }
 
+  /** Makes each kind of call at each voter of a whole cluster, where none may go unanswered. */
+  static async tour(world: World): Promise<void> {
+    const loads = new Workloads(world)
+    const client = Object.assign(new Client(world, world.ledger.clock, 'visitor'), { demandsAnswers: true })
+    const lease = await loads.#grant(client, 60)
+    for (const to of world.machines) {
+      await loads.#useKeys(client)
+      await query(world, client, to, {})
+      if (lease !== undefined && !to.isReplica) await loads.#inspect(client, lease, 60, [], to)
+    }
+    if (lease !== undefined) await loads.#revoke(client, lease)
+  }
+
   private constructor(world: World) {
     this.#world = world
   }
@@ -168,10 +181,16 @@ export class Workloads {
   }
 
   /** A lease that is still promised is listed, with its keys and at least that time. */
-  async #inspect(client: Client, lease: LeaseRecord, grantedTtl: number, keys: readonly string[]): Promise<void> {
+  async #inspect(
+    client: Client,
+    lease: LeaseRecord,
+    grantedTtl: number,
+    keys: readonly string[],
+    to = this.#anyMember,
+  ): Promise<void> {
     const world = this.#world
     const { random, timeline } = world
-    const [to, id, options] = [this.#anyMember, idOf(lease), { patienceMs: 500 }]
+    const [id, options] = [idOf(lease), { patienceMs: 500 }]
     const request = messageOf(etcdserverpb.LeaseTimeToLiveRequest, { id, keys: random.chance(70) })
     const found = await client.call(to, LEASE.leaseTimeToLive, request, options)
     const leftSeconds = (lease.promisedMs - timeline.nowMs) / 1000

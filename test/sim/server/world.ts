@@ -124,6 +124,7 @@ export class World {
     this.beginLedger(undefined, 1)
     await operator.run()
     operator.task = 'the final checks'
+    await Workloads.tour(this)
     await this.#checkSettled()
     await this.#checkEnd()
     await this.#checkReleased()
