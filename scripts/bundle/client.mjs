@@ -27,11 +27,19 @@ require('@grpc/grpc-js/build/src/resolver-ip').setup()
 require('@grpc/grpc-js/build/src/load-balancer-pick-first').setup()
 `
 
-/** Stubs for modules that only serve features which the client disables: channelz, and grpc-js's proxy support. */
+/** Stubs for packages that only channelz uses, which the client disables. */
 const UNUSED = new Map([
-  ['http', ''],
   ['@grpc/proto-loader', ''],
   ['@js-sdsl/ordered-map', 'exports.OrderedMap = class { eraseElementByKey() {} }'],
+])
+
+/** Stubs for files of grpc-js that only its own proxy support and its load balancers for xDS use. */
+const UNUSED_FILES = new Map([
+  [
+    './http_proxy',
+    'exports.mapProxyName = (target) => ({ target, extraOptions: {} }); exports.getProxiedConnection = async () => null',
+  ],
+  ['./single-subchannel-channel', ''],
 ])
 
 /** A client encodes requests and decodes responses, so the other halves of the codecs can go. */
@@ -60,8 +68,19 @@ const onlyClient = {
   name: 'only-client',
   setup({ onResolve, onLoad }) {
     onResolve({ filter: /^@grpc\/grpc-js$/ }, () => ({ path: 'grpc', namespace: 'own' }))
-    onResolve({ filter: /^[@h]/ }, ({ path }) => (UNUSED.has(path) ? { path, namespace: 'own' } : undefined))
-    onLoad({ filter: /.*/, namespace: 'own' }, ({ path }) => ({ contents: UNUSED.get(path) ?? GRPC, resolveDir: '.' }))
+    onResolve({ filter: /^@/ }, ({ path }) => (UNUSED.has(path) ? { path, namespace: 'own' } : undefined))
+    onResolve({ filter: /^\.\// }, ({ path, importer }) =>
+      UNUSED_FILES.has(path) && importer.includes('grpc-js') ? { path, namespace: 'own' } : undefined,
+    )
+    onLoad({ filter: /.*/, namespace: 'own' }, ({ path }) => ({
+      contents: UNUSED.get(path) ?? UNUSED_FILES.get(path) ?? GRPC,
+      resolveDir: '.',
+    }))
+    // grpc-js reads only its version there.
+    onLoad({ filter: /grpc-js.package\.json$/ }, ({ path }) => ({
+      contents: JSON.stringify({ version: JSON.parse(readFileSync(path, 'utf8')).version }),
+      loader: 'json',
+    }))
     onLoad({ filter: /src.client.[\w-]+\.ts$/ }, ({ path }) => ({
       contents: shakeable(readFileSync(path, 'utf8')),
       loader: 'ts',
