@@ -9,8 +9,8 @@ import { QueueKeys } from './queue-key.js'
 import { Renewals } from './renewals.js'
 import { hasCode } from './retry.js'
 import { Servers, type ServersOptions, type StreamOptions } from './servers.js'
-import { WatchSession } from './watch-session.js'
 import { pause, untilFirstOf } from './signals.js'
+import { Watches } from './watches.js'
 
 export interface Channel extends UnaryCalls {
   readonly clock: Pick<Clock, 'monotonicMs' | 'after'>
@@ -20,7 +20,7 @@ export interface Channel extends UnaryCalls {
   readonly closed: AbortSignal
   readonly life: Lifetime
   readonly renewals: Renewals
-  readonly watches: WatchSession
+  readonly watches: Watches
   /** Keeps the process alive until the returned function is called. */
   readonly stayAwake: () => () => void
   readonly queueKeys: QueueKeys
@@ -137,6 +137,8 @@ export interface ChannelOptions extends ServersOptions {
 }
 
 const PLAIN: CallHook = (_, run) => run()
+/** Methods that cause events. */
+const WRITES: ReadonlySet<string> = new Set(['Put', 'DeleteRange', 'Txn', 'LeaseRevoke'])
 
 /** Channel to the servers, shared by a client and its namespaces. */
 export class ServerChannel implements Channel {
@@ -147,7 +149,7 @@ export class ServerChannel implements Channel {
   readonly life = new Lifetime()
   readonly servers: Servers
   readonly renewals: Renewals
-  readonly watches: WatchSession = new WatchSession(this)
+  readonly watches: Watches = new Watches(this, () => this.servers.inUse.streamsMax?.() ?? Infinity)
   readonly stayAwake: Channel['stayAwake']
   readonly queueKeys: QueueKeys
   readonly prefix = EMPTY_BYTES
@@ -201,8 +203,12 @@ export class ServerChannel implements Channel {
     const { closed } = this
     return this.within(options, (signal) => {
       const headers = {}
+      const send = (waitedMs: number): Promise<Res> => {
+        const attempts = { signal, repeatable, local, timeoutMs: timeoutMs - waitedMs, headers, closed }
+        return this.servers.unary(service, method, request, attempts)
+      }
       return this.#onCall({ service: service.name, method: method.name, headers }, () =>
-        this.servers.unary(service, method, request, { signal, repeatable, local, timeoutMs, headers, closed }),
+        WRITES.has(method.name) ? this.watches.afterOpened(send, timeoutMs / 2, signal) : send(0),
       )
     })
   }

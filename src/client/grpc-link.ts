@@ -84,6 +84,10 @@ export class GrpcLink implements Link {
     return this.#channel.received
   }
 
+  streamsMax(): number {
+    return this.#channel.streamsMax
+  }
+
   redial(): void {
     if (this.#channel.redial()) this.#calls.abandonLogin()
   }

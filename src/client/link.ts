@@ -52,6 +52,8 @@ export interface Link {
   ): AsyncGenerator<Res, void, void>
   /** Returns a number that changes whenever bytes arrive. */
   received?(): number
+  /** Returns the number of calls that the server takes at a time. */
+  streamsMax?(): number
   /** Makes later calls on a new connection, which a load balancer may lead to another member. */
   redial?(): void
   close(): void

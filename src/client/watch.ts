@@ -1,8 +1,12 @@
-// One watch in the client's session (`watch-session.ts`): its position, its unread events, and what ends it.
+// One watch of a client (`watches.ts`): its position, its unread events, and what ends it.
 //
 // The server sends all events of a revision in one response, so the watch resumes after the last revision it received.
-// Progress notifications without events advance it too. It leaves the session while its reader is too far behind, and
-// while it finds out why it was refused.
+// Progress notifications without events advance it too. It leaves its session while it finds out why it was refused.
+//
+// The shared stream is always read. A watch that gets too much from it moves to a stream of its own, which is read only
+// as fast as the reader takes events, so that the server keeps the rest. A compaction may end a watcher that starts in
+// the past. So a scout starts at the present on the new stream, and the watch stays on the shared one until both have
+// delivered the same event.
 
 import { Code } from '../env/index.js'
 import { etcdserverpb, mvccpb } from '../proto/index.js'
@@ -15,10 +19,17 @@ import { rangeIn, within } from './namespace.js'
 import { readRange } from './requests.js'
 import { backOff, hasCode, isInterruption, isRecoverable } from './retry.js'
 import { onAbort } from './signals.js'
-import type { Watcher } from './watch-session.js'
+import type { WatchSession, Watcher } from './watch-session.js'
 
-/** Unread events above which the watch takes no further response. */
+/**
+ * Unread events above which the watch stops reading its own stream. It leaves the shared one then, or when it has
+ * received as much without a progress notification.
+ */
 const UNREAD_BYTES_MAX = 4 * 1024 * 1024
+/** Unread events above which the watch no longer waits for its scout, and resumes from the history. */
+const MOVING_BYTES_MAX = 64 * 1024 * 1024
+/** Longer keys get their own stream: a server ends the stream of a request that is too large. */
+const SHARED_KEYS_BYTES_MAX = 64 * 1024
 /** Memory of a decoded event besides its key and value. */
 const EVENT_BYTES = 256
 const COMPACTED = 'etcdserver: mvcc: required revision has been compacted'
@@ -43,13 +54,18 @@ export class ClientWatch implements Watch, Watcher {
   readonly #keys: KeyRange
   readonly #options: WatchOptions
   readonly #internal: InternalOptions
-  /** `away`: not in the session. `full`: the same, until the reader has taken all events. */
+  /** `away`: not in a session. `full`: the same, until the reader has taken all events, for lack of an own stream. */
   #state: 'away' | 'full' | 'joined' | 'ended' = 'away'
+  /** Session of this watch alone. The watch is still in the shared one while it has a scout. */
+  #own: WatchSession | undefined
+  #scout: Scout | undefined
   #from: number
+  /** Events below this revision are dropped. `#from` does not tell, since etcd 3.4 reports progress too early. */
+  #floor: number
   /** Newest revision that the watch relies on. `#from` does not tell, since a caller may start in the future. */
   #known: HistoryPosition
-  /** Revision to request once in place of `#from`. */
-  #earlyStart: number | undefined
+  /** Revision of the last confirmation. */
+  #confirmedAt = 0
   /** Stream whose member was found only to lag. */
   #lagging: object | undefined
   /** Revision that the watch must receive to be current again. */
@@ -64,6 +80,8 @@ export class ClientWatch implements Watch, Watcher {
   #at = 0
   #later: WatchEvent[] = []
   #laterBytes = 0
+  /** Bytes of the events since the last progress notification. */
+  #recentBytes = 0
   /** Error for the reader, after the unread events. */
   #failure: { readonly error: unknown } | undefined
   /** Resumes `ready` and the reads that wait, in the order of their calls. */
@@ -79,7 +97,7 @@ export class ClientWatch implements Watch, Watcher {
     this.#keys = keys
     this.#options = options
     this.#internal = internal
-    this.#from = after === undefined ? (options.from ?? 0) : after.revision + 1
+    this.#from = this.#floor = after === undefined ? (options.from ?? 0) : after.revision + 1
     this.#known = after ?? NO_POSITION
     this.#unlisten = onAbort([channel.closed, options.signal], () => this.close())
     this.ready = this.#open()
@@ -101,6 +119,10 @@ export class ClientWatch implements Watch, Watcher {
     return this.#staleUntil > 0 && this.#from <= this.#staleUntil
   }
 
+  get isPaused(): boolean {
+    return this.#session === this.#own && this.#isFull
+  }
+
   async next(): Promise<IteratorResult<WatchEvent, undefined>> {
     for (;;) {
       if (this.#at === this.#events.length) {
@@ -108,6 +130,7 @@ export class ClientWatch implements Watch, Watcher {
         this.#later = []
         this.#at = this.#laterBytes = 0
         if (this.#state === 'full') this.#join()
+        this.#own?.resume()
       }
       const event = this.#events[this.#at]
       if (event !== undefined) {
@@ -150,7 +173,7 @@ export class ClientWatch implements Watch, Watcher {
     const { prefix } = this.#channel
     const keys = prefix.length === 0 ? this.#keys : rangeIn(this.#keys, prefix)
     const create = Object.assign(new etcdserverpb.WatchCreateRequest(), keys)
-    create.startRevision = this.#earlyStart ?? this.#from
+    create.startRevision = this.#from
     create.prevKv = this.#options.previous ?? false
     create.progressNotify = true
     if (this.#options.only !== undefined) create.filters = [filterOf(this.#options.only)]
@@ -172,25 +195,31 @@ export class ClientWatch implements Watch, Watcher {
     const reached = response.created ? this.#onConfirmed(position) : this.#onEvents(response, position)
     const { clusterId, revision } = this.#known
     this.#known = { clusterId: clusterId || position.clusterId, revision: Math.max(revision, reached) }
+    if (response.events.length > 0 && this.#session !== this.#own) this.#moveIfDue()
     if (response.created || this.#later.length > 0) this.#wake()
   }
 
   onLost(error: unknown): void {
     this.#staleUntil = Infinity
-    this.#earlyStart = undefined
-    if (!this.#outlasts(error)) this.#end({ error })
-    else if (this.#waiting.length === 0) this.#keepAwake(false)
+    if (!this.#outlasts(error)) return this.#end({ error })
+    if (this.#scout !== undefined) this.#resumeOn(this.#own!)
+    if (this.#waiting.length === 0) this.#keepAwake(false)
   }
 
   async #open(): Promise<number> {
+    const { watches } = this.#channel
+    const releaseWrites = this.#from === 0 ? watches.holdWrites() : undefined
     try {
       // The session could not tell whose request is invalid.
-      this.request()
+      const { key, rangeEnd } = this.request()
+      const isLarge = key.length + rangeEnd.length > SHARED_KEYS_BYTES_MAX
+      if (isLarge && this.#state !== 'ended') this.#own = watches.separate(true)
       this.#join()
     } catch (error) {
       this.#end({ error })
     }
     while (!this.#isCreated && this.#state !== 'ended') await this.#change()
+    releaseWrites?.()
     if (this.#isCreated) return this.#first
     if (this.#failure !== undefined) throw this.#failure.error
     throw new EtcdError('CANCELLED', 'the watch is closed')
@@ -198,48 +227,66 @@ export class ClientWatch implements Watch, Watcher {
 
   /** Returns the revision that the watch has reached. */
   #onConfirmed({ clusterId, revision }: HistoryPosition): number {
-    if (this.#from === 0) this.#from = revision + 1
+    // A proxy that confirms a watch itself may name a revision that does not exist yet.
+    const current = (this.#confirmedAt = clusterId === 0n ? 0 : revision)
+    if (this.#from === 0) [this.#from, this.#floor] = [revision + 1, current + 1]
     if (!this.#isCreated) this.#first = this.#from
     this.#isCreated = true
     this.#failures = 0
     this.#keepAwake(true)
-    // A proxy that confirms a watch itself may name a revision that does not exist yet.
-    const current = clusterId === 0n ? 0 : revision
     if (this.#staleUntil > 0) this.#staleUntil = current
-    if (current > 0 && this.#earlyStart === undefined && this.#from > Math.max(current, this.#known.revision) + 1) {
-      // A watcher in the future would block the progress of all others. So it starts now, and drops events.
-      this.#leave('away')
-      this.#earlyStart = current + 1
-      this.#join()
-    }
     return Math.min(current, this.#from - 1)
   }
 
   /** Returns the revision that the watch has reached. A progress notification follows all events up to its revision. */
   #onEvents(response: etcdserverpb.WatchResponse, { revision: reached }: HistoryPosition): number {
     const { prefix } = this.#channel
-    const { from = 0 } = this.#options
+    const floor = this.#floor
+    if (response.events.length === 0) this.#recentBytes = 0
     for (const encoded of (prefix.length === 0 ? response : within(response, prefix)).events) {
       const event = eventOf(encoded)
       reached = event.modRevision
-      if (reached < from) continue
+      if (reached < floor) continue
+      this.#floor = reached + 1
       this.#later.push(event)
       this.#laterBytes += encoded.length + EVENT_BYTES
+      this.#recentBytes += encoded.length
     }
     this.#from = Math.max(this.#from, reached + 1)
-    if (this.#laterBytes > UNREAD_BYTES_MAX && this.#waiting.length === 0) this.#leave('full')
     return reached
   }
 
-  #onRefused({ compactRevision, cancelReason }: etcdserverpb.WatchResponse, stream: object): void {
-    if (this.#earlyStart !== undefined && compactRevision > 0 && compactRevision <= this.#from) {
-      return void this.#rejoinAfter(() => undefined)
+  /** Takes the next step from the shared stream to an own one. */
+  #moveIfDue(): void {
+    const { watches } = this.#channel
+    if (this.#own === undefined) {
+      if (!this.#isFull && this.#recentBytes <= UNREAD_BYTES_MAX) return
+      const own = watches.separate(this.#isFull)
+      if (own === undefined) return this.#isFull ? this.#leave('full') : undefined
+      // A watch that reads the history gains nothing by a scout.
+      if (this.#from <= this.#confirmedAt) return this.#resumeOn(own)
+      this.#own = own
+      return own.add((this.#scout = new Scout(this, own, () => this.#moveIfDue())))
     }
+    const scout = this.#scout!
+    if (scout.first !== undefined && scout.first.revision < this.#floor) {
+      watches.shared.remove(this)
+      this.#own.substitute(scout, this)
+      this.#scout = undefined
+      this.onResponse(scout.first.response, scout.first.stream)
+      this.#own.resume()
+    } else if (this.#laterBytes > MOVING_BYTES_MAX) this.#resumeOn(this.#own)
+  }
+
+  #onRefused({ compactRevision, cancelReason }: etcdserverpb.WatchResponse, stream: object): void {
+    // The compacted events precede the start of the watch, or came on the other stream.
+    if (compactRevision > 0 && compactRevision <= this.#from) return void this.#rejoinAfter(() => undefined)
     if (compactRevision > 0 || cancelReason === COMPACTED) {
       return this.#end({ error: new EtcdError('OUT_OF_RANGE', COMPACTED, compactRevision) })
     }
-    void this.#rejoinAfter(() => {
-      if (NEEDS_LOGIN.test(cancelReason)) return this.#channel.watches.reopen(stream)
+    const session = this.#session
+    void this.#rejoinAfter(async (revision) => {
+      if (NEEDS_LOGIN.test(cancelReason)) return session.reopen(stream, revision)
       const text = /code = \w+ desc = (.*)$/s.exec(cancelReason)?.[1] ?? cancelReason
       if (this.#isEstablished && text.includes('too many requests')) return
       this.#end({ error: errorOf(Code.unknown, text || 'the server canceled the watch') })
@@ -250,21 +297,28 @@ export class ClientWatch implements Watch, Watcher {
    * Leaves the session to read the keys, and then runs `onRead`. The read detects a restore, logs in again if the token
    * was refused, or fails with the usual form of a refusal.
    */
-  async #rejoinAfter(onRead: () => void): Promise<void> {
+  async #rejoinAfter(onRead: (revision: number) => Promise<void> | undefined): Promise<void> {
     const { signal } = (this.#checking = new AbortController())
     this.#staleUntil = Infinity
     this.#leave('away')
     try {
-      checkHistory(
-        this.#known,
-        positionOf(await readRange(this.#channel, this.#keys, { signal, limit: 1, keysOnly: true })),
-      )
-      onRead()
+      const position = positionOf(await readRange(this.#channel, this.#keys, { signal, limit: 1, keysOnly: true }))
+      checkHistory(this.#known, position)
+      await onRead(position.revision)
     } catch (error) {
       if (!this.#outlasts(error)) this.#end({ error })
     }
     await backOff(this.#channel, this.#failures++, { signal, isBackground: true })
     this.#join()
+  }
+
+  get #session(): WatchSession {
+    return (this.#scout === undefined ? this.#own : undefined) ?? this.#channel.watches.shared
+  }
+
+  /** A reader that waits takes all events at once. */
+  get #isFull(): boolean {
+    return this.#laterBytes > UNREAD_BYTES_MAX && this.#waiting.length === 0
   }
 
   /** Set once the user was allowed to read the keys. */
@@ -280,13 +334,21 @@ export class ClientWatch implements Watch, Watcher {
   #join(): void {
     if (this.#state === 'ended') return
     this.#state = 'joined'
-    this.#channel.watches.add(this)
+    this.#session.add(this)
   }
 
   #leave(state: 'away' | 'full' | 'ended'): void {
     this.#state = state
-    this.#earlyStart = undefined
-    this.#channel.watches.remove(this)
+    this.#session.remove(this)
+    if (this.#scout !== undefined) this.#own?.remove(this.#scout)
+    this.#scout = undefined
+  }
+
+  /** Moves without a scout. */
+  #resumeOn(own: WatchSession): void {
+    this.#leave('away')
+    this.#own = own
+    this.#join()
   }
 
   #change(): Promise<void> {
@@ -310,9 +372,49 @@ export class ClientWatch implements Watch, Watcher {
     this.#failure = failure
     this.#unlisten?.()
     this.#leave('ended')
+    if (this.#own !== undefined) this.#channel.watches.release(this.#own)
     this.#checking?.abort()
     this.#keepAwake(false)
     this.#wake()
+  }
+}
+
+/** Watches the keys of a watch from the present on, and stops its stream at the first events. */
+class Scout implements Watcher {
+  /** It has no position that progress could advance. */
+  readonly from = Infinity
+  readonly isStale = false
+  /** First response with events, and the revision of its first event. */
+  first:
+    { readonly response: etcdserverpb.WatchResponse; readonly stream: object; readonly revision: number } | undefined
+  readonly #watch: Watcher
+  readonly #session: WatchSession
+  readonly #onFirst: () => void
+
+  constructor(watch: Watcher, session: WatchSession, onFirst: () => void) {
+    this.#watch = watch
+    this.#session = session
+    this.#onFirst = onFirst
+  }
+
+  get isPaused(): boolean {
+    return this.first !== undefined
+  }
+
+  request(): etcdserverpb.WatchCreateRequest {
+    return Object.assign(this.#watch.request(), { startRevision: 0 })
+  }
+
+  onResponse(response: etcdserverpb.WatchResponse, stream: object): void {
+    const [event] = response.events
+    if (response.canceled) this.#session.remove(this)
+    if (event === undefined) return
+    this.first = { response, stream, revision: eventOf(event).modRevision }
+    this.#onFirst()
+  }
+
+  onLost(): void {
+    this.first = undefined
   }
 }
 

@@ -124,6 +124,12 @@ export class GrpcChannel {
     return this.#socket?.bytesRead ?? 0
   }
 
+  /** Limit of the server for the streams of a connection. It is known while a background stream is open. */
+  get streamsMax(): number {
+    const [session] = this.#background.values()
+    return session?.remoteSettings.maxConcurrentStreams ?? Infinity
+  }
+
   /** Replaces the connection; its calls may still get their responses. Returns false if there is none. */
   redial(): boolean {
     const [silent, socket] = [this.#client, this.#socket]

@@ -10,6 +10,7 @@ import type { Writable } from 'node:stream'
 
 /** The part of Node's session that is used. */
 export interface Http2Session {
+  readonly remoteSettings: { readonly maxConcurrentStreams?: number | undefined }
   ref(): void
   unref(): void
 }

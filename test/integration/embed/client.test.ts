@@ -1,7 +1,6 @@
 // The client behaves the same with real etcd, with quorate in this process, and with quorate by URL: one suite, three
 // subjects, each with three members.
 import t from 'tap'
-import type { ClientWatch } from '#src/client/watch.js'
 import type { WatchEvent } from '#src/index.js'
 import { waitFor } from '../../support/wait.js'
 import { everyday } from './everyday.js'
@@ -105,16 +104,10 @@ for (const [name, open, skip] of SUBJECTS) {
     })
 
     t.test('a watch reports when a compaction removed events that it still needed', async (t) => {
-      const watch = client.watch('c')
-      await watch.ready
-      // With 5 MB unread, the watch leaves its stream until its reader has caught up.
-      let filled = 0
-      for (let i = 0; i < 5; i++) filled = (await client.put('c', 'x'.repeat(1_000_000))).revision
-      await waitFor('the unread events', () => (watch as ClientWatch).from > filled)
-      await client.put('c', '1')
+      const first = await client.put('c', '1')
       const { revision } = await client.put('c', '2')
       await client.compact(revision)
-      for (let i = 0; i < 5; i++) t.equal((await watch.next()).value?.value.length, 1_000_000)
+      const watch = client.watch('c', { from: first.revision })
       await t.rejects(watch.next(), { code: 'OUT_OF_RANGE', compactRevision: revision, message: /compacted/ })
       const [event] = await eventsOf(client.watch('c', { from: revision, previous: true }), 1)
       t.match(event, { type: 'put', key: 'c', value: '2' })

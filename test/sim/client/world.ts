@@ -200,6 +200,8 @@ export class World {
   async #slowLink(): Promise<void> {
     this.truth.count('the link is slow')
     const key = `${CONFIG}over the slow link`
+    // An event of the previous phase would take its time too.
+    await this.timeline.sleep(MOMENT_MS)
     this.#network.slowMs = 25_000
     await this.#admin.put(key, '')
     const missing = (): boolean => this.#viewers.some(({ map }) => !map!.has(key))
