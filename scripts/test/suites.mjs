@@ -49,6 +49,7 @@ const LONG = [
   'chaos/chaos',
   'cluster/catch-up',
   'crash/disk-errors',
+  'upgrade/clients',
   'upgrade/rolling',
   'upgrade/stored-data',
 ]

@@ -6,6 +6,8 @@ export interface Relay {
   readonly endpoint: string
   /** Number of connections that it has accepted. */
   readonly accepted: () => number
+  /** Bytes that the server has sent. */
+  readonly received: () => number
   /** Closes every connection; new ones are accepted. */
   cut(): void
   /** Takes new connections to another server. */
@@ -31,6 +33,7 @@ export const relayAt = async (host: string, port: number, endpoint: string): Pro
   }
   let isHanging = false
   let accepted = 0
+  let received = 0
   let hold: { readonly text: string; readonly resolve: (release: () => void) => void } | undefined
   const holdAt = (text: string): Promise<() => void> => new Promise((resolve) => (hold = { text, resolve }))
   const gate = (): Transform =>
@@ -58,6 +61,7 @@ export const relayAt = async (host: string, port: number, endpoint: string): Pro
       socket.on('error', () => other.destroy())
     }
     from.pipe(gate()).pipe(to).pipe(from)
+    to.on('data', ({ length }: Buffer) => (received += length))
   })
   await new Promise<void>((resolve) => server.listen(port, host, resolve))
   const close = (): void => {
@@ -77,6 +81,7 @@ export const relayAt = async (host: string, port: number, endpoint: string): Pro
   return {
     endpoint: `http://${host}:${(server.address() as AddressInfo).port}`,
     accepted: () => accepted,
+    received: () => received,
     cut,
     lead,
     holdAt,
