@@ -18,7 +18,7 @@ import {
   type StoredState,
 } from '../../../backup/snapshot/index.js'
 import { planSnapshotFile } from '../../../storage/index.js'
-import { type FlagValues, boolFlag, textFlag, uintFlag } from '../common/flags.js'
+import { type FlagValues, boolFlag, revisionFlag, textFlag, uintFlag } from '../common/flags.js'
 import { fileError, isDirectory } from '../common/file-error.js'
 import { interruptible } from '../common/interruption.js'
 import { NEW_MEMBER_FLAGS, type NewMember, newMemberOf, revisionBumpOf } from '../common/new-member.js'
@@ -33,7 +33,7 @@ export const restore: Subcommand = {
   summary: 'Restores a point in time, by default the newest, to a snapshot file or a data directory',
   flags: [
     FROM_FLAG,
-    uintFlag('to-revision', '0', 'restore as of this revision'),
+    revisionFlag('to-revision', 'restore as of this revision'),
     textFlag(
       'to-time',
       '',

@@ -1,6 +1,6 @@
 import t from 'tap'
 import { seededRandom } from '#support/base.js'
-import { type Flag, flagHelp, type ParsedFlags, parseFlags } from './flags.js'
+import { type Flag, flagHelp, type ParsedFlags, parseFlags, revisionFlag } from './flags.js'
 
 const KNOWN: Flag[] = [
   { name: 'data-dir', kind: 'string', value: '', help: 'where' },
@@ -124,4 +124,15 @@ t.test('a repeated flag keeps all its values', async (t) => {
   t.same(texts([]), ['simple', 'simple'])
   t.same(texts([], { X_WRITE_OUT: 'c' }), ['c', 'c'])
   t.same(texts(['-w', 'a'], { X_WRITE_OUT: 'c' }), ['a', 'a'], 'the command line takes the place of the environment')
+})
+
+t.test('warns of a flag or variable whose value stands for its absence', async (t) => {
+  const known = [...KNOWN, revisionFlag('to-revision', 'until')]
+  const warningsOf = (words: string[], variables = {}): unknown => {
+    const parsed = parseFlags(known, words, { prefix: 'E', variables })
+    return parsed.kind === 'ok' && parsed.warnings.map((text) => text.split(',')[0])
+  }
+  t.same(warningsOf(['--data-dir', '', '--to-revision=0']), ['--data-dir is empty', '--to-revision is 0'])
+  t.same(warningsOf([], { E_DATA_DIR: '', E_BUMP: '' }), ['E_DATA_DIR is empty', 'E_BUMP is empty'])
+  t.same(warningsOf(['--data-dir=d', '--bump=0', '--to-revision=1'], { E_DATA_DIR: '', E_WRITE_OUT: '' }), [])
 })

@@ -2,6 +2,7 @@
 // arguments, in any order.
 
 import { parseBoolean, parseDuration, parseInteger, quote, suggestionFor } from '../../../server/config/index.js'
+import { ETCDCTL_FLAGS } from './etcdctl.js'
 
 export interface Flag {
   readonly name: string
@@ -11,11 +12,14 @@ export interface Flag {
   /** Default in the form in which it would be given. */
   readonly value: string
   readonly help: string
+  /** Whether 0 means the same as leaving the flag out. */
+  readonly isZeroAbsent?: boolean
 }
 
 export const textFlag = (name: string, value: string, help: string): Flag => ({ name, kind: 'string', value, help })
 export const boolFlag = (name: string, help: string): Flag => ({ name, kind: 'bool', value: 'false', help })
 export const uintFlag = (name: string, value: string, help: string): Flag => ({ name, kind: 'uint', value, help })
+export const revisionFlag = (name: string, help: string): Flag => ({ ...uintFlag(name, '0', help), isZeroAbsent: true })
 export const durationFlag = (name: string, value: string, help: string): Flag => ({
   name,
   kind: 'duration',
@@ -27,7 +31,13 @@ export const durationFlag = (name: string, value: string, help: string): Flag =>
 export const TIMER_MAX_MS = 2 ** 31 - 1
 
 export type ParsedFlags =
-  | { readonly kind: 'ok'; readonly flags: FlagValues; readonly args: readonly string[] }
+  | {
+      readonly kind: 'ok'
+      readonly flags: FlagValues
+      readonly args: readonly string[]
+      /** One for each flag whose value stands for its absence, without which a command may restore or delete more. */
+      readonly warnings: readonly string[]
+    }
   | { readonly kind: 'help' }
   | WrongFlag
 
@@ -98,12 +108,17 @@ export const parseFlags = (
   const texts = new Map(known.map(({ name, value }) => [name, value]))
   const given = new Map<string, string[]>()
   const args: string[] = []
+  /** How each flag got its last value, by the flag's name. */
+  const sources = new Map<string, string>()
   const wrong = (message: string): ParsedFlags => ({ kind: 'wrong', message })
 
   for (const { name, kind } of environment === undefined ? [] : known) {
     const variable = `${environment!.prefix}_${name.toUpperCase().replaceAll('-', '_')}`
     const text = environment!.variables[variable]
-    if (text === undefined || text === '' || environment!.names?.has(name) === false) continue
+    if (text === undefined || environment!.names?.has(name) === false) continue
+    // For etcdctl an empty variable is an unset one, and deployments rely on that.
+    if (text !== '' || !ETCDCTL_FLAGS.has(name)) sources.set(name, variable)
+    if (text === '') continue
     const problem = valueError(kind, text)
     if (problem !== undefined) return wrong(`invalid value ${quote(text)} for ${variable}: ${problem}`)
     texts.set(name, text)
@@ -145,8 +160,15 @@ export const parseFlags = (
     if (named.has(flag.name)) given.get(flag.name)!.push(text)
     else given.set(flag.name, [text])
     named.add(flag.name)
+    sources.set(flag.name, `--${flag.name}`)
   }
-  return { kind: 'ok', flags: new FlagValues(texts, given), args }
+  const flags = new FlagValues(texts, given)
+  const warnings = known.flatMap(({ name, value, isZeroAbsent }) => {
+    const isEmpty = !flags.isGiven(name) || (value === '' && flags.texts(name).includes(''))
+    const state = isEmpty ? 'empty' : isZeroAbsent === true && flags.count(name) === 0 ? '0' : undefined
+    return sources.has(name) && state !== undefined ? `${sources.get(name)} is ${state}, as from an unset variable` : []
+  })
+  return { kind: 'ok', flags, args, warnings }
 }
 
 /** Returns undefined for words that are not flags, such as `--=x`. */

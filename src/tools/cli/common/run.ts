@@ -92,6 +92,7 @@ export const runSubcommand = async (
     err(wrongFlagText(parsed, name, usageText(name, command)))
     return Exit.failed
   }
+  for (const warning of parsed.warnings) err(`Warning: ${warning}\n`)
   try {
     await command.run(parsed.flags, parsed.args)
     return Exit.ok

@@ -13,7 +13,7 @@ import {
 } from '../../../kubernetes/index.js'
 import type { mvccpb } from '../../../proto/index.js'
 import { KEYS_FLAG } from '../common/encryption-keys.js'
-import { type FlagValues, boolFlag, textFlag, uintFlag } from '../common/flags.js'
+import { type FlagValues, boolFlag, revisionFlag, textFlag } from '../common/flags.js'
 import { wantsJson } from '../common/format.js'
 import { CommandFailed, badArguments } from '../common/run.js'
 import { ESCAPED_FLAG, NoInspection, Session, keyArgument, keyCommand } from './session.js'
@@ -57,7 +57,7 @@ export const undelete = keyCommand('undelete', {
     boolFlag('without-lease', 'like --with-lease, and restore the others without a lease'),
     textFlag('deleted-at', '', 'only keys deleted at this revision, or within FIRST-LAST'),
     textFlag('namespace', '', 'only this Kubernetes namespace, and what belongs to it'),
-    uintFlag('to-revision', '0', 'restore the keys that existed at this revision'),
+    revisionFlag('to-revision', 'restore the keys that existed at this revision'),
     textFlag('to-time', '', 'restore the keys that existed at this time; needs --from'),
     textFlag('snapshot', '', 'take the keys from this snapshot file'),
     textFlag('from', '', 'directory of an archive, or s3://bucket/prefix'),
