@@ -2,7 +2,8 @@
 
 import type { ConnectOptions, EtcdClient, TestHooks } from './client/api.js'
 import { connectWith, tieTo } from './client/index.js'
-import { lookupAddresses, readFile, stayAwake, systemClock, systemRandom } from './host/index.js'
+import { readOperatorFile } from './files/index.js'
+import { lookupAddresses, stayAwake, systemClock, systemRandom } from './host/index.js'
 
 export * from './client/api.js'
 
@@ -12,7 +13,7 @@ export * from './client/api.js'
  */
 export function connect(options: ConnectOptions): Promise<EtcdClient> {
   return connectWith(
-    { clock: systemClock, random: systemRandom, stayAwake, readFile, lookup: lookupAddresses },
+    { clock: systemClock, random: systemRandom, stayAwake, readFile: readOperatorFile, lookup: lookupAddresses },
     options,
   )
 }

@@ -85,6 +85,10 @@ const onlyClient = {
       contents: shakeable(readFileSync(path, 'utf8')),
       loader: 'ts',
     }))
+    // Without `ca` the client leaves the choice of CAs to Node.js, so it never reads those of the system.
+    onLoad({ filter: /src.trust.system-cas\.ts$/ }, () => ({
+      contents: "export const systemCas = () => { throw new Error('the client has no CAs of the system') }",
+    }))
     onLoad({ filter: /generated.etcdserverpb\.ts$/ }, ({ path }) => {
       const text = readFileSync(path, 'utf8')
       const contents = HALVES.reduce((rest, [pattern, replacement]) => {

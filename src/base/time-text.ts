@@ -2,53 +2,120 @@
 // this machine is seldom that of the logs.
 //
 //   2026-01-31T18:00:00Z   2026-01-31 18:00:00.5 +0100   2026/01/31 18:00 UTC     RFC 3339, ISO 8601, Go, journalctl
-//   Sat, 31 Jan 2026 18:00:00 GMT                                                 mails, HTTP, `date -R`
-//   Sat Jan 31 18:00:00 UTC 2026   Sat Jan 31 06:00:00 PM UTC 2026                `date`
+//   Sat, 31 Jan 2026 18:00:00 +0000 (UTC)                                         mails, HTTP, `date -R`
+//   Sat Jan 31 18:00:00 CET 2026   Sat 31 Jan 2026 06:00:00 PM EST                `date`
+//   31.01.2026 18:00 CET   01/31/2026 18:00 EST                                   where only one order fits
 //   1769882400   @1769882400.5   1769882400000                                    seconds, ms, us or ns since 1970
 
-const DAY_NAME = '(?:[a-z]{3},? +)?'
-const DATE = '(?<year>\\d{4})([-/])(?<month>\\d\\d)\\2(?<day>\\d\\d)'
-const TIME = '(?<hour>\\d\\d?):(?<minute>\\d\\d)(?::(?<second>\\d\\d)(?:[.,](?<fraction>\\d+))?)?'
-const ZONE = '(?<zone>Z|UTC|GMT|[+-]\\d\\d(?::?\\d\\d)?)'
+import { type Parsed, failed, parsed } from './parsed.js'
+
+const DAY_NAME = '(?:[a-z]{2,9}\\.?,? )?'
+const YEAR = '(?<year>\\d{4})'
+const DAY_AND_MONTH = ['(?<day>\\d\\d?)\\.? (?<name>[a-z]{3,9})', '(?<name>[a-z]{3,9}) (?<day>\\d\\d?)']
+const TIME =
+  '(?<hour>\\d\\d?):(?<minute>\\d\\d)(?::(?<second>\\d\\d)(?:[.,](?<fraction>\\d+))?)?(?: ?(?<half>AM|PM)\\b)?'
+const ZONE = '(?: ?(?<zone>(?:UTC|GMT)[+-]\\d\\d:?\\d\\d|[+-]\\d\\d(?::?\\d\\d)?|[a-z]{1,5}))?'
 const FORMS = [
-  // Go repeats the name of the zone.
-  `${DAY_NAME}${DATE}(?:T| +)${TIME} *${ZONE}(?: [a-z]{3,5})?`,
-  `${DAY_NAME}(?<day>\\d\\d?) (?<name>[a-z]{3}) (?<year>\\d{4}) ${TIME} ${ZONE}`,
-  `${DAY_NAME}(?<name>[a-z]{3}) +(?<day>\\d\\d?) ${TIME}(?: (?<half>AM|PM))? ${ZONE} (?<year>\\d{4})`,
-].map((form) => new RegExp(`^${form}$`, 'i'))
-const MONTHS = ['jan', 'feb', 'mar', 'apr', 'may', 'jun', 'jul', 'aug', 'sep', 'oct', 'nov', 'dec']
+  // Go repeats the zone.
+  `${YEAR}(?<mark>[-/])(?<month>\\d\\d)\\k<mark>(?<day>\\d\\d)[T ]${TIME}${ZONE}(?:(?<=\\d|Z|UTC|GMT) [a-z]{3,5}|(?<=\\d) [+-]\\d{2,4})?`,
+  `(?<first>\\d\\d?)(?<mark>[-/.])(?<other>\\d\\d?)\\k<mark>${YEAR},? ${TIME}${ZONE}`,
+  ...DAY_AND_MONTH.flatMap((date) => [
+    `${date},? ${YEAR},? ${TIME}${ZONE}`,
+    `${date} ${TIME}${ZONE} ${YEAR}`,
+    `${date} ${TIME} ${YEAR}${ZONE}`,
+  ]),
+].map((form) => new RegExp(`^${DAY_NAME}${form}(?: \\([^()]*\\))?$`, 'i'))
+const MONTHS = 'january february march april may june july august september october november december'.split(' ')
 const MINUTE_MS = 60_000
 
-/** Returns milliseconds since 1970, or undefined for invalid moments such as 30 February. */
-export const parsePointInTime = (text: string): number | undefined => {
-  const trimmed = text.trim()
+/** Names that `date` prints, by their offset. Some names have several in the tz database. */
+const ZONES: Readonly<Record<string, string>> = {
+  '-11:00': 'SST',
+  '-10:00': 'HST',
+  '-09:00': 'AKST HDT',
+  '-08:00': 'PST AKDT',
+  '-07:00': 'MST PDT',
+  '-06:00': 'CST MDT',
+  '-05:00': 'EST CDT CST',
+  '-04:00': 'AST EDT CDT',
+  '-03:30': 'NST',
+  '-03:00': 'ADT',
+  '-02:30': 'NDT',
+  '+00:00': 'Z UT UTC GMT WET',
+  '+01:00': 'CET MET WEST BST WAT IST',
+  '+02:00': 'CEST MEST EET CAT SAST IST',
+  '+03:00': 'EEST MSK EAT IDT',
+  '+05:00': 'PKT',
+  '+05:30': 'IST',
+  '+07:00': 'WIB',
+  '+08:00': 'AWST HKT WITA CST PST',
+  '+09:00': 'JST KST WIT',
+  '+09:30': 'ACST',
+  '+10:00': 'AEST CHST',
+  '+10:30': 'ACDT',
+  '+11:00': 'AEDT',
+  '+12:00': 'NZST',
+  '+13:00': 'NZDT',
+}
+
+const NO_TIME = failed('is not a time with a zone, such as 2026-01-31T18:00:00Z or the output of "date -R"')
+
+/** Returns milliseconds since 1970. An error continues a sentence that begins with the text. */
+export const parsePointInTime = (text: string): Parsed<number> => {
+  const trimmed = text.trim().replace(/\s+/g, ' ')
   const since = /^(@?)(\d+(?:\.\d+)?)$/.exec(trimmed)
   if (since !== null) return sinceEpochMs(since[2]!, since[1] === '@')
   for (const form of FORMS) {
     const { groups } = form.exec(trimmed) ?? {}
     if (groups !== undefined) return momentOf(groups)
   }
-  return undefined
+  return NO_TIME
 }
 
 /** The number of digits determines the unit, for all years from 2001 to 2286. */
-const sinceEpochMs = (number: string, isSeconds: boolean): number | undefined => {
+const sinceEpochMs = (number: string, isSeconds: boolean): Parsed<number> => {
   const digits = number.split('.')[0]!.length
   const power = isSeconds ? 0 : { 10: 0, 13: 3, 16: 6, 19: 9 }[digits]
-  return power === undefined ? undefined : Math.floor(Number(number) * 10 ** (3 - power))
+  return power === undefined ? NO_TIME : parsed(Math.floor(Number(number) * 10 ** (3 - power)))
 }
 
-const momentOf = (groups: Readonly<Record<string, string | undefined>>): number | undefined => {
-  const number = (name: string): number => Number(groups[name] ?? 0)
-  const month = groups['name'] === undefined ? number('month') : MONTHS.indexOf(groups['name'].toLowerCase()) + 1
-  const [day, minute, second] = [number('day'), number('minute'), number('second')]
-  const hour = hourOf(number('hour'), groups['half'])
-  const offset = offsetMinutes(groups['zone']!)
-  if (hour === undefined || minute > 59 || second > 59 || offset === undefined) return undefined
-  const date = new Date(Date.UTC(number('year'), month - 1, day))
-  if (date.getUTCMonth() !== month - 1 || date.getUTCDate() !== day) return undefined
-  const fractionMs = Math.floor(Number(`0.${groups['fraction'] ?? 0}`) * 1000)
-  return date.getTime() + (hour * 60 + minute - offset) * MINUTE_MS + second * 1000 + fractionMs
+type Fields = Readonly<Record<string, string | undefined>>
+
+const momentOf = (fields: Fields): Parsed<number> => {
+  const [clocks, { zone }] = [wallClocksOf(fields), fields]
+  if (clocks[0] === undefined) return NO_TIME
+  const written = (ms: number, offset: string): string => new Date(ms).toISOString().replace(/(\.000)?Z/, offset)
+  const example = written(clocks[0], '+01:00')
+  if (zone === undefined) return failed(`has no zone: add Z for UTC, or an offset as in ${example}`)
+  const offsets = offsetsOf(zone.toUpperCase())
+  if (offsets[0] === undefined) return failed(`has the unknown zone ${zone}: write its offset, as in ${example}`)
+  const readings = clocks.flatMap((ms) => offsets.map((offset) => written(ms, offset))).join(' or ')
+  if (clocks.length > 1) return failed(`is ambiguous, since the day or the month may come first: write ${readings}`)
+  if (offsets.length > 1) return failed(`is ambiguous, since ${zone} has several offsets: write ${readings}`)
+  const [hours = 0, minutes = 0] = offsets[0].slice(1).split(':').map(Number)
+  if (hours > 14 || minutes > 59) return NO_TIME
+  return parsed(clocks[0] - (offsets[0].startsWith('-') ? -1 : 1) * (hours * 60 + minutes) * MINUTE_MS)
+}
+
+/** Returns each valid reading of date and time, as if in UTC: none for 30 February, two for 01/02/2026. */
+const wallClocksOf = (fields: Fields): number[] => {
+  const number = (name: string): number => Number(fields[name] ?? 0)
+  const [hour, minute, second] = [hourOf(number('hour'), fields['half']), number('minute'), number('second')]
+  if (hour === undefined || minute > 59 || second > 59) return []
+  const fractionMs = Math.floor(Number(`0.${fields['fraction'] ?? 0}`) * 1000)
+  return datesOf(fields).flatMap(([month, day]) => {
+    const date = new Date(Date.UTC(number('year'), month - 1, day))
+    if (date.getUTCMonth() !== month - 1 || date.getUTCDate() !== day) return []
+    return date.getTime() + (hour * 60 + minute) * MINUTE_MS + second * 1000 + fractionMs
+  })
+}
+
+const datesOf = ({ name, month, day, first, other, mark }: Fields): (readonly [month: number, day: number])[] => {
+  if (name !== undefined) return [[MONTHS.findIndex((one) => one.startsWith(name.toLowerCase())) + 1, Number(day)]]
+  if (first === undefined) return [[Number(month), Number(day)]]
+  const [a, b] = [Number(first), Number(other)]
+  // With dots the day comes first everywhere.
+  return mark === '.' || a === b ? [[b, a]] : [[b, a] as const, [a, b] as const]
 }
 
 const hourOf = (hour: number, half: string | undefined): number | undefined => {
@@ -56,9 +123,9 @@ const hourOf = (hour: number, half: string | undefined): number | undefined => {
   return hour >= 1 && hour <= 12 ? (hour % 12) + (half.toUpperCase() === 'PM' ? 12 : 0) : undefined
 }
 
-const offsetMinutes = (zone: string): number | undefined => {
-  const [, sign, hours, minutes = '0'] = /^([+-])(\d\d):?(\d\d)?$/.exec(zone) ?? []
-  if (sign === undefined) return 0
-  if (Number(hours) > 14 || Number(minutes) > 59) return undefined
-  return (sign === '-' ? -1 : 1) * (Number(hours) * 60 + Number(minutes))
+/** Returns the offsets that a zone may mean, each as `+01:00`. */
+const offsetsOf = (zone: string): string[] => {
+  const [, hours, minutes = '00'] = /([+-]\d\d):?(\d\d)?$/.exec(zone) ?? []
+  if (hours !== undefined) return [`${hours}:${minutes}`]
+  return Object.keys(ZONES).filter((offset) => ZONES[offset]!.split(' ').includes(zone))
 }

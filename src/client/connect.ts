@@ -1,8 +1,8 @@
 // Connects to any etcd by URL.
 
-import { X509Certificate } from 'node:crypto'
 import { unknownOption, errorText } from '../base/index.js'
 import type { Clock, Random, Timer } from '../env/index.js'
+import { tlsInput } from '../trust/index.js'
 import { EndpointAddresses } from './addresses.js'
 import type { ConnectOptions, EtcdClient, TlsOptions } from './api.js'
 import { LinkedClient } from './etcd-client.js'
@@ -123,44 +123,30 @@ const refuseFile = (option: string, error: unknown): never => {
 
 const tlsOf = async (options: TlsOptions, env: ClientEnvironment): Promise<ClientTls> => {
   checkNames(options, TLS_OPTIONS)
-  const tls = await readTls(options, env)
+  const tls = await readTls(options, env, (text) => process.emitWarning(text))
   const hasFiles = (options.caFile ?? options.certFile) !== undefined
   return hasFiles ? { ...tls, again: () => readTls(options, env) } : tls
 }
 
-const readTls = async (options: TlsOptions, { readFile }: ClientEnvironment): Promise<ClientTls> => {
+const readTls = async (
+  options: TlsOptions,
+  { readFile }: ClientEnvironment,
+  warn?: (text: string) => void,
+): Promise<ClientTls> => {
   const pemOf = async (name: 'ca' | 'cert' | 'key'): Promise<Buffer | undefined> => {
-    const [pem, file] = [options[name], options[`${name}File`]]
-    if (pem !== undefined && file !== undefined) throw new TypeError(`${name} and ${name}File exclude each other`)
-    if (pem !== undefined) return Buffer.from(pem)
-    if (file === undefined) return undefined
-    return Buffer.from(await readFile(file).catch((error: unknown) => refuseFile(`${name}File`, error)))
+    const [given, file] = [options[name], options[`${name}File`]]
+    if (given !== undefined && file !== undefined) throw new TypeError(`${name} and ${name}File exclude each other`)
+    const bytes =
+      file === undefined ? given : await readFile(file).catch((error: unknown) => refuseFile(`${name}File`, error))
+    if (bytes === undefined) return undefined
+    const source = `tls.${file === undefined ? name : `${name}File: ${file}`}`
+    const { pem, skipped, problem } = tlsInput(name, Buffer.from(bytes))
+    if (problem !== undefined) throw new TypeError(`${source}: ${problem}`)
+    for (const cause of skipped) warn?.(`${source}: skipped the PEM block at ${cause}`)
+    return pem
   }
   const [ca, cert, key] = await Promise.all([pemOf('ca'), pemOf('cert'), pemOf('key')])
   if ((cert === undefined) !== (key === undefined))
     throw new TypeError('a certificate needs its key, and a key its certificate')
-  for (const [name, pem] of [
-    ['cert', cert],
-    ['key', key],
-  ] as const) {
-    const file = options[`${name}File`]
-    if (pem?.includes('-----BEGIN ') === false)
-      throw new TypeError(`tls.${file === undefined ? name : `${name}File: ${file}`}: not in PEM format`)
-  }
-  if (ca !== undefined && !holdsCertificate(ca.toString('latin1'))) {
-    throw new TypeError(
-      `tls.${options.caFile === undefined ? 'ca' : `caFile: ${options.caFile}`}: no certificate in PEM format`,
-    )
-  }
   return { ca, cert, key, skipVerify: options.skipVerify }
 }
-
-/** Checks that a CA file is usable. OpenSSL skips what it cannot read, and then trusts no server. */
-const holdsCertificate = (pem: string): boolean =>
-  (pem.match(/-----BEGIN ([A-Z0-9 ]*)CERTIFICATE-----[^]*?-----END \1CERTIFICATE-----/g) ?? []).some((block) => {
-    try {
-      return Boolean(new X509Certificate(block))
-    } catch {
-      return false
-    }
-  })

@@ -13,6 +13,8 @@ export interface FileSystem {
   list(path: string): Promise<string[]>
   exists(path: string): Promise<boolean>
   readFile(path: string): Promise<Uint8Array>
+  /** Reads a file that an operator supplies: see `readOperatorFile` of files/. */
+  readOperatorFile(path: string, bytesMax?: number): Promise<Uint8Array>
   /** `create` fails when the file exists, `edit` when it does not. Mode 0600. */
   open(path: string, how: 'create' | 'edit' | 'read'): Promise<FileHandle>
   /** Creates an empty file unless it exists, and blocks meanwhile: for a process that is about to end. */

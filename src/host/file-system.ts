@@ -6,6 +6,7 @@ import { mkdir, readdir, readFile, rename, rm } from 'node:fs/promises'
 import { dirname, resolve } from 'node:path'
 import { promisify } from 'node:util'
 import type { FileHandle, FileSystem } from '../env/index.js'
+import { readOperatorFile } from '../files/index.js'
 import { lockFile } from './file-lock.js'
 
 const open = promisify(fs.open)
@@ -34,6 +35,7 @@ export const nodeFileSystem = (): FileSystem => ({
       })
     }),
   readFile: (path) => readFile(path),
+  readOperatorFile,
   open: openFile,
   touchNow: (path) => fs.closeSync(fs.openSync(path, 'a', 0o600)),
   rename,

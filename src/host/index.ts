@@ -1,5 +1,3 @@
-/** For the client's package, which needs no other call of `nodeFileSystem`, and so no binding. */
-export { readFile } from 'node:fs/promises'
 export { LoopBusyPoll } from './busy-poll.js'
 export { nodeFileSystem } from './file-system.js'
 export { type Directories, giveToOwner, nodeDirectories } from './directories.js'

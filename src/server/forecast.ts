@@ -3,7 +3,7 @@
 
 import { NO_INDEX, NO_MEMBER, clusterId, errorText } from '../base/index.js'
 import { type LookupHost, type ServerConfig, joinProblem, newClusterProblem } from './config/index.js'
-import { readRootPassword } from './auth/initial-auth.js'
+import { readRootPassword } from './auth/password-file.js'
 import { readLimits } from './wiring/limits.js'
 import { openClientTls, openPeerTls } from './ports/tls.js'
 import { startFailure } from './start-failed.js'

@@ -12,7 +12,7 @@ import { bootstrapMember, findMembers, openDataDir, serveWhileWaiting } from './
 import { CertificateExpiry } from './ports/certificate-expiry.js'
 import { serveClients } from './wiring/clients.js'
 import type { ServerEnvironment } from './environment.js'
-import { readRootPassword } from './auth/initial-auth.js'
+import { readRootPassword } from './auth/password-file.js'
 import { LoggedEventHistory } from './event-history.js'
 import { readLimits } from './wiring/limits.js'
 import { openLogin } from './auth/login.js'

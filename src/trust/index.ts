@@ -12,4 +12,5 @@ export {
   withGoKeySizes,
 } from './sockets.js'
 export { systemCas } from './system-cas.js'
+export { type TlsInput, tlsInput } from './tls-input.js'
 export { type TrustedCas, certificatesIn } from './verify.js'

@@ -2,10 +2,12 @@
 // of NODE_EXTRA_CA_CERTS. The public CAs of Node.js stand in only where there is no store to read, so an operator who
 // has narrowed the system's store does not get them back.
 
-import { readFileSync, readdirSync, statSync } from 'node:fs'
+import { readdirSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { rootCertificates } from 'node:tls'
-import { TrustedCas } from './verify.js'
+import { pemText, readPem } from '../base/index.js'
+import { readOperatorFileNow } from '../files/index.js'
+import { TrustedCas, isCertificateBlock } from './verify.js'
 
 export interface SystemCas {
   readonly all: TrustedCas
@@ -43,11 +45,13 @@ export function readSystemCas(env: NodeJS.ProcessEnv, usual: typeof LINUX): Syst
   return { all: new TrustedCas([...(hasStore ? store : rootCertificates), ...extra]), extra }
 }
 
-/** Returns the text of a file; nothing if it cannot be read. */
+/** Returns the certificates of a file as one text; nothing if it cannot be read. */
 function textsOf(path: string): string[] {
   try {
     // Reading a pipe would block the process.
-    return statSync(path).isFile() ? [readFileSync(path, 'latin1')] : []
+    return statSync(path).isFile()
+      ? [pemText(readPem(readOperatorFileNow(path)).blocks.filter(isCertificateBlock))]
+      : []
   } catch {
     return []
   }

@@ -6,6 +6,7 @@
 // signed are used.
 
 import { X509Certificate, createHash } from 'node:crypto'
+import { type PemBlock, decodePem, pemText } from '../base/index.js'
 import { type Certificate, decodeCertificate } from './certificate.js'
 import { MalformedDer } from './der.js'
 import { FORM_RULES, PATH_RULES, type Purpose, type Rule, UNKNOWN_CA } from './rules.js'
@@ -26,13 +27,21 @@ const TOO_MANY_STEPS: Refusal = {
 
 /** Returns the certificates of a PEM text, each once, without those that cannot be read. */
 export const certificatesIn = (pem: string): X509Certificate[] =>
-  [...new Set(pem.match(/-----BEGIN CERTIFICATE-----[^-]*-----END CERTIFICATE-----/g))].flatMap(parsed)
+  blocksIn(pem).flatMap((block) => (block.type === 'CERTIFICATE' ? parsedBlock(block) : []))
 
-const OPENSSL_BLOCKS = /-----BEGIN ((?:TRUSTED |X509 )?CERTIFICATE)-----[^-]*-----END \1-----/g
+/** OpenSSL also reads two other kinds of blocks, which are no anchors here. */
+export const isCertificateBlock = ({ type }: PemBlock): boolean => /^(TRUSTED |X509 )?CERTIFICATE$/.test(type)
 
-function parsed(block: string): X509Certificate[] {
+/** Returns each certificate block once. */
+const blocksIn = (pem: string): PemBlock[] => {
+  const blocks = decodePem(pem).blocks.filter(isCertificateBlock)
+  return [...new Map(blocks.map((block) => [block.type + block.der.toString('latin1'), block])).values()]
+}
+
+/** Returns nothing for a block that is no certificate. */
+export function parsedBlock(block: PemBlock): X509Certificate[] {
   try {
-    return [new X509Certificate(block)]
+    return [new X509Certificate(pemText([block]))]
   } catch {
     return []
   }
@@ -69,18 +78,18 @@ export class TrustedCas {
 
   /** Returns the PEM blocks from which every walk to the issuers ends; undefined if that holds for all. */
   withoutCycles(): string[] | undefined {
-    // OpenSSL also reads the two other kinds of blocks, which are no anchors here.
-    const blocks = [...new Set(this.#pems.join('\n').match(OPENSSL_BLOCKS))]
+    const blocks = blocksIn(this.#pems.join('\n'))
     // A walk ends at a root. Remove those whose walks all end, until only cycles and the ways into them are left.
     let open = blocks.flatMap((block) =>
-      parsed(block).flatMap((x509) => (x509.checkIssued(x509) ? [] : { block, x509 })),
+      parsedBlock(block).flatMap((x509) => (x509.checkIssued(x509) ? [] : { block, x509 })),
     )
     for (let before = Infinity; open.length < before;) {
       before = open.length
       const subjects = new Set(open.map(({ x509 }) => wordsOf(x509.subject)))
       open = open.filter(({ x509 }) => subjects.has(wordsOf(x509.issuer)))
     }
-    return open.length === 0 ? undefined : blocks.filter((one) => open.every(({ block }) => block !== one))
+    if (open.length === 0) return undefined
+    return blocks.flatMap((one) => (open.some(({ block }) => block === one) ? [] : pemText([one])))
   }
 
   /** `sent` is the other side's chain: its leaf, then the rest in any order. Returns undefined if it is valid. */

@@ -14,6 +14,7 @@ const telemetry = ['metrics', 'tracing', 'audit', 'request-log', 'activity'].map
 const storage = ['storage', 'storage/encryption']
 const shell = [
   ...core,
+  'files',
   'host',
   'trust',
   ...storage,
@@ -30,8 +31,9 @@ const MAY_IMPORT: Record<string, readonly string[]> = {
   base: [],
   env: ['base'],
   proto: ['base', 'env'],
-  host: ['base', 'env'],
-  trust: ['base'],
+  files: [],
+  host: ['base', 'env', 'files'],
+  trust: ['base', 'files'],
   kubernetes: ['base', 'proto'],
   'core/raft': basics,
   'core/mvcc': basics,
@@ -46,7 +48,7 @@ const MAY_IMPORT: Record<string, readonly string[]> = {
   'api/json': [...basics, 'api/invoker'],
   'api/http': [...basics, 'member', 'telemetry/metrics', 'kubernetes'],
   'api/ui': ['kubernetes'],
-  net: [...basics, 'api/invoker', 'trust'],
+  net: [...basics, 'api/invoker', 'files', 'trust'],
   'telemetry/metrics': [...basics, 'member'],
   'telemetry/tracing': [...basics, 'member', 'client'],
   'telemetry/request-log': [...basics, 'member', 'host'],
@@ -54,7 +56,7 @@ const MAY_IMPORT: Record<string, readonly string[]> = {
   'telemetry/activity': [...basics, 'core/mvcc'],
   client: [...basics, 'trust'],
   'backup/snapshot': [...core, 'member', ...storage],
-  'backup/archive': [...basics, ...storage, 'client', 'backup/snapshot'],
+  'backup/archive': [...basics, ...storage, 'files', 'client', 'backup/snapshot'],
   server: [...shell, 'server/import', 'server/discovery', 'server/limits'],
   'server/limits': [
     ...basics,

@@ -376,6 +376,7 @@ const changed = (fs: FileSystem, changes: Partial<FileSystem>): FileSystem => ({
   exists: (path) => fs.exists(path),
   touchNow: (path) => fs.touchNow(path),
   readFile: (path) => fs.readFile(path),
+  readOperatorFile: (path, bytesMax) => fs.readOperatorFile(path, bytesMax),
   open: (path, how) => fs.open(path, how),
   rename: (from, to) => fs.rename(from, to),
   remove: (path) => fs.remove(path),

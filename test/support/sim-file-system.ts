@@ -328,6 +328,10 @@ export class SimFileSystem implements FileSystem {
     return this.#file(path).bytes.slice()
   }
 
+  readOperatorFile(path: string): Promise<Uint8Array> {
+    return this.readFile(path)
+  }
+
   async open(path: string, how: 'create' | 'edit' | 'read'): Promise<FileHandle> {
     if (how === 'create') {
       await this.#operation(undefined, true)

@@ -13,6 +13,8 @@ export interface ClientTls {
   readonly ca?: Buffer | undefined
   readonly cert?: Buffer | undefined
   readonly key?: Buffer | undefined
+  /** Why `cert` or `key` is unusable. It is thrown only for an endpoint with TLS. */
+  readonly problem?: string | undefined
   readonly skipVerify?: boolean | undefined
   /** Reads the files again, for a new connection. Undefined if the settings never change. */
   readonly again?: (() => Promise<ClientTls>) | undefined
@@ -87,9 +89,10 @@ export const connectingBy = (
 
 /** Without `checks`, Node.js decides about the server alone. */
 function sslOf(
-  { ca, cert, key, skipVerify }: ClientTls,
+  { ca, cert, key, problem, skipVerify }: ClientTls,
   defaults: DefaultCas,
 ): { readonly credentials: ChannelCredentials; readonly checks?: ServerChecks } {
+  if (problem !== undefined) throw new Error(problem)
   const checks = { ca, rejectUnauthorized: skipVerify !== true }
   // This also reports a key without its certificate, and the reverse.
   if ((ca === undefined && defaults === 'runtime') || (cert === undefined) !== (key === undefined)) {

@@ -1,6 +1,6 @@
 export * from './auth-changes.js'
 export { AuthStore, FIRST_REVISION, ROOT } from './auth-store.js'
 export { isInverted, rangeOf, singleKey } from './key-ranges.js'
-export { type Bcrypt, BcryptHasher, storedHash } from './passwords.js'
+export { type Bcrypt, BcryptHasher, PASSWORD_BYTES_MAX, storedHash } from './passwords.js'
 export { type KeyVerdict, Permissions, callerOf, isPending } from './permissions.js'
 export * from './tokens/index.js'

@@ -11,7 +11,7 @@ export const HASHES_RUNNING_MAX = 2
 export const HASHES_WAITING_MAX = 1_000
 
 /** bcrypt ignores further bytes. A longer password gets no hash, but matches by its first 72 bytes, as in etcd. */
-const PASSWORD_BYTES_MAX = 72
+export const PASSWORD_BYTES_MAX = 72
 
 /** Arbitrary salt and hash, to follow version and cost. */
 const NOBODY = '.'.repeat(53)

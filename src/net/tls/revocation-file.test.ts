@@ -25,7 +25,7 @@ t.test('reads the lists that openssl writes, again after each change', { skip: m
   lab.revoke('ca', 'a')
   const serial = lab.openssl('x509', '-in', 'a.crt', '-noout', '-serial').trim().replace('serial=', '')
   t.same([...(await file.serials())], [serial.toLowerCase().replace(/^0+/, '')])
-  const broken = [Buffer.alloc(0), Buffer.from([0x30, 0x80]), lab.read('ca.crl.pem'), lab.read('ca.crl').subarray(5)]
+  const broken = [Buffer.alloc(0), Buffer.from([0x30, 0x80]), lab.read('ca.crl').subarray(5)]
   for (const content of broken) {
     writeFileSync(file.path, content)
     t.equal(file.problem(), MALFORMED)

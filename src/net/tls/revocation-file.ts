@@ -1,15 +1,16 @@
-// A revocation list in a file (DER). It is decoded once after each change, a slice in each turn of the event loop.
+// A revocation list in a file (DER or PEM). It is decoded once after each change, a slice in each turn.
 
-import { statSync } from 'node:fs'
 import { setImmediate as nextTurn } from 'node:timers/promises'
-import { asError } from '../../base/index.js'
+import { COMMENTED_OUT, asError, pemCause, readPem } from '../../base/index.js'
+import { FILE_BYTES_MAX, fileStamp, readOperatorFileNow } from '../../files/index.js'
 import { MalformedDer, serialsIn } from '../../trust/index.js'
-import { readFile, stamp } from './tls-files.js'
 
 /** About 900,000 entries with serial numbers of 16 bytes. A larger file counts as unreadable. */
 const BYTES_MAX = 32 * 1024 * 1024
 /** Entries decoded in one turn: a few milliseconds. */
 const SLICE_ENTRIES = 2000
+const DER_START = 0x30
+const MALFORMED = 'x509: malformed crl'
 
 interface Version {
   readonly stamp: string
@@ -17,6 +18,23 @@ interface Version {
   /** Resolves when `serials` is complete, or `error` is set. */
   decoded: Promise<void> | undefined
   error: Error | undefined
+}
+
+/**
+ * Differs: etcd 3.6 and later read only DER.
+ * @throws MalformedDer; Error for a block that is skipped, since its certificates would be admitted
+ */
+function* serialsOfFile(bytes: Buffer): Generator<string, void> {
+  if (bytes[0] === DER_START) return yield* serialsIn(bytes)
+  // PEM is decoded in one turn.
+  if (bytes.length > FILE_BYTES_MAX) throw new Error(`${MALFORMED} (above ${FILE_BYTES_MAX} bytes it must be in DER)`)
+  const pem = readPem(bytes)
+  const broken = pem.skipped.find((cause) => !cause.endsWith(COMMENTED_OUT))
+  if (broken !== undefined) throw new Error(`${MALFORMED} (skipped the block at ${broken})`)
+  const lists = pem.blocks.filter(({ type }) => type === 'X509 CRL')
+  if (lists.length === 0)
+    throw new Error(MALFORMED + (pem.blocks.length === 0 ? pemCause(pem) : ' (no PEM block "X509 CRL")'))
+  for (const { der } of lists) yield* serialsIn(der)
 }
 
 export class RevocationFile {
@@ -51,21 +69,20 @@ export class RevocationFile {
 
   /** A failure to read the file is not remembered, since it may pass without a change. */
   #current(): Version {
-    const now = stamp(this.path)
+    const now = fileStamp(this.path)
     if (this.#version?.stamp === now) return this.#version
-    if (statSync(this.path).size > BYTES_MAX) throw new Error(`${this.path} is larger than ${BYTES_MAX} bytes`)
-    const der = readFile(this.path)
+    const bytes = readOperatorFileNow(this.path, BYTES_MAX)
     const version: Version = { stamp: now, serials: new Set(), decoded: undefined, error: undefined }
     this.#version = version
-    version.decoded = this.#decode(der, version)
+    version.decoded = this.#decode(bytes, version)
     return version
   }
 
   /** Gives up when the file is replaced meanwhile. */
-  async #decode(der: Buffer, version: Version): Promise<void> {
+  async #decode(bytes: Buffer, version: Version): Promise<void> {
     try {
       let count = 0
-      for (const serial of serialsIn(der)) {
+      for (const serial of serialsOfFile(bytes)) {
         version.serials.add(serial)
         if (++count % SLICE_ENTRIES !== 0) continue
         await nextTurn()
@@ -73,8 +90,7 @@ export class RevocationFile {
       }
     } catch (error) {
       version.serials.clear()
-      version.error =
-        error instanceof MalformedDer ? new Error('x509: malformed crl', { cause: error }) : asError(error)
+      version.error = error instanceof MalformedDer ? new Error(MALFORMED, { cause: error }) : asError(error)
     }
   }
 }

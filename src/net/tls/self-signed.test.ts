@@ -8,7 +8,7 @@ import { temporaryDirectory } from '#support/host.js'
 import { selfSignedPair } from './self-signed.js'
 import { realClock } from '#support/net.js'
 import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.js'
-import { readPair } from './tls-files.js'
+import { tlsFiles } from './tls-files.js'
 
 const NOON_MS = Date.UTC(2030, 0, 2, 12)
 
@@ -25,7 +25,7 @@ t.test('creates a pair for the hosts of the listeners', async (t) => {
   const hosts = ['127.0.0.1', 'localhost', '0.0.0.0', '127.0.0.1', '::1']
   const pair = await selfSignedPair({ directory, hosts, validityYears: 2 }, parts)
   t.same(pair, { certFile: join(directory, 'cert.pem'), keyFile: join(directory, 'key.pem') })
-  readPair(pair.certFile, pair.keyFile)
+  tlsFiles(pair.certFile, pair.keyFile)
   t.equal(statSync(pair.keyFile).mode & 0o777, 0o600)
   t.match(readFileSync(pair.keyFile, 'utf8'), /^-----BEGIN EC PRIVATE KEY-----\n/)
   t.same(lines, [

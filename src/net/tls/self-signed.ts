@@ -3,7 +3,7 @@
 import { KeyObject, randomBytes, webcrypto } from 'node:crypto'
 import { existsSync, mkdirSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
-import { ipBytes } from '../../base/index.js'
+import { ipBytes, pemText } from '../../base/index.js'
 import type { Clock, Logger } from '../../env/index.js'
 
 export interface SelfSignedRequest {
@@ -120,10 +120,4 @@ async function makePair(
 const DNS_NAME = 2
 const IP_ADDRESS = 7
 
-const pemOf = (der: ArrayBuffer): string => {
-  const lines =
-    Buffer.from(der)
-      .toString('base64')
-      .match(/.{1,64}/g) ?? []
-  return `-----BEGIN CERTIFICATE-----\n${lines.join('\n')}\n-----END CERTIFICATE-----\n`
-}
+const pemOf = (der: ArrayBuffer): string => pemText([{ type: 'CERTIFICATE', der: Buffer.from(der) }])

@@ -1,8 +1,10 @@
 import { renameSync, rmSync, writeFileSync } from 'node:fs'
 import t from 'tap'
+import { errorText } from '../../base/index.js'
+import type { LogFields } from '../../env/index.js'
 import { opensslCiphers, suitesFit } from './cipher-suites.js'
 import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.js'
-import { trustedCas, readPair, tlsFiles } from './tls-files.js'
+import { trustedCas, tlsFiles } from './tls-files.js'
 
 t.test("refuses an invalid pair with Go's text", { skip: missingOpenssl }, async (t) => {
   const lab = new CertificateLab()
@@ -48,16 +50,16 @@ t.test("refuses an invalid pair with Go's text", { skip: missingOpenssl }, async
       'other',
       'tls: failed to find PEM block with type ending in "PRIVATE KEY" in key input after skipping PEM blocks of the following types: [X509 CRL]',
     ],
-    ['broken.crt', 'a.key', 'x509: malformed certificate'],
+    ['broken.crt', 'a.key', `x509: malformed certificate (${at('broken.crt')}: line 1)`],
     ['a.crt', 'broken.key', 'tls: failed to parse private key'],
   ] as const) {
-    const check = (): unknown => readPair(at(certificate), at(key))
+    const check = (): unknown => tlsFiles(at(certificate), at(key))
     if (error === undefined) t.doesNotThrow(check, `${certificate} ${key}`)
     else t.throws(check, { message: error }, `${certificate} ${key}`)
   }
   t.equal(trustedCas(at('chain.crt'))().length, 2)
   t.same(trustedCas(at('empty'))(), [], 'nobody, as in etcd')
-  t.throws(() => trustedCas(at('broken.crt')), { message: 'x509: malformed certificate' })
+  t.throws(() => trustedCas(at('broken.crt')), { message: /^x509: malformed certificate .*: line 1/ })
   t.throws(() => trustedCas(at('none')), { message: `open ${at('none')}: no such file or directory` })
 })
 
@@ -78,13 +80,13 @@ t.test('keys that no client takes are refused', { skip: missingOpenssl }, async 
   ] as const) {
     const files = ['-keyout', `${name}.key`, '-out', `${name}.crt`]
     lab.openssl('req', '-x509', '-nodes', '-subj', `/CN=${name}`, '-newkey', ...newkey, ...files)
-    const read = (): unknown => readPair(lab.path(`${name}.crt`), lab.path(`${name}.key`))
+    const read = (): unknown => tlsFiles(lab.path(`${name}.crt`), lab.path(`${name}.key`))
     if (error === undefined) t.doesNotThrow(read, name)
     else t.throws(read, { message: error }, name)
   }
   lab.openssl('dsaparam', '-genkey', '-noout', '-out', 'dsa.key', '1024')
   lab.openssl('req', '-x509', '-key', 'dsa.key', '-subj', '/CN=dsa', '-out', 'dsa.crt')
-  t.throws(() => readPair(lab.path('dsa.crt'), lab.path('dsa.key')), {
+  t.throws(() => tlsFiles(lab.path('dsa.crt'), lab.path('dsa.key')), {
     message: 'tls: unsupported public key algorithm dsa',
   })
 })
@@ -107,8 +109,10 @@ t.test('the last good files stay in use until others can be used', { skip: missi
   for (const name of ['a', 'b']) lab.certificate('ca', name)
   const [crt, key, trusted] = [lab.path('now.crt'), lab.path('now.key'), lab.path('trusted')]
   const said: string[] = []
-  const onReplaced = (_paths: readonly string[], error: Error | undefined): void =>
-    void said.push(error?.message ?? 'used')
+  const logger = {
+    info: (): void => void said.push('used'),
+    warn: (_message: string, fields?: LogFields): void => void said.push(errorText(fields?.['error'])),
+  }
   /** As a rename does: size and time alone may be equal. */
   const put = (path: string, content: string | Buffer): void => {
     rmSync(path, { force: true })
@@ -117,7 +121,7 @@ t.test('the last good files stay in use until others can be used', { skip: missi
   }
   put(crt, lab.read('a.crt'))
   put(key, lab.read('a.key'))
-  const pair = tlsFiles(crt, key, onReplaced)
+  const pair = tlsFiles(crt, key, logger)
   const first = pair()
   t.equal(pair(), first, 'the same object while nothing changes')
   put(crt, lab.read('b.crt'))
@@ -135,7 +139,7 @@ t.test('the last good files stay in use until others can be used', { skip: missi
   t.same(said.splice(0), ['the file ends within a certificate', `open ${crt}: no such file or directory`])
 
   put(trusted, lab.read('ca.crt'))
-  const cas = trustedCas(trusted, onReplaced)
+  const cas = trustedCas(trusted, logger)
   t.same(cas().length, 1)
   const both = lab.text('ca.crt') + lab.text('ca2.crt')
   for (const length of [0, 30, lab.text('ca.crt').length + 8, both.length - 5]) {

@@ -1,9 +1,21 @@
 // Loads certificates, keys and CAs from files, again after each change. Errors have Go's text.
 
 import { type KeyObject, X509Certificate, createPrivateKey } from 'node:crypto'
-import { readFileSync, statSync } from 'node:fs'
 import { createSecureContext } from 'node:tls'
-import { asError } from '../../base/index.js'
+import {
+  COMMENTED_OUT,
+  type Pem,
+  type PemBlock,
+  asError,
+  fileText,
+  keyBlockOf,
+  pemCause,
+  pemText,
+  readPem,
+  warnOfPem,
+} from '../../base/index.js'
+import { type Logger, silentLogger } from '../../env/index.js'
+import { fileStamp, readOperatorFileNow } from '../../files/index.js'
 import { withGoKeySizes } from '../../trust/index.js'
 import { type TlsError, plainText } from './handshake-text.js'
 
@@ -13,8 +25,13 @@ export interface TlsMaterial {
   readonly key: Uint8Array
 }
 
-/** Called when files were replaced. With an error they are invalid, and the last valid ones stay in use. */
-export type OnReplaced = (paths: readonly string[], error: Error | undefined) => void
+type TlsLogger = Pick<Logger, 'info' | 'warn'>
+
+/** Logs that files were replaced. With an error they are invalid, and the last valid ones stay in use. */
+export function logReplaced(logger: TlsLogger, files: readonly string[], error?: Error): void {
+  if (error === undefined) logger.info('replaced TLS files are in force for new connections', { files })
+  else logger.warn('changed TLS files cannot be used; the last good ones stay in force', { files, error })
+}
 
 /**
  * Returns a function for the current certificate and key. It reads them again when size, time or inode of a file has
@@ -22,86 +39,89 @@ export type OnReplaced = (paths: readonly string[], error: Error | undefined) =>
  * pair.
  * @throws with Go's text when they are invalid at the start
  */
-export function tlsFiles(certFile: string, keyFile: string, onReplaced?: OnReplaced): () => TlsMaterial {
-  const read = (): TlsMaterial => readPair(certFile, keyFile)
-  const readWhole = (): TlsMaterial => {
-    checkWhole(readFile(certFile))
-    return read()
-  }
-  return lastGood([certFile, keyFile], read, readWhole, onReplaced)
-}
+export const tlsFiles = (certFile: string, keyFile: string, logger: TlsLogger = silentLogger): (() => TlsMaterial) =>
+  lastGood([certFile, keyFile], logger, (isReload) =>
+    pairOf(readPemFile(certFile, logger, isReload), readPemFile(keyFile, logger)),
+  )
 
 /**
  * Returns a function for the certificates in a file, each as PEM, read again like `tlsFiles`. An empty list trusts no
  * client.
  * @throws with Go's text
  */
-export function trustedCas(path: string, onReplaced?: OnReplaced): () => readonly string[] {
-  const readWhole = (): readonly string[] => {
-    const found = readCas(path)
-    if (found.length === 0) throw new Error('the file holds no certificate')
-    checkWhole(readFile(path))
-    return found
-  }
-  return lastGood([path], () => readCas(path), readWhole, onReplaced)
-}
+export const trustedCas = (path: string, logger: TlsLogger = silentLogger): (() => readonly string[]) =>
+  lastGood([path], logger, (isReload) => {
+    const file = readPemFile(path, logger, isReload)
+    for (const { line, type } of file.blocks.filter((block) => !isCertificate(block)))
+      logger.warn('skipped a PEM block', { file: path, cause: `line ${line}: its type is ${type}, not CERTIFICATE` })
+    const cas = file.blocks.filter(isCertificate).map((block) => parseCertificate(block, path).certificate.toString())
+    if (cas.length > 0) return cas
+    const error = new Error(`the file holds no certificate${pemCause(file)}`)
+    // A file that is being written may be empty. One whose CAs are commented out is meant to be.
+    if (isReload && !file.skipped.some((cause) => cause.endsWith(COMMENTED_OUT))) throw error
+    logger.warn('the CA file trusts nobody', { file: path, error })
+    return cas
+  })
 
-function lastGood<T>(
-  paths: readonly string[],
-  first: () => T,
-  next: () => T,
-  onReplaced: OnReplaced | undefined,
-): () => T {
+function lastGood<T>(paths: readonly string[], logger: TlsLogger, read: (isReload: boolean) => T): () => T {
   const look = (): string => {
     try {
-      return paths.map(stamp).join(' ')
+      return paths.map(fileStamp).join(' ')
     } catch (error) {
       return String(error)
     }
   }
   let seen = look()
-  let value = first()
+  let value = read(false)
   return () => {
     const now = look()
     if (now === seen) return value
     seen = now
     try {
-      value = next()
-      onReplaced?.(paths, undefined)
+      value = read(true)
+      logReplaced(logger, paths)
     } catch (error) {
-      onReplaced?.(paths, asError(error))
+      logReplaced(logger, paths, asError(error))
     }
     return value
   }
 }
 
-/** A file that is being written may end within a certificate. */
-const checkWhole = (pem: Uint8Array): void => {
-  if (Buffer.from(pem).toString('latin1').replaceAll(BLOCK, '').includes('-----')) {
-    throw new Error('the file ends within a certificate')
-  }
+interface PemFile extends Pem {
+  readonly path: string
 }
 
-function readCas(path: string): string[] {
-  return pemBlocks(readFile(path).toString('latin1'))
-    .filter(({ type }) => type === 'CERTIFICATE')
-    .map(({ text }) => {
-      parseCertificate(text)
-      return text
-    })
+function readPemFile(path: string, logger: TlsLogger, mustBeWhole = false): PemFile {
+  const bytes = readOperatorFileNow(path)
+  if (mustBeWhole && endsWithinBlock(fileText(bytes))) throw new Error('the file ends within a certificate')
+  const pem = readPem(bytes)
+  warnOfPem(logger, path, bytes, pem)
+  return { ...pem, path }
 }
+
+/** Recognises a file that is being written: its end is a proper prefix of a block. */
+function endsWithinBlock(text: string): boolean {
+  const lastLine = text.slice(text.lastIndexOf('\n') + 1)
+  if (lastLine !== '' && '-----BEGIN '.startsWith(lastLine)) return true
+  const lastBlock = text.slice(text.lastIndexOf('\n-----BEGIN ') + 1)
+  return /^-----BEGIN (?:(?!-----END ).)*(?:\n[\w+/=\s]*(?:-{1,5}(?:E[\w ]*-{0,4})?)?)?$/.test(lastBlock)
+}
+
+const isCertificate = ({ type }: PemBlock): boolean => type === 'CERTIFICATE' || type === 'X509 CERTIFICATE'
 
 /**
- * Reads a certificate and its key, and checks that a handshake with them can succeed: Go clients accept fewer kinds of
- * keys than OpenSSL.
+ * Checks that a handshake with a certificate and its key can succeed: Go clients accept fewer kinds of keys than
+ * OpenSSL.
  * @throws with Go's text
  */
-export function readPair(certFile: string, keyFile: string): TlsMaterial {
-  const [cert, key] = [readFile(certFile), readFile(keyFile)]
-  const { publicKey, certificate } = parseCertificate(leafBlock(cert.toString('latin1')))
+function pairOf(certFile: PemFile, keyFile: PemFile): TlsMaterial {
+  const leaf = leafBlock(certFile)
+  const { publicKey, certificate } = parseCertificate(leaf, certFile.path)
   const problem = keyProblem(publicKey)
   if (problem !== undefined) throw new Error(problem)
-  const privateKey = parseKey(keyBlock(key.toString('latin1')))
+  const cert = Buffer.from(pemText(certFile.blocks.slice(certFile.blocks.indexOf(leaf)).filter(isCertificate)))
+  const key = Buffer.from(pemText([keyBlock(keyFile)]))
+  const privateKey = parseKey(key)
   if (publicKey.asymmetricKeyType !== privateKey.asymmetricKeyType) {
     throw new Error('tls: private key type does not match public key type')
   }
@@ -127,92 +147,54 @@ const keyProblem = ({ asymmetricKeyType: type, asymmetricKeyDetails: details }: 
   return bits < RSA_BITS_MIN ? `crypto/rsa: ${bits}-bit keys are insecure` : undefined
 }
 
-const leafBlock = (pem: string): string => {
-  const blocks = pemBlocks(pem)
+/** Go's text, and a cause that it does not tell. */
+const lack = (text: string, file: PemFile): Error => new Error(`tls: ${text}${pemCause(file, file.path)}`)
+
+const leafBlock = (file: PemFile): PemBlock => {
+  const { blocks } = file
   const leaf = blocks.find(({ type }) => type === 'CERTIFICATE')
-  if (leaf !== undefined) return leaf.text
-  if (blocks.length === 0) throw new Error('tls: failed to find any PEM data in certificate input')
-  if (blocks.length === 1 && blocks[0]!.type.endsWith('PRIVATE KEY')) {
-    throw new Error(
-      'tls: failed to find certificate PEM data in certificate input, but did find a private key; PEM inputs may have been switched',
-    )
-  }
-  throw new Error(
-    `tls: failed to find "CERTIFICATE" PEM block in certificate input after skipping PEM blocks of the following types: ${typesOf(blocks)}`,
+  if (leaf !== undefined) return leaf
+  if (blocks.length === 0) throw lack('failed to find any PEM data in certificate input', file)
+  throw lack(
+    blocks.length === 1 && blocks[0]!.type.endsWith('PRIVATE KEY')
+      ? 'failed to find certificate PEM data in certificate input, but did find a private key; PEM inputs may have been switched'
+      : `failed to find "CERTIFICATE" PEM block in certificate input after skipping PEM blocks of the following types: ${typesOf(blocks)}`,
+    file,
   )
 }
 
-const keyBlock = (pem: string): string => {
-  const blocks = pemBlocks(pem)
-  const key = blocks.find(({ type }) => type === 'PRIVATE KEY' || type.endsWith(' PRIVATE KEY'))
-  if (key !== undefined) return key.text
-  if (blocks.length === 0) throw new Error('tls: failed to find any PEM data in key input')
-  if (blocks.length === 1 && blocks[0]!.type === 'CERTIFICATE') {
-    throw new Error('tls: found a certificate rather than a key in the PEM for the private key')
-  }
-  throw new Error(
-    `tls: failed to find PEM block with type ending in "PRIVATE KEY" in key input after skipping PEM blocks of the following types: ${typesOf(blocks)}`,
+const keyBlock = (file: PemFile): PemBlock => {
+  const { blocks } = file
+  const key = keyBlockOf(file)
+  if (key?.isEncrypted === true) throw lack('failed to parse private key', file)
+  if (key !== undefined) return key
+  if (blocks.length === 0) throw lack('failed to find any PEM data in key input', file)
+  throw lack(
+    blocks.length === 1 && blocks[0]!.type === 'CERTIFICATE'
+      ? 'found a certificate rather than a key in the PEM for the private key'
+      : `failed to find PEM block with type ending in "PRIVATE KEY" in key input after skipping PEM blocks of the following types: ${typesOf(blocks)}`,
+    file,
   )
 }
-
-interface PemBlock {
-  readonly type: string
-  readonly text: string
-}
-
-const BLOCK = /-----BEGIN ([A-Z0-9 ]+)-----\r?\n[^-]*-----END \1-----/g
-
-const pemBlocks = (pem: string): PemBlock[] =>
-  [...pem.matchAll(BLOCK)].map(([text, type = '']) => ({
-    type,
-    text,
-  }))
 
 const typesOf = (blocks: readonly PemBlock[]): string => `[${blocks.map(({ type }) => type).join(' ')}]`
 
-const parseCertificate = (pem: string): { readonly certificate: X509Certificate; readonly publicKey: KeyObject } => {
+const parseCertificate = (
+  block: PemBlock,
+  path: string,
+): { readonly certificate: X509Certificate; readonly publicKey: KeyObject } => {
   try {
-    const certificate = new X509Certificate(pem)
+    const certificate = new X509Certificate(pemText([block]))
     return { certificate, publicKey: certificate.publicKey }
   } catch (error) {
-    throw new Error('x509: malformed certificate', { cause: error })
+    throw new Error(`x509: malformed certificate (${path}: line ${block.line})`, { cause: error })
   }
 }
 
-const parseKey = (pem: string): ReturnType<typeof createPrivateKey> => {
+const parseKey = (pem: Buffer): KeyObject => {
   try {
     return createPrivateKey(pem)
   } catch (error) {
     throw new Error('tls: failed to parse private key', { cause: error })
   }
-}
-
-export function readFile(path: string): Buffer {
-  try {
-    return readFileSync(path)
-  } catch (error) {
-    throw inGoWords(error, path)
-  }
-}
-
-/** Differs after each change of the file. */
-export const stamp = (path: string): string => {
-  try {
-    const { mtimeMs, size, ino } = statSync(path)
-    return `${mtimeMs}/${size}/${ino}`
-  } catch (error) {
-    throw inGoWords(error, path)
-  }
-}
-
-const REASONS: Readonly<Record<string, string>> = {
-  ENOENT: 'open PATH: no such file or directory',
-  ENOTDIR: 'open PATH: not a directory',
-  EACCES: 'open PATH: permission denied',
-  EISDIR: 'read PATH: is a directory',
-}
-
-const inGoWords = (error: unknown, path: string): Error => {
-  const { code = '', message } = error as NodeJS.ErrnoException
-  return new Error(REASONS[code]?.replace('PATH', () => path) ?? message, { cause: error })
 }

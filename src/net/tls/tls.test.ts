@@ -328,6 +328,8 @@ t.test('refuses revoked certificates, and reads the list again when it changes',
   t.match(await ask('lost'), /^error .*: transport: certificate serial [0-9a-f]+ revoked$/)
   t.equal(await ask('client'), '200 you want /health')
   writeFileSync(file('ca.crl'), read('ca.crl.pem'))
+  t.match(await ask('lost'), /^error .*: transport: certificate serial [0-9a-f]+ revoked$/)
+  writeFileSync(file('ca.crl'), 'no list')
   t.match(await ask('client'), /^error .*: x509: malformed crl$/)
   rmSync(file('ca.crl'))
   t.match(await ask('client'), /^error .*: open .*ca\.crl: no such file or directory$/)

@@ -48,7 +48,10 @@ const run = async (known: Partial<Known>, { fails = [] as unknown[] } = {}): Pro
     userNames: () => state.users,
   }
   const eventHistory = { did: () => undefined, waits: () => undefined }
-  const done = openInitialAuth({ member, authStore, channel: { unary }, clock, eventHistory }, 'secret')
+  const done = openInitialAuth(
+    { member, authStore, channel: { unary }, clock, eventHistory },
+    { password: 'secret', refusal: undefined },
+  )
   void done.then(() => calls.push('serves'))
   for (let i = 0; i < 5; i++) {
     await clock.settle()

@@ -4,18 +4,10 @@
 import { errorText } from '../../base/index.js'
 import { type AuthStore, FIRST_REVISION, ROOT } from '../../core/auth/index.js'
 import { CallFailed, type LocalChannel, type MethodDescriptor } from '../../api/invoker/index.js'
-import {
-  type ServerCall,
-  type Clock,
-  type FileSystem,
-  type EventHistory,
-  MEMBER,
-  type Status,
-  sleep,
-} from '../../env/index.js'
+import { type ServerCall, type Clock, type EventHistory, MEMBER, type Status, sleep } from '../../env/index.js'
 import type { Member } from '../../member/index.js'
 import { errors, etcdserverpb } from '../../proto/index.js'
-import { StartFailed } from '../start-failed.js'
+import type { PasswordFile } from './password-file.js'
 
 const { AuthService } = etcdserverpb
 const ORIGIN: ServerCall = { metadata: { get: () => undefined }, peer: 'member', deadlineMs: undefined }
@@ -26,20 +18,7 @@ const UPGRADE_PAUSE_MS = 1000
 const LAST_REVISION = FIRST_REVISION + 2
 const TASK = 'create the user root'
 
-/**
- * Reads the password from its file, without a line end after it.
- * @throws StartFailed
- */
-export async function readRootPassword(fs: FileSystem, path: string): Promise<string> {
-  try {
-    const text = Buffer.from(await fs.readFile(path)).toString()
-    const password = text.replace(/\r?\n$/, '')
-    if (password === '') throw new Error(`${path} is empty`)
-    return password
-  } catch (error) {
-    throw new StartFailed('failed to read --quorate-root-password-file', { error })
-  }
-}
+type RootPassword = Pick<PasswordFile, 'password' | 'refusal'>
 
 export interface InitialAuthParts {
   readonly member: Pick<Member, 'isClosing'>
@@ -51,22 +30,22 @@ export interface InitialAuthParts {
 
 /**
  * Resolves when clients may be served: authentication is on, or the cluster has users or roles of its own, which stay
- * as they are. Waits while there is no quorum. Never rejects.
+ * as they are. Waits while there is no quorum. Rejects only with the file's `refusal`, if root would need it.
  *
  * Every member with the flag takes the missing steps, which are idempotent: during a rolling update the leader may not
  * have the flag yet. While a member's release has no authentication, the cluster is open to everybody anyway, and the
  * update needs this member to be ready. It then resolves at once, and continues until the last such member is replaced.
  */
-export const openInitialAuth = (parts: InitialAuthParts, password: string): Promise<void> =>
-  new Promise((serve) => void settle(parts, password, serve).then(serve))
+export const openInitialAuth = (parts: InitialAuthParts, file: RootPassword): Promise<void> =>
+  new Promise((serve, refuse) => void settle(parts, file, serve).then(serve, refuse))
 
-async function settle(parts: InitialAuthParts, password: string, serve: () => void): Promise<void> {
+async function settle(parts: InitialAuthParts, file: RootPassword, serve: () => void): Promise<void> {
   const { member, authStore, clock, eventHistory } = parts
   let pauseMs = PAUSE_MS
   // Without a quorum, a member that knows the users and roles still serves the calls that need no quorum.
   while (!member.isClosing && !isSettled(authStore)) {
     try {
-      if (await takeSteps(parts, password)) break
+      if (await takeSteps(parts, file)) break
       eventHistory.waits(
         TASK,
         'a member runs a release without authentication; until it is upgraded, clients need no user',
@@ -74,6 +53,7 @@ async function settle(parts: InitialAuthParts, password: string, serve: () => vo
       pauseMs = UPGRADE_PAUSE_MS
       serve()
     } catch (error) {
+      if (error === file.refusal) throw error
       // A learner joins a cluster that has settled this.
       if (isRefusal(error, errors.notSupportedForLearner) || isSettled(authStore)) break
       eventHistory.waits(TASK, errorText(error))
@@ -90,15 +70,17 @@ const isRefusal = (error: unknown, status: Status): boolean => error instanceof 
 
 /**
  * Returns false if a member does not support authentication.
- * @throws CallFailed
+ * @throws CallFailed, StartFailed
  */
-async function takeSteps({ authStore, channel, eventHistory }: InitialAuthParts, password: string): Promise<boolean> {
+async function takeSteps({ authStore, channel, eventHistory }: InitialAuthParts, file: RootPassword): Promise<boolean> {
+  const { password, refusal } = file
   const { authStatus, userAdd, userGrantRole, authEnable } = AuthService.methods
   const call = <Req, Res>(method: MethodDescriptor<Req, Res, 'unary'>, request: Req): Promise<Res> =>
     channel.unary(AuthService, method, request, { origin: ORIGIN, caller: MEMBER })
   // The response comes through the log: after it, `authStore` is as new as the request.
   await call(authStatus, new etcdserverpb.AuthStatusRequest())
   if (isSettled(authStore)) return true
+  if (refusal !== undefined && authStore.userNames().length === 0) throw refusal
   try {
     if (authStore.userNames().length === 0)
       await call(userAdd, Object.assign(new etcdserverpb.AuthUserAddRequest(), { name: ROOT, password }))

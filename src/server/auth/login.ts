@@ -45,7 +45,7 @@ async function openTokens(
       logger.warn('simple token is not cryptographically signed')
       return new SimpleTokens({ clock, random, ttlSeconds: authTokenTtlSeconds, authRevision })
     case 'jwt':
-      return openJwtTokens(authToken, { clock, logger, readFile: (path) => fs.readFile(path) })
+      return openJwtTokens(authToken, { clock, logger, readFile: (path) => fs.readOperatorFile(path) })
   }
 }
 

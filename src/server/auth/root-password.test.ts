@@ -19,10 +19,13 @@ const start = async (file: string | undefined, stored: string) => {
       user: () => world.root,
     },
     hasher: { matches: async (password, hash) => (world.hashes++, password === Buffer.from(hash!).toString()) },
-    read: async () => world.file ?? Promise.reject(new Error('no such file')),
+    read: async () =>
+      world.file === undefined
+        ? Promise.reject(new Error('no such file'))
+        : { password: world.file, released: world.file },
     clock,
     eventHistory: { did: () => undefined, waits: (_task, why = '') => void (world.wait = why) },
-    logger: { error: (message) => void world.errors.push(message), info: () => undefined },
+    logger: { error: (message) => void world.errors.push(message), warn: () => undefined, info: () => undefined },
     metrics: { gaugeFrom: (_name, _help, read) => void (gauge = read) },
   })
   await clock.settle()

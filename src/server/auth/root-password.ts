@@ -3,19 +3,23 @@
 
 import { type AuthStore, type PasswordHasher, ROOT } from '../../core/auth/index.js'
 import type { Clock, EventHistory, Logger, Metrics } from '../../env/index.js'
+import type { PasswordFile } from './password-file.js'
 
 export const CHECK_EVERY_MS = 5_000
 const TASK = 'match the password of root'
 const MISMATCH = '--quorate-root-password-file does not match the password of root'
 const REMEDY = 'put the password that the data has into the file, or change it with `etcdctl user passwd root`'
+const AS_RELEASED =
+  'the password of root includes the byte order mark, UTF-16 or blank lines of --quorate-root-password-file, since an earlier release stored it so'
+const SPACES = 'the password in --quorate-root-password-file starts or ends with white space, which is part of it'
 
 export interface RootPasswordParts {
   readonly authStore: Pick<AuthStore, 'enabled' | 'user'>
   readonly hasher: Pick<PasswordHasher, 'matches'>
-  readonly read: () => Promise<string>
+  readonly read: () => Promise<Pick<PasswordFile, 'password' | 'released'>>
   readonly clock: Pick<Clock, 'every'>
   readonly eventHistory: EventHistory
-  readonly logger: Pick<Logger, 'error' | 'info'>
+  readonly logger: Pick<Logger, 'error' | 'warn' | 'info'>
   readonly metrics: Pick<Metrics, 'gaugeFrom'>
 }
 
@@ -26,7 +30,7 @@ export interface RootPasswordParts {
  */
 export function watchRootPassword(parts: RootPasswordParts): () => void {
   const { authStore, hasher, eventHistory, logger } = parts
-  let compared: { readonly password: string; readonly hash: Uint8Array | undefined } | undefined
+  let compared: { readonly released: string; readonly hash: Uint8Array | undefined } | undefined
   let differs = false
   let state: 'idle' | 'checking' | 'ended' = 'idle'
   const help = '1 if --quorate-root-password-file does not match the password of root.'
@@ -37,12 +41,15 @@ export function watchRootPassword(parts: RootPasswordParts): () => void {
       compared = undefined
       return false
     }
-    const password = await parts.read()
+    const { password, released } = await parts.read()
     const hash = authStore.user(ROOT)?.password
-    if (compared?.password === password && compared.hash === hash) return differs
+    if (compared?.released === released && compared.hash === hash) return differs
     const matches = await hasher.matches(password, hash)
-    compared = { password, hash }
-    return !matches
+    const matchesAsReleased = !matches && released !== password && (await hasher.matches(released, hash))
+    if (matchesAsReleased) logger.warn(AS_RELEASED, { remedy: 'set the visible text with `etcdctl user passwd root`' })
+    if (matches && password !== password.trim()) logger.warn(SPACES)
+    compared = { released, hash }
+    return !matches && !matchesAsReleased
   }
   const report = (found: boolean): void => {
     if (state === 'ended') return

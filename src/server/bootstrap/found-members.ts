@@ -4,7 +4,7 @@
 import { type MemberId, errorText } from '../../base/index.js'
 import { type ServerConfig, clusterText, duplicateUrl, parseCluster, quote, urlTexts } from '../config/index.js'
 import type { DiscoveryAccess, DiscoveryView } from '../discovery/index.js'
-import type { Clock } from '../../env/index.js'
+import type { Logger } from '../../env/index.js'
 import { initialMembers } from '../../member/index.js'
 import { type PeerDialTls, opensslCiphers, secured, trustedCas, tlsFiles } from '../../net/index.js'
 import type { ServerEnvironment } from '../environment.js'
@@ -70,7 +70,7 @@ export async function registeredMembers(
   parts.logger.info('Bootstrapping cluster using v3 discovery.')
   const { joinThroughService } = await import('../discovery/index.js')
   const request = { token, memberId, record: clusterText(initialCluster) }
-  const text = await joinThroughService(request, accessTo(discovery), parts).catch((cause: unknown) => {
+  const text = await joinThroughService(request, accessTo(discovery, parts.logger), parts).catch((cause: unknown) => {
     throw new DiscoveryFailed(cause, { 'discovery-token': token, 'discovery-endpoints': endpoints })
   })
   const parsed = parseCluster(text)
@@ -86,7 +86,10 @@ export async function registeredMembers(
  * Opens the discovery service for a member that finds its cluster by itself.
  * @throws Error when the TLS files cannot be used
  */
-export async function openDiscovery(config: ServerConfig, clock: Clock): Promise<DiscoveryView> {
+export async function openDiscovery(
+  config: ServerConfig,
+  { clock, logger }: Pick<ServerEnvironment, 'clock' | 'logger'>,
+): Promise<DiscoveryView> {
   const { discovery, initialCluster, initialClusterToken } = config
   // The id only names the entry, as for members in the state `new`.
   const [own] = initialMembers(
@@ -95,10 +98,10 @@ export async function openDiscovery(config: ServerConfig, clock: Clock): Promise
   )
   const { viewService } = await import('../discovery/index.js')
   const request = { token: discovery.token, memberId: own!.id, record: clusterText(initialCluster) }
-  return viewService(request, accessTo(discovery), clock)
+  return viewService(request, accessTo(discovery, logger), clock)
 }
 
-const accessTo = (discovery: ServerConfig['discovery']): DiscoveryAccess => {
+const accessTo = (discovery: ServerConfig['discovery'], logger: Logger): DiscoveryAccess => {
   const { caFile, certFile, keyFile, skipVerify, insecureTransport } = discovery
   const { endpoints, dialTimeoutMs, requestTimeoutMs, keepaliveTimeMs, keepaliveTimeoutMs, user } = discovery
   return {
@@ -110,21 +113,24 @@ const accessTo = (discovery: ServerConfig['discovery']): DiscoveryAccess => {
     user,
     isSecure: !insecureTransport || skipVerify || [caFile, certFile, keyFile].some((path) => path !== ''),
     openTls: () => {
-      const tls = discoveryTls(discovery)
+      const tls = discoveryTls(discovery, logger)
       return (host) => (socket) => secured(socket, tls, host)
     },
   }
 }
 
 /** @throws Error with Go's message when the files cannot be used */
-const discoveryTls = ({ caFile, certFile, keyFile, skipVerify }: ServerConfig['discovery']): PeerDialTls => {
+const discoveryTls = (
+  { caFile, certFile, keyFile, skipVerify }: ServerConfig['discovery'],
+  logger: Logger,
+): PeerDialTls => {
   const hasPair = certFile !== '' || keyFile !== ''
   if (hasPair && (certFile === '' || keyFile === '')) {
     throw new Error(`KeyFile and CertFile must both be present[key: ${keyFile}, cert: ${certFile}]`)
   }
   return {
-    material: hasPair ? tlsFiles(certFile, keyFile) : undefined,
-    cas: caFile === '' ? undefined : trustedCas(caFile),
+    material: hasPair ? tlsFiles(certFile, keyFile, logger) : undefined,
+    cas: caFile === '' ? undefined : trustedCas(caFile, logger),
     verifyServer: !skipVerify,
     serverName: undefined,
     allowedCommonNames: [],

@@ -240,6 +240,7 @@ function readOnly(fs: FileSystem): FileSystem {
     list: (path) => fs.list(path),
     exists: (path) => fs.exists(path),
     readFile: (path) => fs.readFile(path),
+    readOperatorFile: (path, bytesMax) => fs.readOperatorFile(path, bytesMax),
     open: (path, how) => (how === 'read' ? fs.open(path, how) : refuse(path)),
     lock: (path) => fs.lock(path),
     rename: async () => undefined,

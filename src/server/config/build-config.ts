@@ -58,6 +58,7 @@ export const buildConfig = (parts: ConfigParts, lines: DeferredLine[]): ServerCo
       }),
     )
   }
+  const restoreTo = parsePointInTime(settings.get('quorate-restore-to-time'))
   const config: Omit<ServerConfig, 'startFields'> = {
     name,
     dataDir,
@@ -108,7 +109,7 @@ export const buildConfig = (parts: ConfigParts, lines: DeferredLine[]): ServerCo
     forceId: settings.get('quorate-force-once'),
     acceptsLossOf: settings.get('quorate-accept-loss'),
     restoreMaxAgeMs: settings.get('quorate-restore-max-age') / MILLISECOND_NS,
-    restoreToTimeMs: parsePointInTime(settings.get('quorate-restore-to-time')),
+    restoreToTimeMs: restoreTo.ok ? restoreTo.value : undefined,
     limitsFile: settings.get('quorate-limits-file'),
     rootPasswordFile: settings.get('quorate-root-password-file'),
     backendBatchIntervalMs: timerMs(settings.get('backend-batch-interval') || BACKEND_BATCH_INTERVAL_NS),

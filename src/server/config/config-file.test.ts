@@ -235,6 +235,7 @@ t.test('checks state, gates and timing as for flags', async (t) => {
   const number = '--quorate-expect must be the number of SRV records, at least 2'
   t.equal(errorOf({ file: `${auto} 1${records}` }), number)
   t.equal(mustRun({ file: `${auto} 2${records}` }).config.initialClusterState, 'auto')
+  t.same(mustRun({ file: 'quorate-accept-loss: e1,ab' }).config.acceptsLossOf, ['e1', 'ab'])
   const restore = 'quorate-restore-from: '
   t.equal(mustRun({ file: `${restore}s3://bucket/a/b` }).config.restoreFrom, 's3://bucket/a/b')
   t.equal(mustRun({ file: `${restore}/x\ninitial-cluster-state: auto` }).config.restoreFrom, '/x')
@@ -244,7 +245,7 @@ t.test('checks state, gates and timing as for flags', async (t) => {
   t.equal(mustRun({ argv: toTime }).config.restoreToTimeMs, Date.UTC(2026, 0, 31, 18))
   t.match(errorOf({ argv: toTime.slice(0, 1) }), 'needs --quorate-restore-from')
   t.match(errorOf({ argv: [...toTime, '--quorate-restore-max-age=1h'] }), 'contradicts')
-  t.match(errorOf({ argv: [...toTime, '--quorate-restore-to-time=2026-01-31T19:00:00'] }), 'a time with a zone')
+  t.match(errorOf({ argv: [...toTime, '--quorate-restore-to-time=2026-01-31T19:00:00'] }), 'has no zone')
   const needsAuto = '--quorate-restore-from needs --initial-cluster-state=auto, or a new cluster of one member'
   t.equal(errorOf({ file: `${restore}/x\ninitial-cluster-state: existing` }), needsAuto)
   t.equal(errorOf({ file: `${restore}/x\ninitial-cluster: a=http://a:1,b=http://b:1` }), needsAuto)

@@ -1,17 +1,14 @@
 // Reads the configuration file: YAML, which includes JSON. With a file, flags and environment variables are ignored.
 
-import { errorText } from '../../base/index.js'
 import { type FileEntry, readDocument } from './file-schema.js'
 import { parseGates } from './feature-gates.js'
-import { type FlagName, rowOf } from './flag-table.js'
+import { type Parsed, parsed } from './go-number.js'
+import { FLAG_NAMES, type FlagName, fileKeyOf, isFlagName, isOwnText, rowOf } from './flag-table.js'
 import { sortedUnique } from './go-text.js'
 import { type ExitOutcome, type DeferredLine, exit, line } from './outcome.js'
 import type { Settings } from './settings.js'
 import { parseUrlList, urlTexts } from './urls.js'
-import { parseYaml } from './yaml-document.js'
-
-/** Reads a file. May throw the errors of `node:fs`. */
-export type ReadFile = (path: string) => Uint8Array
+import { type Dialect, type YamlFile, parseYaml } from './yaml-document.js'
 
 /** Order in which etcd parses the URLs, with the name that its errors use for each. */
 const URL_KEYS: readonly (readonly [FlagName, string])[] = [
@@ -24,38 +21,39 @@ const URL_KEYS: readonly (readonly [FlagName, string])[] = [
 ]
 
 /**
- * Applies the file at `path` to `settings`, and adds a log line for each unknown key. Returns an error for `failed to
+ * Applies the file to `settings`, and adds a log line for each unknown key. Returns an error for `failed to
  * verify flags`, or the exit of the process.
  */
 export const applyConfigFile = (
-  path: string,
-  readFile: ReadFile,
+  bytes: Uint8Array,
+  dialect: Dialect,
   settings: Settings,
   lines: DeferredLine[],
 ): string | ExitOutcome | undefined => {
-  let bytes: Uint8Array
-  try {
-    bytes = readFile(path)
-  } catch (error) {
-    return fileError(path, error)
+  const reading = readingOf(bytes, dialect)
+  if (!reading.ok) return reading.error
+  const { content, entries, unknown, error, ignoredLine } = reading.value
+  if (ignoredLine !== undefined) {
+    const cause = 'it follows the closing brace, or is indented less than the first key'
+    lines.push(line('warn', 'the rest of the configuration file is ignored, as in etcd', { line: ignoredLine, cause }))
   }
-  const document = parseYaml(bytes)
-  if (!document.ok) return document.error
-  const { entries, unknown, error } = readDocument(document.value)
   for (const { path: key, nearest } of unknown) {
     const meant = nearest === undefined ? {} : { 'did-you-mean': nearest }
     lines.push(line('warn', 'the configuration file has an unknown key, which is ignored', { key, ...meant }))
   }
   if (error !== undefined) return `error unmarshaling JSON: while decoding JSON: ${error}`
+  if (dialect === 'released') lines.push(...differenceLines(reading.value, readingOf(bytes, 'etcd')))
   const texts = new Map<FlagName, string>()
   for (const entry of entries) store(entry, settings, texts)
+  // A template leaves a key without a value where its variable is unset.
+  for (const flag of FLAG_NAMES) if (isOwnText(flag) && hasNull(content, flag)) settings.markSet(flag)
   const gates = texts.get('feature-gates')
   if (gates !== undefined && gates !== '') {
     const parsedGates = parseGates(gates)
     if (!parsedGates.ok) return parsedGates.error
     settings.put('feature-gates', parsedGates.value)
   }
-  if (hasNull(document.value, 'peer-transport-security')) return 'invalid peer-transport-security'
+  if (hasNull(content, 'peer-transport-security')) return 'invalid peer-transport-security'
   for (const [flag, shownAs] of URL_KEYS) {
     const value = texts.get(flag)
     if (value === undefined || value === '') continue
@@ -70,6 +68,33 @@ export const applyConfigFile = (
     settings.put('cors', urlTexts(urls.value))
   }
   return undefined
+}
+
+type Reading = YamlFile & ReturnType<typeof readDocument>
+
+function readingOf(bytes: Uint8Array, dialect: Dialect): Parsed<Reading> {
+  const file = parseYaml(bytes, dialect)
+  return file.ok ? parsed({ ...file.value, ...readDocument(file.value.content) }) : file
+}
+
+/** Returns a warning for each key that etcd reads otherwise. */
+function differenceLines(released: Reading, etcd: Parsed<Reading>): DeferredLine[] {
+  if (!etcd.ok) return []
+  const valuesOf = ({ entries }: Reading) =>
+    new Map(entries.map(({ target, value }) => [target, JSON.stringify(value)]))
+  const [theirs, ours] = [valuesOf(etcd.value), valuesOf(released)]
+  const targets = [...new Set([...theirs.keys(), ...ours.keys()])]
+  return targets
+    .filter((target) => theirs.get(target) !== ours.get(target))
+    .map((target) => {
+      const key = isFlagName(target) ? fileKeyOf(target)! : target
+      const { line: number, isMerge } = released.placeOf(key.split('.'))
+      const cause = isMerge
+        ? 'in etcd a merge key (<<) overrides the keys before it; put it first'
+        : 'write a text in quotes, and a number in decimal'
+      const text = 'etcd reads a key of the configuration file otherwise; the value of earlier releases is kept'
+      return line('warn', text, { key, line: number, cause })
+    })
 }
 
 /** Whether the key exists in exactly this spelling, without a value. */
@@ -94,6 +119,8 @@ const store = ({ target, value }: FileEntry, settings: Settings, texts: Map<Flag
       case 'set':
         if (value !== '') settings.putChecked(flag, sortedUnique(value.split(',')))
         return
+      case 'list':
+        return settings.putChecked(flag, value === '' ? [] : value.split(','))
       case 'choice':
         // etcd checks this key by the other rules and treats an empty value as the default.
         if (value === '') return
@@ -108,20 +135,4 @@ const store = ({ target, value }: FileEntry, settings: Settings, texts: Map<Flag
   if (flag === 'proxy' && value === 'false') return settings.markSet(flag)
   if (flag === 'self-signed-cert-validity' && value === 0) return
   settings.putChecked(flag, value)
-}
-
-/** etcd's message for a file that cannot be read. */
-const fileError = (path: string, error: unknown): string => {
-  switch ((error as { readonly code?: unknown } | undefined)?.code) {
-    case 'ENOENT':
-      return `open ${path}: no such file or directory`
-    case 'EACCES':
-      return `open ${path}: permission denied`
-    case 'EISDIR':
-      return `read ${path}: is a directory`
-    case 'ENOTDIR':
-      return `open ${path}: not a directory`
-    default:
-      return `open ${path}: ${errorText(error)}`
-  }
 }

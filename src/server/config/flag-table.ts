@@ -77,3 +77,6 @@ export const fileKeyOf = (name: FlagName): string | undefined => {
   const { fileKey } = rowOf(name)
   return fileKey === null ? undefined : (fileKey ?? name)
 }
+
+/** Tells whether a flag is not etcd's, and takes a text that is empty by default. */
+export const isOwnText = (name: FlagName): boolean => name.startsWith('quorate-') && rowOf(name).initial === ''

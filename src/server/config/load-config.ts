@@ -1,14 +1,16 @@
 // Loads the configuration from the command line, the environment and the file. The outcome is to run with it, or to
 // exit.
 
+import { errorText } from '../../base/index.js'
 import { parseAuthToken } from './auth-token.js'
 import { type ConfigParts, buildConfig, quotaLines } from './build-config.js'
 import { parseCommandLine } from './command-line.js'
-import { type ReadFile, applyConfigFile } from './config-file.js'
+import { applyConfigFile } from './config-file.js'
 import { type DefaultHost, fillDefaultCluster } from './default-cluster.js'
 import { MILLISECOND_NS, SECOND_NS } from './duration.js'
 import { applyEnvironment } from './environment.js'
 import { applySuccessors, deprecationLines, removedFlagsProblem } from './successors.js'
+import { FLAG_NAMES, isOwnText } from './flag-table.js'
 import { quote } from './go-text.js'
 import { type RuntimeNames, versionText } from './help.js'
 import { loggingConfig } from './logging-config.js'
@@ -19,10 +21,11 @@ import { Settings } from './settings.js'
 import { startProblem, unsupported } from './start-checks.js'
 import { UNSET_ADVERTISE, validate } from './validate.js'
 import { parseCluster } from './urls.js'
+import type { Dialect } from './yaml-document.js'
 
 /** Properties of the machine and the build on which the outcome depends. */
 export interface Platform extends RuntimeNames {
-  /** Called at most once, and only after the flags were found to be valid. */
+  /** Called only after the flags were found to be valid. */
   readonly defaultHost: () => DefaultHost
 }
 
@@ -33,11 +36,16 @@ export const UNKNOWN_PLATFORM: Platform = {
   defaultHost: () => ({ error: 'could not find default route' }),
 }
 
+/** `readOperatorFileNow` of files/. */
+type ReadFile = (path: string, bytesMax: number) => Uint8Array
+
+/** Parsing takes many times the size in memory. A file with every key and its help has about 30 KiB. */
+const FILE_BYTES_MAX = 1024 * 1024
 const RAFT_TIMEOUT_MIN_NS = 5 * SECOND_NS
 
 /**
- * Reads the whole configuration. `argv` excludes the program's name. Never throws for any input; `readFile` may throw
- * the errors of `node:fs`. The only access to the outside is `readFile` for a configuration file.
+ * Reads the whole configuration. `argv` excludes the program's name. Never throws for any input; `readFile` may throw.
+ * The only access to the outside is `readFile` for a configuration file.
  */
 export const loadConfig = (
   argv: readonly string[],
@@ -54,14 +62,26 @@ export const loadConfig = (
 
   const fromCommandLine = settings.get('config-file')
   const path = fromCommandLine === '' ? (env['ETCD_CONFIG_FILE'] ?? '') : fromCommandLine
-  const ended = path === '' ? loading.readFlags(env) : loading.readFile(path, readFile)
-  if (ended !== undefined) return ended
-  return loading.finish(platform)
+  if (path === '') return loading.readFlags(env) ?? loading.finish(platform)
+  let bytes: Uint8Array
+  try {
+    bytes = readFile(path, FILE_BYTES_MAX)
+  } catch (error) {
+    return loading.refuse(errorText(error))
+  }
+  const outcomeIn = (dialect: Dialect): ConfigOutcome => {
+    // With a file, only the syntax of the command line is checked.
+    const fromFile = new Loading(argv, new Settings())
+    return fromFile.applyFile(path, bytes, dialect) ?? fromFile.finish(platform)
+  }
+  // A member must not change its data directory, or any other value, with an upgrade.
+  const released = outcomeIn('released')
+  return released.kind === 'run' ? released : outcomeIn('etcd')
 }
 
 /** Steps after the command line, with the log lines that they produce. */
 class Loading {
-  #settings: Settings
+  readonly #settings: Settings
   #logging: LoggingConfig | undefined
   readonly #argv: readonly string[]
   readonly #early: DeferredLine[] = []
@@ -85,11 +105,8 @@ class Loading {
     return this.#check(settings.get('discovery-srv-name') !== '', advertiseMissing, [])
   }
 
-  readFile(path: string, readFile: ReadFile): ExitOutcome | undefined {
-    // With a file, only the syntax of the command line is checked.
-    this.#settings = new Settings()
-    const settings = this.#settings
-    const ended = applyConfigFile(path, readFile, settings, this.#lines)
+  applyFile(path: string, bytes: Uint8Array, dialect: Dialect): ExitOutcome | undefined {
+    const ended = applyConfigFile(bytes, dialect, this.#settings, this.#lines)
     if (typeof ended === 'object') return ended
     if (ended !== undefined) return this.refuse(ended)
     const text =
@@ -103,6 +120,10 @@ class Loading {
     const lines = this.#lines
     const logging = this.#logging!
     this.#logRunning()
+    // Without some of these flags a start restores more, or protects less.
+    for (const flag of FLAG_NAMES.filter((name) => isOwnText(name) && settings.isSet(name))) {
+      if (settings.get(flag) === '') lines.push(line('warn', `--${flag} is empty, as from an unset variable`))
+    }
     fillDefaultCluster(settings, platform.defaultHost(), lines)
     const start = this.#startValues(platform)
     if ('level' in start) return exit(1, { earlyLines: this.#early, logging, lines: [...lines, start] })

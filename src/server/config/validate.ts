@@ -131,8 +131,8 @@ const restoreRule = (settings: Settings): string | undefined => {
   if (settings.get('quorate-restore-max-age') < 0) return '--quorate-restore-max-age must not be negative'
   const time = settings.get('quorate-restore-to-time')
   if (time !== '') {
-    if (parsePointInTime(time) === undefined)
-      return `--quorate-restore-to-time is ${quote(time)}, but must be a time with a zone, such as 2026-01-31T18:00:00Z`
+    const timeMs = parsePointInTime(time)
+    if (!timeMs.ok) return `--quorate-restore-to-time: ${quote(time)} ${timeMs.error}`
     if (from === '') return '--quorate-restore-to-time needs --quorate-restore-from'
     if (settings.get('quorate-restore-max-age') > 0)
       return '--quorate-restore-to-time contradicts --quorate-restore-max-age'

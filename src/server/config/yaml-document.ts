@@ -1,13 +1,42 @@
 // Parses YAML as etcd does: version 1.1 without dates and base-60 numbers, the first document, and only values with a
 // JSON form.
 
-import { type Document, type ParsedNode, type ScalarTag, type YAMLError, parseAllDocuments } from 'yaml'
+import {
+  Composer,
+  type Document,
+  Lexer,
+  LineCounter,
+  Parser,
+  type ScalarTag,
+  type YAMLError,
+  isMap,
+  isScalar,
+} from 'yaml'
 import { errorText } from '../../base/index.js'
 import { type Parsed, failed, parsed } from './go-number.js'
+import { GO_NUMBER, adaptValues, isAfterEnd, isTolerated, lenientLexer } from './yaml-dialect.js'
 import { decodeYaml } from './yaml-text.js'
+
+/** Releases up to 0.3.0 followed the specification where etcd does not. A file that they read keeps its meaning. */
+export type Dialect = 'etcd' | 'released'
+
+export interface YamlFile {
+  /** Maps as `Map`, integers as bigint; null for an empty file. */
+  readonly content: unknown
+  /** Line from which on the file is ignored. */
+  readonly ignoredLine?: number | undefined
+  /** Returns the line of the key at this path, or of the merge key that may override it. */
+  readonly placeOf: (path: readonly string[]) => { readonly line: number; readonly isMerge: boolean }
+}
 
 /** Limit of the resolved aliases per document, which guards against files that explode when expanded. */
 const ALIASES_MAX = 100
+
+/**
+ * Limit of the tokens of a configuration file, besides comments and blanks. One with every key has about 800. Each may
+ * be an error, which costs 2 KiB: a log of 1 MiB would take 1 GiB.
+ */
+const TOKENS_MAX = 10_000
 
 /** etcd's messages, where they do not depend on the details of its parser. */
 const WORDS: Partial<Record<YAMLError['code'], string>> = {
@@ -28,49 +57,81 @@ const OCTAL: ScalarTag = {
   },
 }
 
-/**
- * Parses a file: maps as `Map`, integers as bigint; null for an empty file. `isStrict` refuses what etcd drops in
- * silence: repeated keys, and further documents.
- */
-export const parseYaml = (bytes: Uint8Array, { isStrict = false } = {}): Parsed<unknown> => {
+/** `isStrict` refuses what etcd drops in silence: repeated keys, further documents, and text after the end. */
+export function parseYaml(bytes: Uint8Array, dialect: Dialect, { isStrict = false } = {}): Parsed<YamlFile> {
   const failure = (why: string) => failed(`error converting YAML to JSON: ${why}`)
   const text = decodeYaml(bytes)
   if (!text.ok) return failure(`yaml: ${text.error}`)
   try {
-    const documents = parseAllDocuments(text.value, {
-      version: '1.1',
-      intAsBigInt: true,
-      uniqueKeys: isStrict,
-      logLevel: 'silent',
-      customTags: (tags) => [
-        OCTAL,
-        ...tags.filter(
-          (tag) => typeof tag === 'string' || (tag.tag !== 'tag:yaml.org,2002:timestamp' && tag.format !== 'TIME'),
-        ),
-      ],
-    })
-    const document = Array.isArray(documents) ? documents[0] : undefined
-    if (document === undefined) return parsed(null)
-    const hasMore = isStrict && documents.slice(1).some((other) => other.toJS({ maxAliasCount: ALIASES_MAX }) !== null)
-    const why = documentProblem(document) ?? (hasMore ? 'more than one document' : undefined)
+    const lines = new LineCounter()
+    const documents = documentsOf(text.value, dialect, isStrict, lines)
+    const { value: document } = documents.next()
+    if (document === undefined) return parsed({ content: null, placeOf: () => ({ line: 1, isMerge: false }) })
+    const hasMore = isStrict && [...documents].some((other) => other.toJS({ maxAliasCount: ALIASES_MAX }) !== null)
+    const first = document.errors.find((error) => dialect === 'released' || !isTolerated(error))
+    const line = first && lines.linePos(first.pos[0]).line
+    const isIgnored = dialect === 'etcd' && !isStrict && first !== undefined && isAfterEnd(document, first, text.value)
+    const problem =
+      first && !isIgnored ? `line ${line}: ${WORDS[first.code] ?? first.message.split('\n')[0]}` : undefined
+    const why = directiveProblem(document) ?? problem ?? (hasMore ? 'more than one document' : undefined)
     if (why !== undefined) return failure(`yaml: ${why}`)
+    if (dialect === 'etcd') adaptValues(document, text.value)
     const content: unknown = document.toJS({ mapAsMap: true, maxAliasCount: ALIASES_MAX })
     const unfit = jsonProblem(content)
-    return unfit === undefined ? parsed(content) : failure(unfit)
+    if (unfit !== undefined) return failure(unfit)
+    return parsed({ content, ignoredLine: line, placeOf: (path) => placeIn(document, path, lines) })
   } catch (error) {
     return failure(`yaml: ${errorText(error)}`)
   }
 }
 
-const documentProblem = (document: Document.Parsed<ParsedNode>): string | undefined => {
+function documentsOf(text: string, dialect: Dialect, isStrict: boolean, lines: LineCounter) {
+  function* tokens() {
+    const parser = new Parser(lines.addNewLine)
+    lines.addNewLine(0)
+    let count = 0
+    for (const lexeme of (dialect === 'etcd' ? lenientLexer() : new Lexer()).lex(text)) {
+      // A strict file has a far lower limit of its size.
+      if (!isStrict && /^[^\s#]/.test(lexeme) && ++count > TOKENS_MAX)
+        throw new Error(`the file is larger than ${TOKENS_MAX} tokens`)
+      yield* parser.next(lexeme)
+    }
+    yield* parser.end()
+  }
+  return new Composer({
+    version: '1.1',
+    intAsBigInt: true,
+    uniqueKeys: isStrict,
+    logLevel: 'silent',
+    customTags: (tags) => [
+      ...(dialect === 'etcd' ? [GO_NUMBER] : []),
+      OCTAL,
+      ...tags.filter(
+        (tag) => typeof tag === 'string' || (tag.tag !== 'tag:yaml.org,2002:timestamp' && tag.format !== 'TIME'),
+      ),
+    ],
+  }).compose(tokens())
+}
+
+function directiveProblem(document: Document.Parsed): string | undefined {
   const { explicit, version } = document.directives.yaml
   if (explicit === true && version !== '1.1') return 'found incompatible YAML document'
-  if (document.warnings.some(({ code }) => code === 'BAD_DIRECTIVE')) return 'found unknown directive name'
-  const [problem] = document.errors
-  if (problem === undefined) return undefined
-  const why = WORDS[problem.code] ?? problem.message.split(/ at line \d+|\n/)[0] ?? problem.code
-  const line = problem.linePos?.[0].line
-  return line === undefined ? why : `line ${line}: ${why}`
+  return document.warnings.some(({ code }) => code === 'BAD_DIRECTIVE') ? 'found unknown directive name' : undefined
+}
+
+function placeIn(document: Document.Parsed, path: readonly string[], lines: LineCounter) {
+  let place = { line: 1, isMerge: false }
+  let node: unknown = document.contents
+  for (const name of path) {
+    const pair = (isMap(node) ? node.items : []).findLast(
+      ({ key }) => isScalar(key) && (key.addToJSMap !== undefined || String(key.value).toLowerCase() === name),
+    )
+    if (!isScalar(pair?.key)) break
+    place = { line: lines.linePos(pair.key.range?.[0] ?? 0).line, isMerge: pair.key.addToJSMap !== undefined }
+    if (place.isMerge) break
+    node = pair.value
+  }
+  return place
 }
 
 /** Returns etcd's error for a value without a JSON form. The parser's own recursion limits the depth. */

@@ -1,5 +1,6 @@
 // Decodes a YAML file to text as etcd's reader does: UTF-8, or UTF-16 after a byte-order mark.
 
+import { utf16Order } from '../../base/index.js'
 import { type Parsed, failed, parsed } from './go-number.js'
 
 /** A character, or the reason why it is invalid. `size` is in bytes. */
@@ -13,6 +14,8 @@ type ReadUnit = (bytes: Uint8Array, at: number) => Unit
  */
 export const decodeYaml = (bytes: Uint8Array): Parsed<string> => {
   const { readUnit, start } = encodingOf(bytes)
+  if (start === 0 && utf16Order(bytes) !== undefined)
+    return failed('control characters are not allowed (UTF-16 without a byte order mark; save the file as UTF-8)')
   let text = ''
   let line = 1
   for (let at = start; at < bytes.length;) {

@@ -173,6 +173,7 @@ export class DiskSpace implements DiskRoom {
       list: (path) => fs.list(path),
       exists: (path) => fs.exists(path),
       readFile: (path) => fs.readFile(path),
+      readOperatorFile: (path, bytesMax) => fs.readOperatorFile(path, bytesMax),
       open: async (path, how) =>
         how === 'read' ? fs.open(path, how) : this.#guardFile(path, await named(path, () => fs.open(path, how))),
       touchNow: (path) => fs.touchNow(path),

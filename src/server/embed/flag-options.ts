@@ -126,7 +126,7 @@ export interface FlagOptions {
   readonly clientKeyFile?: string | undefined
   /** Require certificates from clients; the common name is the user. Default: `false`. */
   readonly clientCertAuth?: boolean | undefined
-  /** Revocation list (DER) for client certificates. */
+  /** Revocation list (DER or PEM) for client certificates. */
   readonly clientCrlFile?: string | undefined
   /** Host names of which a client certificate must contain one. */
   readonly clientCertAllowedHostname?: string | readonly string[] | undefined
@@ -152,7 +152,7 @@ export interface FlagOptions {
   readonly peerClientCertFile?: string | undefined
   /** Key of --peer-client-cert-file. */
   readonly peerClientKeyFile?: string | undefined
-  /** Revocation list (DER) for peer certificates. */
+  /** Revocation list (DER or PEM) for peer certificates. */
   readonly peerCrlFile?: string | undefined
   /** Do not compare the names in a peer certificate with its address. Default: `false`. */
   readonly peerSkipClientSanVerification?: boolean | undefined

@@ -3,7 +3,7 @@ import { type Key, type LeaseId, NO_LEASE } from '../../base/index.js'
 import { op, request, txnRequest } from '#support/core/apply.js'
 import { finish } from '../../core/mvcc/index.js'
 import { MemoryBackend, openStore } from '#support/core/mvcc.js'
-import { type Caller, type FileHandle, type LogFields, silentLogger } from '../../env/index.js'
+import { type Caller, type LogFields, silentLogger } from '../../env/index.js'
 import { HandClock } from '#support/env.js'
 import { compressed, inCbor } from '#support/kubernetes.js'
 import { etcdserverpb as pb } from '../../proto/index.js'
@@ -17,8 +17,10 @@ import { KEY_WRITES_MAX } from './write-rate.js'
 
 async function open(text: string) {
   const file: { text: string | undefined } = { text }
-  const handle = { read: async () => Buffer.from(file.text!), close: async () => undefined } as unknown as FileHandle
-  const fs = { open: () => (file.text === undefined ? Promise.reject(new Error('ENOENT')) : Promise.resolve(handle)) }
+  const fs = {
+    readOperatorFile: async () =>
+      file.text === undefined ? Promise.reject(new Error('ENOENT')) : Buffer.from(file.text),
+  }
   const lines: [string, LogFields | undefined][] = []
   const log = (message: string, fields?: LogFields): void => void lines.push([message, fields])
   const [clock, metrics, store] = [

@@ -9,9 +9,11 @@ import type { MetricsRegistry } from '../../telemetry/metrics/index.js'
 import { ClientLimits } from './client-limits.js'
 import type { Limit } from './limit.js'
 import { type MeteredStore, PrefixLimits } from './prefix-limits.js'
-import { FILE_BYTES_MAX, type Rules, parseRules } from './rules.js'
+import { type Rules, parseRules } from './rules.js'
 
 export const CHECK_EVERY_MS = 1000
+/** The file is parsed in one turn. */
+const FILE_BYTES_MAX = 32 * 1024
 /** Time between two warnings of one limit. */
 const WARN_EVERY_MS = 60_000
 /** A shorter period, as after a reload, would exaggerate a burst. */
@@ -23,7 +25,7 @@ const SIZE_TASK = 'accept more data'
 const RATE_TASK = 'accept more requests'
 
 export interface LimitsEnvironment {
-  readonly fs: Pick<FileSystem, 'open'>
+  readonly fs: Pick<FileSystem, 'readOperatorFile'>
   readonly clock: Clock
   readonly logger: Logger
   readonly metrics: MetricsRegistry
@@ -58,7 +60,7 @@ export class Limits {
 
   /** Reads the file for the first time. Its rules take effect with `open`. */
   static async read(path: string, env: LimitsEnvironment): Promise<Parsed<Limits>> {
-    const content = await readFile(env.fs, path)
+    const content = await readLimitsFile(env.fs, path)
     const rules = content.ok ? parseRules(content.value) : content
     return rules.ok ? parsed(new Limits(path, env, content, rules.value)) : rules
   }
@@ -104,7 +106,7 @@ export class Limits {
   async #reload(): Promise<void> {
     const { fs, logger } = this.#env
     this.#isReading = true
-    const content = await readFile(fs, this.#path)
+    const content = await readLimitsFile(fs, this.#path)
     this.#isReading = false
     const isSteady = isSame(content, this.#seen)
     this.#seen = content
@@ -233,15 +235,8 @@ export class Limits {
   }
 }
 
-/** Reads one byte more than a valid file has. */
-async function readFile(fs: LimitsEnvironment['fs'], path: string): Promise<Parsed<Uint8Array>> {
-  try {
-    const file = await fs.open(path, 'read')
-    return parsed(await file.read(0, FILE_BYTES_MAX + 1).finally(() => file.close()))
-  } catch (error) {
-    return failed(errorText(error))
-  }
-}
+const readLimitsFile = (fs: LimitsEnvironment['fs'], path: string): Promise<Parsed<Uint8Array>> =>
+  fs.readOperatorFile(path, FILE_BYTES_MAX).then(parsed, (error: unknown) => failed(errorText(error)))
 
 const isSame = (a: Parsed<Uint8Array>, b: Parsed<Uint8Array>): boolean =>
   a.ok && b.ok ? equalBytes(a.value, b.value) : !a.ok && !b.ok && a.error === b.error

@@ -1,6 +1,6 @@
 import t from 'tap'
 import { seededRandom } from '#support/base.js'
-import { CLIENT_RULES_MAX, FILE_BYTES_MAX, parseRules } from './rules.js'
+import { CLIENT_RULES_MAX, parseRules } from './rules.js'
 
 const FILE = `# limits
 events:
@@ -69,7 +69,7 @@ t.test('refuses a wrong file with the cause', async (t) => {
     ['a: {prefix: /, keys: 5}', /keys needs fields: soft, hard/],
     ['a: {prefix: /, keys: {hard: -1}}', /keys: hard must be a whole number/],
     ['a: {prefix: /, keys: {hard: 1k}}', /keys: hard must be a whole number/],
-    ['a: {prefix: /, keys: {hard: 1,000}}', /unknown field "0"/],
+    ['a: {prefix: /, keys: {hard: 1,000}}', /a number has a comma/],
     ['a: {prefix: /, bytes: {hard: 5 apples}}', /bytes: hard must be a size/],
     ['a: {prefix: /, bytes: {soft: 2, hard: 1}}', /soft is above hard/],
     ['a: {prefix: /, user: u, keys: {hard: 1}}', /user belongs into a rule without prefix/],
@@ -82,7 +82,8 @@ t.test('refuses a wrong file with the cause', async (t) => {
     ['a:\n\tprefix: /', /tab character/],
     [Buffer.from(FILE, 'latin1'), /UTF-8/],
     [many.join('\n'), /more than 64 rules for clients/],
-    ['#'.repeat(FILE_BYTES_MAX + 1), /larger than/],
+    ['a:\n  prefix: /a\n  keys: { hard: 100,000 }', /^line 3: a number has a comma/],
+    ['a: { prefix: /a, keys: { soft: 1,000,000 } }', /^line 1: a number has a comma/],
   ]
   for (const [text, error] of cases) t.match(parseRules(Buffer.from(text)), { ok: false, error }, String(error))
 })

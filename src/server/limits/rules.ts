@@ -4,13 +4,11 @@
 //     prefix: /registry/events/                    user: operator
 //     bytes: { soft: 400MiB, hard: 500MiB }        requests-per-second: { hard: 200 }
 
-import { type Key, type Parsed, failed, keyOf, nearestName, parsed, quote } from '../../base/index.js'
+import { type Key, type Parsed, failed, fileText, keyOf, nearestName, parsed, quote } from '../../base/index.js'
 import { CLIENT_TEXT_MAX, type ClientName } from '../../telemetry/activity/index.js'
-import { parseSize, parseYaml } from '../config/index.js'
+import { type Dialect, parseSize, parseYaml } from '../config/index.js'
 import { type Network, parseNetwork } from './network.js'
 
-/** The file is parsed in one turn. */
-export const FILE_BYTES_MAX = 32 * 1024
 /** Every call is compared with each rule for clients. */
 export const CLIENT_RULES_MAX = 64
 export const RATE = 'requests-per-second'
@@ -55,15 +53,25 @@ class WrongRule extends Error {}
 type Fields = ReadonlyMap<unknown, unknown>
 
 export function parseRules(bytes: Uint8Array): Parsed<Rules> {
-  if (bytes.length > FILE_BYTES_MAX) return failed(`the file is larger than ${FILE_BYTES_MAX} bytes`)
-  const document = parseYaml(bytes, { isStrict: true })
+  const released = rulesIn(bytes, 'released')
+  const rules = released.ok ? released : rulesIn(bytes, 'etcd')
+  if (rules.ok) return rules
+  // Within { } a comma ends the value, so that the error would be about a field "0".
+  const lines = fileText(bytes).split('\n')
+  const i = lines.findIndex((line) => /^[^#]*\b(?:soft|hard)["']?: *\d+,\d/.test(line))
+  return i < 0 ? rules : failed(`line ${i + 1}: a number has a comma; write it as in 100000 or 1536MiB`)
+}
+
+function rulesIn(bytes: Uint8Array, dialect: Dialect): Parsed<Rules> {
+  const document = parseYaml(bytes, dialect, { isStrict: true })
   if (!document.ok) return failed(document.error.replace(/^error converting YAML to JSON: /, ''))
-  if (document.value !== null && !(document.value instanceof Map))
+  const { content } = document.value
+  if (content !== null && !(content instanceof Map))
     return failed('the file must map the name of each rule to its fields')
   const prefixes: PrefixRule[] = []
   const clients: ClientRule[] = []
   const doubts: Rules['doubts'][number][] = []
-  for (const [name, fields] of (document.value ?? []) as Fields) {
+  for (const [name, fields] of (content ?? []) as Fields) {
     try {
       if (typeof name !== 'string' || !NAME.test(name))
         throw new WrongRule('a name must be a text of 1 to 63 letters, digits, "_", "." and "-"')

@@ -115,7 +115,7 @@ t.test('replaced files are used in both directions, and logged once', skip, asyn
   put('ca', `${lab.text('ca.crt')}${lab.text('ca.crt')}`)
   t.same(trusted(), [2, 2])
   put('key', `${lab.text('b.key')}\n`)
-  t.same(leaves(), [`${lab.text('b.crt')}\n`, `${lab.text('b.crt')}\n`])
+  t.same(leaves(), [lab.text('b.crt'), lab.text('b.crt')])
   t.match(lines, [
     {
       level: 'warn',

@@ -167,17 +167,13 @@ interface FilesInUse {
 
 function openFiles(files: TlsFiles, { logger, expiry }: TlsParts): FilesInUse {
   const { certFile, keyFile, clientCertFile, clientKeyFile, trustedCaFile } = files
-  const onReplaced = (paths: readonly string[], error: Error | undefined): void => {
-    if (error === undefined) logger.info('replaced TLS files are in force for new connections', { files: paths })
-    else logger.warn('changed TLS files cannot be used; the last good ones stay in force', { files: paths, error })
-  }
   const watch = (file: string, content: () => Uint8Array | readonly string[]): void => {
     warnOfWeakKeys(logger, file, content())
     expiry?.watch(file, content)
   }
   const cas = (): FilesInUse['cas'] => {
     if (trustedCaFile === '') return undefined
-    const trusted = trustedCas(trustedCaFile, onReplaced)
+    const trusted = trustedCas(trustedCaFile, logger)
     watch(trustedCaFile, trusted)
     return trusted
   }
@@ -185,14 +181,14 @@ function openFiles(files: TlsFiles, { logger, expiry }: TlsParts): FilesInUse {
   if (certFile === '' || keyFile === '') {
     throw new Error(`KeyFile and CertFile must both be present[key: ${keyFile}, cert: ${certFile}]`)
   }
-  const pair = tlsFiles(certFile, keyFile, onReplaced)
+  const pair = tlsFiles(certFile, keyFile, logger)
   if ((clientCertFile === '') !== (clientKeyFile === '')) {
     throw new Error(
       `ClientKeyFile and ClientCertFile must both be present or both absent: key: ${clientKeyFile}, cert: ${clientCertFile}]`,
     )
   }
   const isSame = clientCertFile === '' || (clientCertFile === certFile && clientKeyFile === keyFile)
-  const clientPair = isSame ? pair : tlsFiles(clientCertFile, clientKeyFile, onReplaced)
+  const clientPair = isSame ? pair : tlsFiles(clientCertFile, clientKeyFile, logger)
   watch(certFile, () => pair().cert)
   if (!isSame) watch(clientCertFile, () => clientPair().cert)
   return { pair, clientPair, cas: cas() }

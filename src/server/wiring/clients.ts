@@ -6,7 +6,8 @@ import { createClientHandler } from '../../api/http/index.js'
 import { FIGURES_EVERY_MS, RecentFigures } from '../../telemetry/metrics/index.js'
 import type { Member } from '../../member/index.js'
 import { createGrpcServer } from '../../net/index.js'
-import { openInitialAuth, readRootPassword } from '../auth/initial-auth.js'
+import { openInitialAuth } from '../auth/initial-auth.js'
+import { type PasswordFile, readRootPassword } from '../auth/password-file.js'
 import { LateGateway } from './gateway.js'
 import { addServerGauges } from '../ports/gauges.js'
 import { createInvoker } from './invoker.js'
@@ -22,7 +23,7 @@ import type { StartContext } from '../start-context.js'
 export async function serveClients(
   context: StartContext,
   wiring: MemberWiring,
-  rootPassword: string | undefined,
+  rootPassword: PasswordFile | undefined,
 ): Promise<LocalChannel | undefined> {
   const { config, env, ports, eventHistory, monitoring, resources } = context
   const { member } = wiring
@@ -35,7 +36,7 @@ export async function serveClients(
     const { authStore } = member.state
     await untilAborted(env.signal, openInitialAuth({ member, authStore, channel, clock, eventHistory }, rootPassword))
     if (member.isClosing) return undefined
-    const read = (): Promise<string> => readRootPassword(env.fs, config.rootPasswordFile)
+    const read = (): Promise<PasswordFile> => readRootPassword(env.fs, config.rootPasswordFile)
     const { hasher } = wiring
     resources.defer(watchRootPassword({ authStore, hasher, read, clock, eventHistory, logger, metrics: env.metrics }))
   }

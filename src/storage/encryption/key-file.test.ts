@@ -38,11 +38,10 @@ t.test('refuses others with the cause', async (t) => {
     [TEXT + keyFileText(testKey('a', 'other')), /line 3: .* same id/],
     [TEXT + keyFileText(testKey('c', 'a')), /line 3: .* same key/],
     [keyFileText(...Array.from({ length: 65 }, (_, i) => testKey(`k${i}`))), /more than 64/],
-    [TEXT.padEnd(70_000), /larger than/],
+    [`\0\0${TEXT}`, /binary/],
   ] as const) {
     t.throws(() => parseKeyFile(Buffer.from(text)), message)
   }
-  t.throws(() => parseKeyFile(Buffer.from(`\ufeff${TEXT}`, 'utf16le')), /UTF-16/)
 })
 
 t.test('mutated files give whole keys, or a refusal that shows no key', async (t) => {

@@ -1,7 +1,7 @@
 // The operator's key file: a line `ID: KEY` for each key, with quotes or without. Errors never quote a line, since it
 // may hold a key.
 
-import { equalBytes } from '../../base/index.js'
+import { equalBytes, errorText, fileText } from '../../base/index.js'
 import { type Clock, type FileSystem, KeyRefused, type Logger, type Metrics } from '../../env/index.js'
 import type { SecretKey } from './cipher.js'
 
@@ -22,21 +22,22 @@ const QUOTES_RULE = `quotes must be a pair of straight " or ' around the id, or 
  * @throws KeyRefused
  */
 export async function readKeyFile(fs: FileSystem, path: string): Promise<readonly SecretKey[]> {
+  const bytes = await fs.readOperatorFile(path, FILE_BYTES_MAX).catch((cause: unknown) => {
+    throw new KeyRefused(`key file: ${errorText(cause)}`, { cause })
+  })
   try {
-    const file = await fs.open(path, 'read')
-    return parseKeyFile(await file.read(0, FILE_BYTES_MAX + 1).finally(() => file.close()))
+    return parseKeyFile(bytes)
   } catch (cause) {
-    throw new KeyRefused(`key file ${path}: ${(cause as Error).message}`, { cause })
+    throw new KeyRefused(`key file ${path}: ${errorText(cause)}`, { cause })
   }
 }
 
 /** @throws KeyRefused */
 export function parseKeyFile(bytes: Uint8Array): readonly SecretKey[] {
-  if (bytes.length > FILE_BYTES_MAX) throw new KeyRefused(`larger than ${FILE_BYTES_MAX} bytes`)
-  if (bytes.includes(0)) throw new KeyRefused('binary or UTF-16; save it as UTF-8 text with lines "ID: KEY"')
+  const content = fileText(bytes)
+  if (content.includes('\0')) throw new KeyRefused('binary; it must be text with lines "ID: KEY"')
   const keys: SecretKey[] = []
-  const lines = new TextDecoder().decode(bytes).split(/\r\n?|\n/)
-  for (const [i, text] of lines.entries()) {
+  for (const [i, text] of content.split('\n').entries()) {
     const line = text.split('#')[0]!.trim()
     if (line === '' || MARKER.test(line)) continue
     const refusal = (why: string): Error => new KeyRefused(`line ${i + 1}: ${why}`)
@@ -51,7 +52,7 @@ export function parseKeyFile(bytes: Uint8Array): readonly SecretKey[] {
     if (keys.some((key) => equalBytes(key.secret, secret))) throw refusal('an earlier line has the same key')
     if (keys.push({ id, secret }) > KEYS_MAX) throw refusal(`more than ${KEYS_MAX} keys`)
   }
-  if (keys.length === 0) throw new KeyRefused('no key; expected a regular file with lines "ID: KEY"')
+  if (keys.length === 0) throw new KeyRefused('no key; expected lines "ID: KEY"')
   return keys
 }
 

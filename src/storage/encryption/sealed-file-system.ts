@@ -27,6 +27,7 @@ export const sealedFileSystem = (fs: FileSystem, sealer: Sealer): SealedFileSyst
   list: (path) => fs.list(path),
   exists: (path) => fs.exists(path),
   readFile: (path) => fs.readFile(path),
+  readOperatorFile: (path, bytesMax) => fs.readOperatorFile(path, bytesMax),
   touchNow: (path) => fs.touchNow(path),
   rename: (from, to) => fs.rename(from, to),
   remove: (path) => fs.remove(path),

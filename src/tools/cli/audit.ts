@@ -59,16 +59,17 @@ function queryOf(flags: FlagValues): Query {
   }
   const parseKey = flags.isOn('escaped') ? unescapeKey : (text: string): Key => keyOf(Buffer.from(text))
   const [key, prefix] = ['key', 'prefix'].map((name) => read(name, parseKey, 'a key with two hex digits after each %'))
-  const [sinceMs, untilMs] = ['since', 'until'].map((name) =>
-    read(name, parseTimeOrAge, 'a time with a zone, or an age'),
-  )
+  const [sinceMs, untilMs] = ['since', 'until'].map((name) => read(name, (text) => timeOrAge(name, text), 'a time'))
   if ((sinceMs ?? -Infinity) > (untilMs ?? Infinity)) throw badArguments('--since is after --until')
   return { key, prefix, sinceMs, untilMs, user: read('user', String, 'a name'), deleted: flags.isOn('deleted') }
 }
 
-function parseTimeOrAge(text: string): number | undefined {
+function timeOrAge(flag: string, text: string): number {
   const age = parseDuration(text)
-  return age.ok ? Date.now() - Math.abs(age.value) / 1e6 : parsePointInTime(text)
+  if (age.ok) return Date.now() - Math.abs(age.value) / 1e6
+  const time = parsePointInTime(text)
+  if (time.ok) return time.value
+  throw badArguments(`--${flag}: ${quote(text)} ${time.error}; an age such as 2h works too`)
 }
 
 export const audit: Command = (words) => runGroup('quorate audit', { show }, words)

@@ -2,7 +2,6 @@
 //
 // As the health check of the image it runs every few seconds next to the server, so it does not load a gRPC client.
 
-import { readFileSync } from 'node:fs'
 import type { RequestOptions } from 'node:https'
 import { errorText } from '../../base/index.js'
 import { httpGet } from '../../net/http-client.js'
@@ -17,6 +16,7 @@ import {
   textFlag,
   wrongFlagText,
 } from './common/flags.js'
+import { readPair } from './common/tls-files.js'
 import { JSON_FLAG, wantsJson } from './common/format.js'
 import { type CommandHelp, helpText, usageText } from './common/run.js'
 
@@ -85,7 +85,7 @@ export const health = async (
   }
   let checks: Checks
   try {
-    checks = await checksOf(parsed.flags, parsed.args, env)
+    checks = checksOf(parsed.flags, parsed.args, env)
   } catch (error) {
     print(`Error: ${errorText(error)}\n`, 'stderr')
     return WRONG_ARGUMENTS
@@ -120,11 +120,11 @@ function parseWords(words: readonly string[], env: NodeJS.ProcessEnv): ParsedFla
 }
 
 /** @throws Error for wrong arguments */
-async function checksOf(flags: FlagValues, args: readonly string[], env: NodeJS.ProcessEnv): Promise<Checks> {
+function checksOf(flags: FlagValues, args: readonly string[], env: NodeJS.ProcessEnv): Checks {
   const listed = flags.list('endpoints')
   if (args.length > (listed.length > 0 ? 0 : 1)) throw new Error('health takes either one URL or --endpoints')
-  const given = await tlsOf(flags)
-  const { ca, cert, key, skipVerify = false } = given ?? {}
+  const given = tlsOf(flags)
+  const { ca, skipVerify = false } = given ?? {}
   const endpoints = (listed.length > 0 ? listed : [args[0] ?? ownUrl(env)]).map((endpoint) => {
     const text = /^(?:\[.*\]|[\w.-]+):\d+(?:\/|$)/.test(endpoint) ? `http${given ? 's' : ''}://${endpoint}` : endpoint
     if (!SCHEMES.test(text) || !URL.canParse(text)) {
@@ -136,11 +136,11 @@ async function checksOf(flags: FlagValues, args: readonly string[], env: NodeJS.
   })
   // A member's certificate names it as other machines know it, not its loopback address. Kubernetes' probes do not
   // verify it either.
-  const tls = (): RequestOptions => ({
-    ca,
-    ...(cert === undefined && listed.length === 0 ? ownPair(env) : { cert, key }),
-    rejectUnauthorized: !skipVerify && (listed.length > 0 || ca !== undefined),
-  })
+  const tls = (): RequestOptions => {
+    const { cert, key, problem } = given?.cert === undefined && listed.length === 0 ? ownPair(env) : (given ?? {})
+    if (problem !== undefined) throw new Error(problem)
+    return { ca, cert, key, rejectUnauthorized: !skipVerify && (listed.length > 0 || ca !== undefined) }
+  }
   const timeoutMs = Math.ceil(flags.durationMs('command-timeout'))
   return {
     endpoints,
@@ -180,10 +180,10 @@ const causeOf = (error: unknown): string => {
 }
 
 /** Certificate and key of the server itself, for servers that require client certificates. */
-export const ownPair = (env: NodeJS.ProcessEnv): { cert?: Buffer; key?: Buffer } => {
+export const ownPair = (env: NodeJS.ProcessEnv): Partial<ReturnType<typeof readPair>> => {
   const pair = ['ETCD_CLIENT_', 'ETCD_'].map((prefix) => [env[`${prefix}CERT_FILE`], env[`${prefix}KEY_FILE`]] as const)
   const [cert = '', key = ''] = pair.find(([cert = '', key = '']) => cert !== '' && key !== '') ?? []
-  return cert === '' ? {} : { cert: readFileSync(cert), key: readFileSync(key) }
+  return cert === '' ? {} : readPair(cert, key)
 }
 
 const printed = (text: string, stream: 'stdout' | 'stderr'): void => void process[stream].write(text)

@@ -57,13 +57,13 @@ t.test('refuses options that etcd refuses, and unknown ones', async (t) => {
     ],
     [
       { authToken: 'jwt,pub-key=/none.pem,sign-method=RS256' },
-      "auth: invalid auth options: ENOENT: no such file or directory, open '/none.pem'",
+      'auth: invalid auth options: open /none.pem: no such file or directory',
     ],
   ] as const) {
     await t.rejects(startEtcd(options as object), { message })
   }
   for (const [tls, message] of [
-    [{ caFile: '/none.pem' }, "tls.caFile: ENOENT: no such file or directory, open '/none.pem'"],
+    [{ caFile: '/none.pem' }, 'tls.caFile: open /none.pem: no such file or directory'],
     [{ cert: 'x', key: 'x' }, 'tls.cert: not in PEM format'],
   ] as const) {
     await t.rejects(connect({ endpoints: 'https://127.0.0.1:1', tls }), { message })

@@ -33,7 +33,7 @@ t.test('a wrong key is refused, while corruption is healed', async (t) => {
   for (const [wrong, message] of [
     [[], /start this member with --quorate-encryption-keys/],
     [[keysFlag(workbench.directory(), 'b')], /which is not in the key file/],
-    [[`--quorate-encryption-keys=${directory}/none`], /key file .*no such file/],
+    [[`--quorate-encryption-keys=${directory}/none`], /key file: .*no such file/],
   ] as const) {
     await t.rejects(member.start({ extra: wrong }), message)
     t.match([member.log, await member.exited], [/missing or wrong encryption key/, { code: 1 }])

@@ -172,7 +172,7 @@ t.test('invalid input is refused with its cause', async (t) => {
     [[], /name the audit file/],
     [[directory], /is a directory/],
     [[`${directory}/none`], /none: no such file/],
-    [['--since=yesterday'], /must be a time with a zone/],
+    [['--since=yesterday'], /is not a time with a zone.* an age such as 2h/],
     [['--since=1h', '--until=2h'], /is after/],
     [['--escaped', '--key=%4'], /two hex digits/],
     [['--key='], /is empty/],

@@ -203,6 +203,7 @@ t.test('a full disk aborts the snapshot and leaves no file', async (t) => {
     exists: (path) => disk.exists(path),
     touchNow: (path) => disk.touchNow(path),
     readFile: (path) => disk.readFile(path),
+    readOperatorFile: (path) => disk.readOperatorFile(path),
     rename: (from, to) => disk.rename(from, to),
     remove: (path) => disk.remove(path),
     removeTree: (path) => disk.removeTree(path),

@@ -83,6 +83,7 @@ export class Disks {
       list: (path) => slow(() => this.of(path).list(path)),
       exists: (path) => slow(() => this.of(path).exists(path)),
       readFile: (path) => slow(() => this.of(path).readFile(path)),
+      readOperatorFile: (path) => slow(() => this.of(path).readOperatorFile(path)),
       open: (path, how) => slow(() => this.of(path).open(path, how)).then(handleOf),
       touchNow: (path) => void (clock.isEnded || this.of(path).touchNow(path)),
       rename: (from, to) => slow(() => onOneDisk(from, to).rename(from, to)),

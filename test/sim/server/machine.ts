@@ -274,8 +274,7 @@ export class Machine {
       ...disks,
       fs: {
         ...fs,
-        open: async (path, how) => (await fsOf(path)).open(path, how),
-        readFile: async (path) => (await fsOf(path)).readFile(path),
+        readOperatorFile: async (path) => (await fsOf(path)).readOperatorFile(path),
       },
       clock,
       random: this.#random.fork(),

@@ -3,6 +3,7 @@
 
 import { HeadBucketCommand, ListObjectsV2Command, S3Client, type S3ClientConfig } from '@aws-sdk/client-s3'
 import { defaultProvider } from '@aws-sdk/credential-provider-node'
+import { loadProfileFiles } from './profile-files.js'
 
 /**
  * Credentials without an expiry time are read again after a minute, so that renewed ones in the same file take effect.
@@ -31,6 +32,7 @@ export interface ClientSettings {
 }
 
 export const connectS3 = async ({ wallMs, bucket, region, agents }: ClientSettings): Promise<S3Client> => {
+  await loadProfileFiles()
   // This client only resolves the settings from the environment and the profile.
   const { config } = new S3Client({
     ...(region === undefined ? {} : { region }),
@@ -51,6 +53,7 @@ export const connectS3 = async ({ wallMs, bucket, region, agents }: ClientSettin
     // Stores other than Amazon's rarely have a host name for each bucket.
     forcePathStyle: endpoint !== undefined,
     credentials: async () => {
+      await loadProfileFiles()
       const found = await provider()
       if (found.expiration !== undefined) return found
       // A provider caches credentials without an expiry time for ever; a new one reads them again.

@@ -1,6 +1,7 @@
 // Parses the keys of signed tokens, with the error texts of Go's JWT library.
 
 import { type KeyObject, createPrivateKey, createPublicKey, createSecretKey } from 'node:crypto'
+import { type PemBlock, pemCause, pemText, readPem } from '../../../base/index.js'
 
 type Family = 'RSA' | 'ECDSA' | 'Ed25519' | 'HMAC'
 
@@ -27,6 +28,9 @@ export interface JwtKeys {
 class UnusableKeys extends Error {
   override readonly name = 'UnusableKeys'
 }
+
+/** Tells whether the key files are PEM. A secret of HMAC is every byte of its file, as in etcd. */
+export const usesPem = (method: string): boolean => FAMILIES.get(method) !== 'HMAC'
 
 export const isSignMethod = (name: string): boolean => FAMILIES.has(name)
 
@@ -77,34 +81,24 @@ function privateKey(family: Asymmetric, file: Uint8Array): KeyObject {
 
 /** Certificates are accepted for their keys, but not for Ed25519, as in etcd. */
 function publicKey(family: Asymmetric, file: Uint8Array): KeyObject {
-  const { der, label } = firstBlock(file)
+  const block = firstBlock(file)
+  const { der, type } = block
   const key =
     attempt(() => createPublicKey({ key: der, format: 'der', type: 'spki' })) ??
     (family === 'RSA' ? attempt(() => createPublicKey({ key: der, format: 'der', type: 'pkcs1' })) : undefined) ??
-    (label === 'CERTIFICATE' && family !== 'Ed25519' ? attempt(() => createPublicKey(pemOf(der))) : undefined)
+    (type === 'CERTIFICATE' && family !== 'Ed25519' ? attempt(() => createPublicKey(pemText([block]))) : undefined)
   if (key === undefined) throw new UnusableKeys('x509: failed to parse public key')
   if (key.asymmetricKeyType !== KEY_TYPES[family]) throw new UnusableKeys(`key is not a valid ${family} public key`)
   return key
 }
 
-interface PemBlock {
-  readonly label: string
-  readonly der: Buffer
-}
-
-/**
- * Returns the first complete block, whatever surrounds it. Headers of old encrypted keys stay in and make it
- * unreadable.
- */
+/** Returns the first block, of whatever type. */
 function firstBlock(file: Uint8Array): PemBlock {
-  const text = Buffer.from(file.buffer, file.byteOffset, file.length).toString('latin1')
-  const [, label, body] = /-----BEGIN ([^\r\n-]*)-----\r?\n([^-]*)-----END \1-----/.exec(text) ?? []
-  if (label === undefined || body === undefined) throw new UnusableKeys(NOT_PEM)
-  return { label, der: Buffer.from(body, 'base64') }
+  const pem = readPem(file)
+  const [block] = pem.blocks
+  if (block === undefined || block.isEncrypted) throw new UnusableKeys(NOT_PEM + pemCause(pem))
+  return block
 }
-
-const pemOf = (certificate: Buffer): string =>
-  `-----BEGIN CERTIFICATE-----\n${certificate.toString('base64')}\n-----END CERTIFICATE-----\n`
 
 function attempt(parse: () => KeyObject): KeyObject | undefined {
   try {

@@ -1,9 +1,10 @@
 // Signed tokens (JWT): any member with the key can verify them without shared state. They end only by expiry.
 
+import { readPem, warnOfPem } from '../../../base/index.js'
 import type { Clock, Logger, Timer } from '../../../env/index.js'
 import { type ClientError, errors } from '../../../proto/index.js'
 import type { Checked, Grant, TokenKeeper } from './api.js'
-import { type JwtKeys, isSignMethod, jwtKeys } from './jwt-keys.js'
+import { type JwtKeys, isSignMethod, jwtKeys, usesPem } from './jwt-keys.js'
 import { RememberedTokens } from './remembered-tokens.js'
 
 export interface JwtOptions {
@@ -39,7 +40,7 @@ interface KeyFiles {
 export async function openJwtTokens(options: JwtOptions, seams: JwtSeams): Promise<TokenKeeper> {
   try {
     const files = await readOptions(options, seams)
-    const keys = jwtKeys(options.signMethod, files.privateFile, files.publicFile)
+    const keys = keysOf(files, options, seams)
     // Imported here: only few servers need it, and it takes a tenth of a second.
     return new JwtTokens(options, seams, await import('jose'), files, keys)
   } catch (error) {
@@ -164,7 +165,7 @@ class JwtTokens implements TokenKeeper {
       this.#problem = ''
       if (isEqual(files, this.#files)) return
       this.#files = files
-      this.#keys = jwtKeys(this.#options.signMethod, files.privateFile, files.publicFile)
+      this.#keys = keysOf(files, this.#options, this.#seams)
       this.#remembered = new RememberedTokens()
       this.#checks.clear()
       logger.info('loaded changed keys of JWT tokens')
@@ -183,6 +184,14 @@ async function readKeyFiles(options: JwtOptions, { readFile }: JwtSeams): Promis
   const read = async (path: string): Promise<Uint8Array> => (path === '' ? new Uint8Array(0) : readFile(path))
   const publicFile = await read(options.publicKeyFile)
   return { publicFile, privateFile: await read(options.privateKeyFile) }
+}
+
+function keysOf({ privateFile, publicFile }: KeyFiles, options: JwtOptions, { logger }: JwtSeams): JwtKeys {
+  if (usesPem(options.signMethod)) {
+    warnOfPem(logger, options.privateKeyFile, privateFile, readPem(privateFile))
+    warnOfPem(logger, options.publicKeyFile, publicFile, readPem(publicFile))
+  }
+  return jwtKeys(options.signMethod, privateFile, publicFile)
 }
 
 const isEqual = (a: KeyFiles, b: KeyFiles): boolean =>

@@ -81,7 +81,7 @@ export class SlotLister {
 
   async #fromDiscovery(): Promise<ListingOutcome> {
     const { clock } = this.#env
-    this.#discovery ??= await openDiscovery(this.#config, clock)
+    this.#discovery ??= await openDiscovery(this.#config, this.#env)
     const last = this.#registered
     if (last !== undefined && clock.monotonicMs() - last.atMs < DISCOVERY_PAUSE_MS) return last.outcome
     const outcome = await this.#discovery.read().then(

@@ -24,7 +24,7 @@ t.test('refuses contradictory arguments before anything is written', async (t) =
   const cases: [Subcommand, string[], RegExp][] = [
     [run, [], /^128 Error: --to is required$/],
     [run, ['--to=x', '--endpoints='], /^128 Error: --endpoints is empty$/],
-    [run, ['--to=x', '--cert=none'], /^128 Error: open none: no such file or directory$/],
+    [run, ['--to=x', '--cert=none', '--key=none'], /^128 Error: open none: no such file or directory$/],
     [run, [`--to=${dir}`, '--full-every=1ms'], /^128 Error: --full-every must be between 1000ms and /],
     [run, [`--to=${dir}`, '--metrics-listen=1'], /^128 Error: --metrics-listen: address 1: missing port in address$/],
     [run, [`--to=${note}`], /^128 Error: --to: .*note.txt is not a directory; /],
@@ -50,6 +50,8 @@ t.test('refuses contradictory arguments before anything is written', async (t) =
     [restore, [from, `--output=${dir}/none/x.db`], /^128 Error: --output: no directory .*none$/],
     [restore, [`--from=${note}`, output], /^128 Error: --from: .*note.txt is not a directory; /],
     [restore, [from, output, '--bump-revision=1'], /^128 Error: --mark-compacted required if --revision-bump > 0$/],
+    [restore, [from, output, '--to-time', ''], /^1 Warning: --to-time is empty, /],
+    [restore, [from, output, '--to-revision=0'], /^1 Warning: --to-revision is 0, /],
     [restore, [from, output], /^1 Error: .*: no full snapshot$/],
     [restore, [from, `--data-dir=${join(dir, 'new')}`], /^1 Error: .*: no full snapshot$/],
     [restore, [from, `--data-dir=${dir}`], /^1 Error: data-dir .* not empty or could not be read$/],

@@ -10,6 +10,7 @@ import { keysOf } from '../common/encryption-keys.js'
 import { fileError, isDirectory } from '../common/file-error.js'
 import { type Flag, type FlagValues, textFlag } from '../common/flags.js'
 import { CommandFailed, badArguments } from '../common/run.js'
+import { readCas } from '../common/tls-files.js'
 
 const HELP = 'directory of the archive, or s3://bucket/prefix (required)'
 export const FROM_FLAG: Flag = textFlag('from', '', HELP)
@@ -84,7 +85,7 @@ const openS3 = async (flag: string, url: string, writer: string | undefined): Pr
     wallMs: () => systemClock.wallMs(),
     bucket,
     region: AWS_REGION || AWS_DEFAULT_REGION || undefined,
-    agents: storeAgents(caFile ? await fs.readFile(caFile) : undefined),
+    agents: storeAgents(caFile ? readCas(caFile) : undefined),
   })
   return new S3Store({
     bucket: new S3Bucket({ client, bucket, prefix: prefix.join('/') }),

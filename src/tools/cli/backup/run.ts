@@ -60,7 +60,8 @@ export const run: Subcommand = {
       writer,
       newTimeline: randomId,
       endpoints,
-      connect: async (endpoint) => Client.connect({ ...connection, tls: await tlsOf(flags), endpoint }),
+      connect: async (endpoint) =>
+        Client.connect({ ...connection, tls: tlsOf(flags, (text) => logger.warn(text)), endpoint }),
       fullEveryMs: durationAtLeast(flags, 'full-every', 1_000),
       keepMs: flags.durationMs('keep'),
       syncIntervalMs: durationAtLeast(flags, 'sync-interval', 0),

@@ -1,12 +1,13 @@
 // Connects commands to a server by etcdctl's flags.
 
-import { readFile } from 'node:fs/promises'
 import { createInterface } from 'node:readline'
 import { Writable } from 'node:stream'
+import { errorText } from '../../../base/index.js'
 import type { ClientOptions } from '../../../client/index.js'
 import { systemClock } from '../../../host/index.js'
 import { type Flag, type FlagValues, boolFlag, durationFlag, textFlag } from './flags.js'
 import { badArguments } from './run.js'
+import { type Warn, readCas, readPair } from './tls-files.js'
 
 /** All connection flags except the endpoints and the keepalive interval. */
 export const CONNECTION_FLAGS: readonly Flag[] = [
@@ -35,7 +36,7 @@ export const CLUSTER_FLAGS: readonly Flag[] = [
  */
 export const connectionOf = async (flags: FlagValues): Promise<Omit<ClientOptions, 'endpoint'>> => ({
   clock: systemClock,
-  tls: await tlsOf(flags),
+  tls: tlsOf(flags),
   user: await userOf(flags.text('user'), flags.text('password')),
   dialTimeoutMs: flags.durationMs('dial-timeout'),
   keepaliveTimeMs: flags.durationMs('keepalive-time'),
@@ -46,24 +47,16 @@ export const connectionOf = async (flags: FlagValues): Promise<Omit<ClientOption
  * Reads the current files, since certificates are renewed.
  * @throws CommandFailed
  */
-export const tlsOf = async (flags: FlagValues): Promise<ClientOptions['tls']> => {
-  const [ca, cert, key] = await Promise.all(['cacert', 'cert', 'key'].map((name) => readOptionalFile(flags.text(name))))
-  if ((cert === undefined) !== (key === undefined)) {
-    throw badArguments('KeyFile and CertFile must both be present')
-  }
+export const tlsOf = (flags: FlagValues, warn?: Warn): ClientOptions['tls'] => {
+  const [caFile, certFile, keyFile] = [flags.text('cacert'), flags.text('cert'), flags.text('key')]
   const skipVerify = flags.isOn('insecure-skip-tls-verify')
-  const isSecure = ca !== undefined || cert !== undefined || skipVerify || !flags.isOn('insecure-transport')
-  return isSecure ? { ca, cert, key, skipVerify } : undefined
-}
-
-const readOptionalFile = async (path: string): Promise<Buffer | undefined> => {
-  if (path === '') return undefined
+  if (caFile + certFile + keyFile === '' && !skipVerify && flags.isOn('insecure-transport')) return undefined
+  if ((certFile === '') !== (keyFile === '')) throw badArguments('KeyFile and CertFile must both be present')
   try {
-    return await readFile(path)
+    const ca = caFile === '' ? undefined : readCas(caFile, warn)
+    return { ca, ...(certFile !== '' && readPair(certFile, keyFile, warn)), skipVerify }
   } catch (error) {
-    const isMissing = (error as NodeJS.ErrnoException).code === 'ENOENT'
-    const cause = isMissing ? 'no such file or directory' : String(error)
-    throw badArguments(`open ${path}: ${cause}`)
+    throw badArguments(errorText(error))
   }
 }
 

@@ -1,9 +1,9 @@
 // Finds the server that the variables of this environment configure, for commands that are given no endpoint.
 
-import { readFileSync } from 'node:fs'
 import type { ClientOptions } from '../../../client/index.js'
 import { ownPair, ownUrl } from '../health.js'
 import type { FlagValues } from './flags.js'
+import { readCas } from './tls-files.js'
 
 const LISTENERS = ['ETCD_LISTEN_CLIENT_URLS']
 const TLS_FLAGS = ['cacert', 'cert', 'insecure-skip-tls-verify']
@@ -33,12 +33,13 @@ export const ownServer = (
   if (!isSecure || TLS_FLAGS.some((name) => flags.isGiven(name))) {
     return { own: { ...connection, endpoint }, others: connection }
   }
-  const unchecked = { ...ownPair(env), skipVerify: true }
+  const pair = ownPair(env)
+  const unchecked = { ...pair, skipVerify: true }
   const { ETCD_TRUSTED_CA_FILE: caFile } = env
   return {
     own: { ...connection, endpoint, tls: unchecked },
     others: caFile
-      ? { ...connection, tls: { ...ownPair(env), ca: readFileSync(caFile) } }
+      ? { ...connection, tls: { ...pair, ca: readCas(caFile) } }
       : { ...connection, tls: unchecked, user: undefined },
     isAnonymous: !caFile && connection.user !== undefined,
   }

@@ -1,9 +1,10 @@
 // Asks Kubernetes how many pods the StatefulSet of this pod is meant to have, with the pod's service account.
 
-import { readFile } from 'node:fs/promises'
 import { isIPv6 } from 'node:net'
-import { errorText } from '../../../base/index.js'
+import { errorText, fileText } from '../../../base/index.js'
+import { readOperatorFile } from '../../../files/index.js'
 import { httpGet } from '../../../net/http-client.js'
+import { readCas } from './tls-files.js'
 
 /** Directory that Kubernetes mounts into each pod with a service account. */
 export const SERVICE_ACCOUNT = '/var/run/secrets/kubernetes.io/serviceaccount'
@@ -51,8 +52,9 @@ const verdictOn = ({ metadata, spec }: StatefulSet, set: string, ordinal: number
 const isCount = (value: unknown): value is number => Number.isSafeInteger(value) && Number(value) >= 0
 
 const read = async ({ env, serviceAccount, timeoutMs }: Pod, host: string, set: string): Promise<StatefulSet> => {
-  const [ca, token, namespace] = await Promise.all(
-    ['ca.crt', 'token', 'namespace'].map((name) => readFile(`${serviceAccount}/${name}`, 'utf8')),
+  const ca = readCas(`${serviceAccount}/ca.crt`)
+  const [token, namespace] = await Promise.all(
+    ['token', 'namespace'].map((name) => readOperatorFile(`${serviceAccount}/${name}`).then(fileText)),
   )
   const port = env['KUBERNETES_SERVICE_PORT_HTTPS'] || env['KUBERNETES_SERVICE_PORT'] || '443'
   const path = `apis/apps/v1/namespaces/${encodeURIComponent(namespace!.trim())}/statefulsets/${set}`

@@ -6,10 +6,10 @@ import { DEFAULT_CIPHERS } from 'node:tls'
 import type { Logger } from '../../../env/index.js'
 import { systemClock } from '../../../host/index.js'
 import {
-  type OnReplaced,
   type PeerDialTls,
   type TlsMaterial,
   type TlsSettings,
+  logReplaced,
   trustedCas,
   opensslCiphers,
   RevocationFile,
@@ -87,13 +87,13 @@ function pairOf(certFile: string, keyFile: string, logger: Logger): () => TlsMat
   if (certFile === '' || keyFile === '') {
     throw new Error(`KeyFile and CertFile must both be present[key: ${keyFile}, cert: ${certFile}]`)
   }
-  const pair = tlsFiles(certFile, keyFile, logging(logger))
+  const pair = tlsFiles(certFile, keyFile, logger)
   warnOfWeakKeys(logger, certFile, pair().cert)
   return pair
 }
 
 function casOf(caFile: string, logger: Logger): () => readonly string[] {
-  const cas = trustedCas(caFile, logging(logger))
+  const cas = trustedCas(caFile, logger)
   warnOfWeakKeys(logger, caFile, cas())
   return cas
 }
@@ -107,14 +107,7 @@ function withoutCommonName(pair: () => TlsMaterial, certFile: string, logger: Lo
     if (name === undefined) return (good = now)
     const error = new Error(`cert has non empty Common Name (${name}): ${certFile}`)
     if (good === undefined) throw error
-    logging(logger)([certFile], error)
+    logReplaced(logger, [certFile], error)
     return good
   }
 }
-
-const logging =
-  (logger: Logger): OnReplaced =>
-  (files, error) => {
-    if (error === undefined) logger.info('replaced TLS files are in force for new connections', { files })
-    else logger.warn('changed TLS files cannot be used; the last good ones stay in force', { files, error })
-  }

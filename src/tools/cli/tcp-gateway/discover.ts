@@ -1,12 +1,12 @@
 // Finds the endpoints of a cluster by the SRV records for its clients.
 
-import { readFileSync } from 'node:fs'
 import { isIP } from 'node:net'
 import { errorText } from '../../../base/index.js'
 import { joinHostPort, quote } from '../../../server/config/index.js'
 import type { Logger, Resolver, ServiceRecord } from '../../../env/index.js'
 import { connectTrusted } from '../../../trust/index.js'
 import type { FlagValues } from '../common/flags.js'
+import { readCas } from '../common/tls-files.js'
 
 export interface DiscoveryOptions {
   readonly domain: string
@@ -63,7 +63,7 @@ export const discoverEndpoints = async (
   if (insecure) return found
 
   logger.info('validating discovered SRV endpoints', fields(found))
-  const { valid, error } = await validate(found, options)
+  const { valid, error } = await validate(found, options, logger)
   if (error === undefined) logger.info('using validated discovered SRV endpoints', fields(valid))
   else logger.warn('failed to validate discovered endpoints', { ...fields(valid), error })
   return valid
@@ -72,10 +72,11 @@ export const discoverEndpoints = async (
 const validate = async (
   found: readonly Found[],
   { domain, caFile }: DiscoveryOptions,
+  logger: Logger,
 ): Promise<{ valid: Found[]; error: string | undefined }> => {
   let ca: Buffer | undefined
   try {
-    ca = caFile === '' ? undefined : readFileSync(caFile)
+    ca = caFile === '' ? undefined : readCas(caFile, (text) => logger.warn(text))
   } catch (error) {
     return { valid: [], error: errorText(error) }
   }

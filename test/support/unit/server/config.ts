@@ -4,7 +4,7 @@ import { type Platform, UNKNOWN_PLATFORM, loadConfig } from '#src/server/config/
 import type { ConfigOutcome, ExitOutcome, DeferredLine, RunOutcome } from '#src/server/config/outcome.js'
 
 const noFiles = (path: string): Uint8Array => {
-  throw Object.assign(new Error(`no file ${path}`), { code: 'ENOENT' })
+  throw new Error(`open ${path}: no such file or directory`)
 }
 
 export interface Given {

@@ -1,0 +1,24 @@
+// Hands the files of AWS profiles to the SDK, which itself reads only UTF-8, and of any size.
+
+import { join } from 'node:path'
+import { externalDataInterceptor, getHomeDir } from '@smithy/core/config'
+import { fileText } from '../../../base/index.js'
+import { readOperatorFile } from '../../../files/index.js'
+
+const FILES = { AWS_CONFIG_FILE: 'config', AWS_SHARED_CREDENTIALS_FILE: 'credentials' }
+
+/**
+ * Reads the files as they are now. One that cannot be opened counts as empty, as in every AWS tool.
+ * @throws Error for a file that is too large
+ */
+export async function loadProfileFiles(): Promise<void> {
+  for (const [variable, name] of Object.entries(FILES)) {
+    const given = process.env[variable] || `~/.aws/${name}`
+    const path = given.startsWith('~/') ? join(getHomeDir(), given.slice(2)) : given
+    const text = await readOperatorFile(path).then(fileText, (error: NodeJS.ErrnoException) => {
+      if (error.code === 'EFBIG') throw error
+      return ''
+    })
+    externalDataInterceptor.interceptFile(path, text)
+  }
+}

@@ -1,0 +1,45 @@
+// Reads --quorate-root-password-file.
+
+import { fileText } from '../../base/index.js'
+import { PASSWORD_BYTES_MAX } from '../../core/auth/index.js'
+import type { FileSystem } from '../../env/index.js'
+import { StartFailed } from '../start-failed.js'
+
+const FILE_BYTES_MAX = 64 * 1024
+
+export interface PasswordFile {
+  /** The text that an editor shows, without the blank lines around it. */
+  readonly password: string
+  /** The password that releases up to 0.3.0 stored: every byte but a last line end. */
+  readonly released: string
+  /** Why root must not be created with `password`. A cluster that has its users does not mind. */
+  readonly refusal: StartFailed | undefined
+}
+
+const refused = (error: unknown): StartFailed =>
+  new StartFailed('failed to read --quorate-root-password-file', { error })
+
+/** @throws StartFailed */
+export async function readRootPassword(fs: Pick<FileSystem, 'readOperatorFile'>, path: string): Promise<PasswordFile> {
+  const bytes = await fs.readOperatorFile(path, FILE_BYTES_MAX).catch((error: unknown) => {
+    throw refused(error)
+  })
+  const released = Buffer.from(bytes)
+    .toString()
+    .replace(/\r?\n$/, '')
+  if (released === '') throw refused(new Error(`${path} is empty`))
+  const lines = fileText(bytes).split('\n')
+  const password = lines.filter((line) => line.trim() !== '').join('\n')
+  const flaw = flawOf(password)
+  return { password, released, refusal: flaw === undefined ? undefined : refused(new Error(`${path} ${flaw}`)) }
+}
+
+function flawOf(password: string): string | undefined {
+  if (password === '') return 'is empty'
+  if (/[^\P{Cc}\t\n]|\ufffd/u.test(password)) return 'has control characters, or is not in UTF-8 or UTF-16'
+  if (password.includes('\n')) return 'has several lines; it must have only the password'
+  const sizeBytes = Buffer.byteLength(password)
+  return sizeBytes > PASSWORD_BYTES_MAX
+    ? `has a password of ${sizeBytes} bytes; the limit is ${PASSWORD_BYTES_MAX}`
+    : undefined
+}

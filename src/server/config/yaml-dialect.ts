@@ -1,0 +1,104 @@
+// Adapts the package `yaml`, which follows the specification, to what etcd's parser reads.
+
+import { CST, type Document, Lexer, type ScalarTag, type YAMLError, isMap, isScalar, visit } from 'yaml'
+
+/** The fields of `Lexer` that decide about indentation. They are private, so a test compares the result with etcd. */
+interface LexerState extends Record<LexerStep, () => Generator<string, unknown>> {
+  /** Indentation that a line needs in order to continue the current value. */
+  indentNext: number
+  getLine(): string | null
+}
+type LexerStep = 'parseFlowCollection' | 'parseQuotedScalar' | 'parseLineStart'
+
+/** Returns a lexer for which indentation does not matter in comments, quoted texts, [lists] and {maps}. */
+export function lenientLexer(): Lexer {
+  const lexer = new Lexer()
+  const state = lexer as unknown as LexerState
+  const ignoreIndentation = (step: LexerStep, applies = (): boolean => true): void => {
+    const parse = state[step].bind(state)
+    state[step] = function* () {
+      if (!applies()) return yield* parse()
+      const { indentNext } = state
+      state.indentNext = 0
+      const next = yield* parse()
+      state.indentNext = indentNext
+      return next
+    }
+  }
+  ignoreIndentation('parseFlowCollection')
+  ignoreIndentation('parseQuotedScalar')
+  ignoreIndentation('parseLineStart', () => /^ *#/.test(state.getLine() ?? ''))
+  return lexer
+}
+
+/** Tells whether etcd reads a file despite this error. */
+export const isTolerated = ({ message }: YAMLError): boolean => message.startsWith('Comments must be separated')
+
+/**
+ * Tells whether an error lies after a map that has ended for good: at its brace, or since its first line is indented.
+ * etcd stops reading there.
+ */
+export function isAfterEnd({ contents }: Document.Parsed, { code, pos: [at] }: YAMLError, text: string): boolean {
+  if (code !== 'UNEXPECTED_TOKEN' || !isMap(contents) || at < contents.range[1]) return false
+  if (contents.flow === true) return text[contents.range[1] - 1] === '}'
+  const columnOf = (offset: number): number => offset - text.lastIndexOf('\n', offset - 1) - 1
+  return columnOf(at) < columnOf(contents.range[0])
+}
+
+/** Resolves every plain text that may be a number. It must precede the other tags. */
+export const GO_NUMBER: ScalarTag = {
+  identify: () => false,
+  default: true,
+  tag: '!number',
+  test: /^(?![-+]?\.(?:inf|Inf|INF)$|\.(?:nan|NaN|NAN)$)[-+.\deE]/,
+  resolve: (text) => numberOf(text) ?? text,
+}
+
+/** Go's forms: an integer of 64 bits with a prefix in any case, or else a finite float. */
+function numberOf(text: string): bigint | number | undefined {
+  if (text.startsWith('.') && /(?<!\d)_|_(?!\d)/.test(text)) return undefined
+  const plain = text.replaceAll('_', '')
+  const [, sign, digits] = /^([-+]?)(0x[\da-f]+|0b[01]+|0o?[0-7]+|0|[1-9]\d*)$/i.exec(plain) ?? []
+  if (digits !== undefined) {
+    const magnitude = BigInt(digits.replace(/^0(?=\d)/, '0o'))
+    const limit = sign === '-' ? 2n ** 63n + 1n : sign === '+' ? 2n ** 63n : 2n ** 64n
+    if (magnitude < limit) return sign === '-' ? -magnitude : magnitude
+  }
+  const isFloat = /^[-+]?(?:\.\d+|\d+(?:\.\d*)?)(?:e[-+]?\d+)?$/i.test(plain)
+  return isFloat && Number.isFinite(Number(plain)) ? Number(plain) : undefined
+}
+
+/** Changes the values that etcd reads otherwise. There, a merge key (`<<`) overrides the keys before it. */
+export function adaptValues(document: Document, text: string): void {
+  visit(document, {
+    Scalar: (_, node) => {
+      const [start, end] = node.range ?? [0, 0]
+      if (typeof node.value !== 'string') return
+      if (node.type === 'QUOTE_DOUBLE') node.value = quotedValue(text.slice(start, end))
+      // A block at the end of the file gets no line end that the file lacks.
+      else if (
+        node.type?.startsWith('BLOCK') &&
+        end === text.length &&
+        text.slice(text.lastIndexOf('\n')).trim() !== ''
+      )
+        node.value = node.value.replace(/\n$/, '')
+    },
+    Pair: (_, { key }) => {
+      const merge = isScalar(key) ? key.addToJSMap : undefined
+      if (!isScalar(key) || merge === undefined) return
+      key.addToJSMap = (context, map, value) => {
+        const merged = new Map<unknown, unknown>()
+        merge(context, merged, value)
+        if (map instanceof Map) for (const [name, item] of merged) map.set(name, item)
+      }
+    },
+  })
+}
+
+/** Each blank line after an escaped line end is a line end of the value. */
+function quotedValue(quoted: string): string {
+  const source = quoted.replace(/\\(?:\n([ \t\n]*)|[^])/g, (escape, blanks?: string) =>
+    blanks?.includes('\n') ? blanks.replace(/[ \t]/g, '').replaceAll('\n', '\\n') : escape,
+  )
+  return CST.resolveAsScalar({ type: 'double-quoted-scalar', offset: 0, indent: 0, source }).value
+}

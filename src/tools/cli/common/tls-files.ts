@@ -1,0 +1,33 @@
+// Reads the CAs, certificates and keys of commands.
+
+import { readOperatorFileNow } from '../../../files/index.js'
+import { type TlsInput, tlsInput } from '../../../trust/index.js'
+
+export type Warn = (text: string) => void
+
+const printWarning: Warn = (text) => void process.stderr.write(`Warning: ${text}\n`)
+
+/**
+ * A file without a CA gets only a warning: the connection may not need one.
+ * @throws Error if it cannot be read
+ */
+export function readCas(path: string, warn = printWarning): Buffer {
+  const { pem, problem } = readInput('ca', path, warn)
+  if (problem !== undefined) warn(problem)
+  return pem
+}
+
+/**
+ * `problem` matters only to a connection with TLS.
+ * @throws Error if a file cannot be read
+ */
+export function readPair(certFile: string, keyFile: string, warn = printWarning) {
+  const [cert, key] = [readInput('cert', certFile, warn), readInput('key', keyFile, warn)]
+  return { cert: cert.pem, key: key.pem, problem: cert.problem ?? key.problem }
+}
+
+function readInput(kind: 'ca' | 'cert' | 'key', path: string, warn: Warn): TlsInput {
+  const input = tlsInput(kind, readOperatorFileNow(path))
+  for (const cause of input.skipped) warn(`${path}: skipped the PEM block at ${cause}`)
+  return { ...input, problem: input.problem && `${path}: ${input.problem}` }
+}

@@ -1,0 +1,26 @@
+// Prepares the CAs, certificate or key of a command or of the client for OpenSSL.
+
+import { keyBlockOf, pemCause, pemText, readPem } from '../base/index.js'
+import { isCertificateBlock, parsedBlock } from './verify.js'
+
+export interface TlsInput {
+  /** The blocks that count. Without any it is empty, which as a list of CAs trusts nobody. */
+  readonly pem: Buffer
+  /** See `Pem`. */
+  readonly skipped: readonly string[]
+  /** Why no handshake can succeed with it. */
+  readonly problem: string | undefined
+}
+
+export function tlsInput(kind: 'ca' | 'cert' | 'key', bytes: Uint8Array): TlsInput {
+  const pem = readPem(bytes)
+  const key = keyBlockOf(pem)
+  const blocks = kind !== 'key' ? pem.blocks.filter(isCertificateBlock) : key?.isEncrypted === false ? [key] : []
+  const isUsable = blocks.some((block) => kind === 'key' || parsedBlock(block).length > 0)
+  const lack = kind !== 'ca' && pem.blocks.length === 0 ? 'not' : kind === 'key' ? 'no usable key' : 'no certificate'
+  return {
+    pem: Buffer.from(pemText(blocks)),
+    skipped: pem.skipped,
+    problem: isUsable ? undefined : `${lack} in PEM format${pemCause(pem)}`,
+  }
+}

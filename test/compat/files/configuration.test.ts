@@ -1,0 +1,104 @@
+// Compares the reading of configuration files with etcd's. Each file has an invalid cluster state, so that etcd does
+// not start, and quotes in its error the value that it has read.
+import { spawnSync } from 'node:child_process'
+import { writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import t from 'tap'
+import { seededRandom, seedsToRun } from '#support/base.js'
+import { errorOf, mustRun } from '#support/server/config.js'
+import { missingReference } from '../../support/reference-etcd.js'
+import { mustFindTool } from '../../support/repository.js'
+import { Workbench } from '../../support/workbench.js'
+import { saved } from './saved-forms.js'
+
+const KEY = 'initial-cluster-state'
+const VALUES = [
+  'e1',
+  'E+3',
+  '.',
+  '-.',
+  '._',
+  '.e1',
+  '12e4567',
+  '0x_',
+  '0X1F',
+  '0b2',
+  '08',
+  '1_0',
+  '.5',
+  '1.2.3',
+  '1:30',
+]
+const PROBES = [
+  ...VALUES.map((value) => `${KEY}: ${value}\n`),
+  `${KEY}: 'a'# comment\n`,
+  `${KEY}: "a\\\nb"\n`,
+  `${KEY}: 'a\nb'\n`,
+  `${KEY}:\n#old\n  a\n`,
+  `${KEY}: >\n  a\n  b\n`,
+  `common: &common\n  ${KEY}: merged\n${KEY}: own\n<<: *common\n`,
+  `common: &common\n  ${KEY}: merged\n<<: *common\n${KEY}: own\n`,
+  `one: &one {${KEY}: a}\ntwo: &two {${KEY}: b}\n${KEY}: own\n<<: [*one, *two]\n`,
+]
+const NEIGHBOURS = [
+  ...['', '# a comment\n', 'name: e1\n', 'data-dir: .\n', 'max-wals: 0XA\n', 'log-outputs: [\nstderr\n]# comment\n'],
+  'socket-options: {\nreuse-port: true,\n\treuse-address: false}\n',
+]
+const WHOLE_FILES = [
+  ` ${KEY}: a\n${KEY}: b\n`,
+  `{"${KEY}": "a"}\n}\n`,
+  `{"${KEY}": "a}\n`,
+  `${KEY}: |\n  a`,
+  `${KEY}: [a\nname: b\n`,
+]
+
+t.test('a file gives the values that it gives in etcd', { skip: missingReference('3.7') }, async (t) => {
+  const directory = new Workbench(t).directory()
+  const path = join(directory, 'etcd.yml')
+  /** The words of syntax errors differ. */
+  const verdict = (error: unknown): string => String(error).replace(/^(error converting YAML to JSON).*/s, '$1')
+  const compare = (file: Buffer, name: string): void => {
+    writeFileSync(path, file)
+    const { stderr } = spawnSync(mustFindTool('etcd'), ['--config-file', path], { cwd: directory, timeout: 60_000 })
+    const line = /^.*"failed to verify flags".*$/m.exec(stderr.toString())![0]
+    t.equal(verdict(errorOf({ file })), verdict((JSON.parse(line) as { error: string }).error), name)
+  }
+  for (const text of [...PROBES, ...WHOLE_FILES]) compare(Buffer.from(text), JSON.stringify(text))
+  for (const seed of seedsToRun(40)) {
+    const random = seededRandom(seed)
+    const text = random.pick(NEIGHBOURS) + random.pick(PROBES) + random.pick(NEIGHBOURS)
+    const { how, bytes } = saved(text, random)
+    compare(bytes, `SEED=${seed}: ${JSON.stringify(text)}, ${how}`)
+  }
+})
+
+const warningsOf = (file: string) =>
+  mustRun({ file }).lines.flatMap(({ message, fields }) =>
+    message.includes('configuration file') && 'line' in fields ? fields : [],
+  )
+
+t.test('a file that earlier releases read keeps its values, and a warning names the line', async (t) => {
+  const merged = 'common: &common\n  data-dir: /merged\ndata-dir: /own\n<<: *common\n'
+  t.equal(mustRun({ file: merged }).config.dataDir, '/own')
+  t.match(warningsOf(merged), { length: 1, 0: { key: 'data-dir', line: 4, cause: /merge key/ } })
+  t.equal(mustRun({ file: '\nname: 0X1F\n' }).config.name, '0X1F')
+  t.match(warningsOf('\nname: 0X1F\n'), { length: 1, 0: { key: 'name', line: 2 } })
+  t.same(warningsOf('common: &common\n  data-dir: /merged\n<<: *common\ndata-dir: /own\n'), [])
+  t.equal(mustRun({ file: `${merged}name: e1\n` }).config.dataDir, '/merged', 'no release has started with this one')
+})
+
+t.test('a warning names the line from which on a file is ignored', async (t) => {
+  t.match(warningsOf(' name: a\n\ndata-dir: /d\n'), { length: 1, 0: { line: 3 } })
+})
+
+t.test('a log in place of the file is refused before it is parsed to its end', async (t) => {
+  t.match(errorOf({ file: '{"level":"info","msg":"started"}\n'.repeat(30_000) }), 'larger than 10000 tokens')
+})
+
+t.test('a warning names an empty flag or key that etcd does not have', async (t) => {
+  const flag = 'quorate-restore-to-time'
+  for (const given of [{ argv: [`--${flag}=`, '--wal-dir='] }, { file: `${flag}: ""` }, { file: `${flag}:` }]) {
+    const warnings = mustRun(given).lines.filter(({ message }) => message.includes('is empty'))
+    t.match(warnings, { length: 1, 0: { level: 'warn', message: `--${flag} is empty` } })
+  }
+})

@@ -1,0 +1,232 @@
+// Each kind of file that an operator supplies, however it was saved, gives the result of the clean file, or a message
+// that names the cause.
+import { execFileSync } from 'node:child_process'
+import { once } from 'node:events'
+import { rmSync, truncateSync, writeFileSync } from 'node:fs'
+import { createServer } from 'node:http'
+import type { AddressInfo } from 'node:net'
+import { isDeepStrictEqual } from 'node:util'
+import t from 'tap'
+import { errorText } from '#src/base/index.js'
+import { connect } from '#src/connect.js'
+import { jwtKeys } from '#src/core/auth/tokens/jwt-keys.js'
+import { type LogFields, silentLogger } from '#src/env/index.js'
+import { readOperatorFileNow } from '#src/files/index.js'
+import { nodeFileSystem, systemClock } from '#src/host/index.js'
+import { RevocationFile, tlsFiles, trustedCas } from '#src/net/index.js'
+import { readRootPassword } from '#src/server/auth/password-file.js'
+import { loadConfig } from '#src/server/config/index.js'
+import { Limits } from '#src/server/limits/index.js'
+import { parseRules } from '#src/server/limits/rules.js'
+import { StartFailed } from '#src/server/start-failed.js'
+import { readKeyFile } from '#src/storage/encryption/index.js'
+import { MetricsRegistry } from '#src/telemetry/metrics/index.js'
+import { readCas, readPair } from '#src/tools/cli/common/tls-files.js'
+import { readSystemCas } from '#src/trust/system-cas.js'
+import { seededRandom, seedsToRun } from '#support/base.js'
+import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.js'
+import { keyFileText, testKey } from '#support/storage/encryption.js'
+import { quorateCommand } from '../../support/quorate-command.js'
+import { missing } from '../../support/repository.js'
+import { Workbench } from '../../support/workbench.js'
+import { HARMFUL, HARMLESS, saved } from './saved-forms.js'
+
+const skip = missingOpenssl
+const lab = new CertificateLab()
+t.teardown(() => lab.close())
+if (skip === false) {
+  lab.createCa('ca')
+  lab.certificate('ca', 'a')
+  lab.revoke('ca', 'a')
+}
+const fs = nodeFileSystem()
+const PATH = lab.path('saved')
+
+type Say = (text: string) => void
+const loggerOf = (say: Say) => ({
+  ...silentLogger,
+  warn: (message: string, fields: LogFields = {}) => say([message, ...Object.values(fields).map(errorText)].join(' ')),
+})
+const fail = (error: unknown): never => {
+  throw new Error(errorText(error))
+}
+const usable = ({ problem, ...pair }: ReturnType<typeof readPair>) => (problem === undefined ? pair : fail(problem))
+
+interface Kind {
+  /** Name of a PEM file of the lab, or the text of another kind of file. */
+  readonly clean: string
+  readonly read: (say: Say) => unknown
+}
+
+const PEM_KINDS: Readonly<Record<string, Kind>> = {
+  CAs: { clean: 'ca.crt', read: (say) => trustedCas(PATH, loggerOf(say))() },
+  certificate: { clean: 'a.crt', read: (say) => tlsFiles(PATH, lab.path('a.key'), loggerOf(say))() },
+  key: { clean: 'a.key', read: (say) => tlsFiles(lab.path('a.crt'), PATH, loggerOf(say))() },
+  'CAs of a command': { clean: 'ca.crt', read: (say) => readCas(PATH, say) },
+  'certificate of a command': { clean: 'a.crt', read: (say) => usable(readPair(PATH, lab.path('a.key'), say)) },
+  'key of a command': { clean: 'a.key', read: (say) => usable(readPair(lab.path('a.crt'), PATH, say)) },
+  'JWT key': {
+    clean: 'a.key',
+    read: () => jwtKeys('ES256', readOperatorFileNow(PATH), Buffer.of()).signing!.export({ format: 'jwk' }),
+  },
+  'revocation list': { clean: 'ca.crl.pem', read: () => new RevocationFile(PATH).serials() },
+}
+
+const TEXT_KINDS: Readonly<Record<string, Kind>> = {
+  password: {
+    clean: 's3cr\u00e9t \u20ac\n',
+    read: async () => {
+      const { password, refusal } = await readRootPassword(fs, PATH)
+      return refusal === undefined ? password : Promise.reject(refusal)
+    },
+  },
+  'encryption keys': { clean: keyFileText(testKey('a'), testKey('b')), read: () => readKeyFile(fs, PATH) },
+  limits: {
+    clean: 'e1:\n  prefix: /a\n  keys: { hard: 100 }\n',
+    read: async () => {
+      const env = { fs, clock: systemClock, logger: silentLogger, metrics: new MetricsRegistry(new Map()) }
+      const limits = await Limits.read(PATH, env)
+      return limits.ok ? parseRules(readOperatorFileNow(PATH)) : fail(limits.error)
+    },
+  },
+  configuration: {
+    clean: 'name: e1\ndata-dir: /d\n',
+    read: () => {
+      const outcome = loadConfig(['--config-file', PATH], {}, readOperatorFileNow)
+      return outcome.kind === 'run' ? outcome.config : fail(outcome.lines.at(-1)!.fields['error'])
+    },
+  },
+}
+
+/** Returns the result, and the warnings and the error in one text. */
+async function outcomeOf({ read }: Kind, content?: string | Uint8Array): Promise<{ result?: unknown; said: string }> {
+  if (content !== undefined) writeFileSync(PATH, content)
+  let said = ''
+  try {
+    return { result: await read((text) => (said += `${text}\n`)), said }
+  } catch (error) {
+    return { said: said + errorText(error instanceof StartFailed ? error.fields['error'] : error) }
+  }
+}
+
+for (const [name, kind] of Object.entries({ ...PEM_KINDS, ...TEXT_KINDS })) {
+  const isPem = name in PEM_KINDS
+  t.test(name, { skip: isPem && skip }, async (t) => {
+    const text = isPem ? lab.text(kind.clean) : kind.clean
+    const clean = await outcomeOf(kind, text)
+    t.equal(clean.said, '')
+    const wrong: string[] = []
+    for (const seed of seedsToRun(60)) {
+      const random = seededRandom(seed)
+      const [edit, edited] = isPem ? random.pick(Object.entries(HARMLESS)) : ['', String]
+      const { how, bytes } = saved(edited(text), random)
+      const { result, said } = await outcomeOf(kind, bytes)
+      // YAML is read as etcd reads it.
+      const isNamed = /configuration|limits/.test(name) && /UTF-16.E$/.test(how) && said.includes('UTF-16 without')
+      if (!isNamed && !isDeepStrictEqual(result, clean.result)) wrong.push(`SEED=${seed}: ${edit}, ${how}: ${said}`)
+    }
+    t.same(wrong, [])
+    for (const [how, edit] of isPem ? Object.entries(HARMFUL) : []) {
+      const { result, said } = await outcomeOf(kind, `\n${edit(text)}`)
+      t.ok(!isDeepStrictEqual(result, clean.result) && /line 2: /.test(said), `${how}: ${said}`)
+    }
+    truncateSync(PATH, 2 ** 30)
+    t.match((await outcomeOf(kind)).said, `read ${PATH}: the file is larger than `)
+    rmSync(PATH)
+    t.match((await outcomeOf(kind)).said, `open ${PATH}: no such file or directory`)
+  })
+}
+
+t.test('DER and encrypted keys are named', { skip }, async (t) => {
+  lab.openssl('x509', '-in', 'a.crt', '-outform', 'DER', '-out', 'crt.der')
+  lab.openssl('pkey', '-in', 'a.key', '-outform', 'DER', '-out', 'key.der')
+  const encrypted = ['pkey', 'ec'].map((tool) => lab.openssl(tool, '-in', 'a.key', '-aes128', '-passout', 'pass:1234'))
+  for (const [name, kind] of Object.entries(PEM_KINDS).filter(([name]) => name !== 'revocation list')) {
+    t.match((await outcomeOf(kind, lab.read(kind.clean === 'a.key' ? 'key.der' : 'crt.der'))).said, 'such as DER', name)
+    for (const key of kind.clean === 'a.key' ? encrypted : [])
+      t.match((await outcomeOf(kind, key)).said, 'the key is encrypted', name)
+  }
+  writeFileSync(PATH, encrypted[0]!)
+  const [certFile, endpoints] = [lab.path('a.crt'), (await new Workbench(t).start('quorate')).endpoint]
+  await t.rejects(connect({ endpoints, tls: { certFile, keyFile: PATH } }), /tls\.keyFile: .*the key is encrypted/)
+  const get = (scheme: string) =>
+    quorateCommand(new Workbench(t), [
+      'get',
+      'a',
+      `--endpoints=${scheme}${endpoints}`,
+      `--cert=${certFile}`,
+      `--key=${PATH}`,
+    ])
+  t.match((await get('https://')).stderr, `${PATH}: no usable key in PEM format (the key is encrypted`)
+  t.equal((await get('http://')).code, 0, 'a plain connection does not need the key')
+})
+
+t.test('CAs that cat has joined all count, with a warning that etcd would skip them', { skip }, async (t) => {
+  const [first, second] = [lab.text('ca.crt'), lab.text('a.crt')]
+  for (const text of [first.trimEnd() + second, `\ufeff${first}\ufeff${second}`]) {
+    const { result, said } = await outcomeOf(PEM_KINDS['CAs']!, text)
+    t.same(result, [first, second])
+    t.match(said, `etcd would skip ${PATH} 1 `)
+    t.equal(readSystemCas({ SSL_CERT_FILE: PATH }, { files: [], directories: [] }).all.anchors.length, 2)
+  }
+})
+
+t.test('a password that nobody can have meant is named', async (t) => {
+  for (const [content, cause] of [
+    ['x'.repeat(73), '73 bytes; the limit is 72'],
+    ['# root\nsecret\n', 'several lines'],
+    [Buffer.from('s\u00e9cret', 'latin1'), 'not in UTF-8'],
+    ['\ufeff \n\n', 'is empty'],
+  ] as const) {
+    t.match((await outcomeOf(TEXT_KINDS['password']!, content)).said, cause)
+  }
+  writeFileSync(PATH, 'x'.repeat(128))
+  const flags = [`--quorate-root-password-file=${PATH}`]
+  await t.rejects(new Workbench(t).start('quorate', { flags }), /ended instead of starting[^]*password of 128 bytes/)
+})
+
+t.test('a pipe is read once, and an endless one up to the limit', { skip: missing('mkfifo') }, async (t) => {
+  const workbench = new Workbench(t)
+  for (const [name, kind] of Object.entries(TEXT_KINDS)) {
+    const clean = await outcomeOf(kind, kind.clean)
+    // Each pipe stays, so that the next has another inode.
+    execFileSync('mkfifo', [lab.path(name)])
+    rmSync(PATH)
+    execFileSync('ln', ['-s', lab.path(name), PATH])
+    workbench.spawn('sh', ['-c', 'printf %s "$0" >"$1"', kind.clean, PATH])
+    t.same([await outcomeOf(kind), await outcomeOf(kind)], [clean, clean], name)
+    rmSync(PATH)
+    execFileSync('ln', ['-s', '/dev/zero', PATH])
+    t.match((await outcomeOf(kind)).said, 'the file is larger than', name)
+    rmSync(PATH)
+  }
+})
+
+t.test('credentials for S3', async (t) => {
+  const workbench = new Workbench(t)
+  const signers = new Set<unknown>()
+  const store = workbench.own(
+    createServer((request, response) => {
+      signers.add(/Credential=(\w+)/.exec(request.headers.authorization ?? '')?.[1])
+      response.writeHead(403).end()
+    }),
+  )
+  await once(store.listen(0, '127.0.0.1'), 'listening')
+  const env = {
+    AWS_ENDPOINT_URL_S3: `http://127.0.0.1:${(store.address() as AddressInfo).port}`,
+    AWS_EC2_METADATA_DISABLED: 'true',
+    AWS_PROFILE: 'backup',
+    AWS_CONFIG_FILE: lab.path('none'),
+    AWS_SHARED_CREDENTIALS_FILE: PATH,
+  }
+  const list = async (): Promise<string> =>
+    (await quorateCommand(workbench, ['backup', 'list', '--from=s3://bucket/a'], env)).stderr
+  const text = '[backup]\naws_access_key_id = mine\naws_secret_access_key = secret\n'
+  for (const bytes of [Buffer.from(`\ufeff${text}`, 'utf16le'), saved(text, seededRandom()).bytes]) {
+    writeFileSync(PATH, bytes)
+    t.match(await list(), 'may not list the bucket')
+  }
+  t.same([...signers], ['mine'])
+  truncateSync(PATH, 2 ** 30)
+  t.match(await list(), `read ${PATH}: the file is larger than `)
+})
