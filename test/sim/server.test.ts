@@ -77,7 +77,7 @@ const AIMED: readonly [FixedScenario, readonly string[]][] = [
     { members: 1, log: 'own disk', features: ['corrupt log'] },
     ['refused: corruption', 'cluster restored', 'refused: two logs'],
   ],
-  [{ members: 1, features: ['corrupt store', 'corrupt log'] }, ['member salvaged']],
+  [{ members: 1, features: ['corrupt log'] }, ['member salvaged']],
   [{ members: 1, durationMs: 10_000, features: ['archive', 'abandon'] }, ['archive restored', 'cluster abandoned']],
   [{ members: 1, durationMs: 10_000, log: 'usual', features: ['mislaid log'] }, ['log moved', 'earlier --wal-dir']],
   [
@@ -93,7 +93,8 @@ const AIMED: readonly [FixedScenario, readonly string[]][] = [
     },
     ['alarm CORRUPT treated'],
   ],
-  [{ members: 1, features: ['scale'] }, ['member added', 'replica added', 'member removed']],
+  [{ members: 1, features: ['scale'] }, ['member added', 'member removed']],
+  [{ members: 1, features: ['replica', 'corrupt log'] }, ['replica added', 'replica forced']],
   [
     { members: 3, state: 'join', features: ['lost majority', 'force beside a majority', 'kill'] },
     ['cluster forced', 'order ignored', 'refused: loss of data'],

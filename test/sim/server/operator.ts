@@ -22,7 +22,7 @@ import {
   treatDamage,
 } from './runbooks/damage.js'
 import { forceLate, loseMajority } from './runbooks/force.js'
-import { loseDisk, replaceByHand, scale } from './runbooks/members.js'
+import { addReplica, loseDisk, replaceByHand, scale } from './runbooks/members.js'
 import { type Backup, abandon, restore, saveBackup } from './runbooks/restore.js'
 import { enlargeDisks, freeSpace } from './runbooks/space.js'
 import type { Feature } from './scenario.js'
@@ -65,6 +65,7 @@ export class Operator {
     const runbooks: Partial<Record<Feature, () => Promise<void>>> = {
       replace: () => loseDisk(this),
       scale: () => scale(this),
+      replica: () => addReplica(this),
       'lost majority': () => loseMajority(this),
       restore: () =>
         saveBackup(this)

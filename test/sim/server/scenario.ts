@@ -43,6 +43,7 @@ const FAULTS = [
 const RUNBOOKS = [
   'replace',
   'scale',
+  'replica',
   'lost majority',
   'restore',
   'archive',

@@ -173,7 +173,6 @@ export const RARE_PATHS: Readonly<Record<string, RegExp>> = {
   'log moved': /^runbook: move the log/,
   'earlier --wal-dir': /^runbook: earlier --wal-dir/,
   'replica forced': /^runbook: force a replica/,
-  'old data deleted': /^runbook: delete old data/,
   'lease inspected': /^lease inspected/,
   'range streamed': /^query: stream/,
   'order ignored': /^log: the order to force a new cluster is done/,

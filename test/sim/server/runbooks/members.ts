@@ -77,10 +77,8 @@ export async function scale(op: Operator): Promise<void> {
   const { machines, random } = world
   if (op.damaged !== undefined && op.voters.length < 4) return
   if (machines.length === 1 || (machines.length < 5 && random.chance(50))) {
-    const machine = op.newMachine()
-    machine.isReplica = machines.length - op.voters.length < 2 && random.chance(30)
-    world.count(machine.isReplica ? 'runbook: add a replica' : 'runbook: add a member')
-    return addMember(op, machine)
+    world.count('runbook: add a member')
+    return addMember(op, op.newMachine())
   }
   const machine = op.damaged ?? random.pick(machines)
   if (op.voters.length === 1 && !machine.isReplica) return
@@ -96,4 +94,11 @@ export async function scale(op: Operator): Promise<void> {
   if (world.random.chance(50)) await op.until(`${machine.name} to stop after its removal`, hasLeft)
   machine.wipe()
   machines.splice(machines.indexOf(machine), 1)
+}
+
+/** Adds a read replica, unless there is one. */
+export async function addReplica(op: Operator): Promise<void> {
+  if (op.damaged !== undefined || op.voters.length < op.world.machines.length) return
+  op.world.count('runbook: add a replica')
+  await addMember(op, Object.assign(op.newMachine(), { isReplica: true }))
 }

@@ -109,7 +109,7 @@ export async function resume(op: Operator, heritage: Heritage): Promise<void> {
   op.world.beginLedger(heritage, revision)
 }
 
-/** docs/operating/lost-majority.md, "A corrupt member without others". Returns undefined if something is lost. */
+/** docs/operating/lost-majority.md, "A corrupt member without others". Returns undefined if values are lost. */
 export async function salvage({ world }: Operator, machine: Machine): Promise<Backup | undefined> {
   const { disks, logDir: walDir, powerLosses } = machine
   await machine.stop()
@@ -122,10 +122,15 @@ export async function salvage({ world }: Operator, machine: Machine): Promise<Ba
     if (machine.powerLosses === powerLosses && !/ENOSPC/.test(textOf(error))) throw error
   })
   if (salvaged === undefined || machine.powerLosses !== powerLosses) return undefined
-  if (salvaged.lost + salvaged.history + salvaged.doubts.length > 0) return undefined
+  const { lost, history, doubts, revision } = salvaged
+  if (lost + history > 0 || doubts.some((doubt) => !doubt.includes('the last writes may be missing'))) return undefined
   world.count('runbook: salvage')
   const { ledger } = world
-  return { file: disks.data.content(path), changes: ledger.changes, keptRevision: ledger.reportedBy() }
+  return {
+    file: disks.data.content(path),
+    changes: ledger.changes,
+    keptRevision: doubts.length > 0 ? revision : ledger.reportedBy(),
+  }
 }
 
 /** docs/operating/autopilot.md, "Every later start". */
