@@ -1,6 +1,8 @@
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { rootCertificates } from 'node:tls'
 import t from 'tap'
+import { pemText, readPem } from '../../../base/index.js'
 import { HandClock } from '#support/env.js'
 import { temporaryDirectory } from '#support/host.js'
 import { CONNECTION_FLAGS } from './connection.js'
@@ -8,8 +10,14 @@ import { parseFlags } from './flags.js'
 import { ownServer } from './own-server.js'
 
 const directory = temporaryDirectory(t)
-const fileOf = (name: string): string => {
-  writeFileSync(join(directory, name), name)
+const certificate = (i: number): Buffer => Buffer.from(pemText(readPem(Buffer.from(rootCertificates[i]!)).blocks))
+const FILES = {
+  cert: certificate(0),
+  ca: certificate(1),
+  key: Buffer.from(pemText([{ type: 'PRIVATE KEY', der: Buffer.from('key') }])),
+}
+const fileOf = (name: keyof typeof FILES): string => {
+  writeFileSync(join(directory, name), FILES[name])
   return join(directory, name)
 }
 const ENV = {
@@ -17,7 +25,7 @@ const ENV = {
   ETCD_CERT_FILE: fileOf('cert'),
   ETCD_KEY_FILE: fileOf('key'),
 }
-const pair = { cert: Buffer.from('cert'), key: Buffer.from('key') }
+const pair = { cert: FILES.cert, key: FILES.key, problem: undefined }
 const user = { name: 'root', password: 'secret' }
 const given = {
   clock: new HandClock(),
@@ -37,7 +45,7 @@ function serverOf(env: Record<string, string>, ...args: string[]) {
 t.test("presents the server's certificate, and verifies the other members with its CA", async (t) => {
   const { own, others, isAnonymous } = serverOf({ ...ENV, ETCD_TRUSTED_CA_FILE: fileOf('ca') })
   t.same([own.endpoint, own.tls, own.user], ['https://127.0.0.1:1', { ...pair, skipVerify: true }, user])
-  t.same([others.tls, others.user, isAnonymous], [{ ...pair, ca: Buffer.from('ca') }, user, false])
+  t.same([others.tls, others.user, isAnonymous], [{ ...pair, ca: FILES.ca }, user, false])
 })
 
 t.test('sends no password to members that no CA can verify', async (t) => {
