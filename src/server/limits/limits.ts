@@ -13,7 +13,7 @@ import { type Rules, parseRules } from './rules.js'
 
 export const CHECK_EVERY_MS = 1000
 /** The file is parsed in one turn. */
-const FILE_BYTES_MAX = 32 * 1024
+export const FILE_BYTES_MAX = 32 * 1024
 /** Time between two warnings of one limit. */
 const WARN_EVERY_MS = 60_000
 /** A shorter period, as after a reload, would exaggerate a burst. */

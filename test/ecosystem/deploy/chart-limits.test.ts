@@ -2,6 +2,8 @@
 import { mkdirSync, renameSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join, posix } from 'node:path'
 import t, { type Test } from 'tap'
+import { failed } from '#src/base/index.js'
+import { FILE_BYTES_MAX } from '#src/server/limits/limits.js'
 import { parseRules } from '#src/server/limits/rules.js'
 import { Operator } from '../../integration/inspect/support.js'
 import { missing } from '../../support/repository.js'
@@ -96,7 +98,8 @@ t.test('the chart accepts the rules that the server accepts, and no others', { s
     many(40, { prefix: 'p'.repeat(1000), keys: { hard: 1 } }),
   ]
   for (const limits of cases) {
-    const wanted = parseRules(Buffer.from(JSON.stringify(limits)))
+    const file = Buffer.from(JSON.stringify(limits))
+    const wanted = file.length > FILE_BYTES_MAX ? failed('the file is too large') : parseRules(file)
     const name = JSON.stringify(limits).slice(0, 100)
     if (wanted.ok) {
       const rendered = parseRules(Buffer.from(render(t, { limits }).content!))
