@@ -266,3 +266,24 @@ t.test('watchers count with their keys, and are refused until others are cancele
   t.equal(bench.hub.watcherBytes, 0)
   t.equal(client.watch({ on: 'a' }).read()[1], 'id=1 rev=1 created')
 })
+
+t.test('a throttled stream goes on, although the answer to a request has found its buffer empty', async (t) => {
+  const meter = new Meter({ backlogBytes: 1 << 16 })
+  const { sink, stream } = meter.watchers(2, () => ALL)
+  meter.write([put('k1')], new Uint8Array(100_000))
+  while (meter.turns.run(UNITS));
+  t.ok(stream.full, 'is throttled')
+  // The transport now writes at once.
+  sink.read()
+  const send = sink.send.bind(sink)
+  sink.send = () => true
+  stream.cancel(1n)
+  sink.send = send
+  meter.hub.tick(0)
+  meter.write([put('k2')])
+  const [responses] = await meter.finish()
+  t.same(
+    responses!.flatMap(({ events }) => events.map((event) => readEvent(event).key)),
+    ['k2'],
+  )
+})

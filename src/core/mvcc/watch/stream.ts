@@ -234,7 +234,8 @@ export class HubStream implements Claimant, EventStream {
 
   /** Looks at the sink's buffer again, and ends the throttling if there is room. */
   refresh(): void {
-    if (this.#heldBytes === 0 || this.#countHeld() || !this.#isThrottled) return
+    // A throttled stream may hold nothing: the answer to a request has counted again.
+    if ((this.#heldBytes === 0 && !this.#isThrottled) || this.#countHeld() || !this.#isThrottled) return
     this.#isThrottled = false
     this.#host.onDrained(this)
   }
