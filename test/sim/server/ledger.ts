@@ -125,8 +125,9 @@ export class Ledger {
         this.#world.violate('early lease', `lease ${id} ended by ${endedMs}, not at ${lease.promisedMs}`)
     }
     const { changes, keptRevision } = this.#heritage
-    const kept = (all: readonly Change[]) =>
-      all.filter(({ kv }) => kv.modRevision <= Math.min(keptRevision, this.revision))
+    // Either recorder may have ended before that revision.
+    const known = Math.min(keptRevision, this.revision, changes.at(-1)?.kv.modRevision ?? 1)
+    const kept = (all: readonly Change[]) => all.filter(({ kv }) => kv.modRevision <= known)
     if (
       !sameChanges(kept(changes), kept(this.changes)) ||
       (this.startRevision > 1 && this.startRevision < keptRevision)
