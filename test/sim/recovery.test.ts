@@ -5,13 +5,12 @@ import { silentLogger } from '#src/env/index.js'
 import { etcdserverpb, messageOf } from '#src/proto/index.js'
 import { readWal } from '#src/storage/index.js'
 import { ProcessClock } from './client/clock.js'
-import { MAINTENANCE, rpcsOf } from './server/client.js'
+import { CLUSTER, MAINTENANCE } from './server/client.js'
 import { DATA_DIR, WAL_DIR } from './server/disks.js'
 import type { Machine } from './server/machine.js'
 import { BASE_FLAGS, type FixedScenario } from './server/scenario.js'
 import { type Stage, play } from './server/stage.js'
 
-const CLUSTER = rpcsOf(etcdserverpb.ClusterService)
 const SEGMENT = '0000000000000000-0000000000000000.wal'
 
 const walDirOf = ({ world }: Stage): string => (world.scenario.log === 'usual' ? `${DATA_DIR}/member/wal` : WAL_DIR)
