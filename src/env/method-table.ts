@@ -83,6 +83,8 @@ export interface StreamHandler<Req> {
    * changed since the stream was opened.
    */
   onMessage(message: Req, caller?: Caller): void
+  /** Called when bytes have arrived that leave a message incomplete. */
+  onArriving?(): void
   /** Called when the client has ended its side; the stream stays open for responses. */
   onHalfClose(): void
   /**

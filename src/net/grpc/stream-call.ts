@@ -153,7 +153,7 @@ export class StreamRpc extends BaseCall implements InvokedStream {
     this.#isReading = false
     if (this.isEnded) return
     if (reader.problem !== undefined) this.cut('canceled', reader.problem)
-    else this.countHeld(reader.heldBytes + this.#unreadBytes)
+    else if (this.countHeld(reader.heldBytes + this.#unreadBytes) && reader.isPartial) this.#handler?.onArriving?.()
   }
 
   /** Reads held requests while the client reads the responses. */

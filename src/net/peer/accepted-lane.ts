@@ -27,6 +27,7 @@ export class AcceptedLane implements StreamHandler<ReceivedFrame>, BatchSource, 
   #instruments: PeerInstruments | undefined
   #isOver = false
   #heardMs: number
+  #repliedMs = 0
   /** Bytes received and not decoded yet. */
   #heldBytes = 0
   /** Bytes decoded whose credit is not returned yet. */
@@ -81,6 +82,13 @@ export class AcceptedLane implements StreamHandler<ReceivedFrame>, BatchSource, 
     else if (frame.traces !== undefined) this.#onTraces(frame.traces)
     else if (frame.hello !== undefined) this.#refuse('a second hello')
     else if (frame.goAway !== undefined) this.#leave(() => this.#call.end())
+  }
+
+  /** The dialer's pings wait behind its messages, and it cannot see how far those have come: an empty reply tells it. */
+  onArriving(): void {
+    if (this.#instruments === undefined) return
+    this.#heardMs = this.#context.nowMs()
+    if (this.#heardMs - this.#repliedMs >= PEER_LIMITS.progressMs) this.#reply({})
   }
 
   onHalfClose(): void {
@@ -150,6 +158,7 @@ export class AcceptedLane implements StreamHandler<ReceivedFrame>, BatchSource, 
     }
     this.#heldBytes += creditOf(batch.sizeBytes)
     this.#inbox.push(this, batch, this.#isControl)
+    this.onArriving()
   }
 
   #onTraces({ requests }: quoratepeer.Traces): void {
@@ -163,6 +172,7 @@ export class AcceptedLane implements StreamHandler<ReceivedFrame>, BatchSource, 
   }
 
   #reply(fields: Partial<quoratepeer.LaneReply>): void {
+    this.#repliedMs = this.#context.nowMs()
     this.#call.send(messageOf(quoratepeer.LaneReply, fields))
   }
 

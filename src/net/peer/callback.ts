@@ -17,6 +17,7 @@ import type { PeerContext, Route } from './context.js'
 import { type CallListener, DialedCall } from './dialed-call.js'
 import type { DialedChannel } from './dialed-channel.js'
 import { Lane, PeerCode, ackOf, codeText } from './handshake.js'
+import { PEER_LIMITS } from './limits.js'
 import type { Carrier, Tunnel } from './tunnel.js'
 
 const { CallbackFrame, CallbackFrameCodec, RaftService } = quoratepeer
@@ -28,6 +29,7 @@ const frameOf = (fields: Partial<CallbackFrame>): CallbackFrame => Object.assign
 
 /** The dialling end: calls a member back, and lets our gRPC server serve the tunnel. */
 export class DialedCallback implements CallListener<CallbackFrame>, Carrier {
+  readonly sendBytesMax = PEER_LIMITS.tunnelPieceBytes
   readonly #context: PeerContext
   readonly #to: MemberId
   readonly #tunnel: Tunnel
@@ -89,6 +91,7 @@ export class DialedCallback implements CallListener<CallbackFrame>, Carrier {
 /** The accepting end: carries one tunnel that this member has requested. */
 export class AcceptedCallback implements StreamHandler<CallbackFrame>, AcceptedStream, Carrier {
   readonly lane = Lane.LANE_CALLBACK
+  readonly sendBytesMax = PEER_LIMITS.tunnelPieceBytes
   from: MemberId = NO_MEMBER
   incarnationId = 0n
   readonly #context: PeerContext

@@ -3,8 +3,9 @@ import { type IncomingMessage, createServer, get } from 'node:http'
 import type { AddressInfo, Socket } from 'node:net'
 import t, { type Test } from 'tap'
 import { seededRandom, until } from '#support/base.js'
-import { FAR_MS } from '#support/env.js'
+import { FAR_MS, HandClock } from '#support/env.js'
 import { realClock } from '#support/net.js'
+import { SlowLink } from '#support/net/slow-link.js'
 import { requestMember } from '../http-client.js'
 import { AcceptedTunnels, dialTunnel } from './http-tunnel.js'
 import { PEER_LIMITS } from './limits.js'
@@ -86,4 +87,20 @@ t.test('limits the tunnels, and closes those without traffic', async (t) => {
     [0],
   )
   t.equal((await open()).statusCode, 200)
+})
+
+t.test('on a slow link, input arrives often enough for the timeouts of a lane', async (t) => {
+  const { url, sockets, input } = await serve(t)
+  const clock = new HandClock({ turns: 'process' })
+  const link = await SlowLink.open(t, clock, Number(new URL(url).port))
+  const dialed = dialTunnel(link.url, { clock })
+  t.teardown(() => dialed.destroy())
+  await until(() => sockets.length === 1)
+  const arrivalsMs = [clock.monotonicMs()]
+  sockets[0]!.on('data', () => arrivalsMs.push(clock.monotonicMs()))
+  const bytes = Buffer.from(seededRandom().bytes(600_000))
+  for (let pos = 0; pos < bytes.length; pos += 60_000) dialed.write(bytes.subarray(pos, pos + 60_000))
+  await link.run(50_000, 60_000, () => input().length === bytes.length)
+  t.ok(input().equals(bytes))
+  t.ok(Math.max(...arrivalsMs.slice(1).map((ms, i) => ms - arrivalsMs[i]!)) < PEER_LIMITS.silenceMs / 2)
 })

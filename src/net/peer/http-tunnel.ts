@@ -69,9 +69,11 @@ class DialedTunnel implements Carrier {
   #download: ClientRequest | undefined
   #id = ''
   #sequence = 0
-  /** Bytes for the next post. */
+  /** Bytes for the next posts. */
   #unsent: Buffer[] = []
   #unsentBytes = 0
+  /** Size of a full post. It follows the speed of the link, since the member sees nothing of a post before its end. */
+  #postBytes: number = PEER_LIMITS.tunnelPieceBytes
   #isPosting = false
   #isCut = false
   #linger: Timer | undefined
@@ -115,7 +117,7 @@ class DialedTunnel implements Carrier {
     this.#unsent.push(Buffer.from(data))
     this.#unsentBytes += data.length
     if (!this.#isPosting) void this.#post()
-    return this.#unsentBytes < PEER_LIMITS.tunnelPostBytes / 2
+    return this.#unsentBytes < this.#postBytes
   }
 
   /** After an orderly end, the bytes that were written get some time to leave. */
@@ -137,19 +139,35 @@ class DialedTunnel implements Carrier {
     this.#isPosting = true
     try {
       while (this.#unsent.length > 0) {
-        const body = Buffer.concat(this.#unsent.splice(0))
-        this.#unsentBytes = 0
+        const body = this.#takeBody()
+        const startMs = this.#options.clock.monotonicMs()
         const headers = { [TUNNEL]: this.#id, [SEQUENCE]: this.#sequence++, 'content-type': OCTETS }
         const posted = this.#request({ headers, body })
-        this.#tunnel.onWritable()
+        if (this.#unsentBytes < this.#postBytes) this.#tunnel.onWritable()
         const { status } = await posted
         if (status !== 204) throw new Error(status === 410 ? 'the member has closed it' : statusFailure(status))
+        this.#resize(body.length, this.#options.clock.monotonicMs() - startMs)
       }
     } catch (error) {
       this.#fail(requestFailure(error as Error))
     }
     this.#isPosting = false
     if (this.#tunnel.destroyed) this.#cut()
+  }
+
+  #takeBody(): Buffer {
+    const all = Buffer.concat(this.#unsent.splice(0))
+    const rest = all.subarray(this.#postBytes)
+    if (rest.length > 0) this.#unsent.push(rest)
+    this.#unsentBytes = rest.length
+    return all.subarray(0, this.#postBytes)
+  }
+
+  #resize(postedBytes: number, tookMs: number): void {
+    const { tunnelPieceBytes, tunnelPostBytes, tunnelPostMs } = PEER_LIMITS
+    if (tookMs > 2 * tunnelPostMs) this.#postBytes = Math.max(tunnelPieceBytes, this.#postBytes / 2)
+    else if (tookMs < tunnelPostMs && postedBytes === this.#postBytes)
+      this.#postBytes = Math.min(tunnelPostBytes / 2, 2 * this.#postBytes)
   }
 
   /** Sends one post. The users of the connection have shorter timeouts of their own. */

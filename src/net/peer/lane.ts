@@ -100,7 +100,7 @@ export class Lane implements CallListener<quoratepeer.LaneReply> {
   readonly #tunnels = new Tunnels()
   /** Time of the last received frame, or of the start of the dial. */
   #heardMs = 0
-  /** Time of the last write. */
+  /** Time of the last write, or of the last sign that written bytes arrive. */
   #writtenMs = 0
   #creditBytes = 0
   #seq = 0
@@ -241,6 +241,7 @@ export class Lane implements CallListener<quoratepeer.LaneReply> {
   onReply(reply: quoratepeer.LaneReply): void {
     this.#heardMs = this.#context.nowMs()
     const { ack, credit, pong, goAway } = reply
+    if (!reply.callback) this.#writtenMs = this.#heardMs
     if (ack !== undefined) {
       if (this.#state === 'dialing') this.#onAck(ack)
     } else if (goAway !== undefined) {

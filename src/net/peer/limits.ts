@@ -36,10 +36,12 @@ export const PEER_LIMITS = {
   /** Interval of pings on a lane ... */
   pingMs: 1600,
   /**
-   * ... and the time without any frame, or with a blocked write, after which it is broken, unless the options set
-   * another.
+   * ... and the time without any received bytes, or with a write that makes no progress, after which it is broken,
+   * unless the options set another.
    */
   silenceMs: 5000,
+  /** Time after its last reply at which the receiver of a lane or a snapshot reports that bytes still arrive. */
+  progressMs: 2000,
   /** Interval at which lanes are checked. */
   checkMs: 200,
   /** Delay before a broken lane is dialled again, varied by 20 %. */
@@ -56,6 +58,13 @@ export const PEER_LIMITS = {
   httpTunnels: 256,
   /** Size of one post of such a tunnel; nginx accepts 1 MiB by default. Beyond: refused with 413. */
   tunnelPostBytes: MIB,
+  /**
+   * Size of the first post of such a tunnel, and of each message of a callback. They take effect only as a whole, so
+   * larger ones would hide the progress of a slow link.
+   */
+  tunnelPieceBytes: 16 * KIB,
+  /** Posts that take less time than this grow, and those that take twice as long shrink. */
+  tunnelPostMs: 500,
   /** Interval at which such a tunnel is closed if it has carried nothing. */
   tunnelIdleMs: 60_000,
   /** Streams without a finished handshake. Beyond: refused with RESOURCE_EXHAUSTED. */

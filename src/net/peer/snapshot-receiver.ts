@@ -125,6 +125,7 @@ export class AcceptedSnapshot implements StreamHandler<quoratepeer.SnapshotFrame
   #problem: TransferFailed | undefined
   #wake: (() => void) | undefined
   #progressMs: number
+  #repliedMs = 0
   from: MemberId = NO_MEMBER
   incarnationId = 0n
 
@@ -170,6 +171,13 @@ export class AcceptedSnapshot implements StreamHandler<quoratepeer.SnapshotFrame
       } else this.#enqueue(chunk)
     } else if (end !== undefined) this.#enqueue(end)
     else this.#refuse('an unexpected frame')
+  }
+
+  /** On a slow link, one chunk can take longer than either side waits. */
+  onArriving(): void {
+    if (!this.#isAdmitted) return
+    this.#progressMs = this.#context.nowMs()
+    if (this.#progressMs - this.#repliedMs >= PEER_LIMITS.progressMs) this.#reply({})
   }
 
   onHalfClose(): void {
@@ -297,6 +305,7 @@ export class AcceptedSnapshot implements StreamHandler<quoratepeer.SnapshotFrame
   }
 
   #reply(fields: Partial<quoratepeer.SnapshotReply>): void {
+    this.#repliedMs = this.#context.nowMs()
     if (!this.#isOver) this.#call.send(messageOf(SnapshotReply, fields))
   }
 

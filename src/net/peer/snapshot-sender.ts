@@ -179,7 +179,9 @@ export class SnapshotSender implements CallListener<quoratepeer.SnapshotReply> {
 
   #check(): void {
     const idleMs = this.#context.nowMs() - this.#progressMs
-    if (!this.#isAcknowledged && idleMs > this.#context.options.dialTimeoutMs) this.end('dial timeout')
+    const { options, readTimeoutMs } = this.#context
+    const dialMs = this.#channel?.isConnected === true ? readTimeoutMs : options.dialTimeoutMs
+    if (!this.#isAcknowledged && idleMs > dialMs) this.end('dial timeout')
     else if (idleMs > PEER_LIMITS.snapshotStallMs) this.end('no progress')
   }
 

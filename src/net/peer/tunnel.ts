@@ -8,6 +8,8 @@ import { PEER_LIMITS } from './limits.js'
 
 /** The stream that carries a tunnel. */
 export interface Carrier {
+  /** Most bytes in one `send`. Default: any number. */
+  readonly sendBytesMax?: number
   /** Sends `data`, borrowed. False: nothing more until `Tunnel.onWritable`. */
   send(data: Uint8Array): boolean
   /** Ends the stream. Idempotent. */
@@ -73,11 +75,14 @@ export class Tunnel extends Duplex {
   }
 
   #send(): void {
-    const unsent = this.#unsent
-    if (unsent === undefined || this.#carrier === undefined || this.#isBlocked) return
-    this.#unsent = undefined
-    this.#isBlocked = !this.#carrier.send(unsent.data)
-    unsent.done()
+    while (this.#unsent !== undefined && this.#carrier !== undefined && !this.#isBlocked) {
+      const { data, done } = this.#unsent
+      const piece = data.subarray(0, this.#carrier.sendBytesMax)
+      const isLast = piece.length === data.length
+      this.#unsent = isLast ? undefined : { data: data.subarray(piece.length), done }
+      this.#isBlocked = !this.#carrier.send(piece)
+      if (isLast) done()
+    }
   }
 }
 

@@ -8,6 +8,7 @@ import { requestFailure } from '../peer/dial-failure.js'
 import type { Dialer } from './dialer.js'
 import { speaksEtcd } from './headers.js'
 import { ETCD_LINK_LIMITS } from './limits.js'
+import { piecesOf } from './pieces.js'
 import { readText } from './response-text.js'
 import type { UrlPicker } from './url-picker.js'
 
@@ -64,9 +65,9 @@ export class Posts {
       this.#lose(url, String(error))
       return
     }
-    const timer = this.#context.options.clock.after(this.#context.readTimeoutMs, () => {
-      request.destroy(new Error('i/o timeout'))
-    })
+    const { options, readTimeoutMs } = this.#context
+    const startTimer = () => options.clock.after(readTimeoutMs, () => request.destroy(new Error('i/o timeout')))
+    let timer = startTimer()
     const settle = (): boolean => {
       timer.cancel()
       return this.#inFlight.delete(request) && !this.#isStopped
@@ -82,6 +83,8 @@ export class Posts {
     request.on('response', (response) => {
       void readText(response).then((text) => {
         if (!settle()) return
+        // A refusal can come before the end of the message.
+        if (!request.writableEnded) request.destroy()
         const isEtcd = speaksEtcd(response)
         if (response.statusCode === 204) this.#context.metrics.of(id).sentBytes.inc(bytes.length)
         else this.#lose(url, `unexpected http status ${response.statusCode}: ${text}`)
@@ -91,7 +94,16 @@ export class Posts {
     })
     request.setHeader('Content-Type', 'application/protobuf')
     request.setHeader('Content-Length', bytes.length)
-    request.end(bytes)
+    const pieces = piecesOf(bytes)
+    const writeNext = (error?: Error | null): void => {
+      if (error || !this.#inFlight.has(request)) return
+      timer.cancel()
+      timer = startTimer()
+      const piece = pieces.next()
+      if (piece.done === true) request.end()
+      else request.write(piece.value, writeNext)
+    }
+    writeNext()
   }
 
   #lose(url: string, reason: string): void {

@@ -9,6 +9,7 @@ import { requestFailure } from '../peer/dial-failure.js'
 import { PEER_LIMITS } from '../peer/limits.js'
 import type { Dialer } from './dialer.js'
 import { ETCD_LINK_LIMITS } from './limits.js'
+import { piecesOf } from './pieces.js'
 import { readText } from './response-text.js'
 import { writeLong } from './stream-codecs.js'
 
@@ -115,10 +116,12 @@ class Upload {
    * @throws Error when the request has ended
    */
   async write(bytes: Uint8Array): Promise<void> {
-    const taken = new Promise<void>((resolve, reject) => {
-      this.#request.write(bytes, (error) => (error ? reject(error) : resolve()))
-    })
-    await this.#within(PEER_LIMITS.snapshotStallMs, Promise.race([taken, this.#accepted]))
+    for (const piece of piecesOf(bytes)) {
+      const taken = new Promise<void>((resolve, reject) => {
+        this.#request.write(piece, (error) => (error ? reject(error) : resolve()))
+      })
+      await this.#within(PEER_LIMITS.snapshotStallMs, Promise.race([taken, this.#accepted]))
+    }
   }
 
   /**

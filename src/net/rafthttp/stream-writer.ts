@@ -1,11 +1,12 @@
 // Sends messages on a stream that the other member has opened: the endless response to its request.
 
 import type { ServerResponse } from 'node:http'
-import { type MemberId, hexId } from '../../base/index.js'
+import { type MemberId, RingQueue, hexId } from '../../base/index.js'
 import type { raftpb } from '../../proto/index.js'
 import type { PeerContext } from '../peer/context.js'
 import { messageBytes } from '../peer/frames.js'
 import { PEER_LIMITS } from '../peer/limits.js'
+import { piecesOf } from './pieces.js'
 import { type StreamEncoder, type StreamKind, encoderOf } from './stream-codecs.js'
 
 /** Names in etcd's log lines. */
@@ -28,7 +29,10 @@ export class EtcdStreamWriter {
   /** Encoded messages of this turn. */
   #parts: Uint8Array[] = []
   #partBytes = 0
-  /** Time of the last write, or at which the connection last took everything. */
+  /** Pieces that wait until the connection has taken the one before. */
+  readonly #unsent = new RingQueue<Uint8Array>()
+  #unsentBytes = 0
+  /** Time of the last write, or at which the connection last took one. */
   #movedMs = 0
 
   constructor(context: PeerContext, to: MemberId, kind: StreamKind, onLost: () => void) {
@@ -49,7 +53,7 @@ export class EtcdStreamWriter {
     this.#response = response
     this.#encoder = encoderOf(this.#kind)
     this.#movedMs = this.#context.nowMs()
-    response.on('drain', () => (this.#movedMs = this.#context.nowMs()))
+    response.on('drain', () => this.#response === response && this.#writeUnsent(response))
     response.on('error', () => undefined) // 'close' follows
     response.on('close', () => this.#onClose(response))
     response.flushHeaders()
@@ -58,7 +62,7 @@ export class EtcdStreamWriter {
 
   /** Queues a message for the next `flush`. False when there is no room for it. */
   push(message: raftpb.Message): boolean {
-    const waiting = this.#partBytes + (this.#response?.writableLength ?? 0)
+    const waiting = this.#partBytes + this.#unsentBytes + (this.#response?.writableLength ?? 0)
     if (waiting > 0 && waiting + messageBytes(message) > this.#bytesMax) return false
     const before = this.#parts.length
     this.#encoder.encode(message, this.#parts)
@@ -89,6 +93,8 @@ export class EtcdStreamWriter {
     this.flush()
     const response = this.#response
     this.#response = undefined
+    for (let piece = this.#unsent.shift(); piece !== undefined; piece = this.#unsent.shift()) response?.write(piece)
+    this.#unsentBytes = 0
     response?.end()
   }
 
@@ -96,8 +102,17 @@ export class EtcdStreamWriter {
     const response = this.#response
     if (response === undefined) return
     this.#context.metrics.of(this.#to).sentBytes.inc(bytes.length)
-    if (!response.writableNeedDrain) this.#movedMs = this.#context.nowMs()
-    response.write(bytes)
+    for (const piece of piecesOf(bytes)) this.#unsent.push(piece)
+    this.#unsentBytes += bytes.length
+    if (!response.writableNeedDrain) this.#writeUnsent(response)
+  }
+
+  #writeUnsent(response: ServerResponse): void {
+    this.#movedMs = this.#context.nowMs()
+    for (let piece = this.#unsent.shift(); piece !== undefined; piece = this.#unsent.shift()) {
+      this.#unsentBytes -= piece.length
+      if (!response.write(piece)) return
+    }
   }
 
   #onClose(response: ServerResponse): void {
@@ -111,6 +126,8 @@ export class EtcdStreamWriter {
   #drop(response: ServerResponse | undefined): void {
     this.#parts = []
     this.#partBytes = 0
+    this.#unsent.clear()
+    this.#unsentBytes = 0
     response?.destroy()
   }
 

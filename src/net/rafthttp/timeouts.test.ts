@@ -7,6 +7,7 @@ import { memberId } from '../../base/index.js'
 import { raftpb } from '../../proto/index.js'
 import { entries, message, startMember } from '#support/net/peer.js'
 import { FakeEtcd } from '#support/net/rafthttp.js'
+import { SlowLink } from '#support/net/slow-link.js'
 import { createPeerNetwork } from './switch.js'
 
 const setup = async (t: Test) => {
@@ -78,4 +79,38 @@ t.test('a member that takes connections may respond until the read timeout, in b
   t.equal(sockets.length, 3, 'the lanes and a stream wait')
   clock.tick(2000)
   await until(() => requestCount() === 4)
+})
+
+// The buffers of the system hide some megabytes from a writer, so these links are fast, and the messages huge.
+const MB = 1_000_000
+
+t.test('a stream stays open while its backlog shrinks', async (t) => {
+  const clock = new HandClock({ turns: 'process' })
+  const member = await startMember(1, { clock, create: createPeerNetwork, readTimeoutMs: 600_000 })
+  const etcd = await FakeEtcd.start(2)
+  const link = await SlowLink.open(t, clock, member.port)
+  t.teardown(() => Promise.all([member.close(), etcd.close()]))
+  member.network.setPeers([{ id: etcd.id, urls: [etcd.url] }], [])
+  await link.run(Infinity, Infinity, () => etcd.isHeard('msgapp'))
+  await etcd.listen({ ...member, url: link.url }, 'msgapp')
+  member.network.send([message(raftpb.MessageType.MsgApp, member, etcd.id, { entries: entries(1, 1, 40 * MB) })])
+  await link.run(2 * MB, 60_000, () => etcd.received.length === 1)
+  t.same([etcd.received.length, member.receiver.unreachable], [1, []])
+})
+
+t.test('a post goes on while the connection takes its bytes', async (t) => {
+  const clock = new HandClock({ turns: 'process' })
+  const member = await startMember(1, { clock, create: createPeerNetwork, readTimeoutMs: 10_000 })
+  const etcd = await FakeEtcd.start(2)
+  const link = await SlowLink.open(t, clock, etcd.port)
+  t.teardown(() => Promise.all([member.close(), etcd.close()]))
+  member.network.setPeers([{ id: etcd.id, urls: [link.url] }], [])
+  await link.run(
+    Infinity,
+    Infinity,
+    () => member.log.count('established TCP streaming connection with remote peer') > 1,
+  )
+  member.network.send([message(raftpb.MessageType.MsgApp, member, etcd.id, { entries: entries(1, 1, 40 * MB) })])
+  await link.run(2 * MB, 60_000, () => etcd.received.length === 1)
+  t.same([etcd.received.length, member.metrics.of('etcd_network_peer_sent_failures_total', '2')], [1, 0])
 })

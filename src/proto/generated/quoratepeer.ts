@@ -1720,7 +1720,7 @@ export const LaneFrameCodec: WireCodec<LaneFrame> = {
   },
 }
 
-/** Exactly one field. */
+/** At most one field. A reply without one says that the dialer's bytes are arriving. */
 export class LaneReply {
   ack: HelloAck | undefined = undefined
   credit: Credit | undefined = undefined
@@ -2283,7 +2283,7 @@ export const SnapshotFrameCodec: WireCodec<SnapshotFrame> = {
   },
 }
 
-/** Exactly one field. */
+/** At most one field. A reply without one says that the sender's bytes are arriving. */
 export class SnapshotReply {
   ack: HelloAck | undefined = undefined
   accept: SnapshotAccept | undefined = undefined
