@@ -60,6 +60,8 @@ export const IDENTIFIERS = {
     'quoratepeer.Hello.from_id',
     'quoratepeer.Hello.to_id',
     'quoratepeer.HelloAck.member_id',
+    'quoratepeer.Beat.linked_ids',
+    'quoratepeer.Beat.clean_ids',
   ],
   LeaseId: [
     'mvccpb.KeyValue.lease',

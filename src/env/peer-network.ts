@@ -27,6 +27,21 @@ export class PeerUnavailable extends Error {
   }
 }
 
+/** See `Beat` in proto/quoratepeer. */
+export interface Beat {
+  readonly seq: number
+  readonly echo: number
+  readonly urge: number
+  readonly linkedIds: readonly MemberId[]
+  readonly cleanIds: readonly MemberId[]
+  readonly declines: boolean
+  readonly hasPaused: boolean
+  readonly lagMs: number
+  readonly movedTerm: number
+  readonly restMs: number
+  readonly restedMs: number
+}
+
 export interface PeerNetwork<Message> {
   /**
    * Sends messages without blocking. Any of them may be lost; they arrive in order per receiver within a lane (control,
@@ -43,6 +58,13 @@ export interface PeerNetwork<Message> {
   activeSinceMs(id: MemberId): number | undefined
   /** True for a member whose peer port speaks etcd's protocol; false while nothing is known of it. */
   isEtcd(id: MemberId): boolean
+  /**
+   * False for a member that is known not to take part in fast failover: etcd, an earlier release, or one that has it
+   * turned off. Missing, like `sendBeat`, in networks without it.
+   */
+  failsOverFast?(id: MemberId): boolean
+  /** Sends a beat ahead of the waiting messages. It may be lost, or replaced by the next. */
+  sendBeat?(to: MemberId, beat: Beat): void
   /** Server version that an etcd member gave when a stream from or to it last opened. */
   etcdVersionOf?(id: MemberId): string | undefined
   /**
@@ -64,6 +86,12 @@ export interface PeerReceiver<Message> {
   onMessages(messages: readonly Message[]): void
   /** Called when a message for `id` was dropped: its queue was full, or its link broke. Once per break. */
   onUnreachable(id: MemberId): void
+  /**
+   * Called, maybe repeatedly, when the process of `id` seems to have ended: its streams have, and a dial is refused,
+   * closed before the handshake, or meets another process. Silence is never reported.
+   */
+  onGone?(id: MemberId): void
+  onBeat?(from: MemberId, beat: Beat): void
   /** Called when another member of this cluster reports that this member was removed for good. */
   onRemoved(): void
   /**

@@ -51,6 +51,8 @@ export interface MemberApi {
   readonly clusterId: bigint
   /** Id of the leader; `NO_MEMBER` while none is known. */
   readonly leader: MemberId
+  /** Whether no leader is known, and none is about to be. */
+  readonly lacksLeader: boolean
   readonly isLearner: boolean
   /** Whether this member is a learner that serves reads. */
   readonly isReadReplica: boolean

@@ -188,6 +188,7 @@ export class Lifecycle {
     leaseClock.onTick(isMidEntry ? appliedIndex + 1 : undefined)
     leadership.onTick(this.#parts.clock.monotonicMs())
     driver.tick()
+    this.#loop.placement.tick(this.#handedOverIn !== undefined)
   }
 
   /** Also probes while a joining member is not in its own membership yet. */

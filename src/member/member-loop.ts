@@ -39,6 +39,7 @@ import { isLowerVersion } from './cluster/version-rules.js'
 import type { EntryReaders, LogRetention } from './consensus/log-retention.js'
 import { RaftDriver, type RaftObserver } from './consensus/raft-driver.js'
 import { followerLogBytes, startNode, startRetention, uncommittedBytesMax } from './consensus/start-node.js'
+import { Placement } from './placement/placement.js'
 import { AppliedWaits } from './inflight/applied-waits.js'
 import { Proposer } from './inflight/proposer.js'
 import { QuotaThrottle } from './inflight/quota-throttle.js'
@@ -89,6 +90,7 @@ export class MemberLoop implements StateMachineListener, RaftObserver, ApplierLi
   readonly proposer: Proposer
   readonly noSpace: NoSpaceAlarm
   readonly pace: LeaderPace
+  readonly placement: Placement
   /** Guard against a full disk; undefined without a disk. */
   readonly space: SpaceGuard | undefined
   readonly admission: Admission
@@ -143,10 +145,12 @@ export class MemberLoop implements StateMachineListener, RaftObserver, ApplierLi
     const node = startNode(parts, options, {
       snapshotSource: (floor) => this.peerSnapshots.source(floor),
       unreadableIndex: (id) => this.#unreadableIndex(id),
+      isReachable: (id) => network.activeSinceMs(id) !== undefined,
+      tracer: { trace: (event) => this.placement.onEvent(event) },
     })
     const isStoreFull = (): boolean => this.applier.isWaiting
     const bytesMax = uncommittedBytesMax(options.memory)
-    this.pace = new LeaderPace({ node, electionTicks, uncommittedBytesMax: bytesMax, isStoreFull, logger })
+    this.pace = new LeaderPace({ node, electionTicks, uncommittedBytesMax: bytesMax, isStoreFull })
     const driver = (this.driver = new RaftDriver({
       node,
       pace: this.pace,
@@ -158,6 +162,10 @@ export class MemberLoop implements StateMachineListener, RaftObserver, ApplierLi
       logBytesMax: followerLogBytes(options.memory),
       heartbeats: new HeartbeatGaps({ clock, heartbeatMs, late: metrics.lateHeartbeats }),
     }))
+    const { eventHistory = noEventHistory } = parts
+    const { pace } = this
+    const placementParts = { driver, pace, membership, network, clock, logger, eventHistory, metrics: parts.metrics }
+    const placement = (this.placement = new Placement(options, placementParts))
     const barrier = (this.barrier = new ReadBarrier({
       clock,
       ids,
@@ -215,7 +223,6 @@ export class MemberLoop implements StateMachineListener, RaftObserver, ApplierLi
     const throttle = new QuotaThrottle({ store, alarms, membership, quotaBytes })
     const backlog = (): number => driver.node.committed - machine.appliedIndex
     const guards = { ...parts.guards, ...ownGuards({ alarms, backlog, throttle, space: this.space }) }
-    const { eventHistory = noEventHistory } = parts
     const admission = (this.admission = new Admission({ guards, store, metrics: parts.metrics, eventHistory }))
     const proposer = (this.proposer = new Proposer({
       clock,
@@ -285,7 +292,8 @@ export class MemberLoop implements StateMachineListener, RaftObserver, ApplierLi
       metrics: parts.metrics,
       versionMark: parts.versionMark,
       clusterFacts: parts.clusterFacts,
-      eventHistory: parts.eventHistory ?? noEventHistory,
+      eventHistory,
+      placement,
       onFatal,
       onRemoved: () => host.onRemoved(),
       onDiffers: parts.onDiffers ?? (async () => false),
@@ -324,7 +332,9 @@ export class MemberLoop implements StateMachineListener, RaftObserver, ApplierLi
       logger.info(`raft.node: ${hexId(this.#parts.started.memberId)} elected leader ${hexId(leader)} at term ${term}`)
       this.metrics.leaderChanges.inc()
     }
-    if (isOther) this.barrier.onLeaderChanged()
+    this.placement.onLeadership(leader, term)
+    if (isOther && this.placement.isOn) this.barrier.retry()
+    else if (isOther) this.barrier.onLeaderChanged()
     if (lost) {
       lessor.demote()
       this.termCheck.onLeaderChanged()

@@ -38,6 +38,8 @@ export interface MemberOptions {
   readonly heartbeatMs: number
   readonly electionTicks: number
   readonly preVote: boolean
+  /** Replace a lost leader at once, and let the best placed member lead, while all voters do so. */
+  readonly failsOverFast?: boolean
   /** Advance the election timer after a restart: wait two ticks for an existing leader instead of a whole timeout. */
   readonly initialTickAdvance: boolean
   /** Timeout of proposals, read barriers and publications. */

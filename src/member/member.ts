@@ -2,8 +2,9 @@
 // member-loop.ts; start, stop and periodic work in lifecycle.ts.
 
 import { type AppliedPoint, NEWEST_RELEASE } from '../core/apply/index.js'
-import type { ClusterId, Index, MemberId, Term } from '../base/index.js'
+import { type ClusterId, type Index, type MemberId, NO_MEMBER, type Term } from '../base/index.js'
 import {
+  type Beat,
   type Caller,
   Code,
   MEMBER,
@@ -140,6 +141,10 @@ export class Member implements MemberApi {
 
   get isLeader(): boolean {
     return this.#loop.leadership.isLeader
+  }
+
+  get lacksLeader(): boolean {
+    return this.leader === NO_MEMBER && !this.#loop.placement.isElecting
   }
 
   get isLearner(): boolean {
@@ -391,6 +396,15 @@ export class Member implements MemberApi {
   /** A message to `id` was lost. */
   onUnreachable(id: MemberId): void {
     this.#loop.driver.reportUnreachable(id)
+  }
+
+  /** The process of `id` seems to have ended. */
+  onGone(id: MemberId): void {
+    this.#loop.driver.reportGone(id)
+  }
+
+  onBeat(from: MemberId, beat: Beat): void {
+    this.#loop.placement.onBeat(from, beat)
   }
 
   /** Prepares the store for a snapshot that is about to arrive. */

@@ -18,6 +18,7 @@ export function memberOptions(config: ServerConfig, budget: MemoryBudget, fileBy
     heartbeatMs: config.heartbeatMs,
     electionTicks: config.electionTicks,
     preVote: config.preVote,
+    failsOverFast: config.failsOverFast,
     initialTickAdvance: config.initialElectionTickAdvance,
     requestTimeoutMs: config.requestTimeoutMs,
     maxRequestBytes: config.maxRequestBytes,

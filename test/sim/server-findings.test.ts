@@ -8,6 +8,7 @@ const SEEDS_MAX = 150
 const SHORT = { durationMs: 30_000, hasAuth: false }
 const SHORT_LOG = [...BASE_FLAGS, '--snapshot-count=10', '--snapshot-catchup-entries=2']
 const SINGLE = { durationMs: 10_000, hasAuth: false, members: 1, flags: BASE_FLAGS }
+const TRIAL = { ...SINGLE, durationMs: 1000, members: 3, features: [] }
 const WATCHED = { ...SINGLE, features: ['watches'] } as const
 
 const SEARCHES: readonly (SimulateOptions & { finding: RegExp })[] = [
@@ -102,6 +103,22 @@ const SEARCHES: readonly (SimulateOptions & { finding: RegExp })[] = [
   { bug: 'each event has its own response', scenario: WATCHED, finding: /^watch atomic/ },
   { bug: 'progress is announced before the events', scenario: WATCHED, finding: /^watch bookmark/ },
   { bug: 'large revisions are joined', scenario: { ...SINGLE, features: ['bursts'] }, finding: /^watch size/ },
+  {
+    bug: 'followers wait for a leader that is gone',
+    scenario: { ...TRIAL, outage: 'leader crashes' },
+    finding: /^outage/,
+  },
+  {
+    bug: 'a new leader fails waiting reads',
+    scenario: { ...TRIAL, outage: 'leader freezes' },
+    finding: /^outage: .*leader changed/,
+  },
+  { bug: 'hand-overs know no rest', scenario: { ...TRIAL, outage: 'links flap' }, finding: /^leader changes/ },
+  {
+    bug: 'reads wait for a quorum without end',
+    scenario: { ...SINGLE, members: 2, faultGapMs: 3000, features: ['partition'] },
+    finding: /^unanswered/,
+  },
   { bug: 'leases do not expire', scenario: { ...SINGLE, features: ['leases'] }, finding: /^endless lease/ },
   {
     bug: 'a cancellation silences its whole stream',

@@ -1,12 +1,14 @@
 // Clusters of real servers under faults (docs/internals/simulation.md).
 import { hasFixedSeeds, seedsToRun } from '#support/base.js'
-import { BASE_FLAGS, type FixedScenario } from './server/scenario.js'
+import { BASE_FLAGS, type FixedScenario, OUTAGES } from './server/scenario.js'
 import { RARE_PATHS, simulate, sweep } from './server/simulate.js'
 
 /** Seeds that have failed. */
 const FAILED = [31_040, 60_491, 70_410, 71_813]
 /** Seeds that each scenario may take to reach its paths. */
 const TRIES_MAX = 30
+
+const TRIAL = { members: 3, durationMs: 1000, hasAuth: false, flags: BASE_FLAGS, features: [] }
 
 /** Short scenarios, each with the rare paths that it must reach. They keep doing so when the timing changes. */
 const AIMED: readonly [FixedScenario, readonly string[]][] = [
@@ -53,6 +55,9 @@ const AIMED: readonly [FixedScenario, readonly string[]][] = [
   ],
   [{ members: 3, durationMs: 15_000, faultGapMs: 3000, features: ['hand-over'] }, ['handed over']],
   [{ members: 3, features: ['hung disk'] }, ['handed over from a slow disk']],
+  ...OUTAGES.map((outage): [FixedScenario, string[]] => [{ ...TRIAL, outage }, [outage]]),
+  [{ ...TRIAL, members: 5, outage: 'leader loses packets' }, ['resigned']],
+  [{ ...TRIAL, outage: 'leader crashes', hasOldMember: true }, ['without fast failover']],
   [{ members: 1, tearsWrites: true, features: ['power loss', 'large values'] }, ['tail cut']],
   [
     { members: 1, flags: [...BASE_FLAGS, '--quota-backend-bytes=300000'], features: ['bulk load'] },

@@ -72,7 +72,7 @@ export class RequestGate implements CallGate {
     const { member } = this.#options
     if (!member.isCapable) return errors.notCapable
     const refusal = member.isLearner ? learnerRefusal(member, method, request) : undefined
-    const lacksLeader = member.leader === NO_MEMBER && metadata.get(REQUIRE_LEADER) === 'true'
+    const lacksLeader = member.lacksLeader && metadata.get(REQUIRE_LEADER) === 'true'
     // etcd's client retries a refusal for the lag in silence; it passes on only "no leader".
     if (refusal !== undefined) return lacksLeader && refusal === member.lagRefusal ? errors.noLeader : refusal
     const version = metadata.get(API_VERSION)

@@ -9,6 +9,8 @@ import { MessageType } from './pb.js'
 import type { Message } from './pb.js'
 import type { Raft } from './raft.js'
 import type { VoteResult } from './quorum.js'
+import { Suspicion, maySuspect } from './succession.js'
+import type { SuspicionCause } from './trace.js'
 
 type Campaign = 'preElection' | 'election' | 'transfer'
 
@@ -22,14 +24,21 @@ export const isTransferVote = (message: Message): boolean => equalBytes(message.
  * would count votes over an outdated configuration.
  */
 export const campaign = (raft: Raft, wish: 'election' | 'transfer'): void => {
-  if (raft.role === 'leader' || !raft.promotable || raft.log.hasUnappliedConfChange) return
+  if (!mayCampaign(raft)) return
   if (wish === 'transfer') start(raft, 'transfer')
-  else start(raft, raft.config.preVote ? 'preElection' : 'election')
+  else if (raft.abstainTicks === 0) start(raft, raft.config.preVote ? 'preElection' : 'election')
 }
+
+const mayCampaign = (raft: Raft): boolean =>
+  raft.role !== 'leader' && raft.promotable && !raft.log.hasUnappliedConfChange
 
 const start = (raft: Raft, kind: Campaign): void => {
   if (kind === 'preElection') raft.becomePreCandidate()
   else raft.becomeCandidate()
+  askVoters(raft, kind)
+}
+
+const askVoters = (raft: Raft, kind: Campaign): void => {
   const preVote = kind === 'preElection'
   for (const id of allVoters(raft.members)) {
     if (id === raft.id) continue
@@ -46,14 +55,46 @@ const start = (raft: Raft, kind: Campaign): void => {
   if (preVote) proceed(raft, raft.countVote(raft.id, true))
 }
 
+/** Makes a follower suspect its leader (succession.ts). */
+export const suspect = (raft: Raft, cause: SuspicionCause): void => {
+  if (!maySuspect(raft)) return
+  const [newer = [], older = []] = raft.ignored ?? []
+  raft.ignored = undefined
+  raft.votes.clear()
+  raft.suspicion = new Suspicion(raft, cause)
+  maybeAsk(raft)
+  for (const request of new Map([...older, ...newer]).values()) handleVoteRequest(raft, request)
+}
+
+const maybeAsk = (raft: Raft): void => {
+  if (raft.suspicion?.isAsking === true && raft.abstainTicks === 0 && mayCampaign(raft)) askVoters(raft, 'preElection')
+}
+
+/** Counts a pre-vote for a follower that asks. A refusal ends nothing, since its sender campaigns itself. */
+export const onPreVoteGranted = (raft: Raft, { from, term }: Message): void => {
+  const isAsking = raft.suspicion?.isAsking === true && raft.votes.has(raft.id)
+  if (isAsking && term === raft.term + 1 && mayCampaign(raft)) proceed(raft, raft.countVote(from, true))
+}
+
+/** Keeps a request that the lease has made this node ignore, for `suspect`. */
+export const keepIgnored = (raft: Raft, request: Message): void => {
+  if (request.type !== MessageType.MsgPreVote || !maySuspect(raft) || !raft.peers.has(request.from)) return
+  raft.ignored ??= [new Map(), new Map()]
+  raft.ignored[0].set(request.from, request)
+}
+
 export const onOwnVoteDurable = (raft: Raft, term: Term): void => {
   if (raft.role === 'candidate' && raft.term === term) proceed(raft, raft.countVote(raft.id, true))
 }
 
 const proceed = (raft: Raft, result: VoteResult): void => {
   if (result === 'lost') raft.becomeFollower(raft.term, NO_MEMBER)
-  else if (result === 'won' && raft.role === 'preCandidate') start(raft, 'election')
-  else if (result === 'won') becomeLeading(raft)
+  else if (result === 'won' && raft.role === 'candidate') becomeLeading(raft)
+  else if (result === 'won') {
+    const { suspicion, leader } = raft
+    if (suspicion !== undefined) raft.trace({ kind: 'suspicionShared', leader, cause: suspicion.cause })
+    start(raft, 'election')
+  }
 }
 
 /**
@@ -71,6 +112,8 @@ export const stepCandidate = (raft: Raft, message: Message): void => {
  */
 export const handleVoteRequest = (raft: Raft, message: Message): void => {
   const preVote = message.type === MessageType.MsgPreVote
+  const verdict = preVote && message.term > raft.term ? raft.suspicion?.meet(raft, message) : undefined
+  if (verdict === 'ignore') return
   const free =
     raft.vote === message.from ||
     (raft.vote === NO_MEMBER && raft.leader === NO_MEMBER) ||
@@ -87,6 +130,7 @@ export const handleVoteRequest = (raft: Raft, message: Message): void => {
     raft.electionElapsed = 0
     raft.vote = message.from
   }
+  if (verdict === 'answer and ask') maybeAsk(raft)
 }
 
 /**
@@ -116,12 +160,19 @@ export const learnCommit = (raft: Raft, { commit, rejectHint }: Message): void =
 /** Advances the election timer of a node that does not lead. */
 export const tickElection = (raft: Raft): void => {
   raft.electionElapsed++
+  if (raft.abstainTicks > 0) raft.abstainTicks--
+  raft.suspicion?.tick()
+  maybeAsk(raft)
+  if (raft.electionElapsed >= raft.config.electionTicks) suspect(raft, 'silent')
+  const [newer] = raft.ignored ?? []
+  raft.ignored = newer === undefined || newer.size === 0 ? undefined : [new Map(), newer]
   if (raft.electionElapsed < raft.electionTimeout) return
   if (!raft.promotable) {
     // A learner never campaigns, and would name its last leader for ever. Clients of a replica must learn of the loss.
     if (raft.config.isReadReplica === true) raft.leader = NO_MEMBER
     return
   }
+  if (raft.suspicion?.isSpent === false) return
   raft.electionElapsed = 0
   campaign(raft, 'election')
 }

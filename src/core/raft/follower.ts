@@ -1,7 +1,7 @@
 // The follower: appends the leader's entries and forwards proposals and reads to it.
 
 import { index as toIndex, NO_MEMBER, NO_TERM } from '../../base/index.js'
-import { campaign } from './candidate.js'
+import { campaign, onPreVoteGranted } from './candidate.js'
 import { configurationError, configurationOf } from './configuration.js'
 import { Message, MessageType } from './pb.js'
 import type { Snapshot } from './pb.js'
@@ -36,6 +36,9 @@ export const stepFollower = (raft: Raft, message: Message): void => {
       // The leader transfers its leadership to this node: skip the pre-vote, and have voters ignore their lease.
       campaign(raft, 'transfer')
       break
+    case MessageType.MsgPreVoteResp:
+      if (!message.reject) onPreVoteGranted(raft, message)
+      break
     case MessageType.MsgReadIndexResp:
       raft.readStates.push({ index: message.index, context: message.entries[0]!.data })
       break
@@ -64,9 +67,11 @@ export const forwardToLeader = (raft: Raft, message: Message): boolean => {
 }
 
 const hearLeader = (raft: Raft, message: Message): void => {
-  raft.electionElapsed = 0
+  const doubtTicks = raft.failsOverFast ? Math.max(0, message.rejectHint - BINDS_PROPOSALS) : 0
+  raft.electionElapsed = doubtTicks
   raft.leader = message.from
-  if (message.rejectHint === BINDS_PROPOSALS) raft.leaderBindsProposals = true
+  if (doubtTicks + 1 < raft.config.electionTicks) raft.suspicion = undefined
+  if (message.rejectHint >= BINDS_PROPOSALS) raft.leaderBindsProposals = true
 }
 
 const handleAppend = (raft: Raft, message: Message): void => {

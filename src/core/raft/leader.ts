@@ -15,6 +15,7 @@ import type { Payload, Raft } from './raft.js'
 import { decodePosition } from './read-index.js'
 import type { ReadAnswer, ReadRequest } from './read-index.js'
 import { READ_REPLICA, feedAll, feedReader } from './replica-feed.js'
+import { quorumSilence } from './replication.js'
 import type { ProposalDropReason } from './trace.js'
 
 export const becomeLeading = (raft: Raft): void => {
@@ -41,11 +42,13 @@ export const stepLeader = (raft: Raft, message: Message): void => {
   switch (message.type) {
     case MessageType.MsgAppResp:
       peer.recentActive = true
+      peer.silentTicks = 0
       if (message.reject) onRejected(raft, peer, message)
       else onAcknowledged(raft, message.from, peer, message.index)
       break
     case MessageType.MsgHeartbeatResp:
       peer.recentActive = true
+      peer.silentTicks = 0
       peer.servesReads = message.rejectHint === READ_REPLICA
       if (peer.repeatDue) repeatLost(raft, peer)
       raft.reads.acknowledge(message.from, decodePosition(message.context))
@@ -284,6 +287,8 @@ const answerRead = (raft: Raft, answer: ReadAnswer): void => {
 export const tickLeader = (raft: Raft): void => {
   raft.heartbeatElapsed++
   raft.electionElapsed++
+  for (const [id, peer] of raft.peers) if (id !== raft.id) peer.silentTicks++
+  raft.missesQuorum = raft.failsOverFast && quorumSilence(raft) > 1
   if (raft.electionElapsed >= raft.config.electionTicks) {
     raft.electionElapsed = 0
     if (raft.config.checkQuorum && !raft.checkQuorumActive()) {
@@ -319,6 +324,12 @@ export const startTransfer = (raft: Raft, target: MemberId): void => {
   raft.trace({ kind: 'transfer', target, phase: 'started' })
   if (peer.match === raft.log.lastIndex) sendTimeoutNow(raft)
   else raft.wantAppend(peer, WantsAppend.always)
+}
+
+/** Steps down, and leaves the next election to the others for `abstainTicks`. */
+export const resign = (raft: Raft, abstainTicks: number): void => {
+  raft.becomeFollower(raft.term, NO_MEMBER)
+  raft.abstainTicks = abstainTicks
 }
 
 const sendTimeoutNow = (raft: Raft): void => {

@@ -9,10 +9,10 @@
 // Jobs become durable in the order in which they were handed out (one sync may cover many). Messages that promise
 // nothing about this write leave at once, in `messages`: heartbeats, reads and a leader's appends.
 
-import { invariant, InvariantViolation, NO_MEMBER, NO_TERM } from '../../base/index.js'
+import { invariant, InvariantViolation, NO_TERM } from '../../base/index.js'
 import type { Index, MemberId, Term } from '../../base/index.js'
 import { asV2 } from './config-change.js'
-import { campaign, onOwnVoteDurable, tickElection } from './candidate.js'
+import { campaign, onOwnVoteDurable, suspect, tickElection } from './candidate.js'
 import { encodeConfChange } from './conf-change-entry.js'
 import { entryBytes } from './entry-bytes.js'
 import { forwardToLeader } from './follower.js'
@@ -24,6 +24,7 @@ import {
   onUnreachable,
   proposeAsLeader,
   readAsLeader,
+  resign,
   startTransfer,
   tickLeader,
 } from './leader.js'
@@ -162,9 +163,20 @@ export class RawNode {
     else this.#forward(MessageType.MsgTransferLeader, target, [])
   }
 
-  /** Makes a follower forget its leader, so that it grants votes which its lease would refuse. */
-  forgetLeader(): void {
-    if (this.raft.role === 'follower') this.raft.leader = NO_MEMBER
+  /** Makes a leader step down, and start no campaign for `abstainTicks`. */
+  resign(abstainTicks: number): void {
+    if (this.raft.role === 'leader') resign(this.raft, abstainTicks)
+  }
+
+  /** Turns succession.ts on or off. It needs pre-vote and the quorum check, and all voters must agree. */
+  failOverFast(isOn: boolean): void {
+    const { preVote, checkQuorum } = this.raft.config
+    this.raft.failsOverFast = isOn && preVote && checkQuorum
+  }
+
+  /** Reports that the process of `id` seems to have ended. A wrong report costs no safety. */
+  reportGone(id: MemberId): void {
+    if (id === this.raft.leader) suspect(this.raft, 'gone')
   }
 
   /** Reports that the transport could not deliver to `id`. */
@@ -335,6 +347,16 @@ export class RawNode {
   /** NO_MEMBER while unknown. */
   get leader(): MemberId {
     return this.raft.leader
+  }
+
+  /** Target of this leader's transfer, else NO_MEMBER. */
+  get transferee(): MemberId {
+    return this.raft.transferee
+  }
+
+  /** Returns the ticks for which this leader has not heard from `id`; 0 on other nodes. */
+  silenceOf(id: MemberId): number {
+    return this.raft.peers.get(id)?.silentTicks ?? 0
   }
 
   /** Size of the entries in memory. */

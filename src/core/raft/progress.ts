@@ -35,6 +35,8 @@ export class Progress {
   pendingSnapshot: Index = toIndex(0)
   /** Whether the peer was heard from since the last quorum check. */
   recentActive = false
+  /** Ticks since the peer was last heard from. */
+  silentTicks = 0
   /** Holds back appends until an acknowledgement, a rejection or a heartbeat response. */
   paused = false
   /** A regular heartbeat was sent and is not yet answered. */

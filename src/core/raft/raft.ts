@@ -18,6 +18,7 @@ import { ReadQueue } from './read-index.js'
 import type { ReadState } from './read-index.js'
 import { checkConfig } from './settings.js'
 import type { RaftConfig, RaftState } from './settings.js'
+import type { Suspicion } from './succession.js'
 import type { RaftEvent, Role } from './trace.js'
 
 /** Type and data of a proposed entry. */
@@ -69,6 +70,19 @@ export class Raft {
   heartbeatElapsed = 0
   /** Ticks without a leader until this node campaigns; redrawn at every reset. */
   electionTimeout = 0
+  /** Whether all voters replace a lost leader as succession.ts says. The owner sets it, and only with pre-vote. */
+  failsOverFast = false
+  /** Follower: set while it believes that `leader` is lost. */
+  suspicion: Suspicion | undefined
+  /**
+   * Follower: the newest pre-vote request of each voter that it ignored in this tick and in the one before. Their
+   * senders may only have noticed the loss of the leader a moment earlier.
+   */
+  ignored: readonly [Map<MemberId, Message>, Map<MemberId, Message>] | undefined
+  /** Leader: at the last tick, it had not heard from a quorum since the tick before. Only with `failsOverFast`. */
+  missesQuorum = false
+  /** Ticks for which this node starts no campaign of its own. */
+  abstainTicks = 0
   /** Target of a leadership transfer, else NO_MEMBER. */
   transferee: MemberId = NO_MEMBER
   /**
@@ -143,7 +157,8 @@ export class Raft {
 
   /** Reports whether a leader was heard from within the minimum election timeout: vote requests are ignored then. */
   get inLease(): boolean {
-    return this.config.checkQuorum && this.leader !== NO_MEMBER && this.electionElapsed < this.config.electionTicks
+    if (this.leader === NO_MEMBER || this.suspicion !== undefined) return false
+    return this.config.checkQuorum && this.electionElapsed < this.config.electionTicks
   }
 
   get committedInTerm(): boolean {
@@ -168,6 +183,7 @@ export class Raft {
   becomePreCandidate(): void {
     invariant(this.role !== 'leader', 'a leader cannot become pre-candidate')
     this.votes.clear()
+    this.suspicion = this.ignored = undefined
     this.role = 'preCandidate'
     this.leader = NO_MEMBER
     this.#traceRole()
@@ -210,6 +226,8 @@ export class Raft {
       this.vote = NO_MEMBER
     }
     this.leader = NO_MEMBER
+    this.suspicion = this.ignored = undefined
+    this.missesQuorum = false
     this.electionElapsed = 0
     this.heartbeatElapsed = 0
     this.#drawElectionTimeout()

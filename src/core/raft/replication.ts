@@ -6,6 +6,7 @@ import { MessageType } from './pb.js'
 import type { Entry } from './pb.js'
 import { WantsAppend } from './progress.js'
 import type { Progress } from './progress.js'
+import { quorumReached } from './quorum.js'
 import type { Raft } from './raft.js'
 import { encodePosition } from './read-index.js'
 import { maybeHold } from './replica-feed.js'
@@ -17,6 +18,19 @@ import { maybeHold } from './replica-feed.js'
  * take proposals of any age, and so did release 0.1.0.
  */
 export const BINDS_PROPOSALS = toIndex(1)
+
+/**
+ * Returns that `rejectHint`, plus the ticks for which this leader has missed a quorum. Its followers count these
+ * against their election timeout, so a leader that hears nothing is replaced as soon as one that sends nothing.
+ */
+const hintOf = (raft: Raft): Index => {
+  if (!raft.missesQuorum) return BINDS_PROPOSALS
+  return toIndex(BINDS_PROPOSALS + Math.max(0, quorumSilence(raft) - 1))
+}
+
+/** Returns the ticks since a quorum was last heard from. */
+export const quorumSilence = ({ members, peers }: Raft): number =>
+  -quorumReached(members, (id) => -(peers.get(id)?.silentTicks ?? 0))
 
 /** Sends the heartbeats and appends that were requested since the last flush. */
 export const flushReplication = (raft: Raft): void => {
@@ -48,7 +62,7 @@ const sendHeartbeats = (raft: Raft): void => {
     const message = raft.newMessage(MessageType.MsgHeartbeat, id)
     message.commit = toIndex(Math.min(peer.match, raft.log.committed))
     message.context = context
-    message.rejectHint = BINDS_PROPOSALS
+    message.rejectHint = hintOf(raft)
     raft.send(message)
   }
 }
@@ -68,7 +82,7 @@ const maybeSendAppend = (raft: Raft, to: MemberId, peer: Progress, evenEmpty: bo
   message.logTerm = prevTerm
   message.entries = entries
   message.commit = raft.log.committed
-  message.rejectHint = BINDS_PROPOSALS
+  message.rejectHint = hintOf(raft)
   raft.send(message)
   peer.sent(entries.length, payloadBytes(entries))
   peer.sentCommit(raft.log.committed)

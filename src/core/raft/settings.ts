@@ -66,6 +66,8 @@ export interface RaftConfig {
    * gets a snapshot instead of entries.
    */
   readonly unreadableIndex?: (follower: MemberId) => Index
+  /** Tells whether a member can be reached; one that cannot is skipped in the order of succession. Default: true. */
+  readonly isReachable?: (id: MemberId) => boolean
   readonly tracer?: RaftTracer
 }
 

@@ -2,7 +2,7 @@
 // `Step`).
 
 import { NO_MEMBER, NO_TERM } from '../../base/index.js'
-import { handleVoteRequest, isTransferVote, learnCommit, stepCandidate } from './candidate.js'
+import { handleVoteRequest, isTransferVote, keepIgnored, learnCommit, stepCandidate } from './candidate.js'
 import { stepFollower } from './follower.js'
 import { stepLeader } from './leader.js'
 import { followsOn } from './log.js'
@@ -54,6 +54,7 @@ const enterLaterTerm = (raft: Raft, message: Message): boolean => {
   const isVote = message.type === MessageType.MsgVote || message.type === MessageType.MsgPreVote
   if (isVote && raft.inLease && !isTransferVote(message)) {
     raft.trace({ kind: 'voteIgnoredInLease', from: message.from, term: message.term })
+    keepIgnored(raft, message)
     return false
   }
   // A pre-vote only asks about the next term, and a granted response repeats that term.

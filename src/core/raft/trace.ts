@@ -5,12 +5,17 @@ import type { ConfState } from './pb.js'
 
 export type Role = 'follower' | 'preCandidate' | 'candidate' | 'leader'
 
+/** `gone`: the leader's process has ended. `silent`: it has had no contact with a quorum for an election timeout. */
+export type SuspicionCause = 'gone' | 'silent'
+
 export type RaftEvent =
   | { readonly kind: 'role'; readonly role: Role; readonly term: Term; readonly leader: MemberId }
   | { readonly kind: 'voteGranted'; readonly to: MemberId; readonly term: Term; readonly preVote: boolean }
   | { readonly kind: 'voteRejected'; readonly to: MemberId; readonly term: Term; readonly preVote: boolean }
   /** A vote request was ignored because a leader was heard from recently. */
   | { readonly kind: 'voteIgnoredInLease'; readonly from: MemberId; readonly term: Term }
+  /** A quorum would vote for this follower, which now campaigns. */
+  | { readonly kind: 'suspicionShared'; readonly leader: MemberId; readonly cause: SuspicionCause }
   | { readonly kind: 'quorumLost'; readonly term: Term }
   | { readonly kind: 'entriesReplaced'; readonly from: Index; readonly through: Index }
   | { readonly kind: 'snapshotSent'; readonly to: MemberId; readonly index: Index }

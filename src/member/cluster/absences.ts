@@ -6,7 +6,7 @@ import { type MemberId, hexId } from '../../base/index.js'
 import type { Clock, EventHistory, Status } from '../../env/index.js'
 import { type MemberRecord, errors } from '../../proto/index.js'
 import type { LeaderTracker } from '../consensus/leadership.js'
-import type { LinkActivity } from '../consensus/connectivity.js'
+import type { Placement } from '../placement/placement.js'
 import type { AutomaticChanges } from './automatic-changes.js'
 import { describeMembers, unsteadyOf, votersOf } from './reconfig-checks.js'
 
@@ -23,7 +23,7 @@ export interface AbsencesHost {
   /** Absence after which a member is removed; 0 disables removals. */
   readonly removeAfterMs: number
   readonly membership: Pick<Membership, 'members'>
-  readonly links: LinkActivity
+  readonly placement: Pick<Placement, 'isReached'>
   readonly clock: Pick<Clock, 'monotonicMs'>
   readonly eventHistory: EventHistory
   readonly leadership: Pick<LeaderTracker, 'isLeader'>
@@ -39,7 +39,7 @@ export class Absences {
     this.#host = host
   }
 
-  /** Time for which a member has been away, as far as this process has seen it. */
+  /** Time for which a member has been away, as far as this process has seen it or was told. */
   lengthMs(id: MemberId): number {
     const sinceMs = this.#sinceMs.get(id)
     return sinceMs === undefined ? 0 : this.#checkedMs - sinceMs
@@ -48,12 +48,12 @@ export class Absences {
   /** Called several times a second. */
   tick(nowMs: number): void {
     if (nowMs - this.#checkedMs < CHECK_MS) return
-    const { self, membership, links, removeAfterMs, leadership } = this.#host
+    const { self, membership, placement, removeAfterMs, leadership } = this.#host
     const known = nowMs - this.#checkedMs > PAUSE_MAX_MS ? new Map<MemberId, number>() : this.#sinceMs
     this.#checkedMs = nowMs
     this.#sinceMs = new Map()
     for (const { id } of membership.members()) {
-      if (id !== self && links.activeSinceMs(id) === undefined) this.#sinceMs.set(id, known.get(id) ?? nowMs)
+      if (id !== self && !placement.isReached(id)) this.#sinceMs.set(id, known.get(id) ?? nowMs)
     }
     if (removeAfterMs === 0) return
     if (leadership.isLeader) void this.#removeNext()

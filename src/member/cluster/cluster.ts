@@ -23,6 +23,7 @@ import type { Proposer } from '../inflight/proposer.js'
 import type { ReadBarrier } from '../inflight/read-barrier.js'
 import type { RequestIds } from '../inflight/request-ids.js'
 import type { TimeoutCauses } from '../inflight/timeout-cause.js'
+import type { Placement } from '../placement/placement.js'
 import type { BackendCommitter } from '../state/backend-committer.js'
 import { Absences } from './absences.js'
 import { type ClusterFacts, causeOf } from './cluster-facts.js'
@@ -73,6 +74,7 @@ export interface ClusterParts {
   readonly ids: RequestIds
   readonly driver: RaftDriver
   readonly leadership: LeaderTracker
+  readonly placement: Pick<Placement, 'isReached'>
   readonly barrier: ReadBarrier
   readonly proposer: Proposer
   readonly appliedWaits: AppliedWaits
@@ -151,9 +153,10 @@ export class Cluster implements MemberClusterApi {
       promotionFailures: metrics.counters('etcd_server_learner_promote_failures', 'Refused promotions.', ['Reason']),
     }))
     const { removeAfterMs } = settings
-    const absences = new Absences({ self, removeAfterMs, membership, links, clock, eventHistory, leadership, own })
+    const { placement } = parts
+    const absences = new Absences({ self, removeAfterMs, membership, placement, clock, eventHistory, leadership, own })
     this.#absences = absences
-    this.#joins = new Joins({ self, membership, links, clock, eventHistory, own, absences, changes, clusterFacts })
+    this.#joins = new Joins({ self, membership, placement, clock, eventHistory, own, absences, changes, clusterFacts })
     this.#transfer = new LeaderTransfer({
       self,
       membership,
@@ -339,6 +342,7 @@ export class Cluster implements MemberClusterApi {
    */
   onTermStart(term: Term): void {
     this.#config.onTermStart(term)
+    this.leaderCalls.onLeader()
   }
 
   /** Called at this leader's first commit. Checks the cluster version. */

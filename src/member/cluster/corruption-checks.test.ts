@@ -110,7 +110,8 @@ t.test('the initial check fails only for a different hash of the same compaction
     await t.resolves(checks.initialCheck(), name)
     t.ok(logger.lines.includes('info initial corruption checking passed; no corruption'), name)
   }
-  const { checks, asked } = setup([ok(7), ok(8)])
+  await t.resolves(setup([ok(7), ok(8)]).checks.initialCheck(), 'a quorum has the same hash')
+  const { checks, asked } = setup([undefined, ok(8)])
   await t.rejects(checks.initialCheck(), { name: 'DataInconsistent', message: '1 found data inconsistency with peers' })
   t.same(asked, ['2@10', '3@10'])
 })
@@ -262,6 +263,6 @@ t.test('the initial check reports whether only this member differs', async (t) =
       .checks.initialCheck()
       .catch((error: unknown) => error instanceof DataInconsistent && error.isAlone)
   t.equal(await isAlone([ok(8), ok(8)]), true)
-  t.equal(await isAlone([ok(7), ok(8)]), false)
+  t.equal(await isAlone([ok(9), ok(8)]), false)
   t.equal(await isAlone([ok(8)]), false)
 })

@@ -12,6 +12,7 @@ import type { ReadBarrier } from '../inflight/read-barrier.js'
 import { corruptAlarmRequest } from '../requests.js'
 import type { EtcdMembers } from './etcd-members.js'
 import type { PeerHash, PeerQueries } from './peer-queries.js'
+import { votersOf } from './reconfig-checks.js'
 import type { Replacements } from './replacements.js'
 
 export interface CorruptionOptions {
@@ -89,6 +90,8 @@ export class CorruptionChecks {
 
   /**
    * Compares this member with the others. Members that do not answer, or cannot hash that revision, prove nothing.
+   * Differs: a member whose hash a quorum of the voters has starts. etcd keeps it down, and with it the quorum that
+   * could replace the odd member.
    * @throws DataInconsistent
    */
   async initialCheck(): Promise<void> {
@@ -113,6 +116,16 @@ export class CorruptionChecks {
         differs ||= isSame
       }
     }
+    const voters = votersOf(this.#host.membership)
+    const agrees = (id: MemberId): boolean =>
+      id === self ||
+      reports.some(({ id: other, hash }) => other === id && hash?.kind === 'ok' && hash.hash === own.hash)
+    const agreeing = voters.filter(({ id }) => agrees(id)).length
+    if (differs && agreeing >= Math.max(2, quorumOf(voters.length)))
+      return logger.warn(
+        'initial corruption check: a quorum has the data of this member, and another one differs',
+        fields,
+      )
     if (differs) throw new DataInconsistent(self, !etcdMembers.any && oddOneOf(self, own, reports) === self)
     logger.info('initial corruption checking passed; no corruption', fields)
   }

@@ -11,7 +11,7 @@ import { type MemberRecord, errors } from '../../proto/index.js'
 import type { JoinRequest, MembersOutcome } from '../api.js'
 import type { Absences } from './absences.js'
 import type { ClusterFacts } from './cluster-facts.js'
-import type { LinkActivity } from '../consensus/connectivity.js'
+import type { Placement } from '../placement/placement.js'
 import { refusedWith } from './leader-calls.js'
 import { type MemberChanges, memberMessage } from './member-changes.js'
 import type { AutomaticChanges } from './automatic-changes.js'
@@ -28,7 +28,7 @@ const FIRST_CONNECTION_MS = 10_000
 export interface JoinsHost {
   readonly self: MemberId
   readonly membership: Membership
-  readonly links: LinkActivity
+  readonly placement: Pick<Placement, 'isReached'>
   readonly clock: Pick<Clock, 'monotonicMs'>
   readonly eventHistory: EventHistory
   readonly own: AutomaticChanges
@@ -119,9 +119,9 @@ export class Joins {
 
   /** Returns why `old` cannot be replaced. */
   #whyStays(old: MemberRecord, hasSameUrl: boolean): string | undefined {
-    const { self, links, clock, own, absences } = this.#host
+    const { self, placement, clock, own, absences } = this.#host
     const isStarting = this.#newest?.id === old.id && clock.monotonicMs() - this.#newest.addedMs < FIRST_CONNECTION_MS
-    if (old.id === self || isStarting || links.activeSinceMs(old.id) !== undefined) {
+    if (old.id === self || isStarting || placement.isReached(old.id)) {
       return `${describeMembers([old])} is running with the same ${hasSameUrl ? 'peer URL' : 'name'}`
     }
     if (!hasSameUrl && absences.lengthMs(old.id) < MOVED_AFTER_MS) {

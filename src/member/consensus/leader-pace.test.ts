@@ -1,6 +1,5 @@
 import t from 'tap'
 import { index } from '../../base/index.js'
-import { silentLogger } from '../../env/index.js'
 import { messageOf, raftpb } from '../../proto/index.js'
 import { LeaderPace, type LeaderPaceOptions } from './leader-pace.js'
 
@@ -12,7 +11,6 @@ t.test('held proposals and unapplied entries share one limit', async (t) => {
     electionTicks: 10,
     uncommittedBytesMax: 100_000,
     isStoreFull: () => isFull,
-    logger: silentLogger,
   })
   const entries = [messageOf(raftpb.Entry, { data: new Uint8Array(10_000) })]
   const proposals = Array.from({ length: 20 }, (_, i) => messageOf(raftpb.Message, { entries, index: index(i) }))

@@ -2,14 +2,13 @@
 // written, so its reads would wait longer and longer.
 //
 // While the leader's log or store is behind, proposals wait: its own in the proposer, forwarded ones here. To consensus
-// that is a slow network. A leader that stays behind hands over.
+// that is a slow network. A leader that stays behind hands over (placement/policy.ts).
 //
 // The log is probed with one entry at a time. Each tick of a probe is spent waiting either for the quorum, or for this
 // disk alone. Only the second kind counts against the leader, so disks that are all slow move no leadership.
 
-import { type Index, type MemberId, NO_INDEX, hexId } from '../../base/index.js'
+import { type Index, NO_INDEX } from '../../base/index.js'
 import type { RawNode } from '../../core/raft/index.js'
-import type { Logger } from '../../env/index.js'
 import type { raftpb } from '../../proto/index.js'
 
 /** Bytes of log writes in flight beyond which proposals wait as soon as the followers are ahead. */
@@ -22,20 +21,18 @@ const SLOWER_FACTOR = 4
 const HUNG_ELECTIONS = 5
 /** Election timeouts of a period. A disk is slow if the leader waits for it during half of one. */
 const PERIOD_ELECTIONS = 60
-/** Election timeouts after a handover in which only a hung log causes another. */
-const REST_ELECTIONS = 600
+const STRAINED_ELECTIONS = 2
+
+export type DiskFault =
+  'a write of the log hangs' | 'a write of the store hangs' | 'the log is far slower than that of the followers'
 
 export interface LeaderPaceOptions {
-  readonly node: Pick<
-    RawNode,
-    'id' | 'role' | 'lastIndex' | 'stable' | 'committed' | 'applied' | 'uncommittedBytes' | 'status'
-  >
+  readonly node: Pick<RawNode, 'role' | 'lastIndex' | 'stable' | 'committed' | 'applied' | 'uncommittedBytes'>
   readonly electionTicks: number
   /** Limit of consensus for entries that are not applied. Held proposals count against it, and are dropped beyond. */
   readonly uncommittedBytesMax: number
   /** Reports whether applying waits for the store. */
   readonly isStoreFull: () => boolean
-  readonly logger: Logger
 }
 
 /** Ticks spent waiting for the quorum, and for this disk alone. */
@@ -65,8 +62,6 @@ export class LeaderPace {
   /** Ticks for which applying has waited for the store at `#storeIndex`. */
   #storeTicks = 0
   #storeIndex: Index = NO_INDEX
-  #isHandingOver = false
-  #restTicks = 0
 
   constructor(options: LeaderPaceOptions) {
     this.#options = options
@@ -104,34 +99,21 @@ export class LeaderPace {
     return this.#held.splice(0)
   }
 
-  /** Returns the member that should take over, if it is time for that. */
-  tick(): MemberId | undefined {
-    const { node, electionTicks, logger } = this.#options
-    if (this.#restTicks > 0) this.#restTicks--
-    if (node.role !== 'leader') {
-      if (this.#isHandingOver) this.#restTicks = REST_ELECTIONS * electionTicks
-      this.#isHandingOver = false
-      this.#forget()
-      return undefined
-    }
-    const cause = this.#observe()
-    if (cause === undefined) return undefined
-    this.#forget()
-    const [target] = node
-      .status()
-      .progress.filter(({ id, isLearner, match }) => id !== node.id && !isLearner && match >= node.committed)
-      .sort((a, b) => b.match - a.match)
-    if (target === undefined) return undefined
-    this.#isHandingOver = true
-    logger.warn('the disk holds the cluster back; transferring the leadership', {
-      cause,
-      'transferee-member-id': hexId(target.id),
-    })
-    return target.id
+  /** Whether this leader has waited so long for its disk that `tick` may soon find it at fault. */
+  get isStrained(): boolean {
+    const ticks = Math.max(this.#probe.own, this.#period.own, this.#storeTicks)
+    return ticks >= STRAINED_ELECTIONS * this.#options.electionTicks
   }
 
-  /** Counts a tick, and returns the cause of a handover. */
-  #observe(): string | undefined {
+  /** Returns the fault of a leader's disk, once for each time that it is found. */
+  tick(): DiskFault | undefined {
+    const isLeader = this.#options.node.role === 'leader'
+    const fault = isLeader ? this.#observe() : undefined
+    if (!isLeader || fault !== undefined) this.#forget()
+    return fault
+  }
+
+  #observe(): DiskFault | undefined {
     const { node, electionTicks, isStoreFull } = this.#options
     if (node.stable >= this.#probed) {
       this.#probed = node.lastIndex
@@ -145,7 +127,6 @@ export class LeaderPace {
     this.#storeIndex = node.applied
     const hungTicks = HUNG_ELECTIONS * electionTicks
     if (this.#probe.exceed(hungTicks)) return 'a write of the log hangs'
-    if (this.#restTicks > 0) return undefined
     if (this.#storeTicks >= hungTicks) return 'a write of the store hangs'
     if (++this.#periodTicks < PERIOD_ELECTIONS * electionTicks) return undefined
     const isSlow = this.#period.exceed(this.#periodTicks / 2)

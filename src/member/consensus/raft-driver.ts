@@ -124,8 +124,6 @@ export class RaftDriver {
   tick(): void {
     if (this.#stopped) return
     this.node.tick()
-    const successor = this.#pace?.tick()
-    if (successor !== undefined) this.node.transferLeader(successor)
     this.pump()
   }
 
@@ -155,6 +153,20 @@ export class RaftDriver {
   reportUnreachable(id: MemberId): void {
     if (this.#stopped) return
     this.node.reportUnreachable(id)
+    this.pump()
+  }
+
+  /** The process of `id` seems to have ended. */
+  reportGone(id: MemberId): void {
+    if (this.#stopped) return
+    this.node.reportGone(id)
+    this.pump()
+  }
+
+  /** Steps down, and leaves the next election to the others for `abstainTicks`. */
+  resign(abstainTicks: number): void {
+    if (this.#stopped) return
+    this.node.resign(abstainTicks)
     this.pump()
   }
 

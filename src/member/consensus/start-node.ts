@@ -52,7 +52,7 @@ export function startNode(
     readonly readReplica?: object | undefined
     readonly memory?: LogMemory
   },
-  sources: Pick<RaftConfig, 'snapshotSource' | 'unreadableIndex'>,
+  sources: Pick<RaftConfig, 'snapshotSource' | 'unreadableIndex' | 'isReachable' | 'tracer'>,
 ): RawNode {
   const { recovered } = started
   return new RawNode(

@@ -80,6 +80,7 @@ export class AcceptedLane implements StreamHandler<ReceivedFrame>, BatchSource, 
     } else if (frame instanceof ReceivedBatch) this.#onBatch(frame, this.#instruments)
     else if (frame.ping !== undefined) this.#onPing(frame.ping)
     else if (frame.traces !== undefined) this.#onTraces(frame.traces)
+    else if (frame.beat !== undefined) this.#onBeat(frame.beat)
     else if (frame.hello !== undefined) this.#refuse('a second hello')
     else if (frame.goAway !== undefined) this.#leave(() => this.#call.end())
   }
@@ -164,6 +165,11 @@ export class AcceptedLane implements StreamHandler<ReceivedFrame>, BatchSource, 
   #onTraces({ requests }: quoratepeer.Traces): void {
     const { onTraced } = this.#context.options
     if (onTraced !== undefined) for (const request of requests) onTraced(request)
+  }
+
+  #onBeat(beat: quoratepeer.Beat): void {
+    const isSmall = Math.max(beat.linkedIds.length, beat.cleanIds.length) <= PEER_LIMITS.beatMembers
+    if (isSmall) this.#inbox.onBeat(this.from, beat)
   }
 
   #onPing({ nonce }: quoratepeer.Ping): void {

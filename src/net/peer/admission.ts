@@ -13,13 +13,14 @@ export interface ListedMembers {
   isRemoved(id: MemberId): boolean
   isMember(id: MemberId): boolean
   /**
-   * Adds a member that is not in the list, to respond to it at these URLs until `dropStranger`. False when there are
+   * Adds a member that is not in the list, to respond to it at these URLs until `onUnheard`. False when there are
    * too many.
    */
   adopt(id: MemberId, urls: readonly string[]): boolean
-  dropStranger(id: MemberId): void
   /** Called when a member has reached us, so that its lanes are dialled without delay. */
-  onHeard(id: MemberId): void
+  onHeard(hello: quoratepeer.Hello): void
+  /** Called when the last stream of a member has ended. */
+  onUnheard(id: MemberId): void
   /**
    * Returns the process to which a lane is open at a listed URL of the member; 0 without one, or when it sends no id.
    */
@@ -84,7 +85,7 @@ export class AdmittedStreams implements ClusterView {
     if (stream.lane !== Lane.LANE_CALLBACK) {
       for (const old of [...streams]) if (old !== stream && old.lane === stream.lane) old.goAway(PeerCode.CLOSING)
     }
-    this.#members.onHeard(hello.fromId)
+    this.#members.onHeard(hello)
     return code
   }
 
@@ -94,7 +95,7 @@ export class AdmittedStreams implements ClusterView {
     const streams = this.#streams.get(stream.from)
     if (streams === undefined || !streams.delete(stream) || streams.size > 0) return
     this.#streams.delete(stream.from)
-    this.#members.dropStranger(stream.from)
+    this.#members.onUnheard(stream.from)
   }
 
   /** Tells whether the member has an open stream to us. */

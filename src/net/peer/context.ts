@@ -125,6 +125,10 @@ export class PeerContext {
 export interface NetworkHooks {
   /** A message for the member was dropped. */
   onUnreachable(id: MemberId): void
+  /** The member's process seems to have ended. */
+  onGone(id: MemberId): void
+  /** Tells whether the member has an open stream to us. */
+  hears(id: MemberId): boolean
   /** The member's release is too old for the current state of the cluster. */
   onTooOld(id: MemberId): void
   /** A member of our cluster reports that we were removed. */

@@ -8,7 +8,7 @@
 // A protobuf message may have its fields in any order. With the entries last they are one run of bytes, which is
 // encoded once for all members that get the same entries.
 
-import type { Codec } from '../../env/index.js'
+import type { Beat, Codec } from '../../env/index.js'
 import {
   DEPTH_MARGIN,
   DEPTH_MAX,
@@ -198,5 +198,10 @@ export const helloFrame = (hello: quoratepeer.Hello): Uint8Array => laneFrame({ 
 
 export const tracesFrame = (requests: quoratepeer.TracedRequest[]): Uint8Array =>
   laneFrame({ traces: messageOf(quoratepeer.Traces, { requests }) })
+
+export const beatFrame = (beat: Beat): Uint8Array =>
+  laneFrame({
+    beat: messageOf(quoratepeer.Beat, { ...beat, linkedIds: [...beat.linkedIds], cleanIds: [...beat.cleanIds] }),
+  })
 
 export const pingFrame = (nonce: bigint): Uint8Array => laneFrame({ ping: messageOf(quoratepeer.Ping, { nonce }) })

@@ -43,6 +43,7 @@ export function helloOf(
   hello.incarnationId = incarnationId
   hello.peerUrls = [...options.peerUrls]
   hello.maxFrameBytes = peerFrameBytes(options.maxRequestBytes)
+  hello.failsOverFast = options.failsOverFast === true
   return hello
 }
 
@@ -57,6 +58,7 @@ export function ackOf(options: PeerNetworkOptions, code: PeerCode, creditBytes: 
   ack.creditBytes = creditBytes
   ack.hasAccounts = true
   ack.hasDowngrades = true
+  ack.failsOverFast = options.failsOverFast === true
   if (code === PeerCode.DUPLICATE_INCARNATION) ack.retryAfterMs = PEER_LIMITS.refusedRedialMs
   return ack
 }

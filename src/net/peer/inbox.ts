@@ -3,7 +3,14 @@
 // stops at the scheduler's deadline.
 
 import { type MemberId, RingQueue } from '../../base/index.js'
-import { type Clock, type PeerReceiver, type Scheduler, type TaskQueue, schedulerOf } from '../../env/index.js'
+import {
+  type Beat,
+  type Clock,
+  type PeerReceiver,
+  type Scheduler,
+  type TaskQueue,
+  schedulerOf,
+} from '../../env/index.js'
 import { MalformedMessage, raftpb } from '../../proto/index.js'
 import type { ReceivedBatch } from './frames.js'
 import { PEER_LIMITS } from './limits.js'
@@ -62,6 +69,11 @@ export class Inbox {
     const queue = isControl ? this.#control : this.#appends
     queue.push({ source, batch })
     this.#schedule()
+  }
+
+  /** A beat measures its link, so it waits for nothing. */
+  onBeat(from: MemberId, beat: Beat): void {
+    this.#receiver?.onBeat?.(from, beat)
   }
 
   /** Runs after the current callback: a turn later, responses would leave two turns later. */

@@ -11,14 +11,14 @@
 // were dropped.
 
 import { type MemberId, hexId, errorText } from '../../base/index.js'
-import type { Timer } from '../../env/index.js'
+import type { Beat, Timer } from '../../env/index.js'
 import { quoratepeer, type raftpb } from '../../proto/index.js'
 import { DialedCallback } from './callback.js'
 import { COMPLAIN_AGAIN_MS } from './complaints.js'
 import type { NetworkHooks, PeerContext, Route } from './context.js'
 import { type CallListener, DialedCall } from './dialed-call.js'
 import type { DialedChannel } from './dialed-channel.js'
-import { creditOf, helloFrame, pingFrame, tracesFrame } from './frames.js'
+import { beatFrame, creditOf, helloFrame, pingFrame, tracesFrame } from './frames.js'
 import { PeerCode, codeText } from './handshake.js'
 import { LaneQueue } from './lane-queue.js'
 import { silentTunnel } from './http-tunnel.js'
@@ -89,6 +89,7 @@ export class Lane implements CallListener<quoratepeer.LaneReply> {
   readonly #batch: raftpb.Message[] = []
   /** Traced requests to announce before the next batch. */
   #traced: quoratepeer.TracedRequest[] = []
+  #beat: Beat | undefined
   #state: State = 'stopped'
   #channel: DialedChannel | undefined
   #call: DialedCall<quoratepeer.LaneReply> | undefined
@@ -112,6 +113,7 @@ export class Lane implements CallListener<quoratepeer.LaneReply> {
   #complainedMs = 0
   #failure = ''
   #wasUncarried = false
+  #wasSilent = false
   /** Kinds of entries known to the member at the other end, as far as it has reported them. */
   #known: KnownEntries = { hasAccounts: false, hasDowngrades: false }
   /** The call whose other end is being asked for its release. */
@@ -150,6 +152,11 @@ export class Lane implements CallListener<quoratepeer.LaneReply> {
   /** `DialedCall.isUncarried` at the time of `failure`. */
   get wasUncarried(): boolean {
     return this.#wasUncarried
+  }
+
+  /** Whether `failure` was a timeout. */
+  get wasSilent(): boolean {
+    return this.#wasSilent
   }
 
   /** Tells whether the lane is stopped, as it is before the first dial. */
@@ -200,12 +207,18 @@ export class Lane implements CallListener<quoratepeer.LaneReply> {
     if (this.#state === 'open' && this.#traced.length < PEER_LIMITS.traced) this.#traced.push(traced)
   }
 
+  /** Queues a beat for the next `flush`, in place of one that still waits. */
+  beat(beat: Beat): void {
+    if (this.#state === 'open') this.#beat = beat
+  }
+
   /** Sends queued messages while credit and the connection allow. */
   flush(): void {
     if (this.#state !== 'open') return
     const call = this.#call!
     while (call.isWritable) {
       if (this.#isPingDue) this.#ping(call)
+      else if (this.#beat !== undefined) this.#writeBeat(call, this.#beat)
       else if (this.#traced.length > 0) this.#writeTraced(call)
       else if (this.#urgent.length > 0) this.#write(call, this.#urgent)
       else if (this.#queue.length > 0 && this.#creditBytes > 0) this.#write(call, this.#queue)
@@ -221,7 +234,7 @@ export class Lane implements CallListener<quoratepeer.LaneReply> {
       // A member on a busy machine takes the connection at once, and responds late.
       const { options, readTimeoutMs } = this.#context
       const limitMs = this.#channel?.isConnected === true ? readTimeoutMs : options.dialTimeoutMs
-      if (nowMs - this.#heardMs > limitMs) this.#fail(this.#silence(), PEER_LIMITS.redialMs)
+      if (nowMs - this.#heardMs > limitMs) this.#fail(this.#silence(), PEER_LIMITS.redialMs, true)
     } else if (this.#state === 'open') {
       const { readTimeoutMs, writeTimeoutMs } = this.#context
       const isStuck = this.#call?.isWritable === false && nowMs - this.#writtenMs > writeTimeoutMs
@@ -405,10 +418,11 @@ export class Lane implements CallListener<quoratepeer.LaneReply> {
     this.#context.options.logger.warn(message, { 'local-member-id': hexId(this.#context.options.memberId), ...fields })
   }
 
-  #fail(reason: string, delayMs: number): void {
+  #fail(reason: string, delayMs: number, isSilent = false): void {
     if (this.#state !== 'open' && this.#state !== 'dialing') return
     const wasOpen = this.#state === 'open'
     this.#failure = reason
+    this.#wasSilent = isSilent
     this.#wasUncarried = this.#call?.isUncarried === true
     this.#channel?.cut()
     const dropped = this.#hangUp()
@@ -444,6 +458,7 @@ export class Lane implements CallListener<quoratepeer.LaneReply> {
     this.#pingNonce = 0n
     this.#creditBytes = 0
     this.#traced = []
+    this.#beat = undefined
   }
 
   // ---- sending
@@ -458,6 +473,12 @@ export class Lane implements CallListener<quoratepeer.LaneReply> {
     if (this.#isReported && queue.length === 0) this.#isReported = false
     this.#writtenMs = this.#context.nowMs()
     call.write(frame)
+  }
+
+  #writeBeat(call: DialedCall<quoratepeer.LaneReply>, beat: Beat): void {
+    this.#beat = undefined
+    this.#writtenMs = this.#context.nowMs()
+    call.write(beatFrame(beat))
   }
 
   #writeTraced(call: DialedCall<quoratepeer.LaneReply>): void {

@@ -6,6 +6,7 @@
 
 import { type MemberId, hexId } from '../../base/index.js'
 import {
+  type Beat,
   Code,
   type PeerEndpoint,
   type PeerReceiver,
@@ -91,6 +92,15 @@ export class GrpcPeerNetwork implements RaftNetwork, LinkSurvey, NetworkHooks, L
     if (this.#isClosed) return
     for (const peer of this.#peers.values()) peer.tell(request)
     this.#driver.schedule()
+  }
+
+  sendBeat(to: MemberId, beat: Beat): void {
+    this.#peers.get(to)?.beat(beat)
+    this.#driver.schedule()
+  }
+
+  failsOverFast(id: MemberId): boolean {
+    return this.#peers.get(id)?.presence.failsOverFast !== false
   }
 
   activeSinceMs(id: MemberId): number | undefined {
@@ -225,15 +235,17 @@ export class GrpcPeerNetwork implements RaftNetwork, LinkSurvey, NetworkHooks, L
     return true
   }
 
-  dropStranger(id: MemberId): void {
+  onUnheard(id: MemberId): void {
     const peer = this.#peers.get(id)
-    if (peer === undefined || !peer.isStranger) return
+    if (peer?.isStranger !== true) return peer?.presence.check()
     this.#peers.delete(id)
     peer.stop()
   }
 
-  onHeard(id: MemberId): void {
-    this.#peers.get(id)?.start()
+  onHeard(hello: quoratepeer.Hello): void {
+    const peer = this.#peers.get(hello.fromId)
+    peer?.presence.onMet(hello)
+    peer?.start()
   }
 
   listedIncarnationOf(id: MemberId): bigint {
@@ -264,6 +276,15 @@ export class GrpcPeerNetwork implements RaftNetwork, LinkSurvey, NetworkHooks, L
     this.#driver.noteUnreachable(id)
   }
 
+  hears(id: MemberId): boolean {
+    return this.#admitted.hears(id)
+  }
+
+  onGone(id: MemberId): void {
+    // Not within `send`, which may dial.
+    this.#context.options.clock.afterCallback(() => this.#receiver?.onGone?.(id))
+  }
+
   onTooOld(id: MemberId): void {
     // The member's own log says why it waits.
     this.#admitted.goAway(id, PeerCode.INCOMPATIBLE_VERSION)
@@ -287,7 +308,7 @@ export class GrpcPeerNetwork implements RaftNetwork, LinkSurvey, NetworkHooks, L
   }
 
   check(nowMs: number, pausedMs: number): void {
-    for (const peer of this.#peers.values()) peer.check(nowMs, pausedMs, this.#admitted.hears(peer.id))
+    for (const peer of this.#peers.values()) peer.check(nowMs, pausedMs)
     this.#admitted.check(nowMs, pausedMs)
     this.#context.batches.endTurn()
   }

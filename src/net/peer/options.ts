@@ -71,6 +71,8 @@ export interface PeerNetworkOptions {
   readonly writeTimeoutMs?: number
   /** Local IP address for dialling other members; default: the system's choice. */
   readonly localAddress?: string | undefined
+  /** Whether this member takes part in fast failover. */
+  readonly failsOverFast?: boolean
   /** Limits the size of frames, see `peerFrameBytes`; must be the same on all members. */
   readonly maxRequestBytes: number
   /** Lowers `PEER_LIMITS.appendQueueBytes`. */

@@ -2,15 +2,18 @@
 
 import type { Socket } from 'node:net'
 import { type MemberId, hexId } from '../../base/index.js'
+import type { Beat } from '../../env/index.js'
 import { quoratepeer, type raftpb } from '../../proto/index.js'
 import type { NetworkHooks, PeerContext, Route } from './context.js'
 import { Fallback } from './fallback.js'
 import { PeerCode, areUrls } from './handshake.js'
 import { identify } from './identify.js'
 import { APPEND_LANE, CONTROL_LANE, Lane, type LaneOwner } from './lane.js'
+import { PEER_LIMITS } from './limits.js'
 import { LinkHealth, UNHEALTHY_AGAIN_MS } from './link-health.js'
 import { isForAppendLane, isProposal } from './messages.js'
 import type { KnownEntries, LinkReport } from './options.js'
+import { Presence } from './presence.js'
 import { QueryLane } from './queries.js'
 import { Routes, type RoutesOwner } from './routes.js'
 
@@ -26,6 +29,7 @@ export class Peer implements LaneOwner, RoutesOwner {
   /** The member is in no list; it is known only from its own handshake. */
   isStranger: boolean
   readonly queries: QueryLane
+  readonly presence: Presence
   readonly #context: PeerContext
   readonly #hooks: NetworkHooks
   readonly #control: Lane
@@ -52,6 +56,7 @@ export class Peer implements LaneOwner, RoutesOwner {
     this.#control = new Lane(context, hooks, this, CONTROL_LANE)
     this.#append = new Lane(context, hooks, this, APPEND_LANE)
     this.queries = new QueryLane(context, id, () => this.routes)
+    this.presence = new Presence(id, hooks)
     this.#health = new LinkHealth(context, id)
     this.#probedMs = context.nowMs()
   }
@@ -140,13 +145,16 @@ export class Peer implements LaneOwner, RoutesOwner {
     this.#append.tell(traced)
   }
 
+  beat(beat: Beat): void {
+    this.#control.beat(beat)
+  }
+
   flush(): void {
     this.#control.flush()
     this.#append.flush()
   }
 
-  /** `isHeard` tells whether the member has dialled us. */
-  check(nowMs: number, pausedMs: number, isHeard: boolean): void {
+  check(nowMs: number, pausedMs: number): void {
     this.#control.check(nowMs, pausedMs)
     this.#append.check(nowMs, pausedMs)
     this.#routes.check(nowMs)
@@ -158,7 +166,7 @@ export class Peer implements LaneOwner, RoutesOwner {
     const last = (this.#control.wasUncarried && failure) || this.#control.failure
     if (!this.#control.isOpen) this.#health.reportUnhealthy(this.urls, last)
     else if (failure !== '') this.#health.reportUnhealthy(this.urls, failure)
-    else if (!isHeard && isOld) this.#health.reportUnhealthy(this.urls, UNHEARD)
+    else if (!this.#hooks.hears(this.id) && isOld) this.#health.reportUnhealthy(this.urls, UNHEARD)
   }
 
   // ---- calls of the routes
@@ -221,17 +229,19 @@ export class Peer implements LaneOwner, RoutesOwner {
     this.#append.start()
   }
 
-  onResponded(lane: Lane, route: Route, { code }: quoratepeer.HelloAck): void {
+  onResponded(lane: Lane, route: Route, ack: quoratepeer.HelloAck): void {
     if (lane !== this.#control) return
+    this.presence.onMet(ack)
     this.#routes.onResponded(route)
     const nowMs = this.#context.nowMs()
-    this.#duplicateSinceMs = code === PeerCode.DUPLICATE_INCARNATION ? (this.#duplicateSinceMs ?? nowMs) : undefined
+    this.#duplicateSinceMs = ack.code === PeerCode.DUPLICATE_INCARNATION ? (this.#duplicateSinceMs ?? nowMs) : undefined
     // The streams of a process that has ended expire after one read timeout.
     if (nowMs - (this.#duplicateSinceMs ?? nowMs) > 2 * this.#context.readTimeoutMs) this.#hooks.onCopy()
   }
 
   onFailed(lane: Lane, route: Route, reason: string, hasResponded: boolean): void {
     if (lane !== this.#control) return
+    if (!hasResponded) this.presence.onDialFailed(lane.wasSilent)
     // The link stays active while its lanes change their route.
     this.#health.deactivate(reason)
     if (!hasResponded) {
@@ -242,7 +252,12 @@ export class Peer implements LaneOwner, RoutesOwner {
   }
 
   onBroken(lane: Lane, reason: string): void {
-    if (lane === this.#control) this.#health.deactivate(reason)
+    if (lane !== this.#control) return
+    const { options } = this.#context
+    const openMs = this.#context.nowMs() - (this.activeSinceMs ?? Infinity)
+    this.#health.deactivate(reason)
+    // The next dial tells whether the process has ended. A lane that keeps breaking keeps its pause.
+    if (options.failsOverFast === true && openMs >= PEER_LIMITS.redialMs) this.start()
   }
 
   /** @throws PeerUnavailable */

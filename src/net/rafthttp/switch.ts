@@ -3,7 +3,7 @@
 
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { MemberId } from '../../base/index.js'
-import type { PeerEndpoint, PeerReceiver, QueryMethod, Service } from '../../env/index.js'
+import type { Beat, PeerEndpoint, PeerReceiver, QueryMethod, Service } from '../../env/index.js'
 import type { quoratepeer, raftpb } from '../../proto/index.js'
 import { PeerContext } from '../peer/context.js'
 import { GrpcPeerNetwork } from '../peer/network.js'
@@ -76,6 +76,14 @@ class SwitchedNetwork implements RaftNetwork, LinkSurvey, LinksOwner {
 
   isEtcd(id: MemberId): boolean {
     return this.#etcdMembers.has(id)
+  }
+
+  failsOverFast(id: MemberId): boolean {
+    return !this.isEtcd(id) && this.#own.failsOverFast(id)
+  }
+
+  sendBeat(to: MemberId, beat: Beat): void {
+    this.#own.sendBeat(to, beat)
   }
 
   etcdVersionOf(id: MemberId): string | undefined {

@@ -1008,6 +1008,8 @@ export class Hello {
   isDetour: boolean = false
   /** The dialer follows `LaneReply.callback` on this stream. */
   callsBack: boolean = false
+  /** The dialer replaces a lost leader in the agreed order, and exchanges beats. */
+  failsOverFast: boolean = false
 }
 
 /** Merges the fields up to `end` into `m`. */
@@ -1067,6 +1069,10 @@ export function readHello(r: Reader, end: number, m: Hello): void {
         m.callsBack = r.bool(end)
         break
       }
+      case 112: {
+        m.failsOverFast = r.bool(end)
+        break
+      }
       default:
         r.skip(tag, end)
     }
@@ -1075,6 +1081,10 @@ export function readHello(r: Reader, end: number, m: Hello): void {
 
 /** Writes the fields from the last to the first: the writer runs backwards. */
 export function writeHello(w: Writer, m: Hello): void {
+  if (m.failsOverFast) {
+    w.bool(m.failsOverFast)
+    w.varint32(112)
+  }
   if (m.callsBack) {
     w.bool(m.callsBack)
     w.varint32(104)
@@ -1157,6 +1167,8 @@ export class HelloAck {
   hasDowngrades: boolean = false
   /** Like in Hello; 0 from older releases. */
   incarnationId: bigint = 0n
+  /** Like in Hello. */
+  failsOverFast: boolean = false
 }
 
 /** Merges the fields up to `end` into `m`. */
@@ -1208,6 +1220,10 @@ export function readHelloAck(r: Reader, end: number, m: HelloAck): void {
         m.incarnationId = r.uint64(end)
         break
       }
+      case 96: {
+        m.failsOverFast = r.bool(end)
+        break
+      }
       default:
         r.skip(tag, end)
     }
@@ -1216,6 +1232,10 @@ export function readHelloAck(r: Reader, end: number, m: HelloAck): void {
 
 /** Writes the fields from the last to the first: the writer runs backwards. */
 export function writeHelloAck(w: Writer, m: HelloAck): void {
+  if (m.failsOverFast) {
+    w.bool(m.failsOverFast)
+    w.varint32(96)
+  }
   if (m.incarnationId !== 0n) {
     w.int64(m.incarnationId)
     w.varint32(88)
@@ -1623,6 +1643,163 @@ export const TracesCodec: WireCodec<Traces> = {
   },
 }
 
+/**
+ * Measures the link between two voters, and tells how well its sender could lead. Sent at every tick, and only while
+ * some member has trouble with a link or its disk.
+ */
+export class Beat {
+  /** Counts the sender's ticks. */
+  seq: number = 0
+  /** The last `seq` that the sender has received from the receiver. */
+  echo: number = 0
+  /** Above 0, the receiver is asked to send beats, with this value less one. */
+  urge: number = 0
+  /** Members to which the sender is connected. */
+  linkedIds: MemberId[] = []
+  /** Voters to which its link has long been without a stall. */
+  cleanIds: MemberId[] = []
+  /** It must not lead: it stops, or has handed over because of its disk. */
+  declines: boolean = false
+  /** Its process has stalled of late. */
+  hasPaused: boolean = false
+  /** Its longest recent wait for its log, or for applying. */
+  lagMs: number = 0
+  /** The newest automatic hand-over that it knows of: its term, the rest that follows it, and the time since. */
+  movedTerm: number = 0
+  restMs: number = 0
+  restedMs: number = 0
+}
+
+/** Merges the fields up to `end` into `m`. */
+export function readBeat(r: Reader, end: number, m: Beat): void {
+  while (r.pos < end) {
+    const tag = r.tag(end)
+    switch (tag) {
+      case 8: {
+        m.seq = r.uint53(end)
+        break
+      }
+      case 16: {
+        m.echo = r.uint53(end)
+        break
+      }
+      case 24: {
+        m.urge = r.uint32(end)
+        break
+      }
+      case 32: {
+        m.linkedIds.push(r.uint64(end) as MemberId)
+        break
+      }
+      case 34: {
+        const stop = r.stop(end)
+        while (r.pos < stop) m.linkedIds.push(r.uint64(stop) as MemberId)
+        break
+      }
+      case 40: {
+        m.cleanIds.push(r.uint64(end) as MemberId)
+        break
+      }
+      case 42: {
+        const stop = r.stop(end)
+        while (r.pos < stop) m.cleanIds.push(r.uint64(stop) as MemberId)
+        break
+      }
+      case 48: {
+        m.declines = r.bool(end)
+        break
+      }
+      case 56: {
+        m.hasPaused = r.bool(end)
+        break
+      }
+      case 64: {
+        m.lagMs = r.uint32(end)
+        break
+      }
+      case 72: {
+        m.movedTerm = r.uint53(end)
+        break
+      }
+      case 80: {
+        m.restMs = r.uint32(end)
+        break
+      }
+      case 88: {
+        m.restedMs = r.uint32(end)
+        break
+      }
+      default:
+        r.skip(tag, end)
+    }
+  }
+}
+
+/** Writes the fields from the last to the first: the writer runs backwards. */
+export function writeBeat(w: Writer, m: Beat): void {
+  if (m.restedMs !== 0) {
+    w.varint32(m.restedMs)
+    w.varint32(88)
+  }
+  if (m.restMs !== 0) {
+    w.varint32(m.restMs)
+    w.varint32(80)
+  }
+  if (m.movedTerm !== 0) {
+    w.int53(m.movedTerm)
+    w.varint32(72)
+  }
+  if (m.lagMs !== 0) {
+    w.varint32(m.lagMs)
+    w.varint32(64)
+  }
+  if (m.hasPaused) {
+    w.bool(m.hasPaused)
+    w.varint32(56)
+  }
+  if (m.declines) {
+    w.bool(m.declines)
+    w.varint32(48)
+  }
+  if (m.cleanIds.length > 0) {
+    const size = w.size()
+    for (let i = m.cleanIds.length - 1; i >= 0; i--) w.int64(m.cleanIds[i]!)
+    w.length(size)
+    w.varint32(42)
+  }
+  if (m.linkedIds.length > 0) {
+    const size = w.size()
+    for (let i = m.linkedIds.length - 1; i >= 0; i--) w.int64(m.linkedIds[i]!)
+    w.length(size)
+    w.varint32(34)
+  }
+  if (m.urge !== 0) {
+    w.varint32(m.urge)
+    w.varint32(24)
+  }
+  if (m.echo !== 0) {
+    w.int53(m.echo)
+    w.varint32(16)
+  }
+  if (m.seq !== 0) {
+    w.int53(m.seq)
+    w.varint32(8)
+  }
+}
+
+export const BeatCodec: WireCodec<Beat> = {
+  decode(bytes, start = 0, end = bytes.length) {
+    const message = new Beat()
+    readBeat(new Reader(bytes, start, end, DEPTH_MAX), end, message)
+    return message
+  },
+  encode(message) {
+    scratch.clear()
+    writeBeat(scratch, message)
+    return scratch.take()
+  },
+}
+
 /** Exactly one field. */
 export class LaneFrame {
   hello: Hello | undefined = undefined
@@ -1630,6 +1807,7 @@ export class LaneFrame {
   ping: Ping | undefined = undefined
   goAway: GoAway | undefined = undefined
   traces: Traces | undefined = undefined
+  beat: Beat | undefined = undefined
 }
 
 /** Merges the fields up to `end` into `m`. */
@@ -1667,6 +1845,12 @@ export function readLaneFrame(r: Reader, end: number, m: LaneFrame): void {
         r.leave()
         break
       }
+      case 50: {
+        const stop = r.enter(end)
+        readBeat(r, stop, (m.beat ??= new Beat()))
+        r.leave()
+        break
+      }
       default:
         r.skip(tag, end)
     }
@@ -1675,6 +1859,12 @@ export function readLaneFrame(r: Reader, end: number, m: LaneFrame): void {
 
 /** Writes the fields from the last to the first: the writer runs backwards. */
 export function writeLaneFrame(w: Writer, m: LaneFrame): void {
+  if (m.beat !== undefined) {
+    const size = w.size()
+    writeBeat(w, m.beat)
+    w.length(size)
+    w.varint32(50)
+  }
   if (m.traces !== undefined) {
     const size = w.size()
     writeTraces(w, m.traces)

@@ -71,6 +71,7 @@ export const buildConfig = (parts: ConfigParts, lines: DeferredLine[]): ServerCo
     electionTicks,
     initialElectionTickAdvance: settings.get('initial-election-tick-advance'),
     preVote: settings.get('pre-vote'),
+    failsOverFast: settings.get('pre-vote') && settings.get('quorate-fast-failover'),
     snapshotCount: orDefault(settings, 'snapshot-count', 10_000, lines),
     snapshotCatchUpEntries: orDefault(settings, 'snapshot-catchup-entries', 5_000, lines),
     maxSnapshots: settings.get('max-snapshots'),

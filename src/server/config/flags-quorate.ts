@@ -46,6 +46,12 @@ export const quorateFlags = {
     WORKS,
     'Rebuild this member from the others when its data is corrupt or differs from theirs.',
   ),
+  'quorate-fast-failover': row(
+    'bool',
+    'true',
+    WORKS,
+    'Replace a leader at once when its process has ended, and move the leadership away from bad links. Needs --pre-vote.',
+  ),
   'quorate-remove-after': row(
     'duration',
     '0s',

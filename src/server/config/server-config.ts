@@ -133,6 +133,7 @@ export interface ServerConfig {
   readonly electionTicks: number
   readonly initialElectionTickAdvance: boolean
   readonly preVote: boolean
+  readonly failsOverFast: boolean
   readonly snapshotCount: number
   readonly snapshotCatchUpEntries: number
   /** Number of snapshot files to keep; 0 keeps all. */

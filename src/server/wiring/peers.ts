@@ -76,6 +76,7 @@ export function networkOptions(
     readTimeoutMs: config.peerReadTimeoutMs,
     writeTimeoutMs: config.peerWriteTimeoutMs,
     localAddress: config.peerLocalAddress,
+    failsOverFast: config.failsOverFast,
     maxRequestBytes: config.maxRequestBytes,
     // Queued proposals share their bytes with the pending ones, and none of them should be dropped.
     queueBytes: env.memory.shares.peer_queues + env.memory.shares.proposals,
@@ -154,6 +155,8 @@ export function linksPage(member: Member, { survey }: RaftNetwork): LinksBody {
 export const receiverOf = (member: Member): PeerReceiver<raftpb.Message> => ({
   onMessages: (messages) => member.receive(messages),
   onUnreachable: (id) => member.onUnreachable(id),
+  onGone: (id) => member.onGone(id),
+  onBeat: (from, beat) => member.onBeat(from, beat),
   onRemoved: () => member.onRemoved(),
   beginSnapshot: (message) => member.beginSnapshot(message),
 })

@@ -39,6 +39,7 @@ const MUST_HAPPEN: Readonly<Record<string, number>> = {
   entriesReplaced: 100,
   snapshotRestored: 100,
   voteIgnoredInLease: 100,
+  suspicionShared: 100,
   quorumLost: 50,
   readParked: 100,
   read: 1000,

@@ -39,7 +39,14 @@ export const faultsOf = (world: World): readonly WeightedEvent[] => {
     [options.compactions, () => faults.withSome((member) => member.compact(options.catchUpEntries))],
     [options.reports, () => faults.report()],
     [options.campaigns, () => faults.campaign()],
-    [1, () => faults.withSome((member) => world.act(member, () => member.node.forgetLeader()))],
+    [
+      options.suspicions,
+      () => faults.withSome((member) => world.act(member, () => member.node.reportGone(member.node.leader))),
+    ],
+    [
+      options.suspicions / 10,
+      () => faults.withSome((member) => world.act(member, () => member.node.resign(options.electionTicks))),
+    ],
   ]
   return table.map(([weight, run]) => ({ weight, run }))
 }

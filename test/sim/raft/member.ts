@@ -69,7 +69,7 @@ export interface Applied {
 
 export class SimMember {
   readonly id: MemberId
-  readonly config: RaftConfig
+  readonly config: RaftConfig & { readonly failsOverFast: boolean }
   readonly #random: SeededRandom
   readonly #hooks: MemberHooks
   readonly disk: Disk
@@ -93,7 +93,7 @@ export class SimMember {
 
   constructor(
     id: MemberId,
-    config: Omit<RaftConfig, 'id' | 'snapshotSource' | 'tracer'>,
+    config: Omit<SimMember['config'], 'id' | 'snapshotSource' | 'tracer'>,
     disk: Disk,
     saved: Image,
     random: SeededRandom,
@@ -195,7 +195,9 @@ export class SimMember {
       confState: this.saved.confState,
     }
     const recovered = this.#hooks.recovered?.(state) ?? state
-    return this.#hooks.makeNode?.(this.config, recovered) ?? new RawNode(this.config, recovered)
+    const node = this.#hooks.makeNode?.(this.config, recovered) ?? new RawNode(this.config, recovered)
+    node.failOverFast(this.config.failsOverFast)
+    return node
   }
 
   // --- State machine ---

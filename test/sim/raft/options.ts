@@ -59,6 +59,9 @@ export interface SimOptions {
   readonly diskStalls: number
   /** Share of reads that reuse an earlier context. */
   readonly repeatedMarks: number
+  readonly failsOverFast: boolean
+  /** Weight of reports that the leader is gone, right or wrong; a tenth as often a leader resigns. */
+  readonly suspicions: number
   /** At the end only a quorum is healed, and the others stay as broken as they are. */
   readonly healQuorumOnly: boolean
 }
@@ -105,6 +108,8 @@ export const drawOptions = (random: SeededRandom): SimOptions => {
     diskStalls: maybe(1 + random.below(4)),
     repeatedMarks: maybe(0.3),
     healQuorumOnly: random.chance(50),
+    failsOverFast: random.chance(75),
+    suspicions: random.pick([0, 3, 30]),
   }
 }
 
@@ -128,6 +133,7 @@ export const HARMLESS: Partial<SimOptions> = {
   batching: 0,
   diskStalls: 0,
   repeatedMarks: 0,
+  suspicions: 0,
   learners: 0,
   healQuorumOnly: false,
 }

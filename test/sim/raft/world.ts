@@ -128,6 +128,7 @@ export class World {
         electionTicks: options.electionTicks,
         heartbeatTicks: 1,
         preVote: options.preVote,
+        failsOverFast: options.failsOverFast,
         checkQuorum: options.checkQuorum,
         maxSizePerMessageBytes: options.maxSizePerMessageBytes,
         maxCommittedBytesPerReady: options.maxCommittedBytesPerReady,

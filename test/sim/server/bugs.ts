@@ -11,6 +11,8 @@ import { Permissions } from '#src/core/auth/permissions.js'
 import { Lessor } from '#src/core/lease/lessor.js'
 import { HubStream } from '#src/core/mvcc/watch/stream.js'
 import { WatchHub } from '#src/core/mvcc/watch/index.js'
+import { RawNode } from '#src/core/raft/index.js'
+import { Rest } from '#src/member/placement/rest.js'
 import { ReadBarrier } from '#src/member/inflight/read-barrier.js'
 import { etcdserverpb, messageOf } from '#src/proto/index.js'
 import { PendingProposals } from '#src/member/inflight/pending-proposals.js'
@@ -184,6 +186,19 @@ const PLANTED = {
       return held.push(...response.events) < 6 ? [] : [withEvents(response, held.splice(0))]
     })
   },
+  'followers wait for a leader that is gone': () => patch(RawNode.prototype, 'reportGone', () => ignore),
+  'hand-overs know no rest': () => patch(Rest.prototype, 'isOver', () => () => true),
+  'a new leader fails waiting reads': () =>
+    patch(
+      MemberLoop.prototype,
+      'onLeadership',
+      (original) =>
+        function (this: MemberLoop, leader, term) {
+          this.barrier.onLeaderChanged()
+          original.call(this, leader, term)
+        },
+    ),
+  'reads wait for a quorum without end': () => patch(ReadBarrier.prototype, 'tick', () => () => false),
   'leases do not expire': () => patch(Lessor.prototype, 'expired', () => () => []),
   'a cancellation silences its whole stream': () =>
     patch(

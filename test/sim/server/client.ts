@@ -15,7 +15,7 @@ import type { World } from './world.js'
 const CLIENT_HOST = '10.0.1.1'
 /** Largest message that gRPC clients accept by default. */
 const MESSAGE_BYTES_MAX = 4 * 1024 * 1024
-const GAVE_UP: Status = { code: Code.canceled, message: 'the client gave up' }
+export const GAVE_UP: Status = { code: Code.canceled, message: 'the client gave up' }
 
 /** A method with its service. */
 export interface Rpc<Req, Res> {

@@ -10,11 +10,15 @@ import type { World } from './world.js'
 /** Begins a fault, and returns the function that ends it. */
 type Begin = (world: World, victim: Machine) => (() => void) | undefined
 
-/** A link returns when the last fault that has cut it ends. */
-const cutLinks = (world: World, links: Set<string>, pairs: readonly (readonly [Machine, Machine])[]): (() => void) => {
+/** One direction between two machines. */
+export type Link = readonly [Machine, Machine]
+
+/** Adds links to a set of the network. A link returns when the last fault that has marked it ends. */
+export const markLinks = (world: World, links: Set<string>, pairs: readonly Link[]): (() => void) => {
   const cut = { links, names: pairs.map(([from, to]) => `${from.host}>${to.host}`) }
   world.cuts.add(cut)
   for (const name of cut.names) links.add(name)
+  world.network.resetRejected()
   return () => {
     world.cuts.delete(cut)
     const kept = [...world.cuts].flatMap((other) => (other.links === links ? other.names : []))
@@ -24,28 +28,33 @@ const cutLinks = (world: World, links: Set<string>, pairs: readonly (readonly [M
 }
 
 /** Returns the links from a machine to some or all others. */
-const linksFrom = ({ machines, random }: World, victim: Machine): (readonly [Machine, Machine])[] => {
+const linksFrom = ({ machines, random }: World, victim: Machine): Link[] => {
   const percent = random.pick([50, 100, 100])
   return machines.filter((other) => other !== victim && random.chance(percent)).map((other) => [victim, other] as const)
 }
 
-const reversed = (links: readonly (readonly [Machine, Machine])[]) => links.map(([from, to]) => [to, from] as const)
+const reversed = (links: readonly Link[]): Link[] => links.map(([from, to]) => [to, from])
+
+export const bothWays = (links: readonly Link[]): Link[] => [...links, ...reversed(links)]
 
 const FAULTS: Readonly<Record<Fault, Begin>> = {
   partition: (world, victim) => {
     const side = [victim, ...world.machines.filter(() => world.random.chance(15))]
     const links = side.flatMap((one) => linksFrom(world, one)).filter(([, to]) => !side.includes(to))
-    return cutLinks(world, world.network.cut, [...links, ...reversed(links)])
+    return markLinks(world, world.network.cut, bothWays(links))
   },
   'one-way link': (world, victim) => {
     const links = linksFrom(world, victim)
-    return cutLinks(world, world.network.cut, world.random.chance(50) ? links : reversed(links))
+    return markLinks(world, world.network.cut, world.random.chance(50) ? links : reversed(links))
   },
   firewall: (world, victim) => {
-    const end = cutLinks(world, world.network.filtered, reversed(linksFrom(world, victim)))
+    const end = markLinks(world, world.network.filtered, reversed(linksFrom(world, victim)))
     FAULTS.resets(world, victim)
     return end
   },
+  'rejecting firewall': (world, victim) => markLinks(world, world.network.rejected, bothWays(linksFrom(world, victim))),
+  'packet loss': (world, victim) => markLinks(world, world.network.lossy, bothWays(linksFrom(world, victim))),
+  'little bandwidth': (world, victim) => markLinks(world, world.network.narrow, bothWays(linksFrom(world, victim))),
   resets: ({ network, random }, victim) => {
     for (const socket of [...network.sockets])
       if (socket.localAddress === victim.host && random.chance(70)) socket.reset()
@@ -114,13 +123,19 @@ const FAULTS: Readonly<Record<Fault, Begin>> = {
   },
 }
 
+const STALLING: readonly Fault[] = ['pause', 'slow disk', 'hung disk', 'memory pressure']
+
 /** Returns the function that ends the fault; undefined if it is over at once. */
 export function beginFault(world: World, fault: Fault, victim: Machine): (() => void) | undefined {
   world.note('fault', `${fault} at ${victim.name}`)
   world.count(fault)
   const end = FAULTS[fault](world, victim)
   if (end === undefined) return undefined
+  const stalls = STALLING.includes(fault) ? 1 : 0
+  victim.stalls.begun += stalls
+  victim.stalls.open += stalls
   return () => {
+    victim.stalls.open -= stalls
     world.note('fault', `${fault} at ${victim.name} ends`)
     end()
   }
@@ -150,7 +165,8 @@ export async function injectFaults(world: World): Promise<void> {
     const joiner = world.machines.find(({ hasServed }) => !hasServed)
     const victim = random.pick([world.leader, joiner, undefined]) ?? random.pick(world.machines)
     const end = beginFault(world, random.pick(scenario.faults), victim)
-    if (end !== undefined) running.push(timeline.sleep(random.below(random.pick([1000, 5000, 15_000]))).then(end))
+    if (end !== undefined)
+      running.push(timeline.sleep(random.below(random.pick([1000, 1000, 5000, 5000, 15_000, 30_000]))).then(end))
   }
   await Promise.all(running)
 }

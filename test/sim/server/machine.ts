@@ -42,6 +42,7 @@ interface Process {
 export class Machine {
   readonly name: string
   readonly host: string
+  readonly isOld: boolean
   disks: Disks
   /** Flags of the next start, besides those of the scenario. */
   flags: readonly string[] = []
@@ -53,6 +54,8 @@ export class Machine {
   ballastBytes = 0
   /** Whether it stays a learner. */
   isReplica = false
+  /** Faults that hold up its process: those that have begun, and those that last. */
+  readonly stalls = { begun: 0, open: 0 }
   /** Counts starts. */
   incarnation = 0
   powerLosses = 0
@@ -64,7 +67,7 @@ export class Machine {
   #mayBeTorn = false
   /** Faults that it has suffered, and that excuse an exit. */
   readonly suffered = new Set<
-    'corruption' | 'foreign files' | 'removal' | 'old log' | 'old copy' | 'mislaid log' | 'divergence'
+    'corruption' | 'foreign files' | 'removal' | 'old log' | 'old copy' | 'mislaid log' | 'divergence' | 'odd peer'
   >()
   /** Whether it has served with its present data. */
   hasServed = false
@@ -72,6 +75,7 @@ export class Machine {
   readonly #world: World
   readonly #random: SeededRandom
   #member: Member | undefined
+  #metrics: MetricsRegistry | undefined
   #isWanted = false
   #skewMs = 0
 
@@ -80,6 +84,7 @@ export class Machine {
     this.#random = world.random.fork()
     this.name = `m${number}`
     this.host = `10.0.0.${number}`
+    this.isOld = number === 1 && world.scenario.hasOldMember
     this.disks = this.#newDisks()
   }
 
@@ -94,6 +99,15 @@ export class Machine {
   /** Term in which it believes to lead; 0 if it does not. */
   get ledTerm(): number {
     return this.process?.server.isLeader === true ? (this.#member?.header().raftTerm ?? 0) : 0
+  }
+
+  get metrics(): string {
+    return this.#metrics?.render() ?? ''
+  }
+
+  /** Term of its newest process. */
+  get term(): number {
+    return this.#member?.term ?? 0
   }
 
   /** Starts the member, and lets the supervisor keep it running. */
@@ -182,6 +196,7 @@ export class Machine {
       ],
       ...[`--listen-peer-urls=${this.peerUrl}`, `--initial-advertise-peer-urls=${this.peerUrl}`],
       ...[`--listen-client-urls=${clientUrl}`, `--advertise-client-urls=${clientUrl}`],
+      ...(this.isOld ? ['--quorate-fast-failover=false'] : []),
       ...scenario.flags,
       ...this.flags,
     ]
@@ -224,7 +239,7 @@ export class Machine {
           adjust: (parts, options) => [this.#diverging(parts), shrinkOptions(scenario, options)],
           beforeOpen: async (member) => void (this.#member = member),
         },
-        metrics: new MetricsRegistry(),
+        metrics: (this.#metrics = new MetricsRegistry()),
         logger,
         onFatal: (error) => exit(textOf(error)),
         onRemoved: () => void runner.close().finally(() => exit('removed')),

@@ -1,7 +1,7 @@
 // TCP between simulated hosts. Each direction of a connection is a queue of segments with a delay and a window.
 //
 // As in TCP, a connection loses and reorders nothing: segments wait while their link is cut, and connections overtake
-// each other. A process that ends closes its sockets. A host that loses power says nothing, and resets its old
+// each other. Lost packets show as stalls, which double with each retransmission that is lost too. A process that ends closes its sockets. A host that loses power says nothing, and resets its old
 // connections once it is back and receives a segment.
 
 import { EventEmitter } from 'node:events'
@@ -13,6 +13,14 @@ import type { ProcessClock, Timeline } from '../client/clock.js'
 
 /** Bytes that a sender may be ahead of its reader. */
 const WINDOW_BYTES = 256 * 1024
+
+/** Percent of the packets that a lossy link drops, and the first timeouts of a retransmission. */
+const LOSS_PERCENT = 30
+const RETRANSMIT_MS = 200
+const RETRANSMIT_SYN_MS = 1000
+/** Rate of each connection on a narrow link, 2 Mbit/s, and the size of its segments. */
+const NARROW_BYTES_PER_MS = 250
+const NARROW_SEGMENT_BYTES = 16 * 1024
 
 type Segment = Buffer | 'syn' | 'ack' | 'fin' | 'rst'
 
@@ -26,6 +34,10 @@ export class Network {
   /** Directions, as `from>to`, that drop all packets, and that drop only new connections as a firewall does. */
   readonly cut = new Set<string>()
   readonly filtered = new Set<string>()
+  /** Directions that answer every packet with a reset, that lose packets, and that have little bandwidth. */
+  readonly rejected = new Set<string>()
+  readonly lossy = new Set<string>()
+  readonly narrow = new Set<string>()
   readonly listeners = new Map<string, SimListener>()
   readonly sockets = new Set<SimSocket>()
   /** Sockets with segments that wait for their link. */
@@ -55,6 +67,10 @@ export class Network {
   retransmit(): void {
     for (const socket of this.stalled) this.timeline.after(this.random.below(300), () => socket.deliver())
     this.stalled.clear()
+  }
+
+  resetRejected(): void {
+    for (const socket of [...this.sockets]) if (this.rejected.has(socket.link)) socket.reset()
   }
 
   heal(): void {
@@ -111,6 +127,8 @@ class SimSocket extends Duplex {
   /** Segments that have had their delay, and the time at which the last one is due. */
   readonly #arrived: Segment[] = []
   #lastDueMs = 0
+  /** Time until which a retransmission, or a narrow link, holds up the next segment. */
+  #busyUntilMs = 0
   /** Bytes that the peer has not read, and the write that waits for it. */
   #unreadBytes = 0
   #blocked: (() => void) | undefined
@@ -125,6 +143,10 @@ class SimSocket extends Duplex {
     this.clock = clock
     if (clock.isEnded) this.#isClosed = true
     else network.sockets.add(this)
+  }
+
+  get link(): string {
+    return `${this.localAddress}>${this.remoteAddress}`
   }
 
   dial({ host = '', port }: TcpNetConnectOpts): Socket {
@@ -150,7 +172,7 @@ class SimSocket extends Duplex {
   /** Passes arrived segments to the other side, unless the link is down. */
   deliver(): void {
     const { cut, dark, filtered, stalled } = this.#network
-    const link = `${this.localAddress}>${this.remoteAddress}`
+    const { link } = this
     for (let segment = this.#arrived[0]; segment !== undefined; segment = this.#arrived[0]) {
       if (cut.has(link) || dark.has(this.remoteAddress) || (segment === 'syn' && filtered.has(link)))
         return void stalled.add(this)
@@ -165,7 +187,7 @@ class SimSocket extends Duplex {
   #accept(): void {
     const listener = this.#network.listeners.get(`${this.remoteAddress}:${this.remotePort}`)
     if (this.#isClosed) return
-    if (listener === undefined) return this.#receive('rst')
+    if (listener === undefined || this.#network.rejected.has(this.link)) return this.#receive('rst')
     const peer = (this.#peer = new SimSocket(this.#network, this.remoteAddress, listener.clock))
     peer.#peer = this
     peer.allowHalfOpen = true
@@ -181,13 +203,26 @@ class SimSocket extends Duplex {
 
   #transmit(segment: Segment): void {
     const { timeline, random, delayMs } = this.#network
-    const dueMs = timeline.nowMs + delayMs.min + random.fraction() * (delayMs.max - delayMs.min)
+    const dueMs = this.#leavesAtMs(segment) + delayMs.min + random.fraction() * (delayMs.max - delayMs.min)
     // A margin keeps the order in spite of rounding.
     this.#lastDueMs = Math.max(this.#lastDueMs + 1e-6, dueMs)
     timeline.after(this.#lastDueMs - timeline.nowMs, () => {
       this.#arrived.push(segment)
       this.deliver()
     })
+  }
+
+  #leavesAtMs(segment: Segment): number {
+    const { timeline, random, lossy, narrow } = this.#network
+    if (lossy.size + narrow.size === 0) return timeline.nowMs
+    let leavesMs = Math.max(timeline.nowMs, this.#busyUntilMs)
+    // Segments that queue behind a stall leave with its retransmission.
+    if (lossy.has(this.link) && leavesMs === timeline.nowMs) {
+      let timeoutMs = segment === 'syn' ? RETRANSMIT_SYN_MS : RETRANSMIT_MS
+      for (; random.chance(LOSS_PERCENT); timeoutMs *= 2) leavesMs += Math.min(timeoutMs, 120_000)
+    }
+    if (narrow.has(this.link) && typeof segment !== 'string') leavesMs += segment.length / NARROW_BYTES_PER_MS
+    return (this.#busyUntilMs = leavesMs)
   }
 
   #receive(segment: Segment): void {
@@ -223,7 +258,8 @@ class SimSocket extends Duplex {
     const { random } = this.#network
     const cut = data.length > 1 && random.chance(2) ? 1 + random.below(data.length - 1) : 0
     if (cut > 0) this.#send(Buffer.from(data.subarray(0, cut)))
-    if (data.length > 0) this.#send(Buffer.from(data.subarray(cut)))
+    const size = this.#network.narrow.has(this.link) ? NARROW_SEGMENT_BYTES : Infinity
+    for (let pos = cut; pos < data.length; pos += size) this.#send(Buffer.from(data.subarray(pos, pos + size)))
     this.#unreadBytes += data.length
     if (this.#unreadBytes <= WINDOW_BYTES) done()
     else this.#blocked = done

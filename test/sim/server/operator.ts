@@ -162,6 +162,8 @@ export class Operator {
         machine.start([...machine.flags, /--quorate-self-healing=\w+/.exec(cause)![0]])
       else if (/--quorate-accept-loss=/.test(cause)) machine.start([...machine.flags, cause.split(' ').at(-1)!])
       else if (/^removed|permanently removed/.test(cause)) await replaceByHand(this, machine)
+      else if (/data inconsistency/.test(cause))
+        machine.start([...machine.flags, '--feature-gates=InitialCorruptCheck=false'])
       else if (cause.includes(REPLACE_BY_HAND)) return treatDamage(this, machine)
       else this.treated = before
     }

@@ -26,6 +26,9 @@ const FAULTS = [
   'partition',
   'one-way link',
   'firewall',
+  'rejecting firewall',
+  'packet loss',
+  'little bandwidth',
   'resets',
   'delay',
   'pause',
@@ -56,6 +59,22 @@ const RUNBOOKS = [
   'force beside a majority',
 ] as const
 
+/** Faults that the whole cluster meets at the end, one in a run (outages.ts). */
+export const OUTAGES = [
+  'leader crashes',
+  'leader freezes',
+  'leader is deaf',
+  'links are cut',
+  'leader loses packets',
+  'links flap',
+  'follower is down',
+  'members are throttled',
+  'round trips are long',
+  'bandwidth is low',
+  'firewall rejects for a moment',
+  'operator moves the leader',
+] as const
+
 /** Limits that a bulk load reaches. */
 const LIMITS = ['full key index', 'full disk'] as const
 
@@ -70,6 +89,7 @@ const SHRUNK = [
 ] as const
 
 export type Fault = (typeof FAULTS)[number]
+export type Outage = (typeof OUTAGES)[number]
 export type Feature = (typeof LIMITS | typeof SHRUNK | typeof WORKLOADS | typeof FAULTS | typeof RUNBOOKS)[number]
 
 export interface Scenario {
@@ -92,6 +112,9 @@ export interface Scenario {
   readonly faultGapMs: number
   /** A power loss waits for a write of several sectors, which a random moment hardly ever meets. */
   readonly tearsWrites: boolean
+  readonly outage: Outage | undefined
+  /** The first machine tells its peers only what release 0.3.0 does. */
+  readonly hasOldMember: boolean
 }
 
 /** Parts of a scenario that a run does not draw. `features` includes the faults. */
@@ -150,6 +173,8 @@ export function drawScenario(random: SeededRandom, fixed: FixedScenario = {}): S
     durationMs: random.pick([15_000, 30_000, 30_000, 60_000, 120_000]),
     faultGapMs: random.pick([3000, 10_000, 20_000]),
     tearsWrites: random.chance(25),
+    outage: fixed.features === undefined && random.chance(60) ? random.pick(OUTAGES) : undefined,
+    hasOldMember: fixed.features === undefined && random.chance(15),
     ...fixed,
     flags: [
       ...(fixed.flags ?? flags),

@@ -15,6 +15,7 @@ import { Store } from '#src/core/mvcc/store.js'
 import { COLD } from '#src/core/mvcc/watch/index.js'
 import { BUGS } from './bugs.js'
 import { patch } from './patch.js'
+import { OUTAGES } from './scenario.js'
 import { shrinkSegments } from './shrunk.js'
 import { type RunOptions, World } from './world.js'
 
@@ -141,6 +142,11 @@ export const RARE_PATHS: Readonly<Record<string, RegExp>> = {
   'segment cut': /^log: created a new WAL segment/,
   'handed over': /^log: leadership transfer finished/,
   'handed over from a slow disk': /^log: the disk holds the cluster back/,
+  'handed over from bad links': /^log: handing over because of bad links/,
+  'took over from a dead leader': /^log: took over from a leader whose process/,
+  'took over from a silent leader': /^log: took over from a leader that had fallen silent/,
+  resigned: /^log: resigned/,
+  ...Object.fromEntries([...OUTAGES, 'without fast failover'].map((name) => [name, new RegExp(`^trial: ${name}`)])),
   'watch: canceled': /^watch: canceled/,
   'watch: compacted': /^watch: compacted/,
   'watch: fragment': /^watch: fragment/,

@@ -2,7 +2,7 @@
 
 import { type LeaseId, leaseId } from '#src/base/index.js'
 import { etcdserverpb, messageOf, v3electionpb, v3lockpb } from '#src/proto/index.js'
-import { type CallOptions, Client, KV, LEASE, MAINTENANCE, type Outcome, rpcsOf } from './client.js'
+import { type CallOptions, Client, GAVE_UP, KV, LEASE, MAINTENANCE, type Outcome, rpcsOf } from './client.js'
 import { type Plan, execute, get, prefix, put, remove, spell } from './kv.js'
 import { type LeaseRecord, WATCH, bytes, keyValueOf } from './ledger.js'
 import type { Machine } from './machine.js'
@@ -38,6 +38,7 @@ export class Workloads {
       for (let i = 0; i < count; i++) void loads.#repeat(new Client(world, world.ledger.clock, `${name} ${i}`), turn)
     }
     run('client', 1 + world.random.below(4), (client) => loads.#useKeys(client))
+    run('patient client', 2, (client) => loads.#awaitAnswer(client))
     if (features.has('watches'))
       run('watcher', 2, (client) => new WatchStream(world, client, loads.#anyMember).run(loads.#options()))
     if (features.has('queries')) run('reader', 2, (client) => query(world, client, loads.#anyMember, loads.#options()))
@@ -126,6 +127,21 @@ export class Workloads {
     ])()
     const outcome = await execute(world, client, to, plan, this.#options())
     if (typeof outcome !== 'string' && plan.nesting !== undefined) world.count('nested transaction')
+  }
+
+  /** A member that runs answers within its request timeout, also without a quorum. A read may wait for two. */
+  async #awaitAnswer(client: Client): Promise<void> {
+    const world = this.#world
+    const to = this.#anyMember
+    const { process, stalls, isServing } = to
+    const step = world.random.pick([put(world, 'k/probe'), get({ key: 'k/probe' })])
+    const patienceMs = step.type === 'put' ? 12_000 : 19_000
+    const began = { ...stalls }
+    const outcome = isServing ? await execute(world, client, to, { steps: [step] }, { patienceMs }) : ''
+    const hasRun = to.process === process && to.isServing && began.open === 0 && began.begun === stalls.begun
+    if (outcome === GAVE_UP.message && hasRun)
+      world.violate('unanswered', `${to.name} leaves a ${step.type} without an answer for ${patienceMs} ms`)
+    await client.sleep(1000)
   }
 
   /** Returns undefined if it is unknown whether the lease exists. */

@@ -18,6 +18,7 @@ import { ALL_KEYS, type Heritage, type LeaseRecord, Ledger } from './ledger.js'
 import { type Machine, textOf } from './machine.js'
 import { Network } from './network.js'
 import { Operator } from './operator.js'
+import { tryOutage } from './outages.js'
 import { type FixedScenario, type Scenario, drawScenario } from './scenario.js'
 import { cacheBytesOf } from './shrunk.js'
 import { Workloads } from './workloads.js'
@@ -37,6 +38,7 @@ const EXCUSED_EXITS = [
   ['old copy', /entries were lost|misses entries/],
   ['mislaid log', /there is no log in/],
   ['divergence', /differs from that of all others|data inconsistency/],
+  ['odd peer', /data inconsistency/],
 ] as const
 /** A joining member of etcd's kind gives up when it reaches nobody, or a member that lags. */
 const JOIN_FAILED =
@@ -123,6 +125,8 @@ export class World {
     await bootstrapped
     this.beginLedger(undefined, 1)
     await operator.run()
+    operator.task = 'the trial of an outage'
+    if (await tryOutage(this)) await operator.repair()
     operator.task = 'the final checks'
     await Workloads.tour(this)
     await this.#checkSettled()

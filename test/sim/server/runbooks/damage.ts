@@ -99,11 +99,14 @@ export async function diverge(op: Operator): Promise<void> {
   if (id === undefined) return
   world.note('fault', `the data of ${machine.name} diverges`)
   machine.suffered.add('divergence').add('removal')
+  // A member that starts and reaches only this one cannot tell which of the two is wrong.
+  for (const other of world.machines) other.suffered.add('odd peer')
   while (!machine.isServing || machine.process?.server.memberId === id) {
     await op.repair()
     op.task = `the replacement of ${machine.name}, whose data differs`
     await world.timeline.sleep(2000)
   }
+  for (const other of world.machines) other.suffered.delete('odd peer')
   op.treated = machine
 }
 

@@ -128,6 +128,9 @@ export class FakeMember implements MemberApi {
   readonly id = 0xabcn as MemberId
   readonly clusterId = 0xdefn
   leader: MemberId = this.id
+  get lacksLeader(): boolean {
+    return this.leader === 0n
+  }
   isLearner = false
   isReadReplica = false
   lagRefusal: Status | undefined

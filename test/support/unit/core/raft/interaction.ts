@@ -2,7 +2,8 @@
 //
 //   add-nodes N [voters=(1,2)] [learners=(3)] [index=I] [options]   new nodes 1..N; `index` starts behind a snapshot
 //   elect ID         campaigns and stabilizes, shown as one line
-//   campaign ID | tick ID N | forget-leader ID | compact ID INDEX
+//   campaign ID | tick ID N | gone ID PEER | resign ID TICKS | compact ID INDEX
+//   fast-failover ID...
 //   propose ID text... | propose-conf ID [explicit|implicit] [v1] v1 l2 r3
 //   read ID text | transfer ID TARGET | unreachable ID PEER | snapshot-report ID PEER ok|failed | no-snapshots ID on|off
 //   ready ID...      takes one Ready; append jobs and committed entries wait in queues, messages go into the network
@@ -127,8 +128,14 @@ export class Interaction {
       case 'tick':
         for (let n = Number(words[1] ?? 1); n > 0; n--) this.#member(words[0]).node.tick()
         break
-      case 'forget-leader':
-        this.#member(words[0]).node.forgetLeader()
+      case 'gone':
+        this.#member(words[0]).node.reportGone(memberId(BigInt(words[1] ?? 0)))
+        break
+      case 'resign':
+        this.#member(words[0]).node.resign(Number(words[1]))
+        break
+      case 'fast-failover':
+        for (const word of words) this.#member(word).node.failOverFast(true)
         break
       case 'compact': {
         const member = this.#member(words[0])

@@ -1,0 +1,77 @@
+// Replaces a leader that is gone or silent without a random wait (design note 28).
+//
+// A follower that suspects its leader grants votes, and asks for pre-votes when its turn has come. It stays a follower
+// of that leader until a quorum agrees, so a wrong suspicion changes nothing. The rules of votes are those of
+// candidate.ts: this file decides only when to ask, and when to answer.
+
+import { NO_MEMBER } from '../../base/index.js'
+import type { MemberId } from '../../base/index.js'
+import { allVoters } from './configuration.js'
+import type { Message } from './pb.js'
+import type { Raft } from './raft.js'
+import type { SuspicionCause } from './trace.js'
+
+/** Ticks that a member leaves to a better candidate, besides its own turn. They cover its sync and a round trip. */
+const GIVE_WAY_TICKS = 3
+
+export class Suspicion {
+  readonly cause: SuspicionCause
+  readonly #leader: MemberId
+  /** Number of reachable voters that campaign before this one. */
+  readonly #turn: number
+  readonly #self: MemberId
+  /** Members whose first request has been weighed. Later ones get a plain answer: their sender may be unable to win. */
+  readonly #met = new Set<MemberId>()
+  readonly #patienceTicks: number
+  #ticks = 0
+  #waitTicks: number
+
+  constructor(raft: Raft, cause: SuspicionCause) {
+    const { isReachable = () => true } = raft.config
+    const voters = allVoters(raft.members).filter((id) => id !== raft.leader)
+    this.cause = cause
+    this.#leader = raft.leader
+    this.#self = raft.id
+    this.#turn = voters.filter((id) => this.#precedes(id, raft.id) && isReachable(id)).length
+    // The first tick may come at once.
+    this.#waitTicks = this.#turn === 0 ? 0 : this.#turn + 1
+    this.#patienceTicks = voters.length + 2
+  }
+
+  /** Whether this member asks for pre-votes, at every tick. */
+  get isAsking(): boolean {
+    return this.#waitTicks === 0
+  }
+
+  /** Whether every voter has had its turn. A random timeout that ends earlier would split the votes. */
+  get isSpent(): boolean {
+    return this.#ticks > this.#patienceTicks
+  }
+
+  tick(): void {
+    this.#ticks++
+    if (this.#waitTicks > 0) this.#waitTicks--
+  }
+
+  /** Weighs the pre-vote request of another member, so that only one of the two goes on. */
+  meet({ log }: Raft, { from, logTerm, index }: Message): 'answer' | 'ignore' | 'answer and ask' {
+    if (this.#met.has(from)) return 'answer'
+    this.#met.add(from)
+    const lead = logTerm - log.lastTerm || index - log.lastIndex
+    if (lead < 0) {
+      this.#waitTicks = 0
+      return 'answer and ask'
+    }
+    if (lead === 0 && this.isAsking && this.#precedes(this.#self, from)) return 'ignore'
+    this.#waitTicks = this.#turn + GIVE_WAY_TICKS
+    return 'answer'
+  }
+
+  /** The order is that of the IDs, beginning after the leader's. */
+  #precedes(a: MemberId, b: MemberId): boolean {
+    return a > this.#leader === b > this.#leader ? a < b : a > b
+  }
+}
+
+export const maySuspect = (raft: Raft): boolean =>
+  raft.failsOverFast && raft.role === 'follower' && raft.leader !== NO_MEMBER && raft.suspicion === undefined

@@ -1,0 +1,64 @@
+// Grades one link by the echoes of its beats. Only gaps between echoes count, so a long but even round trip is clean.
+
+/** Between `clean` and `lossy` lies a wide margin, so that two members do not judge one link in opposite ways. */
+export type LinkGrade = 'clean' | 'unsure' | 'lossy' | 'down'
+
+export interface GaugeTicks {
+  /** Gap that counts as a stall. */
+  readonly stall: number
+  /** Gap after which a link is down, and time without a stall after which it is clean. */
+  readonly down: number
+  /** Time for which a stall is remembered. */
+  readonly memory: number
+}
+
+/** A link is lossy with this many stalls that fill this share of the time. */
+const LOSSY_STALLS = 2
+const LOSSY_SHARE = 0.2
+
+export class LinkGauge {
+  readonly #limits: GaugeTicks
+  #echo: number
+  #ticks = 0
+  #silentTicks = 0
+  /** Tick of the first echo. */
+  #firstTick: number | undefined
+  /** Stalls that have ended. Bound: one for each `stall` ticks of the memory. */
+  readonly #stalls: { readonly endTick: number; readonly ticks: number }[] = []
+
+  /** Echoes up to `seq` belong to an earlier measurement. */
+  constructor(limits: GaugeTicks, seq: number) {
+    this.#limits = limits
+    this.#echo = seq
+  }
+
+  get grade(): LinkGrade {
+    const { stall, down, memory } = this.#limits
+    if (this.#silentTicks >= down) return 'down'
+    if (this.#firstTick === undefined) return 'unsure'
+    const stalls = this.#stalls.map(({ ticks }) => ticks)
+    if (this.#silentTicks >= stall) stalls.push(this.#silentTicks)
+    if (stalls.length === 0) return this.#ticks - this.#firstTick >= down ? 'clean' : 'unsure'
+    const share = stalls.reduce((sum, ticks) => sum + ticks) / Math.min(this.#ticks, memory)
+    return stalls.length >= LOSSY_STALLS && share >= LOSSY_SHARE ? 'lossy' : 'unsure'
+  }
+
+  /** `hasPaused`: this process has stalled, so the gap that began before says nothing about the link. */
+  tick(hasPaused: boolean): void {
+    const { stall, memory } = this.#limits
+    this.#ticks++
+    this.#silentTicks = hasPaused && this.#silentTicks < stall ? 0 : this.#silentTicks + 1
+    if (this.#ticks - (this.#stalls[0]?.endTick ?? Infinity) > memory) this.#stalls.shift()
+  }
+
+  onEcho(seq: number): void {
+    if (seq <= this.#echo) return
+    const { stall, down } = this.#limits
+    // The first echo takes a round trip, and the time until the other member begins.
+    const gapMax = this.#firstTick === undefined ? down - stall : stall
+    if (this.#silentTicks >= gapMax) this.#stalls.push({ endTick: this.#ticks, ticks: this.#silentTicks })
+    this.#firstTick ??= this.#ticks
+    this.#echo = seq
+    this.#silentTicks = 0
+  }
+}

@@ -1,0 +1,205 @@
+// Lets the member lead that can serve best: gathers the facts at every tick, and carries out what policy.ts decides.
+
+import { type MemberId, NO_MEMBER, NO_TERM, type Term } from '../../base/index.js'
+import type { Membership } from '../../core/apply/index.js'
+import type { RaftEvent } from '../../core/raft/index.js'
+import type { Beat, Clock, PeerNetwork } from '../../env/index.js'
+import type { DiskFault, LeaderPace } from '../consensus/leader-pace.js'
+import type { RaftDriver } from '../consensus/raft-driver.js'
+import { Beats } from './beats.js'
+import { Fitness } from './fitness.js'
+import type { GaugeTicks } from './link-gauge.js'
+import { type HandOver, type Voter, badLinksOf, decide } from './policy.js'
+import { PlacementReport, type ReportParts } from './report.js'
+import { Rest } from './rest.js'
+
+/** A gap is a stall from this many ticks on, but never below TCP's first retransmission. */
+const STALL_TICKS = 3
+const STALL_MS_MIN = 250
+/** Multiple of the time until a link is down for which its stalls are remembered. */
+const MEMORY_DOWNS = 10
+/** Election timeouts for which a member counts as slow after a hand-over because of its disk. */
+const SLOW_ELECTIONS = 600
+/** Election timeouts that a leader leaves to the others when it resigns. */
+const ABSTAIN_ELECTIONS = 3
+
+export interface PlacementOptions {
+  readonly heartbeatMs: number
+  readonly electionTicks: number
+  readonly failsOverFast?: boolean
+  readonly removeAfterMs: number
+}
+
+export interface PlacementParts extends ReportParts {
+  readonly driver: Pick<RaftDriver, 'node' | 'transferLeader' | 'resign'>
+  readonly pace: Pick<LeaderPace, 'tick' | 'isStrained'>
+  readonly membership: Pick<Membership, 'members' | 'get'>
+  readonly network: Pick<PeerNetwork<never>, 'activeSinceMs' | 'failsOverFast' | 'sendBeat'>
+  readonly clock: Pick<Clock, 'monotonicMs'>
+}
+
+export class Placement {
+  readonly #options: PlacementOptions
+  readonly #parts: PlacementParts
+  readonly #limits: GaugeTicks
+  readonly #electionMs: number
+  readonly #beats: Beats
+  readonly #fitness: Fitness
+  readonly #rest: Rest
+  readonly #report: PlacementReport
+  #isOn = false
+  /** The other voters. */
+  #voters: readonly MemberId[] = []
+  #ticks = 0
+  /** Ticks for which the links have called for a hand-over. */
+  #betterTicks = 0
+  /** The commit index at the last two multiples of twice the election timeout. */
+  #commits: readonly [number, number] = [0, 0]
+  /** The hand-over that consensus carries out. */
+  #running: HandOver | undefined
+  #slowUntilMs = -Infinity
+  #term: Term = NO_TERM
+  #electingUntilMs = -Infinity
+
+  constructor(options: PlacementOptions, parts: PlacementParts) {
+    const { heartbeatMs, electionTicks } = options
+    const stall = Math.max(STALL_TICKS, Math.ceil(STALL_MS_MIN / heartbeatMs))
+    const down = Math.max(electionTicks, 3 * stall)
+    this.#options = options
+    this.#parts = parts
+    this.#limits = { stall, down, memory: MEMORY_DOWNS * down }
+    this.#electionMs = electionTicks * heartbeatMs
+    this.#beats = new Beats(this.#limits)
+    this.#fitness = new Fitness(parts.driver.node, this.#limits, heartbeatMs)
+    this.#rest = new Rest(this.#electionMs)
+    this.#report = new PlacementReport(parts.driver.node.id, parts)
+  }
+
+  /** Whether all voters take part in fast failover, as far as this member has met them. */
+  get isOn(): boolean {
+    return this.#isOn
+  }
+
+  /** Whether the last leader was lost to an election that should end in a moment. */
+  get isElecting(): boolean {
+    return this.#isOn && this.#parts.clock.monotonicMs() < this.#electingUntilMs
+  }
+
+  /** Tells whether this member or a voter that it hears from is connected to `id`. */
+  isReached(id: MemberId): boolean {
+    return this.#isLinked(id) || this.#isReachedByOther(id)
+  }
+
+  onBeat(from: MemberId, beat: Beat): void {
+    if (!this.#isOn || !this.#voters.includes(from)) return
+    this.#beats.onBeat(from, beat)
+    this.#rest.learn(beat, this.#parts.clock.monotonicMs())
+  }
+
+  onEvent(event: RaftEvent): void {
+    if (event.kind === 'suspicionShared')
+      this.#report.onSuspected(event.leader, event.cause, this.#parts.driver.node.term)
+  }
+
+  onLeadership(leader: MemberId, term: Term): void {
+    const { clock, driver } = this.#parts
+    const nowMs = clock.monotonicMs()
+    if (leader === NO_MEMBER && this.#term !== NO_TERM && term > this.#term)
+      this.#electingUntilMs = nowMs + this.#limits.stall * this.#options.heartbeatMs
+    this.#term = leader === NO_MEMBER ? NO_TERM : term
+    if (leader === driver.node.id) return this.#report.onElected(term)
+    if (this.#running !== undefined && this.#running.cause !== 'links')
+      this.#slowUntilMs = nowMs + SLOW_ELECTIONS * this.#electionMs
+    this.#running = undefined
+  }
+
+  /** Follows each tick of consensus. */
+  tick(isStopping: boolean): void {
+    const { driver, pace, membership, network, clock } = this.#parts
+    const { node } = driver
+    const nowMs = clock.monotonicMs()
+    const others = membership.members().filter(({ id }) => id !== node.id)
+    this.#voters = others.flatMap(({ id, isLearner }) => (isLearner ? [] : [id]))
+    const takesPart = (id: MemberId): boolean => network.failsOverFast?.(id) === true
+    this.#isOn = this.#options.failsOverFast === true && this.#voters.every(takesPart)
+    node.failOverFast(this.#isOn)
+    this.#fitness.tick(nowMs)
+    if (++this.#ticks % (2 * this.#limits.down) === 0) this.#commits = [this.#commits[1], node.committed]
+
+    const disk = pace.tick()
+    const misses = (id: MemberId): boolean => node.silenceOf(id) >= this.#limits.stall
+    const mayRemove = this.#options.removeAfterMs > 0 && others.some(({ id }) => !this.#isLinked(id))
+    if (disk !== undefined || pace.isStrained || mayRemove || this.#voters.some(misses)) this.#beats.want()
+    const isVoter = membership.get(node.id)?.isLearner === false
+    this.#beats.tick(this.#isOn && isVoter ? this.#voters : [], this.#fitness.isPausing)
+
+    const mayDecide = node.role === 'leader' && (disk !== undefined || this.#beats.isRunning)
+    const voters = mayDecide ? this.#describeVoters() : []
+    const bad = badLinksOf(voters).filter(({ id, link }) => link === 'lossy' || this.#isReachedByOther(id))
+    if (this.#running !== undefined) this.#follow(this.#running)
+    else if (!mayDecide || isStopping || node.transferee !== NO_MEMBER) this.#betterTicks = 0
+    else this.#decide(voters, disk, nowMs)
+    this.#report.onLinks(bad)
+    if (this.#beats.isRunning) this.#sendBeats(others, isStopping, nowMs)
+  }
+
+  #describeVoters(): Voter[] {
+    const { progress } = this.#parts.driver.node.status()
+    return this.#voters.map((id) => ({
+      id,
+      link: this.#beats.gradeOf(id),
+      match: progress.find((peer) => peer.id === id)?.match ?? 0,
+      view: this.#beats.viewOf(id),
+    }))
+  }
+
+  #decide(voters: readonly Voter[], disk: DiskFault | undefined, nowMs: number): void {
+    const { driver } = this.#parts
+    const handOver = decide({
+      voters,
+      committed: driver.node.committed,
+      earlierCommitted: this.#commits[0],
+      lagMsMax: Math.max(this.#limits.stall * this.#options.heartbeatMs, this.#fitness.lagMs),
+      disk,
+      wasSlow: nowMs < this.#slowUntilMs,
+      isResting: !this.#rest.isOver(nowMs),
+    })
+    this.#betterTicks = handOver === undefined ? 0 : this.#betterTicks + 1
+    if (handOver === undefined || (handOver.cause === 'links' && this.#betterTicks < this.#limits.stall)) return
+    this.#betterTicks = 0
+    this.#running = handOver
+    if (this.#isOn) this.#rest.begin(driver.node.term, nowMs)
+    this.#report.onHandOver(handOver, badLinksOf(voters))
+    driver.transferLeader(handOver.target)
+  }
+
+  /** Consensus gives a transfer up after an election timeout; a bad link may well take longer. */
+  #follow({ target, mayResign }: HandOver): void {
+    const { driver } = this.#parts
+    if (driver.node.transferee === target) return
+    this.#running = undefined
+    // Another transferee is the choice of an operator.
+    if (!mayResign || driver.node.transferee !== NO_MEMBER || driver.node.role !== 'leader') return
+    this.#report.onResigned(target)
+    driver.resign(ABSTAIN_ELECTIONS * this.#options.electionTicks)
+  }
+
+  #sendBeats(others: readonly { readonly id: MemberId }[], isStopping: boolean, nowMs: number): void {
+    const beats = this.#beats.toSend({
+      ...this.#rest.told(nowMs),
+      linkedIds: others.map(({ id }) => id).filter((id) => this.#isLinked(id)),
+      declines: isStopping || nowMs < this.#slowUntilMs,
+      hasPaused: this.#fitness.hasPaused,
+      lagMs: this.#fitness.lagMs,
+    })
+    for (const [id, beat] of beats) this.#parts.network.sendBeat?.(id, beat)
+  }
+
+  #isLinked(id: MemberId): boolean {
+    return this.#parts.network.activeSinceMs(id) !== undefined
+  }
+
+  #isReachedByOther(id: MemberId): boolean {
+    return this.#voters.some((voter) => this.#beats.viewOf(voter)?.linkedIds.includes(id) === true)
+  }
+}

@@ -1,0 +1,55 @@
+import t from 'tap'
+import { memberId } from '../../base/index.js'
+import type { LinkGrade } from './link-gauge.js'
+import { type Situation, type Voter, decide } from './policy.js'
+
+const id = (n: number) => memberId(BigInt(n))
+/** The leader is 1. Without `clean` the voter sends no beats. */
+const voter = (n: number, link: LinkGrade, clean?: number[], view = {}, match = 10): Voter => ({
+  id: id(n),
+  link,
+  match,
+  view: clean && { cleanIds: clean.map(id), declines: false, hasPaused: false, lagMs: 0, ...view },
+})
+const CALM = { committed: 10, earlierCommitted: 5, lagMsMax: 300, disk: undefined, wasSlow: false, isResting: false }
+const targetOf = (voters: Voter[], more: Partial<Situation> = {}) =>
+  Number(decide({ ...CALM, voters, ...more })?.target ?? 0)
+const cut = (view = {}, match = 10) => [voter(2, 'down'), voter(3, 'clean', [1, 2], view, match)]
+
+t.test('links', async (t) => {
+  t.same(decide({ ...CALM, voters: cut() }), { target: id(3), cause: 'links', mayResign: true })
+  t.equal(targetOf([voter(2, 'lossy', [3], {}, 9), voter(3, 'lossy', [2])]), 3, 'a lossy leader; the longer log')
+  t.equal(targetOf(cut({ hasPaused: true })), 3, 'a busy member still cures a cut link')
+  const stays: Record<string, Voter[]> = {
+    'a member is down': [voter(2, 'down'), voter(3, 'clean', [1])],
+    'a follower is lossy': [voter(2, 'lossy', []), voter(3, 'clean', [1])],
+    'the link is only doubtful': [voter(2, 'unsure', [3]), voter(3, 'clean', [1, 2])],
+    'the followers stall together': [
+      voter(2, 'lossy', [1, 3], { hasPaused: true }),
+      voter(3, 'lossy', [1, 2], { hasPaused: true }),
+    ],
+    'the view is from before the successor froze': [voter(2, 'down', [1, 3]), voter(3, 'clean', [1])],
+    'the successor declines': cut({ declines: true }),
+    'its disk is slow': cut({ lagMs: 400 }),
+    'it catches up': cut({}, 4),
+    'it has no quorum': [voter(2, 'down'), voter(3, 'down'), voter(4, 'lossy', []), voter(5, 'lossy', [4])],
+  }
+  for (const [name, voters] of Object.entries(stays)) t.equal(targetOf(voters), 0, name)
+  t.equal(targetOf(cut(), { isResting: true }), 0, 'the cluster rests')
+  const needsLeader = [voter(2, 'down'), voter(3, 'down'), voter(4, 'lossy', []), voter(5, 'clean', [1, 2])]
+  t.match(decide({ ...CALM, voters: needsLeader }), { target: id(5), mayResign: false })
+})
+
+t.test('disks', async (t) => {
+  const slow = { disk: 'the log is far slower than that of the followers' } as const
+  const hung = { disk: 'a write of the log hangs' } as const
+  const silent = [voter(2, 'unsure', undefined, {}, 9), voter(3, 'unsure')]
+  t.equal(targetOf(silent, slow), 3, 'without beats: a voter that is up to date')
+  t.same([targetOf(silent, { ...slow, wasSlow: true }), targetOf(silent, { ...slow, isResting: true })], [0, 0])
+  t.equal(targetOf(silent, { disk: 'a write of the store hangs', wasSlow: true }), 0)
+  t.equal(targetOf(silent, { ...hung, wasSlow: true, isResting: true }), 3)
+  const worse = [voter(2, 'clean', [1]), voter(3, 'clean', [1])]
+  t.same([targetOf(worse, slow), targetOf(worse, hung)], [0, 2], 'only a hung disk is worse than a cut link')
+  const oneSlow = [voter(2, 'clean', [1, 3], { declines: true }), voter(3, 'clean', [1, 2])]
+  t.same([targetOf(oneSlow, slow), targetOf(oneSlow, hung)], [3, 3])
+})

@@ -1,0 +1,95 @@
+// Decides whether a leader hands over, and to whom: because of its disk, or because of its links (design note 28).
+//
+// The comparison of links leans towards staying. Of the leader's own, only those count against it that are clearly bad.
+// Of a successor's, all count that are not clearly good. A member that is simply down counts against both.
+
+import type { MemberId } from '../../base/index.js'
+import type { Beat } from '../../env/index.js'
+import { quorumOf } from '../consensus/connectivity.js'
+import type { DiskFault } from '../consensus/leader-pace.js'
+import type { LinkGrade } from './link-gauge.js'
+
+/** Another voter, as the leader sees it. */
+export interface Voter {
+  readonly id: MemberId
+  readonly link: LinkGrade
+  readonly match: number
+  /** Undefined while it sends no beats. */
+  readonly view: Pick<Beat, 'cleanIds' | 'declines' | 'hasPaused' | 'lagMs'> | undefined
+}
+
+export interface Situation {
+  readonly voters: readonly Voter[]
+  readonly committed: number
+  /** The commit index of some time ago. A voter below it is catching up. */
+  readonly earlierCommitted: number
+  /** Longest `lagMs` of a successor. */
+  readonly lagMsMax: number
+  readonly disk: DiskFault | undefined
+  /** Whether this member has handed over because of its disk of late. */
+  readonly wasSlow: boolean
+  /** Whether the cluster's pause after the last hand-over still lasts. */
+  readonly isResting: boolean
+}
+
+export interface HandOver {
+  readonly target: MemberId
+  readonly cause: DiskFault | 'links'
+  /** Whether the target has a quorum without this leader, which may then step down if the hand-over fails. */
+  readonly mayResign: boolean
+}
+
+export function decide(situation: Situation): HandOver | undefined {
+  const { disk, wasSlow, isResting } = situation
+  const isHung = disk === 'a write of the log hangs' || (disk === 'a write of the store hangs' && !wasSlow)
+  if (isHung) return forHungDisk(situation, disk)
+  if (isResting) return undefined
+  return (disk === undefined || wasSlow ? undefined : forSlowDisk(situation, disk)) ?? forLinks(situation)
+}
+
+/** Returns the voters to which the leader's link is clearly bad. A process that stalls makes all its links look lossy. */
+export const badLinksOf = (voters: readonly Voter[]): Voter[] =>
+  voters.filter(({ link, view }) => link === 'down' || (link === 'lossy' && view?.hasPaused !== true))
+
+/** A leader that cannot write serves nobody, so any voter that is up to date is better. */
+function forHungDisk(situation: Situation, cause: DiskFault): HandOver | undefined {
+  const current = ranked(situation).filter(({ match }) => match >= situation.committed)
+  const target = current.find((voter) => isFit(voter, situation)) ?? current[0]
+  return target && { target: target.id, cause, mayResign: false }
+}
+
+function forSlowDisk(situation: Situation, cause: DiskFault): HandOver | undefined {
+  const { voters, committed } = situation
+  const doubtful = voters.filter(({ link }) => link !== 'clean').length
+  const isBetter = (voter: Voter): boolean =>
+    voter.view === undefined || (isFit(voter, situation) && uncleanOf(voter, situation) <= doubtful)
+  const target = ranked(situation).find((voter) => voter.match >= committed && isBetter(voter))
+  return target && { target: target.id, cause, mayResign: false }
+}
+
+function forLinks(situation: Situation): HandOver | undefined {
+  const { voters, earlierCommitted } = situation
+  const quorum = quorumOf(voters.length + 1)
+  const bad = badLinksOf(voters)
+  const isBetter = (voter: Voter): boolean => {
+    // Members that stall together take their links to each other for clean, so only cut links speak for them.
+    const cured = voter.view?.hasPaused === true ? bad.filter(({ link }) => link === 'down') : bad
+    return uncleanOf(voter, situation) <= Math.min(cured.length - 1, voters.length + 1 - quorum)
+  }
+  const target = ranked(situation).find(
+    (voter) => voter.match >= earlierCommitted && isFit(voter, situation) && isBetter(voter),
+  )
+  if (target === undefined) return undefined
+  const followers = voters.filter(({ id }) => target.view!.cleanIds.includes(id))
+  return { target: target.id, cause: 'links', mayResign: followers.length + 1 >= quorum }
+}
+
+const isFit = ({ link, view }: Voter, { lagMsMax }: Situation): boolean =>
+  link !== 'down' && view !== undefined && !view.declines && view.lagMs <= lagMsMax
+
+/** Counts the links of a voter that are not clean; it has as many links as the leader. */
+const uncleanOf = ({ view }: Voter, { voters }: Situation): number => voters.length - (view?.cleanIds.length ?? 0)
+
+/** Returns the voters with the best links first, and among those the longest logs. */
+const ranked = (situation: Situation): Voter[] =>
+  situation.voters.toSorted((a, b) => uncleanOf(a, situation) - uncleanOf(b, situation) || b.match - a.match)

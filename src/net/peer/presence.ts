@@ -1,0 +1,40 @@
+// Follows the process behind one member: what it supports, and whether it has ended.
+//
+// Silence proves nothing, and neither does one broken connection. A process counts as gone when its own streams have
+// ended and a dial is refused or closed before the handshake, or when another process has taken its place.
+
+import type { MemberId } from '../../base/index.js'
+import type { quoratepeer } from '../../proto/index.js'
+import type { NetworkHooks } from './context.js'
+
+export class Presence {
+  /** From the last handshake; undefined before the first. */
+  failsOverFast: boolean | undefined
+  readonly #id: MemberId
+  readonly #hooks: Pick<NetworkHooks, 'hears' | 'onGone'>
+  #incarnationId = 0n
+  #isRefusing = false
+
+  constructor(id: MemberId, hooks: Pick<NetworkHooks, 'hears' | 'onGone'>) {
+    this.#id = id
+    this.#hooks = hooks
+  }
+
+  /** The member has sent a handshake, or responded to one. */
+  onMet({ incarnationId, failsOverFast }: Pick<quoratepeer.Hello, 'incarnationId' | 'failsOverFast'>): void {
+    if (this.#incarnationId !== 0n && this.#incarnationId !== incarnationId) this.#hooks.onGone(this.#id)
+    this.#incarnationId = incarnationId
+    this.failsOverFast = failsOverFast
+    this.#isRefusing = false
+  }
+
+  /** A dial has not led to the member. */
+  onDialFailed(wasSilent: boolean): void {
+    this.#isRefusing = !wasSilent
+    this.check()
+  }
+
+  check(): void {
+    if (this.#isRefusing && !this.#hooks.hears(this.#id)) this.#hooks.onGone(this.#id)
+  }
+}
