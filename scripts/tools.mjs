@@ -36,11 +36,14 @@ const PACKAGES = {
   h2load: 'nghttp2-client',
   initdb: 'postgresql',
   ip: 'iproute2',
+  nft: 'nftables',
   nghttp: 'nghttp2-client',
   pgrep: 'procps',
   readelf: 'binutils',
+  setpriv: 'util-linux',
   'systemd-analyze': 'systemd',
   'systemd-nspawn': 'systemd-container',
+  unshare: 'util-linux',
 }
 
 /** Checks for requirements that are more than one program. */

@@ -4,6 +4,7 @@ import { waitFor } from '../../dist-test/test/support/wait.js'
 import { BenchServer } from './bench-server.mjs'
 
 const LEADER_TIMEOUT_MS = 20_000
+const FIRST_GROUP_ID = 9001
 /** Time for the servers to finish rendering the metrics, and for this process to read them. */
 const SETTLE_MS = 1000
 
@@ -11,10 +12,13 @@ export class BenchCluster {
   #kind
   #servers
 
-  constructor(kind, { members = 1, ...options } = {}) {
+  /** `hasGroups`: each member runs with a group ID of its own, which needs root. */
+  constructor(kind, { members = 1, hasGroups = false, ...options } = {}) {
     this.#kind = kind
     const names = members === 1 ? ['default'] : Array.from({ length: members }, (_, i) => `m${i + 1}`)
-    this.#servers = names.map((name) => new BenchServer(kind, { name, ...options }))
+    this.#servers = names.map(
+      (name, i) => new BenchServer(kind, { name, groupId: hasGroups ? FIRST_GROUP_ID + i : undefined, ...options }),
+    )
   }
 
   get servers() {

@@ -47,10 +47,15 @@ export class BenchServer {
       program = join(repositoryRoot, 'bin/quorate.js'),
       proxy = false,
       syncDelayMs = 0,
+      groupId,
     } = {},
   ) {
     this.#kind = kind
     this.#command = kind === 'etcd' ? [etcd] : [process.execPath, ...nodeFlags, program]
+    // A change of the group clears the signal that ends a child with this process.
+    if (groupId !== undefined)
+      this.#command.unshift('setpriv', `--regid=${groupId}`, '--keep-groups', '--pdeathsig=KILL')
+    this.groupId = groupId
     this.#flags = flags
     this.#name = name
     this.ca = ca
@@ -73,6 +78,10 @@ export class BenchServer {
 
   get dataDir() {
     return join(this.#directory, this.#name)
+  }
+
+  get peerPort() {
+    return this.#member.address.peer
   }
 
   get target() {
@@ -117,9 +126,13 @@ export class BenchServer {
   }
 
   /** Asks on a connection of its own, so that none stays open during a measurement. */
-  async isLeader() {
+  status() {
     const client = this.#member.dial()
-    const { header, leader } = await client.call('Maintenance/Status').finally(() => client.close())
+    return client.call('Maintenance/Status').finally(() => client.close())
+  }
+
+  async isLeader() {
+    const { header, leader } = await this.status()
     return leader === header.member_id
   }
 
@@ -151,6 +164,10 @@ export class BenchServer {
     } finally {
       client?.close()
     }
+  }
+
+  signal(signal) {
+    this.#member.signal(signal)
   }
 
   async stop(signal = 'SIGTERM') {

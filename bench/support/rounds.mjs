@@ -2,6 +2,9 @@
 import { appendFileSync, existsSync, readFileSync } from 'node:fs'
 import { median } from './report.mjs'
 
+/** With fewer rounds, the 95th percentile is the maximum. */
+const P95_ROUNDS_MIN = 20
+
 export class Rounds {
   #contenders
   #path
@@ -71,7 +74,8 @@ function cellOf(figures) {
   if (known.length === 0) return '-'
   if (Array.isArray(known[0])) return known[0].map((_, i) => cellOf(known.map((list) => list[i]))).join(' / ')
   const range = known.length > 1 ? ` (${textOf(Math.min(...known))} to ${textOf(Math.max(...known))})` : ''
-  return textOf(median(known)) + range
+  const p95 = known.toSorted((a, b) => a - b)[Math.ceil(0.95 * known.length) - 1]
+  return textOf(median(known)) + range + (known.length >= P95_ROUNDS_MIN ? `, p95 ${textOf(p95)}` : '')
 }
 
 const textOf = (number) =>

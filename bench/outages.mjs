@@ -1,0 +1,172 @@
+// What the clients of the followers see when something happens to the leader, with real etcd and with quorate in turn.
+// Each run has a fresh cluster on this machine, with default timeouts. Run after a build, on a quiet machine:
+//
+//   node bench/outages.mjs [--servers etcd,quorate] [--members 3] [--only kill,kill-loaded,freeze,deaf,link,loss]
+//     [--kills 50] [--rounds 5] [--seconds 15] [--warmup-seconds 3] [--load-calls 100] [--json FILE]
+//     [--server-flags='...']
+//   node bench/outages.mjs --load-minutes 10 [--load-calls 1000]
+//
+// The rows with a kill run `--kills` times, the others `--rounds` times, and each fault is watched for `--seconds`.
+// support/outage-probe.mjs defines the figures. `--json` keeps every run, and a later call continues from it.
+// `--server-flags` go to quorate alone. The second form has no fault: it counts the elections under full load.
+import { cpus } from 'node:os'
+import { join } from 'node:path'
+import { setTimeout as delay } from 'node:timers/promises'
+import { parseArgs } from 'node:util'
+import { Child } from '../dist-test/test/support/child.js'
+import { missingTool } from '../scripts/tools.mjs'
+import { BenchCluster } from './support/bench-cluster.mjs'
+import { payloadOf, runLoad } from './support/grpc-load.mjs'
+import { OutageProbe } from './support/outage-probe.mjs'
+import { PacketFilter, enterOwnNetwork, missingPacketFilter } from './support/packet-filter.mjs'
+import { Rounds } from './support/rounds.mjs'
+
+const { values: options } = parseArgs({
+  options: {
+    servers: { type: 'string', default: 'etcd,quorate' },
+    members: { type: 'string', default: '3' },
+    only: { type: 'string' },
+    kills: { type: 'string', default: '50' },
+    rounds: { type: 'string', default: '5' },
+    seconds: { type: 'string', default: '15' },
+    'warmup-seconds': { type: 'string', default: '3' },
+    'load-calls': { type: 'string' },
+    'load-minutes': { type: 'string' },
+    'server-flags': { type: 'string', default: '' },
+    json: { type: 'string' },
+  },
+})
+const MEMBERS = Number(options.members)
+const WATCH_MS = 1000 * Number(options.seconds)
+const WARMUP_SECONDS = Number(options['warmup-seconds'])
+const LOAD_CONNECTIONS = 10
+const LOAD_PAYLOAD = 'put:16:256'
+/** Keeps the store small under a long load. */
+const FLAGS = ['--auto-compaction-retention=30s', '--quota-backend-bytes=8000000000']
+
+const kill = ({ leader }) => leader.signal('SIGKILL')
+const both = (a, b) => [
+  [a, b],
+  [b, a],
+]
+
+/** A cluster that has got over a kill stays well, so the watch of those rows ends then. */
+const FAULTS = {
+  kill: { title: 'leader killed', isKill: true, cause: kill },
+  'kill-loaded': { title: 'leader killed under load', isKill: true, isLoaded: true, cause: kill },
+  freeze: { title: 'leader frozen', cause: ({ leader }) => leader.signal('SIGSTOP') },
+  deaf: {
+    title: 'leader deaf',
+    needsFilter: true,
+    cause: ({ leader, followers, filter }) => filter.drop(followers.map((follower) => [follower, leader])),
+  },
+  link: {
+    title: 'link between the leader and one follower cut',
+    needsFilter: true,
+    cause: ({ leader, followers, filter }) => filter.drop(both(leader, followers[0])),
+  },
+  loss: {
+    title: 'leader loses 30 % of its packets',
+    needsFilter: true,
+    cause: ({ leader, followers, filter }) =>
+      filter.drop(
+        followers.flatMap((follower) => both(leader, follower)),
+        30,
+      ),
+  },
+}
+
+const clusterOf = (kind, hasGroups = false) => {
+  const own = kind === 'quorate' ? options['server-flags'].split(' ').filter(Boolean) : []
+  return new BenchCluster(kind, { members: MEMBERS, flags: [...FLAGS, ...own], hasGroups })
+}
+
+/** Loads a follower from another process, which does not delay the probes. */
+const startLoad = ({ port }) =>
+  new Child(process.execPath, [
+    join(import.meta.dirname, 'support/grpc-load.mjs'),
+    ...[`--port=${port}`, `--connections=${LOAD_CONNECTIONS}`, `--calls=${options['load-calls'] ?? 100}`],
+    ...[`--payload=${LOAD_PAYLOAD}`, '--seconds=86400'],
+  ])
+
+async function measureFault(kind, { isKill, isLoaded, needsFilter, cause }) {
+  const cluster = clusterOf(kind, needsFilter)
+  const probe = new OutageProbe()
+  let filter, load
+  try {
+    if (needsFilter) filter = new PacketFilter(cluster.servers)
+    await cluster.start()
+    const [leader, ...followers] = await cluster.leaderFirst()
+    if (isLoaded) load = startLoad(followers[0])
+    await probe.open(followers.map(({ target }) => target))
+    await delay(WARMUP_SECONDS * 1000)
+    if (!(await leader.isLeader())) throw new Error('the leader changed before the fault')
+    cause({ leader, followers, filter })
+    const figures = await probe.watch(WATCH_MS, isKill)
+    if (load?.running === false) throw new Error(`the load has ended: ${load.stderr}`)
+    return figures
+  } finally {
+    probe.close()
+    await load?.kill()
+    await cluster.close()
+    filter?.close()
+  }
+}
+
+async function countElections(kind, minutes) {
+  const cluster = clusterOf(kind)
+  const term = async () =>
+    Math.max(...(await Promise.all(cluster.servers.map(async (server) => Number((await server.status()).raftTerm)))))
+  try {
+    await cluster.start()
+    const firstTerm = await term()
+    const { rate, errors, p99Ms, maxMs } = await runLoad({
+      targets: await cluster.targets('all'),
+      connections: LOAD_CONNECTIONS * MEMBERS,
+      calls: Number(options['load-calls'] ?? 1000),
+      path: '/etcdserverpb.KV/Put',
+      payload: payloadOf(LOAD_PAYLOAD),
+      seconds: 60 * minutes,
+      warmupSeconds: 0,
+    })
+    const elections = (await term()) - firstTerm
+    return { elections, 'puts a second': rate, 'failed puts': errors, 'p99 / longest put, ms': [p99Ms, maxMs] }
+  } finally {
+    await cluster.close()
+  }
+}
+
+/** Returns the names that `missing` has no reason against, and reports the others. */
+const available = (names, missing) =>
+  names.filter((name) => {
+    const reason = missing(name)
+    if (reason !== undefined) console.log(`skipped ${name}: ${reason}`)
+    return reason === undefined
+  })
+
+const isLoadOnly = options['load-minutes'] !== undefined
+const wanted = isLoadOnly ? [] : (options.only?.split(',') ?? Object.keys(FAULTS))
+const unknown = wanted.find((name) => !Object.hasOwn(FAULTS, name))
+if (unknown !== undefined) throw new Error(`unknown row ${unknown}; there are ${Object.keys(FAULTS).join(', ')}`)
+const faults = available(wanted, (name) => (FAULTS[name].needsFilter ? missingPacketFilter() : undefined))
+if (faults.some((name) => FAULTS[name].needsFilter)) enterOwnNetwork()
+const kinds = available(options.servers.split(','), (kind) => (kind === 'etcd' ? missingTool('etcd') : undefined))
+const rounds = new Rounds(kinds, options.json)
+
+async function repeat(title, count, measure) {
+  for (let round = 0; round < count; round++) {
+    for (const kind of rounds.orderOf(round))
+      await rounds.run(`${title}, ${MEMBERS} members`, round, kind, () => measure(kind))
+  }
+}
+
+if (isLoadOnly) {
+  const minutes = Number(options['load-minutes'])
+  await repeat(`full load for ${minutes} min`, 1, (kind) => countElections(kind, minutes))
+}
+for (const fault of faults.map((name) => FAULTS[name])) {
+  const count = Number(fault.isKill ? options.kills : options.rounds)
+  await repeat(`${fault.title}, watched for ${options.seconds} s`, count, (kind) => measureFault(kind, fault))
+}
+console.log(`Node.js ${process.version}, ${cpus().length} x ${cpus()[0].model.trim()}\n\n${rounds.markdown()}`)
+process.exit(rounds.hasFailures ? 1 : 0)
