@@ -214,7 +214,9 @@ export class Workloads {
     if (typeof found === 'string' || typeof list === 'string' || timeline.nowMs >= lease.promisedMs) return
     world.count('lease inspected')
     const listed = found.keys.map((key) => Buffer.from(key).toString())
-    if (found.ttl < Math.floor(leftSeconds) || !list.leases.some((each) => each.id === id))
+    // As in etcd, the list is the member's own. Only the query for keys has made it catch up.
+    const isUnlisted = request.keys && !list.leases.some((each) => each.id === id)
+    if (found.ttl < Math.floor(leftSeconds) || isUnlisted)
       world.violate('early lease', `${to.name} lacks lease ${id}, or gives it ${found.ttl} s of ${leftSeconds}`)
     else if (found.grantedTtl !== grantedTtl || (request.keys && !keys.every((key) => listed.includes(key))))
       world.violate('wrong answer', `${to.name} has lease ${id} with ${found.grantedTtl} s and ${listed.join()}`)
