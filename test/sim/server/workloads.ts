@@ -38,7 +38,8 @@ export class Workloads {
       for (let i = 0; i < count; i++) void loads.#repeat(new Client(world, world.ledger.clock, `${name} ${i}`), turn)
     }
     run('client', 1 + world.random.below(4), (client) => loads.#useKeys(client))
-    run('patient client', 2, (client) => loads.#awaitAnswer(client))
+    // As in etcd, a member waits without a limit for the login of a token that it does not know yet.
+    run('patient client', world.scenario.hasAuth ? 0 : 2, (client) => loads.#awaitAnswer(client))
     if (features.has('watches'))
       run('watcher', 2, (client) => new WatchStream(world, client, loads.#anyMember).run(loads.#options()))
     if (features.has('queries')) run('reader', 2, (client) => query(world, client, loads.#anyMember, loads.#options()))
