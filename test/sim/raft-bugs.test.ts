@@ -1,6 +1,7 @@
 // The simulator must find every planted bug within its budget of seeds; otherwise its success would prove nothing.
 import t from 'tap'
 import { PLANTED_BUGS } from './raft/bugs.js'
+import { SLOW_FAILOVER } from './raft/options.js'
 import { simulate } from './raft/simulate.js'
 
 t.setTimeout(600_000)
@@ -10,7 +11,7 @@ const STEPS = 5000
 for (const { name, finds, seeds, hooks } of PLANTED_BUGS) {
   t.test(`finds that ${name}`, async (t) => {
     for (let seed = 1; seed <= seeds; seed++) {
-      const { world, error } = simulate(seed, STEPS, hooks)
+      const { world, error } = simulate(seed, STEPS, { ...hooks, options: { ...SLOW_FAILOVER, ...hooks.options } })
       if (error === undefined) continue
       t.comment(`note: ${name}: seed ${seed}, step ${world.steps}: ${error.name}: ${error.message}`)
       t.match(error.message, finds)

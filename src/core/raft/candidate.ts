@@ -9,7 +9,7 @@ import { MessageType } from './pb.js'
 import type { Message } from './pb.js'
 import type { Raft } from './raft.js'
 import type { VoteResult } from './quorum.js'
-import { Suspicion, maySuspect } from './succession.js'
+import { Suspicion } from './succession.js'
 import type { SuspicionCause } from './trace.js'
 
 type Campaign = 'preElection' | 'election' | 'transfer'
@@ -61,10 +61,15 @@ export const suspect = (raft: Raft, cause: SuspicionCause): void => {
   const [newer = [], older = []] = raft.ignored ?? []
   raft.ignored = undefined
   raft.votes.clear()
-  raft.suspicion = new Suspicion(raft, cause)
+  const { isReachable = () => true } = raft.config
+  const voters = allVoters(raft.members).filter((id) => id !== raft.leader && (id === raft.id || isReachable(id)))
+  raft.suspicion = new Suspicion(cause, raft.leader, raft.id, voters)
   maybeAsk(raft)
   for (const request of new Map([...older, ...newer]).values()) handleVoteRequest(raft, request)
 }
+
+const maySuspect = (raft: Raft): boolean =>
+  raft.failsOverFast && raft.role === 'follower' && raft.leader !== NO_MEMBER && raft.suspicion === undefined
 
 const maybeAsk = (raft: Raft): void => {
   if (raft.suspicion?.isAsking === true && raft.abstainTicks === 0 && mayCampaign(raft)) askVoters(raft, 'preElection')
@@ -112,7 +117,7 @@ export const stepCandidate = (raft: Raft, message: Message): void => {
  */
 export const handleVoteRequest = (raft: Raft, message: Message): void => {
   const preVote = message.type === MessageType.MsgPreVote
-  const verdict = preVote && message.term > raft.term ? raft.suspicion?.meet(raft, message) : undefined
+  const verdict = preVote && message.term > raft.term ? raft.suspicion?.meet(raft.log, message) : undefined
   if (verdict === 'ignore') return
   const free =
     raft.vote === message.from ||

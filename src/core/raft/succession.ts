@@ -4,11 +4,9 @@
 // of that leader until a quorum agrees, so a wrong suspicion changes nothing. The rules of votes are those of
 // candidate.ts: this file decides only when to ask, and when to answer.
 
-import { NO_MEMBER } from '../../base/index.js'
 import type { MemberId } from '../../base/index.js'
-import { allVoters } from './configuration.js'
+import type { RaftLog } from './log.js'
 import type { Message } from './pb.js'
-import type { Raft } from './raft.js'
 import type { SuspicionCause } from './trace.js'
 
 /** Ticks that a member leaves to a better candidate, besides its own turn. They cover its sync and a round trip. */
@@ -26,13 +24,12 @@ export class Suspicion {
   #ticks = 0
   #waitTicks: number
 
-  constructor(raft: Raft, cause: SuspicionCause) {
-    const { isReachable = () => true } = raft.config
-    const voters = allVoters(raft.members).filter((id) => id !== raft.leader)
+  /** `voters` are the reachable ones, without the leader. */
+  constructor(cause: SuspicionCause, leader: MemberId, self: MemberId, voters: readonly MemberId[]) {
     this.cause = cause
-    this.#leader = raft.leader
-    this.#self = raft.id
-    this.#turn = voters.filter((id) => this.#precedes(id, raft.id) && isReachable(id)).length
+    this.#leader = leader
+    this.#self = self
+    this.#turn = voters.filter((id) => this.#precedes(id, self)).length
     // The first tick may come at once.
     this.#waitTicks = this.#turn === 0 ? 0 : this.#turn + 1
     this.#patienceTicks = voters.length + 2
@@ -54,7 +51,7 @@ export class Suspicion {
   }
 
   /** Weighs the pre-vote request of another member, so that only one of the two goes on. */
-  meet({ log }: Raft, { from, logTerm, index }: Message): 'answer' | 'ignore' | 'answer and ask' {
+  meet(log: RaftLog, { from, logTerm, index }: Message): 'answer' | 'ignore' | 'answer and ask' {
     if (this.#met.has(from)) return 'answer'
     this.#met.add(from)
     const lead = logTerm - log.lastTerm || index - log.lastIndex
@@ -72,6 +69,3 @@ export class Suspicion {
     return a > this.#leader === b > this.#leader ? a < b : a > b
   }
 }
-
-export const maySuspect = (raft: Raft): boolean =>
-  raft.failsOverFast && raft.role === 'follower' && raft.leader !== NO_MEMBER && raft.suspicion === undefined

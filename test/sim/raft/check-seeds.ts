@@ -2,6 +2,7 @@
 
 import t from 'tap'
 import { hasFixedSeeds, seedsToRun } from '#support/base.js'
+import { SLOW_FAILOVER } from './options.js'
 import { REGRESSION_SEEDS } from './regression-seeds.js'
 import { replayCommand, simulate } from './simulate.js'
 import { sweep } from './sweep.js'
@@ -85,7 +86,8 @@ export const checkSeeds = (part: number): void => {
 
   const regressions = REGRESSION_SEEDS.filter((_, i) => i % PARTS === part % PARTS)
   t.test(`${regressions.length} seeds that failed once`, async (t) => {
-    for (const { seed, steps, options, was } of regressions) {
+    for (const { seed, steps, options: own, was } of regressions) {
+      const options = { ...SLOW_FAILOVER, ...own }
       const { error } = simulate(seed, steps, { options })
       t.equal(error, undefined, `${replayCommand(seed, steps, options)}: ${was}`)
     }

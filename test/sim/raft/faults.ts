@@ -39,14 +39,9 @@ export const faultsOf = (world: World): readonly WeightedEvent[] => {
     [options.compactions, () => faults.withSome((member) => member.compact(options.catchUpEntries))],
     [options.reports, () => faults.report()],
     [options.campaigns, () => faults.campaign()],
-    [
-      options.suspicions,
-      () => faults.withSome((member) => world.act(member, () => member.node.reportGone(member.node.leader))),
-    ],
-    [
-      options.suspicions / 10,
-      () => faults.withSome((member) => world.act(member, () => member.node.resign(options.electionTicks))),
-    ],
+    [1, () => faults.withSome((member) => world.act(member, () => member.forgetLeader()))],
+    [options.suspicions, () => faults.suspect()],
+    [options.suspicions / 10, () => faults.resign()],
   ]
   return table.map(([weight, run]) => ({ weight, run }))
 }
@@ -60,6 +55,18 @@ class Faults {
 
   get #members(): SimMember[] {
     return [...this.#world.members.values()]
+  }
+
+  /** Tells some members that their leader is gone, whether it is or not. */
+  suspect(): void {
+    const world = this.#world
+    for (let left = 1 + world.random.below(8); left > 0; left--)
+      this.withSome((member) => world.act(member, () => member.node.reportGone(member.node.leader)))
+  }
+
+  resign(): void {
+    const world = this.#world
+    this.withSome((member) => world.act(member, () => member.node.resign(world.options.electionTicks)))
   }
 
   withSome(run: (member: SimMember) => void, wanted?: (member: SimMember) => boolean): void {

@@ -1,6 +1,6 @@
 // One simulated member: a node with its disk, its state machine, and the queues between them.
 
-import { equalBytes, index as toIndex } from '#src/base/index.js'
+import { NO_MEMBER, equalBytes, index as toIndex } from '#src/base/index.js'
 import type { Index, MemberId } from '#src/base/index.js'
 import { mix32, type SeededRandom } from '#support/base.js'
 import { decodeConfChange } from '#src/core/raft/index.js'
@@ -184,6 +184,11 @@ export class SimMember {
     this.up = true
     this.node = this.#start()
     return isAhead
+  }
+
+  /** Ends the lease of a follower early, which must cost no safety. */
+  forgetLeader(): void {
+    if (this.node.role === 'follower') this.node['raft'].leader = NO_MEMBER
   }
 
   #start(): RawNode {

@@ -113,6 +113,9 @@ export const drawOptions = (random: SeededRandom): SimOptions => {
   }
 }
 
+/** For runs whose seeds were chosen without fast failover. */
+export const SLOW_FAILOVER: Partial<SimOptions> = { failsOverFast: false, suspicions: 0 }
+
 /** Values that disable each fault, to shrink a failing run. */
 export const HARMLESS: Partial<SimOptions> = {
   dropRate: 0,
