@@ -2,9 +2,16 @@
 
 import { parseEndpoint } from '../base/index.js'
 import { type Clock, Code } from '../env/index.js'
+import { etcdserverpb } from '../proto/index.js'
 import type { ClientEvent } from './api.js'
 import { GrpcChannel, callFailure } from './grpc/channel.js'
-import { type ClientTls, credentialsOf } from './grpc/credentials.js'
+import {
+  type ClientTls,
+  type DefaultCas,
+  type TlsHandshake,
+  credentialsOf,
+  handshakeCredentials,
+} from './grpc/credentials.js'
 import { type Link, type LinkOptions, type MethodOf, NotSent, type ServiceName, errorOf } from './link.js'
 import { type LoginClock, type User, UserChannel } from './user-channel.js'
 
@@ -13,8 +20,20 @@ export interface GrpcLinkOptions {
   readonly endpoint: string
   /** IP address to dial in place of the endpoint's host. */
   readonly address?: string | undefined
-  readonly tls: ClientTls | undefined
-  readonly user: User | undefined
+  readonly tls?: ClientTls | undefined
+  /** Default: `runtime`. */
+  readonly defaultCas?: DefaultCas | undefined
+  /** TLS by the caller's own rules, in place of `tls`. */
+  readonly handshake?: TlsHandshake | undefined
+  readonly user?: User | undefined
+  /** Interval of pings; 0 sends none. */
+  readonly keepaliveTimeMs?: number | undefined
+  readonly keepaliveTimeoutMs?: number | undefined
+  /** Largest request and response. Default: no limit. */
+  readonly sendBytesMax?: number | undefined
+  readonly receiveBytesMax?: number | undefined
+  /** Rewords the reason why there is no connection. */
+  readonly explain?: ((reason: string) => string) | undefined
   readonly onEvent?: ((event: ClientEvent) => void) | undefined
 }
 
@@ -22,12 +41,17 @@ const SETTINGS = {
   'grpc.initial_reconnect_backoff_ms': 100,
   'grpc.max_reconnect_backoff_ms': 2000,
   'grpc.dns_min_time_between_resolutions_ms': 1000,
-  // Probes detect a silent server sooner. On a slow link the response to a ping waits behind megabytes.
-  'grpc.keepalive_time_ms': 10_000,
-  'grpc.keepalive_timeout_ms': 120_000,
   // Do not share channels to the same server, so that closing one ends its connections.
   'grpc.use_local_subchannel_pool': 1,
 }
+/** Servers close connections with more frequent pings. Go's clients raise shorter intervals in the same way. */
+const KEEPALIVE_MS = 10_000
+/** Probes detect a silent server sooner. On a slow link the response to a ping waits behind megabytes. */
+const KEEPALIVE_TIMEOUT_MS = 120_000
+/** Timeout of the call that finds out why there is no connection. */
+const REASON_MS = 500
+/** Reasons that another dial would give again. */
+const LASTING = /certificate|alert unknown ca|wrong version number|packet length too long/i
 /** Longest time to connect. Until then nothing was sent, so another server can be tried. */
 const CONNECT_MS = 2_000
 /** gRPC's message when it found no connection for a call. */
@@ -40,12 +64,24 @@ export class GrpcLink implements Link {
   readonly endpoint: string
   readonly #channel: GrpcChannel
   readonly #calls: UserChannel
+  readonly #explain: GrpcLinkOptions['explain']
 
-  constructor({ clock, endpoint, address, tls, user, onEvent }: GrpcLinkOptions) {
+  /** @throws Error for bad PEM */
+  constructor(options: GrpcLinkOptions) {
+    const { clock, endpoint, address, tls, defaultCas = 'runtime', handshake, user, onEvent } = options
+    const { keepaliveTimeMs = KEEPALIVE_MS, keepaliveTimeoutMs = KEEPALIVE_TIMEOUT_MS } = options
+    this.#explain = options.explain
     this.endpoint = endpoint
     const parsed = parseEndpoint(endpoint)
-    const credentials = credentialsOf(parsed, tls, 'runtime')
-    this.#channel = new GrpcChannel({ clock, endpoint: parsed, address, credentials, settings: SETTINGS })
+    const credentials = handshake ? handshakeCredentials(handshake) : credentialsOf(parsed, tls, defaultCas)
+    const settings = {
+      ...SETTINGS,
+      'grpc.keepalive_time_ms': keepaliveTimeMs > 0 ? Math.max(KEEPALIVE_MS, keepaliveTimeMs) : -1,
+      'grpc.keepalive_timeout_ms': keepaliveTimeoutMs,
+      'grpc.max_send_message_length': options.sendBytesMax ?? -1,
+      'grpc.max_receive_message_length': options.receiveBytesMax ?? -1,
+    }
+    this.#channel = new GrpcChannel({ clock, endpoint: parsed, address, credentials, settings })
     this.#calls = new UserChannel(this.#channel, user, clock)
     if (onEvent === undefined) return
     this.#channel.onConnectivity((isUp) => onEvent({ type: isUp ? 'connected' : 'disconnected', endpoint }))
@@ -80,6 +116,20 @@ export class GrpcLink implements Link {
     }
   }
 
+  async dial(timeoutMs: number, redials: boolean): Promise<void> {
+    const outcome = await this.#channel.waitForDial(timeoutMs, redials)
+    if (outcome === 'closed') throw new NotSent(`${this.endpoint} is no longer in use`)
+    if (this.#channel.connect()) return
+    if (outcome === 'late' && !redials) throw this.#noAnswer()
+    // Only the error of a call has the reason why there is no connection.
+    const { name, methods } = etcdserverpb.MaintenanceService
+    const failure = await this.#channel
+      .unary(name, methods.status, new etcdserverpb.StatusRequest(), { timeoutMs: REASON_MS })
+      .then(() => undefined, callFailure)
+    if (this.#channel.connect()) return
+    throw failure?.code === Code.unavailable ? this.#notConnected(failure.details) : this.#noAnswer()
+  }
+
   received(): number {
     return this.#channel.received
   }
@@ -100,17 +150,23 @@ export class GrpcLink implements Link {
   async #connected({ timeoutMs = CONNECT_MS, connectMs = CONNECT_MS }: LinkOptions): Promise<void> {
     const outcome = await this.#channel.waitForDial(Math.min(connectMs, timeoutMs))
     if (outcome === 'closed') throw new NotSent(`${this.endpoint} is no longer in use`)
-    if (outcome === 'late') throw new NotSent(`no connection to ${this.endpoint}: no answer`)
+    if (outcome === 'late') throw this.#noAnswer()
+  }
+
+  #noAnswer(): NotSent {
+    return new NotSent(`no connection to ${this.endpoint}: no answer`)
+  }
+
+  #notConnected(details: string): NotSent {
+    const reason = reasonIn(details)
+    return new NotSent(`no connection to ${this.endpoint}: ${this.#explain?.(reason) ?? reason}`, LASTING.test(reason))
   }
 
   #failureOf(error: unknown): unknown {
     const failure = callFailure(error)
     if (failure === undefined) return error
     const { code, details } = failure
-    if (code === Code.unavailable && NOT_CONNECTED.test(details)) {
-      const reason = reasonIn(details)
-      return new NotSent(`no connection to ${this.endpoint}: ${reason}`, /certificate/i.test(reason))
-    }
+    if (code === Code.unavailable && NOT_CONNECTED.test(details)) return this.#notConnected(details)
     return errorOf(BROKEN_OFF.test(details) ? Code.unavailable : code, details)
   }
 }

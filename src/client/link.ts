@@ -50,6 +50,11 @@ export interface Link {
     options: LinkOptions,
     onOpen?: (send: (request: Req) => void) => void,
   ): AsyncGenerator<Res, void, void>
+  /**
+   * Resolves when there is a connection. Unless `redials`, the first failure ends the wait.
+   * @throws NotSent
+   */
+  dial?(timeoutMs: number, redials: boolean): Promise<void>
   /** Returns a number that changes whenever bytes arrive. */
   received?(): number
   /** Returns the number of calls that the server takes at a time. */
@@ -82,7 +87,7 @@ export class NotSent extends Error {
   override readonly name = 'NotSent'
   /** Error for the caller if there is no further attempt. */
   readonly reason: EtcdError
-  /** Set if a certificate was refused, so that another attempt would fail too. */
+  /** Set if the TLS settings do not fit the server, so that another attempt would fail too. */
   readonly isLasting: boolean
 
   constructor(message: string, isLasting = false) {

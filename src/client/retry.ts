@@ -1,4 +1,12 @@
-// Retry policy of the parts of the client that outlast an outage: locks, elections, watches and maps.
+// The errors after which the client and the commands try again.
+//
+//   error                                     a write      a read       a stream or task that has started
+//   not sent, `NO_LEADER`, `LEARNER`          repeated     repeated     continues
+//   other UNAVAILABLE, DEADLINE_EXCEEDED      fails (1)    repeated     continues
+//   `REFUSALS`                                fails        fails        fails; see `isRecoverable`
+//   any other code                            fails        fails        continues
+//
+//   (1) It may have happened.
 //
 // Work that has not started yet fails with any refusal, so that its caller learns of a mistake. Work that has started
 // also outlasts the refusals that an operator or time may lift. Its lease, its signal or the client's end stops it.
@@ -9,6 +17,13 @@ import { pause } from './signals.js'
 
 const PAUSE_MS = 50
 const PAUSE_MS_MAX = 2000
+/** The server returns this error before it executes a request that demands a leader. */
+export const NO_LEADER = 'etcdserver: no leader'
+/**
+ * A member without a vote returns it before it executes the request. Members that lost their data have none for a
+ * while.
+ */
+export const LEARNER = 'etcdserver: rpc not supported for learner'
 /** A link logs in again after these, but only once for each call. */
 const TOKEN_REFUSED = /invalid auth token|revision of auth store is old/
 

@@ -14,7 +14,7 @@ import { etcdserverpb } from '../proto/index.js'
 import { type ClientEvent, EtcdError } from './api.js'
 import { type Link, type MethodOf, NotSent, type ServiceName } from './link.js'
 import { ATTEMPT_MS, AdaptiveTimeout, Probes } from './probes.js'
-import { backOffMs } from './retry.js'
+import { LEARNER, NO_LEADER, backOffMs } from './retry.js'
 import { type Waiting, pause, shared } from './signals.js'
 
 /** Time for which a server that did not respond is used only when all others are lost. */
@@ -22,15 +22,8 @@ const REST_MS = 10_000
 /** A read of more keys than this may be large. */
 const FEW_KEYS = 10
 const PAUSE_MS_MAX = 500
-/** The server returns this error before it executes the request. */
-const NO_LEADER = 'etcdserver: no leader'
-/**
- * A member without a vote returns it before it executes the request. Members that lost their data have none for a
- * while.
- */
-const LEARNER = 'etcdserver: rpc not supported for learner'
 /** Makes a member without a leader refuse the call, so that another one can be used. */
-const REQUIRE_LEADER = { hasleader: 'true' }
+export const REQUIRE_LEADER = { hasleader: 'true' }
 const ANY_MEMBER = {}
 const NO_RESPONSE = 'no answer yet'
 /** Reason with which a stream is canceled after its last read. Nobody sees it. */
@@ -407,5 +400,5 @@ const mayBeLarge = (request: unknown): boolean => {
 }
 
 /** There is no pause until every server was tried. */
-export const pauseAfter = (attempt: number, links: number): number =>
-  attempt + 1 < links ? 0 : backOffMs(attempt - links, PAUSE_MS_MAX)
+export const pauseAfter = (attempt: number, links: number, maxMs = PAUSE_MS_MAX): number =>
+  attempt + 1 < links ? 0 : backOffMs(attempt - links, maxMs)

@@ -21,7 +21,7 @@ export interface ClientTls {
 }
 
 /** The CAs without `ca`: the system's, as in etcd's programs, or those that a Node.js program has set up for itself. */
-type DefaultCas = 'system' | 'runtime'
+export type DefaultCas = 'system' | 'runtime'
 
 /** Makes the TLS handshake for HTTP/2 on a connected socket. */
 export type TlsHandshake = (socket: Socket) => Promise<Socket>

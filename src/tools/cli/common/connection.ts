@@ -3,11 +3,21 @@
 import { createInterface } from 'node:readline'
 import { Writable } from 'node:stream'
 import { errorText } from '../../../base/index.js'
-import type { ClientOptions } from '../../../client/index.js'
-import { systemClock } from '../../../host/index.js'
+import { Endpoints, type EndpointsOptions, GrpcLink, type GrpcLinkOptions } from '../../../client/index.js'
+import { stayAwake, systemClock } from '../../../host/index.js'
 import { type Flag, type FlagValues, boolFlag, durationFlag, textFlag } from './flags.js'
 import { badArguments } from './run.js'
 import { type Warn, readCas, readPair } from './tls-files.js'
+import { explainDial } from './tls-mistakes.js'
+
+/** Settings for reaching members, without their endpoints. */
+export interface Connection
+  extends
+    Pick<
+      GrpcLinkOptions,
+      'clock' | 'tls' | 'user' | 'keepaliveTimeMs' | 'keepaliveTimeoutMs' | 'sendBytesMax' | 'receiveBytesMax'
+    >,
+    Pick<EndpointsOptions, 'dialTimeoutMs' | 'redials' | 'headers'> {}
 
 /** All connection flags except the endpoints and the keepalive interval. */
 export const CONNECTION_FLAGS: readonly Flag[] = [
@@ -34,7 +44,7 @@ export const CLUSTER_FLAGS: readonly Flag[] = [
  * Reads the files, and prompts for a missing password. The command itself handles the flag `keepalive-time`.
  * @throws CommandFailed
  */
-export const connectionOf = async (flags: FlagValues): Promise<Omit<ClientOptions, 'endpoint'>> => ({
+export const connectionOf = async (flags: FlagValues): Promise<Connection> => ({
   clock: systemClock,
   tls: tlsOf(flags),
   user: await userOf(flags.text('user'), flags.text('password')),
@@ -44,10 +54,32 @@ export const connectionOf = async (flags: FlagValues): Promise<Omit<ClientOption
 })
 
 /**
+ * Returns the endpoints `urls`, which are dialed at the first call. `timeoutMs` is the default of unary calls.
+ * @throws Error without a URL, and for TLS files that cannot be used
+ */
+export const reach = (urls: readonly string[], connection: Connection, timeoutMs: number): Endpoints =>
+  new Endpoints(urls, {
+    ...connection,
+    stayAwake,
+    timeoutMs,
+    dialTimeoutMs: connection.dialTimeoutMs || timeoutMs,
+    linkTo: (endpoint) =>
+      new GrpcLink({
+        ...connection,
+        endpoint,
+        defaultCas: 'system',
+        explain: (reason) => explainDial(reason, endpoint, connection.tls),
+      }),
+  })
+
+/** Reads `--command-timeout`, where 0 means none. */
+export const timeoutOf = (flags: FlagValues): number => flags.durationMs('command-timeout') || Infinity
+
+/**
  * Reads the current files, since certificates are renewed.
  * @throws CommandFailed
  */
-export const tlsOf = (flags: FlagValues, warn?: Warn): ClientOptions['tls'] => {
+export const tlsOf = (flags: FlagValues, warn?: Warn): Connection['tls'] => {
   const [caFile, certFile, keyFile] = [flags.text('cacert'), flags.text('cert'), flags.text('key')]
   const skipVerify = flags.isOn('insecure-skip-tls-verify')
   if (caFile + certFile + keyFile === '' && !skipVerify && flags.isOn('insecure-transport')) return undefined
@@ -60,7 +92,7 @@ export const tlsOf = (flags: FlagValues, warn?: Warn): ClientOptions['tls'] => {
   }
 }
 
-const userOf = async (user: string, password: string): Promise<ClientOptions['user']> => {
+const userOf = async (user: string, password: string): Promise<Connection['user']> => {
   if (user === '') return undefined
   if (password !== '') return { name: user, password }
   const colon = user.indexOf(':')

@@ -1,17 +1,16 @@
 // Finds the server that the variables of this environment configure, for commands that are given no endpoint.
 
-import type { ClientOptions } from '../../../client/index.js'
+import type { Endpoints } from '../../../client/index.js'
 import { ownPair, ownUrl } from '../health.js'
+import { type Connection, connectionOf, reach, timeoutOf } from './connection.js'
 import type { FlagValues } from './flags.js'
 import { readCas } from './tls-files.js'
 
 const LISTENERS = ['ETCD_LISTEN_CLIENT_URLS']
 const TLS_FLAGS = ['cacert', 'cert', 'insecure-skip-tls-verify']
 
-type Connection = Omit<ClientOptions, 'endpoint'>
-
 export interface OwnServer {
-  readonly own: ClientOptions
+  readonly own: Connection & { readonly endpoint: string }
   /** Connection to the other members. */
   readonly others: Connection
   /** Whether `others` lacks the user because no CA can verify them. They then serve only their HTTP endpoints. */
@@ -61,4 +60,13 @@ export function chosenServers(connection: Connection, flags: FlagValues): Chosen
   if (endpoints.length > 0) return { endpoints, options: connection, others: connection, isAnonymous: false }
   const { own, others, isAnonymous = false } = ownServer(connection, flags)
   return { endpoints: [own.endpoint], options: own, others, isAnonymous }
+}
+
+/**
+ * Reads the flags of `CLUSTER_FLAGS`, and returns the endpoints of `chosenServers`.
+ * @throws CommandFailed
+ */
+export async function reachChosen(flags: FlagValues): Promise<Endpoints> {
+  const { endpoints, options } = chosenServers(await connectionOf(flags), flags)
+  return reach(endpoints, options, timeoutOf(flags))
 }

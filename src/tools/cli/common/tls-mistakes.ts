@@ -1,0 +1,43 @@
+// Turns the reason of a failed connection into one line that names the flag or the scheme that is missing.
+
+import { parseEndpoint } from '../../../base/index.js'
+import type { ClientTls } from '../../../client/index.js'
+
+/** The other side has closed the connection, or sent bytes of another protocol, without a reason. */
+const CLOSED = /^$|^Failed to connect|ECONNRESET|EPIPE|Protocol error|socket disconnected|Session closed/i
+const NOT_TLS = /wrong version number|packet length too long/
+/** Alerts with which a server refuses the client's certificate, or its absence. */
+const CLIENT_REFUSED = /alert (?:.*certificate|unknown ca|handshake failure|decrypt error)/
+const UNKNOWN_CA = /unknown authority|self.signed|unable to (?:verify|get .*issuer)/
+const OTHER_NAME = /certificate is valid for|certificate is not valid for any|cannot validate certificate for|altnames/
+
+/** Returns `reason` itself if it has nothing to do with TLS. */
+export function explainDial(reason: string, url: string, tls: ClientTls | undefined): string {
+  const { target, fileName, secure } = parseEndpoint(url)
+  const withScheme = (s: string): string =>
+    fileName === undefined ? `http${s}://${target}` : target.replace(/^unix/, `unix${s}`)
+  if (!(secure ?? tls !== undefined)) {
+    if (!CLOSED.test(reason)) return reason
+    return `the server closed the connection; if it expects TLS, use ${withScheme('s')} with --cacert`
+  }
+  const plain = `use ${withScheme('')}${secure === undefined && fileName !== undefined ? ' without the TLS flags' : ''}`
+  const hasCert = tls?.cert !== undefined
+  if (NOT_TLS.test(reason)) return `the server does not use TLS: ${plain}`
+  if (/before secure TLS connection/.test(reason)) return `the server closed the connection; if it has no TLS, ${plain}`
+  if (CLIENT_REFUSED.test(reason)) {
+    return hasCert
+      ? 'the server refuses the certificate of --cert: it must be valid, for clients, and from a CA that the server trusts'
+      : 'the server requires a client certificate: give --cert and --key'
+  }
+  if (UNKNOWN_CA.test(reason)) {
+    const remedy = tls?.ca === undefined ? 'give its CA with --cacert' : '--cacert does not have its CA'
+    return `the server's certificate is signed by an unknown authority: ${remedy}`
+  }
+  if (OTHER_NAME.test(reason)) return `${reason}: --endpoints must use a name or address of the server's certificate`
+  if (!CLOSED.test(reason)) return reason
+  // With TLS 1.3 the server checks the client after the handshake, and a reset may overtake its alert.
+  const remedy = hasCert
+    ? 'it may refuse the certificate of --cert'
+    : 'if it requires a client certificate, give --cert and --key'
+  return `the server closed the connection; ${remedy}`
+}
