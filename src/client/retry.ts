@@ -57,6 +57,9 @@ export const isRecoverable = (error: unknown): boolean =>
 export const hasCode = (error: unknown, code: EtcdError['code']): boolean =>
   error instanceof EtcdError && error.code === code
 
+/** Returns the server's message, or '' for an error of another kind. */
+export const messageIn = (error: unknown): string => (error instanceof EtcdError ? error.message : '')
+
 /** The part of `Channel` that retries need. */
 export interface Pausing {
   readonly clock: Pick<Clock, 'monotonicMs' | 'after'>

@@ -1,12 +1,12 @@
-import { errorText } from '../../base/index.js'
-import { callFailure, Client, type ClientOptions } from '../../client/index.js'
+import { type Endpoints, NO_LEADER, messageIn } from '../../client/index.js'
 import { STORE_DIRECTORIES } from '../../env/index.js'
 import { giveToOwner, nodeFileSystem, nodeDirectories, systemClock } from '../../host/index.js'
 import { leaveDatabaseIn, saveSnapshot } from '../../backup/snapshot/index.js'
 import { etcdserverpb } from '../../proto/index.js'
-import { CONNECTION_FLAGS, connectionOf } from './common/connection.js'
+import { CONNECTION_FLAGS, connectionOf, reach, timeoutOf } from './common/connection.js'
 import { KEYS_FLAG } from './common/encryption-keys.js'
 import { type FlagValues, boolFlag, durationFlag, textFlag } from './common/flags.js'
+import { reasonOf } from './common/members.js'
 import { ProgressLine } from './common/progress.js'
 import { CommandFailed, Exit, type Subcommand, badArguments, onlyArgument } from './common/run.js'
 import { salvage } from './snapshot-salvage.js'
@@ -20,7 +20,7 @@ export const save: Subcommand = {
     'A salvage exits with 2 if the listed values are lost, and with 3 if more may be lost.',
   environment: 'ETCDCTL',
   flags: [
-    textFlag('endpoints', '127.0.0.1:2379', 'gRPC endpoint of the member'),
+    textFlag('endpoints', '127.0.0.1:2379', 'comma-separated gRPC endpoints; one that works is used'),
     ...CONNECTION_FLAGS,
     durationFlag('command-timeout', '0s', 'timeout of the whole command; 0 disables it'),
     durationFlag('keepalive-time', '2s', 'interval of keepalive pings'),
@@ -34,31 +34,49 @@ export const save: Subcommand = {
     if (flags.isGiven(KEYS_FLAG.name)) process.stderr.write('Warning: the snapshot is not encrypted\n')
     if (flags.isGiven('data-dir')) return writeEtcdDatabase(flags, args)
     const path = onlyArgument(args, 'snapshot save expects one argument <filename>')
-    const options = await optionsOf(flags)
-    // gRPC sends the host name in TLS even for an IP address, and Node.js would print a deprecation warning that
-    // operators cannot act on.
-    process.noDeprecation = true
-    const progress = new ProgressLine()
-    let client: Client | undefined
+    const urls = [...new Set(flags.list('endpoints'))]
+    if (urls.length === 0) throw badArguments('--endpoints is empty')
+    const connection = await connectionOf(flags)
+    let endpoints: Endpoints | undefined
     try {
-      client = await Client.connect(options)
-      const { name, methods } = etcdserverpb.MaintenanceService
-      const timeoutMs = flags.durationMs('command-timeout') || Infinity
-      const parts = client.stream(name, methods.snapshot, new etcdserverpb.SnapshotRequest(), timeoutMs)
-      const { version } = await saveSnapshot(nodeFileSystem(), path, parts, (share) =>
-        progress.show(`saving ${path}`, share),
-      )
-      progress.end()
+      endpoints = reach(urls, connection, Infinity)
+      const version = await download(endpoints, path, timeoutOf(flags))
       process.stdout.write(`Snapshot saved at ${path}\n`)
       if (version !== '') process.stdout.write(`Server version ${version}\n`)
     } catch (error) {
-      const message = callFailure(error)?.details ?? errorText(error)
-      throw new CommandFailed(message, Exit.interrupted)
+      throw new CommandFailed(reasonOf(error), Exit.interrupted)
     } finally {
-      progress.end()
-      client?.close()
+      endpoints?.close()
     }
   },
+}
+
+/**
+ * Saves the snapshot of one member, and returns its version. After a failure it starts anew at the next. A member without
+ * a leader may be far behind, so it is used only when all have been tried.
+ */
+async function download(endpoints: Endpoints, path: string, timeoutMs: number): Promise<string> {
+  const { MaintenanceService: service, SnapshotRequest } = etcdserverpb
+  const { length } = endpoints.urls
+  const endMs = performance.now() + timeoutMs
+  const progress = new ProgressLine()
+  let [failures, failuresMax] = [0, length]
+  const saved = await endpoints.follow(
+    (endpoint) => {
+      const call = { timeoutMs: endMs - performance.now(), needsLeader: length > 1 && failures < length }
+      const parts = endpoint.stream(service, service.methods.snapshot, new SnapshotRequest(), call)
+      const show = (share: number): void => progress.show(`saving ${path}`, share)
+      return saveSnapshot(nodeFileSystem(), path, parts, show).finally(() => progress.end())
+    },
+    {
+      onLost: (error, url) => {
+        if (length > 1 && messageIn(error) === NO_LEADER) failuresMax = 2 * length
+        if (++failures >= failuresMax || url === undefined || performance.now() >= endMs) throw error
+        process.stderr.write(`Warning: no snapshot from ${url}: ${reasonOf(error)}\n`)
+      },
+    },
+  )
+  return saved.version
 }
 
 const writeEtcdDatabase = async (flags: FlagValues, args: readonly string[]): Promise<void> => {
@@ -78,13 +96,4 @@ const writeEtcdDatabase = async (flags: FlagValues, args: readonly string[]): Pr
 
 const ifMissing = (error: unknown): void => {
   if ((error as { readonly code?: unknown }).code !== 'ENOENT') throw error
-}
-
-const optionsOf = async (flags: FlagValues): Promise<ClientOptions> => {
-  const endpoints = flags.text('endpoints').split(',')
-  if (endpoints.length !== 1) {
-    const all = endpoints.join(' ')
-    throw new CommandFailed(`snapshot must be requested to one selected node, not multiple [${all}]`, Exit.interrupted)
-  }
-  return { ...(await connectionOf(flags)), endpoint: endpoints[0]! }
 }

@@ -29,10 +29,8 @@ export function explainDial(reason: string, url: string, tls: ClientTls | undefi
       ? 'the server refuses the certificate of --cert: it must be valid, for clients, and from a CA that the server trusts'
       : 'the server requires a client certificate: give --cert and --key'
   }
-  if (UNKNOWN_CA.test(reason)) {
-    const remedy = tls?.ca === undefined ? 'give its CA with --cacert' : '--cacert does not have its CA'
-    return `the server's certificate is signed by an unknown authority: ${remedy}`
-  }
+  if (UNKNOWN_CA.test(reason))
+    return `${reason}: ${tls?.ca === undefined ? "give the server's CA with --cacert" : "--cacert lacks the server's CA"}`
   if (OTHER_NAME.test(reason)) return `${reason}: --endpoints must use a name or address of the server's certificate`
   if (!CLOSED.test(reason)) return reason
   // With TLS 1.3 the server checks the client after the handshake, and a reset may overtake its alert.

@@ -2,7 +2,7 @@
 
 import { setTimeout } from 'node:timers/promises'
 import { type Key, NO_LEASE, keyOf, prefixEndBytes } from '../../../base/index.js'
-import { callFailure } from '../../../client/index.js'
+import { messageIn } from '../../../client/index.js'
 import { Usage, UsageReport } from '../../../core/mvcc/index.js'
 import { KeyValueView, errors, messageOf, quoratepb } from '../../../proto/index.js'
 import { type FlagValues, durationFlag, textFlag, uintFlag } from '../common/flags.js'
@@ -105,7 +105,7 @@ async function readAll(session: Session, prefix: Uint8Array, report: UsageReport
     const startedMs = performance.now()
     const page = await reader.next(true).catch((error: unknown) => {
       progress.end()
-      if (callFailure(error)?.details !== errors.compacted.message) throw error
+      if (messageIn(error) !== errors.compacted.message) throw error
       process.stderr.write(
         `Warning: revision ${reader.revision} was compacted; the remaining keys are of a later one\n`,
       )

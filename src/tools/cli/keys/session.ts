@@ -1,15 +1,15 @@
-// The frame of the commands about keys: flags, arguments, the connection to one member, and errors.
+// The frame of the commands about keys: flags, arguments, calls, and errors.
 
 import { constants } from 'node:os'
 import { bytesOfKey, quote, unescapeKey } from '../../../base/index.js'
-import { Client, type MethodOf, callFailure, isUnimplemented } from '../../../client/index.js'
+import { type Endpoints, EtcdError, type MethodOf, type ServiceName, hasCode } from '../../../client/index.js'
 import { etcdserverpb, messageOf, quoratepb } from '../../../proto/index.js'
 import type { Command } from '../command.js'
-import { CLUSTER_FLAGS, connectionOf } from '../common/connection.js'
+import { CLUSTER_FLAGS } from '../common/connection.js'
 import { type FlagValues, boolFlag } from '../common/flags.js'
 import { JSON_FLAG } from '../common/format.js'
 import { reasonOf } from '../common/members.js'
-import { type ChosenServers, chosenServers } from '../common/own-server.js'
+import { reachChosen } from '../common/own-server.js'
 import { CommandFailed, Exit, type Subcommand, badArguments, exitWith, runSubcommand } from '../common/run.js'
 
 const { KVService } = etcdserverpb
@@ -22,8 +22,6 @@ export const keyCommand =
   (name: string, command: Subcommand): Command =>
   (words) => {
     const common = [...CLUSTER_FLAGS, JSON_FLAG].filter((one) => !command.flags.some((own) => own.name === one.name))
-    // gRPC sends the host name in TLS even for an IP address, for which Node.js would print a warning.
-    process.noDeprecation = true
     // A reader such as `head` may exit early.
     process.stdout.on('error', (error: NodeJS.ErrnoException) => {
       if (error.code === 'EPIPE') process.exit(128 + constants.signals.SIGPIPE)
@@ -34,7 +32,7 @@ export const keyCommand =
       if (args.some((arg) => arg.includes('\uFFFD')))
         throw badArguments('an argument is not UTF-8; put reads any value from standard input')
       await command.run(flags, args).catch((error: unknown) => {
-        throw callFailure(error) === undefined ? error : new CommandFailed(reasonOf(error))
+        throw error instanceof EtcdError ? new CommandFailed(reasonOf(error)) : error
       })
     }
     const all = { ...command, flags: [...command.flags, ...common], environment: 'ETCDCTL', run }
@@ -60,11 +58,6 @@ export function countWithin(flags: FlagValues, name: string, least: number, most
 export const print = (output: string | Uint8Array): Promise<void> =>
   new Promise((resolve) => process.stdout.write(output, () => resolve()))
 
-export const serversOf = async (flags: FlagValues): Promise<ChosenServers> =>
-  chosenServers(await connectionOf(flags), flags)
-
-export const timeoutOf = (flags: FlagValues): number => flags.durationMs('command-timeout') || Infinity
-
 /** The member does not have the Inspect service. */
 export class NoInspection extends CommandFailed {
   constructor() {
@@ -72,37 +65,20 @@ export class NoInspection extends CommandFailed {
   }
 }
 
+/** Calls at any member. */
 export class Session {
-  readonly client: Client
-  readonly #timeoutMs: number
+  readonly endpoints: Endpoints
 
-  private constructor(client: Client, timeoutMs: number) {
-    this.client = client
-    this.#timeoutMs = timeoutMs
+  constructor(endpoints: Endpoints) {
+    this.endpoints = endpoints
   }
 
   static async open(flags: FlagValues): Promise<Session> {
-    return Session.toAny(await serversOf(flags), timeoutOf(flags))
+    return new Session(await reachChosen(flags))
   }
 
-  /** Connects to the first endpoint that responds. */
-  static async toAny(
-    { endpoints, options }: Pick<ChosenServers, 'endpoints' | 'options'>,
-    timeoutMs: number,
-  ): Promise<Session> {
-    let failure: unknown = new CommandFailed('it has no client URL')
-    for (const endpoint of endpoints) {
-      try {
-        return new Session(await Client.connect({ ...options, endpoint }), timeoutMs)
-      } catch (error) {
-        failure = error
-      }
-    }
-    throw failure
-  }
-
-  call<Req, Res>(service: { name: string }, method: MethodOf<Req, Res, 'unary'>, request: Req): Promise<Res> {
-    return this.client.unary(service.name, method, request, this.#timeoutMs)
+  call<Req, Res>(service: ServiceName, method: MethodOf<Req, Res, 'unary'>, request: Req): Promise<Res> {
+    return this.endpoints.any(service, method, request)
   }
 
   range(fields: Partial<etcdserverpb.RangeRequest>): Promise<etcdserverpb.RangeResponse> {
@@ -112,7 +88,7 @@ export class Session {
   /** @throws NoInspection */
   inspect<Req, Res>(method: MethodOf<Req, Res, 'unary'>, request: Req): Promise<Res> {
     return this.call(InspectService, method, request).catch((error: unknown) => {
-      throw isUnimplemented(error) ? new NoInspection() : error
+      throw hasCode(error, 'UNIMPLEMENTED') ? new NoInspection() : error
     })
   }
 }

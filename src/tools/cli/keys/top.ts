@@ -2,17 +2,20 @@
 
 import { setTimeout } from 'node:timers/promises'
 import { hexId } from '../../../base/index.js'
+import { type Endpoint, type Endpoints, hasCode } from '../../../client/index.js'
 import { etcdserverpb, quoratepb } from '../../../proto/index.js'
+import { type Connection, connectionOf, reach, timeoutOf } from '../common/connection.js'
 import { boolFlag, durationFlag, textFlag, uintFlag } from '../common/flags.js'
 import { plainText, wantsJson } from '../common/format.js'
 import { reasonOf } from '../common/members.js'
-import type { ChosenServers } from '../common/own-server.js'
+import { type ChosenServers, chosenServers } from '../common/own-server.js'
 import { CommandFailed, badArguments, refuseArguments } from '../common/run.js'
-import { NoInspection, Session, countWithin, keyCommand, print, serversOf, timeoutOf } from './session.js'
+import { NoInspection, countWithin, keyCommand, print } from './session.js'
 import { type MemberActivity, ORDERS, type Order, mergeActivity } from './top-merge.js'
 import { topText } from './top-text.js'
 
-const { ClusterService } = etcdserverpb
+const { ClusterService, MemberListRequest } = etcdserverpb
+const { InspectService } = quoratepb
 /** A row that is not among this many of one member is missing from the sum of all. */
 const ROWS_PER_MEMBER_MIN = 100
 const INTERVAL_MS_MIN = 100
@@ -44,7 +47,7 @@ export const top = keyCommand('top', {
     request.depth = countWithin(flags, 'depth', 1, 16)
     request.limit = Math.max(limit, ROWS_PER_MEMBER_MIN)
     request.order = ORDERS.indexOf(order)
-    const poller = new Poller(await serversOf(flags), timeoutOf(flags), request)
+    const poller = new Poller(chosenServers(await connectionOf(flags), flags), timeoutOf(flags), request)
     let members = await poller.poll()
     // Later, the screen shows such failures until the members are back.
     if (members.every(({ activity }) => activity === undefined)) throw new CommandFailed(members[0]!.problem)
@@ -94,8 +97,8 @@ class Poller {
   readonly #servers: ChosenServers
   readonly #timeoutMs: number
   readonly #request: quoratepb.ActivityRequest
-  /** Connections by their endpoints. */
-  readonly #sessions = new Map<string, Session>()
+  /** Connections by their URLs. */
+  readonly #reached = new Map<string, Endpoints>()
   /** The last list of members, and the given endpoints that turned out to be theirs. */
   #members: readonly etcdserverpb.Member[] = []
   readonly #givenFor = new Map<bigint, string>()
@@ -118,8 +121,8 @@ class Poller {
   /** Returns the reason of a failure. The list needs no quorum. */
   async #list(endpoint: string): Promise<string> {
     try {
-      const { header, members } = await this.#call([endpoint], this.#servers.options, (session) =>
-        session.call(ClusterService, ClusterService.methods.memberList, new etcdserverpb.MemberListRequest()),
+      const { header, members } = await this.#call([endpoint], this.#servers.options, (at) =>
+        at.unary(ClusterService, ClusterService.methods.memberList, new MemberListRequest()),
       )
       this.#members = members
       this.#givenFor.set(header!.memberId, endpoint)
@@ -135,7 +138,7 @@ class Poller {
     const given = this.#givenFor.get(id)
     // A given endpoint may be a proxy or a load balancer, so the member's own URLs come after it.
     const routes = [...(given === undefined ? [] : [[[given], options] as const]), [clientUrls, others] as const]
-    const ask = (session: Session) => session.inspect(quoratepb.InspectService.methods.activity, this.#request)
+    const ask = (at: Endpoint) => at.unary(InspectService, InspectService.methods.activity, this.#request)
     let problem: string | undefined
     for (const [endpoints, connection] of routes) {
       try {
@@ -143,26 +146,17 @@ class Poller {
         if (activity.header?.memberId === id) return { name, activity, problem: '' }
         problem ??= 'another member answers at its client URL'
       } catch (error) {
-        problem ??= reasonOf(error)
+        problem ??= reasonOf(hasCode(error, 'UNIMPLEMENTED') ? new NoInspection() : error)
       }
     }
     return { name, problem: problem! }
   }
 
-  async #call<T>(
-    endpoints: readonly string[],
-    options: ChosenServers['options'],
-    call: (session: Session) => Promise<T>,
-  ): Promise<T> {
-    const id = endpoints.join()
-    const session = this.#sessions.get(id) ?? (await Session.toAny({ endpoints, options }, this.#timeoutMs))
-    this.#sessions.set(id, session)
-    try {
-      return await call(session)
-    } catch (error) {
-      // A new connection has no backoff to wait for.
-      if (!(error instanceof NoInspection) && this.#sessions.delete(id)) session.client.close()
-      throw error
-    }
+  /** Makes one attempt: the next poll is the retry. */
+  async #call<T>(urls: readonly string[], connection: Connection, call: (at: Endpoint) => Promise<T>): Promise<T> {
+    const id = urls.join()
+    const endpoints = this.#reached.get(id) ?? reach(urls, { ...connection, redials: false }, this.#timeoutMs)
+    this.#reached.set(id, endpoints)
+    return endpoints.follow(call, { retries: () => false })
   }
 }

@@ -2,8 +2,7 @@
 
 import { setTimeout as delay } from 'node:timers/promises'
 import { type LeaseId, NO_LEASE } from '../../../base/index.js'
-import { callFailure } from '../../../client/index.js'
-import { Code } from '../../../env/index.js'
+import { hasCode, messageIn } from '../../../client/index.js'
 import { errors, etcdserverpb as pb, messageOf, type mvccpb, quoratepb } from '../../../proto/index.js'
 import { plainText } from '../common/format.js'
 import { CommandFailed } from '../common/run.js'
@@ -23,14 +22,14 @@ const REVISIONS_MAX = 1000
 const LEASES_MAX = 10_000
 /** A rate of 0 never admits a request. */
 const THROTTLED = /^etcdserver: (?:too many requests|limit ".*" exceeded: at most (?!0 ).* per second)/
-const REFUSALS: readonly number[] = [Code.invalidArgument, Code.permissionDenied, Code.resourceExhausted]
+const REFUSALS = ['INVALID_ARGUMENT', 'PERMISSION_DENIED', 'RESOURCE_EXHAUSTED'] as const
 
 export type Put = Pick<mvccpb.KeyValue, 'key' | 'value' | 'lease'>
 
 /** Returns the member's reason if it has refused just this request, so that others may still succeed. */
 export function refusalOf(error: unknown): string | undefined {
-  const { code = Code.unknown, details = '' } = callFailure(error) ?? {}
-  if (!REFUSALS.includes(code) || details === errors.noSpace.message) return undefined
+  const details = messageIn(error)
+  if (!REFUSALS.some((code) => hasCode(error, code)) || details === errors.noSpace.message) return undefined
   const isLarge = details === errors.requestTooLarge.message || details.includes('larger than max')
   return `${plainText(details)}${isLarge ? "; raise the member's --max-request-bytes" : ''}`
 }
@@ -71,7 +70,7 @@ export class PatientCalls {
     try {
       return (await this.range({ key, revision })).kvs.map(decodeKeyValue)[0]
     } catch (error) {
-      if (callFailure(error)?.details === errors.compacted.message) return undefined
+      if (messageIn(error) === errors.compacted.message) return undefined
       throw error
     }
   }
@@ -102,7 +101,7 @@ export class PatientCalls {
     try {
       return (await this.#patiently(() => this.#txn([put]))) ? 'restore' : 'exists'
     } catch (error) {
-      if (put.lease === NO_LEASE || callFailure(error)?.details !== errors.leaseNotFound.message) throw error
+      if (put.lease === NO_LEASE || messageIn(error) !== errors.leaseNotFound.message) throw error
       this.#aliveLeases.set(put.lease, Promise.resolve(false))
       return dropsLease ? this.create({ key: put.key, value: put.value, lease: NO_LEASE }, false) : 'lease-ended'
     }
@@ -113,8 +112,7 @@ export class PatientCalls {
     try {
       return await this.#patiently(() => this.#txn(puts), true)
     } catch (error) {
-      if (isThrottled(error) || refusalOf(error) !== undefined || callFailure(error)?.code === Code.notFound)
-        return false
+      if (isThrottled(error) || refusalOf(error) !== undefined || hasCode(error, 'NOT_FOUND')) return false
       throw error
     }
   }
@@ -136,7 +134,7 @@ export class PatientCalls {
       return await call()
     } catch (error) {
       if (!isThrottled(error)) throw error
-      if (!this.#hasWaited) this.#notify(`Slowing down: ${plainText(callFailure(error)!.details)}`)
+      if (!this.#hasWaited) this.#notify(`Slowing down: ${plainText(messageIn(error))}`)
       this.#hasWaited = true
     }
     const turn = this.#queue.then(() => this.#retry(call, isGroup))
@@ -154,7 +152,7 @@ export class PatientCalls {
         return await call()
       } catch (error) {
         if (!isThrottled(error) || (isGroup && waitedMs >= GROUP_PATIENCE_MS)) throw error
-        if (waitedMs >= PATIENCE_MS) this.#stop = new CommandFailed(plainText(callFailure(error)!.details))
+        if (waitedMs >= PATIENCE_MS) this.#stop = new CommandFailed(plainText(messageIn(error)))
       }
       await delay(pauseMs)
       waitedMs += pauseMs
@@ -163,4 +161,4 @@ export class PatientCalls {
   }
 }
 
-const isThrottled = (error: unknown): boolean => THROTTLED.test(callFailure(error)?.details ?? '')
+const isThrottled = (error: unknown): boolean => THROTTLED.test(messageIn(error))

@@ -1,24 +1,20 @@
 // `quorate watch`: prints the changes of a key or a range as etcdctl does, and resumes after a lost connection.
 
-import { callFailure } from '../../../client/index.js'
-import { Code, sleep } from '../../../env/index.js'
-import { systemClock } from '../../../host/index.js'
+import { type Endpoint, EtcdError } from '../../../client/index.js'
 import { isOfKubernetes } from '../../../kubernetes/index.js'
 import { etcdserverpb, messageOf, modRevisionOf, mvccpb } from '../../../proto/index.js'
 import { boolFlag } from '../common/flags.js'
 import { plainText } from '../common/format.js'
 import { reasonOf } from '../common/members.js'
+import { reachChosen } from '../common/own-server.js'
 import { CommandFailed, Exit } from '../common/run.js'
 import { decodeKeyValue, goJson, linesOf, pairOf } from './etcdctl-output.js'
 import { PREFIX_FLAG, rangeOf } from './kv.js'
-import { Session, keyCommand, print, serversOf } from './session.js'
+import { keyCommand, print } from './session.js'
 import { keyText } from './text.js'
 import { SECRETS_FLAG, YAML_FLAG, changeLines, formatOf, managerOf, yamlHead, yamlText } from './values.js'
 
 const { WatchService } = etcdserverpb
-const RETRY_MS = 500
-/** Makes a member without a leader end the stream, so that another one is used. */
-const REQUIRE_LEADER = { hasleader: 'true' }
 
 interface Output {
   readonly format: ReturnType<typeof formatOf>
@@ -52,41 +48,25 @@ export const watch = keyCommand('watch', {
     create.prevKv = output.showsPrevious || isForPeople(output)
     // Keeps the revision to resume at ahead of compactions.
     create.progressNotify = true
-    const { endpoints, options } = await serversOf(flags)
-    // The timers of the clock do not keep the process alive.
-    setInterval(() => undefined, 2 ** 30)
-    let session: Session | undefined = await Session.toAny({ endpoints, options }, Infinity)
-    for (let attempt = 1; ; attempt++) {
-      try {
-        session ??= await Session.toAny({ endpoints: [endpoints[attempt % endpoints.length]!], options }, Infinity)
-        await printEvents(session, create, output)
-      } catch (error) {
-        const code = callFailure(error)?.code ?? Code.unavailable
-        if (error instanceof CommandFailed || !LOST.includes(code)) throw error
-        if (session !== undefined) process.stderr.write(`Warning: ${reasonOf(error)}; reconnecting\n`)
-      }
-      session?.client.close()
-      session = undefined
-      await sleep(systemClock, RETRY_MS)
-    }
+    const endpoints = await reachChosen(flags)
+    await endpoints.follow((endpoint) => printEvents(endpoint, create, output), {
+      onLost: (error, url) => {
+        if (url !== undefined) process.stderr.write(`Warning: ${reasonOf(error)}; reconnecting\n`)
+      },
+    })
   },
 })
 
-/** Codes of a stream whose server has gone. */
-const LOST: readonly number[] = [Code.unavailable, Code.canceled, Code.internal, Code.deadlineExceeded]
-
 /** Keeps `create.startRevision` at the first revision that was not printed. */
-async function printEvents(session: Session, create: etcdserverpb.WatchCreateRequest, output: Output): Promise<void> {
+async function printEvents(
+  endpoint: Endpoint,
+  create: etcdserverpb.WatchCreateRequest,
+  output: Output,
+): Promise<never> {
   const request = messageOf(etcdserverpb.WatchRequest, { createRequest: create })
-  const { name, methods } = WatchService
-  for await (const response of session.client.stream(
-    name,
-    methods.watch,
-    request,
-    Infinity,
-    undefined,
-    REQUIRE_LEADER,
-  )) {
+  for await (const response of endpoint.stream(WatchService, WatchService.methods.watch, request, {
+    needsLeader: true,
+  })) {
     const { header, created, canceled, cancelReason, compactRevision } = response
     if (canceled || compactRevision > 0) {
       const reason = compactRevision > 0 ? 'etcdserver: mvcc: required revision has been compacted' : cancelReason
@@ -105,6 +85,7 @@ async function printEvents(session: Session, create: etcdserverpb.WatchCreateReq
     else if (!isForPeople(output)) await print(linesOf(events.flatMap((event) => plainLines(event, output))))
     else for (const event of events) await print(await readableEvent(event, output))
   }
+  throw new EtcdError('UNAVAILABLE', 'the server ended the watch')
 }
 
 const typeText = ({ type }: mvccpb.Event): string => (type === 0 ? 'PUT' : 'DELETE')
