@@ -10,7 +10,7 @@ import { parseEndpoint, untilAborted } from '../base/index.js'
 import { EtcdError } from './api.js'
 import { type Link, type MethodOf, NotSent, type ServiceName } from './link.js'
 import { effectOf } from './methods.js'
-import { LEARNER, isInterruption } from './retry.js'
+import { LEARNER, isInterruption, isTransient, messageIn } from './retry.js'
 import { REQUIRE_LEADER, Servers, type ServersOptions, pauseAfter } from './servers.js'
 import { pause } from './signals.js'
 
@@ -169,7 +169,7 @@ export class Endpoints {
       } catch (error) {
         signal?.throwIfAborted()
         this.#closed.signal.throwIfAborted()
-        if (link !== undefined) this.#servers.leaveAlone(link)
+        if (link !== undefined) this.#leave(link, error)
         if (!isPatient || !retries(error)) throw error
         await onLost?.(error, link?.endpoint)
       }
@@ -200,8 +200,15 @@ export class Endpoints {
     this.#servers.close()
   }
 
+  /** A member that may hang is also probed, which replaces a silent connection. */
+  #leave(link: Link, error: unknown): void {
+    const { links } = this.#servers
+    if (isTransient(error)) this.#servers.leaveAlone(link)
+    else this.#servers.prefer(links[(links.indexOf(link) + 1) % links.length]!)
+  }
+
   #mayWorkElsewhere(error: unknown): boolean {
-    return isInterruption(error) || (error instanceof EtcdError && error.message === LEARNER && this.urls.length > 1)
+    return isInterruption(error) || (messageIn(error) === LEARNER && this.urls.length > 1)
   }
 
   /** Resolves with a link that has a connection, which is then the one in use. */

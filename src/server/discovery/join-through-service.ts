@@ -2,7 +2,7 @@
 
 import { posix } from 'node:path'
 import { errorText } from '../../base/index.js'
-import { Client, type TlsHandshake, parseEndpoint } from '../../client/index.js'
+import { GrpcLink, type TlsHandshake, parseEndpoint } from '../../client/index.js'
 import { splitHostPort } from '../config/index.js'
 import type { Clock, LogFields, Logger } from '../../env/index.js'
 import {
@@ -104,10 +104,10 @@ function openService(access: DiscoveryAccess, clock: Clock): RemoteDiscoveryServ
     clock,
     endpoints,
     requestTimeoutMs,
-    connect: (endpoint, dialTimeoutMs) => {
+    linkTo: (endpoint) => {
       const { target, secure = access.isSecure } = parseEndpoint(endpoint)
       const handshake = secure ? credentials(hostOf(target)) : undefined
-      return Client.connect({ clock, endpoint, handshake, user, dialTimeoutMs, keepaliveTimeMs, keepaliveTimeoutMs })
+      return new GrpcLink({ clock, endpoint, handshake, user, keepaliveTimeMs, keepaliveTimeoutMs })
     },
   })
 }

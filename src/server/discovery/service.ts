@@ -1,8 +1,8 @@
 // Reads and writes the keys of the cluster that serves as discovery service, through the member that responds first.
 
 import { EMPTY_BYTES, errorText, prefixEndBytes } from '../../base/index.js'
-import { type Client, callFailure } from '../../client/index.js'
-import { type Clock, Code } from '../../env/index.js'
+import { Endpoints, type Link, hasCode } from '../../client/index.js'
+import type { Clock } from '../../env/index.js'
 import { etcdserverpb, messageOf, mvccpb } from '../../proto/index.js'
 
 /** Entry with spaces trimmed from key and value. */
@@ -26,9 +26,8 @@ export interface DiscoveryService {
 export interface DiscoveryServiceOptions {
   readonly clock: Clock
   readonly endpoints: readonly string[]
-  /** Resolves when the endpoint has answered and accepted the user. */
-  readonly connect: (endpoint: string, timeoutMs: number) => Promise<Client>
-  /** Timeout of each call, including the connection. */
+  readonly linkTo: (endpoint: string) => Link
+  /** Timeout of a connection, and of each call. */
   readonly requestTimeoutMs: number
 }
 
@@ -36,7 +35,7 @@ const { KVService, RangeRequest, PutRequest, WatchRequest, WatchCreateRequest, W
 
 export class RemoteDiscoveryService implements DiscoveryService {
   readonly #options: DiscoveryServiceOptions
-  #client: Client | undefined
+  #endpoints: Endpoints | undefined
 
   constructor(options: DiscoveryServiceOptions) {
     this.#options = options
@@ -47,7 +46,13 @@ export class RemoteDiscoveryService implements DiscoveryService {
    * @throws when no endpoint accepts this client
    */
   async open(timeoutMs: number): Promise<void> {
-    this.#client = await this.#connect(timeoutMs).catch(rethrow)
+    const { MaintenanceService: service, StatusRequest } = etcdserverpb
+    const logIn = (endpoints: Endpoints): Promise<unknown> =>
+      endpoints.any(service, service.methods.status, new StatusRequest(), { timeoutMs }).catch((error: unknown) => {
+        // Some versions of etcd return their status only to `root`, but have checked the user by then.
+        if (!hasCode(error, 'PERMISSION_DENIED')) throw error
+      })
+    await this.#call(logIn, timeoutMs)
   }
 
   async read(key: string): Promise<string | undefined> {
@@ -66,7 +71,7 @@ export class RemoteDiscoveryService implements DiscoveryService {
     const request = new PutRequest()
     request.key = Buffer.from(key)
     request.value = Buffer.from(value)
-    await this.#call((client, limitMs) => client.unary(KVService.name, KVService.methods.put, request, limitMs))
+    await this.#call((endpoints) => endpoints.any(KVService, KVService.methods.put, request))
   }
 
   async *changes(prefix: string, revision: number): AsyncGenerator<DiscoveryEntry[], void, undefined> {
@@ -75,9 +80,9 @@ export class RemoteDiscoveryService implements DiscoveryService {
     request.createRequest.key = Buffer.from(prefix)
     request.createRequest.rangeEnd = prefixEndBytes(request.createRequest.key)
     request.createRequest.startRevision = revision
-    const client = await this.#call(async (client) => client)
+    const member = await this.#call((endpoints) => endpoints.follow(async (connected) => connected))
     try {
-      for await (const response of client.stream(WatchService.name, WatchService.methods.watch, request)) {
+      for await (const response of member.stream(WatchService, WatchService.methods.watch, request)) {
         if (response.canceled) throw new Error(response.cancelReason || 'the watch was canceled')
         if (response.events.length > 0) yield response.events.map(changedEntryOf)
       }
@@ -89,54 +94,37 @@ export class RemoteDiscoveryService implements DiscoveryService {
   }
 
   close(): void {
-    this.#client?.close()
-    this.#client = undefined
+    this.#endpoints?.close()
+    this.#endpoints = undefined
   }
 
   #range(key: Uint8Array, rangeEnd: Uint8Array): Promise<etcdserverpb.RangeResponse> {
     const request = messageOf(RangeRequest, { key, rangeEnd })
-    return this.#call((client, limitMs) => client.unary(KVService.name, KVService.methods.range, request, limitMs))
+    return this.#call((endpoints) => endpoints.any(KVService, KVService.methods.range, request))
   }
 
-  async #call<T>(run: (client: Client, limitMs: number) => Promise<T>): Promise<T> {
-    const { clock, requestTimeoutMs } = this.#options
-    const startedMs = clock.monotonicMs()
+  async #call<T>(
+    run: (endpoints: Endpoints) => Promise<T>,
+    dialTimeoutMs = this.#options.requestTimeoutMs,
+  ): Promise<T> {
+    const { clock, endpoints, linkTo, requestTimeoutMs: timeoutMs } = this.#options
+    // The starting server keeps the process alive.
+    const stayAwake = () => (): void => undefined
     try {
-      this.#client ??= await this.#connect(requestTimeoutMs)
-      return await run(this.#client, Math.max(1, startedMs + requestTimeoutMs - clock.monotonicMs()))
+      return await run(
+        (this.#endpoints ??= new Endpoints(endpoints, { clock, stayAwake, linkTo, dialTimeoutMs, timeoutMs })),
+      )
     } catch (error) {
       this.close()
       return rethrow(error)
     }
   }
-
-  /** Connects to the endpoint that responds first. */
-  async #connect(timeoutMs: number): Promise<Client> {
-    const attempts = this.#options.endpoints.map((endpoint) => this.#options.connect(endpoint, timeoutMs))
-    try {
-      const first = await Promise.any(attempts)
-      for (const attempt of attempts) {
-        void attempt.then(
-          (client) => client !== first && client.close(),
-          () => undefined,
-        )
-      }
-      return first
-    } catch (error) {
-      const reasons = (error as AggregateError).errors
-      // Prefer the response of an endpoint to a failed connection.
-      throw reasons.find((reason) => callFailure(reason) !== undefined) ?? reasons[0]
-    }
-  }
 }
 
-/** Throws etcd's error. Every timeout becomes "context deadline exceeded", with the original error as cause. */
+/** Throws etcd's error, which is "context deadline exceeded" also if there is no connection. */
 const rethrow = (error: unknown): never => {
-  const failure = callFailure(error)
-  const text = failure?.details ?? errorText(error)
-  if (Number(failure?.code) === Code.deadlineExceeded) throw new Error('context deadline exceeded', { cause: error })
-  const isAway = failure === undefined && text.startsWith('no connection to ')
-  throw new Error(isAway ? `context deadline exceeded (${text})` : text, { cause: error })
+  const text = errorText(error)
+  throw new Error(text.startsWith('no connection to ') ? `context deadline exceeded (${text})` : text, { cause: error })
 }
 
 const entryOf = (bytes: Uint8Array): DiscoveryEntry => {

@@ -5,7 +5,7 @@
 import type { RequestOptions } from 'node:https'
 import { errorText } from '../../base/index.js'
 import { httpGet } from '../../net/http-client.js'
-import { CONNECTION_FLAGS, tlsOf } from './common/connection.js'
+import { CONNECTION_FLAGS, tlsOf } from './common/connection-flags.js'
 import {
   type Flag,
   type FlagValues,

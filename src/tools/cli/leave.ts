@@ -1,12 +1,10 @@
 // `quorate leave`: removes one member gracefully through etcd's API. The member's process then exits.
 
-// Unlike those of `systemClock`, these timers keep the process alive.
-import { setTimeout as delay } from 'node:timers/promises'
 import { hexId } from '../../base/index.js'
-import { Client, callFailure } from '../../client/index.js'
+import { type Endpoint, type Endpoints, LEARNER, messageIn } from '../../client/index.js'
 import { etcdserverpb } from '../../proto/index.js'
 import type { Command } from './command.js'
-import { CONNECTION_FLAGS, connectionOf } from './common/connection.js'
+import { CONNECTION_FLAGS, connectionOf, reach, timeoutOf } from './common/connection.js'
 import { type FlagValues, boolFlag, durationFlag, textFlag } from './common/flags.js'
 import { plainText } from './common/format.js'
 import { eventHistoryAt } from './common/journal-page.js'
@@ -25,6 +23,7 @@ const ATTEMPT_MS = 3_000
 const PROBE_MS = 1_000
 /** Timeout of a login, which costs the server much CPU time. */
 const LOGIN_MS = 10_000
+/** Longest pause between two attempts. */
 const PAUSE_MS = 250
 /** Connections count as healthy after five seconds. */
 const UNSETTLED_MS = 7_000
@@ -52,7 +51,7 @@ export const leaveCommand = (serviceAccount = SERVICE_ACCOUNT): Subcommand => ({
   ],
   run: async (flags, args) => {
     refuseArguments('leave', args)
-    const endMs = performance.now() + (flags.durationMs('command-timeout') || Infinity)
+    const endMs = performance.now() + timeoutOf(flags)
     const isHook = flags.isOn('if-scaled-down')
     if (isHook) {
       const limitMs = Math.max(KUBERNETES_MS, flags.durationMs('dial-timeout'))
@@ -64,16 +63,13 @@ export const leaveCommand = (serviceAccount = SERVICE_ACCOUNT): Subcommand => ({
       }
     }
     const servers = await serversOf(flags)
-    // gRPC sends the host name in TLS even for an IP address, for which Node.js would print a warning.
-    process.noDeprecation = true
     // The pod of a hook ends whether or not its member has left, so giving up early would only cost the quorum.
     const departure = new Departure(servers, endMs, isHook ? Infinity : UNSETTLED_MS)
     try {
       process.stdout.write(`${await departure.run()}\n`)
     } catch (error) {
       if (error instanceof CommandFailed) throw error
-      const isLearner = detailsOf(error) === 'etcdserver: rpc not supported for learner'
-      throw new CommandFailed(isLearner ? LEARNER_OF_ETCD : reasonOf(error))
+      throw new CommandFailed(messageIn(error) === LEARNER ? LEARNER_OF_ETCD : reasonOf(error))
     } finally {
       departure.close()
     }
@@ -94,7 +90,7 @@ class Departure {
   readonly #servers: OwnServer
   readonly #endMs: number
   readonly #unsettledMs: number
-  #client: Client | undefined
+  readonly #own: Endpoints
   #self = new etcdserverpb.Member()
   /** The other members that vote. */
   #others: readonly etcdserverpb.Member[] = []
@@ -103,45 +99,40 @@ class Departure {
   constructor(servers: OwnServer, endMs: number, unsettledMs: number) {
     this.#unsettledMs = unsettledMs
     this.#servers = servers
+    this.#own = reach([servers.own.endpoint], servers.own, ATTEMPT_MS)
     this.#endMs = endMs
   }
 
   /** Resolves with the line to print once the member is gone from the list. */
   async run(): Promise<string> {
-    // Logging in may take longer than a connection may.
-    const client = (this.#client = await this.#withRetries(() => Client.connect(this.#servers.own)))
-    const found = await this.#withRetries(() => statusOf(client, this.#leftMs()))
+    const found = await this.#ask((own) => statusOf(own, this.#leftMs()))
     const id = found.header!.memberId
     this.#self.id = id
-    const members = await this.#withRetries(() => membersOf(client, this.#leftMs(), !found.isLearner))
+    const members = await this.#ask((own) => membersOf(own, !found.isLearner, this.#leftMs()))
     this.#self = members.find((member) => member.id === id) ?? this.#self
     this.#others = members.filter((member) => member.id !== id && !member.isLearner)
     if (this.#others.length === 0) {
       throw new CommandFailed('this is the only voting member: without it there is no cluster, and its data is lost')
     }
-    if (found.leader === id) await this.#transferLeadership(client)
-    await this.#remove(client)
+    if (found.leader === id) await this.#ask((own) => this.#transferLeadership(own))
+    await this.#remove()
     return `${nameOf(this.#self)} has left the cluster`
   }
 
   close(): void {
-    this.#client?.close()
+    this.#own.close()
   }
 
   /** Retries transient failures, such as those during an election, until the deadline. */
-  async #withRetries<T>(ask: () => Promise<T>): Promise<T> {
-    for (;;) {
-      try {
-        return await ask()
-      } catch (error) {
-        if (!isTransient(error) || this.#leftMs() <= PAUSE_MS) throw error
-        await delay(PAUSE_MS)
-      }
+  #ask<T>(ask: (own: Endpoint) => Promise<T>): Promise<T> {
+    const onLost = (error: unknown): void => {
+      if (this.#leftMs() <= PAUSE_MS) throw error
     }
+    return this.#own.follow(ask, { onLost, pauseMaxMs: PAUSE_MS })
   }
 
   /** Prefers members that respond, the most up-to-date one first. Removing a leader would cost an election. */
-  async #transferLeadership(client: Client): Promise<void> {
+  async #transferLeadership(own: Endpoint): Promise<void> {
     const { moveLeader } = MaintenanceService.methods
     const answers = await Promise.all(this.#others.map((other) => this.#statusOf(other)))
     const targets = this.#others
@@ -151,39 +142,39 @@ class Departure {
       const request = Object.assign(new etcdserverpb.MoveLeaderRequest(), { targetId })
       const timeoutMs = Math.min(ATTEMPT_MS, this.#leftMs())
       try {
-        await client.unary(MaintenanceService.name, moveLeader, request, timeoutMs)
+        await own.unary(MaintenanceService, moveLeader, request, { timeoutMs })
         return
       } catch (error) {
         // Another member is the leader already.
-        if (detailsOf(error) === 'etcdserver: not leader') return
-        if (detailsOf(error).includes('permission denied')) throw error
+        if (messageIn(error) === 'etcdserver: not leader') return
+        if (messageIn(error).includes('permission denied')) throw error
       }
     }
   }
 
-  async #remove(client: Client): Promise<void> {
+  /** The removal names the member's ID, so a second one cannot change anything. */
+  async #remove(): Promise<void> {
     const request = Object.assign(new etcdserverpb.MemberRemoveRequest(), { id: this.#self.id })
-    const { memberRemove } = ClusterService.methods
+    const remove = (own: Endpoint): Promise<unknown> => {
+      const timeoutMs = Math.min(ATTEMPT_MS, this.#leftMs())
+      return own.unary(ClusterService, ClusterService.methods.memberRemove, request, { timeoutMs })
+    }
+    const gone = new AbortController()
     let refusedMs = Infinity
-    for (;;) {
-      try {
-        await client.unary(ClusterService.name, memberRemove, request, Math.min(ATTEMPT_MS, this.#leftMs()))
-        return
-      } catch (error) {
-        const details = detailsOf(error)
-        if (details === 'etcdserver: member not found') return
-        if (details === 'etcdserver: unhealthy cluster') {
-          refusedMs = Math.min(refusedMs, performance.now())
-          const isOver = performance.now() - refusedMs > this.#unsettledMs || this.#leftMs() <= 2 * PAUSE_MS
-          if (isOver) throw await this.#unhealthy()
-        } else if (!isTransient(error)) throw error
-        // The response may have been lost, and the server may have exited since.
-        else if (await this.#isGone()) return
-        if (this.#leftMs() <= PAUSE_MS) {
-          throw new CommandFailed(`the member could not leave in time: ${reasonOf(error)}`)
-        }
+    const onLost = async (error: unknown): Promise<void> => {
+      if (messageIn(error) === 'etcdserver: unhealthy cluster') {
+        refusedMs = Math.min(refusedMs, performance.now())
+        const isOver = performance.now() - refusedMs > this.#unsettledMs || this.#leftMs() <= 2 * PAUSE_MS
+        if (isOver) throw await this.#unhealthy()
       }
-      await delay(PAUSE_MS)
+      // The response may have been lost, and the server may have exited since.
+      else if (await this.#isGone()) return gone.abort()
+      if (this.#leftMs() <= PAUSE_MS) throw new CommandFailed(`the member could not leave in time: ${reasonOf(error)}`)
+    }
+    try {
+      await this.#own.follow(remove, { signal: gone.signal, onLost, pauseMaxMs: PAUSE_MS })
+    } catch (error) {
+      if (!gone.signal.aborted && messageIn(error) !== 'etcdserver: member not found') throw error
     }
   }
 
@@ -201,13 +192,13 @@ class Departure {
   async #isGone(): Promise<boolean> {
     const timeoutMs = Math.min(LOGIN_MS, this.#leftMs())
     const asked = this.#others.map(async ({ clientUrls }) => {
-      const options = { ...this.#servers.others, dialTimeoutMs: timeoutMs }
+      const options = { ...this.#servers.others, dialTimeoutMs: timeoutMs, redials: false }
       if (this.#servers.isAnonymous === true) {
         // The member list needs a user. The event history has a link to each other member.
         const pages = await Promise.all(clientUrls.map((url) => eventHistoryAt(url, options.tls, timeoutMs)))
         if (pages.some((page) => page?.links?.every(({ id }) => id !== hexId(this.#self.id)))) return
       }
-      const answer = await askAt(clientUrls, options, (client) => membersOf(client, timeoutMs, true))
+      const answer = await askAt(clientUrls, options, timeoutMs, (at) => membersOf(at, true))
       if (answer.kind === 'failed' || answer.value.some(({ id }) => id === this.#self.id)) throw new Error('not known')
     })
     return Promise.any(asked).then(
@@ -217,8 +208,9 @@ class Departure {
   }
 
   #statusOf({ clientUrls }: etcdserverpb.Member): Promise<MemberResponse<etcdserverpb.StatusResponse>> {
-    const options = { ...this.#servers.others, dialTimeoutMs: PROBE_MS }
-    return askAt(clientUrls, options, (client) => statusOf(client, PROBE_MS))
+    const options = { ...this.#servers.others, dialTimeoutMs: PROBE_MS, redials: false }
+    // The call may include a login.
+    return askAt(clientUrls, options, 2 * PROBE_MS, statusOf)
   }
 
   #leftMs(): number {
@@ -227,8 +219,3 @@ class Departure {
 }
 
 const nameOf = ({ id, name }: etcdserverpb.Member): string => plainText(name || hexId(id))
-
-/** gRPC's codes DEADLINE_EXCEEDED, RESOURCE_EXHAUSTED and UNAVAILABLE. */
-const isTransient = (error: unknown): boolean => [4, 8, 14].includes(callFailure(error)?.code ?? -1)
-
-const detailsOf = (error: unknown): string => callFailure(error)?.details ?? ''

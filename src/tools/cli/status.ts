@@ -1,10 +1,9 @@
 // `quorate status`: the members of a cluster, their health and their automatic actions.
 
 import { hexId } from '../../base/index.js'
-import type { ClientOptions } from '../../client/index.js'
 import type { etcdserverpb } from '../../proto/index.js'
 import type { Command } from './command.js'
-import { CLUSTER_FLAGS, connectionOf } from './common/connection.js'
+import { CLUSTER_FLAGS, type Connection, connectionOf, timeoutOf } from './common/connection.js'
 import { type FlagValues, textFlag } from './common/flags.js'
 import { JSON_FLAG, plainText, wantsJson } from './common/format.js'
 import { type MemberPage, isHealthyAt, eventHistoryAt, membersIn } from './common/journal-page.js'
@@ -35,8 +34,6 @@ const command: Subcommand = {
   run: async (flags, args) => {
     refuseArguments('status', args)
     const isJson = wantsJson(flags)
-    // gRPC sends the host name in TLS even for an IP address, for which Node.js would print a warning.
-    process.noDeprecation = true
     const { state, linked } = await new Survey(flags, await connectionOf(flags)).run()
     const { stdout } = process
     const isPlain = !stdout.isTTY || Boolean(process.env['NO_COLOR']) || process.env['TERM'] === 'dumb'
@@ -77,9 +74,11 @@ class Survey {
   readonly #servers: ChosenServers
   readonly #timeoutMs: number
 
-  constructor(flags: FlagValues, connection: Omit<ClientOptions, 'endpoint'>) {
-    this.#servers = chosenServers(connection, flags)
-    this.#timeoutMs = flags.durationMs('command-timeout') || Infinity
+  constructor(flags: FlagValues, connection: Connection) {
+    const servers = chosenServers({ ...connection, redials: false }, flags)
+    // A member that refuses connections is reported at once. Only a lone endpoint gets the time to start.
+    this.#servers = { ...servers, options: { ...servers.options, redials: servers.endpoints.length === 1 } }
+    this.#timeoutMs = timeoutOf(flags)
   }
 
   async run(): Promise<{ state: ClusterState; linked: readonly LinkedMember[] }> {
@@ -120,8 +119,7 @@ class Survey {
     const { endpoint, eventHistory, isSilent } = probe
     const links = eventHistory?.id === state.id ? eventHistory.links : undefined
     const { options, others } = this.#servers
-    const read = () =>
-      askAt([endpoint!], isGiven ? options : others, (client) => membersOf(client, this.#timeoutMs, true))
+    const read = () => askAt([endpoint!], isGiven ? options : others, this.#timeoutMs, (at) => membersOf(at, true))
     const isAsked = links === undefined && state.role === 'voter' && state.health === 'ok' && endpoint !== undefined
     return {
       id: state.id,
@@ -143,7 +141,7 @@ class Survey {
     const learners = probes.filter(({ status }) => status?.isLearner === true)
     const endpoints = [...voters, ...learners].flatMap(({ endpoint }) => endpoint ?? [])
     if (endpoints.length === 0) return []
-    const answer = await askAt(endpoints, this.#servers.options, (client) => membersOf(client, this.#timeoutMs, false))
+    const answer = await askAt(endpoints, this.#servers.options, this.#timeoutMs, (at) => membersOf(at, false))
     return answer.kind === 'ok' ? answer.value : []
   }
 
@@ -151,8 +149,8 @@ class Survey {
   async #probe(endpoints: readonly string[], id?: bigint): Promise<Probe> {
     const options = id === undefined ? this.#servers.options : this.#servers.others
     const [answer, eventHistories] = await Promise.all([
-      askAt(endpoints, options, async (client) => {
-        const found = await statusOf(client, this.#timeoutMs)
+      askAt(endpoints, options, this.#timeoutMs, async (at) => {
+        const found = await statusOf(at)
         if (id === undefined || found.header?.memberId === id) return found
         throw new Error('another member answers at its client URL')
       }),

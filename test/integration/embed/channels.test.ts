@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { promisify } from 'node:util'
 import t, { type Test } from 'tap'
-import { Client } from '#src/client/index.js'
+import { reach } from '#src/tools/cli/common/connection.js'
 import { HandClock } from '#support/env.js'
 import { systemClock } from '#src/host/index.js'
 import { type ClientEvent, connect, startEtcd } from '#src/index.js'
@@ -101,9 +101,8 @@ t.test('6 MB take few round trips, for the client and for the archiver', async (
   for (let i = 0; i < 6; i++) await etcd.client.put(`k${i}`, 'x'.repeat(1_000_000))
   const way = await distantFrom(t, etcd.endpoint)
   const client = workbench.own(await connect({ endpoints: way.endpoint, timeoutMs }))
-  const archivers = workbench.own(
-    await Client.connect({ clock: systemClock, endpoint: way.endpoint, dialTimeoutMs: timeoutMs }),
-  )
+  const archivers = workbench.own(reach([way.endpoint], { clock: systemClock, dialTimeoutMs: timeoutMs }, timeoutMs))
+  const member = await archivers.follow(async (connected) => connected)
   const { MaintenanceService, SnapshotRequest } = etcdserverpb
   const transfers = {
     read: async () => (await client.getPrefix('k')).reduce((bytes, { value }) => bytes + value.length, 0),
@@ -114,8 +113,9 @@ t.test('6 MB take few round trips, for the client and for the archiver', async (
     },
     snapshot: async () => {
       let bytes = 0
-      const { name, methods } = MaintenanceService
-      for await (const { blob } of archivers.stream(name, methods.snapshot, new SnapshotRequest())) bytes += blob.length
+      const { methods } = MaintenanceService
+      for await (const { blob } of member.stream(MaintenanceService, methods.snapshot, new SnapshotRequest()))
+        bytes += blob.length
       return bytes
     },
   }

@@ -2,7 +2,7 @@
 import { type AddressInfo, type Socket, createServer } from 'node:net'
 import { Etcd3 } from 'etcd3'
 import t from 'tap'
-import { Client } from '#src/client/index.js'
+import { reach } from '#src/tools/cli/common/connection.js'
 import { HandClock } from '#support/env.js'
 import { systemClock } from '#src/host/index.js'
 import { connect, startCluster, startEtcd } from '#src/index.js'
@@ -183,30 +183,32 @@ t.test('users and roles survive a restart, tokens do not, and clients continue',
   const user = { name: 'root', password: 'secret' }
   const client = await connect({ endpoints: cluster.endpoints, user })
   // The clients of commands log in the same way.
-  const plain = await Client.connect({
-    endpoint: cluster.endpoints[0]!,
-    user,
-    clock: systemClock,
-    dialTimeoutMs: HANG_MS,
-  })
+  const plain = reach(cluster.endpoints, { user, clock: systemClock, dialTimeoutMs: HANG_MS }, HANG_MS)
   t.teardown(() => plain.close())
+  const { KVService, RangeRequest, MaintenanceService, SnapshotRequest, StatusRequest } = etcdserverpb
+  await plain.any(MaintenanceService, MaintenanceService.methods.status, new StatusRequest())
   const watch = client.watch('a')
   await watch.ready
   const [member] = cluster.members
   await member!.stop()
   await t.rejects(cluster.client.put('a', '0', { signal: AbortSignal.timeout(50) }), { name: 'TimeoutError' })
   await member!.start()
-  const { KVService, RangeRequest, MaintenanceService, SnapshotRequest } = etcdserverpb
   const all = Object.assign(new RangeRequest(), { key: Uint8Array.of(0), rangeEnd: Uint8Array.of(0) })
-  t.equal((await plain.unary(KVService.name, KVService.methods.range, all, HANG_MS)).count, 0)
+  t.equal((await plain.any(KVService, KVService.methods.range, all)).count, 0)
   await client.put('a', '1')
   t.match(await watch.next(), { value: { value: '1' } })
   await client.auth.addRole('changes everything')
   await member!.stop()
   await member!.start()
-  const { name, methods } = MaintenanceService
   let parts = 0
-  for await (const { blob } of plain.stream(name, methods.snapshot, new SnapshotRequest())) parts += blob.length && 1
+  await plain.follow(async (at) => {
+    for await (const { blob } of at.stream(
+      MaintenanceService,
+      MaintenanceService.methods.snapshot,
+      new SnapshotRequest(),
+    ))
+      parts += blob.length && 1
+  })
   t.ok(parts > 0, 'a stream is opened anew as well')
   await client.close()
   t.same(await watch.next(), { done: true, value: undefined })

@@ -8,11 +8,10 @@
 //
 // Full snapshots and the removal of old files run beside the watch and only need its position.
 
-import type { Client } from '../../../client/index.js'
+import type { Endpoint, Endpoints } from '../../../client/index.js'
 import { type Clock, type Logger, type Metrics, pause } from '../../../env/index.js'
 import type { ArchiveStore } from '../store.js'
 import { ClockJump } from './clock-jump.js'
-import { Endpoints, EndpointRotation } from './endpoints.js'
 import { takeFulls } from './fulls.js'
 import { ArchiveKeyCheck } from './key-check.js'
 import { Lag } from './lag.js'
@@ -33,8 +32,8 @@ export interface ArchiverOptions {
   /** Eight hexadecimal digits, new for each run. */
   readonly writer: string
   readonly newTimeline: () => string
-  readonly endpoints: readonly string[]
-  readonly connect: (endpoint: string) => Promise<Client>
+  /** Separate connections for the watch and for full snapshots. The archiver closes them. */
+  readonly endpoints: { readonly watch: Endpoints; readonly fulls: Endpoints }
   readonly fullEveryMs: number
   /** 0 keeps everything. */
   readonly keepMs: number
@@ -42,11 +41,10 @@ export interface ArchiverOptions {
   readonly leaseIntervalMs: number
 }
 
-/** Bounds of the pause between two sessions. The archiver retries without end. */
-const RETRY_MIN_MS = 100
+/** Pause after a gap. */
+const GAP_PAUSE_MS = 100
+/** Longest pause between two sessions. The archiver retries without end. */
 const RETRY_MAX_MS = 5_000
-/** A session that lasted this long resets the backoff. */
-const GOOD_MS = 10_000
 const REPORT_EVERY_MS = 60_000
 /** Longest wait for a slow or hanging store at shutdown. */
 const STOP_MAX_MS = 5_000
@@ -54,7 +52,6 @@ const STOP_MAX_MS = 5_000
 export class Archiver {
   readonly #options: ArchiverOptions
   readonly #stopping = new AbortController()
-  readonly #endpoints: Endpoints
   readonly #metrics: ArchiverMetrics
   readonly #lag: Lag
   readonly #log: LogWriter
@@ -67,13 +64,14 @@ export class Archiver {
   #position: ArchivePosition | undefined
   /** Revision of the users and roles. */
   #authRevision: number | undefined
+  /** Client URLs that the cluster has reported. */
+  #memberUrls: readonly string[] = []
   #running: Promise<unknown> | undefined
   #closed: Promise<void> | undefined
 
   constructor(options: ArchiverOptions) {
-    const { store, clock, logger, metrics, writer, syncIntervalMs, endpoints } = options
+    const { store, clock, logger, metrics, writer, syncIntervalMs } = options
     this.#options = options
-    this.#endpoints = new Endpoints(endpoints)
     this.#metrics = archiverMetrics(metrics)
     this.#clockJump = new ClockJump(clock)
     this.#lag = new Lag(clock.wallMs())
@@ -134,6 +132,7 @@ export class Archiver {
   async #close(): Promise<void> {
     this.#stopping.abort()
     this.#session.abort()
+    for (const endpoints of Object.values(this.#options.endpoints)) endpoints.close()
     const ended = this.#end().then(() => true)
     const { clock, logger, store } = this.#options
     const late = new AbortController()
@@ -159,69 +158,73 @@ export class Archiver {
   }
 
   async #runSessions({ position, gap, leases: known }: Resumed): Promise<void> {
-    const { clock, logger, leaseIntervalMs, newTimeline, connect } = this.#options
+    const { clock, logger, leaseIntervalMs, newTimeline, endpoints } = this.#options
     const { signal } = this.#stopping
     const leases = new LeasePoll(clock, this.#log, known)
-    const rotation = new EndpointRotation(this.#endpoints)
-    let retryMs = RETRY_MIN_MS
-    let isSame = false
     let isFollowing = false
-    let endpoint = ''
     const isLocked = (): boolean => position !== undefined && position.timeline === this.#locked?.timeline
     if (position !== undefined) this.#lag.restart(position.revisions.complete)
     if (gap !== undefined) this.#reportGap(gap)
-    while (!signal.aborted) {
-      if (!isSame) endpoint = rotation.next()
-      isSame = false
-      const startedMs = clock.monotonicMs()
-      let client: Client | undefined
-      try {
-        client = await connect(endpoint)
-        if (signal.aborted) return
-        this.#session = new AbortController()
-        if (isLocked()) throw new Gap(this.#locked!.reason)
-        await new ArchiverSession({
-          client,
-          clock,
-          logger,
-          metrics: this.#metrics,
-          endpoints: this.#endpoints,
-          log: this.#log,
-          leases,
-          lag: this.#lag,
-          leaseIntervalMs,
-          position,
-          newTimeline,
-          signal: this.#session.signal,
-          onPosition: (reached) => {
-            logger.info('backup: following', { endpoint, span: reached.timeline, revision: reached.revisions.complete })
-            position = this.#position = reached
-            isFollowing = true
-            if (isLocked()) this.#session.abort()
-          },
-          onAuthRevision: (revision) => (this.#authRevision = revision),
-        }).run()
-        if (isLocked()) throw new Gap(this.#locked!.reason)
-      } catch (error) {
-        if (signal.aborted) return
-        if (error instanceof Gap || isLocked()) {
+    const runSession = async (member: Endpoint): Promise<void> => {
+      this.#session = new AbortController()
+      if (isLocked()) throw new Gap(this.#locked!.reason)
+      await new ArchiverSession({
+        member,
+        clock,
+        metrics: this.#metrics,
+        log: this.#log,
+        leases,
+        lag: this.#lag,
+        leaseIntervalMs,
+        position,
+        newTimeline,
+        signal: this.#session.signal,
+        onPosition: (reached) => {
+          const { timeline: span, revisions } = reached
+          logger.info('backup: following', { endpoint: member.url, span, revision: revisions.complete })
+          position = this.#position = reached
+          isFollowing = true
+          if (isLocked()) this.#session.abort()
+        },
+        onMembers: (urls) => this.#learn(urls),
+        onAuthRevision: (revision) => (this.#authRevision = revision),
+      }).run()
+      if (isLocked()) throw new Gap(this.#locked!.reason)
+    }
+    /** A gap is no fault of the member, so the new timeline begins there. */
+    const followAt = async (member: Endpoint): Promise<void> => {
+      while (!signal.aborted) {
+        try {
+          await runSession(member)
+        } catch (error) {
+          if (signal.aborted || !(error instanceof Gap || isLocked())) throw error
           this.#reportGap(error instanceof Gap ? error.message : this.#locked!.reason)
           position = this.#position = undefined
-          isSame = true
-          await pause(clock, RETRY_MIN_MS, signal)
-          continue
+          await pause(clock, GAP_PAUSE_MS, signal)
         }
-        const message = isFollowing
-          ? 'backup: lost the cluster, trying the next member'
-          : 'backup: cannot follow the cluster, trying again'
-        logger.warn(message, { endpoint, error })
-        isFollowing = false
-      } finally {
-        client?.close()
       }
-      retryMs = clock.monotonicMs() - startedMs > GOOD_MS ? RETRY_MIN_MS : Math.min(RETRY_MAX_MS, retryMs * 2)
-      await pause(clock, retryMs, signal)
     }
+    const onLost = (error: unknown, endpoint = endpoints.watch.urls.join()): void => {
+      const message = isFollowing
+        ? 'backup: lost the cluster, trying the next member'
+        : 'backup: cannot follow the cluster, trying again'
+      logger.warn(message, { endpoint, error })
+      isFollowing = false
+    }
+    try {
+      const following = { signal, isPatient: true, retries: () => true, onLost, pauseMaxMs: RETRY_MAX_MS }
+      await endpoints.watch.follow(followAt, following)
+    } catch (error) {
+      if (!signal.aborted) throw error
+    }
+  }
+
+  /** Also uses the URLs that the cluster reports, so that all members may be replaced one by one. */
+  #learn(urls: readonly string[]): void {
+    if (urls.length === 0 || urls.join() === this.#memberUrls.join()) return
+    this.#memberUrls = urls
+    for (const endpoints of Object.values(this.#options.endpoints)) endpoints.learn(urls)
+    this.#options.logger.info('backup: members', { endpoints: urls })
   }
 
   #reportGap(reason: string): void {
@@ -230,15 +233,14 @@ export class Archiver {
   }
 
   #takeFulls(): Promise<void> {
-    const { store, clock, logger, fullEveryMs, connect } = this.#options
-    const rotation = new EndpointRotation(this.#endpoints)
+    const { store, clock, logger, fullEveryMs, endpoints } = this.#options
     return takeFulls({
       store,
       clock,
       logger,
       metrics: this.#metrics,
       everyMs: fullEveryMs,
-      connect: () => connect(rotation.next()),
+      endpoints: endpoints.fulls,
       position: () => this.#position,
       storedTimeline: () => this.#log.storedTimeline,
       authRevision: () => this.#authRevision,

@@ -1,7 +1,7 @@
 // Takes full snapshots: at the start of each timeline, then periodically, and after changes of users or roles, which a
 // watch does not report.
 
-import type { Client } from '../../../client/index.js'
+import type { Endpoint, Endpoints } from '../../../client/index.js'
 import { type Clock, type Logger, pause } from '../../../env/index.js'
 import { checkedBlobs } from '../../snapshot/index.js'
 import { etcdserverpb } from '../../../proto/index.js'
@@ -29,8 +29,8 @@ export interface FullsOptions {
   readonly logger: Logger
   readonly metrics: ArchiverMetrics
   readonly everyMs: number
-  /** Opens a separate connection, so that a broken watch does not interrupt the snapshot. `takeFulls` closes it. */
-  readonly connect: () => Promise<Client>
+  /** Has its own connections, so that a snapshot and the watch do not disturb each other. */
+  readonly endpoints: Endpoints
   /** Position of the watch; undefined before it runs. */
   readonly position: () => ArchivePosition | undefined
   /** Timeline of the newest log in the store. */
@@ -45,7 +45,7 @@ export interface FullsOptions {
 
 /** Resolves when `signal` aborts. */
 export const takeFulls = async (options: FullsOptions): Promise<void> => {
-  const { clock, logger, metrics, position, signal, prune, store } = options
+  const { clock, logger, metrics, position, signal, prune, store, endpoints } = options
   let retryMs = RETRY_MIN_MS
   let timeline = ''
   let dueMs = 0
@@ -67,7 +67,10 @@ export const takeFulls = async (options: FullsOptions): Promise<void> => {
       dueMs = isOutdated ? 0 : await nextFullMs(options, timeline)
       if (!isDue(options, dueMs)) continue
       await prune()
-      const name = await takeFull(options, current)
+      const name = await endpoints.follow((member) => takeFull(options, member, current), {
+        signal,
+        retries: () => false,
+      })
       authRevision = newAuthRevision
       takenMs = clock.monotonicMs()
       metrics.fullTime.set(Math.floor(clock.wallMs() / 1000))
@@ -124,26 +127,21 @@ const nextFullMs = async ({ store, clock, everyMs }: FullsOptions, timelineId: s
   return newest === 0 ? 0 : newest + everyMs
 }
 
-const takeFull = async (options: FullsOptions, current: ArchivePosition): Promise<string> => {
-  const { store, clock, connect } = options
+const takeFull = async (options: FullsOptions, member: Endpoint, current: ArchivePosition): Promise<string> => {
+  const { store, clock, signal } = options
   const known = current.revisions.complete
-  const client = await connect()
-  try {
-    // After this linearizable read the member has applied everything that the archive holds.
-    const { cluster } = await readHead(client, options.signal)
-    if (cluster !== current.cluster) throw new Error('the member belongs to another cluster now')
-    const { name, methods } = etcdserverpb.MaintenanceService
-    const parts = client.stream(name, methods.snapshot, new etcdserverpb.SnapshotRequest(), Infinity, options.signal)
-    const nameOf = async (content: ByteSource): Promise<string> => {
-      const revision = await (await databaseIn(content)).currentRevision()
-      if (revision < known) throw new Error(`the snapshot is of revision ${revision}, the archive knows ${known}`)
-      await reached(options, current, revision)
-      return fullName(revision, clock.wallMs(), current.timeline)
-    }
-    return await store.save(blobsOf(parts), nameOf, options.signal)
-  } finally {
-    client.close()
+  // After this linearizable read the member has applied everything that the archive holds.
+  const { cluster } = await readHead(member, signal)
+  if (cluster !== current.cluster) throw new Error('the member belongs to another cluster now')
+  const { MaintenanceService: service, SnapshotRequest } = etcdserverpb
+  const parts = member.stream(service, service.methods.snapshot, new SnapshotRequest(), { signal })
+  const nameOf = async (content: ByteSource): Promise<string> => {
+    const revision = await (await databaseIn(content)).currentRevision()
+    if (revision < known) throw new Error(`the snapshot is of revision ${revision}, the archive knows ${known}`)
+    await reached(options, current, revision)
+    return fullName(revision, clock.wallMs(), current.timeline)
   }
+  return store.save(blobsOf(parts), nameOf, signal)
 }
 
 async function* blobsOf(

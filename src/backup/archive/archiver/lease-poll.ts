@@ -1,7 +1,7 @@
 // Records which leases exist and the TTL that each was granted.
 
 import { type LeaseId } from '../../../base/index.js'
-import type { Client } from '../../../client/index.js'
+import type { Endpoint } from '../../../client/index.js'
 import type { Clock } from '../../../env/index.js'
 import { etcdserverpb } from '../../../proto/index.js'
 import { applyListing, encodeLeases } from '../lease-log.js'
@@ -38,11 +38,12 @@ export class LeasePoll {
    * Writes the changes since the last call.
    * @throws the errors of the calls
    */
-  async list(client: Client, timeoutMs: number, signal: AbortSignal): Promise<void> {
-    const { name, methods } = etcdserverpb.LeaseService
+  async list(member: Endpoint, timeoutMs: number, signal: AbortSignal): Promise<void> {
+    const { LeaseService } = etcdserverpb
+    const { methods } = LeaseService
     const askedMs = this.#clock.wallMs()
     const request = new etcdserverpb.LeaseLeasesRequest()
-    const { leases } = await client.unary(name, methods.leaseLeases, request, timeoutMs, signal)
+    const { leases } = await member.unary(LeaseService, methods.leaseLeases, request, { timeoutMs, signal })
     const listed = new Set(leases.map(({ id }) => id))
     const changes = new Map<LeaseId, number>()
     for (const id of this.#known.keys()) if (!listed.has(id)) changes.set(id, 0)
@@ -51,7 +52,10 @@ export class LeasePoll {
       for (let id = unknown.pop(); id !== undefined; id = unknown.pop()) {
         const ttlRequest = new etcdserverpb.LeaseTimeToLiveRequest()
         ttlRequest.id = id
-        const { grantedTtl } = await client.unary(name, methods.leaseTimeToLive, ttlRequest, timeoutMs, signal)
+        const { grantedTtl } = await member.unary(LeaseService, methods.leaseTimeToLive, ttlRequest, {
+          timeoutMs,
+          signal,
+        })
         // 0: the lease has ended since the listing.
         if (grantedTtl > 0) changes.set(id, grantedTtl)
       }

@@ -2,16 +2,17 @@
 
 import { setMaxListeners } from 'node:events'
 import { hexId, NO_LEASE } from '../../../base/index.js'
-import { type Client, isUnimplemented } from '../../../client/index.js'
-import { type Clock, type Logger, pause } from '../../../env/index.js'
+import { type Endpoint, hasCode } from '../../../client/index.js'
+import { type Clock, pause } from '../../../env/index.js'
 import { etcdserverpb, leaseOf } from '../../../proto/index.js'
 import { encodeRecord, encodeSeen, RecordKind } from '../records.js'
 import { type KeyChange, RevisionJoiner } from '../revisions.js'
-import type { Endpoints } from './endpoints.js'
 import type { Lag } from './lag.js'
 import type { LeasePoll } from './lease-poll.js'
 import type { LogWriter } from './log-writer.js'
 import type { ArchiverMetrics } from './metrics.js'
+
+const { AuthService, ClusterService, KVService, WatchService } = etcdserverpb
 
 const CALL_TIMEOUT_MS = 5_000
 const HEAD_EVERY_MS = 1_000
@@ -36,11 +37,9 @@ export class Gap extends Error {
 }
 
 export interface SessionOptions {
-  readonly client: Client
+  readonly member: Endpoint
   readonly clock: Clock
-  readonly logger: Logger
   readonly metrics: ArchiverMetrics
-  readonly endpoints: Endpoints
   readonly log: LogWriter
   readonly leases: LeasePoll
   readonly lag: Lag
@@ -51,6 +50,8 @@ export interface SessionOptions {
   readonly signal: AbortSignal
   /** Called when the watch runs. */
   onPosition(position: ArchivePosition): void
+  /** Called with the client URLs of the voting members. */
+  onMembers(urls: readonly string[]): void
   /** Called with the revision of the users and roles. */
   onAuthRevision(revision: number): void
 }
@@ -62,8 +63,8 @@ interface RawWatchResponse {
 }
 
 const RAW_WATCH = {
-  name: etcdserverpb.WatchService.methods.watch.name,
-  kind: etcdserverpb.WatchService.methods.watch.kind,
+  name: WatchService.methods.watch.name,
+  kind: WatchService.methods.watch.kind,
   request: etcdserverpb.WatchRequestCodec,
   response: {
     decode: (bytes: Uint8Array): RawWatchResponse => ({
@@ -147,15 +148,15 @@ export class ArchiverSession {
   }
 
   async #readHead(): Promise<{ cluster: string; revision: number }> {
-    const { client, clock, lag } = this.#options
+    const { member, clock, lag } = this.#options
     const askedMs = clock.wallMs()
-    const head = await readHead(client, this.#ended.signal)
+    const head = await readHead(member, this.#ended.signal)
     lag.head(head.revision, askedMs)
     return head
   }
 
   async #watch(position: ArchivePosition): Promise<void> {
-    const { client, log, onPosition } = this.#options
+    const { member, log, onPosition } = this.#options
     const { revisions, cluster, timeline } = position
     const create = new etcdserverpb.WatchCreateRequest()
     create.key = Buffer.from([0])
@@ -167,9 +168,7 @@ export class ArchiverSession {
     const request = new etcdserverpb.WatchRequest()
     request.createRequest = create
     // Without it, a member that has lost the leader would stay silent.
-    const headers = { hasleader: 'true' }
-    const { name } = etcdserverpb.WatchService
-    const responses = client.stream(name, RAW_WATCH, request, Infinity, this.#ended.signal, headers)
+    const responses = member.stream(WatchService, RAW_WATCH, request, { signal: this.#ended.signal, needsLeader: true })
     for await (const { bytes, response } of responses) {
       this.#lastMs = this.#options.clock.monotonicMs()
       if (response.canceled) throw refusal(response)
@@ -226,44 +225,37 @@ export class ArchiverSession {
   }
 
   async #askMembers(): Promise<void> {
-    const { client, clock, logger, endpoints } = this.#options
-    const { name, methods } = etcdserverpb.ClusterService
+    const { member, clock, onMembers } = this.#options
+    const request = new etcdserverpb.MemberListRequest()
+    const call = { timeoutMs: CALL_TIMEOUT_MS, signal: this.#ended.signal }
     while (!this.#ended.signal.aborted) {
-      const { members } = await client.unary(
-        name,
-        methods.memberList,
-        new etcdserverpb.MemberListRequest(),
-        CALL_TIMEOUT_MS,
-        this.#ended.signal,
-      )
+      const { members } = await member.unary(ClusterService, ClusterService.methods.memberList, request, call)
       // Learners do not serve the requests that are needed here.
       const urls = members.filter(({ isLearner }) => !isLearner).flatMap(({ clientUrls }) => clientUrls)
-      if (endpoints.learn(urls.sort())) logger.info('backup: members', { endpoints: urls })
+      onMembers(urls.sort())
       await this.#askAuthRevision()
       await pause(clock, MEMBERS_EVERY_MS, this.#ended.signal)
     }
   }
 
   async #askAuthRevision(): Promise<void> {
-    const { client, onAuthRevision } = this.#options
-    const { name, methods } = etcdserverpb.AuthService
+    const { member, onAuthRevision } = this.#options
+    const call = { timeoutMs: CALL_TIMEOUT_MS, signal: this.#ended.signal }
     const request = new etcdserverpb.AuthStatusRequest()
     try {
-      onAuthRevision(
-        (await client.unary(name, methods.authStatus, request, CALL_TIMEOUT_MS, this.#ended.signal)).authRevision,
-      )
+      onAuthRevision((await member.unary(AuthService, AuthService.methods.authStatus, request, call)).authRevision)
     } catch (error) {
       // etcd 3.4 does not implement the call.
-      if (!isUnimplemented(error)) throw error
+      if (!hasCode(error, 'UNIMPLEMENTED')) throw error
     }
   }
 
   async #listLeases(): Promise<void> {
-    const { client, clock, leases, leaseIntervalMs } = this.#options
+    const { member, clock, leases, leaseIntervalMs } = this.#options
     await this.#begun
     while (!this.#ended.signal.aborted) {
       this.#leasePause = new AbortController()
-      await leases.list(client, CALL_TIMEOUT_MS, this.#ended.signal)
+      await leases.list(member, CALL_TIMEOUT_MS, this.#ended.signal)
       await pause(clock, LEASES_PAUSE_MS, this.#ended.signal)
       await pause(clock, Math.max(0, leaseIntervalMs - LEASES_PAUSE_MS), this.#leasePause.signal)
     }
@@ -271,13 +263,15 @@ export class ArchiverSession {
 }
 
 /** Asks for the id and the revision of the cluster, with a linearizable read. */
-export async function readHead(client: Client, signal: AbortSignal): Promise<{ cluster: string; revision: number }> {
-  const { name, methods } = etcdserverpb.KVService
+export async function readHead(member: Endpoint, signal: AbortSignal): Promise<{ cluster: string; revision: number }> {
   // A single key, existing or not: the server would count a range.
   const request = new etcdserverpb.RangeRequest()
   request.key = Buffer.from([0])
   request.keysOnly = true
-  const { header } = await client.unary(name, methods.range, request, CALL_TIMEOUT_MS, signal)
+  const { header } = await member.unary(KVService, KVService.methods.range, request, {
+    timeoutMs: CALL_TIMEOUT_MS,
+    signal,
+  })
   return { cluster: hexId(header?.clusterId ?? 0n), revision: header?.revision ?? 0 }
 }
 

@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto'
 import { createServer, type Server } from 'node:http'
 import { Archiver } from '../../../backup/archive/index.js'
-import { Client } from '../../../client/index.js'
+import type { ClientTls, Endpoints } from '../../../client/index.js'
 import { splitHostPort } from '../../../server/config/index.js'
 import { watchKeyFile } from '../../../storage/encryption/index.js'
 import {
@@ -14,7 +14,7 @@ import {
 } from '../../../host/index.js'
 import { metricsPage } from '../../../api/http/index.js'
 import { MetricsRegistry } from '../../../telemetry/metrics/index.js'
-import { CONNECTION_FLAGS, connectionOf, tlsOf } from '../common/connection.js'
+import { CONNECTION_FLAGS, connectionOf, reach, tlsOf } from '../common/connection.js'
 import { KEYS_FLAG } from '../common/encryption-keys.js'
 import { type FlagValues, TIMER_MAX_MS, durationFlag, textFlag } from '../common/flags.js'
 import { type Subcommand, badArguments, refuseArguments } from '../common/run.js'
@@ -39,16 +39,18 @@ export const run: Subcommand = {
   ],
   run: async (flags, args) => {
     refuseArguments('backup run', args)
-    const endpoints = flags.text('endpoints').split(',').filter(Boolean)
-    if (endpoints.length === 0) throw badArguments('--endpoints is empty')
+    const urls = flags.text('endpoints').split(',').filter(Boolean)
+    if (urls.length === 0) throw badArguments('--endpoints is empty')
     const connection = await connectionOf(flags)
+    // Certificates are renewed, so each connection reads the files again.
+    const again = async (): Promise<ClientTls> => tlsOf(flags, (text) => logger.warn(text)) ?? {}
+    const open = (): Endpoints =>
+      reach(urls, { ...connection, tls: connection.tls && { ...connection.tls, again } }, Infinity)
+    const endpoints = { watch: open(), fulls: open() }
     const metrics = new MetricsRegistry(new Map())
     const writer = randomId()
     const store = await openTarget(flags, writer)
     const metricsServer = await serveMetrics(flags, metrics)
-    // gRPC sends the host name in TLS even for an IP address, and Node.js would print a deprecation warning that
-    // operators cannot act on.
-    process.noDeprecation = true
     const logger = openLogger({ ...EARLY_LOGGING, stackTraces: false })
     const keyFile = flags.text(KEYS_FLAG.name)
     const archiver = new Archiver({
@@ -60,8 +62,6 @@ export const run: Subcommand = {
       writer,
       newTimeline: randomId,
       endpoints,
-      connect: async (endpoint) =>
-        Client.connect({ ...connection, tls: tlsOf(flags, (text) => logger.warn(text)), endpoint }),
       fullEveryMs: durationAtLeast(flags, 'full-every', 1_000),
       keepMs: flags.durationMs('keep'),
       syncIntervalMs: durationAtLeast(flags, 'sync-interval', 0),

@@ -5,10 +5,11 @@ import { Writable } from 'node:stream'
 import { errorText } from '../../../base/index.js'
 import { Endpoints, type EndpointsOptions, GrpcLink, type GrpcLinkOptions } from '../../../client/index.js'
 import { stayAwake, systemClock } from '../../../host/index.js'
-import { type Flag, type FlagValues, boolFlag, durationFlag, textFlag } from './flags.js'
-import { badArguments } from './run.js'
-import { type Warn, readCas, readPair } from './tls-files.js'
+import { CONNECTION_FLAGS, tlsOf } from './connection-flags.js'
+import { type Flag, type FlagValues, durationFlag, textFlag } from './flags.js'
 import { explainDial } from './tls-mistakes.js'
+
+export { CONNECTION_FLAGS, tlsOf }
 
 /** Settings for reaching members, without their endpoints. */
 export interface Connection
@@ -18,19 +19,6 @@ export interface Connection
       'clock' | 'tls' | 'user' | 'keepaliveTimeMs' | 'keepaliveTimeoutMs' | 'sendBytesMax' | 'receiveBytesMax'
     >,
     Pick<EndpointsOptions, 'dialTimeoutMs' | 'redials' | 'headers'> {}
-
-/** All connection flags except the endpoints and the keepalive interval. */
-export const CONNECTION_FLAGS: readonly Flag[] = [
-  textFlag('cacert', '', 'verify the certificate of the server using this CA bundle'),
-  textFlag('cert', '', 'identify the client using this TLS certificate file'),
-  textFlag('key', '', 'identify the client using this TLS key file'),
-  textFlag('user', '', 'username[:password] for authentication (prompt if password is not supplied)'),
-  textFlag('password', '', 'password for authentication (if this option is used, --user should not include one)'),
-  boolFlag('insecure-skip-tls-verify', 'skip server certificate verification'),
-  { name: 'insecure-transport', kind: 'bool', value: 'true', help: 'connect without TLS unless a TLS flag is given' },
-  durationFlag('dial-timeout', '2s', 'timeout for connecting'),
-  durationFlag('keepalive-timeout', '6s', 'timeout of a keepalive ping'),
-]
 
 /** Flags of commands that make short calls to any members. */
 export const CLUSTER_FLAGS: readonly Flag[] = [
@@ -63,34 +51,20 @@ export const reach = (urls: readonly string[], connection: Connection, timeoutMs
     stayAwake,
     timeoutMs,
     dialTimeoutMs: connection.dialTimeoutMs || timeoutMs,
-    linkTo: (endpoint) =>
-      new GrpcLink({
-        ...connection,
-        endpoint,
-        defaultCas: 'system',
-        explain: (reason) => explainDial(reason, endpoint, connection.tls),
-      }),
+    linkTo: (endpoint) => linkTo(endpoint, connection),
   })
+
+function linkTo(endpoint: string, connection: Connection): GrpcLink {
+  const explain = (reason: string): string => explainDial(reason, endpoint, connection.tls)
+  try {
+    return new GrpcLink({ ...connection, endpoint, defaultCas: 'system', explain })
+  } catch (cause) {
+    throw /key values mismatch/.test(errorText(cause)) ? new Error('--key is not the key of --cert', { cause }) : cause
+  }
+}
 
 /** Reads `--command-timeout`, where 0 means none. */
 export const timeoutOf = (flags: FlagValues): number => flags.durationMs('command-timeout') || Infinity
-
-/**
- * Reads the current files, since certificates are renewed.
- * @throws CommandFailed
- */
-export const tlsOf = (flags: FlagValues, warn?: Warn): Connection['tls'] => {
-  const [caFile, certFile, keyFile] = [flags.text('cacert'), flags.text('cert'), flags.text('key')]
-  const skipVerify = flags.isOn('insecure-skip-tls-verify')
-  if (caFile + certFile + keyFile === '' && !skipVerify && flags.isOn('insecure-transport')) return undefined
-  if ((certFile === '') !== (keyFile === '')) throw badArguments('KeyFile and CertFile must both be present')
-  try {
-    const ca = caFile === '' ? undefined : readCas(caFile, warn)
-    return { ca, ...(certFile !== '' && readPair(certFile, keyFile, warn)), skipVerify }
-  } catch (error) {
-    throw badArguments(errorText(error))
-  }
-}
 
 const userOf = async (user: string, password: string): Promise<Connection['user']> => {
   if (user === '') return undefined

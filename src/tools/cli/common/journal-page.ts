@@ -1,7 +1,7 @@
 // Reads a member's /quorate/journal: its automatic actions, what it waits for, the state of its links, and its build.
 
 import type { Build } from '../../../base/index.js'
-import type { ClientOptions } from '../../../client/index.js'
+import type { ClientTls } from '../../../client/index.js'
 import type { CertificatesBody, EventHistoryBody, LinksBody } from '../../../server/index.js'
 import { getFromMember } from '../../../net/index.js'
 import { plainText } from './format.js'
@@ -16,7 +16,7 @@ export type MemberPage = EventHistoryBody & LinksBody & CertificatesBody & { rea
 /** Fetches the event history. Returns undefined for etcd members, which have none, and for sockets. Never rejects. */
 export const eventHistoryAt = async (
   endpoint: string,
-  tls: ClientOptions['tls'],
+  tls: ClientTls | undefined,
   timeoutMs: number,
 ): Promise<MemberPage | undefined> => {
   const value = await jsonAt(endpoint, '/quorate/journal', tls, timeoutMs)
@@ -24,13 +24,13 @@ export const eventHistoryAt = async (
 }
 
 /** Reports whether the member has a leader and serves reads. Needs no user, ignores alarms, and never rejects. */
-export const isHealthyAt = async (endpoint: string, tls: ClientOptions['tls'], timeoutMs: number): Promise<boolean> =>
+export const isHealthyAt = async (endpoint: string, tls: ClientTls | undefined, timeoutMs: number): Promise<boolean> =>
   recordOf(await jsonAt(endpoint, '/health?exclude=NOSPACE&exclude=CORRUPT', tls, timeoutMs))['health'] === 'true'
 
 const jsonAt = async (
   endpoint: string,
   path: string,
-  tls: ClientOptions['tls'],
+  tls: ClientTls | undefined,
   timeoutMs: number,
 ): Promise<unknown> => {
   const base = /^https?:\/\//.test(endpoint) ? endpoint : `${tls === undefined ? 'http' : 'https'}://${endpoint}`

@@ -3,7 +3,7 @@
 
 import { Archive, Archiver, DirectoryStore, openPointInTime } from '#src/backup/archive/index.js'
 import { partsOfFile, saveSnapshot } from '#src/backup/snapshot/index.js'
-import type { Client as GrpcClient } from '#src/client/index.js'
+import { Endpoints, type Link, type LinkOptions, type ServiceName } from '#src/client/index.js'
 import { noMetrics, silentLogger } from '#src/env/index.js'
 import { planSnapshotFile } from '#src/storage/index.js'
 import { ProcessClock } from '../../client/clock.js'
@@ -20,6 +20,22 @@ export async function restoreArchive(op: Operator): Promise<void> {
   const store = new DirectoryStore({ fs, path: '/archive', writer: '0000000a' })
   await store.prepare()
   const client = new Client(world, clock, 'archiver')
+  const reach = (): Endpoints =>
+    new Endpoints(
+      world.machines.map(({ host }) => `http://${host}:2379`),
+      {
+        clock,
+        stayAwake: () => () => undefined,
+        dialTimeoutMs: 2000,
+        timeoutMs: Infinity,
+        linkTo: (url) =>
+          linkOf(
+            client,
+            url,
+            world.machines.find(({ host }) => url.includes(`${host}:`))!,
+          ),
+      },
+    )
   const archiver = new Archiver({
     store,
     encrypts: false,
@@ -28,12 +44,7 @@ export async function restoreArchive(op: Operator): Promise<void> {
     metrics: noMetrics,
     writer: '0000000a',
     newTimeline: () => world.nextId().toString(16).padStart(8, '0'),
-    endpoints: world.machines.map(({ host }) => `http://${host}:2379`),
-    connect: async (endpoint) =>
-      callsOf(
-        client,
-        world.machines.find(({ host }) => endpoint.includes(`${host}:`))!,
-      ),
+    endpoints: { watch: reach(), fulls: reach() },
     fullEveryMs: world.random.pick([5000, 3_600_000]),
     keepMs: 0,
     syncIntervalMs: 100,
@@ -68,13 +79,15 @@ export async function restoreArchive(op: Operator): Promise<void> {
 }
 
 /** Returns the calls that the archiver makes, on a simulated connection. */
-function callsOf(client: Client, to: Machine): GrpcClient {
-  const rpcOf = (service: string, method: Rpc<unknown, unknown>['method']) => ({
-    path: `/${service}/${method.name}`,
+function linkOf(client: Client, endpoint: string, to: Machine): Link {
+  const rpcOf = (service: ServiceName, method: Rpc<unknown, unknown>['method']) => ({
+    path: `/${service.name}/${method.name}`,
     method,
   })
-  type Call = Parameters<(...all: [...Parameters<typeof rpcOf>, unknown, number, AbortSignal?]) => void>
-  async function* stream(...[service, method, request, timeoutMs, signal]: Call): AsyncGenerator<unknown> {
+  type Call = Parameters<(...all: [...Parameters<typeof rpcOf>, unknown, LinkOptions]) => void>
+  async function* stream(
+    ...[service, method, request, { timeoutMs = Infinity, signal }]: Call
+  ): AsyncGenerator<unknown> {
     const responses: unknown[] = []
     let [wake, cancel] = [(): void => undefined, (): void => undefined]
     const until = new Promise<void>((resolve) => (cancel = resolve))
@@ -100,5 +113,5 @@ function callsOf(client: Client, to: Machine): GrpcClient {
     for await (const response of stream(...call)) return response
     throw new Error('no response')
   }
-  return { unary, stream, close: () => undefined } as unknown as GrpcClient
+  return { endpoint, unary, stream, close: () => undefined } as unknown as Link
 }

@@ -1,0 +1,38 @@
+// etcdctl's flags for a connection, and the TLS files that they name. Loads no gRPC client: `quorate health` has none.
+
+import { errorText } from '../../../base/index.js'
+import type { ClientTls } from '../../../client/index.js'
+import { type Flag, type FlagValues, boolFlag, durationFlag, textFlag } from './flags.js'
+import { badArguments } from './run.js'
+import { type Warn, readCas, readPair } from './tls-files.js'
+
+/** All connection flags except the endpoints and the keepalive interval. */
+export const CONNECTION_FLAGS: readonly Flag[] = [
+  textFlag('cacert', '', 'verify the certificate of the server using this CA bundle'),
+  textFlag('cert', '', 'identify the client using this TLS certificate file'),
+  textFlag('key', '', 'identify the client using this TLS key file'),
+  textFlag('user', '', 'username[:password] for authentication (prompt if password is not supplied)'),
+  textFlag('password', '', 'password for authentication (if this option is used, --user should not include one)'),
+  boolFlag('insecure-skip-tls-verify', 'skip server certificate verification'),
+  { name: 'insecure-transport', kind: 'bool', value: 'true', help: 'connect without TLS unless a TLS flag is given' },
+  durationFlag('dial-timeout', '2s', 'timeout for connecting'),
+  durationFlag('keepalive-timeout', '6s', 'timeout of a keepalive ping'),
+]
+
+/**
+ * Reads the current files, since certificates are renewed.
+ * @throws CommandFailed
+ */
+export const tlsOf = (flags: FlagValues, warn?: Warn): ClientTls | undefined => {
+  const [caFile, certFile, keyFile] = [flags.text('cacert'), flags.text('cert'), flags.text('key')]
+  const skipVerify = flags.isOn('insecure-skip-tls-verify')
+  if (caFile + certFile + keyFile === '' && !skipVerify && flags.isOn('insecure-transport')) return undefined
+  if ((certFile === '') !== (keyFile === ''))
+    throw badArguments('KeyFile and CertFile must both be present: give --cert and --key')
+  try {
+    const ca = caFile === '' ? undefined : readCas(caFile, warn)
+    return { ca, ...(certFile !== '' && readPair(certFile, keyFile, warn)), skipVerify }
+  } catch (error) {
+    throw badArguments(errorText(error))
+  }
+}

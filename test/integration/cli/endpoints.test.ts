@@ -1,0 +1,106 @@
+// How commands reach a cluster: past dead endpoints, and with a remedy for each TLS mistake.
+import { readFileSync, statSync } from 'node:fs'
+import { join } from 'node:path'
+import t from 'tap'
+import { systemClock } from '#src/host/index.js'
+import { startCluster, startEtcd } from '#src/index.js'
+import { etcdserverpb, messageOf } from '#src/proto/index.js'
+import { CLUSTER_FLAGS, connectionOf, reach } from '#src/tools/cli/common/connection.js'
+import { parseFlags } from '#src/tools/cli/common/flags.js'
+import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.js'
+import { quorateCommand } from '../../support/quorate-command.js'
+import { HANG_MS, waitFor } from '../../support/wait.js'
+import { Workbench } from '../../support/workbench.js'
+import { relayTo } from '../embed/relay.js'
+
+const { KVService, MaintenanceService, PutRequest, StatusRequest } = etcdserverpb
+/** A command that waited for a dead endpoint would outlast the test. */
+const PATIENT = ['--dial-timeout=1h', '--command-timeout=1h']
+
+t.setTimeout(5 * 60_000)
+
+t.test('commands do not wait for endpoints that refuse or are silent', async (t) => {
+  const workbench = new Workbench(t)
+  const etcd = workbench.own(await startEtcd())
+  const [silent, refusing] = [workbench.own(await relayTo(etcd.endpoint)), await relayTo(etcd.endpoint)]
+  silent.hang()
+  refusing.close()
+  const flags = [`--endpoints=${silent.endpoint},${refusing.endpoint},${etcd.endpoint}`, ...PATIENT]
+  t.same(await quorateCommand(workbench, ['put', 'k', 'v', ...flags]), { code: 0, stdout: 'OK\n', stderr: '' })
+  const file = join(workbench.directory(), 'snapshot.db')
+  t.match(await quorateCommand(workbench, ['snapshot', 'save', file, ...flags]), { code: 0, stderr: /^$/ })
+  t.ok(statSync(file).size > 0)
+})
+
+t.test('a write whose connection breaks is not sent again', async (t) => {
+  const workbench = new Workbench(t)
+  const etcd = workbench.own(await startEtcd())
+  const relay = workbench.own(await relayTo(etcd.endpoint))
+  const endpoints = workbench.own(reach([relay.endpoint], { clock: systemClock, dialTimeoutMs: HANG_MS }, HANG_MS))
+  const held = relay.holdAt('only once')
+  const request = messageOf(PutRequest, { key: Buffer.from('only once') })
+  const failed = t.rejects(endpoints.any(KVService, KVService.methods.put, request), { code: 'UNAVAILABLE' })
+  await held
+  relay.cut()
+  await failed
+  t.equal(await etcd.client.get('only once'), undefined)
+})
+
+t.test('snapshot save passes a member without a leader, unless all are', async (t) => {
+  const workbench = new Workbench(t)
+  const [cluster, healthy] = [workbench.own(await startCluster(2)), workbench.own(await startEtcd())]
+  await cluster.members[1]!.stop()
+  const alone = cluster.endpoints[0]!
+  const endpoints = workbench.own(reach([alone], { clock: systemClock, dialTimeoutMs: HANG_MS }, HANG_MS))
+  const status = () => endpoints.any(MaintenanceService, MaintenanceService.methods.status, new StatusRequest())
+  await waitFor('the loss of the leader', async () => (await status()).leader === 0n)
+  const file = join(workbench.directory(), 'snapshot.db')
+  const save = (...urls: string[]) =>
+    quorateCommand(workbench, ['snapshot', 'save', file, `--endpoints=${urls.join()}`, ...PATIENT])
+  await healthy.client.put('k', 'of the healthy member')
+  t.match(await save(alone, healthy.endpoint), { code: 0 })
+  t.ok(readFileSync(file).includes('of the healthy member'))
+  const relay = workbench.own(await relayTo(alone))
+  t.match(await save(alone, relay.endpoint), { code: 0, stderr: /^(Warning: no snapshot from \S+ .*no leader\n){2}$/ })
+})
+
+t.test('each TLS mistake gets one line with its remedy', { skip: missingOpenssl }, async (t) => {
+  const workbench = new Workbench(t)
+  const lab = workbench.own(new CertificateLab())
+  for (const ca of ['ca', 'other']) lab.createCa(ca)
+  lab.certificate('ca', 'own', { names: 'IP:127.0.0.1' })
+  lab.certificate('other', 'stranger')
+  const [certFile, keyFile, trustedCaFile] = [lab.path('own.crt'), lab.path('own.key'), lab.path('ca.crt')]
+  const options = { certFile, keyFile, trustedCaFile, clientCertAuth: true, listenClientUrls: 'https://127.0.0.1:0' }
+  const { host: secure } = new URL(workbench.own(await startEtcd(options)).endpoint)
+  const { host: plain } = new URL(workbench.own(await startEtcd()).endpoint)
+  const outcomeOf = async (url: string, files: Readonly<Record<string, string>>): Promise<string> => {
+    const words = Object.entries(files).map(([flag, name]) => `--${flag}=${lab.path(name)}`)
+    const parsed = parseFlags(CLUSTER_FLAGS, words)
+    if (!('flags' in parsed)) throw new Error('wrong flags')
+    const connection = await connectionOf(parsed.flags)
+    const endpoints = workbench.own(reach([url], { ...connection, dialTimeoutMs: HANG_MS, redials: false }, HANG_MS))
+    await endpoints.any(MaintenanceService, MaintenanceService.methods.status, new StatusRequest())
+    return 'OK'
+  }
+  const [cacert, cert, key] = ['ca.crt', 'own.crt', 'own.key']
+  const cases: readonly (readonly [string, Record<string, string>, RegExp])[] = [
+    [secure, { cacert, cert, key }, /^OK$/],
+    [secure, { cacert }, /requires a client certificate.* give --cert and --key$/],
+    [secure, { cacert, cert }, /give --cert and --key$/],
+    [secure, { cacert, cert, key: 'stranger.key' }, /^--key is not the key of --cert$/],
+    [secure, { cacert, cert: 'stranger.crt', key: 'stranger.key' }, /refuses? the certificate of --cert/],
+    [`https://${secure}`, {}, /unknown authority: give the server's CA with --cacert$/],
+    [secure, { cacert: 'other.crt', cert, key }, /unknown authority: --cacert lacks the server's CA$/],
+    [secure.replace('127.0.0.1', 'localhost'), { cacert, cert, key }, /: --endpoints must use a name/],
+    [secure, {}, /if it expects TLS, use https:\/\/127\.0\.0\.1:\d+ with --cacert$/],
+    [`http://${secure}`, { cacert, cert, key }, /if it expects TLS, use https:/],
+    [`https://${plain}`, {}, /TLS.* use http:\/\/127\.0\.0\.1:\d+$/],
+    [plain, { cacert }, /TLS.* use http:/],
+  ]
+  for (const [url, files, expected] of cases) {
+    const outcome = await outcomeOf(url, files).catch((error: Error) => error.message)
+    t.match(outcome, expected, `${url} ${JSON.stringify(files)}`)
+    t.notMatch(outcome, /\n|Resolution note|SSL routines/)
+  }
+})
