@@ -22,6 +22,7 @@ import { basename, dirname, join, relative } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { build } from 'esbuild'
 import { clientPackage } from './bundle/client.mjs'
+import { grpcClient } from './bundle/grpc.mjs'
 import { commonJsTypes, library } from './bundle/library.mjs'
 import { LATE_PACKAGES, packages } from './bundle/packages.mjs'
 import { positionsOf } from './bundle/positions.mjs'
@@ -78,6 +79,7 @@ async function bundle() {
       format: 'cjs',
       outExtension: { '.js': '.cjs' },
       define: timeDefines,
+      plugins: [grpcClient],
       banner: { js: TIME_BANNER },
     }),
   ])

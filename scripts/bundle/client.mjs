@@ -4,6 +4,7 @@ import { readFileSync } from 'node:fs'
 import { isBuiltin } from 'node:module'
 import { join } from 'node:path'
 import { build } from 'esbuild'
+import { grpcClient } from './grpc.mjs'
 import { commonJsTypes } from './library.mjs'
 import { bundledInputs, thirdPartyFiles } from './third-party.mjs'
 import { timeDefines, timeObject } from './time.mjs'
@@ -11,36 +12,6 @@ import { typesOf } from './types.mjs'
 
 const NAME = 'quorate-client'
 const ENTRY = 'connect'
-
-/** The parts of grpc-js that a client uses. Its index also loads a server, and parsers of .proto files. */
-const GRPC = `
-require('@grpc/grpc-js/build/src/call-credentials')
-require('@grpc/grpc-js/build/src/channel')
-exports.Client = require('@grpc/grpc-js/build/src/client').Client
-exports.Metadata = require('@grpc/grpc-js/build/src/metadata').Metadata
-exports.status = require('@grpc/grpc-js/build/src/constants').Status
-exports.connectivityState = require('@grpc/grpc-js/build/src/connectivity-state').ConnectivityState
-exports.credentials = require('@grpc/grpc-js/build/src/channel-credentials').ChannelCredentials
-require('@grpc/grpc-js/build/src/resolver-dns').setup()
-require('@grpc/grpc-js/build/src/resolver-uds').setup()
-require('@grpc/grpc-js/build/src/resolver-ip').setup()
-require('@grpc/grpc-js/build/src/load-balancer-pick-first').setup()
-`
-
-/** Stubs for packages that only channelz uses, which the client disables. */
-const UNUSED = new Map([
-  ['@grpc/proto-loader', ''],
-  ['@js-sdsl/ordered-map', 'exports.OrderedMap = class { eraseElementByKey() {} }'],
-])
-
-/** Stubs for files of grpc-js that only its own proxy support and its load balancers for xDS use. */
-const UNUSED_FILES = new Map([
-  [
-    './http_proxy',
-    'exports.mapProxyName = (target) => ({ target, extraOptions: {} }); exports.getProxiedConnection = async () => null',
-  ],
-  ['./single-subchannel-channel', ''],
-])
 
 /** A client encodes requests and decodes responses, so the other halves of the codecs can go. */
 const HALVES = [
@@ -66,21 +37,7 @@ const shakeable = (text) =>
 
 const onlyClient = {
   name: 'only-client',
-  setup({ onResolve, onLoad }) {
-    onResolve({ filter: /^@grpc\/grpc-js$/ }, () => ({ path: 'grpc', namespace: 'own' }))
-    onResolve({ filter: /^@/ }, ({ path }) => (UNUSED.has(path) ? { path, namespace: 'own' } : undefined))
-    onResolve({ filter: /^\.\// }, ({ path, importer }) =>
-      UNUSED_FILES.has(path) && importer.includes('grpc-js') ? { path, namespace: 'own' } : undefined,
-    )
-    onLoad({ filter: /.*/, namespace: 'own' }, ({ path }) => ({
-      contents: UNUSED.get(path) ?? UNUSED_FILES.get(path) ?? GRPC,
-      resolveDir: '.',
-    }))
-    // grpc-js reads only its version there.
-    onLoad({ filter: /grpc-js.package\.json$/ }, ({ path }) => ({
-      contents: JSON.stringify({ version: JSON.parse(readFileSync(path, 'utf8')).version }),
-      loader: 'json',
-    }))
+  setup({ onLoad }) {
     onLoad({ filter: /src.client.[\w-]+\.ts$/ }, ({ path }) => ({
       contents: shakeable(readFileSync(path, 'utf8')),
       loader: 'ts',
@@ -124,12 +81,12 @@ export async function clientPackage(root, common) {
     // Node.js prints the line of an uncaught error, and stack traces need names. A program's own bundler can minify it.
     minify: false,
     define: timeDefines,
-    plugins: [onlyClient],
+    plugins: [grpcClient, onlyClient],
     // Only modules that are left out use it, which is checked below.
     logOverride: { 'empty-import-meta': 'silent' },
   }
   const [module, script] = await Promise.all([
-    build({ ...options, format: 'esm', banner: { js: timeObject }, plugins: [onlyClient, importsOnly] }),
+    build({ ...options, format: 'esm', banner: { js: timeObject }, plugins: [grpcClient, onlyClient, importsOnly] }),
     build({ ...options, format: 'cjs', outExtension: { '.js': '.cjs' }, banner: { js: `'use strict'; ${timeObject}` } }),
   ])
   if (module.outputFiles[0].text.includes('import.meta')) throw new Error('the client must load no file of its own')
