@@ -23,13 +23,13 @@ const HALVES = [
  * esbuild drops the unused exports of a namespace only if it is imported directly from its file, and if each export is
  * accessed by name.
  */
-const PROTO_IMPORT = /import \{ ((?:\w+pb(?:, )?)+) \} from '\.\.\/proto\/index\.js'/
+const PROTO_IMPORT = /import \{ ((?:\w+pb(?:, )?)+) \} from '([./]+)\/proto\/index\.js'/
 const DESTRUCTURING = /const \{([^{}]*)\} = (\w+pb)\b(?!\.)/g
 const namesIn = (list) => list.split(/[\s,]+/).filter((name) => name !== '')
 const shakeable = (text) =>
   text
-    .replace(PROTO_IMPORT, (_, list) =>
-      namesIn(list).map((name) => `import * as ${name} from '../proto/generated/${name}.js'`).join(';'),
+    .replace(PROTO_IMPORT, (_, list, up) =>
+      namesIn(list).map((name) => `import * as ${name} from '${up}/proto/generated/${name}.js'`).join(';'),
     )
     .replace(DESTRUCTURING, (_, list, from) =>
       namesIn(list).map((name) => `const ${name} = ${from}.${name}`).join(';'),
@@ -38,7 +38,7 @@ const shakeable = (text) =>
 const onlyClient = {
   name: 'only-client',
   setup({ onLoad }) {
-    onLoad({ filter: /src.client.[\w-]+\.ts$/ }, ({ path }) => ({
+    onLoad({ filter: /src.client.([\w-]+.)?[\w-]+\.ts$/ }, ({ path }) => ({
       contents: shakeable(readFileSync(path, 'utf8')),
       loader: 'ts',
     }))

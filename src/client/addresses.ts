@@ -6,9 +6,9 @@
 
 import { endpointHost, isIp, parseEndpoint } from '../base/index.js'
 import type { Clock, Timer } from '../env/index.js'
-import type { Link } from './link.js'
-import type { ServerChannel } from './channel.js'
-import { proxyOf } from './proxy.js'
+import type { Link } from './link/link.js'
+import type { ServerChannel } from './channel/channel.js'
+import { proxyOf } from './grpc/proxy.js'
 
 const INTERVAL_MS = 30_000
 /** Shortest time between two lookups: a lost server causes one too. */

@@ -7,8 +7,8 @@
 // `AsyncDisposable`, for programs whose settings load neither it nor the types of Node.js.
 /// <reference lib="esnext.disposable" preserve="true" />
 
-import type { AuthApi, ClusterApi } from './admin-api.js'
-import type { CallOptions, Data, Keys } from './call-api.js'
+import type { AuthApi, ClusterApi } from './api/admin-api.js'
+import type { CallOptions, Data, Keys } from './api/call-api.js'
 import type {
   Leadership,
   Lease,
@@ -17,12 +17,12 @@ import type {
   LeaseStatusOptions,
   Lock,
   TurnOptions,
-} from './lease-api.js'
+} from './api/lease-api.js'
 
-export type * from './admin-api.js'
-export * from './call-api.js'
-export type * from './connect-api.js'
-export type * from './lease-api.js'
+export type * from './api/admin-api.js'
+export * from './api/call-api.js'
+export type * from './api/connect-api.js'
+export type * from './api/lease-api.js'
 
 export interface KeyValue {
   readonly key: string

@@ -6,13 +6,13 @@ import { tlsInput } from '../trust/index.js'
 import { EndpointAddresses } from './addresses.js'
 import type { ConnectOptions, EtcdClient, TlsOptions } from './api.js'
 import { LinkedClient } from './etcd-client.js'
-import { GrpcLink } from './grpc-link.js'
+import { GrpcLink } from './grpc/grpc-link.js'
 import type { ClientTls } from './grpc/credentials.js'
-import { type Link, NotSent } from './link.js'
-import { ServerChannel } from './channel.js'
+import { type Link, NotSent } from './link/link.js'
+import { ServerChannel } from './channel/channel.js'
 import { MemberDiscovery } from './member-list.js'
-import { checkConnectOptions } from './options.js'
-import type { User } from './user-channel.js'
+import { checkConnectOptions } from './requests/options.js'
+import type { User } from './grpc/user-channel.js'
 
 const TIMEOUT_MS = 10_000
 

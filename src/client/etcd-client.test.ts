@@ -4,7 +4,7 @@ import { fakeCluster } from '#support/client/links.js'
 import { Code } from '../env/index.js'
 import { etcdserverpb } from '../proto/index.js'
 import type { EtcdClient } from './api.js'
-import { errorOf } from './link.js'
+import { errorOf } from './link/link.js'
 
 t.test('a lease that was granted after its TTL is granted anew', async (t) => {
   const { members, client, clock, timed } = fakeCluster(1)

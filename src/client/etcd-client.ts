@@ -38,16 +38,16 @@ import type {
   WatchOptions,
   WriteOptions,
 } from './api.js'
-import { Transactions } from './atomic.js'
-import { authOf } from './auth.js'
-import { clusterOf } from './cluster.js'
-import { type KeyRange, bytesOf, jsonIn, jsonOf, keyAfter, leaseOf, one, prefixOf, rangeOf } from './data.js'
-import { openLiveMap } from './live-map.js'
-import { leaderOf, observe } from './leader.js'
-import { KeptLease, leaseIds, leaseStatus, revokeLease } from './lease.js'
-import type { MethodOf, ServiceName, UnaryOptions } from './link.js'
-import type { Channel } from './channel.js'
-import { NamespaceChannel } from './namespace.js'
+import { Transactions } from './operations/atomic.js'
+import { authOf } from './operations/auth.js'
+import { clusterOf } from './operations/cluster.js'
+import { type KeyRange, bytesOf, jsonIn, jsonOf, keyAfter, leaseOf, one, prefixOf, rangeOf } from './requests/data.js'
+import { openLiveMap } from './operations/live-map.js'
+import { leaderOf, observe } from './operations/leader.js'
+import { KeptLease, leaseIds, leaseStatus, revokeLease } from './operations/lease.js'
+import type { MethodOf, ServiceName, UnaryOptions } from './link/link.js'
+import type { Channel } from './channel/channel.js'
+import { NamespaceChannel } from './channel/namespace.js'
 import {
   deleteRequest,
   deleteResult,
@@ -60,12 +60,12 @@ import {
   putResult,
   readRange,
   revisionOf,
-} from './requests.js'
-import { OPTIONS_OF, checkLease, checkRevision, checked, checkedClose, checkedForRange } from './options.js'
-import { hasCode } from './retry.js'
-import { elect, lock, tryLock } from './contender.js'
-import { txnOf } from './txn.js'
-import { ClientWatch } from './watch.js'
+} from './requests/requests.js'
+import { OPTIONS_OF, checkLease, checkRevision, checked, checkedClose, checkedForRange } from './requests/options.js'
+import { hasCode } from './link/retry.js'
+import { elect, lock, tryLock } from './operations/contender.js'
+import { txnOf } from './operations/txn.js'
+import { ClientWatch } from './operations/watch.js'
 
 const { KVService } = etcdserverpb
 const PAGE_SIZE = 1000

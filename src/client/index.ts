@@ -1,16 +1,24 @@
 export { parseEndpoint } from '../base/index.js'
 export { type CallFailure, GrpcChannel, callFailure, failureOf } from './grpc/channel.js'
-export { type Endpoint, type EndpointOutcome, Endpoints, type EndpointsOptions } from './endpoints.js'
-export { GrpcLink, type GrpcLinkOptions } from './grpc-link.js'
-export { LEARNER, NO_LEADER, hasCode, isInterruption, isTransient, messageIn } from './retry.js'
+export { type Endpoint, type EndpointOutcome, Endpoints, type EndpointsOptions } from './failover/endpoints.js'
+export { GrpcLink, type GrpcLinkOptions } from './grpc/grpc-link.js'
+export { LEARNER, NO_LEADER, hasCode, isInterruption, isTransient, messageIn } from './link/retry.js'
 export type { ClientTls, TlsHandshake } from './grpc/credentials.js'
-export { openTunnel, proxyFor } from './proxy.js'
+export { openTunnel, proxyFor } from './grpc/proxy.js'
 export { EtcdError, type EtcdClient } from './api.js'
 export { connectWith } from './connect.js'
 export { LinkedClient } from './etcd-client.js'
-export { ServerChannel } from './channel.js'
-export { type Link, type LinkOptions, type MethodOf, NotSent, type ServiceName, errorOf, statusOf } from './link.js'
-export { prefixed, rangeIn, within } from './namespace.js'
-export { shared, untilFirstOf } from './signals.js'
-export { UserChannel } from './user-channel.js'
+export { ServerChannel } from './channel/channel.js'
+export {
+  type Link,
+  type LinkOptions,
+  type MethodOf,
+  NotSent,
+  type ServiceName,
+  errorOf,
+  statusOf,
+} from './link/link.js'
+export { prefixed, rangeIn, within } from './channel/namespace.js'
+export { shared, untilFirstOf } from './link/signals.js'
+export { UserChannel } from './grpc/user-channel.js'
 export { tieTo } from './test-hooks.js'

@@ -11,9 +11,9 @@ import { type LeaseId, parseEndpoint } from '../base/index.js'
 import type { Random, Timer } from '../env/index.js'
 import { etcdserverpb } from '../proto/index.js'
 import { type ClientEvent, EtcdError } from './api.js'
-import { revokeLease } from './lease.js'
-import { type Link, NotSent } from './link.js'
-import type { ServerChannel } from './channel.js'
+import { revokeLease } from './operations/lease.js'
+import { type Link, NotSent } from './link/link.js'
+import type { ServerChannel } from './channel/channel.js'
 
 const INTERVAL_MS = 60_000
 /** Shortest time between two refreshes: lost servers cause one too. */

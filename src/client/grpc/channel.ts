@@ -12,7 +12,7 @@ import {
 } from '@grpc/grpc-js'
 import type { ClientEndpoint } from '../../base/index.js'
 import type { Clock, Codec } from '../../env/index.js'
-import type { MethodOf } from '../link.js'
+import type { MethodOf } from '../link/link.js'
 import { type ClientTls, connectingBy, credentialsOf } from './credentials.js'
 import { type Http2Session, onChunk, onHalfEnd, sessionOf, writerOf } from './internals.js'
 import { type ChannelRoute, routeTo } from './route.js'

@@ -6,7 +6,7 @@
 
 import type { ChannelCredentials } from '@grpc/grpc-js'
 import { type ClientEndpoint, endpointHost, joinHostPort } from '../../base/index.js'
-import { openTunnel, proxyOf } from '../proxy.js'
+import { openTunnel, proxyOf } from './proxy.js'
 import { connectingBy } from './credentials.js'
 
 export interface ChannelRoute {

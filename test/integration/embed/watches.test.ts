@@ -2,7 +2,7 @@
 // unless a test says otherwise, so that no wait ends by a timeout.
 import t, { type Test } from 'tap'
 import { HandClock } from '#support/env.js'
-import type { ClientWatch } from '#src/client/watch.js'
+import type { ClientWatch } from '#src/client/operations/watch.js'
 import { type EtcdClient, type Watch, connect } from '#src/index.js'
 import { missingReference } from '../../support/reference-etcd.js'
 import { HANG_MS, delay, waitFor } from '../../support/wait.js'

@@ -3,8 +3,15 @@
 import { HandClock } from '../env.js'
 import { etcdserverpb } from '#src/proto/index.js'
 import { LinkedClient } from '#src/client/etcd-client.js'
-import { type Link, type LinkOptions, type MethodOf, NotSent, type ServiceName, errorOf } from '#src/client/link.js'
-import { ServerChannel } from '#src/client/channel.js'
+import {
+  type Link,
+  type LinkOptions,
+  type MethodOf,
+  NotSent,
+  type ServiceName,
+  errorOf,
+} from '#src/client/link/link.js'
+import { ServerChannel } from '#src/client/channel/channel.js'
 
 const CANCELED = 1
 

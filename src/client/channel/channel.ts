@@ -1,0 +1,301 @@
+// A client's channel to its servers, and its lifetime: calls in flight when it closes still get their responses.
+
+import { EMPTY_BYTES } from '../../base/index.js'
+import type { Clock } from '../../env/index.js'
+import { etcdserverpb } from '../../proto/index.js'
+import { type CallHook, type CallOptions, EtcdError } from '../api.js'
+import type { MethodOf, ServiceName, UnaryCalls, UnaryOptions } from '../link/link.js'
+import { QueueKeys } from './queue-key.js'
+import { Renewals } from './renewals.js'
+import { hasCode } from '../link/retry.js'
+import { Servers, type ServersOptions, type StreamOptions } from '../failover/servers.js'
+import { pause, untilFirstOf } from '../link/signals.js'
+import { Watches } from './watches.js'
+
+export interface Channel extends UnaryCalls {
+  readonly clock: Pick<Clock, 'monotonicMs' | 'after'>
+  /** Default timeout of a call. */
+  readonly timeoutMs: number
+  /** Aborts when the client closes. */
+  readonly closed: AbortSignal
+  readonly life: Lifetime
+  readonly renewals: Renewals
+  readonly watches: Watches
+  /** Keeps the process alive until the returned function is called. */
+  readonly stayAwake: () => () => void
+  readonly queueKeys: QueueKeys
+  /** Prefix of all keys, which callers do not see; empty for none. */
+  readonly prefix: Uint8Array
+  /**
+   * Makes a single attempt; the caller knows how to continue. A bidirectional stream fails with UNAVAILABLE when its
+   * first response is late, or when its server hangs.
+   * @throws EtcdError, or the reason of the signal
+   */
+  stream<Req, Res>(
+    service: ServiceName,
+    method: MethodOf<Req, Res, 'server_stream' | 'bidi_stream'>,
+    request: Req,
+    options: StreamOptions<Req>,
+  ): AsyncGenerator<Res, void, void>
+  /**
+   * Runs `run` with a signal that also aborts after `timeoutMs`, if it is given.
+   * @throws RangeError
+   */
+  within<T>(limits: CallOptions, run: (signal: AbortSignal | undefined) => Promise<T>): Promise<T>
+  /** Resolves early when `signal` or `close` aborts. Keeps the process alive. */
+  pause(ms: number, signal?: AbortSignal): Promise<void>
+  /** Refuses new calls, ends watches and waits, and resolves when the calls in flight have their responses. */
+  close(): Promise<void>
+}
+
+/** Number of references to inner lifetimes above which the ended ones are removed. */
+const INNER_MIN = 64
+/** Deadlines and timers are rounded to milliseconds, so they may pass this much early. */
+const TIMER_SLACK_MS = 5
+
+/** Takes calls until it ends. */
+export class Lifetime {
+  readonly #over = new AbortController()
+  /** Inner lifetimes, held weakly since programs make a namespace for each request and never close it. */
+  #inner: WeakRef<Lifetime>[] = []
+  #innerMax = INNER_MIN
+  #inFlight = 0
+  #onIdle: (() => void) | undefined
+  /** Listeners that run just before the end, so that their first calls are still taken. `end` waits for them. */
+  readonly onEnding = new Set<(reason: EtcdError) => Promise<void>>()
+
+  get closed(): AbortSignal {
+    return this.#over.signal
+  }
+
+  /** Returns a lifetime that ends with this one or before. */
+  inner(): Lifetime {
+    const life = new Lifetime()
+    if (this.closed.aborted) {
+      life.#over.abort(this.closed.reason)
+      return life
+    }
+    if (this.#inner.length >= this.#innerMax) {
+      this.#inner = this.#inner.filter((each) => each.deref()?.closed.aborted === false)
+      this.#innerMax = Math.max(INNER_MIN, 2 * this.#inner.length)
+    }
+    this.#inner.push(new WeakRef(life))
+    return life
+  }
+
+  /** @throws EtcdError after the end */
+  run<T>(call: () => Promise<T>): Promise<T> {
+    return this.closed.aborted ? Promise.reject(this.closed.reason as Error) : this.track(call)
+  }
+
+  /** Makes `end` wait for the call. */
+  async track<T>(call: () => Promise<T>): Promise<T> {
+    this.#inFlight++
+    try {
+      return await call()
+    } finally {
+      if (--this.#inFlight === 0) this.#onIdle?.()
+    }
+  }
+
+  /** Resolves when the calls under way have ended, or after `timeoutMs`. */
+  async end(clock: Pick<Clock, 'after'>, timeoutMs: number): Promise<void> {
+    const reason = new EtcdError('CANCELLED', 'the client is closed')
+    this.#announce(reason, this)
+    this.#abort(reason)
+    if (this.#inFlight === 0) return
+    await new Promise<void>((resolve) => {
+      const timer = clock.after(timeoutMs, resolve)
+      this.#onIdle = () => {
+        timer.cancel()
+        resolve()
+      }
+    })
+  }
+
+  #announce(reason: EtcdError, ending: Lifetime): void {
+    for (const listener of this.onEnding) ending.track(() => listener(reason)).catch(() => undefined)
+    for (const reference of this.#inner) {
+      const life = reference.deref()
+      if (life !== undefined) life.#announce(reason, ending)
+    }
+  }
+
+  #abort(reason: EtcdError): void {
+    this.#over.abort(reason)
+    for (const reference of this.#inner) {
+      const life = reference.deref()
+      if (life !== undefined) life.#abort(reason)
+    }
+    this.#inner = []
+  }
+}
+
+export interface ChannelOptions extends ServersOptions {
+  readonly timeoutMs: number
+  readonly onCall?: CallHook | undefined
+}
+
+const PLAIN: CallHook = (_, run) => run()
+/** Methods that cause events. */
+const WRITES: ReadonlySet<string> = new Set(['Put', 'DeleteRange', 'Txn', 'LeaseRevoke'])
+
+/** Channel to the servers, shared by a client and its namespaces. */
+export class ServerChannel implements Channel {
+  readonly #options: ChannelOptions
+  readonly #onCall: CallHook
+  readonly clock: Channel['clock']
+  readonly timeoutMs: number
+  readonly life = new Lifetime()
+  readonly servers: Servers
+  readonly renewals: Renewals
+  readonly watches: Watches = new Watches(this, () => this.servers.inUse.streamsMax?.() ?? Infinity)
+  readonly stayAwake: Channel['stayAwake']
+  readonly queueKeys: QueueKeys
+  readonly prefix = EMPTY_BYTES
+
+  constructor(options: ChannelOptions) {
+    this.#options = options
+    this.clock = options.clock
+    this.timeoutMs = options.timeoutMs
+    this.stayAwake = options.stayAwake
+    this.queueKeys = new QueueKeys({
+      clock: this.clock,
+      closed: this.closed,
+      pause: (ms, signal) => this.pause(ms, signal),
+      // Withdrawals are taken while the client closes.
+      unary: (...call) => this.life.track(() => this.#unary(...call)),
+    })
+    this.#onCall = options.onCall ?? PLAIN
+    const servers = (this.servers = new Servers(options))
+    const { LeaseService } = etcdserverpb
+    const method = LeaseService.methods.leaseKeepAlive
+    this.renewals = new Renewals({
+      clock: options.clock,
+      servers,
+      open: (link, request, signal, onOpen) =>
+        this.#hooked(LeaseService, method, signal, (headers) =>
+          servers.streamAt(link, LeaseService, method, request, { signal, headers, onOpen, isBackground: true }),
+        ),
+    })
+  }
+
+  get closed(): AbortSignal {
+    return this.life.closed
+  }
+
+  unary<Req, Res>(
+    service: ServiceName,
+    method: MethodOf<Req, Res, 'unary'>,
+    request: Req,
+    options?: UnaryOptions,
+  ): Promise<Res> {
+    return this.life.run(() => this.#unary(service, method, request, options))
+  }
+
+  #unary<Req, Res>(
+    service: ServiceName,
+    method: MethodOf<Req, Res, 'unary'>,
+    request: Req,
+    options: UnaryOptions = {},
+  ): Promise<Res> {
+    const { repeatable = false, local = false, timeoutMs = this.timeoutMs } = options
+    const { closed } = this
+    return this.within(options, (signal) => {
+      const headers = {}
+      const send = (waitedMs: number): Promise<Res> => {
+        const attempts = { signal, repeatable, local, timeoutMs: timeoutMs - waitedMs, headers, closed }
+        return this.servers.unary(service, method, request, attempts)
+      }
+      return this.#onCall({ service: service.name, method: method.name, headers }, () =>
+        WRITES.has(method.name) ? this.watches.afterOpened(send, timeoutMs / 2, signal) : send(0),
+      )
+    })
+  }
+
+  async within<T>(
+    { signal, timeoutMs }: CallOptions,
+    run: (signal: AbortSignal | undefined) => Promise<T>,
+  ): Promise<T> {
+    if (timeoutMs === undefined) return run(signal)
+    if (!(timeoutMs >= 0)) throw new RangeError('a call may take 0 or more milliseconds')
+    const late = new AbortController()
+    const untilMs = this.clock.monotonicMs() + timeoutMs
+    const lateness = (): EtcdError => new EtcdError('DEADLINE_EXCEEDED', `no answer within ${timeoutMs} ms`)
+    const timer = this.clock.after(timeoutMs, () => late.abort(lateness()))
+    const sleep = this.#options.stayAwake()
+    try {
+      return await (signal === undefined ? run(late.signal) : untilFirstOf([signal, late.signal], run))
+    } catch (error) {
+      // The link and the server have the same deadline, and either may notice it before the timer.
+      const isOwn = !late.signal.aborted && signal?.aborted !== true && hasCode(error, 'DEADLINE_EXCEEDED')
+      throw isOwn && this.clock.monotonicMs() > untilMs - TIMER_SLACK_MS ? lateness() : error
+    } finally {
+      sleep()
+      timer.cancel()
+    }
+  }
+
+  stream<Req, Res>(
+    service: ServiceName,
+    method: MethodOf<Req, Res, 'server_stream' | 'bidi_stream'>,
+    request: Req,
+    options: StreamOptions<Req>,
+  ): AsyncGenerator<Res, void, void> {
+    return this.#hooked(service, method, options.signal, (headers) =>
+      this.servers.stream(service, method, request, { ...options, headers }),
+    )
+  }
+
+  /** Runs a stream within the hook. */
+  async *#hooked<Res>(
+    service: ServiceName,
+    method: { readonly name: string },
+    signal: AbortSignal,
+    open: (headers: Record<string, string>) => AsyncGenerator<Res, void, void>,
+  ): AsyncGenerator<Res, void, void> {
+    this.closed.throwIfAborted()
+    signal.throwIfAborted()
+    const headers = {}
+    const end = await this.#began({ service: service.name, method: method.name, headers })
+    try {
+      yield* open(headers)
+      end()
+    } catch (error) {
+      end(error as Error)
+      throw error
+    } finally {
+      end()
+    }
+  }
+
+  /** Starts the hook for a stream. The result ends it, once. */
+  async #began(call: Parameters<CallHook>[0]): Promise<(error?: Error) => void> {
+    if (this.#onCall === PLAIN) return () => undefined
+    let end: (error?: Error) => void = () => undefined
+    const ended = new Promise<void>((resolve, reject) => {
+      end = (error) => (error === undefined ? resolve() : reject(error))
+    })
+    // The hook may ignore it.
+    ended.catch(() => undefined)
+    await new Promise<void>((resolve, reject) => {
+      const run = (): Promise<void> => {
+        resolve()
+        return ended
+      }
+      this.#onCall(call, run).catch(reject)
+    })
+    return end
+  }
+
+  pause(ms: number, signal?: AbortSignal): Promise<void> {
+    return pause(this.#options, ms, this.closed, signal)
+  }
+
+  async close(): Promise<void> {
+    if (this.closed.aborted) return
+    await this.life.end(this.clock, this.timeoutMs)
+    this.renewals.close(this.closed.reason)
+    this.servers.close()
+  }
+}

@@ -1,0 +1,188 @@
+// A part of the store as if it were the whole one: every key in a request gets a prefix, which every key in a response
+// loses. Locks and elections work on keys too. A watch shares its stream, so it applies `prefix` itself. The rules are
+// those of Go's `clientv3/namespace`.
+//
+// Requests of `Auth` and `Cluster` pass unchanged: they concern the whole cluster.
+
+import { prefixEndBytes } from '../../base/index.js'
+import { etcdserverpb, mvccpb } from '../../proto/index.js'
+import { type CallOptions, EtcdError } from '../api.js'
+import type { KeyRange } from '../requests/data.js'
+import type { MethodOf, ServiceName, UnaryOptions } from '../link/link.js'
+import type { Lifetime, Channel } from './channel.js'
+import type { StreamOptions } from '../failover/servers.js'
+
+const EMPTY_KEY = 'etcdserver: key is not provided'
+
+/** Shares the connections of `outer`, and closes with it or before. */
+export class NamespaceChannel implements Channel {
+  readonly #outer: Channel
+  readonly #own: Uint8Array
+  readonly life: Lifetime
+  readonly prefix: Uint8Array
+  readonly clock: Channel['clock']
+  readonly timeoutMs: Channel['timeoutMs']
+  readonly renewals: Channel['renewals']
+  readonly watches: Channel['watches']
+  readonly stayAwake: Channel['stayAwake']
+  readonly queueKeys: Channel['queueKeys']
+
+  constructor(outer: Channel, prefix: Uint8Array) {
+    this.#outer = outer
+    this.#own = prefix
+    this.prefix = joined(outer.prefix, prefix)
+    this.life = outer.life.inner()
+    this.clock = outer.clock
+    this.timeoutMs = outer.timeoutMs
+    this.renewals = outer.renewals
+    this.watches = outer.watches
+    this.stayAwake = outer.stayAwake
+    this.queueKeys = outer.queueKeys
+  }
+
+  get closed(): AbortSignal {
+    return this.life.closed
+  }
+
+  unary<Req, Res>(
+    service: ServiceName,
+    method: MethodOf<Req, Res, 'unary'>,
+    request: Req,
+    options?: UnaryOptions,
+  ): Promise<Res> {
+    return this.life.run(async () =>
+      within(await this.#outer.unary(service, method, prefixed(request, this.#own), options), this.#own),
+    )
+  }
+
+  async *stream<Req, Res>(
+    service: ServiceName,
+    method: MethodOf<Req, Res, 'server_stream' | 'bidi_stream'>,
+    request: Req,
+    options: StreamOptions<Req>,
+  ): AsyncGenerator<Res, void, void> {
+    this.closed.throwIfAborted()
+    yield* this.#outer.stream(service, method, request, options)
+  }
+
+  within<T>(limits: CallOptions, run: (signal: AbortSignal | undefined) => Promise<T>): Promise<T> {
+    return this.#outer.within(limits, run)
+  }
+
+  pause(ms: number, signal?: AbortSignal): Promise<void> {
+    return this.#outer.pause(ms, signal)
+  }
+
+  async close(): Promise<void> {
+    if (!this.closed.aborted) await this.life.end(this.clock, this.timeoutMs)
+  }
+}
+
+const joined = (prefix: Uint8Array, key: Uint8Array): Uint8Array => {
+  const whole = new Uint8Array(prefix.length + key.length)
+  whole.set(prefix)
+  whole.set(key, prefix.length)
+  return whole
+}
+
+const isOpenEnd = (end: Uint8Array): boolean => end.length === 1 && end[0] === 0
+
+/** @throws EtcdError for an empty key, which would be the prefix itself */
+const keyIn = (key: Uint8Array, prefix: Uint8Array): Uint8Array => {
+  if (key.length === 0) throw new EtcdError('INVALID_ARGUMENT', EMPTY_KEY)
+  return joined(prefix, key)
+}
+
+export const rangeIn = ({ key, rangeEnd }: KeyRange, prefix: Uint8Array): KeyRange => ({
+  key: keyIn(key, prefix),
+  rangeEnd: rangeEnd.length === 0 ? rangeEnd : isOpenEnd(rangeEnd) ? prefixEndBytes(prefix) : joined(prefix, rangeEnd),
+})
+
+const copy = <T extends object>(message: T, changes: Partial<T>): T =>
+  Object.assign(Object.create(Object.getPrototypeOf(message) as object) as T, message, changes)
+
+const {
+  Compare,
+  DeleteRangeRequest,
+  DeleteRangeResponse,
+  LeaseTimeToLiveResponse,
+  PutRequest,
+  PutResponse,
+  RangeRequest,
+  RangeResponse,
+  RequestOp,
+  ResponseOp,
+  TxnRequest,
+  TxnResponse,
+  WatchCreateRequest,
+  WatchRequest,
+  WatchResponse,
+} = etcdserverpb
+
+/** Returns the request for the whole store. The given one is not modified. */
+export const prefixed = <T>(request: T, prefix: Uint8Array): T => {
+  const inner = <U>(part: U): U => prefixed(part, prefix)
+  const change = (message: unknown): unknown => {
+    if (
+      message instanceof RangeRequest ||
+      message instanceof DeleteRangeRequest ||
+      message instanceof Compare ||
+      message instanceof WatchCreateRequest
+    ) {
+      return copy<KeyRange>(message, rangeIn(message, prefix))
+    }
+    if (message instanceof PutRequest) return copy(message, { key: keyIn(message.key, prefix) })
+    if (message instanceof WatchRequest) return copy(message, { createRequest: inner(message.createRequest) })
+    if (message instanceof TxnRequest) {
+      const { compare, success, failure } = message
+      return copy(message, { compare: compare.map(inner), success: success.map(inner), failure: failure.map(inner) })
+    }
+    if (message instanceof RequestOp) {
+      return copy(message, {
+        requestRange: inner(message.requestRange),
+        requestPut: inner(message.requestPut),
+        requestDeleteRange: inner(message.requestDeleteRange),
+        requestTxn: inner(message.requestTxn),
+      })
+    }
+    return message
+  }
+  return change(request) as T
+}
+
+/** Returns the response as the namespace sees it. A server in this process may keep the given one. */
+export const within = <T>(response: T, prefix: Uint8Array): T => {
+  const inner = <U>(part: U): U => within(part, prefix)
+  const pair = (encoded: Uint8Array): Uint8Array => {
+    const kv = mvccpb.KeyValueCodec.decode(encoded, 0, encoded.length)
+    kv.key = kv.key.subarray(prefix.length)
+    return mvccpb.KeyValueCodec.encode(kv)
+  }
+  const maybePair = (encoded: Uint8Array | undefined): Uint8Array | undefined => encoded && pair(encoded)
+  const event = (encoded: Uint8Array): Uint8Array => {
+    const { type, kv, prevKv } = mvccpb.EventCodec.decode(encoded, 0, encoded.length)
+    const own = Object.assign(new mvccpb.Event(), { type, kv: maybePair(kv), prevKv: maybePair(prevKv) })
+    return mvccpb.EventCodec.encode(own)
+  }
+  const change = (message: unknown): unknown => {
+    if (message instanceof RangeResponse) return copy(message, { kvs: message.kvs.map(pair) })
+    if (message instanceof PutResponse) return copy(message, { prevKv: maybePair(message.prevKv) })
+    if (message instanceof DeleteRangeResponse) return copy(message, { prevKvs: message.prevKvs.map(pair) })
+    if (message instanceof WatchResponse) return copy(message, { events: message.events.map(event) })
+    if (message instanceof TxnResponse) return copy(message, { responses: message.responses.map(inner) })
+    if (message instanceof ResponseOp) {
+      return copy(message, {
+        responseRange: inner(message.responseRange),
+        responsePut: inner(message.responsePut),
+        responseDeleteRange: inner(message.responseDeleteRange),
+        responseTxn: inner(message.responseTxn),
+      })
+    }
+    if (message instanceof LeaseTimeToLiveResponse) {
+      const begins = (key: Uint8Array): boolean => prefix.every((byte, i) => key[i] === byte)
+      return copy(message, { keys: message.keys.filter(begins).map((key) => key.subarray(prefix.length)) })
+    }
+    return message
+  }
+  return change(response) as T
+}

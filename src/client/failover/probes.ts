@@ -1,0 +1,200 @@
+// Distinguishes a member that hangs from one that is busy with a large request, and moves the streams away from the
+// former.
+//
+// A probe is a linearizable `MemberList`: it is small, needs no permissions, and gets a response only from a member
+// that reaches the leader and applies entries. Pings of HTTP/2 would not do, since a proxy or a stalled member
+// acknowledges them. A member is probed when a call to it is late or fails, and while its streams are quiet. On a
+// slow link the response waits behind others, so a probe fails only when no bytes arrive either.
+//
+// The connection to a silent member is replaced. With a single endpoint that is the only way to another member.
+
+import type { Clock, Timer } from '../../env/index.js'
+import { etcdserverpb } from '../../proto/index.js'
+import { EtcdError } from '../api.js'
+import { type Link, NotSent } from '../link/link.js'
+
+/** Shortest wait for a response before another member is tried. */
+export const ATTEMPT_MS = 400
+const PATIENCE_MS_MAX = 8_000
+/** A member with streams is probed after one whole interval without a response. */
+const QUIET_MS = 1_000
+/** Shortest wait for a probe of the only endpoint, where a needless move gains nothing. */
+const ALONE_MS = 1_500
+/** Longest wait for a probe that is queued behind stalls of this process. */
+const QUEUED_MS = 5_000
+/** A timer that is later than this shows a stall of this process: the response may be unread. */
+const STALL_MS = 100
+const { ClusterService, MemberListRequest } = etcdserverpb
+
+/**
+ * Wait for a response. It doubles with each miss, since the round trip may be long, and shrinks with quick responses.
+ */
+export class AdaptiveTimeout {
+  #ms = ATTEMPT_MS
+
+  get ms(): number {
+    return this.#ms
+  }
+
+  /** Misses of the same `limitMs` count once. */
+  missed(limitMs: number): void {
+    this.#ms = Math.min(PATIENCE_MS_MAX, Math.max(this.#ms, 2 * limitMs))
+  }
+
+  responded(tookMs: number): void {
+    this.#ms = Math.min(this.#ms, Math.max(ATTEMPT_MS, 4 * tookMs))
+  }
+}
+
+/** Ends a stream with the error, after which its owner opens another one. */
+export type Move = (error: EtcdError) => void
+
+/** Observations of one member. */
+export class Health {
+  readonly streams = new Set<Move>()
+  /** Set if a response has arrived since the last interval or probe began. */
+  isHeard = false
+  /** Calls that wait at the only endpoint. Each is told when it has a new connection. */
+  readonly calls = new Set<() => void>()
+  probe: Promise<boolean> | undefined
+  timer: Timer | undefined
+}
+
+export interface ProbesOptions {
+  readonly clock: Pick<Clock, 'monotonicMs' | 'after'>
+  /** Tells whether there is another member to move to. */
+  readonly hasChoice: () => boolean
+  /** Runs before the streams of the member are moved. */
+  readonly onSilent: (link: Link) => void
+}
+
+export class Probes {
+  readonly #options: ProbesOptions
+  readonly #patience = new AdaptiveTimeout()
+  readonly #healths = new WeakMap<Link, Health>()
+  /** Cancels the probes in flight. */
+  readonly #cancels = new Set<() => void>()
+  #isClosed = false
+
+  constructor(options: ProbesOptions) {
+    this.#options = options
+  }
+
+  of(link: Link): Health {
+    let health = this.#healths.get(link)
+    if (health === undefined) this.#healths.set(link, (health = new Health()))
+    return health
+  }
+
+  /** Registers a stream until the returned function is called. */
+  guard(link: Link, move: Move): () => void {
+    const health = this.of(link)
+    health.streams.add(move)
+    this.schedule(link)
+    return () => {
+      health.streams.delete(move)
+      if (health.streams.size + health.calls.size > 0) return
+      health.timer?.cancel()
+      health.timer = undefined
+    }
+  }
+
+  /** Starts the periodic check of a member, if it has streams or calls that could move. */
+  schedule(link: Link): void {
+    const health = this.of(link)
+    if (health.timer !== undefined || health.streams.size + health.calls.size === 0 || !this.#canMove(link)) return
+    health.timer = this.#options.clock.after(QUIET_MS, () => {
+      health.timer = undefined
+      if (health.streams.size + health.calls.size === 0) return
+      // Only a probe shrinks the wait again.
+      if (!health.isHeard || this.#patience.ms > ATTEMPT_MS) this.suspect(link)
+      if (health.probe === undefined) health.isHeard = false
+      this.schedule(link)
+    })
+  }
+
+  /** Probes a member if it has streams that could move, or a connection that could be replaced. */
+  suspect(link: Link): void {
+    if (this.#canMove(link) && (this.of(link).streams.size > 0 || link.redial !== undefined)) void this.isAlive(link)
+  }
+
+  #canMove(link: Link): boolean {
+    return !this.#isClosed && (this.#options.hasChoice() || link.redial !== undefined)
+  }
+
+  /** Probes a member, once for all concurrent callers. */
+  isAlive(link: Link): Promise<boolean> {
+    const health = this.of(link)
+    return (health.probe ??= this.#probe(link, health).then((isAlive) => {
+      health.probe = undefined
+      if (isAlive) return true
+      this.#options.onSilent(link)
+      this.moveStreams(link, `no response from ${link.endpoint}`)
+      return false
+    }))
+  }
+
+  moveStreams(link: Link, reason: string): void {
+    for (const move of [...this.of(link).streams]) move(new EtcdError('UNAVAILABLE', reason))
+  }
+
+  close(): void {
+    this.#isClosed = true
+    for (const cancel of this.#cancels) cancel()
+  }
+
+  #probe(link: Link, health: Health): Promise<boolean> {
+    const { clock } = this.#options
+    const isAlone = !this.#options.hasChoice()
+    const [startMs, limitMs] = [clock.monotonicMs(), Math.max(this.#patience.ms, isAlone ? ALONE_MS : 0)]
+    const over = new AbortController()
+    health.isHeard = false
+    return new Promise((resolve) => {
+      const end = (isAlive: boolean): void => {
+        this.#cancels.delete(cancel)
+        timer.cancel()
+        resolve(isAlive)
+      }
+      const cancel = (isAlive = true): void => {
+        end(isAlive)
+        over.abort()
+      }
+      const wait = (): Timer => {
+        const [dueMs, received] = [clock.monotonicMs() + limitMs, link.received?.()]
+        return clock.after(limitMs, () => {
+          if (health.isHeard) return cancel()
+          const nowMs = clock.monotonicMs()
+          const isStalled = nowMs - dueMs > STALL_MS && nowMs - startMs < QUEUED_MS
+          if (isStalled || link.received?.() !== received) return void (timer = wait())
+          this.#patience.missed(limitMs)
+          cancel(false)
+          link.redial?.()
+          for (const onRedial of [...health.calls]) onRedial()
+        })
+      }
+      let timer = wait()
+      this.#cancels.add(cancel)
+      void responds(link, over.signal).then((isAlive) => {
+        if (over.signal.aborted) return
+        if (isAlive) {
+          health.isHeard = true
+          this.#patience.responded(clock.monotonicMs() - startMs)
+        }
+        // The only endpoint has a connection that works, or gRPC is already dialing.
+        end(isAlive || isAlone)
+      })
+    })
+  }
+}
+
+/** A refusal is a response too. */
+const responds = async (link: Link, signal: AbortSignal): Promise<boolean> => {
+  const request = Object.assign(new MemberListRequest(), { linearizable: true })
+  try {
+    await link.unary(ClusterService, ClusterService.methods.memberList, request, { signal, headers: {} })
+    return true
+  } catch (error) {
+    if (error instanceof NotSent) return false
+    return !(error instanceof EtcdError && (error.code === 'UNAVAILABLE' || error.code === 'DEADLINE_EXCEEDED'))
+  }
+}

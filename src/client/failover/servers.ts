@@ -1,0 +1,404 @@
+// Combines several servers: a call goes to the one in use, and to the next when that one is lost.
+//
+// Calls are repeated within their timeout if they change nothing, if repeating them has no further effect, or if the
+// server cannot have executed them. Every other call fails with UNAVAILABLE, and may have happened.
+//
+// A server that hangs refuses nothing. After `ATTEMPT_MS` without a response, later calls use the next server, and a
+// repeatable call is also sent there; the first response wins, and the other attempts are canceled. A read of many keys
+// may be slow because it is large, so it stays where it is as long as that server responds to probes (`probes.ts`).
+// Streams leave a server that fails a probe. With a single endpoint, streams and repeatable calls move to a new
+// connection instead.
+
+import type { Clock, Timer } from '../../env/index.js'
+import { etcdserverpb } from '../../proto/index.js'
+import { type ClientEvent, EtcdError } from '../api.js'
+import { type Link, type MethodOf, NotSent, type ServiceName } from '../link/link.js'
+import { ATTEMPT_MS, AdaptiveTimeout, Probes } from './probes.js'
+import { LEARNER, NO_LEADER, backOffMs } from '../link/retry.js'
+import { type Waiting, pause, shared } from '../link/signals.js'
+
+/** Time for which a server that did not respond is used only when all others are lost. */
+const REST_MS = 10_000
+/** A read of more keys than this may be large. */
+const FEW_KEYS = 10
+const PAUSE_MS_MAX = 500
+/** Makes a member without a leader refuse the call, so that another one can be used. */
+export const REQUIRE_LEADER = { hasleader: 'true' }
+const ANY_MEMBER = {}
+const NO_RESPONSE = 'no answer yet'
+/** Reason with which a stream is canceled after its last read. Nobody sees it. */
+const ENDED = Symbol('ended')
+
+export interface ServersOptions extends Waiting {
+  readonly links: readonly Link[]
+  readonly clock: Pick<Clock, 'monotonicMs' | 'after'>
+  readonly onEvent?: ((event: ClientEvent) => void) | undefined
+}
+
+export interface Attempts {
+  readonly signal: AbortSignal | undefined
+  /** Allows the call to be executed twice. */
+  readonly repeatable: boolean
+  /** Lets one member respond without a quorum. */
+  readonly local: boolean
+  readonly timeoutMs: number
+  /** Added to the metadata of the request. */
+  readonly headers: Readonly<Record<string, string>>
+  /** Signal of the client. Once it has aborted, a call still waits for responses, but not for servers to return. */
+  readonly closed: AbortSignal
+}
+
+export interface StreamOptions<Req> {
+  readonly signal: AbortSignal
+  /** Added to the metadata of the request. */
+  readonly headers?: Readonly<Record<string, string>>
+  /** Receives a function that sends further requests. */
+  readonly onOpen?: (send: (request: Req) => void) => void
+  /** Runs when a part of a response arrives. */
+  readonly onBytes?: () => void
+  /** A background stream does not keep the process alive. */
+  readonly isBackground?: boolean
+}
+
+/** The end of one attempt. */
+type AttemptOutcome<Res> = { readonly link: Link; readonly attempt: Promise<AttemptOutcome<Res>> } & (
+  { readonly response: Res } | { readonly error: unknown }
+)
+
+type Named = { readonly name: string }
+
+export class Servers {
+  readonly #options: ServersOptions
+  readonly #probes: Probes
+  /** Wait for the first response on a stream. */
+  readonly #patience = new AdaptiveTimeout()
+  /** Links to the caller's endpoints, and to the members that were discovered. */
+  #sources: { readonly given: readonly Link[]; readonly found: readonly Link[] }
+  #links: readonly Link[]
+  #inUse: Link
+  /** Time at which each link that did not respond may be used again. */
+  readonly #restUntilMs = new WeakMap<Link, number>()
+  /** Called when the server in use is lost. */
+  readonly onLost = new Set<() => void>()
+
+  constructor(options: ServersOptions) {
+    this.#options = options
+    this.#sources = { given: options.links, found: [] }
+    this.#links = options.links
+    this.#inUse = options.links[0]!
+    this.#probes = new Probes({
+      clock: options.clock,
+      hasChoice: () => this.#links.length > 1,
+      onSilent: (link) => this.#rest(link),
+    })
+  }
+
+  get links(): readonly Link[] {
+    return this.#links
+  }
+
+  get given(): readonly Link[] {
+    return this.#sources.given
+  }
+
+  get inUse(): Link {
+    return this.#inUse
+  }
+
+  /** Uses other links. Those that are left out are closed: their calls still end, and their streams move. */
+  replace(sources: { readonly given: readonly Link[] } | { readonly found: readonly Link[] }): void {
+    const old = this.#links
+    this.#sources = { ...this.#sources, ...sources }
+    const links = (this.#links = [...new Set([...this.#sources.found, ...this.#sources.given])])
+    if (!links.includes(this.#inUse)) this.#inUse = links[0]!
+    for (const link of old) {
+      if (links.includes(link)) {
+        this.#probes.schedule(link)
+        continue
+      }
+      this.#probes.moveStreams(link, `${link.endpoint} is no longer in use`)
+      link.close()
+    }
+  }
+
+  prefer(link: Link): void {
+    if (this.#links.includes(link)) this.#inUse = link
+  }
+
+  /** @throws EtcdError, or the reason of the signal */
+  async unary<Req, Res>(
+    service: ServiceName,
+    method: MethodOf<Req, Res, 'unary'>,
+    request: Req,
+    { signal, repeatable, local, timeoutMs, closed, headers: given }: Attempts,
+  ): Promise<Res> {
+    const { clock } = this.#options
+    const untilMs = clock.monotonicMs() + timeoutMs
+    shared(signal)
+    const headers = { ...given, ...(local ? ANY_MEMBER : REQUIRE_LEADER) }
+    const isLarge = repeatable && mayBeLarge(request)
+    /** Attempts without an outcome, with the means to cancel those that may get a rival. */
+    const open = new Map<Promise<AttemptOutcome<Res>>, AbortController | undefined>()
+    const send = (link: Link): void => {
+      const hasChoice = this.#links.length > 1
+      const own = hasChoice && repeatable ? new AbortController() : undefined
+      const health = this.#probes.of(link)
+      const options = {
+        signal: own?.signal ?? signal,
+        timeoutMs: untilMs - clock.monotonicMs(),
+        connectMs: hasChoice ? ATTEMPT_MS : undefined,
+        headers,
+      }
+      const attempt: Promise<AttemptOutcome<Res>> = link.unary(service, method, request, options).then(
+        (response) => {
+          if (!local) health.isHeard = true
+          return { link, attempt, response }
+        },
+        (error: unknown) => ({ link, attempt, error }),
+      )
+      open.set(attempt, own)
+    }
+    /** Links that have failed permanently. */
+    let useless: readonly Link[] = []
+    try {
+      for (let attempt = 0; ; attempt++) {
+        signal?.throwIfAborted()
+        const link = this.#inUse
+        send(link)
+        const isLast = !repeatable || (this.#links.length > 1 && attempt + 1 >= this.#links.length)
+        const outcome = await this.#firstOf([...open.keys()], link, attempt, isLast, isLarge, local, signal)
+        if (outcome === undefined) {
+          this.#retry(link, service, method, new EtcdError('UNAVAILABLE', NO_RESPONSE))
+          continue
+        }
+        open.delete(outcome.attempt)
+        if ('response' in outcome) return outcome.response
+        const { error } = outcome
+        const reason = this.#lost(outcome.link, error)
+        const isRefused = reason?.message === LEARNER || (reason?.message === NO_LEADER && !local)
+        const mayRepeat = repeatable || error instanceof NotSent || isRefused
+        const pauseMs = pauseAfter(attempt, this.#links.length)
+        if (error instanceof NotSent && error.isLasting) useless = [...useless, outcome.link]
+        const isHopeless = this.#links.every((each) => useless.includes(each))
+        if (reason === undefined || isHopeless || !mayRepeat || clock.monotonicMs() + pauseMs >= untilMs) {
+          throw reason ?? error
+        }
+        if (pauseMs > 0 && closed.aborted) throw closed.reason
+        this.#retry(outcome.link, service, method, reason)
+        if (pauseMs > 0) await pause(this.#options, pauseMs, closed, signal)
+      }
+    } finally {
+      for (const loser of open.values()) loser?.abort()
+    }
+  }
+
+  /** Resolves with the first outcome, or with undefined when it is time to try another server too. */
+  async #firstOf<T>(
+    open: readonly Promise<T>[],
+    link: Link,
+    attempt: number,
+    isLast: boolean,
+    isLarge: boolean,
+    local: boolean,
+    signal: AbortSignal | undefined,
+  ): Promise<T | undefined> {
+    // A local call must work without a quorum, which a probe needs.
+    const isGuarded = this.#links.length === 1 && link.redial !== undefined && !local
+    if (this.#links.length === 1 && !isGuarded && open.length === 1 && signal === undefined) return await open[0]!
+    const { calls } = this.#probes.of(link)
+    let timer: Timer | undefined
+    let isOver = false
+    let giveWay!: () => void
+    let onAbort!: () => void
+    try {
+      return await new Promise((resolve, reject) => {
+        giveWay = () => {
+          if (!isLast) resolve(undefined)
+        }
+        onAbort = () => {
+          reject(signal!.reason as Error)
+          // Another server may be quicker.
+          this.#lost(link, signal!.reason)
+        }
+        const wait = (): void => {
+          timer = this.#options.clock.after(ATTEMPT_MS * 2 ** Math.min(attempt, 4), () => void onLate())
+        }
+        const onLate = async (): Promise<void> => {
+          const isBusy = isLarge && (await this.#probes.isAlive(link))
+          if (isOver) return
+          if (isBusy) return wait()
+          this.leaveAlone(link)
+          giveWay()
+        }
+        // V8 follows `resolve` itself, but no wrapper of it, when it adds the callers to the stack of an error.
+        for (const each of open) void each.then(resolve)
+        if (signal?.aborted === true) return onAbort()
+        signal?.addEventListener('abort', onAbort)
+        if (this.#links.length > 1) wait()
+        if (!isGuarded) return
+        calls.add(giveWay)
+        this.#probes.schedule(link)
+      })
+    } finally {
+      isOver = true
+      timer?.cancel()
+      calls.delete(giveWay)
+      signal?.removeEventListener('abort', onAbort)
+    }
+  }
+
+  /** See `Channel.stream`. */
+  async *stream<Req, Res>(
+    service: ServiceName,
+    method: MethodOf<Req, Res, 'server_stream' | 'bidi_stream'>,
+    request: Req,
+    options: StreamOptions<Req>,
+  ): AsyncGenerator<Res, void, void> {
+    const { clock } = this.#options
+    const { signal } = options
+    const link = this.#inUse
+    const health = this.#probes.of(link)
+    const over = new AbortController()
+    let failRead: ((reason: unknown) => void) | undefined
+    let timer: Timer | undefined
+    /** Ends the stream at once, also while nobody reads it or while the link still connects. */
+    const end = (reason: unknown): void => {
+      timer?.cancel()
+      unguard?.()
+      signal.removeEventListener('abort', onAbort)
+      failRead?.(reason)
+      over.abort(reason)
+    }
+    const onAbort = (): void => end(signal.reason)
+    const move = (error: EtcdError): void => {
+      end(error)
+      this.#retry(link, service, method, error)
+    }
+    signal.throwIfAborted()
+    // The owner of a bidirectional stream knows how to continue on another one.
+    const unguard = method.kind === 'bidi_stream' ? this.#probes.guard(link, move) : undefined
+    shared(signal).addEventListener('abort', onAbort)
+    const [startMs, limitMs] = [clock.monotonicMs(), this.#patience.ms]
+    if (unguard !== undefined && this.#links.length > 1) {
+      timer = clock.after(limitMs, () => {
+        this.#patience.missed(limitMs)
+        move(new EtcdError('UNAVAILABLE', `no answer within ${limitMs} ms`))
+        this.leaveAlone(link)
+      })
+    }
+    const responses = this.streamAt(link, service, method, request, { ...options, signal: over.signal })
+    try {
+      for (;;) {
+        over.signal.throwIfAborted()
+        const next = await new Promise<IteratorResult<Res, void>>((resolve, reject) => {
+          failRead = reject
+          responses.next().then(resolve, reject)
+        })
+        if (next.done === true) return
+        if (timer !== undefined) this.#patience.responded(clock.monotonicMs() - startMs)
+        timer?.cancel()
+        timer = undefined
+        health.isHeard = true
+        yield next.value
+      }
+    } finally {
+      end(ENDED)
+      responses.return().catch(() => undefined)
+    }
+  }
+
+  /**
+   * Opens a stream that stays at `link` until it fails.
+   * @throws EtcdError
+   */
+  async *streamAt<Req, Res>(
+    link: Link,
+    service: ServiceName,
+    method: MethodOf<Req, Res, 'server_stream' | 'bidi_stream'>,
+    request: Req,
+    { signal, headers, onOpen, onBytes, isBackground }: StreamOptions<Req>,
+  ): AsyncGenerator<Res, void, void> {
+    try {
+      const options = { signal, headers: { ...headers, ...REQUIRE_LEADER }, onBytes, isBackground }
+      yield* link.stream(service, method, request, options, onOpen)
+    } catch (error) {
+      signal.throwIfAborted()
+      const reason = this.#lost(link, error)
+      // Watches and renewals of leases go on with another stream.
+      if (reason !== undefined && method.kind === 'bidi_stream') this.#retry(link, service, method, reason)
+      throw reason ?? error
+    }
+  }
+
+  /** Reports that a response on a stream of `streamAt` is overdue. */
+  onLate(link: Link, service: ServiceName, method: Named): void {
+    this.leaveAlone(link)
+    this.#retry(link, service, method, new EtcdError('UNAVAILABLE', NO_RESPONSE))
+  }
+
+  close(): void {
+    this.#probes.close()
+    for (const link of this.#links) link.close()
+  }
+
+  #retry({ endpoint }: Link, service: ServiceName, method: Named, error: Error): void {
+    this.#options.onEvent?.({ type: 'retry', endpoint, service: service.name, method: method.name, error })
+  }
+
+  /**
+   * Returns the error if the server was lost, and switches to the next server. Returns undefined if the server is
+   * available.
+   */
+  #lost(link: Link, error: unknown): EtcdError | undefined {
+    const reason = error instanceof NotSent ? error.reason : error
+    if (!(reason instanceof EtcdError)) return undefined
+    if (reason.message === LEARNER && this.#links.length > 1) {
+      this.leaveAlone(link)
+      return new EtcdError('UNAVAILABLE', LEARNER)
+    }
+    const isLost = reason.code === 'UNAVAILABLE'
+    // After a timeout the server may still be available, but another one may be faster.
+    if (isLost || reason.code === 'DEADLINE_EXCEEDED') {
+      this.#moveFrom(link)
+      this.#probes.suspect(link)
+    }
+    return isLost ? reason : undefined
+  }
+
+  /** Uses the other servers for a while. */
+  leaveAlone(link: Link): void {
+    this.#rest(link)
+    this.#probes.suspect(link)
+  }
+
+  #rest(link: Link): void {
+    this.#restUntilMs.set(link, this.#options.clock.monotonicMs() + REST_MS)
+    this.#moveFrom(link)
+  }
+
+  /** Switches to the next server that does not rest, or to the one that has rested longest. */
+  #moveFrom(link: Link): void {
+    if (this.#inUse !== link) return
+    const links = this.#links
+    const nowMs = this.#options.clock.monotonicMs()
+    const restOf = (each: Link): number => Math.max(nowMs, this.#restUntilMs.get(each) ?? 0)
+    const at = links.indexOf(link)
+    const others = [...links.slice(at + 1), ...links.slice(0, at)]
+    this.#inUse = others.reduce((best, other) => (restOf(other) < restOf(best) ? other : best), others[0] ?? link)
+    for (const listener of this.onLost) listener()
+  }
+}
+
+const mayBeLarge = (request: unknown): boolean => {
+  if (request instanceof etcdserverpb.RangeRequest) {
+    return request.rangeEnd.length > 0 && !(request.limit > 0 && request.limit <= FEW_KEYS)
+  }
+  if (!(request instanceof etcdserverpb.TxnRequest)) return false
+  return [request.success, request.failure].some(
+    (all) => all.length > FEW_KEYS || all.some((each) => mayBeLarge(each.requestRange ?? each.requestTxn)),
+  )
+}
+
+/** There is no pause until every server was tried. */
+export const pauseAfter = (attempt: number, links: number, maxMs = PAUSE_MS_MAX): number =>
+  attempt + 1 < links ? 0 : backOffMs(attempt - links, maxMs)

@@ -1,0 +1,175 @@
+// Link to an etcd server over gRPC.
+
+import { parseEndpoint } from '../../base/index.js'
+import { type Clock, Code } from '../../env/index.js'
+import { etcdserverpb } from '../../proto/index.js'
+import type { ClientEvent } from '../api.js'
+import { GrpcChannel, callFailure } from './channel.js'
+import {
+  type ClientTls,
+  type DefaultCas,
+  type TlsHandshake,
+  credentialsOf,
+  handshakeCredentials,
+} from './credentials.js'
+import { type Link, type LinkOptions, type MethodOf, NotSent, type ServiceName, errorOf } from '../link/link.js'
+import { type LoginClock, type User, UserChannel } from './user-channel.js'
+
+export interface GrpcLinkOptions {
+  readonly clock: Pick<Clock, 'wallMs'> & LoginClock
+  readonly endpoint: string
+  /** IP address to dial in place of the endpoint's host. */
+  readonly address?: string | undefined
+  readonly tls?: ClientTls | undefined
+  /** Default: `runtime`. */
+  readonly defaultCas?: DefaultCas | undefined
+  /** TLS by the caller's own rules, in place of `tls`. */
+  readonly handshake?: TlsHandshake | undefined
+  readonly user?: User | undefined
+  /** Interval of pings; 0 sends none. */
+  readonly keepaliveTimeMs?: number | undefined
+  readonly keepaliveTimeoutMs?: number | undefined
+  /** Largest request and response. Default: no limit. */
+  readonly sendBytesMax?: number | undefined
+  readonly receiveBytesMax?: number | undefined
+  /** Rewords the reason why there is no connection. */
+  readonly explain?: ((reason: string) => string) | undefined
+  readonly onEvent?: ((event: ClientEvent) => void) | undefined
+}
+
+const SETTINGS = {
+  'grpc.initial_reconnect_backoff_ms': 100,
+  'grpc.max_reconnect_backoff_ms': 2000,
+  'grpc.dns_min_time_between_resolutions_ms': 1000,
+  // Do not share channels to the same server, so that closing one ends its connections.
+  'grpc.use_local_subchannel_pool': 1,
+}
+/** Servers close connections with more frequent pings. Go's clients raise shorter intervals in the same way. */
+const KEEPALIVE_MS = 10_000
+/** Probes detect a silent server sooner. On a slow link the response to a ping waits behind megabytes. */
+const KEEPALIVE_TIMEOUT_MS = 120_000
+/** Timeout of the call that finds out why there is no connection. */
+const REASON_MS = 500
+/** Reasons that another dial would give again. */
+const LASTING = /certificate|alert unknown ca|wrong version number|packet length too long/i
+/** Longest time to connect. Until then nothing was sent, so another server can be tried. */
+const CONNECT_MS = 2_000
+/** gRPC's message when it found no connection for a call. */
+const NOT_CONNECTED = /No connection established/
+/** gRPC's messages for streams that the other side, often a proxy, has reset or ended without a status. */
+const BROKEN_OFF =
+  /^(?:Received RST_STREAM|Call cancelled$|Bandwidth exhausted or memory limit exceeded$|No status information in HTTP trailers)/
+
+export class GrpcLink implements Link {
+  readonly endpoint: string
+  readonly #channel: GrpcChannel
+  readonly #calls: UserChannel
+  readonly #explain: GrpcLinkOptions['explain']
+
+  /** @throws Error for bad PEM */
+  constructor(options: GrpcLinkOptions) {
+    const { clock, endpoint, address, tls, defaultCas = 'runtime', handshake, user, onEvent } = options
+    const { keepaliveTimeMs = KEEPALIVE_MS, keepaliveTimeoutMs = KEEPALIVE_TIMEOUT_MS } = options
+    this.#explain = options.explain
+    this.endpoint = endpoint
+    const parsed = parseEndpoint(endpoint)
+    const credentials = handshake ? handshakeCredentials(handshake) : credentialsOf(parsed, tls, defaultCas)
+    const settings = {
+      ...SETTINGS,
+      'grpc.keepalive_time_ms': keepaliveTimeMs > 0 ? Math.max(KEEPALIVE_MS, keepaliveTimeMs) : -1,
+      'grpc.keepalive_timeout_ms': keepaliveTimeoutMs,
+      'grpc.max_send_message_length': options.sendBytesMax ?? -1,
+      'grpc.max_receive_message_length': options.receiveBytesMax ?? -1,
+    }
+    this.#channel = new GrpcChannel({ clock, endpoint: parsed, address, credentials, settings })
+    this.#calls = new UserChannel(this.#channel, user, clock)
+    if (onEvent === undefined) return
+    this.#channel.onConnectivity((isUp) => onEvent({ type: isUp ? 'connected' : 'disconnected', endpoint }))
+  }
+
+  async unary<Req, Res>(
+    service: ServiceName,
+    method: MethodOf<Req, Res, 'unary'>,
+    request: Req,
+    options: LinkOptions,
+  ): Promise<Res> {
+    if (!this.#channel.connect()) await this.#connected(options)
+    try {
+      return await this.#calls.unary(service.name, method, request, options)
+    } catch (error) {
+      throw this.#failureOf(error)
+    }
+  }
+
+  async *stream<Req, Res>(
+    service: ServiceName,
+    method: MethodOf<Req, Res, 'server_stream' | 'bidi_stream'>,
+    request: Req,
+    options: LinkOptions,
+    onOpen?: (send: (request: Req) => void) => void,
+  ): AsyncGenerator<Res, void, void> {
+    await this.#connected(options)
+    try {
+      yield* this.#calls.stream(service.name, method, request, options, onOpen)
+    } catch (error) {
+      throw this.#failureOf(error)
+    }
+  }
+
+  async dial(timeoutMs: number, redials: boolean): Promise<void> {
+    const outcome = await this.#channel.waitForDial(timeoutMs, redials)
+    if (outcome === 'closed') throw new NotSent(`${this.endpoint} is no longer in use`)
+    if (this.#channel.connect()) return
+    if (outcome === 'late' && !redials) throw this.#noAnswer()
+    // Only the error of a call has the reason why there is no connection.
+    const { name, methods } = etcdserverpb.MaintenanceService
+    const failure = await this.#channel
+      .unary(name, methods.status, new etcdserverpb.StatusRequest(), { timeoutMs: REASON_MS })
+      .then(() => undefined, callFailure)
+    if (this.#channel.connect()) return
+    throw failure?.code === Code.unavailable ? this.#notConnected(failure.details) : this.#noAnswer()
+  }
+
+  received(): number {
+    return this.#channel.received
+  }
+
+  streamsMax(): number {
+    return this.#channel.streamsMax
+  }
+
+  redial(): void {
+    if (this.#channel.redial()) this.#calls.abandonLogin()
+  }
+
+  close(): void {
+    this.#channel.close()
+  }
+
+  /** @throws NotSent */
+  async #connected({ timeoutMs = CONNECT_MS, connectMs = CONNECT_MS }: LinkOptions): Promise<void> {
+    const outcome = await this.#channel.waitForDial(Math.min(connectMs, timeoutMs))
+    if (outcome === 'closed') throw new NotSent(`${this.endpoint} is no longer in use`)
+    if (outcome === 'late') throw this.#noAnswer()
+  }
+
+  #noAnswer(): NotSent {
+    return new NotSent(`no connection to ${this.endpoint}: no answer`)
+  }
+
+  #notConnected(details: string): NotSent {
+    const reason = reasonIn(details)
+    return new NotSent(`no connection to ${this.endpoint}: ${this.#explain?.(reason) ?? reason}`, LASTING.test(reason))
+  }
+
+  #failureOf(error: unknown): unknown {
+    const failure = callFailure(error)
+    if (failure === undefined) return error
+    const { code, details } = failure
+    if (code === Code.unavailable && NOT_CONNECTED.test(details)) return this.#notConnected(details)
+    return errorOf(BROKEN_OFF.test(details) ? Code.unavailable : code, details)
+  }
+}
+
+const reasonIn = (details: string): string =>
+  /Last error: (?:Error: )?(.*?)\.? Resolution note/s.exec(details)?.[1] ?? details

@@ -1,0 +1,122 @@
+// HTTP proxies: choosing one from the environment, and opening a tunnel through it. The rules are Go's
+// (golang.org/x/net/http/httpproxy), so that the same variables mean the same to etcdctl and to us.
+
+import type { Socket } from 'node:net'
+import { type ClientEndpoint, ipBytes } from '../../base/index.js'
+
+/** Returns the proxy for the server at `url`; undefined if it is dialed directly. */
+export const proxyFor = (url: string, env: NodeJS.ProcessEnv = process.env): URL | undefined => {
+  if (!URL.canParse(url)) return undefined
+  const { protocol, hostname, port } = new URL(url)
+  const isSecure = protocol === 'https:'
+  const proxy = parseProxy(settingOf(env, isSecure ? 'HTTPS_PROXY' : 'HTTP_PROXY'))
+  if (proxy === undefined) return undefined
+  const host = hostname.replace(/^\[|\]$/g, '')
+  const address = ipBits(host)
+  const server = { host, address, port: port === '' ? (isSecure ? '443' : '80') : port }
+  if (host === 'localhost' || LOOPBACK.some((range) => isWithin(range, address))) return undefined
+  return settingOf(env, 'NO_PROXY').split(',').some(excludes(server)) ? undefined : proxy
+}
+
+/** Returns the proxy of a gRPC endpoint; undefined if it is dialed directly. */
+export const proxyOf = ({ target, fileName }: ClientEndpoint): URL | undefined =>
+  fileName === undefined ? proxyFor(`https://${target}`) : undefined
+
+/** grpc-go's timeout of a connection. */
+const CONNECT_MS = 20_000
+/** Maximum of an HTTP proxy's response; beyond it the connection fails. */
+const HEAD_BYTES_MAX = 65_536
+
+/** Resolves when the socket leads to `target`. The caller closes it after a failure. */
+export const openTunnel = (socket: Socket, { host, username, password }: URL, target: string): Promise<void> =>
+  new Promise((resolve, reject) => {
+    let head = Buffer.alloc(0)
+    const end = (problem?: string): void => {
+      socket.off('data', onData).off('error', onError).off('close', onClose).off('timeout', onTimeout).setTimeout(0)
+      if (problem === undefined) resolve()
+      else reject(new Error(`the proxy ${host} opens no way to ${target}: ${problem}`))
+    }
+    const onData = (bytes: Buffer): void => {
+      head = Buffer.concat([head, bytes])
+      const length = head.indexOf('\r\n\r\n') + 4
+      if (length < 4) return head.length > HEAD_BYTES_MAX ? end('its response headers are too long') : undefined
+      const [line = ''] = head.toString('latin1', 0, length).split('\r\n')
+      if (!/^HTTP\/1\.\d 200\b/.test(line)) return end(line)
+      socket.pause()
+      // A server without TLS speaks first.
+      if (head.length > length) socket.unshift(head.subarray(length))
+      end()
+    }
+    const onError = (error: Error): void => end(error.message)
+    const onClose = (): void => end('it closed the connection')
+    const onTimeout = (): void => end('no answer')
+    socket.on('data', onData).once('error', onError).once('close', onClose).once('timeout', onTimeout)
+    socket.setTimeout(CONNECT_MS)
+    const user = `${username}:${password}`.replace(/%([\da-f]{2})/gi, (_, hex: string) =>
+      String.fromCharCode(parseInt(hex, 16)),
+    )
+    const basic = Buffer.from(user, 'latin1').toString('base64')
+    const credentials = user === ':' ? '' : `Proxy-Authorization: Basic ${basic}\r\n`
+    socket.write(`CONNECT ${target} HTTP/1.1\r\nHost: ${target}\r\n${credentials}\r\n`)
+  })
+
+interface ProxiedServer {
+  readonly host: string
+  /** See `ipBits`. */
+  readonly address: bigint | undefined
+  readonly port: string
+}
+
+const settingOf = (env: NodeJS.ProcessEnv, name: string): string => env[name] || env[name.toLowerCase()] || ''
+
+const parseProxy = (text: string): URL | undefined => {
+  const url = /^(?:https?|socks5h?):\/\//i.test(text) ? text : `http://${text}`
+  return text !== '' && URL.canParse(url) ? new URL(url) : undefined
+}
+
+/**
+ * Matches one entry of NO_PROXY: `*`, a range such as 10.0.0.0/8, an address, `example.com` with all below it, or
+ * `.example.com` for these alone.
+ */
+const excludes =
+  ({ host, address, port }: ProxiedServer) =>
+  (text: string): boolean => {
+    const entry = text.trim().toLowerCase()
+    if (entry === '*') return true
+    if (entry.includes('/')) return isWithin(entry, address)
+    const [, inBrackets, plain = entry, entryPort = ''] = /^(?:\[(.*)\]|([^:]*)):(\d*)$/.exec(entry) ?? []
+    const name = inBrackets ?? plain
+    if (name === '' || (entryPort !== '' && entryPort !== port)) return false
+    const entryAddress = ipBits(name)
+    if (entryAddress !== undefined) return entryAddress === address
+    const domain = asciiOf(name.replace(/^\*(?=\.)/, ''))
+    return domain.startsWith('.') ? host.endsWith(domain) : host === domain || host.endsWith(`.${domain}`)
+  }
+
+/** Converts a domain to ASCII, as `URL` does with the hosts of servers. */
+const asciiOf = (domain: string): string => {
+  const [, dot = '', name = ''] = /^(\.?)(.*)$/s.exec(domain) ?? []
+  return /[^\0-\x7f]/.test(name) && URL.canParse(`http://${name}`) ? dot + new URL(`http://${name}`).hostname : domain
+}
+
+const LOOPBACK = ['127.0.0.0/8', '::1/128']
+const BITS = 128
+const IPV4_BITS = 32
+/** IPv4 addresses are mapped to `::ffff:0:0/96`. */
+const IPV4_PREFIX = 0xffffn
+
+/** Returns the 128 bits of an IP address of either version; undefined for a name. */
+const ipBits = (text: string): bigint | undefined => {
+  const bytes = ipBytes(text)
+  return bytes?.reduce((bits, byte) => (bits << 8n) | BigInt(byte), bytes.length === 4 ? IPV4_PREFIX : 0n)
+}
+
+const isIpv4 = (address: bigint): boolean => address >> BigInt(IPV4_BITS) === IPV4_PREFIX
+
+const isWithin = (range: string, address: bigint | undefined): boolean => {
+  const [, text = '', length = ''] = /^(.*)\/(\d{1,3})$/.exec(range) ?? []
+  const first = ipBits(text)
+  if (first === undefined || address === undefined || isIpv4(first) !== isIpv4(address)) return false
+  const rest = (isIpv4(first) ? IPV4_BITS : BITS) - Number(length)
+  return rest >= 0 && first >> BigInt(rest) === address >> BigInt(rest)
+}

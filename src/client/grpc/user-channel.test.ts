@@ -1,0 +1,69 @@
+import t from 'tap'
+import { HandClock } from '#support/env.js'
+import { Code } from '../../env/index.js'
+import { etcdserverpb } from '../../proto/index.js'
+import { type ChannelCall, type GrpcChannel, failureOf } from './channel.js'
+import { UserChannel } from './user-channel.js'
+
+const { KVService, RangeRequest } = etcdserverpb
+
+/** Starts calls, given as `[startMs, timeoutMs]`, at a server that responds to each request after `delayMs`. */
+const outcomesOf = async (delayMs: () => number, calls: readonly (readonly [number, number])[]): Promise<string[]> => {
+  const clock = new HandClock()
+  const unary = (_service: string, _method: unknown, _request: unknown, { timeoutMs = Infinity }: ChannelCall) =>
+    new Promise((resolve, reject) => {
+      clock.after(delayMs(), () => resolve({ token: 'token' }))
+      clock.after(timeoutMs, () => reject(failureOf(Code.deadlineExceeded, 'late')))
+    })
+  const channel = new UserChannel({ unary } as unknown as GrpcChannel, { name: 'a', password: 'b' }, clock)
+  const zeroMs = clock.monotonicMs()
+  const outcomes: string[] = []
+  for (const [i, [startMs, timeoutMs]] of calls.entries()) {
+    const note = (outcome: string) => () => (outcomes[i] = `${outcome} at ${clock.monotonicMs() - zeroMs}`)
+    clock.after(startMs, () => {
+      channel
+        .unary(KVService.name, KVService.methods.range, new RangeRequest(), { timeoutMs })
+        .then(note('ok'), note('late'))
+    })
+  }
+  for (let i = 0; i < 100; i++) await clock.advance(10)
+  return outcomes
+}
+
+t.test('a short call does not fail others that share its login', async (t) => {
+  const outcomes = await outcomesOf(
+    () => 100,
+    [
+      [0, 40],
+      [0, 500],
+    ],
+  )
+  t.strictSame(outcomes, ['late at 40', 'ok at 240'])
+})
+
+t.test('a call outlasts the login of an earlier one with the same timeout', async (t) => {
+  let requests = 0
+  const outcomes = await outcomesOf(
+    () => (requests++ === 0 ? Infinity : 10),
+    [
+      [0, 500],
+      [490, 500],
+    ],
+  )
+  t.strictSame(outcomes, ['late at 500', 'ok at 520'])
+})
+
+t.test('a short call does not wait for the login of a long one', async (t) => {
+  const outcomes = await outcomesOf(
+    () => 300,
+    [
+      [0, 900],
+      [0, 40],
+    ],
+  )
+  t.strictSame(outcomes, ['ok at 600', 'late at 40'])
+})
+
+t.test('the login counts against the timeout', async (t) => {
+  t.strictSame(await outcomesOf(() => 300, [[0, 500]]), ['late at 500'])
+})

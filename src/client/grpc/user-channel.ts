@@ -1,0 +1,175 @@
+// Makes the calls of one user on a gRPC channel. All logins happen here.
+//
+// A token becomes invalid when it expires, when the server restarts, or when users change. The server refuses it before
+// it executes the call, so the call is repeated with a new token. A stream is repeated only before its first response.
+// The server refuses a watch within its stream, by a first response that cancels it.
+
+import { untilAborted } from '../../base/index.js'
+import { type Clock, Code, type Timer } from '../../env/index.js'
+import { etcdserverpb } from '../../proto/index.js'
+import { type CallFailure, type ChannelCall, type GrpcChannel, callFailure, failureOf } from './channel.js'
+import type { MethodOf } from '../link/link.js'
+
+export interface User {
+  readonly name: string
+  /** A function runs before each login. */
+  readonly password: string | (() => Promise<string>)
+}
+
+const LOGIN_MS = 10_000
+const INVALID_TOKEN = 'etcdserver: invalid auth token'
+/** Errors that require a new login. The last one is for a client that connected while authentication was disabled. */
+const TOKEN_REFUSED = new Set([
+  INVALID_TOKEN,
+  'etcdserver: revision of auth store is old',
+  'etcdserver: user name is empty',
+])
+/** etcd 3.4 and early versions of 3.5 refuse a watch with this error also for an invalid token. */
+const DENIED = 'etcdserver: permission denied'
+const AUTH_IS_OFF = 'authentication is not enabled'
+
+type Channel = Pick<GrpcChannel, 'unary' | 'open'>
+export type LoginClock = Pick<Clock, 'monotonicMs' | 'after'>
+
+/** Calls fail like those of `GrpcChannel`. */
+export class UserChannel {
+  readonly #channel: Channel
+  readonly #user: User | undefined
+  readonly #clock: LoginClock
+  /** Token of the user: undefined before the first login and after a refusal, empty without authentication. */
+  #token: string | undefined
+  #loggingIn: Promise<string> | undefined
+
+  /** Without a `user`, calls are not authenticated. */
+  constructor(channel: Channel, user: User | undefined, clock: LoginClock) {
+    this.#channel = channel
+    this.#user = user
+    this.#clock = clock
+    this.#token = user === undefined ? '' : undefined
+  }
+
+  /**
+   * Logs in once for all concurrent calls, each of which waits for its own `timeoutMs`. Resolves with `''` without a
+   * user, and if authentication is disabled.
+   */
+  async login({ timeoutMs = LOGIN_MS, signal }: ChannelCall = {}): Promise<string> {
+    if (this.#token !== undefined) return this.#token
+    const shared = this.#loggingIn
+    if (shared === undefined) {
+      const own = (this.#loggingIn = this.#authenticate(this.#user!, timeoutMs))
+      try {
+        return (this.#token = await own)
+      } finally {
+        if (this.#loggingIn === own) this.#loggingIn = undefined
+      }
+    }
+    const untilMs = this.#clock.monotonicMs() + timeoutMs
+    let timer: Timer | undefined
+    try {
+      const late = new Promise<never>((_, reject) => {
+        timer = this.#clock.after(timeoutMs, () => reject(failureOf(Code.deadlineExceeded, 'the login is late')))
+      })
+      return await untilAborted(signal, Promise.race([shared, late]))
+    } catch (error) {
+      const leftMs = untilMs - this.#clock.monotonicMs()
+      if (callFailure(error)?.code !== Code.deadlineExceeded || leftMs <= 0) throw error
+      // The deadline was that of another call.
+      return await this.login({ timeoutMs: leftMs, signal })
+    } finally {
+      timer?.cancel()
+    }
+  }
+
+  /** Lets later calls log in without waiting for a login on a silent connection. */
+  abandonLogin(): void {
+    this.#loggingIn = undefined
+  }
+
+  async unary<Req, Res>(
+    service: string,
+    method: MethodOf<Req, Res, 'unary'>,
+    request: Req,
+    call: ChannelCall = {},
+  ): Promise<Res> {
+    if (this.#user === undefined) return this.#channel.unary(service, method, request, call)
+    const startMs = this.#clock.monotonicMs()
+    for (let attempt = 0; ; attempt++) {
+      const token = this.#token ?? (await this.login(this.#rest(call, startMs)))
+      try {
+        return await this.#channel.unary(service, method, request, this.#rest(call, startMs), token)
+      } catch (error) {
+        if (!this.#isRefused(error, token) || attempt > 0) throw error
+      }
+    }
+  }
+
+  /**
+   * Iterates over the responses to one request, reading only as fast as they are consumed. Leaving the loop cancels the
+   * call. `onOpen` receives a function that sends further requests, and does nothing after the end.
+   */
+  async *stream<Req, Res>(
+    service: string,
+    method: MethodOf<Req, Res, 'server_stream' | 'bidi_stream'>,
+    request: Req,
+    call: ChannelCall = {},
+    onOpen?: (send: (request: Req) => void) => void,
+  ): AsyncGenerator<Res, void, void> {
+    for (let attempt = 0; ; attempt++) {
+      const token = await this.login(call)
+      const stream = this.#channel.open(service, method, request, call, token, onOpen)
+      let hasResponded = false
+      try {
+        for await (const response of stream.responses) {
+          if (!hasResponded && this.#user !== undefined) refuseWatch(response, attempt)
+          hasResponded = true
+          yield response
+        }
+        return
+      } catch (error) {
+        if (!this.#isRefused(error, token) || hasResponded) throw error
+        if (attempt === 0) continue
+        // Users have changed again since the login. The owner of a long stream tries again later.
+        throw method.kind === 'bidi_stream' ? failureOf(Code.unavailable, (error as CallFailure).details) : error
+      } finally {
+        stream.close()
+      }
+    }
+  }
+
+  /** Tells whether the server has refused the token; the next call then logs in again. */
+  #isRefused(error: unknown, token: string): boolean {
+    if (this.#user === undefined || !TOKEN_REFUSED.has(callFailure(error)?.details ?? '')) return false
+    // Another call may already have a new token.
+    if (this.#token === token) this.#token = undefined
+    return true
+  }
+
+  /** Returns the call with the time that it has left. */
+  #rest(call: ChannelCall, startMs: number): ChannelCall {
+    if (call.timeoutMs === undefined) return call
+    return { ...call, timeoutMs: call.timeoutMs - (this.#clock.monotonicMs() - startMs) }
+  }
+
+  async #authenticate(user: User, timeoutMs: number): Promise<string> {
+    const { AuthService, AuthenticateRequest } = etcdserverpb
+    const password = typeof user.password === 'string' ? user.password : await user.password()
+    const request = Object.assign(new AuthenticateRequest(), { name: user.name, password })
+    try {
+      const { name, methods } = AuthService
+      return (await this.#channel.unary(name, methods.authenticate, request, { timeoutMs })).token
+    } catch (error) {
+      // As in etcd's clients: a server with authentication disabled accepts every user.
+      if (callFailure(error)?.details.includes(AUTH_IS_OFF) === true) return ''
+      throw error
+    }
+  }
+}
+
+/** @throws CallFailure for a response that cancels a watch because of the token */
+const refuseWatch = (response: unknown, attempt: number): void => {
+  if (!(response instanceof etcdserverpb.WatchResponse && response.canceled)) return
+  const { cancelReason } = response
+  const reason = [...TOKEN_REFUSED].find((text) => cancelReason.endsWith(text))
+  if (reason !== undefined) throw failureOf(Code.unauthenticated, reason)
+  if (attempt === 0 && cancelReason.endsWith(DENIED)) throw failureOf(Code.unauthenticated, INVALID_TOKEN)
+}

@@ -1,0 +1,82 @@
+import { setMaxListeners } from 'node:events'
+import type { Clock } from '../../env/index.js'
+
+/**
+ * Removes the limit of ten listeners, above which Node.js warns of leaks: many calls may share a signal. `fetch` does
+ * the same.
+ */
+export const shared = <T extends AbortSignal | undefined>(signal: T): T => {
+  if (signal !== undefined) setMaxListeners(0, signal)
+  return signal
+}
+
+/** Callbacks of `onAbort`. A signal searches all its listeners for each one that comes or goes, so they share one. */
+const callbacksOf = new WeakMap<AbortSignal, Callbacks>()
+
+class Callbacks extends Set<() => void> {
+  readonly run = (): void => this.forEach((callback) => callback())
+}
+
+/**
+ * Calls `listener` once with the reason of the first of `given` that aborts, at once if one has. The result stops
+ * listening, and leaves nothing at the signals.
+ */
+export const onAbort = (
+  given: readonly (AbortSignal | undefined)[],
+  listener: (reason: unknown) => void,
+): (() => void) => {
+  const signals = given.filter((signal) => signal !== undefined)
+  const stop = (): void => {
+    for (const signal of signals) {
+      const callbacks = callbacksOf.get(signal)
+      if (callbacks?.delete(callback) && callbacks.size === 0) signal.removeEventListener('abort', callbacks.run)
+    }
+  }
+  const callback = (): void => {
+    stop()
+    listener(signals.find(({ aborted }) => aborted)?.reason)
+  }
+  for (const signal of signals) {
+    const callbacks = callbacksOf.get(signal) ?? new Callbacks()
+    if (callbacks.size === 0) signal.addEventListener('abort', callbacks.run)
+    callbacksOf.set(signal, callbacks.add(callback))
+  }
+  if (signals.some(({ aborted }) => aborted)) callback()
+  return stop
+}
+
+/** Runs `run` with a signal that aborts with the first of `signals`. `AbortSignal.any` would leak at lasting ones. */
+export const untilFirstOf = async <T>(
+  signals: readonly (AbortSignal | undefined)[],
+  run: (signal: AbortSignal) => Promise<T>,
+): Promise<T> => {
+  const over = new AbortController()
+  const stop = onAbort(signals, (reason) => over.abort(reason))
+  try {
+    return await run(over.signal)
+  } finally {
+    stop()
+  }
+}
+
+export interface Waiting {
+  readonly clock: Pick<Clock, 'after'>
+  /** Keeps the process alive until the returned function is called. */
+  readonly stayAwake: () => () => void
+}
+
+/** Resolves after `ms`, or early when a signal aborts. Keeps the process alive. */
+export const pause = async (
+  { clock, stayAwake }: Waiting,
+  ms: number,
+  ...signals: readonly (AbortSignal | undefined)[]
+): Promise<void> => {
+  const sleep = stayAwake()
+  let resume!: () => void
+  const resumed = new Promise<void>((resolve) => (resume = resolve))
+  const [timer, stop] = [clock.after(ms, resume), onAbort(signals, () => resume())]
+  await resumed
+  timer.cancel()
+  stop()
+  sleep()
+}

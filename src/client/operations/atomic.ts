@@ -1,0 +1,274 @@
+// Software transaction: collects reads and writes of a function, and writes all in one transaction, under the condition
+// that nothing it has read has changed. After a conflict the function runs again.
+//
+// All reads are as of the revision of the first one. The condition for a list has two parts: no key of the range is
+// newer, and each key found is still there.
+//
+// A commit takes effect at most once. One of unknown outcome is sent again only if it writes a key that the run has
+// found: that key never gets its old revision back, so only one of the two commits can succeed. A missing key gives no
+// such guarantee, since another client may delete it again.
+
+import { untilAborted } from '../../base/index.js'
+import { etcdserverpb } from '../../proto/index.js'
+import type {
+  Atomic,
+  CallOptions,
+  Data,
+  EtcdClient,
+  KeyValue,
+  KeyValues,
+  Operation,
+  PutOptions,
+  WriteOptions,
+} from '../api.js'
+import { type ErrorCode, EtcdError } from '../api.js'
+import { type KeyRange, bytesOf, jsonIn, jsonOf, keyAfter, prefixOf, utf8Text, withJson } from '../requests/data.js'
+import type { Channel } from '../channel/channel.js'
+import { OPTIONS_OF, checked } from '../requests/options.js'
+import { comparesOf, guardsOf, notMet, operationOf } from '../requests/requests.js'
+import { backOff, hasCode, isTransient } from '../link/retry.js'
+import { guardedTxn } from '../requests/guarded-txn.js'
+
+const PAUSE_MS_MAX = 64
+/**
+ * Errors of a request that was not executed. RESOURCE_EXHAUSTED is not one: the write that exceeds the quota is
+ * applied.
+ */
+const REFUSALS: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
+  'FAILED_PRECONDITION',
+  'INVALID_ARGUMENT',
+  'NOT_FOUND',
+  'PERMISSION_DENIED',
+  'UNAUTHENTICATED',
+])
+
+type AtomicWrite = Extract<Operation, { readonly put: Data } | { readonly delete: Data }>
+
+/** Text with one character for each byte, so that keys compare as on the server. */
+const nameOf = (key: Uint8Array): string => Buffer.from(key).toString('latin1')
+
+export class Transactions {
+  readonly #client: EtcdClient
+  readonly #channel: Channel
+  /** Tails of the queues of retries, by the first key that their runs write. */
+  readonly #queues = new Map<string, Promise<void>>()
+
+  constructor(client: EtcdClient, channel: Channel) {
+    this.#client = client
+    this.#channel = channel
+  }
+
+  async run<T>(change: (store: Atomic) => Promise<T> | T, options: WriteOptions = {}): Promise<T> {
+    const { signal, timeoutMs = this.#channel.timeoutMs, if: conditions } = checked(options, OPTIONS_OF.atomically)
+    const guards = guardsOf(conditions)
+    return this.#channel.within({ signal, timeoutMs }, async (over) => {
+      const first = await this.#attempt(change, guards, over, timeoutMs, signal)
+      if (first.isDone) return first.result
+      return this.#inQueue(first.queue, over, async () => {
+        for (let attempt = 0; ; attempt++) {
+          const next = await this.#attempt(change, guards, over, timeoutMs, signal)
+          if (next.isDone) return next.result
+          // Another client is quicker.
+          await this.#channel.pause(Math.min(PAUSE_MS_MAX, 2 ** Math.min(attempt, 10)), over)
+        }
+      })
+    })
+  }
+
+  async #attempt<T>(
+    change: (store: Atomic) => Promise<T> | T,
+    guards: etcdserverpb.Compare[],
+    over: AbortSignal | undefined,
+    timeoutMs: number,
+    given: AbortSignal | undefined,
+  ): Promise<{ readonly isDone: true; readonly result: T } | { readonly isDone: false; readonly queue: string }> {
+    over?.throwIfAborted()
+    const run = new AtomicRun(this.#client, this.#channel, { signal: over, timeoutMs })
+    let result: T
+    try {
+      result = await change(run)
+    } catch (error) {
+      over?.throwIfAborted()
+      // The revision was compacted between two reads.
+      if (hasCode(error, 'OUT_OF_RANGE')) return { isDone: false, queue: run.firstKey }
+      throw error
+    } finally {
+      run.isOver = true
+    }
+    return (await run.commit(guards, given)) ? { isDone: true, result } : { isDone: false, queue: run.firstKey }
+  }
+
+  /** After a conflict, runs of one client go one by one: together, each would disturb all others. */
+  async #inQueue<T>(queue: string, signal: AbortSignal | undefined, run: () => Promise<T>): Promise<T> {
+    const before = this.#queues.get(queue)
+    let leave = (): void => undefined
+    const own = new Promise<void>((resolve) => (leave = resolve))
+    const end = before === undefined ? own : before.then(() => own)
+    this.#queues.set(queue, end)
+    try {
+      if (before !== undefined) await untilAborted(signal, before)
+      return await run()
+    } finally {
+      leave()
+      if (this.#queues.get(queue) === end) this.#queues.delete(queue)
+    }
+  }
+}
+
+class AtomicRun implements Atomic {
+  readonly #client: EtcdClient
+  readonly #channel: Channel
+  readonly #limits: CallOptions
+  /** Revision of all reads; the first one finds it. */
+  #revision: Promise<number> | undefined
+  readonly #pairs = new Map<string, KeyValue | undefined>()
+  readonly #ranges: KeyRange[] = []
+  readonly #writes = new Map<string, AtomicWrite>()
+  isOver = false
+
+  constructor(client: EtcdClient, channel: Channel, limits: CallOptions) {
+    this.#client = client
+    this.#channel = channel
+    this.#limits = limits
+  }
+
+  get firstKey(): string {
+    return [...this.#writes.keys()].sort()[0] ?? ''
+  }
+
+  async get(key: Data): Promise<KeyValue | undefined> {
+    this.#checkUse()
+    const bytes = bytesOf(key)
+    const name = nameOf(bytes)
+    const written = this.#writes.get(name)
+    if (written !== undefined) return pairAfter(written, this.#pairs.get(name))
+    if (!this.#pairs.has(name)) {
+      const [found] = await this.#read({ from: bytes, to: keyAfter(bytes) })
+      this.#pairs.set(name, found)
+    }
+    return this.#pairs.get(name)
+  }
+
+  async getPrefix(prefix: Data): Promise<readonly KeyValue[]> {
+    this.#checkUse()
+    const found = await this.#read(bytesOf(prefix))
+    this.#ranges.push(prefixOf(prefix))
+    const pairs = new Map(found.map((pair) => [nameOf(pair.keyBytes), pair]))
+    for (const [name, pair] of pairs) this.#pairs.set(name, pair)
+    const start = nameOf(bytesOf(prefix))
+    for (const [name, write] of this.#writes) {
+      if (!name.startsWith(start)) continue
+      const pair = pairAfter(write, pairs.get(name))
+      if (pair === undefined) pairs.delete(name)
+      else pairs.set(name, pair)
+    }
+    return [...pairs].sort(([a], [b]) => (a < b ? -1 : 1)).map(([, pair]) => pair)
+  }
+
+  async getJson<T = unknown>(key: Data): Promise<T | undefined> {
+    const found = await this.get(key)
+    return found && (jsonIn(found) as T)
+  }
+
+  put(key: Data, value: Data, options: Pick<PutOptions, 'lease' | 'keepLease'> = {}): void {
+    this.#checkUse()
+    const write = { put: bytesOf(key), value: bytesOf(value), ...checked(options, OPTIONS_OF.atomicPut) }
+    this.#writes.set(nameOf(write.put), write)
+  }
+
+  putJson(key: Data, value: unknown, options?: Pick<PutOptions, 'lease' | 'keepLease'>): void {
+    this.put(key, jsonOf(value), options)
+  }
+
+  delete(key: Data): void {
+    this.#checkUse()
+    const bytes = bytesOf(key)
+    this.#writes.set(nameOf(bytes), { delete: bytes })
+  }
+
+  /**
+   * Returns false after a conflict. Reads alone need no transaction: they are of one revision.
+   * @throws EtcdError that tells whether the outcome is unknown, or the reason of the caller's signal `given`
+   */
+  async commit(guards: etcdserverpb.Compare[], given: AbortSignal | undefined): Promise<boolean> {
+    if (this.#writes.size === 0) return true
+    const revision = await this.#revision
+    const compares = revision === undefined ? [] : this.#compares(revision)
+    const request = guardedTxn([...guards, ...compares], [...this.#writes.values()].map(operationOf))
+    const isRepeatable = [...this.#writes.keys()].some((name) => this.#pairs.get(name) !== undefined)
+    const { signal } = this.#limits
+    signal?.throwIfAborted()
+    this.#channel.closed.throwIfAborted()
+    /** Failure of the first attempt that may have taken effect. */
+    let lost: EtcdError | undefined
+    for (let failures = 0; ; failures++) {
+      try {
+        if (await this.#send(request)) return true
+        // After a lost commit, the conflict may be with that commit itself.
+        break
+      } catch (error) {
+        given?.throwIfAborted()
+        if (!(error instanceof EtcdError) || (lost === undefined && REFUSALS.has(error.code))) throw error
+        lost ??= error
+        if (!isRepeatable || !isTransient(error) || signal?.aborted === true) break
+      }
+      if (failures > 0) await backOff(this.#channel, failures - 1, { signal })
+    }
+    if (lost !== undefined) throw new EtcdError(lost.code, `the outcome of the commit is unknown: ${lost.message}`)
+    if (guards.length > 0 && !(await this.#send(guardedTxn(guards, [])))) throw notMet()
+    return false
+  }
+
+  async #send(request: etcdserverpb.TxnRequest): Promise<boolean> {
+    const { KVService } = etcdserverpb
+    try {
+      return (await this.#channel.unary(KVService, KVService.methods.txn, request, this.#limits)).succeeded
+    } catch (error) {
+      if (hasCode(error, 'OUT_OF_RANGE')) return false
+      throw error
+    }
+  }
+
+  #compares(revision: number): etcdserverpb.Compare[] {
+    const { Compare, CompareResult, CompareTarget } = etcdserverpb
+    const isOld = { target: CompareTarget.MOD, result: CompareResult.LESS, modRevision: revision + 1 }
+    const ranges = this.#ranges.map((range) => Object.assign(new Compare(), range, isOld))
+    const pairs = [...new Set([...this.#pairs.keys(), ...this.#writes.keys()])].map((name) => {
+      const modRevision = this.#pairs.has(name) ? (this.#pairs.get(name)?.modRevision ?? 0) : { '<': revision + 1 }
+      return { key: Buffer.from(name, 'latin1'), modRevision }
+    })
+    return [...ranges, ...pairs.flatMap(comparesOf)]
+  }
+
+  async #read(keys: Parameters<EtcdClient['getAll']>[0]): Promise<KeyValues> {
+    if (this.#revision !== undefined) {
+      return this.#client.getAll(keys, { ...this.#limits, revision: await this.#revision })
+    }
+    const first = this.#client.getAll(keys, this.#limits)
+    this.#revision = first.then(({ revision }) => revision)
+    // The reader gets the failure too.
+    this.#revision.catch(() => undefined)
+    return first
+  }
+
+  #checkUse(): void {
+    if (this.isOver) throw new Error('the transaction is over: await all reads within the function')
+  }
+}
+
+/** The pair as the run has written it. Revisions are those before. */
+const pairAfter = (write: AtomicWrite, before: KeyValue | undefined): KeyValue | undefined => {
+  if ('delete' in write) return undefined
+  const { put, value, lease = 0n, keepLease = false } = write
+  const [keyBytes, valueBytes] = [bytesOf(put), bytesOf(value)]
+  return withJson({
+    key: utf8Text(keyBytes),
+    value: utf8Text(valueBytes),
+    keyBytes,
+    valueBytes,
+    createRevision: before?.createRevision ?? 0,
+    modRevision: before?.modRevision ?? 0,
+    version: before?.version ?? 0,
+    lease: keepLease ? (before?.lease ?? 0n) : typeof lease === 'bigint' ? lease : lease.id,
+  })
+}

@@ -1,0 +1,116 @@
+// Implements `AuthApi`.
+
+import { authpb, etcdserverpb } from '../../proto/index.js'
+import type { Access, AuthApi, Permission } from '../api/admin-api.js'
+import type { CallOptions, Keys } from '../api.js'
+import { type KeyRange, dataOf, one, prefixOf, rangeOf } from '../requests/data.js'
+import type { MethodOf } from '../link/link.js'
+import type { Channel } from '../channel/channel.js'
+import { OPTIONS_OF, checked } from '../requests/options.js'
+
+const { AuthService } = etcdserverpb
+const { methods } = AuthService
+const { PermissionType } = authpb
+
+const ACCESSES: Readonly<Record<Access, number>> = {
+  read: PermissionType.READ,
+  write: PermissionType.WRITE,
+  readwrite: PermissionType.READWRITE,
+}
+
+/**
+ * Replaces lone surrogates in names, as every connection does. In the log they would become invalid UTF-8, which
+ * crashes etcd 3.7 members.
+ */
+const sendable = <Req>(request: Req): Req => {
+  const fields = request as Record<string, unknown>
+  for (const [name, value] of Object.entries(fields))
+    if (typeof value === 'string') fields[name] = Buffer.from(value).toString()
+  return request
+}
+
+export const authOf = (channel: Channel): AuthApi => {
+  const read = async <Req, Res>(
+    method: MethodOf<Req, Res, 'unary'>,
+    request: Req,
+    options?: CallOptions,
+  ): Promise<Res> =>
+    channel.unary(AuthService, method, sendable(request), { ...checked(options, OPTIONS_OF.call), repeatable: true })
+  const change = async <Req, Res>(
+    method: MethodOf<Req, Res, 'unary'>,
+    request: Req,
+    options?: CallOptions,
+  ): Promise<void> =>
+    void (await channel.unary(AuthService, method, sendable(request), checked(options, OPTIONS_OF.call)))
+
+  const allow = (role: string, access: Access, keys: KeyRange, options?: CallOptions): Promise<void> => {
+    const permType = ACCESSES[access]
+    if (permType === undefined) throw new TypeError(`access is one of read, write and readwrite, not ${String(access)}`)
+    const perm = Object.assign(new authpb.Permission(), { permType, ...keys })
+    const request = Object.assign(new etcdserverpb.AuthRoleGrantPermissionRequest(), { name: role, perm })
+    return change(methods.roleGrantPermission, request, options)
+  }
+  const forbid = (role: string, keys: KeyRange, options?: CallOptions): Promise<void> => {
+    const request = Object.assign(new etcdserverpb.AuthRoleRevokePermissionRequest(), { role, ...keys })
+    return change(methods.roleRevokePermission, request, options)
+  }
+
+  return {
+    enable: (options) => change(methods.authEnable, new etcdserverpb.AuthEnableRequest(), options),
+    disable: (options) => change(methods.authDisable, new etcdserverpb.AuthDisableRequest(), options),
+    isEnabled: async (options) =>
+      (await read(methods.authStatus, new etcdserverpb.AuthStatusRequest(), options)).enabled,
+    users: async (options) => (await read(methods.userList, new etcdserverpb.AuthUserListRequest(), options)).users,
+    addUser: (name, password, options) => {
+      const request = Object.assign(new etcdserverpb.AuthUserAddRequest(), { name, password: password ?? '' })
+      request.options = Object.assign(new authpb.UserAddOptions(), { noPassword: password === undefined })
+      return change(methods.userAdd, request, options)
+    },
+    removeUser: (name, options) =>
+      change(methods.userDelete, Object.assign(new etcdserverpb.AuthUserDeleteRequest(), { name }), options),
+    setPassword: (name, password, options) => {
+      const request = Object.assign(new etcdserverpb.AuthUserChangePasswordRequest(), { name, password })
+      return change(methods.userChangePassword, request, options)
+    },
+    roles: async (user, options) => {
+      if (user === undefined)
+        return (await read(methods.roleList, new etcdserverpb.AuthRoleListRequest(), options)).roles
+      const request = Object.assign(new etcdserverpb.AuthUserGetRequest(), { name: user })
+      return (await read(methods.userGet, request, options)).roles
+    },
+    addRole: (name, options) =>
+      change(methods.roleAdd, Object.assign(new etcdserverpb.AuthRoleAddRequest(), { name }), options),
+    removeRole: (role, options) =>
+      change(methods.roleDelete, Object.assign(new etcdserverpb.AuthRoleDeleteRequest(), { role }), options),
+    grantRole: (user, role, options) =>
+      change(
+        methods.userGrantRole,
+        Object.assign(new etcdserverpb.AuthUserGrantRoleRequest(), { user, role }),
+        options,
+      ),
+    revokeRole: (name, role, options) =>
+      change(
+        methods.userRevokeRole,
+        Object.assign(new etcdserverpb.AuthUserRevokeRoleRequest(), { name, role }),
+        options,
+      ),
+    permissions: async (role, options) => {
+      const request = Object.assign(new etcdserverpb.AuthRoleGetRequest(), { role })
+      return (await read(methods.roleGet, request, options)).perm.map(permissionOf)
+    },
+    allow: async (role, access, key, options) => allow(role, access, one(key), options),
+    allowPrefix: async (role, access, prefix, options) => allow(role, access, prefixOf(prefix), options),
+    allowAll: async (role, access, keys: Keys, options) => allow(role, access, rangeOf(keys), options),
+    forbid: async (role, key, options) => forbid(role, one(key), options),
+    forbidPrefix: async (role, prefix, options) => forbid(role, prefixOf(prefix), options),
+    forbidAll: async (role, keys, options) => forbid(role, rangeOf(keys), options),
+  }
+}
+
+const permissionOf = ({ permType, key, rangeEnd }: authpb.Permission): Permission => {
+  const access = (Object.keys(ACCESSES) as Access[]).find((name) => ACCESSES[name] === permType) ?? 'read'
+  if (rangeEnd.length === 0) return { access, key: dataOf(key) }
+  // A range end of a single zero byte means up to the last key.
+  const isOpen = rangeEnd.length === 1 && rangeEnd[0] === 0
+  return { access, keys: { from: dataOf(key), ...(!isOpen && { to: dataOf(rangeEnd) }) } }
+}

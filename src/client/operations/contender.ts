@@ -1,0 +1,336 @@
+// A contender in a lock queue, on which locks and elections are based. They use the same keys as etcd's other clients.
+//
+// Each participant has a key below `name/` with its own lease. The oldest key holds the lock; each of the others waits
+// until the one before it is deleted. The key of a participant that has crashed is deleted with its lease.
+//
+//   joining -> waiting -> holding -> ended
+//
+// Any state leads to `ended`: the caller gives up or releases, the lease or the key is lost, or the client closes. The
+// signal aborts first, and then the key is withdrawn (`queue-key.ts`).
+
+import { hexId, untilAborted } from '../../base/index.js'
+import { etcdserverpb } from '../../proto/index.js'
+import {
+  type Data,
+  type EtcdClient,
+  EtcdError,
+  type KeyValue,
+  type Leadership,
+  type Lease,
+  type Lock,
+  type TurnOptions,
+} from '../api.js'
+import { bytesOf, one, prefixOf } from '../requests/data.js'
+import { type HistoryPosition, checkHistory, positionOf } from '../requests/history.js'
+import { checkQueued, leaderOf } from './leader.js'
+import type { Channel } from '../channel/channel.js'
+import { OPTIONS_OF, checked } from '../requests/options.js'
+import { OwnKey, type QueueKey } from '../channel/queue-key.js'
+import { comparesOf, keyValueIn, operationOf } from '../requests/requests.js'
+import { type Persistence, hasCode, persist } from '../link/retry.js'
+import { onAbort, untilFirstOf } from '../link/signals.js'
+import { ClientWatch } from './watch.js'
+
+const { KVService, TxnRequest } = etcdserverpb
+const TTL_S = 10
+/** Time for the first request to join, after which the next member gets one. It doubles with each attempt. */
+const JOIN_MS = 1_000
+/** Time for which a call that fails waits for the withdrawal of its key. */
+const LEAVE_MS = 1_000
+
+/** Claim to a lock or a leadership. One that does not wait joins only an empty queue. */
+interface Claim {
+  readonly name: string
+  readonly value: Data
+  readonly waits: boolean
+}
+
+export const lock = async (
+  client: EtcdClient,
+  channel: Channel,
+  name: string,
+  given: TurnOptions = {},
+): Promise<Lock> => {
+  const options = checked(given, OPTIONS_OF.lock)
+  const { timeoutMs = channel.timeoutMs, signal } = options
+  const claim = { name, value: '', waits: true }
+  return lockOf(
+    (await channel.within({ signal, timeoutMs }, (over) => contend(client, channel, claim, options, over)))!,
+  )
+}
+
+/** Returns undefined if another client holds the lock or waits for it. */
+export const tryLock = async (
+  client: EtcdClient,
+  channel: Channel,
+  name: string,
+  given: TurnOptions = {},
+): Promise<Lock | undefined> => {
+  const options = checked(given, OPTIONS_OF.lock)
+  const { timeoutMs = channel.timeoutMs, signal } = options
+  return channel.within({ signal, timeoutMs }, async (over) => {
+    // Most attempts end here, and need no lease.
+    if ((await leaderOf(channel, name, { signal: over, timeoutMs })).leader !== undefined) return undefined
+    const contender = await contend(client, channel, { name, value: '', waits: false }, options, over)
+    return contender && lockOf(contender)
+  })
+}
+
+/** Members that locks and leaderships have in common. */
+const handleOf = (contender: Contender): Omit<Lock, 'release'> => ({
+  key: contender.key,
+  revision: contender.revision,
+  get signal() {
+    return contender.signal
+  },
+  ended: () => contender.ended(),
+  [Symbol.asyncDispose]: () => contender.release(),
+})
+
+const lockOf = (contender: Contender): Lock =>
+  Object.assign(handleOf(contender), { release: () => contender.release() })
+
+export const elect = async (
+  client: EtcdClient,
+  channel: Channel,
+  name: string,
+  value: Data,
+  given: TurnOptions = {},
+): Promise<Leadership> => {
+  const options = checked(given, OPTIONS_OF.lock)
+  const claim = { name, value: bytesOf(value), waits: true }
+  const contender = (await channel.within(options, (over) => contend(client, channel, claim, options, over)))!
+  const { key, revision, lease } = contender
+  const proclaim = async (next: Data): Promise<void> => {
+    const { ok } = await client.txn().if({ key, createRevision: revision }).then({ put: key, value: next, lease })
+    if (!ok) throw new EtcdError('FAILED_PRECONDITION', 'election: not leader')
+  }
+  return Object.assign(handleOf(contender), { proclaim, resign: () => contender.release() })
+}
+
+/** Returns undefined only for a claim that does not wait. `over` limits the wait, not the claim. */
+async function contend(
+  client: EtcdClient,
+  channel: Channel,
+  claim: Claim,
+  { ttl, lease: session, timeoutMs }: TurnOptions,
+  over: AbortSignal | undefined,
+): Promise<Contender | undefined> {
+  if (session !== undefined && ttl !== undefined) throw new TypeError('ttl is that of the lease, if there is one')
+  const lease = session ?? (await client.lease(ttl ?? TTL_S, { signal: over, timeoutMs }))
+  const contender = new Contender(channel, claim, lease, session === undefined)
+  // A waiter's key would block the queue until its lease expires.
+  const leave = (reason: EtcdError): Promise<void> => contender.leave(reason)
+  channel.life.onEnding.add(leave)
+  try {
+    if (await contender.take(over)) return contender
+  } catch (error) {
+    await contender.giveUp()
+    throw error
+  } finally {
+    channel.life.onEnding.delete(leave)
+  }
+  await contender.giveUp()
+  return undefined
+}
+
+type State = 'joining' | 'waiting' | 'holding' | 'ended'
+
+class Contender {
+  readonly key: string
+  readonly lease: Lease
+  /** Create revision of the key; 0 while the claim is joining. */
+  revision = 0
+  readonly #channel: Channel
+  readonly #claim: Claim
+  readonly #over = new AbortController()
+  #state: State = 'joining'
+  /** Handle for withdrawing the key. On a shared lease it is undefined until the key is reserved. */
+  #queueKey: QueueKey | undefined
+  #joined: Promise<unknown> | undefined
+  readonly #unlisten: (() => void) | undefined
+
+  constructor(channel: Channel, claim: Claim, lease: Lease, ownsLease: boolean) {
+    this.key = `${claim.name}/${hexId(lease.id)}`
+    this.lease = lease
+    this.#channel = channel
+    this.#claim = claim
+    if (ownsLease) this.#queueKey = new OwnKey(channel, lease)
+    this.#unlisten = onAbort([lease.signal, channel.closed], (reason) => this.#lose(reason))
+  }
+
+  /** Aborts in the state `ended`. */
+  get signal(): AbortSignal {
+    // Reading the lease's signal compares its time with the clock.
+    const { signal } = this.lease
+    if (signal.aborted) this.#lose(signal.reason)
+    return this.#over.signal
+  }
+
+  /** Resolves with true in the state `holding`, and with false if a claim that does not wait would have to. */
+  take(over: AbortSignal | undefined): Promise<boolean> {
+    return untilFirstOf([this.signal, over], async (signal) => {
+      const joined = await (this.#joined = this.#join(signal, over))
+      if (joined === undefined) return false
+      this.#enter('waiting', signal)
+      const first = await this.#wait(joined, signal)
+      if (first === undefined) return false
+      this.#enter('holding', signal)
+      this.#hold(first).catch((error: unknown) => this.#lose(error))
+      return true
+    })
+  }
+
+  ended(): Promise<unknown> {
+    return new Promise((resolve) => onAbort([this.signal], resolve)).finally(this.#channel.stayAwake())
+  }
+
+  /** Withdraws the key because the client closes. On a shared lease, a join in flight must first tell its revision. */
+  async leave(reason: EtcdError): Promise<void> {
+    this.#end(reason)
+    if (!(this.#queueKey instanceof OwnKey)) await this.#joined?.catch(() => undefined)
+    await this.#queueKey?.withdraw(true)
+  }
+
+  /** Ends the claim, and resolves when its key is gone. Idempotent. */
+  async release(): Promise<void> {
+    this.#end(new EtcdError('CANCELLED', 'the turn has ended'))
+    await this.#queueKey?.withdraw()
+  }
+
+  /** Like `release`, but leaves a slow withdrawal to the background. */
+  async giveUp(): Promise<void> {
+    const released = this.release()
+    await this.#channel.within({ timeoutMs: LEAVE_MS }, (late) => untilAborted(late, released)).catch(() => undefined)
+  }
+
+  /** @throws the reason of the signal, which includes the end of the claim */
+  #enter(state: 'waiting' | 'holding', signal: AbortSignal): void {
+    signal.throwIfAborted()
+    this.#state = state
+  }
+
+  #end(reason: unknown): void {
+    if (this.#state === 'ended') return
+    this.#state = 'ended'
+    this.#unlisten?.()
+    this.#over.abort(reason)
+  }
+
+  /** Ends the claim without its caller. Before `holding`, the failure of `take` leads to the withdrawal. */
+  #lose(reason: unknown): void {
+    const wasHolding = this.#state === 'holding'
+    this.#end(reason)
+    // A lease that has ended takes the key with it.
+    if (wasHolding && !this.lease.signal.aborted) this.release().catch(() => undefined)
+  }
+
+  /** Creates the key. Returns undefined if a claim that does not wait finds the queue taken. */
+  async #join(signal: AbortSignal, over: AbortSignal | undefined): Promise<HistoryPosition | undefined> {
+    const [channel, { key, lease }] = [this.#channel, this]
+    const request = this.#joinRequest()
+    for (;;) {
+      const queueKey = (this.#queueKey ??= await channel.queueKeys.reserve(channel.prefix, key, lease, signal))
+      // Each attempt is a call of its own, since the key must learn of every one that gets no response.
+      // Only the caller cancels it: a request that was canceled may still create the key.
+      const response = await persist(channel, { signal }, (failures) =>
+        channel
+          .unary(KVService, KVService.methods.txn, request, {
+            signal: queueKey instanceof OwnKey ? signal : over,
+            timeoutMs: JOIN_MS * 2 ** Math.min(failures, 4),
+          })
+          .catch((error: unknown) => {
+            if (!hasCode(error, 'NOT_FOUND') && !hasCode(error, 'PERMISSION_DENIED')) queueKey.mayBeCreated()
+            throw error
+          }),
+      )
+      const position = positionOf(response)
+      // An earlier attempt may have created the key.
+      const found = response.succeeded ? undefined : keyValueIn(response.responses[0]!.responseRange!)
+      if (!response.succeeded && found === undefined) return undefined
+      this.revision = found?.createRevision ?? position.revision
+      const isSafe = queueKey.created(this.revision)
+      const isOwn = found === undefined || Buffer.compare(found.valueBytes, bytesOf(this.#claim.value)) === 0
+      if ((isSafe && isOwn) || queueKey instanceof OwnKey) return position
+      // The key is from an earlier campaign of the lease and has its value, or a late deletion could hit it.
+      await persist(channel, { signal }, () => untilAborted(signal, queueKey.withdraw()))
+      this.#queueKey = undefined
+    }
+  }
+
+  #joinRequest(): etcdserverpb.TxnRequest {
+    const { key, lease } = this
+    const { name, value, waits } = this.#claim
+    const request = new TxnRequest()
+    request.compare = comparesOf({ key, exists: false })
+    if (!waits) Object.assign(request.compare[0]!, prefixOf(`${name}/`))
+    request.success = [operationOf({ put: key, value, lease })]
+    request.failure = [operationOf({ get: key })]
+    return request
+  }
+
+  /** Resolves with a read in which the key is the oldest, or with undefined if the claim does not wait for that. */
+  async #wait(joined: HistoryPosition, signal: AbortSignal): Promise<HistoryPosition | undefined> {
+    for (let isPatient = false; ; isPatient = true) {
+      const { position, previous } = await this.#readQueue(joined, { signal, isPatient })
+      if (previous === undefined) return position
+      if (!this.#claim.waits) return undefined
+      checkQueued(previous, this.#claim.name)
+      await this.#untilDeleted(previous.keyBytes, position, { signal })
+    }
+  }
+
+  /**
+   * Watches the key.
+   * @throws the reason why the claim is lost
+   */
+  async #hold(first: HistoryPosition): Promise<never> {
+    const persistence = { signal: this.signal, isBackground: true, isPatient: true }
+    for (let position = first; ; { position } = await this.#readQueue(position, persistence)) {
+      if (await this.#untilDeleted(this.key, position, persistence)) throw this.#gone()
+    }
+  }
+
+  /**
+   * Reads the own key and the one before it, as of one revision.
+   * @throws EtcdError if the own key is gone
+   */
+  async #readQueue(
+    known: HistoryPosition,
+    persistence: Persistence,
+  ): Promise<{ position: HistoryPosition; previous: KeyValue | undefined }> {
+    const before = operationOf({
+      getPrefix: `${this.#claim.name}/`,
+      sortBy: 'createRevision',
+      descending: true,
+      limit: 1,
+    })
+    before.requestRange!.maxCreateRevision = this.revision - 1
+    const request = new TxnRequest()
+    request.compare = comparesOf({ key: this.key, createRevision: this.revision })
+    request.success = [before]
+    const options = { signal: persistence.signal, repeatable: true }
+    const response = await persist(this.#channel, persistence, () =>
+      this.#channel.unary(KVService, KVService.methods.txn, request, options),
+    )
+    const position = positionOf(response)
+    checkHistory(known, position)
+    if (!response.succeeded) throw this.#gone()
+    return { position, previous: keyValueIn(response.responses[0]!.responseRange!) }
+  }
+
+  /** Returns false if a compaction may have hidden the deletion. */
+  async #untilDeleted(key: Data, after: HistoryPosition, { signal, isBackground }: Persistence): Promise<boolean> {
+    const internal = { after, isBackground, isPatient: true }
+    try {
+      for await (const _ of new ClientWatch(this.#channel, one(key), { signal, only: 'delete' }, internal)) return true
+    } catch (error) {
+      if (!hasCode(error, 'OUT_OF_RANGE')) throw error
+    }
+    return false
+  }
+
+  #gone(): EtcdError {
+    return new EtcdError('NOT_FOUND', `${this.key} is gone`)
+  }
+}

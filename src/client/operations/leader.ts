@@ -1,0 +1,71 @@
+// Reads and observes the head of a queue (`contender.ts`): the holder of a lock, or the leader of an election.
+
+import { type CallOptions, EtcdError, type KeyValue } from '../api.js'
+import { one, prefixOf } from '../requests/data.js'
+import { type HistoryPosition, isHistoryLost, positionOf } from '../requests/history.js'
+import type { Channel } from '../channel/channel.js'
+import { OPTIONS_OF, checked } from '../requests/options.js'
+import { keyValueIn, readRange } from '../requests/requests.js'
+import { persist } from '../link/retry.js'
+import { ClientWatch } from './watch.js'
+
+/**
+ * Every key of a queue has a lease. One without would block the queue for ever.
+ * @throws EtcdError
+ */
+export const checkQueued = ({ key, lease }: KeyValue, name: string): void => {
+  if (lease !== 0n) return
+  throw new EtcdError(
+    'FAILED_PRECONDITION',
+    `the key ${key} is in the way: all keys below ${name}/ wait for the lock or election ${name}`,
+  )
+}
+
+/** Returns the oldest key, which belongs to the leader. */
+export const leaderOf = async (
+  channel: Channel,
+  name: string,
+  { signal, timeoutMs }: CallOptions = {},
+): Promise<{ readonly leader: KeyValue | undefined; readonly position: HistoryPosition }> => {
+  const response = await readRange(channel, prefixOf(`${name}/`), {
+    signal,
+    timeoutMs,
+    sortBy: 'createRevision',
+    limit: 1,
+  })
+  const leader = keyValueIn(response)
+  if (leader !== undefined) checkQueued(leader, name)
+  return { leader, position: positionOf(response) }
+}
+
+export async function* observe(
+  channel: Channel,
+  name: string,
+  options: Pick<CallOptions, 'signal'> = {},
+): AsyncGenerator<KeyValue, void, void> {
+  const { signal } = checked(options, OPTIONS_OF.signal)
+  let told: KeyValue | undefined
+  for (let isPatient = false; ; isPatient = true) {
+    const { leader, position } = await persist(channel, { signal, isPatient }, () =>
+      leaderOf(channel, name, { signal }),
+    )
+    // The next leader has often written its value before the last one's `proclaim`.
+    const isNew = leader?.key !== told?.key || leader?.modRevision !== told?.modRevision
+    if (leader !== undefined && isNew) yield (told = leader)
+    // Other candidates do not change the leader, so watch only the leader's key.
+    const keys = leader === undefined ? prefixOf(`${name}/`) : one(leader.keyBytes)
+    let isClosed = true
+    const watch = new ClientWatch(channel, keys, { signal }, { after: position, isPatient: true })
+    try {
+      for await (const { type, previous: _, ...found } of watch) {
+        isClosed = leader !== undefined && type === 'put'
+        if (!isClosed) break
+        yield (told = found)
+      }
+    } catch (error) {
+      if (!isHistoryLost(error)) throw error
+      isClosed = false
+    }
+    if (isClosed) return
+  }
+}

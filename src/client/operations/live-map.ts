@@ -1,0 +1,242 @@
+// Map of all keys with a prefix. It is read once, and then changed by a watch from the next revision on. When the watch
+// has lost its history to a compaction or a restore, the map is read again, and the differences are reported as
+// changes.
+
+import { isUtf8 } from 'node:buffer'
+import {
+  type CallOptions,
+  type Data,
+  EtcdError,
+  type FollowOptions,
+  type KeyValue,
+  type LiveMap,
+  type WatchEvent,
+} from '../api.js'
+import { type KeyRange, keyAfter, prefixOf, utf8Text, withJson } from '../requests/data.js'
+import { type HistoryPosition, checkHistory, isHistoryLost, positionOf } from '../requests/history.js'
+import type { Channel } from '../channel/channel.js'
+import { OPTIONS_OF, checked } from '../requests/options.js'
+import { keyValuesIn, readRange } from '../requests/requests.js'
+import { persist } from '../link/retry.js'
+import { onAbort } from '../link/signals.js'
+import { ClientWatch } from './watch.js'
+
+const PAGE_SIZE = 1000
+const ESCAPED_BYTE = 0xdc00
+
+/** Resolves when the map is complete. */
+export const openLiveMap = async (channel: Channel, prefix: Data, options: FollowOptions = {}): Promise<LiveMap> => {
+  const { signal, timeoutMs = channel.timeoutMs, onChange } = checked(options, OPTIONS_OF.follow)
+  const keys = prefixOf(prefix)
+  const first = await channel.within({ signal, timeoutMs }, (over) => read(channel, keys, { signal: over, timeoutMs }))
+  return new WatchedMap(channel, keys, first, signal, onChange)
+}
+
+interface Listing {
+  readonly position: HistoryPosition
+  readonly pairs: Map<string, KeyValue>
+}
+
+/**
+ * Name of a key in the map: its text. Decoding would give many binary keys the same text, so their bytes from 0x80 on
+ * become lone surrogates, which no valid UTF-8 decodes to.
+ */
+const nameOf = (key: Data): string => {
+  if (!(key instanceof Uint8Array)) return key
+  if (isUtf8(key)) return utf8Text(key)
+  return Array.from(key, (byte) => String.fromCharCode(byte < 0x80 ? byte : ESCAPED_BYTE + byte)).join('')
+}
+
+/** Copies the bytes of a pair: views would keep the whole response in memory. */
+const owned = (pair: KeyValue): KeyValue =>
+  withJson({ ...pair, keyBytes: new Uint8Array(pair.keyBytes), valueBytes: new Uint8Array(pair.valueBytes) })
+
+/** Reads all pairs as of one revision, however many there are. */
+const read = async (channel: Channel, keys: KeyRange, limits: CallOptions): Promise<Listing> => {
+  for (;;) {
+    try {
+      return await readPages(channel, keys, limits)
+    } catch (error) {
+      if (!isHistoryLost(error)) throw error
+    }
+  }
+}
+
+const readPages = async (channel: Channel, keys: KeyRange, limits: CallOptions): Promise<Listing> => {
+  const pairs = new Map<string, KeyValue>()
+  let position: HistoryPosition | undefined
+  for (let { key } = keys; ;) {
+    const response = await readRange(
+      channel,
+      { ...keys, key },
+      { ...limits, revision: position?.revision, limit: PAGE_SIZE },
+    )
+    position ??= positionOf(response)
+    checkHistory(position, positionOf(response))
+    const page = keyValuesIn(response)
+    for (const pair of page) pairs.set(nameOf(pair.keyBytes), owned(pair))
+    if (!response.more) return { position, pairs }
+    key = keyAfter(page.at(-1)!.keyBytes)
+  }
+}
+
+class WatchedMap implements LiveMap {
+  readonly #channel: Channel
+  readonly #keys: KeyRange
+  readonly #unlisten: (() => void) | undefined
+  readonly #onChange: ((change: WatchEvent) => void) | undefined
+  readonly #over = new AbortController()
+  #pairs: Map<string, KeyValue>
+  #revision: number
+  /** Undefined while the keys are read again. */
+  #watching: ClientWatch | undefined
+
+  constructor(
+    channel: Channel,
+    keys: KeyRange,
+    { pairs, position }: Listing,
+    signal: AbortSignal | undefined,
+    onChange: ((change: WatchEvent) => void) | undefined,
+  ) {
+    this.#channel = channel
+    this.#keys = keys
+    this.#onChange = onChange
+    this.#pairs = pairs
+    this.#revision = position.revision
+    this.#unlisten = onAbort([signal, channel.closed], (reason) => this.#end(reason))
+    this.#run(position).catch((error: unknown) => this.#end(error))
+  }
+
+  get revision(): number {
+    return this.#revision
+  }
+
+  get signal(): AbortSignal {
+    return this.#over.signal
+  }
+
+  get isStale(): boolean {
+    return this.signal.aborted || (this.#watching?.isStale ?? true)
+  }
+
+  get size(): number {
+    return this.#pairs.size
+  }
+
+  get(key: Data): KeyValue | undefined {
+    return this.#pairs.get(nameOf(key))
+  }
+
+  has(key: Data): boolean {
+    return this.#pairs.has(nameOf(key))
+  }
+
+  keys(): MapIterator<string> {
+    return this.#pairs.keys()
+  }
+
+  values(): MapIterator<KeyValue> {
+    return this.#pairs.values()
+  }
+
+  entries(): MapIterator<[string, KeyValue]> {
+    return this.#pairs.entries()
+  }
+
+  forEach(callback: (pair: KeyValue, key: string, map: ReadonlyMap<string, KeyValue>) => void): void {
+    for (const [key, pair] of this.#pairs) callback(pair, key, this)
+  }
+
+  [Symbol.iterator](): MapIterator<[string, KeyValue]> {
+    return this.#pairs.entries()
+  }
+
+  close(): void {
+    this.#end(new EtcdError('CANCELLED', 'the map is closed'))
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    this.close()
+  }
+
+  #end(reason: unknown): void {
+    this.#unlisten?.()
+    this.#over.abort(reason)
+  }
+
+  /**
+   * Alternates between watching and reading.
+   * @throws the reason why the map cannot be kept current
+   */
+  async #run(first: HistoryPosition): Promise<never> {
+    const { signal } = this
+    for (let after = first; ;) {
+      try {
+        await this.#watch(after)
+      } catch (error) {
+        if (!isHistoryLost(error)) throw error
+      }
+      this.#watching = undefined
+      const listing = await persist(this.#channel, { signal, isPatient: true }, () =>
+        read(this.#channel, this.#keys, { signal }),
+      )
+      signal.throwIfAborted()
+      after = listing.position
+      this.#apply(after.revision, differences(this.#pairs, listing))
+    }
+  }
+
+  /** Applies changes until the watch ends. */
+  async #watch(after: HistoryPosition): Promise<void> {
+    const watch = new ClientWatch(this.#channel, this.#keys, { signal: this.signal }, { after, isPatient: true })
+    this.#watching = watch
+    let changes: WatchEvent[] = []
+    for await (const change of watch) {
+      changes.push(change)
+      // The changes of one revision take effect together.
+      if (watch.revision < change.modRevision) continue
+      this.#apply(watch.revision, changes)
+      changes = []
+    }
+  }
+
+  #apply(revision: number, changes: readonly WatchEvent[]): void {
+    this.#revision = revision
+    const whole = changes.map((change) => {
+      const { type, previous: _, ...pair } = change
+      const name = nameOf(change.keyBytes)
+      const previous = this.#pairs.get(name)
+      if (type === 'delete') this.#pairs.delete(name)
+      else this.#pairs.set(name, owned(pair))
+      return withJson({ ...change, previous })
+    })
+    for (const change of whole) if (!this.signal.aborted) void this.#report(change)
+  }
+
+  /** An error of `onChange` is the program's: it becomes an unhandled rejection, and the map goes on. */
+  async #report(change: WatchEvent): Promise<void> {
+    this.#onChange?.(change)
+  }
+}
+
+/** After a restore, the same revision may have written something else. */
+const isSame = (a: KeyValue | undefined, b: KeyValue): boolean =>
+  a?.modRevision === b.modRevision &&
+  a.createRevision === b.createRevision &&
+  a.version === b.version &&
+  a.lease === b.lease &&
+  Buffer.compare(a.valueBytes, b.valueBytes) === 0
+
+const differences = (before: ReadonlyMap<string, KeyValue>, { position, pairs }: Listing): WatchEvent[] => {
+  const gone = [...before].filter(([name]) => !pairs.has(name))
+  const changed = [...pairs].filter(([name, pair]) => !isSame(before.get(name), pair))
+  return [
+    ...gone.map(([, { key, keyBytes }]): WatchEvent => {
+      const nothing = { value: '', valueBytes: new Uint8Array(), createRevision: 0, version: 0, lease: 0n }
+      return { type: 'delete', key, keyBytes, ...nothing, modRevision: position.revision, previous: undefined }
+    }),
+    ...changed
+      .sort(([, a], [, b]) => a.modRevision - b.modRevision)
+      .map(([, pair]): WatchEvent => ({ type: 'put', ...pair, previous: undefined })),
+  ]
+}

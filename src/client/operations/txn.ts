@@ -1,0 +1,85 @@
+// Builder for transactions. `await` also calls `then`, with functions in place of operations; that sends the
+// transaction.
+
+import { etcdserverpb } from '../../proto/index.js'
+import type { CallOptions, Guard, Operation, Txn, TxnParts, TxnResult } from '../api.js'
+import type { Channel } from '../channel/channel.js'
+import { OPTIONS_OF, checked } from '../requests/options.js'
+import { comparesOf, operationOf, resultOf, revisionOf } from '../requests/requests.js'
+
+type Result = TxnResult<readonly Operation[], readonly Operation[]>
+type OnFulfilled = (result: Result) => unknown
+
+interface Parts {
+  readonly conditions: readonly Guard[]
+  readonly then: readonly Operation[]
+  readonly else: readonly Operation[]
+}
+
+const READS = ['get', 'getPrefix', 'getAll']
+
+/** Immutable: a partial transaction can be kept and completed in several ways. */
+class TxnBuilder {
+  readonly #channel: Channel
+  readonly #options: CallOptions
+  readonly #parts: Parts
+  #sent: Promise<Result> | undefined
+
+  constructor(channel: Channel, options: CallOptions, parts: Parts) {
+    this.#channel = channel
+    this.#options = options
+    this.#parts = parts
+  }
+
+  if(...conditions: readonly Guard[]): TxnBuilder {
+    return this.#with({ conditions: [...this.#parts.conditions, ...conditions] })
+  }
+
+  then(...given: readonly unknown[]): unknown {
+    const [resolve, reject] = given as [OnFulfilled | undefined, ((error: unknown) => unknown) | undefined]
+    const isAwaited = typeof resolve === 'function' || typeof reject === 'function'
+    if (!isAwaited) return this.#with({ then: given as readonly Operation[] })
+    this.#sent ??= this.send()
+    return this.#sent.then(resolve, reject)
+  }
+
+  else(...operations: readonly Operation[]): TxnBuilder {
+    return this.#with({ else: operations })
+  }
+
+  #with(parts: Partial<Parts>): TxnBuilder {
+    return new TxnBuilder(this.#channel, this.#options, { ...this.#parts, ...parts })
+  }
+
+  async send(): Promise<Result> {
+    const { conditions, then, else: otherwise } = this.#parts
+    const { KVService, TxnRequest } = etcdserverpb
+    const request = new TxnRequest()
+    request.compare = conditions.flatMap(comparesOf)
+    request.success = then.map(operationOf)
+    request.failure = otherwise.map(operationOf)
+    const isRead = [...then, ...otherwise].every((operation) => READS.some((name) => name in operation))
+    const { signal, timeoutMs } = this.#options
+    const response = await this.#channel.unary(KVService, KVService.methods.txn, request, {
+      signal,
+      timeoutMs,
+      repeatable: isRead,
+    })
+    const revision = revisionOf(response)
+    const taken = response.succeeded ? then : otherwise
+    const results = response.responses.map((each, i) => resultOf(taken[i]!, each, revision))
+    return { ok: response.succeeded, revision, results }
+  }
+}
+
+/** @throws TypeError, RangeError */
+export const txnOf = (
+  channel: Channel,
+  given: CallOptions | TxnParts<readonly Operation[], readonly Operation[]> = {},
+): Txn | Promise<Result> => {
+  const isWhole = 'if' in given || 'then' in given || 'else' in given
+  const parts = checked(given as TxnParts<[], []>, isWhole ? OPTIONS_OF.txn : OPTIONS_OF.txnBuilder)
+  const { if: conditions = [], then = [], else: otherwise = [], ...options } = parts
+  const builder = new TxnBuilder(channel, options, { conditions, then, else: otherwise })
+  return isWhole ? builder.send() : (builder as unknown as Txn)
+}

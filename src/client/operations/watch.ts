@@ -1,0 +1,436 @@
+// One watch of a client (`watches.ts`): its position, its unread events, and what ends it.
+//
+// The server sends all events of a revision in one response, so the watch resumes after the last revision it received.
+// Progress notifications without events advance it too. It leaves its session while it finds out why it was refused.
+//
+// The shared stream is always read. A watch that gets too much from it moves to a stream of its own, which is read only
+// as fast as the reader takes events, so that the server keeps the rest. A compaction may end a watcher that starts in
+// the past. So a scout starts at the present on the new stream, and the watch stays on the shared one until both have
+// delivered the same event.
+
+import { Code } from '../../env/index.js'
+import { etcdserverpb, mvccpb } from '../../proto/index.js'
+import { EtcdError, type Watch, type WatchEvent, type WatchOptions } from '../api.js'
+import { type KeyRange, keyValueOf, withJson } from '../requests/data.js'
+import { NO_POSITION, type HistoryPosition, checkCluster, checkHistory, positionOf } from '../requests/history.js'
+import { errorOf } from '../link/link.js'
+import type { Channel } from '../channel/channel.js'
+import { rangeIn, within } from '../channel/namespace.js'
+import { readRange } from '../requests/requests.js'
+import { backOff, hasCode, isInterruption, isRecoverable } from '../link/retry.js'
+import { onAbort } from '../link/signals.js'
+import type { WatchSession, Watcher } from '../channel/watch-session.js'
+
+/**
+ * Unread events above which the watch stops reading its own stream. It leaves the shared one then, or when it has
+ * received as much without a progress notification.
+ */
+const UNREAD_BYTES_MAX = 4 * 1024 * 1024
+/** Unread events above which the watch no longer waits for its scout, and resumes from the history. */
+const MOVING_BYTES_MAX = 64 * 1024 * 1024
+/** Longer keys get their own stream: a server ends the stream of a request that is too large. */
+const SHARED_KEYS_BYTES_MAX = 64 * 1024
+/** Memory of a decoded event besides its key and value. */
+const EVENT_BYTES = 256
+const COMPACTED = 'etcdserver: mvcc: required revision has been compacted'
+/** Reasons that a new login may remove. etcd 3.4 reports every refused token as a denied permission. */
+const NEEDS_LOGIN =
+  /invalid auth token|revision of auth store is old|user name is empty|permission denied|code = Unauth/
+const DONE: IteratorReturnResult<undefined> = { done: true, value: undefined }
+
+/** Settings of the watches that the client makes for itself. */
+export interface InternalOptions {
+  /** Read after which the watch begins, in place of `from`. */
+  readonly after?: HistoryPosition
+  /** A background watch does not keep the process alive. */
+  readonly isBackground?: boolean | undefined
+  /** Outlasts a lost permission too. */
+  readonly isPatient?: boolean | undefined
+}
+
+export class ClientWatch implements Watch, Watcher {
+  readonly ready: Promise<number>
+  readonly #channel: Channel
+  readonly #keys: KeyRange
+  readonly #options: WatchOptions
+  readonly #internal: InternalOptions
+  /** `away`: not in a session. `full`: the same, until the reader has taken all events, for lack of an own stream. */
+  #state: 'away' | 'full' | 'joined' | 'ended' = 'away'
+  /** Session of this watch alone. The watch is still in the shared one while it has a scout. */
+  #own: WatchSession | undefined
+  #scout: Scout | undefined
+  #from: number
+  /** Events below this revision are dropped. `#from` does not tell, since etcd 3.4 reports progress too early. */
+  #floor: number
+  /** Newest revision that the watch relies on. `#from` does not tell, since a caller may start in the future. */
+  #known: HistoryPosition
+  /** Revision of the last confirmation. */
+  #confirmedAt = 0
+  /** Stream whose member was found only to lag. */
+  #lagging: object | undefined
+  /** Revision that the watch must receive to be current again. */
+  #staleUntil = 0
+  #isCreated = false
+  /** First revision to report, once the watch is created. */
+  #first = 0
+  /** Refusals since the last confirmation. */
+  #failures = 0
+  /** Unread events: those of `#events` from `#at` on, and then `#later`. */
+  #events: WatchEvent[] = []
+  #at = 0
+  #later: WatchEvent[] = []
+  #laterBytes = 0
+  /** Bytes of the events since the last progress notification. */
+  #recentBytes = 0
+  /** Error for the reader, after the unread events. */
+  #failure: { readonly error: unknown } | undefined
+  /** Resumes `ready` and the reads that wait, in the order of their calls. */
+  #waiting: (() => void)[] = []
+  #sleep: (() => void) | undefined
+  /** Cancels the check of a refusal. */
+  #checking: AbortController | undefined
+  readonly #unlisten: (() => void) | undefined
+
+  constructor(channel: Channel, keys: KeyRange, options: WatchOptions = {}, internal: InternalOptions = {}) {
+    const { after } = internal
+    this.#channel = channel
+    this.#keys = keys
+    this.#options = options
+    this.#internal = internal
+    this.#from = this.#floor = after === undefined ? (options.from ?? 0) : after.revision + 1
+    this.#known = after ?? NO_POSITION
+    this.#unlisten = onAbort([channel.closed, options.signal], () => this.close())
+    this.ready = this.#open()
+    // The loop reports the failure to callers that do not await `ready`.
+    this.ready.catch(() => undefined)
+  }
+
+  get revision(): number {
+    // All events of a revision arrive together.
+    const next = this.#events[this.#at] ?? this.#later[0]
+    return (next?.modRevision ?? Math.max(1, this.#from)) - 1
+  }
+
+  get from(): number {
+    return this.#from
+  }
+
+  get isStale(): boolean {
+    return this.#staleUntil > 0 && this.#from <= this.#staleUntil
+  }
+
+  get isPaused(): boolean {
+    return this.#session === this.#own && this.#isFull
+  }
+
+  async next(): Promise<IteratorResult<WatchEvent, undefined>> {
+    for (;;) {
+      if (this.#at === this.#events.length) {
+        this.#events = this.#later
+        this.#later = []
+        this.#at = this.#laterBytes = 0
+        if (this.#state === 'full') this.#join()
+        this.#own?.resume()
+      }
+      const event = this.#events[this.#at]
+      if (event !== undefined) {
+        this.#at++
+        return { done: false, value: event }
+      }
+      if (this.#state === 'ended') break
+      await this.#change()
+    }
+    const failure = this.#failure
+    // Like a generator, the watch fails once and is then done.
+    if (this.#options.signal?.aborted !== true) this.#failure = undefined
+    if (failure !== undefined) throw failure.error
+    return DONE
+  }
+
+  async return(): Promise<IteratorResult<WatchEvent, undefined>> {
+    this.close()
+    return DONE
+  }
+
+  close(): void {
+    const { signal } = this.#options
+    this.#end(signal?.aborted === true ? { error: signal.reason } : undefined)
+    this.#from = this.revision + 1
+    this.#events = []
+    this.#later = []
+    this.#at = 0
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    this.close()
+  }
+
+  [Symbol.asyncIterator](): this {
+    return this
+  }
+
+  request(): etcdserverpb.WatchCreateRequest {
+    const { prefix } = this.#channel
+    const keys = prefix.length === 0 ? this.#keys : rangeIn(this.#keys, prefix)
+    const create = Object.assign(new etcdserverpb.WatchCreateRequest(), keys)
+    create.startRevision = this.#from
+    create.prevKv = this.#options.previous ?? false
+    create.progressNotify = true
+    if (this.#options.only !== undefined) create.filters = [filterOf(this.#options.only)]
+    return create
+  }
+
+  onResponse(response: etcdserverpb.WatchResponse, stream: object): void {
+    const position = positionOf(response)
+    try {
+      checkCluster(this.#known, position)
+    } catch (error) {
+      return this.#end({ error })
+    }
+    if (response.canceled) return this.#onRefused(response, stream)
+    if (response.events.length === 0 && position.revision < this.#known.revision && stream !== this.#lagging) {
+      // The cluster was restored, or this member lags behind the previous one.
+      return void this.#rejoinAfter(() => void (this.#lagging = stream))
+    }
+    const reached = response.created ? this.#onConfirmed(position) : this.#onEvents(response, position)
+    const { clusterId, revision } = this.#known
+    this.#known = { clusterId: clusterId || position.clusterId, revision: Math.max(revision, reached) }
+    if (response.events.length > 0 && this.#session !== this.#own) this.#moveIfDue()
+    if (response.created || this.#later.length > 0) this.#wake()
+  }
+
+  onLost(error: unknown): void {
+    this.#staleUntil = Infinity
+    if (!this.#outlasts(error)) return this.#end({ error })
+    if (this.#scout !== undefined) this.#resumeOn(this.#own!)
+    if (this.#waiting.length === 0) this.#keepAwake(false)
+  }
+
+  async #open(): Promise<number> {
+    const { watches } = this.#channel
+    const releaseWrites = this.#from === 0 ? watches.holdWrites() : undefined
+    try {
+      // The session could not tell whose request is invalid.
+      const { key, rangeEnd } = this.request()
+      const isLarge = key.length + rangeEnd.length > SHARED_KEYS_BYTES_MAX
+      if (isLarge && this.#state !== 'ended') this.#own = watches.separate(true)
+      this.#join()
+    } catch (error) {
+      this.#end({ error })
+    }
+    while (!this.#isCreated && this.#state !== 'ended') await this.#change()
+    releaseWrites?.()
+    if (this.#isCreated) return this.#first
+    if (this.#failure !== undefined) throw this.#failure.error
+    throw new EtcdError('CANCELLED', 'the watch is closed')
+  }
+
+  /** Returns the revision that the watch has reached. */
+  #onConfirmed({ clusterId, revision }: HistoryPosition): number {
+    // A proxy that confirms a watch itself may name a revision that does not exist yet.
+    const current = (this.#confirmedAt = clusterId === 0n ? 0 : revision)
+    if (this.#from === 0) [this.#from, this.#floor] = [revision + 1, current + 1]
+    if (!this.#isCreated) this.#first = this.#from
+    this.#isCreated = true
+    this.#failures = 0
+    this.#keepAwake(true)
+    if (this.#staleUntil > 0) this.#staleUntil = current
+    return Math.min(current, this.#from - 1)
+  }
+
+  /** Returns the revision that the watch has reached. A progress notification follows all events up to its revision. */
+  #onEvents(response: etcdserverpb.WatchResponse, { revision: reached }: HistoryPosition): number {
+    const { prefix } = this.#channel
+    const floor = this.#floor
+    if (response.events.length === 0) this.#recentBytes = 0
+    for (const encoded of (prefix.length === 0 ? response : within(response, prefix)).events) {
+      const event = eventOf(encoded)
+      reached = event.modRevision
+      if (reached < floor) continue
+      this.#floor = reached + 1
+      this.#later.push(event)
+      this.#laterBytes += encoded.length + EVENT_BYTES
+      this.#recentBytes += encoded.length
+    }
+    this.#from = Math.max(this.#from, reached + 1)
+    return reached
+  }
+
+  /** Takes the next step from the shared stream to an own one. */
+  #moveIfDue(): void {
+    const { watches } = this.#channel
+    if (this.#own === undefined) {
+      if (!this.#isFull && this.#recentBytes <= UNREAD_BYTES_MAX) return
+      const own = watches.separate(this.#isFull)
+      if (own === undefined) return this.#isFull ? this.#leave('full') : undefined
+      // A watch that reads the history gains nothing by a scout.
+      if (this.#from <= this.#confirmedAt) return this.#resumeOn(own)
+      this.#own = own
+      return own.add((this.#scout = new Scout(this, own, () => this.#moveIfDue())))
+    }
+    const scout = this.#scout!
+    if (scout.first !== undefined && scout.first.revision < this.#floor) {
+      watches.shared.remove(this)
+      this.#own.substitute(scout, this)
+      this.#scout = undefined
+      this.onResponse(scout.first.response, scout.first.stream)
+      this.#own.resume()
+    } else if (this.#laterBytes > MOVING_BYTES_MAX) this.#resumeOn(this.#own)
+  }
+
+  #onRefused({ compactRevision, cancelReason }: etcdserverpb.WatchResponse, stream: object): void {
+    // The compacted events precede the start of the watch, or came on the other stream.
+    if (compactRevision > 0 && compactRevision <= this.#from) return void this.#rejoinAfter(() => undefined)
+    if (compactRevision > 0 || cancelReason === COMPACTED) {
+      return this.#end({ error: new EtcdError('OUT_OF_RANGE', COMPACTED, compactRevision) })
+    }
+    const session = this.#session
+    void this.#rejoinAfter(async (revision) => {
+      if (NEEDS_LOGIN.test(cancelReason)) return session.reopen(stream, revision)
+      const text = /code = \w+ desc = (.*)$/s.exec(cancelReason)?.[1] ?? cancelReason
+      if (this.#isEstablished && text.includes('too many requests')) return
+      this.#end({ error: errorOf(Code.unknown, text || 'the server canceled the watch') })
+    })
+  }
+
+  /**
+   * Leaves the session to read the keys, and then runs `onRead`. The read detects a restore, logs in again if the token
+   * was refused, or fails with the usual form of a refusal.
+   */
+  async #rejoinAfter(onRead: (revision: number) => Promise<void> | undefined): Promise<void> {
+    const { signal } = (this.#checking = new AbortController())
+    this.#staleUntil = Infinity
+    this.#leave('away')
+    try {
+      const position = positionOf(await readRange(this.#channel, this.#keys, { signal, limit: 1, keysOnly: true }))
+      checkHistory(this.#known, position)
+      await onRead(position.revision)
+    } catch (error) {
+      if (!this.#outlasts(error)) this.#end({ error })
+    }
+    await backOff(this.#channel, this.#failures++, { signal, isBackground: true })
+    this.#join()
+  }
+
+  get #session(): WatchSession {
+    return (this.#scout === undefined ? this.#own : undefined) ?? this.#channel.watches.shared
+  }
+
+  /** A reader that waits takes all events at once. */
+  get #isFull(): boolean {
+    return this.#laterBytes > UNREAD_BYTES_MAX && this.#waiting.length === 0
+  }
+
+  /** Set once the user was allowed to read the keys. */
+  get #isEstablished(): boolean {
+    return this.#isCreated || this.#internal.after !== undefined
+  }
+
+  #outlasts(error: unknown): boolean {
+    if (hasCode(error, 'PERMISSION_DENIED')) return this.#internal.isPatient === true
+    return this.#isEstablished ? isRecoverable(error) : isInterruption(error)
+  }
+
+  #join(): void {
+    if (this.#state === 'ended') return
+    this.#state = 'joined'
+    this.#session.add(this)
+  }
+
+  #leave(state: 'away' | 'full' | 'ended'): void {
+    this.#state = state
+    this.#session.remove(this)
+    if (this.#scout !== undefined) this.#own?.remove(this.#scout)
+    this.#scout = undefined
+  }
+
+  /** Moves without a scout. */
+  #resumeOn(own: WatchSession): void {
+    this.#leave('away')
+    this.#own = own
+    this.#join()
+  }
+
+  #change(): Promise<void> {
+    this.#keepAwake(true)
+    return new Promise((resolve) => this.#waiting.push(resolve))
+  }
+
+  #wake(): void {
+    for (const resume of this.#waiting.splice(0)) resume()
+  }
+
+  /** A watch keeps the process alive while it is connected or awaited. */
+  #keepAwake(isAwake: boolean): void {
+    if (isAwake && this.#internal.isBackground !== true) return void (this.#sleep ??= this.#channel.stayAwake())
+    this.#sleep?.()
+    this.#sleep = undefined
+  }
+
+  #end(failure: { readonly error: unknown } | undefined): void {
+    if (this.#state === 'ended') return
+    this.#failure = failure
+    this.#unlisten?.()
+    this.#leave('ended')
+    if (this.#own !== undefined) this.#channel.watches.release(this.#own)
+    this.#checking?.abort()
+    this.#keepAwake(false)
+    this.#wake()
+  }
+}
+
+/** Watches the keys of a watch from the present on, and stops its stream at the first events. */
+class Scout implements Watcher {
+  /** It has no position that progress could advance. */
+  readonly from = Infinity
+  readonly isStale = false
+  /** First response with events, and the revision of its first event. */
+  first:
+    { readonly response: etcdserverpb.WatchResponse; readonly stream: object; readonly revision: number } | undefined
+  readonly #watch: Watcher
+  readonly #session: WatchSession
+  readonly #onFirst: () => void
+
+  constructor(watch: Watcher, session: WatchSession, onFirst: () => void) {
+    this.#watch = watch
+    this.#session = session
+    this.#onFirst = onFirst
+  }
+
+  get isPaused(): boolean {
+    return this.first !== undefined
+  }
+
+  request(): etcdserverpb.WatchCreateRequest {
+    return Object.assign(this.#watch.request(), { startRevision: 0 })
+  }
+
+  onResponse(response: etcdserverpb.WatchResponse, stream: object): void {
+    const [event] = response.events
+    if (response.canceled) this.#session.remove(this)
+    if (event === undefined) return
+    this.first = { response, stream, revision: eventOf(event).modRevision }
+    this.#onFirst()
+  }
+
+  onLost(): void {
+    this.first = undefined
+  }
+}
+
+/** The filter names the events to leave out. */
+const filterOf = (only: WatchEvent['type']): number => {
+  const { FilterType } = etcdserverpb
+  if (only === 'put') return FilterType.NODELETE
+  if (only === 'delete') return FilterType.NOPUT
+  throw new TypeError(`a watch can be told only put or delete, not ${String(only)}`)
+}
+
+const eventOf = (encoded: Uint8Array): WatchEvent => {
+  const { type, kv, prevKv } = mvccpb.EventCodec.decode(encoded, 0, encoded.length)
+  return withJson({
+    type: type === mvccpb.EventType.DELETE ? 'delete' : 'put',
+    ...keyValueOf(kv ?? new Uint8Array()),
+    previous: prevKv === undefined ? undefined : keyValueOf(prevKv),
+  })
+}
