@@ -120,8 +120,7 @@ export class GrpcLink implements Link {
     const outcome = await this.#channel.waitForDial(timeoutMs, redials)
     if (outcome === 'closed') throw new NotSent(`${this.endpoint} is no longer in use`)
     if (this.#channel.connect()) return
-    if (outcome === 'late' && !redials) throw this.#noAnswer()
-    // Only the error of a call has the reason why there is no connection.
+    // Only the error of a call has the reason why there is no connection. A stalled process also gets time to see one.
     const { name, methods } = etcdserverpb.MaintenanceService
     const failure = await this.#channel
       .unary(name, methods.status, new etcdserverpb.StatusRequest(), { timeoutMs: REASON_MS })
