@@ -24,7 +24,7 @@ const REACHED = [
 
 /**
  * Seeds that have found a bug, but no longer reach it. src/client/etcd-client.test.ts covers the first, a revision that
- * repeats after a restore. src/client/renewals.test.ts covers the second, a deposed leader that refuses a renewal.
+ * repeats after a restore. src/client/channel/renewals.test.ts covers the second, a deposed leader that refuses a renewal.
  */
 const RARE = [17_046, 47_840]
 

@@ -31,7 +31,7 @@ export interface EndpointsOptions extends Pick<ServersOptions, 'clock' | 'stayAw
   readonly headers?: Readonly<Record<string, string>> | undefined
 }
 
-export interface Limits {
+interface Limits {
   readonly signal?: AbortSignal | undefined
   readonly timeoutMs?: number | undefined
 }
@@ -41,12 +41,12 @@ export interface AnyOptions extends Limits {
   readonly repeatable?: boolean | undefined
 }
 
-export interface EndpointCall extends Limits {
+interface EndpointCall extends Limits {
   /** Makes a member without a leader refuse the call, or end the stream. */
   readonly needsLeader?: boolean | undefined
 }
 
-export interface EndpointStream<Req> extends EndpointCall {
+interface EndpointStream<Req> extends EndpointCall {
   /** Receives a function that sends further requests on a bidirectional stream. */
   readonly onOpen?: ((send: (request: Req) => void) => void) | undefined
 }
