@@ -3,7 +3,7 @@
 import type { ConnectOptions, EtcdClient, TestHooks } from './client/api.js'
 import { connectWith, tieTo } from './client/index.js'
 import { readOperatorFile } from './files/index.js'
-import { lookupAddresses, stayAwake, systemClock, systemRandom } from './host/index.js'
+import { lookupWithLibc, stayAwake, systemClock, systemRandom } from './host/index.js'
 
 export * from './client/api.js'
 
@@ -13,7 +13,7 @@ export * from './client/api.js'
  */
 export function connect(options: ConnectOptions): Promise<EtcdClient> {
   return connectWith(
-    { clock: systemClock, random: systemRandom, stayAwake, readFile: readOperatorFile, lookup: lookupAddresses },
+    { clock: systemClock, random: systemRandom, stayAwake, readFile: readOperatorFile, lookup: lookupWithLibc },
     options,
   )
 }

@@ -16,6 +16,7 @@ type Call = (...args: readonly (number | Uint8Array | null)[]) => number
 // Linux has these values on x64, arm64 and arm.
 const [AF_UNIX, SOCK_DGRAM, SOCK_NONBLOCK, SOCK_CLOEXEC] = [1, 2, 0o4000, 0o2000000]
 const [LOCK_EX, LOCK_NB, F_OFD_SETLK] = [2, 4, 37]
+const [IPPROTO_TCP, TCP_KEEPINTVL, TCP_KEEPCNT] = [6, 5, 6]
 const PR_SET_NAME = 15
 const SA_RESTORER = 0x04000000
 /** Offset of `sa_flags` in `struct sigaction` on x64. */
@@ -60,6 +61,14 @@ export function lockOpenFile(fd: number): 'locked' | 'held' | 'unsupported' {
   ]
   if (results.includes(-EAGAIN) || results.includes(-EACCES)) return 'held'
   return results.includes(0) ? 'locked' : 'unsupported'
+}
+
+/** Sets the interval and the number of a TCP socket's keep-alive probes. Reports whether it could. */
+export function setTcpProbes(fd: number, intervalSeconds: number, count: number): boolean {
+  const setsockopt = bind('int setsockopt(int, int, int, const void *, unsigned int)')
+  const set = (option: number, value: number): boolean =>
+    setsockopt?.(fd, IPPROTO_TCP, option, new Uint8Array(Int32Array.of(value).buffer), 4) === 0
+  return set(TCP_KEEPINTVL, intervalSeconds) && set(TCP_KEEPCNT, count)
 }
 
 /** Names the calling thread, which for the main thread is the command in `ps`. Reports whether it could. */

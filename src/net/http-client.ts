@@ -12,9 +12,10 @@ import { type NetConnectOpts, isIP } from 'node:net'
 import { urlToHttpOptions } from 'node:url'
 import { memberAddress } from '../base/index.js'
 import type { Clock } from '../env/index.js'
+import { withTcpProbes } from '../host/index.js'
 import { type ServerChecks, connectTrusted } from '../trust/index.js'
 import { memberAddresses, socketLookup } from './name-lookup.js'
-import type { Sockets } from './sockets.js'
+import { type Sockets, systemSockets } from './sockets.js'
 
 export interface HttpOptions extends RequestOptions {
   readonly body?: string | Uint8Array
@@ -39,15 +40,14 @@ const BODY_BYTES_MAX = 8 * 1024 * 1024
 const STALE: ReadonlySet<unknown> = new Set(['ECONNRESET', 'EPIPE'])
 
 /** Returns an agent for plain HTTP that connects through `sockets`, by default the system's. */
-export function plainAgent(sockets: Sockets | undefined, settings?: AgentOptions): Agent {
-  const agent = new Agent(settings)
-  if (sockets === undefined) return agent
-  return Object.assign(agent, { createConnection: (target: NetConnectOpts) => sockets.connect(target) })
-}
+export const plainAgent = (sockets: Sockets = systemSockets, settings?: AgentOptions): Agent =>
+  Object.assign(new Agent(settings), { createConnection: (target: NetConnectOpts) => sockets.connect(target) })
 
 /** Returns an agent for HTTPS that verifies each new connection with `connectTrusted`, and resumes no session. */
 export const secureAgent = (settings?: AgentOptions & Pick<ServerChecks, 'ca'>): SecureAgent =>
-  Object.assign(new SecureAgent(settings), { createConnection: (target: ServerChecks) => connectTrusted(target) })
+  Object.assign(new SecureAgent(settings), {
+    createConnection: (target: ServerChecks) => withTcpProbes(connectTrusted(target)),
+  })
 
 /**
  * Gets `url` on a connection of its own.
@@ -62,7 +62,8 @@ export const httpGet = (url: URL, timeoutMs: number, options: HttpOptions): Prom
  */
 export async function requestMember(url: string, timeoutMs: number, options: HttpOptions): Promise<HttpResponse> {
   const { secure, name, socket } = memberAddress(url)
-  return send({ protocol: secure ? 'https:' : 'http:', host: name, ...socket, ...options }, timeoutMs, 'i/o timeout')
+  const target = { protocol: secure ? 'https:' : 'http:', host: name, ...socket, lookup: socketLookup(0) }
+  return send({ ...target, ...options }, timeoutMs, 'i/o timeout')
 }
 
 /**

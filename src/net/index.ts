@@ -7,6 +7,7 @@ export type { GrpcServer, GrpcServerOptions, RequestListener } from './grpc-serv
 export { getFromMember, getFromMemberAfterLookup, plainAgent, secureAgent } from './http-client.js'
 export { HttpServer } from './http1.js'
 
+export { socketLookup } from './name-lookup.js'
 export { addressOf } from './remote.js'
 export { createPeerNetwork } from './rafthttp/index.js'
 export {

@@ -65,7 +65,6 @@ const REASONS: Readonly<Record<string, string>> = {
   EINVAL: 'invalid argument',
 }
 
-const KEEPALIVE_MS = 30_000
 /** Time for a TLS handshake, after which the connection is closed. */
 const HANDSHAKE_TIMEOUT_MS = 10_000
 /** Clients of gRPC give up a connection that gets no response in 20 s, and open another one. */
@@ -97,7 +96,7 @@ export class Listener {
     this.#address = addressText(options.spec.address)
     this.#server = (options.sockets ?? systemSockets).createServer(
       // Half-open connections are valid in HTTP/1; the other protocols disable them when they take over a socket.
-      { allowHalfOpen: true, keepAlive: true, keepAliveInitialDelay: KEEPALIVE_MS, noDelay: true },
+      { allowHalfOpen: true, noDelay: true },
       (socket) => this.#onConnection(socket),
     )
     this.#server.maxConnections = options.connectionsMax

@@ -17,31 +17,32 @@ const setup = (hosts: Record<string, string>, slow: readonly string[]) => {
     if (address === undefined) throw new Error('not found')
     return [{ address, family: 4 }]
   }, clock)
-  const ask = (host: string): Promise<string> =>
-    lookups.addressesOf(host).then(
+  const ask = (host: string, mayBeOld?: boolean): Promise<string> =>
+    lookups.addressesOf(host, mayBeOld).then(
       ([first]) => first!.address,
       ({ message }: Error) => message,
     )
   /** Returns the result and the time that it took. */
-  const timed = async (host: string): Promise<[string, number]> => {
+  const timed = async (host: string, mayBeOld?: boolean): Promise<[string, number]> => {
     const startedMs = clock.monotonicMs()
     let outcome: [string, number] | undefined
-    void ask(host).then((result) => (outcome = [result, clock.monotonicMs() - startedMs]))
+    void ask(host, mayBeOld).then((result) => (outcome = [result, clock.monotonicMs() - startedMs]))
     await clock.until(() => outcome !== undefined)
     return outcome!
   }
   return { clock, state, ask, timed }
 }
 
-t.test('slow lookups do not pile up, and leave a thread to the fast ones', async (t) => {
+t.test('slow lookups do not pile up, and hold up no other name', async (t) => {
   const absent = ['d', 'e', 'f', 'g']
   const { clock, state, ask, timed } = setup({ a: '10.0.0.1' }, absent)
   for (let ms = 0; ms < 3 * SLOW_MS; ms += 250) {
     for (const host of absent) void ask(host)
     await clock.advance(250)
   }
-  t.equal(state.runningMax, LOOKUP_LIMITS.running)
-  t.ok(state.started <= 7, `${state.started} lookups for 480 calls`)
+  t.equal(state.runningMax, absent.length)
+  t.ok(state.started <= 3 * absent.length, `${state.started} lookups for 480 calls`)
+  for (const host of absent) void ask(host)
   t.same(await timed('a'), ['10.0.0.1', 1])
   t.same(await timed('g'), ['not found', 0])
 })
@@ -54,6 +55,8 @@ t.test('a slow lookup is waited for once; later its result stands in until the n
   await clock.advance(SLOW_MS + LOOKUP_LIMITS.recentMs + 1)
   state.hosts = { a: '10.0.0.3' }
   t.same(await timed('a'), ['10.0.0.3', SLOW_MS], 'an old result does not')
+  state.hosts = { a: '10.0.0.4' }
+  t.same(await timed('a', false), ['10.0.0.4', SLOW_MS], 'nor any for a caller that refuses it')
 })
 
 t.test('a fast resolver is always asked', async (t) => {

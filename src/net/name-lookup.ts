@@ -1,21 +1,15 @@
-// Looks up the host names of members. The system's resolver blocks a thread of libuv's pool, which also does the disk's
-// work, and cannot be cancelled. A search domain that does not respond makes each lookup take ten seconds or more,
+// Looks up the host names of members. A search domain that does not respond makes each lookup take ten seconds or more,
 // while members dial every few hundred milliseconds. So:
 //
 // - all callers share one lookup per name;
-// - two lookups run at a time, and only one of them for a name that was slow before;
 // - a caller gets the previous result, if it is recent, instead of waiting for a slow lookup.
-//
-// Rejected: `dns.resolve`, which needs no thread but ignores /etc/hosts and nsswitch.conf.
 
 import type { LookupAddress } from 'node:dns'
-import { lookup } from 'node:dns/promises'
-import type { LookupFunction } from 'node:net'
+import { type LookupFunction, isIP } from 'node:net'
 import type { Clock } from '../env/index.js'
+import { systemResolver } from '../host/index.js'
 
 export const LOOKUP_LIMITS = {
-  /** Half of libuv's default pool. */
-  running: 2,
   /** Names that are remembered or wait for their lookup. */
   names: 256,
   /** A lookup that takes longer is slow. */
@@ -28,7 +22,7 @@ type Addresses = readonly LookupAddress[]
 
 interface NameState {
   readonly host: string
-  /** Lookup that runs or waits. */
+  /** Lookup that runs. */
   next: Promise<Addresses> | undefined
   /** The last finished lookup; it may have failed. */
   last: { readonly result: Promise<Addresses>; readonly atMs: number; readonly isSlow: boolean } | undefined
@@ -38,22 +32,22 @@ export class NameLookups {
   readonly #lookup: (host: string) => Promise<Addresses>
   readonly #clock: Pick<Clock, 'monotonicMs' | 'after'>
   readonly #names = new Map<string, NameState>()
-  /** Starts the lookup of each waiting name, oldest first. */
-  readonly #waiting = new Map<NameState, () => void>()
-  readonly #running = new Set<NameState>()
 
   constructor(lookup: (host: string) => Promise<Addresses>, clock: Pick<Clock, 'monotonicMs' | 'after'>) {
     this.#lookup = lookup
     this.#clock = clock
   }
 
-  /** Returns the addresses of `host`, however long the resolver takes. Rejects with the resolver's error. */
-  addressesOf(host: string): Promise<Addresses> {
+  /**
+   * Returns the addresses of `host`, however long the resolver takes. Rejects with the resolver's error. Unless
+   * `mayBeOld`, no previous result stands in.
+   */
+  addressesOf(host: string, mayBeOld = true): Promise<Addresses> {
     const name = this.#names.get(host) ?? this.#add(host)
     if (name === undefined) return Promise.reject(new Error(`lookup ${host}: too many lookups`))
-    const next = (name.next ??= this.#enqueue(name))
+    const next = (name.next ??= this.#start(name))
     const { last } = name
-    if (last === undefined || this.#clock.monotonicMs() - last.atMs > LOOKUP_LIMITS.recentMs) return next
+    if (!mayBeOld || last === undefined || this.#clock.monotonicMs() - last.atMs > LOOKUP_LIMITS.recentMs) return next
     if (last.isSlow) return last.result
     return new Promise((resolve) => {
       const timer = this.#clock.after(LOOKUP_LIMITS.slowMs, () => resolve(last.result))
@@ -76,39 +70,24 @@ export class NameLookups {
     return name
   }
 
-  #enqueue(name: NameState): Promise<Addresses> {
-    let startedMs = 0
-    const result = new Promise<void>((start) => this.#waiting.set(name, start)).then(() => {
-      startedMs = this.#clock.monotonicMs()
-      return this.#lookup(name.host)
-    })
+  #start(name: NameState): Promise<Addresses> {
+    const startedMs = this.#clock.monotonicMs()
+    const result = this.#lookup(name.host)
     const finish = (): void => {
       const atMs = this.#clock.monotonicMs()
       name.last = { result, atMs, isSlow: atMs - startedMs > LOOKUP_LIMITS.slowMs }
       name.next = undefined
-      this.#running.delete(name)
-      this.#startNext()
     }
     result.then(finish, finish)
-    this.#startNext()
     return result
-  }
-
-  #startNext(): void {
-    for (const [name, start] of this.#waiting) {
-      if (this.#running.size === LOOKUP_LIMITS.running) return
-      if (wasSlow(name) && [...this.#running].some(wasSlow)) continue
-      this.#waiting.delete(name)
-      this.#running.add(name)
-      start()
-    }
   }
 }
 
-const wasSlow = ({ last }: NameState): boolean => last?.isSlow === true
+const lookup = async (host: string): Promise<Addresses> =>
+  (await systemResolver.addresses(host)).map((address) => ({ address, family: isIP(address) }))
 
-/** One for the process, as the thread pool is. */
-const system = new NameLookups((host) => lookup(host, { all: true }), {
+/** One for the process. */
+const system = new NameLookups(lookup, {
   monotonicMs: () => performance.now(),
   after: (delayMs, callback) => {
     const timer = setTimeout(callback, delayMs)
@@ -117,7 +96,8 @@ const system = new NameLookups((host) => lookup(host, { all: true }), {
 })
 
 /** See `NameLookups.addressesOf`. */
-export const memberAddresses = (host: string): Promise<Addresses> => system.addressesOf(host)
+export const memberAddresses = (host: string, mayBeOld?: boolean): Promise<Addresses> =>
+  system.addressesOf(host, mayBeOld)
 
 /** Adapts `addressesOf` to the option `lookup` of `node:net`. Addresses of the local address's family go first. */
 export const socketLookup =

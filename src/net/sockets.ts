@@ -1,10 +1,15 @@
 // The plain sockets of a server, behind an interface so that a simulated network can replace them.
 
 import { type NetConnectOpts, type Server, type ServerOpts, type Socket, connect, createServer } from 'node:net'
+import { withTcpProbes } from '../host/index.js'
 
 export interface Sockets {
   createServer(options: ServerOpts, onConnection: (socket: Socket) => void): Server
   connect(target: NetConnectOpts): Socket
 }
 
-export const systemSockets: Sockets = { createServer, connect }
+/** All their connections have etcd's keep-alive probes. */
+export const systemSockets: Sockets = {
+  createServer: (options, onConnection) => createServer(options, (socket) => onConnection(withTcpProbes(socket))),
+  connect: (target) => withTcpProbes(connect(target)),
+}

@@ -48,7 +48,7 @@ const MAY_IMPORT: Record<string, readonly string[]> = {
   'api/json': [...basics, 'api/invoker'],
   'api/http': [...basics, 'member', 'telemetry/metrics', 'kubernetes'],
   'api/ui': ['kubernetes'],
-  net: [...basics, 'api/invoker', 'files', 'trust'],
+  net: [...basics, 'api/invoker', 'files', 'host', 'trust'],
   'telemetry/metrics': [...basics, 'member'],
   'telemetry/tracing': [...basics, 'member', 'client'],
   'telemetry/request-log': [...basics, 'member', 'host'],

@@ -25,8 +25,8 @@ const OTHER_READERS = {
     'tools/cli/common/snapshot-file.ts',
   ],
   "the system's files in /proc, /sys and /etc": [
-    ...['host/file-system-space.ts', 'host/machine.ts', 'host/process-start.ts', 'host/service-lookup.ts'],
-    ...['net/tls/client-names.ts', 'telemetry/metrics/process-metrics.ts', 'tools/cli/leave-hook.ts'],
+    ...['host/file-system-space.ts', 'host/machine.ts', 'host/process-start.ts'],
+    ...['telemetry/metrics/process-metrics.ts', 'tools/cli/leave-hook.ts'],
   ],
   'the program itself': ['api/http/status-page.ts', 'tools/launch/'],
 }

@@ -18,6 +18,7 @@ mount -t tmpfs tmpfs /run
 case "$real" in /run/*) mkdir -p "$(dirname "$real")"; : > "$real";; esac
 mount --bind "$0" "$real"
 printf 'hosts: files dns\\n' > /run/nsswitch.conf
+if [ -e "$0.hosts" ]; then mount --bind "$0.hosts" /etc/hosts; fi
 if [ -e /etc/nsswitch.conf ]; then mount --bind /run/nsswitch.conf /etc/nsswitch.conf; fi
 exec "$@"`
 
@@ -39,11 +40,12 @@ export class OwnNetwork {
 
   /**
    * Resolves once names of the zone can be resolved inside. It exists as long as the workbench. `settings` are more
-   * lines of resolv.conf.
+   * lines of resolv.conf, and `hosts` replaces the hosts file.
    */
-  static async open(workbench: Workbench, zone: Zone, settings = ''): Promise<OwnNetwork> {
+  static async open(workbench: Workbench, zone: Zone, settings = '', hosts?: string): Promise<OwnNetwork> {
     const directory = workbench.directory()
     writeFileSync(join(directory, 'resolv.conf'), `nameserver 127.0.0.1\noptions timeout:1 attempts:1\n${settings}`)
+    if (hosts !== undefined) writeFileSync(join(directory, 'resolv.conf.hosts'), hosts)
     const zonePath = join(directory, 'zone.json')
     writeFileSync(zonePath, JSON.stringify(zone))
     const server = [process.execPath, join(import.meta.dirname, 'name-server.js'), zonePath]

@@ -9,7 +9,7 @@ t.test('explains connections that could not be made', async (t) => {
     ['connect EHOSTUNREACH [::1]:1', 'dial tcp [::1]:1: connect: no route to host'],
     ['connect ENOENT /run/a', 'dial unix /run/a: connect: no such file or directory'],
     ['connect EWHATEVER 1.1.1.1:1', 'connect EWHATEVER 1.1.1.1:1'],
-    ['getaddrinfo ENOTFOUND no.example', 'dial tcp: lookup no.example: no such host'],
+    ['lookup no.example: no such host', 'dial tcp: lookup no.example: no such host'],
     ['something else', 'something else'],
   ] as const) {
     t.equal(connectFailure(message), expected)

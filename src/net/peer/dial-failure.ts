@@ -34,8 +34,7 @@ export function connectFailure(message: string): string {
   if (system !== null && text !== undefined) {
     return `dial ${system[2]!.startsWith('/') ? 'unix' : 'tcp'} ${system[2]}: ${text}`
   }
-  const unknown = /getaddrinfo (?:ENOTFOUND|EAI_AGAIN) (\S+)/.exec(message)?.[1]
-  return unknown === undefined ? message : `dial tcp: lookup ${unknown}: no such host`
+  return message.startsWith('lookup ') ? `dial tcp: ${message}` : message
 }
 
 /** Explains for the log why an HTTP/1.1 request failed. */

@@ -176,7 +176,7 @@ t.test('tries the next address of a name after one that closes, and beside one t
 })
 
 t.test('explains a name without an address, and refuses a secure URL without TLS', async (t) => {
-  const addressesOf = (host: string) => Promise.reject(new Error(`getaddrinfo ENOTFOUND ${host}`))
+  const addressesOf = (host: string) => Promise.reject(new Error(`lookup ${host}: no such host`))
   t.equal(await call(dial(1, 'a.invalid', { addressesOf })).ended, '14 dial tcp: lookup a.invalid: no such host')
   t.throws(() => new DialedChannel('https://a.invalid:1', { clock: realClock, batcher }, 1), /no TLS for/)
 })

@@ -12,7 +12,6 @@ import { ETCD_LINK_LIMITS } from './limits.js'
 
 /** etcd closes idle connections after 5 s. */
 const IDLE_MS = 4000
-const KEEPALIVE_MS = 30_000
 
 export class Dialer {
   readonly #context: PeerContext
@@ -22,7 +21,6 @@ export class Dialer {
     this.#context = context
     const settings = {
       keepAlive: true,
-      keepAliveMsecs: KEEPALIVE_MS,
       timeout: IDLE_MS,
       maxSockets: 2 * ETCD_LINK_LIMITS.postsAtOnce,
     }

@@ -1,9 +1,10 @@
 // Checks that a client's certificate belongs to the address of its connection, as etcd does on its peer port.
 
-import { lookup, reverse } from 'node:dns/promises'
-import { readFile } from 'node:fs/promises'
+import { reverse } from 'node:dns/promises'
 import type { PeerCertificate } from 'node:tls'
 import { errorText, ipBytes, sameIp } from '../../base/index.js'
+import { systemResolver } from '../../host/index.js'
+import { memberAddresses } from '../name-lookup.js'
 
 export interface NameLookup {
   /**
@@ -75,50 +76,15 @@ async function leadsTo(address: string, dns: readonly string[], names: NameLooku
   return failure
 }
 
-/** Maximum of forward lookups that run or wait; more fail at once. */
-const LOOKUPS_MAX = 16
-
-/**
- * Looks names up with the system's resolver. One forward lookup runs at a time: it occupies one of the few threads that
- * also write files.
- */
-export function systemNames(hostsFile = '/etc/hosts'): NameLookup {
-  let last: Promise<unknown> = Promise.resolve()
-  let running = 0
-  return {
-    reverse: async (address) => {
-      try {
-        // `reverse` reads that file too, but returns only the aliases of a line, without its first name.
-        const listed = namesIn(await readFile(hostsFile, 'latin1').catch(() => ''), address)
-        return listed.length > 0 ? listed : await reverse(address)
-      } catch (error) {
-        throw lookupError(address, error)
-      }
-    },
-    addresses: (name) => {
-      if (running === LOOKUPS_MAX) return Promise.reject(new Error(`lookup ${name}: too many lookups`))
-      running++
-      const found = last.then(async () => {
-        try {
-          return (await lookup(name, { all: true })).map(({ address }) => address)
-        } catch (error) {
-          throw lookupError(name, error)
-        } finally {
-          running--
-        }
-      })
-      last = found.catch(() => undefined)
-      return found
-    },
-  }
+/** Looks names up with the machine's resolver. */
+export const systemNames: NameLookup = {
+  reverse: async (address) => {
+    // `reverse` reads the hosts file too, but returns only the aliases of a line, without its first name.
+    const listed = systemResolver.listedNames(address)
+    return listed.length > 0 ? listed : reverse(address).catch((error) => Promise.reject(lookupError(address, error)))
+  },
+  addresses: async (name) => (await memberAddresses(name, false)).map(({ address }) => address),
 }
-
-/** Returns every name that the text of a hosts file gives to `address`. */
-const namesIn = (hosts: string, address: string): string[] =>
-  hosts.split('\n').flatMap((line) => {
-    const [ip = '', ...names] = line.replace(/#.*/, '').trim().split(/\s+/)
-    return sameIp(ip, address) ? names : []
-  })
 
 const lookupError = (name: string, error: unknown): Error => {
   const { code = '', message } = error as NodeJS.ErrnoException

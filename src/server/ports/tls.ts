@@ -54,7 +54,7 @@ export async function openPeerTls(config: ServerConfig, parts: TlsParts): Promis
   try {
     const used = openFiles(files, parts)
     const listen = isConfigured(files) ? listenSettings(files, used, config, parts) : undefined
-    const names = files.skipSanVerification ? undefined : systemNames()
+    const names = files.skipSanVerification ? undefined : systemNames
     return { listen: listen && { ...listen, clientNames: names }, dial: dialSettings(files, used, config) }
   } catch (error) {
     if (config.listenPeerUrls.some(isTls)) logger.error('creating peer listener failed', { error })
@@ -87,7 +87,7 @@ export async function openClientTls(config: ServerConfig, parts: TlsParts): Prom
   try {
     if (clientUrls.some(isTls)) checkHttp2Suites(config)
     const listen = listenSettings(files, openFiles(files, parts), config, parts)
-    return { listen, metrics: { ...listen, clientNames: systemNames() } }
+    return { listen, metrics: { ...listen, clientNames: systemNames } }
   } catch (error) {
     throw new StartFailed('listener failed', { error })
   }

@@ -3,13 +3,13 @@
 
 import { type Socket, connect } from 'node:net'
 import type { Clock } from '../../env/index.js'
+import { withTcpProbes } from '../../host/index.js'
 import type { Sink } from './line-queue.js'
 
 export type SinkAddress = { readonly path: string } | { readonly host: string; readonly port: number }
 
 /** Timeout of a dial, which is then retried like a failed write. */
 const CONNECT_MS = 5000
-const KEEPALIVE_MS = 30_000
 
 export class SocketSink implements Sink {
   readonly #address: SinkAddress
@@ -45,6 +45,6 @@ export class SocketSink implements Sink {
     // Errors reach the callback of the write.
     for (const event of ['connect', 'error', 'close']) socket.on(event, () => timer.cancel())
     // Reading reveals a reader that has left.
-    return socket.setKeepAlive(true, KEEPALIVE_MS).resume().unref()
+    return withTcpProbes(socket).resume().unref()
   }
 }

@@ -1,5 +1,4 @@
-// An unresponsive search domain makes every lookup take longer than the timeout of a peer request. Everything runs in a
-// separate network namespace.
+// Members whose name server does not respond for some domain. Everything runs in a separate network namespace.
 import { join } from 'node:path'
 import t from 'tap'
 import type { Child } from '../../support/child.js'
@@ -44,4 +43,29 @@ t.test('members bootstrap and join although each lookup is slow', { skip: missin
     detail: () => members.map(({ stderr }) => stderr.slice(-2000)).join('\n'),
   })
   t.match(members[1]!.stderr, /joined a running cluster/)
+})
+
+t.test('a majority forms a cluster while lookups of the others hang', { skip: missingOwnNetwork() }, async (t) => {
+  const workbench = new Workbench(t)
+  const zone = { hosts: { 'm2.quorate.test': '127.0.0.12' }, services: {}, silentDomain: 'silent.test' }
+  const hosts = '127.0.0.10 m0.listed.test\n127.0.0.11 m1.listed.test\n'
+  const network = await OwnNetwork.open(workbench, zone, 'options timeout:30 attempts:5\n', hosts)
+  const names = ['m0.listed.test', 'm1.listed.test.', 'm2.quorate.test', 'a.silent.test', 'b.silent.test']
+  const urls = names.map((name) => `http://${name}:2380`)
+  const directory = workbench.directory()
+  const [path, firstArgs] = serverCommand('quorate')
+  const members = [0, 1, 2].map((i) => {
+    const flags = [
+      ...[`--name=m${i}`, `--data-dir=${join(directory, `m${i}`)}`],
+      `--initial-cluster=${urls.map((url, other) => `m${other}=${url}`).join()}`,
+      ...[`--initial-advertise-peer-urls=${urls[i]}`, `--listen-peer-urls=http://127.0.0.1${i}:2380`],
+      ...['listen', 'advertise'].map((flag) => `--${flag}-client-urls=http://127.0.0.1${i}:2379`),
+    ]
+    return workbench.spawn(...network.command(path, [...firstArgs, ...flags]))
+  })
+  await waitFor('three members', () => members.every(({ stderr }) => stderr.includes(READY_LINE)), {
+    timeoutMs: 90_000,
+    detail: () => members.map(({ stderr }) => stderr.slice(-2000)).join('\n'),
+  })
+  for (const { stderr } of members) t.notMatch(stderr, /listed.test.?: no such host/)
 })

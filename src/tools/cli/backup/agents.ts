@@ -2,14 +2,15 @@
 // and each goes through the proxy that the environment names for its server.
 
 import { once } from 'node:events'
-import { Agent as HttpAgent, type ClientRequest } from 'node:http'
+import type { ClientRequest, Agent as HttpAgent } from 'node:http'
 import { isIPv6 } from 'node:net'
 import { TLSSocket } from 'node:tls'
 import { Agent, type AgentConnectOpts } from 'agent-base'
 import { HttpProxyAgent } from 'http-proxy-agent'
 import { HttpsProxyAgent } from 'https-proxy-agent'
 import { proxyFor } from '../../../client/index.js'
-import { secureAgent } from '../../../net/index.js'
+import { withTcpProbes } from '../../../host/index.js'
+import { plainAgent, secureAgent } from '../../../net/index.js'
 import { type ServerChecks, serverRefusal, systemCas, trustingOptions } from '../../../trust/index.js'
 
 /** `ca` replaces the system's CAs. */
@@ -30,7 +31,7 @@ class RoutedAgent extends Agent {
     super()
     this.#isSecure = isSecure
     this.#ca = ca
-    this.#direct = isSecure ? secureAgent({ ...SETTINGS, ca }) : new HttpAgent(SETTINGS)
+    this.#direct = isSecure ? secureAgent({ ...SETTINGS, ca }) : plainAgent(undefined, SETTINGS)
   }
 
   override isSecureEndpoint(): boolean {
@@ -41,13 +42,19 @@ class RoutedAgent extends Agent {
     const proxy = proxyFor(`${this.#isSecure ? 'https' : 'http'}://${isIPv6(host) ? `[${host}]` : host}:${port}`)
     if (proxy === undefined) return this.#direct
     if (!/^https?:$/.test(proxy.protocol)) throw new Error(`the proxy ${proxy.host} has to speak HTTP`)
-    return (this.#proxied ??= this.#isSecure ? new TunnelAgent(proxy, this.#ca) : new HttpProxyAgent(proxy, SETTINGS))
+    return (this.#proxied ??= this.#isSecure ? new TunnelAgent(proxy, this.#ca) : new ForwardingAgent(proxy, SETTINGS))
   }
 
   override destroy(): void {
     this.#direct.destroy()
     this.#proxied?.destroy()
     super.destroy()
+  }
+}
+
+class ForwardingAgent extends HttpProxyAgent<string> {
+  override async connect(...args: Parameters<HttpProxyAgent<string>['connect']>) {
+    return withTcpProbes(await super.connect(...args))
   }
 }
 
@@ -87,6 +94,6 @@ class TunnelAgent extends HttpsProxyAgent<string> {
         throw problem(distrust.message, distrust)
       }
     }
-    return socket
+    return withTcpProbes(socket)
   }
 }

@@ -11,6 +11,7 @@ import {
   setUpProcess,
   openLogger,
   systemClock,
+  withTcpProbes,
 } from '../../../host/index.js'
 import { metricsPage } from '../../../api/http/index.js'
 import { MetricsRegistry } from '../../../telemetry/metrics/index.js'
@@ -115,6 +116,7 @@ const serveMetrics = async (flags: FlagValues, metrics: MetricsRegistry): Promis
     if (request.url?.split('?')[0] === '/metrics') respond(request, response)
     else response.writeHead(404).end('404 page not found\n')
   })
+  server.on('connection', (socket) => withTcpProbes(socket))
   await new Promise<void>((resolve, reject) => {
     server.once('error', reject)
     server.listen(Number(port), hostname, resolve)

@@ -35,6 +35,6 @@ function remedyOf(from: string, error: string): string {
   if (/\b(?:tls|x509): /.test(error)) return '; check the peer certificates and --peer-trusted-ca-file of both'
   // The failure of a tunnel names its own remedy.
   if (error.includes('the tunnel through it failed')) return ''
-  if (error.includes('no such host')) return `; let ${from} resolve the name, or run "etcdctl member update"`
+  if (/\blookup |no such host/.test(error)) return `; let ${from} resolve the name, or run "etcdctl member update"`
   return '; check that it runs, and the firewall or proxy, or correct the URL with "etcdctl member update"'
 }

@@ -4,6 +4,7 @@ import { isIP } from 'node:net'
 import { errorText } from '../../../base/index.js'
 import { joinHostPort, quote } from '../../../server/config/index.js'
 import type { Logger, Resolver, ServiceRecord } from '../../../env/index.js'
+import { socketLookup } from '../../../net/index.js'
 import { connectTrusted } from '../../../trust/index.js'
 import type { FlagValues } from '../common/flags.js'
 import { readCas } from '../common/tls-files.js'
@@ -103,7 +104,7 @@ const dialProblem = (
 ): Promise<string | undefined> =>
   new Promise((resolve) => {
     const servername = isIP(domain) === 0 ? domain : ''
-    const socket = connectTrusted({ host, port, servername, ...(ca !== undefined && { ca }) })
+    const socket = connectTrusted({ host, port, servername, lookup: socketLookup(0), ...(ca !== undefined && { ca }) })
     const end = (problem?: string): void => {
       socket.destroy()
       resolve(problem)

@@ -1,7 +1,6 @@
 // `etcd gateway start`: TCP proxy in front of a cluster, for clients that know only one address.
 
 import { formatMs, errorText } from '../../../base/index.js'
-import { lookup } from 'node:dns/promises'
 import { joinHostPort } from '../../../server/config/index.js'
 import type { Logger } from '../../../env/index.js'
 import {
@@ -108,7 +107,7 @@ const hostProblem = async (
 const addressesOf = async (hostname: string): Promise<string[]> => {
   if (hostname === '') return []
   try {
-    return (await lookup(hostname, { all: true })).map(({ address }) => address)
+    return await systemResolver.addresses(hostname)
   } catch {
     return [] // the caller says so
   }

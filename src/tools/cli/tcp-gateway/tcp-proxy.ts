@@ -2,6 +2,8 @@
 
 import { type AddressInfo, type Server, type Socket, connect, createServer } from 'node:net'
 import type { Clock, Logger, Timer } from '../../../env/index.js'
+import { withTcpProbes } from '../../../host/index.js'
+import { socketLookup } from '../../../net/index.js'
 import type { EndpointPool, PooledEndpoint } from './endpoint-pool.js'
 
 export interface TcpProxyOptions {
@@ -18,9 +20,10 @@ export interface TcpProxyOptions {
   readonly interval: string
 }
 
-const KEEP_ALIVE_MS = 15_000
+/** Go's default, which etcd's gateway leaves alone. */
+const PROBE_IDLE_MS = 15_000
 /** Sockets may be half open, so that a client that has finished sending can still receive the reply. */
-const SETTINGS = { allowHalfOpen: true, noDelay: true, keepAlive: true, keepAliveInitialDelay: KEEP_ALIVE_MS }
+const SETTINGS = { allowHalfOpen: true, noDelay: true }
 
 export class TcpProxy {
   readonly #options: TcpProxyOptions
@@ -95,7 +98,7 @@ export class TcpProxy {
 
   #dial({ hostname, port }: PooledEndpoint): Promise<Socket> {
     return new Promise((resolve, reject) => {
-      const socket = connect({ host: hostname, port, ...SETTINGS })
+      const socket = connect({ host: hostname, port, lookup: socketLookup(0), ...SETTINGS })
       this.#own(socket)
       const timer = this.#options.clock.after(this.#options.dialTimeoutMs, () => {
         socket.destroy(Object.assign(new Error('i/o timeout'), { code: 'ETIMEDOUT' }))
@@ -113,7 +116,7 @@ export class TcpProxy {
   }
 
   #own(socket: Socket): void {
-    this.#sockets.add(socket)
+    this.#sockets.add(withTcpProbes(socket, PROBE_IDLE_MS))
     socket.on('error', () => socket.destroy()) // its partner follows with `close`
     socket.once('close', () => this.#sockets.delete(socket))
   }

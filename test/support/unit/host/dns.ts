@@ -34,13 +34,17 @@ export class TestNameServer {
   readonly broken = new Set<string>()
   readonly #socket: Socket = createSocket('udp4')
   readonly #zone: Zone
+  /** Sends the answers for the silent domain; undefined once it answers too. */
+  #held: (() => void)[] | undefined = []
 
   constructor(zone: Zone) {
     this.#zone = zone
     this.#socket.on('message', (query, { port, address }) => {
       const answer = this.#answer(query)
       const isSilent = zone.silentDomain !== undefined && this.asked.at(-1)!.endsWith(zone.silentDomain)
-      if (this.answers && !isSilent) this.#socket.send(answer, port, address)
+      const send = (): void => this.#socket.send(answer, port, address)
+      if (isSilent && this.#held !== undefined) this.#held.push(send)
+      else if (this.answers) send()
     })
   }
 
@@ -50,6 +54,12 @@ export class TestNameServer {
       this.#socket.once('error', reject)
       this.#socket.bind(port, '127.0.0.1', () => resolve(this.#socket.address().port))
     })
+  }
+
+  /** Ends the silence of the zone's silent domain, also for the queries so far. */
+  release(): void {
+    for (const send of this.#held ?? []) send()
+    this.#held = undefined
   }
 
   close(): void {
