@@ -36,3 +36,4 @@ export {
 export { putVarint, varintSize } from './varint.js'
 export { TokenBucket } from './token-bucket.js'
 export { embeddedFiles } from './embedded-files.js'
+export { piecesOf } from './pieces.js'

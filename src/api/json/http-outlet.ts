@@ -1,6 +1,7 @@
 // Writes responses over HTTP as fast as the client reads them.
 
 import type { ServerResponse } from 'node:http'
+import { piecesOf } from '../../base/index.js'
 import { type Clock, Code, type Status } from '../../env/index.js'
 import { type GatherBudget, MessageChunks } from './chunks.js'
 import { toHttpStatus } from './failures.js'
@@ -111,7 +112,7 @@ export class HttpOutlet implements Outlet {
 
   /** Writes `parts` in pieces, after those that wait. Returns false if the client must read some first. */
   #write(parts: readonly Uint8Array[]): boolean {
-    for (const part of parts) for (const piece of splitIntoPieces(part)) this.#pieces.push(piece)
+    for (const part of parts) for (const piece of piecesOf(part, GATEWAY_LIMITS.pieceBytes)) this.#pieces.push(piece)
     return !this.#isAwaitingDrain && this.#writePending()
   }
 
@@ -144,12 +145,6 @@ export class HttpOutlet implements Outlet {
       })
     })
     return false
-  }
-}
-
-function* splitIntoPieces(bytes: Uint8Array): Generator<Uint8Array, void, void> {
-  for (let start = 0; start < bytes.length; start += GATEWAY_LIMITS.pieceBytes) {
-    yield bytes.subarray(start, start + GATEWAY_LIMITS.pieceBytes)
   }
 }
 

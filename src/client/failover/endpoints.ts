@@ -49,6 +49,8 @@ interface EndpointCall extends Limits {
 interface EndpointStream<Req> extends EndpointCall {
   /** Receives a function that sends further requests on a bidirectional stream. */
   readonly onOpen?: ((send: (request: Req) => void) => void) | undefined
+  /** Runs when a part of a response arrives. */
+  readonly onBytes?: (() => void) | undefined
 }
 
 /** One member. Each call is a single attempt, and fails with `EtcdError` or the reason of its signal. */
@@ -275,7 +277,13 @@ export class Endpoints {
       },
       async *stream(service, method, request, call = {}) {
         try {
-          yield* link.stream(service, method, request, await optionsOf(call), call.onOpen)
+          yield* link.stream(
+            service,
+            method,
+            request,
+            { ...(await optionsOf(call)), onBytes: call.onBytes },
+            call.onOpen,
+          )
         } catch (error) {
           throw failureOf(error, call.signal)
         }

@@ -141,6 +141,11 @@ export class GrpcChannel {
     return true
   }
 
+  /** Closes the newest connection at once. */
+  cut(): void {
+    this.#socket?.destroy()
+  }
+
   #closeRetired(): void {
     if (this.#foreground === 0) for (const socket of this.#retired) socket.destroy()
   }

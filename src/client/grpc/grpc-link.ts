@@ -13,6 +13,7 @@ import {
   handshakeCredentials,
 } from './credentials.js'
 import { type Link, type LinkOptions, type MethodOf, NotSent, type ServiceName, errorOf } from '../link/link.js'
+import { SilenceGuard } from './silence-guard.js'
 import { type LoginClock, type User, UserChannel } from './user-channel.js'
 
 export interface GrpcLinkOptions {
@@ -28,6 +29,7 @@ export interface GrpcLinkOptions {
   readonly user?: User | undefined
   /** Interval of pings; 0 sends none. */
   readonly keepaliveTimeMs?: number | undefined
+  /** Time after a ping within which any bytes must arrive. Default: the ping's own response within two minutes. */
   readonly keepaliveTimeoutMs?: number | undefined
   /** Largest request and response. Default: no limit. */
   readonly sendBytesMax?: number | undefined
@@ -48,6 +50,7 @@ const SETTINGS = {
 const KEEPALIVE_MS = 10_000
 /** Probes detect a silent server sooner. On a slow link the response to a ping waits behind megabytes. */
 const KEEPALIVE_TIMEOUT_MS = 120_000
+const NEVER_MS = 2 ** 31 - 1
 /** Timeout of the call that finds out why there is no connection. */
 const REASON_MS = 500
 /** Reasons that another dial would give again. */
@@ -64,25 +67,29 @@ export class GrpcLink implements Link {
   readonly endpoint: string
   readonly #channel: GrpcChannel
   readonly #calls: UserChannel
+  readonly #guard: SilenceGuard | undefined
   readonly #explain: GrpcLinkOptions['explain']
 
   /** @throws Error for bad PEM */
   constructor(options: GrpcLinkOptions) {
     const { clock, endpoint, address, tls, defaultCas = 'runtime', handshake, user, onEvent } = options
-    const { keepaliveTimeMs = KEEPALIVE_MS, keepaliveTimeoutMs = KEEPALIVE_TIMEOUT_MS } = options
+    const { keepaliveTimeMs = KEEPALIVE_MS, keepaliveTimeoutMs } = options
+    const pingMs = keepaliveTimeMs > 0 ? Math.max(KEEPALIVE_MS, keepaliveTimeMs) : -1
     this.#explain = options.explain
     this.endpoint = endpoint
     const parsed = parseEndpoint(endpoint)
     const credentials = handshake ? handshakeCredentials(handshake) : credentialsOf(parsed, tls, defaultCas)
     const settings = {
       ...SETTINGS,
-      'grpc.keepalive_time_ms': keepaliveTimeMs > 0 ? Math.max(KEEPALIVE_MS, keepaliveTimeMs) : -1,
-      'grpc.keepalive_timeout_ms': keepaliveTimeoutMs,
+      'grpc.keepalive_time_ms': pingMs,
+      'grpc.keepalive_timeout_ms': keepaliveTimeoutMs === undefined ? KEEPALIVE_TIMEOUT_MS : NEVER_MS,
       'grpc.max_send_message_length': options.sendBytesMax ?? -1,
       'grpc.max_receive_message_length': options.receiveBytesMax ?? -1,
     }
     this.#channel = new GrpcChannel({ clock, endpoint: parsed, address, credentials, settings })
     this.#calls = new UserChannel(this.#channel, user, clock)
+    if (pingMs > 0 && keepaliveTimeoutMs !== undefined)
+      this.#guard = new SilenceGuard(this.#channel, clock, pingMs + keepaliveTimeoutMs)
     if (onEvent === undefined) return
     this.#channel.onConnectivity((isUp) => onEvent({ type: isUp ? 'connected' : 'disconnected', endpoint }))
   }
@@ -94,10 +101,13 @@ export class GrpcLink implements Link {
     options: LinkOptions,
   ): Promise<Res> {
     if (!this.#channel.connect()) await this.#connected(options)
+    this.#guard?.enter()
     try {
       return await this.#calls.unary(service.name, method, request, options)
     } catch (error) {
       throw this.#failureOf(error)
+    } finally {
+      this.#guard?.leave()
     }
   }
 
@@ -109,10 +119,13 @@ export class GrpcLink implements Link {
     onOpen?: (send: (request: Req) => void) => void,
   ): AsyncGenerator<Res, void, void> {
     await this.#connected(options)
+    this.#guard?.enter()
     try {
       yield* this.#calls.stream(service.name, method, request, options, onOpen)
     } catch (error) {
       throw this.#failureOf(error)
+    } finally {
+      this.#guard?.leave()
     }
   }
 
@@ -142,6 +155,7 @@ export class GrpcLink implements Link {
   }
 
   close(): void {
+    this.#guard?.close()
     this.#channel.close()
   }
 

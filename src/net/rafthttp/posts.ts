@@ -1,14 +1,13 @@
 // Single messages to a member that has no stream open: one request each, a few at once, so their order may change.
 
 import type { ClientRequest } from 'node:http'
-import { type MemberId, RingQueue } from '../../base/index.js'
+import { type MemberId, RingQueue, piecesOf } from '../../base/index.js'
 import { raftpb } from '../../proto/index.js'
 import type { PeerContext } from '../peer/context.js'
 import { requestFailure } from '../peer/dial-failure.js'
 import type { Dialer } from './dialer.js'
 import { speaksEtcd } from './headers.js'
 import { ETCD_LINK_LIMITS } from './limits.js'
-import { piecesOf } from './pieces.js'
 import { readText } from './response-text.js'
 import type { UrlPicker } from './url-picker.js'
 

@@ -2,14 +2,13 @@
 // server/etcdserver/api/rafthttp/snapshot_sender.go).
 
 import type { ClientRequest, IncomingMessage } from 'node:http'
-import { type MemberId, formatMs, hexId, humanBytes } from '../../base/index.js'
+import { type MemberId, formatMs, hexId, humanBytes, piecesOf } from '../../base/index.js'
 import type { raftpb } from '../../proto/index.js'
 import type { PeerContext } from '../peer/context.js'
 import { requestFailure } from '../peer/dial-failure.js'
 import { PEER_LIMITS } from '../peer/limits.js'
 import type { Dialer } from './dialer.js'
 import { ETCD_LINK_LIMITS } from './limits.js'
-import { piecesOf } from './pieces.js'
 import { readText } from './response-text.js'
 import { writeLong } from './stream-codecs.js'
 

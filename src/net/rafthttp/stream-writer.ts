@@ -1,12 +1,11 @@
 // Sends messages on a stream that the other member has opened: the endless response to its request.
 
 import type { ServerResponse } from 'node:http'
-import { type MemberId, RingQueue, hexId } from '../../base/index.js'
+import { type MemberId, RingQueue, hexId, piecesOf } from '../../base/index.js'
 import type { raftpb } from '../../proto/index.js'
 import type { PeerContext } from '../peer/context.js'
 import { messageBytes } from '../peer/frames.js'
 import { PEER_LIMITS } from '../peer/limits.js'
-import { piecesOf } from './pieces.js'
 import { type StreamEncoder, type StreamKind, encoderOf } from './stream-codecs.js'
 
 /** Names in etcd's log lines. */

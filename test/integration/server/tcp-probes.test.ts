@@ -84,7 +84,8 @@ t.test('both sides of the TCP gateway', { skip }, async (t) => {
   const timeouts = { retryDelayMs: FAR_MS, dialTimeoutMs: FAR_MS, interval: '' }
   const proxy = new TcpProxy({ pool, connectionsMax: 1, clock: systemClock, logger: silentLogger, ...timeouts })
   const client = connect(await proxy.open('127.0.0.1', 0), '127.0.0.1').on('error', () => undefined)
-  t.teardown(() => Promise.all([client.destroy(), proxy.close()]))
+  t.teardown(() => proxy.close())
+  t.teardown(() => client.destroy())
   await until(() => probes().length === 2)
   t.same(probes(), ['15/15/9', '15/15/9'])
 })

@@ -19,7 +19,7 @@ const HEAD_EVERY_MS = 1_000
 const MEMBERS_EVERY_MS = 5_000
 /** Interval at which the log confirms that it is complete while there are no events. */
 const SEEN_EVERY_MS = 10_000
-/** A watch that lags behind the cluster and delivers nothing for this long is abandoned. */
+/** A watch that lags behind the cluster and delivers no byte for this long is abandoned. */
 const SILENT_MAX_MS = 15_000
 /** Shortest pause between two listings of leases. */
 const LEASES_PAUSE_MS = 200
@@ -81,7 +81,9 @@ export class ArchiverSession {
   readonly #ended = new AbortController()
   #failure: Error | undefined
   #revisions: RevisionJoiner
+  /** Time of the watch's last response, and of the last part of one. */
   #lastMs: number
+  #heardMs = -Infinity
   #isWriting = false
   /** Aborts the pause between two listings of leases. */
   #leasePause = new AbortController()
@@ -147,10 +149,22 @@ export class ArchiverSession {
     return position
   }
 
+  /** Repeats a call that timed out while the watch received bytes: on a slow link its response waits behind them. */
+  async #behindEvents<T>(call: () => Promise<T>): Promise<T> {
+    for (;;) {
+      const startMs = this.#options.clock.monotonicMs()
+      try {
+        return await call()
+      } catch (error) {
+        if (!hasCode(error, 'DEADLINE_EXCEEDED') || this.#heardMs <= startMs) throw error
+      }
+    }
+  }
+
   async #readHead(): Promise<{ cluster: string; revision: number }> {
     const { member, clock, lag } = this.#options
     const askedMs = clock.wallMs()
-    const head = await readHead(member, this.#ended.signal)
+    const head = await this.#behindEvents(() => readHead(member, this.#ended.signal))
     lag.head(head.revision, askedMs)
     return head
   }
@@ -168,7 +182,11 @@ export class ArchiverSession {
     const request = new etcdserverpb.WatchRequest()
     request.createRequest = create
     // Without it, a member that has lost the leader would stay silent.
-    const responses = member.stream(WatchService, RAW_WATCH, request, { signal: this.#ended.signal, needsLeader: true })
+    const responses = member.stream(WatchService, RAW_WATCH, request, {
+      signal: this.#ended.signal,
+      needsLeader: true,
+      onBytes: () => (this.#heardMs = this.#options.clock.monotonicMs()),
+    })
     for await (const { bytes, response } of responses) {
       this.#lastMs = this.#options.clock.monotonicMs()
       if (response.canceled) throw refusal(response)
@@ -215,7 +233,7 @@ export class ArchiverSession {
       const { revision } = await this.#readHead()
       const nowMs = clock.monotonicMs()
       const { complete } = this.#revisions
-      if (revision > complete && !this.#isWriting && nowMs - this.#lastMs > SILENT_MAX_MS) {
+      if (revision > complete && !this.#isWriting && nowMs - Math.max(this.#lastMs, this.#heardMs) > SILENT_MAX_MS) {
         throw new Error(`the watch is silent at revision ${complete}, the cluster is at ${revision}`)
       }
       if (revision > complete || nowMs - Math.max(seenMs, this.#lastMs) < SEEN_EVERY_MS) continue
@@ -229,7 +247,9 @@ export class ArchiverSession {
     const request = new etcdserverpb.MemberListRequest()
     const call = { timeoutMs: CALL_TIMEOUT_MS, signal: this.#ended.signal }
     while (!this.#ended.signal.aborted) {
-      const { members } = await member.unary(ClusterService, ClusterService.methods.memberList, request, call)
+      const { members } = await this.#behindEvents(() =>
+        member.unary(ClusterService, ClusterService.methods.memberList, request, call),
+      )
       // Learners do not serve the requests that are needed here.
       const urls = members.filter(({ isLearner }) => !isLearner).flatMap(({ clientUrls }) => clientUrls)
       onMembers(urls.sort())
@@ -243,7 +263,8 @@ export class ArchiverSession {
     const call = { timeoutMs: CALL_TIMEOUT_MS, signal: this.#ended.signal }
     const request = new etcdserverpb.AuthStatusRequest()
     try {
-      onAuthRevision((await member.unary(AuthService, AuthService.methods.authStatus, request, call)).authRevision)
+      const ask = () => member.unary(AuthService, AuthService.methods.authStatus, request, call)
+      onAuthRevision((await this.#behindEvents(ask)).authRevision)
     } catch (error) {
       // etcd 3.4 does not implement the call.
       if (!hasCode(error, 'UNIMPLEMENTED')) throw error
@@ -255,7 +276,7 @@ export class ArchiverSession {
     await this.#begun
     while (!this.#ended.signal.aborted) {
       this.#leasePause = new AbortController()
-      await leases.list(member, CALL_TIMEOUT_MS, this.#ended.signal)
+      await this.#behindEvents(() => leases.list(member, CALL_TIMEOUT_MS, this.#ended.signal))
       await pause(clock, LEASES_PAUSE_MS, this.#ended.signal)
       await pause(clock, Math.max(0, leaseIntervalMs - LEASES_PAUSE_MS), this.#leasePause.signal)
     }

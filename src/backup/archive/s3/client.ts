@@ -1,8 +1,10 @@
 // Client for S3-compatible stores, configured like every AWS tool: by environment variables, profiles, or the metadata
 // of a container or instance.
 
+import { Readable } from 'node:stream'
 import { HeadBucketCommand, ListObjectsV2Command, S3Client, type S3ClientConfig } from '@aws-sdk/client-s3'
 import { defaultProvider } from '@aws-sdk/credential-provider-node'
+import { piecesOf } from '../../../base/index.js'
 import { loadProfileFiles } from './profile-files.js'
 
 /**
@@ -65,7 +67,7 @@ export const connectS3 = async ({ wallMs, bucket, region, agents }: ClientSettin
     expectContinueHeader: false,
   }
   let asked: Promise<string> | undefined
-  return new S3Client({
+  const client = new S3Client({
     ...settings,
     region: () =>
       (asked ??= regionOfBucket(new S3Client({ ...settings, region: named }), bucket, named).catch((error: unknown) => {
@@ -73,6 +75,17 @@ export const connectS3 = async ({ wallMs, bucket, region, agents }: ClientSettin
         throw error
       })),
   })
+  // Over TLS, a socket's timeout sees no progress within one write. This step runs for each attempt, after signing.
+  client.middlewareStack.add(
+    (next) => (args) => {
+      const request = args.request as { readonly body?: unknown }
+      if (!(request.body instanceof Uint8Array)) return next(args)
+      const body = Readable.from(piecesOf(request.body))
+      return next({ ...args, request: Object.assign(Object.create(request) as object, request, { body }) })
+    },
+    { step: 'deserialize', priority: 'low' },
+  )
+  return client
 }
 
 const regionOf = async ({ region }: S3Client['config']): Promise<string> => {

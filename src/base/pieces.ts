@@ -4,6 +4,6 @@
 const PIECE_BYTES = 64 * 1024
 
 /** Yields views of `bytes`. */
-export function* piecesOf(bytes: Uint8Array): Generator<Uint8Array> {
-  for (let pos = 0; pos < bytes.length; pos += PIECE_BYTES) yield bytes.subarray(pos, pos + PIECE_BYTES)
+export function* piecesOf(bytes: Uint8Array, pieceBytes = PIECE_BYTES): Generator<Uint8Array> {
+  for (let pos = 0; pos < bytes.length; pos += pieceBytes) yield bytes.subarray(pos, pos + pieceBytes)
 }
