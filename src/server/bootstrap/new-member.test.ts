@@ -202,3 +202,20 @@ t.test('a member that has served before does not start as a new one', async (t) 
   await t.rejects(planNew(config, rebuilt(same)), { message: 'member 4d has already been bootstrapped' })
   await t.resolves(planNew(config, rebuilt('c1')), 'an older cluster at the same addresses')
 })
+
+t.test('a first start waits for the lookups of a majority, and not for those of the rest', async (t) => {
+  const list = ['a', 'b', 'c', 'd', 'e'].map((name) => `${name}=http://${name}:1`).join()
+  const config = configOf('--name=e', `--initial-cluster=${list}`, '--initial-advertise-peer-urls=http://e:1')
+  for (const [slow, isPlanned] of [
+    ['ab', true],
+    ['abc', false],
+  ] as const) {
+    const fetch: FetchPage = (url, ...rest) =>
+      slow.includes(new URL(url).hostname) ? new Promise(() => undefined) : pagesOf({})(url, ...rest)
+    const { clock, parts } = world(undefined, fetch)
+    let hasPlan = false
+    void planNew(config, parts).then(() => (hasPlan = true))
+    await clock.advance(5000)
+    t.equal(hasPlan, isPlanned, slow)
+  }
+})

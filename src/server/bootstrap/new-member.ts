@@ -11,7 +11,7 @@ import {
   urlInequality,
   urlTexts,
 } from '../config/index.js'
-import { type Logger, retry } from '../../env/index.js'
+import { type Logger, pause, retry } from '../../env/index.js'
 import { type FirstStart, type InitialMember, initialMembers } from '../../member/index.js'
 import { type MemberRecord, computeClusterId } from '../../proto/index.js'
 import {
@@ -38,6 +38,8 @@ const RESOLVE_RETRY_MS = 1_000
 
 /** Timeout of asking another member whether it already knows this one. */
 const KNOWN_LIMIT_MS = 1_000
+/** Time that the lookups of a minority's names get after the other members were asked. */
+const MINORITY_LIMIT_MS = 3_000
 const CLUSTER_LIMIT_MS = 10_000
 
 /** Returns the start of a member with a log. It only serves to complete a log without content. */
@@ -75,7 +77,7 @@ export async function planNew(
   const own = initial.find(({ name }) => name === config.name)!
   // A member that has lost its data must not return under the same id, as it may vote twice. Its successor has a new
   // id by now.
-  const known = await clusterFrom(otherUrls(config), KNOWN_LIMIT_MS, parts.fetch, undefined).catch(() => undefined)
+  const known = await runningCluster(config, parts)
   const planned = plannedClusterId(config)
   const isSame = known?.clusterId === planned
   const isTwin = ({ id, peerUrls }: MemberRecord): boolean =>
@@ -91,6 +93,37 @@ export async function planNew(
   if (seen !== undefined) throw new Error(seen)
   if (config.discovery.endpoints.length === 0) return plan
   return { ...plan, initial: listOf(await registeredMembers(config, own.id, parts)) }
+}
+
+/**
+ * Returns the cluster as the first of the other members describes it that responds. A request waits for its lookup,
+ * however slow, until the members that are left cannot form a quorum: their names must not hold up the majority.
+ */
+async function runningCluster(
+  config: ServerConfig,
+  { clock, fetch }: StartCheckParts,
+): Promise<ExistingCluster | undefined> {
+  const ask = (url: string) => clusterFrom([url], KNOWN_LIMIT_MS, fetch, undefined).catch(() => undefined)
+  const responses = new Map(otherUrls(config).map((url) => [url, ask(url)]))
+  const done = new AbortController()
+  const late = new Promise<void>((resolve) => {
+    let missing = config.initialCluster.size >> 1
+    for (const [name, urls] of config.initialCluster) {
+      if (name === config.name) continue
+      void Promise.all(urlTexts(urls).map((url) => responses.get(url)!)).then(() => {
+        if (--missing === 0) resolve(pause(clock, MINORITY_LIMIT_MS, done.signal))
+      })
+    }
+  })
+  try {
+    for (const response of responses.values()) {
+      const cluster = await Promise.race([response, late])
+      if (cluster !== undefined) return cluster
+    }
+    return undefined
+  } finally {
+    done.abort()
+  }
 }
 
 export const plannedClusterId = ({ initialCluster, initialClusterToken }: ServerConfig): ClusterId =>
