@@ -39,6 +39,8 @@ export default {
   ignoreBinaries: [
     'cc',
     'go',
+    'ip',
+    'nft',
     'nsenter',
     'openssl',
     'perf',
