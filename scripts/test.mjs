@@ -15,6 +15,9 @@
 //
 // The seeds are fixed, unless SEED names another first one; scripts/search.mjs tries new ones. Each file runs once, and
 // every failure counts.
+//
+// Tests of real servers mostly wait, but their timeouts allow only a few at a time. A whole run therefore fills the idle
+// processor time with lint and the files that only compute, at a low priority.
 import { availableParallelism } from 'node:os'
 import { parseArgs } from 'node:util'
 import { build } from './test/build.mjs'
@@ -22,10 +25,11 @@ import { changedFiles, concernedTests } from './test/changes.mjs'
 import { lint } from './test/lint.mjs'
 import { Report } from './test/report.mjs'
 import { Runner } from './test/run-files.mjs'
-import { batchesOf, isAlone, isInGate, isQuick, isShared, missingFor, testFiles } from './test/suites.mjs'
+import { batchesOf, isAlone, isComputing, isInGate, isQuick, isShared, missingFor, testFiles } from './test/suites.mjs'
 
 /** More processes than processors, because tests spend much time waiting. */
 const MORE_WORKERS = 2
+const PROCESSORS = Math.min(4, availableParallelism())
 
 const { values, positionals } = parseArgs({
   allowPositionals: true,
@@ -54,10 +58,16 @@ for (const file of wantedFiles()) {
 const report = new Report(runnable, values['forbid-skips'])
 for (const reason of missing) report.skip(reason)
 
+const isWhole = (isEverything || values.gate) && !values.quick && changed === undefined
+const isBackground = (file) => isWhole && isComputing(file)
 const jobsOf = (files) => batchesOf(files).map((batch) => () => runBatch(batch))
-const together = jobsOf(runnable.filter((file) => !isAlone(file)))
-if (isEverything && !values.quick && changed?.length !== 0) together.unshift(runLint)
-await Promise.all(Array.from({ length: Math.min(4, availableParallelism()) + MORE_WORKERS }, () => drain(together)))
+const together = jobsOf(runnable.filter((file) => !isAlone(file) && !isBackground(file)))
+const background = jobsOf(runnable.filter(isBackground))
+if (isEverything && !values.quick && changed?.length !== 0) (isWhole ? background : together).unshift(runLint)
+await Promise.all([
+  ...Array.from({ length: PROCESSORS + MORE_WORKERS }, () => drain(together)),
+  ...Array.from({ length: PROCESSORS }, () => drain(background)),
+])
 await drain(jobsOf(runnable.filter(isAlone)))
 
 report.summary()
@@ -80,12 +90,14 @@ async function drain(jobs) {
 }
 
 async function runBatch(files) {
-  const runner = new Runner()
-  for (const file of files) report.add(await runner.run(file, { isShared: isShared(file) }))
+  const runner = new Runner({ isBackground: files.every(isBackground) })
+  for (const file of files) {
+    report.add(await runner.run(file, { isShared: isShared(file), isComputing: isComputing(file) }))
+  }
   await runner.close()
 }
 
 async function runLint() {
   const startedMs = performance.now()
-  report.addCheck('lint', await lint(changed), (performance.now() - startedMs) / 1000)
+  report.addCheck('lint', await lint(changed, { isBackground: isWhole }), (performance.now() - startedMs) / 1000)
 }

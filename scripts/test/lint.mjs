@@ -3,12 +3,13 @@
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { join } from 'node:path'
+import { putInBackground } from './run-files.mjs'
 import { root } from './suites.mjs'
 
 const CACHE = join(root, 'node_modules/.cache/eslint')
 
 /** Checks `files`, by default all, and resolves with the number of failed checks. Each check prints its findings. */
-export async function lint(files) {
+export async function lint(files, { isBackground }) {
   const cache = files === undefined ? [] : ['--cache', '--cache-location', CACHE]
   const sources = files?.filter((name) => /\.(?:ts|js|mjs)$/.test(name))
   const checks = [
@@ -24,6 +25,7 @@ export async function lint(files) {
       cwd: root,
       stdio: 'inherit',
     })
+    if (isBackground) putInBackground(child)
     const [code] = await once(child, 'exit')
     if (code === 0) continue
     console.log(`FAILED ${program}`)

@@ -1,35 +1,51 @@
 // Runs compiled test files, each in a process of its own or, for `isShared`, with others in one (many-files.mjs).
 import { fork, spawn } from 'node:child_process'
 import { once } from 'node:events'
+import { constants, getPriority, setPriority } from 'node:os'
 import { fileURLToPath } from 'node:url'
 import { readTap } from '../tap-results.mjs'
 import { root } from './suites.mjs'
 
 /** Ends a file that hangs. No test comes near it, even on a slow machine. */
 const FILE_TIMEOUT_MS = 15 * 60_000
+/** The same for a file that gets only the processor time that others leave. */
+const BACKGROUND_TIMEOUT_MS = 60 * 60_000
 /** Time for tap to name the test that hangs, before the process is killed. */
 const TAP_GRACE_MS = 10_000
 const EXIT_GRACE_MS = 60_000
 const OUTPUT_GRACE_MS = 1000
 
 const MANY_FILES = fileURLToPath(new URL('many-files.mjs', import.meta.url))
+const NO_ASYNC_HOOKS = fileURLToPath(new URL('no-async-hooks.cjs', import.meta.url))
+
+/** Gives a child that has just been spawned a tenth of the weight of other processes. */
+export function putInBackground(child) {
+  // Only root may raise a priority.
+  setPriority(child.pid, Math.max(getPriority(), constants.priority.PRIORITY_BELOW_NORMAL))
+}
 
 /** Runs one file at a time. `close` ends the shared process. */
 export class Runner {
   #timeoutMs
+  #isBackground
   #options
   #shared
 
   /** `env` is added to the environment of the tests. */
-  constructor({ timeoutMs = FILE_TIMEOUT_MS, env = {} } = {}) {
+  constructor({
+    isBackground = false,
+    timeoutMs = isBackground ? BACKGROUND_TIMEOUT_MS : FILE_TIMEOUT_MS,
+    env = {},
+  } = {}) {
+    this.#isBackground = isBackground
     this.#options = { cwd: root, env: { TAP_TIMEOUT: String(timeoutMs / 1000), ...process.env, ...env } }
     this.#timeoutMs = timeoutMs
   }
 
   /** Resolves with the file's counts, TAP output, skipped tests and duration, even if it crashes or hangs. */
-  async run(file, { isShared = false } = {}) {
+  async run(file, { isShared = false, isComputing = false } = {}) {
     const started = performance.now()
-    const output = await (isShared ? this.#runShared(file.path) : this.#runAlone(file.path))
+    const output = await (isShared ? this.#runShared(file.path) : this.#runAlone(file.path, isComputing))
     const results = readTap(output)
     const counts = { passed: results.passed, failed: results.failed, skipped: results.skipped.length }
     if (counts.passed + counts.failed + counts.skipped === 0) counts.failed = 1 // a file that tests nothing is a mistake
@@ -51,11 +67,13 @@ export class Runner {
     clearTimeout(timer)
   }
 
-  #runAlone(path) {
-    const child = spawn(process.execPath, ['--enable-source-maps', path], {
+  #runAlone(path, isComputing) {
+    const preload = isComputing ? ['--require', NO_ASYNC_HOOKS] : []
+    const child = spawn(process.execPath, ['--enable-source-maps', ...preload, path], {
       ...this.#options,
       stdio: ['ignore', 'pipe', 'pipe'],
     })
+    if (this.#isBackground) putInBackground(child)
     return collectOutput(child, path, this.#timeoutMs, (finish) => {
       onEnd(child, (code) => finish(code === 0 ? '' : `exited with code ${code}`))
     })

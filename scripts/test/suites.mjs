@@ -8,6 +8,7 @@ export const root = join(dirname(fileURLToPath(import.meta.url)), '../..')
 
 /** Programs that all tests of these files need; suites end with a slash. Single tests use `missing` instead. */
 const NEEDS = {
+  'bench/': ['etcd 3.7', 'etcdctl 3.7', 'etcdutl 3.7', 'go', 'openssl'],
   'conformance/': ['etcd 3.7', 'etcdctl 3.7', 'etcdutl 3.7'],
   'containers/': ['container engine', 'etcdctl', 'etcdutl'],
   'cluster/discovery': ['etcd', 'etcdctl'],
@@ -26,12 +27,13 @@ const NEEDS = {
   'monitoring/alerts': ['promtool', 'helm'],
   'monitoring/': ['prometheus', 'mixin'],
   'patroni/': ['patroni', 'initdb'],
-  'publishing/': ['container engine', 'docker-registry', 'helm', 'etcdctl', 'etcdutl', 'openssl'],
+  'publishing/': ['container engine', 'docker-buildx', 'docker-registry', 'helm', 'etcdctl', 'etcdutl', 'openssl'],
 }
 /** Files that measure time or need the whole machine run alone. */
 const ALONE = ['floods/', 'kubernetes/', 'kubernetes-node/', 'load/', 'patroni/']
 /** Files that take a minute or more start first, so that none is left for the end. */
 const LONG = [
+  'bench/',
   'containers/',
   'executable/',
   'hosts/',
@@ -49,9 +51,28 @@ const LONG = [
   'chaos/chaos',
   'cluster/catch-up',
   'crash/disk-errors',
-  'upgrade/clients',
-  'upgrade/rolling',
-  'upgrade/stored-data',
+  'upgrade/',
+]
+/** Files that start no server and never wait in real time. Their verdict is the same however slowly they run. */
+const COMPUTING = [
+  'architecture/',
+  'crash/first-state-crash',
+  'crash/forced-cluster-crash',
+  'crash/full-disk-crash',
+  'crash/import-crash',
+  'crash/kept-database',
+  'crash/known-cluster',
+  'crash/log-move-crash',
+  'crash/replace-file-crash',
+  'crash/restore-crash',
+  'crash/snapshot-crash',
+  'crash/space',
+  'crash/start-crash',
+  'crash/two-programs-crash',
+  'crash/value-files-crash',
+  'crash/wal-corruption',
+  'crash/wal-crash',
+  'sim/',
 ]
 /** Unit tests that cannot share a process, with the reason. */
 const OWN_PROCESS = {
@@ -118,27 +139,27 @@ function filesIn(directory) {
 const isOneOf = (names) => (file) => names.some((name) => file.inSuite.startsWith(name))
 
 export const isAlone = (file) => file.suite !== 'unit' && isOneOf(ALONE)(file)
+export const isComputing = (file) => file.suite !== 'unit' && isOneOf(COMPUTING)(file)
 const isLong = isOneOf(LONG)
 export const isShared = (file) => file.suite === 'unit' && !isOneOf(Object.keys(OWN_PROCESS))(file)
 export const isQuick = (file) =>
   (file.suite === 'unit' && !isOneOf(NOT_QUICK)(file)) || isOneOf(QUICK_SIMULATIONS)(file) || isOneOf(SMOKE)(file)
 export const isInGate = (file) => isQuick(file) || (file.group !== 'stress' && !isOneOf(OUTSIDE_GATE)(file))
 
+function batchOf(file) {
+  const parts = file.inSuite.split('/')
+  if (isShared(file)) return parts.slice(0, parts[0] === 'core' ? 2 : 1).join('/')
+  // The first of these builds the releases for all. Side by side, each would build them.
+  return file.suite === 'upgrade' ? 'integration/upgrade' : file.name
+}
+
 /**
- * Returns the files in lists that each run in one process. The lists depend on the files alone, so that a test meets
- * the same leftovers of others on every machine. Long files come first.
+ * Returns the files in lists that each run one after the other, unit tests in one process. The lists depend on the
+ * files alone, so that a test meets the same leftovers of others on every machine. Long files come first.
  */
 export function batchesOf(files) {
   const batches = new Map()
-  for (const file of files) {
-    const key = isShared(file)
-      ? file.inSuite
-          .split('/')
-          .slice(0, file.inSuite.startsWith('core/') ? 2 : 1)
-          .join('/')
-      : file.name
-    batches.set(key, [...(batches.get(key) ?? []), file])
-  }
+  for (const file of files) batches.set(batchOf(file), [...(batches.get(batchOf(file)) ?? []), file])
   const rank = (batch) => (batch.some(isLong) ? Infinity : batch.length)
   return [...batches.values()].sort((a, b) => rank(b) - rank(a) || 0)
 }

@@ -4,7 +4,7 @@ import { PLANTED_BUGS } from './raft/bugs.js'
 import { SLOW_FAILOVER } from './raft/options.js'
 import { simulate } from './raft/simulate.js'
 
-t.setTimeout(600_000)
+t.setTimeout(0)
 
 const STEPS = 5000
 

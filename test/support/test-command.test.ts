@@ -1,6 +1,7 @@
 // Runs the test commands on sample files in a copy of scripts/, and checks the verdicts and seeds of the gate and the search.
 import { spawnSync } from 'node:child_process'
 import { cpSync, existsSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
+import { getPriority } from 'node:os'
 import { dirname, join } from 'node:path'
 import t from 'tap'
 import { repositoryRoot } from './repository.js'
@@ -83,6 +84,23 @@ t.test(
     t.same(runsWith('--gate', '--without=quick', '.test.js'), [0, 1, 0, 0])
   },
 )
+
+t.test('the gate runs files that only compute at a low priority, and their uncaught errors count', async (t) => {
+  // The priority is set right after the start.
+  const hasPriority = (priority: number): string => `const { getPriority } = await import('node:os')
+    await wait.waitFor('priority', () => getPriority() === ${priority})
+    ${PASSES}`
+  const waitsFor = (action: string): string => withTap(`${action}; await wait.delay(20); t.pass()`)
+  const files = {
+    'crash/kill': hasPriority(getPriority()),
+    'sim/fine': hasPriority(Math.max(getPriority(), 10)),
+    'sim/throws': waitsFor("setImmediate(() => { throw new Error('thrown') })"),
+    'sim/rejects': waitsFor("Promise.reject(new Error('rejected'))"),
+  }
+  const { lines, stdout } = run(files, {}, ['test.mjs', '--gate', '.test.js'])
+  const failed = lines.flatMap((line) => /^failed: .*test\/(.*)\.test\.js$/.exec(line)?.[1] ?? [])
+  t.same(failed.sort(), ['sim/rejects', 'sim/throws'], stdout)
+})
 
 t.test('the search tries new seeds until a file fails, and prints the command that replays it', async (t) => {
   const failsInThirdRun = `const { readFileSync } = await import('node:fs')
