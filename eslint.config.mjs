@@ -75,7 +75,7 @@ const impurities = [
 export default tseslint.config(
   { ignores: ['bundle/**', 'dist/**', 'dist-test/**', 'node_modules/**', '.reference/**', 'src/proto/generated/**'] },
   {
-    files: ['src/**/*.ts', 'test/**/*.ts', 'bench/**/*.ts'],
+    files: ['src/**/*.ts', 'test/**/*.ts'],
     extends: [tseslint.configs.recommendedTypeChecked, tseslint.configs.strict],
     languageOptions: {
       parserOptions: {

@@ -18,6 +18,7 @@ import { Child } from '../dist-test/test/support/child.js'
 import { waitFor } from '../dist-test/test/support/wait.js'
 import { findTool } from '../scripts/tools.mjs'
 import { BenchServer } from './support/bench-server.mjs'
+import { sized } from './support/brief.mjs'
 import { makeArchive } from './support/made-archive.mjs'
 import { cpuSecondsOf, measured } from './support/measured-child.mjs'
 import { RawClient } from './support/raw-client.mjs'
@@ -25,9 +26,9 @@ import { SteadyWriter } from './support/steady-writer.mjs'
 
 const { values: options } = parseArgs({
   options: {
-    keys: { type: 'string', default: '1000000' },
-    events: { type: 'string', default: '1000000' },
-    'day-sample': { type: 'string', default: '60' },
+    keys: { type: 'string', default: sized('1000000', '1000') },
+    events: { type: 'string', default: sized('1000000', '1000') },
+    'day-sample': { type: 'string', default: sized('60', '0.1') },
     archive: { type: 'string' },
     'node-flags': { type: 'string', default: '' },
     json: { type: 'string' },
@@ -38,7 +39,7 @@ const EVENTS = Number(options.events)
 const DAY_SECONDS = 86_400
 const DAY_SAMPLE_SECONDS = Number(options['day-sample'])
 /** Warm-up, and time for the first full snapshot. */
-const SETTLE_MS = 15_000
+const SETTLE_MS = sized(15_000, 0)
 const QUOTA = '--quota-backend-bytes=8000000000'
 
 const program = join(dirname(fileURLToPath(import.meta.url)), '../bin/quorate.js')

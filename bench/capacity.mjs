@@ -5,24 +5,27 @@
 //
 // A server is `etcd`, `quorate` or a released commit. `--max` ends a load early. A member that lives is then killed
 // and restarted. If quorate refused, the run also deletes all keys, compacts, and reports whether a new key is accepted.
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, rmdirSync, writeFileSync } from 'node:fs'
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
 import { buildRelease } from '../dist-test/test/integration/upgrade/build-release.js'
 import { ClusterMember, freeAddress } from '../dist-test/test/support/cluster.js'
+import { MemoryGroup } from '../dist-test/test/support/memory-group.js'
 import { repositoryRoot } from '../dist-test/test/support/repository.js'
+import { LONG_REQUEST_TIMEOUT } from '../dist-test/test/support/server.js'
 import { waitFor, within } from '../dist-test/test/support/wait.js'
 import { findTool } from '../scripts/tools.mjs'
+import { sized } from './support/brief.mjs'
 import { targetOf } from './support/load-connection.mjs'
 import { RawClient, RawMethod } from './support/raw-client.mjs'
 
 const { values: options } = parseArgs({
   options: {
-    mib: { type: 'string', default: '256,1024' },
-    servers: { type: 'string', default: 'etcd,235b9f2,quorate' },
-    loads: { type: 'string', default: 'keys,revisions' },
-    max: { type: 'string', default: 'Infinity' },
+    mib: { type: 'string', default: sized('256,1024', '256') },
+    servers: { type: 'string', default: sized('etcd,235b9f2,quorate', 'quorate') },
+    loads: { type: 'string', default: sized('keys,revisions', 'keys') },
+    max: { type: 'string', default: sized('Infinity', '2000') },
   },
 })
 const PER_TXN = 1000
@@ -45,16 +48,6 @@ function commandOf(server, directory) {
   if (server === 'etcd') return [findTool('etcd', '3.7')]
   if (server === 'quorate') return [process.execPath, join(repositoryRoot, 'bin/quorate.js')]
   return [process.execPath, buildRelease(server, mkdtempSync(join(directory, 'release-')))]
-}
-
-/** Makes a memory cgroup below the current one, in version 1 or 2. */
-function makeCgroup(mib) {
-  const own = readFileSync('/proc/self/cgroup', 'utf8')
-  const v1 = /:memory:(.*)/.exec(own)
-  const path = join('/sys/fs/cgroup', v1 ? `memory${v1[1]}` : /^0::(.*)/m.exec(own)[1], `capacity-${process.pid}`)
-  mkdirSync(path)
-  writeFileSync(join(path, v1 ? 'memory.limit_in_bytes' : 'memory.max'), String(mib * 2 ** 20))
-  return path
 }
 
 const anonymousMib = (pid) => /RssAnon:\s+(\d+)/.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))[1] >> 10
@@ -122,12 +115,13 @@ async function fill(member, load) {
 
 async function measure(server, mib, load) {
   const directory = mkdtempSync(join(tmpdir(), 'quorate-bench-'))
-  const group = makeCgroup(mib)
+  const group = new MemoryGroup(mib * 2 ** 20)
   let member
   try {
-    const enter = ['sh', '-c', 'ulimit -c 0; echo $$ >"$0/cgroup.procs" && exec "$@"', group]
-    const flags = [`--max-txn-ops=${PER_TXN}`, `--quota-backend-bytes=${2 ** 33}`]
-    const command = [...enter, ...commandOf(server, directory)]
+    if (sized(!group.isEnforced, false)) throw new Error('cannot make a memory cgroup')
+    const flags = [`--max-txn-ops=${PER_TXN}`, `--quota-backend-bytes=${2 ** 33}`, ...sized([], LONG_REQUEST_TIMEOUT)]
+    const withoutCore = ['-c', 'ulimit -c 0; exec "$@"', 'sh', ...commandOf(server, directory)]
+    const command = group.command('sh', withoutCore).flat()
     member = new ClusterMember('default', await freeAddress(), { directory, flags }, { command })
     member.launch({ initialCluster: `default=${member.peerUrl}` })
     await member.ready()
@@ -143,7 +137,7 @@ async function measure(server, mib, load) {
     }
   } finally {
     await member?.kill()
-    rmdirSync(group)
+    group.close()
     rmSync(directory, { recursive: true })
   }
 }

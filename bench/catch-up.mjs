@@ -10,27 +10,29 @@ import { readFileSync, writeFileSync } from 'node:fs'
 import { cpus } from 'node:os'
 import { setTimeout as delay } from 'node:timers/promises'
 import { parseArgs } from 'node:util'
+import { waitFor } from '../dist-test/test/support/wait.js'
 import { Workbench } from '../dist-test/test/support/workbench.js'
+import { sized } from './support/brief.mjs'
 import { RawClient, RawMethod } from './support/raw-client.mjs'
 import { putRequest } from './support/requests.mjs'
 import { SteadyWriter, bytesAt } from './support/steady-writer.mjs'
 
 const { values: options } = parseArgs({
   options: {
-    servers: { type: 'string', default: 'etcd,quorate' },
-    entries: { type: 'string', default: '200000' },
-    mb: { type: 'string', default: '500' },
-    rate: { type: 'string', default: '2000' },
+    servers: { type: 'string', default: sized('etcd,quorate', 'quorate') },
+    entries: { type: 'string', default: sized('200000', '200') },
+    mb: { type: 'string', default: sized('500', '0.1') },
+    rate: { type: 'string', default: sized('2000', '50') },
     json: { type: 'string' },
   },
 })
 const ENTRIES = Number(options.entries)
 const VALUE_BYTES = Math.round((Number(options.mb) * 1e6) / ENTRIES)
 const RATE = Number(options.rate)
-const LOAD_CONNECTIONS = 8
+const LOAD_CONNECTIONS = sized(8, 1)
 const LOAD_IN_FLIGHT = 32
-const BEFORE_MS = 8_000
-const SETTLE_MS = 3_000
+const BEFORE_MS = sized(8_000, 100)
+const SETTLE_MS = sized(3_000, 0)
 const POLL_MS = 50
 const CATCH_UP_TIMEOUT_MS = 150_000
 
@@ -46,7 +48,9 @@ const load = async (port) => {
   const lane = async (client) => {
     while (next < ENTRIES) {
       const i = next++
-      await client.call(PUT, putRequest(Buffer.from(`/bulk/${i}`), bytesAt(i, VALUE_BYTES)), true)
+      const request = putRequest(Buffer.from(`/bulk/${i}`), bytesAt(i, VALUE_BYTES))
+      // An election fails the puts in flight.
+      await waitFor('successful put of the load', () => client.call(PUT, request, true).catch(() => false))
     }
   }
   await Promise.all(clients.flatMap((client) => Array.from({ length: LOAD_IN_FLIGHT }, () => lane(client))))

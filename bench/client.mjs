@@ -8,12 +8,13 @@ import { execFile } from 'node:child_process'
 import { cpus } from 'node:os'
 import { fileURLToPath } from 'node:url'
 import { parseArgs, promisify } from 'node:util'
+import { sized } from './support/brief.mjs'
 
 const { values: options } = parseArgs({
   options: {
-    calls: { type: 'string', default: '20000' },
-    runs: { type: 'string', default: '3' },
-    concurrency: { type: 'string', default: '1,64' },
+    calls: { type: 'string', default: sized('20000', '20') },
+    runs: { type: 'string', default: sized('3', '1') },
+    concurrency: { type: 'string', default: sized('1,64', '2') },
     endpoints: { type: 'string', default: '1' },
     child: { type: 'string' },
   },
@@ -89,6 +90,7 @@ async function compare() {
   const median = (values) => values.toSorted((a, b) => a - b)[values.length >> 1]
   console.log(`Node ${process.version}, ${cpus()[0]?.model}; us of client CPU per call, median of ${options.runs} runs`)
   console.log(['call', 'concurrent', 'etcd3', 'quorate', 'ratio'].map((text) => text.padStart(11)).join(''))
+  const sizes = [`--calls=${options.calls}`, `--endpoints=${options.endpoints}`]
   try {
     await server.start()
     for (const concurrency of options.concurrency.split(',').map(Number)) {
@@ -96,7 +98,7 @@ async function compare() {
       for (let run = 0; run < Number(options.runs); run++) {
         for (const name of Object.keys(CLIENTS)) {
           const child = JSON.stringify({ name, target: `127.0.0.1:${server.target.port}`, concurrency })
-          const args = [fileURLToPath(import.meta.url), ...process.argv.slice(2), '--child', child]
+          const args = [fileURLToPath(import.meta.url), ...sizes, '--child', child]
           results[name].push(JSON.parse((await promisify(execFile)(process.execPath, args)).stdout))
         }
       }

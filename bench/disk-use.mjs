@@ -1,7 +1,7 @@
 // Measures the disk space of a store, plain and encrypted, and of etcd's database file, relative to DB SIZE. The figures
 // of docs/operating/space.md come from here.
 //
-//   node bench/disk-use.mjs [PORT]
+//   node bench/disk-use.mjs
 import { execFileSync, spawn } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
 import { once } from 'node:events'
@@ -9,9 +9,11 @@ import { mkdtempSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { freePort } from '../dist-test/test/support/ports.js'
+import { sized } from './support/brief.mjs'
 
 const PROGRAM = fileURLToPath(new URL('../bin/quorate.js', import.meta.url))
-const port = Number(process.argv[2] ?? 23790)
+const [port, peerPort] = [await freePort(), await freePort()]
 const url = `http://127.0.0.1:${port}`
 /** Bytes of a key and of a value, and transactions of 120 puts. */
 const SHAPES = [
@@ -27,7 +29,7 @@ const bytesIn = (directory) =>
 
 async function serve(flags, work) {
   const urls = [`--listen-client-urls=${url}`, `--advertise-client-urls=${url}`]
-  const child = spawn(process.execPath, [PROGRAM, ...urls, `--listen-peer-urls=http://127.0.0.1:${port + 1}`, ...flags])
+  const child = spawn(process.execPath, [PROGRAM, ...urls, `--listen-peer-urls=http://127.0.0.1:${peerPort}`, ...flags])
   const exited = once(child, 'exit')
   try {
     await new Promise((resolve, reject) => {
@@ -42,7 +44,7 @@ async function serve(flags, work) {
   }
 }
 
-for (const [keyBytes, valueBytes, transactions] of SHAPES) {
+for (const [keyBytes, valueBytes, transactions] of sized(SHAPES, [[40, 256, 1]])) {
   const directory = mkdtempSync(join(tmpdir(), 'quorate-disk-'))
   const [dataDir, store] = [`--data-dir=${directory}/data`, `${directory}/data/member/store`]
   try {

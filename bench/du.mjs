@@ -5,8 +5,9 @@ import { cpus } from 'node:os'
 import { parseArgs } from 'node:util'
 import { Operator, fill } from '../dist-test/test/integration/inspect/support.js'
 import { Workbench } from '../dist-test/test/support/workbench.js'
+import { sized } from './support/brief.mjs'
 
-const { values: options } = parseArgs({ options: { keys: { type: 'string', default: '1000000' } } })
+const { values: options } = parseArgs({ options: { keys: { type: 'string', default: sized('1000000', '1000') } } })
 const KINDS = ['pods', 'events', 'secrets', 'leases', 'configmaps']
 /** Neighbours in key order are far apart in memory. */
 const keyAt = (i) => `/registry/${KINDS[i % 5]}/namespace-${i % 997}/object-${(i * 7919) % 1_000_003}`

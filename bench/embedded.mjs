@@ -9,12 +9,12 @@ import { spawnSync } from 'node:child_process'
 import { mkdirSync, mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { setTimeout as delay } from 'node:timers/promises'
 import { parseArgs } from 'node:util'
+import { sized } from './support/brief.mjs'
 
 const { values: options } = parseArgs({
   options: {
-    runs: { type: 'string', default: '20' },
+    runs: { type: 'string', default: sized('20', '1') },
     package: { type: 'string', default: join(import.meta.dirname, '..') },
   },
 })
@@ -37,7 +37,7 @@ const perSecond = async (call) => {
   const from = performance.now()
   let calls = 0
   await Promise.all(Array.from({ length: 100 }, async (_, i) => {
-    for (; performance.now() < from + 1000; calls++) await call('key ' + i)
+    for (; performance.now() < from + ${sized(1000, 10)}; calls++) await call('key ' + i)
   }))
   return (calls * 1000) / (performance.now() - from)
 }
@@ -45,7 +45,7 @@ import('./bundle/index.js').then(async ({ startEtcd, startCluster }) => {
   const results = {}
   const etcd = await firstPut(startEtcd)
   Object.assign(results, used())
-  await delay(1000)
+  await new Promise((resolve) => setTimeout(resolve, ${sized(1000, 0)}))
   results.idleMib = process.memoryUsage.rss() / 2 ** 20
   const members = []
   for (const [name, start] of [['again', startEtcd], ['again', startEtcd], ['cluster', () => startCluster(3)]]) {

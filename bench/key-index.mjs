@@ -1,22 +1,21 @@
 // Benchmark of the key index alone: looks up and puts scattered keys of 8 bytes, looks them up again, iterates over
 // them, and puts them repeatedly, which adds revisions. Run after a build:
 //
-//   node --expose-gc bench/key-index.mjs [--keys 3000000] [--again 2] [--dist DIR]
-import { pathToFileURL } from 'node:url'
-import { resolve } from 'node:path'
+//   node --expose-gc bench/key-index.mjs [--keys 3000000] [--again 2]
 import { parseArgs } from 'node:util'
+import { OPEN_END } from '#src/core/mvcc/index.js'
+import { KeyIndex } from '#src/core/mvcc/keys/key-index.js'
+import { sized } from './support/brief.mjs'
 
 const { values: flags } = parseArgs({
   options: {
-    keys: { type: 'string', default: '3000000' },
+    keys: { type: 'string', default: sized('3000000', '10000') },
     again: { type: 'string', default: '2' },
-    dist: { type: 'string', default: 'dist' },
   },
 })
 const KEYS = Number(flags.keys)
 const WALK_STEP = 4096
 const MB = 1e6
-const { KeyIndex, OPEN_END } = await import(pathToFileURL(resolve(flags.dist, 'mvcc/key-index.js')).href)
 
 /** A separate string, as decoded from a request. */
 const keyAt = (i) =>

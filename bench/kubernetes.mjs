@@ -21,6 +21,7 @@ import { waitFor } from '../dist-test/test/support/wait.js'
 import { Workbench } from '../dist-test/test/support/workbench.js'
 import { missingTool } from '../scripts/tools.mjs'
 import { BenchCluster } from './support/bench-cluster.mjs'
+import { sized } from './support/brief.mjs'
 import { COUNTING_FLAGS, cannotCount, startCounting } from './support/member-counts.mjs'
 import { Rounds } from './support/rounds.mjs'
 
@@ -43,10 +44,10 @@ const SETUPS = {
 
 const { values: options } = parseArgs({
   options: {
-    rounds: { type: 'string', default: '5' },
-    scale: { type: 'string', default: '1' },
-    only: { type: 'string', default: 'three' },
-    contender: { type: 'string', default: `etcd,${RELEASES.at(-1).commit},quorate` },
+    rounds: { type: 'string', default: sized('5', '1') },
+    scale: { type: 'string', default: sized('1', '0.01') },
+    only: { type: 'string', default: sized('three', 'one') },
+    contender: { type: 'string', default: sized(`etcd,${RELEASES.at(-1).commit},quorate`, 'quorate') },
     record: { type: 'string' },
   },
 })

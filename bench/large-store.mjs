@@ -11,22 +11,23 @@ import { setTimeout as delay } from 'node:timers/promises'
 import { parseArgs, promisify } from 'node:util'
 import { findTool } from '../scripts/tools.mjs'
 import { BenchServer, rangeMethod } from './support/bench-server.mjs'
+import { sized } from './support/brief.mjs'
 import { RawClient, RawMethod } from './support/raw-client.mjs'
 import { compactionRequest, readRevision, singleRangeRequest } from './support/requests.mjs'
 import { SteadyWriter } from './support/steady-writer.mjs'
 
 const { values: options } = parseArgs({
   options: {
-    gib: { type: 'string', default: '4' },
-    servers: { type: 'string', default: 'etcd,quorate' },
+    gib: { type: 'string', default: sized('4', '0.001') },
+    servers: { type: 'string', default: sized('etcd,quorate', 'quorate') },
     'node-flags': { type: 'string', default: '' },
   },
 })
 const KEYS = Math.round(Number(options.gib) * 100_000)
 const VALUE_BYTES = 10 * 1024
 const LOAD = { keys: KEYS, valueBytes: VALUE_BYTES, perTxn: 100, connections: 4, inFlight: 1 }
-const PUTS_PER_SECOND = 500
-const SETTLE_MS = 3000
+const PUTS_PER_SECOND = sized(500, 20)
+const SETTLE_MS = sized(3000, 0)
 
 const timed = async (work) => {
   const startedMs = performance.now()
@@ -39,7 +40,7 @@ const putsDuring = async (server, work) => {
   const writer = new SteadyWriter([await RawClient.open(server.port)], PUTS_PER_SECOND)
   await work()
   // Puts that the work has delayed complete now.
-  await delay(500)
+  await delay(sized(500, 0))
   const { p50Ms, p99Ms, maxMs, failed } = writer.take()
   writer.close()
   return `${p50Ms}, ${p99Ms}, ${maxMs}${failed > 0 ? `; ${failed} failed` : ''}`
@@ -88,7 +89,7 @@ const rows = new Map()
 for (const kind of kinds) {
   const server = new BenchServer(kind, {
     etcd: findTool('etcd', '3.7'),
-    flags: [`--quota-backend-bytes=${4 * KEYS * VALUE_BYTES}`],
+    flags: [`--quota-backend-bytes=${Math.max(4 * KEYS * VALUE_BYTES, 2 ** 30)}`],
     nodeFlags: options['node-flags'].split(' ').filter((flag) => flag !== ''),
   })
   await measure(server, (name, figure) => {

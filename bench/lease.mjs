@@ -3,8 +3,9 @@ import { cpus } from 'node:os'
 import { performance } from 'node:perf_hooks'
 import { Lessor } from '#src/core/lease/index.js'
 import { noMetrics } from '#src/env/index.js'
+import { sized } from './support/brief.mjs'
 
-const LEASES = 100_000
+const LEASES = sized(100_000, 2000)
 const rows = { put: () => undefined, delete: () => undefined }
 const lessor = new Lessor({
   minTtlSeconds: 2,

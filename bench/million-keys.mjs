@@ -11,13 +11,14 @@ import { cpus } from 'node:os'
 import { setTimeout as delay } from 'node:timers/promises'
 import { parseArgs } from 'node:util'
 import { BenchServer } from './support/bench-server.mjs'
+import { sized } from './support/brief.mjs'
 
 const { values: options } = parseArgs({
   options: {
-    keys: { type: 'string', default: '1000000' },
-    servers: { type: 'string', default: 'etcd,quorate' },
+    keys: { type: 'string', default: sized('1000000', '1000') },
+    servers: { type: 'string', default: sized('etcd,quorate', 'quorate') },
     'per-txn': { type: 'string', default: '100' },
-    single: { type: 'string', default: '100000' },
+    single: { type: 'string', default: sized('100000', '100') },
     'node-flags': { type: 'string', default: '' },
     json: { type: 'string' },
   },
@@ -26,9 +27,9 @@ const KEYS = Number(options.keys)
 const PER_TXN = Number(options['per-txn'])
 const SINGLE = Number(options.single)
 const PAGE_KEYS = 10_000
-const SETTLE_MS = 3000
+const SETTLE_MS = sized(3000, 0)
 /** The median counts. */
-const RESTARTS = 3
+const RESTARTS = sized(3, 1)
 
 const seconds = (ms) => Number((ms / 1000).toFixed(2))
 const spread = (perTxn) => (perTxn === 1 ? { connections: 50, inFlight: 10 } : { connections: 8, inFlight: 4 })

@@ -10,11 +10,12 @@ import { parseArgs } from 'node:util'
 import { OPEN_END, RangeQuery, Store } from '../dist/core/mvcc/index.js'
 import { deleteRange, startRange } from '#support/core/mvcc.js'
 import { openStoreIn } from '../dist-test/test/support/disk-store.js'
+import { sized } from './support/brief.mjs'
 import { directoryBytes } from './support/measured-child.mjs'
 
 const { values: flags } = parseArgs({
   options: {
-    keys: { type: 'string', default: '1000000' },
+    keys: { type: 'string', default: sized('1000000', '2000') },
     'value-bytes': { type: 'string', default: '256' },
     batch: { type: 'string', default: '500' },
     order: { type: 'string', default: 'random' },
@@ -181,13 +182,13 @@ memory('after lists')
 const read = (key) => store.tryGet(new RangeQuery(key, undefined))
 let reads = 0
 started = performance.now()
-while (performance.now() - started < 2000) {
+while (performance.now() - started < sized(2000, 10)) {
   for (let n = 0; n < 100; n++, reads++) read(keyAt((reads * 7919) % KEYS))
 }
 say('random reads', Math.round(reads / ((performance.now() - started) / 1000)), '/s')
 reads = 0
 started = performance.now()
-while (performance.now() - started < 1000) {
+while (performance.now() - started < sized(1000, 10)) {
   for (let n = 0; n < 100; n++, reads++) read(keyAt((reads * 7919) % 1000))
 }
 say('reads of 1000 warm keys', Math.round(reads / ((performance.now() - started) / 1000)), '/s')

@@ -14,23 +14,24 @@ import { GrpcClient } from '../dist-test/test/support/grpc-client.js'
 import { waitFor, within } from '../dist-test/test/support/wait.js'
 import { findTool } from '../scripts/tools.mjs'
 import { BenchCluster } from './support/bench-cluster.mjs'
+import { sized } from './support/brief.mjs'
 import { heavyRows } from './support/heavy-rows.mjs'
 
-const MEMBERS = 3
+const MEMBERS = sized(3, 1)
 /** Time between the load and the measurement, in which the probe warms up. */
-const REST_MS = 2000
+const REST_MS = sized(2000, 0)
 /** Time that the measurement continues after every member has applied the request. */
-const AFTER_MS = 500
+const AFTER_MS = sized(500, 50)
 /** Longer than the longest election timeout: an election that the request has caused is over by then. */
-const ELECTION_MS = 2000
+const ELECTION_MS = sized(2000, 0)
 const REQUEST_TIMEOUT_MS = 120_000
 
 const { values: options } = parseArgs({
   options: {
     only: { type: 'string' },
-    contender: { type: 'string', default: 'etcd,quorate' },
+    contender: { type: 'string', default: sized('etcd,quorate', 'quorate') },
     'quorate-flags': { type: 'string', default: '' },
-    scale: { type: 'string', default: '1' },
+    scale: { type: 'string', default: sized('1', '0.002') },
   },
 })
 const scale = Number(options.scale)
@@ -131,7 +132,7 @@ async function measure(row, kind, cluster, own) {
 
 /** Starts the probe's process. Returns a function that sends it a message and resolves with the response. */
 function startProbe(own) {
-  const child = fork(new URL('support/neighbour-probe.mjs', import.meta.url))
+  const child = fork(new URL('support/neighbour-probe.mjs', import.meta.url), sized([], ['--brief']))
   own({ close: () => child.kill('SIGKILL') })
   const ended = once(child, 'exit').then(() => Promise.reject(new Error('the probe has ended')))
   ended.catch(() => undefined)

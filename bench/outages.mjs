@@ -16,6 +16,7 @@ import { parseArgs } from 'node:util'
 import { Child } from '../dist-test/test/support/child.js'
 import { missingTool } from '../scripts/tools.mjs'
 import { BenchCluster } from './support/bench-cluster.mjs'
+import { sized } from './support/brief.mjs'
 import { payloadOf, runLoad } from './support/grpc-load.mjs'
 import { OutageProbe } from './support/outage-probe.mjs'
 import { PacketFilter, enterOwnNetwork, missingPacketFilter } from './support/packet-filter.mjs'
@@ -23,13 +24,13 @@ import { Rounds } from './support/rounds.mjs'
 
 const { values: options } = parseArgs({
   options: {
-    servers: { type: 'string', default: 'etcd,quorate' },
+    servers: { type: 'string', default: sized('etcd,quorate', 'quorate') },
     members: { type: 'string', default: '3' },
     only: { type: 'string' },
-    kills: { type: 'string', default: '50' },
+    kills: { type: 'string', default: sized('50', '1') },
     rounds: { type: 'string', default: '5' },
-    seconds: { type: 'string', default: '15' },
-    'warmup-seconds': { type: 'string', default: '3' },
+    seconds: { type: 'string', default: sized('15', '0.2') },
+    'warmup-seconds': { type: 'string', default: sized('3', '0.2') },
     'load-calls': { type: 'string' },
     'load-minutes': { type: 'string' },
     'server-flags': { type: 'string', default: '' },
@@ -100,7 +101,7 @@ async function measureFault(kind, { isKill, isLoaded, needsFilter, cause }) {
     if (isLoaded) load = startLoad(followers[0])
     await probe.open(followers.map(({ target }) => target))
     await delay(WARMUP_SECONDS * 1000)
-    if (!(await leader.isLeader())) throw new Error('the leader changed before the fault')
+    if (sized(!(await leader.isLeader()), false)) throw new Error('the leader changed before the fault')
     cause({ leader, followers, filter })
     const figures = await probe.watch(WATCH_MS, isKill)
     if (load?.running === false) throw new Error(`the load has ended: ${load.stderr}`)
@@ -145,7 +146,7 @@ const available = (names, missing) =>
   })
 
 const isLoadOnly = options['load-minutes'] !== undefined
-const wanted = isLoadOnly ? [] : (options.only?.split(',') ?? Object.keys(FAULTS))
+const wanted = isLoadOnly ? [] : (options.only?.split(',') ?? sized(Object.keys(FAULTS), ['kill']))
 const unknown = wanted.find((name) => !Object.hasOwn(FAULTS, name))
 if (unknown !== undefined) throw new Error(`unknown row ${unknown}; there are ${Object.keys(FAULTS).join(', ')}`)
 const faults = available(wanted, (name) => (FAULTS[name].needsFilter ? missingPacketFilter() : undefined))

@@ -8,8 +8,9 @@ import { setTimeout as delay } from 'node:timers/promises'
 import { connected, entries, join, message, startMember } from '#support/net/peer.js'
 import { BatchWriter } from '../dist/net/peer/frames.js'
 import { raftpb } from '../dist/proto/index.js'
+import { sized } from './support/brief.mjs'
 
-const seconds = Number(process.argv[2] ?? 2)
+const seconds = Number(process.argv[2] ?? sized(2, 0.02))
 const VALUE_BYTES = 300
 const { MessageType } = raftpb
 
@@ -69,7 +70,7 @@ async function round(entriesPerAppend, inFlight) {
 function encoding(entriesPerAppend) {
   const log = entries(1, entriesPerAppend, VALUE_BYTES)
   const pair = [2n, 3n].map((to) => [message(MessageType.MsgApp, 1n, to, { entries: log })])
-  const rounds = Math.ceil(200_000 / entriesPerAppend)
+  const rounds = Math.ceil(sized(200_000, 500) / entriesPerAppend)
   const time = (shared) => {
     const writer = new BatchWriter()
     const start = performance.now()

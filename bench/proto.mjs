@@ -4,8 +4,9 @@ import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import protobuf from 'protobufjs'
 import { encodeKeyValue, etcdserverpb, KeyValueView, mvccpb, raftpb } from '../dist/proto/index.js'
+import { sized } from './support/brief.mjs'
 
-const rounds = Number(process.argv[2] ?? 5)
+const rounds = Number(process.argv[2] ?? sized(5, 1))
 const directory = join(dirname(fileURLToPath(import.meta.url)), '../proto')
 const root = new protobuf.Root()
 root.resolvePath = (_origin, target) => (target.startsWith(directory) ? target : join(directory, target))
@@ -74,14 +75,15 @@ const view = new KeyValueView()
 cases.push(['KeyValue in place', 'read', () => view.load(stored).modRevision, undefined])
 cases.push(['KeyValue by hand', 'encode', () => pair(0), undefined])
 
+const BATCH = sized(2000, 10)
 let sink
 const measure = (run) => {
   let count = 0
   const started = process.hrtime.bigint()
   let now = started
-  while (now - started < 60_000_000n) {
-    for (let i = 0; i < 2000; i++) sink = run()
-    count += 2000
+  while (now - started < sized(60_000_000n, 1n)) {
+    for (let i = 0; i < BATCH; i++) sink = run()
+    count += BATCH
     now = process.hrtime.bigint()
   }
   return Number(now - started) / count

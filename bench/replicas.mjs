@@ -3,9 +3,10 @@
 //
 //   node bench/replicas.mjs [COUNT...]
 import { measure, put, read, startWorld } from '../dist-test/test/sim/replica-world.js'
+import { sized } from './support/brief.mjs'
 
-const WRITES = 1000
-const counts = process.argv.length > 2 ? process.argv.slice(2).map(Number) : [0, 1, 5, 20]
+const WRITES = sized(1000, 10)
+const counts = process.argv.length > 2 ? process.argv.slice(2).map(Number) : sized([0, 1, 5, 20], [1])
 
 /** Returns the mean costs of a write, and the longest time from a write's response to the last replica. */
 async function writes(world) {
@@ -30,7 +31,7 @@ console.log('| --- | --- | --- | --- | --- |')
 for (const count of counts) {
   const world = await startWorld(count)
   const written = await writes(world)
-  const reads = count === 0 ? '-' : both(await measure(world, 200, () => read(world.replicas[0])))
+  const reads = count === 0 ? '-' : both(await measure(world, sized(200, 10), () => read(world.replicas[0])))
   const plain = await writes(await startWorld(count, true))
   console.log(`| ${count} | ${both(written)} | ${both(plain)} | ${written.behindMs.toFixed(0)} | ${reads} |`)
 }

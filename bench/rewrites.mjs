@@ -6,13 +6,14 @@ import { writeFileSync } from 'node:fs'
 import { setTimeout as delay } from 'node:timers/promises'
 import { parseArgs } from 'node:util'
 import { BenchServer, rangeMethod } from './support/bench-server.mjs'
+import { sized } from './support/brief.mjs'
 import { RawClient, RawMethod } from './support/raw-client.mjs'
 import { compactionRequest, rangeRequest, readRevision } from './support/requests.mjs'
 
 const { values: options } = parseArgs({
   options: {
-    puts: { type: 'string', default: '1000000' },
-    rounds: { type: 'string', default: '10' },
+    puts: { type: 'string', default: sized('1000000', '100') },
+    rounds: { type: 'string', default: sized('10', '1') },
     keys: { type: 'string', default: '1000' },
     servers: { type: 'string', default: 'quorate' },
     json: { type: 'string' },
@@ -21,7 +22,7 @@ const { values: options } = parseArgs({
 const ROUNDS = Number(options.rounds)
 const PUTS = Math.floor(Number(options.puts) / ROUNDS)
 const KEYS = Number(options.keys)
-const SETTLE_MS = 2000
+const SETTLE_MS = sized(2000, 0)
 const compactMethod = new RawMethod('/etcdserverpb.KV/Compact')
 
 /** Compacts at the newest revision and waits until the sweep is done. */

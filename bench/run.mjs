@@ -16,7 +16,7 @@
 //   --only "a|b"       only rows whose names contain one of the words
 //   --cold             measures the start and first writes of fresh servers (support/cold.mjs), with one and three
 //                      members unless `--members` is given
-//   --proxy            compares the two `grpc-proxy` commands in front of etcd 3.7 (proxy.mjs)
+//   --proxy            compares the two `grpc-proxy` commands in front of etcd 3.7 (support/proxy-rows.mjs)
 //   --through-proxy    loads each contender through its own `grpc-proxy`; CPU and memory are those of the proxies
 //   --node-flags=F     Node.js flags for our server, for example "--max-semi-space-size=32"
 //   --server-flags=F   our server's own flags, for example "--backend-batch-interval=500ms"
@@ -25,10 +25,11 @@ import { cpus } from 'node:os'
 import { setTimeout as delay } from 'node:timers/promises'
 import { parseArgs } from 'node:util'
 import { missingTool } from '../scripts/tools.mjs'
-import { compareProxies } from './proxy.mjs'
 import { BenchCluster } from './support/bench-cluster.mjs'
+import { sized } from './support/brief.mjs'
 import { printCold, runCold } from './support/cold.mjs'
 import { makeCertificate } from './support/certificate.mjs'
+import { compareProxies } from './support/proxy-rows.mjs'
 import { printTable, tableOf, wholeLoopDelay } from './support/report.mjs'
 import { clusterGroups, singleGroups } from './support/rows.mjs'
 
@@ -38,8 +39,8 @@ const LEAD_SECONDS = 1
 
 const { values: options } = parseArgs({
   options: {
-    rounds: { type: 'string', default: '5' },
-    seconds: { type: 'string', default: '2' },
+    rounds: { type: 'string', default: sized('5', '1') },
+    seconds: { type: 'string', default: sized('2', '0.05') },
     warmup: { type: 'string' },
     only: { type: 'string', default: '' },
     contender: { type: 'string' },
@@ -56,11 +57,11 @@ const { values: options } = parseArgs({
 const rounds = Number(options.rounds)
 const seconds = Number(options.seconds)
 const members = Number(options.members ?? 1)
-const warmupSeconds = Number(options.warmup ?? 6 * members)
+const warmupSeconds = Number(options.warmup ?? sized(6 * members, 0))
 const words = options.only.split('|')
 const nodeFlags = wordsOf(options['node-flags'])
 const serverFlags = wordsOf(options['server-flags'])
-const contenders = options.contender === undefined ? ['etcd', 'quorate'] : [options.contender]
+const contenders = options.contender === undefined ? sized(['etcd', 'quorate'], ['quorate']) : [options.contender]
 if (!contenders.every((name) => ['etcd', 'quorate'].includes(name))) fail(`--contender is etcd or quorate`)
 if (![1, 3, 5, 7].includes(members)) fail('--members is 1, 3, 5 or 7')
 if (options.proxy) process.exit(await compareProxies({ contenders, rounds, seconds, words }))

@@ -3,8 +3,9 @@
 import { systemClock } from '#src/host/index.js'
 import { etcdserverpb } from '#src/proto/index.js'
 import { CallSamples } from '#src/telemetry/activity/index.js'
+import { sized } from './support/brief.mjs'
 
-const CALLS = 2_000_000
+const CALLS = sized(2_000_000, 1000)
 const PUT = { service: 'etcdserverpb.KV', method: 'Put', kind: 'unary' }
 const { PutRequest, PutRequestCodec } = etcdserverpb
 const fields = { key: Buffer.from('/registry/pods/default/web-5d4f8c7b9-x2x7k'), value: Buffer.alloc(256) }

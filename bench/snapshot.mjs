@@ -13,22 +13,23 @@ import { setTimeout as delay } from 'node:timers/promises'
 import { parseArgs, promisify } from 'node:util'
 import { findTool } from '../scripts/tools.mjs'
 import { BenchServer } from './support/bench-server.mjs'
+import { sized } from './support/brief.mjs'
 import { RawClient } from './support/raw-client.mjs'
 import { addLeases, compareRestored } from './support/restored-snapshot.mjs'
 import { SteadyWriter } from './support/steady-writer.mjs'
 
 const { values: options } = parseArgs({
   options: {
-    keys: { type: 'string', default: '1000000' },
-    rate: { type: 'string', default: '5000' },
-    servers: { type: 'string', default: 'etcd,quorate' },
+    keys: { type: 'string', default: sized('1000000', '1000') },
+    rate: { type: 'string', default: sized('5000', '50') },
+    servers: { type: 'string', default: sized('etcd,quorate', 'quorate') },
     json: { type: 'string' },
   },
 })
 const KEYS = Number(options.keys)
 const CONNECTIONS = 8
-const SETTLE_MS = 5000
-const BEFORE_MS = 10_000
+const SETTLE_MS = sized(5000, 0)
+const BEFORE_MS = sized(10_000, 100)
 const SAMPLE_MS = 100
 
 const run = promisify(execFile)

@@ -3,9 +3,11 @@
 //
 //   node bench/transport.mjs [--seconds 4] [--rounds 2] [--calls 200] [--connections 20]
 import { fork, spawn } from 'node:child_process'
+import { once } from 'node:events'
 import { setTimeout as delay } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
+import { sized } from './support/brief.mjs'
 
 const self = fileURLToPath(import.meta.url)
 const load = fileURLToPath(new URL('support/grpc-load.mjs', import.meta.url))
@@ -13,8 +15,8 @@ const load = fileURLToPath(new URL('support/grpc-load.mjs', import.meta.url))
 const { values } = parseArgs({
   options: {
     serve: { type: 'string' },
-    seconds: { type: 'string', default: '4' },
-    rounds: { type: 'string', default: '2' },
+    seconds: { type: 'string', default: sized('4', '0.05') },
+    rounds: { type: 'string', default: sized('2', '1') },
     calls: { type: 'string', default: '200' },
     connections: { type: 'string', default: '20' },
   },
@@ -103,15 +105,16 @@ async function measure(server, port) {
     })
   const args = ['--port', String(port), '--path', '/bench.Nothing/Do', '--payload', 'put:16:64']
   for (const name of ['seconds', 'calls', 'connections']) args.push(`--${name}`, values[name])
-  const child = spawn(process.execPath, [load, ...args, '--warmup-seconds', '1'], {
+  const child = spawn(process.execPath, [load, ...args, '--warmup-seconds', sized('1', '0')], {
     stdio: ['ignore', 'pipe', 'inherit'],
   })
   let output = ''
   child.stdout.on('data', (data) => (output += data))
-  await delay(1300) // the load generator starts and warms up
+  const closed = once(child, 'close')
+  await delay(sized(1300, 0)) // the load generator starts and warms up
   const before = await usage()
   const startedMs = performance.now()
-  await new Promise((resolve) => child.on('exit', resolve))
+  await closed
   const after = await usage()
   const result = JSON.parse(output)
   // The generator measures a little less than we do; scale to its seconds.

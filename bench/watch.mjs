@@ -8,16 +8,21 @@ import { performance } from 'node:perf_hooks'
 import { etcdserverpb } from '#src/proto/index.js'
 import { WatchHub } from '#src/core/mvcc/watch/index.js'
 import { createRequest, headerFor, MemorySource, put } from '#support/core/mvcc/watch.js'
+import { HubTurns } from '#support/core/mvcc/watch/turns.js'
 import { bytesOfKey } from '#src/base/index.js'
+import { sized } from './support/brief.mjs'
 
 const VALUE = bytesOfKey('v'.repeat(256))
-const ROUNDS = 5
+const ROUNDS = sized(5, 1)
 
-const newHub = (source) =>
+/** Steps of the hub's work in one turn. */
+const TURN_STEPS = 1000
+
+const newHub = (source, turns) =>
   new WatchHub(source, {
     random: { below: () => 0, uint64: () => 0n },
     header: headerFor,
-    onWork: () => undefined,
+    scheduler: turns.scheduler,
     fragmentBytes: 2 << 20,
     progressIntervalMs: 600_000,
   })
@@ -44,7 +49,8 @@ const measure = (name, run) => {
 
 const publishCost = ({ watchers, others = 0, ranges = false, prevKv = false, encode = false, streams = 1 }) => {
   const source = new MemorySource()
-  const hub = newHub(source)
+  const turns = new HubTurns()
+  const hub = newHub(source, turns)
   const open = Array.from({ length: streams }, () => hub.openStream(countingSink(encode), 0))
   for (let i = 0; i < watchers; i++) {
     open[i % streams].create(createRequest({ on: '/registry/pods/a', end: ranges ? '/registry/pods/b' : '', prevKv }))
@@ -53,39 +59,41 @@ const publishCost = ({ watchers, others = 0, ranges = false, prevKv = false, enc
     const on = `/other/${String(i).padStart(7, '0')}`
     open[i % streams].create(createRequest({ on, end: ranges ? `${on}/~` : '' }))
   }
-  const count = Math.max(200, Math.min(20_000, Math.floor(400_000 / (watchers + 1))))
+  const count = sized(Math.max(200, Math.min(20_000, Math.floor(400_000 / (watchers + 1)))), 2)
   const made = []
   for (let i = 0; i < count; i++) made.push(source.commit([put('/registry/pods/a')], VALUE))
   const start = performance.now()
   for (let i = 0; i < count; i++) {
     hub.publish(i + 2, made[i])
-    while (hub.catchUp(2000));
+    while (turns.run(TURN_STEPS));
   }
   return ((performance.now() - start) * 1000) / count
 }
 
 const catchUpCost = (watchers) => {
   const source = new MemorySource()
-  const hub = newHub(source)
-  const revisions = 20_000
+  const turns = new HubTurns()
+  const hub = newHub(source, turns)
+  const revisions = sized(20_000, 50)
   for (let i = 0; i < revisions; i++) {
     const changes = source.commit([put(`/registry/pods/${i % 1000}`)], VALUE)
     hub.publish(source.revision, changes)
   }
   const stream = hub.openStream(countingSink(false), 0)
+  received = 0
+  const start = performance.now()
   for (let i = 0; i < watchers; i++) {
     stream.create(createRequest({ on: '/registry/pods/', end: '/registry/pods0', startRevision: 2 }))
   }
-  received = 0
   let slices = 0
   let longestMs = 0
-  const start = performance.now()
   for (let more = true; more; slices++) {
     const before = performance.now()
-    more = hub.catchUp(1000)
+    more = turns.run(TURN_STEPS)
     longestMs = Math.max(longestMs, performance.now() - before)
   }
   const totalMs = performance.now() - start
+  if (received !== revisions * watchers) throw new Error(`${received} events of ${revisions * watchers} arrived`)
   const name = `catch-up, ${revisions} revisions, ${watchers} watchers`
   const rate = `${((received / totalMs) * 1000).toExponential(2)} events/s`
   console.log(

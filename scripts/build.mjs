@@ -1,4 +1,4 @@
-// Type-checks and compiles src/ to dist/ and test/ + bench/ to dist-test/, and bundles the program into bundle/. Unit
+// Type-checks and compiles src/ to dist/ and test/ to dist-test/, and bundles the program into bundle/. Unit
 // tests run from dist/; tests that start a server run the bundle.
 import { spawnSync } from 'node:child_process'
 import { existsSync, readdirSync, rmSync } from 'node:fs'
@@ -14,7 +14,6 @@ const run = (...args) => spawnSync(process.execPath, args, { cwd: root, stdio: '
 const status = run(tsc, '-b', 'test/tsconfig.json')
 removeStale(join(root, 'dist'), join(root, 'src'))
 removeStale(join(root, 'dist-test/test'), join(root, 'test'))
-removeStale(join(root, 'dist-test/bench'), join(root, 'bench'))
 process.exit(status === 0 ? run(join(root, 'scripts/bundle.mjs')) : status)
 
 /** tsc leaves the output of deleted sources behind, and the test runner would run it. */

@@ -2,11 +2,12 @@
 import { setTimeout as delay } from 'node:timers/promises'
 import { waitFor } from '../../dist-test/test/support/wait.js'
 import { BenchServer } from './bench-server.mjs'
+import { sized } from './brief.mjs'
 
 const LEADER_TIMEOUT_MS = 20_000
 const FIRST_GROUP_ID = 9001
 /** Time for the servers to finish rendering the metrics, and for this process to read them. */
-const SETTLE_MS = 1000
+const SETTLE_MS = sized(1000, 0)
 
 export class BenchCluster {
   #kind

@@ -9,8 +9,10 @@ import { ClusterMember, freeAddress } from '../../dist-test/test/support/cluster
 import { freePort } from '../../dist-test/test/support/ports.js'
 import { Child } from '../../dist-test/test/support/child.js'
 import { repositoryRoot } from '../../dist-test/test/support/repository.js'
+import { LONG_REQUEST_TIMEOUT } from '../../dist-test/test/support/server.js'
 import { waitFor, within } from '../../dist-test/test/support/wait.js'
 import { findTool } from '../../scripts/tools.mjs'
+import { sized } from './brief.mjs'
 import { targetOf } from './load-connection.mjs'
 import { cpuSecondsOf, directoryBytes } from './measured-child.mjs'
 import { RawClient, RawMethod } from './raw-client.mjs'
@@ -56,7 +58,8 @@ export class BenchServer {
     if (groupId !== undefined)
       this.#command.unshift('setpriv', `--regid=${groupId}`, '--keep-groups', '--pdeathsig=KILL')
     this.groupId = groupId
-    this.#flags = flags
+    // A brief run shares the machine with tests. With these flags, only a single member elects itself at once.
+    this.#flags = [...(name === 'default' ? sized([], LONG_REQUEST_TIMEOUT) : []), ...flags]
     this.#name = name
     this.ca = ca
     this.#hasProxy = proxy

@@ -2,15 +2,16 @@
 // is warmed up.
 import { setTimeout as delay } from 'node:timers/promises'
 import { BenchCluster } from './bench-cluster.mjs'
+import { sized } from './brief.mjs'
 import { RawClient, RawMethod } from './raw-client.mjs'
 import { putRequest } from './requests.mjs'
 
 const PUT = new RawMethod('/etcdserverpb.KV/Put')
 const CLIENTS = 8
-const MANY_CLIENTS = 1000
+const MANY_CLIENTS = sized(1000, 10)
 const VALUE = Buffer.alloc(256, 'v')
 /** Pause between the first response and the first write, in which the server finishes its start. */
-const IDLE_MS = 5000
+const IDLE_MS = sized(5000, 0)
 
 /** Parts of the load, run in order: name, number of writes and number of clients. */
 const PARTS = [
@@ -39,7 +40,7 @@ export async function runCold(kind, options) {
     for (const part of PARTS) {
       const cpuSeconds = cluster.cpuSeconds()
       const beganMs = performance.now()
-      const last = written + part.puts
+      const last = written + sized(part.puts, 10)
       const write = async (i) => {
         while (written < last) await clients[i % CLIENTS].call(PUT, putRequest(keyOf(written++), VALUE), true)
       }

@@ -6,6 +6,7 @@
 import { fileURLToPath } from 'node:url'
 import { waitFor } from '../../dist-test/test/support/wait.js'
 import { rangeMethod } from './bench-server.mjs'
+import { sized } from './brief.mjs'
 import { RawClient, RawMethod } from './raw-client.mjs'
 import { leasedPutRequest, putRequest, rangeRequest, txnOfPuts, txnOfRanges } from './requests.mjs'
 import { bytesAt } from './steady-writer.mjs'
@@ -19,7 +20,7 @@ const TXN_BYTES = 1_000_000
 const LOADERS = 4
 const LOAD_WAIT = { timeoutMs: 60_000 }
 const CALL_OPTIONS = { timeoutMs: 100_000 }
-const LISTS = 50
+const LISTS = sized(50, 2)
 
 const keyOf = (i) => Buffer.from(`/registry/${String(i).padStart(7, '0')}`)
 const text = (number) => number.toLocaleString('en')

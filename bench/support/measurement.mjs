@@ -2,6 +2,7 @@
 import { setTimeout as delay } from 'node:timers/promises'
 
 const SAMPLES_MAX = 1_000_000
+const HUNG_MS = 120_000
 
 const round = (value) => Math.round(value * 1000) / 1000
 
@@ -40,6 +41,8 @@ export class Measurement {
     const startMs = performance.now()
     this.#measuring = true
     await delay(seconds * 1000)
+    // A short measurement on a busy machine may have seen no response yet.
+    while (seconds > 0 && this.done === 0 && performance.now() - startMs < HUNG_MS) await delay(10)
     this.#measuring = false
     const elapsedMs = performance.now() - startMs
     const { user, system } = process.cpuUsage(cpu)

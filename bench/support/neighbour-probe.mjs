@@ -1,14 +1,15 @@
 // Child process of noisy-neighbour.mjs: one client that renews a lease, and one that makes small puts, both at a steady
 // rate. It answers the messages `{ open: port }`, 'begin' and 'end', the last one with the figures since 'begin'.
 import { setTimeout as delay } from 'node:timers/promises'
+import { sized } from './brief.mjs'
 import { RawClient, RawMethod } from './raw-client.mjs'
 import { keepAliveRequest, leaseGrantRequest } from './requests.mjs'
 import { SteadyWriter } from './steady-writer.mjs'
 
 const LEASE = 7
 const LEASE_TTL_SECONDS = 3600
-const RENEWAL_MS = 10
-const PUTS_PER_SECOND = 200
+const RENEWAL_MS = sized(10, 100)
+const PUTS_PER_SECOND = sized(200, 10)
 /** Calls that are still unanswered this long after the end count as failed. */
 const LAST_RESPONSES_MS = 15_000
 

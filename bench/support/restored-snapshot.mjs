@@ -3,8 +3,9 @@ import { join } from 'node:path'
 import { GrpcClient } from '../../dist-test/test/support/grpc-client.js'
 import { Workbench } from '../../dist-test/test/support/workbench.js'
 import { findTool } from '../../scripts/tools.mjs'
+import { sized } from './brief.mjs'
 
-const LEASES = 100
+const LEASES = sized(100, 2)
 /** A hash of a million keys takes seconds. */
 const DEADLINE = { timeoutMs: 120_000 }
 

@@ -4,6 +4,7 @@
 // `warmedBy` names the row whose load a group's server gets first; without it that is the first one.
 import { randomBytes } from 'node:crypto'
 import { GrpcClient } from '../../dist-test/test/support/grpc-client.js'
+import { sized } from './brief.mjs'
 import { runLoad } from './grpc-load.mjs'
 import { RawClient, RawMethod } from './raw-client.mjs'
 import { guardedPut, leaseGrantRequest, putRequest, rangeRequest, singleRangeRequest } from './requests.mjs'
@@ -16,10 +17,10 @@ const RANGE_STREAM = '/etcdserverpb.KV/RangeStream'
 const LEASE_GRANT = '/etcdserverpb.Lease/LeaseGrant'
 
 const VALUE_BYTES = 256
-const KEYS_READ = 10_000
-const OBJECTS = 10_000
+const KEYS_READ = sized(10_000, 1001)
+const OBJECTS = sized(10_000, 10)
 const OBJECT_BYTES = 7500
-const LEASES = 10_000
+const LEASES = sized(10_000, 10)
 const LEASE_SECONDS = 3600
 const FILL_IN_FLIGHT = 32
 /** Longer than the window of any compression, so that values do not shrink. */
@@ -61,12 +62,17 @@ const listObjects = () => rangeRequest(OBJECTS_FROM, OBJECTS_TO)
 /** A single client makes few calls in a second, and code is compiled by their number. */
 const LEAD_SECONDS_ALONE = 4
 
+const clients = (count) => sized(count, Math.min(count, 2))
+
 const unary = (name, target, load) => ({
   name,
   target,
   ...(load.calls === 1 && { leadSeconds: LEAD_SECONDS_ALONE }),
-  // A connection to each member at least.
-  run: (context) => runLoad({ ...load, ...context, connections: Math.max(load.connections, context.targets.length) }),
+  run: (context) => {
+    // A connection to each member at least.
+    const connections = Math.max(clients(load.connections), context.targets.length)
+    return runLoad({ ...load, ...context, connections, calls: clients(load.calls) })
+  },
 })
 
 const putRows = (suffix, targets) => [
@@ -79,7 +85,7 @@ const watchRow = (watchers, outstanding) => ({
   name: `watch fan-out, ${watchers} watcher${watchers > 1 ? 's' : ''} (events)`,
   target: 1,
   run: ({ targets, ...context }) =>
-    runWatchLoad({ ...context, target: targets[0], watchers, outstanding, value: valueAt(0) }),
+    runWatchLoad({ ...context, target: targets[0], watchers: clients(watchers), outstanding, value: valueAt(0) }),
 })
 
 /** Groups of one server. `tls`: { flags, ca }, or { missing }. */
@@ -149,7 +155,13 @@ export const singleGroups = (tls) => [
         name: 'lease keep-alive, 10000 leases',
         target: 1,
         run: ({ targets, ...context }) =>
-          runKeepAlives({ ...context, target: targets[0], leases: LEASES, connections: 100, outstanding: 1000 }),
+          runKeepAlives({
+            ...context,
+            target: targets[0],
+            leases: LEASES,
+            connections: clients(100),
+            outstanding: clients(1000),
+          }),
       },
     ],
   },

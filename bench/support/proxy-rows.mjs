@@ -8,22 +8,24 @@ import { readFileSync } from 'node:fs'
 import { connect, createServer } from 'node:net'
 import { cpus } from 'node:os'
 import { fileURLToPath } from 'node:url'
-import { Child } from '../dist-test/test/support/child.js'
-import { freePort } from '../dist-test/test/support/ports.js'
-import { waitFor } from '../dist-test/test/support/wait.js'
-import { findTool, missingTool } from '../scripts/tools.mjs'
-import { BenchServer, rangeMethod } from './support/bench-server.mjs'
-import { payloadOf, runLoad } from './support/grpc-load.mjs'
-import { LoadConnection, targetOf } from './support/load-connection.mjs'
-import { cpuSecondsOf } from './support/measured-child.mjs'
-import { RawClient, RawMethod } from './support/raw-client.mjs'
-import { putRequest, rangeRequest, watchCreateRequest } from './support/requests.mjs'
+import { Child } from '../../dist-test/test/support/child.js'
+import { freePort } from '../../dist-test/test/support/ports.js'
+import { waitFor } from '../../dist-test/test/support/wait.js'
+import { findTool, missingTool } from '../../scripts/tools.mjs'
+import { BenchServer, rangeMethod } from './bench-server.mjs'
+import { sized } from './brief.mjs'
+import { payloadOf, runLoad } from './grpc-load.mjs'
+import { LoadConnection, targetOf } from './load-connection.mjs'
+import { cpuSecondsOf } from './measured-child.mjs'
+import { RawClient, RawMethod } from './raw-client.mjs'
+import { putRequest, rangeRequest, watchCreateRequest } from './requests.mjs'
 
 const PUT = new RawMethod('/etcdserverpb.KV/Put')
-const QUORATE = fileURLToPath(new URL('../bin/quorate.js', import.meta.url))
+const QUORATE = fileURLToPath(new URL('../../bin/quorate.js', import.meta.url))
 const PATIENCE = { timeoutMs: 200_000, intervalMs: 5 }
 /** Warm-up is counted in calls, since V8 compiles by the number of calls. */
-const WARMUP_CALLS = 30_000
+const WARMUP_CALLS = sized(30_000, 10)
+const CLIENTS = sized(100, 2)
 const VALUE = Buffer.from('changed value')
 const NO_END = Buffer.alloc(0)
 
@@ -165,11 +167,11 @@ class Scene {
 
 /** The time runs from the member's first response until every watcher has the next event. */
 async function restart(scene) {
-  const count = 50_000
+  const count = sized(50_000, 10)
   await scene.startProxy()
-  for (let i = 0; i < 100; i++) {
+  for (let i = 0; i < CLIENTS; i++) {
     const watch = await scene.watchStream()
-    for (let j = 0; j < count / 100; j++) watch('config')
+    for (let j = 0; j < count / CLIENTS; j++) watch('config')
   }
   await waitFor('watchers', () => scene.created === count, PATIENCE)
   await scene.member.stop('SIGKILL')
@@ -189,14 +191,16 @@ async function restart(scene) {
 async function distinctKeys(scene) {
   await scene.startProxy()
   const watch = await scene.watchStream()
-  for (let i = 0; i < 2000; i++) watch(`service/${i}`)
-  await waitFor('watchers', () => scene.created === 2000, PATIENCE)
+  const count = sized(2000, 10)
+  for (let i = 0; i < count; i++) watch(`service/${i}`)
+  await waitFor('watchers', () => scene.created === count, PATIENCE)
   return { streams: await scene.streams() }
 }
 
 async function farList(scene) {
   const direct = await scene.client(scene.member.port)
-  for (let i = 0; i < 600; i++) await direct.call(PUT, putRequest(Buffer.from(`big/${i}`), Buffer.alloc(10_000)))
+  for (let i = 0; i < sized(600, 2); i++)
+    await direct.call(PUT, putRequest(Buffer.from(`big/${i}`), Buffer.alloc(10_000)))
   const relay = createServer({ noDelay: true }, (near) => {
     const far = connect({ port: scene.member.port, host: '127.0.0.1', noDelay: true })
     for (const [from, to] of [
@@ -211,24 +215,24 @@ async function farList(scene) {
   await once(relay.listen(0, '127.0.0.1'), 'listening')
   const client = await scene.startProxy(relay.address().port)
   const times = []
-  for (let i = 0; i < 30; i++) {
+  for (let i = 0; i < sized(30, 3); i++) {
     const startedMs = performance.now()
     await client.call(rangeMethod, rangeRequest(Buffer.from('big/'), Buffer.from('big0')), true)
     times.push(performance.now() - startedMs)
   }
-  return { 'ms, first': times[0], 'ms, later': times.slice(1).sort((a, b) => a - b)[14] }
+  return { 'ms, first': times[0], 'ms, later': times.slice(1).sort((a, b) => a - b)[(times.length >> 1) - 1] }
 }
 
 async function calls(scene, method, payload) {
   const client = await scene.startProxy()
   const [put, load] = [payloadOf('put:16:256'), payloadOf(payload)]
-  await Promise.all(Array.from({ length: 1000 }, (_, i) => client.call(PUT, put(i))))
+  await Promise.all(Array.from({ length: sized(1000, 10) }, (_, i) => client.call(PUT, put(i))))
   let cpuSeconds = 0
   let started = 0
   const run = await runLoad({
     targets: [targetOf(scene.port)],
-    connections: 100,
-    calls: 100,
+    connections: CLIENTS,
+    calls: CLIENTS,
     path: `/etcdserverpb.KV/${method}`,
     payload: (i) => load((started = i) % 1000),
     seconds: scene.seconds,
@@ -245,11 +249,11 @@ async function calls(scene, method, payload) {
 
 /** Each client creates a watcher of a new key when its last one is confirmed. The first half warms the proxy up. */
 async function newWatches(scene) {
-  const half = 10_000
+  const half = sized(10_000, 10)
   await scene.startProxy()
   let [sent, allowed] = [0, 0]
   const clients = []
-  for (let i = 0; i < 100; i++) {
+  for (let i = 0; i < CLIENTS; i++) {
     const next = () => sent < allowed && watch(`service/${sent++}`)
     const watch = await scene.watchStream(next)
     clients.push(next)

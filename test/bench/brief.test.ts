@@ -1,0 +1,26 @@
+// Runs every program of bench/ with --brief, so that none rots unnoticed. No figure is judged.
+import { readFileSync, readdirSync } from 'node:fs'
+import { join } from 'node:path'
+import t from 'tap'
+import { repositoryRoot } from '../support/repository.js'
+import { Workbench } from '../support/workbench.js'
+
+const BENCH = join(repositoryRoot, 'bench')
+/** Flags that make a program run other code. */
+const MODES = [
+  ['run.mjs', '--cold', '--members=1'],
+  ['run.mjs', '--proxy'],
+]
+
+const programs = readdirSync(BENCH).filter((name) => name.endsWith('.mjs'))
+for (const [name = '', ...flags] of [...programs.map((name) => [name]), ...MODES]) {
+  t.test([name, ...flags].join(' '), async (t) => {
+    const path = join(BENCH, name)
+    // A program that ignores the flag would run at full length.
+    if (!t.ok(readFileSync(path, 'utf8').includes('/brief.mjs'), 'imports support/brief.mjs')) return
+    const child = new Workbench(t).spawn(process.execPath, [path, '--brief', ...flags], { cwd: repositoryRoot })
+    const { code } = await child.exited
+    t.equal(code, 0, 'exits with 0', { output: (child.stdout + child.stderr).slice(-4000) })
+    t.match(child.stdout, /\d/, 'prints figures')
+  })
+}
