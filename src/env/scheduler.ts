@@ -7,7 +7,7 @@
 //
 // A turn with little work has no such callback: its time is carried into the next turn.
 //
-// Invariant: every priority with waiting work runs at least one step in every turn.
+// Invariant: every priority with waiting work runs at least one step in every turn (scheduler.test.ts).
 
 import { RingQueue } from '../base/index.js'
 import type { Clock } from './clock.js'

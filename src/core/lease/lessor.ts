@@ -10,7 +10,7 @@
 // Neither change touches every lease at once. A deadline counts only under the promotion that set it, and a promotion
 // sets the others in steps (`continuePromotion`); a lease cannot expire before it has one.
 //
-// Invariant: the expiry heap holds exactly the leases with a deadline.
+// Invariant: the expiry heap holds exactly the leases with a deadline (lessor-property.test.ts).
 
 import { type Key, type LeaseId, NO_LEASE, invariant } from '../../base/index.js'
 import { type Counter, exponentialBuckets, type Histogram, type Metrics, type RowSink } from '../../env/index.js'

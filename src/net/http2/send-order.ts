@@ -9,7 +9,8 @@
 //   starved  its source has to be pulled       is pulled once `pulled` is empty
 //
 // Invariant: while windows are open, the results of at most `pulls` large pulls are in memory, however many streams
-// there are. Pulling each stream at its place in one common queue would keep one result for every stream.
+// there are (large-responses.test.ts). Pulling each stream at its place in one common queue would keep one result for
+// every stream.
 
 import { RingQueue } from '../../base/index.js'
 import { HTTP2_LIMITS } from './limits.js'

@@ -5,7 +5,7 @@
 // `INDEX.snap.db`, and all later entries (etcd's server/storage/backend.go, RecoverSnapshotBackend).
 //
 // Invariant: while the file is kept, no snapshot record is ahead of it, and no segment after the last record is
-// released. The member reaches its log through this class, which orders the steps:
+// released (kept-database-crash.test.ts). The member reaches its log through this class, which orders the steps:
 //
 //   own snapshot        becomes a checkpoint, which etcd ignores
 //   refresh             write the file, rename it, record its snapshot, release the log before it

@@ -3,7 +3,7 @@
 // The walk descends the branches with a stack. Each level has its own read-ahead, since the leaves of a bucket are
 // mostly adjacent in the file, with their branches elsewhere. Invariant: keys ascend over the whole walk, because each
 // page keeps to the bounds given by its branch, and no page is visited twice. So a walk visits at most all pages of the
-// file, even of a corrupt one.
+// file, even of a corrupt one (reader.test.ts, mutations.test.ts).
 
 import { compareBytes, copyBytes } from '../../base/index.js'
 import type { ByteReadAhead } from './byte-source.js'

@@ -5,7 +5,7 @@
 // all keys stay: for a store that has not reported, and for LevelDB's files elsewhere, which are compressed.
 //
 // Invariant: a key goes only with all older ones. A message that is not on the disk yet is thus covered by those before
-// it.
+// it (space.test.ts).
 
 import { basename } from 'node:path'
 import { equalBytes } from '../../base/index.js'

@@ -9,7 +9,7 @@
 // A record holds its sealed hint because an index must be rebuilt byte for byte, and sealing twice gives other bytes.
 //
 // Invariant: no row has an older data key than the store's mark (SEALED_STORE_KEY). The mark is written first, and
-// renewed last.
+// renewed last (space-crash.test.ts).
 
 import { createHmac } from 'node:crypto'
 import { EMPTY_BYTES, compareBytes, concatBytes, equalBytes } from '../../base/index.js'

@@ -1,7 +1,7 @@
 // One value file with its index (file-format.ts). Records are numbered from 0 and never change. The index is derived
 // from them: it is not synced with each batch, and is rebuilt whenever it differs from the checksum in the file's row.
 //
-// Invariant: no byte that a hard-linked copy of the store needs is cut off.
+// Invariant: no byte that a hard-linked copy of the store needs is cut off (disk-store.test.ts).
 
 import { crc32c } from '@node-rs/crc32'
 import { EMPTY_BYTES, type Key, keyOf, keyOfRange } from '../../base/index.js'

@@ -4,7 +4,8 @@
 //   commit   one atomic batch of the catalogue holds the rows of all files that changed, and those of other buckets.
 //   show     readers get the new locators, in one turn.
 //
-// Invariant: the catalogue describes only durable records, and exactly one live record for each key.
+// Invariant: the catalogue describes only durable records, and exactly one live record for each key
+// (value-files-crash.test.ts).
 //
 // In its own bucket `key` the catalogue has, after all revisions of format 1:
 //

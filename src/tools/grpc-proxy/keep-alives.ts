@@ -1,7 +1,8 @@
 // Renewals of leases. All calls with the same headers share one stream to the cluster (a lane), on which each lease has
 // at most one renewal under way; the requests that arrive meanwhile share the next one.
 //
-// Invariant: a request is served by a renewal that was sent after it, with its own token, so its TTL can be trusted.
+// Invariant: a request is served by a renewal that was sent after it, with its own token, so its TTL can be trusted
+// (keep-alives.test.ts).
 // Differs: etcd's proxy renews on a schedule of its own, which keeps a lease alive after its client has fallen silent.
 
 import { type LeaseId, RingQueue } from '../../base/index.js'

@@ -5,7 +5,8 @@
 // only while none of its keys is claimed; otherwise the writer sets each claim to "REVOKE" and waits. The holder sees
 // that, forgets the value and deletes the claim.
 //
-// Invariant: a value is forgotten before its claim is deleted, and is not served once its lease may have expired.
+// Invariant: a value is forgotten before its claim is deleted, and is not served once its lease may have expired
+// (leasing.test.ts).
 
 import { pause } from '../../env/index.js'
 import { NO_LEASE, concatBytes, keyOf, untilAborted } from '../../base/index.js'

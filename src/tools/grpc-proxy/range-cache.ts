@@ -2,7 +2,7 @@
 //
 // Invariant: a response is served only for the token that fetched it, and never after the end of an overlapping write
 // through this proxy. A read reserves its entry before it is sent; a write removes reserved entries too, so a response
-// that the write has overtaken is not kept.
+// that the write has overtaken is not kept (range-cache.test.ts).
 //
 // Differs: etcd's cache is common to all users, and never learns of writes that bypass it.
 

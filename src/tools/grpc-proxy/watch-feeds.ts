@@ -6,8 +6,9 @@
 // the same token and range on one feed, from the lowest revision that one of them needs.
 //
 // Invariant: a watcher gets events only after a member has accepted its token for exactly this range, and only from a
-// watch of its own user, which the member can end when the permission is gone.
-// Invariant: a watcher has got all its events below `next`, and its feed will bring all from `next` on.
+// watch of its own user, which the member can end when the permission is gone (watch-feeds.test.ts).
+// Invariant: a watcher has got all its events below `next`, and its feed will bring all from `next` on
+// (watch-feeds.test.ts).
 //
 // Rejected: checking a joining watcher with a read, as etcd does. That costs a call, counts all keys of the range, and
 // authorizes a different request from the one that was made.

@@ -11,7 +11,8 @@
 // Earlier puts form a chain (revision-chains.ts). A generation becomes an object when the key is created again. Keys are
 // stored in pages of their own in the order of their creation, so that new ones are written side by side.
 //
-// Invariant: a deletion allocates nothing. Deleting is the remedy for a full index, so it must not need memory.
+// Invariant: a deletion allocates nothing (index-size.test.ts). Deleting is the remedy for a full index, so it must not
+// need memory.
 
 import type { Key } from '../../../base/index.js'
 import type { KeyNames } from './key-leaves.js'

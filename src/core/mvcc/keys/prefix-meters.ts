@@ -1,7 +1,8 @@
 // Exact totals of the live keys below chosen prefixes, which every write keeps up to date.
 //
 // A new meter counts the index in steps, while writes go on. Invariant: its totals are those of its keys below
-// `uncounted`. A change of such a key adjusts them at once; any other change is seen when the count gets there.
+// `uncounted` (prefix-meters.test.ts). A change of such a key adjusts them at once; any other change is seen when the
+// count gets there.
 
 import { type Key, prefixEnd } from '../../../base/index.js'
 import type { KeyIndex } from './key-index.js'

@@ -7,7 +7,8 @@
 //   stream full, previous value cold, response too large    to the catch-up (catch-up.ts)
 //   very many events in one revision                        to large-revisions.ts
 //
-// Invariant: a synced watcher has received all its events up to `registry.sentRevision` and below its `nextRevision`.
+// Invariant: a synced watcher has received all its events up to `registry.sentRevision` and below its `nextRevision`
+// (hub-property.test.ts).
 //
 // Rejected: moving all synced watchers to the catch-up for a huge revision. Every 512 of them would read it again.
 
