@@ -4,10 +4,11 @@
 #   promtool         its tool that tests alert rules
 #   patroni          the Python package; it needs Debian's python3-etcd, python3-psycopg2 and others, and PostgreSQL
 #   docker-registry  a registry of images and charts
+#   docker-buildx    Docker's plugin that gives images of several architectures one name; Debian has it from trixie on
 #   haproxy          a reverse proxy, with the libraries that a base system lacks
 #   mixin            etcd's own alert rules and dashboard (contrib/mixin of its source) as alerts.json and dashboard.json
 # All but the last are unpacked from Debian's packages, since an installation would start services.
-#   scripts/operator-tools.sh [prometheus|promtool|patroni|docker-registry|haproxy|mixin]...      default: all
+#   scripts/operator-tools.sh [NAME]...      default: all
 # Exits at the first failure; suites that need the tool are then skipped.
 set -euo pipefail
 scripts=$(cd "$(dirname "$0")" && pwd)
@@ -34,6 +35,13 @@ fetch() {
     docker-registry)
       unpack "$1"
       mkdir -p "$work/new" && cp "$work/$1/usr/bin/$1" "$work/new/"
+      ;;
+    docker-buildx)
+      local apt
+      debian_apt "$work/trixie" trixie
+      (cd "$work" && "${apt[@]}" download "$1")
+      dpkg -x "$work/$1"_*.deb "$work/$1"
+      mkdir -p "$work/new" && cp "$work/$1/usr/libexec/docker/cli-plugins/$1" "$work/new/"
       ;;
     haproxy)
       unpack haproxy
@@ -67,6 +75,6 @@ fetch() {
   mkdir -p "$root" && mv "$work/new" "$dir"
 }
 
-[ $# -gt 0 ] || set -- prometheus promtool patroni docker-registry haproxy mixin
+[ $# -gt 0 ] || set -- prometheus promtool patroni docker-registry docker-buildx haproxy mixin
 command -v apt-get >/dev/null || { echo "operator-tools: apt-get is missing" >&2; exit 1; }
 for tool in "$@"; do fetch "$tool"; done

@@ -2,6 +2,7 @@
 # The steps of a release, which .github/workflows/release.yml calls (CONTRIBUTING.md).
 #
 #   check TAG          fails unless TAG names this commit and its version, and the changelog has a date
+#   check-node         fails unless the Node.js of the executables is the one that its makers signed
 #   build              writes the executables, both npm packages, the chart and SHA256SUMS
 #   image [FLAG]...    builds the image with these flags of `docker build`, tries it, and saves it in images/
 #   publish-image      pushes the saved images of both architectures as IMAGE_REGISTRY/quorate:VERSION
@@ -11,6 +12,7 @@
 #   RELEASE_DIR        directory of the files; default: release/
 #   IMAGE_REGISTRY     host and path, such as registry.example/team. The chart that `build` writes takes its image there
 #   NPM_REGISTRY       URL
+#   SOURCE_URL         URL of the repository, which `build` writes into both packages: trusted publishing demands it
 #
 # No registry has a default. Log in first, with docker and npm; helm uses the login of docker.
 set -euo pipefail
@@ -36,12 +38,26 @@ check() {
     fail "CHANGELOG.md needs the heading \"## $version (YYYY-MM-DD)\""
 }
 
+check-node() { node scripts/check-node.mjs "$@"; }
+
+# Sets the repository in the manifest of a packed package, whose files keep their order and their time.
+set_repository() {
+  local directory
+  directory=$(mktemp -d -p "$work")
+  tar -xzf "$1" -C "$directory"
+  tar -tzf "$1" >"$directory/names"
+  (cd "$directory/package" && npm pkg set repository.type=git "repository.url=git+$SOURCE_URL.git")
+  tar -cf "$1" -C "$directory" --verbatim-files-from --files-from="$directory/names" --use-compress-program='gzip -n' \
+    --format=ustar --mtime=1985-10-26T08:15:00Z --mode=u=rwX,go=rX --owner=0 --group=0 --numeric-owner
+}
+
 build() {
-  node scripts/dist.mjs "$files"
-  npm pack --loglevel=error --pack-destination "$files" . ./bundle/client
-  # helm names the chart as npm names the package.
   work=$(mktemp -d)
   trap 'rm -rf "$work"' EXIT
+  node scripts/dist.mjs "$files"
+  npm pack --loglevel=error --pack-destination "$files" . ./bundle/client
+  [ -z "${SOURCE_URL:-}" ] || for name in quorate quorate-client; do set_repository "$files/$name-$version.tgz"; done
+  # helm names the chart as npm names the package.
   cp -R deploy/helm/quorate "$work"
   [ -z "${IMAGE_REGISTRY:-}" ] || sed -i "s|^  registry: .*|  registry: $IMAGE_REGISTRY|" "$work/quorate/values.yaml"
   helm package "$work/quorate" --destination "$work" >/dev/null
@@ -69,8 +85,8 @@ publish-image() {
     docker tag "quorate:$version-$arch" "$name-$arch"
   done
   for arch in amd64 arm64; do docker push "$name-$arch"; done
-  docker manifest create --amend "$name" "$name"-{amd64,arm64}
-  docker manifest push --purge "$name"
+  # From Docker 29 on each image is an index, which `docker manifest create` refuses.
+  docker buildx imagetools create --tag "$name" "$name"-{amd64,arm64}
 }
 
 publish-chart() {
@@ -92,6 +108,6 @@ publish-packages() {
 }
 
 case ${1:-} in
-  check | build | image | publish-image | publish-chart | publish-packages) "$@" ;;
-  *) fail "usage: scripts/release.sh check TAG | build | image | publish-image | publish-chart | publish-packages" ;;
+  check | check-node | build | image | publish-image | publish-chart | publish-packages) "$@" ;;
+  *) fail "usage: scripts/release.sh check TAG | check-node | build | image | publish-{image,chart,packages}" ;;
 esac

@@ -16,6 +16,7 @@ const SCRIPTS = {
   actionlint: 'scripts/actionlint.sh',
   bun: 'scripts/runtimes.sh',
   deno: 'scripts/runtimes.sh',
+  'docker-buildx': 'scripts/operator-tools.sh',
   'docker-registry': 'scripts/operator-tools.sh',
   h2spec: 'scripts/h2spec.sh',
   haproxy: 'scripts/operator-tools.sh',
@@ -165,12 +166,12 @@ function missingMachine() {
     : 'systemd cannot boot here (root, namespaces, overlay mounts, bridges, control groups of version 2)'
 }
 
-/** Tests use the engine that `docker` reaches; where there is none, root can start one for them. */
+/** Tests use the engine that `docker` reaches. Without one, or with QUORATE_OWN_ENGINE=1, root starts one for them. */
 function missingEngine() {
   if (!works('docker', ['--version'])) return 'docker is missing (apt-get install docker.io)'
   if (!works('docker', ['compose', 'version']) && !works('docker-compose', ['version']))
     return 'docker compose is missing (apt-get install docker-compose)'
-  if (works('docker', ['version'])) return undefined
-  if (!works('dockerd', ['--version'])) return 'docker reaches no engine'
-  return process.getuid?.() === 0 ? undefined : 'docker reaches no engine, and only root can start one'
+  if (process.env.QUORATE_OWN_ENGINE !== '1' && works('docker', ['version'])) return undefined
+  if (!works('dockerd', ['--version'])) return 'dockerd is missing (apt-get install docker.io)'
+  return process.getuid?.() === 0 ? undefined : 'only root can start a container engine'
 }

@@ -24,6 +24,9 @@ jobs:
     container:
       image: node:${{ matrix.node }}-bookworm
       options: --privileged --init
+    env:
+      # GitHub mounts the socket of the host's engine, whose ports and paths the tests cannot reach.
+      QUORATE_OWN_ENGINE: 1
     steps:
       - uses: actions/checkout@v6
         with:

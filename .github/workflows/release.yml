@@ -36,7 +36,8 @@ jobs:
           init-shell: none
       - run: npm ci
       - run: .ci/install-tools
-      - run: scripts/release.sh build
+      - run: scripts/release.sh check-node
+      - run: SOURCE_URL="$GITHUB_SERVER_URL/$GITHUB_REPOSITORY" scripts/release.sh build
       - run: QUORATE_ARCHIVES=release node scripts/test.mjs --suite executable --forbid-skips
       - uses: actions/upload-artifact@v6
         with:
@@ -68,6 +69,8 @@ jobs:
     timeout-minutes: 30
     permissions:
       contents: write
+      # npm exchanges this identity for a token of one publication (trusted publishing).
+      id-token: write
     steps:
       - uses: actions/checkout@v6
         with:
@@ -75,7 +78,6 @@ jobs:
       - uses: actions/setup-node@v6
         with:
           node-version: 24
-          registry-url: ${{ vars.NPM_REGISTRY }}
           package-manager-cache: false
       - uses: actions/download-artifact@v7
         with:
@@ -92,8 +94,6 @@ jobs:
           scripts/release.sh publish-chart
       - name: npm packages
         if: env.NPM_REGISTRY != ''
-        env:
-          NODE_AUTH_TOKEN: ${{ secrets.NPM_TOKEN }}
         run: scripts/release.sh publish-packages
       - name: Files
         env:

@@ -1,4 +1,4 @@
-# Quick tests on every supported version of Node.js, and lint.
+# The gate without skips, and the quick tests on every supported version of Node.js.
 name: test
 
 on:
@@ -32,18 +32,25 @@ jobs:
       - run: npm ci
       - run: npm test
 
-  lint:
+  gate:
     runs-on: ubuntu-24.04
-    timeout-minutes: 20
+    timeout-minutes: 90
+    # As in nightly.yml.
+    container:
+      image: node:20-bookworm
+      options: --privileged --init
     steps:
       - uses: actions/checkout@v6
         with:
+          fetch-depth: 0
           persist-credentials: false
-      - uses: actions/setup-node@v6
+      - run: git config --system --add safe.directory "$GITHUB_WORKSPACE"
+      - uses: actions/setup-go@v6
         with:
-          node-version: 26
-          cache: npm
-      - run: npm ci
-      # Rules that need types read the compiled declarations.
-      - run: npm run build
-      - run: npm run lint
+          go-version: stable
+          cache: false
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
+      - run: apt-get update && apt-get install -y --no-install-recommends iproute2 iptables procps systemd
+      - run: .ci/run --forbid-skips

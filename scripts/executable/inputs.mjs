@@ -1,5 +1,6 @@
 // Gets Node.js and the native addons of one architecture from the npm registry, whatever this machine's is. Each package
-// must have the hash in node.json or package-lock.json. Downloads stay in .reference/dist/.
+// must have the hash in node.json or package-lock.json. Downloads stay in .reference/dist/. Before a release,
+// check-node.mjs compares that Node.js with the signed one.
 import { execFileSync } from 'node:child_process'
 import { createHash } from 'node:crypto'
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync } from 'node:fs'

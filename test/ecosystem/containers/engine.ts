@@ -1,4 +1,6 @@
 // A container engine for tests: the one that `docker` reaches, or one started here that ends with the test.
+// QUORATE_OWN_ENGINE=1 always starts one. Use it in a container that has its host's socket: the ports and paths of that
+// engine are the host's.
 import { spawnSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -41,7 +43,8 @@ export class Engine {
   /** @throws Error with the engine's message when none can run here. */
   static async open(workbench: Workbench): Promise<Engine> {
     const reached = new Engine(false, cleanEnvironment())
-    const engine = (await reached.run('docker', 'version')).code === 0 ? reached : await Engine.#start(workbench)
+    const isUsable = process.env['QUORATE_OWN_ENGINE'] !== '1' && (await reached.run('docker', 'version')).code === 0
+    const engine = isUsable ? reached : await Engine.#start(workbench)
     const plugin = await engine.run('docker', 'compose', 'version')
     engine.#compose = plugin.code === 0 ? ['docker', 'compose'] : ['docker-compose']
     return engine

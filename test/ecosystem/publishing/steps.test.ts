@@ -1,7 +1,7 @@
 // The steps of scripts/release.sh in their order, with registries of this test.
 import { execFileSync } from 'node:child_process'
 import { createHash } from 'node:crypto'
-import { copyFileSync, mkdirSync, readFileSync, readdirSync, writeFileSync } from 'node:fs'
+import { copyFileSync, mkdirSync, readFileSync, readdirSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { CertificateLab } from '#support/net/tls/certificates.js'
@@ -83,7 +83,12 @@ await t.test('no registry has a default', LONG, async (t) => {
 })
 
 await t.test('build writes all files with their checksums', LONG, async (t) => {
-  await must(RELEASE, ['build'], { ...downloading, RELEASE_DIR: files, IMAGE_REGISTRY: imageRegistry })
+  const SOURCE_URL = 'https://git.example/team/quorate'
+  await must(RELEASE, ['build'], { ...downloading, RELEASE_DIR: files, IMAGE_REGISTRY: imageRegistry, SOURCE_URL })
+  for (const name of ['quorate', 'quorate-client']) {
+    const manifest = await must('tar', ['-xzOf', `${name}-${version}.tgz`, 'package/package.json'], isolated, files)
+    t.has(JSON.parse(manifest), { name, repository: { url: `git+${SOURCE_URL}.git` } })
+  }
   const names = [
     ...ARCHITECTURES.map(archiveName),
     ...['', 'client-', 'chart-'].map((n) => `quorate-${n}${version}.tgz`),
@@ -130,6 +135,9 @@ await t.test('publish-chart pushes a chart that names the published image', LONG
 await t.test('image builds and tries the image; publish-image gives both architectures one name', LONG, async (t) => {
   const engine = await Engine.open(workbench)
   engine.provideBaseImages()
+  const plugins = join(home, '.docker/cli-plugins')
+  mkdirSync(plugins, { recursive: true })
+  symlinkSync(mustFindTool('docker-buildx'), join(plugins, 'docker-buildx'))
   const variables = { ...isolated, DOCKER_HOST: engine.env['DOCKER_HOST'], IMAGE_REGISTRY: imageRegistry }
   await must(RELEASE, ['image', ...(engine.isOwn ? ['--network=host'] : [])], { ...engine.env, RELEASE_DIR: files })
   const [own, other] = process.arch === 'x64' ? (['amd64', 'arm64'] as const) : (['arm64', 'amd64'] as const)

@@ -31,6 +31,24 @@ t.test('the workflow tests the oldest supported Node.js', async (t) => {
   t.has(parse(read('.github/workflows/test.yml')), { jobs: { quick: { strategy: { matrix: { node: [oldest] } } } } })
 })
 
+interface Job {
+  readonly needs?: string[]
+  readonly steps: { run?: string }[]
+}
+const jobOf = (workflow: string, name: string): Job =>
+  (parse(read(`.github/workflows/${workflow}.yml`)) as { jobs: Record<string, Job> }).jobs[name]!
+const commandsOf = ({ steps }: Job): string[] => steps.flatMap(({ run }) => run ?? [])
+
+t.test('pull requests run the gate without skips', async (t) => {
+  t.hasOwnProp((parse(read('.github/workflows/test.yml')) as { on: object }).on, 'pull_request')
+  t.ok(commandsOf(jobOf('test', 'gate')).includes('.ci/run --forbid-skips'))
+})
+
+t.test('nothing is published before the tests and the check of Node.js', async (t) => {
+  t.ok(commandsOf(jobOf('release', 'files')).includes('scripts/release.sh check-node'))
+  t.same(jobOf('release', 'publish').needs, ['files', 'tests', 'images'])
+})
+
 t.test('actionlint accepts the workflows', { skip: missing('actionlint') }, async (t) => {
   const files = readdirSync(join(repositoryRoot, '.github/workflows')).map((name) => `.github/workflows/${name}`)
   const { status, stdout, stderr } = spawnSync(mustFindTool('actionlint'), files, {
