@@ -54,4 +54,8 @@ build() {
 }
 
 [ $# -gt 0 ] || set -- 3.5 3.4 3.6 3.7
-for version in "$@"; do fetch "$version"; done
+if [ $# -eq 1 ]; then fetch "$1"; exit; fi
+# Each version has a process of its own, so that a failure stops no other.
+status=0
+for version in "$@"; do "$scripts/reference-etcd.sh" "$version" || status=1; done
+exit "$status"

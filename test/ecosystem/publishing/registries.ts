@@ -16,7 +16,7 @@ const TLS_HANDSHAKE = 22
 
 /**
  * Starts the registry of the project Distribution, with a certificate of `ca.crt`, and returns host:port. The port also
- * serves plain HTTP: on a loopback address `docker manifest` reads with TLS, but writes without.
+ * serves plain HTTP: on a loopback address `docker manifest` reads with TLS, but buildx writes without.
  */
 export async function startImageRegistry(workbench: Workbench, lab: CertificateLab): Promise<string> {
   lab.createCa('ca')
