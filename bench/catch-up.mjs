@@ -10,6 +10,7 @@ import { readFileSync, writeFileSync } from 'node:fs'
 import { cpus } from 'node:os'
 import { setTimeout as delay } from 'node:timers/promises'
 import { parseArgs } from 'node:util'
+import { STEADY_LEADER } from '../dist-test/test/support/cluster.js'
 import { waitFor } from '../dist-test/test/support/wait.js'
 import { Workbench } from '../dist-test/test/support/workbench.js'
 import { sized } from './support/brief.mjs'
@@ -20,9 +21,9 @@ import { SteadyWriter, bytesAt } from './support/steady-writer.mjs'
 const { values: options } = parseArgs({
   options: {
     servers: { type: 'string', default: sized('etcd,quorate', 'quorate') },
-    entries: { type: 'string', default: sized('200000', '200') },
-    mb: { type: 'string', default: sized('500', '0.1') },
-    rate: { type: 'string', default: sized('2000', '50') },
+    entries: { type: 'string', default: sized('200000', '10') },
+    mb: { type: 'string', default: sized('500', '0.01') },
+    rate: { type: 'string', default: sized('2000', '1') },
     json: { type: 'string' },
   },
 })
@@ -30,7 +31,7 @@ const ENTRIES = Number(options.entries)
 const VALUE_BYTES = Math.round((Number(options.mb) * 1e6) / ENTRIES)
 const RATE = Number(options.rate)
 const LOAD_CONNECTIONS = sized(8, 1)
-const LOAD_IN_FLIGHT = 32
+const LOAD_IN_FLIGHT = sized(32, 1)
 const BEFORE_MS = sized(8_000, 100)
 const SETTLE_MS = sized(3_000, 0)
 const POLL_MS = 50
@@ -87,7 +88,8 @@ const measure = async (name) => {
   let writer
   try {
     const kind = name === 'etcd' ? 'reference' : 'quorate'
-    const cluster = await workbench.startCluster({ kind, size: 3, flags: ['--quota-backend-bytes=8000000000'] })
+    const flags = ['--quota-backend-bytes=8000000000', ...sized([], STEADY_LEADER)]
+    const cluster = await workbench.startCluster({ kind, size: 3, flags })
     const [leader, , stopped] = cluster.members
     await cluster.lead(leader)
     await stopped.kill()
