@@ -16,8 +16,8 @@
 // The seeds are fixed, unless SEED names another first one; scripts/search.mjs tries new ones. Each file runs once, and
 // every failure counts.
 //
-// Tests of real servers mostly wait, but their timeouts allow only a few at a time. A whole run therefore fills the idle
-// processor time with lint and the files that only compute, at a low priority.
+// Tests of real servers mostly wait, but their timeouts allow only a few at a time. A whole run therefore fills the
+// idle processor time with lint and the files that only compute, at a low priority.
 import { availableParallelism } from 'node:os'
 import { parseArgs } from 'node:util'
 import { build } from './test/build.mjs'

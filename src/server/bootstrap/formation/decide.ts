@@ -12,7 +12,8 @@
 //   begun -> led        a majority has begun: consensus starts
 //   begun -> empty      so many initial members can never begin that the others are not a majority
 //
-// Invariant: a member that has seen a cluster with its token, or runs in the state `join`, never agrees (decide.test.ts).
+// Invariant: a member that has seen a cluster with its token, or runs in the state `join`, never agrees
+// (decide.test.ts).
 
 import { createHash } from 'node:crypto'
 import { hexId } from '../../../base/index.js'
