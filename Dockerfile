@@ -4,10 +4,6 @@
 #   docker build --build-arg NODE_IMAGE=registry.example/node:24-bookworm-slim ...
 ARG NODE_IMAGE=node:24-bookworm-slim
 ARG SYSTEM_IMAGE=debian:bookworm-slim
-# etcd's own image, for etcdctl and etcdutl.
-ARG ETCD_IMAGE=registry.k8s.io/etcd:v3.7.5
-
-FROM ${ETCD_IMAGE} AS etcd
 
 # Installs the package in /opt/quorate, laid out like /usr/local: commands in bin/, and in lib/node_modules/ the package
 # with the dependencies of package-lock.json.
@@ -23,15 +19,16 @@ RUN mkdir -p /opt/quorate/lib/node_modules/quorate \
 WORKDIR /opt/quorate/lib/node_modules/quorate
 RUN cp /src/package-lock.json . \
   && npm ci --omit=dev --ignore-scripts --no-audit --no-fund \
-  && npm rebuild --global --prefix /opt/quorate --ignore-scripts quorate
+  && npm rebuild --global --prefix /opt/quorate --ignore-scripts quorate \
+  && ln -s quorate /opt/quorate/bin/etcdctl \
+  && ln -s quorate /opt/quorate/bin/etcdutl
 # Node.js 26 links libatomic (Debian's libatomic1), which its image has and the system's lacks.
 # The licence keeps the directory from being empty: after a COPY that changes nothing, Docker's legacy builder can fail.
 RUN install -D -m 0644 /usr/local/LICENSE /opt/system/usr/local/share/doc/node/LICENSE \
   && for file in /usr/lib/*/libatomic.so.1; do [ ! -e "$file" ] || install -D -m 0644 "$file" "/opt/system$file"; done
 
-# Debian, etcd's tools, Node.js without its package manager, and the package, which includes NOTICE and the SBOM.
+# Debian, Node.js without its package manager, and the package, which includes NOTICE and the SBOM.
 FROM ${SYSTEM_IMAGE}
-COPY --from=etcd /usr/local/bin/etcdctl /usr/local/bin/etcdutl /usr/local/bin/
 COPY --from=build /opt/system /
 COPY --from=build /usr/local/bin/node /usr/local/bin/node
 COPY --from=build /opt/quorate /usr/local

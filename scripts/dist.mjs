@@ -53,7 +53,7 @@ function archiveFor(arch, node, ownNode) {
     entryCode(arch, { count: addons.length, spareFlag: addressOf(SPARE_FLAG), next }),
   )
   writeFileSync(join(directory, 'etcd'), Buffer.concat(parts), { mode: 0o755 })
-  symlinkSync('etcd', join(directory, 'quorate'))
+  for (const link of ['quorate', 'etcdctl', 'etcdutl']) symlinkSync('etcd', join(directory, link))
   for (const [file, text] of contentsOf(bundle, arch, node, addons)) writeFileSync(join(directory, file), text)
   for (const path of COPIED) copyFileSync(join(root, path), join(directory, basename(path)))
   const archive = join(output, `${name}.tar.gz`)

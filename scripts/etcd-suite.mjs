@@ -11,6 +11,8 @@
 //                   downgrades between the two. One of them is this program:
 //                       --etcd .reference/3.7/etcd --beside bin/quorate.js
 //                       --beside .reference/3.6/etcd
+//   --tools         the other way round: the tests of etcdctl and etcdutl, with this program under those names, against
+//                   .reference/3.7/etcd
 //
 // Needs Go, Linux and a build. The last line is "N passed, N failed, N skipped". Each skip is printed with its reason.
 import { spawn } from 'node:child_process'
@@ -56,6 +58,20 @@ const EXCEPTIONS = {
   TestEtctlutlMigrate: DATABASE,
   TestForceNewCluster_MemberCount: DATABASE,
 }
+/** Tests whose subject is etcdctl or etcdutl. Those of the package `common` use etcdctl as their client. */
+const OF_TOOLS = /^Test(CtlV3|UtlV3|AuthCluster$|Issue6361$|MemberReplace|RemoveNonExistingMember$|RestoreCompactionRevBump$)/
+const LEFT_OUT = 'the command is left out (docs/reference/compatibility.md)'
+const ETCD_DATA = "etcd starts on the restored directory, which has quorate's store"
+/** The same as `EXCEPTIONS`, for `--tools`. */
+const TOOL_EXCEPTIONS = {
+  TestCtlV3CompletionBash: LEFT_OUT,
+  TestCtlV3DefragOffline: LEFT_OUT,
+  TestCtlV3MakeMirror: LEFT_OUT,
+  TestCtlV3MakeMirrorModifyDestPrefix: LEFT_OUT,
+  TestCtlV3MakeMirrorNoDestPrefix: LEFT_OUT,
+  TestCtlV3MakeMirrorWithWatchRev: LEFT_OUT,
+  TestUtlV3CompletionBash: LEFT_OUT,
+}
 
 const root = join(dirname(fileURLToPath(import.meta.url)), '..')
 const directory = join(root, '.reference/etcd-suite')
@@ -64,17 +80,20 @@ const { values, positionals: words } = parseArgs({
   allowPositionals: true,
   options: {
     jobs: { type: 'string', default: '3' },
-    etcd: { type: 'string', default: quorate },
+    etcd: { type: 'string' },
     beside: { type: 'string' },
     proxy: { type: 'boolean', default: false },
+    tools: { type: 'boolean', default: false },
   },
 })
+values.etcd ??= values.tools ? join(root, '.reference/3.7/etcd') : quorate
+const exceptions = values.tools ? TOOL_EXCEPTIONS : EXCEPTIONS
 
 const readyMark = join(directory, `ready-${VERSION}`)
 if (!existsSync(readyMark)) fetchSuite()
 if (values.proxy && !existsSync(binaryOf('e2e')))
   go('test', '-tags', 'e2e,cluster_proxy', '-c', '-o', binaryOf('e2e'), './e2e')
-const programs = join(directory, 'bin')
+const programs = values.tools ? linkTools() : join(directory, 'bin')
 linkServer('etcd', values.etcd)
 linkServer('etcd-last-release', values.beside)
 const isOneRelease = values.beside === undefined || releaseOf(values.etcd) === releaseOf(values.beside)
@@ -85,6 +104,7 @@ const queue = (values.proxy ? ['e2e'] : PACKAGES)
     return names.map((test) => ({ package: name, test }))
   })
   .filter(({ test }) => values.beside === undefined || BESIDE.test(test))
+  .filter((one) => !values.tools || one.package === 'common' || OF_TOOLS.test(one.test))
   .filter(({ test }) => words.length === 0 || words.some((word) => test.includes(word)))
 const counts = { passed: 0, failed: 0, skipped: 0 }
 const alone = queue.filter(({ test }) => ALONE.test(test))
@@ -93,6 +113,14 @@ await Promise.all(Array.from({ length: Number(values.jobs) }, () => drain(togeth
 await drain(alone)
 console.log(`${counts.passed} passed, ${counts.failed} failed, ${counts.skipped} skipped`)
 process.exit(counts.failed === 0 && counts.passed > 0 ? 0 : 1)
+
+/** Returns a temporary directory of programs, in which this one has the names of the tools. */
+function linkTools() {
+  const path = mkdtempSync(join(directory, 'tools-'))
+  process.on('exit', () => rmSync(path, { recursive: true }))
+  for (const tool of ['etcdctl', 'etcdutl']) symlinkSync(quorate, join(path, tool))
+  return path
+}
 
 /** Installs the server at `path` under `name` in the tests' program directory. */
 function linkServer(name, path) {
@@ -118,7 +146,7 @@ function releaseOf(path) {
 
 async function drain(queue) {
   for (let next = queue.shift(); next !== undefined; next = queue.shift()) {
-    const reason = EXCEPTIONS[next.test] ?? mixedSkipReason(next.test)
+    const reason = exceptions[next.test] ?? mixedSkipReason(next.test)
     const { outcome, output } =
       reason === undefined ? await runTest(next) : { outcome: 'skipped', output: `    ${reason}` }
     counts[outcome]++
@@ -134,7 +162,7 @@ function mixedSkipReason(test) {
 }
 
 function runTest({ package: name, test }) {
-  const excluded = Object.keys(EXCEPTIONS).flatMap((part) => (part.startsWith(`${test}/`) ? [`^${part}$`] : []))
+  const excluded = Object.keys(exceptions).flatMap((part) => (part.startsWith(`${test}/`) ? [`^${part}$`] : []))
   if (values.beside !== undefined) excluded.push(...NOT_BESIDE)
   const command = [
     ...[binaryOf(name), '-test.v', `-test.timeout=${LIMIT_S}s`, `-bin-dir=${programs}`],

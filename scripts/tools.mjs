@@ -41,6 +41,7 @@ const PACKAGES = {
   nghttp: 'nghttp2-client',
   pgrep: 'procps',
   readelf: 'binutils',
+  script: 'bsdutils',
   setpriv: 'util-linux',
   'systemd-analyze': 'systemd',
   'systemd-nspawn': 'systemd-container',

@@ -9,8 +9,9 @@ export const root = join(dirname(fileURLToPath(import.meta.url)), '../..')
 /** Programs that all tests of these files need; suites end with a slash. Single tests use `missing` instead. */
 const NEEDS = {
   'bench/': ['etcd 3.7', 'etcdctl 3.7', 'etcdutl 3.7', 'go', 'openssl'],
+  'clients/own-etcdctl': ['etcd 3.7', 'etcdctl 3.7', 'etcdutl 3.7'],
   'conformance/': ['etcd 3.7', 'etcdctl 3.7', 'etcdutl 3.7'],
-  'containers/': ['container engine', 'etcdctl', 'etcdutl'],
+  'containers/': ['container engine', 'etcdctl'],
   'cluster/discovery': ['etcd', 'etcdctl'],
   'cluster/lost-majority': ['etcd', 'etcdctl', 'etcdutl'],
   'cluster/refusals': ['etcd', 'etcdctl'],
@@ -27,7 +28,7 @@ const NEEDS = {
   'monitoring/alerts': ['promtool', 'helm'],
   'monitoring/': ['prometheus', 'mixin'],
   'patroni/': ['patroni', 'initdb'],
-  'publishing/': ['container engine', 'docker-buildx', 'docker-registry', 'helm', 'etcdctl', 'etcdutl', 'openssl'],
+  'publishing/': ['container engine', 'docker-buildx', 'docker-registry', 'helm', 'etcdctl', 'openssl'],
 }
 /** Files that measure time or need the whole machine run alone. */
 const ALONE = ['floods/', 'kubernetes/', 'kubernetes-node/', 'load/', 'patroni/']

@@ -14,6 +14,7 @@
 // the others only as far as needed to skip them.
 
 import { EMPTY_BYTES, type Key, keyOfRange, type LeaseId, NO_LEASE, putVarint, varintSize } from '../base/index.js'
+import { type KeyValue, KeyValueCodec } from './generated/mvccpb.js'
 import { highWord, lowWord, splitInt64 } from './int64.js'
 import { Reader } from './reader.js'
 
@@ -259,3 +260,5 @@ const putWide = (target: Uint8Array, pos: number, value: bigint): void => {
   }
   target[pos] = low
 }
+
+export const decodeKeyValue = (bytes: Uint8Array): KeyValue => KeyValueCodec.decode(bytes)

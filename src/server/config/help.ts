@@ -9,20 +9,41 @@ export const SERVER_VERSION = '3.7.3'
 /** quorate's own version, in `--version` and `quorate version`. */
 export const BUILD_LINES = `quorate Version: ${BUILD.version}\nquorate Commit: ${BUILD.commit}\n`
 
-const COMMANDS = `  etcd audit
+const COMMANDS = `  etcd alarm
+    List and clear alarms, as etcdctl does.
+
+  etcd audit
     Search the audit log.
+
+  etcd auth
+    Turn authentication on and off, as etcdctl does.
 
   etcd backup
     Back up a cluster continuously, and restore it to any point in time.
 
+  etcd compaction
+    Discard old history, as etcdctl does.
+
   etcd decrypt
     Decrypt a full snapshot of an archive, or files that an encrypted member set aside.
+
+  etcd defrag
+    Return unused space to the file system, as etcdctl does.
 
   etcd del
     Delete keys, as etcdctl does.
 
+  etcd downgrade
+    Lower the version of the cluster, as etcdctl does.
+
   etcd du
     Show the space that prefixes and keys take.
+
+  etcd elect
+    Take part in an election, as etcdctl does.
+
+  etcd endpoint
+    Show the health, status or hash of members, as etcdctl does.
 
   etcd gateway
     Forward TCP connections to the members of a cluster.
@@ -39,11 +60,29 @@ const COMMANDS = `  etcd audit
   etcd history
     Show the revisions of a key, and who made them.
 
+  etcd lease
+    Grant, renew, list and revoke leases, as etcdctl does.
+
   etcd leave
     Remove a member from its cluster gracefully.
 
+  etcd lock
+    Hold a lock, as etcdctl does.
+
+  etcd member
+    List, add, change and remove members, as etcdctl does.
+
+  etcd move-leader
+    Make another member the leader, as etcdctl does.
+
+  etcd options
+    List the flags that etcdctl's commands share.
+
   etcd put
     Write a key, as etcdctl does.
+
+  etcd role
+    Manage roles and their permissions, as etcdctl does.
 
   etcd snapshot
     Save, check and restore snapshots.
@@ -54,8 +93,14 @@ const COMMANDS = `  etcd audit
   etcd top
     Show the busiest clients, prefixes and keys of a cluster.
 
+  etcd txn
+    Run a transaction, as etcdctl does.
+
   etcd undelete
     Bring deleted keys back, from history or an archive.
+
+  etcd user
+    Manage users, as etcdctl does.
 
   etcd verify
     Check the data directory of a stopped member.

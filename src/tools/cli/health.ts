@@ -18,9 +18,10 @@ import {
 } from './common/flags.js'
 import { readPair } from './common/tls-files.js'
 import { JSON_FLAG, wantsJson } from './common/format.js'
+import { asTyped } from './common/program.js'
 import { type CommandHelp, helpText, usageText } from './common/run.js'
 
-const NAME = 'quorate health'
+const NAME = asTyped('quorate health')
 const WRONG_ARGUMENTS = 2
 
 /** Flags of `status` that do not apply: a health check is one HTTP request without authentication. */

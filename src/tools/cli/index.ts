@@ -1,31 +1,29 @@
 // Commands of the program. Each is loaded only when it is used, so that it does not slow down the start of the others.
 
 import type { Command } from './command.js'
-import { ETCDCTL_COMMANDS, ETCDCTL_FLAGS } from './common/etcdctl.js'
+import { ETCDCTL_FLAGS } from './common/etcdctl.js'
+import { TOOL, asTyped } from './common/program.js'
 import { expandHelp, splitCommand } from './common/split-command.js'
+import { ETCDCTL, isLeftOut, refuseLeftOut, runTool } from './etcdctl/root.js'
 import { endEarlyAsProcessOne, ignoreSignals } from './signals.js'
 
 /** Commands by name. Without one, the arguments are flags of the server. */
 export const SUBCOMMANDS: Readonly<Record<string, () => Promise<Command>>> = {
+  ...Object.fromEntries(Object.entries(ETCDCTL).map(([name, [, load]]) => [name, load])),
   audit: async () => (await import('./audit.js')).audit,
   backup: async () => (await import('./backup/index.js')).backup,
   decrypt: async () => (await import('./decrypt.js')).decrypt,
-  del: async () => (await import('./keys/kv.js')).del,
   du: async () => (await import('./keys/du.js')).du,
   gateway: async () => (await import('./tcp-gateway/index.js')).gateway,
-  get: async () => (await import('./keys/kv.js')).get,
   'grpc-proxy': async () => (await import('./grpc-proxy/index.js')).grpcProxy,
   health: async () => (await import('./health.js')).health,
   history: async () => (await import('./keys/history.js')).history,
   leave: async () => (await import('./leave.js')).leave,
-  put: async () => (await import('./keys/kv.js')).put,
-  snapshot: async () => (await import('./snapshot.js')).snapshot,
   status: async () => (await import('./status.js')).status,
   top: async () => (await import('./keys/top.js')).top,
   undelete: async () => (await import('./keys/undelete.js')).undelete,
   verify: async () => (await import('./verify.js')).verify,
   version: async () => (await import('./version.js')).version,
-  watch: async () => (await import('./keys/watch.js')).watch,
 }
 
 const server: Command = async (args) => {
@@ -41,19 +39,15 @@ const server: Command = async (args) => {
 /** `args` are the words after the program's name. */
 export const runCommand = async (args: readonly string[]): Promise<number | undefined> => {
   ignoreSignals()
+  if (TOOL !== undefined) return runTool(TOOL, args)
   const [name, ...rest] = expandHelp(await withCommandFirst(args))
   const load = name !== undefined && Object.hasOwn(SUBCOMMANDS, name) ? SUBCOMMANDS[name] : undefined
   if (load !== undefined) return (await load())(rest)
   if (name === undefined) return server([])
   if (name === '' || name.startsWith('-')) return server([name, ...rest])
-  if (ETCDCTL_COMMANDS.has(name)) {
-    process.stderr.write(
-      `Error: unknown command "${name}" for "quorate". Use "etcdctl ${name}", which works with quorate.\n`,
-    )
-    return 1
-  }
+  if (isLeftOut(name)) return refuseLeftOut('etcdctl', name)
   const { unknownCommand } = await import('./common/unknown-command.js')
-  process.stderr.write(unknownCommand('quorate', name, Object.keys(SUBCOMMANDS)))
+  process.stderr.write(unknownCommand(asTyped('quorate'), name, Object.keys(SUBCOMMANDS).sort()))
   return 1
 }
 
@@ -65,7 +59,7 @@ async function withCommandFirst(args: readonly string[]): Promise<readonly strin
   const [, flag] = /^--?([^=]+)/.exec(args[0] ?? '') ?? []
   const { name, rest } = splitCommand(args)
   if (flag === undefined || name === undefined) return args
-  const isCommand = Object.hasOwn(SUBCOMMANDS, name) || ETCDCTL_COMMANDS.has(name) || name === 'help'
+  const isCommand = Object.hasOwn(SUBCOMMANDS, name) || isLeftOut(name) || name === 'help'
   if (!isCommand && !ETCDCTL_FLAGS.has(flag)) return args
   const { isFlagName } = await import('../../server/config/index.js')
   if (isFlagName(flag)) return args

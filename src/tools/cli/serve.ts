@@ -34,6 +34,7 @@ import {
 } from '../../host/index.js'
 import { MetricsRegistry, addProcessMetrics, addThreadMetrics } from '../../telemetry/metrics/index.js'
 import { MemoryBudget, type ServerEnvironment, ServerRunner, startFailure } from '../../server/index.js'
+import { asTyped } from './common/program.js'
 import { loadServerConfig } from './common/server-config.js'
 import { outliveLeave } from './leave-hook.js'
 
@@ -48,8 +49,8 @@ export async function serve(args: readonly string[]): Promise<void> {
   if (outcome.earlyLines.length > 0) write(openLogger(EARLY_LOGGING), outcome.earlyLines)
   if (outcome.kind === 'exit') {
     if (outcome.lines.length > 0) write(mustOpenLogger(outcome.logging ?? EARLY_LOGGING), outcome.lines)
-    process.stderr.write(outcome.stderr)
-    process.stdout.write(outcome.stdout)
+    process.stderr.write(asTyped(outcome.stderr))
+    process.stdout.write(asTyped(outcome.stdout))
     process.exitCode = outcome.code
     return
   }

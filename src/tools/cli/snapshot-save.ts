@@ -3,12 +3,14 @@ import { STORE_DIRECTORIES } from '../../env/index.js'
 import { giveToOwner, nodeFileSystem, nodeDirectories, systemClock } from '../../host/index.js'
 import { leaveDatabaseIn, saveSnapshot } from '../../backup/snapshot/index.js'
 import { etcdserverpb } from '../../proto/index.js'
-import { CONNECTION_FLAGS, connectionOf, reach, timeoutOf } from './common/connection.js'
+import { CONNECTION_FLAGS, reach, timeoutOf } from './common/connection.js'
 import { KEYS_FLAG } from './common/encryption-keys.js'
 import { type FlagValues, boolFlag, durationFlag, textFlag } from './common/flags.js'
 import { reasonOf } from './common/members.js'
+import { IS_ETCDCTL } from './common/program.js'
 import { ProgressLine } from './common/progress.js'
 import { CommandFailed, Exit, type Subcommand, badArguments, onlyArgument } from './common/run.js'
+import { GLOBAL_FLAGS, serversOf } from './etcdctl/global-flags.js'
 import { salvage } from './snapshot-salvage.js'
 
 export const save: Subcommand = {
@@ -19,6 +21,7 @@ export const save: Subcommand = {
     'With --salvage, it saves what is readable in a corrupt data directory, and lists what is lost.\n' +
     'A salvage exits with 2 if the listed values are lost, and with 3 if more may be lost.',
   environment: 'ETCDCTL',
+  globalFlags: GLOBAL_FLAGS,
   flags: [
     textFlag('endpoints', '127.0.0.1:2379', 'comma-separated gRPC endpoints; one that works is used'),
     ...CONNECTION_FLAGS,
@@ -34,9 +37,12 @@ export const save: Subcommand = {
     if (flags.isGiven(KEYS_FLAG.name)) process.stderr.write('Warning: the snapshot is not encrypted\n')
     if (flags.isGiven('data-dir')) return writeEtcdDatabase(flags, args)
     const path = onlyArgument(args, 'snapshot save expects one argument <filename>')
-    const urls = [...new Set(flags.list('endpoints'))]
-    if (urls.length === 0) throw badArguments('--endpoints is empty')
-    const connection = await connectionOf(flags)
+    if (flags.list('endpoints').length === 0) throw badArguments('--endpoints is empty')
+    const { endpoints: urls, options: connection } = await serversOf(flags)
+    if (IS_ETCDCTL && urls.length > 1) {
+      const message = `snapshot must be requested to one selected node, not multiple [${urls.join(' ')}]`
+      throw new CommandFailed(`${message}; "quorate snapshot save" takes several`, Exit.interrupted)
+    }
     let endpoints: Endpoints | undefined
     try {
       endpoints = reach(urls, connection, Infinity)

@@ -2,10 +2,9 @@
 # Makes images of this machine's own files that stand in for the Dockerfile's base images where those cannot be pulled:
 #   Node.js' image   Node.js with npm, a shell and the programs that the Dockerfile runs, with the libraries that these link
 #   Debian's image   the same without Node.js, npm and libatomic, which Debian's slim image does not have
-#   etcd's image     etcdctl and etcdutl
-#   base-image.sh NODE ETCDCTL ETCDUTL       paths of the programs; the engine is the one that `docker` talks to
+#   base-image.sh NODE   path of Node.js; the engine is the one that `docker` talks to
 set -eu
-node=$1 etcdctl=$2 etcdutl=$3
+node=$1
 dockerfile=$(dirname "$0")/../../../Dockerfile
 root=$(mktemp -d)
 trap 'rm -rf "$root"' EXIT
@@ -21,7 +20,7 @@ npm=$(dirname "$(dirname "$(readlink -f "$(command -v npm)")")")
 cp -R "$npm" "$root/usr/local/lib/node_modules/npm"
 ln -s ../lib/node_modules/npm/bin/npm-cli.js "$root/usr/local/bin/npm"
 
-set -- "$node" "$etcdctl" "$etcdutl"
+set -- "$node"
 for program in sh env cat chmod cp dirname id install ln ls mkdir mv readlink rm sleep tail tar gzip \
   groupadd nologin useradd; do
   path=$(PATH="$PATH:/usr/sbin:/sbin" command -v "$program")
@@ -53,5 +52,3 @@ import() {
 import NODE_IMAGE .
 rm -rf "$root"/usr/local/bin/* "$root/usr/local/lib/node_modules" "$root"/usr/lib/*/libatomic.so*
 import SYSTEM_IMAGE .
-cp -L "$etcdctl" "$etcdutl" "$root/usr/local/bin/"
-import ETCD_IMAGE ./usr/local/bin

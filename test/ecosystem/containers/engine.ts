@@ -5,7 +5,7 @@ import { spawnSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { Child, cleanEnvironment, type Exit } from '../../support/child.js'
-import { mustFindTool, repositoryRoot } from '../../support/repository.js'
+import { repositoryRoot } from '../../support/repository.js'
 import { waitFor } from '../../support/wait.js'
 import type { Workbench } from '../../support/workbench.js'
 
@@ -79,8 +79,7 @@ export class Engine {
   provideBaseImages(): void {
     if (!this.isOwn) return
     const script = join(repositoryRoot, 'test/ecosystem/containers/base-image.sh')
-    const programs = [process.execPath, mustFindTool('etcdctl'), mustFindTool('etcdutl')]
-    const { status, stderr } = spawnSync(script, programs, { env: this.env, encoding: 'utf8' })
+    const { status, stderr } = spawnSync(script, [process.execPath], { env: this.env, encoding: 'utf8' })
     if (status !== 0) throw new Error(`no stand-in for the base images: ${stderr}`)
   }
 

@@ -1,10 +1,11 @@
 // The archives as users download them: their files, the checksums, the SBOM, and the manual's installation.
 import { execFileSync, spawnSync } from 'node:child_process'
-import { copyFileSync, mkdirSync, readFileSync, readdirSync, writeFileSync } from 'node:fs'
+import { copyFileSync, mkdirSync, readFileSync, readdirSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { example } from '../../docs/examples.js'
 import { cycloneDxErrors } from '../../support/cyclonedx.js'
+import { mustFindTool } from '../../support/repository.js'
 import { Workbench } from '../../support/workbench.js'
 import {
   ARCHITECTURES,
@@ -31,7 +32,7 @@ for (const arch of ARCHITECTURES) {
     unpack(archives, arch, directory)
     t.strictSame(readdirSync(directory).sort(), [
       ...['LICENSE', 'NOTICE', 'THIRD-PARTY-LICENSES.txt'],
-      ...['etcd', 'etcd-backup.service', 'etcd.service', 'quorate', 'sbom.cdx.json'],
+      ...['etcd', 'etcd-backup.service', 'etcd.service', 'etcdctl', 'etcdutl', 'quorate', 'sbom.cdx.json'],
     ])
 
     const elf = execFileSync('readelf', ['--file-header', '--dynamic', join(directory, 'etcd')], {
@@ -86,8 +87,11 @@ const install = (downloads: string, prefix: string) => {
     .replaceAll('linux-x64', `linux-${ownArchitecture}`)
     .replaceAll('/usr/local', prefix)
     .replaceAll('sudo ', '')
-  mkdirSync(join(prefix, 'bin'))
-  const env = { PATH: `${prefix}/bin:/usr/bin:/bin` }
+  mkdirSync(join(prefix, 'bin'), { recursive: true })
+  // The machine may have etcd's own tools.
+  const programs = workbench.directory()
+  for (const name of ['sh', 'sha256sum', 'tar', 'gzip', 'install', 'ln']) symlinkSync(mustFindTool(name), join(programs, name))
+  const env = { PATH: `${prefix}/bin:${programs}` }
   return spawnSync('sh', ['-ec', commands], { cwd: downloads, env, encoding: 'utf8' })
 }
 
@@ -98,6 +102,14 @@ t.test('docs/getting-started.md installs the archive, and refuses a damaged one'
   t.equal(status, 0, stderr)
   t.match(stdout, new RegExp(`^quorate.*${version}`, 'm'))
   t.match(execFileSync(join(prefix, 'bin/etcd'), ['--version'], { env: {} }).toString(), /^etcd Version: 3\.7/)
+  for (const tool of ['etcdctl', 'etcdutl'])
+    t.match(execFileSync(join(prefix, 'bin', tool), ['version'], { env: {} }).toString(), `${tool} version: 3.7`)
+
+  const taken = workbench.directory()
+  mkdirSync(join(taken, 'bin'))
+  writeFileSync(join(taken, 'bin/etcdctl'), "etcd's own", { mode: 0o755 })
+  t.equal(install(downloads, taken).status, 0)
+  t.equal(readFileSync(join(taken, 'bin/etcdctl'), 'utf8'), "etcd's own")
 
   writeFileSync(join(downloads, name), '\0', { flag: 'a' })
   t.match(install(downloads, workbench.directory()), { status: 1, stdout: `${name}: FAILED` })

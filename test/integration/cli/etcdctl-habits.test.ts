@@ -47,7 +47,7 @@ t.test('variables set every flag of the commands that etcdctl lacks', async (t) 
   t.match(await run('get gone/a', env), { code: 0, stdout: 'gone/a\n1\n' })
 })
 
-t.test("etcdctl's other commands point to it", async (t) => {
-  t.match(await run('lease grant 5'), { code: 1, stderr: /^Error: [^\n]*Use "etcdctl lease"[^\n]*\n$/ })
-  t.match(await run(`${at} member list`), { code: 1, stderr: /Use "etcdctl member"/ })
+t.test("etcdctl's other commands work too, or say that they are left out", async (t) => {
+  t.match(await run(`${at} member list`), { code: 0, stdout: /^[\da-f]+, started, default, / })
+  t.match(await run(`${at} check perf`), { code: 1, stderr: /^Error: [^\n]*does not have etcdctl's command "check"/ })
 })

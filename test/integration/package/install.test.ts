@@ -92,7 +92,7 @@ t.test('packed from the sources and installed without scripts, `etcd` serves etc
   t.match(readFileSync(join(product, 'bundle/THIRD-PARTY-LICENSES.txt'), 'utf8'), /@grpc\/grpc-js .*\(Apache-2\.0\)/)
   for (const name of ['LICENSE', 'NOTICE', 'bundle/sbom.cdx.json']) t.ok(existsSync(join(product, name)), name)
   t.same(
-    readdirSync(join(directory, 'node_modules/.bin')).filter((name) => /^(etcd|quorate)$/.test(name)),
+    readdirSync(join(directory, 'node_modules/.bin')).filter((name) => /^(etcd|quorate)/.test(name)),
     ['etcd', 'quorate'],
   )
   t.ok(existsSync(join(product, 'deploy/etcd-backup.service')), 'docs/operating/backup.md installs it from there')

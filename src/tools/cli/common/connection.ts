@@ -1,12 +1,11 @@
 // Connects commands to a server by etcdctl's flags.
 
-import { createInterface } from 'node:readline'
-import { Writable } from 'node:stream'
 import { errorText } from '../../../base/index.js'
 import { Endpoints, type EndpointsOptions, GrpcLink, type GrpcLinkOptions } from '../../../client/index.js'
 import { stayAwake, systemClock } from '../../../host/index.js'
 import { CONNECTION_FLAGS, tlsOf } from './connection-flags.js'
 import { type Flag, type FlagValues, durationFlag, textFlag } from './flags.js'
+import { Input } from './input.js'
 import { explainDial } from './tls-mistakes.js'
 
 export { CONNECTION_FLAGS, tlsOf }
@@ -32,10 +31,10 @@ export const CLUSTER_FLAGS: readonly Flag[] = [
  * Reads the files, and prompts for a missing password. The command itself handles the flag `keepalive-time`.
  * @throws CommandFailed
  */
-export const connectionOf = async (flags: FlagValues): Promise<Connection> => ({
+export const connectionOf = async (flags: FlagValues, { input = new Input(), isAnonymous = false } = {}): Promise<Connection> => ({
   clock: systemClock,
   tls: tlsOf(flags),
-  user: await userOf(flags.text('user'), flags.text('password')),
+  user: isAnonymous ? undefined : await userOf(flags.text('user'), flags.text('password'), input),
   dialTimeoutMs: flags.durationMs('dial-timeout'),
   keepaliveTimeMs: flags.durationMs('keepalive-time'),
   keepaliveTimeoutMs: flags.durationMs('keepalive-timeout'),
@@ -54,7 +53,7 @@ export const reach = (urls: readonly string[], connection: Connection, timeoutMs
     linkTo: (endpoint) => linkTo(endpoint, connection),
   })
 
-function linkTo(endpoint: string, connection: Connection): GrpcLink {
+export function linkTo(endpoint: string, connection: Connection): GrpcLink {
   const explain = (reason: string): string => explainDial(reason, endpoint, connection.tls)
   try {
     return new GrpcLink({ ...connection, endpoint, defaultCas: 'system', explain })
@@ -66,24 +65,10 @@ function linkTo(endpoint: string, connection: Connection): GrpcLink {
 /** Reads `--command-timeout`, where 0 means none. */
 export const timeoutOf = (flags: FlagValues): number => flags.durationMs('command-timeout') || Infinity
 
-const userOf = async (user: string, password: string): Promise<Connection['user']> => {
+const userOf = async (user: string, password: string, input: Input): Promise<Connection['user']> => {
   if (user === '') return undefined
   if (password !== '') return { name: user, password }
   const colon = user.indexOf(':')
-  if (colon < 0) return { name: user, password: await readPassword() }
+  if (colon < 0) return { name: user, password: await input.password('Password: ') }
   return { name: user.slice(0, colon), password: user.slice(colon + 1) }
-}
-
-/** Reads a line from standard input without echo. */
-const readPassword = async (): Promise<string> => {
-  process.stderr.write('Password: ')
-  const silent = new Writable({ write: (_chunk, _encoding, done) => done() })
-  const lines = createInterface({ input: process.stdin, output: silent, terminal: process.stdin.isTTY })
-  try {
-    for await (const line of lines) return line
-    return ''
-  } finally {
-    lines.close()
-    process.stderr.write('\n')
-  }
 }

@@ -12,9 +12,3 @@ export const ETCDCTL_FLAGS: ReadonlySet<string> = new Set([
   ...['endpoints', 'keepalive-time', 'keepalive-timeout', 'key', 'max-recv-bytes', 'max-request-bytes', 'password'],
   ...['user', 'write-out'],
 ])
-
-/** Its commands that quorate does not have. */
-export const ETCDCTL_COMMANDS: ReadonlySet<string> = new Set([
-  ...['alarm', 'auth', 'check', 'compaction', 'completion', 'defrag', 'downgrade', 'elect', 'endpoint', 'lease'],
-  ...['lock', 'make-mirror', 'member', 'move-leader', 'options', 'role', 'txn', 'user'],
-])

@@ -18,6 +18,7 @@ export interface Flag {
 
 export const textFlag = (name: string, value: string, help: string): Flag => ({ name, kind: 'string', value, help })
 export const boolFlag = (name: string, help: string): Flag => ({ name, kind: 'bool', value: 'false', help })
+export const intFlag = (name: string, value: string, help: string): Flag => ({ name, kind: 'int', value, help })
 export const uintFlag = (name: string, value: string, help: string): Flag => ({ name, kind: 'uint', value, help })
 export const revisionFlag = (name: string, help: string): Flag => ({ ...uintFlag(name, '0', help), isZeroAbsent: true })
 export const durationFlag = (name: string, value: string, help: string): Flag => ({
@@ -54,8 +55,11 @@ export class FlagValues {
   readonly #texts: ReadonlyMap<string, string>
   /** Each value that was given, in order. */
   readonly #given: ReadonlyMap<string, readonly string[]>
+  /** Number of the arguments before `--`; undefined without that word. */
+  readonly dashAt: number | undefined
 
-  constructor(texts: ReadonlyMap<string, string>, given: ReadonlyMap<string, readonly string[]>) {
+  constructor(texts: ReadonlyMap<string, string>, given: ReadonlyMap<string, readonly string[]>, dashAt?: number) {
+    this.dashAt = dashAt
     this.#texts = texts
     this.#given = given
   }
@@ -95,14 +99,18 @@ export class FlagValues {
   }
 }
 
-/** `environment`: prefix of the variables `<PREFIX>_<FLAG_NAME>` that replace flags, or only those in `names`. */
+/**
+ * `environment`: prefix of the variables `<PREFIX>_<FLAG_NAME>` that replace flags, or only those in `names`. A flag
+ * overrides its variable, unless they are exclusive.
+ */
 export const parseFlags = (
   known: readonly Flag[],
-  words: readonly string[],
+  allWords: readonly string[],
   environment?: {
     readonly prefix: string
     readonly variables: Readonly<Record<string, string | undefined>>
     readonly names?: ReadonlySet<string> | undefined
+    readonly isExclusive?: boolean
   },
 ): ParsedFlags => {
   const texts = new Map(known.map(({ name, value }) => [name, value]))
@@ -126,9 +134,12 @@ export const parseFlags = (
   }
 
   const named = new Set<string>()
+  const words = [...allWords]
+  let dashAt: number | undefined
   for (let i = 0; i < words.length; i++) {
     const word = words[i]!
     if (word === '--') {
+      dashAt = args.length
       args.push(...words.slice(i + 1))
       break
     }
@@ -146,7 +157,10 @@ export const parseFlags = (
       const suggestion = suggestionFor(word.replace(/^-+|=.*/gs, ''), [...known.map(({ name }) => name), 'help'])
       return suggestion === undefined ? wrong(message) : { kind: 'wrong', message, suggestion }
     }
-    const text = split.value ?? (flag.kind === 'bool' ? 'true' : words[++i])
+    // Switches may share their dash with further flags: `-iw json`.
+    const isJoined = isShort && flag.kind === 'bool' && word.length > 2 && word[2] !== '='
+    if (isJoined) words[i--] = `-${word.slice(2)}`
+    const text = isJoined ? 'true' : split.value ?? (flag.kind === 'bool' ? 'true' : words[++i])
     if (text === undefined) {
       return wrong(`flag needs an argument: ${isShort ? `'${split.name}' in ${word}` : `--${split.name}`}`)
     }
@@ -155,14 +169,15 @@ export const parseFlags = (
       const shown = flag.short === undefined ? `--${flag.name}` : `-${flag.short}, --${flag.name}`
       return wrong(`invalid argument ${quote(text)} for "${shown}" flag: ${problem}`)
     }
+    if (environment?.isExclusive === true && given.has(flag.name) && !named.has(flag.name))
+      return wrong(`conflicting environment variable ${sources.get(flag.name)}: unset it, or leave out --${flag.name}`)
     texts.set(flag.name, text)
-    // The command line overrides the environment.
     if (named.has(flag.name)) given.get(flag.name)!.push(text)
     else given.set(flag.name, [text])
     named.add(flag.name)
     sources.set(flag.name, `--${flag.name}`)
   }
-  const flags = new FlagValues(texts, given)
+  const flags = new FlagValues(texts, given, dashAt)
   const warnings = known.flatMap(({ name, value, isZeroAbsent }) => {
     const isEmpty = !flags.isGiven(name) || (value === '' && flags.texts(name).includes(''))
     const state = isEmpty ? 'empty' : isZeroAbsent === true && flags.count(name) === 0 ? '0' : undefined

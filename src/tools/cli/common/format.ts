@@ -1,6 +1,6 @@
 // Prints results in the formats of etcd's tools: simple, json, table, fields.
 
-import { type Flag, type FlagValues, durationFlag } from './flags.js'
+import { type Flag, type FlagValues, boolFlag, durationFlag } from './flags.js'
 import { CommandFailed, Exit } from './run.js'
 
 /** A value with its names and forms for all formats. */
@@ -26,6 +26,8 @@ export const FORMAT_FLAG: Flag = {
 
 /** `FORMAT_FLAG` for output that is not a table. */
 export const JSON_FLAG: Flag = { ...FORMAT_FLAG, help: 'set the output format (json, simple)' }
+
+export const SECRETS_FLAG = boolFlag('show-secrets', 'show the data of Kubernetes Secrets instead of masking it')
 
 /** Reads `JSON_FLAG`. Throws `CommandFailed` for another format. */
 export function wantsJson(flags: FlagValues): boolean {
@@ -57,7 +59,7 @@ export const formatRows = (format: string, rows: readonly (readonly Field[])[]):
     case 'fields':
       return rows.map((fields) => fields.map(({ field, value }) => `"${field}" : ${value}\n`).join('')).join('\n')
     case 'table':
-      return table(rows)
+      return rows[0] === undefined ? '' : tableText(rows[0].map(({ title }) => title), rows.map((fields) => fields.map(shown)))
     default:
       checkFormat(format)
       return ''
@@ -79,21 +81,25 @@ const shown = ({ value, text }: Field): string => text ?? String(value)
 const jsonOf = (fields: readonly Field[]): object =>
   Object.fromEntries(fields.map(({ json, value, data }) => [json, data ?? value]))
 
-const table = (rows: readonly (readonly Field[])[]): string => {
-  const [first] = rows
-  if (first === undefined) return ''
-  const widths = first.map(
-    ({ title }, i) => Math.max(title.length, ...rows.map((fields) => shown(fields[i]!).length)) + 2,
-  )
+/** Characters that take two columns of a terminal, and those that take none. */
+const WIDE = /[\u1100-\u115f\u2e80-\ua4cf\uac00-\ud7a3\uf900-\ufaff\uff01-\uff60\u{20000}-\u{3fffd}\p{Emoji_Presentation}]/gu
+const COMBINING = /[\p{Mn}\p{Me}\p{Cf}]/gu
+
+const widthOf = (text: string): number => text.replace(COMBINING, '').replace(WIDE, '  ').replace(/./gsu, ' ').length
+
+/** Draws a table as etcd's tools do: titles centered, cells to the right. */
+export function tableText(titles: readonly string[], rows: readonly (readonly string[])[]): string {
+  const widths = titles.map((title, i) => Math.max(title.length, ...rows.map((row) => widthOf(row[i]!))) + 2)
   const line = (left: string, middle: string, right: string): string =>
     `${left}${widths.map((width) => '─'.repeat(width)).join(middle)}${right}\n`
   const cells = (texts: readonly string[]): string => `│${texts.join('│')}│\n`
-  const titles = first.map(({ title }, i) => {
+  const head = titles.map((title, i) => {
     const left = Math.floor((widths[i]! - title.length) / 2)
     return `${' '.repeat(left)}${title}`.padEnd(widths[i]!)
   })
-  const lines = rows.map((fields) => cells(fields.map((field, i) => `${shown(field)} `.padStart(widths[i]!))))
-  return `${line('┌', '┬', '┐')}${cells(titles)}${line('├', '┼', '┤')}${lines.join('')}${line('└', '┴', '┘')}`
+  const lines = rows.map((row) => cells(row.map((cell, i) => `${' '.repeat(widths[i]! - 1 - widthOf(cell))}${cell} `)))
+  const body = rows.length === 0 ? '' : `${line('├', '┼', '┤')}${lines.join('')}`
+  return `${line('┌', '┬', '┐')}${cells(head)}${body}${line('└', '┴', '┘')}`
 }
 
 /** Makes untrusted text safe for one line of a terminal: replaces control characters and direction marks. */

@@ -3,11 +3,12 @@
 import { errorText } from '../../../base/index.js'
 import { ETCDCTL_FLAGS } from './etcdctl.js'
 import { type Flag, type FlagValues, flagHelp, parseFlags, wrongFlagText } from './flags.js'
-import { expandHelp, splitCommand } from './split-command.js'
+import { IS_ETCDCTL, TOOL, asTyped } from './program.js'
+import { commandNamed, expandHelp, splitCommand } from './split-command.js'
 import { unknownCommand } from './unknown-command.js'
 
 /** Exit codes of etcd's tools. */
-export const Exit = { ok: 0, failed: 1, badFormat: 4, interrupted: 5, badArguments: 128 } as const
+export const Exit = { ok: 0, failed: 1, noConnection: 2, badInput: 3, badFormat: 4, interrupted: 5, badArguments: 128 } as const
 
 /** Makes the command print one line to standard error and exit with `exitCode`. */
 export class CommandFailed extends Error {
@@ -30,6 +31,8 @@ export interface CommandHelp {
   /** Further lines of the help. */
   readonly details?: string
   readonly flags: readonly Flag[]
+  /** Further flags, which the help leaves to the command `options`. */
+  readonly globalFlags?: readonly Flag[]
   /** Prefix of the variables that replace flags. */
   readonly environment?: string
   /** Whether variables replace all flags, or only etcdctl's global ones: `ETCDCTL_PREFIX` must not widen `del`. */
@@ -51,8 +54,9 @@ const standard: CommandOutput = {
   err: (text) => void process.stderr.write(text),
 }
 
-export const usageText = (name: string, { usage, flags }: CommandHelp): string =>
-  `Usage:\n  ${name} ${usage}\n\nFlags:\n${flagHelp(flags)}`
+export const usageText = (name: string, { usage, flags, globalFlags }: CommandHelp): string =>
+  `Usage:\n  ${asTyped(name)} ${usage}\n\nFlags:\n${flagHelp(flags)}` +
+  (globalFlags === undefined ? '' : `\nIt also takes the flags that "${asTyped('quorate')} options" lists.\n`)
 
 export function helpText(name: string, command: CommandHelp): string {
   const { summary, details, environment: prefix } = command
@@ -82,14 +86,16 @@ export const runSubcommand = async (
 ): Promise<number> => {
   const { environment: prefix } = command
   const names = command.hasAllVariables === true ? undefined : ETCDCTL_FLAGS
-  const environment = prefix === undefined ? undefined : { prefix, variables: process.env, names }
-  const parsed = parseFlags(command.flags, words, environment)
+  const environment = prefix === undefined ? undefined : { prefix, variables: process.env, names, isExclusive: IS_ETCDCTL }
+  const { flags: own, globalFlags = [] } = command
+  const further = globalFlags.filter((flag) => !own.some(({ name }) => name === flag.name))
+  const parsed = parseFlags([...own, ...further], words, environment)
   if (parsed.kind === 'help') {
     out(helpText(name, command))
     return Exit.ok
   }
   if (parsed.kind === 'wrong') {
-    err(wrongFlagText(parsed, name, usageText(name, command)))
+    err(wrongFlagText(parsed, asTyped(name), usageText(name, command)))
     return Exit.failed
   }
   for (const warning of parsed.warnings) err(`Warning: ${warning}\n`)
@@ -118,16 +124,24 @@ export const runGroup = async (
   words: readonly string[],
   output: CommandOutput = standard,
 ): Promise<number> => {
-  const { name: first = '', rest } = splitCommand(expandHelp(words))
-  const command = Object.hasOwn(commands, first) ? commands[first] : undefined
-  if (command !== undefined) return runSubcommand(`${name} ${first}`, command, rest, output)
-  if (first !== '' && first !== 'help') {
-    output.err(unknownCommand(name, first, Object.keys(commands)))
-    return Exit.failed
+  const { name: word = '', rest } = splitCommand(expandHelp(words))
+  const names = Object.keys(commands)
+  const first = TOOL === undefined ? names.find((one) => one === word) : commandNamed(word, names)
+  if (first !== undefined) return runSubcommand(`${name} ${first}`, commands[first]!, rest, output)
+  if (word !== '' && word !== 'help') {
+    output.err(unknownCommand(asTyped(name), word, names))
+    // etcd's tools answer with the help, and succeed.
+    if (TOOL === undefined) return Exit.failed
   }
-  const width = Math.max(...Object.keys(commands).map(({ length }) => length))
-  const lines = Object.entries(commands).map(([word, { summary }]) => `  ${word.padEnd(width)}   ${summary}\n`)
-  output.out(`Usage:\n  ${name} [command]\n\nAvailable Commands:\n${lines.join('')}`)
-  output.out(`\nUse "${name} [command] --help" for more information about a command.\n`)
+  output.out(groupHelp(name, Object.entries(commands).map(([one, { summary }]) => [one, summary])))
   return Exit.ok
+}
+
+export function groupHelp(name: string, rows: readonly (readonly [command: string, summary: string])[]): string {
+  const width = Math.max(...rows.map(([command]) => command.length))
+  const lines = rows.map(([command, summary]) => `  ${command.padEnd(width)}   ${summary}\n`)
+  return (
+    `Usage:\n  ${asTyped(name)} [command]\n\nAvailable Commands:\n${lines.join('')}` +
+    `\nUse "${asTyped(name)} [command] --help" for more information about a command.\n`
+  )
 }

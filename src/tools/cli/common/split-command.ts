@@ -2,6 +2,15 @@
 
 import { ETCDCTL_SWITCHES } from './etcdctl.js'
 
+/** Flags without a value that may precede a subcommand, as in `endpoint --cluster health`. */
+const SWITCHES: ReadonlySet<string> = new Set([...ETCDCTL_SWITCHES, 'cluster', 'help', 'h'])
+
+/** Returns the name that is `word`, or else the only one that starts with it: `compact` means `compaction`. */
+export function commandNamed<Name extends string>(word: string, names: readonly Name[]): Name | undefined {
+  const longer = names.filter((name) => word !== '' && name.startsWith(word))
+  return longer.length === 1 ? longer[0] : longer.find((name) => name === word)
+}
+
 /** Rewrites `help snapshot save` as `snapshot save --help`. Other words are returned unchanged. */
 export const expandHelp = (words: readonly string[]): readonly string[] =>
   words[0] === 'help' ? [...words.filter((word) => word !== 'help' && !word.startsWith('-')), '--help'] : words
@@ -20,7 +29,7 @@ export const splitCommand = (words: readonly string[]): SplitWords => {
   let at = 0
   for (let word = words[at]; word?.startsWith('-') === true; word = words[at]) {
     if (word === '--') return { name: undefined, rest: words }
-    const isAlone = word.includes('=') || ETCDCTL_SWITCHES.has(word.slice(2))
+    const isAlone = word.includes('=') || SWITCHES.has(word.replace(/^--?/, ''))
     at += !isAlone && (word.startsWith('--') || word.length === 2) ? 2 : 1
   }
   return { name: words[at], rest: words.filter((_, i) => i !== at) }

@@ -7,11 +7,12 @@ import { Usage, UsageReport } from '../../../core/mvcc/index.js'
 import { KeyValueView, errors, messageOf, quoratepb } from '../../../proto/index.js'
 import { type FlagValues, durationFlag, textFlag, uintFlag } from '../common/flags.js'
 import { wantsJson } from '../common/format.js'
+import { print } from '../common/output.js'
 import { ProgressLine } from '../common/progress.js'
 import { badArguments } from '../common/run.js'
 import { bytesText } from '../common/status-text.js'
 import { RangePages } from './pages.js'
-import { ESCAPED_FLAG, NoInspection, Session, countWithin, keyArgument, keyCommand, print } from './session.js'
+import { ESCAPED_FLAG, NoInspection, Session, countWithin, keyArgument, keyCommand } from './session.js'
 import { countText, keyText, pluralText, tableText } from './text.js'
 
 const KEYS_SHOWN = 10

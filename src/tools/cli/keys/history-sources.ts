@@ -2,9 +2,8 @@
 
 import type { SnapshotChange } from '../../../backup/snapshot/index.js'
 import { type Key, bytesOfKey, compareBytes, copyBytes } from '../../../base/index.js'
-import { messageOf, type mvccpb, quoratepb } from '../../../proto/index.js'
+import { decodeKeyValue, messageOf, type mvccpb, quoratepb } from '../../../proto/index.js'
 import type { ByteSource } from '../../../storage/index.js'
-import { decodeKeyValue } from './etcdctl-output.js'
 import type { Session } from './session.js'
 
 const { methods } = quoratepb.InspectService

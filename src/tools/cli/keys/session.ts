@@ -1,6 +1,5 @@
 // The frame of the commands about keys: flags, arguments, calls, and errors.
 
-import { constants } from 'node:os'
 import { bytesOfKey, quote, unescapeKey } from '../../../base/index.js'
 import { type Endpoints, EtcdError, type MethodOf, type ServiceName, hasCode } from '../../../client/index.js'
 import { etcdserverpb, messageOf, quoratepb } from '../../../proto/index.js'
@@ -9,8 +8,9 @@ import { CLUSTER_FLAGS } from '../common/connection.js'
 import { type FlagValues, boolFlag } from '../common/flags.js'
 import { JSON_FLAG } from '../common/format.js'
 import { reasonOf } from '../common/members.js'
+import { printing } from '../common/output.js'
 import { reachChosen } from '../common/own-server.js'
-import { CommandFailed, Exit, type Subcommand, badArguments, exitWith, runSubcommand } from '../common/run.js'
+import { CommandFailed, type Subcommand, badArguments, exitWith, runSubcommand } from '../common/run.js'
 
 const { KVService } = etcdserverpb
 const { InspectService } = quoratepb
@@ -22,21 +22,13 @@ export const keyCommand =
   (name: string, command: Subcommand): Command =>
   (words) => {
     const common = [...CLUSTER_FLAGS, JSON_FLAG].filter((one) => !command.flags.some((own) => own.name === one.name))
-    // A reader such as `head` may exit early.
-    process.stdout.on('error', (error: NodeJS.ErrnoException) => {
-      if (error.code === 'EPIPE') process.exit(128 + constants.signals.SIGPIPE)
-      process.stderr.write(`Error: ${error.message}\n`, () => process.exit(Exit.failed))
-    })
     const run: Subcommand['run'] = async (flags, args) => {
-      // Node.js has replaced such bytes, so the command would use another key or value.
-      if (args.some((arg) => arg.includes('\uFFFD')))
-        throw badArguments('an argument is not UTF-8; put reads any value from standard input')
       await command.run(flags, args).catch((error: unknown) => {
         throw error instanceof EtcdError ? new CommandFailed(reasonOf(error)) : error
       })
     }
     const all = { ...command, flags: [...command.flags, ...common], environment: 'ETCDCTL', run }
-    return runSubcommand(`quorate ${name}`, all, words).then(exitWith)
+    return runSubcommand(`quorate ${name}`, printing(all), words).then(exitWith)
   }
 
 /** Reads a key or prefix of a command with `ESCAPED_FLAG`. */
@@ -53,10 +45,6 @@ export function countWithin(flags: FlagValues, name: string, least: number, most
   if (count < least || count > most) throw badArguments(`--${name} must be between ${least} and ${most}`)
   return count
 }
-
-/** Writes to standard output, and waits for a slow reader. */
-export const print = (output: string | Uint8Array): Promise<void> =>
-  new Promise((resolve) => process.stdout.write(output, () => resolve()))
 
 /** The member does not have the Inspect service. */
 export class NoInspection extends CommandFailed {

@@ -3,10 +3,9 @@
 import { setTimeout as delay } from 'node:timers/promises'
 import { type LeaseId, NO_LEASE } from '../../../base/index.js'
 import { hasCode, messageIn } from '../../../client/index.js'
-import { errors, etcdserverpb as pb, messageOf, type mvccpb, quoratepb } from '../../../proto/index.js'
+import { decodeKeyValue, errors, etcdserverpb as pb, messageOf, type mvccpb, quoratepb } from '../../../proto/index.js'
 import { plainText } from '../common/format.js'
 import { CommandFailed } from '../common/run.js'
-import { decodeKeyValue } from './etcdctl-output.js'
 import type { Session } from './session.js'
 
 const { KVService, LeaseService } = pb

@@ -2,7 +2,7 @@
 
 import { type Key, bytesOfKey, keyOf, prefixEnd } from '../../../base/index.js'
 import { type StoredObject, directoriesOf, directoryOf, objectKey, storedObjectOf } from '../../../kubernetes/index.js'
-import { decodeKeyValue } from './etcdctl-output.js'
+import { decodeKeyValue } from '../../../proto/index.js'
 import type { PatientCalls } from './undelete-calls.js'
 
 /** Directories of one root that are looked at. A cluster has one for each kind. */

@@ -1,9 +1,9 @@
 // What `quorate undelete` prints: a line for each key, a summary, and its progress on a terminal.
 
+import { print } from '../common/output.js'
 import { ProgressLine } from '../common/progress.js'
 import { CommandFailed } from '../common/run.js'
 import { bytesText } from '../common/status-text.js'
-import { print } from './session.js'
 import { countText, keyText, pluralText } from './text.js'
 
 const DELETIONS_SHOWN = 5

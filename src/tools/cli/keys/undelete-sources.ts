@@ -3,11 +3,10 @@
 import type { RecoveryTarget } from '../../../backup/archive/index.js'
 import type { SnapshotChange } from '../../../backup/snapshot/index.js'
 import { type Key, bytesOfKey, equalBytes, keyOf, prefixEndBytes } from '../../../base/index.js'
-import { type mvccpb, quoratepb } from '../../../proto/index.js'
+import { decodeKeyValue, type mvccpb, quoratepb } from '../../../proto/index.js'
 import type { ByteSource } from '../../../storage/index.js'
 import type { FlagValues } from '../common/flags.js'
 import { CommandFailed } from '../common/run.js'
-import { decodeKeyValue } from './etcdctl-output.js'
 import { RangePages } from './pages.js'
 import type { PatientCalls } from './undelete-calls.js'
 

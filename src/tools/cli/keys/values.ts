@@ -3,18 +3,9 @@
 import { EMPTY_BYTES, equalBytes } from '../../../base/index.js'
 import { describeValue, diffLines, managerOfChange, readMetadata, yamlOfValue } from '../../../kubernetes/index.js'
 import type { mvccpb } from '../../../proto/index.js'
-import { type Flag, type FlagValues, boolFlag } from '../common/flags.js'
-import { JSON_FLAG, wantsJson } from '../common/format.js'
-
-export const SECRETS_FLAG = boolFlag('show-secrets', 'show the data of Kubernetes Secrets instead of masking it')
-export const YAML_FLAG: Flag = { ...JSON_FLAG, help: 'set the output format (json, simple, yaml)' }
 
 /** A value of one line is split like JSON from this length on. */
 const LONG_LINE = 100
-
-/** Reads `YAML_FLAG`. Throws `CommandFailed` for another format. */
-export const formatOf = (flags: FlagValues): 'json' | 'simple' | 'yaml' =>
-  flags.text(YAML_FLAG.name) === 'yaml' ? 'yaml' : wantsJson(flags) ? 'json' : 'simple'
 
 /** Returns the Kubernetes field manager that made a put, as it is stored. */
 export function managerOf(before: Uint8Array | undefined, after: Uint8Array): string | undefined {

@@ -43,7 +43,7 @@ export const discoveryOf = (flags: FlagValues, caFlag: string): DiscoveryOptions
  */
 export const discoverEndpoints = async (
   options: DiscoveryOptions,
-  { resolver, logger }: { readonly resolver: Resolver; readonly logger: Logger },
+  { resolver, logger }: { readonly resolver: Resolver; readonly logger: Pick<Logger, 'info' | 'warn'> },
 ): Promise<Found[]> => {
   const { domain, serviceName, insecure } = options
   const found: Found[] = []
@@ -73,7 +73,7 @@ export const discoverEndpoints = async (
 const validate = async (
   found: readonly Found[],
   { domain, caFile }: DiscoveryOptions,
-  logger: Logger,
+  logger: Pick<Logger, 'warn'>,
 ): Promise<{ valid: Found[]; error: string | undefined }> => {
   let ca: Buffer | undefined
   try {

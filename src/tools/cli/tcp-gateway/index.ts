@@ -14,6 +14,7 @@ import {
   systemRandom,
   systemResolver,
 } from '../../../host/index.js'
+import { asTyped } from '../common/program.js'
 import { type DiscoveryOptions, discoverEndpoints } from './discover.js'
 import { EndpointPool, PooledEndpoint } from './endpoint-pool.js'
 import { type GatewayEndpoint, type TcpGatewayOptions, gatewayOptions, parseGatewayArgs } from './options.js'
@@ -29,8 +30,8 @@ const OPEN_FILES_DEFAULT = 20_000
 export const gateway = async (args: readonly string[]): Promise<number | undefined> => {
   const request = parseGatewayArgs(args)
   if (request.kind === 'exit') {
-    process.stdout.write(request.stdout)
-    process.stderr.write(request.stderr)
+    process.stdout.write(asTyped(request.stdout))
+    process.stderr.write(asTyped(request.stderr))
     return request.code
   }
   setUpProcess()

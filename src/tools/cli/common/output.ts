@@ -1,0 +1,24 @@
+// Standard output of commands that print keys and values.
+
+import { constants } from 'node:os'
+import { Exit, type Subcommand, badArguments } from './run.js'
+
+/** Writes to standard output, and waits for a slow reader. */
+export const print = (output: string | Uint8Array): Promise<void> =>
+  new Promise((resolve) => process.stdout.write(output, () => resolve()))
+
+/** Makes `command` end quietly when its reader does, and refuse arguments whose bytes are lost. */
+export const printing = (command: Subcommand): Subcommand => ({
+  ...command,
+  run: (flags, args) => {
+    // A reader such as `head` may exit early.
+    process.stdout.on('error', (error: NodeJS.ErrnoException) => {
+      if (error.code === 'EPIPE') process.exit(128 + constants.signals.SIGPIPE)
+      process.stderr.write(`Error: ${error.message}\n`, () => process.exit(Exit.failed))
+    })
+    // Node.js has replaced such bytes, so the command would use another key or value.
+    if (args.some((arg) => arg.includes('\uFFFD')))
+      throw badArguments('an argument is not UTF-8; put reads any value from standard input')
+    return command.run(flags, args)
+  },
+})

@@ -1,0 +1,112 @@
+// `lock` and `elect`, on the queues of the Node.js client, which use the same keys as etcdctl.
+
+import { type LeaseId, errorText } from '../../../base/index.js'
+import { type EtcdClient, LinkedClient, ServerChannel } from '../../../client/index.js'
+import { stayAwake } from '../../../host/index.js'
+import { etcdserverpb as pb, messageOf, mvccpb } from '../../../proto/index.js'
+import { linkTo, timeoutOf } from '../common/connection.js'
+import { boolFlag, intFlag } from '../common/flags.js'
+import { CommandFailed, badArguments } from '../common/run.js'
+import { type Context, single } from './context.js'
+import type { Reply } from './print/result.js'
+import { runProgram } from './run-program.js'
+
+const { KVService } = pb
+
+/** TTL of an election's lease, and of a lock's if `--ttl` is not positive. */
+const SESSION_SECONDS = 60
+
+type Turn = Pick<Awaited<ReturnType<EtcdClient['lock']>>, 'key' | 'signal' | 'ended'>
+
+/** Runs `work` with a client, and a signal that SIGINT and SIGTERM abort. The client's leases end with it. */
+async function withClient(
+  context: Context,
+  work: (client: EtcdClient, stop: AbortSignal) => Promise<void>,
+): Promise<void> {
+  const { endpoints, options } = await context.servers()
+  const channel = new ServerChannel({
+    clock: options.clock,
+    stayAwake,
+    links: endpoints.map((endpoint) => linkTo(endpoint, options)),
+    timeoutMs: timeoutOf(context.flags),
+    onCall: ({ headers }, run) => {
+      Object.assign(headers, options.headers)
+      return run()
+    },
+  })
+  const client = new LinkedClient(channel)
+  const stopping = new AbortController()
+  for (const name of ['SIGINT', 'SIGTERM'] as const)
+    process.on(name, () => stopping.abort(new CommandFailed('context canceled')))
+  try {
+    await work(client, stopping.signal)
+  } catch (error) {
+    await client.close({ revokeLeases: true }).catch(() => undefined)
+    throw error
+  }
+  await client.close({ revokeLeases: true })
+}
+
+const read = (context: Context, key: string): Promise<Reply<pb.RangeResponse>> =>
+  context.call(KVService, KVService.methods.range, { key: Buffer.from(key) })
+
+/** Prints the key of `turn`, and resolves when `stop` aborts. */
+async function hold(context: Context, turn: Turn, stop: AbortSignal): Promise<void> {
+  await context.show('get', await read(context, turn.key))
+  if (!stop.aborted) await Promise.race([turn.ended(), new Promise((resolve) => (stop.onabort = resolve))])
+  if (!stop.aborted) throw new CommandFailed(`session expired: ${errorText(turn.signal.reason)}`)
+}
+
+export const lock = single('lock', {
+  args: '<name> [program [argument...]]',
+  count: [1, Infinity],
+  summary: 'Holds a lock while a program runs, or until the command is stopped',
+  details: "The program gets ETCD_LOCK_KEY and ETCD_LOCK_REV. Its flags must follow --, and its exit code is the command's.",
+  flags: [intFlag('ttl', '10', 'seconds for which the lock outlives a lost holder')],
+  run: (context, [name = '', ...program]) =>
+    withClient(context, async (client, signal) => {
+      const ttl = context.flags.count('ttl')
+      const lease = await client.lease(ttl > 0 ? ttl : SESSION_SECONDS, { signal })
+      const turn = await client.lock(name, { lease, signal, timeoutMs: Infinity })
+      if (program.length === 0) return hold(context, turn, signal)
+      const { header } = (await read(context, turn.key)).response
+      // The program may be in the middle of a write, so it is only warned about.
+      const warn = (): void => void process.stderr.write(`Warning: the lock is lost: ${errorText(turn.signal.reason)}\n`)
+      turn.signal.addEventListener('abort', warn)
+      await runProgram(program, { ETCD_LOCK_KEY: turn.key, ETCD_LOCK_REV: `${header!.revision}`, ...process.env }).finally(
+        () => turn.signal.removeEventListener('abort', warn),
+      )
+    }),
+})
+
+async function observe(context: Context, client: EtcdClient, name: string, signal: AbortSignal): Promise<void> {
+  const { codec } = await read(context, `${name}/`)
+  for await (const leader of client.observe(name, { signal })) {
+    const { keyBytes: key, valueBytes: value, createRevision, modRevision, version, lease } = leader
+    const kv = messageOf(mvccpb.KeyValue, { key, value, createRevision, modRevision, version, lease: lease as LeaseId })
+    // The client does not pass on headers.
+    const header = context.format === 'simple' ? undefined : (await read(context, leader.key)).response.header
+    const response = messageOf(pb.RangeResponse, { header, kvs: [mvccpb.KeyValueCodec.encode(kv)] })
+    await context.show('get', { response, codec })
+  }
+}
+
+export const elect = single('elect', {
+  args: '<name> [value]',
+  count: [1, 2],
+  summary: 'Leads an election until the command is stopped, or prints its leaders',
+  flags: [{ ...boolFlag('listen', 'print each leader instead of running for it'), short: 'l' }],
+  run: async (context, [name = '', value]) => {
+    if (context.flags.isOn('listen') !== (value === undefined))
+      throw badArguments(value === undefined ? 'no proposal argument but -l not set' : 'proposal given but -l is set')
+    await withClient(context, async (client, signal) => {
+      if (value === undefined) {
+        return observe(context, client, name, signal).catch((error: unknown) => {
+          if (!signal.aborted) throw error
+        })
+      }
+      const lease = await client.lease(SESSION_SECONDS, { signal })
+      await hold(context, await client.elect(name, value, { lease, signal }), signal)
+    })
+  },
+})

@@ -1,0 +1,131 @@
+// The frame of etcdctl's commands: global flags, calls, output and exit codes.
+
+import { EMPTY_BYTES } from '../../../base/index.js'
+import { type Endpoints, EtcdError, type MethodOf, type ServiceName } from '../../../client/index.js'
+import { etcdserverpb as pb } from '../../../proto/index.js'
+import type { Command } from '../command.js'
+import { reach, timeoutOf } from '../common/connection.js'
+import type { Flag, FlagValues } from '../common/flags.js'
+import { Input } from '../common/input.js'
+import { reasonOf } from '../common/members.js'
+import { print, printing } from '../common/output.js'
+import type { ChosenServers } from '../common/own-server.js'
+import { IS_ETCDCTL } from '../common/program.js'
+import { CommandFailed, Exit, type Subcommand, badArguments, exitWith, runGroup, runSubcommand } from '../common/run.js'
+import { GLOBAL_FLAGS, WRITE_OUT_FLAG, serversOf } from './global-flags.js'
+import { FORMATS, bytesOf, printerOf } from './print/index.js'
+import type { PrintOptions, Printed, Reply, Results } from './print/result.js'
+
+/** A row of the table of commands. */
+export interface Definition {
+  readonly summary: string
+  readonly details?: string
+  /** Arguments as the help shows them. */
+  readonly args?: string
+  /** Least and largest number of arguments. Default: any. */
+  readonly count?: readonly [least: number, most: number]
+  readonly flags?: readonly Flag[]
+  /** Formats that the command prints by itself. */
+  readonly formats?: readonly string[]
+  /** Exit code of a failed call. Default: 1. */
+  readonly failure?: number
+  run(context: Context, args: readonly string[]): Promise<void>
+}
+
+/** Returns a request with the given fields. */
+export const requestOf = <Req>(method: MethodOf<Req, unknown>, fields: NoInfer<Partial<Req>> = {}): Req =>
+  Object.assign(method.request.decode(EMPTY_BYTES, 0, 0) as Req & object, fields)
+
+export class Context {
+  readonly flags: FlagValues
+  readonly format: string
+  readonly printOptions: PrintOptions
+  readonly input = new Input()
+  #servers: Promise<ChosenServers> | undefined
+  #endpoints: Endpoints | undefined
+
+  constructor(flags: FlagValues) {
+    this.flags = flags
+    this.format = flags.text(WRITE_OUT_FLAG.name)
+    // Differs: stored data must not control a terminal.
+    this.printOptions = { isHex: flags.isOn('hex'), isEscaped: !IS_ETCDCTL && process.stdout.isTTY === true }
+  }
+
+  /** The first call asks for the password, if that is missing. */
+  servers(): Promise<ChosenServers> {
+    return (this.#servers ??= serversOf(this.flags, this.input))
+  }
+
+  async endpoints(): Promise<Endpoints> {
+    const { endpoints, options } = await this.servers()
+    return (this.#endpoints ??= reach(endpoints, options, timeoutOf(this.flags)))
+  }
+
+  /** Returns the endpoints, or with `--cluster` the client URLs of all members. */
+  async targets(): Promise<Endpoints> {
+    if (!this.flags.isOn('cluster')) return this.endpoints()
+    const { response } = await this.call(pb.ClusterService, pb.ClusterService.methods.memberList, { linearizable: true })
+    const urls = response.members.flatMap(({ clientUrls }) => clientUrls)
+    return reach(urls, (await this.servers()).others, timeoutOf(this.flags))
+  }
+
+  /** Makes one call at any member. */
+  async call<Req, Res>(
+    service: ServiceName,
+    method: MethodOf<Req, Res, 'unary'>,
+    fields?: NoInfer<Partial<Req>>,
+  ): Promise<Reply<Res>> {
+    const response = await (await this.endpoints()).any(service, method, requestOf(method, fields))
+    return { response, codec: method.response }
+  }
+
+  /** Prints a result in the format of `--write-out`. */
+  show<Kind extends keyof Results>(kind: Kind, result: Results[Kind]): Promise<void> {
+    return this.say(printerOf(this.format, kind)(result, this.printOptions))
+  }
+
+  /** Prints the same in all formats. */
+  say(printed: Printed): Promise<void> {
+    return print(bytesOf(printed))
+  }
+
+  /** etcdctl logs in before its first call, and has an exit code for that. */
+  isFailedLogin(error: unknown): boolean {
+    if (!IS_ETCDCTL || this.flags.text('user') === '' || !(error instanceof EtcdError)) return false
+    if (error.message.startsWith('etcdserver: ')) return error.message.includes('authentication failed')
+    return error.code === 'UNAVAILABLE' || error.code === 'DEADLINE_EXCEEDED'
+  }
+}
+
+function subcommandOf(name: string, definition: Definition): Subcommand {
+  const { args: names, count: [least, most] = [0, Infinity], flags = [], formats = [], failure } = definition
+  return printing({
+    ...definition,
+    usage: names === undefined ? '[flags]' : `${names} [flags]`,
+    flags,
+    globalFlags: GLOBAL_FLAGS,
+    environment: 'ETCDCTL',
+    run: async (values, args) => {
+      if (args.length < least || args.length > most) throw badArguments(`${name} takes ${names ?? 'no arguments'}`)
+      const context = new Context(values)
+      if (![...FORMATS, ...formats].includes(context.format))
+        throw new CommandFailed('unsupported output format', Exit.badFormat)
+      await definition.run(context, args).catch((error: unknown) => {
+        if (!(error instanceof EtcdError)) throw error
+        throw new CommandFailed(reasonOf(error), context.isFailedLogin(error) ? Exit.noConnection : failure)
+      })
+    },
+  })
+}
+
+export const single =
+  (name: string, definition: Definition): Command =>
+  (words) =>
+    runSubcommand(`quorate ${name}`, subcommandOf(name, definition), words).then(exitWith)
+
+export const group =
+  (name: string, definitions: Readonly<Record<string, Definition>>): Command =>
+  (words) => {
+    const commands = Object.entries(definitions).map(([word, one]) => [word, subcommandOf(`${name} ${word}`, one)] as const)
+    return runGroup(`quorate ${name}`, Object.fromEntries(commands), words).then(exitWith)
+  }

@@ -1,0 +1,70 @@
+// The flags that all of etcdctl's commands take, and the members that they select.
+
+import type { Logger } from '../../../env/index.js'
+import { systemResolver } from '../../../host/index.js'
+import { CLUSTER_FLAGS, type Connection, connectionOf, timeoutOf } from '../common/connection.js'
+import { type Flag, type FlagValues, boolFlag, intFlag, textFlag } from '../common/flags.js'
+import { FORMAT_FLAG } from '../common/format.js'
+import type { Input } from '../common/input.js'
+import { type ChosenServers, chosenServers } from '../common/own-server.js'
+import { IS_ETCDCTL } from '../common/program.js'
+import { badArguments } from '../common/run.js'
+
+const DEFAULT_ENDPOINT = '127.0.0.1:2379'
+/** Default of `--max-request-bytes` in etcdctl. */
+const REQUEST_BYTES = 2 * 1024 * 1024
+
+export const WRITE_OUT_FLAG: Flag = {
+  ...FORMAT_FLAG,
+  help: 'set the output format (fields, json, protobuf, simple, table)',
+}
+
+export const GLOBAL_FLAGS: readonly Flag[] = [
+  ...CLUSTER_FLAGS,
+  WRITE_OUT_FLAG,
+  boolFlag('hex', 'print keys, values and IDs in hex'),
+  boolFlag('debug', 'no effect; accepted as in etcdctl'),
+  textFlag('auth-jwt-token', '', 'token to send in place of a login'),
+  intFlag('max-request-bytes', '0', 'largest request to send; 0 means 2 MiB as etcdctl, else any size'),
+  intFlag('max-recv-bytes', '0', 'largest response to accept; 0 means any size'),
+  { ...textFlag('discovery-srv', '', 'DNS domain whose SRV records name the endpoints'), short: 'd' },
+  textFlag('discovery-srv-name', '', 'suffix of the SRV service name'),
+  { ...boolFlag('insecure-discovery', 'use SRV records without checking that they belong to the domain'), value: 'true' },
+]
+
+/**
+ * Reads `GLOBAL_FLAGS`, and asks for a missing password.
+ * @throws CommandFailed
+ */
+export async function serversOf(flags: FlagValues, input?: Input): Promise<ChosenServers> {
+  const empty = ['cert', 'key', 'cacert'].find((name) => flags.isGiven(name) && flags.text(name) === '')
+  if (IS_ETCDCTL && empty !== undefined) throw badArguments(`empty string is passed to --${empty} option`)
+  const token = flags.text('auth-jwt-token')
+  const basic = await connectionOf(flags, { input, isAnonymous: token !== '' })
+  const [sendBytes, receiveBytes] = [flags.count('max-request-bytes'), flags.count('max-recv-bytes')]
+  const timeoutMs = timeoutOf(flags)
+  const options: Connection = {
+    ...basic,
+    ...(token !== '' && { headers: { token } }),
+    ...(IS_ETCDCTL && { sendBytesMax: REQUEST_BYTES }),
+    ...(sendBytes > 0 && { sendBytesMax: sendBytes }),
+    ...(receiveBytes > 0 && { receiveBytesMax: receiveBytes }),
+    // Scripts run etcdctl while a server starts. Only its login is limited by the dial timeout.
+    ...(IS_ETCDCTL && basic.user === undefined && timeoutMs < Infinity && { dialTimeoutMs: timeoutMs }),
+  }
+  const found = flags.text('discovery-srv') === '' ? [] : await discovered(flags)
+  const endpoints = found.length > 0 ? found : flags.list('endpoints')
+  if (endpoints.length === 0 && !IS_ETCDCTL) return chosenServers(options, flags)
+  const orDefault = endpoints.length === 0 ? [DEFAULT_ENDPOINT] : endpoints
+  return { endpoints: orDefault, options, others: options, isAnonymous: false }
+}
+
+async function discovered(flags: FlagValues): Promise<string[]> {
+  const { discoverEndpoints, discoveryOf } = await import('../tcp-gateway/discover.js')
+  const logger: Pick<Logger, 'info' | 'warn'> = {
+    info: () => undefined,
+    warn: (text, fields) => void process.stderr.write(`Warning: ${text} ${JSON.stringify(fields ?? {})}\n`),
+  }
+  const found = await discoverEndpoints(discoveryOf(flags, 'cacert'), { resolver: systemResolver, logger })
+  return found.map(({ url }) => url)
+}

@@ -1,0 +1,78 @@
+// What commands hand to a printer. Texts stand for bytes as in `textOf`, so that any key passes unchanged.
+
+import type { Codec } from '../../../../env/index.js'
+import { type etcdserverpb as pb, mvccpb } from '../../../../proto/index.js'
+
+/** A response with its encoder. */
+export interface Reply<Response> {
+  readonly response: Response
+  readonly codec: Pick<Codec<Response>, 'encode'>
+}
+
+export interface Headed {
+  readonly header: pb.ResponseHeader | undefined
+}
+
+export interface Health {
+  readonly endpoint: string
+  readonly took: string
+  /** Empty for a healthy member. */
+  readonly error: string
+}
+
+export interface AtEndpoint<Response> {
+  readonly endpoint: string
+  readonly response: Response
+}
+
+/** A response that the simple format prints as lines of the command's choice. */
+type Told = Reply<Headed> & { readonly lines: readonly string[] }
+
+export interface Results {
+  get: Reply<pb.RangeResponse> & { readonly isValueOnly?: boolean }
+  put: Reply<pb.PutResponse>
+  del: Reply<pb.DeleteRangeResponse>
+  txn: Reply<pb.TxnResponse>
+  watch: Reply<pb.WatchResponse>
+  grant: Reply<pb.LeaseGrantResponse>
+  keepAlive: Reply<pb.LeaseKeepAliveResponse>
+  timeToLive: Reply<pb.LeaseTimeToLiveResponse> & { readonly withKeys: boolean }
+  leases: Reply<pb.LeaseLeasesResponse>
+  members: Reply<pb.MemberListResponse>
+  alarms: Reply<pb.AlarmResponse>
+  role: Reply<pb.AuthRoleGetResponse> & { readonly name: string }
+  roles: Reply<pb.AuthRoleListResponse>
+  /** Its fields are those of the header. */
+  change: Told
+  /** A change without a form in protobuf. */
+  revoke: Told
+  /** It has no fields. */
+  notice: Told
+  health: readonly Health[]
+  status: readonly AtEndpoint<pb.StatusResponse>[]
+  hashes: readonly AtEndpoint<pb.HashKVResponse>[]
+}
+
+export interface PrintOptions {
+  readonly isHex: boolean
+  /** Whether keys and values must not contain control characters. */
+  readonly isEscaped: boolean
+}
+
+/** Bytes, or lines without their ends. */
+export type Printed = Uint8Array | readonly (string | Uint8Array)[]
+
+/** One format. It lacks the results that etcdctl does not print in it. */
+export type Printer = { readonly [Kind in keyof Results]?: (result: Results[Kind], options: PrintOptions) => Printed }
+
+export const eventsOf = ({ events }: pb.WatchResponse): mvccpb.Event[] =>
+  events.map((event) => mvccpb.EventCodec.decode(event))
+
+export const typeText = ({ type }: mvccpb.Event): string => (type === 0 ? 'PUT' : 'DELETE')
+
+/** Returns the name of a value of an enum, or its number. */
+export const nameIn = (names: Readonly<Record<string, number>>, value: number): string =>
+  Object.keys(names).find((name) => names[name] === value) ?? String(value)
+
+export const leaseText = (id: bigint): string =>
+  id < 0n ? `-${(-id).toString(16).padStart(15, '0')}` : id.toString(16).padStart(16, '0')

@@ -1,0 +1,89 @@
+// `-w simple`, the default.
+
+import { equalBytes, prefixEndBytes, valueText } from '../../../../base/index.js'
+import { authpb, decodeKeyValue, etcdserverpb as pb, type mvccpb, textOf } from '../../../../proto/index.js'
+import { type PrintOptions, type Printer, eventsOf, leaseText, nameIn, typeText } from './result.js'
+import { rowPrinter } from './table.js'
+
+type Lines = (string | Uint8Array)[]
+
+const { READ, WRITE, READWRITE } = authpb.PermissionType
+
+/** Returns the key and the value of an encoded KeyValue; nothing without one. */
+function pair(encoded: Uint8Array | undefined, { isHex, isEscaped }: PrintOptions): Lines {
+  if (encoded === undefined) return []
+  const { key, value } = decodeKeyValue(encoded)
+  if (isHex) return [key, value].map((bytes) => Buffer.from(bytes).toString('hex').replace(/../g, '\\x$&'))
+  return isEscaped ? [valueText(key), valueText(value)] : [key, value]
+}
+
+const got = ({ kvs }: pb.RangeResponse, options: PrintOptions, isValueOnly = false): Lines =>
+  kvs.flatMap((kv) => pair(kv, options).slice(isValueOnly ? 1 : 0))
+
+const put = ({ prevKv }: pb.PutResponse, options: PrintOptions): Lines => ['OK', ...pair(prevKv, options)]
+
+const deleted = ({ deleted, prevKvs }: pb.DeleteRangeResponse, options: PrintOptions): Lines => [
+  String(deleted),
+  ...prevKvs.flatMap((kv) => pair(kv, options)),
+]
+
+export const eventLines = (event: mvccpb.Event, options: PrintOptions): Lines => [
+  typeText(event),
+  ...pair(event.prevKv, options),
+  ...pair(event.kv, options),
+]
+
+export const rangeText = (key: Uint8Array, rangeEnd: Uint8Array): string =>
+  `[${textOf(key)}, ${textOf(rangeEnd) === '\0' ? '<open ended>' : `${textOf(rangeEnd)})`}`
+
+function permissionLine({ key, rangeEnd }: authpb.Permission): string {
+  if (rangeEnd.length === 0) return `\t${textOf(key)}`
+  const isPrefix = key.length > 0 && equalBytes(prefixEndBytes(key), rangeEnd)
+  return `\t${rangeText(key, rangeEnd)}${isPrefix ? ` (prefix ${textOf(key)})` : ''}`
+}
+
+export const simple: Printer = {
+  ...rowPrinter((_, rows) => rows.map((row) => row.join(', '))),
+  get: ({ response, isValueOnly }, options) => got(response, options, isValueOnly),
+  put: ({ response }, options) => put(response, options),
+  del: ({ response }, options) => deleted(response, options),
+  txn: ({ response }, options) => [
+    response.succeeded ? 'SUCCESS' : 'FAILURE',
+    ...response.responses.flatMap(({ responseRange, responsePut, responseDeleteRange }) => [
+      '',
+      ...(responseRange ? got(responseRange, options) : []),
+      ...(responsePut ? put(responsePut, options) : []),
+      ...(responseDeleteRange ? deleted(responseDeleteRange, options) : []),
+    ]),
+  ],
+  watch: ({ response }, options) => eventsOf(response).flatMap((event) => eventLines(event, options)),
+  grant: ({ response: { id, ttl } }) => [`lease ${leaseText(id)} granted with TTL(${ttl}s)`],
+  keepAlive: ({ response: { id, ttl } }) => [`lease ${leaseText(id)} keepalived with TTL(${ttl})`],
+  timeToLive: ({ response: { id, ttl, grantedTtl, keys }, withKeys }, { isEscaped }) => {
+    if (grantedTtl === 0 && ttl === -1) return [`lease ${leaseText(id)} already expired`]
+    const attached = withKeys ? `, attached keys([${keys.map(isEscaped ? valueText : textOf).join(' ')}])` : ''
+    return [`lease ${leaseText(id)} granted with TTL(${grantedTtl}s), remaining(${ttl}s)${attached}`]
+  },
+  leases: ({ response: { leases } }) => [`found ${leases.length} leases`, ...leases.map(({ id }) => leaseText(id))],
+  alarms: ({ response }) =>
+    response.alarms.map(({ memberId, alarm }) =>
+      [memberId !== 0n && `memberID:${memberId}`, alarm !== 0 && `alarm:${nameIn(pb.AlarmType, alarm)}`]
+        .filter(Boolean)
+        .join(' '),
+    ),
+  role: ({ name, response: { perm } }) => {
+    const allowing = (type: number): string[] =>
+      name === 'root' && perm.length === 0
+        ? ['\t[, <open ended>']
+        : perm.filter(({ permType }) => permType === type || permType === READWRITE).map(permissionLine)
+    return [`Role ${name}`, 'KV Read:', ...allowing(READ), 'KV Write:', ...allowing(WRITE)]
+  },
+  roles: ({ response }) => response.roles,
+  change: ({ lines }) => lines,
+  revoke: ({ lines }) => lines,
+  notice: ({ lines }) => lines,
+  health: (items) =>
+    items.flatMap(({ endpoint, took, error }) =>
+      error === '' ? `${endpoint} is healthy: successfully committed proposal: took = ${took}` : [],
+    ),
+}

@@ -1,0 +1,68 @@
+// Parses the lines of a transaction:
+//
+//   comparison   TARGET("key") OPERATOR "value"     for example mod("a") > "0"
+//   request      get, put or del with flags and arguments, which may be quoted
+
+import { bytesOfText, etcdserverpb as pb, messageOf } from '../../../proto/index.js'
+import { type FlagValues, parseFlags } from '../common/flags.js'
+import { CommandFailed, Exit, badArguments } from '../common/run.js'
+import { commandNamed } from '../common/split-command.js'
+import { QUOTED, counterOf, parse64, unquote, wordsOf } from './go-text.js'
+import * as requests from './requests.js'
+
+const { VERSION, CREATE, MOD, VALUE, LEASE } = pb.CompareTarget
+const { EQUAL, NOT_EQUAL, GREATER, LESS } = pb.CompareResult
+
+const TARGETS = new Map<string, number>(
+  Object.entries({
+    ...{ ver: VERSION, version: VERSION, c: CREATE, create: CREATE, m: MOD, mod: MOD },
+    ...{ val: VALUE, value: VALUE, lease: LEASE },
+  }),
+)
+const OPERATORS = new Map<string, number>(Object.entries({ '=': EQUAL, '!=': NOT_EQUAL, '>': GREATER, '<': LESS }))
+const STRING = `(${QUOTED}|\`[^\`]*\`)`
+/** As in etcdctl, text after the value is ignored. */
+const COMPARISON = new RegExp(String.raw`^(\w+)\(\s*${STRING}\)\s+(\S+)\s+${STRING}`, 's')
+const FLAGS = { get: requests.GET_FLAGS, put: requests.PUT_FLAGS, del: requests.DEL_FLAGS }
+
+const invalid = (message: string): CommandFailed => new CommandFailed(message, Exit.badInput)
+
+/**
+ * Differs: etcdctl crashes on `lease` and on an unknown operator.
+ * @throws CommandFailed
+ */
+export function parseComparison(line: string): pb.Compare {
+  const [, name = '', quotedKey = '', operator = '', quotedValue = ''] = COMPARISON.exec(line) ?? []
+  const [target, result] = [TARGETS.get(name), OPERATORS.get(operator)]
+  const [key, value] = [unquote(quotedKey), unquote(quotedValue)]
+  if (target === undefined || result === undefined || key === undefined || value === undefined)
+    throw invalid(`malformed comparison: ${line}; one looks like mod("key") > "0"`)
+  const compare = messageOf(pb.Compare, { target, result, key: bytesOfText(key) })
+  if (target === VALUE) return Object.assign(compare, { value: bytesOfText(value) })
+  const number = parse64(value, target === LEASE ? 16 : 10, 'Int')
+  if (typeof number === 'string') throw invalid(`invalid txn compare request: ${line}`)
+  if (target === LEASE) return Object.assign(compare, { lease: number })
+  compare[target === VERSION ? 'version' : target === CREATE ? 'createRevision' : 'modRevision'] = counterOf(number)
+  return compare
+}
+
+export interface RequestLine {
+  readonly operation: pb.RequestOp
+  readonly flags: FlagValues
+  readonly args: readonly string[]
+}
+
+/** @throws CommandFailed */
+export function parseRequest(line: string): RequestLine {
+  const [word = '', ...words] = wordsOf(line) ?? []
+  const name = commandNamed(word, ['get', 'put', 'del'] as const)
+  const parsed = name === undefined || words.length === 0 ? undefined : parseFlags(FLAGS[name], words)
+  if (parsed?.kind !== 'ok') throw invalid(`invalid txn request: ${line}`)
+  const { flags, args } = parsed
+  const operation = new pb.RequestOp()
+  if (name === 'get') operation.requestRange = requests.getRequest(flags, args)
+  else if (name === 'del') operation.requestDeleteRange = requests.delRequest(flags, args)
+  else if (requests.lacksValue(flags, args)) throw badArguments(`a put in a transaction needs a value: ${line}`)
+  else operation.requestPut = requests.putRequest(flags, args)
+  return { operation, flags, args }
+}

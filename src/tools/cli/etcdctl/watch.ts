@@ -1,0 +1,216 @@
+// `watch`: prints the changes of a key or a range, and resumes after a lost connection.
+
+import { quote } from '../../../base/index.js'
+import { type Endpoint, EtcdError } from '../../../client/index.js'
+import { decodeKeyValue, etcdserverpb as pb, messageOf, modRevisionOf, textOf } from '../../../proto/index.js'
+import { type Flag, type FlagValues, boolFlag, intFlag, parseFlags } from '../common/flags.js'
+import { plainText } from '../common/format.js'
+import { reasonOf } from '../common/members.js'
+import { print } from '../common/output.js'
+import { IS_ETCDCTL } from '../common/program.js'
+import { CommandFailed, Exit, badArguments } from '../common/run.js'
+import { type Context, single } from './context.js'
+import { counterOf, quoteBytes, wordsOf } from './go-text.js'
+import { FOR_OBJECTS } from './kv.js'
+import { printerOf } from './print/index.js'
+import { eventsOf, typeText } from './print/result.js'
+import { eventLines } from './print/simple.js'
+import { PREFIX_FLAG, rangeOf } from './requests.js'
+import { runProgram } from './run-program.js'
+
+const { WatchService } = pb
+const method = WatchService.methods.watch
+
+/** Flags of one watch, also in a line of `--interactive`. */
+const WATCH_FLAGS: readonly Flag[] = [
+  PREFIX_FLAG,
+  intFlag('rev', '0', 'revision to start at'),
+  boolFlag('prev-kv', 'print the previous value before each change'),
+  boolFlag('progress-notify', 'print the revision from time to time while nothing changes'),
+]
+
+export const watch = single('watch', {
+  args: '<key> [range_end] [-- program [argument...]]',
+  summary: 'Prints the changes of a key or a range of keys',
+  details:
+    'With -w yaml, and in a terminal, it shows Kubernetes objects as YAML, with what has changed.\n' +
+    'The program runs after each change, with ETCD_WATCH_KEY, _VALUE, _EVENT_TYPE and _REVISION.\n' +
+    'ETCDCTL_WATCH_KEY and ETCDCTL_WATCH_RANGE_END can replace the arguments.',
+  formats: FOR_OBJECTS.formats,
+  flags: [
+    ...WATCH_FLAGS,
+    { ...boolFlag('interactive', 'read the lines "watch ARGUMENTS" and "progress" from standard input'), short: 'i' },
+    ...FOR_OBJECTS.flags,
+  ],
+  run: async (context, args) => {
+    const { flags } = context
+    if (!IS_ETCDCTL && context.format !== 'yaml') printerOf(context.format, 'watch')
+    if (flags.isOn('interactive')) return converse(context)
+    await new Watcher(context, flags, args).run()
+    throw new CommandFailed('watch is canceled by the server', Exit.interrupted)
+  },
+})
+
+/** Starts a watch for each line, until the input ends or a watch fails. */
+async function converse(context: Context): Promise<never> {
+  await context.servers()
+  const watchers = new Set<Watcher>()
+  const readLines = async (fail: (error: unknown) => void): Promise<never> => {
+    for (let bytes; (bytes = await context.input.line()) !== undefined; ) {
+      const line = textOf(bytes)
+      const words = wordsOf(line)
+      if (words === undefined) throw new CommandFailed(`invalid escape in ${line}`, Exit.badInput)
+      const [name, ...rest] = words
+      if (name === 'progress') {
+        for (const watcher of watchers) watcher.requestProgress()
+      } else if (name === 'watch' && (rest.length > 0 || keysOfVariables().length > 0)) {
+        const parsed = parseFlags(WATCH_FLAGS, rest)
+        if (parsed.kind !== 'ok') throw badArguments(parsed.kind === 'wrong' ? parsed.message : `invalid line: ${line}`)
+        const watcher = new Watcher(context, parsed.flags, parsed.args)
+        watchers.add(watcher)
+        // The next line may rely on this watch.
+        await new Promise<void>((onCreated) => {
+          watcher.run(onCreated).then(() => watchers.delete(watcher), fail)
+        })
+      } else process.stderr.write(`Invalid command: ${line} (expected "watch KEY" or "progress")\n`)
+    }
+    throw new CommandFailed('error reading watch request line: EOF', Exit.badInput)
+  }
+  return new Promise((_, reject) => void readLines(reject).catch(reject))
+}
+
+function keysOfVariables(): string[] {
+  const { ETCDCTL_WATCH_KEY: key = '', ETCDCTL_WATCH_RANGE_END: end = '' } = process.env
+  if (key === '' && end !== '')
+    throw badArguments(`ETCDCTL_WATCH_KEY is empty but got ETCDCTL_WATCH_RANGE_END=${quote(end)}`)
+  return [key, end].filter((text) => text !== '')
+}
+
+/** Splits the arguments at `--` into keys and a program. */
+function partsOf({ dashAt }: FlagValues, args: readonly string[]): { keys: readonly string[]; program: string[] } {
+  const variables = keysOfVariables()
+  // quorate also takes keys after `--`, where they cannot be meant as a program.
+  const hasOnlyKeys = !IS_ETCDCTL && variables.length === 0 && (dashAt === 0 || args[dashAt ?? 0]?.startsWith('-'))
+  const at = dashAt === undefined || hasOnlyKeys ? args.length : dashAt
+  if (dashAt === args.length && (IS_ETCDCTL || args.length === 0))
+    throw badArguments('bad number of arguments (found separator --, but no commands)')
+  if (at > 0 && variables.length > 0) throw badArguments('bad number of arguments (found conflicting environment key)')
+  const keys = [...variables, ...args.slice(0, at)]
+  return { keys: IS_ETCDCTL && keys.length > 2 ? keys.slice(0, 1) : keys, program: args.slice(at) }
+}
+
+class Watcher {
+  readonly #context: Context
+  readonly #flags: FlagValues
+  readonly #program: readonly string[]
+  /** Its start is kept at the first revision that was not printed. */
+  readonly #create: pb.WatchCreateRequest
+  /** Programs that read the simple format get the bytes. */
+  readonly #isForPeople: boolean
+  #send: ((request: pb.WatchRequest) => void) | undefined
+  #progressRequests = 0
+
+  constructor(context: Context, flags: FlagValues, args: readonly string[]) {
+    const { keys, program } = partsOf(flags, args)
+    const { format, printOptions } = context
+    this.#context = context
+    this.#flags = flags
+    this.#program = program
+    this.#isForPeople = format === 'yaml' || (format === 'simple' && printOptions.isEscaped && !printOptions.isHex)
+    this.#create = messageOf(pb.WatchCreateRequest, {
+      ...rangeOf('watch', keys, flags.isOn('prefix')),
+      startRevision: counterOf(flags.count('rev')),
+      prevKv: flags.isOn('prev-kv') || this.#isForPeople,
+      // Keeps the revision to resume at ahead of compactions.
+      progressNotify: true,
+    })
+  }
+
+  /** Resolves when the server has canceled the watch. `onCreated` runs at each first response of a server. */
+  async run(onCreated?: () => void): Promise<void> {
+    const endpoints = await this.#context.endpoints()
+    const hasUser = (await this.#context.servers()).options.user !== undefined
+    await endpoints.follow((endpoint) => this.#follow(endpoint, onCreated), {
+      isPatient: IS_ETCDCTL && !hasUser,
+      onLost: (error, url) => {
+        if (url !== undefined) process.stderr.write(`Warning: ${reasonOf(error)}; reconnecting\n`)
+      },
+    })
+  }
+
+  requestProgress(): void {
+    this.#progressRequests++
+    this.#send?.(messageOf(pb.WatchRequest, { progressRequest: new pb.WatchProgressRequest() }))
+  }
+
+  async #follow(endpoint: Endpoint, onCreated?: () => void): Promise<void> {
+    const create = this.#create
+    const call = { needsLeader: true, onOpen: (send: (request: pb.WatchRequest) => void) => (this.#send = send) }
+    const request = messageOf(pb.WatchRequest, { createRequest: create })
+    for await (const response of endpoint.stream(WatchService, method, request, call)) {
+      const { header, created, canceled, compactRevision, events } = response
+      if (created) onCreated?.()
+      if (canceled || compactRevision > 0) return this.#showEnd(response)
+      if (events.length > 0) {
+        create.startRevision = modRevisionOf(eventsOf(response).at(-1)!.kv!) + 1
+        await this.#showEvents(response)
+        continue
+      }
+      if (!created || create.startRevision === 0)
+        create.startRevision = Math.max(create.startRevision, header!.revision + 1)
+      if (!created) await this.#showProgress(response)
+    }
+    throw new EtcdError('UNAVAILABLE', 'the server ended the watch')
+  }
+
+  #show(response: pb.WatchResponse): Promise<void> {
+    return this.#context.show('watch', { response, codec: method.response })
+  }
+
+  async #showProgress(response: pb.WatchResponse): Promise<void> {
+    if (this.#progressRequests > 0) this.#progressRequests--
+    else if (!this.#flags.isOn('progress-notify') && !this.#context.flags.isOn('progress-notify')) return
+    const isYaml = this.#context.format === 'yaml'
+    await this.#context.say([`${isYaml ? '# ' : ''}progress notify: ${response.header!.revision}`])
+    if (!isYaml) await this.#show(response)
+  }
+
+  async #showEnd(response: pb.WatchResponse): Promise<void> {
+    const { created, compactRevision, cancelReason } = response
+    const reason = compactRevision > 0 ? 'etcdserver: mvcc: required revision has been compacted' : cancelReason
+    const message = `watch was canceled (${plainText(reason)})`
+    if (!IS_ETCDCTL && !this.#context.flags.isOn('interactive')) throw new CommandFailed(message, Exit.interrupted)
+    process.stderr.write(`${message}\n`)
+    const refusal = messageOf(pb.WatchResponse, { header: new pb.ResponseHeader(), canceled: true })
+    if (!this.#isForPeople) await this.#show(created ? refusal : response)
+  }
+
+  async #showEvents(response: pb.WatchResponse): Promise<void> {
+    if (this.#isForPeople) await this.#showToPeople(response)
+    else await this.#show(response)
+    for (const event of this.#program.length === 0 ? [] : eventsOf(response)) {
+      const { key, value } = decodeKeyValue(event.kv!)
+      const variables = {
+        ETCD_WATCH_REVISION: String(response.header!.revision),
+        ETCD_WATCH_EVENT_TYPE: quote(typeText(event)),
+        ETCD_WATCH_KEY: quoteBytes(key),
+        ETCD_WATCH_VALUE: quoteBytes(value),
+      }
+      await runProgram(this.#program, { ...process.env, ...variables }).catch((error: unknown) => {
+        throw new CommandFailed(`command [${this.#program.map(quote).join(' ')}] error (${reasonOf(error)})`)
+      })
+    }
+  }
+
+  async #showToPeople(response: pb.WatchResponse): Promise<void> {
+    const { readableEvent } = await import('../keys/readable-event.js')
+    const { flags, format, printOptions } = this.#context
+    const showsPrevious = this.#flags.isOn('prev-kv')
+    const style = { isYaml: format === 'yaml', showsPrevious, showSecrets: flags.isOn('show-secrets') }
+    for (const event of eventsOf(response)) {
+      const text = await readableEvent(event, style)
+      if (text !== undefined) await print(text)
+      else await this.#context.say(eventLines(showsPrevious ? event : { ...event, prevKv: undefined }, printOptions))
+    }
+  }
+}

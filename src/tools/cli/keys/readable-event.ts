@@ -1,0 +1,29 @@
+// Events of `watch` for people: Kubernetes objects as YAML, with what has changed.
+
+import { isOfKubernetes } from '../../../kubernetes/index.js'
+import { decodeKeyValue, type mvccpb } from '../../../proto/index.js'
+import { plainText } from '../common/format.js'
+import { keyText } from './text.js'
+import { changeLines, managerOf, yamlHead, yamlText } from './values.js'
+
+/**
+ * In YAML, each event is a document whose comments tell the change. A terminal gets only the change, and for an event
+ * without an object, undefined.
+ */
+export async function readableEvent(
+  event: mvccpb.Event,
+  { isYaml, showsPrevious, showSecrets }: Readonly<Record<'isYaml' | 'showsPrevious' | 'showSecrets', boolean>>,
+): Promise<string | undefined> {
+  const [kv, before] = [decodeKeyValue(event.kv!), event.prevKv && decodeKeyValue(event.prevKv)]
+  const isPut = event.type === 0
+  if (!isYaml && ![kv, before].some((one) => one && isOfKubernetes(one.key, one.value))) return undefined
+  const manager = isPut ? managerOf(before?.value, kv.value) : undefined
+  const title = `${isPut ? 'PUT' : 'DELETE'} ${keyText(kv.key)}, revision ${kv.modRevision}${manager ? `, by ${plainText(manager)}` : ''}`
+  const hasDiff = isPut && (!isYaml || before !== undefined)
+  const lines = hasDiff ? await changeLines(kv.key, before?.value, kv.value, showSecrets) : []
+  const previous = showsPrevious && before ? await yamlText(before, showSecrets) : undefined
+  const previousLines = previous === undefined ? [] : ['previous value:', ...previous.trimEnd().split('\n'), '']
+  const comments = [title, ...[...previousLines, ...lines].map((line) => `  ${line}`)]
+  if (!isYaml) return `${comments.join('\n')}\n`
+  return yamlHead(comments) + (isPut ? await yamlText(kv, showSecrets) : '')
+}

@@ -1,0 +1,171 @@
+// etcdctl's commands against quorate's own members, and the names of the program. They need only Node.js.
+import { existsSync, readdirSync } from 'node:fs'
+import { join } from 'node:path'
+import t from 'tap'
+import { type Child, cleanEnvironment } from '../../support/child.js'
+import { ProgramThread, linkNamed } from '../../support/own-etcdctl.js'
+import { missing } from '../../support/repository.js'
+import { waitFor } from '../../support/wait.js'
+import { Workbench } from '../../support/workbench.js'
+
+t.setTimeout(5 * 60_000)
+const workbench = new Workbench(t)
+const cluster = await workbench.startCluster({ size: 3, flags: ['--bcrypt-cost=4'] })
+const env = {
+  ETCDCTL_ENDPOINTS: cluster.members.map(({ endpoint }) => endpoint).join(),
+  ETCDCTL_DIAL_TIMEOUT: '60s',
+  ETCDCTL_COMMAND_TIMEOUT: '60s',
+}
+const link = linkNamed(workbench, 'etcdctl')
+
+function runnerNamed(name: string) {
+  const thread = workbench.own(new ProgramThread(name))
+  return (line: string, stdin = '', variables: Record<string, string> = env) =>
+    thread.run({ args: line.split(' ').filter(Boolean), stdin, env: variables })
+}
+const [quorate, etcdctl] = [runnerNamed('quorate'), runnerNamed('etcdctl')]
+
+const start = (...args: string[]): Child =>
+  workbench.spawn(process.execPath, [link, ...args], { env: { ...cleanEnvironment(), ...env } })
+const printed = (child: Child, pattern: RegExp) =>
+  waitFor(String(pattern), () => pattern.exec(child.stdout) ?? undefined, { detail: () => child.stdout + child.stderr })
+
+t.test('under the name of a tool, the program has its commands and starts no server', async (t) => {
+  const cwd = workbench.directory()
+  for (const [name, args, expected] of [
+    ['etcdctl', [], { code: 0, stdout: /^ {2}etcdctl \[command\]$.*^ {2}member /ms }],
+    ['etcdctl-3.7', ['--data-dir=a'], { code: 1, stderr: /^Error: unknown flag: --data-dir\nUsage:\n {2}etcdctl-3.7 / }],
+    ['etcdutl', [], { code: 0, stdout: /Commands:\n {2}snapshot .*\n {2}version .*\n\n/ }],
+    ['quorate', ['--help'], { code: 0, stdout: /^ {2}quorate member$/m, stderr: /^ {2}quorate \[flags\]$/m }],
+    ['etcd', ['help', 'member', 'add'], { code: 0, stdout: /^ {2}etcd member add <name> .*"etcd options"/ms }],
+  ] as const) {
+    const child = workbench.spawn(process.execPath, [linkNamed(workbench, name), ...args], { cwd })
+    const { code } = await child.exited
+    t.match({ code, stdout: child.stdout, stderr: child.stderr }, expected, `${name} ${args.join(' ')}`)
+  }
+  t.strictSame(readdirSync(cwd), [])
+  t.match(await etcdctl('version'), { code: 0, stdout: /^etcdctl version: 3\.7\.\d+\nAPI version: 3\.7\n$/ })
+  t.match(await etcdctl('backup list'), { code: 1, stderr: /unknown command "backup" for "etcdctl"/ })
+  t.match(await etcdctl('make-mirror a'), { code: 1, stderr: /does not have etcdctl's command "make-mirror"/ })
+  t.match(await runnerNamed('etcdutl')('defrag --data-dir a'), { code: 1, stderr: /Run "etcdctl defrag"/ })
+})
+
+t.test('only the name etcdctl gives up the ways of the released commands', async (t) => {
+  for (const [line, own, exact] of [
+    ['put a b c', { code: 128 }, { code: 0, stdout: 'OK\n' }],
+    ['get a --count-only', { code: 0, stdout: /^1\n$/ }, { code: 128 }],
+    ['get a --command-timeout=59s', { code: 0 }, { code: 1, stderr: /conflicting .* ETCDCTL_COMMAND_TIMEOUT/ }],
+    ['compact 1', { code: 1, stderr: /Did you mean "quorate compaction"/ }, { stdout: 'compacted revision 1\n' }],
+    ['member remvoe 1', { code: 1 }, { code: 0, stderr: /Did you mean "etcdctl member remove"/ }],
+  ] as const) {
+    t.match(await quorate(line), own, `quorate ${line}`)
+    t.match(await etcdctl(line), exact, `etcdctl ${line}`)
+  }
+  t.match(await quorate('del a -w table'), { code: 4 })
+  t.match(await quorate('get a'), { stdout: 'a\nb\n' }, 'a refused format deletes nothing')
+})
+
+t.test('leases and transactions', async (t) => {
+  const id = (await quorate('lease grant 600')).stdout.split(' ')[1]!
+  const stdin = `create("t") = "0"\n\nput t "a b" --lease=${id}\n\nget t\n\n`
+  t.match(await quorate('txn', stdin), { stdout: /^SUCCESS\n\nOK\n$/ })
+  t.match(await quorate('txn', stdin), { stdout: /^FAILURE\n\nt\na b\n$/ })
+  t.match(await quorate('txn', `lease("t") = "${id}"\n\n\n\n`), { stdout: /^SUCCESS\n$/ })
+  t.match(await quorate('txn', '\ndel t\n\n'), { code: 3 }, 'input that is cut off')
+  t.match(await quorate(`lease timetolive ${id} --keys`), { stdout: /TTL\(600s\).*attached keys\(\[t\]\)/ })
+  t.match(await quorate('get t --stream -w json'), { stdout: /"value":"YSBi","lease":\d+\}\],"count":1\}\n$/ })
+  t.match(await quorate(`lease revoke ${id}`), { stdout: `lease ${id} revoked\n` })
+  t.match(await quorate('get t -w fields'), { stdout: /"Count" : 0\n$/ })
+})
+
+t.test('a lock has one holder, and passes on when that is stopped', async (t) => {
+  const mark = join(workbench.directory(), 'ran')
+  const first = start('lock', 'l', '--ttl=600')
+  await printed(first, /^l\/\w+\n/)
+  const program = `fs.writeFileSync(${JSON.stringify(mark)}, ''); console.log(process.env.ETCD_LOCK_KEY); process.exit(7)`
+  const second = start('lock', 'l', '--ttl=600', '--', process.execPath, '-e', program)
+  const third = start('lock', 'l', '--ttl=600')
+  const queued = (count: number) =>
+    waitFor(`${count} keys`, async () => (await quorate('get l/ --prefix --count-only')).stdout === `${count}\n`)
+  await queued(3)
+  third.signal('SIGTERM')
+  t.match(await third.exited, { code: 1 })
+  t.notOk(existsSync(mark))
+  first.signal('SIGINT')
+  t.match([await first.exited, await second.exited], [{ code: 0 }, { code: 7 }])
+  t.match(second.stdout, /^l\/\w+\n$/)
+  await queued(0)
+})
+
+t.test('an election is observed, and a leader exits when its key is gone', async (t) => {
+  const [observer, leader] = [start('elect', '-l', 'e'), start('elect', 'e', 'one')]
+  const [key] = await printed(leader, /^e\/\w+(?=\none\n)/)
+  await printed(observer, new RegExp(`^${key}\none\n`))
+  await quorate(`del ${key}`)
+  t.match(await leader.exited, { code: 1 })
+  t.match(await observer.terminate(), { code: 0 })
+})
+
+t.test('a terminal does not show passwords', { skip: missing('script') }, async (t) => {
+  const command = `'${process.execPath}' '${link}' user add typed`
+  const child = workbench.spawn('script', ['-qec', command, '/dev/null'], { env: { ...cleanEnvironment(), ...env } })
+  await printed(child, /Password of typed: $/)
+  child.write('wrong\x15secreä\x7ft\r')
+  await printed(child, /confirmation: $/)
+  child.write('secret\r')
+  t.match(await child.exited, { code: 0 })
+  t.match(child.stdout, /^Password of typed: \r\nType password of typed again for confirmation: \r\nUser typed created\r\n$/)
+})
+
+t.test('users and roles', async (t) => {
+  for (const [line, stdin] of [
+    ['user add root', 'secret\nsecret\n'],
+    ['user add u --interactive=false', 'p\n'],
+    ['role add r'],
+    ['role grant-permission r readwrite p/ --prefix'],
+    ['user grant-role u r'],
+    ['auth enable'],
+  ] as const)
+    t.match(await quorate(line, stdin), { code: 0 }, line)
+  t.match(await quorate('put p/a --user=u', 'p\nthe value'), { code: 0, stdout: /^OK\n$/ })
+  t.match(await quorate('get p/a --user=u:p'), { stdout: 'p/a\nthe value\n' })
+  t.match(await quorate('get a --user=u:p'), { code: 1, stderr: /permission denied/ })
+  t.match(await etcdctl('get a --user=u:wrong'), { code: 2, stderr: /authentication failed/ })
+  t.match(await quorate('user get u --detail --user=root:secret'), { stdout: 'KV Write:\n\t[p/, p0) (prefix p/)\n' })
+  t.match(await quorate('auth disable --user=root:secret'), { code: 0 })
+})
+
+t.test('maintenance, and a member that is lost and replaced', async (t) => {
+  const [first, second] = cluster.members
+  const one = { ...env, ETCDCTL_ENDPOINTS: second!.endpoint }
+  t.match(await quorate('endpoint health --cluster', '', one), { code: 0, stdout: /^(?:http.* is healthy: .*\n){3}$/ })
+  t.match(await quorate('defrag'), { code: 0, stdout: /^(?:Finished defragmenting .*\n){3}$/ })
+  t.match(await quorate('endpoint hashkv --rev=2'), { code: 0, stdout: /^\S+, (\d+), 2\n(?:\S+, \1, 2\n){2}$/ })
+  t.match(await quorate('alarm disarm -w json'), { code: 0, stdout: '{}\n' })
+
+  const idOf = async ({ name }: { name: string }): Promise<string> =>
+    new RegExp(`^(\\w+), started, ${name},`, 'm').exec((await quorate('member list')).stdout)![1]!
+  const [lost, next] = [await idOf(first!), await idOf(second!)]
+  await cluster.lead(first!)
+  t.match(await quorate(`move-leader ${next}`), { code: 0, stdout: `Leadership transferred from ${lost} to ${next}\n` })
+
+  const id = (await quorate('lease grant 9')).stdout.split(' ')[1]!
+  const keeper = start('lease', 'keep-alive', id)
+  await printed(keeper, /keepalived/)
+  await first!.kill()
+  const renewals = keeper.stdout.split('\n').length
+  await waitFor('a renewal at another member', () => keeper.stdout.split('keepalived').length > renewals)
+  await keeper.kill()
+
+  const status = await quorate('endpoint status --dial-timeout=1s')
+  t.match(status, { code: 1, stdout: /^(?:.+\n){2}$/, stderr: `status of endpoint ${first!.endpoint}` })
+  // The leader refuses changes until it has heard from its followers for a while.
+  const change = (line: string) => waitFor(line, async () => (await quorate(line)).stdout || undefined, { intervalMs: 200 })
+  t.match(await change(`member remove ${lost}`), `${lost} removed from cluster`)
+  const fresh = await cluster.prepare()
+  const added = await change(`member add ${fresh.name} --learner --peer-urls=${fresh.peerUrl}`)
+  const [, newId = '', initialCluster = ''] = /^Member +(\w+) added as learner.*INITIAL_CLUSTER="(.*?)"/s.exec(added) ?? []
+  await fresh.start({ initialCluster, state: 'existing' })
+  t.match(await change(`member promote ${newId}`), `${newId} promoted in cluster`)
+  t.match(await quorate('member list'), { stdout: /^(?:\w+, started, .*, false\n){3}$/ })
+})

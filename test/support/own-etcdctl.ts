@@ -1,0 +1,42 @@
+// quorate under the names of etcd's tools: as a process, or in a thread for tests with hundreds of commands.
+import { once } from 'node:events'
+import { symlinkSync } from 'node:fs'
+import { join } from 'node:path'
+import { Worker } from 'node:worker_threads'
+import { cleanEnvironment } from './child.js'
+import type { CommandResult } from './etcdctl.js'
+import { repositoryRoot } from './repository.js'
+import type { Workbench } from './workbench.js'
+
+export interface Invocation {
+  readonly args: readonly string[]
+  readonly stdin?: string | undefined
+  readonly env?: Readonly<Record<string, string>> | undefined
+}
+
+/** Returns the path of a link to the program, for Node.js to run. */
+export function linkNamed(workbench: Workbench, name: string): string {
+  const path = join(workbench.directory(), name)
+  symlinkSync(join(repositoryRoot, 'bin/quorate.js'), path)
+  return path
+}
+
+/** Runs commands that end by themselves, one at a time. */
+export class ProgramThread {
+  readonly #worker: Worker
+
+  constructor(name: string) {
+    const options = { workerData: name, env: cleanEnvironment() }
+    this.#worker = new Worker(new URL('own-etcdctl-thread.js', import.meta.url), options)
+  }
+
+  /** Standard input and output are Latin-1, one character for each byte. */
+  async run(invocation: Invocation): Promise<CommandResult> {
+    this.#worker.postMessage(invocation)
+    return ((await once(this.#worker, 'message')) as [CommandResult])[0]
+  }
+
+  async close(): Promise<void> {
+    await this.#worker.terminate()
+  }
+}
