@@ -32,9 +32,10 @@ FROM ${SYSTEM_IMAGE}
 COPY --from=build /opt/system /
 COPY --from=build /usr/local/bin/node /usr/local/bin/node
 COPY --from=build /opt/quorate /usr/local
-# Compiled code beside the server's script serves every user from the first start on, also on a read-only file system.
+# Compiled code beside the scripts serves every user from the first start on, also on a read-only file system.
 RUN XDG_CACHE_HOME=/tmp etcd --version \
-  && install -m 0644 /tmp/quorate/server-*.code /usr/local/lib/node_modules/quorate/bundle \
+  && XDG_CACHE_HOME=/tmp etcdctl version \
+  && install -m 0644 /tmp/quorate/*.code /usr/local/lib/node_modules/quorate/bundle \
   && rm -r /tmp/quorate
 # Subcommands keep compiled code in the user's home.
 # A new named volume gets the owner and mode of the directory that it covers.

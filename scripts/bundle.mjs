@@ -1,5 +1,5 @@
 // Bundles src/main.ts (the program) and src/index.ts (the library) with their dependencies into bundle/: main.js,
-// server.cjs, library.cjs behind index.js and index.cjs, and one file for each part that is loaded only when it is
+// server.cjs, etcdctl.cjs, library.cjs behind index.js and index.cjs, and one file for each part that is loaded only when it is
 // needed. Types are in bundle/types/, the status page is in bundle/ui/.
 //
 //   node scripts/bundle.mjs              does nothing when bundle/ is newer than its sources and of the same commit
@@ -26,7 +26,7 @@ import { grpcClient } from './bundle/grpc.mjs'
 import { commonJsTypes, library } from './bundle/library.mjs'
 import { LATE_PACKAGES, packages } from './bundle/packages.mjs'
 import { positionsOf } from './bundle/positions.mjs'
-import { PARTS, script, serverFromScript } from './bundle/script.mjs'
+import { PARTS, SCRIPTS, fromScripts, script } from './bundle/script.mjs'
 import { bundledInputs, thirdPartyFiles } from './bundle/third-party.mjs'
 import { TIME_BANNER, timeDefines } from './bundle/time.mjs'
 import { typesOf } from './bundle/types.mjs'
@@ -59,15 +59,16 @@ async function bundle() {
     logLevel: 'warning',
     define: buildDefines(stamp),
   }
-  const [server, forPrograms, ...results] = await Promise.all([
-    script(root, options, outside, 'src/tools/cli/serve.ts', 'server'),
+  const [server, etcdctl, forPrograms, ...results] = await Promise.all([
+    script(root, options, outside, SCRIPTS.server, 'server'),
+    script(root, { ...options, isLate: true, plugins: [grpcClient] }, outside, SCRIPTS.etcdctl, 'etcdctl'),
     library(root, options, outside),
     build({
       ...options,
       entryPoints: [['./src/main.ts', 'main'], ...PARTS].map(([path, out]) => ({ in: path, out })),
       splitting: true,
       format: 'esm',
-      plugins: [serverFromScript, packages(root, outside)],
+      plugins: [fromScripts(root), packages(root, outside)],
       // Bundled CommonJS modules need `require`.
       banner: {
         js: `import { createRequire as $createRequire } from 'node:module'; const require = $createRequire(import.meta.url);`,
@@ -84,6 +85,7 @@ async function bundle() {
     }),
   ])
   const files = new Map([...server.files, ['server.cjs.positions', positionsOf(server.map)], ...forPrograms.files])
+  for (const [name, text] of [...etcdctl.files, ['etcdctl.cjs.positions', positionsOf(etcdctl.map)]]) files.set(name, text)
   for (const { path, contents, text } of results.flatMap(({ outputFiles }) => outputFiles)) {
     if (path.endsWith('.map')) files.set(`${basename(path, '.map')}.positions`, positionsOf(text))
     else files.set(basename(path), contents)
@@ -91,6 +93,7 @@ async function bundle() {
   const inputs = [
     ...results.flatMap(({ metafile }) => bundledInputs(metafile)),
     ...server.inputs,
+    ...etcdctl.inputs,
     ...forPrograms.inputs,
   ]
   for (const [name, text] of thirdPartyFiles(root, inputs)) files.set(name, text)

@@ -17,6 +17,7 @@
 // Needs Go, Linux and a build. The last line is "N passed, N failed, N skipped". Each skip is printed with its reason.
 import { spawn } from 'node:child_process'
 import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
 import { dirname, join, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
@@ -58,7 +59,7 @@ const EXCEPTIONS = {
   TestEtctlutlMigrate: DATABASE,
   TestForceNewCluster_MemberCount: DATABASE,
 }
-/** Tests whose subject is etcdctl or etcdutl. Those of the package `common` use etcdctl as their client. */
+/** Tests whose subject is etcdctl or etcdutl. */
 const OF_TOOLS = /^Test(CtlV3|UtlV3|AuthCluster$|Issue6361$|MemberReplace|RemoveNonExistingMember$|RestoreCompactionRevBump$)/
 const LEFT_OUT = 'the command is left out (docs/reference/compatibility.md)'
 const ETCD_DATA = "etcd starts on the restored directory, which has quorate's store"
@@ -104,7 +105,7 @@ const queue = (values.proxy ? ['e2e'] : PACKAGES)
     return names.map((test) => ({ package: name, test }))
   })
   .filter(({ test }) => values.beside === undefined || BESIDE.test(test))
-  .filter((one) => !values.tools || one.package === 'common' || OF_TOOLS.test(one.test))
+  .filter(({ test }) => !values.tools || OF_TOOLS.test(test))
   .filter(({ test }) => words.length === 0 || words.some((word) => test.includes(word)))
 const counts = { passed: 0, failed: 0, skipped: 0 }
 const alone = queue.filter(({ test }) => ALONE.test(test))
@@ -116,7 +117,7 @@ process.exit(counts.failed === 0 && counts.passed > 0 ? 0 : 1)
 
 /** Returns a temporary directory of programs, in which this one has the names of the tools. */
 function linkTools() {
-  const path = mkdtempSync(join(directory, 'tools-'))
+  const path = mkdtempSync(join(tmpdir(), 'quorate-tools-'))
   process.on('exit', () => rmSync(path, { recursive: true }))
   for (const tool of ['etcdctl', 'etcdutl']) symlinkSync(quorate, join(path, tool))
   return path

@@ -1,5 +1,6 @@
-// Builds the server and the library as scripts: one CommonJS file each, whose compiled code can be cached
+// Builds the server, etcdctl's commands and the library as scripts: one CommonJS file each, whose compiled code can be cached
 // (src/tools/launch/cached-script.ts). Large, rarely used parts stay in ES modules of their own.
+import { readFileSync } from 'node:fs'
 import { join, relative } from 'node:path'
 import { build } from 'esbuild'
 import { packages } from './packages.mjs'
@@ -22,7 +23,7 @@ const IMPORT_META = `const $import = { get url() { return require('node:url').pa
  * Bundles `entry` into NAME.cjs. Returns its text and source map, the files by name, and the bundled inputs.
  * `isLate` is passed to `packages`.
  */
-export async function script(root, { banner = '', define, isLate, ...options }, outside, entry, name) {
+export async function script(root, { banner = '', define, isLate, plugins = [], ...options }, outside, entry, name) {
   const importsFile = `${name}-imports.cjs`
   const { outputFiles, metafile } = await build({
     ...options,
@@ -31,7 +32,7 @@ export async function script(root, { banner = '', define, isLate, ...options }, 
     outExtension: { '.js': '.cjs' },
     define: { 'import.meta.url': '$import.url', ...define },
     banner: { js: `'use strict'; ${IMPORT_META} const $later = (path) => require('./${importsFile}')[path](); ${banner}` },
-    plugins: [parts(root), packages(root, outside, isLate)],
+    plugins: [...plugins, parts(root), packages(root, outside, isLate)],
   })
   const outputText = (ending) => outputFiles.find(({ path }) => path.endsWith(ending))?.text
   // `import()` in a script is missing before Node.js 20.12 and experimental since, so a plain module does it. The new
@@ -57,14 +58,23 @@ const parts = (root) => ({
   },
 })
 
-/** Makes the program take src/tools/cli/serve.ts from server.cjs. */
-export const serverFromScript = {
-  name: 'server-from-script',
+/** Scripts of the program, by the module that each replaces. */
+export const SCRIPTS = { server: 'src/tools/cli/serve.ts', etcdctl: 'src/tools/cli/etcdctl/commands.ts' }
+
+/** Makes the program take the modules of `SCRIPTS` from their scripts. */
+export const fromScripts = (root) => ({
+  name: 'from-scripts',
   setup({ onLoad }) {
-    onLoad({ filter: /src.tools.cli.serve\.ts$/ }, () => ({
-      contents: `import { fileURLToPath } from 'node:url'
-import { loadScript } from '../launch/index.js'
-export const { serve } = loadScript(fileURLToPath(new URL('server.cjs', import.meta.url)), 'whole').exports`,
-    }))
+    for (const [name, entry] of Object.entries(SCRIPTS)) {
+      onLoad({ filter: new RegExp(`${entry.replaceAll('/', '.')}$`) }, ({ path }) => {
+        const exports = [...readFileSync(path, 'utf8').matchAll(/^export (?:\{(.*?)\}|async function (\w+))/gms)]
+        return {
+          resolveDir: join(root, 'src/tools/launch'),
+          contents: `import { fileURLToPath } from 'node:url'
+import { loadScript } from './index.js'
+export const { ${exports.map(([, list, one]) => list ?? one)} } = loadScript(fileURLToPath(new URL('${name}.cjs', import.meta.url)), 'whole').exports`,
+        }
+      })
+    }
   },
-}
+})

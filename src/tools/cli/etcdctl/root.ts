@@ -3,35 +3,39 @@
 import type { Command } from '../command.js'
 import { asTyped } from '../common/program.js'
 import { commandNamed, expandHelp, splitCommand } from '../common/split-command.js'
+import type * as Commands from './commands.js'
 
 type Row = readonly [summary: string, load: () => Promise<Command>]
 type Table = Readonly<Record<string, Row>>
 
-/** etcdctl's commands, which quorate has under all its names. Each is loaded only when it is used. */
+const load = (name: Exclude<keyof typeof Commands, 'overview'>) => async (): Promise<Command> =>
+  (await import('./commands.js'))[name]
+
+/** etcdctl's commands, which quorate has under all its names. */
 export const ETCDCTL: Table = {
-  alarm: ['List and clear alarms', async () => (await import('./maintenance.js')).alarm],
-  auth: ['Turn authentication on and off', async () => (await import('./auth.js')).auth],
-  compaction: ['Discard old history', async () => (await import('./kv.js')).compaction],
-  defrag: ['Return unused space to the file system', async () => (await import('./maintenance.js')).defrag],
-  del: ['Delete keys', async () => (await import('./kv.js')).del],
-  downgrade: ['Lower the version of the cluster', async () => (await import('./cluster.js')).downgrade],
-  elect: ['Take part in an election, or follow it', async () => (await import('./concurrency.js')).elect],
-  endpoint: ['Show the health, status or hash of members', async () => (await import('./maintenance.js')).endpoint],
-  get: ['Read keys', async () => (await import('./kv.js')).get],
-  lease: ['Grant, renew, list and revoke leases', async () => (await import('./lease.js')).lease],
-  lock: ['Hold a lock', async () => (await import('./concurrency.js')).lock],
-  member: ['List, add, change and remove members', async () => (await import('./cluster.js')).member],
-  'move-leader': ['Make another member the leader', async () => (await import('./cluster.js')).moveLeader],
-  options: ['List the flags that these commands share', async () => (await import('./about.js')).options],
-  put: ['Write a key', async () => (await import('./kv.js')).put],
-  role: ['Manage roles and their permissions', async () => (await import('./auth.js')).role],
+  alarm: ['List and clear alarms', load('alarm')],
+  auth: ['Turn authentication on and off', load('auth')],
+  compaction: ['Discard old history', load('compaction')],
+  defrag: ['Return unused space to the file system', load('defrag')],
+  del: ['Delete keys', load('del')],
+  downgrade: ['Lower the version of the cluster', load('downgrade')],
+  elect: ['Take part in an election, or follow it', load('elect')],
+  endpoint: ['Show the health, status or hash of members', load('endpoint')],
+  get: ['Read keys', load('get')],
+  lease: ['Grant, renew, list and revoke leases', load('lease')],
+  lock: ['Hold a lock', load('lock')],
+  member: ['List, add, change and remove members', load('member')],
+  'move-leader': ['Make another member the leader', load('moveLeader')],
+  options: ['List the flags that these commands share', load('options')],
+  put: ['Write a key', load('put')],
+  role: ['Manage roles and their permissions', load('role')],
   snapshot: ['Save, check and restore snapshots', async () => (await import('../snapshot.js')).snapshot],
-  txn: ['Run a transaction', async () => (await import('./kv.js')).txn],
-  user: ['Manage users', async () => (await import('./auth.js')).user],
-  watch: ['Print the changes of keys', async () => (await import('./watch.js')).watch],
+  txn: ['Run a transaction', load('txn')],
+  user: ['Manage users', load('user')],
+  watch: ['Print the changes of keys', load('watch')],
 }
 
-const version: Row = ['Print the version of etcd that it matches', async () => (await import('./about.js')).version]
+const version: Row = ['Print the version of etcd that it matches', load('version')]
 
 const TOOLS = {
   etcdctl: { ...ETCDCTL, version },
@@ -68,7 +72,7 @@ export async function runTool(tool: keyof typeof TOOLS, args: readonly string[])
   const table: Table = TOOLS[tool]
   const { name: word, rest } = splitCommand(args)
   if (word === undefined) {
-    const { overview } = await import('./about.js')
+    const { overview } = await import('./commands.js')
     return overview(tool, Object.entries(table).map(([name, [summary]]) => [name, summary]), rest)
   }
   const name = commandNamed(word, [...Object.keys(table), ...Object.keys(LEFT_OUT[tool]), 'help'])
