@@ -85,7 +85,8 @@ async function bundle() {
     }),
   ])
   const files = new Map([...server.files, ['server.cjs.positions', positionsOf(server.map)], ...forPrograms.files])
-  for (const [name, text] of [...etcdctl.files, ['etcdctl.cjs.positions', positionsOf(etcdctl.map)]]) files.set(name, text)
+  for (const [name, text] of [...etcdctl.files, ['etcdctl.cjs.positions', positionsOf(etcdctl.map)]])
+    files.set(name, text)
   for (const { path, contents, text } of results.flatMap(({ outputFiles }) => outputFiles)) {
     if (path.endsWith('.map')) files.set(`${basename(path, '.map')}.positions`, positionsOf(text))
     else files.set(basename(path), contents)

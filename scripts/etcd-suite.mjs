@@ -60,7 +60,8 @@ const EXCEPTIONS = {
   TestForceNewCluster_MemberCount: DATABASE,
 }
 /** Tests whose subject is etcdctl or etcdutl. */
-const OF_TOOLS = /^Test(CtlV3|UtlV3|AuthCluster$|Issue6361$|MemberReplace|RemoveNonExistingMember$|RestoreCompactionRevBump$)/
+const OF_TOOLS =
+  /^Test(CtlV3|UtlV3|AuthCluster$|Issue6361$|MemberReplace|RemoveNonExistingMember$|RestoreCompactionRevBump$)/
 const LEFT_OUT = 'the command is left out (docs/reference/compatibility.md)'
 const ETCD_DATA = "etcd starts on the restored directory, which has quorate's store"
 /** The same as `EXCEPTIONS`, for `--tools`. */

@@ -45,7 +45,10 @@ t.test('the page has every command with its flags, their defaults and descriptio
   // etcdctl's commands have one row each.
   const rows = [...sections.get("etcdctl's commands")!.matchAll(/^\| `([a-z -]+)` +\|.*\| (.*?) *\| (.*?) +\|$/gm)]
   for (const [, command = '', flags = '', summary] of rows) {
-    const [[, help] = ['', '']] = helps.splice(helps.findIndex(([name]) => name === command), 1)
+    const [[, help] = ['', '']] = helps.splice(
+      helps.findIndex(([name]) => name === command),
+      1,
+    )
     const listed = [...flags.matchAll(/`(.*?)`/g)].map(([, flag]) => flag)
     t.strictSame([summary, listed], [help.split('\n')[0], Object.keys(flagsInHelp(help))], command)
   }

@@ -3,7 +3,6 @@ import { Readable, Writable } from 'node:stream'
 import { parentPort, workerData } from 'node:worker_threads'
 import type { Invocation } from './own-etcdctl.js'
 
-
 process.argv[1] = workerData as string
 process.setMaxListeners(0)
 const { runCommand } = await import('#src/tools/cli/index.js')

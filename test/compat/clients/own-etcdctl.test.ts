@@ -31,7 +31,10 @@ const workbench = new Workbench(t)
 const thread = workbench.own(new ProgramThread('etcdctl'))
 const link = linkNamed(workbench, 'etcdctl')
 const flags = [...QUICK_START, '--bcrypt-cost=4', '--unsafe-no-fsync']
-const [theirs, ours] = await Promise.all([0, 1].map(() => workbench.start('reference', { flags }))) as [Server, Server]
+const [theirs, ours] = (await Promise.all([0, 1].map(() => workbench.start('reference', { flags })))) as [
+  Server,
+  Server,
+]
 
 const real = ({ args, stdin = '', env }: Invocation, tool = 'etcdctl'): Promise<CommandResult> =>
   new Promise((resolve) => {
@@ -96,8 +99,14 @@ await t.test('keys', async (t) => {
   await write(t, 'put a 2 --prev-kv; put b <&>"ä --lease=abc; del b --prev-kv', WITH_HEX)
   await write(t, 'del none; del none -w json')
   await write(t, 'put bytes', [''], { stdin: '\0\x07\t\n"\\\x7f\x80\xc3\xa4\xc2\xa0\xf0\x9f\x98\x80\xe2\x82\xff' })
-  await write(t, `put b 2 --lease abc; put b 3 --ignore-lease; put b --ignore-value --lease=abc; put -- -k -v; put e ''`)
-  await write(t, `put c 3 dropped; put c; put; put '' 1; put c 1 --ignore-value; put no --ignore-value; put c 1 -w none`)
+  await write(
+    t,
+    `put b 2 --lease abc; put b 3 --ignore-lease; put b --ignore-value --lease=abc; put -- -k -v; put e ''`,
+  )
+  await write(
+    t,
+    `put c 3 dropped; put c; put; put '' 1; put c 1 --ignore-value; put no --ignore-value; put c 1 -w none`,
+  )
   await write(t, 'put c 1 --lease=xyz; put c 1 --lease=-1; put c 1 --lease=ffffffffffffffff; put c 1 --lease=1')
   await write(t, 'put c 123456789 --max-request-bytes=9; get bytes --max-recv-bytes=9')
   await read(t, `get '' --prefix`, WITH_HEX)
@@ -129,15 +138,30 @@ await t.test('command lines and variables', async (t) => {
 
 await t.test('transactions', async (t) => {
   const requests = `put t "a b" --prev-kv\nget '' --prefix --limit 2\ndel --prev-kv u\n\nput u 'c "d'\nget t\n\n`
-  for (const test of ['mod("a") > "0"', 'value("a") = "x"']) await write(t, 'txn', FORMATS, { stdin: `${test}\n\n${requests}` })
+  for (const test of ['mod("a") > "0"', 'value("a") = "x"'])
+    await write(t, 'txn', FORMATS, { stdin: `${test}\n\n${requests}` })
   const comparisons = [
     ...['ver("a") != "1"', 'version("a") < "-1"', 'c("a") = "2"', 'create("no") = "0"', 'm( `a`)  >  "+1" rest'],
-    ...['val("\\x61") = "\\062"', 'val("a(") = ""', 'mod("a") > "9223372036854775807"', 'mod("a") > "x"', 'mod(a) > "0"'],
+    ...[
+      'val("\\x61") = "\\062"',
+      'val("a(") = ""',
+      'mod("a") > "9223372036854775807"',
+      'mod("a") > "x"',
+      'mod(a) > "0"',
+    ],
     ...['mod("a")>"0"', 'mod("a") > 0', 'mod ("a") > "0"', 'no("a") = "0"', 'mod("a" ) > "0"', 'mod("\\q") > "0"', 'x'],
   ]
   for (const line of comparisons) await write(t, 'txn', [''], { stdin: `${line}\n\n\n\n` })
   const lines = [
-    ...['put "\\xff\\u00e4\\n" \xfe', 'put k"a b"', 'put k "open', 'put k "a""b"', 'p k -- -v', "put k '\\n'", 'put k "\\q"'],
+    ...[
+      'put "\\xff\\u00e4\\n" \xfe',
+      'put k"a b"',
+      'put k "open',
+      'put k "a""b"',
+      'p k -- -v',
+      "put k '\\n'",
+      'put k "\\q"',
+    ],
     ...['put k', 'get', 'delete k', 'get k --nothing', 'get k --order=x', 'del k l --range', 'put k v --prev-kv\r'],
   ]
   for (const line of lines) await write(t, 'txn -iw json', [''], { stdin: `\n${line}\n\n\n` })
@@ -147,7 +171,10 @@ await t.test('transactions', async (t) => {
 
 await t.test('leases', async (t) => {
   await read(t, 'lease timetolive abc --keys; lease list; lease keep-alive abc --once', WITH_HEX)
-  await read(t, 'lease timetolive abc; lease timetolive -- -1; lease keep-alive 1; lease keep-alive 1 --once', ['', '-w json'])
+  await read(t, 'lease timetolive abc; lease timetolive -- -1; lease keep-alive 1; lease keep-alive 1 --once', [
+    '',
+    '-w json',
+  ])
   for (const [i, format] of FORMATS.entries()) {
     await postToBoth('lease/grant', { ID: i + 1, TTL: 9000 })
     await write(t, `lease revoke ${i + 1}; lease revoke ${i + 1}`, [format])
@@ -165,7 +192,10 @@ await t.test('members and maintenance', async (t) => {
   await read(t, 'downgrade validate 3.1; downgrade validate; downgrade enable a b; downgrade cancel; alarm list x')
   const { header } = (await post(ours, 'maintenance/status', {})) as { header: { member_id: string } }
   const own = BigInt(header.member_id).toString(16)
-  await read(t, `move-leader ${own}; member update ${own} --peer-urls=http://127.0.0.1:2380`, [...FORMATS, '--hex -w json'])
+  await read(t, `move-leader ${own}; member update ${own} --peer-urls=http://127.0.0.1:2380`, [
+    ...FORMATS,
+    '--hex -w json',
+  ])
   await read(t, `move-leader 1; move-leader x; move-leader; member remove 1; member remove x; member promote ${own}`)
   await read(t, 'member add a; member add a http://a:1; member add a --peer-urls=a; member update 1; member update')
 
@@ -194,15 +224,23 @@ await t.test('members and maintenance', async (t) => {
     await write(t, 'alarm disarm', [format])
   }
   await write(t, 'alarm disarm', FORMATS)
-  await write(t, `snapshot save ${workbench.directory()}/$; snapshot save; snapshot save a --endpoints=@,@`, ['--debug -w json'], {
-    fill: async ({ clientPort }) => String(clientPort),
-    mask: /\d+(?=\nServer)/,
-  })
+  await write(
+    t,
+    `snapshot save ${workbench.directory()}/$; snapshot save; snapshot save a --endpoints=@,@`,
+    ['--debug -w json'],
+    {
+      fill: async ({ clientPort }) => String(clientPort),
+      mask: /\d+(?=\nServer)/,
+    },
+  )
 })
 
 await t.test('an endpoint that is down', async (t) => {
   const down = `--endpoints=127.0.0.1:${await freePort()} --command-timeout=50ms --dial-timeout=50ms`
-  await read(t, 'get a; member list; defrag; move-leader 1; endpoint status -w json; endpoint hashkv -w table', [down, `${down} --user=a:b`])
+  await read(t, 'get a; member list; defrag; move-leader 1; endpoint status -w json; endpoint hashkv -w table', [
+    down,
+    `${down} --user=a:b`,
+  ])
   await read(t, `endpoint health; lease grant 1; snapshot save ${workbench.directory()}/a`, [down])
 })
 
@@ -215,7 +253,9 @@ async function session(t: Test, line: string, last: RegExp | undefined, step: St
     const child: Child = workbench.spawn(path!, [...first, ...args], { env })
     child.write(step.stdin ?? '')
     if (last !== undefined) {
-      await waitFor(`${last} from ${line}`, () => last.test(child.stdout) || undefined, { detail: () => child.stdout + child.stderr })
+      await waitFor(`${last} from ${line}`, () => last.test(child.stdout) || undefined, {
+        detail: () => child.stdout + child.stderr,
+      })
       if (step.stdin === undefined) child.signal('SIGINT')
       else child.endInput()
     }
@@ -233,7 +273,10 @@ await t.test('watches', async (t) => {
   // A program that fails ends the command after its first response.
   await read(t, `watch w --prefix --prev-kv ${rev} -- false; watch w --rev=1`, WITH_HEX)
   await read(t, `watch ${rev} -- false; watch a; watch a -- false`, [''], { env: variables })
-  await read(t, `watch; watch a --; watch -- a; watch a b --prefix; watch b a; watch b a -w json; watch w x y ${rev} -- false`)
+  await read(
+    t,
+    `watch; watch a --; watch -- a; watch a b --prefix; watch b a; watch b a -w json; watch w x y ${rev} -- false`,
+  )
   await read(t, 'watch -i', [''], { stdin: 'nothing\n\nwatch\nprogress\n' })
   await read(t, 'watch -i', [''], { stdin: 'watch a --nothing\n' })
   await session(t, `watch w x ${rev} -- sh -c env|grep_^ETCD.WATCH|sort`, /VALUE="last"\n/)
@@ -255,14 +298,35 @@ await t.test('locks and elections', async (t) => {
 await t.test('users and roles', async (t) => {
   // The locks have changed only one store.
   const mask = /(?<="revision":|"Revision" : )\d+|\x18[^ ]+(?= )/g
-  await write(t, 'role add r; role grant-permission r read a; user add u:p; user grant-role u r; user revoke-role u r; ' +
-    'role revoke-permission r a; role delete r; user delete u', FORMATS, { mask })
-  await write(t, `role add r; role add r; role add; role add ''; user add :p; user add a:b --new-user-password=c; user add n --no-password`)
-  for (const range of ['a', 'b d', 'p --prefix', 'f --from-key', `'' --prefix`, `''`, 'a b --prefix', 'a --prefix --from-key', 'z a']) {
+  await write(
+    t,
+    'role add r; role grant-permission r read a; user add u:p; user grant-role u r; user revoke-role u r; ' +
+      'role revoke-permission r a; role delete r; user delete u',
+    FORMATS,
+    { mask },
+  )
+  await write(
+    t,
+    `role add r; role add r; role add; role add ''; user add :p; user add a:b --new-user-password=c; user add n --no-password`,
+  )
+  for (const range of [
+    'a',
+    'b d',
+    'p --prefix',
+    'f --from-key',
+    `'' --prefix`,
+    `''`,
+    'a b --prefix',
+    'a --prefix --from-key',
+    'z a',
+  ]) {
     await write(t, `role grant-permission r WRITE ${range}; role get r; role revoke-permission r ${range}`)
     await write(t, `role grant-permission r readwrite ${range}`)
   }
-  await write(t, 'role grant-permission r read <; role grant-permission r none a; role grant-permission r read; auth enable')
+  await write(
+    t,
+    'role grant-permission r read <; role grant-permission r none a; role grant-permission r read; auth enable',
+  )
   for (const stdin of ['p\np\n', 'p\nq\n', '\n', 'p\r\np', '  p q\n'])
     await write(t, 'user passwd n; user passwd n --interactive=false', [''], { stdin })
   await write(t, 'user add v; user add x --interactive=false', [''], { stdin: 'p\np\n' })
@@ -270,15 +334,30 @@ await t.test('users and roles', async (t) => {
   const root = ['--user=root:secret']
   const asRoot = FORMATS.map((format) => `${format} --user root --password secret`)
   await read(t, 'user list; user get u; user get u --detail; role list; role get r; role get root; auth status', asRoot)
-  await write(t, 'user get no; role get no; user list x; user get a:b; user get n; user get v --user=v:p; user get x --user=x:p', root)
+  await write(
+    t,
+    'user get no; role get no; user list x; user get a:b; user get n; user get v --user=v:p; user get x --user=x:p',
+    root,
+  )
   await write(t, 'user passwd u --interactive=false', root, { stdin: 'new\n' })
-  await write(t, 'get a; get a --user=u:p; get a --user=u:new; user list --user=u:new; lease list; endpoint status --user=u:p')
+  await write(
+    t,
+    'get a; get a --user=u:p; get a --user=u:new; user list --user=u:new; lease list; endpoint status --user=u:p',
+  )
   await write(t, 'get a --user=u; txn --user=u', [''], { stdin: 'new\n\nget a\n\n\n' })
   await write(t, 'role add none; user add w:p; user grant-role w none', root)
-  await read(t, 'endpoint health; watch a; watch a -w json; lock l true; lease revoke abc', ['--user=w:p', '--user=w:wrong'])
+  await read(t, 'endpoint health; watch a; watch a -w json; lock l true; lease revoke abc', [
+    '--user=w:p',
+    '--user=w:wrong',
+  ])
   const fill = async (server: Server): Promise<string> =>
     ((await post(server, 'auth/authenticate', { name: 'u', password: 'new' })) as { token: string }).token
-  await write(t, 'get a --auth-jwt-token=$; get a --auth-jwt-token=x; lock p true --auth-jwt-token=$ --user=ignored', [''], { fill })
+  await write(
+    t,
+    'get a --auth-jwt-token=$; get a --auth-jwt-token=x; lock p true --auth-jwt-token=$ --user=ignored',
+    [''],
+    { fill },
+  )
   await write(t, 'auth disable; auth disable --user=root:secret; auth status')
 })
 

@@ -6,6 +6,7 @@ import { ETCDCTL_FLAGS } from '#src/tools/cli/common/etcdctl.js'
 import { SUBCOMMANDS } from '#src/tools/cli/index.js'
 import type { Child } from '../../support/child.js'
 import { freePort } from '../../support/ports.js'
+import { ProgramThread } from '../../support/own-etcdctl.js'
 import { quorateCommand } from '../../support/quorate-command.js'
 import { type Server, serverCommand } from '../../support/server.js'
 import { waitFor } from '../../support/wait.js'
@@ -46,16 +47,18 @@ export async function namesOfPrograms(workbench: Workbench, paths: readonly stri
 
 class Programs {
   readonly #workbench: Workbench
+  readonly #thread: ProgramThread
   readonly #paths: readonly string[]
 
   constructor(workbench: Workbench, paths: readonly string[]) {
     this.#workbench = workbench
+    this.#thread = workbench.own(new ProgramThread('quorate'))
     // A prefix of the gateway is a route only with a method behind it.
     this.#paths = paths.flatMap((path) => (/^\/v\d\w*\/$/.test(path) ? `${path}kv/range` : path))
   }
 
   async help(command: string): Promise<string[]> {
-    const help = await this.#run(command, '--help')
+    const { stdout: help } = await this.#thread.run({ args: [...command.split(' '), '--help'] })
     const table = /^Available Commands:\n(.*?)\n\n/ms.exec(help)?.[1]
     if (table !== undefined) {
       return oneByOne(table.split('\n'), (line) => this.help(`${command} ${line.trim().split(' ')[0]}`))

@@ -90,7 +90,8 @@ const install = (downloads: string, prefix: string) => {
   mkdirSync(join(prefix, 'bin'), { recursive: true })
   // The machine may have etcd's own tools.
   const programs = workbench.directory()
-  for (const name of ['sh', 'sha256sum', 'tar', 'gzip', 'install', 'ln']) symlinkSync(mustFindTool(name), join(programs, name))
+  for (const name of ['sh', 'sha256sum', 'tar', 'gzip', 'install', 'ln'])
+    symlinkSync(mustFindTool(name), join(programs, name))
   const env = { PATH: `${prefix}/bin:${programs}` }
   return spawnSync('sh', ['-ec', commands], { cwd: downloads, env, encoding: 'utf8' })
 }

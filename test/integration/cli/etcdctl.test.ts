@@ -34,7 +34,11 @@ t.test('under the name of a tool, the program has its commands and starts no ser
   const cwd = workbench.directory()
   for (const [name, args, expected] of [
     ['etcdctl', [], { code: 0, stdout: /^ {2}etcdctl \[command\]$.*^ {2}member /ms }],
-    ['etcdctl-3.7', ['--data-dir=a'], { code: 1, stderr: /^Error: unknown flag: --data-dir\nUsage:\n {2}etcdctl-3.7 / }],
+    [
+      'etcdctl-3.7',
+      ['--data-dir=a'],
+      { code: 1, stderr: /^Error: unknown flag: --data-dir\nUsage:\n {2}etcdctl-3.7 / },
+    ],
     ['etcdutl', [], { code: 0, stdout: /Commands:\n {2}snapshot .*\n {2}version .*\n\n/ }],
     ['quorate', ['--help'], { code: 0, stdout: /^ {2}quorate member$/m, stderr: /^ {2}quorate \[flags\]$/m }],
     ['etcd', ['help', 'member', 'add'], { code: 0, stdout: /^ {2}etcd member add <name> .*"etcd options"/ms }],
@@ -114,7 +118,10 @@ t.test('a terminal does not show passwords', { skip: missing('script') }, async 
   await printed(child, /confirmation: $/)
   child.write('secret\r')
   t.match(await child.exited, { code: 0 })
-  t.match(child.stdout, /^Password of typed: \r\nType password of typed again for confirmation: \r\nUser typed created\r\n$/)
+  t.match(
+    child.stdout,
+    /^Password of typed: \r\nType password of typed again for confirmation: \r\nUser typed created\r\n$/,
+  )
 })
 
 t.test('users and roles', async (t) => {
@@ -160,11 +167,13 @@ t.test('maintenance, and a member that is lost and replaced', async (t) => {
   const status = await quorate('endpoint status --dial-timeout=1s')
   t.match(status, { code: 1, stdout: /^(?:.+\n){2}$/, stderr: `status of endpoint ${first!.endpoint}` })
   // The leader refuses changes until it has heard from its followers for a while.
-  const change = (line: string) => waitFor(line, async () => (await quorate(line)).stdout || undefined, { intervalMs: 200 })
+  const change = (line: string) =>
+    waitFor(line, async () => (await quorate(line)).stdout || undefined, { intervalMs: 200 })
   t.match(await change(`member remove ${lost}`), `${lost} removed from cluster`)
   const fresh = await cluster.prepare()
   const added = await change(`member add ${fresh.name} --learner --peer-urls=${fresh.peerUrl}`)
-  const [, newId = '', initialCluster = ''] = /^Member +(\w+) added as learner.*INITIAL_CLUSTER="(.*?)"/s.exec(added) ?? []
+  const [, newId = '', initialCluster = ''] =
+    /^Member +(\w+) added as learner.*INITIAL_CLUSTER="(.*?)"/s.exec(added) ?? []
   await fresh.start({ initialCluster, state: 'existing' })
   t.match(await change(`member promote ${newId}`), `${newId} promoted in cluster`)
   t.match(await quorate('member list'), { stdout: /^(?:\w+, started, .*, false\n){3}$/ })

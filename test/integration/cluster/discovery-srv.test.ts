@@ -100,7 +100,15 @@ t.test('discovers by SRV records', { skip: missingOwnNetwork() }, async (t) => {
 
     const listenAddr = '127.0.0.1:23790'
     const [main, mainArgs] = serverCommand('quorate')
-    const own = run(main, [...mainArgs, 'endpoint', 'health', '-d', DOMAIN, '--dial-timeout=60s', '--command-timeout=60s'])
+    const own = run(main, [
+      ...mainArgs,
+      'endpoint',
+      'health',
+      '-d',
+      DOMAIN,
+      '--dial-timeout=60s',
+      '--command-timeout=60s',
+    ])
     await own.exited
     t.match(own.stdout, /^(?:http:\/\/[abc]\.quorate\.test:2379 is healthy.*\n){3}$/, own.stderr)
 

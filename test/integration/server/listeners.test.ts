@@ -4,6 +4,7 @@ import { existsSync, readFileSync, readdirSync, readlinkSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { SUBCOMMANDS } from '#src/tools/cli/index.js'
+import { ProgramThread } from '../../support/own-etcdctl.js'
 import { freePort } from '../../support/ports.js'
 import { quorateCommand } from '../../support/quorate-command.js'
 import { serverCommand } from '../../support/server.js'
@@ -73,8 +74,10 @@ t.test(
 
 t.test('the table has every flag for a listener that the help of any command names', async (t) => {
   const found: Record<string, string[]> = {}
+  const thread = workbench.own(new ProgramThread('quorate'))
   const read = async (command: string): Promise<void> => {
-    const { stdout, stderr } = await quorateCommand(workbench, [...command.split(' ').filter(Boolean), '--help'])
+    const args = [...command.split(' ').filter(Boolean), '--help']
+    const { stdout, stderr } = await (command === '' ? quorateCommand(workbench, args) : thread.run({ args }))
     const help = stdout + stderr
     const flags = [...help.matchAll(/^ +(?:-\w, )?--(listen-[\w-]*(?:urls|addr)|[\w-]+-(?:listen|addr))\b/gm)]
     if (flags.length > 0) found[command] = flags.map(([, name]) => name!).sort()

@@ -31,7 +31,10 @@ export const CLUSTER_FLAGS: readonly Flag[] = [
  * Reads the files, and prompts for a missing password. The command itself handles the flag `keepalive-time`.
  * @throws CommandFailed
  */
-export const connectionOf = async (flags: FlagValues, { input = new Input(), isAnonymous = false } = {}): Promise<Connection> => ({
+export const connectionOf = async (
+  flags: FlagValues,
+  { input = new Input(), isAnonymous = false } = {},
+): Promise<Connection> => ({
   clock: systemClock,
   tls: tlsOf(flags),
   user: isAnonymous ? undefined : await userOf(flags.text('user'), flags.text('password'), input),

@@ -160,7 +160,7 @@ export const parseFlags = (
     // Switches may share their dash with further flags: `-iw json`.
     const isJoined = isShort && flag.kind === 'bool' && word.length > 2 && word[2] !== '='
     if (isJoined) words[i--] = `-${word.slice(2)}`
-    const text = isJoined ? 'true' : split.value ?? (flag.kind === 'bool' ? 'true' : words[++i])
+    const text = isJoined ? 'true' : (split.value ?? (flag.kind === 'bool' ? 'true' : words[++i]))
     if (text === undefined) {
       return wrong(`flag needs an argument: ${isShort ? `'${split.name}' in ${word}` : `--${split.name}`}`)
     }

@@ -59,7 +59,12 @@ export const formatRows = (format: string, rows: readonly (readonly Field[])[]):
     case 'fields':
       return rows.map((fields) => fields.map(({ field, value }) => `"${field}" : ${value}\n`).join('')).join('\n')
     case 'table':
-      return rows[0] === undefined ? '' : tableText(rows[0].map(({ title }) => title), rows.map((fields) => fields.map(shown)))
+      return rows[0] === undefined
+        ? ''
+        : tableText(
+            rows[0].map(({ title }) => title),
+            rows.map((fields) => fields.map(shown)),
+          )
     default:
       checkFormat(format)
       return ''
@@ -82,7 +87,8 @@ const jsonOf = (fields: readonly Field[]): object =>
   Object.fromEntries(fields.map(({ json, value, data }) => [json, data ?? value]))
 
 /** Characters that take two columns of a terminal, and those that take none. */
-const WIDE = /[\u1100-\u115f\u2e80-\ua4cf\uac00-\ud7a3\uf900-\ufaff\uff01-\uff60\u{20000}-\u{3fffd}\p{Emoji_Presentation}]/gu
+const WIDE =
+  /[\u1100-\u115f\u2e80-\ua4cf\uac00-\ud7a3\uf900-\ufaff\uff01-\uff60\u{20000}-\u{3fffd}\p{Emoji_Presentation}]/gu
 const COMBINING = /[\p{Mn}\p{Me}\p{Cf}]/gu
 
 const widthOf = (text: string): number => text.replace(COMBINING, '').replace(WIDE, '  ').replace(/./gsu, ' ').length

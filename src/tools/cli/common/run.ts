@@ -8,7 +8,15 @@ import { commandNamed, expandHelp, splitCommand } from './split-command.js'
 import { unknownCommand } from './unknown-command.js'
 
 /** Exit codes of etcd's tools. */
-export const Exit = { ok: 0, failed: 1, noConnection: 2, badInput: 3, badFormat: 4, interrupted: 5, badArguments: 128 } as const
+export const Exit = {
+  ok: 0,
+  failed: 1,
+  noConnection: 2,
+  badInput: 3,
+  badFormat: 4,
+  interrupted: 5,
+  badArguments: 128,
+} as const
 
 /** Makes the command print one line to standard error and exit with `exitCode`. */
 export class CommandFailed extends Error {
@@ -86,7 +94,8 @@ export const runSubcommand = async (
 ): Promise<number> => {
   const { environment: prefix } = command
   const names = command.hasAllVariables === true ? undefined : ETCDCTL_FLAGS
-  const environment = prefix === undefined ? undefined : { prefix, variables: process.env, names, isExclusive: IS_ETCDCTL }
+  const environment =
+    prefix === undefined ? undefined : { prefix, variables: process.env, names, isExclusive: IS_ETCDCTL }
   const { flags: own, globalFlags = [] } = command
   const further = globalFlags.filter((flag) => !own.some(({ name }) => name === flag.name))
   const parsed = parseFlags([...own, ...further], words, environment)
@@ -133,7 +142,12 @@ export const runGroup = async (
     // etcd's tools answer with the help, and succeed.
     if (TOOL === undefined) return Exit.failed
   }
-  output.out(groupHelp(name, Object.entries(commands).map(([one, { summary }]) => [one, summary])))
+  output.out(
+    groupHelp(
+      name,
+      Object.entries(commands).map(([one, { summary }]) => [one, summary]),
+    ),
+  )
   return Exit.ok
 }
 

@@ -33,8 +33,16 @@ const OPTIONS: Subcommand = {
 export const options: Command = (words) => runSubcommand('quorate options', OPTIONS, words)
 
 /** Lists the commands. `words` are flags, which are only checked. */
-export function overview(tool: string, rows: [command: string, summary: string][], words: readonly string[]): Promise<number> {
+export function overview(
+  tool: string,
+  rows: [command: string, summary: string][],
+  words: readonly string[],
+): Promise<number> {
   const text = `quorate, in the place of ${tool}\n\n${groupHelp('quorate', rows.sort())}`
   const command = { ...telling('', () => text), usage: '[command]' }
-  return runSubcommand('quorate', command, words.filter((word) => !['-h', '--help'].includes(word)))
+  return runSubcommand(
+    'quorate',
+    command,
+    words.filter((word) => !['-h', '--help'].includes(word)),
+  )
 }

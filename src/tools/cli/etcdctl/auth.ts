@@ -163,7 +163,8 @@ function permittedRange(flags: FlagValues, text: string, end?: string): { key: U
   if (text === '') return { key: ZERO, rangeEnd: isPrefix || isFromKey ? ZERO : EMPTY_BYTES }
   const key = Buffer.from(text)
   if (!isPrefix && !isFromKey) return { key, rangeEnd: Buffer.from(end ?? '') }
-  if (end !== undefined) throw badArguments(`unexpected endkey argument with --${isPrefix ? 'prefix' : 'from-key'} flag`)
+  if (end !== undefined)
+    throw badArguments(`unexpected endkey argument with --${isPrefix ? 'prefix' : 'from-key'} flag`)
   return { key, rangeEnd: isPrefix ? prefixEndBytes(key) : ZERO }
 }
 
@@ -178,7 +179,11 @@ export const role = group('role', {
     summary: 'Deletes a role',
     run: (context, [role = '']) => change(context, methods.roleDelete, { role }, `Role ${role} deleted`),
   },
-  get: { ...ONE_ROLE, summary: 'Prints the permissions of a role', run: (context, [name = '']) => showRole(context, name) },
+  get: {
+    ...ONE_ROLE,
+    summary: 'Prints the permissions of a role',
+    run: (context, [name = '']) => showRole(context, name),
+  },
   'grant-permission': {
     args: '<role> {read | write | readwrite} <key> [range_end]',
     count: [3, Infinity],

@@ -61,7 +61,8 @@ export const lock = single('lock', {
   args: '<name> [program [argument...]]',
   count: [1, Infinity],
   summary: 'Holds a lock while a program runs, or until the command is stopped',
-  details: "The program gets ETCD_LOCK_KEY and ETCD_LOCK_REV. Its flags must follow --, and its exit code is the command's.",
+  details:
+    "The program gets ETCD_LOCK_KEY and ETCD_LOCK_REV. Its flags must follow --, and its exit code is the command's.",
   flags: [intFlag('ttl', '10', 'seconds for which the lock outlives a lost holder')],
   run: (context, [name = '', ...program]) =>
     withClient(context, async (client, signal) => {
@@ -71,11 +72,14 @@ export const lock = single('lock', {
       if (program.length === 0) return hold(context, turn, signal)
       const { header } = (await read(context, turn.key)).response
       // The program may be in the middle of a write, so it is only warned about.
-      const warn = (): void => void process.stderr.write(`Warning: the lock is lost: ${errorText(turn.signal.reason)}\n`)
+      const warn = (): void =>
+        void process.stderr.write(`Warning: the lock is lost: ${errorText(turn.signal.reason)}\n`)
       turn.signal.addEventListener('abort', warn)
-      await runProgram(program, { ETCD_LOCK_KEY: turn.key, ETCD_LOCK_REV: `${header!.revision}`, ...process.env }).finally(
-        () => turn.signal.removeEventListener('abort', warn),
-      )
+      await runProgram(program, {
+        ETCD_LOCK_KEY: turn.key,
+        ETCD_LOCK_REV: `${header!.revision}`,
+        ...process.env,
+      }).finally(() => turn.signal.removeEventListener('abort', warn))
     }),
 })
 

@@ -5,7 +5,7 @@ import { type Endpoints, EtcdError, type MethodOf, type ServiceName } from '../.
 import { etcdserverpb as pb } from '../../../proto/index.js'
 import type { Command } from '../command.js'
 import { reach, timeoutOf } from '../common/connection.js'
-import type { Flag, FlagValues } from '../common/flags.js'
+import { type Flag, type FlagValues, TIMER_MAX_MS } from '../common/flags.js'
 import { Input } from '../common/input.js'
 import { reasonOf } from '../common/members.js'
 import { print, printing } from '../common/output.js'
@@ -36,6 +36,9 @@ export interface Definition {
 export const requestOf = <Req>(method: MethodOf<Req, unknown>, fields: NoInfer<Partial<Req>> = {}): Req =>
   Object.assign(method.request.decode(EMPTY_BYTES, 0, 0) as Req & object, fields)
 
+export const deadlineIn = (ms: number): AbortSignal =>
+  AbortSignal.timeout(Math.ceil(Math.max(0, Math.min(ms, TIMER_MAX_MS))))
+
 export class Context {
   readonly flags: FlagValues
   readonly format: string
@@ -64,7 +67,9 @@ export class Context {
   /** Returns the endpoints, or with `--cluster` the client URLs of all members. */
   async targets(): Promise<Endpoints> {
     if (!this.flags.isOn('cluster')) return this.endpoints()
-    const { response } = await this.call(pb.ClusterService, pb.ClusterService.methods.memberList, { linearizable: true })
+    const { response } = await this.call(pb.ClusterService, pb.ClusterService.methods.memberList, {
+      linearizable: true,
+    })
     const urls = response.members.flatMap(({ clientUrls }) => clientUrls)
     return reach(urls, (await this.servers()).others, timeoutOf(this.flags))
   }
@@ -126,6 +131,8 @@ export const single =
 export const group =
   (name: string, definitions: Readonly<Record<string, Definition>>): Command =>
   (words) => {
-    const commands = Object.entries(definitions).map(([word, one]) => [word, subcommandOf(`${name} ${word}`, one)] as const)
+    const commands = Object.entries(definitions).map(
+      ([word, one]) => [word, subcommandOf(`${name} ${word}`, one)] as const,
+    )
     return runGroup(`quorate ${name}`, Object.fromEntries(commands), words).then(exitWith)
   }

@@ -29,7 +29,10 @@ export const GLOBAL_FLAGS: readonly Flag[] = [
   intFlag('max-recv-bytes', '0', 'largest response to accept; 0 means any size'),
   { ...textFlag('discovery-srv', '', 'DNS domain whose SRV records name the endpoints'), short: 'd' },
   textFlag('discovery-srv-name', '', 'suffix of the SRV service name'),
-  { ...boolFlag('insecure-discovery', 'use SRV records without checking that they belong to the domain'), value: 'true' },
+  {
+    ...boolFlag('insecure-discovery', 'use SRV records without checking that they belong to the domain'),
+    value: 'true',
+  },
 ]
 
 /**

@@ -7,7 +7,7 @@ import { SECRETS_FLAG } from '../common/format.js'
 import { print } from '../common/output.js'
 import { IS_ETCDCTL } from '../common/program.js'
 import { CommandFailed, Exit, badArguments } from '../common/run.js'
-import { type Context, single } from './context.js'
+import { type Context, deadlineIn, single } from './context.js'
 import { WRITE_OUT_FLAG } from './global-flags.js'
 import { counterOf, parse64 } from './go-text.js'
 import { printerOf } from './print/index.js'
@@ -23,11 +23,7 @@ const LISTED: readonly Flag[] = [...CLUSTER_FLAGS, { ...WRITE_OUT_FLAG, help: fo
 /** Flags and the format for Kubernetes' objects. */
 export const FOR_OBJECTS = {
   formats: ['yaml'],
-  flags: [
-    ...CLUSTER_FLAGS,
-    { ...WRITE_OUT_FLAG, help: formatHelp(', yaml') },
-    SECRETS_FLAG,
-  ],
+  flags: [...CLUSTER_FLAGS, { ...WRITE_OUT_FLAG, help: formatHelp(', yaml') }, SECRETS_FLAG],
 }
 
 function formatHelp(more = ''): string {
@@ -59,8 +55,7 @@ export const get = single('get', {
 
 /** Joins the parts of a RangeStream. Only the last one has the header and the count. */
 async function streamed(context: Context, request: pb.RangeRequest): Promise<pb.RangeResponse> {
-  const timeoutMs = timeoutOf(context.flags)
-  const signal = timeoutMs === Infinity ? undefined : AbortSignal.timeout(timeoutMs)
+  const signal = deadlineIn(timeoutOf(context.flags))
   return (await context.endpoints()).follow(
     async (endpoint) => {
       const parts: pb.RangeResponse[] = []

@@ -7,7 +7,7 @@ import { timeoutOf } from '../common/connection.js'
 import { TIMER_MAX_MS, boolFlag } from '../common/flags.js'
 import { reasonOf } from '../common/members.js'
 import { CommandFailed, Exit, badArguments } from '../common/run.js'
-import { type Context, group } from './context.js'
+import { type Context, deadlineIn, group } from './context.js'
 import { counterOf, parse64 } from './go-text.js'
 import { leaseText } from './print/result.js'
 import { leaseIdOf } from './requests.js'
@@ -28,7 +28,7 @@ const failedTo = (what: string, context: Context) => (error: unknown) => {
 /** Renews at any member within `timeoutMs`. A member that hangs may use up only a part of that time. */
 async function renew(endpoints: Endpoints, id: LeaseId, timeoutMs: number): Promise<pb.LeaseKeepAliveResponse> {
   const request = messageOf(pb.LeaseKeepAliveRequest, { id })
-  const signal = AbortSignal.timeout(Math.ceil(Math.min(timeoutMs, TIMER_MAX_MS)))
+  const signal = deadlineIn(timeoutMs)
   const attempt = { signal, timeoutMs: Math.max(ATTEMPT_MS_MIN, timeoutMs / endpoints.urls.length) }
   let lastError: unknown = new EtcdError('DEADLINE_EXCEEDED', 'context deadline exceeded')
   try {
@@ -49,7 +49,7 @@ async function renew(endpoints: Endpoints, id: LeaseId, timeoutMs: number): Prom
 async function keepAlive(context: Context, id: LeaseId): Promise<void> {
   const endpoints = await context.endpoints()
   try {
-    for (let timeoutMs = timeoutOf(context.flags); ; ) {
+    for (let timeoutMs = timeoutOf(context.flags); ;) {
       const response = await renew(endpoints, id, timeoutMs)
       if (response.ttl <= 0) break
       await context.show('keepAlive', { response, codec: methods.leaseKeepAlive.response })

@@ -58,7 +58,9 @@ async function healthOf(endpoint: Endpoint): Promise<Health> {
   if (readError !== '') return health
   const error = await endpoint.unary(MaintenanceService, methods.alarm, new pb.AlarmRequest()).then(
     ({ alarms }) =>
-      alarms.length === 0 ? '' : `Active Alarm(s): ${alarms.map(({ alarm }) => `${nameIn(AlarmType, alarm)} `).join('')}`,
+      alarms.length === 0
+        ? ''
+        : `Active Alarm(s): ${alarms.map(({ alarm }) => `${nameIn(AlarmType, alarm)} `).join('')}`,
     () => 'Unable to fetch the alarm list',
   )
   return { ...health, error }

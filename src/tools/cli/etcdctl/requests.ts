@@ -146,6 +146,8 @@ export const delRequest = (flags: FlagValues, args: readonly string[]): pb.Delet
 export async function pauseBeforeDelete(flags: FlagValues, [key, end]: readonly string[]): Promise<void> {
   if (!IS_ETCDCTL || key === undefined || end === undefined || flags.isOn('range')) return
   const range = `from ${quote(key)} up to ${quote(end)}`
-  process.stderr.write(`Warning: deleting all keys ${range} in 2 seconds. Interrupt to cancel; --range does not wait.\n`)
+  process.stderr.write(
+    `Warning: deleting all keys ${range} in 2 seconds. Interrupt to cancel; --range does not wait.\n`,
+  )
   await new Promise((resolve) => setTimeout(resolve, 2000))
 }

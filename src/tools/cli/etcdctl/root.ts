@@ -73,7 +73,11 @@ export async function runTool(tool: keyof typeof TOOLS, args: readonly string[])
   const { name: word, rest } = splitCommand(args)
   if (word === undefined) {
     const { overview } = await import('./commands.js')
-    return overview(tool, Object.entries(table).map(([name, [summary]]) => [name, summary]), rest)
+    return overview(
+      tool,
+      Object.entries(table).map(([name, [summary]]) => [name, summary]),
+      rest,
+    )
   }
   const name = commandNamed(word, [...Object.keys(table), ...Object.keys(LEFT_OUT[tool]), 'help'])
   if (name === 'help') return runTool(tool, expandHelp(['help', ...args.slice(args.indexOf(word) + 1)]))

@@ -16,7 +16,9 @@ const VALID = ['mod("a") > "1"', 'lease("a") = "7f"', 'val(`a`) != "b"', 'put "a
 const awkward = (random: SeededRandom): Buffer =>
   Buffer.concat(
     Array.from({ length: random.below(8) }, () =>
-      random.chance(50) ? random.bytes(1) : Buffer.from(random.pick(['"', '\\', ' ', ')', 'ä', '\u2028', '😀', '\u{e0001}'])),
+      random.chance(50)
+        ? random.bytes(1)
+        : Buffer.from(random.pick(['"', '\\', ' ', ')', 'ä', '\u2028', '😀', '\u{e0001}'])),
     ),
   )
 

@@ -56,7 +56,7 @@ async function converse(context: Context): Promise<never> {
   await context.servers()
   const watchers = new Set<Watcher>()
   const readLines = async (fail: (error: unknown) => void): Promise<never> => {
-    for (let bytes; (bytes = await context.input.line()) !== undefined; ) {
+    for (let bytes; (bytes = await context.input.line()) !== undefined;) {
       const line = textOf(bytes)
       const words = wordsOf(line)
       if (words === undefined) throw new CommandFailed(`invalid escape in ${line}`, Exit.badInput)

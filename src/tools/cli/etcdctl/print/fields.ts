@@ -3,15 +3,7 @@
 import { hexId } from '../../../../base/index.js'
 import { authpb, decodeKeyValue, etcdserverpb as pb } from '../../../../proto/index.js'
 import { quoteBytes } from '../go-text.js'
-import {
-  type Headed,
-  type PrintOptions,
-  type Printer,
-  eventsOf,
-  leaseText,
-  nameIn,
-  typeText,
-} from './result.js'
+import { type Headed, type PrintOptions, type Printer, eventsOf, leaseText, nameIn, typeText } from './result.js'
 
 type Value = string | number | bigint | boolean
 
@@ -34,7 +26,10 @@ function pair(encoded: Uint8Array | undefined, options: PrintOptions, prefix = '
   if (encoded === undefined) return []
   const { key, createRevision, modRevision, version, value, lease } = decodeKeyValue(encoded)
   const revisions = { CreateRevision: createRevision, ModRevision: modRevision, Version: version }
-  return fieldsOf({ Key: quoteBytes(key), ...revisions, Value: quoteBytes(value), Lease: leaseId(lease, options) }, prefix)
+  return fieldsOf(
+    { Key: quoteBytes(key), ...revisions, Value: quoteBytes(value), Lease: leaseId(lease, options) },
+    prefix,
+  )
 }
 
 const got = (response: pb.RangeResponse, options: PrintOptions): string[] => [
