@@ -63,15 +63,18 @@ const EXCEPTIONS = {
 const OF_TOOLS =
   /^Test(CtlV3|UtlV3|AuthCluster$|Issue6361$|MemberReplace|RemoveNonExistingMember$|RestoreCompactionRevBump$)/
 const LEFT_OUT = 'the command is left out (docs/reference/compatibility.md)'
-const ETCD_DATA = "etcd starts on the restored directory, which has quorate's store"
+const REFUSED = 'expects "context deadline exceeded" for a refused certificate, where the error names the cause'
 /** The same as `EXCEPTIONS`, for `--tools`. */
 const TOOL_EXCEPTIONS = {
   TestCtlV3CompletionBash: LEFT_OUT,
   TestCtlV3DefragOffline: LEFT_OUT,
+  TestCtlV3GetRevokedCRL: REFUSED,
+  TestCtlV3GetRevokedCRLGRPCOnly: REFUSED,
   TestCtlV3MakeMirror: LEFT_OUT,
   TestCtlV3MakeMirrorModifyDestPrefix: LEFT_OUT,
   TestCtlV3MakeMirrorNoDestPrefix: LEFT_OUT,
   TestCtlV3MakeMirrorWithWatchRev: LEFT_OUT,
+  TestCtlV3SnapshotCorrupt: "expects etcdutl's wording for a wrong checksum",
   TestUtlV3CompletionBash: LEFT_OUT,
 }
 

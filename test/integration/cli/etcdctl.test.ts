@@ -1,7 +1,9 @@
 // etcdctl's commands against quorate's own members, and the names of the program. They need only Node.js.
+import { execFileSync } from 'node:child_process'
 import { existsSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
+import { example } from '../../docs/examples.js'
 import { type Child, cleanEnvironment } from '../../support/child.js'
 import { ProgramThread, linkNamed } from '../../support/own-etcdctl.js'
 import { missing } from '../../support/repository.js'
@@ -82,6 +84,13 @@ t.test('leases and transactions', async (t) => {
   t.match(await quorate('get t -w fields'), { stdout: /"Count" : 0\n$/ })
 })
 
+t.test('the transaction of docs/reference/commands.md', async (t) => {
+  const script = `quorate() { cat; }\n${example('docs/reference/commands.md', 'printf')}`
+  const stdin = execFileSync('sh', ['-c', script], { encoding: 'utf8' })
+  t.match(await quorate('txn', stdin), { stdout: /^SUCCESS\n\nOK\n$/ })
+  t.match(await quorate('txn', stdin), { stdout: /^FAILURE\n\nowner\nfirst one\n$/ })
+})
+
 t.test('a lock has one holder, and passes on when that is stopped', async (t) => {
   const mark = join(workbench.directory(), 'ran')
   const first = start('lock', 'l', '--ttl=600')
@@ -122,6 +131,15 @@ t.test('a terminal does not show passwords', { skip: missing('script') }, async 
     child.stdout,
     /^Password of typed: \r\nType password of typed again for confirmation: \r\nUser typed created\r\n$/,
   )
+})
+
+t.test('a terminal gets nothing but the result from etcdutl', { skip: missing('script') }, async (t) => {
+  const file = join(workbench.directory(), 'a.db')
+  await quorate(`snapshot save ${file}`)
+  const command = `'${process.execPath}' '${linkNamed(workbench, 'etcdutl')}' snapshot status '${file}' -w json`
+  const child = workbench.spawn('script', ['-qec', command, '/dev/null'])
+  await child.exited
+  t.match(child.stdout, /^\{"hash":.*\}\r\n$/)
 })
 
 t.test('users and roles', async (t) => {

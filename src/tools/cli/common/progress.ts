@@ -1,5 +1,7 @@
 // Shows progress in one line of a terminal; prints nothing elsewhere.
 
+import { TOOL } from './program.js'
+
 const PERIOD_MS = 200
 
 export class ProgressLine {
@@ -19,6 +21,8 @@ export class ProgressLine {
   /** `share` is in 0..1, and left out where the end is unknown. Cheap enough for frequent calls. */
   show(what: string, share?: number): void {
     const nowMs = this.#nowMs()
+    // Under `docker exec -t`, scripts parse the terminal of etcd's tools.
+    if (TOOL !== undefined) return
     if (this.#stream.isTTY !== true || (this.#isOpen && nowMs - this.#shownMs < PERIOD_MS)) return
     this.#shownMs = nowMs
     this.#isOpen = true

@@ -3,7 +3,7 @@
 import { ETCDCTL_SWITCHES } from './etcdctl.js'
 
 /** Flags without a value that may precede a subcommand, as in `endpoint --cluster health`. */
-const SWITCHES: ReadonlySet<string> = new Set([...ETCDCTL_SWITCHES, 'cluster', 'help', 'h'])
+const SWITCHES: ReadonlySet<string> = new Set([...ETCDCTL_SWITCHES, 'cluster'])
 
 /** Returns the name that is `word`, or else the only one that starts with it: `compact` means `compaction`. */
 export function commandNamed<Name extends string>(word: string, names: readonly Name[]): Name | undefined {
@@ -29,7 +29,7 @@ export const splitCommand = (words: readonly string[]): SplitWords => {
   let at = 0
   for (let word = words[at]; word?.startsWith('-') === true; word = words[at]) {
     if (word === '--') return { name: undefined, rest: words }
-    const isAlone = word.includes('=') || SWITCHES.has(word.replace(/^--?/, ''))
+    const isAlone = word.includes('=') || SWITCHES.has(word.slice(2))
     at += !isAlone && (word.startsWith('--') || word.length === 2) ? 2 : 1
   }
   return { name: words[at], rest: words.filter((_, i) => i !== at) }
