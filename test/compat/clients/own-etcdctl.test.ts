@@ -346,7 +346,7 @@ await t.test('users and roles', async (t) => {
   )
   await write(t, 'get a --user=u; txn --user=u', [''], { stdin: 'new\n\nget a\n\n\n' })
   await write(t, 'role add none; user add w:p; user grant-role w none', root)
-  await read(t, 'endpoint health; watch a; watch a -w json; lock l true; lease revoke abc', [
+  await read(t, 'endpoint health; watch a; watch a -w json; lock l true; lease revoke 1', [
     '--user=w:p',
     '--user=w:wrong',
   ])

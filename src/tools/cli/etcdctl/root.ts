@@ -70,7 +70,8 @@ export function refuseLeftOut(tool: keyof typeof TOOLS, name: string): number {
 /** `args` are the words after the program's name. */
 export async function runTool(tool: keyof typeof TOOLS, args: readonly string[]): Promise<number | undefined> {
   const table: Table = TOOLS[tool]
-  if (/^(?:-h|--help)$/.test(args[0] ?? '') && args[1]?.startsWith('-') === false) return runTool(tool, [...args.slice(1), '--help'])
+  if (/^(?:-h|--help)$/.test(args[0] ?? '') && args[1]?.startsWith('-') === false)
+    return runTool(tool, [...args.slice(1), '--help'])
   const { name: word, rest } = splitCommand(args)
   if (word === undefined) {
     const { overview } = await import('./commands.js')
