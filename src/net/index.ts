@@ -28,6 +28,7 @@ export {
 } from './peer/index.js'
 export { opensslCiphers, suitesFit } from './tls/cipher-suites.js'
 export { systemNames } from './tls/client-names.js'
+export { type Profile, canIssue, issueCertificate } from './tls/issue.js'
 export { type PeerDialTls, peerRequestOptions, secured } from './tls/peer-tls.js'
 export { selfSignedPair } from './tls/self-signed.js'
 export { type TlsMaterial, logReplaced, trustedCas, tlsFiles } from './tls/tls-files.js'

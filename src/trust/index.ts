@@ -1,5 +1,6 @@
 export { MalformedDer } from './der.js'
 export { matchesHost } from './names.js'
+export { Extension, Signature, Usage } from './oids.js'
 export { serialsIn } from './revocation-list.js'
 export {
   type ServerChecks,
