@@ -13,6 +13,7 @@ import { contentsOf } from './executable/contents.mjs'
 import { executableOf } from './executable/elf.mjs'
 import { SPARE_FLAG, entryCode } from './executable/entry-code.mjs'
 import { ARCHITECTURES, addonsFor, nodeFor } from './executable/inputs.mjs'
+import { writeManual } from './executable/manual.mjs'
 
 const root = join(import.meta.dirname, '..')
 const bundle = join(root, 'bundle')
@@ -56,6 +57,7 @@ function archiveFor(arch, node, ownNode) {
   for (const link of ['quorate', 'etcdctl', 'etcdutl']) symlinkSync('etcd', join(directory, link))
   for (const [file, text] of contentsOf(bundle, arch, node, addons)) writeFileSync(join(directory, file), text)
   for (const path of COPIED) copyFileSync(join(root, path), join(directory, basename(path)))
+  writeManual(root, directory)
   const archive = join(output, `${name}.tar.gz`)
   execFileSync('tar', ['--create', '--file', archive, ...REPRODUCIBLE, name], {
     cwd: work,

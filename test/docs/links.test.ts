@@ -1,16 +1,9 @@
 // Checks the links and the paths in all Markdown of the repository, and in the manual that the bundle serves.
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { join, posix } from 'node:path'
-import { Marked, type MarkedToken } from 'marked'
 import t from 'tap'
 import { repositoryRoot } from '../support/repository.js'
-
-interface Page {
-  /** Targets of relative links, as written. */
-  readonly links: readonly string[]
-  readonly anchors: readonly string[]
-  readonly codeSpans: readonly string[]
-}
+import { type Page, isRelative, parsePage } from './markdown.js'
 
 const DIRECTORIES = ['.github', 'bench', 'bin', 'deploy', 'docs', 'examples', 'proto', 'scripts', 'src', 'test']
 /** Paths that a documented command creates. */
@@ -21,7 +14,6 @@ encryption from-etcd3 kubernetes limits lost-majority migration monitoring opera
 
 const read = (path: string): string => readFileSync(join(repositoryRoot, path), 'utf8')
 const exists = (path: string): boolean => existsSync(join(repositoryRoot, path))
-const isRelative = (href: string): boolean => !/^[a-z]+:/.test(href)
 
 const filesBelow = (directory: string): string[] =>
   readdirSync(join(repositoryRoot, directory), { withFileTypes: true }).flatMap((entry) => {
@@ -29,32 +21,6 @@ const filesBelow = (directory: string): string[] =>
     if (entry.name === 'node_modules') return []
     return entry.isDirectory() ? filesBelow(path) : [path]
   })
-
-function parsePage(markdown: string): Page {
-  const links: string[] = []
-  const headings: string[] = []
-  const codeSpans: string[] = []
-  const marked = new Marked()
-  void marked.walkTokens(marked.lexer(markdown), (any) => {
-    const token = any as MarkedToken
-    if ((token.type === 'link' || token.type === 'image') && isRelative(token.href)) links.push(token.href)
-    if (token.type === 'heading') headings.push(token.text)
-    if (token.type === 'codespan') codeSpans.push(token.text)
-  })
-  // GitHub's rule: lower case, no punctuation, hyphens for spaces, and a number after a repeated heading.
-  const anchors = headings
-    .map((text) =>
-      text
-        .toLowerCase()
-        .replace(/\]\(.*?\)|[^\w -]/g, '')
-        .replaceAll(' ', '-'),
-    )
-    .map((id, i, ids) => {
-      const repeats = ids.slice(0, i).filter((earlier) => earlier === id).length
-      return repeats === 0 ? id : `${id}-${repeats}`
-    })
-  return { links, anchors, codeSpans }
-}
 
 const files = [...readdirSync(repositoryRoot), ...DIRECTORIES.filter(exists).flatMap(filesBelow)]
 const pages = new Map(files.filter((path) => path.endsWith('.md')).map((path) => [path, parsePage(read(path))]))

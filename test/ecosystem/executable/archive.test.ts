@@ -1,11 +1,12 @@
-// The archives as users download them: their files, the checksums, the SBOM, and the manual's installation.
+// The archives as users download them: their files, the checksums, the SBOM, the manual, and its installation.
 import { execFileSync, spawnSync } from 'node:child_process'
 import { copyFileSync, mkdirSync, readFileSync, readdirSync, symlinkSync, writeFileSync } from 'node:fs'
-import { join } from 'node:path'
+import { dirname, join } from 'node:path'
 import t from 'tap'
-import { example } from '../../docs/examples.js'
+import { example, pages } from '../../docs/examples.js'
+import { type Page, parsePage } from '../../docs/markdown.js'
 import { cycloneDxErrors } from '../../support/cyclonedx.js'
-import { mustFindTool } from '../../support/repository.js'
+import { mustFindTool, repositoryRoot } from '../../support/repository.js'
 import { Workbench } from '../../support/workbench.js'
 import {
   ARCHITECTURES,
@@ -31,7 +32,8 @@ for (const arch of ARCHITECTURES) {
     const directory = workbench.directory()
     unpack(archives, arch, directory)
     t.strictSame(readdirSync(directory).sort(), [
-      ...['LICENSE', 'NOTICE', 'THIRD-PARTY-LICENSES.txt'],
+      ...['CHANGELOG.md', 'LICENSE', 'NOTICE', 'README.md', 'SECURITY.md', 'THIRD-PARTY-LICENSES.txt'],
+      ...['deploy', 'docs'],
       ...['etcd', 'etcd-backup.service', 'etcd.service', 'etcdctl', 'etcdutl', 'quorate', 'sbom.cdx.json'],
     ])
 
@@ -68,11 +70,37 @@ for (const arch of ARCHITECTURES) {
       '@grpc/grpc-js',
       '@node-rs/bcrypt',
       'Martignène',
+      'pkijs',
+      'asn1js',
     ]) {
       t.ok(licences.includes(text), text)
     }
   })
 }
+
+t.test('the archive has the manual, and each link in it leads to a file of the archive', async (t) => {
+  const directory = workbench.directory()
+  unpack(archives, ownArchitecture, directory)
+  const files = readdirSync(directory, { recursive: true }) as string[]
+  const parse = (root: string, path: string): Page => parsePage(readFileSync(join(root, path), 'utf8'))
+  const shipped = new Map(files.filter((path) => path.endsWith('.md')).map((path) => [path, parse(directory, path)]))
+  t.strictSame(
+    pages.filter((path) => !shipped.has(path)),
+    [],
+    'every page',
+  )
+  const leadsSomewhere = (from: string, href: string): boolean => {
+    const [file = '', anchor] = href.split('#')
+    const path = file === '' ? from : join(dirname(from), file).replace(/\/$/, '')
+    return files.includes(path) && (anchor === undefined || shipped.get(path)?.anchors.includes(anchor) === true)
+  }
+  for (const [path, { links }] of shipped) {
+    const wanted = parse(repositoryRoot, path).links.filter((href) => leadsSomewhere(path, href))
+    t.strictSame(links, wanted, `${path} has the links that work here, and no others`)
+  }
+  t.ok(shipped.get('README.md')!.links.includes('docs/operating/security.md#set-up-tls'))
+  t.match(readFileSync(join(directory, 'README.md'), 'utf8'), /^\| Contributing \|/m, 'the text of other links stays')
+})
 
 t.test('a second build gives the same bytes', async (t) => {
   const again = buildArchives(workbench)
