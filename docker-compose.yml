@@ -5,7 +5,7 @@
 #
 # The same with TLS, on the ports 2479, 22479 and 32479:
 #
-#   deploy/certificates.sh
+#   quorate cert create --dir deploy/certificates tls1 tls2 tls3 && chmod go+r deploy/certificates/tls?/*.key
 #   docker compose up --detach --wait tls1 tls2 tls3
 
 x-member: &member
@@ -43,8 +43,9 @@ x-tls-environment: &tls-environment
   ETCD_PEER_KEY_FILE: /etc/etcd/pki/peer.key
   ETCD_PEER_TRUSTED_CA_FILE: /etc/etcd/pki/ca.crt
   ETCD_PEER_CLIENT_CERT_AUTH: 'true'
-  # One CA signs all certificates: without this list a client's would open the peer port.
-  ETCD_PEER_CERT_ALLOWED_CN: tls1,tls2,tls3
+  # One CA signs all certificates: without this list a client's would open the peer port. The members' own names are
+  # those in certificates of releases up to 0.3.0.
+  ETCD_PEER_CERT_ALLOWED_CN: quorate:peer,tls1,tls2,tls3
 
 # Clients are told the addresses on this machine (`etcdctl endpoint status --cluster`). Other containers of the project use
 # http://etcd1:2379 and so on.

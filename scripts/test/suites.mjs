@@ -19,7 +19,7 @@ const NEEDS = {
   'cluster/starts': ['etcd', 'etcdctl'],
   'differential/': ['etcd 3.7'],
   'executable/': ['bare system', 'qemu', 'readelf', 'etcd 3.7', 'etcdctl 3.7', 'etcdutl 3.7', 'openssl'],
-  'hosts/': ['debian machine', 'etcd 3.7', 'etcdctl 3.7', 'openssl'],
+  'hosts/': ['debian machine', 'etcd 3.7', 'etcdctl 3.7'],
   'http2/': ['h2spec'],
   'kubernetes/api-server': ['kube-apiserver', 'etcdctl'],
   'kubernetes/chart-': ['kube-apiserver', 'helm'],

@@ -10,7 +10,7 @@ import { installServices } from './services.js'
 // Servers of several machines start while other tests run.
 t.setTimeout(10 * 60_000)
 
-const install = example('docs/operating/backup.md', 'npm install')
+const install = example('docs/operating/backup.md', 'install -m 644')
 const byHand = example('docs/operating/backup.md', 'quorate backup run')
 const toFile = example('docs/operating/backup.md', 'quorate backup restore')
 const stop = example('docs/operating/backup.md', 'mv /etc/kubernetes/manifests ')
@@ -18,11 +18,11 @@ const restore = example('docs/operating/backup.md', 'own=')
 
 const NODES = [1, 2, 3].map((i) => ({ name: `node${i}`, address: `10.0.0.1${i}` }))
 
-t.test('restores a kubeadm cluster', { skip: missingMachines('etcd', 'etcdctl', 'openssl', 'pgrep') }, async (t) => {
+t.test('restores a kubeadm cluster', { skip: missingMachines('etcd', 'etcdctl', 'pgrep') }, async (t) => {
   const workbench = new Workbench(t)
   const nodes = await startControlPlane(workbench, NODES)
   const [first] = nodes as [Machine]
-  for (const node of nodes) installServices(node)
+  await installServices(first)
   const everywhere = (script: string): Promise<string[]> => Promise.all(nodes.map((node) => node.run(script, ETCDCTL)))
 
   t.match(await first.run(install), /│ +SPAN +│/, 'the first snapshot is listed')
@@ -36,8 +36,6 @@ t.test('restores a kubeadm cluster', { skip: missingMachines('etcd', 'etcdctl', 
   await everywhere('rm -r /var/lib/etcd/member')
   await first.run(toFile.replace('2026-01-31T18:00:00Z', pointInTime))
   first.send('restored.db', nodes.slice(1))
-  // "Install the package on each of them too."
-  await Promise.all(nodes.slice(1).map((node) => node.run(install.split('\n')[0]!)))
   await everywhere(stop)
   await everywhere(restore)
   await everywhere(HEALTHY)

@@ -22,7 +22,8 @@ const move = example('docs/operating/cluster.md', 'moved=')
 const replace = example('docs/operating/cluster.md', 'old=')
 const check = example('docs/operating/upgrade.md', 'etcdctl endpoint status --cluster')
 
-const service = example('docs/operating/containers.md', 'npm install --global')
+const service =
+  example('docs/operating/containers.md', 'useradd') + example('docs/operating/containers.md', 'echo ETCD_NAME')
 
 const skip = missingMachines('etcdctl', 'curl', 'npm')
 
@@ -94,7 +95,7 @@ t.test(
   { skip: missingMachines('etcdctl', 'useradd') },
   async (t) => {
     const machine = await start(t)
-    installServices(machine)
+    await installServices(machine)
     t.match(await machine.run(`${service}${HEALTHY}\netcdctl member list`), /, started, m1, /)
     await machine.run('ls /var/lib/etcd/default/member/wal')
   },

@@ -3,7 +3,7 @@
 import { cpSync, mkdirSync, writeFileSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { stringify } from 'yaml'
-import { mustFindTool, repositoryRoot } from '../support/repository.js'
+import { mustFindTool } from '../support/repository.js'
 import type { Workbench } from '../support/workbench.js'
 import { HEALTHY, Machine } from './machine.js'
 
@@ -95,7 +95,9 @@ export const startControlPlane = async (workbench: Workbench, nodes: readonly No
     nodes.map(({ address }) => address),
   )
   const names = nodes.map(({ name, address }) => `${name}=${address}`)
-  await machines[0]!.run(`${repositoryRoot}/deploy/certificates.sh /etc/kubernetes/made ${names.join(' ')}`)
+  await machines[0]!.run(
+    `mkdir -p /etc/kubernetes\nquorate cert create --dir /etc/kubernetes/made --client client ${names.join(' ')}`,
+  )
   const made = (file: string): string => machines[0]!.path(`/etc/kubernetes/made/${file}`)
   const each = (run: (machine: Machine, i: number) => Promise<unknown>): Promise<unknown> =>
     Promise.all(machines.map(run))

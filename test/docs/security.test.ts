@@ -1,17 +1,18 @@
 // Runs docs/operating/security.md on three machines: TLS from scratch, then authentication and RBAC.
 import t from 'tap'
-import { repositoryRoot } from '../support/repository.js'
 import { Workbench } from '../support/workbench.js'
 import { example } from './examples.js'
-import { HEALTHY, HOME, Machine, missingMachines } from './machine.js'
+import { HEALTHY, Machine, missingMachines } from './machine.js'
+import { installServices } from './services.js'
 
 t.setTimeout(10 * 60_000)
 
-const certificates = example('docs/operating/security.md', 'deploy/certificates.sh')
-const start = example('docs/operating/security.md', 'etcd --name m1')
+const unit = example('docs/operating/containers.md', 'useradd')
+const certificates = example('docs/operating/security.md', 'quorate cert create m1')
+const start = example('docs/operating/security.md', 'systemctl enable')
 const connect = example('docs/operating/security.md', 'export ETCDCTL_ENDPOINTS=')
 const enableAuth = example('docs/operating/security.md', 'etcdctl user add root')
-const grant = example('docs/operating/security.md', 'etcdctl role add')
+const grant = example('docs/operating/security.md', 'quorate cert create --client')
 
 const ADDRESSES = ['10.0.0.1', '10.0.0.2', '10.0.0.3']
 const CLIENT_PORT = 'https://10.0.0.2:2379'
@@ -22,16 +23,17 @@ const NAMELESS = `cd pki
 openssl ecparam -name prime256v1 -genkey -noout -out nameless.key
 openssl req -new -key nameless.key -subj /O=example | openssl x509 -req -CA ca.crt -CAkey ca.key -set_serial 1 -out nameless.crt`
 
-t.test('TLS and authentication', { skip: missingMachines('etcdctl', 'curl', 'openssl') }, async (t) => {
+t.test('TLS and authentication', { skip: missingMachines('etcdctl', 'curl', 'openssl', 'useradd') }, async (t) => {
   const machines = await Machine.startNetwork(new Workbench(t), ADDRESSES)
   const [m1] = machines as [Machine]
-  await m1.run(`ln -s ${repositoryRoot}/deploy .\n${certificates}tar -cf pki.tar pki`)
+  const [create = ''] = certificates.split('\n')
+  await m1.run(`${create}\ntar -cf pki.tar pki`)
   m1.send('pki.tar', machines.slice(1))
   for (const [i, machine] of machines.entries()) {
-    const name = `m${i + 1}`
-    await machine.run(`tar -xf pki.tar\nmkdir -p /etc/etcd\ncp -r ${HOME}/pki/${name} /etc/etcd/pki`)
-    const own = start.replace('etcd --name m1', `quorate --name ${name}`)
-    await machine.begin(own.replaceAll(' https://10.0.0.1', ` https://${ADDRESSES[i]}`))
+    await installServices(machine)
+    await machine.run(
+      `ln -sf quorate /usr/local/bin/etcd\n${unit}tar -xf pki.tar\ncp pki/m${i + 1}/* /etc/quorate\n${start}`,
+    )
   }
   const health = await m1.run(connect.replace(/^etcdctl/m, `${HEALTHY}\n$&`))
   t.equal(health.match(/is healthy/g)?.length, 3)
@@ -46,9 +48,10 @@ t.test('TLS and authentication', { skip: missingMachines('etcdctl', 'curl', 'ope
 
   await t.test('each port accepts only its own certificates', async (t) => {
     t.equal(await status(undefined, `${CLIENT_PORT}/version`), 0)
-    t.equal(await status('client', `${CLIENT_PORT}/version`), 200)
+    t.equal(await status('root', `${CLIENT_PORT}/version`), 200)
     t.equal(await status(undefined, `${PEER_PORT}/members`), 0)
-    t.equal(await status('client', `${PEER_PORT}/members`), 0, 'the common name is not allowed')
+    t.equal(await status('root', `${PEER_PORT}/members`), 0, 'the common name is not allowed')
+    t.equal(await status('m1/server', `${PEER_PORT}/members`), 0, 'nor is that of a member')
     t.equal(await status('m3/peer', `${PEER_PORT}/members`), 0, 'the certificate is for another address')
     t.equal(await status('m1/peer', `${PEER_PORT}/members`), 200)
   })
@@ -56,12 +59,13 @@ t.test('TLS and authentication', { skip: missingMachines('etcdctl', 'curl', 'ope
   await m1.run(exports + enableAuth + grant)
 
   await t.test('the common name is a user with the permissions of its role', async (t) => {
-    t.equal(await m1.run(`${exports}etcdctl put /app/a b`), 'OK\n')
+    const asShop = exports.replaceAll('pki/root.', 'pki/shop.')
+    t.equal(await m1.run(`${asShop}etcdctl put /app/a b`), 'OK\n')
     for (const command of ['put /other b', 'defrag', 'user list']) {
-      t.match(await m1.run(`${exports}etcdctl ${command} || true`), 'permission denied', command)
+      t.match(await m1.run(`${asShop}etcdctl ${command} || true`), 'permission denied', command)
     }
-    t.match(await m1.run(`${exports}etcdctl member list`), ', m3, ')
-    t.equal(await status('client', `${CLIENT_PORT}/v3/auth/status`, '{}'), 400, 'not in the JSON gateway')
+    t.match(await m1.run(`${asShop}etcdctl member list`), ', m3, ')
+    t.equal(await status('shop', `${CLIENT_PORT}/v3/auth/status`, '{}'), 400, 'not in the JSON gateway')
   })
 
   await t.test('the listed endpoints and calls need no login', async (t) => {

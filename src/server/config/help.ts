@@ -21,6 +21,9 @@ const COMMANDS = `  etcd alarm
   etcd backup
     Back up a cluster continuously, and restore it to any point in time.
 
+  etcd cert
+    Create and renew a CA, and certificates for members and clients.
+
   etcd compaction
     Discard old history, as etcdctl does.
 

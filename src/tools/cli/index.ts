@@ -12,6 +12,7 @@ export const SUBCOMMANDS: Readonly<Record<string, () => Promise<Command>>> = {
   ...Object.fromEntries(Object.entries(ETCDCTL).map(([name, [, load]]) => [name, load])),
   audit: async () => (await import('./audit.js')).audit,
   backup: async () => (await import('./backup/index.js')).backup,
+  cert: async () => (await import('./cert/index.js')).cert,
   decrypt: async () => (await import('./decrypt.js')).decrypt,
   du: async () => (await import('./keys/du.js')).du,
   gateway: async () => (await import('./tcp-gateway/index.js')).gateway,

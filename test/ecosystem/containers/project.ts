@@ -61,7 +61,7 @@ export class Project {
   }
 
   /**
-   * Runs an example of docs/operating/containers.md in a directory that has `deploy/certificates.sh`, with the names
+   * Runs an example of docs/operating/containers.md in a directory that has `deploy/`, with the names
    * and ports of this project, and returns its standard output.
    * @throws when a command fails.
    */
@@ -74,6 +74,7 @@ export class Project {
     const starting = `docker ps --quiet --filter label=com.docker.compose.project=${this.#name} --filter health=starting`
     const waiting = `while [ -n "$$(${starting})" ]; do sleep 0.3; done`
     const script = `set -eu
+quorate() { '${process.execPath}' '${repositoryRoot}/bin/quorate.js' "$@"; }
 docker() {
   local command=$1
   shift

@@ -1,11 +1,10 @@
 // The image and docker-compose.yml with a real engine, as one story: each step continues from the one before.
-import { chownSync, copyFileSync, mkdirSync } from 'node:fs'
+import { chownSync, mkdirSync } from 'node:fs'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
 import { example } from '../../docs/examples.js'
 import { HEALTHY } from '../../docs/machine.js'
 import { type CommandResult, etcdctl } from '../../support/etcdctl.js'
-import { repositoryRoot } from '../../support/repository.js'
 import { delay, waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 import { Engine } from './engine.js'
@@ -15,7 +14,7 @@ t.setTimeout(20 * 60_000)
 
 const one = example('docs/operating/containers.md', 'docker build')
 const three = example('docs/operating/containers.md', 'docker compose up')
-const tls = example('docs/operating/containers.md', 'deploy/certificates.sh')
+const tls = example('docs/operating/containers.md', 'quorate cert create')
 const replace = example('docs/operating/containers.md', 'docker compose rm')
 
 /** Any other user than the image's own, which is 1000. */
@@ -29,7 +28,6 @@ else await story(engine)
 async function story(engine: Engine): Promise<void> {
   const directory = workbench.directory()
   mkdirSync(join(directory, 'deploy'))
-  copyFileSync(join(repositoryRoot, 'deploy/certificates.sh'), join(directory, 'deploy/certificates.sh'))
   const certificates = join(directory, 'deploy/certificates')
   const project = await Project.make(workbench, engine, certificates)
   const stateOf = async (service: Service): Promise<string> =>
@@ -152,7 +150,7 @@ async function story(engine: Engine): Promise<void> {
     await project.becomes('healthy', ...TLS)
     const secure = project.endpoints(TLS).replace(/[^,]+/g, 'https://$&')
     const authority = ['--cacert', join(certificates, 'ca.crt')]
-    const pair = ['--cert', join(certificates, 'client.crt'), '--key', join(certificates, 'client.key')]
+    const pair = ['--cert', join(certificates, 'root.crt'), '--key', join(certificates, 'root.key')]
     await must(etcdctl(secure, [...authority, ...pair, 'endpoint', 'health']))
     await must(etcdctl(secure, [...authority, ...pair, 'put', 'k', 'v']))
     const refused = ['--dial-timeout=1s', '--command-timeout=2s', 'get', 'k']

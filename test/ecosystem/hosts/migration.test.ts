@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import t, { type Test } from 'tap'
 import { GrpcClient } from '../../support/grpc-client.js'
 import { Ledger } from '../../support/ledger.js'
-import { mustFindTool, repositoryRoot } from '../../support/repository.js'
+import { mustFindTool } from '../../support/repository.js'
 import { waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 import { Machine } from './machine.js'
@@ -48,7 +48,15 @@ const members = await Promise.all(
 )
 type Member = (typeof members)[number]
 
-execFileSync(join(repositoryRoot, 'deploy/certificates.sh'), [pki, ...members.map((m) => `${m.name}=${m.address}`)])
+execFileSync(executable, [
+  'cert',
+  'create',
+  '--dir',
+  pki,
+  '--client',
+  'client',
+  ...members.map((m) => `${m.name}=${m.address}`),
+])
 const [ca, cert, key] = ['ca.crt', 'client.crt', 'client.key'].map((name) => readFileSync(join(pki, name)))
 const dial = ({ target }: Member): GrpcClient => new GrpcClient(target, { tls: { ca: ca!, cert: cert!, key: key! } })
 

@@ -4,6 +4,7 @@ import { execFileSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
+import { example } from '../../docs/examples.js'
 import { repositoryRoot } from '../../support/repository.js'
 import { waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
@@ -31,7 +32,6 @@ interface Installation {
   readonly units: string
 }
 
-const PACKAGE_UNITS = '/usr/local/lib/node_modules/quorate/deploy'
 const INSTALLATIONS: Record<string, Installation> = {
   'the executable': {
     units: ARCHIVE.replace('.tar.gz', ''),
@@ -43,7 +43,7 @@ const INSTALLATIONS: Record<string, Installation> = {
     },
   },
   'the npm package': {
-    units: PACKAGE_UNITS,
+    units: '/usr/local/lib/node_modules/quorate/deploy',
     async install(workbench, machine) {
       const cwd = workbench.directory()
       const npm = (...args: string[]): string =>
@@ -86,15 +86,12 @@ async function testUnits(t: Test, installation: Installation): Promise<void> {
   const machine = await Machine.boot(workbench, 'node1')
   await installation.install(workbench, machine)
   const follow = (page: string, heading: string): Promise<string> =>
-    machine.run(
-      commandsOf(page, heading)
-        .replace(/^npm install .*/, '')
-        .replace(PACKAGE_UNITS, installation.units),
-    )
+    machine.run(commandsOf(page, heading).replace(/quorate-\S+-linux-x64/, installation.units))
   const stateOf = (unit: string): Promise<object> => unitState(machine, unit, 'ActiveState', 'NRestarts')
 
   await t.test('etcd.service is active once its main process serves', async (t) => {
     await follow('operating/containers.md', 'systemd')
+    await machine.run(example('docs/operating/containers.md', 'echo ETCD_NAME'))
     t.same(await unitState(machine, 'etcd', 'Type', 'NotifyAccess'), { Type: 'notify', NotifyAccess: 'main' })
     t.equal(await machine.run('quorate put greeting hello'), 'OK')
     t.match(await machine.run('curl --fail --silent http://127.0.0.1:2379/metrics'), /^process_open_fds [1-9]/m)
@@ -116,14 +113,9 @@ async function testUnits(t: Test, installation: Installation): Promise<void> {
   })
 
   await t.test("etcd-backup.service archives a member that has kubeadm's certificates", async (t) => {
-    const pki = workbench.directory()
-    execFileSync(join(repositoryRoot, 'deploy/certificates.sh'), [pki, 'm1'])
-    for (const type of ['crt', 'key']) {
-      await machine.copy(join(pki, `m1/server.${type}`), `${KUBEADM_PKI}/server.${type}`, '600')
-      await machine.copy(join(pki, `client.${type}`), `${KUBEADM_PKI}/healthcheck-client.${type}`, '600')
-    }
-    await machine.copy(join(pki, 'ca.crt'), `${KUBEADM_PKI}/ca.crt`)
-    await machine.run(`chown etcd ${KUBEADM_PKI}/server.*
+    await machine.run(`quorate cert create m1 --client healthcheck-client
+    install -D -m 600 -t ${KUBEADM_PKI} pki/ca.crt pki/m1/server.* pki/healthcheck-client.*
+    chown etcd ${KUBEADM_PKI}/{ca.crt,server.*}
     echo '${TLS_SETTINGS}' >>/etc/default/etcd
     systemctl restart etcd`)
 

@@ -55,7 +55,7 @@ t.test('an unencrypted member is encrypted, and survives kills under load and ke
   })
 })
 
-t.test('the rotation of docs/operating/encryption.md', { skip: missing('openssl') }, async (t) => {
+t.test('the rotation of docs/operating/encryption.md', async (t) => {
   const workbench = new Workbench(t)
   const [secrets, cwd] = [secretLedger(), workbench.directory()]
   const keys = join(cwd, 'keys')

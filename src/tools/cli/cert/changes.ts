@@ -1,0 +1,82 @@
+// Writes the files of one run together. New files are created exclusively, so none is overwritten. A replacement goes to
+// PATH.new, and is renamed once all are on the disk. A failure before that removes everything that was made.
+
+import { closeSync, existsSync, fchmodSync, fsyncSync, mkdirSync, openSync } from 'node:fs'
+import { renameSync, rmSync, rmdirSync, writeFileSync } from 'node:fs'
+import { dirname } from 'node:path'
+import { nodeFileSystem } from '../../../host/index.js'
+import { fileError } from '../common/file-error.js'
+import { CommandFailed } from '../common/run.js'
+import { certificatesText } from './authority.js'
+import type { Pair } from './directory.js'
+
+type Action = 'create' | 'replace'
+
+interface File {
+  readonly action: Action
+  readonly path: string
+  readonly text: string
+  readonly mode: number
+}
+
+export class Changes {
+  readonly #directories: { readonly path: string; readonly mode: number }[] = []
+  readonly #files: File[] = []
+
+  /** Creates a directory unless it exists. Its parent must exist, or have been added before. */
+  directory(path: string, mode: number): void {
+    this.#directories.push({ path, mode })
+  }
+
+  /** Adds a file that holds no secret. */
+  file(action: Action, path: string, text: string): void {
+    this.#files.push({ action, path, text, mode: 0o644 })
+  }
+
+  certificate(action: Action, pair: Pair): void {
+    this.file(action, `${pair.stem}.crt`, certificatesText(pair))
+  }
+
+  pair(action: Action, pair: Pair): void {
+    const text = pair.key.export({ type: 'pkcs8', format: 'pem' }).toString()
+    this.#files.push({ action, path: `${pair.stem}.key`, text, mode: 0o600 })
+    this.certificate(action, pair)
+  }
+
+  /** @throws CommandFailed with the path that could not be written */
+  async write(): Promise<void> {
+    const directories = this.#directories.filter(({ path }) => !existsSync(path))
+    const undo: (() => void)[] = []
+    let current = ''
+    try {
+      for (const { path, mode } of directories) {
+        mkdirSync((current = path), { mode })
+        undo.push(() => rmdirSync(path))
+      }
+      for (const { action, path, text, mode } of this.#files) {
+        const written = (current = action === 'create' ? path : `${path}.new`)
+        const fd = openSync(written, 'wx', mode)
+        undo.push(() => rmSync(written))
+        fill(fd, text, mode)
+      }
+    } catch (error) {
+      for (const step of undo.reverse()) step()
+      if ((error as NodeJS.ErrnoException).code !== 'EEXIST') throw fileError(error, current)
+      throw new CommandFailed(`${current} is in the way, perhaps from an interrupted run. Remove it, and try again`)
+    }
+    for (const { action, path } of this.#files) if (action === 'replace') renameSync(`${path}.new`, path)
+    const parents = new Set([...directories, ...this.#files].map(({ path }) => dirname(path)))
+    for (const path of parents) await nodeFileSystem().syncDirectory(path)
+  }
+}
+
+function fill(fd: number, text: string, mode: number): void {
+  try {
+    // Whatever the umask, a copy of a certificate must be readable by the member's user.
+    fchmodSync(fd, mode)
+    writeFileSync(fd, text)
+    fsyncSync(fd)
+  } finally {
+    closeSync(fd)
+  }
+}

@@ -1,0 +1,128 @@
+// Reads and checks the directory of `quorate cert`, which is all its state:
+//
+//   ca.crt ca.key                         the CA; ca.crt may hold further certificates, such as its root
+//   CLIENT.crt CLIENT.key                 one pair for each client
+//   MEMBER/ca.crt etcd.env
+//   MEMBER/server.crt server.key peer.crt peer.key
+
+import { type KeyObject, X509Certificate, createPrivateKey } from 'node:crypto'
+import { existsSync, readdirSync, statSync } from 'node:fs'
+import { join } from 'node:path'
+import { fileText, keyBlockOf, pemCause, pemText, readPem } from '../../../base/index.js'
+import { readOperatorFileNow } from '../../../files/index.js'
+import { canIssue } from '../../../net/index.js'
+import { type FlagValues, textFlag } from '../common/flags.js'
+import { CommandFailed, badArguments } from '../common/run.js'
+import { CA } from './names.js'
+import { type KnownSettings, SETTINGS_FILE, parseSettings } from './settings.js'
+
+export const DIRECTORY_FLAG = textFlag('dir', 'pki', 'directory of the CA and the certificates')
+
+/** @throws CommandFailed for an empty value, which must not put keys into the working directory */
+export function directoryOf(flags: FlagValues): string {
+  const path = flags.text(DIRECTORY_FLAG.name)
+  if (path === '') throw badArguments('--dir is empty')
+  return path
+}
+
+export interface Pair {
+  /** Path of both files, without `.crt` and `.key`. */
+  readonly stem: string
+  readonly certificate: X509Certificate
+  readonly key: KeyObject
+  /** All certificates of the file, `certificate` among them. */
+  readonly all: readonly X509Certificate[]
+}
+
+export interface Holder {
+  readonly kind: 'member' | 'client'
+  readonly name: string
+  /** A client's only pair; a member's in the order of `MEMBER_PAIRS`. */
+  readonly pairs: readonly [Pair, ...Pair[]]
+}
+
+export interface Directory {
+  /** Undefined only if there are no holders either. */
+  readonly ca: Pair | undefined
+  readonly holders: readonly Holder[]
+}
+
+const MEMBER_PAIRS = ['server', 'peer'] as const
+const PAIR_FILE = /\.(crt|key)$/
+
+/** @throws CommandFailed unless every holder has all its files, with certificates from the CA; expired ones pass */
+export function readDirectory(path: string): Directory {
+  const entries = existsSync(path) ? readdirSync(path).sort() : []
+  const stems = new Set(entries.filter((name) => PAIR_FILE.test(name)).map((name) => name.replace(PAIR_FILE, '')))
+  const members = entries.filter((name) => isMember(join(path, name)))
+  if (stems.size === 0 && members.length === 0) return { ca: undefined, holders: [] }
+  const ca = readCa(path)
+  stems.delete(CA)
+  const issued = (stem: string, owned: string): Pair => {
+    const remedy = remedyFor(owned)
+    const pair = readPair(stem, remedy)
+    if (pair.certificate.checkIssued(ca.certificate) && pair.certificate.verify(ca.certificate.publicKey)) return pair
+    throw new CommandFailed(`${stem}.crt comes from another CA than ${ca.stem}.crt. ${remedy}`)
+  }
+  const hasSettings = members.some((name) => existsSync(join(path, name, SETTINGS_FILE)))
+  const member = (name: string): Holder => {
+    for (const file of [`${CA}.crt`, ...(hasSettings ? [SETTINGS_FILE] : [])].map((each) => join(path, name, each))) {
+      if (!existsSync(file)) throw new CommandFailed(`${file} is missing. ${remedyFor(join(path, name))}`)
+    }
+    const pairOf = (role: string): Pair => issued(join(path, name, role), join(path, name))
+    return { kind: 'member', name, pairs: [pairOf(MEMBER_PAIRS[0]), pairOf(MEMBER_PAIRS[1])] }
+  }
+  const client = (name: string): Holder => {
+    const stem = join(path, name)
+    return { kind: 'client', name, pairs: [issued(stem, `${stem}.crt and its key`)] }
+  }
+  return { ca, holders: [...members.map(member), ...[...stems].map(client)] }
+}
+
+/** Returns undefined in a directory without settings, as the script of releases up to 0.3.0 made it. */
+export function readSettings(directory: string, member: string): KnownSettings | undefined {
+  const path = join(directory, member, SETTINGS_FILE)
+  return existsSync(path) ? parseSettings(fileText(readOperatorFileNow(path)), path) : undefined
+}
+
+const remedyFor = (owned: string): string => `Restore it, or remove ${owned} and create it again`
+
+/** Reports whether a directory has any of a member's own files. */
+function isMember(path: string): boolean {
+  if (statSync(path, { throwIfNoEntry: false })?.isDirectory() !== true) return false
+  const names = [SETTINGS_FILE, ...MEMBER_PAIRS.flatMap((role) => [`${role}.crt`, `${role}.key`])]
+  return names.some((name) => existsSync(join(path, name)))
+}
+
+function readCa(directory: string): Pair {
+  const remedy = 'Restore it, or begin a new CA in an empty directory'
+  const ca = readPair(join(directory, CA), remedy)
+  if (!ca.certificate.ca) throw new CommandFailed(`${ca.stem}.crt may not sign certificates. ${remedy}`)
+  if (!canIssue(ca.key))
+    throw new CommandFailed(`${ca.stem}.key is not of RSA, Ed25519, P-256, P-384 or P-521. ${remedy}`)
+  return ca
+}
+
+function readPair(stem: string, remedy: string): Pair {
+  const refuse = (problem: string) => new CommandFailed(`${problem}. ${remedy}`)
+  const [certificates, keys] = [`${stem}.crt`, `${stem}.key`].map((path) => {
+    if (!existsSync(path)) throw refuse(`${path} is missing`)
+    return readPem(readOperatorFileNow(path))
+  })
+  const decoded = <T>(path: string, decode: () => T): T => {
+    try {
+      return decode()
+    } catch {
+      throw refuse(`${path} is corrupt`)
+    }
+  }
+  const blocks = certificates!.blocks.filter(({ type }) => type === 'CERTIFICATE')
+  if (blocks.length === 0) throw refuse(`${stem}.crt has no certificate${pemCause(certificates!)}`)
+  const all = decoded(`${stem}.crt`, () => blocks.map(({ der }) => new X509Certificate(der)))
+  const block = keyBlockOf(keys!)
+  if (block === undefined || block.isEncrypted) throw refuse(`${stem}.key has no usable key${pemCause(keys!)}`)
+  const key = decoded(`${stem}.key`, () => createPrivateKey(pemText([block])))
+  const certificate = all.find((each) => each.checkPrivateKey(key))
+  if (certificate === undefined) throw refuse(`${stem}.key is not the key of ${stem}.crt`)
+  return { stem, certificate, key, all }
+}

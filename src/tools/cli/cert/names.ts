@@ -1,0 +1,56 @@
+// Parses the names of members and clients, and the hosts of members. They end up in paths, certificates, URLs and
+// settings, so only characters that need no quoting in any of these pass.
+
+import { canonicalHost, isIp } from '../../../base/index.js'
+import { badArguments } from '../common/run.js'
+
+export interface MemberArgument {
+  readonly name: string
+  /** DNS names in lower case, and canonical IP addresses without brackets. URLs use the first. */
+  readonly hosts: readonly [string, ...string[]]
+}
+
+/** Name of the CA, and of its files. */
+export const CA = 'ca'
+
+/** RFC 5280 limits a common name to 64 characters. */
+const NAME = /^[a-z\d][\w.@-]{0,63}$/i
+const LABEL = /^(?!-)[\w-]{1,63}(?<!-)$/
+const DNS_NAME_LENGTH_MAX = 253
+
+/** @throws CommandFailed */
+export function parseName(name: string): string {
+  const refuse = (why: string) => badArguments(`invalid name ${JSON.stringify(name)}: ${why}`)
+  if (!NAME.test(name)) throw refuse('use up to 64 letters, digits and . _ @ -, with a letter or digit first')
+  if (name.toLowerCase() === CA) throw refuse('it is that of the CA')
+  if (/\.(crt|key|new)$/i.test(name)) throw refuse('it ends like the name of a file')
+  return name
+}
+
+/**
+ * Parses `NAME=HOST,HOST...`, or a `NAME` that is the host too.
+ * @throws CommandFailed
+ */
+export function parseMember(word: string): MemberArgument {
+  const [name = '', list = name] = word.split(/=(.*)/s)
+  const [first = '', ...others] = list.split(',')
+  return { name: parseName(name), hosts: [parseHost(first, name), ...others.map((host) => parseHost(host, name))] }
+}
+
+function parseHost(text: string, member: string): string {
+  const refuse = (why: string) => badArguments(`invalid host ${JSON.stringify(text)} of ${member}: ${why}`)
+  const address = /^\[(.*:.*)\]$/.exec(text)?.[1] ?? text
+  if (isIp(address)) {
+    const ip = canonicalHost(address).replace(/[[\]]/g, '')
+    if (ip === '0.0.0.0' || ip === '::') throw refuse('give the address at which others reach the member')
+    if (/^::ffff:\w+:\w+$/.test(ip)) throw refuse('write it as an IPv4 address')
+    return ip
+  }
+  const labels = text.split('.')
+  // Resolvers take a name whose last label is a number for an address.
+  const isNumber = /^(\d+|0x[\da-f]*)$/i.test(labels.at(-1)!)
+  if (isNumber || text.length > DNS_NAME_LENGTH_MAX || !labels.every((label) => LABEL.test(label))) {
+    throw refuse('give an IP address or a DNS name, without scheme, port, zone or wildcard')
+  }
+  return text.toLowerCase()
+}

@@ -1,0 +1,54 @@
+// `quorate cert renew`: replaces certificates by later ones with the same names.
+
+import { join } from 'node:path'
+import { boolFlag } from '../common/flags.js'
+import { CommandFailed, type Subcommand } from '../common/run.js'
+import { Authority, DAYS_FLAG, certificatesText, daysOf, newKey, validityText } from './authority.js'
+import { Changes } from './changes.js'
+import { DIRECTORY_FLAG, directoryOf, readDirectory } from './directory.js'
+import { CA } from './names.js'
+
+export const renew: Subcommand = {
+  usage: '[NAME]... [flags]',
+  summary: 'Renews the certificates of the named members and clients, or of all',
+  details: "Copy each member's files to its machine again. A running member uses them for its next connection.",
+  flags: [
+    DIRECTORY_FLAG,
+    DAYS_FLAG,
+    boolFlag('new-keys', 'replace the keys of these members and clients too'),
+    boolFlag('ca', 'extend the CA too, to ten years from now; it keeps its key'),
+  ],
+  run: async (flags, names) => {
+    const [path, days, nowMs] = [directoryOf(flags), daysOf(flags), Date.now()]
+    const { ca, holders } = readDirectory(path)
+    if (ca === undefined) throw new CommandFailed(`${path} has no CA. Give the --dir of "quorate cert create"`)
+    const unknown = names.find((name) => !holders.some((holder) => holder.name === name))
+    if (unknown !== undefined) throw new CommandFailed(`${path} has no member or client ${JSON.stringify(unknown)}`)
+    const authority = flags.isOn('ca') ? await Authority.renew(ca, nowMs, days) : new Authority(ca, nowMs, days)
+
+    const changes = new Changes()
+    const lines: string[] = []
+    if (flags.isOn('ca')) {
+      changes.certificate('replace', authority.ca)
+      lines.push(`Renewed the CA, ${validityText(authority.ca.certificate, nowMs)}\n`)
+    }
+    for (const { kind, name, pairs } of holders) {
+      const isChosen = names.length === 0 || names.includes(name)
+      if (kind === 'member' && (isChosen || flags.isOn('ca'))) {
+        changes.file('replace', join(path, name, `${CA}.crt`), certificatesText(authority.ca))
+      }
+      if (!isChosen) continue
+      const renewed = await Promise.all(
+        pairs.map((pair) => authority.reissue(pair, flags.isOn('new-keys') ? newKey() : pair.key)),
+      )
+      for (const pair of renewed) {
+        if (flags.isOn('new-keys')) changes.pair('replace', pair)
+        else changes.certificate('replace', pair)
+      }
+      lines.push(`Renewed ${kind} ${name}, ${validityText(renewed[0]!.certificate, nowMs)}\n`)
+    }
+    await changes.write()
+    process.stdout.write(lines.join(''))
+    if (authority.warning !== undefined) process.stderr.write(`Warning: ${authority.warning}\n`)
+  },
+}
