@@ -103,6 +103,11 @@ export class Machine {
     await this.run(`install -D --mode=${mode} /dev/stdin '${to}'`, from)
   }
 
+  /** Returns the path by which this process reads a file on the machine's disk. */
+  pathOf(file: string): string {
+    return `/proc/${this.#hardware.pid}/root/run/disk${file}`
+  }
+
   /** Shuts down in order, and boots again. Resolves once every unit has started or failed. */
   async reboot(): Promise<void> {
     const code = await this.#shutDown('reboot')

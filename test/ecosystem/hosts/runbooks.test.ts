@@ -1,0 +1,224 @@
+// The life of a cluster under the real systemd, with nothing but the archive and the lines of the manual: certificates,
+// three members, users, a backup, a replaced machine, NOSPACE and back, renewed certificates, a restore.
+import { X509Certificate } from 'node:crypto'
+import { join } from 'node:path'
+import { connect } from 'node:tls'
+import t, { type Test } from 'tap'
+import { example } from '../../docs/examples.js'
+import { waitFor } from '../../support/wait.js'
+import { Workbench } from '../../support/workbench.js'
+import { archiveName, archivesUnderTest, ownArchitecture } from '../executable/archives.js'
+import { Machine } from './machine.js'
+import { Network } from './network.js'
+import { unitState } from './software.js'
+
+t.setTimeout(20 * 60_000)
+
+const MANUAL = {
+  install: example('docs/getting-started.md', 'sha256sum'),
+  installUnit: example('docs/operating/containers.md', 'useradd'),
+  certificates: example('docs/operating/security.md', 'quorate cert create m1'),
+  start: example('docs/operating/security.md', 'systemctl enable'),
+  connect: example('docs/operating/security.md', 'export ETCDCTL_ENDPOINTS='),
+  join: example('docs/operating/security.md', 'echo ETCD_INITIAL_CLUSTER_STATE'),
+  enableAuth: example('docs/operating/security.md', 'etcdctl user add root'),
+  addUser: example('docs/operating/security.md', 'quorate cert create --client'),
+  archiverSettings: example('docs/operating/backup.md', 'install -D'),
+  startArchiver: example('docs/operating/backup.md', 'install -m 644'),
+  replace: example('docs/operating/cluster.md', 'etcdctl member remove'),
+  freeSpace: example('docs/operating/space.md', 'etcdctl alarm list'),
+  renew: example('docs/operating/security.md', 'quorate cert renew'),
+  check: example('docs/operating/upgrade.md', 'etcdctl endpoint status --cluster'),
+  writeSnapshot: example('docs/operating/backup.md', 'quorate backup restore'),
+  sendSnapshot: example('docs/operating/snapshots.md', 'sed -i'),
+  stop: example('docs/operating/snapshots.md', 'systemctl stop'),
+  restore: example('docs/operating/snapshots.md', '. /etc/quorate/etcd.env'),
+}
+
+/** The machines have no ssh. This packs the files and prints their target, and `onAdmin` delivers them. */
+const SCP = `scp() {
+  local packed=$(mktemp --tmpdir=/root)
+  tar --create --file=$packed --transform='s,.*/,,' "\${@:1:$#-1}"
+  echo "scp \${!#} $packed"
+}`
+const SENT = /^scp root@([\d.]+):(\S+) (\S+)\n?/gm
+/** Like scp, cp makes new files root's, and overwrites others in place. The umask is that of a hardened machine. */
+const RECEIVE = 'cd $(mktemp -d); tar --extract; umask 077; cp *'
+/** The defaults are for a machine without other load. */
+const PATIENCE = 'export ETCDCTL_DIAL_TIMEOUT=30s ETCDCTL_COMMAND_TIMEOUT=60s'
+const QUOTA_BYTES = 4 * 1024 * 1024
+
+const workbench = new Workbench(t)
+const archives = archivesUnderTest(workbench)
+const network = await Network.open(workbench)
+const machines = await Promise.all(['m1', 'm2', 'm3', 'm4', 'admin'].map((name) => Machine.boot(workbench, name)))
+const addresses = machines.map((machine) => network.connect(machine))
+const [m1, m2, m3, m4, admin] = machines as [Machine, Machine, Machine, Machine, Machine]
+let members = [m1, m2, m3]
+
+/** Makes the changes that a reader makes: the addresses, the architecture, and the third member once it is m4. */
+function adapted(lines: string): string {
+  const today = members.includes(m3)
+    ? lines
+    : lines.replaceAll('in 1 2 3', 'in 1 2 4').replaceAll('m3=', 'm4=').replaceAll('10.0.0.3', '10.0.0.4')
+  return today
+    .replaceAll('10.0.0.', addresses[0]!.replace(/\d+$/, ''))
+    .replaceAll('linux-x64', `linux-${ownArchitecture}`)
+    .replaceAll('sudo ', '')
+}
+
+const onEach = (some: readonly Machine[], lines: string): Promise<string[]> =>
+  Promise.all(some.map((machine) => machine.run(adapted(lines))))
+
+/** The manual's `export` lines so far: the operator stays in one shell. */
+let exported = ''
+
+async function onAdmin(lines: string): Promise<string> {
+  const output = await admin.run(`${SCP}\n${PATIENCE}\n${adapted(exported + lines)}`)
+  exported += lines.match(/^export .*\n/gm)?.join('') ?? ''
+  for (const [, address, target, packed] of output.matchAll(SENT)) {
+    await machines[addresses.indexOf(address!)]!.run(`${RECEIVE} ${target}`, admin.pathOf(packed!))
+  }
+  return output.replace(SENT, '')
+}
+
+const asShop = (command: string): Promise<string> =>
+  onAdmin(`env -u ETCDCTL_USER ETCDCTL_CERT=pki/shop.crt ETCDCTL_KEY=pki/shop.key etcdctl ${command} 2>&1 || true`)
+
+const processes = (): Promise<object[]> =>
+  Promise.all(members.map((machine) => unitState(machine, 'etcd', 'ActiveState', 'MainPID', 'NRestarts')))
+
+/** Returns the serial number of the certificate that a port presents. */
+async function presentedSerial(machine: Machine, port: number): Promise<string> {
+  const target = await network.reach(addresses[machines.indexOf(machine)]!, port)
+  const ca = await admin.run('cat pki/ca.crt')
+  const socket = connect({ path: target.replace('unix:', ''), servername: 'localhost', ca })
+  await new Promise((resolve, reject) => socket.on('secureConnect', resolve).on('error', reject))
+  const { serialNumber } = socket.getPeerCertificate()
+  socket.destroy()
+  return serialNumber
+}
+
+/** After a failure the later steps cannot run. */
+async function step(name: string, run: (t: Test) => Promise<void>): Promise<void> {
+  if (t.passing()) await t.test(name, run)
+}
+
+await step('the archive is all that the machines get', async (t) => {
+  for (const machine of machines) {
+    t.equal(await machine.run('rm -f /usr/bin/openssl; command -v etcd etcdctl node openssl jq || true'), '')
+    for (const file of [archiveName(ownArchitecture), 'SHA256SUMS'])
+      await machine.copy(join(archives, file), `/root/${file}`)
+  }
+  await onEach(machines, MANUAL.install)
+  await onEach(
+    [m1, m2, m3, m4],
+    `${MANUAL.installUnit}echo ETCD_QUOTA_BACKEND_BYTES=${QUOTA_BYTES} >>/etc/default/etcd`,
+  )
+})
+
+await step('three members get mutual TLS with one command, one copy each and a start', async (t) => {
+  await onAdmin(MANUAL.certificates)
+  await onEach(members, MANUAL.start)
+  t.equal((await onAdmin(`exec 2>&1\n${MANUAL.connect}`)).match(/is healthy/g)?.length, 3)
+  await onEach(members, MANUAL.join)
+  t.equal(
+    await m1.run("cd /etc/quorate; stat --format='%n %U %a' . *.key etcd.env"),
+    '. root 755\npeer.key etcd 600\nserver.key etcd 600\netcd.env root 600',
+  )
+  const { stderr } = await admin.attempt(
+    `curl --cacert pki/ca.crt --silent --show-error https://${addresses[0]}:2379/version`,
+  )
+  t.match(stderr, /alert (certificate required|bad certificate)/, 'a client without a certificate')
+})
+
+await step('a user has only the permissions of its role', async (t) => {
+  await onAdmin(MANUAL.enableAuth)
+  await onAdmin(MANUAL.addUser)
+  t.equal(await asShop('put /app/colour green'), 'OK')
+  t.match(await asShop('put /other x'), 'permission denied')
+})
+
+await step('the archiver follows the cluster', async (t) => {
+  await onAdmin(MANUAL.archiverSettings)
+  t.match(await onAdmin(MANUAL.startArchiver), 'SPAN')
+})
+
+await step('another machine replaces a dead one, and the others keep running', async (t) => {
+  // Members refuse a removal until they have been connected for five seconds; a duplicate shows when they no longer do.
+  const twin = `etcdctl member add twin --peer-urls=https://10.0.0.1:2380 2>&1`
+  await onAdmin(`until [[ $(${twin}) == *'already exist'* ]]; do sleep 1; done`)
+  const before = (await processes()).slice(0, 2)
+  await m3.close()
+  await onAdmin('until etcdctl put /elected x; do sleep 1; done')
+  await onAdmin(MANUAL.replace)
+  members = [m1, m2, m4]
+  await onEach([m4], MANUAL.start)
+  await onAdmin('while [[ $(etcdctl member list) == *true* ]]; do sleep 1; done')
+  t.same((await onAdmin('etcdctl member list')).match(/started, m\d/g)?.sort(), [
+    'started, m1',
+    'started, m2',
+    'started, m4',
+  ])
+  t.equal((await onAdmin(`exec 2>&1\n${MANUAL.check}`)).match(/is healthy/g)?.length, 3)
+  t.same((await processes()).slice(0, 2), before)
+})
+
+await step('a full store takes writes again', async (t) => {
+  const fill = `head -c 500000 /dev/zero | tr '\\0' x >value
+    for i in $(seq 20); do etcdctl put /old/$i <value 2>&1 || break; done`
+  t.match(await onAdmin(fill), 'database space exceeded')
+  t.match(await onAdmin(MANUAL.freeSpace), 'alarm:NOSPACE')
+  t.equal(await onAdmin('etcdctl alarm list'), '')
+  t.equal(await asShop('put /app/size large'), 'OK')
+})
+
+await step('renewed certificates and keys take effect without a restart', async (t) => {
+  const before = await processes()
+  const serials = new Set([await presentedSerial(m1, 2379)])
+  for (const flags of ['', ' --new-keys --ca']) {
+    await onAdmin(MANUAL.renew.replace('\n', `${flags}\n`))
+    for (const machine of members) {
+      for (const [role, port] of [
+        ['server', 2379],
+        ['peer', 2380],
+      ] as const) {
+        const { serialNumber } = new X509Certificate(await admin.run(`cat pki/${machine.name}/${role}.crt`))
+        t.equal(await presentedSerial(machine, port), serialNumber, `${machine.name} ${role}${flags}`)
+        serials.add(serialNumber)
+      }
+    }
+    t.equal(await asShop('put /app/renewed yes'), 'OK')
+  }
+  t.equal(serials.size, 1 + 2 * 2 * members.length, 'all are new')
+  t.same(await processes(), before)
+
+  // Links between members stay open, so only a restart shows that the others accept the new peer certificate.
+  await m4.run('systemctl restart etcd')
+  t.match(await onAdmin('until quorate status; do sleep 1; done'), /m4/)
+})
+
+await step('the cluster returns to the time before a deletion', async (t) => {
+  /** Waits until the archive has all that the cluster has. */
+  const archived = async (): Promise<void> => {
+    const { header } = JSON.parse(await onAdmin('etcdctl get /app/ -w json')) as { header: { revision: number } }
+    const trial = `quorate backup restore --from /mnt/backups/etcd --to-revision ${header.revision} --output $(mktemp -u)`
+    await waitFor('the archiver', async () => (await admin.attempt(trial)).code === 0, { intervalMs: 1000 })
+  }
+  await archived()
+  const time = new Date().toISOString()
+  t.equal(await asShop('del --prefix /app/'), '3')
+  await archived()
+
+  await onAdmin(MANUAL.writeSnapshot.replace('2026-01-31T18:00:00Z', time).replace('restored.db', 'backup.db'))
+  await onAdmin(MANUAL.sendSnapshot)
+  await onEach(members, MANUAL.stop)
+  await onEach(members, MANUAL.restore)
+  t.equal((await onAdmin(`exec 2>&1\n${MANUAL.check}`)).match(/is healthy/g)?.length, 3)
+  t.equal(await asShop('get --prefix /app/ --print-value-only'), 'green\nyes\nlarge')
+  t.match(await asShop('put /other x'), 'permission denied', 'with its users')
+  t.match(
+    await processes(),
+    members.map(() => ({ ActiveState: 'active', NRestarts: '0' })),
+  )
+})
