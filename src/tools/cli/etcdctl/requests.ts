@@ -118,7 +118,12 @@ export function getRequest(flags: FlagValues, args: readonly string[]): pb.Range
     sortOrder: sortTarget === KEY && sortOrder === ASCEND ? NONE : sortOrder,
     sortTarget,
     serializable: isSerializable(flags),
-    ...{ keysOnly, countOnly, minCreateRevision, maxCreateRevision, minModRevision, maxModRevision },
+    keysOnly,
+    countOnly,
+    minCreateRevision,
+    maxCreateRevision,
+    minModRevision,
+    maxModRevision,
   })
 }
 

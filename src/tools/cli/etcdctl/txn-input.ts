@@ -15,8 +15,15 @@ const { EQUAL, NOT_EQUAL, GREATER, LESS } = pb.CompareResult
 
 const TARGETS = new Map<string, number>(
   Object.entries({
-    ...{ ver: VERSION, version: VERSION, c: CREATE, create: CREATE, m: MOD, mod: MOD },
-    ...{ val: VALUE, value: VALUE, lease: LEASE },
+    ver: VERSION,
+    version: VERSION,
+    c: CREATE,
+    create: CREATE,
+    m: MOD,
+    mod: MOD,
+    val: VALUE,
+    value: VALUE,
+    lease: LEASE,
   }),
 )
 const OPERATORS = new Map<string, number>(Object.entries({ '=': EQUAL, '!=': NOT_EQUAL, '>': GREATER, '<': LESS }))
