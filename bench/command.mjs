@@ -12,10 +12,13 @@ import { cleanEnvironment } from '../dist-test/test/support/child.js'
 import { serverCommand } from '../dist-test/test/support/server.js'
 import { Workbench } from '../dist-test/test/support/workbench.js'
 import { findTool } from '../scripts/tools.mjs'
+import { sized } from './support/brief.mjs'
 import { median } from './support/report.mjs'
 
 const TICK_MS = 10
-const { values } = parseArgs({ options: { runs: { type: 'string', default: '50' }, executable: { type: 'string' } } })
+const { values } = parseArgs({
+  options: { runs: { type: 'string', default: sized('50', '1') }, executable: { type: 'string' } },
+})
 const runs = Number(values.runs)
 
 /** CPU time of the children that have ended. */

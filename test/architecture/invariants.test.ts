@@ -4,16 +4,13 @@ import { basename, join } from 'node:path'
 import t from 'tap'
 
 const root = join(import.meta.dirname, '../../..')
-/** Directories of src/ that do not keep the rule yet. */
-const EXEMPT = ['client/', 'member/']
 
 const filesIn = (directory: string): string[] =>
   readdirSync(join(root, directory), { recursive: true, encoding: 'utf8' }).filter((name) => name.endsWith('.ts'))
 const tests = new Set([...filesIn('src'), ...filesIn('test')].map((path) => basename(path)))
 
 t.test('each invariant of a header is asserted, or names tests that exist', async (t) => {
-  const sources = filesIn('src').filter((path) => !EXEMPT.some((directory) => path.startsWith(directory)))
-  for (const path of sources) {
+  for (const path of filesIn('src')) {
     const text = readFileSync(join(root, 'src', path), 'utf8')
     const header = /^(?:\/\/.*\n)*/.exec(text)![0]
     if (!/Invariants?:/.test(header)) continue

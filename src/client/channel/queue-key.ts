@@ -16,7 +16,7 @@
 //
 // Invariant: a deletion names one revision of the key, and no claim starts before that revision is known to be gone. So
 // a deletion that arrives late never hits a later claim. After a restore the store reaches that revision again, so a claim
-// whose key gets it starts over.
+// whose key gets it starts over (queue-key.test.ts, and the simulation of client.test.ts).
 
 import { untilAborted } from '../../base/index.js'
 import type { Timer } from '../../env/index.js'

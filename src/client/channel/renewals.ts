@@ -5,7 +5,7 @@
 // urgent lease has left. Closing the silent stream at once would lose the response of a member that is merely slow.
 //
 // Invariant: a response is credited to the oldest unanswered request for its lease on its stream, so a lease never
-// seems to last longer than it does.
+// seems to last longer than it does (renewals.test.ts).
 
 import type { LeaseId } from '../../base/index.js'
 import type { Clock, Timer } from '../../env/index.js'

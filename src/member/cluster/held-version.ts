@@ -2,7 +2,8 @@
 // they can come back, until an operator raises it (docs/internals/design/0019-mixed-cluster-version.md).
 //
 // Invariant: the mark names a version, and has no effect once the cluster has a higher one. So raising the cluster
-// ends the hold on every member, also on those that were down or take their state from a snapshot.
+// ends the hold on every member, also on those that were down or take their state from a snapshot
+// (held-version.test.ts).
 
 import type { Membership } from '../../core/apply/index.js'
 import type { Logger } from '../../env/index.js'

@@ -2,7 +2,7 @@
 // previous member with that name or peer URL, adds the new one as a learner, and promotes it when it asks again.
 //
 // Invariant: a member asks under one id until it is a voter, and a removed id is never used again. A repeated request,
-// here or on the next leader, therefore finds the member or adds the same one, never a second.
+// here or on the next leader, therefore finds the member or adds the same one, never a second (joins.test.ts).
 
 import { type Membership, sharesUrl } from '../../core/apply/index.js'
 import { type MemberId, NO_MEMBER, hexId } from '../../base/index.js'

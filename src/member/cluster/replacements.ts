@@ -2,7 +2,7 @@
 // removes the old id and adds the new one as a learner with the same peer URLs (docs/internals/design/0018).
 //
 // Invariant: the new id is derived from the old one, and a removed id is never used again. A repeated request, here or
-// on the next leader, therefore finds the new member or adds the same one, never a second.
+// on the next leader, therefore finds the new member or adds the same one, never a second (replacements.test.ts).
 
 import type { Membership } from '../../core/apply/index.js'
 import { type MemberId, hexId } from '../../base/index.js'

@@ -10,7 +10,7 @@
 // still holds what follows. A store that cannot be opened is replaced by a new one if the log holds everything.
 //
 // Invariants: of the stores with an applied index, the one with the highest is the member's. When the log begins with a
-// snapshot beyond that index, the other store was received for it.
+// snapshot beyond that index, the other store was received for it (stores.test.ts).
 
 import { type AppliedPoint, CONSISTENT_INDEX, readAppliedPoint } from '../../core/apply/index.js'
 import { EMPTY_BYTES, type Index, NO_INDEX } from '../../base/index.js'
