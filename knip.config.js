@@ -17,6 +17,7 @@ export default {
     'scripts/mutants/trial.mjs',
     'scripts/test/{current-tap.mjs,no-async-hooks.cjs}',
     'test/integration/embed/{rounds,client-rounds}.ts',
+    'test/support/own-etcdctl-thread.ts',
     'test/stress/floods/attacker.ts',
     'test/support/name-server.ts',
   ],
