@@ -87,10 +87,12 @@ function keysOfVariables(): string[] {
 }
 
 /** Splits the arguments at `--` into keys and a program. */
-function partsOf({ dashAt }: FlagValues, args: readonly string[]): { keys: readonly string[]; program: string[] } {
+function partsOf(flags: FlagValues, args: readonly string[]): { keys: readonly string[]; program: string[] } {
+  const { dashAt } = flags
   const variables = keysOfVariables()
-  // quorate also takes keys after `--`, where they cannot be meant as a program.
-  const hasOnlyKeys = !IS_ETCDCTL && variables.length === 0 && (dashAt === 0 || args[dashAt ?? 0]?.startsWith('-'))
+  // Under its own name, words that can be a key and the end of its range are those, also after `--`.
+  const keysMax = flags.isOn('prefix') ? 1 : 2
+  const hasOnlyKeys = !IS_ETCDCTL && variables.length === 0 && (dashAt === 0 || args.length <= keysMax)
   const at = dashAt === undefined || hasOnlyKeys ? args.length : dashAt
   if (dashAt === args.length && (IS_ETCDCTL || args.length === 0))
     throw badArguments('bad number of arguments (found separator --, but no commands)')
