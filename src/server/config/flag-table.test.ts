@@ -43,6 +43,7 @@ const OWN = [
   'quorate-limits-file',
   'quorate-root-password-file',
   'quorate-self-healing',
+  'quorate-fast-failover',
   'quorate-auto-disarm',
   'quorate-memory-limit',
   'quorate-restore-from',

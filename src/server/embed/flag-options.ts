@@ -226,6 +226,8 @@ export interface FlagOptions {
   readonly quorateExpect?: number | undefined
   /** Rebuild this member from the others when its data is corrupt or differs from theirs. Default: `true`. */
   readonly quorateSelfHealing?: boolean | undefined
+  /** Replace a leader at once when its process has ended, and move the leadership away from bad links. Needs --pre-vote. Default: `true`. */
+  readonly quorateFastFailover?: boolean | undefined
   /** Remove a member that has been unreachable for this long, if at least three healthy voters remain. 0 disables it. Default: `0s`. */
   readonly quorateRemoveAfter?: number | string | undefined
   /** Serve reads and watches as a learner; with --initial-cluster-state=auto, join as one and never become a voter. Default: `false`. */

@@ -71,6 +71,15 @@ t.test('only the name etcdctl gives up the ways of the released commands', async
   t.match(await quorate('get a'), { stdout: 'a\nb\n' }, 'a refused format deletes nothing')
 })
 
+t.test("under its own name, the word after watch's -- ends the range, as in 0.3.0", async (t) => {
+  await quorate('put w1 v')
+  const { mod_revision: revision } = JSON.parse((await quorate('get w1 -w json')).stdout).kvs[0]
+  const args = [linkNamed(workbench, 'quorate'), 'watch', `--rev=${revision}`, 'w0', '--', 'w2']
+  const watcher = workbench.spawn(process.execPath, args, { env: { ...cleanEnvironment(), ...env } })
+  t.ok(await printed(watcher, /^PUT\nw1\nv\n/))
+  await watcher.kill()
+})
+
 t.test('leases and transactions', async (t) => {
   const id = (await quorate('lease grant 600')).stdout.split(' ')[1]!
   const stdin = `create("t") = "0"\n\nput t "a b" --lease=${id}\n\nget t\n\n`
