@@ -74,15 +74,26 @@ const responds = (port: number, { cert, key }: Case, maxVersion: SecureVersion):
     socket.write('GET /version HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\n')
   })
 
-/** Starts a server for each case, and tells for each whether the program's first connection has sent it anything. */
-async function dialed(cases: readonly Case[], dial: (urls: string[]) => () => Promise<unknown>): Promise<boolean[]> {
+/** A member gives its first connection a second, after which a slow handshake looks refused. Then it dials without end. */
+const MEMBER_DIALS = 4
+
+/** Starts a server for each case, and tells for each whether one of the first `dials` connections has sent it anything. */
+async function dialed(
+  cases: readonly Case[],
+  dial: (urls: string[]) => () => Promise<unknown>,
+  dials = 1,
+): Promise<boolean[]> {
   const servers = cases.map(({ cert, key }) => createServer({ ...LAX, cert, key, ALPNProtocols: ['h2', 'http/1.1'] }))
   const verdicts = servers.map(
     (server) =>
       new Promise<boolean>((resolve) => {
-        server.on('tlsClientError', () => resolve(false))
+        let left = dials
+        const onEnded = (): void => {
+          if (--left === 0) resolve(false)
+        }
+        server.on('tlsClientError', onEnded)
         server.on('secureConnection', (socket) => {
-          socket.on('error', () => undefined).on('close', () => resolve(false))
+          socket.on('error', () => undefined).on('close', onEnded)
           socket.once('data', () => {
             resolve(true)
             socket.destroy()
@@ -104,12 +115,17 @@ const dialedBy = (
   cases: readonly Case[],
   workbench: Workbench,
   command: (urls: string[]) => readonly string[],
+  dials?: number,
 ): Promise<boolean[]> =>
-  dialed(cases, (urls) => {
-    const [path, ...args] = command(urls)
-    const child = workbench.spawn(path!, args)
-    return () => child.kill()
-  })
+  dialed(
+    cases,
+    (urls) => {
+      const [path, ...args] = command(urls)
+      const child = workbench.spawn(path!, args)
+      return () => child.kill()
+    },
+    dials,
+  )
 
 const dialedByClient = (cases: readonly Case[], ca: Buffer): Promise<boolean[]> =>
   dialed(cases, (urls) => {
@@ -197,7 +213,7 @@ export function compareVerdicts(t: Test, dials: 'all cases' | 'main cases'): voi
             }
           }
           await server.kill()
-          note('a member dials', await dialedBy(servers, workbench, (urls) => member(program, urls)))
+          note('a member dials', await dialedBy(servers, workbench, (urls) => member(program, urls), MEMBER_DIALS))
         }
         for (const [where, [ours, theirs]] of verdicts) compare(where, ours!, theirs!)
 
