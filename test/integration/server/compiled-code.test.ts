@@ -85,8 +85,15 @@ t.test('the step of the Dockerfile gives code to a user without a cache director
   t.equal(await start(homeless), 'compiled')
   const step = /^RUN (XDG_CACHE_HOME(?:.*\\\n)*.*)/m.exec(readFileSync(join(repositoryRoot, 'Dockerfile'), 'utf8'))![1]!
   const here = step.replaceAll('/tmp', root).replace('/usr/local/lib/node_modules/quorate', root)
-  await run('sh', ['-c', here.replace(' etcd ', ` '${process.execPath}' '${program}' `)])
+  const etcdctl = join(root, 'etcdctl')
+  symlinkSync(program, etcdctl)
+  const node = `'${process.execPath}'`
+  await run('sh', [
+    '-c',
+    here.replace(' etcd ', ` ${node} '${program}' `).replace(' etcdctl ', ` ${node} '${etcdctl}' `),
+  ])
   t.equal(await start(homeless), 'cached')
+  t.equal(readdirSync(join(root, 'bundle')).filter((name) => name.endsWith('.code')).length, 2, 'and to etcdctl')
 })
 
 t.test('members run from cached code without grpc-js, and their log names sources', async (t) => {
