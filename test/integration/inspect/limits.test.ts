@@ -45,6 +45,7 @@ t.test('a rate refuses one user on every transport, and a missing permission goe
   await t.rejects(greedy.put('/t/0', 'x'), REFUSED)
   await t.rejects(greedy.get('/t/0'), REFUSED)
   t.match(await anonymous.as('greedy').attempt('watch', '/t/0'), { code: 1, stderr: REFUSED.message })
+  t.match(await anonymous.as('greedy').attempt('get', '/t/0', '--stream'), { code: 1, stderr: REFUSED.message })
   const post = async (path: string, body: object, authorization = '') =>
     fetch(`${server.url}/v3/${path}`, { method: 'POST', headers: { authorization }, body: JSON.stringify(body) })
   const { token } = (await (await post('auth/authenticate', { name: 'greedy', password: 'greedy' })).json()) as {
@@ -59,7 +60,7 @@ t.test('a rate refuses one user on every transport, and a missing permission goe
   await t.rejects(modest.put('/full/k', ''), { code: 'PERMISSION_DENIED' })
   const root = anonymous.as('root')
   await t.rejects((await root.connect()).put('/full/k', ''), { message: /limit "full"/ })
-  t.match(await root.run('top', '--once'), /greedy@[^]* 0 +4 {2}default +tenant: requests-per-second\n/)
+  t.match(await root.run('top', '--once'), /greedy@[^]* 0 +5 {2}default +tenant: requests-per-second\n/)
 })
 
 t.test('a full prefix lets Kubernetes delete, and the status names it until keys are deleted', async (t) => {

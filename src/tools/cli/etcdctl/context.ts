@@ -1,7 +1,7 @@
 // The frame of etcdctl's commands: global flags, calls, output and exit codes.
 
 import { EMPTY_BYTES } from '../../../base/index.js'
-import { type Endpoints, EtcdError, type MethodOf, type ServiceName } from '../../../client/index.js'
+import { type Endpoints, EtcdError, type MethodOf, type ServiceName, hasCode } from '../../../client/index.js'
 import { etcdserverpb as pb } from '../../../proto/index.js'
 import type { Command } from '../command.js'
 import { reach, timeoutOf } from '../common/connection.js'
@@ -38,6 +38,11 @@ export const requestOf = <Req>(method: MethodOf<Req, unknown>, fields: NoInfer<P
 
 export const deadlineIn = (ms: number): AbortSignal =>
   AbortSignal.timeout(Math.ceil(Math.max(0, Math.min(ms, TIMER_MAX_MS))))
+
+/** Gives `follow` up at a limit, which the user must learn of: repeating the call would only use it up further. */
+export function endAtLimit(error: unknown): void {
+  if (hasCode(error, 'RESOURCE_EXHAUSTED')) throw error
+}
 
 export class Context {
   readonly flags: FlagValues

@@ -7,7 +7,7 @@ import { SECRETS_FLAG } from '../common/format.js'
 import { print } from '../common/output.js'
 import { IS_ETCDCTL } from '../common/program.js'
 import { CommandFailed, Exit, badArguments } from '../common/run.js'
-import { type Context, deadlineIn, single } from './context.js'
+import { type Context, deadlineIn, endAtLimit, single } from './context.js'
 import { WRITE_OUT_FLAG } from './global-flags.js'
 import { counterOf, parse64 } from './go-text.js'
 import { printerOf } from './print/index.js'
@@ -63,7 +63,7 @@ async function streamed(context: Context, request: pb.RangeRequest): Promise<pb.
         if (rangeResponse !== undefined) parts.push(rangeResponse)
       return Object.assign(parts.at(-1) ?? new pb.RangeResponse(), { kvs: parts.flatMap(({ kvs }) => kvs) })
     },
-    { signal },
+    { signal, onLost: endAtLimit },
   )
 }
 

@@ -9,7 +9,7 @@ import { reasonOf } from '../common/members.js'
 import { print } from '../common/output.js'
 import { IS_ETCDCTL } from '../common/program.js'
 import { CommandFailed, Exit, badArguments } from '../common/run.js'
-import { type Context, single } from './context.js'
+import { type Context, endAtLimit, single } from './context.js'
 import { counterOf, quoteBytes, wordsOf } from './go-text.js'
 import { FOR_OBJECTS } from './kv.js'
 import { printerOf } from './print/index.js'
@@ -135,6 +135,7 @@ class Watcher {
     await endpoints.follow((endpoint) => this.#follow(endpoint, onCreated), {
       isPatient: IS_ETCDCTL && !hasUser,
       onLost: (error, url) => {
+        endAtLimit(error)
         if (url !== undefined) process.stderr.write(`Warning: ${reasonOf(error)}; reconnecting\n`)
       },
     })
