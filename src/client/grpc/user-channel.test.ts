@@ -67,3 +67,19 @@ t.test('a short call does not wait for the login of a long one', async (t) => {
 t.test('the login counts against the timeout', async (t) => {
   t.strictSame(await outcomesOf(() => 300, [[0, 500]]), ['late at 500'])
 })
+
+t.test('a call without a login is repeated while users change before it is applied, but not without end', async (t) => {
+  const { name, methods } = etcdserverpb.KVService
+  const attemptsOf = async (refusals: number): Promise<[number, boolean]> => {
+    let attempts = 0
+    const unary = async (): Promise<object> => {
+      if (attempts++ < refusals) throw failureOf(Code.invalidArgument, 'etcdserver: revision of auth store is old')
+      return {}
+    }
+    const calls = new UserChannel({ unary } as never, undefined, new HandClock())
+    const isDone = await calls.unary(name, methods.put, new etcdserverpb.PutRequest()).then(Boolean, () => false)
+    return [attempts, isDone]
+  }
+  t.same(await attemptsOf(2), [3, true])
+  t.same(await attemptsOf(Infinity), [10, false])
+})

@@ -18,12 +18,11 @@ export interface User {
 
 const LOGIN_MS = 10_000
 const INVALID_TOKEN = 'etcdserver: invalid auth token'
+const OLD_REVISION = 'etcdserver: revision of auth store is old'
+/** Attempts of a call whose user a certificate names, while users or roles keep changing before it is applied. */
+const CERTIFICATE_ATTEMPTS = 10
 /** Errors that require a new login. The last one is for a client that connected while authentication was disabled. */
-const TOKEN_REFUSED = new Set([
-  INVALID_TOKEN,
-  'etcdserver: revision of auth store is old',
-  'etcdserver: user name is empty',
-])
+const TOKEN_REFUSED = new Set([INVALID_TOKEN, OLD_REVISION, 'etcdserver: user name is empty'])
 /** etcd 3.4 and early versions of 3.5 refuse a watch with this error also for an invalid token. */
 const DENIED = 'etcdserver: permission denied'
 const AUTH_IS_OFF = 'authentication is not enabled'
@@ -91,14 +90,15 @@ export class UserChannel {
     request: Req,
     call: ChannelCall = {},
   ): Promise<Res> {
-    if (this.#user === undefined) return this.#channel.unary(service, method, request, call)
     const startMs = this.#clock.monotonicMs()
     for (let attempt = 0; ; attempt++) {
       const token = this.#token ?? (await this.login(this.#rest(call, startMs)))
       try {
         return await this.#channel.unary(service, method, request, this.#rest(call, startMs), token)
       } catch (error) {
-        if (!this.#isRefused(error, token) || attempt > 0) throw error
+        const isOutdated = this.#user === undefined && callFailure(error)?.details === OLD_REVISION
+        if (isOutdated ? attempt + 1 >= CERTIFICATE_ATTEMPTS : !this.#isRefused(error, token) || attempt > 0)
+          throw error
       }
     }
   }
