@@ -29,6 +29,8 @@ t.test('links', async (t) => {
       voter(3, 'lossy', [1, 2], { hasPaused: true }),
     ],
     'the view is from before the successor froze': [voter(2, 'down', [1, 3]), voter(3, 'clean', [1])],
+    'a follower has just started': [voter(2, 'lossy', [1, 3]), voter(3, 'clean', [1])],
+    'the only link is bad to the leader alone': [voter(2, 'lossy', [1])],
     'the successor declines': cut({ declines: true }),
     'its disk is slow': cut({ lagMs: 400 }),
     'it catches up': cut({}, 4),

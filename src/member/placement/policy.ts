@@ -87,8 +87,16 @@ function forLinks(situation: Situation): HandOver | undefined {
 const isFit = ({ link, view }: Voter, { lagMsMax }: Situation): boolean =>
   link !== 'down' && view !== undefined && !view.declines && view.lagMs <= lagMsMax
 
-/** Counts the links of a voter that are not clean; it has as many links as the leader. */
-const uncleanOf = ({ view }: Voter, { voters }: Situation): number => voters.length - (view?.cleanIds.length ?? 0)
+/**
+ * Counts the links of a voter that are not clean; it has as many links as the leader. Its link to the leader must be
+ * clean to both: a member that has just started remembers none of the stalls that the others hold against it.
+ */
+function uncleanOf({ link, view }: Voter, { voters }: Situation): number {
+  const cleanIds = view?.cleanIds ?? []
+  const toOthers = voters.filter(({ id }) => cleanIds.includes(id)).length
+  const isCleanToLeader = link === 'clean' && cleanIds.length > toOthers
+  return voters.length - toOthers - (isCleanToLeader ? 1 : 0)
+}
 
 /** Returns the voters with the best links first, and among those the longest logs. */
 const ranked = (situation: Situation): Voter[] =>
