@@ -39,7 +39,7 @@ const INSTALLATIONS: Record<string, Installation> = {
       const archives = archivesUnderTest(workbench)
       for (const file of [ARCHIVE, 'SHA256SUMS']) await machine.copy(join(archives, file), `/root/${file}`)
       const commands = commandsOf('getting-started.md', 'The executable')
-      await machine.run(commands.replaceAll(/^sudo /gm, '').replaceAll('linux-x64', `linux-${ownArchitecture}`))
+      await machine.run(commands.replaceAll('sudo ', '').replaceAll('linux-x64', `linux-${ownArchitecture}`))
     },
   },
   'the npm package': {
