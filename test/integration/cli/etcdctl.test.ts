@@ -73,7 +73,7 @@ t.test('only the name etcdctl gives up the ways of the released commands', async
 
 t.test("under its own name, the word after watch's -- ends the range, as in 0.3.0", async (t) => {
   await quorate('put w1 v')
-  const { mod_revision: revision } = JSON.parse((await quorate('get w1 -w json')).stdout).kvs[0]
+  const revision = /"mod_revision":(\d+)/.exec((await quorate('get w1 -w json')).stdout)![1]!
   const args = [linkNamed(workbench, 'quorate'), 'watch', `--rev=${revision}`, 'w0', '--', 'w2']
   const watcher = workbench.spawn(process.execPath, args, { env: { ...cleanEnvironment(), ...env } })
   t.ok(await printed(watcher, /^PUT\nw1\nv\n/))
