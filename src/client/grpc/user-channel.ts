@@ -91,14 +91,17 @@ export class UserChannel {
     call: ChannelCall = {},
   ): Promise<Res> {
     const startMs = this.#clock.monotonicMs()
+    const isAnonymous = this.#user === undefined
     for (let attempt = 0; ; attempt++) {
       const token = this.#token ?? (await this.login(this.#rest(call, startMs)))
+      const rest = isAnonymous && attempt === 0 ? call : this.#rest(call, startMs)
       try {
-        return await this.#channel.unary(service, method, request, this.#rest(call, startMs), token)
+        return await this.#channel.unary(service, method, request, rest, token)
       } catch (error) {
-        const isOutdated = this.#user === undefined && callFailure(error)?.details === OLD_REVISION
-        if (isOutdated ? attempt + 1 >= CERTIFICATE_ATTEMPTS : !this.#isRefused(error, token) || attempt > 0)
-          throw error
+        const mayRepeat = isAnonymous
+          ? callFailure(error)?.details === OLD_REVISION && attempt + 1 < CERTIFICATE_ATTEMPTS
+          : this.#isRefused(error, token) && attempt === 0
+        if (!mayRepeat) throw error
       }
     }
   }
