@@ -2,18 +2,13 @@
 // rounds. Prints Markdown tables of medians, also when it is interrupted; docs/bench.md has the method. Needs a build,
 // Go, and a quiet machine:
 //
-//   node bench/kubernetes.mjs [--rounds 5] [--contender etcd,COMMIT,quorate] [--only three,one,slow-disk,api-server]
-//                             [--scale 1] [--record FILE]
+//   node bench/kubernetes.mjs [--rounds 5] [--contender etcd,COMMIT,quorate] [--scale 1]
+//                             [--only three,lists,one,slow-disk,api-server] [--record FILE]
 //   node bench/kubernetes.mjs --only counts,paced-counts [--rounds 1]
 //
 // --scale multiplies the number of objects and the length of each phase.
 // --record appends each run to FILE, and skips the runs that it has.
-import { execFileSync, spawn } from 'node:child_process'
-import { once } from 'node:events'
-import { join } from 'node:path'
-import { createInterface } from 'node:readline'
 import { parseArgs } from 'node:util'
-import { CertificateLab } from '#support/net/tls/certificates.js'
 import { ApiServer } from '../dist-test/test/ecosystem/kubernetes/api-server.js'
 import { buildRelease, cannotBuild } from '../dist-test/test/integration/upgrade/build-release.js'
 import { RELEASES } from '../dist-test/test/integration/upgrade/releases.js'
@@ -22,11 +17,10 @@ import { Workbench } from '../dist-test/test/support/workbench.js'
 import { missingTool } from '../scripts/tools.mjs'
 import { BenchCluster } from './support/bench-cluster.mjs'
 import { sized } from './support/brief.mjs'
+import { KubernetesTraffic, measure, urlOf } from './support/kubernetes-traffic.mjs'
 import { COUNTING_FLAGS, cannotCount, startCounting } from './support/member-counts.mjs'
 import { Rounds } from './support/rounds.mjs'
 
-const HUNG_MS = 600_000
-const SAMPLE_MS = 250
 const CONFIG_MAPS = '/api/v1/namespaces/default/configmaps'
 const API_WRITERS = 32
 /** The timeout keeps the leader through the stalls of a busy machine. */
@@ -35,6 +29,7 @@ const COUNTED = { members: 3, nodeFlags: COUNTING_FLAGS, flags: ['--election-tim
 /** `run` measures a started cluster, and returns its figures by row. */
 const SETUPS = {
   three: { title: 'Three members', members: 3, run: threeMembers },
+  lists: { title: 'Three members, 500 updates/s beside 20 listers', members: 3, run: besideLists },
   one: { title: 'One member', members: 1, run: oneMember },
   'slow-disk': { title: 'One member, syncs 2 ms slower', members: 1, run: oneMember, syncDelayMs: 2, needs: 'strace' },
   'api-server': { title: 'One member under kube-apiserver', members: 1, run: underApiServer, needs: 'kube-apiserver' },
@@ -68,15 +63,9 @@ if (setups.some(({ nodeFlags }) => nodeFlags === COUNTING_FLAGS) && cannotCount(
 
 const rounds = new Rounds(contenders, options.record)
 const workbench = new Workbench()
-const lab = workbench.own(new CertificateLab())
-lab.createCa('ca')
-for (const name of ['server', 'client']) lab.certificate('ca', name)
+const traffic = new KubernetesTraffic(workbench, scale)
+const { lab } = traffic
 const programs = new Map(commits.map((commit) => [commit, buildRelease(commit, workbench.directory())]))
-const generator = join(workbench.directory(), 'kubernetes-load')
-execFileSync('go', ['build', '-o', generator, '.'], {
-  cwd: new URL('kubernetes-load', import.meta.url),
-  stdio: 'inherit',
-})
 
 for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) {
   process.once(signal, () => {
@@ -95,10 +84,9 @@ console.log(rounds.markdown())
 if (rounds.hasFailures) process.exitCode = 1
 
 async function runSetup({ members, run, syncDelayMs, nodeFlags, flags = [] }, contender) {
-  const tls = ['--cert-file', `${lab.path('server')}.crt`, '--key-file', `${lab.path('server')}.key`]
   const cluster = new BenchCluster(contender === 'etcd' ? 'etcd' : 'quorate', {
     members,
-    flags: [...tls, '--quota-backend-bytes=8589934592', ...flags],
+    flags: [...traffic.serverFlags, ...flags],
     ca: lab.text('ca.crt'),
     program: programs.get(contender),
     syncDelayMs,
@@ -113,12 +101,12 @@ async function runSetup({ members, run, syncDelayMs, nodeFlags, flags = [] }, co
 }
 
 async function threeMembers(cluster) {
-  await generate(cluster, ['-create'])
-  const first = await generate(cluster, [lasting(8)])
-  const next = await generate(cluster, [lasting(10)], measure)
-  const paced = await generate(cluster, [lasting(14), '-rate=300'], measure)
+  await traffic.send(cluster, ['-create'])
+  const first = await traffic.send(cluster, [lasting(8)])
+  const next = await traffic.send(cluster, [lasting(10)], measure)
+  const paced = await traffic.send(cluster, [lasting(14), '-rate=300'], measure)
   const [leader] = await cluster.leaderFirst()
-  const failover = await generate(cluster, [lasting(10), `-kill=${leader.pid}`])
+  const failover = await traffic.send(cluster, [lasting(10), `-kill=${leader.pid}`])
   return {
     [`updates/s, the first ${seconds(8)} after loading`]: first.rate,
     [`updates/s, the next ${seconds(10)}`]: next.rate,
@@ -136,12 +124,27 @@ async function threeMembers(cluster) {
   }
 }
 
-async function oneMember(cluster) {
-  await generate(cluster, ['-create'])
-  await generate(cluster, [lasting(6)])
+/** The listers have a process of their own: decoding their responses would delay the writers. */
+async function besideLists(cluster) {
+  await traffic.send(cluster, ['-create'])
+  await traffic.send(cluster, [lasting(5), '-rate=500', '-quiet'])
+  const [{ lists }, updates] = await Promise.all([
+    traffic.send(cluster, [lasting(15), '-listers=20']),
+    traffic.send(cluster, [lasting(15), '-rate=500', '-quiet'], measure),
+  ])
   return {
-    ...rowsOf('1,000 updates/s', await generate(cluster, [lasting(21), '-rate=1000'], measure)),
-    ...rowsOf('flat out', await generate(cluster, [lasting(10)], measure)),
+    'p99 of updates, ms': updates.updateP99Ms,
+    [`lists of all pods in ${seconds(15)}`]: lists,
+    'anonymous memory of all three, MiB': updates.peakMib,
+  }
+}
+
+async function oneMember(cluster) {
+  await traffic.send(cluster, ['-create'])
+  await traffic.send(cluster, [lasting(6)])
+  return {
+    ...rowsOf('1,000 updates/s', await traffic.send(cluster, [lasting(21), '-rate=1000'], measure)),
+    ...rowsOf('flat out', await traffic.send(cluster, [lasting(10)], measure)),
   }
 }
 
@@ -159,9 +162,9 @@ function rowsOf(load, figures) {
 /** One update at a time makes the batches independent of the machine's speed. */
 async function counts(cluster) {
   const alone = `-alone=${Math.ceil(2000 * scale)}`
-  await generate(cluster, ['-create'])
+  await traffic.send(cluster, ['-create'])
   // Lets V8 compile the path, and the stores write what was loaded.
-  await generate(cluster, [alone])
+  await traffic.send(cluster, [alone])
   return {
     ...(await count(cluster, 'no readers', [alone])),
     ...(await count(cluster, 'watchers and a list', [alone, '-readers'])),
@@ -169,14 +172,14 @@ async function counts(cluster) {
 }
 
 async function pacedCounts(cluster) {
-  await generate(cluster, ['-create'])
-  await generate(cluster, [lasting(6)])
+  await traffic.send(cluster, ['-create'])
+  await traffic.send(cluster, [lasting(6)])
   return count(cluster, '300 updates/s', [lasting(14), '-rate=300'])
 }
 
 /** Each figure is a list: the leader, the follower that serves the lists, and the other one. */
 function count(cluster, title, flags) {
-  return generate(cluster, flags, async (servers, load) => {
+  return traffic.send(cluster, flags, async (servers, load) => {
     const stops = await Promise.all(servers.map(startCounting))
     const { updates } = await load()
     const members = await Promise.all(stops.map((stop) => stop()))
@@ -193,67 +196,6 @@ function lasting(fullSeconds) {
 
 function seconds(fullSeconds) {
   return `${Number((fullSeconds * scale).toFixed(3))} s`
-}
-
-function urlOf({ port }) {
-  return `https://127.0.0.1:${port}`
-}
-
-/** Runs the generator. Once it is ready, `around` gets the servers, the leader first, and a function that starts it. */
-async function generate(cluster, flags, around = (_, load) => load()) {
-  const servers = await cluster.leaderFirst()
-  const args = [`-endpoints=${servers.map(urlOf)}`, `-ca=${lab.path('ca')}.crt`, `-scale=${scale}`, ...flags]
-  const child = spawn(generator, args, { stdio: ['pipe', 'pipe', 'inherit'], timeout: HUNG_MS * Math.max(1, scale) })
-  const end = () => child.kill()
-  process.once('exit', end)
-  const exited = once(child, 'close')
-  const lines = createInterface(child.stdout)[Symbol.asyncIterator]()
-  const nextLine = async () => {
-    const { done, value } = await lines.next()
-    if (done && (await exited)[0] !== 0)
-      throw new Error(`the load ${child.killed ? 'hung' : 'failed'}: ${flags.join(' ')}`)
-    return value
-  }
-  try {
-    if ((await nextLine()) === undefined) return undefined
-    return await around(servers, async () => {
-      child.stdin.end('\n')
-      return JSON.parse(await nextLine())
-    })
-  } finally {
-    process.off('exit', end)
-    end()
-  }
-}
-
-/** Adds to the figures of `load` the CPU time and peak anonymous memory of all members, and the leader's busy time. */
-async function measure(servers, load) {
-  const sum = (of) => servers.reduce((total, server) => total + of(server), 0)
-  const [leader] = servers
-  let peakMib = 0
-  let lost
-  const sample = () => {
-    try {
-      peakMib = Math.max(
-        peakMib,
-        sum((server) => server.memory().ownMib),
-      )
-    } catch (error) {
-      lost = error
-    }
-  }
-  const timer = setInterval(sample, SAMPLE_MS)
-  const [cpuBefore, busyBefore] = [sum((server) => server.cpuSeconds()), leader.mainThreadSeconds()]
-  const figures = await load().finally(() => clearInterval(timer))
-  if (lost !== undefined) throw new Error('a member has exited', { cause: lost })
-  const busyUs = ((leader.mainThreadSeconds() - busyBefore) * 1e6) / figures.updates
-  return {
-    ...figures,
-    peakMib,
-    cpuSeconds: sum((server) => server.cpuSeconds()) - cpuBefore,
-    // Go spreads etcd's work over its threads.
-    mainThreadUs: leader.kind === 'etcd' ? undefined : busyUs,
-  }
 }
 
 /** Each writer replaces a ConfigMap of 4 kB again and again, and one client watches them all. */

@@ -1,6 +1,6 @@
 // Loads a store as three API servers of Kubernetes do, through the client that they use, and prints one line of JSON.
 // Before the first update it prints "ready" and waits for a line, so that its preparation is not measured.
-// bench/kubernetes.mjs builds and runs it; docs/bench.md describes the traffic.
+// bench/support/kubernetes-traffic.mjs builds and runs it; docs/bench.md describes the traffic.
 package main
 
 import (
@@ -53,6 +53,8 @@ var (
 	duration  = flag.Duration("duration", 10*time.Second, "time for which updates are sent")
 	alone     = flag.Int("alone", 0, "send only this many updates, one at a time, to the leader")
 	readers   = flag.Bool("readers", false, "with -alone: send to all members, and add the watchers and one list")
+	quiet     = flag.Bool("quiet", false, "leave out the lists and the compactions")
+	listers   = flag.Int("listers", 0, "send no updates; this many clients list all pods at once, again and again")
 	scale     = flag.Float64("scale", 1, "factor for the number of objects")
 	leaderPid = flag.Int("kill", 0, "process of the leader; kill it, and measure from then on")
 
@@ -191,6 +193,11 @@ func main() {
 		})
 		return
 	}
+	if *listers > 0 {
+		awaitStart()
+		report(map[string]any{"lists": listAtOnce(time.Now().Add(*duration))})
+		return
+	}
 	var revision int64
 	for _, r := range resources {
 		revision = r.readRevisions(clients[0])
@@ -226,12 +233,14 @@ func main() {
 		report(map[string]any{"updates": *alone})
 		return
 	}
-	go func() {
-		for ; ; time.Sleep(listEvery) {
-			list(clients[1], &pages)
-		}
-	}()
-	go compact(clients[0], revision)
+	if !*quiet {
+		go func() {
+			for ; ; time.Sleep(listEvery) {
+				list(clients[1], &pages)
+			}
+		}()
+		go compact(clients[0], revision)
+	}
 	begin := time.Now()
 	from := begin
 	if *leaderPid != 0 {
@@ -385,6 +394,27 @@ func list(client *clientv3.Client, latencies *samples) {
 		}
 		key, more = string(page.Kvs[len(page.Kvs)-1].Key)+"\x00", page.More
 	}
+}
+
+// listAtOnce returns the number of lists without a limit that all listers have completed by `end`.
+func listAtOnce(end time.Time) int64 {
+	ctx, cancel := context.WithDeadline(context.Background(), end)
+	defer cancel()
+	var lists atomic.Int64
+	var group sync.WaitGroup
+	for lister := range *listers {
+		group.Go(func() {
+			for client := connect(lister); ctx.Err() == nil; {
+				if _, err := client.Get(ctx, pods.prefix, clientv3.WithPrefix()); err == nil {
+					lists.Add(1)
+				} else {
+					time.Sleep(retryAfter)
+				}
+			}
+		})
+	}
+	group.Wait()
+	return lists.Load()
 }
 
 // compact removes the history before the revision of its previous round.

@@ -13,12 +13,18 @@ export class BenchCluster {
   #kind
   #servers
 
-  /** `hasGroups`: each member runs with a group ID of its own, which needs root. */
-  constructor(kind, { members = 1, hasGroups = false, ...options } = {}) {
+  /** `hasGroups`: each member runs with a group ID of its own, which needs root. `prefixOf` returns its `prefix`. */
+  constructor(kind, { members = 1, hasGroups = false, prefixOf, ...options } = {}) {
     this.#kind = kind
     const names = members === 1 ? ['default'] : Array.from({ length: members }, (_, i) => `m${i + 1}`)
     this.#servers = names.map(
-      (name, i) => new BenchServer(kind, { name, groupId: hasGroups ? FIRST_GROUP_ID + i : undefined, ...options }),
+      (name, i) =>
+        new BenchServer(kind, {
+          name,
+          groupId: hasGroups ? FIRST_GROUP_ID + i : undefined,
+          prefix: prefixOf?.(),
+          ...options,
+        }),
     )
   }
 

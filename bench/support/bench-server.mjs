@@ -2,7 +2,7 @@
 //
 // Linux only: memory and CPU time come from /proc.
 import { spawn } from 'node:child_process'
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdtempSync, readFileSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { ClusterMember, freeAddress } from '../../dist-test/test/support/cluster.js'
@@ -31,13 +31,17 @@ export class BenchServer {
   #directory = mkdtempSync(join(tmpdir(), 'quorate-bench-'))
   #member
   #hasProxy
+  #peerScheme
   /** Process of the gRPC proxy. With one, the load and all figures are about it instead of the member. */
   #proxy
   #syncDelayMs
   #metricsPort = 0
   port = 0
 
-  /** `ca`: certificate (PEM) that clients check; the flags must name it and its key. `program`: a build of quorate. */
+  /**
+   * `ca`: certificate (PEM) that clients check; the flags must name it and its key. `program`: a build of quorate.
+   * `executable`: runs instead of Node.js and `program`. `prefix`: command that starts the server, with its process id.
+   */
   constructor(
     kind,
     {
@@ -47,13 +51,18 @@ export class BenchServer {
       ca,
       etcd = findTool('etcd', '3.7'),
       program = join(repositoryRoot, 'bin/quorate.js'),
+      executable,
+      prefix = [],
+      peerScheme,
       proxy = false,
       syncDelayMs = 0,
       groupId,
     } = {},
   ) {
     this.#kind = kind
-    this.#command = kind === 'etcd' ? [etcd] : [process.execPath, ...nodeFlags, program]
+    const own = executable === undefined ? [process.execPath, ...nodeFlags, program] : [executable]
+    this.#command = [...prefix, ...(kind === 'etcd' ? [etcd] : own)]
+    this.#peerScheme = peerScheme
     // A change of the group clears the signal that ends a child with this process.
     if (groupId !== undefined)
       this.#command.unshift('setpriv', `--regid=${groupId}`, '--keep-groups', '--pdeathsig=KILL')
@@ -97,6 +106,7 @@ export class BenchServer {
       this.#metricsPort = await freePort()
       const options = {
         directory: this.#directory,
+        peerScheme: this.#peerScheme,
         clientTls: this.ca === undefined ? undefined : { ca: Buffer.from(this.ca) },
         flags: ['--log-level=warn', `--listen-metrics-urls=http://127.0.0.1:${this.#metricsPort}`, ...this.#flags],
       }
@@ -201,7 +211,16 @@ export class BenchServer {
 
   /** Returns the time for which the main thread has run so far. */
   mainThreadSeconds() {
-    return Number.parseInt(readFileSync(`/proc/${this.pid}/task/${this.pid}/schedstat`, 'utf8')) / 1e9
+    return this.#secondsOf(this.pid)
+  }
+
+  /** Like `cpuSeconds`, but not in steps of 10 ms. Leaves out threads that have ended. */
+  threadSeconds() {
+    return readdirSync(`/proc/${this.pid}/task`).reduce((sum, thread) => sum + this.#secondsOf(thread), 0)
+  }
+
+  #secondsOf(thread) {
+    return Number.parseInt(readFileSync(`/proc/${this.pid}/task/${thread}/schedstat`, 'utf8')) / 1e9
   }
 
   /** Restarts the measurement of `memory().peakMib`. */

@@ -1,0 +1,158 @@
+// What three members with a small store cost at rest, at a low rate and after a burst, and how they serve within a CPU
+// limit. All contenders run at the same time, so that a noisy host slows them alike. docs/bench.md has the method.
+// Needs a build and Go, and root for `limit`:
+//
+//   node bench/ordinary-day.mjs [--contender etcd,quorate] [--only day,limit] [--rounds 3] [--record FILE]
+//                               [--cores 0.25] [--limited-rate 100]
+//
+// A contender is etcd, quorate for this build on this Node.js, or the path of an executable from a release archive.
+import { resolve } from 'node:path'
+import { setTimeout as delay } from 'node:timers/promises'
+import { parseArgs } from 'node:util'
+import { Workbench } from '../dist-test/test/support/workbench.js'
+import { missingTool } from '../scripts/tools.mjs'
+import { BenchCluster } from './support/bench-cluster.mjs'
+import { sized } from './support/brief.mjs'
+import { CpuGroup, missingCpuGroup } from './support/cpu-group.mjs'
+import { KubernetesTraffic } from './support/kubernetes-traffic.mjs'
+import { Rounds } from './support/rounds.mjs'
+
+/** 2,400 pods and 600 leases of nodes: a store of 12 MB. */
+const STORE_SCALE = sized(0.12, 0.01)
+const TIME_SCALE = sized(1, 0.003)
+
+const { values: options } = parseArgs({
+  options: {
+    contender: { type: 'string', default: sized('etcd,quorate', 'quorate') },
+    only: { type: 'string', default: sized('day,limit', 'day') },
+    rounds: { type: 'string', default: sized('3', '1') },
+    cores: { type: 'string', default: '0.25' },
+    'limited-rate': { type: 'string', default: '100' },
+    record: { type: 'string' },
+  },
+})
+const SETUPS = {
+  day: { title: 'All three members', run: day },
+  limit: {
+    title: `${options['limited-rate']} updates/s, ${options.cores} cores for each`,
+    run: limited,
+    cores: +options.cores,
+  },
+}
+const contenders = options.contender.split(',')
+const setups = options.only
+  .split(',')
+  .map((name) => (Object.hasOwn(SETUPS, name) ? SETUPS[name] : refuse(`--only takes ${Object.keys(SETUPS)}`)))
+for (const name of ['rounds', 'cores', 'limited-rate'])
+  if (!(options[name] > 0)) refuse(`--${name} takes a positive number`)
+const missing = [
+  ...['go', 'openssl', ...(contenders.includes('etcd') ? ['etcd 3.7'] : [])].map(missingTool),
+  setups.includes(SETUPS.limit) ? missingCpuGroup() : undefined,
+].find(Boolean)
+if (missing !== undefined) refuse(missing)
+
+const rounds = new Rounds(contenders, options.record)
+const workbench = new Workbench()
+const traffic = new KubernetesTraffic(workbench, STORE_SCALE)
+for (let round = 0; round < Number(options.rounds); round++) {
+  for (const setup of setups) {
+    let together
+    const run = async (i) => (await (together ??= runTogether(setup)))[i]
+    await Promise.all(contenders.map((contender, i) => rounds.run(setup.title, round, contender, () => run(i))))
+  }
+}
+await workbench.close()
+console.log(rounds.markdown())
+if (rounds.hasFailures) process.exitCode = 1
+
+/** Returns the figures of each contender, by row. */
+async function runTogether({ run, cores }) {
+  const sides = contenders.map((contender) => sideOf(contender, cores))
+  /** Runs a phase on all sides, and adds the rows that it returns. The next begins when all have ended this one. */
+  const phase = (work) => Promise.all(sides.map(async (side) => Object.assign(side.figures, await work(side))))
+  try {
+    await phase(({ cluster }) => cluster.start())
+    await run(phase)
+    return sides.map(({ figures }) => figures)
+  } finally {
+    await phase(({ cluster }) => cluster.close())
+    for (const group of sides.flatMap(({ groups }) => groups)) group.close()
+  }
+}
+
+function sideOf(contender, cores) {
+  const { lab } = traffic
+  const groups = []
+  const peerTls = [`--peer-cert-file=${lab.path('server')}.crt`, `--peer-key-file=${lab.path('server')}.key`]
+  const cluster = new BenchCluster(contender === 'etcd' ? 'etcd' : 'quorate', {
+    members: 3,
+    flags: [...traffic.serverFlags, ...peerTls, `--peer-trusted-ca-file=${lab.path('ca')}.crt`],
+    ca: lab.text('ca.crt'),
+    peerScheme: 'https',
+    executable: contender === 'quorate' ? undefined : resolve(contender),
+    prefixOf: cores && (() => groups[groups.push(new CpuGroup(cores)) - 1].prefix),
+  })
+  return { cluster, groups, figures: {} }
+}
+
+async function day(phase) {
+  await rest(35)
+  await phase(async ({ cluster }) => costsOf('empty and idle', await spend(cluster, () => rest(20))))
+  await phase(({ cluster }) => traffic.send(cluster, ['-create']))
+  for (const title of ['40 updates/s, the first minute', '40 updates/s, the second minute']) {
+    await phase(async ({ cluster }) => {
+      const spent = await traffic.send(cluster, [lasting(60), '-rate=40', '-quiet'], (_, load) => spend(cluster, load))
+      return { ...costsOf(title, spent), [`${title}: p99, ms`]: spent.updateP99Ms }
+    })
+  }
+  await phase(async ({ cluster }) => void (await traffic.send(cluster, [lasting(10), '-quiet'])))
+  await phase(({ cluster }) => ({ 'after a burst of 10 s: MiB': mibOf(cluster) }))
+  await rest(40)
+  await phase(async ({ cluster }) => costsOf('idle, a minute later', await spend(cluster, () => rest(20))))
+}
+
+async function limited(phase) {
+  await phase(({ cluster }) => traffic.send(cluster, ['-create']))
+  for (const title of ['the first 30 s', 'the next 30 s']) {
+    await phase(async ({ cluster, groups }) => {
+      const throttled = () => groups.reduce((sum, group) => sum + group.throttledPeriods, 0)
+      const before = throttled()
+      const flags = [lasting(30), `-rate=${options['limited-rate']}`, '-quiet']
+      const spent = await traffic.send(cluster, flags, (_, load) => spend(cluster, load))
+      return {
+        [`${title}: p99, ms`]: spent.updateP99Ms,
+        [`${title}: CPU, % of a core`]: spent.percent,
+        [`${title}: throttled periods`]: throttled() - before,
+      }
+    })
+  }
+}
+
+/** Adds to the figures of `work` the CPU time of all members meanwhile, and their anonymous memory at its end. */
+async function spend(cluster, work) {
+  const cpuSeconds = () => cluster.servers.reduce((sum, server) => sum + server.threadSeconds(), 0)
+  const [startedMs, before] = [performance.now(), cpuSeconds()]
+  const figures = await work()
+  return { ...figures, percent: (1e5 * (cpuSeconds() - before)) / (performance.now() - startedMs), mib: mibOf(cluster) }
+}
+
+function costsOf(title, { percent, mib }) {
+  return { [`${title}: CPU, % of a core`]: percent, [`${title}: MiB`]: mib }
+}
+
+function mibOf(cluster) {
+  return cluster.servers.reduce((sum, server) => sum + server.memory().ownMib, 0)
+}
+
+function rest(seconds) {
+  return delay(1000 * seconds * TIME_SCALE)
+}
+
+function lasting(seconds) {
+  return `-duration=${(seconds * TIME_SCALE).toFixed(3)}s`
+}
+
+function refuse(text) {
+  console.error(text)
+  process.exit(1)
+}
