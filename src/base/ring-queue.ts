@@ -2,34 +2,31 @@
 export class RingQueue<T> {
   #slots: (T | undefined)[]
   #head = 0
-  #length = 0
+  /** Only the queue changes it. */
+  length = 0
 
   /** `capacity` is a power of two and only the initial size; callers limit the length themselves. */
   constructor(capacity = 16) {
     this.#slots = new Array<T | undefined>(capacity).fill(undefined)
   }
 
-  get length(): number {
-    return this.#length
-  }
-
   push(item: T): void {
-    if (this.#length === this.#slots.length) this.#grow()
-    this.#slots[(this.#head + this.#length) & (this.#slots.length - 1)] = item
-    this.#length++
+    if (this.length === this.#slots.length) this.#grow()
+    this.#slots[(this.#head + this.length) & (this.#slots.length - 1)] = item
+    this.length++
   }
 
   shift(): T | undefined {
-    if (this.#length === 0) return undefined
+    if (this.length === 0) return undefined
     const item = this.#slots[this.#head]
     this.#slots[this.#head] = undefined
     this.#head = (this.#head + 1) & (this.#slots.length - 1)
-    this.#length--
+    this.length--
     return item
   }
 
   peek(): T | undefined {
-    return this.#length === 0 ? undefined : this.#slots[this.#head]
+    return this.length === 0 ? undefined : this.#slots[this.#head]
   }
 
   /** `pos` counts from the oldest, in 0..length-1. */
@@ -47,13 +44,13 @@ export class RingQueue<T> {
   clear(): void {
     this.#slots.fill(undefined)
     this.#head = 0
-    this.#length = 0
+    this.length = 0
   }
 
   #grow(): void {
     const old = this.#slots
     const slots = new Array<T | undefined>(old.length * 2).fill(undefined)
-    for (let i = 0; i < this.#length; i++) slots[i] = old[(this.#head + i) & (old.length - 1)]
+    for (let i = 0; i < this.length; i++) slots[i] = old[(this.#head + i) & (old.length - 1)]
     this.#slots = slots
     this.#head = 0
   }

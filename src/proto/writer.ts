@@ -28,9 +28,8 @@ export class Writer {
     return this.#bytes.length - this.#pos
   }
 
-  /** Makes room for `count` more bytes. */
-  #reserve(count: number): void {
-    if (this.#pos >= count) return
+  /** Makes room for `count` more bytes, which the buffer lacks. */
+  #grow(count: number): void {
     const old = this.#bytes
     const size = this.size()
     let capacity = old.length * 2
@@ -42,11 +41,7 @@ export class Writer {
 
   /** Writes tags, lengths and u32: 0..2^32-1. */
   varint32(value: number): void {
-    this.#reserve(5)
-    this.#varint32(value)
-  }
-
-  #varint32(value: number): void {
+    if (this.#pos < 5) this.#grow(5)
     const bytes = this.#bytes
     if (value < 0x80) {
       bytes[--this.#pos] = value
@@ -77,8 +72,7 @@ export class Writer {
 
   /** Writes a safe integer, signed or not; a negative one takes ten bytes. */
   int53(value: number): void {
-    this.#reserve(10)
-    if (value >= 0 && value < TWO_32) this.#varint32(value)
+    if (value >= 0 && value < TWO_32) this.varint32(value)
     else this.#varint64(value >>> 0, Math.floor(value / TWO_32) >>> 0)
   }
 
@@ -89,15 +83,16 @@ export class Writer {
 
   /** Writes i64 or u64, modulo 2^64. */
   int64(value: bigint): void {
-    this.#reserve(10)
+    if (value === 0n) return this.varint32(0)
     splitInt64(value)
     const high = highWord()
-    if (high === 0) this.#varint32(lowWord())
+    if (high === 0) this.varint32(lowWord())
     else this.#varint64(lowWord(), high)
   }
 
   /** `high` is not 0. */
   #varint64(low: number, high: number): void {
+    if (this.#pos < 10) this.#grow(10)
     const count = high < 8 ? 5 : Math.ceil((64 - Math.clz32(high)) / 7)
     const bytes = this.#bytes
     let pos = (this.#pos -= count)
@@ -110,24 +105,23 @@ export class Writer {
   }
 
   bool(value: boolean): void {
-    this.#reserve(1)
-    this.#bytes[--this.#pos] = value ? 1 : 0
+    this.varint32(value ? 1 : 0)
   }
 
   /** Writes length and content. */
   bytes(value: Uint8Array): void {
     const length = value.length
-    this.#reserve(length + 5)
+    if (this.#pos < length) this.#grow(length)
     const target = this.#bytes
     const pos = (this.#pos -= length)
     if (length < LOOP_BYTES) for (let i = 0; i < length; i++) target[pos + i] = value[i]!
     else target.set(value, pos)
-    this.#varint32(length)
+    this.varint32(length)
   }
 
   /** Writes only the content, for fields that are already encoded. */
   raw(value: Uint8Array): void {
-    this.#reserve(value.length)
+    if (this.#pos < value.length) this.#grow(value.length)
     this.#pos -= value.length
     this.#bytes.set(value, this.#pos)
   }
@@ -135,7 +129,7 @@ export class Writer {
   /** Writes length and UTF-8, or the bytes that `textOf` has made text of. */
   string(value: string): void {
     const length = value.length
-    this.#reserve(length + 5)
+    if (this.#pos < length) this.#grow(length)
     const target = this.#bytes
     const pos = this.#pos - length
     for (let i = 0; i < length; i++) {
@@ -147,7 +141,7 @@ export class Writer {
       target[pos + i] = unit
     }
     this.#pos = pos
-    this.#varint32(length)
+    this.varint32(length)
   }
 
   #unicode(value: string): void {
@@ -156,7 +150,7 @@ export class Writer {
 
   /** Writes the length of everything added since `size()` was `sizeBefore`: the head of a nested message. */
   length(sizeBefore: number): void {
-    this.varint32(this.size() - sizeBefore)
+    this.varint32(this.#bytes.length - this.#pos - sizeBefore)
   }
 
   /**

@@ -12,6 +12,7 @@ const HELD_BYTES = 512 * 1024 * 1024
 /** `fileBytes`: size of the store's files, which a batch should not exceed by much. */
 export function memberOptions(config: ServerConfig, budget: MemoryBudget, fileBytes = Infinity): MemberOptions {
   const { shares, accounts } = budget
+  const log = accounts.raft_log.terms
   return {
     name: config.name,
     clientUrls: config.advertiseClientUrls.map((url) => url.text),
@@ -41,8 +42,9 @@ export function memberOptions(config: ServerConfig, budget: MemoryBudget, fileBy
       proposalBytes: shares.proposals,
       logBytes: shares.raft_log,
       heldLogBytes: Math.min(HELD_BYTES, shares.raft_log + shares.snapshots),
-      unlentLogBytes: () => shares.raft_log + budget.unlentSnapshotBytes,
-      allowedLogBytes: () => accounts.raft_log.bytesMax,
+      // Each applied batch asks for both, so a small log measures neither the key index nor the other accounts.
+      unlentLogBytes: (logBytes) => shares.raft_log + (logBytes <= shares.raft_log ? 0 : budget.unlentSnapshotBytes),
+      allowedLogBytes: () => (log.heldBytes() <= log.floorBytes ? Infinity : accounts.raft_log.bytesMax),
     },
     largeReadBytes: shares.large_reads,
     largeReadAllowance: accounts.large_reads,

@@ -111,11 +111,11 @@ export class RaftLog {
   }
 
   get firstIndex(): Index {
-    return toIndex(this.#compacted.index + 1)
+    return (this.#compacted.index + 1) as Index
   }
 
   get lastIndex(): Index {
-    return toIndex(this.#packed.last + this.#live.length)
+    return (this.#packed.last + this.#live.length) as Index
   }
 
   get lastTerm(): Term {
@@ -154,7 +154,8 @@ export class RaftLog {
   /** Returns the term at `at`, known from `firstIndex - 1` to `lastIndex`, else undefined. */
   term(at: Index): Term | undefined {
     if (at === this.#compacted.index) return this.#compacted.term
-    return this.#packed.term(at) ?? this.#liveAt(at)?.term
+    const { last } = this.#packed
+    return at > last ? this.#live[at - last - 1]?.term : this.#packed.term(at)
   }
 
   matches(at: Index, term: Term): boolean {
@@ -363,7 +364,7 @@ export class RaftLog {
   }
 
   #applyLimit(): Index {
-    return this.#pendingSnapshot === undefined ? toIndex(Math.min(this.#committed, this.#stable)) : NO_INDEX
+    return this.#pendingSnapshot === undefined ? (Math.min(this.#committed, this.#stable) as Index) : NO_INDEX
   }
 
   #truncate(first: Index): void {

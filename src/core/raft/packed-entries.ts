@@ -32,7 +32,8 @@ export class PackedEntries {
   readonly #spares: Segment[] = []
   #newest: Segment | undefined = undefined
   #first: Index
-  #last: Index
+  /** Index of the last entry held; when empty, the index before the next one. Only this class changes it. */
+  last: Index
   #bytes = 0
   /** Counts reused segments, for tests. */
   reused = 0
@@ -40,12 +41,7 @@ export class PackedEntries {
   /** The first entry appended must have the index after `after`. */
   constructor(after: Index) {
     this.#first = toIndex(after + 1)
-    this.#last = after
-  }
-
-  /** Index of the last entry held; when empty, the index before the next one. */
-  get last(): Index {
-    return this.#last
+    this.last = after
   }
 
   /** Size of all entries held, in `entryBytes`. */
@@ -58,14 +54,14 @@ export class PackedEntries {
     if (entries.length === 0) return
     const first = entries[0]!.index
     const last = entries[entries.length - 1]!.index
-    invariant(first === this.#last + 1 && last === this.#last + entries.length, '[%, %] leaves a gap', first, last)
+    invariant(first === this.last + 1 && last === this.last + entries.length, '[%, %] leaves a gap', first, last)
     for (const entry of entries) this.#push(entry)
-    this.#last = last
+    this.last = last
   }
 
   /** Returns undefined when there is no entry at `at`. */
   term(at: Index): Term | undefined {
-    if (at < this.#first || at > this.#last) return undefined
+    if (at < this.#first || at > this.last) return undefined
     const segment = this.#segments.at(this.#find(at))
     return segment.term(at - segment.first)
   }
@@ -79,7 +75,7 @@ export class PackedEntries {
 
   /** Returns new entries for [lo, hi), which must be held. Their data is owned: it stays when the segment is reused. */
   read(lo: Index, hi: Index): Entry[] {
-    invariant(lo >= this.#first && hi <= this.#last + 1, '[%, %) is not packed', lo, hi)
+    invariant(lo >= this.#first && hi <= this.last + 1, '[%, %) is not packed', lo, hi)
     const entries: Entry[] = []
     if (lo >= hi) return entries
     for (let pos = this.#find(lo); pos < this.#segments.length; pos++) {
@@ -104,7 +100,7 @@ export class PackedEntries {
       if (end === segment.end) this.#letGoOldest()
     }
     this.#first = toIndex(Math.max(this.#first, at + 1))
-    this.#last = toIndex(Math.max(this.#last, at))
+    this.last = toIndex(Math.max(this.last, at))
   }
 
   #push(entry: Entry): void {

@@ -45,7 +45,8 @@ export const flushReplication = (raft: Raft): void => {
     if (peer.wantsAppend === WantsAppend.no || (peer.isReadReplica && maybeHold(raft, peer))) continue
     let more = maybeSendAppend(raft, id, peer, peer.wantsAppend === WantsAppend.always)
     peer.wantsAppend = WantsAppend.no
-    while (more) more = maybeSendAppend(raft, id, peer, false)
+    // A peer that has been sent the whole log needs nothing more.
+    while (more && peer.next <= raft.log.lastIndex) more = maybeSendAppend(raft, id, peer, false)
     peer.isFeeding &&= peer.next <= raft.log.lastIndex
   }
 }

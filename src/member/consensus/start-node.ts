@@ -21,7 +21,7 @@ export interface LogMemory {
   /** The same bound while a member receives a snapshot and will need the entries after it. */
   readonly heldLogBytes: number
   /** Lowers the size of the log between two snapshots while the key index has borrowed that memory. */
-  readonly unlentLogBytes?: () => number
+  readonly unlentLogBytes?: (logBytes: number) => number
   /** Lowers `logBytes` and `heldLogBytes` while memory is short. */
   readonly allowedLogBytes?: () => number
 }

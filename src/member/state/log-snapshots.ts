@@ -24,8 +24,8 @@ export interface LogSnapshotsOptions {
   /** Returns the applied index with the configuration and membership at that index. */
   readonly describe: () => LogSnapshot
   readonly policy: Pick<SnapshotPolicy, 'everyEntries' | 'everyBytes'>
-  /** Lowers `everyBytes` while the key index has borrowed the memory that a restart needs for the log. */
-  readonly unlentBytes?: (() => number) | undefined
+  /** Lowers `everyBytes` while the key index has borrowed the memory that a restart needs for a log of this size. */
+  readonly unlentBytes?: ((logBytes: number) => number) | undefined
   readonly logger: Logger
   readonly lastIndex: Index
   /**
@@ -61,7 +61,7 @@ export class LogSnapshots {
     this.#bytesSinceLast += bytes
     if (this.#closed || this.#running !== undefined) return
     const { policy, unlentBytes } = this.#options
-    const everyBytes = Math.min(policy.everyBytes, unlentBytes?.() ?? Infinity)
+    const everyBytes = Math.min(policy.everyBytes, unlentBytes?.(this.#bytesSinceLast) ?? Infinity)
     if (applied - this.#lastIndex <= policy.everyEntries && this.#bytesSinceLast <= everyBytes) return
     void this.#start(false)
   }

@@ -27,6 +27,11 @@ export class SendOrder {
   #overtakenBytes = 0
   #prefersPulled = false
 
+  /** Whether no stream has bytes to send, as after most writes: they go to the output directly. */
+  get isEmpty(): boolean {
+    return this.#small.length + this.#large.length + this.#pulled.length === 0
+  }
+
   get hasSmall(): boolean {
     return this.#small.length > 0
   }

@@ -245,7 +245,7 @@ export class Sender implements SourceWriter {
   }
 
   endTurn(): void {
-    this.#order.onSmallSent(this.#directBytes)
+    if (this.#directBytes > 0) this.#order.onSmallSent(this.#directBytes)
     this.#directBytes = 0
   }
 
@@ -256,6 +256,7 @@ export class Sender implements SourceWriter {
    */
   pump(withLarge = true): boolean {
     const order = this.#order
+    if (order.isEmpty) return false
     let moved = false
     while (this.#window > 0 && this.#output.roomBytes >= ROOM_BYTES_MIN) {
       const isLarge = this.canPumpLarge && (order.isLargeOverdue || (withLarge && !order.hasSmall))
@@ -279,7 +280,7 @@ export class Sender implements SourceWriter {
 
   /** Tells whether `pump` could move bytes. */
   get canPump(): boolean {
-    return this.canPumpSmall || this.canPumpLarge
+    return !this.#order.isEmpty && (this.canPumpSmall || this.canPumpLarge)
   }
 
   get canPull(): boolean {

@@ -216,14 +216,18 @@ export class Lane implements CallListener<quoratepeer.LaneReply> {
   flush(): void {
     if (this.#state !== 'open') return
     const call = this.#call!
-    while (call.isWritable) {
+    while (this.#hasOutput && call.isWritable) {
       if (this.#isPingDue) this.#ping(call)
       else if (this.#beat !== undefined) this.#writeBeat(call, this.#beat)
       else if (this.#traced.length > 0) this.#writeTraced(call)
       else if (this.#urgent.length > 0) this.#write(call, this.#urgent)
-      else if (this.#queue.length > 0 && this.#creditBytes > 0) this.#write(call, this.#queue)
-      else return
+      else this.#write(call, this.#queue)
     }
+  }
+
+  get #hasOutput(): boolean {
+    if (this.#isPingDue || this.#beat !== undefined || this.#traced.length > 0) return true
+    return this.#urgent.length > 0 || (this.#queue.length > 0 && this.#creditBytes > 0)
   }
 
   /** Called periodically. For `pausedMs` of the time since the last call this process itself was stalled. */

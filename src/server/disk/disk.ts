@@ -38,6 +38,9 @@ export class Disk implements DiskSizes {
   tombstoneBytes = 0
   /** Changes that the store will write here soon. */
   unflushedBytes = 0
+  /** Both follow the sizes of the disk and of the data, and are read for every write. */
+  unitBytes = diskUnitBytes(Infinity)
+  workBytes = workBytesFor(0, this.unitBytes)
   /** Directory of the member on this disk. */
   readonly path: string
   readonly #reservePath: string
@@ -59,10 +62,6 @@ export class Disk implements DiskSizes {
     this.path = dirname(reservePath)
     this.#reservePath = reservePath
     this.#parts = parts
-  }
-
-  get unitBytes(): number {
-    return diskUnitBytes(this.#totalBytes)
   }
 
   get freeBytes(): number {
@@ -95,10 +94,6 @@ export class Disk implements DiskSizes {
   /** Assumes that each byte written since the last measurement took new space. */
   get availableBytes(): number {
     return this.#freeBytes + this.#reserveBytes - (this.#writtenBytes - this.#measuredAtBytes)
-  }
-
-  get workBytes(): number {
-    return workBytesFor(this.#dataBytes ?? this.#reserveBytes, this.unitBytes)
   }
 
   get #comingRoomBytes(): number {
@@ -154,6 +149,7 @@ export class Disk implements DiskSizes {
   /** Takes the reserve one step towards its size for `dataBytes` of data. Never rejects. */
   async refill(dataBytes: number): Promise<void> {
     this.#dataBytes = dataBytes
+    this.#resize()
     if (this.#totalBytes === Infinity) return
     if (this.#reserveBytes > 2 * this.#fullReserveBytes) await this.#inOrder(() => this.#cut(this.#fullReserveBytes))
     const pieceBytes = this.#pieceBytes
@@ -184,7 +180,13 @@ export class Disk implements DiskSizes {
     this.#freeBytes = isKnown ? found.freeBytes : Infinity
     this.#reserveBytes = found?.fileBytes ?? 0
     this.#measuredAtBytes = writtenBytes
+    this.#resize()
     this.#isTight = this.#comingRoomBytes < this.unitBytes * TIGHT_UNITS[this.#isTight ? 'until' : 'from']
+  }
+
+  #resize(): void {
+    this.unitBytes = diskUnitBytes(this.#totalBytes)
+    this.workBytes = workBytesFor(this.#dataBytes ?? this.#reserveBytes, this.unitBytes)
   }
 
   /** Frees little more than was asked for: a program that has filled the disk takes the rest too. */
