@@ -14,6 +14,7 @@ export interface Clock {
   wallMs(): number
   /** `delayMs` in 0..2^31-1; the timer does not keep the process alive. */
   after(delayMs: number, callback: () => void): Timer
+  /** A call may be moved by up to 100 ms, so that timers share their wake-ups. Calls missed in a pause are dropped. */
   every(periodMs: number, callback: () => void): Timer
   /** Runs after the I/O events of this turn, when everything that arrived in the turn has been read. */
   soon(callback: () => void): void

@@ -1,5 +1,8 @@
 // The memory of the process that runs a server.
 
+/** Memory that has not been used for one to two of these periods is given back. */
+export const UNUSED_MS = 10_000
+
 export interface ProcessMemory {
   /** Bytes beyond which the system kills the process. */
   readonly availableBytes: number
@@ -11,6 +14,11 @@ export interface ProcessMemory {
   residentBytes(): number
   /** Collects garbage if dead buffers may exceed `bytesMax`. Cheap enough to call often. Absent in a shared process. */
   readonly boundDeadBuffers?: ((bytesMax: () => number) => void) | undefined
+  /**
+   * Returns freed memory to the system. Called every `UNUSED_MS`, with the bytes that the server holds on purpose.
+   * Absent in a shared process.
+   */
+  readonly giveBack?: ((heldBytes: number) => void) | undefined
 }
 
 /** Memory that a buffer may hold beside the other buffers of its server. It changes with what those hold. */

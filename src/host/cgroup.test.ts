@@ -7,11 +7,16 @@ const v1 = (root = '/'): string =>
   `37 36 0:33 ${root} /sys/fs/cgroup/cpu rw - cgroup cgroup rw,cpu\n40 36 0:36 ${root} /sys/fs/cgroup/memory rw - cgroup cgroup rw,memory`
 const V1_NONE = '9223372036854771712\n'
 
-const limitOf = (mounts: string, groups: string, files: Record<string, string>): number =>
+const limitOf = (
+  mounts: string,
+  groups: string,
+  files: Record<string, string>,
+  of: 'memory' | 'cpu' = 'memory',
+): number =>
   cgroupLimit((path) => {
     if (path === '/proc/self/mountinfo') return mounts
     return path === '/proc/self/cgroup' ? groups : (files[path.replace('/sys/fs/cgroup/', '')] ?? '')
-  }, 'memory')
+  }, of)
 
 void t.test('the lowest limit of a cgroup and its ancestors counts', async (t) => {
   t.equal(limitOf(v2(), '0::/\n', { 'memory.max': '500\n' }), 500, 'version 2, in a container')
@@ -22,6 +27,14 @@ void t.test('the lowest limit of a cgroup and its ancestors counts', async (t) =
   const files = { 'memory/a/memory.limit_in_bytes': '600\n', 'memory/a/b/memory.limit_in_bytes': V1_NONE }
   t.equal(limitOf(`${v1()}\n${v2()}`, groups, files), 600, 'version 1, beside version 2')
   t.equal(limitOf(v1('/a/b'), groups, { ...files, 'memory/memory.limit_in_bytes': '700\n' }), 700, 'in a container')
+})
+
+void t.test('a CPU limit is its quota for each period', async (t) => {
+  t.equal(limitOf(v2(), '0::/a\n', { 'cpu.max': '25000 100000\n', 'a/cpu.max': 'max 100000\n' }, 'cpu'), 0.25)
+  const files = { 'cpu/cpu.cfs_quota_us': '-1\n', 'cpu/cpu.cfs_period_us': '100000\n' }
+  t.equal(limitOf(v1(), '5:cpu,cpuacct:/a\n', files, 'cpu'), Infinity)
+  const nested = { ...files, 'cpu/a/cpu.cfs_quota_us': '75000\n', 'cpu/a/cpu.cfs_period_us': '50000\n' }
+  t.equal(limitOf(v1(), '5:cpu,cpuacct:/a\n', nested, 'cpu'), 1.5)
 })
 
 void t.test('without a limit or without cgroups there is none', async (t) => {

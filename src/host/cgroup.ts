@@ -1,13 +1,15 @@
 // Limits of the control group of this process.
 
+/** Each limit is the first number in its files, divided by the second if they have one. */
 const FILES = {
-  memory: { v1: ['memory.limit_in_bytes'], v2: ['memory.max', 'memory.high'] },
-  pids: { v1: ['pids.max'], v2: ['pids.max'] },
+  cpu: { v1: [['cpu.cfs_quota_us', 'cpu.cfs_period_us']], v2: [['cpu.max']] },
+  memory: { v1: [['memory.limit_in_bytes']], v2: [['memory.max'], ['memory.high']] },
+  pids: { v1: [['pids.max']], v2: [['pids.max']] },
 } as const
 
 /**
  * Returns the lowest limit of this process's cgroup and its visible ancestors, in version 1 or 2; Infinity
- * without one. `process.constrainedMemory` ignores ancestors, where systemd slices and pods have their limits. `read`
+ * without one. That of `cpu` is in cores. `process.constrainedMemory` ignores ancestors, where systemd slices and pods have their limits. `read`
  * returns an empty text for a missing file.
  */
 export function cgroupLimit(read: (path: string) => string, controller: keyof typeof FILES): number {
@@ -27,10 +29,11 @@ export function cgroupLimit(read: (path: string) => string, controller: keyof ty
     const names = isBelow ? path.slice(base.length).split('/').filter(Boolean) : []
     for (let depth = 0; depth <= names.length; depth++) {
       const directory = [point, ...names.slice(0, depth)].join('/')
-      for (const file of FILES[controller][isV2 ? 'v2' : 'v1']) {
-        // Version 2 writes no limit as "max", version 1 as a number near 2^63.
-        const limit = Number(read(`${directory}/${file}`))
-        if (limit > 0 && Number.isSafeInteger(limit)) lowest = Math.min(lowest, limit)
+      for (const files of FILES[controller][isV2 ? 'v2' : 'v1']) {
+        const words = files.flatMap((file) => read(`${directory}/${file}`).trim().split(' '))
+        // Version 2 writes no limit as "max", version 1 as -1 or a number near 2^63.
+        const [limit = 0, period = 1] = words.map(Number)
+        if (limit > 0 && Number.isSafeInteger(limit) && period > 0) lowest = Math.min(lowest, limit / period)
       }
     }
   }

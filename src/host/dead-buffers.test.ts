@@ -2,6 +2,7 @@ import { getHeapStatistics } from 'node:v8'
 import { setTimeout as sleep } from 'node:timers/promises'
 import t from 'tap'
 import { DeadBuffers } from './dead-buffers.js'
+import { V8Heap } from './v8-heap.js'
 
 const MIB = 2 ** 20
 
@@ -31,7 +32,7 @@ t.test('young buffers are collected first, and none while V8 has room for its ow
 })
 
 t.test("V8's dead buffers stay within the bound", async (t) => {
-  const buffers = new DeadBuffers()
+  const buffers = new DeadBuffers(new V8Heap())
   const startBytes = getHeapStatistics().external_memory
   let peakBytes = 0
   for (let i = 0; i < 40; i++) {

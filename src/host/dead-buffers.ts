@@ -2,9 +2,7 @@
 // of its heap, and no flag changes that. Large requests leave several times their size behind, so a member with a full
 // key index in 256 MiB would be killed for its garbage.
 
-import { getHeapStatistics, setFlagsFromString } from 'node:v8'
-import { runInNewContext } from 'node:vm'
-import { trimHeap } from './libc.js'
+import type { Heap } from './v8-heap.js'
 
 /** Size of dead buffers from which V8 collects by itself. */
 const V8_BYTES_MAX = 64 * 1024 * 1024
@@ -13,22 +11,15 @@ const OBJECT_BYTES_MAX = 192 * 1024 * 1024
 /** Least time between two looks, so that callers may ask for each response. */
 const LOOK_MS = 2
 
-export interface Heap {
-  nowMs(): number
-  /** Size of all buffers, live or dead. */
-  bufferBytes(): number
-  /** Size of V8's own objects. */
-  objectBytes(): number
-  collect(type: 'minor' | 'major'): void
-}
+type Parts = Pick<Heap, 'nowMs' | 'bufferBytes' | 'objectBytes' | 'collect'>
 
 export class DeadBuffers {
-  readonly #heap: Heap
+  readonly #heap: Parts
   #lookedMs = -Infinity
   /** Least size of the buffers since the last full collection. All above it may be dead. */
   #liveBytes = Infinity
 
-  constructor(heap: Heap = new V8Heap()) {
+  constructor(heap: Parts) {
     this.#heap = heap
   }
 
@@ -52,38 +43,5 @@ export class DeadBuffers {
     const sizeBytes = this.#heap.bufferBytes()
     this.#liveBytes = Math.min(this.#liveBytes, sizeBytes)
     return sizeBytes - this.#liveBytes
-  }
-}
-
-type Collect = (options?: { type: 'minor' }) => void
-
-class V8Heap implements Heap {
-  #collect: Collect | undefined
-
-  nowMs(): number {
-    return performance.now()
-  }
-
-  bufferBytes(): number {
-    return getHeapStatistics().external_memory
-  }
-
-  objectBytes(): number {
-    return getHeapStatistics().used_heap_size
-  }
-
-  collect(type: 'minor' | 'major'): void {
-    if (this.#collect === undefined) {
-      setFlagsFromString('--expose-gc')
-      this.#collect = runInNewContext('gc') as Collect
-    }
-    // Otherwise another thread frees the buffers later, and they would still be counted.
-    setFlagsFromString('--no-concurrent-array-buffer-sweeping')
-    // Node.js 20 takes any argument for a minor collection.
-    if (type === 'minor') this.#collect({ type })
-    else this.#collect()
-    setFlagsFromString('--concurrent-array-buffer-sweeping')
-    // glibc keeps freed memory between blocks that are in use, where V8's heap cannot use it.
-    trimHeap()
   }
 }

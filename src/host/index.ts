@@ -2,7 +2,8 @@ export { LoopBusyPoll } from './busy-poll.js'
 export { nodeFileSystem } from './file-system.js'
 export { type Directories, giveToOwner, nodeDirectories } from './directories.js'
 
-export { defaultHost, goArch, goOs, openFileCount, openFileLimit, processorCounts } from './machine.js'
+export { defaultHost, cpuLimit, goArch, goOs, openFileCount, openFileLimit, processorCounts } from './machine.js'
+export { trimHeap } from './libc.js'
 export { lookupWithLibc } from './libc-lookup.js'
 export { memoryUsage, processMemory } from './memory.js'
 export { lookupHost, systemResolver } from './name-resolver.js'
@@ -19,4 +20,11 @@ export { systemClock } from './system-clock.js'
 export { systemRandom } from './system-random.js'
 export { withTcpProbes } from './tcp-probes.js'
 export { unsyncedFileSystem } from './unsynced-files.js'
-export { boundFullCollections, boundYoungGeneration, keepYoungObjectsYoung, optimiseEarly } from './v8-settings.js'
+export {
+  boundFullCollections,
+  boundYoungGeneration,
+  keepOptimisedCode,
+  keepYoungObjectsYoung,
+  optimiseEarly,
+  spreadOver,
+} from './v8-settings.js'

@@ -4,6 +4,7 @@ import { readFileSync, readdirSync } from 'node:fs'
 import { availableParallelism, cpus, networkInterfaces } from 'node:os'
 import { basename } from 'node:path'
 import { errorText } from '../base/index.js'
+import { cgroupLimit } from './cgroup.js'
 
 /** Returns Go's name of the processor architecture, which other members and tools use. */
 export const goArch = (): string => {
@@ -65,6 +66,9 @@ export const processorCounts = (): { readonly usable: number; readonly present: 
   usable: availableParallelism(),
   present: Math.max(1, cpus().length),
 })
+
+/** Returns the cores that the cgroup of this process may use on average; Infinity without a limit. */
+export const cpuLimit = (): number => cgroupLimit(readText, 'cpu')
 
 /** Returns the soft limit of open files; undefined where it cannot be read. */
 export const openFileLimit = (): number | undefined => {

@@ -4,8 +4,10 @@ import { totalmem } from 'node:os'
 import { getHeapStatistics } from 'node:v8'
 import type { ProcessMemory } from '../env/index.js'
 import { cgroupLimit } from './cgroup.js'
-import { readText } from './machine.js'
+import { cpuLimit, readText } from './machine.js'
 import { DeadBuffers } from './dead-buffers.js'
+import { Slack } from './slack.js'
+import { V8Heap } from './v8-heap.js'
 
 /** Part of V8's default `heap_size_limit` that belongs to the old generation, at least. */
 const OLD_PART = 0.95
@@ -16,14 +18,16 @@ export function processMemory(share = 1): ProcessMemory {
   const groupBytes = cgroupLimit(readText, 'memory')
   const flags = [process.env['NODE_OPTIONS'] ?? '', ...process.execArgv].join(' ')
   const oldMib = Number([...flags.matchAll(/max[-_]old[-_]space[-_]size=(\d+)/g)].at(-1)?.[1] ?? 0)
-  const deadBuffers = new DeadBuffers()
+  const heap = new V8Heap()
+  const [deadBuffers, slack] = [new DeadBuffers(heap), new Slack(heap, cpuLimit())]
   return {
     availableBytes: Math.min(machineBytes, groupBytes),
     heapLimitBytes: Math.min(getHeapStatistics().heap_size_limit * OLD_PART, oldMib * 2 ** 20 || Infinity),
     source: groupBytes < machineBytes ? 'cgroup' : 'machine',
     share,
-    residentBytes,
+    residentBytes: () => heap.residentBytes(),
     boundDeadBuffers: share === 1 ? (bytesMax) => deadBuffers.bound(bytesMax) : undefined,
+    giveBack: share === 1 ? (heldBytes) => slack.giveBack(heldBytes) : undefined,
   }
 }
 
@@ -33,15 +37,6 @@ export function memoryUsage(): Omit<NodeJS.MemoryUsage, 'arrayBuffers'> {
     return process.memoryUsage()
   } catch {
     const { total_heap_size: heapTotal, used_heap_size: heapUsed, external_memory: external } = getHeapStatistics()
-    return { rss: residentBytes(), heapTotal, heapUsed, external }
-  }
-}
-
-/** Without /proc the system tells only the peak. */
-function residentBytes(): number {
-  try {
-    return process.memoryUsage.rss()
-  } catch {
-    return process.resourceUsage().maxRSS * 1024
+    return { rss: new V8Heap().residentBytes(), heapTotal, heapUsed, external }
   }
 }

@@ -1,4 +1,5 @@
 import t from 'tap'
+import type { Timer } from '../env/index.js'
 import { systemClock } from './system-clock.js'
 
 t.test('provides monotonic time, timers, and turns of the event loop', async (t) => {
@@ -27,4 +28,22 @@ t.test('provides monotonic time, timers, and turns of the event loop', async (t)
   clearInterval(alive)
   t.equal(ticks, 3)
   t.same(order, ['soon'])
+})
+
+t.test('periodic timers that begin at different times fire in the same callback', async (t) => {
+  const alive = setInterval(() => undefined, 1000)
+  let hasTicked = false
+  const tick = systemClock.every(100, () => {
+    hasTicked = true
+    queueMicrotask(() => (hasTicked = false))
+  })
+  await new Promise<void>((resolve) => systemClock.after(30, resolve))
+  const startedMs = systemClock.monotonicMs()
+  // After a stall the tick may skip the other timer's first turn.
+  const slow = await new Promise<Timer>((resolve) => {
+    const timer = systemClock.every(200, () => hasTicked && resolve(timer))
+  })
+  t.ok(systemClock.monotonicMs() - startedMs >= 199, 'and not before their period')
+  for (const timer of [tick, slow]) timer.cancel()
+  clearInterval(alive)
 })

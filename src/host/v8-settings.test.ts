@@ -14,8 +14,6 @@ function largestYoungGeneration(isBounded: boolean, nodeOptions = ''): number {
   const script = `
     import { getHeapSpaceStatistics } from 'node:v8'
     import { boundYoungGeneration } from ${JSON.stringify(url)}
-    // One check in each turn: in real time, V8 may grow twice between two checks.
-    globalThis.setTimeout = (check) => setImmediate(check)
     if (${isBounded}) boundYoungGeneration()
     const waiting = []
     let made = 0
@@ -55,15 +53,16 @@ function growthFlags(heapMibs: readonly number[], nodeFlags: readonly string[] =
   const url = new URL('./v8-settings.js', import.meta.url).href
   const script = `
     import { syncBuiltinESMExports } from 'node:module'
+    import hooks from 'node:perf_hooks'
     import v8 from 'node:v8'
     import { boundFullCollections } from ${JSON.stringify(url)}
     const sizes = ${JSON.stringify(heapMibs)}
     const { setFlagsFromString } = v8
     v8.setFlagsFromString = (flag) => (console.log(flag), setFlagsFromString(flag))
     v8.getHeapStatistics = () => ({ used_heap_size: sizes.shift() * ${MIB} })
-    syncBuiltinESMExports()
     let look
-    globalThis.setInterval = (callback) => ((look = callback), { unref() {} })
+    hooks.PerformanceObserver = function (callback) { return (look = callback), { observe() {} } }
+    syncBuiltinESMExports()
     boundFullCollections()
     while (look !== undefined && sizes.length > 0) look()`
   const args = [...nodeFlags, '--input-type=module', '-e', script]
@@ -81,9 +80,9 @@ t.test('the growth between full collections follows the size of the heap, unless
   t.same(growthFlags([8, 64], ['--heap-growing-percent=10']), ['', ''])
 })
 
-t.test('V8 accepts the flags of keepYoungObjectsYoung', async (t) => {
+t.test('V8 accepts the fixed flags', async (t) => {
   const door = join(import.meta.dirname, 'index.js')
-  const script = `import { keepYoungObjectsYoung } from ${JSON.stringify(door)}; keepYoungObjectsYoung()`
+  const script = `import * as host from ${JSON.stringify(door)}; host.keepYoungObjectsYoung(); host.keepOptimisedCode(); host.spreadOver(0.25)`
   const { status, stderr } = spawnSync(process.execPath, ['--input-type=module', '-e', script], { encoding: 'utf8' })
   t.equal(status, 0)
   t.equal(stderr, '')

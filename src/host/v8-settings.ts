@@ -1,5 +1,6 @@
 // Tunes V8 for a server whose objects mostly live for one request.
 
+import { PerformanceObserver } from 'node:perf_hooks'
 import { getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString } from 'node:v8'
 
 /**
@@ -10,6 +11,34 @@ import { getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString } from 'n
  */
 export const keepYoungObjectsYoung = (): void => {
   setFlagsFromString('--no-allocation-site-pretenuring')
+}
+
+/** The first major version of V8 in which Node.js has the intermediate compiler, Maglev: Node.js 24. */
+const HAS_MAGLEV = 13
+
+/**
+ * Keeps the shapes of objects of which none is alive. A member with little load has no request at most collections, and
+ * V8 would drop the optimised code of the write path with their shapes. Its memory reducer drops them in any case;
+ * slack.ts does that work, and only when much is to gain.
+ */
+export const keepOptimisedCode = (v8Version = process.versions.v8): void => {
+  setFlagsFromString('--retain-maps-for-n-gc=1000000')
+  if (Number.parseInt(v8Version) >= HAS_MAGLEV) setFlagsFromString('--memory-reducer-gc-count=0')
+}
+
+/** Calls of a function before its last optimisation, at a limit of one core. V8's default is 3,000. */
+const LIMITED_CALLS = 12_000
+
+/**
+ * Fits V8's threads to a CPU limit below one core. What they spend beyond the quota of a period stops the main thread
+ * too, and the last compiler takes tens of milliseconds for one function. So it comes later, and its work is spread
+ * over a longer time. Without Maglev the code would be too slow meanwhile.
+ */
+export const spreadOver = (cores: number, v8Version = process.versions.v8): void => {
+  setFlagsFromString('--no-parallel-scavenge')
+  if (Number.parseInt(v8Version) < HAS_MAGLEV || isGiven(/invocation[-_]count/)) return
+  setFlagsFromString(`--invocation-count-for-turbofan=${Math.round(LIMITED_CALLS / Math.max(cores, 1 / 8))}`)
+  setFlagsFromString('--concurrent-maglev-max-threads=1')
 }
 
 /**
@@ -36,31 +65,26 @@ export const optimiseEarly = (v8Version = process.versions.v8): void => {
  * so frequent that writes become slower.
  */
 const SEMI_SPACE_BYTES = 8 * 1024 * 1024
-/**
- * Interval of checks: the minimum after a change, doubled after each check without one. A check costs 150 us of an idle
- * core.
- */
-const LOOK_MS = 10
-const LOOK_MS_MAX = 200
+/** The young generation grows only while collections are closer than this. V8 would let it grow at any load in time. */
+const FREQUENT_MS = 200
 
 /**
  * Stops the growth of the young generation at `SEMI_SPACE_BYTES` per half, or at `bytesMax` for both. Its maximum size
  * is fixed when a process starts, but V8 reads the growth factor each time, after collections that many objects
- * survived. V8 may shrink it later, so the checks continue; a step between two checks is one too many, which only makes
- * the pauses longer. A size set by a flag is kept.
+ * survived. V8 may shrink it later, so the checks continue; a second step within one turn is one too many, which only
+ * makes the pauses longer. A size set by a flag is kept.
  */
 export const boundYoungGeneration = (bytesMax = Infinity): void => {
   if (isGiven(/semi[-_]space/)) return
-  let seenBytes = 0
-  let waitMs = LOOK_MS
-  const look = (): void => {
-    const bytes = newSpaceBytes()
-    waitMs = bytes === seenBytes ? Math.min(2 * waitMs, LOOK_MS_MAX) : LOOK_MS
-    if (bytes !== seenBytes) setFlagsFromString(`--semi-space-growth-factor=${growthFactor(bytes, bytesMax)}`)
-    seenBytes = bytes
-    setTimeout(look, waitMs).unref()
-  }
-  look()
+  let factor = 0
+  let lookedMs = performance.now()
+  afterCollections(() => {
+    const nowMs = performance.now()
+    const wanted = nowMs - lookedMs < FREQUENT_MS ? growthFactor(newSpaceBytes(), bytesMax) : 1
+    if (wanted !== factor) setFlagsFromString(`--semi-space-growth-factor=${wanted}`)
+    factor = wanted
+    lookedMs = nowMs
+  })
 }
 
 /**
@@ -84,7 +108,6 @@ const GROWTH_PERCENT_MIN = 50
 const GROWTH_PERCENT_MAX = 300
 /** Minimum growth when memory is short. Below it V8 would collect all the time. */
 const GROWTH_PERCENT_SHORT = 10
-const STRIDE_LOOK_MS = 1000
 
 /**
  * Makes full collections run about every `STRIDE_BYTES`, or more often in a small heap (`GROWTH_PERCENT_MAX`). V8 lets
@@ -96,15 +119,13 @@ const STRIDE_LOOK_MS = 1000
 export const boundFullCollections = (garbageBytes = Infinity): void => {
   if (isGiven(/heap[-_]growing/)) return
   let percent = 0
-  const look = (): void => {
+  afterCollections(() => {
     const wanted = growthPercent(getHeapStatistics().used_heap_size, garbageBytes)
     // Small changes are not worth a flag.
     if (Math.abs(wanted - percent) < percent / 10) return
     percent = wanted
     setFlagsFromString(`--heap-growing-percent=${percent}`)
-  }
-  look()
-  setInterval(look, STRIDE_LOOK_MS).unref()
+  })
 }
 
 /** Returns the growth for this size of live objects. */
@@ -112,6 +133,12 @@ export const growthPercent = (bytes: number, garbageBytes = Infinity): number =>
   const percentOf = (growth: number): number => Math.round((100 * growth) / Math.max(bytes, 1))
   const wanted = Math.min(Math.max(percentOf(STRIDE_BYTES), GROWTH_PERCENT_MIN), GROWTH_PERCENT_MAX)
   return Math.min(wanted, Math.max(percentOf(garbageBytes), GROWTH_PERCENT_SHORT))
+}
+
+/** Calls `look` now, and after each turn with a collection: only those change the sizes that V8 reads. */
+function afterCollections(look: () => void): void {
+  look()
+  new PerformanceObserver(look).observe({ entryTypes: ['gc'] })
 }
 
 /** Reports whether the user has set a flag of this name. */

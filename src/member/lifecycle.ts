@@ -1,7 +1,7 @@
 // Opens and closes the parts of a member in order, and runs its periodic work.
 
 import { NO_MEMBER, type Term } from '../base/index.js'
-import { type Timer, noEventHistory } from '../env/index.js'
+import { type Timer, UNUSED_MS, noEventHistory } from '../env/index.js'
 import { errors } from '../proto/index.js'
 import { startCompactor } from './auto-compactor.js'
 import { startAutoDisarm } from './auto-disarm.js'
@@ -47,7 +47,7 @@ export class Lifecycle {
    * @throws VersionTooLow, and DataInconsistent if the initial check is enabled
    */
   async open(): Promise<void> {
-    const { cluster, lag, space, driver, leadership, watches } = this.#loop
+    const { cluster, lag, space, driver, leadership } = this.#loop
     const { clock, membership, started } = this.#parts
     cluster.version.verify()
     reachPeers(this.#parts)
@@ -57,6 +57,7 @@ export class Lifecycle {
     this.#timers.push(
       clock.every(HOUSEKEEPING_MS, () => this.#housekeep()),
       clock.every(PURGE_PERIOD_MS, () => this.#purge()),
+      clock.every(UNUSED_MS, () => this.#loop.ageLog()),
     )
     if (lag !== undefined) this.#timers.push(clock.every(PROBE_MS, () => this.#probeLag()))
     space?.open()
@@ -78,7 +79,6 @@ export class Lifecycle {
     this.#startUpkeep()
     cluster.corruption.open()
     cluster.downgrades.open()
-    watches.open()
   }
 
   #startUpkeep(): void {

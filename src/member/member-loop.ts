@@ -25,7 +25,7 @@ import {
   confStateOf,
 } from '../core/apply/index.js'
 import { EMPTY_BYTES, type Index, type MemberId, NO_INDEX, NO_MEMBER, type Term, hexId } from '../base/index.js'
-import { type LogEntry, type LogSnapshot, noEventHistory, schedulerOf } from '../env/index.js'
+import { type LogEntry, type LogSnapshot, UNUSED_MS, noEventHistory, schedulerOf } from '../env/index.js'
 import type { etcdserverpb, raftpb } from '../proto/index.js'
 import type { MemberObserver } from './api.js'
 import { Admission } from './admission.js'
@@ -364,6 +364,20 @@ export class MemberLoop implements StateMachineListener, RaftObserver, ApplierLi
     this.committer.halt()
     void this.applier.close()
     this.#parts.onFatal(error)
+  }
+
+  /** Drops the entries that all members have had for a while. Called every `UNUSED_MS`. */
+  ageLog(): void {
+    const { clock, membership, network } = this.#parts
+    const { node } = this.driver
+    // A follower does not know what the others have, but it may lead when one of them returns.
+    const sinceMs = clock.monotonicMs() - UNUSED_MS
+    const wasLinked = ({ id }: { readonly id: MemberId }): boolean =>
+      id === node.id || (network.activeSinceMs(id) ?? Infinity) <= sinceMs
+    const isWhole = !this.peerSnapshots.isInFlight && membership.members().every(wasLinked)
+    const matches = node.role === 'leader' ? node.status().progress.map(({ match }) => match) : []
+    const droppable = this.#retention.takeAged(isWhole ? Math.min(node.applied, ...matches) : NO_INDEX)
+    if (droppable !== undefined) node.compact(droppable)
   }
 
   #dropEntries(): void {

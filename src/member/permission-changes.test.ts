@@ -132,7 +132,6 @@ async function watching() {
   const header = (revision: number) => make(pb.ResponseHeader, { revision })
   const watch = { fragmentBytes: 1e6, progressIntervalMs: 600_000 }
   const pump = new WatchPump({ store, authStore, permissions, clock, random: seededRandom(), header, watch })
-  pump.open()
   /** Opens a stream with a watcher for each range, and returns what it gets after their creation. */
   const open = (name: string, ranges: readonly (readonly [string, string])[], startRevision = 0): string[] => {
     const told: string[] = []

@@ -21,6 +21,8 @@ import type { BackendCommitter } from './state/backend-committer.js'
 const { CORRUPT, NOSPACE } = etcdserverpb.AlarmType
 
 const CHECK_EVERY_MS = 1000
+/** A member that has room and writes nothing makes one in this many checks. */
+const IDLE_CHECKS = 5
 /** Writes, in units, after which the log of a tight disk is shortened again. */
 const SHORTEN_UNITS = 1 / 8
 /**
@@ -123,8 +125,12 @@ export class SpaceGuard implements Throttle {
   open(): void {
     const { clock, disk, store } = this.#options
     disk.reserveTombstones(store.tombstoneBytes)
+    let [seenUnits, skipped] = [-1, 0]
     const periodic = (): void => {
-      void this.#check()
+      const isIdle = disk.logWrittenUnits === seenUnits && this.hasRoom && !this.#isLow
+      seenUnits = disk.logWrittenUnits
+      skipped = isIdle ? (skipped + 1) % IDLE_CHECKS : 0
+      if (skipped === 0) void this.#check()
       this.#refilling ??= disk.refill(store.allocatedBytes).finally(() => (this.#refilling = undefined))
     }
     this.#timer = clock.every(CHECK_EVERY_MS, periodic)

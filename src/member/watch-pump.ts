@@ -74,12 +74,8 @@ export class WatchPump {
     })
   }
 
-  open(): void {
-    this.#timer = this.#clock.every(PROGRESS_CHECK_MS, () => this.#tick())
-  }
-
   close(): void {
-    this.#timer?.cancel()
+    this.#rest()
     this.hub.close()
   }
 
@@ -90,6 +86,7 @@ export class WatchPump {
   }
 
   openStream(responses: WatchSink): HubStream {
+    this.#timer ??= this.#clock.every(PROGRESS_CHECK_MS, () => this.#tick())
     return this.hub.openStream(responses, this.#clock.monotonicMs())
   }
 
@@ -98,6 +95,12 @@ export class WatchPump {
     if (changes === this.#tickChanges || ++this.#uncheckedTicks > UNCHECKED_TICKS_MAX) this.#tellChanges()
     this.#tickChanges = changes
     this.hub.tick(this.#clock.monotonicMs())
+    if (this.hub.streamCount === 0) this.#rest()
+  }
+
+  #rest(): void {
+    this.#timer?.cancel()
+    this.#timer = undefined
   }
 
   #tellChanges(): void {

@@ -82,7 +82,7 @@ export interface Archives {
 export interface ServerEnvironment {
   readonly clock: Clock
   readonly random: Random
-  readonly busyPoll: BusyPoll
+  readonly busyPoll: BusyPoll | undefined
   readonly fs: FileSystem
   /** Storage that replaces the files in the data directory. */
   readonly storage?: StateStorage

@@ -1,6 +1,7 @@
 // The work of three simulated members for an update of 2,000 bytes is that of testdata/costs.json. Each figure is a
 // list: the leader, and the two followers. After a deliberate change, `REWRITE=1` writes the file anew.
 import { readFileSync, writeFileSync } from 'node:fs'
+import { Session } from 'node:inspector'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { countBytes } from '../support/byte-counts.js'
@@ -31,9 +32,26 @@ function isCalledByProduct(): boolean {
   return caller?.startsWith(PRODUCT) === true
 }
 
+/** V8 counts only functions that it compiles from now on. */
+function countCalls(): () => number {
+  const session = new Session()
+  session.connect()
+  session.post('Profiler.enable')
+  session.post('Profiler.startPreciseCoverage', { callCount: true })
+  return () => {
+    let calls = 0
+    session.post('Profiler.takePreciseCoverage', (_, { result }) => {
+      for (const { functions } of result.filter(({ url }) => url.startsWith(PRODUCT)))
+        for (const { ranges } of functions) calls += ranges[0]!.count
+    })
+    return calls
+  }
+}
+
+const takeCalls = countCalls()
 let onBytes: Parameters<typeof countBytes>[1] = () => undefined
 countBytes(import.meta.url, (name, amount) => onBytes(name, amount))
-const meter = new (await import('./server/costs.js')).CostMeter()
+const meter = new (await import('./server/costs.js')).CostMeter(takeCalls)
 onBytes = (name, amount) => {
   if (meter.isMeasuring && (name.startsWith('peer') || isCalledByProduct())) meter.add(name, amount)
 }

@@ -27,7 +27,6 @@ const setUp = () => {
     electionTimeoutMs: 1000,
     onClientRequest: (kind, version) => void seen.push(`${kind} ${version}`),
   })
-  gate.open()
   return { member, clock, gate, seen }
 }
 
@@ -95,9 +94,16 @@ t.test('ends streams that require a leader after three checks without one', asyn
   t.equal(gate.watchedCount, 0)
 })
 
-t.test('closing leaves no timer', async (t) => {
+t.test('a timer runs only while a stream needs it, and closing leaves none', async (t) => {
   const { clock, gate } = setUp()
-  gate.open()
+  const asking = stream()
+  const open = (): unknown => gate.openStream(watch, metadata(LEADER), asking)
+  t.equal(clock.timers, 0)
+  open()
+  gate.closeStream(asking)
+  clock.tick(1000)
+  t.equal(clock.timers, 0)
+  open()
   t.equal(clock.timers, 1)
   gate.close()
   gate.close()

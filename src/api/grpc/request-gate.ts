@@ -40,13 +40,10 @@ export class RequestGate implements CallGate {
     return this.#streams.size
   }
 
-  open(): void {
-    this.#timer ??= this.#options.clock.every(this.#options.electionTimeoutMs, () => this.#checkStreams())
-  }
-
   close(): void {
     this.#timer?.cancel()
     this.#timer = undefined
+    this.#leaderlessChecks = 0
     this.#streams.clear()
     this.#readers.clear()
   }
@@ -60,6 +57,8 @@ export class RequestGate implements CallGate {
     if (refusal !== undefined) return refusal
     if (metadata.get(REQUIRE_LEADER) === 'true') this.#streams.add(stream)
     if (this.#options.member.isReadReplica && isRead(method)) this.#readers.add(stream)
+    if (this.#streams.size + this.#readers.size > 0)
+      this.#timer ??= this.#options.clock.every(this.#options.electionTimeoutMs, () => this.#checkStreams())
     return undefined
   }
 
@@ -83,6 +82,7 @@ export class RequestGate implements CallGate {
 
   /** Reopening streams costs clients much more than a refused call, so a short time without leader is tolerated. */
   #checkStreams(): void {
+    if (this.#streams.size + this.#readers.size === 0) return this.close()
     const { lagRefusal, leader } = this.#options.member
     if (lagRefusal !== undefined) {
       for (const stream of [...this.#readers])

@@ -38,7 +38,6 @@ const decodeWith =
 async function setUp() {
   const member = new FakeMember()
   const gate = new RequestGate({ member, clock, electionTimeoutMs: 20 })
-  gate.open()
   const health = new HealthState()
   const services = createServices({
     member,

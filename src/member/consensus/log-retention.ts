@@ -10,6 +10,8 @@ import { isLegacyRequest } from '../../proto/index.js'
 const RUN = 100
 /** Estimated memory per entry besides its data. */
 const ENTRY_OVERHEAD_BYTES = 200
+/** Part of `bytesMax` that stays however old it is, so that a new member of a young cluster needs no snapshot. */
+const AGELESS_PART = 1 / 128
 
 /**
  * Members that may still need applied entries. `nobody`: there is no other member. `laggards`: others may lag a little.
@@ -33,6 +35,8 @@ export class LogRetention {
   #bytes = 0
   #last: number
   #legacy = NO_INDEX
+  /** Last entry at the previous `takeAged`. */
+  #aged = 0
 
   /** `after`: index before the first entry in memory. */
   constructor(options: {
@@ -91,6 +95,16 @@ export class LogRetention {
     if (before < entriesMax + this.#run && this.#bytes <= bytesMax) return undefined
     const keepsMore = (): boolean => this.#sizes.length > entriesMax || this.#bytes > bytesMax
     while (this.#sizes.length > 1 && keepsMore()) this.#bytes -= this.#sizes.shift()!
+    return this.#sizes.length === before ? undefined : toIndex(this.#last - this.#sizes.length)
+  }
+
+  /** Like `takeDue`, for the entries up to `shared` that were applied before the previous call. */
+  takeAged(shared: number): Index | undefined {
+    const lengthMin = Math.max(1, this.#last - Math.min(shared, this.#aged))
+    const before = this.#sizes.length
+    const agelessBytes = this.#bytesMax * AGELESS_PART
+    this.#aged = this.#last
+    while (this.#sizes.length > lengthMin && this.#bytes > agelessBytes) this.#bytes -= this.#sizes.shift()!
     return this.#sizes.length === before ? undefined : toIndex(this.#last - this.#sizes.length)
   }
 }

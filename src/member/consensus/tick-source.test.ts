@@ -16,21 +16,25 @@ t.test('delivers one tick per interval', async (t) => {
   t.same(ticks, [100, 200, 300])
 })
 
-t.test('a late tick does not delay the next ones', async (t) => {
+t.test('the delays of late ticks do not add up', async (t) => {
   const { clock, ticks } = ticking()
-  clock.skip(130)
-  await clock.advance(0)
-  await clock.advance(70)
-  t.same(ticks, [130, 200])
+  await clock.advance(100)
+  for (let i = 0; i < 4; i++) {
+    clock.skip(130)
+    await clock.advance(0)
+  }
+  t.same(ticks, [100, 230, 360, 490, 620, 620])
 })
 
 t.test('skips the ticks missed in a pause', async (t) => {
   const { clock, ticks } = ticking()
-  clock.skip(5050)
+  await clock.advance(100)
+  ticks.length = 0
+  clock.skip(4950)
   await clock.advance(0)
   t.same(ticks, [5050, 5050], 'two at most')
-  await clock.advance(50)
-  t.same(ticks.slice(2), [5100], 'then on as before')
+  await clock.advance(200)
+  t.same(ticks.slice(2), [5150, 5250], 'then one for each interval')
 })
 
 t.test('stops with close', async (t) => {

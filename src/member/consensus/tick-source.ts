@@ -11,8 +11,8 @@ export class TickSource {
   readonly #tickMs: number
   readonly #onTick: () => void
   #timer: Timer | undefined
-  /** Due time of the next tick. */
-  #nextMs = 0
+  /** Due time of the next tick; the timer's first call sets the phase. */
+  #nextMs: number | undefined
 
   constructor(clock: Clock, tickMs: number, onTick: () => void) {
     this.#clock = clock
@@ -21,26 +21,20 @@ export class TickSource {
   }
 
   open(): void {
-    this.#nextMs = this.#clock.monotonicMs() + this.#tickMs
-    this.#schedule()
+    this.#timer = this.#clock.every(this.#tickMs, () => this.#fire())
   }
 
   close(): void {
     this.#timer?.cancel()
   }
 
-  /** Schedules for the due time instead of a fixed interval, so that delays of a busy event loop do not add up. */
-  #schedule(): void {
-    this.#timer = this.#clock.after(Math.max(0, this.#nextMs - this.#clock.monotonicMs()), () => this.#fire())
-  }
-
+  /** Counts ticks by the clock, so that delays of a busy event loop do not add up. */
   #fire(): void {
     const nowMs = this.#clock.monotonicMs()
+    this.#nextMs ??= nowMs
     // A timer may fire slightly early and still counts as its tick.
     const due = Math.max(1, 1 + Math.floor((nowMs - this.#nextMs) / this.#tickMs))
     this.#nextMs += due * this.#tickMs
-    // Schedule first, because a tick may close this source.
-    this.#schedule()
     for (let i = 0; i < Math.min(due, CATCH_UP_MAX); i++) this.#onTick()
   }
 }

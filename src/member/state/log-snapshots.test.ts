@@ -175,6 +175,17 @@ t.test('retention: entries are dropped in runs, and the newest ones stay', async
   t.equal(retention.takeDue('laggards'), 200)
 })
 
+t.test('retention: entries age out once they are a period old and all members have them', async (t) => {
+  const retention = new LogRetention({ entriesMax: 5000, bytesMax: 128 * 5000, heldBytesMax: 1e9, after: index(0) })
+  retention.note(entries(1, 100, 800))
+  t.equal(retention.takeAged(100), undefined, 'too young')
+  retention.note(entries(101, 20, 800))
+  t.equal(retention.takeAged(120), 100)
+  t.equal(retention.takeAged(0), undefined, 'a member is missing')
+  t.equal(retention.takeAged(110), 110, 'a member lags')
+  t.equal(retention.takeAged(120), 115, 'a few stay')
+})
+
 t.test('retention: where few entries are kept, runs are as short', async (t) => {
   const retention = new LogRetention({ entriesMax: 10, bytesMax: 1e9, heldBytesMax: 1e9, after: index(0) })
   retention.note(entries(1, 19, 10))

@@ -7,6 +7,8 @@ import type { ServerEnvironment } from '../environment.js'
 import type { DiskSpace } from './disk-space.js'
 
 const GATHER_MS = 5000
+/** Periods between two scans of a member that writes nothing. Old segments and the operator's files still change. */
+const IDLE_PERIODS = 12
 
 const KINDS = ['store', 'log', 'etcd_database', 'kept', 'reserve', 'other'] as const
 type Kind = (typeof KINDS)[number]
@@ -59,6 +61,13 @@ export function gatherDiskMetrics(config: ServerConfig, env: ServerEnvironment, 
       .finally(() => (isGathering = false))
   }
   gather()
-  const timer = clock.every(GATHER_MS, gather)
+  let [seenBytes, idlePeriods] = [-1, 0]
+  const timer = clock.every(GATHER_MS, () => {
+    const writtenBytes = space.data.writtenBytes + space.log.writtenBytes
+    idlePeriods = writtenBytes === seenBytes ? idlePeriods + 1 : 0
+    seenBytes = writtenBytes
+    // Files are removed some time after the write that makes them needless.
+    if (idlePeriods <= 1 || idlePeriods % IDLE_PERIODS === 0) gather()
+  })
   return () => timer.cancel()
 }

@@ -9,7 +9,7 @@ const STEPS = 200
 const STEP_TURNS = 4
 
 interface MovedTimer {
-  readonly dueMs: number
+  dueMs: number
   readonly fire: () => void
   /** Timer of the underlying clock, which is replaced whenever this one advances. */
   real: Timer
@@ -69,27 +69,33 @@ export class MovedClock implements Clock {
   }
 
   after(delayMs: number, callback: () => void): Timer {
-    const cancel = (): void => {
-      timer.real.cancel()
-      this.#timers.delete(timer)
-    }
     const fire = (): void => {
-      cancel()
+      this.#cancel(timer)
       callback()
     }
     const timer: MovedTimer = { dueMs: this.monotonicMs() + delayMs, fire, real: this.#clock.after(delayMs, fire) }
     this.#timers.add(timer)
-    return { cancel }
+    return { cancel: () => this.#cancel(timer) }
   }
 
   every(periodMs: number, callback: () => void): Timer {
-    let timer: Timer
-    const fire = (): void => {
-      timer = this.after(periodMs, fire)
+    const tick = (): void => {
+      timer.dueMs = this.monotonicMs() + periodMs
       callback()
     }
-    timer = this.after(periodMs, fire)
-    return { cancel: () => timer.cancel() }
+    const fire = (): void => {
+      timer.real.cancel()
+      timer.real = this.#clock.every(periodMs, tick)
+      tick()
+    }
+    const timer: MovedTimer = { dueMs: this.monotonicMs() + periodMs, fire, real: this.#clock.every(periodMs, tick) }
+    this.#timers.add(timer)
+    return { cancel: () => this.#cancel(timer) }
+  }
+
+  #cancel(timer: MovedTimer): void {
+    timer.real.cancel()
+    this.#timers.delete(timer)
   }
 
   soon(callback: () => void): void {

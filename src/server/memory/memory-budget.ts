@@ -243,6 +243,11 @@ export class MemoryBudget {
     this.#shortBalances = this.freeBytes < 0 ? this.#shortBalances + 1 : 0
   }
 
+  /** Returns to the system what the holders have freed. */
+  giveBack(): void {
+    this.process.giveBack?.(sum([...this.#meters.keys()].map((holder) => this.heldBy(holder))))
+  }
+
   /** Sets the function that applies a new `cachePart`. */
   onCachePart(resize: () => void): void {
     this.#resizeCaches = resize

@@ -45,6 +45,10 @@ export class StoreMemory implements IndexBuilder {
     return this.#current!.index.get(key)?.live === true
   }
 
+  ageCaches(): void {
+    this.#current?.log.ageCaches()
+  }
+
   /** Makes `restored` the index in use. */
   use(restored: Restore, leases = this.#leases): void {
     this.#current = restored

@@ -22,11 +22,8 @@ export function createInvoker(context: StartContext, wiring: MemberWiring): Invo
   const requests = rememberingLast(
     metrics.counters('etcd_server_client_requests_total', '', ['type', 'client_api_version']),
   )
-  const openGate = (onClientRequest?: (kind: string, version: string) => void): RequestGate => {
-    const gate = new RequestGate({ member, clock, electionTimeoutMs: config.electionMs, onClientRequest })
-    gate.open()
-    return resources.use(gate)
-  }
+  const openGate = (onClientRequest?: (kind: string, version: string) => void): RequestGate =>
+    resources.use(new RequestGate({ member, clock, electionTimeoutMs: config.electionMs, onClientRequest }))
   const traced = (services: readonly Service[]): readonly Service[] => tracing?.services(services) ?? services
   const basic = traced(
     createServices({

@@ -24,7 +24,7 @@ import type { Bootstrapped } from './bootstrap.js'
 import { isGateOn } from '../config/index.js'
 import { gatherDiskMetrics } from '../disk/disk-metrics.js'
 import { memberOptions } from '../member-options.js'
-import { limitIndex, meterMember } from './memory.js'
+import { limitIndex, meterMember, releaseUnused } from './memory.js'
 import { keepOwnAddress } from '../bootstrap/own-address.js'
 import { peerEndpoints } from '../ports/endpoints.js'
 import {
@@ -131,6 +131,7 @@ export class MemberWiring {
     database?.start(member)
     report.bootstrapped(started, member)
     meterMember(env.memory, member, network)
+    releaseUnused(env, this.#context.indexes, resources)
     if (dataDir.space !== undefined) resources.defer(gatherDiskMetrics(config, env, dataDir.space))
     // Consensus has its own list, and drops entries as they are applied. This one would keep them all.
     Object.assign(started.recovered, { entries: [] })

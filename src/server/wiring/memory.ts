@@ -1,6 +1,7 @@
 // Connects the memory budget with the parts of a running member.
 
 import { MEMORY_BYTES_MIN } from '../config/index.js'
+import { UNUSED_MS } from '../../env/index.js'
 import type { Guard, Member } from '../../member/index.js'
 import type { GrpcServer, GrpcServerOptions, RaftNetwork } from '../../net/index.js'
 import type { ServerEnvironment } from '../environment.js'
@@ -45,6 +46,15 @@ export function limitIndex(
   const timer = clock.every(INDEX_CHECK_MS, check)
   resources.defer(() => timer.cancel())
   return { check: limit.admit, refusal: () => limit.refusal?.message, isShort: () => limit.isShort }
+}
+
+/** Makes the memory follow the work: a limit is a ceiling, not a size. */
+export function releaseUnused({ memory, clock }: ServerEnvironment, indexes: StoreMemory, resources: Resources): void {
+  const timer = clock.every(UNUSED_MS, () => {
+    indexes.ageCaches()
+    memory.giveBack()
+  })
+  resources.defer(() => timer.cancel())
 }
 
 export function meterMember(budget: MemoryBudget, member: Member, network: RaftNetwork): void {

@@ -9,8 +9,10 @@ import {
   type ProcessLogger,
   boundFullCollections,
   boundYoungGeneration,
+  cpuLimit,
   goArch,
   goOs,
+  keepOptimisedCode,
   keepYoungObjectsYoung,
   lookupHost,
   loopDelay,
@@ -26,9 +28,11 @@ import {
   processMemory,
   processorCounts,
   setUpProcess,
+  spreadOver,
   systemClock,
   systemRandom,
   systemResolver,
+  trimHeap,
   unsyncedFileSystem,
   warnOfHostLimits,
 } from '../../host/index.js'
@@ -44,7 +48,10 @@ const OPEN_FILES_DEFAULT = 20_000
 /** `args` are the flags. Resolves when the server runs; a signal ends the process. */
 export async function serve(args: readonly string[]): Promise<void> {
   keepYoungObjectsYoung()
-  optimiseEarly()
+  keepOptimisedCode()
+  const cores = cpuLimit()
+  if (cores < 1) spreadOver(cores)
+  else optimiseEarly()
   const outcome = loadServerConfig(args)
   if (outcome.earlyLines.length > 0) write(openLogger(EARLY_LOGGING), outcome.earlyLines)
   if (outcome.kind === 'exit') {
@@ -59,6 +66,8 @@ export async function serve(args: readonly string[]): Promise<void> {
 
 async function run({ config, lines }: RunOutcome): Promise<void> {
   setUpProcess('etcd')
+  // A first start has compiled every function for the code cache.
+  trimHeap()
   const { garbageBytes } = new MemoryBudget(config, processMemory())
   boundYoungGeneration(garbageBytes / 2)
   boundFullCollections(garbageBytes)
@@ -96,7 +105,8 @@ function hostOf(
   return {
     clock: systemClock,
     random: systemRandom,
-    busyPoll: new LoopBusyPoll(),
+    // Polling would spend the quota that the response needs.
+    busyPoll: cpuLimit() < 1 ? undefined : new LoopBusyPoll(),
     fs: config.unsafeNoFsync ? unsyncedFileSystem(files) : files,
     directories: nodeDirectories,
     lookup: lookupHost,

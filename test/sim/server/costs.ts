@@ -5,6 +5,7 @@ import assert from 'node:assert/strict'
 import type { FileHandle } from '#src/env/index.js'
 import { BatchWriter } from '#src/net/peer/frames.js'
 import { etcdserverpb, messageOf } from '#src/proto/index.js'
+import { ProcessClock } from '../client/clock.js'
 import { KV, rpcsOf } from './client.js'
 import { Disks } from './disks.js'
 import type { Machine } from './machine.js'
@@ -37,6 +38,13 @@ export class CostMeter {
   #members: Machine[] = []
   #costs: Costs = {}
 
+  readonly #takeCalls: () => number
+
+  /** `takeCalls` returns the number of the product's function calls since its last call. */
+  constructor(takeCalls: () => number) {
+    this.#takeCalls = takeCalls
+  }
+
   /** Charges the member whose code runs. */
   add(name: string, amount: number): void {
     const at = this.#running
@@ -56,7 +64,7 @@ export class CostMeter {
   /** Stores the objects, and returns the costs of an update while each is updated once. */
   async measure(load: Load): Promise<Costs> {
     this.#costs = {}
-    const restores = [this.#countDisks(), this.#countEncodedMessages()]
+    const restores = [this.#countTurns(), this.#countDisks(), this.#countEncodedMessages()]
     try {
       assert.deepEqual(await play((stage) => this.#run(stage, load), { flags: ['--quorate-memory-limit=1GiB'] }), [])
     } finally {
@@ -85,12 +93,30 @@ export class CostMeter {
     await client.sleep(COMMIT_MS)
 
     this.#members = members
+    this.#takeCalls()
     const watched = hasReaders ? served.map((member) => watch(stage, member, Math.max(...revisions) + 1)) : []
     await Promise.all([updateAll(writers), ...watched])
     await client.sleep(COMMIT_MS)
     if (hasReaders) await list(stage, members[1]!)
     this.#members = []
+    this.#costs['calls of all three'] = [this.#takeCalls()]
     assert(isLeader(members[0]!), 'the leader has changed')
+  }
+
+  /** Each timer, arrival and completed disk operation is a turn. */
+  #countTurns(): () => void {
+    const add = (): void => this.add('turns', 1)
+    return patch(
+      ProcessClock.prototype,
+      'run',
+      (original) =>
+        function (this: ProcessClock, callback) {
+          original.call(this, () => {
+            add()
+            callback()
+          })
+        },
+    )
   }
 
   #countDisks(): () => void {

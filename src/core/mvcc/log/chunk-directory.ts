@@ -22,6 +22,8 @@ export class Chunk {
   batch = 0
   /** Set by each read that is likely to be repeated, cleared by the cache. */
   used = false
+  /** Whether the row was cached at the last `age`, and has had no second chance since. */
+  isAged = false
   /** Whether the chunk has left the directory. */
   dropped = false
 
@@ -154,6 +156,7 @@ export class ChunkCache {
   add(chunk: Chunk, cause: 'read' | 'written'): void {
     if (this.#read.has(chunk) || this.#written.has(chunk)) return
     this.#bytes += chunk.rowBytes
+    chunk.isAged = false
     if (cause === 'read') {
       chunk.used = false
       this.#read.add(chunk)
@@ -170,6 +173,25 @@ export class ChunkCache {
     if (this.#written.delete(chunk)) this.#writtenBytes -= chunk.rowBytes
     else if (!this.#read.delete(chunk)) return
     this.#bytes -= chunk.rowBytes
+  }
+
+  /** Frees the rows that were not used since the last call. Their memory does not wait for other rows. */
+  age(): void {
+    for (const queue of [this.#read, this.#written]) {
+      for (const chunk of queue) {
+        const isOld = chunk.isAged && !chunk.used
+        // A written row that was read keeps its claim to the larger queue.
+        if (chunk.used && this.#written.delete(chunk)) {
+          this.#writtenBytes -= chunk.rowBytes
+          this.#read.add(chunk)
+        }
+        chunk.isAged = true
+        chunk.used = false
+        if (!isOld) continue
+        this.remove(chunk)
+        chunk.view = undefined
+      }
+    }
   }
 
   #shrinkWritten(): void {
@@ -192,7 +214,7 @@ export class ChunkCache {
 
   #keepIfUsed(chunk: Chunk): void {
     if (chunk.used) {
-      chunk.used = false
+      chunk.used = chunk.isAged = false
       this.#read.add(chunk)
       return
     }

@@ -127,6 +127,12 @@ export class PageLists {
     return this.#list?.heldBytes ?? 0
   }
 
+  /** Drops a list that its client has not continued since the last call. */
+  age(): void {
+    if (this.#list?.used === true) this.#list.used = false
+    else this.#list = undefined
+  }
+
   /** Reports whether `list` is still cached. Once another has replaced it, it must not hold values. */
   has(list: PageList): boolean {
     return list === this.#list

@@ -119,6 +119,17 @@ export class RevisionLog {
     this.pageLists.resize(aheadBytes)
   }
 
+  /** Frees the cached rows and spare memory that were not used since the last call. Called in a turn of its own. */
+  ageCaches(): void {
+    // Rare writes still extend the last row.
+    const { last } = this.#directory
+    if (last !== undefined) last.used = true
+    this.#cache.age()
+    this.#memory.age()
+    this.pageLists.age()
+    this.#forgetRecent()
+  }
+
   get cachedBytes(): number {
     return this.#cache.bytes
   }

@@ -29,6 +29,18 @@ t.test('reuses the memory of a row after the next reclaim, not before', async (t
   t.equal(memory.reused, 1)
 })
 
+t.test('frees the slots that were not needed for a whole period', async (t) => {
+  const memory = new RowMemory()
+  for (const row of Array.from({ length: 10 }, () => rowOf(memory, 12_000))) memory.letGo(row)
+  memory.age()
+  t.equal(memory.spareBytes, 10 * SLOT)
+  for (const row of Array.from({ length: 3 }, () => rowOf(memory, 12_000))) memory.letGo(row)
+  memory.age()
+  t.equal(memory.spareBytes, 3 * SLOT)
+  memory.age()
+  t.equal(memory.spareBytes, 0)
+})
+
 t.test('small rows and those larger than a chunk have memory of their own', async (t) => {
   const memory = new RowMemory()
   for (const bytes of [10, SLOT / 2 - 100, SLOT + 1, 100_000]) {

@@ -27,6 +27,8 @@ export class RowMemory {
   #spareBytesMax: number
   readonly #free: Uint8Array[] = []
   #left: ChunkView[] = []
+  /** Least number of free slots since the last `age`. */
+  #unusedSlots = 0
   /** Counts slots that were reused. */
   reused = 0
 
@@ -47,11 +49,19 @@ export class RowMemory {
     while (this.spareBytes > spareBytesMax) if (this.#free.pop() === undefined) this.#left.pop()
   }
 
+  /** Frees as many slots as were not needed since the last call. Called in a turn without readers. */
+  age(): void {
+    this.#free.length -= Math.min(this.#unusedSlots, this.#free.length)
+    this.reclaim()
+    this.#unusedSlots = this.#free.length
+  }
+
   /** Returns an owned row with arbitrary content. */
   take(sizeBytes: number): Uint8Array {
     if (!fitsSlot(sizeBytes)) return Buffer.allocUnsafeSlow(sizeBytes)
     const slot = this.#free.pop()
     if (slot !== undefined) this.reused++
+    this.#unusedSlots = Math.min(this.#unusedSlots, this.#free.length)
     return (slot ?? Buffer.allocUnsafeSlow(SLOT_BYTES)).subarray(0, sizeBytes)
   }
 

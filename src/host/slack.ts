@@ -1,0 +1,57 @@
+// Returns memory to the system when the work is over. V8 collects when a program allocates, so a quiet member would
+// keep the garbage of its last burst, and glibc keeps the pages of freed blocks.
+
+import type { Heap } from './v8-heap.js'
+
+/** Growth that is worth a full collection: in bytes, and relative to the objects that it visits. */
+const GROWTH_BYTES_MIN = 4 * 1024 * 1024
+const GROWTH_PART_MIN = 1 / 8
+/** Multiple of that growth from which a collection also shrinks the heap, and so loses optimised code. */
+const SHRINK_GROWTH = 4
+/** A thread that is busy for more than this part of its time would take the memory again at once. */
+const BUSY_PART_MAX = 1 / 2
+/** The same under a CPU limit below one core, where a collection stops the member until it has new quota. */
+const THROTTLED_BUSY_PART_MAX = 1 / 32
+
+type Parts = Pick<Heap, 'residentBytes' | 'objectBytes' | 'busyPart' | 'trim' | 'startCollection'>
+
+export class Slack {
+  readonly #heap: Parts
+  readonly #busyPartMax: number
+  /** Resident memory beyond the server's holders after the last collection: Node.js and compiled code. */
+  #leastBytes = 0
+  /** What the holders had at that collection. What they have dropped since is new garbage. */
+  #heldBytes = 0
+  #state: 'lean' | 'grown' | 'collected' = 'lean'
+
+  constructor(heap: Parts, cores = Infinity) {
+    this.#heap = heap
+    this.#busyPartMax = cores < 1 ? THROTTLED_BUSY_PART_MAX : BUSY_PART_MAX
+  }
+
+  /**
+   * Called every few seconds. The first call that finds growth waits for the caches to age, the second collects, and
+   * the third returns the buffers that other threads have freed meanwhile.
+   */
+  giveBack(heldBytes: number): void {
+    const heap = this.#heap
+    const state = this.#state
+    const busyPart = heap.busyPart()
+    this.#state = 'lean'
+    if (busyPart > BUSY_PART_MAX || (state !== 'collected' && this.#growth(heldBytes) <= 1)) return
+    heap.trim()
+    if (state === 'collected') this.#leastBytes = heap.residentBytes() - Math.max(heldBytes, this.#heldBytes)
+    const growth = this.#growth(heldBytes)
+    if (growth <= 1 || busyPart > this.#busyPartMax) return
+    this.#state = state === 'grown' ? 'collected' : 'grown'
+    this.#heldBytes = heldBytes
+    if (state === 'grown') heap.startCollection(growth > SHRINK_GROWTH)
+  }
+
+  /** Returns the growth as a multiple of that which is worth a collection. */
+  #growth(heldBytes: number): number {
+    const extraBytes = this.#heap.residentBytes() - heldBytes
+    this.#leastBytes = Math.min(this.#leastBytes, extraBytes)
+    return (extraBytes - this.#leastBytes) / Math.max(GROWTH_BYTES_MIN, this.#heap.objectBytes() * GROWTH_PART_MIN)
+  }
+}

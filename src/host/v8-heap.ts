@@ -1,0 +1,87 @@
+// Measures and collects the heaps of this process: V8's, and that of the C library, which holds the buffers.
+
+import { performance } from 'node:perf_hooks'
+import { getHeapStatistics, setFlagsFromString } from 'node:v8'
+import { runInNewContext } from 'node:vm'
+import { trimHeap } from './libc.js'
+
+export interface Heap {
+  nowMs(): number
+  residentBytes(): number
+  /** Size of all buffers, live or dead. */
+  bufferBytes(): number
+  /** Size of V8's own objects. */
+  objectBytes(): number
+  /** Returns the part of the time since the last call for which the main thread was busy. */
+  busyPart(): number
+  /** Collects at once, and stops the event loop for it. */
+  collect(type: 'minor' | 'major'): void
+  /** Starts a full collection that marks in steps. One that `shrinks` returns V8's unused pages to the system. */
+  startCollection(shrinks: boolean): void
+  /** Returns the pages of freed buffers to the system. glibc keeps them between blocks that are in use. */
+  trim(): void
+}
+
+type Collect = (options?: { type: 'minor' }) => void
+
+export class V8Heap implements Heap {
+  #collect: Collect | undefined
+  #usage = performance.eventLoopUtilization()
+
+  nowMs(): number {
+    return performance.now()
+  }
+
+  /** Without /proc the system tells only the peak. */
+  residentBytes(): number {
+    try {
+      return process.memoryUsage.rss()
+    } catch {
+      return process.resourceUsage().maxRSS * 1024
+    }
+  }
+
+  bufferBytes(): number {
+    return getHeapStatistics().external_memory
+  }
+
+  objectBytes(): number {
+    return getHeapStatistics().used_heap_size
+  }
+
+  busyPart(): number {
+    const before = this.#usage
+    this.#usage = performance.eventLoopUtilization()
+    return performance.eventLoopUtilization(this.#usage, before).utilization
+  }
+
+  collect(type: 'minor' | 'major'): void {
+    // Otherwise another thread frees the buffers later, and they would still be counted.
+    setFlagsFromString('--no-concurrent-array-buffer-sweeping')
+    this.#run(type)
+    setFlagsFromString('--concurrent-array-buffer-sweeping')
+    this.trim()
+  }
+
+  /** After a minor collection V8 asks whether to begin a full one, and whether that should save memory. */
+  startCollection(shrinks: boolean): void {
+    const flags = ['stress-incremental-marking', ...(shrinks ? ['optimize-for-size'] : [])]
+    for (const flag of flags) setFlagsFromString(`--${flag}`)
+    this.#run('minor')
+    for (const flag of flags) setFlagsFromString(`--no-${flag}`)
+  }
+
+  trim(): void {
+    trimHeap()
+  }
+
+  #run(type: 'minor' | 'major'): void {
+    if (this.#collect === undefined) {
+      setFlagsFromString('--expose-gc')
+      this.#collect = runInNewContext('gc') as Collect
+    }
+    // Node.js 20 takes any argument for a minor collection.
+    if (type === 'minor') this.#collect({ type })
+    else this.#collect()
+  }
+}
