@@ -17,10 +17,13 @@ export async function treatDamage(op: Operator, machine: Machine): Promise<void>
   // A voter of two has every acknowledged write. A replica may lag.
   const survivor = others.find(({ isReplica }) => !isReplica) ?? others[0]!
   const list = await op.world.admin.call(survivor, CLUSTER.memberList, new etcdserverpb.MemberListRequest())
-  if (typeof list === 'string') return
-  const voters = list.members.filter(({ isLearner }) => !isLearner)
-  const left = voters.filter(({ peerUrls }) => !peerUrls.includes(machine.peerUrl))
-  if (left.length > voters.length / 2) return replaceByHand(op, machine)
+  if (typeof list !== 'string') {
+    const voters = list.members.filter(({ isLearner }) => !isLearner)
+    const left = voters.filter(({ peerUrls }) => !peerUrls.includes(machine.peerUrl))
+    if (left.length > voters.length / 2) return replaceByHand(op, machine)
+  }
+  // A survivor that has restarted serves nobody without a quorum. The operator knows when it cannot get one.
+  else if (machine.isReplica || op.voters.length > 2) return
   world.count(survivor.isReplica ? 'runbook: force a replica' : 'runbook: force the other voter')
   await forceFrom(op, survivor, survivor.isReplica ? undefined : world.ledger.reportedBy())
 }
