@@ -37,7 +37,9 @@ export class KubernetesTraffic {
       `-scale=${this.#scale}`,
       ...flags,
     ]
-    const child = spawn(this.#generator, args, {
+    // Listers stand for other machines: their decoding must not take the cores from servers and writers.
+    const niceness = flags.some((flag) => flag.startsWith('-listers')) ? 19 : 0
+    const child = spawn('nice', [`-n${niceness}`, this.#generator, ...args], {
       stdio: ['pipe', 'pipe', 'inherit'],
       timeout: HUNG_MS * Math.max(1, this.#scale),
     })
