@@ -100,8 +100,17 @@ const SMOKE = [
 /** Simulations that `npm test` runs too. */
 const QUICK_SIMULATIONS = ['sim/client.test', 'sim/cluster/']
 
-/** Files that only `npm run test:all` runs, besides the group `stress`. They need containers or a whole machine. */
+/** Files that only `npm run test:all` runs, besides the group `stress`. */
 const OUTSIDE_GATE = [
+  // They plant bugs to check the simulators, not the product.
+  'sim/client-mistakes',
+  'sim/raft-bugs',
+  'sim/server-findings',
+  'sim/server-storage-bugs',
+  // They take minutes of CPU time, and shorter tests of the gate cover their usual cases.
+  'certificates/matrix',
+  'upgrade/clients',
+  // They need containers or a whole machine.
   'containers/',
   'executable/',
   'hosts/',
