@@ -257,8 +257,9 @@ export async function tryOutage(world: World): Promise<boolean> {
   const { scenario, timeline, counts } = world
   const { outage: name } = scenario
   const voters = world.machines.filter(({ isReplica }) => !isReplica)
-  // A disk that is full or damaged is a second fault.
-  const isSound = !scenario.features.has('full disk') && voters.every(({ suffered }) => !suffered.has('corruption'))
+  // A disk that is full or damaged is a second fault, and so is a member that must close for a snapshot.
+  const isRoomy = !scenario.features.has('full disk') && !scenario.features.has('one index')
+  const isSound = isRoomy && voters.every(({ suffered }) => !suffered.has('corruption'))
   if (name === undefined || voters.length < 3 || !isSound || counts.has(BY_DISK)) return false
   const moves = counts.get(BY_LINKS) ?? 0
   if (moves > 2) return false
