@@ -94,12 +94,20 @@ const leases = [
   call('lease/revoke', { ID: '9223372036854775807' }),
 ]
 
+/**
+ * A write that passes through the log and changes nothing. etcd 3.5 answers a change of members before its Raft knows
+ * that it is applied, and drops a second one that comes in between: that call never returns.
+ */
+const settle = call('kv/put', { key: a, lease: '999' })
+
 const cluster = [
   call('cluster/member/list'),
   call('cluster/member/list', { linearizable: true }),
   call('cluster/member/add', { peerURLs: ['nonsense'] }),
   call('cluster/member/remove', { ID: '1' }),
+  settle,
   call('cluster/member/update', { ID: '1', peerURLs: ['http://127.0.0.1:1'] }),
+  settle,
   call('cluster/member/promote', { ID: '1' }),
 ]
 

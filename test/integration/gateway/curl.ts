@@ -26,13 +26,15 @@ export const curl = async (
 ): Promise<CurlResponse[]> => {
   const args = calls.flatMap(({ path, body, method = 'POST', headers = [] }, i) => [
     ...(i === 0 ? [] : ['--next']),
-    ...['--silent', '--show-error', '--request', method, `${url}${path}`, '--data-raw', body],
+    ...['--silent', '--show-error', '--no-buffer', '--request', method, `${url}${path}`, '--data-raw', body],
     ...['--write-out', `${END}%{http_code} %{content_type}${NEXT}`],
     ...[...options, ...headers.flatMap((header) => ['--header', header])],
   ])
   const child = workbench.spawn('curl', args)
   child.endInput()
-  const { code } = await within('curl', TIMEOUT_MS, child.exited)
+  const { code } = await within('curl', TIMEOUT_MS, child.exited).catch((cause: unknown) => {
+    throw new Error(`${url} stopped answering after ${child.stdout.slice(-300)}`, { cause })
+  })
   if (code !== 0) throw new Error(`curl: exit code ${code}: ${child.stderr}`)
   return child.stdout.split(NEXT).slice(0, -1).map(answerOf)
 }
