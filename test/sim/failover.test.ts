@@ -1,6 +1,6 @@
 // What a change of leader must not do, and what operators are told. server.test.ts has the trials of outages.
 import assert from 'node:assert/strict'
-import { bothWays, markLinks } from './server/faults.js'
+import { bothWays, markLinks, starve } from './server/faults.js'
 import type { Machine } from './server/machine.js'
 import { BASE_FLAGS } from './server/scenario.js'
 import { type Stage, play } from './server/stage.js'
@@ -57,6 +57,16 @@ const results = {
     slow.disks.syncMs = 2
     await stage.put(a, 'k')
     assert.equal(world.leader, slow)
+  }),
+  'a leader that lacks CPU stays, and blames no link': await play(async (stage) => {
+    const { world } = stage
+    const [leader] = await cluster(stage, 3)
+    const starved = starve(world, [leader], 60_000)
+    await world.timeline.sleep(30_000)
+    assert.doesNotMatch(leader.metrics, /^quorate_leader_link_bad\{.*\} 1$/m)
+    await starved
+    assert(!world.counts.has(BY_LINKS))
+    assert.equal(world.leader, leader)
   }),
   'one member without fast failover turns it off for all, until it is upgraded': await play(async (stage) => {
     const { world } = stage

@@ -4,6 +4,9 @@ import { type Index, NO_INDEX } from '../../base/index.js'
 import type { RawNode } from '../../core/raft/index.js'
 import type { GaugeTicks } from './link-gauge.js'
 
+/** Part of their period by which ticks may be late on average. Full load on a core of its own stays below it. */
+const LATE_PART = 1 / 10
+
 export class Fitness {
   readonly #node: Pick<RawNode, 'lastIndex' | 'stable' | 'committed' | 'applied'>
   readonly #limits: GaugeTicks
@@ -11,6 +14,9 @@ export class Fitness {
   #ticks = 0
   #tickedMs: number | undefined
   #pausedTick = -Infinity
+  /** Lateness of the recent ticks beyond `LATE_PART`, and the tick at which it last added up to a stall. */
+  #lateMs = 0
+  #laggedTick = -Infinity
   /** Indexes that must become durable and be applied, and the tick at which they were taken. */
   #written: Index = NO_INDEX
   #committed: Index = NO_INDEX
@@ -34,8 +40,9 @@ export class Fitness {
     return this.#ticks - this.#pausedTick <= 1
   }
 
+  /** Many short stalls count too: a process that lacks CPU reads a beat only several turns after its arrival. */
   get hasPaused(): boolean {
-    return this.#ticks - this.#pausedTick <= this.#limits.memory
+    return this.#ticks - this.#laggedTick <= this.#limits.memory
   }
 
   get lagMs(): number {
@@ -45,8 +52,7 @@ export class Fitness {
   tick(nowMs: number): void {
     const node = this.#node
     this.#ticks++
-    // With the phases of two clocks, the others see a stall already when this tick is that late.
-    if (nowMs - (this.#tickedMs ?? nowMs) > (this.#limits.stall - 1) * this.#tickMs) this.#pausedTick = this.#ticks
+    this.#countLateness(Math.max(0, nowMs - (this.#tickedMs ?? nowMs) - this.#tickMs))
     this.#tickedMs = nowMs
     if (this.#ticks % this.#limits.memory === 0) [this.#earlierLagTicks, this.#lagTicks] = [this.#lagTicks, 0]
     // A new leader may have replaced the probed entry by fewer.
@@ -56,5 +62,15 @@ export class Fitness {
       this.#probedTick = this.#ticks
     }
     this.#lagTicks = Math.max(this.#lagTicks, this.#ticks - this.#probedTick)
+  }
+
+  #countLateness(lateMs: number): void {
+    // With the phases of two clocks, the others see a stall already when a tick is that late.
+    const stallMs = (this.#limits.stall - 2) * this.#tickMs
+    if (lateMs > stallMs) this.#pausedTick = this.#ticks
+    this.#lateMs = Math.max(0, this.#lateMs - LATE_PART * this.#tickMs) + lateMs
+    if (this.#lateMs <= stallMs) return
+    this.#laggedTick = this.#ticks
+    this.#lateMs = 0
   }
 }

@@ -135,7 +135,8 @@ export class Placement {
 
     const mayDecide = node.role === 'leader' && (disk !== undefined || this.#beats.isRunning)
     const voters = mayDecide ? this.#describeVoters() : []
-    const bad = badLinksOf(voters).filter(({ id, link }) => link === 'lossy' || this.#isReachedByOther(id))
+    const isRunning = ({ id, link }: Voter): boolean => link === 'lossy' || this.#isReachedByOther(id)
+    const bad = badLinksOf(voters, this.#fitness.hasPaused).filter(isRunning)
     if (this.#running !== undefined) this.#follow(this.#running)
     else if (!mayDecide || isStopping || node.transferee !== NO_MEMBER) this.#betterTicks = 0
     else this.#decide(voters, disk, nowMs)
@@ -155,8 +156,10 @@ export class Placement {
 
   #decide(voters: readonly Voter[], disk: DiskFault | undefined, nowMs: number): void {
     const { driver } = this.#parts
+    const { hasPaused } = this.#fitness
     const handOver = decide({
       voters,
+      hasPaused,
       committed: driver.node.committed,
       earlierCommitted: this.#commits[0],
       lagMsMax: Math.max(this.#limits.stall * this.#options.heartbeatMs, this.#fitness.lagMs),
@@ -169,7 +172,7 @@ export class Placement {
     this.#betterTicks = 0
     this.#running = handOver
     if (this.#isOn) this.#rest.begin(driver.node.term, nowMs)
-    this.#report.onHandOver(handOver, badLinksOf(voters))
+    this.#report.onHandOver(handOver, badLinksOf(voters, hasPaused))
     driver.transferLeader(handOver.target)
   }
 

@@ -11,7 +11,15 @@ const voter = (n: number, link: LinkGrade, clean?: number[], view = {}, match = 
   match,
   view: clean && { cleanIds: clean.map(id), declines: false, hasPaused: false, lagMs: 0, ...view },
 })
-const CALM = { committed: 10, earlierCommitted: 5, lagMsMax: 300, disk: undefined, wasSlow: false, isResting: false }
+const CALM = {
+  committed: 10,
+  earlierCommitted: 5,
+  lagMsMax: 300,
+  disk: undefined,
+  wasSlow: false,
+  isResting: false,
+  hasPaused: false,
+}
 const targetOf = (voters: Voter[], more: Partial<Situation> = {}) =>
   Number(decide({ ...CALM, voters, ...more })?.target ?? 0)
 const cut = (view = {}, match = 10) => [voter(2, 'down'), voter(3, 'clean', [1, 2], view, match)]
@@ -37,6 +45,9 @@ t.test('links', async (t) => {
     'it has no quorum': [voter(2, 'down'), voter(3, 'down'), voter(4, 'lossy', []), voter(5, 'lossy', [4])],
   }
   for (const [name, voters] of Object.entries(stays)) t.equal(targetOf(voters), 0, name)
+  const lossy = [voter(2, 'lossy', [3]), voter(3, 'lossy', [2])]
+  t.equal(targetOf(lossy, { hasPaused: true }), 0, 'the leader stalls')
+  t.equal(targetOf(cut(), { hasPaused: true }), 3, 'a cut link counts against a leader that stalls')
   t.equal(targetOf(cut(), { isResting: true }), 0, 'the cluster rests')
   const needsLeader = [voter(2, 'down'), voter(3, 'down'), voter(4, 'lossy', []), voter(5, 'clean', [1, 2])]
   t.match(decide({ ...CALM, voters: needsLeader }), { target: id(5), mayResign: false })

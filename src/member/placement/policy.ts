@@ -20,6 +20,8 @@ export interface Voter {
 
 export interface Situation {
   readonly voters: readonly Voter[]
+  /** Whether the leader's own process has stalled of late. */
+  readonly hasPaused: boolean
   readonly committed: number
   /** The commit index of some time ago. A voter below it is catching up. */
   readonly earlierCommitted: number
@@ -48,8 +50,8 @@ export function decide(situation: Situation): HandOver | undefined {
 }
 
 /** Returns the voters to which the leader's link is clearly bad. A process that stalls makes all its links look lossy. */
-export const badLinksOf = (voters: readonly Voter[]): Voter[] =>
-  voters.filter(({ link, view }) => link === 'down' || (link === 'lossy' && view?.hasPaused !== true))
+export const badLinksOf = (voters: readonly Voter[], hasPaused: boolean): Voter[] =>
+  voters.filter(({ link, view }) => link === 'down' || (link === 'lossy' && !hasPaused && view?.hasPaused !== true))
 
 /** A leader that cannot write serves nobody, so any voter that is up to date is better. */
 function forHungDisk(situation: Situation, cause: DiskFault): HandOver | undefined {
@@ -68,9 +70,9 @@ function forSlowDisk(situation: Situation, cause: DiskFault): HandOver | undefin
 }
 
 function forLinks(situation: Situation): HandOver | undefined {
-  const { voters, earlierCommitted } = situation
+  const { voters, hasPaused, earlierCommitted } = situation
   const quorum = quorumOf(voters.length + 1)
-  const bad = badLinksOf(voters)
+  const bad = badLinksOf(voters, hasPaused)
   const isBetter = (voter: Voter): boolean => {
     // Members that stall together take their links to each other for clean, so only cut links speak for them.
     const cured = voter.view?.hasPaused === true ? bad.filter(({ link }) => link === 'down') : bad

@@ -170,3 +170,19 @@ export async function injectFaults(world: World): Promise<void> {
   }
   await Promise.all(running)
 }
+
+/** Takes most of the CPU from busy members: no single turn is long, but what they receive waits for several. */
+export async function starve(world: World, victims: readonly Machine[], forMs: number): Promise<void> {
+  const { timeline, random, machines, network } = world
+  const links = victims.flatMap((to) => machines.filter((from) => from !== to).map((from): Link => [from, to]))
+  const end = markLinks(world, network.backlogged, links)
+  const stall = async ({ process }: Machine): Promise<void> => {
+    for (const endMs = timeline.nowMs + forMs; timeline.nowMs < endMs; await timeline.sleep(1)) {
+      process?.clock.hang()
+      await timeline.sleep(50 + random.below(50))
+      process?.clock.resume()
+    }
+  }
+  await Promise.all(victims.map(stall))
+  end()
+}

@@ -21,6 +21,8 @@ const RETRANSMIT_SYN_MS = 1000
 /** Rate of each connection on a narrow link, 2 Mbit/s, and the size of its segments. */
 const NARROW_BYTES_PER_MS = 250
 const NARROW_SEGMENT_BYTES = 16 * 1024
+/** Longest wait of a segment for a receiver that is behind with its reading. */
+const BACKLOG_MS = 400
 
 type Segment = Buffer | 'syn' | 'ack' | 'fin' | 'rst'
 
@@ -38,6 +40,8 @@ export class Network {
   readonly rejected = new Set<string>()
   readonly lossy = new Set<string>()
   readonly narrow = new Set<string>()
+  /** Directions whose receiver is behind with its reading. */
+  readonly backlogged = new Set<string>()
   readonly listeners = new Map<string, SimListener>()
   readonly sockets = new Set<SimSocket>()
   /** Sockets with segments that wait for their link. */
@@ -213,9 +217,10 @@ class SimSocket extends Duplex {
   }
 
   #leavesAtMs(segment: Segment): number {
-    const { timeline, random, lossy, narrow } = this.#network
-    if (lossy.size + narrow.size === 0) return timeline.nowMs
+    const { timeline, random, lossy, narrow, backlogged } = this.#network
+    if (lossy.size + narrow.size + backlogged.size === 0) return timeline.nowMs
     let leavesMs = Math.max(timeline.nowMs, this.#busyUntilMs)
+    if (backlogged.has(this.link) && leavesMs === timeline.nowMs) leavesMs += random.below(BACKLOG_MS)
     // Segments that queue behind a stall leave with its retransmission.
     if (lossy.has(this.link) && leavesMs === timeline.nowMs) {
       let timeoutMs = segment === 'syn' ? RETRANSMIT_SYN_MS : RETRANSMIT_MS

@@ -7,7 +7,7 @@
 import { leaseId } from '#src/base/index.js'
 import { etcdserverpb, messageOf } from '#src/proto/index.js'
 import { Client, LEASE, MAINTENANCE } from './client.js'
-import { type Link, bothWays, markLinks } from './faults.js'
+import { type Link, bothWays, markLinks, starve } from './faults.js'
 import { execute, get, put } from './kv.js'
 import type { Machine } from './machine.js'
 import type { Outage } from './scenario.js'
@@ -206,7 +206,9 @@ const TRIALS: Readonly<Record<Outage, (trial: Trial) => Promise<void>>> = {
   'members are throttled': async (trial) => {
     const { random } = trial.world
     const victims = random.pick([[trial.leader], trial.followers, trial.followers.slice(0, 1), trial.voters])
-    const throttled = trial.throttle(victims, 50 + random.below(500), random.pick([20, 200, 600]))
+    const throttled = random.chance(40)
+      ? starve(trial.world, victims, 8000)
+      : trial.throttle(victims, 50 + random.below(500), random.pick([20, 200, 600]))
     await Promise.all([throttled, trial.probe(trial.voters, 10_000)])
     trial.expectElections(0)
   },
