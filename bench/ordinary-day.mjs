@@ -2,7 +2,7 @@
 // limit. All contenders run at the same time, so that a noisy host slows them alike. docs/bench.md has the method.
 // Needs a build and Go, and root for `limit`:
 //
-//   node bench/ordinary-day.mjs [--contender etcd,quorate] [--only day,limit] [--rounds 3] [--record FILE]
+//   node bench/ordinary-day.mjs [--contender etcd,quorate] [--only day,first,limit] [--rounds 3] [--record FILE]
 //                               [--cores 0.25] [--limited-rate 100]
 //
 // A contender is etcd, quorate for this build on this Node.js, or the path of an executable from a release archive.
@@ -24,7 +24,7 @@ const TIME_SCALE = sized(1, 0.003)
 const { values: options } = parseArgs({
   options: {
     contender: { type: 'string', default: sized('etcd,quorate', 'quorate') },
-    only: { type: 'string', default: sized('day,limit', 'day') },
+    only: { type: 'string', default: sized('day,first,limit', 'day,first') },
     rounds: { type: 'string', default: sized('3', '1') },
     cores: { type: 'string', default: '0.25' },
     'limited-rate': { type: 'string', default: '100' },
@@ -33,6 +33,7 @@ const { values: options } = parseArgs({
 })
 const SETUPS = {
   day: { title: 'All three members', run: day },
+  first: { title: 'A first start, which builds the code cache', run: empty, isFirst: true },
   limit: {
     title: `${options['limited-rate']} updates/s, ${options.cores} cores for each`,
     run: limited,
@@ -66,8 +67,8 @@ console.log(rounds.markdown())
 if (rounds.hasFailures) process.exitCode = 1
 
 /** Returns the figures of each contender, by row. */
-async function runTogether({ run, cores }) {
-  const sides = contenders.map((contender) => sideOf(contender, cores))
+async function runTogether({ run, ...setup }) {
+  const sides = contenders.map((contender) => sideOf(contender, setup))
   /** Runs a phase on all sides, and adds the rows that it returns. The next begins when all have ended this one. */
   const phase = (work) => Promise.all(sides.map(async (side) => Object.assign(side.figures, await work(side))))
   try {
@@ -80,9 +81,13 @@ async function runTogether({ run, cores }) {
   }
 }
 
-function sideOf(contender, cores) {
+function sideOf(contender, { cores, isFirst }) {
   const { lab } = traffic
   const groups = []
+  const prefixOf = () => [
+    ...(cores ? groups[groups.push(new CpuGroup(cores)) - 1].prefix : []),
+    ...(isFirst ? ['env', `XDG_CACHE_HOME=${workbench.directory()}`] : []),
+  ]
   const peerTls = [`--peer-cert-file=${lab.path('server')}.crt`, `--peer-key-file=${lab.path('server')}.key`]
   const cluster = new BenchCluster(contender === 'etcd' ? 'etcd' : 'quorate', {
     members: 3,
@@ -90,14 +95,18 @@ function sideOf(contender, cores) {
     ca: lab.text('ca.crt'),
     peerScheme: 'https',
     executable: contender === 'quorate' ? undefined : resolve(contender),
-    prefixOf: cores && (() => groups[groups.push(new CpuGroup(cores)) - 1].prefix),
+    prefixOf,
   })
   return { cluster, groups, figures: {} }
 }
 
-async function day(phase) {
+async function empty(phase) {
   await rest(35)
   await phase(async ({ cluster }) => costsOf('empty and idle', await spend(cluster, () => rest(20))))
+}
+
+async function day(phase) {
+  await empty(phase)
   await phase(({ cluster }) => traffic.send(cluster, ['-create']))
   for (const title of ['40 updates/s, the first minute', '40 updates/s, the second minute']) {
     await phase(async ({ cluster }) => {
