@@ -10,7 +10,8 @@ function hasPausedAfter(intervalsMs: readonly number[]): boolean {
   for (const ms of [0, ...intervalsMs]) fitness.tick((nowMs += ms))
   return fitness.hasPaused
 }
-const times = (count: number, ...intervalsMs: number[]): number[] => Array(count).fill(intervalsMs).flat()
+const times = (count: number, ...intervalsMs: number[]): number[] =>
+  Array.from({ length: count }, () => intervalsMs).flat()
 
 for (const [intervalsMs, hasPaused, name] of [
   [times(500, 116, 84), false, 'full turns'],
