@@ -196,7 +196,12 @@ t.test('the chart on an API server', { skip: missing('openssl') }, async (t) => 
     must(`${upgrade} --set=replicaCount=1`)
   })
 
-  const registries = { [RELEASE]: 'own.example', '4626e09': 'global.example', e527203: 'global.example' }
+  const registries = {
+    [RELEASE]: 'own.example',
+    '4626e09': 'global.example',
+    e527203: 'global.example',
+    '21e29be': 'global.example',
+  }
   for (const [commit, registry] of Object.entries(registries)) {
     await t.test(`the values of ${commit} give the same image`, { skip: cannotBuild(commit) }, async (t) => {
       const { must, set, sets } = await namespace(t, `image-${commit}`)

@@ -157,4 +157,34 @@ export const RELEASES: readonly Release[] = [
       authStore: { users: ['ann', 'root'], roles: ['app'] },
     },
   },
+  {
+    commit: '21e29be',
+    dataVersion: 2,
+    hasAuth: true,
+    hasArchive: true,
+    stored: {
+      revision: 217,
+      hash: 3739756707,
+      compactRevision: 100,
+      contents: {
+        180: 'c2b168e5410bd58f5ec9dceafb4f7e56a83b6739856c3ceecd0e337c971a4bc0',
+        217: '231e6e7886cc8919de10716f4573bde203c19aeceb2c3fada10f1b8f5106439d',
+      },
+      member: '99bca5ffd3b6b513, started, keeper, http://127.0.0.1:27380, http://127.0.0.1:29379, false',
+      lease: { id: '3513a2c6b7f20cb1', keys: ['leased/one'] },
+      authStore: { users: ['ann', 'root'], roles: ['app'] },
+    },
+    encrypted: {
+      revision: 217,
+      hash: 3358518322,
+      compactRevision: 100,
+      contents: {
+        180: '5046a22604382cdd1d5969382da77fe951c4e02fd37e9547058303daec55bd7a',
+        217: '55f49a6f2adf4f70282e970f6bbbb4fd2ca9463778a11f6423ee2f16d0b0adc8',
+      },
+      member: '99bca5ffd3b6b513, started, keeper, http://127.0.0.1:27380, http://127.0.0.1:29379, false',
+      lease: { id: '3513a2c6b84442b1', keys: ['leased/one'] },
+      authStore: { users: ['ann', 'root'], roles: ['app'] },
+    },
+  },
 ]
