@@ -80,6 +80,7 @@ export const IDENTIFIERS = {
     'v3lockpb.LockRequest.lease',
     'v3electionpb.CampaignRequest.lease',
     'v3electionpb.LeaderKey.lease',
+    'quoratepeer.LeaseBatchRequest.ids',
     'quoratepeer.LeaseRenewRequest.id',
     'quoratepeer.LeaseTimeToLiveRequest.id',
     'quoratepb.KeyEntry.lease',

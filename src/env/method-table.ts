@@ -71,6 +71,11 @@ export interface StreamCall<Res> extends ServerCall {
   send(message: Res): boolean
   /** Bytes accepted by `send` that wait for the client's flow-control window. */
   readonly bufferedBytes: number
+  /**
+   * Stops or resumes the delivery of requests; those that have waited may arrive within the call. Absent where the
+   * transport has no flow control.
+   */
+  holdRequests?(isHeld: boolean): void
   /** Ends the stream after the queued messages; only the first call of `end` or `fail` has an effect. */
   end(): void
   fail(status: Status): void

@@ -7,7 +7,8 @@ import type { Index, Key, LeaseId, MemberId, Term } from '../base/index.js'
 import type { ApplyOutcome } from '../core/apply/index.js'
 import type { ServerCall, Caller, LogEntry, Status, Requester } from '../env/index.js'
 import type { Steps, WatchSink } from '../core/mvcc/index.js'
-import type { etcdserverpb, quoratepb, raftpb } from '../proto/index.js'
+import type { etcdserverpb, quoratepb, quoratepeer, raftpb } from '../proto/index.js'
+import type { RenewalBacklog } from './leases/renewal-backlog.js'
 
 /** Observes requests on their way through the log. Runs for every write, so all calls must be cheap. */
 export interface MemberObserver {
@@ -41,7 +42,7 @@ export interface ReadWaiter {
 
 export interface ResultWaiter<T> {
   /** The call that waits. Large reads queue by its client, and end when it is canceled. */
-  readonly call?: { readonly peer: string; readonly canceled: boolean }
+  readonly call?: { readonly peer: string; readonly canceled: boolean } | undefined
   onResult(result: T): void
   onFailed(status: Status): void
 }
@@ -178,6 +179,8 @@ export interface InspectionApi {
 export type ReportActivity = (request: quoratepb.ActivityRequest) => Steps<quoratepb.ActivityResponse>
 
 export interface LeaseApi {
+  /** Callers of `renew` count their renewals here. */
+  readonly backlog: RenewalBacklog
   /** Returns a positive id that no lease has. */
   newId(): LeaseId
   /**
@@ -192,6 +195,8 @@ export interface LeaseApi {
   timeToLive(id: LeaseId, withKeys: boolean, caller: Caller, waiter: ResultWaiter<LeaseTimeToLive>): void
   /** Like `timeToLive`, but never forwarded: fails with `errors.leaderChanged` on a member that does not lead. */
   timeToLiveHere(id: LeaseId, withKeys: boolean, waiter: ResultWaiter<LeaseTimeToLive>): void
+  /** Like `renewHere` or `timeToLiveHere`, for those leases of a batch whose answer needs no further wait. */
+  batchHere(request: quoratepeer.LeaseBatchRequest, waiter: ResultWaiter<quoratepeer.LeaseBatchResponse>): void
   /**
    * Returns the ids of this member's leases, on the leader by deadline. Callers need permission to read all of their
    * keys.

@@ -183,7 +183,8 @@ export class MemberLoop implements StateMachineListener, RaftObserver, ApplierLi
       ids,
       driver,
       timeoutMs: options.requestTimeoutMs,
-      waitersMax: READERS_MAX,
+      // The backlog of renewals and the streams of the peer port bound these.
+      waitersMax: Infinity,
       applied: EVERY_INDEX,
       slow: metrics.slowReadIndexes,
     })

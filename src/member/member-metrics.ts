@@ -1,6 +1,6 @@
 import { type Counter, type Gauge, type Histogram, type Metrics, exponentialBuckets } from '../env/index.js'
 
-/** Metrics of the member loop. Names and buckets are etcd's. */
+/** Metrics of the member loop. Those with etcd's names have its buckets. */
 export interface MemberMetrics {
   readonly hasLeader: Gauge
   readonly isLeader: Gauge
@@ -9,6 +9,7 @@ export interface MemberMetrics {
   readonly readIndexesFailed: Counter
   readonly slowReadIndexes: Counter
   readonly lateHeartbeats: Counter
+  readonly delayedLeaseCalls: Counter
   readonly installing: Gauge
   readonly backendCommitSeconds: Histogram
   readonly backendSnapshotSeconds: Histogram
@@ -24,6 +25,10 @@ export const memberMetrics = (metrics: Metrics): MemberMetrics => ({
   lateHeartbeats: metrics.counter(
     'etcd_server_heartbeat_send_failures_total',
     'Heartbeats that the leader could not send in time.',
+  ),
+  delayedLeaseCalls: metrics.counter(
+    'quorate_lease_calls_delayed_total',
+    'Lease calls that waited because too many were on their way to the leader.',
   ),
   installing: metrics.gauge(
     'etcd_server_snapshot_apply_in_progress_total',

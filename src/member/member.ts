@@ -95,6 +95,8 @@ export class Member implements MemberApi {
       ids,
       appliedWaits,
       barrier,
+      backlogBytes: options.memory?.proposalBytes ?? Infinity,
+      delayed: this.#loop.metrics.delayedLeaseCalls,
       termCheck: this.#loop.termCheck,
       driver: this.#loop.driver,
       member: this,
@@ -197,9 +199,9 @@ export class Member implements MemberApi {
     return this.#loop.proposer.pending
   }
 
-  /** Size of the proposals without a result, and of those of other members that wait for this leader's disk. */
+  /** Size of the proposals and renewals without a result, and of forwarded proposals that wait for this leader's disk. */
   get proposalBytes(): number {
-    return this.#loop.proposer.pendingBytes + this.#loop.pace.heldBytes
+    return this.#loop.proposer.pendingBytes + this.#loop.pace.heldBytes + this.leases.backlog.bytes
   }
 
   /** Size of the log entries in memory. */

@@ -1,26 +1,23 @@
-// One stream of lease renewals. Each waits for a round trip to a quorum, so many run at once. They are answered in
-// order, and the first failure ends the stream.
+// One stream of lease renewals. Each waits for a round trip to a quorum, so all start on arrival. They are answered in
+// order, and the first failure ends the stream. While memory is short, the stream is read as fast as it is answered.
 
 import { type LeaseId, RingQueue } from '../../base/index.js'
-import type { Caller, Status, StreamCall, StreamHandler } from '../../env/index.js'
-import { LEADER_CALLS_MAX, type MemberApi, type ResultWaiter } from '../../member/index.js'
+import type { Caller, Status, StreamCall, StreamHandler, TaskQueue } from '../../env/index.js'
+import type { MemberApi, ResultWaiter } from '../../member/index.js'
 import { etcdserverpb } from '../../proto/index.js'
 import { errors } from './error-catalogue.js'
 
-/** Maximum of renewals that wait to start on one stream; beyond it the stream ends. */
-const WAITING_MAX = 65_536
-/** Maximum of renewals that a leader runs for one stream. Other members start no more than they can forward. */
-const RUNNING_MAX = 4096
+/** Requests and responses after which a stream leaves the rest of the turn to others. */
+const SLICE_MESSAGES = 2048
 
 class Renewal implements ResultWaiter<number> {
   readonly response = new etcdserverpb.LeaseKeepAliveResponse()
-  readonly caller: Caller
   outcome: 'pending' | 'renewed' | Status = 'pending'
   readonly #onDone: () => void
 
-  constructor(id: LeaseId, caller: Caller, onDone: () => void) {
+  constructor(id: LeaseId, header: etcdserverpb.ResponseHeader, onDone: () => void) {
     this.response.id = id
-    this.caller = caller
+    this.response.header = header
     this.#onDone = onDone
   }
 
@@ -38,74 +35,80 @@ class Renewal implements ResultWaiter<number> {
 
 export class KeepAliveCall implements StreamHandler<etcdserverpb.LeaseKeepAliveRequest> {
   readonly #member: MemberApi
+  readonly #tasks: TaskQueue
   readonly #call: StreamCall<etcdserverpb.LeaseKeepAliveResponse>
   readonly #caller: Caller
-  readonly #waiting = new RingQueue<Renewal>()
-  /** Started and not yet answered. */
-  readonly #running = new RingQueue<Renewal>()
+  /** Renewals without a response. After the end of the stream they stay until their outcome, and so stay counted. */
+  readonly #renewals = new RingQueue<Renewal>(4)
+  #sliceLeft = SLICE_MESSAGES
   #halfClosed = false
-  #pumping = false
   #over = false
 
-  constructor(member: MemberApi, call: StreamCall<etcdserverpb.LeaseKeepAliveResponse>, caller: Caller) {
+  constructor(
+    member: MemberApi,
+    tasks: TaskQueue,
+    call: StreamCall<etcdserverpb.LeaseKeepAliveResponse>,
+    caller: Caller,
+  ) {
     this.#member = member
+    this.#tasks = tasks
     this.#call = call
     this.#caller = caller
   }
 
   onMessage({ id }: etcdserverpb.LeaseKeepAliveRequest, caller = this.#caller): void {
     if (this.#over) return
-    if (this.#waiting.length >= WAITING_MAX) return this.#finish(errors.tooManyRequests)
-    this.#waiting.push(new Renewal(id, caller, this.#pump))
-    this.#pump()
+    const { leases } = this.#member
+    if (leases.backlog.isFull) return this.#finish(errors.tooManyRequests)
+    // The header is taken first: a client that reads at this revision sees nothing newer than the renewal.
+    const renewal = new Renewal(id, this.#member.header(), this.#answer)
+    this.#renewals.push(renewal)
+    leases.backlog.count++
+    this.#countMessage()
+    leases.renew(id, caller, renewal)
+    this.#answer()
   }
 
   onHalfClose(): void {
     this.#halfClosed = true
-    this.#pump()
+    this.#answer()
   }
 
   onCancel(): void {
     this.#over = true
-    this.#waiting.clear()
-    this.#running.clear()
   }
 
   onDrain(): void {
     // Each request causes one small response, and the transport stops reading requests by itself.
   }
 
-  /** A loop: a renewal may complete before its call returns, and recursion would grow with the queue. */
-  readonly #pump = (): void => {
-    if (this.#pumping) return
-    this.#pumping = true
-    while (!this.#over && (this.#answerNext() || this.#startNext()));
-    this.#pumping = false
-    if (!this.#over && this.#halfClosed && this.#running.length === 0) this.#finish(undefined)
+  readonly #answer = (): void => {
+    const renewals = this.#renewals
+    const { backlog } = this.#member.leases
+    for (let head = renewals.peek(); head !== undefined; head = renewals.peek()) {
+      if (head.outcome === 'pending' || this.#sliceLeft <= 0) break
+      renewals.shift()
+      backlog.count--
+      this.#countMessage()
+      if (this.#over) continue
+      if (head.outcome === 'renewed') this.#call.send(head.response)
+      else this.#finish(head.outcome)
+    }
+    if (this.#over) return
+    if (this.#halfClosed && renewals.length === 0) this.#finish(undefined)
+    else this.#call.holdRequests?.(this.#sliceLeft <= 0 || (renewals.length > 0 && backlog.isCrowded))
   }
 
-  #answerNext(): boolean {
-    const outcome = this.#running.peek()?.outcome ?? 'pending'
-    if (outcome === 'pending') return false
-    if (outcome === 'renewed') this.#call.send(this.#running.shift()!.response)
-    else this.#finish(outcome)
-    return true
-  }
-
-  #startNext(): boolean {
-    const member = this.#member
-    if (this.#running.length >= (member.leader === member.id ? RUNNING_MAX : LEADER_CALLS_MAX)) return false
-    const renewal = this.#waiting.shift()
-    if (renewal === undefined) return false
-    // Taken before the renewal: a client that reads at this revision sees nothing newer than the renewal.
-    renewal.response.header = member.header()
-    this.#running.push(renewal)
-    member.leases.renew(renewal.response.id, renewal.caller, renewal)
-    return true
+  #countMessage(): void {
+    if (--this.#sliceLeft !== 0) return
+    this.#tasks.soon(() => {
+      this.#sliceLeft = SLICE_MESSAGES
+      this.#answer()
+    })
   }
 
   #finish(status: Status | undefined): void {
-    this.onCancel()
+    this.#over = true
     if (status === undefined) this.#call.end()
     else this.#call.fail(status)
   }

@@ -1,7 +1,15 @@
 // etcdserverpb.Lease.
 
 import { type Key, type LeaseId, NO_LEASE, bytesOfKey } from '../../base/index.js'
-import { type Caller, type Clock, type Service, type UnaryCall, streamMethod, unaryMethod } from '../../env/index.js'
+import {
+  type Caller,
+  type Clock,
+  type Service,
+  type UnaryCall,
+  schedulerOf,
+  streamMethod,
+  unaryMethod,
+} from '../../env/index.js'
 import type { MemberApi } from '../../member/index.js'
 import { etcdserverpb, messageOf } from '../../proto/index.js'
 import { ProposalResponder, failForSpace } from './responses.js'
@@ -29,6 +37,7 @@ const LEASES: ListField<etcdserverpb.LeaseLeasesResponse, LeaseId> = {
 export function leaseService(member: MemberApi, clock: Clock): Service {
   const keyLists = new LongLists(KEYS, clock)
   const leaseLists = new LongLists(LEASES, clock)
+  const tasks = schedulerOf(clock).queue('request')
   return {
     name: LeaseService.name,
     methods: [
@@ -37,7 +46,7 @@ export function leaseService(member: MemberApi, clock: Clock): Service {
       streamMethod({
         ...methods.leaseKeepAlive,
         endless: true,
-        open: (call, caller) => new KeepAliveCall(member, call, caller),
+        open: (call, caller) => new KeepAliveCall(member, tasks, call, caller),
       }),
       unaryMethod({
         ...methods.leaseTimeToLive,
@@ -85,6 +94,7 @@ function timeToLive(
   caller: Caller,
 ): void {
   member.leases.timeToLive(request.id, request.keys, caller, {
+    call,
     onResult: ({ ttl, grantedTtl, keys }) => {
       const response = messageOf(LeaseTimeToLiveResponse, { header: member.header(), id: request.id, ttl, grantedTtl })
       lists.respond(call, response, keys)
@@ -101,6 +111,7 @@ function leases(
 ): void {
   const response = messageOf(LeaseLeasesResponse, { header: member.header() })
   member.leases.list(caller, {
+    call,
     onResult: (ids) => lists.respond(call, response, ids),
     onFailed: (status) => call.fail(status),
   })

@@ -28,6 +28,15 @@ export function peerQueryService(member: MemberApi): Service {
       }),
       unaryMethod({ ...methods.leaseTimeToLive, handle: (request, call) => timeToLive(member, request, call) }),
       unaryMethod({
+        ...methods.leaseBatch,
+        handle: (request, call) =>
+          member.leases.batchHere(request, {
+            onResult: (response) => call.respond(response),
+            onFailed: (status) =>
+              call.respond(messageOf(quoratepeer.LeaseBatchResponse, { status: queryStatus(status) })),
+          }),
+      }),
+      unaryMethod({
         ...methods.version,
         handle: (_request, call) => {
           const response = new quoratepeer.VersionResponse()

@@ -246,6 +246,27 @@ t.test('renews leases in order; half-close ends with OK', async (t) => {
   t.same(ids, [1n, -2n, 2n ** 62n])
 })
 
+t.test('a stream of renewals is read no further while their memory is short, and loses none', async (t) => {
+  const { member, bidi, unary, close } = await setUp()
+  t.teardown(close)
+  const { backlog, renewals } = member.leases
+  while (!backlog.isCrowded) backlog.count++
+  let most = 0
+  member.leases.onRenew = () => {
+    most = Math.max(most, renewals.length + 1)
+    void unary(MaintenanceService, MaintenanceService.methods.status, new etcdserverpb.StatusRequest()).then(() =>
+      renewals.shift()!.waiter.onResult(60),
+    )
+  }
+  const stream = bidi(LeaseService, LeaseService.methods.leaseKeepAlive)
+  const [sent, ids] = [Array.from({ length: 50 }, (_, i) => BigInt(i) as LeaseId), [] as bigint[]]
+  stream.on('data', ({ id }: etcdserverpb.LeaseKeepAliveResponse) => ids.push(id))
+  const status = statusOf(stream)
+  for (const id of sent) stream.write(make(etcdserverpb.LeaseKeepAliveRequest, { id }))
+  stream.end()
+  t.same([await status, ids, most], ['0 OK', sent, 1])
+})
+
 t.test('returns status and health', async (t) => {
   const { unary, close } = await setUp()
   t.teardown(close)

@@ -346,22 +346,38 @@ t.test('Lease.LeaseKeepAlive ends with the first failure', async (t) => {
   t.equal(gone.call.sent.length, 0)
 })
 
-t.test('Lease.LeaseKeepAlive processes a long queue without recursion, and limits it', async (t) => {
-  const { member, stream } = setUp()
+t.test('Lease.LeaseKeepAlive starts a long queue at once, and answers it in slices', async (t) => {
+  const { clock, member, stream } = setUp()
   const { call, handler } = stream<etcdserverpb.LeaseKeepAliveResponse>('etcdserverpb.Lease/LeaseKeepAlive')
-  for (let i = 0; i < 50_000; i++) handler.onMessage(new LeaseKeepAliveRequest())
-  const running = member.leases.renewals.length
-  t.ok(running > 1 && running <= 4096, `${running} run at once`)
-  member.leases.ttl = 5
-  for (const { waiter } of member.leases.renewals) waiter.onResult(5)
-  t.equal(call.sent.length, 50_000)
+  for (let i = 0; i < 20_000; i++) handler.onMessage(new LeaseKeepAliveRequest())
+  t.same([member.leases.renewals.length, call.isHeld], [20_000, true])
+  await clock.settle()
+  t.equal(call.isHeld, false)
+  for (const { waiter } of member.leases.renewals.reverse()) waiter.onResult(5)
+  t.equal(call.sent.length, 2048)
+  await clock.settle()
+  t.same([call.sent.length, member.leases.backlog.count], [20_000, 0])
+})
 
-  member.leases.ttl = undefined
-  const greedy = stream('etcdserverpb.Lease/LeaseKeepAlive')
-  for (let i = 0; i < 65_536 + running; i++) greedy.handler.onMessage(new LeaseKeepAliveRequest())
+t.test('Lease.LeaseKeepAlive holds requests back while memory is short, and refuses them without any', async (t) => {
+  const { clock, member, stream } = setUp()
+  const { backlog, renewals } = member.leases
+  const [greedy, modest] = [stream('etcdserverpb.Lease/LeaseKeepAlive'), stream('etcdserverpb.Lease/LeaseKeepAlive')]
+  while (!backlog.isCrowded) greedy.handler.onMessage(new LeaseKeepAliveRequest())
+  modest.handler.onMessage(new LeaseKeepAliveRequest())
+  await clock.settle()
+  t.same([greedy.call.isHeld, modest.call.isHeld], [true, true])
+  renewals.pop()!.waiter.onResult(5)
+  t.same([modest.call.sent.length, modest.call.isHeld], [1, false], 'each stream can renew one lease at a time')
+
+  while (!backlog.isFull) greedy.handler.onMessage(new LeaseKeepAliveRequest())
   t.equal(greedy.call.status, undefined)
   greedy.handler.onMessage(new LeaseKeepAliveRequest())
   t.equal(greedy.call.status, errors.tooManyRequests)
+  t.ok(backlog.isFull, 'the renewals of an ended stream count until their outcome')
+  for (const { waiter } of renewals) waiter.onResult(5)
+  await clock.settle()
+  t.equal(backlog.count, 0)
 })
 
 t.test('Lease.LeaseTimeToLive and LeaseLeases return TTLs, keys and ids', async (t) => {

@@ -357,7 +357,6 @@ export class Cluster implements MemberClusterApi {
 
   /** Returns the number of changes that timed out. */
   tick(nowMs: number): number {
-    this.leaderCalls.tick(nowMs)
     this.#absences.tick(nowMs)
     this.version.tick()
     return this.#config.tick(nowMs)

@@ -14,7 +14,6 @@ const setup = () => {
   const network = new FakeQueries()
   const leadership = { leader: OTHER }
   const calls = new LeaderCalls({ self: SELF, leadership, network, clock, timeoutMs: 1000 })
-  const timer = clock.every(100, () => calls.tick(clock.monotonicMs()))
   const ask = (): LeaderResult<string>[] => {
     const answers: LeaderResult<string>[] = []
     const asked = calls.ask({
@@ -26,7 +25,7 @@ const setup = () => {
     void asked.then((answer) => answers.push(answer))
     return answers
   }
-  return { clock, network, leadership, calls, ask, timer }
+  return { clock, network, leadership, calls, ask }
 }
 
 const version = (server: string): Uint8Array => {
@@ -34,34 +33,6 @@ const version = (server: string): Uint8Array => {
   response.server = server
   return quoratepeer.VersionResponseCodec.encode(response)
 }
-
-t.test('96 calls run at once; further calls wait until the timeout', async (t) => {
-  const { clock, network, ask, timer, calls } = setup()
-  const held: ((bytes: Uint8Array) => void)[] = []
-  network.answer = () => new Promise((resolve) => held.push(resolve))
-  const all = Array.from({ length: 108 }, () => ask())
-  await clock.settle()
-  t.equal(network.asked.length, 96)
-  for (const resolve of held.splice(0, 4)) resolve(version('3.7.1'))
-  await clock.settle()
-  t.equal(network.asked.length, 100)
-  await clock.advance(1000)
-  t.same(
-    all.slice(100).map(([answer]) => answer),
-    Array.from({ length: 8 }, () => refusedWith(errors.timeout)),
-  )
-  for (const resolve of held.splice(0)) resolve(version('3.7.1'))
-  await clock.settle()
-  t.ok(all.slice(0, 100).every(([answer]) => answer?.kind === 'ok'))
-  const next = ask()
-  await clock.settle()
-  held[0]!(version('3.8.0'))
-  await clock.settle()
-  t.same(next, [answered('3.8.0')], 'the slots are free again')
-  calls.close()
-  timer.cancel()
-  t.equal(clock.timers, 0)
-})
 
 t.test('an attempt gets only the time that the call has left', async (t) => {
   const { clock, network, ask } = setup()
@@ -91,7 +62,7 @@ t.test('an unexpected error is thrown instead of being returned as a refusal', a
 })
 
 t.test('close ends waiting and later calls at once', async (t) => {
-  const { clock, leadership, calls, ask, timer } = setup()
+  const { clock, leadership, calls, ask } = setup()
   leadership.leader = 0n as MemberId
   const all = Array.from({ length: 50 }, () => ask())
   await clock.advance(70)
@@ -102,7 +73,6 @@ t.test('close ends waiting and later calls at once', async (t) => {
     all.map(([answer]) => answer),
     all.map(() => refusedWith(errors.stopped)),
   )
-  timer.cancel()
   t.equal(clock.timers, 0)
 })
 

@@ -1,9 +1,10 @@
 // Calls that only the leader can answer, forwarded by any member until a leader answers or the request times out (etcd
 // server/etcdserver/v3_server.go).
 
-import { type MemberId, NO_MEMBER, RingQueue } from '../../base/index.js'
+import { type MemberId, NO_MEMBER } from '../../base/index.js'
 import {
   type Clock,
+  Code,
   type PeerNetwork,
   PeerUnavailable,
   type QueryMethod,
@@ -16,10 +17,6 @@ import { readQueryStatus } from './query-status.js'
 
 /** Pause between two attempts, and between two checks for a leader. */
 const PAUSE_MS = 50
-/** Maximum of concurrent calls, below the limit of a link. Further calls wait. */
-export const LEADER_CALLS_MAX = 96
-/** Maximum of waiting calls; more are refused. */
-const WAITING_MAX = 100_000
 
 export interface Refused {
   readonly kind: 'refused'
@@ -47,6 +44,8 @@ export interface LeaderQuery<Req, Res, T> {
   readonly request: Req
   /** Whether a new leader may be asked while the old one has not answered. */
   readonly isRepeatable?: boolean
+  /** Stands for the response of a leader that does not know the method. Without it, that leader is asked again. */
+  readonly ifUnknown?: Res
   /** Answers locally when this member leads. Returns undefined when it does not lead, or not yet. */
   local(): Promise<LeaderResult<T> | undefined>
   /** Reads the response of another member. Returns undefined when that one does not lead, or not yet. */
@@ -61,50 +60,20 @@ export interface LeaderCallsOptions {
   readonly timeoutMs: number
 }
 
-interface WaitingCall {
-  readonly deadlineMs: number
-  /** Starts the call, or refuses it with a status. */
-  readonly go: (refusal: Status | undefined) => void
-}
-
+/** The callers bound the number of calls. */
 export class LeaderCalls {
   readonly #options: LeaderCallsOptions
-  readonly #waiting = new RingQueue<WaitingCall>()
   /** Functions that end the pauses, and the repeatable attempts, that a new leader makes needless. */
   readonly #wakers = new Set<() => void>()
-  #inFlight = 0
   #closed = false
 
   constructor(options: LeaderCallsOptions) {
     this.#options = options
   }
 
-  /** Forwards `query` to the leader. Rejects only when `local` or `read` does. */
-  async ask<Req, Res, T>(query: LeaderQuery<Req, Res, T>): Promise<LeaderResult<T>> {
-    const deadlineMs = this.#options.clock.monotonicMs() + this.#options.timeoutMs
-    const refusal = await this.#takeSlot(deadlineMs)
-    if (refusal !== undefined) return refusedWith(refusal)
-    try {
-      return await this.#askUntil(deadlineMs, query)
-    } finally {
-      this.#inFlight--
-      this.#next()
-    }
-  }
-
-  /** Refuses waiting calls whose deadline has passed. */
-  tick(nowMs: number): void {
-    for (let head = this.#waiting.peek(); head !== undefined; head = this.#waiting.peek()) {
-      if (nowMs < head.deadlineMs) return
-      this.#waiting.shift()
-      head.go(this.#lateStatus())
-    }
-  }
-
-  /** Refuses waiting calls; running ones end with their next attempt. Idempotent. */
+  /** Ends the calls with their next attempt. Idempotent. */
   close(): void {
     this.#closed = true
-    for (const { go } of this.#waiting.drain()) go(errors.stopped)
     this.onLeader()
   }
 
@@ -113,8 +82,10 @@ export class LeaderCalls {
     for (const wake of [...this.#wakers]) wake()
   }
 
-  async #askUntil<Req, Res, T>(deadlineMs: number, query: LeaderQuery<Req, Res, T>): Promise<LeaderResult<T>> {
-    const { clock, leadership } = this.#options
+  /** Forwards `query` to the leader. Rejects only when `local` or `read` does. */
+  async ask<Req, Res, T>(query: LeaderQuery<Req, Res, T>): Promise<LeaderResult<T>> {
+    const { clock, leadership, timeoutMs } = this.#options
+    const deadlineMs = clock.monotonicMs() + timeoutMs
     for (;;) {
       if (this.#closed) return refusedWith(errors.stopped)
       const leftMs = deadlineMs - clock.monotonicMs()
@@ -129,7 +100,7 @@ export class LeaderCalls {
   }
 
   async #try<Req, Res, T>(
-    { method, request, local, read }: LeaderQuery<Req, Res, T>,
+    { method, request, ifUnknown, local, read }: LeaderQuery<Req, Res, T>,
     leftMs: number,
   ): Promise<LeaderResult<T> | undefined> {
     const { self, leadership, network } = this.#options
@@ -139,30 +110,13 @@ export class LeaderCalls {
     try {
       return read(await network.query(asked, method, request, leftMs))
     } catch (error) {
-      if (error instanceof PeerUnavailable) return undefined
-      throw error
+      if (!(error instanceof PeerUnavailable)) throw error
+      return ifUnknown !== undefined && error.code === Code.unimplemented ? read(ifUnknown) : undefined
     }
   }
 
   #lateStatus(): Status {
     return this.#options.leadership.leader === NO_MEMBER ? errors.noLeader : errors.timeout
-  }
-
-  #takeSlot(deadlineMs: number): Promise<Status | undefined> {
-    if (this.#closed) return Promise.resolve(errors.stopped)
-    if (this.#inFlight < LEADER_CALLS_MAX) {
-      this.#inFlight++
-      return Promise.resolve(undefined)
-    }
-    if (this.#waiting.length >= WAITING_MAX) return Promise.resolve(errors.tooManyRequests)
-    return new Promise((go) => this.#waiting.push({ deadlineMs, go }))
-  }
-
-  #next(): void {
-    const next = this.#waiting.shift()
-    if (next === undefined) return
-    this.#inFlight++
-    next.go(undefined)
   }
 
   async #pause(ms: number): Promise<void> {

@@ -1,10 +1,10 @@
 import t from 'tap'
-import { type LeaseId, type MemberId, NO_MEMBER } from '../../base/index.js'
-import { ANONYMOUS, type Caller, type Status, noMetrics } from '../../env/index.js'
+import { type LeaseId, type MemberId, NO_MEMBER, type Term } from '../../base/index.js'
+import { ANONYMOUS, type Caller, Code, PeerUnavailable, type Status, noMetrics } from '../../env/index.js'
 import { Lessor } from '../../core/lease/index.js'
 import { RowBuffer } from '../../core/apply/index.js'
-import { errors, type etcdserverpb, quoratepeer } from '../../proto/index.js'
-import type { ProposalWaiter, ReadWaiter } from '../api.js'
+import { errors, type etcdserverpb, messageOf, quoratepeer } from '../../proto/index.js'
+import type { LeaseTimeToLive, ProposalWaiter, ReadWaiter } from '../api.js'
 import { LeaderCalls } from '../cluster/leader-calls.js'
 import { LeaseRequests } from './lease-requests.js'
 import { queryStatus } from '../cluster/query-status.js'
@@ -39,6 +39,8 @@ const setup = (checkpoints = false) => {
     clock,
     requestTimeoutMs: 7000,
     leaderCalls,
+    backlogBytes: Infinity,
+    delayed: { inc: () => undefined },
     isConfirmed: true,
     isCurrent: true,
     confirmations: [] as ReadWaiter[],
@@ -47,6 +49,7 @@ const setup = (checkpoints = false) => {
     ids: { next: () => ids.shift()! },
     member: {
       isClosing: false,
+      term: 1 as Term,
       propose: (request: etcdserverpb.InternalRaftRequest, _caller: Caller, waiter: ProposalWaiter) => {
         host.proposals.push({ request, waiter })
       },
@@ -142,7 +145,7 @@ t.test('an unknown lease is reported only by a leader that the others confirm', 
   leadership.leader = OTHER
   host.barriers.shift()!.onFailed(errors.leaderChanged)
   await clock.settle()
-  t.same([deposed.answers, network.asked], [[], ['2 LeaseRenew']], 'the new leader is asked')
+  t.same([deposed.answers, network.asked], [[], ['2 LeaseBatch']], 'the new leader is asked')
 })
 
 t.test('an expired lease cannot be renewed: the response waits for the revocation', async (t) => {
@@ -177,7 +180,7 @@ t.test('a renewal of an expired lease goes to the new leader, or fails when the 
   leadership.leader = OTHER
   lessor.demote()
   await clock.settle()
-  t.same([told.answers, network.asked], [[], ['2 LeaseRenew']], 'the new leader is asked')
+  t.same([told.answers, network.asked], [[], ['2 LeaseBatch']], 'the new leader is asked')
 
   const other = setup()
   other.clock.skip(10_000)
@@ -213,7 +216,7 @@ t.test('a renewal whose term has ended goes to the new leader', async (t) => {
   host.confirmations[0]!.onFailed(errors.leaderChanged)
   for (const waiter of host.confirmations.slice(1)) waiter.onReady()
   await clock.settle()
-  t.same([failed.answers, late.answers, network.asked], [[], [], ['2 LeaseRenew', '2 LeaseRenew']])
+  t.same([failed.answers, late.answers, network.asked], [[], [], ['2 LeaseBatch']])
   t.same(forwarded.answers, [errors.notPrimaryLessor.message])
 })
 
@@ -249,15 +252,12 @@ t.test('returns the remaining TTL and the keys', async (t) => {
   t.same(timeToLive(1n), [errors.leaderChanged.message])
 })
 
-const { LeaseRenewResponse, LeaseRenewResponseCodec, LeaseTimeToLiveResponse, LeaseTimeToLiveResponseCodec } =
-  quoratepeer
+const { methods } = quoratepeer.QueryService
 
-const renewed = (ttl: number, status?: Status): Uint8Array => {
-  const response = new LeaseRenewResponse()
-  response.status = queryStatus(status)
-  response.ttl = ttl
-  return LeaseRenewResponseCodec.encode(response)
-}
+const renewed = (ttl: number, status?: Status): Uint8Array =>
+  methods.leaseBatch.response.encode(
+    messageOf(quoratepeer.LeaseBatchResponse, { status: queryStatus(status), ttls: [ttl], grantedTtls: [ttl] }),
+  )
 
 const following = () => {
   const world = setup()
@@ -267,31 +267,106 @@ const following = () => {
   return world
 }
 
-t.test('other members forward calls to the leader', async (t) => {
-  const { clock, lessor, network, renew, timeToLive } = following()
-  const requests: Uint8Array[] = []
-  network.answer = async (_to, request) => {
-    requests.push(request)
-    return renewed(30)
-  }
-  const told = renew(-5n)
-  await clock.settle()
-  t.same([told.answers, network.asked], [['ok 30'], ['2 LeaseRenew']])
-  t.equal(quoratepeer.LeaseRenewRequestCodec.decode(requests[0]!, 0, requests[0]!.length).id, -5n)
+/** Returns a follower, and the leader that answers its queries. */
+const linked = (knowsBatches: boolean) => {
+  const [follower, leader] = [following(), setup(true)]
+  follower.network.answer = (_to, bytes) =>
+    new Promise((resolve, onFailed) => {
+      const { leaseBatch, leaseRenew, leaseTimeToLive } = methods
+      const name = follower.network.asked.at(-1)!.slice(2)
+      const respond = <T>(encode: (result: T) => Uint8Array) => ({
+        onResult: (result: T) => resolve(encode(result)),
+        onFailed,
+      })
+      if (name === leaseRenew.name) {
+        const encode = (ttl: number) => leaseRenew.response.encode(messageOf(quoratepeer.LeaseRenewResponse, { ttl }))
+        leader.leases.renewHere(leaseRenew.request.decode(bytes).id, respond(encode))
+      } else if (name === leaseTimeToLive.name) {
+        const encode = ({ ttl, grantedTtl }: LeaseTimeToLive) =>
+          leaseTimeToLive.response.encode(messageOf(quoratepeer.LeaseTimeToLiveResponse, { ttl, grantedTtl }))
+        leader.leases.timeToLiveHere(leaseTimeToLive.request.decode(bytes).id, false, respond(encode))
+      } else if (knowsBatches) {
+        leader.leases.batchHere(
+          leaseBatch.request.decode(bytes),
+          respond((response) => leaseBatch.response.encode(response)),
+        )
+      } else onFailed(new PeerUnavailable('unknown method', { cause: { code: Code.unimplemented } }))
+    })
+  return { follower, leader }
+}
 
-  network.answer = async () => renewed(0)
-  const gone = renew(6n)
-  await clock.settle()
-  t.same(gone.answers, ['ok 0'])
+for (const knowsBatches of [true, false]) {
+  t.test(`other members forward calls to a leader ${knowsBatches ? 'with' : 'without'} batches`, async (t) => {
+    const { follower, leader } = linked(knowsBatches)
+    for (const [lease, ttl] of [
+      [-5n, 30],
+      [2n, 2],
+      [3n, 1000],
+    ] as const)
+      leader.lessor.grant(id(lease), ttl, 0, leader.rows)
+    leader.lessor.applyCheckpoint(id(3n), 400, 0, leader.rows)
+    leader.clock.skip(2500)
+    follower.lessor.attach(id(1n), 'k' as never)
+    const told = [2n, 3n, -5n, 6n].map((lease) => follower.renew(lease))
+    const left = [follower.timeToLive(1n), follower.timeToLive(6n)]
+    await follower.clock.settle()
+    t.same(
+      told.map(({ answers }) => answers),
+      [[], [], ['ok 30'], ['ok 0']],
+      'an expired or checkpointed lease stalls no other',
+    )
+    t.same(
+      left.flat(),
+      [
+        { ttl: 7, grantedTtl: 10, keys: ['k'] },
+        { ttl: -1, grantedTtl: 0, keys: [] },
+      ],
+      'the time from the leader, the keys from here',
+    )
+    t.equal(follower.network.asked.length, knowsBatches ? 6 : 8)
 
-  const response = new LeaseTimeToLiveResponse()
-  Object.assign(response, { ttl: 7, grantedTtl: 10 })
-  lessor.attach(id(1n), 'k' as never)
-  network.answer = async () => LeaseTimeToLiveResponseCodec.encode(response)
-  const left = timeToLive(1n)
+    leader.lessor.revoke(id(2n), leader.rows)
+    leader.lessor.applyCheckpoint(id(3n), 0, 2500, leader.rows)
+    leader.host.proposals[0]!.waiter.onApplied({ response: undefined, status: undefined, swept: undefined })
+    await leader.clock.settle()
+    await follower.clock.settle()
+    t.same([told[0]!.answers, told[1]!.answers], [['ok 0'], ['ok 1000']])
+  })
+}
+
+t.test(
+  'a batch extends its leases on arrival, and is refused if the term ends before a quorum confirms it',
+  async (t) => {
+    const { clock, host, leases, lessor } = setup()
+    const answers: unknown[] = []
+    const note = (answer: unknown): void => void answers.push(answer)
+    host.isConfirmed = false
+    clock.skip(9000)
+    leases.batchHere(messageOf(quoratepeer.LeaseBatchRequest, { ids: [id(1n)], renews: true }), {
+      onResult: note,
+      onFailed: note,
+    })
+    t.same([answers, lessor.expired(18_999)], [[], []])
+    host.term++
+    host.confirmations[0]!.onReady()
+    t.same(answers, [errors.notPrimaryLessor])
+  },
+)
+
+t.test('lists beyond 64 wait, and none is made for a caller that has gone', async (t) => {
+  const { clock, host, leases, timeToLive } = setup()
+  host.isCurrent = false
+  const all = Array.from({ length: 100 }, () => timeToLive(1n))
+  for (const waiter of host.waits.splice(0)) waiter.onReady()
+  const failures: Status[] = []
+  const call = { peer: '', canceled: true }
+  leases.list(ANONYMOUS, { call, onResult: () => t.fail('listed'), onFailed: (status) => failures.push(status) })
+  t.equal(host.waits.length, 64)
+  host.isCurrent = true
+  for (const waiter of host.waits) waiter.onReady()
   await clock.settle()
-  t.same(left, [{ ttl: 7, grantedTtl: 10, keys: ['k'] }], 'the time from the leader, the keys from here')
-  t.equal(network.asked.at(-1), '2 LeaseTimeToLive')
+  t.same(all.flat(), Array(100).fill({ ttl: 10, grantedTtl: 10, keys: [] }))
+  t.same(failures, [errors.contextCanceled])
 })
 
 t.test('a call is repeated after a pause when a member cannot answer, until it times out', async (t) => {
@@ -362,5 +437,5 @@ t.test('a new leader is asked at once, while the old one is silent', async (t) =
   leadership.leader = 3n as MemberId
   host.leaderCalls.onLeader()
   await clock.settle()
-  t.same([told.answers, network.asked], [['ok 9'], ['2 LeaseRenew', '3 LeaseRenew']])
+  t.same([told.answers, network.asked], [['ok 9'], ['2 LeaseBatch', '3 LeaseBatch']])
 })

@@ -1,21 +1,31 @@
 // Lease calls that do not go through the log: renewals, remaining TTLs and lists. Only the leader has deadlines; other
 // members forward the calls to it.
 
-import { type LeaseId, leaseId } from '../../base/index.js'
+import { type LeaseId, RingQueue, type Term, leaseId } from '../../base/index.js'
 import { type KeyVerdict, type Permissions, isPending } from '../../core/auth/index.js'
-import { type Caller, type Clock, MEMBER, type Status, type TaskQueue, schedulerOf } from '../../env/index.js'
+import {
+  type Caller,
+  type Clock,
+  type Counter,
+  MEMBER,
+  type Status,
+  type TaskQueue,
+  schedulerOf,
+} from '../../env/index.js'
 import type { Lessor } from '../../core/lease/index.js'
-import type { Steps } from '../../core/mvcc/index.js'
 import { errors, etcdserverpb, quoratepeer } from '../../proto/index.js'
 import type { LeaseApi, LeaseTimeToLive, MemberApi, ReadWaiter, ResultWaiter } from '../api.js'
-import { type LeaderResult, type LeaderCalls, answered, refusedWith, readResult } from '../cluster/leader-calls.js'
+import type { LeaderCalls } from '../cluster/leader-calls.js'
 import type { LeaderTracker } from '../consensus/leadership.js'
 import type { RaftDriver } from '../consensus/raft-driver.js'
 import type { AppliedWaits } from '../inflight/applied-waits.js'
 import type { ReadBarrier } from '../inflight/read-barrier.js'
 import type { RequestIds } from '../inflight/request-ids.js'
 import { leaseCheckpointRequest } from '../requests.js'
+import { type LeaderLeases, leaderLeases } from './leader-leases.js'
 import type { LeaseClock } from './lease-clock.js'
+import { BATCH_LEASES_MAX } from './lease-forwarder.js'
+import { RenewalBacklog } from './renewal-backlog.js'
 
 export interface LeaseHost {
   readonly permissions: Pick<Permissions, 'beginCheck' | 'beginKeyCheck'>
@@ -24,7 +34,11 @@ export interface LeaseHost {
   readonly leaseClock: Pick<LeaseClock, 'nowMs'>
   readonly onFatal: (error: Error) => void
   readonly requestTimeoutMs: number
-  readonly member: Pick<MemberApi, 'propose'> & { readonly isClosing: boolean }
+  /** Memory for renewals without a response. */
+  readonly backlogBytes: number
+  /** Counts the calls that wait before they are forwarded. */
+  readonly delayed: Counter
+  readonly member: Pick<MemberApi, 'propose'> & { readonly isClosing: boolean; readonly term: Term }
   readonly leadership: Pick<LeaderTracker, 'isLeader'>
   readonly driver: Pick<RaftDriver, 'tenure'>
   readonly leaderCalls: Pick<LeaderCalls, 'ask'>
@@ -35,22 +49,25 @@ export interface LeaseHost {
   readonly termCheck: Pick<ReadBarrier, 'wait'>
 }
 
-/** Maximum of renewals that wait for the revocation of an expired lease; more are refused. */
-const WAITING_MAX = 100_000
-
-/** Maximum of lists of leases or their keys that are being made; more are refused. */
+/** Lists of leases or their keys that are being made; more wait. */
 const LISTS_MAX = 64
 
 const NO_SUCH_LEASE: LeaseTimeToLive = { ttl: -1, grantedTtl: 0, keys: [] }
 
 export class LeaseRequests implements LeaseApi {
+  readonly backlog: RenewalBacklog
   readonly #host: LeaseHost
+  readonly #leader: LeaderLeases
   readonly #runner: TaskQueue
-  #waiting = 0
+  /** Functions that begin the lists which wait; one for each call. */
+  readonly #nextLists = new RingQueue<() => void>()
   #lists = 0
 
   constructor(host: LeaseHost) {
+    const { clock, requestTimeoutMs: timeoutMs, delayed } = host
     this.#host = host
+    this.backlog = new RenewalBacklog(host.backlogBytes)
+    this.#leader = leaderLeases(host.leaderCalls, this, { clock, timeoutMs, delayed, term: () => host.member.term })
     this.#runner = schedulerOf(host.clock).queue('large', {
       onFailure: (cause) => host.onFatal(new Error('a lease call failed', { cause })),
     })
@@ -92,7 +109,9 @@ export class LeaseRequests implements LeaseApi {
     const outcome = lessor.renew(id, leaseClock.nowMs())
     switch (outcome.kind) {
       case 'ok':
-        return this.#confirmRenewal(id, outcome.ttlSeconds, waiter, mayForward)
+        return this.#confirm(outcome.ttlSeconds, waiter, () =>
+          mayForward ? this.#forwardRenewal(id, waiter) : waiter.onFailed(errors.notPrimaryLessor),
+        )
       case 'not-found':
         if (isCurrent) return waiter.onResult(0)
         return this.#whenCertain({
@@ -117,13 +136,11 @@ export class LeaseRequests implements LeaseApi {
    * The lease was extended on arrival, so the wait costs it no time. A quorum that follows this term after that moment
    * proves that every later leader restarts the lease after it. No timeout enters into that promise.
    */
-  #confirmRenewal(id: LeaseId, ttlSeconds: number, waiter: ResultWaiter<number>, mayForward: boolean): void {
+  #confirm<T>(result: T, waiter: ResultWaiter<T>, onDeposed: () => void): void {
     const { driver, termCheck } = this.#host
     const tenure = driver.tenure()
-    const onDeposed = (): void =>
-      mayForward ? this.#forwardRenewal(id, waiter) : waiter.onFailed(errors.notPrimaryLessor)
     termCheck.wait({
-      onReady: () => (tenure.canceled ? onDeposed() : waiter.onResult(ttlSeconds)),
+      onReady: () => (tenure.canceled ? onDeposed() : waiter.onResult(result)),
       onFailed: (status) => (status === errors.leaderChanged ? onDeposed() : waiter.onFailed(status)),
     })
   }
@@ -143,15 +160,11 @@ export class LeaseRequests implements LeaseApi {
    */
   #renewSettled(id: LeaseId, waiter: ResultWaiter<number>, mayForward: boolean): void {
     const { lessor, clock, requestTimeoutMs } = this.#host
-    if (this.#waiting >= WAITING_MAX) return waiter.onFailed(errors.tooManyRequests)
-    this.#waiting++
     const late = clock.after(requestTimeoutMs, () => {
-      this.#waiting--
       stop?.()
       waiter.onFailed(errors.timeout)
     })
     const stop = lessor.onSettled(id, () => {
-      this.#waiting--
       late.cancel()
       clock.soon(() => this.#again(id, waiter, mayForward))
     })
@@ -163,16 +176,30 @@ export class LeaseRequests implements LeaseApi {
   }
 
   #forwardRenewal(id: LeaseId, waiter: ResultWaiter<number>): void {
-    const request = new quoratepeer.LeaseRenewRequest()
-    request.id = id
-    const asked = this.#host.leaderCalls.ask({
-      method: quoratepeer.QueryService.methods.leaseRenew,
-      request,
-      isRepeatable: true,
-      local: () => askLocally((here: ResultWaiter<number>) => this.renewHere(id, here)),
-      read: (response) => readResult(response.status, errors.leaseNotFound, response.ttl),
-    })
-    void asked.then((result) => deliver(result, waiter))
+    this.#leader.renewals.forward(id, waiter)
+  }
+
+  batchHere(
+    { ids, renews }: quoratepeer.LeaseBatchRequest,
+    waiter: ResultWaiter<quoratepeer.LeaseBatchResponse>,
+  ): void {
+    const { member, lessor, leaseClock, appliedWaits } = this.#host
+    if (member.isClosing) return waiter.onFailed(errors.stopped)
+    const onDeposed = (): void => waiter.onFailed(errors.notPrimaryLessor)
+    const onReady = (): void => {
+      if (!lessor.primary) return onDeposed()
+      const response = new quoratepeer.LeaseBatchResponse()
+      const nowMs = leaseClock.nowMs()
+      for (const id of ids.slice(0, BATCH_LEASES_MAX)) {
+        const [ttl, grantedTtl] = renews ? renewAtOnce(lessor, id, nowMs) : timeAtOnce(lessor, id, nowMs)
+        response.ttls.push(ttl)
+        response.grantedTtls.push(grantedTtl)
+      }
+      if (renews && response.grantedTtls.some(Boolean)) this.#confirm(response, waiter, onDeposed)
+      else waiter.onResult(response)
+    }
+    if (renews) onReady()
+    else appliedWaits.wait({ onReady, onFailed: (status) => waiter.onFailed(status) })
   }
 
   timeToLive(id: LeaseId, withKeys: boolean, caller: Caller, waiter: ResultWaiter<LeaseTimeToLive>): void {
@@ -186,30 +213,24 @@ export class LeaseRequests implements LeaseApi {
       this.#whenAllowed(verdict, waiter, () => waiter.onResult(result))
     }
     this.#whenAllowed(permissions.beginCheck(caller, request), waiter, () =>
-      this.#timeToLiveAnywhere(id, withKeys, { onResult, onFailed: (status) => waiter.onFailed(status) }),
+      this.#timeToLiveAnywhere(id, withKeys, {
+        call: waiter.call,
+        onResult,
+        onFailed: (status) => waiter.onFailed(status),
+      }),
     )
   }
 
-  /** Asks the leader only for the time: every member knows the keys, and they may be too many for one message. */
   #timeToLiveAnywhere(id: LeaseId, withKeys: boolean, waiter: ResultWaiter<LeaseTimeToLive>): void {
-    const { member, leadership, leaderCalls, barrier } = this.#host
+    const { member, leadership, barrier } = this.#host
     if (member.isClosing) return waiter.onFailed(errors.stopped)
     if (leadership.isLeader) return this.timeToLiveHere(id, withKeys, waiter)
-    const request = new quoratepeer.LeaseTimeToLiveRequest()
-    request.id = id
-    const asked = leaderCalls.ask({
-      method: quoratepeer.QueryService.methods.leaseTimeToLive,
-      request,
-      isRepeatable: true,
-      local: () => askLocally((here: ResultWaiter<LeaseTimeToLive>) => this.timeToLiveHere(id, false, here)),
-      read: ({ status, ttl, grantedTtl }) =>
-        readResult<LeaseTimeToLive>(status, errors.leaseNotFound, { ttl, grantedTtl, keys: [] }),
-    })
-    void asked.then((result) => {
-      if (!withKeys || result.kind !== 'ok' || result.value.grantedTtl === 0) return deliver(result, waiter)
-      const onReady = (): void => this.#addKeys(id, result.value, waiter)
-      barrier.wait({ onReady, onFailed: (status) => waiter.onFailed(status) })
-    })
+    const onFailed = (status: Status): void => waiter.onFailed(status)
+    const onResult = (result: LeaseTimeToLive): void => {
+      if (!withKeys || result.grantedTtl === 0) waiter.onResult(result)
+      else barrier.wait({ onReady: () => this.#addKeys(id, result, waiter), onFailed })
+    }
+    this.#leader.times.forward(id, { onResult, onFailed })
   }
 
   timeToLiveHere(id: LeaseId, withKeys: boolean, waiter: ResultWaiter<LeaseTimeToLive>): void {
@@ -240,29 +261,51 @@ export class LeaseRequests implements LeaseApi {
   /** Takes the keys between two entries: a partly applied one has detached only some. */
   #addKeys(id: LeaseId, result: LeaseTimeToLive, waiter: ResultWaiter<LeaseTimeToLive>): void {
     const { appliedWaits, lessor } = this.#host
-    appliedWaits.wait({
-      onReady: () => {
-        if (!lessor.has(id)) return waiter.onResult(NO_SUCH_LEASE)
-        this.#list(lessor.keySteps(id), waiter, (keys) => waiter.onResult({ ...result, keys }))
-      },
-      onFailed: (status) => waiter.onFailed(status),
+    this.#inTurn(waiter, (leave) => {
+      const onReady = (): void => {
+        const exists = lessor.has(id)
+        this.#runner.run(lessor.keySteps(id), (keys) => {
+          leave()
+          waiter.onResult(exists ? { ...result, keys } : NO_SUCH_LEASE)
+        })
+      }
+      const onFailed = (status: Status): void => {
+        leave()
+        waiter.onFailed(status)
+      }
+      appliedWaits.wait({ onReady, onFailed })
     })
   }
 
   list(caller: Caller, waiter: ResultWaiter<readonly LeaseId[]>): void {
     const { permissions, lessor } = this.#host
     this.#whenAllowed(permissions.beginCheck(caller, new etcdserverpb.LeaseLeasesRequest()), waiter, () =>
-      this.#list(lessor.listSteps(), waiter, (ids) => waiter.onResult(ids)),
+      this.#inTurn(waiter, (leave) =>
+        this.#runner.run(lessor.listSteps(), (ids) => {
+          leave()
+          waiter.onResult(ids)
+        }),
+      ),
     )
   }
 
-  #list<T>(steps: Steps<T>, waiter: Failable, done: (list: T) => void): void {
-    if (this.#lists >= LISTS_MAX) return waiter.onFailed(errors.tooManyRequests)
-    this.#lists++
-    this.#runner.run(steps, (list) => {
-      this.#lists--
-      done(list)
+  /** Begins a list when fewer than `LISTS_MAX` are being made. It calls `leave` once, at its end. */
+  #inTurn(waiter: ResultWaiter<never>, begin: (leave: () => void) => void): void {
+    if (this.#lists < LISTS_MAX) {
+      this.#lists++
+      return begin(this.#leave)
+    }
+    this.#nextLists.push(() => {
+      if (waiter.call?.canceled !== true) return begin(this.#leave)
+      this.#leave()
+      waiter.onFailed(errors.contextCanceled)
     })
+  }
+
+  readonly #leave = (): void => {
+    const next = this.#nextLists.shift()
+    if (next === undefined) this.#lists--
+    else this.#runner.soon(next)
   }
 
   #whenAllowed(verdict: KeyVerdict, waiter: Failable, proceed: () => void): void {
@@ -274,18 +317,15 @@ export class LeaseRequests implements LeaseApi {
 
 type Failable = Pick<ReadWaiter, 'onFailed'>
 
-/** Errors after which the call is forwarded again, because this member does not lead, or not yet. */
-const NOT_NOW: ReadonlySet<Status> = new Set([errors.notPrimaryLessor, errors.leaderChanged])
+type BatchItem = readonly [ttl: number, grantedTtl: number]
+const NO_RESULT: BatchItem = [0, 0]
 
-const askLocally = <T>(ask: (waiter: ResultWaiter<T>) => void): Promise<LeaderResult<T> | undefined> =>
-  new Promise((resolve) =>
-    ask({
-      onResult: (result) => resolve(answered(result)),
-      onFailed: (status) => resolve(NOT_NOW.has(status) ? undefined : refusedWith(status)),
-    }),
-  )
+function renewAtOnce(lessor: Lessor, id: LeaseId, nowMs: number): BatchItem {
+  const outcome = lessor.renew(id, nowMs)
+  return outcome.kind === 'ok' ? [outcome.ttlSeconds, outcome.ttlSeconds] : NO_RESULT
+}
 
-function deliver<T>(result: LeaderResult<T>, waiter: ResultWaiter<T>): void {
-  if (result.kind === 'ok') waiter.onResult(result.value)
-  else waiter.onFailed(result.status)
+function timeAtOnce(lessor: Lessor, id: LeaseId, nowMs: number): BatchItem {
+  const outcome = lessor.timeToLive(id, nowMs)
+  return outcome.kind === 'ok' ? [outcome.ttlSeconds, outcome.grantedTtlSeconds] : NO_RESULT
 }

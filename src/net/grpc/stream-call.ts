@@ -18,7 +18,8 @@ export class StreamRpc extends BaseCall implements InvokedStream {
   #handler: StreamHandler<unknown> | undefined = undefined
   /** `send` has returned false. */
   #isBlocked = false
-  /** Received bytes that stay unread while the client does not read responses. */
+  #isHeldByService = false
+  /** Received bytes that stay unread during a pause. */
   readonly #unread: Buffer[] = []
   #unreadBytes = 0
   #isReceived = false
@@ -70,6 +71,12 @@ export class StreamRpc extends BaseCall implements InvokedStream {
     if (this.isEnded || this.stream.queuedBytes <= GRPC_LIMITS.highWaterBytes) return true
     this.#isBlocked = true
     return false
+  }
+
+  holdRequests(isHeld: boolean): void {
+    if (isHeld === this.#isHeldByService) return
+    this.#isHeldByService = isHeld
+    this.#readOn()
   }
 
   end(): void {
@@ -131,9 +138,9 @@ export class StreamRpc extends BaseCall implements InvokedStream {
     handler?.onCancel(cause)
   }
 
-  /** Reading pauses while the client does not read its responses, and while a request waits for its slice. */
+  /** Reading pauses while a request waits for its slice, the service wants none, or the client reads no responses. */
   get #isPaused(): boolean {
-    return this.#isInflating || (this.#isBlocked && this.#method.kind === 'bidi_stream')
+    return this.#isInflating || this.#isHeldByService || (this.#isBlocked && this.#method.kind === 'bidi_stream')
   }
 
   #read(bytes: Buffer, start: number, end: number): void {

@@ -78,8 +78,8 @@ export const PEER_LIMITS = {
   strangerUrlChars: 512,
   /** Members with metrics of their own since the start. Beyond: they share those of member 0. */
   measuredMembers: 256,
-  /** Pending queries to one member. Beyond: `PeerUnavailable`. */
-  queries: 128,
+  /** Pending queries to one member, which accepts 1,024 streams. Beyond: `PeerUnavailable`. */
+  queries: 1000,
   /** Size of replies on a lane, which are small. */
   replyBytes: 4 * MIB,
   /** Snapshots received at once, and sent at once. */

@@ -7,6 +7,7 @@ import { type MemberId, hexId, memberAddress } from '../../base/index.js'
 import { type HttpResponse, plainAgent, requestMember, secureAgent } from '../http-client.js'
 import { socketLookup } from '../name-lookup.js'
 import type { PeerContext } from '../peer/context.js'
+import { PEER_LIMITS } from '../peer/limits.js'
 import { OWN_PROTOCOL } from './headers.js'
 import { ETCD_LINK_LIMITS } from './limits.js'
 
@@ -22,7 +23,9 @@ export class Dialer {
     const settings = {
       keepAlive: true,
       timeout: IDLE_MS,
-      maxSockets: 2 * ETCD_LINK_LIMITS.postsAtOnce,
+      // etcd takes one lease call at a time on each connection.
+      maxSockets: PEER_LIMITS.queries,
+      maxFreeSockets: PEER_LIMITS.queries,
     }
     this.#agents = {
       plain: plainAgent(context.options.sockets, settings),

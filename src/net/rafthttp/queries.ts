@@ -3,7 +3,7 @@
 
 import type { RequestOptions } from 'node:https'
 import { type ClusterId, hexId } from '../../base/index.js'
-import { type Clock, PeerUnavailable, type QueryMethod, type Status } from '../../env/index.js'
+import { type Clock, Code, PeerUnavailable, type QueryMethod, type Status } from '../../env/index.js'
 import {
   type MemberRecord,
   decodeMemberListJson,
@@ -41,7 +41,8 @@ export async function queryEtcd<Req, Res>(
   timeoutMs: number,
 ): Promise<Res> {
   const translation = TRANSLATIONS.get(method.name)
-  if (translation === undefined) throw new PeerUnavailable(`etcd members have no ${method.name}`)
+  if (translation === undefined)
+    throw new PeerUnavailable(`etcd members have no ${method.name}`, { cause: { code: Code.unimplemented } })
   const { read, ...query } = translation(method.request.encode(request))
   const headers = { ...query.headers, 'X-Etcd-Cluster-ID': hexId(querier.clusterId) }
   const { clock } = querier

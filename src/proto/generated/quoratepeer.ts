@@ -322,6 +322,143 @@ export const LeaseTimeToLiveResponseCodec: WireCodec<LeaseTimeToLiveResponse> = 
   },
 }
 
+export class LeaseBatchRequest {
+  ids: LeaseId[] = []
+  renews: boolean = false
+}
+
+/** Merges the fields up to `end` into `m`. */
+export function readLeaseBatchRequest(r: Reader, end: number, m: LeaseBatchRequest): void {
+  while (r.pos < end) {
+    const tag = r.tag(end)
+    switch (tag) {
+      case 8: {
+        m.ids.push(r.int64(end) as LeaseId)
+        break
+      }
+      case 10: {
+        const stop = r.stop(end)
+        while (r.pos < stop) m.ids.push(r.int64(stop) as LeaseId)
+        break
+      }
+      case 16: {
+        m.renews = r.bool(end)
+        break
+      }
+      default:
+        r.skip(tag, end)
+    }
+  }
+}
+
+/** Writes the fields from the last to the first: the writer runs backwards. */
+export function writeLeaseBatchRequest(w: Writer, m: LeaseBatchRequest): void {
+  if (m.renews) {
+    w.bool(m.renews)
+    w.varint32(16)
+  }
+  if (m.ids.length > 0) {
+    const size = w.size()
+    for (let i = m.ids.length - 1; i >= 0; i--) w.int64(m.ids[i]!)
+    w.length(size)
+    w.varint32(10)
+  }
+}
+
+export const LeaseBatchRequestCodec: WireCodec<LeaseBatchRequest> = {
+  decode(bytes, start = 0, end = bytes.length) {
+    const message = new LeaseBatchRequest()
+    readLeaseBatchRequest(new Reader(bytes, start, end, DEPTH_MAX), end, message)
+    return message
+  },
+  encode(message) {
+    scratch.clear()
+    writeLeaseBatchRequest(scratch, message)
+    return scratch.take()
+  },
+}
+
+/**
+ * Both lists follow the order of the request. A lease beyond their end, or with a granted TTL of 0, has no result: its
+ * answer would have to wait, so it needs a call of its own.
+ */
+export class LeaseBatchResponse {
+  status: QueryStatus | undefined = undefined
+  /** Remaining seconds. */
+  ttls: number[] = []
+  grantedTtls: number[] = []
+}
+
+/** Merges the fields up to `end` into `m`. */
+export function readLeaseBatchResponse(r: Reader, end: number, m: LeaseBatchResponse): void {
+  while (r.pos < end) {
+    const tag = r.tag(end)
+    switch (tag) {
+      case 10: {
+        const stop = r.enter(end)
+        readQueryStatus(r, stop, (m.status ??= new QueryStatus()))
+        r.leave()
+        break
+      }
+      case 16: {
+        m.ttls.push(r.int53(end))
+        break
+      }
+      case 18: {
+        const stop = r.stop(end)
+        while (r.pos < stop) m.ttls.push(r.int53(stop))
+        break
+      }
+      case 24: {
+        m.grantedTtls.push(r.int53(end))
+        break
+      }
+      case 26: {
+        const stop = r.stop(end)
+        while (r.pos < stop) m.grantedTtls.push(r.int53(stop))
+        break
+      }
+      default:
+        r.skip(tag, end)
+    }
+  }
+}
+
+/** Writes the fields from the last to the first: the writer runs backwards. */
+export function writeLeaseBatchResponse(w: Writer, m: LeaseBatchResponse): void {
+  if (m.grantedTtls.length > 0) {
+    const size = w.size()
+    for (let i = m.grantedTtls.length - 1; i >= 0; i--) w.int53(m.grantedTtls[i]!)
+    w.length(size)
+    w.varint32(26)
+  }
+  if (m.ttls.length > 0) {
+    const size = w.size()
+    for (let i = m.ttls.length - 1; i >= 0; i--) w.int53(m.ttls[i]!)
+    w.length(size)
+    w.varint32(18)
+  }
+  if (m.status !== undefined) {
+    const size = w.size()
+    writeQueryStatus(w, m.status)
+    w.length(size)
+    w.varint32(10)
+  }
+}
+
+export const LeaseBatchResponseCodec: WireCodec<LeaseBatchResponse> = {
+  decode(bytes, start = 0, end = bytes.length) {
+    const message = new LeaseBatchResponse()
+    readLeaseBatchResponse(new Reader(bytes, start, end, DEPTH_MAX), end, message)
+    return message
+  },
+  encode(message) {
+    scratch.clear()
+    writeLeaseBatchResponse(scratch, message)
+    return scratch.take()
+  },
+}
+
 export class VersionRequest {
 }
 
@@ -2612,6 +2749,13 @@ export const QueryService = {
       kind: 'unary',
       request: LeaseTimeToLiveRequestCodec,
       response: LeaseTimeToLiveResponseCodec,
+    },
+    /** Renews many leases on the leader, or returns their TTLs. Since 0.5.0. */
+    leaseBatch: {
+      name: 'LeaseBatch',
+      kind: 'unary',
+      request: LeaseBatchRequestCodec,
+      response: LeaseBatchResponseCodec,
     },
     /** Returns the versions of the queried member. */
     version: {

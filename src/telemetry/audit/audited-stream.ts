@@ -39,6 +39,10 @@ export class AuditedStream implements StreamCall<unknown> {
     return this.#call.bufferedBytes
   }
 
+  holdRequests(isHeld: boolean): void {
+    this.#call.holdRequests?.(isHeld)
+  }
+
   open(method: StreamMethod<unknown, unknown>): StreamHandler<unknown> {
     const handler = method.open(this, this.#opener)
     return {

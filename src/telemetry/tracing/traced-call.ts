@@ -110,6 +110,10 @@ export class TracedStream<Res> extends TracedCall<StreamCall<Res>> implements St
     return this.call.bufferedBytes
   }
 
+  holdRequests(isHeld: boolean): void {
+    this.call.holdRequests?.(isHeld)
+  }
+
   end(): void {
     this.ended(undefined)
     this.call.end()

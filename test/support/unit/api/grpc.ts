@@ -24,6 +24,7 @@ import type {
   WatchRequests,
   WatchSink,
 } from '#src/member/index.js'
+import { RenewalBacklog } from '#src/member/leases/renewal-backlog.js'
 import { errors, etcdserverpb, mvccpb } from '#src/proto/index.js'
 
 export const bytes = (text: string): Uint8Array => Buffer.from(text, 'latin1')
@@ -72,6 +73,11 @@ export class StreamProbe<Res> implements StreamCall<Res> {
   bufferedBytes = 0
   /** Number of messages accepted until `send` returns false. */
   room = Number.POSITIVE_INFINITY
+  isHeld = false
+
+  holdRequests(isHeld: boolean): void {
+    this.isHeld = isHeld
+  }
 
   send(message: Res): boolean {
     if (this.ended) return true
@@ -335,6 +341,7 @@ export class FakeWatch implements WatchRequests {
 }
 
 class FakeLeases {
+  readonly backlog = new RenewalBacklog(24 * 1024 * 1024)
   readonly renewals: { readonly id: LeaseId; readonly waiter: ResultWaiter<number> }[] = []
   /** When set, renewals complete at once. */
   ttl: number | undefined
@@ -354,6 +361,10 @@ class FakeLeases {
 
   renewHere(id: LeaseId, waiter: ResultWaiter<number>): void {
     this.renew(id, MEMBER, waiter)
+  }
+
+  batchHere(_request: unknown, waiter: ResultWaiter<never>): void {
+    waiter.onFailed(errors.notPrimaryLessor)
   }
 
   timeToLiveHere(id: LeaseId, withKeys: boolean, waiter: ResultWaiter<LeaseTimeToLive>): void {

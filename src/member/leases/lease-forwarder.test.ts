@@ -1,0 +1,105 @@
+import t from 'tap'
+import type { LeaseId, Term } from '../../base/index.js'
+import { errors } from '../../proto/index.js'
+import { type LeaderResult, answered, refusedWith } from '../cluster/leader-calls.js'
+import { type BatchResults, LeaseForwarder } from './lease-forwarder.js'
+import { HandClock } from '#support/env.js'
+import { Told } from '#support/member.js'
+
+function setup() {
+  const clock = new HandClock()
+  const state = { term: 1, delayed: 0 }
+  const batches: { ids: LeaseId[]; end: (result: LeaderResult<BatchResults<number>>) => void }[] = []
+  const singles: { id: LeaseId; end: (result: LeaderResult<number>) => void }[] = []
+  const forwarder = new LeaseForwarder<number>({
+    clock,
+    timeoutMs: 7000,
+    singlesMax: 2,
+    delayed: { inc: () => void state.delayed++ },
+    term: () => state.term as Term,
+    askBatch: (ids) => new Promise((end) => batches.push({ ids, end })),
+    askSingle: (id) => new Promise((end) => singles.push({ id, end })),
+  })
+  const forward = (id: number): Told => {
+    const told = new Told()
+    forwarder.forward(BigInt(id) as LeaseId, told)
+    return told
+  }
+  return { clock, state, batches, singles, forward }
+}
+
+const answersOf = (all: readonly Told[]): string[] => all.map(({ answers }) => answers.join())
+
+t.test('50,000 renewals are under way within one round trip', async (t) => {
+  const { clock, batches, state, forward } = setup()
+  const all = Array.from({ length: 50_000 }, (_, i) => forward(i + 1))
+  await clock.advance(20)
+  t.equal(batches.length, 49)
+  for (const { ids, end } of batches) end(answered(ids.map(Number)))
+  await clock.settle()
+  t.ok(answersOf(all).every((answer, i) => answer === `ok ${i + 1}`))
+  t.same([state.delayed, clock.timers], [0, 0])
+})
+
+t.test('repeats are merged until they are sent, and never afterwards', async (t) => {
+  const { clock, batches, forward } = setup()
+  const all = [forward(1), forward(1)]
+  await clock.settle()
+  all.push(forward(1), forward(2), forward(1))
+  await clock.advance(20)
+  t.same(
+    batches.map(({ ids }) => ids.join()),
+    ['1', '1,2'],
+  )
+  batches[0]!.end(answered([10]))
+  await clock.settle()
+  t.same(answersOf(all), ['ok 10', 'ok 10', '', '', ''])
+  batches[1]!.end(refusedWith(errors.noLeader))
+  await clock.settle()
+  t.same(new Set(answersOf(all.slice(2))), new Set([errors.noLeader.message]))
+})
+
+t.test('leases without a result go alone, and delay no batch', async (t) => {
+  const { clock, batches, singles, state, forward } = setup()
+  const all = [1, 2, 3, 4].map(forward)
+  await clock.settle()
+  batches[0]!.end(answered([undefined, 10, undefined]))
+  await clock.settle()
+  forward(5)
+  await clock.settle()
+  t.same([singles.map(({ id }) => id), batches.length, state.delayed], [[1n, 3n], 2, 1])
+  singles[0]!.end(answered(0))
+  await clock.settle()
+  t.same([answersOf(all), singles[2]?.id], [['ok 0', 'ok 10', '', ''], 4n])
+})
+
+t.test('a leader without batches gets single calls until its term ends', async (t) => {
+  const { clock, batches, singles, state, forward } = setup()
+  forward(1)
+  await clock.settle()
+  batches[0]!.end(answered([]))
+  await clock.settle()
+  const all = [2, 3, 3, 3].map(forward)
+  for (let i = 0; i < 3; i++) {
+    singles[i]!.end(answered(10))
+    await clock.settle()
+  }
+  t.same([answersOf(all), singles.length, batches.length], [Array(4).fill('ok 10'), 3, 1])
+  state.term++
+  forward(4)
+  await clock.settle()
+  t.equal(batches.length, 2)
+})
+
+t.test('calls wait while the leader answers nothing, and are not sent after their timeout', async (t) => {
+  const { clock, batches, state, forward } = setup()
+  for (let i = 0; i < 64; i++) {
+    forward(i)
+    await clock.advance(20)
+  }
+  const late = forward(64)
+  await clock.advance(7000)
+  batches[0]!.end(refusedWith(errors.timeout))
+  await clock.settle()
+  t.same([late.answers, batches.length, state.delayed], [[errors.timeout.message], 64, 1])
+})

@@ -1,0 +1,165 @@
+// Forwards one kind of lease call to the leader in batches, so that distance costs latency and not throughput.
+//
+// 1. A call waits for the next batch. Calls for the same lease are merged, because clients repeat an unanswered renewal.
+// 2. The leader answers what it can at once. A lease that is unknown, expired or checkpointed would stall the others, so
+//    it gets no result, and is asked for alone.
+// 3. A leader of etcd or of a release before 0.5.0 knows no batches. For the rest of its term, each lease goes alone.
+//
+// Invariant: a call never joins one that was sent, since the lease would restart before its client asked
+// (lease-forwarder.test.ts).
+
+import { type LeaseId, RingQueue, type Term } from '../../base/index.js'
+import { type Clock, type Counter, type Steps, type TaskQueue, schedulerOf } from '../../env/index.js'
+import { errors } from '../../proto/index.js'
+import type { ResultWaiter } from '../api.js'
+import { type LeaderResult, answered, refusedWith } from '../cluster/leader-calls.js'
+
+/** Leases in one batch: about a millisecond of the leader's time. */
+export const BATCH_LEASES_MAX = 1024
+/** Batches under way. They carry 100,000 renewals a second at a round trip of 200 ms. */
+const BATCHES_MAX = 64
+/** Wait of a batch while others are under way. It spreads them over the round trip. */
+const GATHER_MS = 20
+
+/** A result for each lease, or undefined where it must be asked for alone. Empty if the leader knows no batches. */
+export type BatchResults<T> = readonly (T | undefined)[]
+
+export interface LeaseForwarderOptions<T> {
+  readonly clock: Clock
+  /** Longest wait of a call before it is sent. */
+  readonly timeoutMs: number
+  /** Calls for single leases that are under way; more wait. */
+  readonly singlesMax: number
+  /** Counts the leases that wait because too many calls are under way. */
+  readonly delayed: Counter
+  term(): Term
+  askBatch(ids: LeaseId[]): Promise<LeaderResult<BatchResults<T>>>
+  askSingle(id: LeaseId): Promise<LeaderResult<T>>
+}
+
+interface Call<T> {
+  readonly id: LeaseId
+  readonly startedMs: number
+  readonly waiters: ResultWaiter<T>[]
+}
+
+/** Calls that are not sent yet, oldest first, one for each lease. */
+class Unsent<T> {
+  readonly #byId = new Map<LeaseId, Call<T>>()
+  readonly #byAge = new RingQueue<Call<T>>()
+
+  get length(): number {
+    return this.#byAge.length
+  }
+
+  add(id: LeaseId, startedMs: number, waiter: ResultWaiter<T>): void {
+    const known = this.#byId.get(id)
+    if (known !== undefined) return void known.waiters.push(waiter)
+    const call = { id, startedMs, waiters: [waiter] }
+    this.#byId.set(id, call)
+    this.#byAge.push(call)
+  }
+
+  /** Allowed only while there is a call. */
+  shift(): Call<T> {
+    const call = this.#byAge.shift()!
+    this.#byId.delete(call.id)
+    return call
+  }
+}
+
+/** The owner bounds the number of waiters. */
+export class LeaseForwarder<T> {
+  readonly #options: LeaseForwarderOptions<T>
+  readonly #tasks: TaskQueue
+  readonly #forBatch = new Unsent<T>()
+  readonly #alone = new Unsent<T>()
+  #batches = 0
+  #singles = 0
+  #isGathering = false
+  #termWithoutBatches: Term | undefined
+
+  constructor(options: LeaseForwarderOptions<T>) {
+    this.#options = options
+    this.#tasks = schedulerOf(options.clock).queue('request')
+  }
+
+  forward(id: LeaseId, waiter: ResultWaiter<T>): void {
+    const { clock, term, delayed } = this.#options
+    if (term() === this.#termWithoutBatches) {
+      this.#addAlone(id, clock.monotonicMs(), waiter)
+      return this.#sendSingle()
+    }
+    if (this.#batches >= BATCHES_MAX) delayed.inc()
+    this.#forBatch.add(id, clock.monotonicMs(), waiter)
+    if (this.#forBatch.length >= BATCH_LEASES_MAX) return this.#sendBatch()
+    if (this.#batches === 0 && this.#forBatch.length === 1) return clock.afterCallback(this.#sendBatch)
+    if (this.#batches === 0 || this.#isGathering) return
+    this.#isGathering = true
+    clock.after(GATHER_MS, this.#endGathering)
+  }
+
+  readonly #endGathering = (): void => {
+    this.#isGathering = false
+    this.#sendBatch()
+  }
+
+  readonly #sendBatch = (): void => {
+    const length = Math.min(this.#forBatch.length, BATCH_LEASES_MAX)
+    if (length === 0 || this.#batches >= BATCHES_MAX) return
+    const calls = Array.from({ length }, () => this.#forBatch.shift())
+    this.#batches++
+    const asked = this.#isLate(calls.at(-1)!) ? LATE : this.#options.askBatch(calls.map(({ id }) => id))
+    void asked.then((result) => {
+      if (result.kind === 'ok' && result.value.length === 0) this.#termWithoutBatches = this.#options.term()
+      this.#tasks.add(this.#endBatch(calls, result))
+    })
+  };
+
+  *#endBatch(calls: readonly Call<T>[], result: LeaderResult<BatchResults<T>>): Steps<void> {
+    this.#batches--
+    this.#sendBatch()
+    for (const [i, call] of calls.entries()) {
+      if (result.kind === 'refused') yield* deliver(call, result)
+      else if (result.value[i] !== undefined) yield* deliver(call, answered(result.value[i]))
+      else {
+        for (const waiter of call.waiters) this.#addAlone(call.id, call.startedMs, waiter)
+        this.#sendSingle()
+        yield
+      }
+    }
+  }
+
+  #addAlone(id: LeaseId, startedMs: number, waiter: ResultWaiter<T>): void {
+    if (this.#singles >= this.#options.singlesMax) this.#options.delayed.inc()
+    this.#alone.add(id, startedMs, waiter)
+  }
+
+  #sendSingle(): void {
+    if (this.#alone.length === 0 || this.#singles >= this.#options.singlesMax) return
+    const call = this.#alone.shift()
+    this.#singles++
+    const asked = this.#isLate(call) ? LATE : this.#options.askSingle(call.id)
+    void asked.then((result) => this.#tasks.add(this.#endSingle(call, result)))
+  }
+
+  *#endSingle(call: Call<T>, result: LeaderResult<T>): Steps<void> {
+    this.#singles--
+    this.#sendSingle()
+    yield* deliver(call, result)
+  }
+
+  #isLate({ startedMs }: Call<T>): boolean {
+    return this.#options.clock.monotonicMs() - startedMs >= this.#options.timeoutMs
+  }
+}
+
+const LATE = Promise.resolve(refusedWith(errors.timeout))
+
+function* deliver<T>({ waiters }: Call<T>, result: LeaderResult<T>): Steps<void> {
+  for (const waiter of waiters) {
+    if (result.kind === 'ok') waiter.onResult(result.value)
+    else waiter.onFailed(result.status)
+    yield
+  }
+}
