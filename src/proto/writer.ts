@@ -32,8 +32,8 @@ export class Writer {
   #grow(count: number): void {
     const old = this.#bytes
     const size = this.size()
-    let capacity = old.length * 2
-    while (capacity - size < count) capacity *= 2
+    // The margin is for the fields in front of a large value.
+    const capacity = Math.max(2 * old.length, size + count + (count >>> 6))
     this.#bytes = Buffer.allocUnsafeSlow(capacity)
     this.#bytes.set(old.subarray(this.#pos), capacity - size)
     this.#pos = capacity - size
@@ -161,9 +161,11 @@ export class Writer {
     const size = this.size()
     if (size === 0) return EMPTY_BYTES
     const bytes = this.#bytes
-    const result = Buffer.allocUnsafe(size)
+    // A buffer that is released anyway, and nearly full, becomes the result.
+    const isGiven = bytes.length > KEEP_BYTES && this.#pos < size / 16
+    const result = isGiven ? bytes.subarray(this.#pos) : Buffer.allocUnsafe(size)
     // The buffer has memory of its own, so positions in both are the same; cheaper than `subarray` of a Buffer.
-    result.set(new Uint8Array(bytes.buffer, this.#pos, size))
+    if (!isGiven) result.set(new Uint8Array(bytes.buffer, this.#pos, size))
     if (bytes.length > KEEP_BYTES) this.#bytes = Buffer.allocUnsafeSlow(INITIAL_BYTES)
     this.#pos = this.#bytes.length
     return result

@@ -9,6 +9,7 @@ import { readUint32 } from '../http2/protocol.js'
 export const MESSAGE_HEAD_BYTES = 5
 /** Minimum memory for a message that arrives in pieces. */
 const PIECE_BYTES = 16 * 1024
+const HUGE_BYTES = 4 * 1024 * 1024
 
 /** Finds the messages in a stream of bytes; complete ones are not copied. */
 export class MessageReader {
@@ -89,13 +90,15 @@ export class MessageReader {
     return true
   }
 
-  /** Allocates memory for received bytes only, not for the announced length. */
+  /** Allocates memory in proportion to the received bytes, not for the announced length. */
   #append(bytes: Uint8Array, start: number, end: number): void {
     const total = this.#bodyBytes + end - start
     if (total === 0) return
     let body = this.#body
     if (body === undefined || total > body.length) {
-      const capacity = Math.min(this.#wantedBytes, Math.max(total, 2 * (body?.length ?? 0), PIECE_BYTES))
+      // Doubling would copy half of a huge message in one turn.
+      const factor = total > HUGE_BYTES ? 32 : 2
+      const capacity = Math.min(this.#wantedBytes, Math.max(total, factor * (body?.length ?? 0), PIECE_BYTES))
       const grown = Buffer.allocUnsafeSlow(capacity)
       if (body !== undefined) body.copy(grown, 0, 0, this.#bodyBytes)
       this.#body = body = grown

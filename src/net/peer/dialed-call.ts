@@ -73,6 +73,13 @@ export class DialedCall<Reply> implements QueuedCall, ResponseReceiver {
     if (isLast) this.#stream.end()
   }
 
+  /** Like `write`, for a message in two parts. Allowed only after a reply. */
+  writeParts(head: Uint8Array, rest: Uint8Array): void {
+    this.#unsent = rest
+    writeUint32(this.#head, 1, head.length + rest.length)
+    this.#stream!.write(Buffer.concat([this.#head, head]), rest)
+  }
+
   /** Cancels the call; the listener gets no further events. Idempotent. */
   cancel(): void {
     this.#isOver = true

@@ -2,7 +2,15 @@ import t from 'tap'
 import { index } from '../../base/index.js'
 import { hasFixedSeeds, seededRandom, seedsToRun } from '#support/base.js'
 import { MalformedMessage, quoratepeer, raftpb } from '../../proto/index.js'
-import { BatchWriter, ReceivedBatch, helloFrame, messageBytes, pingFrame, receivedFrameCodec } from './frames.js'
+import {
+  BatchWriter,
+  ReceivedBatch,
+  helloFrame,
+  isHuge,
+  messageBytes,
+  pingFrame,
+  receivedFrameCodec,
+} from './frames.js'
 import { entries, message } from '#support/net/peer.js'
 
 const { MessageType } = raftpb
@@ -112,4 +120,12 @@ t.test('mutated batches decode or throw MalformedMessage', (t) => {
   }
   if (hasFixedSeeds()) t.ok(malformed > 500, `${malformed} were malformed`)
   t.end()
+})
+
+t.test('the frame of a huge entry ends with its data, which is not copied', async (t) => {
+  const writer = new BatchWriter()
+  const huge = message(MessageType.MsgApp, 1n as never, 2n as never, { entries: entries(7, 1, 5 << 20) })
+  const head = writer.writeUpToData(huge, 300)
+  t.same([isHuge([huge]), isHuge([huge, huge]), head.length < 100], [true, false, true])
+  t.ok(Buffer.concat([head, huge.entries[0]!.data]).equals(writer.write([huge], 300)))
 })

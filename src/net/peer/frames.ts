@@ -24,6 +24,9 @@ const BATCH_TAG = 18
 const SEQ_TAG = 8
 const MESSAGE_TAG = 18
 const ENTRY_TAG = 58
+const DATA_TAG = 34
+/** Size above which the data of an entry is sent from where it is. */
+const COPIED_BYTES_MAX = 2 * 1024 * 1024
 
 /** A run of entries encoded in this turn. */
 interface EntryRun {
@@ -46,6 +49,10 @@ export function messageBytes(message: raftpb.Message): number {
 /** Returns the credit that a frame costs, with an overhead that also limits the number of small frames. */
 export const creditOf = (frameBytes: number): number => frameBytes + 64
 
+/** Reports whether a batch consists of one entry that is too large to be copied for each member in one turn. */
+export const isHuge = (messages: readonly raftpb.Message[]): boolean =>
+  messages.length === 1 && messages[0]!.entries.length === 1 && messages[0]!.entries[0]!.data.length > COPIED_BYTES_MAX
+
 /** Encodes the batches of all lanes of a server. */
 export class BatchWriter {
   readonly #writer = new Writer()
@@ -60,15 +67,27 @@ export class BatchWriter {
     writer.clear()
     for (let i = messages.length - 1; i >= 0; i--) {
       const size = writer.size()
-      this.#messageOf(messages[i]!)
-      writer.length(size)
-      writer.varint32(MESSAGE_TAG)
+      const message = messages[i]!
+      if (message.entries.length > 0) this.#entries(message.entries)
+      this.#headOf(message, size)
     }
-    writer.int53(seq)
-    writer.varint32(SEQ_TAG)
-    writer.length(0)
-    writer.varint32(BATCH_TAG)
-    return writer.take()
+    return this.#frame(seq, 0)
+  }
+
+  /** Encodes the frame of a huge batch up to the data of its entry, which completes it. */
+  writeUpToData(message: raftpb.Message, seq: number): Uint8Array {
+    const writer = this.#writer
+    const { type, term, index, data } = message.entries[0]!
+    // Each length counts the data as if it had been written first.
+    const sizeBefore = -data.length
+    writer.clear()
+    writer.length(sizeBefore)
+    writer.varint32(DATA_TAG)
+    raftpb.writeEntry(writer, messageOf(raftpb.Entry, { type, term, index }))
+    writer.length(sizeBefore)
+    writer.varint32(ENTRY_TAG)
+    this.#headOf(message, sizeBefore)
+    return this.#frame(seq, sizeBefore)
   }
 
   /** Drops the encoded entries, which are only shared within a turn. */
@@ -76,9 +95,17 @@ export class BatchWriter {
     if (this.#runs.length > 0) this.#runs.length = 0
   }
 
-  #messageOf(message: raftpb.Message): void {
-    const { entries } = message
-    if (entries.length > 0) this.#entries(entries)
+  #frame(seq: number, sizeBefore: number): Uint8Array {
+    const writer = this.#writer
+    writer.int53(seq)
+    writer.varint32(SEQ_TAG)
+    writer.length(sizeBefore)
+    writer.varint32(BATCH_TAG)
+    return writer.take()
+  }
+
+  /** Completes a message whose entries are written. */
+  #headOf(message: raftpb.Message, sizeBefore: number): void {
     const head = this.#head
     head.type = message.type
     head.to = message.to
@@ -91,6 +118,8 @@ export class BatchWriter {
     head.rejectHint = message.rejectHint
     head.context = message.context
     raftpb.writeMessage(this.#writer, head)
+    this.#writer.length(sizeBefore)
+    this.#writer.varint32(MESSAGE_TAG)
   }
 
   #entries(entries: readonly raftpb.Entry[]): void {

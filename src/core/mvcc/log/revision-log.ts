@@ -3,7 +3,15 @@
 
 import { BlockPool, copyBytes, keyOf } from '../../../base/index.js'
 import { type Backend, type BackendRow, type Bucket, type RowSink, fetchRow } from '../../../env/index.js'
-import { CHUNK_BYTES, CHUNK_ENTRY_BYTES, ChunkBuilder, ChunkView, deadRowKey, SMALL_CHUNK_BYTES } from './chunk.js'
+import {
+  CHUNK_BYTES,
+  CHUNK_ENTRY_BYTES,
+  ChunkBuilder,
+  ChunkView,
+  deadRowKey,
+  rowOfOne,
+  SMALL_CHUNK_BYTES,
+} from './chunk.js'
 import { Chunk, ChunkCache, ChunkDirectory } from './chunk-directory.js'
 import { CorruptStore } from '../corrupt-store.js'
 import { FetchQueue } from './fetch-queue.js'
@@ -170,7 +178,11 @@ export class RevisionLog {
         open = new Chunk(revision.main, revision.sub)
         this.#directory.append(open)
       }
-      this.#builder.addRevision(revision.main, revision.sub, revision.tombstone, revision.kv)
+      const { main, sub, tombstone, kv } = revision
+      if (kv.length > CHUNK_BYTES) {
+        this.setRow(open, rowOfOne(main, sub, tombstone, kv))
+        open = undefined
+      } else this.#builder.addRevision(main, sub, tombstone, kv)
     }
     if (open !== undefined) this.#close(open)
   }
