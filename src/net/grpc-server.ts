@@ -31,6 +31,8 @@ export interface GrpcServerOptions {
   readonly sendQueueBytes?: number | undefined
   /** Bytes of large unary requests between their length and their response. Beyond: they wait, by flow control. */
   readonly largeRequestBytes?: number | undefined
+  /** Flow-control window of each stream, on a server without `largeRequestBytes`. Default 1 MiB. */
+  readonly windowBytes?: number | undefined
   readonly memory?: ClientMemory | undefined
   /** Maximum of open calls per connection, 1..2^32-1. */
   readonly concurrentStreamsMax: number

@@ -106,3 +106,21 @@ t.test('agrees with a plain list while it wraps and grows', async (t) => {
   }
   t.ok(last > 1000)
 })
+
+t.test('a window that is full in each round trip doubles up to its limit; an idle one does not grow', async (t) => {
+  const window = new Inflights(512, 8 << 20)
+  let last = 0
+  for (let i = 0; i < 100; i++) {
+    window.add(index(++last), 1 << 18)
+    window.freeUpTo(index(last))
+  }
+  const roundTrip = (): number => {
+    while (!window.full) window.add(index(++last), 1 << 18)
+    const mib = window.bytes >> 20
+    window.freeUpTo(index(last))
+    return mib
+  }
+  t.same(Array.from({ length: 5 }, roundTrip), [1, 2, 4, 8, 8])
+  window.reset()
+  t.equal(roundTrip(), 1)
+})

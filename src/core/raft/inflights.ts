@@ -6,6 +6,9 @@ import type { Index } from '../../base/index.js'
 /** Growth of a small window per acknowledged append. */
 const GROWTH_BYTES = 32 * 1024
 
+/** Size of a new window. From there it doubles in each round trip in which it is full. */
+const FIRST_BYTES = 1024 * 1024
+
 /** Last index and bytes of each append, oldest first. */
 export class Inflights {
   readonly #maxMessages: number
@@ -19,7 +22,8 @@ export class Inflights {
   /** `maxMessages` >= 1. The last message admitted may exceed the byte limit; 0 means no byte limit. */
   constructor(maxMessages: number, maxBytes: number) {
     this.#maxMessages = maxMessages
-    this.#maxBytes = this.#windowBytes = maxBytes
+    this.#maxBytes = maxBytes
+    this.#windowBytes = Math.min(FIRST_BYTES, maxBytes)
   }
 
   get count(): number {
@@ -48,11 +52,13 @@ export class Inflights {
 
   /** Removes every append whose last entry is at or below `acked`. */
   freeUpTo(acked: Index): void {
+    const wasFull = this.#bytes >= this.#windowBytes
     while (this.count > 0 && this.#indexes.at(0) <= acked) {
       this.#indexes.shift()
-      this.#bytes -= this.#sizes.shift()!
-      if (this.#windowBytes < this.#maxBytes)
-        this.#windowBytes = Math.min(this.#maxBytes, this.#windowBytes + GROWTH_BYTES)
+      const bytes = this.#sizes.shift()!
+      this.#bytes -= bytes
+      const growthBytes = this.#windowBytes < FIRST_BYTES ? GROWTH_BYTES : wasFull ? bytes : 0
+      this.#windowBytes = Math.min(this.#maxBytes, this.#windowBytes + growthBytes)
     }
   }
 
@@ -63,7 +69,7 @@ export class Inflights {
 
   /** Empties the window. With `startSmall` it admits one append at first, and grows with each acknowledged one. */
   reset(startSmall = false): void {
-    this.#windowBytes = startSmall ? Math.min(1, this.#maxBytes) : this.#maxBytes
+    this.#windowBytes = Math.min(startSmall ? 1 : FIRST_BYTES, this.#maxBytes)
     this.#indexes.clear()
     this.#sizes.clear()
     this.#bytes = 0

@@ -32,6 +32,9 @@ const hintOf = (raft: Raft): Index => {
 export const quorumSilence = ({ members, peers }: Raft): number =>
   -quorumReached(members, (id) => -(peers.get(id)?.silentTicks ?? 0))
 
+/** Bytes for one peer after which the rest waits for the next flush, so that a wide window makes no turn long. */
+const FLUSH_BYTES = 1024 * 1024
+
 /** Sends the heartbeats and appends that were requested since the last flush. */
 export const flushReplication = (raft: Raft): void => {
   if (raft.heartbeatWanted) {
@@ -43,10 +46,18 @@ export const flushReplication = (raft: Raft): void => {
   raft.appendsWanted = false
   for (const [id, peer] of raft.peers) {
     if (peer.wantsAppend === WantsAppend.no || (peer.isReadReplica && maybeHold(raft, peer))) continue
+    const endBytes = peer.inflights.bytes + FLUSH_BYTES
     let more = maybeSendAppend(raft, id, peer, peer.wantsAppend === WantsAppend.always)
     peer.wantsAppend = WantsAppend.no
     // A peer that has been sent the whole log needs nothing more.
-    while (more && peer.next <= raft.log.lastIndex) more = maybeSendAppend(raft, id, peer, false)
+    while (more && peer.next <= raft.log.lastIndex) {
+      if (peer.inflights.bytes >= endBytes) {
+        peer.wantsAppend = WantsAppend.entries
+        raft.appendsWanted = true
+        break
+      }
+      more = maybeSendAppend(raft, id, peer, false)
+    }
     peer.isFeeding &&= peer.next <= raft.log.lastIndex
   }
 }

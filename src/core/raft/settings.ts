@@ -88,14 +88,14 @@ export interface RaftState {
 }
 
 /**
- * etcd's limits and our own. The window to one follower is smaller than etcd's: otherwise all entries since a snapshot
- * would leave in one turn of the leader once a member has installed it.
+ * etcd's limits and our own. The window to one follower is smaller than etcd's, but above what Linux lets one TCP
+ * connection have in flight by default.
  */
 export const DEFAULT_LIMITS = {
   maxSizePerMessageBytes: 256 * 1024,
   maxCommittedBytesPerReady: 1024 * 1024,
   maxInflightMessages: 512,
-  maxInflightBytes: 1024 * 1024,
+  maxInflightBytes: 8 * 1024 * 1024,
   maxUncommittedBytes: 128 * 1024 * 1024,
   packRun: 32,
 } as const

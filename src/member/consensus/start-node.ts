@@ -38,6 +38,10 @@ export const followerLogBytes = ({ logBytes, proposalBytes } = UNLIMITED): numbe
 export const uncommittedBytesMax = ({ proposalBytes } = UNLIMITED): number =>
   Math.min(DEFAULT_LIMITS.maxUncommittedBytes, PROPOSERS * proposalBytes)
 
+/** Returns the widest window to one follower. It must fit into the queue of the link, and into the follower's log. */
+const inflightBytesMax = ({ proposalBytes } = UNLIMITED): number =>
+  Math.min(DEFAULT_LIMITS.maxInflightBytes, Math.ceil(proposalBytes / 3))
+
 interface Recovered {
   readonly started: Started
   readonly applied: AppliedPoint
@@ -64,6 +68,7 @@ export function startNode(
       checkQuorum: true,
       ...DEFAULT_LIMITS,
       maxUncommittedBytes: uncommittedBytesMax(options.memory),
+      maxInflightBytes: inflightBytesMax(options.memory),
       maxCommittedBytesPerReady: APPLY_TURN_BYTES,
       stepDownOnRemoval: false,
       isReadReplica: options.readReplica !== undefined,

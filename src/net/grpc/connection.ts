@@ -63,7 +63,7 @@ export class GrpcConnection implements ConnectionOwner, ConnectionContext {
       batcher: setup.batcher,
       owner: this,
       concurrentStreamsMax: options.concurrentStreamsMax,
-      firstWindowBytes: options.largeRequestBytes === undefined ? undefined : GRPC_LIMITS.firstWindowBytes,
+      firstWindowBytes: options.largeRequestBytes === undefined ? options.windowBytes : GRPC_LIMITS.firstWindowBytes,
     })
   }
 

@@ -42,7 +42,7 @@ export interface ConnectionOptions {
   readonly owner: ConnectionOwner
   /** Maximum of open streams, 1..2^32-1. */
   readonly concurrentStreamsMax: number
-  /** Window of a new stream, at least 65,535. Its first credit widens it to `streamWindowBytes`, the default. */
+  /** Window of a new stream, at least 65,535. Its first credit widens a smaller one to `streamWindowBytes`, the default. */
   readonly firstWindowBytes?: number | undefined
 }
 
@@ -271,7 +271,7 @@ export class Http2Connection implements StreamOwner, SenderOwner, ReceiverHost, 
   openStream(id: number, request: Http2Request, ended: boolean): void {
     const stream = new Http2Stream(id, this, this.sender.streamWindow, request.contentLength, ended)
     stream.receiveWindow = this.#firstWindowBytes
-    stream.owedBytes = HTTP2_LIMITS.streamWindowBytes - this.#firstWindowBytes
+    stream.owedBytes = Math.max(0, HTTP2_LIMITS.streamWindowBytes - this.#firstWindowBytes)
     this.streams.add(stream)
     this.#owner.onRequest(stream, request)
     if (ended) stream.reader?.onEnd()

@@ -33,6 +33,8 @@ import { findsCluster } from '../bootstrap/plan.js'
 
 /** Generous limit of the streams and queries that one member has open here at once. */
 const PEER_STREAMS_MAX = 1024
+/** Bytes that a member may send on one stream in a round trip: 40 MB/s at 200 ms. */
+const PEER_WINDOW_BYTES = 8 * 1024 * 1024
 /** HTTP/2 pings are the liveness check of the dialling member, so any rate is accepted. */
 const PEER_PING_MIN_MS = 100
 
@@ -190,6 +192,7 @@ export function createPeerServers(
     clock,
     receiveBytesMax: peerFrameBytes(config.maxRequestBytes),
     concurrentStreamsMax: PEER_STREAMS_MAX,
+    windowBytes: PEER_WINDOW_BYTES,
     keepaliveTimeMs: 0,
     keepaliveTimeoutMs: 0,
     keepaliveMinTimeMs: PEER_PING_MIN_MS,
