@@ -49,7 +49,7 @@ t.test('a lasting refusal is reported until it ends, and a shortage hurries the 
   const facts = { hasAlarm: false, isIndexShort: false }
   const throttle = { isActive: false, admits: () => true, tick: () => undefined }
   const space = { ...throttle, isShort: false }
-  const own = ownGuards({ alarms: { has: () => facts.hasAlarm }, backlog: () => 0, throttle, space })
+  const own = ownGuards({ alarms: { has: () => facts.hasAlarm }, throttle, space })
   const { admission, seen, raised } = setup({ ...own, key_index: { isShort: () => facts.isIndexShort } })
   admission.tick()
   t.same([seen, raised()], [{ hurried: 0, why: undefined }, []])

@@ -1,8 +1,8 @@
 // Decides whether a client's write is admitted, waits, or is refused. Each decision is local, and precedes the proposal.
 //
 // `REASONS` lists all guards in the order in which a write meets them. Those that judge the request run here. The quota
-// comes earlier, because etcd checks it before validation. The last three judge the queue of proposals, so the proposer
-// asks them again while a write waits.
+// comes earlier, because etcd checks it before validation. From `apply_backlog` on they judge the queue of proposals, so
+// the proposer asks them, and again while a write waits.
 
 import type { Steps } from '../core/mvcc/index.js'
 import type { Caller, Counter, EventHistory, Gauge, LabelledMetrics, Status } from '../env/index.js'
@@ -16,6 +16,7 @@ const REASONS = {
   tombstones: 'refuse',
   apply_backlog: 'refuse',
   proposals: 'refuse',
+  in_flight: 'wait',
   compaction: 'wait',
   disk: 'wait',
 } as const

@@ -222,8 +222,7 @@ export class MemberLoop implements StateMachineListener, RaftObserver, ApplierLi
         shortenLog: () => host.shortenLog(),
       })
     const throttle = new QuotaThrottle({ store, alarms, membership, quotaBytes })
-    const backlog = (): number => driver.node.committed - machine.appliedIndex
-    const guards = { ...parts.guards, ...ownGuards({ alarms, backlog, throttle, space: this.space }) }
+    const guards = { ...parts.guards, ...ownGuards({ alarms, throttle, space: this.space }) }
     const admission = (this.admission = new Admission({ guards, store, metrics: parts.metrics, eventHistory }))
     const proposer = (this.proposer = new Proposer({
       clock,
@@ -235,6 +234,8 @@ export class MemberLoop implements StateMachineListener, RaftObserver, ApplierLi
       timeoutMs: options.requestTimeoutMs,
       requestBytesMax: options.maxRequestBytes,
       bytesMax: options.memory?.proposalBytes,
+      overflow: options.proposalOverflow,
+      backlog: () => node.committed - machine.appliedIndex,
       durations: new RequestDurations(parts.metrics),
       authStore,
       admission,

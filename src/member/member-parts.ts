@@ -71,6 +71,8 @@ export interface MemberOptions {
   readonly largeReadBytes?: number | undefined
   /** Lowers `largeReadBytes` while memory is short. */
   readonly largeReadAllowance?: Allowance | undefined
+  /** Memory for writes that wait beyond `memory.proposalBytes`. Without it they are refused. */
+  readonly proposalOverflow?: Allowance | undefined
   readonly corruption: CorruptionOptions
   /** Interval of the leader's check whether a downgrade is complete; 0 disables it. */
   readonly downgradeCheckMs: number

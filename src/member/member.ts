@@ -204,6 +204,11 @@ export class Member implements MemberApi {
     return this.#loop.proposer.pendingBytes + this.#loop.pace.heldBytes + this.leases.backlog.bytes
   }
 
+  /** Memory of the writes that wait beyond the share of proposals. */
+  get overflowBytes(): number {
+    return this.#loop.proposer.overflowBytes
+  }
+
   /** Size of the log entries in memory. */
   get logBytes(): number {
     return this.#loop.driver.node.logBytes

@@ -1,25 +1,20 @@
 // The guards of admission.ts that need only the member's own state. The server adds those of its memory and its limits.
 
 import type { AlarmSet } from '../core/apply/index.js'
-import { errors, etcdserverpb } from '../proto/index.js'
+import { etcdserverpb } from '../proto/index.js'
 import type { Guards, Throttle } from './admission.js'
 
-/** Maximum of committed entries that wait to be applied. */
-const BACKLOG_MAX = 5000
 const NO_SPACE =
   'the alarm NOSPACE is active; delete keys, compact and defragment, or give the members more space; then disarm the alarm'
 
 export interface GuardedParts {
   readonly alarms: Pick<AlarmSet, 'has'>
-  /** Returns the number of committed entries that are not applied. */
-  readonly backlog: () => number
   readonly throttle: Throttle
   readonly space: (Throttle & { readonly isShort: boolean }) | undefined
 }
 
-export const ownGuards = ({ alarms, backlog, throttle, space }: GuardedParts): Guards => ({
+export const ownGuards = ({ alarms, throttle, space }: GuardedParts): Guards => ({
   quota: { refusal: () => (alarms.has(etcdserverpb.AlarmType.NOSPACE) ? NO_SPACE : undefined) },
-  apply_backlog: { check: () => (backlog() > BACKLOG_MAX ? errors.tooManyRequests : undefined) },
   compaction: { throttle },
   disk: space && { throttle: space, isShort: () => space.isShort },
 })

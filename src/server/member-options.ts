@@ -47,6 +47,8 @@ export function memberOptions(config: ServerConfig, budget: MemoryBudget, fileBy
       allowedLogBytes: () => (log.heldBytes() <= log.floorBytes ? Infinity : accounts.raft_log.bytesMax),
     },
     largeReadBytes: shares.large_reads,
+    // Requests that are still arriving keep their share of the account.
+    proposalOverflow: { fits: (addedBytes) => accounts.partial_requests.fits(addedBytes + shares.partial_requests) },
     largeReadAllowance: accounts.large_reads,
     segmentsMax: config.maxWals,
     snapshotsMax: config.maxSnapshots,

@@ -20,6 +20,9 @@ import type { ProposalWaiter } from '../api.js'
 /** Largest size of a small proposal, and the part of `bytesMax` that large ones leave to small ones. */
 const SMALL_BYTES = 64 * 1024
 const SMALL_PART = 1 / 8
+/** Proposals and bytes at which a batch ends, so that a long queue is proposed in several turns. */
+const BATCH_PROPOSALS = 2048
+const BATCH_BYTES = 4 * 1024 * 1024
 
 /** Returns a waiter that reports a failure as a refusal. Without a requester the proposal is always wanted. */
 export const waiterFor = (requester: Requester | undefined, done: (outcome: ApplyOutcome) => void): ProposalWaiter => ({
@@ -76,8 +79,8 @@ function dropCompleted(queue: RingQueue<Pending>): void {
  *
  * A proposal that was lost with its leader is proposed again, but never one that may be in the log: see `onTermStart`.
  *
- * Bounds: `countMax` proposals and `bytesMax` encoded bytes; the owner refuses new ones while `full`, and those
- * that `takesReserve` names.
+ * Bounds: `countMax` proposals and `bytesMax` encoded bytes; the owner needs other memory for new ones while `full`,
+ * and for those that `takesReserve` names.
  */
 export class PendingProposals {
   /** In order of arrival. Completed proposals stay until they reach the head; the head itself is never completed. */
@@ -118,7 +121,7 @@ export class PendingProposals {
 
   /** Like `full`, without the held proposals. */
   get fullWithoutHeld(): boolean {
-    return this.#count - this.#heldCount >= this.#countMax || this.releasedBytes >= this.#bytesMax
+    return this.releasedCount >= this.#countMax || this.releasedBytes >= this.#bytesMax
   }
 
   /** Reports whether a proposal is large, and would take the memory that is reserved for small ones. */
@@ -129,6 +132,10 @@ export class PendingProposals {
 
   get hasHeld(): boolean {
     return this.#heldCount > 0
+  }
+
+  get releasedCount(): number {
+    return this.#count - this.#heldCount
   }
 
   /** Bytes of the proposals that are not held. */
@@ -163,11 +170,14 @@ export class PendingProposals {
     this.#setHeld(pending, true)
   }
 
-  /** Releases held proposals in order of arrival, while `admits` accepts the `releasedBytes` that would result. */
+  /**
+   * Releases held proposals in order of arrival, while `admits` accepts the `releasedBytes` that would result, and the
+   * next batch has room for them.
+   */
   release(admits: (bytes: number) => boolean): void {
     for (let head = this.#held.peek(); head !== undefined; head = this.#held.peek()) {
       if (head.isHeld) {
-        if (!admits(this.releasedBytes + head.sizeBytes)) return
+        if (this.#unsent.length >= BATCH_PROPOSALS || !admits(this.releasedBytes + head.sizeBytes)) return
         this.#setHeld(head, false)
         this.#unsent.push(head)
       }
@@ -190,25 +200,31 @@ export class PendingProposals {
   }
 
   /**
-   * Passes all waiting proposals to `propose` as one batch, in order of arrival. `propose` returns the term to which
+   * Passes the next batch of waiting proposals to `propose`, in order of arrival. `propose` returns the term to which
    * consensus bound the batch, NO_TERM when that is unknown, or undefined when it refused; then all of them keep
-   * waiting.
+   * waiting, and the result is false.
    */
-  handOver(propose: (batch: readonly Uint8Array[]) => Term | undefined): void {
+  handOver(propose: (batch: readonly Uint8Array[]) => Term | undefined): boolean {
     const batch: Pending[] = []
-    for (const pending of this.#unsent.drain()) {
+    for (let left = BATCH_PROPOSALS, bytes = 0; left > 0 && bytes < BATCH_BYTES && this.hasUnsent; left--) {
+      const pending = this.#unsent.shift()!
       const { waiter } = pending
       if (waiter === undefined) continue
+      bytes += pending.sizeBytes
       if (waiter.canceled === true) this.fail(pending.id, waiter.reason ?? errors.contextCanceled)
       else batch.push(pending)
     }
-    if (batch.length === 0) return
+    if (batch.length === 0) return true
     const boundTo = propose(batch.map(({ data }) => data!))
-    if (boundTo === undefined) return this.#putBack(batch)
+    if (boundTo === undefined) {
+      this.#putBack(batch)
+      return false
+    }
     for (const pending of batch) {
       pending.taken = true
       pending.boundTo = boundTo
     }
+    return true
   }
 
   /**
@@ -238,8 +254,7 @@ export class PendingProposals {
   }
 
   #putBack(batch: readonly Pending[]): void {
-    const later = this.#unsent.drain()
-    for (const pending of [...batch, ...later]) this.#unsent.push(pending)
+    for (let i = batch.length - 1; i >= 0; i--) this.#unsent.unshift(batch[i]!)
   }
 
   /** Returns true when a waiter of this member received the result. */

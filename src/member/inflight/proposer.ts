@@ -4,7 +4,7 @@
 import type { ApplyOutcome } from '../../core/apply/index.js'
 import { type AuthStore, ROOT } from '../../core/auth/index.js'
 import { NO_MEMBER, type Term } from '../../base/index.js'
-import { type Caller, type Clock, MEMBER, type Status, type Requester } from '../../env/index.js'
+import { type Allowance, type Caller, type Clock, MEMBER, type Status, type Requester } from '../../env/index.js'
 import { costOf, errors, etcdserverpb } from '../../proto/index.js'
 import type { Admission, Reason, Throttle } from '../admission.js'
 import type { MemberObserver, ProposalWaiter } from '../api.js'
@@ -19,6 +19,13 @@ import type { TimeoutCauses } from './timeout-cause.js'
 /** Maximum of pending proposals; beyond it callers get "too many requests". */
 const PROPOSALS_MAX = 100_000
 const PROPOSAL_BYTES_MAX = 256 * 1024 * 1024
+/**
+ * Entries that wait to be applied, from which this member keeps no more than as many proposals in flight. The others
+ * wait here, where they cost nothing once their caller has gone.
+ */
+const BACKLOG_ENTRIES = 5000
+/** A write that waits is in memory twice: as its call's request, and encoded. */
+const COPIES = 2
 
 export interface ProposerOptions {
   readonly clock: Clock
@@ -26,8 +33,12 @@ export interface ProposerOptions {
   readonly timeoutMs: number
   /** Maximum size of an encoded request, bytes. */
   readonly requestBytesMax: number
-  /** Maximum size of all pending proposals. Default 256 MiB. */
+  /** Maximum size of the proposals in flight. Default 256 MiB. */
   readonly bytesMax?: number | undefined
+  /** Memory for proposals that wait beyond that size. */
+  readonly overflow?: Allowance | undefined
+  /** Returns the number of committed entries that are not applied. */
+  readonly backlog?: () => number
   readonly admission?: Pick<Admission, 'throttles' | 'count'>
   readonly driver: Pick<RaftDriver, 'propose'>
   readonly leadership: Pick<LeaderTracker, 'leader'>
@@ -41,6 +52,7 @@ export interface ProposerOptions {
 export class Proposer {
   readonly #options: ProposerOptions
   readonly #pending: PendingProposals
+  readonly #bytesMax: number
   readonly #throttles: Admission['throttles']
   /** Guard that has last made a proposal wait. */
   #heldBy: Reason = 'compaction'
@@ -50,10 +62,11 @@ export class Proposer {
   constructor(options: ProposerOptions) {
     this.#options = options
     this.#throttles = options.admission?.throttles ?? []
+    this.#bytesMax = options.bytesMax ?? PROPOSAL_BYTES_MAX
     this.#pending = new PendingProposals({
       timeoutMs: options.timeoutMs,
       countMax: PROPOSALS_MAX,
-      bytesMax: options.bytesMax ?? PROPOSAL_BYTES_MAX,
+      bytesMax: this.#bytesMax,
       nowMs: () => options.clock.monotonicMs(),
     })
   }
@@ -63,9 +76,14 @@ export class Proposer {
     return this.#pending.count
   }
 
-  /** Encoded size of the proposals without a result. */
+  /** Encoded size of the proposals without a result, up to `bytesMax`. */
   get pendingBytes(): number {
-    return this.#pending.bytes
+    return Math.min(this.#pending.bytes, this.#bytesMax)
+  }
+
+  /** Memory of the proposals beyond `bytesMax`. */
+  get overflowBytes(): number {
+    return COPIES * (this.#pending.bytes - this.pendingBytes)
   }
 
   /** Whether all proposals without a result are held. */
@@ -82,8 +100,6 @@ export class Proposer {
     const { authStore, clock, ids, requestBytesMax } = this.#options
     const durations = this.#options.durations.of(request)
     if (this.#closed) return waiter.onFailed(errors.stopped)
-    // Held proposals never crowd out the requests that free space.
-    if (this.#pending.full && (this.#pending.fullWithoutHeld || costOf(request) > 0)) return this.#refuse(waiter)
     const id = ids.next()
     request.header = new etcdserverpb.RequestHeader()
     request.header.id = id
@@ -101,7 +117,7 @@ export class Proposer {
       durations.observe(true, 0)
       return waiter.onFailed(errors.requestTooLarge)
     }
-    if (this.#pending.takesReserve(data.length) && costOf(request) > 0) return this.#refuse(waiter)
+    if (!this.#hasRoomFor(request, data.length)) return this.#refuse(waiter)
     const isHeld = this.#mustHold(request, data.length)
     if (isHeld) this.#options.admission?.count(this.#heldBy)
     this.#pending.add(id, data, waiter, clock.monotonicMs(), durations, isHeld)
@@ -109,21 +125,41 @@ export class Proposer {
     this.#scheduleFlush()
   }
 
+  #hasRoomFor(request: etcdserverpb.InternalRaftRequest, sizeBytes: number): boolean {
+    const pending = this.#pending
+    if (!pending.full && !pending.takesReserve(sizeBytes)) return true
+    // Held proposals never crowd out the requests that free space.
+    if (!pending.fullWithoutHeld && costOf(request) === 0) return true
+    return pending.count < PROPOSALS_MAX && this.#options.overflow?.fits(COPIES * sizeBytes) === true
+  }
+
+  get #lags(): boolean {
+    return (this.#options.backlog?.() ?? 0) > BACKLOG_ENTRIES
+  }
+
+  get #hasEnoughInFlight(): boolean {
+    return this.#pending.fullWithoutHeld || (this.#pending.releasedCount >= BACKLOG_ENTRIES && this.#lags)
+  }
+
   #refuse(waiter: ProposalWaiter): void {
-    this.#options.admission?.count('proposals')
+    this.#options.admission?.count(this.#lags ? 'apply_backlog' : 'proposals')
     waiter.onFailed(errors.tooManyRequests)
   }
 
-  /** Reports whether a request adds data and has to wait for a throttle, or after others that do. */
+  /** Reports whether a request adds data and has to wait: for those in flight, a throttle, or others that wait. */
   #mustHold(request: etcdserverpb.InternalRaftRequest, sizeBytes: number): boolean {
     const pending = this.#pending
-    if (!pending.hasHeld && !this.#throttles.some(isActive)) return false
+    if (!pending.hasHeld && !this.#hasEnoughInFlight && !this.#throttles.some(isActive)) return false
     if (costOf(request) === 0) return false
     for (const entry of this.#throttles) entry[1].expect?.(request, sizeBytes)
     return pending.hasHeld || !this.#admits(pending.releasedBytes + sizeBytes)
   }
 
   readonly #admits = (bytes: number): boolean => {
+    if (this.#hasEnoughInFlight) {
+      this.#heldBy = 'in_flight'
+      return false
+    }
     for (const entry of this.#throttles) {
       if (entry[1].admits(bytes)) continue
       this.#heldBy = entry[0]
@@ -152,7 +188,7 @@ export class Proposer {
     if (!this.#pending.hasUnsent || this.#closed) return
     const { committer, leadership } = this.#options
     if (leadership.leader === NO_MEMBER || committer.overloaded(this.#resume)) return
-    this.#pending.handOver(this.#send)
+    if (this.#pending.handOver(this.#send)) this.#flushRest()
   }
 
   readonly #send = (batch: readonly Uint8Array[]): Term | undefined => this.#options.driver.propose(batch)
@@ -160,6 +196,10 @@ export class Proposer {
 
   /** Entries were applied: consensus may now accept requests that it refused because too much was uncommitted. */
   onApplied(): void {
+    this.#flushRest()
+  }
+
+  #flushRest(): void {
     if (this.#pending.hasUnsent || this.#pending.hasHeld) this.#scheduleFlush()
   }
 

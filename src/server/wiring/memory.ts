@@ -66,6 +66,7 @@ export function meterMember(budget: MemoryBudget, member: Member, network: RaftN
   budget.meter('watch_backlogs', () => member.watches.hub.backlogBytes)
   budget.meter('watchers', () => member.watches.hub.watcherBytes)
   budget.meter('proposals', () => member.proposalBytes)
+  budget.meter('partial_requests', () => member.overflowBytes)
   // The log beyond its share is reported with the snapshot that it is held for, but is charged to the log.
   const logBytes = (): number => member.logBytes
   budget.meter('raft_log', () => Math.min(logBytes(), logMax), logBytes)
