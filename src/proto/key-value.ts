@@ -28,6 +28,8 @@ const LEASE = 0x30
 /** No groups are expected inside a KeyValue; a few unknown ones are skipped. */
 const DEPTH = 16
 
+const anyMemory = (sizeBytes: number): Buffer => Buffer.allocUnsafe(sizeBytes)
+
 /**
  * All fields of one encoded KeyValue as numbers and positions, replaced by each `load`: a loop over many pairs needs
  * one view and allocates nothing per pair.
@@ -174,8 +176,9 @@ export const encodeKeyValue = (
   version: number,
   value: Uint8Array,
   lease: LeaseId,
+  allocate = anyMemory,
 ): Uint8Array => {
-  const target = Buffer.allocUnsafe(keyValueBytes(key, createRevision, modRevision, version, value.length, lease))
+  const target = allocate(keyValueBytes(key, createRevision, modRevision, version, value.length, lease))
   let pos = putKey(target, 0, key)
   pos = putCounter(target, pos, CREATE_REVISION, createRevision)
   pos = putCounter(target, pos, MOD_REVISION, modRevision)

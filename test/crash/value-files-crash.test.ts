@@ -293,6 +293,19 @@ t.test('a truncated file accepts new records after a restart', async (t) => {
   t.equal((await machine.paths('.val')).length, 1)
 })
 
+t.test('values beyond a piece are durable between small ones', async (t) => {
+  const machine = new Machine(6)
+  const sizes = [10, PIECE_BYTES, PIECE_BYTES + 7, 10]
+  const rows = sizes.map((size, i) => ({ key: Buffer.of(0, i), value: Buffer.alloc(size, i + 1) }))
+  const store = await machine.open()
+  await store.write(rows.map((row) => ({ bucket: 'key', ...row })))
+  await store.close()
+  machine.fs.crash({ random: seededRandom() })
+  const again = await machine.open()
+  t.ok(rows.every(({ key, value }) => value.equals(again.get('key', key)!)))
+  await again.close()
+})
+
 t.test('writes the index of a large batch in pieces', async (t) => {
   const machine = new Machine(5)
   const { fs } = machine

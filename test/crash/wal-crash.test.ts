@@ -450,3 +450,43 @@ const entryAfter = (expected: Expectation): LogEntry => ({
   index: index(expected.entries.length + 1),
   data: new Uint8Array(3),
 })
+
+t.test('large entries are written without a copy, and a crash at any step leaves them whole or absent', async (t) => {
+  const entries = [10, (1 << 20) + 1, 10, (1 << 20) + 4].map((size, i) => ({
+    type: 0,
+    term: term(1),
+    index: index(i + 1),
+    data: Buffer.alloc(size, i + 1),
+  }))
+  const written = new Set<Uint8Array>()
+  for (let crashAt = 1, isAcknowledged = false; !isAcknowledged; crashAt++) {
+    const random = seededRandom(crashAt)
+    const fs = new SimFileSystem({ random })
+    await (await createWal(fs, DIR, SNAP, IDENTITY, OPTIONS)).close()
+    fs.crash({ random, crashAt })
+    const open: FileSystem['open'] = async (...args) => {
+      const file = await fs.open(...args)
+      const write = file.write.bind(file)
+      file.write = (bytes, position) => written.add(bytes) && write(bytes, position)
+      return file
+    }
+    try {
+      await (await openWal(changed(fs, { open }), DIR, SNAP, OPTIONS)).wal.append(undefined, entries)
+      isAcknowledged = true
+    } catch (error) {
+      if (!(error instanceof SimCrashed || error instanceof WalFailed)) throw error
+    }
+    await new Promise(setImmediate)
+    fs.crash({ random })
+    const found = (await openWal(fs, DIR, SNAP, OPTIONS)).recovered.entries
+    t.ok(
+      found.every(({ data }, i) => entries[i]!.data.equals(data)),
+      `step ${crashAt}`,
+    )
+    if (isAcknowledged) t.equal(found.length, entries.length)
+  }
+  t.same(
+    entries.map(({ data }) => written.has(data)),
+    [false, true, false, true],
+  )
+})

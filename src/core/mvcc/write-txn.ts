@@ -73,7 +73,7 @@ export class WriteTxn {
     const bytesBefore = this.#meters.isEmpty ? 0 : (this.#index.get(key)?.liveBytes ?? 0)
     const record = this.#index.put(key, main, sub)
     const { create, version } = record
-    const kv = encodeKeyValue(key, create, main, version, value, lease)
+    const kv = encodeKeyValue(key, create, main, version, value, lease, this.#log.takeKeyValue)
     record.setSizes(kv.length, leaseBytesOf(lease))
     this.#meters.note(key, bytesBefore, kv.length)
     this.#log.append(main, sub, false, kv)

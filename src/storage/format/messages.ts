@@ -127,6 +127,13 @@ export const entrySize = (entry: LogEntry): number => {
 }
 
 export const putEntry = (bytes: Uint8Array, position: number, entry: LogEntry): number => {
+  const pos = putEntryHead(bytes, position, entry)
+  bytes.set(entry.data, pos)
+  return pos + entry.data.length
+}
+
+/** Writes an entry up to its data, and returns the end. */
+export const putEntryHead = (bytes: Uint8Array, position: number, entry: LogEntry): number => {
   bytes[position] = 0x08
   let pos = putVarint(bytes, position + 1, entry.type)
   bytes[pos] = 0x10
@@ -136,9 +143,7 @@ export const putEntry = (bytes: Uint8Array, position: number, entry: LogEntry): 
   const { data } = entry
   if (data.length === 0) return pos
   bytes[pos] = 0x22
-  pos = putVarint(bytes, pos + 1, data.length)
-  bytes.set(data, pos)
-  return pos + data.length
+  return putVarint(bytes, pos + 1, data.length)
 }
 
 /**

@@ -73,6 +73,14 @@ export const putRecord = (target: Buffer, at: number, { key, value }: Row, seed:
   return end
 }
 
+/** Writes a record up to its value at the start of `target`, and returns the end. */
+export const putRecordHead = (target: Buffer, { key, value }: Row, seed: number): number => {
+  const end = putKeyAndBody(target, 0, key, value.subarray(0, 0))
+  target.writeUInt32BE(value.length, BODY_SIZE_AT)
+  target.writeUInt32BE(crc32c(value, crc32c(target.subarray(KEY_SIZE_AT, end), seed)), 0)
+  return end
+}
+
 /** Returns views into the record `bytes[at, end)`; undefined when it is corrupt or cut short. */
 export const readRecord = (bytes: Buffer, at: number, end: number, seed: number): Row | undefined => {
   if (end > bytes.length || end - at < HEAD_BYTES || endOf(bytes, at) !== end) return undefined

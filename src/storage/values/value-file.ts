@@ -20,6 +20,7 @@ import {
   type HintOf,
   putEntry,
   putRecord,
+  putRecordHead,
   readRecord,
   recordBytesOf,
   type Row,
@@ -300,18 +301,21 @@ export class ValueFile {
     let entryBytes = 0
     let offset = this.sizeBytes
     for (let i = 0; i < rows.length;) {
-      const firstBytes = recordBytesOf(rows[i]!)
-      const target = firstBytes > piece.length ? Buffer.allocUnsafeSlow(firstBytes) : piece
+      // A value beyond a piece is written from where it is: a copy would hold up the event loop.
+      const large = recordBytesOf(rows[i]!) > piece.length ? rows[i]!.value : undefined
       let end = 0
-      for (; i < rows.length && end + recordBytesOf(rows[i]!) <= target.length; i++) {
-        end = putRecord(target, end, rows[i]!, seedOf(this.number, offset + end))
-        const hint = this.#parts.hintOf(rows[i]!)
-        const neededBytes = entryBytes + entryBytesOf(rows[i]!, hint)
+      do {
+        const row = rows[i++]!
+        const seed = seedOf(this.number, offset + end)
+        end = large === undefined ? putRecord(piece, end, row, seed) : putRecordHead(piece, row, seed)
+        const hint = this.#parts.hintOf(row)
+        const neededBytes = entryBytes + entryBytesOf(row, hint)
         if (neededBytes > entries.length) entries = Buffer.concat([entries], 2 * neededBytes)
-        entryBytes = putEntry(entries, entryBytes, rows[i]!, hint)
-      }
-      await values.write(target.subarray(0, end), offset)
-      offset += end
+        entryBytes = putEntry(entries, entryBytes, row, hint)
+      } while (large === undefined && i < rows.length && end + recordBytesOf(rows[i]!) <= piece.length)
+      await values.write(piece.subarray(0, end), offset)
+      if (large !== undefined) await values.write(large, offset + end)
+      offset += end + (large?.length ?? 0)
       if (entryBytes < PIECE_BYTES && i < rows.length) continue
       const joined = entries.subarray(0, entryBytes)
       await index.write(joined, indexBytes)

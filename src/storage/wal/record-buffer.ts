@@ -4,7 +4,7 @@ import { crc32c } from '@node-rs/crc32'
 import { EMPTY_BYTES, putVarint, varintSize } from '../../base/index.js'
 import type { LogEntry, LogHardState } from '../../env/index.js'
 import { LENGTH_WORD_SIZE, paddingOf, putLengthWord, RecordType } from './frame.js'
-import { entrySize, hardStateSize, putEntry, putHardState } from '../format/messages.js'
+import { entrySize, hardStateSize, putEntry, putEntryHead, putHardState } from '../format/messages.js'
 
 const START_SIZE = 64 * 1024
 /** A buffer grown beyond this size by one huge entry is released afterwards. */
@@ -49,6 +49,26 @@ export class RecordBuffer {
     this.#finish(RecordType.entry, dataStart, size)
   }
 
+  /**
+   * Adds the frame of an entry up to its data. The caller writes the buffer and the data, clears the buffer, and passes
+   * the result to `addPadding`.
+   */
+  addEntryHead(entry: LogEntry): number {
+    const size = entrySize(entry)
+    const head = new Uint8Array(size - entry.data.length)
+    putEntryHead(head, 0, entry)
+    this.#reserve(LENGTH_WORD_SIZE + HEAD_SIZE + 1 + varintSize(size) + head.length)
+    this.#crc = crc32c(entry.data, crc32c(head, this.#crc))
+    const recordSize = this.#putHead(RecordType.entry, size)
+    this.#length += LENGTH_WORD_SIZE + recordSize - entry.data.length
+    this.#bytes.set(head, this.#length - head.length)
+    return paddingOf(recordSize)
+  }
+
+  addPadding(size: number): void {
+    this.#bytes.fill(0, this.#length, (this.#length += size))
+  }
+
   addHardState(state: LogHardState): void {
     const size = hardStateSize(state)
     const dataStart = this.#beginData(size)
@@ -78,10 +98,18 @@ export class RecordBuffer {
   #finish(type: number, dataStart: number, dataSize: number): void {
     const bytes = this.#bytes
     if (dataSize > 0) this.#crc = crc32c(bytes.subarray(dataStart, dataStart + dataSize), this.#crc)
-    const frameStart = this.#length
-    const recordStart = frameStart + LENGTH_WORD_SIZE
     const missing = CRC_SIZE_MAX - varintSize(this.#crc)
     if (missing > 0) bytes.copyWithin(dataStart - missing, dataStart, dataStart + dataSize)
+    const recordSize = this.#putHead(type, dataSize)
+    this.#length += LENGTH_WORD_SIZE + recordSize
+    this.addPadding(paddingOf(recordSize))
+  }
+
+  /** Writes the next frame up to the record's data, and returns the size of the record. */
+  #putHead(type: number, dataSize: number): number {
+    const bytes = this.#bytes
+    const frameStart = this.#length
+    const recordStart = frameStart + LENGTH_WORD_SIZE
     bytes[recordStart] = 0x08
     bytes[recordStart + 1] = type
     bytes[recordStart + 2] = 0x10
@@ -92,9 +120,7 @@ export class RecordBuffer {
     }
     const recordSize = pos + dataSize - recordStart
     putLengthWord(bytes, frameStart, recordSize)
-    const end = recordStart + recordSize + paddingOf(recordSize)
-    bytes.fill(0, recordStart + recordSize, end)
-    this.#length = end
+    return recordSize
   }
 
   #reserve(size: number): void {

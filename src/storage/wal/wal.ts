@@ -368,6 +368,11 @@ export class Wal implements LogStorage {
         inPieces = false
       }
       for (const entry of entries) {
+        if (entry.data.length > PIECE_BYTES && this.#sealed === undefined) {
+          inPieces = true
+          await this.#writeUncopied(entry)
+          continue
+        }
         this.#addEntry(entry)
         if (this.#records.length < PIECE_BYTES) continue
         inPieces = true
@@ -381,6 +386,17 @@ export class Wal implements LogStorage {
       }
     }
     if (mustSync || this.#records.length > UNWRITTEN_BYTES_MAX) await this.#writeDurably(inPieces)
+  }
+
+  /** Writes the data of a large entry from where it is: a copy would hold up the event loop. */
+  async #writeUncopied(entry: LogEntry): Promise<void> {
+    const padding = this.#records.addEntryHead(entry)
+    await this.#writePiece()
+    await this.#file.write(entry.data, this.#flushedTo)
+    this.#flushedTo += entry.data.length
+    this.#bytesSinceSync += entry.data.length
+    this.#records.addPadding(padding)
+    this.#lastIndex = entry.index
   }
 
   #addEntry(entry: LogEntry): void {

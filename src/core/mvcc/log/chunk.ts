@@ -142,15 +142,15 @@ export class ChunkView {
 
 const ownMemory = (sizeBytes: number): Uint8Array => Buffer.allocUnsafeSlow(sizeBytes)
 
-/** Returns the row of a chunk with one revision, owned. Unlike a builder, it copies `kv` only once. */
-export function rowOfOne(main: number, sub: number, tombstone: boolean, kv: Uint8Array): Uint8Array {
-  const dataBytes = (tombstone ? TOMBSTONE_KEY_BYTES : REVISION_KEY_BYTES) + kv.length
-  const row = ownMemory(HEADER_BYTES + ENTRY_BYTES + dataBytes)
+/** Bytes in front of the KeyValue, in a row that holds one put. */
+export const LONE_HEAD_BYTES = HEADER_BYTES + ENTRY_BYTES + REVISION_KEY_BYTES
+
+/** Fills in those bytes. */
+export function completeLoneRow(row: Uint8Array, main: number, sub: number): void {
   row[0] = LAYOUT
   writeUint32(row, 1, 1)
-  writeUint32(row, HEADER_BYTES, tombstone ? dataBytes + TOMBSTONE_BIT : dataBytes)
-  row.set(kv, writeRevisionKey(row, HEADER_BYTES + ENTRY_BYTES, main, sub, tombstone))
-  return row
+  writeUint32(row, HEADER_BYTES, row.length - HEADER_BYTES - ENTRY_BYTES)
+  writeRevisionKey(row, HEADER_BYTES + ENTRY_BYTES, main, sub, false)
 }
 
 /** Collects revisions in order and builds a chunk row from them. Copies its input. */

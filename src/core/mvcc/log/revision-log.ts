@@ -9,7 +9,8 @@ import {
   ChunkBuilder,
   ChunkView,
   deadRowKey,
-  rowOfOne,
+  completeLoneRow,
+  LONE_HEAD_BYTES,
   SMALL_CHUNK_BYTES,
 } from './chunk.js'
 import { Chunk, ChunkCache, ChunkDirectory } from './chunk-directory.js'
@@ -64,6 +65,8 @@ export class RevisionLog {
   readonly #writing: WrittenBatch[] = []
   #writingBytes = 0
   #batch = 0
+  /** Row around the KeyValue that is being encoded. */
+  #loneRow: Buffer | undefined
   #rowBytes = 0
   #deadBytes = 0
   /** Fetches in progress, which readers of the same row share. */
@@ -158,10 +161,27 @@ export class RevisionLog {
 
   // Writing
 
+  /** Allocates the KeyValue of the next `append`, a put. One that fills a chunk lies in its row, and is never copied. */
+  readonly takeKeyValue = (sizeBytes: number): Buffer => {
+    if (sizeBytes <= CHUNK_BYTES) return Buffer.allocUnsafe(sizeBytes)
+    this.#loneRow = Buffer.allocUnsafeSlow(LONE_HEAD_BYTES + sizeBytes)
+    return this.#loneRow.subarray(LONE_HEAD_BYTES)
+  }
+
   /** Adds a revision after all others; `kv` is its KeyValue in stored form, frozen. */
   append(main: number, sub: number, tombstone: boolean, kv: Uint8Array): void {
+    if (this.#loneRow !== undefined) return this.#appendLone(main, sub, this.#loneRow)
     this.#tail.push(new TailRevision(main, sub, tombstone, kv))
     if (this.#tail.bytes >= TAIL_BYTES_MAX) this.pack()
+  }
+
+  #appendLone(main: number, sub: number, row: Buffer): void {
+    this.#loneRow = undefined
+    this.pack()
+    completeLoneRow(row, main, sub)
+    const chunk = new Chunk(main, sub)
+    this.#directory.append(chunk)
+    this.setRow(chunk, row)
   }
 
   /** Packs the tail into chunks, so that all revisions can be walked. */
@@ -178,11 +198,7 @@ export class RevisionLog {
         open = new Chunk(revision.main, revision.sub)
         this.#directory.append(open)
       }
-      const { main, sub, tombstone, kv } = revision
-      if (kv.length > CHUNK_BYTES) {
-        this.setRow(open, rowOfOne(main, sub, tombstone, kv))
-        open = undefined
-      } else this.#builder.addRevision(main, sub, tombstone, kv)
+      this.#builder.addRevision(revision.main, revision.sub, revision.tombstone, revision.kv)
     }
     if (open !== undefined) this.#close(open)
   }
