@@ -218,6 +218,7 @@ export class Http2Connection implements StreamOwner, SenderOwner, ReceiverHost, 
 
   writeHeaders(stream: Http2Stream, fields: readonly PreparedField[], end: boolean): void {
     this.sender.writeHeaders(stream, fields, end)
+    this.#receiver.onResponse()
     this.#onSent()
   }
 
@@ -270,6 +271,7 @@ export class Http2Connection implements StreamOwner, SenderOwner, ReceiverHost, 
 
   openStream(id: number, request: Http2Request, ended: boolean): void {
     const stream = new Http2Stream(id, this, this.sender.streamWindow, request.contentLength, ended)
+    stream.openedMs = Math.floor(this.lastReceivedMs)
     stream.receiveWindow = this.#firstWindowBytes
     stream.owedBytes = Math.max(0, HTTP2_LIMITS.streamWindowBytes - this.#firstWindowBytes)
     this.streams.add(stream)

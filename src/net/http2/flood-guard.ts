@@ -1,11 +1,16 @@
 // Limits the rate of frames that cost the server more than the client. Both counters are token buckets, which forget
 // old events, so a connection may live forever.
+//
+// A flood of resets starts work without waiting for any of it. So two kinds of cancellations are free: one for each
+// response, which ends every `KeepAliveOnce` of Go's client, and those of calls that have waited, as at a deadline.
 
 import { HTTP2_LIMITS } from './limits.js'
 
 export class FloodGuard {
   #idleTokens: number = HTTP2_LIMITS.idleFrames
   #resetTokens: number = HTTP2_LIMITS.resetBurst
+  /** Responses that no cancellation has been set against. */
+  #responses = 0
   #refilledMs: number
 
   constructor(nowMs: number) {
@@ -29,6 +34,19 @@ export class FloodGuard {
   /** Counts a useless frame. False when there were too many lately. */
   onIdleFrame(): boolean {
     return --this.#idleTokens >= 0
+  }
+
+  /** Called when a stream gets its response headers. */
+  onResponse(): void {
+    if (this.#responses < HTTP2_LIMITS.openStreams) this.#responses++
+  }
+
+  /** Returns the cost of the client's reset of a stream that is open since `openedMs`, or is already closed. */
+  cancelCost(openedMs = Infinity): number {
+    if (this.#refilledMs - openedMs >= HTTP2_LIMITS.rapidResetMs) return 0
+    if (this.#responses === 0) return 1
+    this.#responses--
+    return 0
   }
 
   /** Counts a reset stream with `cost`. False when there were too many lately. */

@@ -30,7 +30,9 @@ export const HTTP2_LIMITS = {
   idleFrames: 10_000,
   /** ... and the rate of further ones per second. Beyond: GOAWAY, ENHANCE_YOUR_CALM. */
   idleFramesPerSecond: 100,
-  /** Burst of streams that a client may cancel, or make the server reset ... */
+  /** Age up to which the cancellation of an unanswered stream is rapid. */
+  rapidResetMs: 100,
+  /** Burst of streams that a client may cancel rapidly, or make the server reset ... */
   resetBurst: 20_000,
   /** ... and the rate of further ones per second. Beyond: GOAWAY, ENHANCE_YOUR_CALM ("rapid reset"). */
   resetsPerSecond: 2000,

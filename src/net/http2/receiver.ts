@@ -92,6 +92,11 @@ export class Receiver implements FrameSink {
     this.#guard.onUse()
   }
 
+  /** Called when a stream gets its response headers. */
+  onResponse(): void {
+    this.#guard.onResponse()
+  }
+
   /** Remembers how a stream ended, for late frames. */
   remember(id: number, end: StreamEnd): void {
     this.#closedStreams.add(id, end)
@@ -366,7 +371,7 @@ export class Receiver implements FrameSink {
       return
     }
     const stream = this.#host.streams.get(id)
-    if (!this.#countReset(1) || stream === undefined) return
+    if (!this.#countReset(this.#guard.cancelCost(stream?.openedMs)) || stream === undefined) return
     const { reader } = stream
     this.#host.closeStream(stream, StreamEnd.resetByPeer)
     reader?.onReset(false)

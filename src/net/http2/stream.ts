@@ -52,6 +52,8 @@ export class Http2Stream {
   isAdmitted = false
 
   // The fields below are used by the connection.
+  /** Arrival of the request; a whole number, which needs no allocation. */
+  openedMs = 0
   /** May be negative (RFC 9113, 6.9.2). */
   sendWindow: number
   receiveWindow: number = HTTP2_LIMITS.streamWindowBytes
