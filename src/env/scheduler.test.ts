@@ -1,6 +1,6 @@
 import t from 'tap'
 import { HandClock } from '#support/env.js'
-import { type Priority, REQUEST_MS, type Steps, TURN_MS, schedulerOf } from './scheduler.js'
+import { CONNECT_MS, type Priority, REQUEST_MS, type Steps, TURN_MS, schedulerOf } from './scheduler.js'
 
 const STEP_MS = 0.125
 
@@ -212,4 +212,20 @@ t.test('steps that wait leave the rotation, get the rejection, and keep their qu
   settle()
   await clock.settle()
   t.same(results, ['Error: disk', 'done', 'idle'])
+})
+
+t.test('a busy loop polls again for each new connection, and its work still has every turn', async (t) => {
+  const { clock, scheduler, spent, work, endless } = setUp()
+  for (const priority of ['request', 'large'] as const) endless(priority)
+  let [servedMs, gapMs] = [clock.monotonicMs(), 0]
+  for (let i = 0; i < 1000; i++) {
+    const before = spent['request']
+    work('accept')
+    scheduler.onAccepted()
+    await clock.turn()
+    gapMs = Math.max(gapMs, clock.monotonicMs() - servedMs)
+    if (spent['request'] !== before) servedMs = clock.monotonicMs()
+  }
+  t.ok(spent['accept']! > clock.monotonicMs() / 4, 'accepting has its share')
+  t.ok(gapMs <= CONNECT_MS + TURN_MS + 4 * STEP_MS, `${gapMs} ms between turns`)
 })

@@ -7,6 +7,9 @@
 //
 // A turn with little work has no such callback: its time is carried into the next turn.
 //
+// libuv accepts one connection each time it polls. While connections arrive, the callback therefore lets the loop poll
+// again first, for CONNECT_MS at most. These polls are short, because the time for requests is not renewed between them.
+//
 // Invariant: every priority with waiting work runs at least one step in every turn (scheduler.test.ts).
 
 import { RingQueue } from '../base/index.js'
@@ -25,6 +28,8 @@ export type Priority = 'request' | 'large' | 'background'
 export const TURN_MS = 16
 /** Time for requests in the callbacks that bring them, and again for those that had to wait. */
 export const REQUEST_MS = TURN_MS / 4
+/** Time that a turn adds for accepting connections, and again for their handshakes. */
+export const CONNECT_MS = TURN_MS / 2
 /** Least time for large responses. More would delay a lone client, whose request takes several turns. */
 const LARGE_MS_MIN = 2
 /** Time for background work, relative to the rest of its turn. */
@@ -91,6 +96,9 @@ class Scheduler {
   /** Start and end of the part of that time that is not yet counted. */
   #lentFromMs = 0
   #lentUntilMs = -Infinity
+  #hasAccepted = false
+  /** End of this turn's time for accepting, once that has begun. */
+  #acceptUntilMs: number | undefined
 
   constructor(clock: Clock) {
     this.#clock = clock
@@ -143,6 +151,11 @@ class Scheduler {
     )
   }
 
+  /** Reports that a listener has accepted a connection, so that more may be waiting. */
+  onAccepted(): void {
+    this.#hasAccepted = true
+  }
+
   /** For `TaskQueue`. Without `mayRunInTurn`, a task that comes within the scheduler's callback waits for the next. */
   enqueue(lane: Lane, task: Task, mayRunInTurn: boolean): void {
     if (this.#isRunning && !mayRunInTurn) return void this.#nextTurn.push([lane, task])
@@ -159,6 +172,12 @@ class Scheduler {
   }
 
   readonly #endTurn = (): void => {
+    if (this.#hasAccepted) {
+      this.#hasAccepted = false
+      const nowMs = this.#clock.monotonicMs()
+      if (nowMs < (this.#acceptUntilMs ??= nowMs + CONNECT_MS)) return this.#clock.soon(this.#endTurn)
+    }
+    this.#acceptUntilMs = undefined
     this.#isRunning = true
     try {
       if (this.#hasWork) this.#divide()

@@ -6,6 +6,7 @@ import { invariant } from '../base/index.js'
 import type { Clock, Timer } from '../env/index.js'
 import { createAnyMethodServer } from './any-method.js'
 import type { RequestListener } from './grpc-server.js'
+import { PacedReader } from './paced-reader.js'
 import { HEADER_BYTES_MAX, RefusedRequest, RequestText } from './request-text.js'
 
 const IDLE_CHECK_MS = 50
@@ -19,6 +20,7 @@ interface HttpServerOptions {
 
 export class HttpServer {
   readonly #options: HttpServerOptions
+  readonly #reader: PacedReader
   /** Created with the first connection: many members never get an HTTP/1 request. */
   #server: Server | undefined
   readonly #sockets = new Set<Socket>()
@@ -27,6 +29,7 @@ export class HttpServer {
 
   constructor(options: HttpServerOptions) {
     this.#options = options
+    this.#reader = new PacedReader(options.clock)
   }
 
   get connectionCount(): number {
@@ -59,7 +62,7 @@ export class HttpServer {
       stop()
       server.emit('clientError', error, socket)
     }
-    const take = (chunk: Buffer): void => {
+    const take = this.#reader.listener(socket, (chunk) => {
       const bytes = text.push(chunk)
       if (text.isOver) stop()
       if (bytes.length > 0) parse.call(socket, bytes)
@@ -69,7 +72,7 @@ export class HttpServer {
         timer = undefined
       } else
         timer ??= this.#options.clock.after(this.#options.headerTimeoutMs, () => refuse(new RefusedRequest(TIMEOUT)))
-    }
+    })
     const onEnd = (): void => {
       text.end()
       if (text.refusal !== undefined) refuse(text.refusal)

@@ -1,6 +1,7 @@
 export { type ListenSpec, listenSpecOf, listenSpecs } from './address.js'
 export { ServicePort } from './service-port.js'
-export type { Sockets } from './sockets.js'
+export { LISTEN_BACKLOG, type Sockets } from './sockets.js'
+export { PacedReader } from './paced-reader.js'
 export { createGrpcServer } from './grpc/index.js'
 
 export type { GrpcServer, GrpcServerOptions, RequestListener } from './grpc-server.js'

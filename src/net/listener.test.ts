@@ -347,7 +347,7 @@ t.test('an open chat keeps the port open until the time limit', async (t) => {
 })
 
 t.test('serves HTTP while gRPC waits for its server', async (t) => {
-  const clock = new HandClock()
+  const clock = new HandClock({ turns: 'process' })
   const port = bare(['http://127.0.0.1:0'], { clock })
   await port.open()
   const [listener] = port.listeners

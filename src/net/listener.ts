@@ -7,15 +7,16 @@ import type { AddressInfo, Server, Socket } from 'node:net'
 import tls from 'node:tls'
 import type { TlsMaterial } from './tls/tls-files.js'
 import { errorText, invariant, joinHostPort } from '../base/index.js'
-import type { Clock, LogFields, Logger } from '../env/index.js'
+import { type Clock, type LogFields, type Logger, schedulerOf } from '../env/index.js'
 import { type TrustedCas, clientCasOf, withGoKeySizes } from '../trust/index.js'
 import { type ListenSpec, addressText, bindChoices, isWildcard } from './address.js'
 import { alternativeNames } from './tls/client-names.js'
 import { acceptFailure } from './tls/handshake-text.js'
 import { addressOf } from './remote.js'
+import { SetUpQueue } from './set-up-queue.js'
 import { protocolOf } from './sniff.js'
 import { clearSocketPath } from './socket-file.js'
-import { type Sockets, systemSockets } from './sockets.js'
+import { LISTEN_BACKLOG, type Sockets, systemSockets } from './sockets.js'
 import {
   INTERNAL_ERROR_ALERT,
   NOT_TLS,
@@ -73,6 +74,7 @@ const WAIT_MAX_MS = 30_000
 export class Listener {
   readonly #options: ListenerOptions
   readonly #server: Server
+  readonly #setUps: SetUpQueue
   #tlsServer: tls.Server | undefined
   /** Connections that no protocol server has taken over yet. */
   readonly #unclaimed = new Set<Socket>()
@@ -92,6 +94,7 @@ export class Listener {
 
   constructor(options: ListenerOptions) {
     this.#options = options
+    this.#setUps = new SetUpQueue(options.clock)
     invariant(!options.spec.secure || options.tls !== undefined, 'a secure listener has TLS settings')
     this.#address = addressText(options.spec.address)
     this.#server = (options.sockets ?? systemSockets).createServer(
@@ -162,7 +165,9 @@ export class Listener {
     if (isFirst) for (const socket of [...this.#unclaimed]) this.#sniff(socket, false)
     for (const [socket, stop] of [...this.#waiting]) {
       stop()
-      this.#dispatch(socket, 'http2', true)
+      this.#setUps.add(() => {
+        if (!socket.destroyed) this.#dispatch(socket, 'http2', true)
+      })
     }
   }
 
@@ -189,7 +194,7 @@ export class Listener {
       this.#server.once('error', fail)
       // The option is missing in the type declarations.
       const options = kind === 'tcp' && this.#options.reusePort === true ? { ...target, reusePort: true } : target
-      this.#server.listen(options, () => {
+      this.#server.listen({ ...options, backlog: LISTEN_BACKLOG }, () => {
         this.#server.removeListener('error', fail)
         this.#server.on('error', (error) => this.#options.logger.warn('accept failed', { error: error.message }))
         resolve()
@@ -198,6 +203,7 @@ export class Listener {
   }
 
   #onConnection(socket: Socket): void {
+    schedulerOf(this.#options.clock).onAccepted()
     // Node.js keeps an address that it was asked for once; that of a closed connection it cannot find out any more.
     addressOf(socket)
     this.#claimLater(socket)
@@ -212,12 +218,15 @@ export class Listener {
 
   /**
    * Reads until the protocol is known, for at most `headerTimeoutMs`; then unshifts all bytes and passes the socket on.
+   * A TLS handshake first waits for its turn, and is skipped if its client leaves meanwhile.
    */
   #sniff(socket: Socket, secured: boolean): void {
     let seen: Buffer | undefined
+    let protocol: ReturnType<typeof protocolOf> = 'more'
     const timer = this.#options.clock.after(this.#options.headerTimeoutMs, () => socket.destroy())
     const stop = (): void => {
       timer.cancel()
+      this.#setUps.delete(passOn)
       socket.removeListener('readable', look)
       socket.removeListener('end', giveUp)
       socket.removeListener('close', stop)
@@ -227,12 +236,18 @@ export class Listener {
       socket.destroy()
     }
     const look = (): void => {
+      // Reading nothing still notices the end of the connection.
+      if (protocol !== 'more') return void socket.read(0)
       const chunk = socket.read() as Buffer | null
       if (chunk === null) return
       seen = seen === undefined ? chunk : Buffer.concat([seen, chunk])
-      const protocol = protocolOf(seen)
-      if (protocol === 'more') return
+      protocol = protocolOf(seen)
+      if (protocol === 'tls' && this.#tlsServer !== undefined) this.#setUps.add(passOn)
+      else if (protocol !== 'more') passOn()
+    }
+    const passOn = (): void => {
       stop()
+      if (socket.destroyed) return
       socket.unshift(seen)
       this.#dispatch(socket, protocol, secured)
     }

@@ -1,9 +1,9 @@
 // Connects each accepted connection to an endpoint and forwards bytes in both directions.
 
 import { type AddressInfo, type Server, type Socket, connect, createServer } from 'node:net'
-import type { Clock, Logger, Timer } from '../../../env/index.js'
+import { type Clock, type Logger, type Timer, schedulerOf } from '../../../env/index.js'
 import { withTcpProbes } from '../../../host/index.js'
-import { socketLookup } from '../../../net/index.js'
+import { LISTEN_BACKLOG, PacedReader, socketLookup } from '../../../net/index.js'
 import type { EndpointPool, PooledEndpoint } from './endpoint-pool.js'
 
 export interface TcpProxyOptions {
@@ -28,6 +28,7 @@ const SETTINGS = { allowHalfOpen: true, noDelay: true }
 export class TcpProxy {
   readonly #options: TcpProxyOptions
   readonly #server: Server
+  readonly #reader: PacedReader
   readonly #sockets = new Set<Socket>()
   /** Failed endpoints that are being retried. */
   readonly #probed = new Set<PooledEndpoint>()
@@ -36,6 +37,7 @@ export class TcpProxy {
 
   constructor(options: TcpProxyOptions) {
     this.#options = options
+    this.#reader = new PacedReader(options.clock)
     this.#server = createServer(SETTINGS, (client) => void this.#serve(client))
     this.#server.maxConnections = options.connectionsMax
   }
@@ -44,7 +46,7 @@ export class TcpProxy {
   async open(host: string, port: number): Promise<number> {
     await new Promise<void>((resolve, reject) => {
       this.#server.once('error', reject)
-      this.#server.listen({ host, port }, () => {
+      this.#server.listen({ host, port, backlog: LISTEN_BACKLOG }, () => {
         this.#server.removeListener('error', reject)
         this.#server.on('error', (error) => this.#options.logger.warn('failed to accept a connection', { error }))
         resolve()
@@ -65,6 +67,7 @@ export class TcpProxy {
   }
 
   async #serve(client: Socket): Promise<void> {
+    schedulerOf(this.#options.clock).onAccepted()
     this.#own(client)
     // Read only once an endpoint is connected; until then the client's data waits in the system's buffers.
     const remote = await this.#dialAny(client)
@@ -75,8 +78,17 @@ export class TcpProxy {
     }
     endWith(client, remote)
     endWith(remote, client)
-    client.pipe(remote)
-    remote.pipe(client)
+    this.#forward(client, remote)
+    this.#forward(remote, client)
+  }
+
+  #forward(from: Socket, to: Socket): void {
+    if (from.readableEnded) return void to.end()
+    const write = this.#reader.listener(from, (chunk) => {
+      if (!to.write(chunk)) from.pause()
+    })
+    from.on('data', write).once('end', () => to.end())
+    to.on('drain', () => from.resume())
   }
 
   /** Connects to the first endpoint that accepts. */

@@ -1,0 +1,22 @@
+import t from 'tap'
+import { HandClock } from '#support/env.js'
+import { CONNECT_MS } from '../env/index.js'
+import { SetUpQueue } from './set-up-queue.js'
+
+t.test('handshakes fill their time in each turn, in order, without those that were withdrawn', async (t) => {
+  const clock = new HandClock({ turns: 'process' })
+  const queue = new SetUpQueue(clock)
+  const done: number[] = []
+  const steps = Array.from({ length: 100 }, (_, i) => () => {
+    done.push(i)
+    process.nextTick(() => clock.skip(1))
+  })
+  for (const step of steps) queue.add(step)
+  queue.delete(steps[0]!)
+  let most = 0
+  for (let before = 0; before < 99; before = done.length) {
+    await clock.yieldTurn()
+    most = Math.max(most, done.length - before)
+  }
+  t.same([most, done], [CONNECT_MS, [...steps.keys()].slice(1)])
+})
