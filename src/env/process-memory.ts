@@ -1,5 +1,7 @@
 // The memory of the process that runs a server.
 
+import type { WaitingRoom } from './waiting-room.js'
+
 /** Memory that has not been used for one to two of these periods is given back. */
 export const UNUSED_MS = 10_000
 
@@ -28,4 +30,6 @@ export interface Allowance {
    * count them in the same turn.
    */
   fits(addedBytes: number): boolean
+  /** Memory of the calls that wait for this buffer. */
+  readonly waitingRoom?: WaitingRoom
 }

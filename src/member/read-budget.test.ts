@@ -1,7 +1,9 @@
 import t from 'tap'
 import { HandClock } from '#support/env.js'
-import type { Allowance } from '../env/index.js'
+import { type Allowance, WaitingRoom } from '../env/index.js'
 import { type LargeRead, READ_QUEUE, ReadBudget } from './read-budget.js'
+
+const CALL_BYTES = 2 ** 20
 
 function setUp(bytesMax = 100, allowance?: Allowance) {
   const clock = new HandClock()
@@ -17,7 +19,7 @@ function setUp(bytesMax = 100, allowance?: Allowance) {
       onAdmitted: () => void events.push(name),
       onDropped: (cause) => void events.push(`${name} ${cause}`),
     } satisfies LargeRead
-    budget.request(read, sizeBytes)
+    budget.request(read, sizeBytes, CALL_BYTES)
     return read
   }
   return { clock, budget, ask, events: () => events.splice(0) }
@@ -66,12 +68,40 @@ t.test('reads wait for as long as the client of an admitted read keeps reading',
   t.same(events(), ['b'])
 })
 
-t.test('a full queue refuses the newest read of the client with the most', async (t) => {
-  const { budget, ask, events } = setUp()
+t.test('any number of reads wait, and a turn does not visit them all', async (t) => {
+  const waitingRoom = new WaitingRoom()
+  const { budget } = setUp(100, { fits: () => true, waitingRoom })
+  const admitted: LargeRead[] = []
+  let visits = 0
+  for (let i = 0; i < 10_000; i++) {
+    const read: LargeRead = {
+      get client() {
+        visits++
+        return String(i % 3)
+      },
+      isRefusable: true,
+      canceled: false,
+      idleSinceMs: undefined,
+      onAdmitted: () => void admitted.push(read),
+      onDropped: () => undefined,
+    }
+    budget.request(read, 10, 1)
+  }
+  t.equal(waitingRoom.heldBytes, 9990)
+  for (const read of admitted) budget.release(read)
+  t.same([admitted.length, waitingRoom.heldBytes, budget.heldBytes], [10_000, 0, 0])
+  t.ok(visits < 30 * 10_000, `${visits} visits`)
+})
+
+t.test('without memory for another waiting call, the client with the most loses one', async (t) => {
+  const waitingRoom: WaitingRoom = new WaitingRoom(() => waitingRoom.heldBytes <= 20 * CALL_BYTES)
+  const { budget, ask, events } = setUp(100, { fits: () => true, waitingRoom })
   ask('h', 100)
-  for (let i = 0; i < READ_QUEUE.lengthMax; i++) ask(`a${i}`, 1)
+  for (let i = 0; i <= 20; i++) ask(`a${i}`, 1)
   ask('b', 1)
-  t.same([events(), budget.waiting], [['h', `a${READ_QUEUE.lengthMax - 1} refused`], READ_QUEUE.lengthMax])
+  t.same([events(), budget.waiting], [['h', 'a20 refused', 'a0 refused'], 20])
+  ask('a write', 1, false)
+  t.same(events(), [])
 })
 
 t.test('stalled reads lose their memory, but only as far as others wait for it', async (t) => {

@@ -1,12 +1,13 @@
 // The memory that large reads may hold together, and the queue of those that wait for it. The queue is fair among
 // clients: the next read is the oldest one of the client that holds the least, and no client gets all of the memory.
+//
+// A waiting read holds no response, only its call. When there is no memory even for that, the client with the most
+// waiting reads loses one.
 
-import type { Allowance, Clock, Timer } from '../env/index.js'
+import { type Allowance, type Clock, type Timer, WaitingRoom } from '../env/index.js'
 
 const LARGE_READ_BYTES = 256 * 1024 * 1024
 export const READ_QUEUE = {
-  /** Maximum of waiting reads that can be refused. Beyond it the client with the most of them loses its newest. */
-  lengthMax: 1024,
   /** Waiting reads are refused after this long, counted from the last time that a client took a block. */
   waitMs: 30_000,
   /** A read whose client has taken nothing for this long loses its memory to one that waits. */
@@ -17,6 +18,8 @@ const CLIENT_SHARE = 0.75
 /** Share of the limit up to which reads get more than they need, to go faster. */
 const SPARE_SHARE = 0.5
 const CHECK_MS = 500
+/** Reads that one check ends; the others follow at the next. */
+const DROPS_PER_CHECK = 4096
 
 export interface LargeRead {
   /** Address and port of the client. */
@@ -34,6 +37,7 @@ export interface LargeRead {
 interface QueuedRead {
   readonly read: LargeRead
   readonly sizeBytes: number
+  readonly callBytes: number
   readonly sinceMs: number
 }
 
@@ -46,8 +50,14 @@ export class ReadBudget {
   #heldBytes = 0
   /** Last time at which the client of an admitted read was seen to take a block. */
   #movedMs = -Infinity
-  /** Waiting reads, oldest first. */
-  #queue: QueuedRead[] = []
+  readonly #room: WaitingRoom
+  /** Waiting reads, oldest first: all of them, and those of each client that has some. */
+  readonly #queue = new Map<LargeRead, QueuedRead>()
+  readonly #queueByClient = new Map<string, Set<QueuedRead>>()
+  /** Queues of the clients that hold nothing, in the order of their turns. */
+  readonly #unserved = new Set<Set<QueuedRead>>()
+  /** The longest queue of a client, as of the last request that made one longer. */
+  #longest = new Set<QueuedRead>()
   /** Timer that runs while reads wait. */
   #timer: Timer | undefined
 
@@ -55,6 +65,7 @@ export class ReadBudget {
     this.#clock = clock
     this.#bytesMax = bytesMax
     this.#allowance = allowance
+    this.#room = allowance?.waitingRoom ?? new WaitingRoom()
   }
 
   /** Reserved bytes; above the limit only while a single read needs more than that. */
@@ -63,21 +74,27 @@ export class ReadBudget {
   }
 
   get waiting(): number {
-    return this.#queue.length
+    return this.#queue.size
   }
 
-  /** Calls `onAdmitted` or `onDropped` of `read`, possibly before it returns. */
-  request(read: LargeRead, sizeBytes: number): void {
-    this.#queue.push({ read, sizeBytes, sinceMs: this.#clock.monotonicMs() })
+  /** Calls `onAdmitted` or `onDropped` of `read`, possibly before it returns. It holds `callBytes` while it waits. */
+  request(read: LargeRead, sizeBytes: number, callBytes: number): void {
+    const waiting = { read, sizeBytes, callBytes, sinceMs: this.#clock.monotonicMs() }
+    const own = this.#queueByClient.get(read.client) ?? new Set()
+    this.#queueByClient.set(read.client, own.add(waiting))
+    this.#queue.set(read, waiting)
+    this.#room.enter(callBytes)
+    if (this.#heldBy(read) === 0) this.#unserved.add(own)
+    if (own.size >= this.#longest.size) this.#longest = own
     this.#admit()
-    if (this.#queue.length > READ_QUEUE.lengthMax) this.#refuseOne()
+    if (this.#queue.has(read) && !this.#room.hasRoom()) this.#refuseFor(waiting)
   }
 
   /** Changes the reservation of an admitted read. Returns false if it asks for more than can be spared. */
   resize(read: LargeRead, sizeBytes: number): boolean {
     const change = sizeBytes - this.#held.get(read)!
     if (change === 0) return true
-    if (change > 0 && (this.#queue.length > 0 || !this.#hasRoom(change, SPARE_SHARE))) return false
+    if (change > 0 && (this.#queue.size > 0 || !this.#hasRoom(change, SPARE_SHARE))) return false
     this.#hold(read, sizeBytes)
     this.#admit()
     return true
@@ -86,7 +103,7 @@ export class ReadBudget {
   /** Ends a read, admitted or waiting. Idempotent. */
   release(read: LargeRead): void {
     if (this.#held.has(read)) this.#hold(read, 0)
-    else this.#queue = this.#queue.filter((waiting) => waiting.read !== read)
+    else this.#dequeue(read)
     this.#admit()
   }
 
@@ -95,6 +112,22 @@ export class ReadBudget {
     this.#heldBytes += change
     setOrDelete(this.#held, read, sizeBytes)
     setOrDelete(this.#heldByClient, read.client, this.#heldBy(read) + change)
+    const own = this.#queueByClient.get(read.client)
+    if (own === undefined) return
+    if (this.#heldBy(read) === 0) this.#unserved.add(own)
+    else this.#unserved.delete(own)
+  }
+
+  #dequeue(read: LargeRead): void {
+    const waiting = this.#queue.get(read)
+    if (waiting === undefined) return
+    this.#queue.delete(read)
+    this.#room.leave(waiting.callBytes)
+    const own = this.#queueByClient.get(read.client)!
+    own.delete(waiting)
+    if (own.size > 0) return
+    this.#queueByClient.delete(read.client)
+    this.#unserved.delete(own)
   }
 
   #heldBy({ client }: LargeRead): number {
@@ -103,11 +136,11 @@ export class ReadBudget {
 
   #admit(): void {
     for (let next = this.#next(); next !== undefined && this.#fits(next); next = this.#next()) {
-      this.#queue.splice(this.#queue.indexOf(next), 1)
+      this.#dequeue(next.read)
       this.#hold(next.read, next.sizeBytes)
       next.read.onAdmitted()
     }
-    if (this.#queue.length > 0) this.#timer ??= this.#clock.every(CHECK_MS, () => this.#check())
+    if (this.#queue.size > 0) this.#timer ??= this.#clock.every(CHECK_MS, () => this.#check())
     else {
       this.#timer?.cancel()
       this.#timer = undefined
@@ -115,14 +148,17 @@ export class ReadBudget {
   }
 
   #next(): QueuedRead | undefined {
-    let next: QueuedRead | undefined
-    let leastBytes = Infinity
-    for (const waiting of this.#queue) {
-      const heldBytes = this.#heldBy(waiting.read)
-      if (heldBytes < leastBytes) [next, leastBytes] = [waiting, heldBytes]
-      if (heldBytes === 0) break
+    let [next] = this.#unserved
+    if (next === undefined) {
+      // Each of these clients holds memory, which bounds their number.
+      let leastBytes = Infinity
+      for (const [client, own] of this.#queueByClient) {
+        const heldBytes = this.#heldByClient.get(client)!
+        if (heldBytes < leastBytes) [next, leastBytes] = [own, heldBytes]
+      }
     }
-    return next
+    const [oldest] = next ?? []
+    return oldest
   }
 
   #fits({ read, sizeBytes }: QueuedRead): boolean {
@@ -135,17 +171,11 @@ export class ReadBudget {
     return this.#heldBytes + addedBytes <= this.#bytesMax * share && this.#allowance?.fits(addedBytes) !== false
   }
 
-  #refuseOne(): void {
-    const counts = new Map<string, number>()
-    let last: LargeRead | undefined
-    let most = 0
-    for (const { read } of this.#queue) {
-      if (!read.isRefusable) continue
-      const count = (counts.get(read.client) ?? 0) + 1
-      counts.set(read.client, count)
-      if (count >= most) [last, most] = [read, count]
-    }
-    if (last !== undefined) this.#drop(last, 'refused')
+  /** Refuses the new read, unless one of a client with more waiting reads makes room for it. */
+  #refuseFor(added: QueuedRead): void {
+    const [other = added] = this.#longest.has(added) ? [] : this.#longest
+    const { read } = other.read.isRefusable && other.callBytes >= added.callBytes ? other : added
+    if (read.isRefusable) this.#drop(read, 'refused')
   }
 
   #check(): void {
@@ -153,13 +183,16 @@ export class ReadBudget {
     for (const read of this.#held.keys()) this.#movedMs = Math.max(this.#movedMs, read.idleSinceMs ?? -Infinity)
     const isOverdue = ({ read, sinceMs }: QueuedRead): boolean =>
       read.isRefusable && nowMs - Math.max(sinceMs, this.#movedMs) >= READ_QUEUE.waitMs
-    const dropped = new Set(this.#queue.filter((waiting) => waiting.read.canceled || isOverdue(waiting)))
-    this.#queue = this.#queue.filter((waiting) => !dropped.has(waiting))
-    for (const { read } of dropped) read.onDropped(read.canceled ? 'canceled' : 'refused')
+    const dropped: LargeRead[] = []
+    for (const waiting of this.#queue.values()) {
+      if (!waiting.read.canceled && !isOverdue(waiting)) continue
+      this.#dequeue(waiting.read)
+      if (dropped.push(waiting.read) === DROPS_PER_CHECK) break
+    }
+    for (const read of dropped) read.onDropped(read.canceled ? 'canceled' : 'refused')
     this.#admit()
     for (const read of [...this.#held.keys()]) {
-      if (this.#queue.length > 0 && nowMs - (read.idleSinceMs ?? nowMs) >= READ_QUEUE.stallMs)
-        this.#drop(read, 'stalled')
+      if (this.#queue.size > 0 && nowMs - (read.idleSinceMs ?? nowMs) >= READ_QUEUE.stallMs) this.#drop(read, 'stalled')
     }
   }
 

@@ -7,7 +7,16 @@
 
 import type { ResponseRead } from '../core/apply/index.js'
 import { BLOCK_BYTES, bytesOfKey } from '../base/index.js'
-import { type Blocks, type Clock, joinParts, type Produced, sourceOf, type Status, Wakeup } from '../env/index.js'
+import {
+  type Blocks,
+  type Clock,
+  joinParts,
+  type Produced,
+  sourceOf,
+  type Status,
+  WAITING_CALL_BYTES,
+  Wakeup,
+} from '../env/index.js'
 import {
   encodingBytes,
   type PairEncoder,
@@ -28,6 +37,8 @@ export const SMALL_READ_BYTES = 64 * 1024
 export const SMALL_PAIR_BYTES = 256 * 1024
 /** Several ranges keep their rankings from sizing to encoding only if each is this small. */
 const KEPT_RANKING_BYTES = 4 * 1024
+/** Estimated memory of one range of a waiting read. */
+const RANGE_BYTES = 1024
 
 /** Statuses of reads that end before their result. */
 export const READ_FAILURES: Record<RevokeCause | 'refused' | 'stalled', Status> = {
@@ -163,7 +174,7 @@ export class ResponseReader implements ViewHolder, LargeRead {
   #reserve(reads: readonly RangeRead[]): Promise<void> | undefined {
     this.#reservedBytes = this.#rankingBytes + reads.reduce((most, read) => Math.max(most, encodingBytes(read)), 0)
     this.#isWaiting = true
-    this.#parts.budget.request(this, this.#reservedBytes)
+    this.#parts.budget.request(this, this.#reservedBytes, WAITING_CALL_BYTES + reads.length * RANGE_BYTES)
     return this.#waited()
   }
 

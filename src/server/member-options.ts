@@ -1,6 +1,7 @@
 import { SERVER_VERSION, type ServerConfig, isGateOn } from './config/index.js'
 import type { MemberOptions } from '../member/index.js'
 import { GRPC_OVERHEAD_BYTES, type MemoryBudget } from './memory/memory-budget.js'
+import { waitingRoomIn } from './waiting-room.js'
 
 /** Size at which a batch is written early, which bounds the memory of waiting changes. */
 const BATCH_BYTES = 8 * 1024 * 1024
@@ -49,7 +50,7 @@ export function memberOptions(config: ServerConfig, budget: MemoryBudget, fileBy
     largeReadBytes: shares.large_reads,
     // Requests that are still arriving keep their share of the account.
     proposalOverflow: { fits: (addedBytes) => accounts.partial_requests.fits(addedBytes + shares.partial_requests) },
-    largeReadAllowance: accounts.large_reads,
+    largeReadAllowance: { fits: (bytes) => accounts.large_reads.fits(bytes), waitingRoom: waitingRoomIn(budget) },
     segmentsMax: config.maxWals,
     snapshotsMax: config.maxSnapshots,
     autoDisarm: config.autoDisarm,
