@@ -20,6 +20,7 @@ export { warnOfPem } from './pem-warnings.js'
 export { quote, quotedCharacter } from './quote.js'
 export { RingQueue } from './ring-queue.js'
 export { keyText, valueText } from './terminal-text.js'
+export { TextMap } from './text-map.js'
 export { parsePointInTime } from './time-text.js'
 export { TopList } from './top-list.js'
 export {

@@ -1,7 +1,7 @@
 // Shares one key between the calls of this member that have the same lease in the same queue. When one call gives up,
 // the others keep the key. The last one withdraws it, unless one of them acquired the lock or leadership with it.
 
-import { type Key, keyOf } from '../../base/index.js'
+import { type Key, TextMap, keyOf } from '../../base/index.js'
 import type { LeftKey, Withdrawals } from './withdrawals.js'
 
 /** Maximum of remembered grants. Forgetting one costs a write if its holder asks again. */
@@ -16,7 +16,7 @@ export interface KeyUse {
 }
 
 export class KeysInUse {
-  readonly #uses = new Map<Key, KeyUse>()
+  readonly #uses = new TextMap<Key, KeyUse>()
   /** Mod revisions of granted keys, oldest first. */
   readonly #grants = new Set<number>()
   readonly #withdrawals: Withdrawals

@@ -12,7 +12,7 @@
 // revision.
 
 import sortedBtree from 'sorted-btree'
-import { type Key, OPEN_END, keyOf } from '../../base/index.js'
+import { type Key, OPEN_END, TextMap, keyOf } from '../../base/index.js'
 import type { etcdserverpb } from '../../proto/index.js'
 
 export function opsConflict(ops: readonly etcdserverpb.RequestOp[]): boolean {
@@ -42,13 +42,13 @@ function openStart(ops: readonly etcdserverpb.RequestOp[], start: Key): Key | un
 const lower = (a: Key, b: Key): Key => (a < b ? a : b)
 
 interface Writes {
-  puts: Set<Key>
+  puts: KeySet
   deletes: KeyRanges
 }
 
 /** Returns the keys that a list of operations may write, including nested transactions; undefined on a conflict. */
 function writesOf(ops: readonly etcdserverpb.RequestOp[]): Writes | undefined {
-  const writes: Writes = { puts: new Set(), deletes: new KeyRanges() }
+  const writes: Writes = { puts: new TextMap(), deletes: new KeyRanges() }
   for (const op of ops) {
     if (op.requestDeleteRange === undefined) continue
     const { key, rangeEnd } = op.requestDeleteRange
@@ -62,7 +62,7 @@ function writesOf(ops: readonly etcdserverpb.RequestOp[]): Writes | undefined {
     if (op.requestPut === undefined) continue
     const key = keyOf(op.requestPut.key)
     if (writes.puts.has(key) || writes.deletes.has(key)) return undefined
-    writes.puts.add(key)
+    writes.puts.set(key, true)
   }
   return writes
 }
@@ -74,7 +74,7 @@ function joinNested(writes: Writes, txn: etcdserverpb.TxnRequest): boolean {
   const otherwise = writesOf(txn.failure)
   if (otherwise === undefined) return false
   for (const branch of [then, otherwise]) {
-    for (const key of branch.puts) if (writes.puts.has(key) || writes.deletes.has(key)) return false
+    for (const key of branch.puts.keys()) if (writes.puts.has(key) || writes.deletes.has(key)) return false
   }
   // A list that wrote nothing yet takes over the larger set instead of copying it, so that deep chains stay cheap.
   writes.puts = union(writes.puts, union(then.puts, otherwise.puts))
@@ -82,10 +82,12 @@ function joinNested(writes: Writes, txn: etcdserverpb.TxnRequest): boolean {
   return true
 }
 
+type KeySet = Map<Key, true>
+
 /** Adds the smaller set to the larger one and returns that; both arguments are given away. */
-function union(a: Set<Key>, b: Set<Key>): Set<Key> {
+function union(a: KeySet, b: KeySet): KeySet {
   const [large, small] = a.size >= b.size ? [a, b] : [b, a]
-  for (const key of small) large.add(key)
+  for (const key of small.keys()) large.set(key, true)
   return large
 }
 

@@ -18,7 +18,7 @@
 // a deletion that arrives late never hits a later claim. After a restore the store reaches that revision again, so a claim
 // whose key gets it starts over (queue-key.test.ts, and the simulation of client.test.ts).
 
-import { untilAborted } from '../../base/index.js'
+import { TextMap, untilAborted } from '../../base/index.js'
 import type { Timer } from '../../env/index.js'
 import { etcdserverpb } from '../../proto/index.js'
 import { EtcdError, type Lease } from '../api.js'
@@ -206,7 +206,7 @@ class SharedKey {
 export class QueueKeys {
   readonly #channel: WithdrawalChannel
   /** Shared keys by name, with one character for each byte. */
-  readonly #keys = new Map<string, SharedKey>()
+  readonly #keys = new TextMap<string, SharedKey>()
   /** Revisions that deletions have named and the store has not reached: one for each key that a restore has lost. */
   readonly #ahead = new Set<number>()
 

@@ -8,7 +8,7 @@
 // found: that key never gets its old revision back, so only one of the two commits can succeed. A missing key gives no
 // such guarantee, since another client may delete it again.
 
-import { untilAborted } from '../../base/index.js'
+import { TextMap, untilAborted } from '../../base/index.js'
 import { etcdserverpb } from '../../proto/index.js'
 import type {
   Atomic,
@@ -51,7 +51,7 @@ export class Transactions {
   readonly #client: EtcdClient
   readonly #channel: Channel
   /** Tails of the queues of retries, by the first key that their runs write. */
-  readonly #queues = new Map<string, Promise<void>>()
+  readonly #queues = new TextMap<string, Promise<void>>()
 
   constructor(client: EtcdClient, channel: Channel) {
     this.#client = client
@@ -121,9 +121,9 @@ class AtomicRun implements Atomic {
   readonly #limits: CallOptions
   /** Revision of all reads; the first one finds it. */
   #revision: Promise<number> | undefined
-  readonly #pairs = new Map<string, KeyValue | undefined>()
+  readonly #pairs = new TextMap<string, KeyValue | undefined>()
   readonly #ranges: KeyRange[] = []
-  readonly #writes = new Map<string, AtomicWrite>()
+  readonly #writes = new TextMap<string, AtomicWrite>()
   isOver = false
 
   constructor(client: EtcdClient, channel: Channel, limits: CallOptions) {
@@ -153,7 +153,7 @@ class AtomicRun implements Atomic {
     this.#checkUse()
     const found = await this.#read(bytesOf(prefix))
     this.#ranges.push(prefixOf(prefix))
-    const pairs = new Map(found.map((pair) => [nameOf(pair.keyBytes), pair]))
+    const pairs = new TextMap(found.map((pair) => [nameOf(pair.keyBytes), pair]))
     for (const [name, pair] of pairs) this.#pairs.set(name, pair)
     const start = nameOf(bytesOf(prefix))
     for (const [name, write] of this.#writes) {
@@ -233,7 +233,7 @@ class AtomicRun implements Atomic {
     const { Compare, CompareResult, CompareTarget } = etcdserverpb
     const isOld = { target: CompareTarget.MOD, result: CompareResult.LESS, modRevision: revision + 1 }
     const ranges = this.#ranges.map((range) => Object.assign(new Compare(), range, isOld))
-    const pairs = [...new Set([...this.#pairs.keys(), ...this.#writes.keys()])].map((name) => {
+    const pairs = [...new TextMap<string, unknown>([...this.#pairs, ...this.#writes]).keys()].map((name) => {
       const modRevision = this.#pairs.has(name) ? (this.#pairs.get(name)?.modRevision ?? 0) : { '<': revision + 1 }
       return { key: Buffer.from(name, 'latin1'), modRevision }
     })

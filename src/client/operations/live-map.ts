@@ -3,6 +3,7 @@
 // changes.
 
 import { isUtf8 } from 'node:buffer'
+import { TextMap } from '../../base/index.js'
 import {
   type CallOptions,
   type Data,
@@ -63,7 +64,7 @@ const read = async (channel: Channel, keys: KeyRange, limits: CallOptions): Prom
 }
 
 const readPages = async (channel: Channel, keys: KeyRange, limits: CallOptions): Promise<Listing> => {
-  const pairs = new Map<string, KeyValue>()
+  const pairs = new TextMap<string, KeyValue>()
   let position: HistoryPosition | undefined
   for (let { key } = keys; ;) {
     const response = await readRange(

@@ -1,7 +1,7 @@
 // Users and roles as of the applied log: the content of the buckets `auth`, `authUsers` and `authRoles`, in etcd's
 // format.
 
-import { compareBytes, copyBytes } from '../../base/index.js'
+import { TextMap, compareBytes, copyBytes } from '../../base/index.js'
 import type { RowSink } from '../../env/index.js'
 import { authpb, bytesOfText, textOf } from '../../proto/index.js'
 
@@ -15,8 +15,8 @@ export const FIRST_REVISION = 1
 
 export class AuthStore {
   readonly #sink: RowSink
-  #users = new Map<string, authpb.User>()
-  #roles = new Map<string, authpb.Role>()
+  #users = new TextMap<string, authpb.User>()
+  #roles = new TextMap<string, authpb.Role>()
   #enabled = false
   #revision = FIRST_REVISION
   /** Counts all changes of users, roles and `enabled`. */

@@ -2,7 +2,7 @@
 // that every member decides alike, and reads after their barrier, in the turn that reads the state.
 
 import type { Caller, Status } from '../../env/index.js'
-import type { Key, LeaseId } from '../../base/index.js'
+import { type Key, type LeaseId, TextMap } from '../../base/index.js'
 import {
   type AccessVisitor,
   type KeyAccess,
@@ -44,7 +44,7 @@ export class Permissions {
   readonly #leases: LeaseKeys
   readonly #release: () => number
   /** Cached permissions by user, valid for `#changes` changes of the auth store and for `#ordersEnds`. */
-  readonly #permitted = new Map<string, PermittedRanges>()
+  readonly #permitted = new TextMap<string, PermittedRanges>()
   #changes = -1
   #ordersEnds = true
 

@@ -12,7 +12,7 @@
 //
 // Invariant: the expiry heap holds exactly the leases with a deadline (lessor-property.test.ts).
 
-import { type Key, type LeaseId, NO_LEASE, invariant } from '../../base/index.js'
+import { type Key, type LeaseId, NO_LEASE, TextMap, invariant } from '../../base/index.js'
 import { type Counter, exponentialBuckets, type Histogram, type Metrics, type RowSink } from '../../env/index.js'
 import { Alarm, DeadlineHeap } from './deadline-heap.js'
 import type {
@@ -64,7 +64,7 @@ class Lease {
   /** Whether a checkpoint was handed out and may still be applied. */
   isCheckpointing = false
   /** Keys with the number of their attachment. */
-  readonly keys = new Map<Key, number>()
+  readonly keys = new TextMap<Key, number>()
   readonly expiry: Alarm<Lease>
   readonly checkpoint: Alarm<Lease>
 
@@ -86,7 +86,7 @@ class Lease {
 export class Lessor {
   readonly #options: LessorOptions
   #leases = new Map<LeaseId, Lease>()
-  #holders = new Map<Key, Lease>()
+  #holders = new TextMap<Key, Lease>()
   readonly #expiries = new DeadlineHeap<Lease>()
   readonly #checkpoints = new DeadlineHeap<Lease>()
   readonly #granted: Counter

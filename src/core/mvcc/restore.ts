@@ -1,6 +1,6 @@
 // Rebuilds the index from the hints of the bucket `key`: of an existing store, or of a new one while its rows arrive.
 
-import { type Key, type LeaseId, NO_LEASE } from '../../base/index.js'
+import { type Key, type LeaseId, NO_LEASE, TextMap } from '../../base/index.js'
 import type { Backend, BackendSlice, Logger } from '../../env/index.js'
 import { leaseBytesOf } from '../../proto/index.js'
 import { CHUNK_ENTRY_BYTES, DEAD_ROW_KEY_BYTES } from './log/chunk.js'
@@ -48,9 +48,9 @@ export class Restore {
   readonly #record = new KeyRecord(this.index.records)
   readonly #indexesAtOnce: boolean
   /** Record ids of keys that are not in the index yet. */
-  readonly #ids = new Map<Key, number>()
+  readonly #ids = new TextMap<Key, number>()
   /** Leases of live keys. */
-  readonly #leases = new Map<Key, LeaseId>()
+  readonly #leases = new TextMap<Key, LeaseId>()
   #lastMain = 0
   #lastSub = -1
   /** Main revision of the first tombstone whose key has no earlier row. */

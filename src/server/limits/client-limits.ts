@@ -1,7 +1,7 @@
 // Limits of the requests per second of clients. Each client of a rule has a token bucket that holds one second's worth.
 // A client is one combination of the fields that the rule names, over all its connections to this member.
 
-import { TokenBucket } from '../../base/index.js'
+import { TokenBucket, TextMap } from '../../base/index.js'
 import type { CallLimiter, Clock } from '../../env/index.js'
 import { type ClientMethod, etcdserverpb, operationsOf } from '../../proto/index.js'
 import { type ClientName, clientNameOf } from '../../telemetry/activity/index.js'
@@ -25,7 +25,7 @@ class RuleBuckets {
   busiest = { rate: 0, client: '' }
   hasMatched = false
   readonly #rule: ClientRule
-  readonly #buckets = new Map<string, TokenBucket>()
+  readonly #buckets = new TextMap<string, TokenBucket>()
 
   constructor(rule: ClientRule) {
     this.#rule = rule

@@ -1,7 +1,7 @@
 // Limits of the live keys, the bytes and the writes per second below prefixes. They are decided before the proposal,
 // against the applied state: writes that are on their way through the log are not counted yet.
 
-import { type Key, keyOf } from '../../base/index.js'
+import { type Key, TextMap, keyOf } from '../../base/index.js'
 import type { PrefixMeter, Steps, Store } from '../../core/mvcc/index.js'
 import type { Clock, Status } from '../../env/index.js'
 import { type etcdserverpb, keyValueBytes, leaseBytesOf, operationsOf } from '../../proto/index.js'
@@ -106,7 +106,7 @@ export class PrefixLimits {
   /** A key counts once in all branches, with its largest growth. */
   *#checkSteps(puts: readonly etcdserverpb.PutRequest[], isPermitted: () => boolean): Steps<Status | undefined> {
     const demands = new Map<PrefixMeter, Demand>()
-    const counted = new Map<Key, number>()
+    const counted = new TextMap<Key, number>()
     for (const [i, put] of puts.entries()) {
       if (i % STEP === STEP - 1) yield
       const key = keyOf(put.key)

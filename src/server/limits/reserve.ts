@@ -11,7 +11,7 @@
 // The reserve counts what this member has granted. A fixed ceiling above the limit would not do: a limit is often set
 // far below what a flood has already written.
 
-import type { Key } from '../../base/index.js'
+import { type Key, TextMap } from '../../base/index.js'
 
 /** A share is this part of the limit, and at least `SHARE_MIN`. */
 const SHARE_OF_LIMIT = 0.02
@@ -36,7 +36,7 @@ export class Reserve {
   readonly #share: number
   readonly #amountOf: (key: Key) => number
   /** The grant that was settled longest ago comes first. */
-  readonly #grants = new Map<Key, Grant>()
+  readonly #grants = new TextMap<Key, Grant>()
   #granted = 0
 
   /** `amountOf` returns what a key counts towards the limit now. */

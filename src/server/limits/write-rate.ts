@@ -3,7 +3,7 @@
 // When the rate is used up, Kubernetes still deletes and renews (kubernetes-writes.ts), a few times a second for each
 // key. Writes that only may be such share a second rate, so a flood of them is limited too.
 
-import { TokenBucket } from '../../base/index.js'
+import { TokenBucket, TextMap } from '../../base/index.js'
 
 import type { Key } from '../../base/index.js'
 import type { Purpose } from './kubernetes-writes.js'
@@ -19,7 +19,7 @@ export class WriteRate {
   readonly #bucket: TokenBucket
   /** The second rates, by the shares of the purpose. */
   readonly #spares: Readonly<Record<number, TokenBucket>>
-  readonly #writesBeyond = new Map<Key, number>()
+  readonly #writesBeyond = new TextMap<Key, number>()
 
   constructor(hard: number, nowMs: number) {
     const spare = (): TokenBucket => new TokenBucket(Math.max(hard, KEY_WRITES_MAX), nowMs)

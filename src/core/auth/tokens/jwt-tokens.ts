@@ -1,6 +1,6 @@
 // Signed tokens (JWT): any member with the key can verify them without shared state. They end only by expiry.
 
-import { readPem, warnOfPem } from '../../../base/index.js'
+import { TextMap, readPem, warnOfPem } from '../../../base/index.js'
 import type { Clock, Logger, Timer } from '../../../env/index.js'
 import { type ClientError, errors } from '../../../proto/index.js'
 import type { Checked, Grant, TokenKeeper } from './api.js'
@@ -70,7 +70,7 @@ class JwtTokens implements TokenKeeper {
   #keys: JwtKeys
   #remembered = new RememberedTokens()
   /** Tokens being verified for the first time; concurrent calls share the result. */
-  readonly #checks = new Map<string, Promise<Checked | undefined>>()
+  readonly #checks = new TextMap<string, Promise<Checked | undefined>>()
   #isReading = false
   /** Result of the last attempt to read the files, to log each problem once. */
   #problem = ''

@@ -1,6 +1,6 @@
 // Decides which revisions a compaction at some revision keeps.
 
-import type { Key } from '../../../base/index.js'
+import { type Key, TextMap } from '../../../base/index.js'
 import { FIRST_KEY, type KeyIndex, OPEN_END } from '../keys/key-index.js'
 import { type KeyRecord, KeyState } from '../keys/key-record.js'
 import type { Steps } from '../slices.js'
@@ -18,7 +18,7 @@ export class Survivors {
   readonly #at: number
   readonly #state = new KeyState()
   /** State at `at` by key; its `mod` is 0 when the key did not exist. */
-  readonly #remembered = new Map<Key, KeyState>()
+  readonly #remembered = new TextMap<Key, KeyState>()
 
   constructor(at: number) {
     this.#at = at

@@ -5,6 +5,7 @@
 // options form a *cohort* and share the result. While the backlog has room, the cohort keeps the encoded events;
 // otherwise each response reads them again as fast as its client takes them (large-response.ts).
 
+import { TextMap } from '../../../base/index.js'
 import type { Steps } from '../../../env/index.js'
 import type { etcdserverpb } from '../../../proto/index.js'
 import { UNITS_PER_BYTE, UNITS_PER_EVENT } from './cost.js'
@@ -85,7 +86,7 @@ export class LargeRevisions {
   /** Returns the cohorts by their first watcher. */
   *#group(revision: number, watchers: Set<Watcher>, header: etcdserverpb.ResponseHeader): Steps<Map<Watcher, Cohort>> {
     const cohorts = new Map<Watcher, Cohort>()
-    const byName = new Map<string, Cohort>()
+    const byName = new TextMap<string, Cohort>()
     for (const watcher of watchers) {
       const { lo, hi, single } = watcher.range
       const partBytes = watcher.fragment ? this.#host.fragmentBytes - frameSize(header, watcher.id) : Infinity

@@ -1,6 +1,6 @@
 // One watcher of a stream, and the index that finds the watchers of a key.
 
-import type { Key } from '../../../base/index.js'
+import { type Key, TextMap } from '../../../base/index.js'
 import { type SharedWatchResponse, etcdserverpb } from '../../../proto/index.js'
 import { IntervalSets, type RangeEnd } from './interval-sets.js'
 import type { Hold } from './retained-history.js'
@@ -11,7 +11,7 @@ import type { Change } from './source.js'
 export const WatcherState = {
   /** Receives events from the fan-out. Held by the hub's group of synced watchers. */
   synced: 0,
-  /** Reads history; waits in the queue of the catch-up, or among its arrivals. */
+  /** Reads history; waits in the queue of the catch-up, among its arrivals, or for a tick (registry.ts). */
   queued: 1,
   /** Reads history; the running pass of the catch-up collects its events. */
   passing: 2,
@@ -139,7 +139,7 @@ export class Watcher {
  * Watchers by key and range: finding those of a key costs a map lookup, and O(log ranges) per range that contains it.
  */
 export class WatcherGroup {
-  readonly #keys = new Map<Key, Set<Watcher>>()
+  readonly #keys = new TextMap<Key, Set<Watcher>>()
   readonly #ranges = new IntervalSets<Watcher>()
   #size = 0
   #prevKvCount = 0

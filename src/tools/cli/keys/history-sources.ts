@@ -1,7 +1,7 @@
 // The places from which `quorate history` takes changes: a member's key index, or a snapshot file.
 
 import type { SnapshotChange } from '../../../backup/snapshot/index.js'
-import { type Key, bytesOfKey, compareBytes, copyBytes } from '../../../base/index.js'
+import { type Key, TextMap, bytesOfKey, compareBytes, copyBytes } from '../../../base/index.js'
 import { decodeKeyValue, messageOf, type mvccpb, quoratepb } from '../../../proto/index.js'
 import type { ByteSource } from '../../../storage/index.js'
 import type { Session } from './session.js'
@@ -125,7 +125,7 @@ export async function memberHistory(session: Session, query: HistoryQuery): Prom
 export async function fileHistory(file: ByteSource, query: HistoryQuery): Promise<History> {
   const { snapshotHistory } = await import('../../../backup/snapshot/index.js')
   const newest = new Newest<Change>(query.limit + 1)
-  const last = new Map<Key, SnapshotChange>()
+  const last = new TextMap<Key, SnapshotChange>()
   const { compactRevision } = await snapshotHistory(file, query, (change) => {
     const { key, revision } = change
     if (query.revision > 0 && revision > query.revision) return

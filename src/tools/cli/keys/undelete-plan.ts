@@ -5,7 +5,7 @@
 // mark, or earlier with the deletion of its namespace, its definition or an owner. Values are never edited: taking the
 // mark out would not bring back what the controllers have removed.
 
-import { type Key, type LeaseId, bytesOfKey, keyOf } from '../../../base/index.js'
+import { type Key, type LeaseId, TextMap, bytesOfKey, keyOf } from '../../../base/index.js'
 import {
   Directory,
   type StoredObject,
@@ -82,7 +82,7 @@ export async function beforeMark(
 }
 
 export class ObjectPlan {
-  readonly objects = new Map<Key, PlannedObject>()
+  readonly objects = new TextMap<Key, PlannedObject>()
   readonly #source: Source
   readonly #kinds: Kinds
   readonly #spool: Spool | undefined

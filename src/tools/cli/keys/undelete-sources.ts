@@ -2,7 +2,7 @@
 
 import type { RecoveryTarget } from '../../../backup/archive/index.js'
 import type { SnapshotChange } from '../../../backup/snapshot/index.js'
-import { type Key, bytesOfKey, equalBytes, keyOf, prefixEndBytes } from '../../../base/index.js'
+import { type Key, TextMap, bytesOfKey, equalBytes, keyOf, prefixEndBytes } from '../../../base/index.js'
 import { decodeKeyValue, type mvccpb, quoratepb } from '../../../proto/index.js'
 import type { ByteSource } from '../../../storage/index.js'
 import type { FlagValues } from '../common/flags.js'
@@ -68,7 +68,7 @@ export async function snapshotSource(
   when: Deletions | number,
 ): Promise<Source> {
   const { snapshotHistory } = await import('../../../backup/snapshot/index.js')
-  const changes = new Map<Key, SnapshotChange[]>()
+  const changes = new TextMap<Key, SnapshotChange[]>()
   let count = 0
   const { revision, compactRevision } = await snapshotHistory(file, selection, (change) => {
     if (typeof when === 'number' && when > 0 && change.revision > when) return
