@@ -1,8 +1,10 @@
 import * as bcrypt from '@node-rs/bcrypt'
 import t from 'tap'
 import { seededRandom } from '#support/base.js'
+import { HandClock } from '#support/env.js'
+import { WaitingRoom, sleep } from '../../env/index.js'
 import { errors } from '../../proto/index.js'
-import { BcryptHasher, HASHES_RUNNING_MAX, HASHES_WAITING_MAX } from './passwords.js'
+import { BcryptHasher } from './passwords.js'
 import { PasswordRefused } from './tokens/api.js'
 
 const text = (hash: Uint8Array): string => Buffer.from(hash).toString()
@@ -58,13 +60,46 @@ t.test('an unknown user takes as much work as a wrong password, at any current c
   for (const hash of checked) t.match(hash, /^\$2a\$06\$[./A-Za-z0-9]{21}[.Oeu][./A-Za-z0-9]{31}$/)
 })
 
-t.test('runs a few at a time, queues others, and refuses beyond the limit', async (t) => {
-  const hasher = new BcryptHasher(4)
-  const hash = await hasher.hash('x')
-  const all = Array.from({ length: HASHES_RUNNING_MAX + HASHES_WAITING_MAX }, () => hasher.matches('x', hash))
-  t.equal(await refusalOf(hasher.matches('x', hash)), errors.tooManyRequests)
-  t.ok((await Promise.all(all)).every((isMatch) => isMatch))
-  t.equal(await hasher.matches('x', hash), true, 'places were given back')
+/** Two threads, on which a hash takes 100 ms. */
+function slowHasher(room = new WaitingRoom()) {
+  const clock = new HandClock()
+  const hashed: string[] = []
+  const verify = (password: string) => (hashed.push(password), sleep(clock, 100).then(() => true))
+  const hasher = new BcryptHasher(4, async () => ({ hash: bcrypt.hash, verify, threadsFor: () => 2 }), room)
+  const logIn = (password: string, gaveUp?: AbortSignal) => hasher.matches(password, bytes(GO_HASHES[0][1]), gaveUp)
+  return { clock, hashed, logIn }
+}
+
+t.test('logins wait while there is memory, and those that give up free it at once', async (t) => {
+  let hasRoom = true
+  const room = new WaitingRoom(() => hasRoom)
+  const { clock, hashed, logIn } = slowHasher(room)
+  const callers = Array.from({ length: 3000 }, () => new AbortController())
+  const all = callers.map(({ signal }, i) => logIn(String(i), signal))
+  await clock.advance(1)
+  hasRoom = false
+  t.equal(await refusalOf(logIn('refused')), errors.tooManyRequests)
+  for (const caller of callers.slice(1, -1)) caller.abort()
+  await Promise.all(all.slice(2, -1))
+  t.ok(room.hasRoom())
+  await clock.advance(200)
+  t.same([await all[0], await all[1], await all[2999]], [true, false, true])
+  t.same([hashed, room.heldBytes], [['0', '1', '2999'], 0])
+})
+
+t.test('overloaded twofold by callers with a deadline, most hashes still serve a caller', async (t) => {
+  const { clock, hashed, logIn } = slowHasher()
+  let served = 0
+  for (let i = 0; i < 800; i++) {
+    const caller = new AbortController()
+    const deadline = clock.after(1000, () => caller.abort())
+    void logIn('x', caller.signal).then((isMatch) => {
+      deadline.cancel()
+      served += Number(isMatch)
+    })
+    await clock.advance(25)
+  }
+  t.ok(served > 0.85 * hashed.length, `${served} of ${hashed.length}`)
 })
 
 t.test('skips the work for callers who have given up', async (t) => {

@@ -1,14 +1,15 @@
 // Password hashes (bcrypt) in the format of etcd. A hash takes tens of milliseconds of processor time, so it is
-// computed on the thread pool that also writes files: a few at a time, the others wait in a queue.
+// computed on other threads: a few at a time, the others wait in a queue, which a caller leaves when it gives up.
+//
+// The oldest goes first. Under overload its caller is about to give up, and every hash would be in vain. So each hash
+// that was in vain lets some of the newest go first.
 
-import { RingQueue } from '../../base/index.js'
+import { WAITING_CALL_BYTES, WaitingRoom } from '../../env/index.js'
 import { errors } from '../../proto/index.js'
 import { type PasswordHasher, PasswordRefused } from './tokens/api.js'
 
-/** Maximum of hashes computed at once, of the four threads in Node.js' pool; the log needs the others. */
-export const HASHES_RUNNING_MAX = 2
-/** Maximum of waiting hashes; more are refused. At the default cost the last one waits for half a minute. */
-export const HASHES_WAITING_MAX = 1_000
+/** Hashes that go first for each one that was in vain. */
+const NEWEST_FIRST = 16
 
 /** bcrypt ignores further bytes. A longer password gets no hash, but matches by its first 72 bytes, as in etcd. */
 export const PASSWORD_BYTES_MAX = 72
@@ -16,7 +17,12 @@ export const PASSWORD_BYTES_MAX = 72
 /** Arbitrary salt and hash, to follow version and cost. */
 const NOBODY = '.'.repeat(53)
 
-export type Bcrypt = Pick<typeof import('@node-rs/bcrypt'), 'hash' | 'verify'>
+export interface Bcrypt {
+  readonly hash: (password: string, cost: number) => Promise<string>
+  readonly verify: (password: string, hash: string | Uint8Array) => Promise<boolean>
+  /** Returns how many of these hashes may run now; one by default. The number may rise when more are wanted. */
+  threadsFor?(hashes: number): number
+}
 
 export class BcryptHasher implements PasswordHasher {
   readonly #cost: number
@@ -27,10 +33,14 @@ export class BcryptHasher implements PasswordHasher {
   readonly #load: () => Promise<Bcrypt>
   #bcrypt: Promise<Bcrypt> | undefined
   #running = 0
-  readonly #waiting = new RingQueue<() => void>()
+  readonly #room: WaitingRoom
+  /** Starts of the waiting hashes, oldest first. */
+  readonly #waiting: (() => void)[] = []
+  #newestFirst = 0
 
   /** `cost`: 4 to 31. `load` is called at the first use, since most servers never need the library. */
-  constructor(cost: number, load: () => Promise<Bcrypt> = () => import('@node-rs/bcrypt')) {
+  constructor(cost: number, load: () => Promise<Bcrypt> = () => import('@node-rs/bcrypt'), room = new WaitingRoom()) {
+    this.#room = room
     this.#load = load
     this.#cost = cost
     this.#usualCost = cost
@@ -38,12 +48,11 @@ export class BcryptHasher implements PasswordHasher {
 
   async hash(password: string): Promise<Uint8Array> {
     if (Buffer.byteLength(password) > PASSWORD_BYTES_MAX) throw new PasswordRefused(errors.passwordTooLong)
-    return storedHash(await this.#queued((bcrypt) => bcrypt.hash(password, this.#cost)))
+    return storedHash((await this.#queued(password, undefined, (bcrypt) => bcrypt.hash(password, this.#cost)))!)
   }
 
-  matches(password: string, hash: Uint8Array | undefined, gaveUp?: AbortSignal): Promise<boolean> {
-    return this.#queued(async (bcrypt) => {
-      if (gaveUp?.aborted === true) return false
+  async matches(password: string, hash: Uint8Array | undefined, gaveUp?: AbortSignal): Promise<boolean> {
+    const isMatch = await this.#queued(password, gaveUp, async (bcrypt) => {
       const cost = hash === undefined ? undefined : costOf(hash)
       if (hash === undefined || cost === undefined) {
         await bcrypt.verify(password, nobodys(this.#usualCost))
@@ -52,21 +61,53 @@ export class BcryptHasher implements PasswordHasher {
       this.#usualCost = cost
       return bcrypt.verify(password, hash)
     })
+    return isMatch === true && gaveUp?.aborted !== true
   }
 
-  async #queued<T>(work: (bcrypt: Bcrypt) => Promise<T>): Promise<T> {
-    if (this.#running === HASHES_RUNNING_MAX) {
-      if (this.#waiting.length >= HASHES_WAITING_MAX) throw new PasswordRefused(errors.tooManyRequests)
-      // A finished hash passes its slot on.
-      await new Promise<void>((resolve) => this.#waiting.push(resolve))
-    } else this.#running++
+  /** Returns undefined if `gaveUp` aborts before the work begins. */
+  async #queued<T>(
+    password: string,
+    gaveUp: AbortSignal | undefined,
+    work: (bcrypt: Bcrypt) => Promise<T>,
+  ): Promise<T | undefined> {
+    const bcrypt = await (this.#bcrypt ??= this.#load())
+    if (gaveUp?.aborted === true) return undefined
+    if (!this.#room.hasRoom()) throw new PasswordRefused(errors.tooManyRequests)
+    const sizeBytes = WAITING_CALL_BYTES + 2 * password.length
+    this.#room.enter(sizeBytes)
+    const hasTurn = await this.#turn(bcrypt, gaveUp)
+    this.#room.leave(sizeBytes)
+    if (!hasTurn) return undefined
     try {
-      this.#bcrypt ??= this.#load()
-      return await work(await this.#bcrypt)
+      return await work(bcrypt)
     } finally {
-      const next = this.#waiting.shift()
-      if (next === undefined) this.#running--
-      else next()
+      this.#running--
+      this.#startWaiting(bcrypt)
+    }
+  }
+
+  #turn(bcrypt: Bcrypt, gaveUp: AbortSignal | undefined): Promise<boolean> {
+    return new Promise((resolve) => {
+      const start = (): void => resolve(true)
+      // The listener outlives the hash: that is in vain too if the caller leaves while its login is proposed.
+      gaveUp?.addEventListener('abort', () => {
+        const pos = this.#waiting.indexOf(start)
+        if (pos >= 0) this.#waiting.splice(pos, 1)
+        else this.#newestFirst += NEWEST_FIRST
+        resolve(false)
+      })
+      this.#waiting.push(start)
+      this.#startWaiting(bcrypt)
+    })
+  }
+
+  #startWaiting(bcrypt: Bcrypt): void {
+    const waiting = this.#waiting
+    const threads = bcrypt.threadsFor?.(this.#running + waiting.length) ?? 1
+    for (; this.#running < threads && waiting.length > 0; this.#running++) {
+      const start = this.#newestFirst > 0 ? waiting.pop()! : waiting.shift()!
+      this.#newestFirst = waiting.length === 0 ? 0 : Math.max(0, this.#newestFirst - 1)
+      start()
     }
   }
 }

@@ -3,6 +3,7 @@
 import { createRequire } from 'node:module'
 import type { ServerEnvironment } from '../environment.js'
 import {
+  type Bcrypt,
   BcryptHasher,
   SimpleTokens,
   type TokenKeeper,
@@ -12,9 +13,13 @@ import {
 } from '../../core/auth/index.js'
 import type { ServerConfig } from '../config/index.js'
 import type { LoginParts } from '../../member/index.js'
+import type { WaitingRoom } from '../../env/index.js'
+import { cpuLimit } from '../../host/index.js'
+import { waitingRoomIn } from '../waiting-room.js'
+import { HashThreads } from './hash-threads.js'
 
 type LoginConfig = Pick<ServerConfig, 'authToken' | 'authTokenTtlSeconds' | 'bcryptCost' | 'tls'>
-type LoginEnvironment = Pick<ServerEnvironment, 'bcrypt' | 'clock' | 'random' | 'logger' | 'fs'>
+type LoginEnvironment = Pick<ServerEnvironment, 'bcrypt' | 'clock' | 'random' | 'logger' | 'fs' | 'machine' | 'memory'>
 
 /**
  * The caller has to close the tokens. `authRevision` is called at each login, not before.
@@ -25,25 +30,32 @@ export async function openLogin(
   env: LoginEnvironment,
   authRevision: () => number,
 ): Promise<LoginParts> {
+  const room = waitingRoomIn(env.memory)
   return {
-    tokens: await openTokens(config, env, authRevision),
-    hasher: new BcryptHasher(config.bcryptCost, env.bcrypt),
+    tokens: await openTokens(config, env, authRevision, room),
+    hasher: new BcryptHasher(config.bcryptCost, env.bcrypt ?? (() => loadBcrypt(env, room)), room),
     hashNow: (password) => hashNow(password, config.bcryptCost),
     certificatesNameUsers: config.tls.client.clientCertAuth,
   }
+}
+
+async function loadBcrypt({ clock, logger, machine }: LoginEnvironment, room: WaitingRoom): Promise<Bcrypt> {
+  const processors = Math.min(machine.processors.usable, Math.ceil(cpuLimit()))
+  return new HashThreads(await import('@node-rs/bcrypt'), { processors, clock, logger, room })
 }
 
 async function openTokens(
   { authToken, authTokenTtlSeconds }: LoginConfig,
   { clock, random, logger, fs }: LoginEnvironment,
   authRevision: () => number,
+  room: WaitingRoom,
 ): Promise<TokenKeeper> {
   switch (authToken.kind) {
     case 'none':
       return noTokens
     case 'simple':
       logger.warn('simple token is not cryptographically signed')
-      return new SimpleTokens({ clock, random, ttlSeconds: authTokenTtlSeconds, authRevision })
+      return new SimpleTokens({ clock, random, ttlSeconds: authTokenTtlSeconds, authRevision, room })
     case 'jwt':
       return openJwtTokens(authToken, { clock, logger, readFile: (path) => fs.readOperatorFile(path) })
   }

@@ -56,13 +56,13 @@ export interface PasswordHasher {
   hash(password: string): Promise<Uint8Array>
   /**
    * Compares a password. For an unknown user `hash` is undefined: the result is false and takes as long as for a wrong
-   * password. False at once when `gaveUp` aborted while the call was queued.
+   * password. False when `gaveUp` aborts, which belongs to this one login.
    * @throws PasswordRefused
    */
   matches(password: string, hash: Uint8Array | undefined, gaveUp?: AbortSignal): Promise<boolean>
 }
 
-/** Thrown with the client's error: the password is too long, or too many calls are waiting. */
+/** Thrown with the client's error: the password is too long, or there is no memory to wait. */
 export class PasswordRefused extends Error {
   override readonly name = 'PasswordRefused'
   readonly status: ClientError

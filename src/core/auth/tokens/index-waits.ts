@@ -1,69 +1,56 @@
 // Requests that wait until the state machine has applied an index.
 
-interface Wait {
-  readonly index: number
-  /** Called with false when the wait was given up, or everything closed. */
-  readonly settle: (isApplied: boolean) => void
-}
+import { WAITING_CALL_BYTES, type WaitingRoom } from '../../../env/index.js'
+
+/** Called with false when the wait was given up, or everything closed. */
+type Settle = (isApplied: boolean) => void
 
 export class IndexWaits {
-  readonly #waitsMax: number
-  /** Highest index first, so the next wait to settle is the last. */
-  readonly #waits: Wait[] = []
+  readonly #room: WaitingRoom
+  /** By index; all are above the applied one. */
+  readonly #waits = new Map<number, Set<Settle>>()
   #appliedIndex = 0
 
-  constructor(waitsMax: number) {
-    this.#waitsMax = waitsMax
+  constructor(room: WaitingRoom) {
+    this.#room = room
   }
 
   get appliedIndex(): number {
     return this.#appliedIndex
   }
 
-  get size(): number {
-    return this.#waits.length
-  }
-
   applied(index: number): void {
+    const before = this.#appliedIndex
     this.#appliedIndex = index
-    const waits = this.#waits
-    while (waits.length > 0 && waits[waits.length - 1]!.index <= index) waits.pop()!.settle(true)
+    if (this.#waits.size === 0) return
+    if (index - before <= this.#waits.size) for (let each = before + 1; each <= index; each++) this.#settle(each, true)
+    else for (const each of this.#waits.keys()) if (each <= index) this.#settle(each, true)
   }
 
-  /**
-   * Resolves with true once `index` is applied; with false when too many wait, `gaveUp` aborts or everything closes.
-   */
+  /** Resolves with true once `index` is applied; with false without memory, when `gaveUp` aborts or everything closes. */
   wait(index: number, gaveUp: AbortSignal | undefined): Promise<boolean> {
-    if (this.#waits.length >= this.#waitsMax || gaveUp?.aborted === true) return Promise.resolve(false)
+    if (gaveUp?.aborted === true || !this.#room.hasRoom()) return Promise.resolve(false)
     return new Promise((resolve) => {
-      const wait: Wait = {
-        index,
-        settle: (isApplied) => {
-          gaveUp?.removeEventListener('abort', onGivenUp)
-          resolve(isApplied)
-        },
+      const waits = this.#waits.get(index) ?? new Set()
+      const settle: Settle = (isApplied) => {
+        gaveUp?.removeEventListener('abort', onGivenUp)
+        waits.delete(settle)
+        if (waits.size === 0) this.#waits.delete(index)
+        this.#room.leave(WAITING_CALL_BYTES)
+        resolve(isApplied)
       }
-      const onGivenUp = (): void => {
-        this.#waits.splice(this.#waits.indexOf(wait), 1)
-        wait.settle(false)
-      }
+      const onGivenUp = (): void => settle(false)
       gaveUp?.addEventListener('abort', onGivenUp)
-      this.#waits.splice(this.#placeOf(index), 0, wait)
+      this.#room.enter(WAITING_CALL_BYTES)
+      this.#waits.set(index, waits.add(settle))
     })
   }
 
   close(): void {
-    for (const wait of this.#waits.splice(0)) wait.settle(false)
+    for (const index of this.#waits.keys()) this.#settle(index, false)
   }
 
-  /** Returns the position after all waits for a higher index. */
-  #placeOf(index: number): number {
-    let [low, high] = [0, this.#waits.length]
-    while (low < high) {
-      const middle = (low + high) >>> 1
-      if (this.#waits[middle]!.index > index) low = middle + 1
-      else high = middle
-    }
-    return low
+  #settle(index: number, isApplied: boolean): void {
+    for (const settle of this.#waits.get(index) ?? []) settle(isApplied)
   }
 }

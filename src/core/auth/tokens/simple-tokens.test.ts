@@ -1,4 +1,5 @@
 import t from 'tap'
+import { WAITING_CALL_BYTES, WaitingRoom } from '../../../env/index.js'
 import { seededRandom, seedsToRun } from '#support/base.js'
 import type { Checked } from './api.js'
 import { SimpleTokens, type SimpleTokensOptions } from './simple-tokens.js'
@@ -124,8 +125,19 @@ t.test('a token is valid with the index before its entry too, as etcd makes it',
   t.equal(tokens.size, 2)
 })
 
-t.test('limits waits', async (t) => {
-  const { tokens } = setUp({ waitsMax: 2 })
+t.test('any number of requests wait for their tokens', async (t) => {
+  const room = new WaitingRoom()
+  const { tokens } = setUp({ room })
+  const waits = Array.from({ length: 11_000 }, async () => tokens.check('a.7'))
+  tokens.assign({ user: 'u', authRevision: 5, prefix: 'a', index: 7 })
+  tokens.applied(7)
+  t.same([(await Promise.all(waits)).includes(undefined), room.heldBytes], [false, 0])
+})
+
+t.test('limits waits by their memory', async (t) => {
+  const room = new WaitingRoom()
+  room.hasRoom = () => room.heldBytes < 2 * WAITING_CALL_BYTES
+  const { tokens } = setUp({ room })
   const waits = [tokens.check('a.3'), tokens.check('b.1')]
   t.equal(await tokens.check('c.2'), undefined)
   tokens.assign({ user: 'u', authRevision: 5, prefix: 'b', index: 1 })

@@ -2,7 +2,8 @@
 // members take the index before the login's entry, ours that of the entry itself, so a token is valid with either. They
 // are kept only in memory, for a time after their last use on this member.
 
-import type { Clock, Random } from '../../../env/index.js'
+import { TextMap } from '../../../base/index.js'
+import { type Clock, type Random, WaitingRoom } from '../../../env/index.js'
 import type { Checked, Grant, TokenKeeper } from './api.js'
 import { IndexWaits } from './index-waits.js'
 
@@ -15,14 +16,12 @@ export interface SimpleTokensOptions {
   readonly authRevision: () => number
   /** Default: `SIMPLE_TOKENS_MAX`. */
   readonly tokensMax?: number
-  /** Default: `TOKEN_WAITS_MAX`. */
-  readonly waitsMax?: number
+  /** Memory of the requests that wait for their token's entry. */
+  readonly room?: WaitingRoom
 }
 
 /** Beyond it the least recently used token is evicted, approximately. */
 const SIMPLE_TOKENS_MAX = 100_000
-/** Maximum of requests that wait for their token's entry; more are refused. */
-const TOKEN_WAITS_MAX = 10_000
 
 const LETTERS = 'abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ'
 const PREFIX_LENGTH = 16
@@ -57,14 +56,14 @@ export class SimpleTokens implements TokenKeeper {
    * ignored.
    */
   readonly #entries = new Map<string, Entry>()
-  readonly #owners = new Map<string, Owner>()
+  readonly #owners = new TextMap<string, Owner>()
   readonly #waits: IndexWaits
 
   constructor(options: SimpleTokensOptions) {
     this.#options = options
     this.#ttlMs = (options.ttlSeconds === 0 ? TTL_DEFAULT_SECONDS : options.ttlSeconds) * 1000
     this.#tokensMax = options.tokensMax ?? SIMPLE_TOKENS_MAX
-    this.#waits = new IndexWaits(options.waitsMax ?? TOKEN_WAITS_MAX)
+    this.#waits = new IndexWaits(options.room ?? new WaitingRoom())
   }
 
   /** Number of tokens in memory, including expired ones. */

@@ -1,0 +1,122 @@
+// Runs bcrypt on as many threads as the process has processors. Node.js' pool cannot grow, and the log and the store
+// need it too, so it takes only the first hashes. While more wait, worker threads start, and end when they are idle.
+
+import { createRequire } from 'node:module'
+import type { Worker } from 'node:worker_threads'
+import type { Bcrypt } from '../../core/auth/index.js'
+import type { Clock, Logger, Timer, WaitingRoom } from '../../env/index.js'
+
+/** Hashes on the four threads of the pool while no worker runs. Beside workers it takes one. */
+const POOL_HASHES = 2
+/** Hashes that may wait without a new worker, whose start takes as long as a hash. */
+const WAITING_HASHES = 2
+const IDLE_MS = 1000
+/** Estimated memory of a worker. */
+const WORKER_BYTES = 10 * 1024 * 1024
+
+const PROGRAM = `
+const { parentPort, workerData: { modulePath, libraryPath } } = require('node:worker_threads')
+const bcrypt = { exports: {} }
+if (libraryPath === undefined) bcrypt.exports = require(modulePath)
+else process.dlopen(bcrypt, libraryPath)
+parentPort.on('message', ([name, ...args]) => parentPort.postMessage(bcrypt.exports[name](...args)))
+parentPort.postMessage('ready')`
+
+interface HashThreadsOptions {
+  readonly processors: number
+  readonly clock: Clock
+  readonly logger: Logger
+  /** Lends the workers' memory. */
+  readonly room: WaitingRoom
+}
+
+export class HashThreads implements Bcrypt {
+  readonly #options: HashThreadsOptions
+  readonly #pool: Bcrypt
+  /** The last one is used first, so that the others can end. */
+  readonly #idle: { readonly worker: Worker; readonly timer: Timer }[] = []
+  /** Workers that are idle or hash. */
+  #count = 0
+  /** False while a worker starts, and for good when one has failed. */
+  #mayStart = true
+
+  constructor(pool: Bcrypt, options: HashThreadsOptions) {
+    this.#pool = pool
+    this.#options = options
+  }
+
+  threadsFor(hashes: number): number {
+    const { processors, room } = this.#options
+    const threads = Math.min(processors, Math.max(POOL_HASHES, this.#count + 1))
+    if (this.#mayStart && hashes > threads + WAITING_HASHES && this.#count + 1 < processors && room.hasRoom())
+      this.#start().catch((error: unknown) => this.#onFailure(error))
+    return threads
+  }
+
+  async hash(password: string, cost: number): Promise<string> {
+    return (await this.#onWorker<string>('hashSync', password, cost)) ?? this.#pool.hash(password, cost)
+  }
+
+  async verify(password: string, hash: string | Uint8Array): Promise<boolean> {
+    // A view would be sent with its whole buffer.
+    const text = Buffer.from(hash).toString()
+    return (await this.#onWorker<boolean>('verifySync', password, text)) ?? this.#pool.verify(password, hash)
+  }
+
+  /** Returns undefined if no worker is idle, or if it fails. */
+  async #onWorker<T>(...call: unknown[]): Promise<T | undefined> {
+    const { worker, timer } = this.#idle.pop() ?? {}
+    if (worker === undefined) return undefined
+    timer?.cancel()
+    worker.ref()
+    worker.postMessage(call)
+    const result = await answerOf<T>(worker)
+    if (result === undefined) this.#count--
+    else this.#rest(worker)
+    return result
+  }
+
+  async #start(): Promise<void> {
+    const { room } = this.#options
+    this.#mayStart = false
+    const require = createRequire(import.meta.url)
+    const { Worker } = require('node:worker_threads') as typeof import('node:worker_threads')
+    // The executable has no files. It tells the path under which the process has loaded the library.
+    const { libraryPath } = require('@node-rs/bcrypt') as { libraryPath?: string }
+    const workerData = libraryPath === undefined ? { modulePath: require.resolve('@node-rs/bcrypt') } : { libraryPath }
+    const resourceLimits = { codeRangeSizeMb: 16 }
+    const worker = new Worker(PROGRAM, { eval: true, workerData, resourceLimits, execArgv: [], env: {} })
+    room.enter(WORKER_BYTES)
+    worker.on('error', (error) => this.#onFailure(error)).once('exit', () => room.leave(WORKER_BYTES))
+    if ((await answerOf(worker)) === undefined) return
+    this.#mayStart = true
+    this.#count++
+    this.#rest(worker)
+  }
+
+  #rest(worker: Worker): void {
+    worker.unref()
+    const timer = this.#options.clock.after(IDLE_MS, () => {
+      this.#idle.splice(this.#idle.indexOf(idle), 1)
+      this.#count--
+      void worker.terminate()
+    })
+    const idle = { worker, timer }
+    this.#idle.push(idle)
+  }
+
+  #onFailure(error: unknown): void {
+    this.#mayStart = false
+    this.#options.logger.warn('a thread for password hashes failed; logins use fewer processors', { error })
+  }
+}
+
+/** Resolves with the worker's next message; undefined if it ends first. */
+const answerOf = <T>(worker: Worker): Promise<T | undefined> =>
+  new Promise((resolve) => {
+    const onExit = (): void => resolve(undefined)
+    worker.once('exit', onExit).once('message', (message: T) => {
+      worker.off('exit', onExit)
+      resolve(message)
+    })
+  })
