@@ -8,29 +8,30 @@ import { bytes, put, type Operation } from '#support/core/mvcc/watch.js'
 
 // Compaction
 
-t.test('a start below the compact revision is created, then cancelled by compaction; the id stays taken', async (t) => {
-  const bench = new Bench()
-  for (let i = 0; i < 5; i++) bench.commit(put('a'))
-  bench.source.compactRevision = 4
-  const client = bench.open().watch({ on: 'a', startRevision: 3 }).watch({ on: 'a', startRevision: 4 })
-  bench.catchUp()
-  t.same(client.read(), [
-    'id=0 rev=6 created',
-    'id=1 rev=6 created',
-    'id=0 rev=0 canceled compacted=4',
-    'id=1 rev=6, put a@4, put a@5, put a@6',
-  ])
-  client.watch({ on: 'a', watchId: 0n }).stream.requestProgress()
-  t.same(client.read(), ['id=2 rev=6 created'], 'no progress while it blocks the stream')
-  client.watch({ on: 'a', watchId: 2n })
-  client.stream.cancel(0n)
-  client.stream.requestProgress()
-  t.same(client.read(), [
-    'id=-1 rev=6 created canceled mvcc: duplicate watch ID provided on the WatchStream',
-    'id=0 rev=6 canceled',
-    'id=-1 rev=6',
-  ])
-})
+t.test(
+  'a start below the compact revision is created, then cancelled at the next tick; the id stays taken',
+  async (t) => {
+    const bench = new Bench()
+    for (let i = 0; i < 5; i++) bench.commit(put('a'))
+    bench.source.compactRevision = 4
+    const client = bench.open().watch({ on: 'a', startRevision: 3 }).watch({ on: 'a', startRevision: 4 })
+    bench.catchUp()
+    t.same(client.read(), ['id=0 rev=6 created', 'id=1 rev=6 created', 'id=1 rev=6, put a@4, put a@5, put a@6'])
+    bench.hub.tick(0)
+    bench.catchUp()
+    t.same(client.read(), ['id=0 rev=0 canceled compacted=4'])
+    client.watch({ on: 'a', watchId: 0n }).stream.requestProgress()
+    t.same(client.read(), ['id=2 rev=6 created'], 'no progress while it blocks the stream')
+    client.watch({ on: 'a', watchId: 2n })
+    client.stream.cancel(0n)
+    client.stream.requestProgress()
+    t.same(client.read(), [
+      'id=-1 rev=6 created canceled mvcc: duplicate watch ID provided on the WatchStream',
+      'id=0 rev=6 canceled',
+      'id=-1 rev=6',
+    ])
+  },
+)
 
 t.test('explicit id 0 means "pick one"', async (t) => {
   const client = new Bench().open().watch({ on: 'a', watchId: 0n }).watch({ on: 'a', watchId: 0n })
@@ -72,6 +73,7 @@ t.test('a new watcher gets no compacted events that are held for another one', a
   for (let i = 0; i < 4; i++) bench.commit(put('a'))
   bench.source.compactRevision = 4
   client.watch({ on: 'a', startRevision: 3 })
+  bench.hub.tick(0)
   const read: string[] = []
   for (let i = 0; i < 4; i++, bench.catchUp()) read.push(...client.read())
   t.same(

@@ -98,13 +98,17 @@ t.test('while new watchers are gathered', async (t) => {
     t.same(bench.source.pins, [])
   })
 
-  t.test('one that begins before the compaction is cancelled at once', async (t) => {
+  t.test('one that begins before the compaction is cancelled at the next tick', async (t) => {
     const { bench, client } = gathering()
     client.watch({ on: 'k/1', startRevision: 2 })
     bench.source.compactRevision = 20
     client.watch({ on: 'k/2', startRevision: 2 })
+    bench.hub.tick(0)
     bench.catchUp()
-    t.equal(client.read().at(-1), 'id=2 rev=0 canceled compacted=20')
+    t.same(
+      client.read().filter((line) => line.startsWith('id=2')),
+      ['id=2 rev=31 created', 'id=2 rev=0 canceled compacted=20'],
+    )
   })
 
   t.test('a cancelled one is forgotten', async (t) => {

@@ -236,7 +236,9 @@ t.test('cancels a watcher in every state', async (t) => {
   client.stream.cancel(1n)
   bench.catchUp()
   bench.source.compactRevision = 10
-  client.watch({ on: 'a', startRevision: 5 })
+  client.watch({ on: 'a', startRevision: 5 }).watch({ on: 'a', startRevision: 5 })
+  client.stream.cancel(4n)
+  bench.hub.tick(0)
   bench.catchUp()
   client.stream.cancel(3n)
   client.stream.cancel(2n)
@@ -250,6 +252,8 @@ t.test('cancels a watcher in every state', async (t) => {
       'id=1 rev=21 canceled',
       'id=2 rev=21',
       'id=3 rev=21 created',
+      'id=4 rev=21 created',
+      'id=4 rev=21 canceled',
       'id=3 rev=0 canceled compacted=10',
       'id=3 rev=21 canceled',
       'id=2 rev=21 canceled',

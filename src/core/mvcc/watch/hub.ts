@@ -81,7 +81,7 @@ export class WatchHub {
 
   /** Number of watchers that still read history (`etcd_debugging_mvcc_slow_watcher_total`). */
   get behindCount(): number {
-    let count = this.#registry.catchUp.size + this.#registry.large.size
+    let count = this.#registry.catchUp.size + this.#registry.large.size + this.#registry.tooOld.size
     for (const stream of this.#registry.streams) count += stream.parked.size
     return count
   }

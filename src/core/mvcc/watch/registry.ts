@@ -9,6 +9,9 @@
 //                +---------+-------> compacted, when history was removed before it was read
 //
 // A synced or passing watcher whose next revision is a large one waits in state `large`, and is then placed again.
+//
+// A watcher that begins in compacted history is queued only at the next tick, as in etcd: some clients answer the
+// cancellation with the same request, without end.
 
 import { invariant } from '../../../base/index.js'
 import type { Steps, Scheduler, TaskQueue } from '../../../env/index.js'
@@ -73,6 +76,9 @@ export class WatcherRegistry implements StreamHost, CatchUpHost {
   /** Has its own queue, so that a long history delays no other work of the hub. */
   readonly #catchUpTasks: TaskQueue
   #isCatchingUp = false
+  /** New watchers that begin in compacted history, in state `queued`, with the number of ticks before each. */
+  readonly tooOld = new Map<Watcher, number>()
+  #ticks = 0
 
   constructor(
     source: WatchSource,
@@ -98,7 +104,11 @@ export class WatcherRegistry implements StreamHost, CatchUpHost {
     this.watcherCount++
     this.watcherBytes += bytesOf(watcher)
     const { compactRevision } = this.history.source
-    if (watcher.nextRevision > this.revision || watcher.nextRevision < compactRevision) return this.place(watcher)
+    if (watcher.nextRevision > this.revision) return this.place(watcher)
+    if (watcher.nextRevision < compactRevision) {
+      watcher.state = WatcherState.queued
+      return void this.tooOld.set(watcher, this.#ticks)
+    }
     this.catchUp.addNew(watcher)
     if (watcher.state !== WatcherState.queued) return
     // The hub causes this wait, so it must not cost events. One hold serves all that wait, wherever they begin.
@@ -108,6 +118,7 @@ export class WatcherRegistry implements StreamHost, CatchUpHost {
 
   /** Lets the gathered new watchers catch up. */
   tick(): void {
+    if (this.tooOld.size > 0) this.tasks.run(this.#placeTooOld(++this.#ticks))
     this.catchUp.tick()
     if (this.catchUp.hasWork) this.#continueCatchUp()
   }
@@ -123,6 +134,7 @@ export class WatcherRegistry implements StreamHost, CatchUpHost {
         break
       case WatcherState.queued:
       case WatcherState.passing:
+        this.tooOld.delete(watcher)
         this.catchUp.delete(watcher)
         break
       case WatcherState.parked:
@@ -220,6 +232,15 @@ export class WatcherRegistry implements StreamHost, CatchUpHost {
     }
     this.#isCatchingUp = false
     this.backlog.callWaiting()
+  }
+
+  *#placeTooOld(tick: number): Steps<void> {
+    for (const [watcher, ticksBefore] of this.tooOld) {
+      if (ticksBefore >= tick) return
+      this.tooOld.delete(watcher)
+      this.place(watcher)
+      if (this.cost.add(2 * UNITS_PER_EVENT)) yield
+    }
   }
 
   *#unpark(stream: HubStream): Steps<void> {
