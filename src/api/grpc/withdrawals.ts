@@ -17,8 +17,8 @@ import { type Queue, createdAt, deletion, modifiedAt, onlyIf, operation } from '
 
 const { CompareResult, KVService } = etcdserverpb
 
-/** Maximum of pending removals; beyond it keys end with their leases. */
-const REMOVALS_MAX = 10_000
+/** Maximum of removals that are repeated; beyond it a key whose first removal fails ends with its lease. */
+const RETRIES_MAX = 10_000
 /** Time between a failed removal and the next attempt. */
 const RETRY_MS = 1000
 
@@ -39,8 +39,8 @@ const ORIGIN: ServerCall = { metadata: { get: () => undefined }, peer: 'member',
 export class Withdrawals {
   readonly #channel: LocalChannel
   readonly #clock: Clock
-  /** Number of pending removals. */
-  #inFlight = 0
+  /** Number of removals that are being repeated. A first attempt is part of its call. */
+  #retries = 0
 
   constructor(channel: LocalChannel, clock: Clock) {
     this.#channel = channel
@@ -52,16 +52,15 @@ export class Withdrawals {
    * rejects.
    */
   async withdraw(left: LeftKey): Promise<void> {
-    if (this.#inFlight >= REMOVALS_MAX) return
-    this.#inFlight++
-    if (await this.#tryRemove(left, left.reuse === 'now')) this.#inFlight--
-    else void this.#retry(left)
+    const isDone = await this.#tryRemove(left, left.reuse === 'now')
+    if (!isDone && this.#retries < RETRIES_MAX) void this.#retry(left)
   }
 
   async #retry(left: LeftKey): Promise<void> {
+    this.#retries++
     do await sleep(this.#clock, RETRY_MS)
     while (!(await this.#tryRemove(left, left.reuse !== 'never')))
-    this.#inFlight--
+    this.#retries--
   }
 
   /** Returns false when another attempt is needed. */

@@ -12,9 +12,11 @@ export interface StreamIdentity {
   /** Opens the service's handler. Returns undefined if that ended the call. */
   open(caller: Caller): StreamHandler<unknown> | undefined
   fail(status: Status): void
+  /** Makes the transport keep further requests, or pass them on again. */
+  hold?(isHeld: boolean): void
 }
 
-/** Largest number of waiting requests; a client with more loses its stream. */
+/** Largest number of waiting requests where the transport cannot hold them, as in JSON; a client with more loses its stream. */
 export const WAITING_REQUESTS_MAX = 1000
 
 const TOO_MANY_WAIT: Status = Object.freeze({
@@ -76,6 +78,7 @@ export class IdentifiedStream implements StreamHandler<unknown> {
     const caller = this.#identity.callerNow()
     if (caller !== undefined) return proceed(caller)
     this.#waiting ??= []
+    this.#identity.hold?.(true)
     this.#gaveUp = new AbortController()
     void this.#identity.callerLater(this.#gaveUp.signal).then((found) => {
       if (this.#isOver) return
@@ -85,6 +88,7 @@ export class IdentifiedStream implements StreamHandler<unknown> {
       proceed(found)
       // A step may have to wait itself; the remaining ones then wait behind it.
       for (const step of steps) this.#inOrder(step)
+      if (this.#waiting === undefined) this.#identity.hold?.(false)
     })
   }
 }

@@ -63,6 +63,8 @@ export interface InvokedUnary extends UnaryCall<unknown>, WatchedCall, Invoked {
 export interface InvokedStream extends StreamCall<unknown>, GatedStream, Invoked {
   /** Request of a stream that is not endless, which `decodeRequest` returns. Set by the invoker; undefined at first. */
   onlyRequest: unknown
+  /** Like `holdRequests`, and independent of it, while the caller is being identified. */
+  holdForCaller?(isHeld: boolean): void
 }
 
 export interface InvokerOptions {
@@ -179,6 +181,7 @@ export class Invoker {
       callerLater: (gaveUp) => this.#callerLater(call, gaveUp),
       open,
       fail: (status) => call.fail(status),
+      hold: (isHeld) => call.holdForCaller?.(isHeld),
     })
     return stream.isOver ? undefined : stream
   }

@@ -100,3 +100,15 @@ t.test('a request waits for memory that other holders have', async (t) => {
   client.cancel(first.exchange)
   t.same(await credited(), [1, 3, 5])
 })
+
+t.test('a request with a reservation gets the credit for all its bytes at once', async (t) => {
+  const bench = new Bench({ receiveBytesMax: 8 << 20, largeRequestBytes: 8 << 20 })
+  const client = bench.connect()
+  const bytes = framed(Buffer.alloc(5 << 20))
+  const [first, second] = [1, 2].map(() => client.call('List', {}, [bytes.subarray(0, PIECE_BYTES)], false))
+  await bench.clock.settle()
+  t.same([...client.credits.keys()], [first!.id])
+  client.cancel(first!)
+  await bench.clock.settle()
+  for (const { id } of [first!, second!]) t.ok(client.credits.get(id)! + GRPC_LIMITS.firstWindowBytes >= bytes.length)
+})

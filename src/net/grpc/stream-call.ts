@@ -19,6 +19,7 @@ export class StreamRpc extends BaseCall implements InvokedStream {
   /** `send` has returned false. */
   #isBlocked = false
   #isHeldByService = false
+  #isHeldForCaller = false
   /** Received bytes that stay unread during a pause. */
   readonly #unread: Buffer[] = []
   #unreadBytes = 0
@@ -64,6 +65,11 @@ export class StreamRpc extends BaseCall implements InvokedStream {
 
   abort(status: Status): void {
     this.cut('canceled', status)
+  }
+
+  holdForCaller(isHeld: boolean): void {
+    this.#isHeldForCaller = isHeld
+    if (!isHeld) this.#readOn()
   }
 
   send(message: unknown): boolean {
@@ -138,9 +144,10 @@ export class StreamRpc extends BaseCall implements InvokedStream {
     handler?.onCancel(cause)
   }
 
-  /** Reading pauses while a request waits for its slice, the service wants none, or the client reads no responses. */
+  /** Reading pauses while a request waits for its slice, requests are held, or the client reads no responses. */
   get #isPaused(): boolean {
-    return this.#isInflating || this.#isHeldByService || (this.#isBlocked && this.#method.kind === 'bidi_stream')
+    if (this.#isInflating || this.#isHeldByService || this.#isHeldForCaller) return true
+    return this.#isBlocked && this.#method.kind === 'bidi_stream'
   }
 
   #read(bytes: Buffer, start: number, end: number): void {

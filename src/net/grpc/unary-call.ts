@@ -3,7 +3,7 @@
 import type { InvokedUnary, UnaryEndpoint } from '../../api/invoker/index.js'
 import type { AnswerWatcher, CancelCause, Status } from '../../env/index.js'
 import { grpcText } from './grpc-text.js'
-import type { Http2Stream, Http2Request } from '../http2/index.js'
+import { HTTP2_LIMITS, type Http2Stream, type Http2Request } from '../http2/index.js'
 import { readUint32 } from '../http2/protocol.js'
 import { BaseCall, type ConnectionContext } from './call.js'
 import { MESSAGE_HEAD_BYTES, MessageReader } from './framing.js'
@@ -88,8 +88,11 @@ export class UnaryRpc extends BaseCall implements InvokedUnary, LargeRequest {
       this.#reader = undefined
       this.#onMessage(reader.flag, reader.bytes, reader.start, reader.end)
     } else if (reader.problem !== undefined) this.finish(reader.problem)
-    else if (this.countHeld(reader.heldBytes) && !this.#isLarge && !this.#reserve(reader.wantedBytes))
-      this.stream.hold()
+    else if (this.countHeld(reader.heldBytes) && !this.#isLarge) {
+      if (!this.#reserve(reader.wantedBytes)) this.stream.hold()
+      // The rest then takes one round trip, whatever its size.
+      if (this.#isLarge) this.stream.widen(Math.min(reader.wantedBytes, HTTP2_LIMITS.connectionWindowBytes))
+    }
   }
 
   onReserved(): void {

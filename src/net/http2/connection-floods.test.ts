@@ -100,11 +100,14 @@ t.test('ends a connection that opens and resets streams (rapid reset)', async (t
 t.test('cancellations are no flood after a response, or after a wait', async (t) => {
   for (const isAnswered of [true, false]) {
     const clock = stillClock()
-    const server = await serveBare(clock)
+    const server = await serveBare(clock, HTTP2_LIMITS.openStreams)
     t.teardown(() => server.close())
     const client = new RawClient(server.port)
     const ids = Array.from({ length: HTTP2_LIMITS.resetBurst + 1000 }, (_, i) => 2 * i + 1)
-    client.start(Buffer.concat(ids.map((id) => (isAnswered ? frame(1, 5, id, GET) : frame(1, 4, id, POST)))))
+    client.start(
+      frame(8, 0, 0, uint32(2 ** 30)),
+      Buffer.concat(ids.map((id) => (isAnswered ? frame(1, 5, id, GET) : frame(1, 4, id, POST)))),
+    )
     await client.settled()
     if (!isAnswered) clock.skip(HTTP2_LIMITS.rapidResetMs)
     client.send(Buffer.concat(ids.map((id) => frame(3, 0, id, uint32(8)))), frame(1, 5, 99_999, GET))

@@ -6,8 +6,8 @@ export const HTTP2_LIMITS = {
    * RST_STREAM, FLOW_CONTROL_ERROR.
    */
   streamWindowBytes: 1024 * 1024,
-  /** The same for a whole connection. Beyond: GOAWAY, FLOW_CONTROL_ERROR. */
-  connectionWindowBytes: 8 * 1024 * 1024,
+  /** The same for a whole connection; the most that etcd's grows to. Beyond: GOAWAY, FLOW_CONTROL_ERROR. */
+  connectionWindowBytes: 16 * 1024 * 1024,
   /** Largest frame accepted. Beyond: GOAWAY, FRAME_SIZE_ERROR. */
   frameBytes: 16_384,
   /** Size of the header table for the client's blocks. Beyond: GOAWAY, COMPRESSION_ERROR. */

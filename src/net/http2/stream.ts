@@ -136,6 +136,11 @@ export class Http2Stream {
     this.isHeld = true
   }
 
+  /** Widens the window to at least `sizeBytes` with the next credit, for a reader that has the memory. */
+  widen(sizeBytes: number): void {
+    this.owedBytes = Math.max(this.owedBytes, sizeBytes - this.receiveWindow)
+  }
+
   release(): void {
     if (!this.isHeld) return
     this.isHeld = false

@@ -6,7 +6,7 @@ import { Workbench } from '../../support/workbench.js'
 t.test('no long key of a client becomes the key of a Map or Set', async (t) => {
   const workbench = new Workbench(t)
   const etcd = workbench.own(await startEtcd())
-  const client = workbench.own(connect(etcd.endpoint))
+  const client = workbench.own(await connect({ endpoints: etcd.endpoint }))
   const places: unknown[] = []
   for (const [prototype, name] of [
     [Map.prototype, 'set'],
