@@ -1,7 +1,7 @@
 import { SERVER_VERSION, type ServerConfig, isGateOn } from './config/index.js'
 import type { MemberOptions } from '../member/index.js'
-import { GRPC_OVERHEAD_BYTES, type MemoryBudget } from './memory/memory-budget.js'
-import { waitingRoomIn } from './waiting-room.js'
+import { GRPC_OVERHEAD_BYTES } from './memory/memory-budget.js'
+import { type RoomEnvironment, roomCheck, waitingRoomFor } from './client-room.js'
 
 /** Size at which a batch is written early, which bounds the memory of waiting changes. */
 const BATCH_BYTES = 8 * 1024 * 1024
@@ -11,7 +11,8 @@ const SNAPSHOT_BYTES = 128 * 1024 * 1024
 const HELD_BYTES = 512 * 1024 * 1024
 
 /** `fileBytes`: size of the store's files, which a batch should not exceed by much. */
-export function memberOptions(config: ServerConfig, budget: MemoryBudget, fileBytes = Infinity): MemberOptions {
+export function memberOptions(config: ServerConfig, env: RoomEnvironment, fileBytes = Infinity): MemberOptions {
+  const budget = env.memory
   const { shares, accounts } = budget
   const log = accounts.raft_log.terms
   return {
@@ -50,7 +51,10 @@ export function memberOptions(config: ServerConfig, budget: MemoryBudget, fileBy
     largeReadBytes: shares.large_reads,
     // Requests that are still arriving keep their share of the account.
     proposalOverflow: { fits: (addedBytes) => accounts.partial_requests.fits(addedBytes + shares.partial_requests) },
-    largeReadAllowance: { fits: (bytes) => accounts.large_reads.fits(bytes), waitingRoom: waitingRoomIn(budget) },
+    largeReadAllowance: {
+      fits: (bytes) => accounts.large_reads.fits(bytes),
+      waitingRoom: waitingRoomFor(env, 'reads'),
+    },
     segmentsMax: config.maxWals,
     snapshotsMax: config.maxSnapshots,
     autoDisarm: config.autoDisarm,
@@ -73,7 +77,7 @@ export function memberOptions(config: ServerConfig, budget: MemoryBudget, fileBy
       memory: {
         outputFloorBytes: accounts.watch_backlogs.terms.floorBytes,
         outputBytesMax: () => accounts.watch_backlogs.bytesMax,
-        hasRoomFor: (kind) => budget.hasRoomFor(kind),
+        hasRoomFor: roomCheck(env, 'watchers'),
       },
     },
   }

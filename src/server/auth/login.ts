@@ -15,11 +15,14 @@ import type { ServerConfig } from '../config/index.js'
 import type { LoginParts } from '../../member/index.js'
 import type { WaitingRoom } from '../../env/index.js'
 import { cpuLimit } from '../../host/index.js'
-import { waitingRoomIn } from '../waiting-room.js'
+import { waitingRoomFor } from '../client-room.js'
 import { HashThreads } from './hash-threads.js'
 
 type LoginConfig = Pick<ServerConfig, 'authToken' | 'authTokenTtlSeconds' | 'bcryptCost' | 'tls'>
-type LoginEnvironment = Pick<ServerEnvironment, 'bcrypt' | 'clock' | 'random' | 'logger' | 'fs' | 'machine' | 'memory'>
+type LoginEnvironment = Pick<
+  ServerEnvironment,
+  'bcrypt' | 'clock' | 'random' | 'logger' | 'fs' | 'machine' | 'memory' | 'metrics'
+>
 
 /**
  * The caller has to close the tokens. `authRevision` is called at each login, not before.
@@ -30,7 +33,7 @@ export async function openLogin(
   env: LoginEnvironment,
   authRevision: () => number,
 ): Promise<LoginParts> {
-  const room = waitingRoomIn(env.memory)
+  const room = waitingRoomFor(env, 'logins')
   return {
     tokens: await openTokens(config, env, authRevision, room),
     hasher: new BcryptHasher(config.bcryptCost, env.bcrypt ?? (() => loadBcrypt(env, room)), room),

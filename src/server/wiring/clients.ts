@@ -56,7 +56,7 @@ export async function serveClients(
     http,
     // Less than large proposals may use, so that a request that has waited is not refused.
     largeRequestBytes: env.memory.shares.proposals * 0.75,
-    memory: clientMemory(env.memory),
+    memory: clientMemory(env),
   })
   meterClients(env.memory, grpc, gateway)
   ports.client.serve({ grpc, http })

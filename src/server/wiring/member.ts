@@ -233,7 +233,7 @@ export class MemberWiring {
         encodeV2Store({ members: of.members(), removed: of.removedIds(), clusterVersion: of.clusterVersion }),
       planDatabaseFile: planSnapshotFile,
     }
-    const options = memberOptions(config, env.memory, disk?.data.unitBytes)
+    const options = memberOptions(config, env, disk?.data.unitBytes)
     const member: Member = new Member(...(env.memberHooks?.adjust(parts, options) ?? [parts, options]))
     return member
   }

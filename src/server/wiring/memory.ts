@@ -4,6 +4,7 @@ import { MEMORY_BYTES_MIN } from '../config/index.js'
 import { UNUSED_MS } from '../../env/index.js'
 import type { Guard, Member } from '../../member/index.js'
 import type { GrpcServer, GrpcServerOptions, RaftNetwork } from '../../net/index.js'
+import { roomCheck } from '../client-room.js'
 import type { ServerEnvironment } from '../environment.js'
 import type { GatewayWiring, LateGateway } from './gateway.js'
 import { INDEX_CHECK_MS, IndexLimit } from '../memory/index-limit.js'
@@ -97,12 +98,13 @@ export function meterClients(budget: MemoryBudget, grpc: GrpcServer, gateway: La
   )
 }
 
-export function clientMemory(budget: MemoryBudget): GrpcServerOptions['memory'] {
-  const { send_queues: output, proposals, partial_requests: partial } = budget.accounts
+export function clientMemory(env: ServerEnvironment): GrpcServerOptions['memory'] {
+  const { send_queues: output, proposals, partial_requests: partial } = env.memory.accounts
+  const checks = { stream: roomCheck(env, 'streams'), connection: roomCheck(env, 'connections') }
   return {
     outputFloorBytes: output.terms.floorBytes,
     outputBytesMax: () => output.bytesMax,
-    hasRoomFor: (kind) => budget.hasRoomFor(kind),
+    hasRoomFor: (kind) => checks[kind](),
     largeRequests: proposals,
     partialRequests: partial,
   }

@@ -71,7 +71,7 @@ export class MetricsRegistry implements LabelledMetrics {
     this.#family(name, help, 'counter', []).cell().read = read
   }
 
-  /** Adds a metric whose series come and go: `read` returns the label values and the value of each. */
+  /** Adds series that come and go: `read` returns the label values and the value of each. A name may have several. */
   seriesFrom(
     name: string,
     help: string,
@@ -80,8 +80,8 @@ export class MetricsRegistry implements LabelledMetrics {
     read: () => readonly (readonly [values: readonly string[], value: number])[],
   ): void {
     const family = this.#family(name, help, type, labels)
+    this.#refreshers.unshift(() => family.clear())
     this.beforeRender(() => {
-      family.clear()
       for (const [values, value] of read()) family.cell(...values).read = () => value
     })
   }

@@ -28,7 +28,7 @@ t.test('no long key of a client becomes the key of a Map or Set', async (t) => {
   const key = btoa(name)
   await post('lease/grant', { ID: 1, TTL: 600 })
   const watch = await post('watch', { create_request: { key } })
-  await client.atomic(async (txn) => txn.put(name, 'v'))
+  await client.atomically(async (txn) => txn.put(name, 'v'))
   await post('kv/txn', { success: [key, btoa('b')].map((key) => ({ request_put: { key, lease: 1 } })) })
   await post('lock/lock', { name: key, lease: 1 })
   await post('kv/compaction', { revision: 4, physical: true })

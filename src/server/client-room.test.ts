@@ -1,0 +1,21 @@
+import t from 'tap'
+import { MetricsRegistry } from '../telemetry/metrics/index.js'
+import { roomCheck, waitingRoomFor } from './client-room.js'
+import { MemoryBudget } from './memory/memory-budget.js'
+import { WAITING_CALL_BYTES } from '../env/index.js'
+
+const GIB = 2 ** 30
+
+t.test('the ledger bounds waiting calls before connections, and each kind of refusal is counted', async (t) => {
+  const memory = new MemoryBudget(
+    { memoryLimitBytes: GIB, maxRequestBytes: 2 ** 20, audit: undefined },
+    { availableBytes: GIB, source: 'machine', heapLimitBytes: GIB, share: 1, residentBytes: () => 0 },
+  )
+  const env = { memory, metrics: new MetricsRegistry(new Map()) }
+  const room = waitingRoomFor(env, 'reads')
+  while (room.heldBytes < GIB && room.hasRoom()) room.enter(WAITING_CALL_BYTES)
+  t.ok(room.heldBytes > 40_000 * WAITING_CALL_BYTES && room.heldBytes < GIB / 2, `${room.heldBytes} bytes`)
+  t.same([room.hasRoom(), roomCheck(env, 'watchers')(), roomCheck(env, 'connections')()], [false, false, true])
+  t.ok(waitingRoomFor(env, 'logins').hasRoom(), 'an operator can still log in')
+  t.match(env.metrics.render().match(/^quorate_limit_refused_total.*/gm), [/"reads".* 2$/, /"watchers".* 1$/])
+})
