@@ -165,9 +165,7 @@ export class Listener {
     if (isFirst) for (const socket of [...this.#unclaimed]) this.#sniff(socket, false)
     for (const [socket, stop] of [...this.#waiting]) {
       stop()
-      this.#setUps.add(() => {
-        if (!socket.destroyed) this.#dispatch(socket, 'http2', true)
-      })
+      this.#setUps.add(socket, () => this.#dispatch(socket, 'http2', true))
     }
   }
 
@@ -218,15 +216,12 @@ export class Listener {
 
   /**
    * Reads until the protocol is known, for at most `headerTimeoutMs`; then unshifts all bytes and passes the socket on.
-   * A TLS handshake first waits for its turn, and is skipped if its client leaves meanwhile.
    */
   #sniff(socket: Socket, secured: boolean): void {
     let seen: Buffer | undefined
-    let protocol: ReturnType<typeof protocolOf> = 'more'
     const timer = this.#options.clock.after(this.#options.headerTimeoutMs, () => socket.destroy())
     const stop = (): void => {
       timer.cancel()
-      this.#setUps.delete(passOn)
       socket.removeListener('readable', look)
       socket.removeListener('end', giveUp)
       socket.removeListener('close', stop)
@@ -236,18 +231,12 @@ export class Listener {
       socket.destroy()
     }
     const look = (): void => {
-      // Reading nothing still notices the end of the connection.
-      if (protocol !== 'more') return void socket.read(0)
       const chunk = socket.read() as Buffer | null
       if (chunk === null) return
       seen = seen === undefined ? chunk : Buffer.concat([seen, chunk])
-      protocol = protocolOf(seen)
-      if (protocol === 'tls' && this.#tlsServer !== undefined) this.#setUps.add(passOn)
-      else if (protocol !== 'more') passOn()
-    }
-    const passOn = (): void => {
+      const protocol = protocolOf(seen)
+      if (protocol === 'more') return
       stop()
-      if (socket.destroyed) return
       socket.unshift(seen)
       this.#dispatch(socket, protocol, secured)
     }
@@ -259,7 +248,7 @@ export class Listener {
   #dispatch(socket: Socket, protocol: ReturnType<typeof protocolOf>, secured: boolean): void {
     const { spec } = this.#options
     if (protocol === 'tls' && !secured && this.#tlsServer !== undefined) {
-      this.#startTls(socket, this.#tlsServer)
+      this.#setUps.add(socket, () => this.#startTls(socket, this.#tlsServer!))
       return
     }
     if (!secured && !spec.plain) {

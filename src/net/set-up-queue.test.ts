@@ -1,9 +1,10 @@
+import { PassThrough } from 'node:stream'
 import t from 'tap'
 import { HandClock } from '#support/env.js'
 import { CONNECT_MS } from '../env/index.js'
 import { SetUpQueue } from './set-up-queue.js'
 
-t.test('handshakes fill their time in each turn, in order, without those that were withdrawn', async (t) => {
+t.test('handshakes fill their time in each turn, in order, without those whose clients have left', async (t) => {
   const clock = new HandClock({ turns: 'process' })
   const queue = new SetUpQueue(clock)
   const done: number[] = []
@@ -11,12 +12,15 @@ t.test('handshakes fill their time in each turn, in order, without those that we
     done.push(i)
     process.nextTick(() => clock.skip(1))
   })
-  for (const step of steps) queue.add(step)
-  queue.delete(steps[0]!)
+  const sockets = steps.map(() => new PassThrough())
+  for (const [i, step] of steps.entries()) queue.add(sockets[i]!, step)
+  sockets[0]!.destroy()
+  sockets[1]!.end('hello')
+  clock.skip(5000)
   let most = 0
-  for (let before = 0; before < 99; before = done.length) {
+  for (let before = 0; before < 98; before = done.length) {
     await clock.yieldTurn()
     most = Math.max(most, done.length - before)
   }
-  t.same([most, done], [CONNECT_MS, [...steps.keys()].slice(1)])
+  t.same([most, done], [CONNECT_MS, [...steps.keys()].slice(2)])
 })

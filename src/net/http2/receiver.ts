@@ -174,7 +174,7 @@ export class Receiver implements FrameSink {
     // Return credit at once: the connection's window limits bytes in flight, the streams' windows limit bytes that wait
     // here.
     this.#owedBytes += sizeBytes
-    if (this.#owedBytes >= HTTP2_LIMITS.connectionWindowBytes / 8) {
+    if (this.#owedBytes >= HTTP2_LIMITS.connectionWindowBytes / 16) {
       this.#host.control.windowUpdate(0, this.#owedBytes)
       this.#window += this.#owedBytes
       this.#owedBytes = 0
