@@ -1,3 +1,4 @@
+import { spawnSync } from 'node:child_process'
 import t from 'tap'
 import { silentLogger } from '../env/index.js'
 import { warnOfHostLimits } from './process-setup.js'
@@ -22,4 +23,13 @@ t.test('warns of too few threads, whether the user or a cgroup has the limit', a
   t.same(warningsWith('16', '16'), [])
   t.same(warningsWith('15', 'max'), [15])
   t.same(warningsWith('unlimited', '12'), [12])
+})
+
+t.test('a warning of Node.js becomes one log record, and no plain text', async (t) => {
+  const code = `
+    import { EARLY_LOGGING, logRuntimeWarnings, openLogger } from ${JSON.stringify(new URL('index.js', import.meta.url))}
+    setTimeout(() => undefined, 2 ** 40)
+    logRuntimeWarnings(openLogger(EARLY_LOGGING))`
+  const { stderr } = spawnSync(process.execPath, ['--input-type=module', '-e', code], { encoding: 'utf8' })
+  t.match(JSON.parse(stderr), { level: 'warn', msg: 'runtime warning', name: 'TimeoutOverflowWarning', warning: /32/ })
 })

@@ -24,6 +24,17 @@ export function setUpProcess(name = invokedName()): void {
   closeUnaskedDebugger()
 }
 
+/**
+ * Turns the warnings of Node.js into log records. It would print them as plain text between those. Not for a program
+ * that embeds a member: the warnings are that program's.
+ */
+export function logRuntimeWarnings(logger: Logger): void {
+  process.removeAllListeners('warning')
+  process.on('warning', ({ name, code, message }: NodeJS.ErrnoException) =>
+    logger.warn('runtime warning', { name, code, warning: message }),
+  )
+}
+
 /** Logs the limits of the host that slow the process down or will end it. Call it before any asynchronous file call. */
 export function warnOfHostLimits(logger: Logger, read = readText): void {
   if (process.execArgv.includes('--jitless')) {

@@ -47,3 +47,12 @@ t.test('periodic timers that begin at different times fire in the same callback'
   for (const timer of [tick, slow]) timer.cancel()
   clearInterval(alive)
 })
+
+t.test('gives Node.js no delay of which it warns', async (t) => {
+  const calls = t.capture(globalThis, 'setTimeout', setTimeout)
+  for (const delayMs of [-48, NaN, Infinity]) systemClock.after(delayMs, () => undefined).cancel()
+  t.same(
+    calls().map(({ args }) => args[1]),
+    [0, 0, 2 ** 31 - 1],
+  )
+})

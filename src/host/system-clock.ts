@@ -12,7 +12,8 @@ class SystemTimer implements Timer {
   readonly #handle: NodeJS.Timeout
 
   constructor(delayMs: number, callback: () => void) {
-    this.#handle = setTimeout(callback, Math.min(delayMs, DELAY_MAX_MS)).unref()
+    // A time that has passed gives a negative delay, of which Node.js would warn.
+    this.#handle = setTimeout(callback, delayMs > 0 ? Math.min(delayMs, DELAY_MAX_MS) : 0).unref()
   }
 
   cancel(): void {

@@ -14,6 +14,7 @@ import {
   goOs,
   keepOptimisedCode,
   keepYoungObjectsYoung,
+  logRuntimeWarnings,
   lookupHost,
   loopDelay,
   memoryUsage,
@@ -72,6 +73,7 @@ async function run({ config, lines }: RunOutcome): Promise<void> {
   boundYoungGeneration(garbageBytes / 2)
   boundFullCollections(garbageBytes)
   const logger = mustOpenLogger(config.logging)
+  logRuntimeWarnings(logger)
   write(logger, lines)
   warnOfHostLimits(logger)
   const onFatal = (error: Error): void => logger.fatal('fatal error; shutting down', { error })

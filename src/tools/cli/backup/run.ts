@@ -6,6 +6,7 @@ import { splitHostPort } from '../../../server/config/index.js'
 import { watchKeyFile } from '../../../storage/encryption/index.js'
 import {
   EARLY_LOGGING,
+  logRuntimeWarnings,
   nodeFileSystem,
   onStopSignal,
   setUpProcess,
@@ -42,6 +43,8 @@ export const run: Subcommand = {
     refuseArguments('backup run', args)
     const urls = flags.text('endpoints').split(',').filter(Boolean)
     if (urls.length === 0) throw badArguments('--endpoints is empty')
+    const logger = openLogger({ ...EARLY_LOGGING, stackTraces: false })
+    logRuntimeWarnings(logger)
     const connection = await connectionOf(flags)
     // Certificates are renewed, so each connection reads the files again.
     const again = async (): Promise<ClientTls> => tlsOf(flags, (text) => logger.warn(text)) ?? {}
@@ -52,7 +55,6 @@ export const run: Subcommand = {
     const writer = randomId()
     const store = await openTarget(flags, writer)
     const metricsServer = await serveMetrics(flags, metrics)
-    const logger = openLogger({ ...EARLY_LOGGING, stackTraces: false })
     const keyFile = flags.text(KEYS_FLAG.name)
     const archiver = new Archiver({
       store,

@@ -8,6 +8,7 @@ import {
   EARLY_LOGGING,
   boundYoungGeneration,
   keepYoungObjectsYoung,
+  logRuntimeWarnings,
   loopDelay,
   memoryUsage,
   notifyReady,
@@ -61,6 +62,7 @@ async function run(flags: FlagValues): Promise<void> {
   keepYoungObjectsYoung()
   boundYoungGeneration()
   const logger = openLogger({ ...EARLY_LOGGING, level: flags.isOn('debug') ? 'debug' : 'info' })
+  logRuntimeWarnings(logger)
   const address = hostAndPort(flags.text('listen-addr'))!
   const toMembers = memberTls(flags, logger)
   const tls = await listenTls(flags, address.host, logger)

@@ -5,6 +5,7 @@ import { joinHostPort } from '../../../server/config/index.js'
 import type { Logger } from '../../../env/index.js'
 import {
   EARLY_LOGGING,
+  logRuntimeWarnings,
   notifyReady,
   setUpProcess,
   onStopSignal,
@@ -36,6 +37,7 @@ export const gateway = async (args: readonly string[]): Promise<number | undefin
   }
   setUpProcess()
   const logger = openLogger(EARLY_LOGGING)
+  logRuntimeWarnings(logger)
   logger.info('Running: ', { args: ['etcd', 'gateway', ...args] })
   const { discovery } = request.values
   let discovered: readonly GatewayEndpoint[] = []
