@@ -1,8 +1,10 @@
-// A local S3 server (moto) behind a proxy that fails on demand. No request leaves the machine: the environment for its
+// A local S3 server behind a proxy that fails on demand. No request leaves the machine: the environment for its
 // clients names this server for every service, and no other source of credentials.
 import { createServer, request, type IncomingMessage, type ServerResponse } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { join } from 'node:path'
+import { buffer } from 'node:stream/consumers'
+import { AmazonRules } from './amazon-rules.js'
 import { cleanEnvironment } from './child.js'
 import { freePort } from './ports.js'
 import { missing, mustFindTool } from './repository.js'
@@ -10,6 +12,7 @@ import { waitFor } from './wait.js'
 import type { Workbench } from './workbench.js'
 
 export const BUCKET = 'backups'
+const KEYS = { accessKeyId: 'key', secretAccessKey: 'secret' }
 const START_TIMEOUT_MS = 60_000
 
 /** `cut`: half of the real response. `code`: an error code of S3. */
@@ -25,16 +28,24 @@ export class ObjectStorage {
   /** Called for each request, which continues when the promise resolves. */
   hold: (line: string) => Promise<void> | undefined = () => undefined
   readonly #port: number
+  readonly #rules: AmazonRules | undefined
   readonly #server = createServer((incoming, response) => {
     const line = `${incoming.method} ${incoming.url} ${incoming.headers.authorization ?? ''}`
     this.requests.push(line)
-    void Promise.resolve(this.hold(line)).then(() => this.#answer(line, incoming, response))
+    void Promise.resolve(this.hold(line))
+      .then(() => buffer(incoming))
+      .then(
+        (body) => this.#answer(line, incoming, body, response),
+        () => response.destroy(),
+      )
   })
 
-  private constructor(port: number) {
+  private constructor(port: number, rules?: AmazonRules) {
     this.#port = port
+    this.#rules = rules
   }
 
+  /** Starts moto, with the rules of Amazon S3 in front of it. */
   static async start(workbench: Workbench): Promise<ObjectStorage> {
     const port = await freePort()
     const environment = { ...awsFree(cleanEnvironment()), AWS_EC2_METADATA_DISABLED: 'true' }
@@ -45,10 +56,45 @@ export class ObjectStorage {
       timeoutMs: START_TIMEOUT_MS,
       detail: () => child.stderr,
     })
-    const storage = workbench.own(new ObjectStorage(port))
+    const storage = workbench.own(new ObjectStorage(port, new AmazonRules()))
     await new Promise<void>((resolve) => storage.#server.listen(0, '127.0.0.1', resolve))
     const made = await fetch(`${storage.url}/${BUCKET}`, { method: 'PUT' })
     if (!made.ok) throw new Error(`no bucket: ${made.status} ${child.stderr}`)
+    return storage
+  }
+
+  static async startSeaweedFs(workbench: Workbench): Promise<ObjectStorage> {
+    const [port, directory] = [await freePort(), workbench.directory()]
+    const args = ['-logtostderr', 'server', `-dir=${directory}`, '-ip=127.0.0.1', '-master.telemetry=false']
+    args.push('-master.volumeSizeLimitMB=256', '-volume.max=32', '-s3', '-s3.port.iceberg=0')
+    for (const part of ['master', 'volume', 'filer', 's3'])
+      args.push(`-${part}.port=${part === 's3' ? port : await freePort()}`, `-${part}.port.grpc=${await freePort()}`)
+    for (const part of ['filer', 's3']) args.push(`-${part}.localSocket=${join(directory, `${part}.sock`)}`)
+    const env = {
+      ...awsFree(cleanEnvironment()),
+      AWS_EC2_METADATA_DISABLED: 'true',
+      AWS_ACCESS_KEY_ID: KEYS.accessKeyId,
+      AWS_SECRET_ACCESS_KEY: KEYS.secretAccessKey,
+    }
+    const child = workbench.spawn(mustFindTool('weed'), args, { env })
+    const storage = workbench.own(new ObjectStorage(port))
+    await new Promise<void>((resolve) => storage.#server.listen(0, '127.0.0.1', resolve))
+    // It verifies signatures.
+    const { S3 } = await import('@aws-sdk/client-s3')
+    const client = new S3({
+      endpoint: storage.url,
+      region: 'us-east-1',
+      credentials: KEYS,
+      forcePathStyle: true,
+      defaultsMode: 'legacy',
+    })
+    const create = () =>
+      client.createBucket({ Bucket: BUCKET }).then(
+        () => true,
+        () => false,
+      )
+    await waitFor('a bucket', create, { timeoutMs: 2 * START_TIMEOUT_MS, intervalMs: 1000, detail: () => child.stderr })
+    client.destroy()
     return storage
   }
 
@@ -69,8 +115,8 @@ export class ObjectStorage {
       AWS_ENDPOINT_URL_STS: this.url,
       AWS_CONFIG_FILE: join(directory, 'config'),
       AWS_SHARED_CREDENTIALS_FILE: join(directory, 'credentials'),
-      AWS_ACCESS_KEY_ID: 'key',
-      AWS_SECRET_ACCESS_KEY: 'secret',
+      AWS_ACCESS_KEY_ID: KEYS.accessKeyId,
+      AWS_SECRET_ACCESS_KEY: KEYS.secretAccessKey,
     }
   }
 
@@ -79,19 +125,21 @@ export class ObjectStorage {
     this.#server.close()
   }
 
-  #answer(line: string, incoming: IncomingMessage, response: ServerResponse): void {
-    const fault = this.fault(line)
+  #answer(line: string, incoming: IncomingMessage, body: Buffer, response: ServerResponse): void {
+    const code = this.#rules?.refusalOf(incoming, body)
+    const fault: Fault | undefined = code === undefined ? this.fault(line) : { status: 400, code }
     if (fault !== undefined && fault !== 'cut') {
-      incoming.resume().on('end', () => {
-        const text = fault.body ?? `<Error><Code>${fault.code}</Code><Message>as a test wants it</Message></Error>`
-        response.writeHead(fault.status, { 'content-type': 'application/xml' }).end(text)
-      })
+      const text = fault.body ?? `<Error><Code>${fault.code}</Code><Message>as a test wants it</Message></Error>`
+      response.writeHead(fault.status, { 'content-type': 'application/xml' }).end(text)
       return
     }
     const { method, url } = incoming
     // moto takes the first part of another name for a bucket.
-    const headers = { ...incoming.headers, host: `127.0.0.1:${this.#port}` }
+    const headers = { ...incoming.headers, ...(this.#rules && { host: `127.0.0.1:${this.#port}` }) }
     const onward = request({ host: '127.0.0.1', port: this.#port, method, path: url, headers }, (answer) => {
+      // Amazon S3 returns the checksum of a part; moto does not.
+      const checksum = this.#rules && incoming.headers['x-amz-checksum-crc32']
+      if (checksum !== undefined) response.setHeader('x-amz-checksum-crc32', checksum)
       response.writeHead(answer.statusCode ?? 500, answer.headers)
       if (fault === undefined) answer.pipe(response)
       else {
@@ -100,7 +148,7 @@ export class ObjectStorage {
       }
     })
     onward.on('error', () => response.destroy())
-    incoming.pipe(onward)
+    onward.end(body)
   }
 }
 

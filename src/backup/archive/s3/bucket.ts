@@ -1,11 +1,9 @@
 // Objects below one prefix of a bucket. The client repeats requests that failed for a temporary reason (throttling,
 // timeouts, 5xx) three times with growing pauses.
 
+import { Readable } from 'node:stream'
 import {
   AbortMultipartUploadCommand,
-  CompleteMultipartUploadCommand,
-  type CompletedPart,
-  CreateMultipartUploadCommand,
   DeleteObjectCommand,
   GetObjectCommand,
   HeadObjectCommand,
@@ -14,8 +12,8 @@ import {
   type MultipartUpload,
   PutObjectCommand,
   type S3Client,
-  UploadPartCommand,
 } from '@aws-sdk/client-s3'
+import { Upload } from '@aws-sdk/lib-storage'
 import type { ByteSource } from '../../../storage/index.js'
 import type { ArchiveFile } from '../store.js'
 import { hasStatus, plainError } from './errors.js'
@@ -23,8 +21,10 @@ import { hasStatus, plainError } from './errors.js'
 const READ_BYTES = 8 * 1024 * 1024
 /** Larger objects are uploaded in parts of at least this size. */
 const PART_BYTES = 16 * 1024 * 1024
-/** S3's limit. Parts grow beyond `PART_BYTES` to stay within it; one part is in memory at a time. */
+/** S3's limit. Parts grow beyond `PART_BYTES` to stay within it; one part is sent at a time. */
 const PARTS_MAX = 10_000
+/** The uploader joins blocks of this size to a part, which is then in memory twice. */
+const BLOCK_BYTES = 1024 * 1024
 /** Attempts to read one block when responses break off. */
 const READ_ATTEMPTS = 5
 
@@ -112,26 +112,26 @@ export class S3Bucket {
   async upload(name: string, content: ByteSource, signal?: AbortSignal): Promise<void> {
     const { sizeBytes } = content
     if (sizeBytes <= this.#partBytes) return this.put(name, await content.read(0, sizeBytes), signal)
+    signal?.throwIfAborted()
     const key = this.#keyOf(name)
-    const stop = abortedBy(signal)
-    await this.#send('write objects', async () => {
-      const { UploadId } = await this.#client.send(new CreateMultipartUploadCommand(key), stop)
-      try {
-        const partBytes = Math.max(this.#partBytes, Math.ceil(sizeBytes / PARTS_MAX))
-        const parts: CompletedPart[] = []
-        for (let position = 0; position < sizeBytes; position += partBytes) {
-          const PartNumber = parts.length + 1
-          const Body = await content.read(position, partBytes)
-          const part = await this.#client.send(new UploadPartCommand({ ...key, UploadId, PartNumber, Body }), stop)
-          parts.push({ PartNumber, ETag: part.ETag, ChecksumCRC32: part.ChecksumCRC32 })
-        }
-        const MultipartUpload = { Parts: parts }
-        await this.#client.send(new CompleteMultipartUploadCommand({ ...key, UploadId, MultipartUpload }), stop)
-      } catch (error) {
-        await this.#abort(key.Key, UploadId)
-        throw error
-      }
+    const upload = new Upload({
+      client: this.#client,
+      params: { ...key, Body: Readable.from(blocksOf(content), { highWaterMark: 1 }) },
+      partSize: Math.max(this.#partBytes, Math.ceil(sizeBytes / PARTS_MAX)),
+      queueSize: 1,
+      // If its own cleanup fails, the uploader reports that error in place of the cause.
+      leavePartsOnError: true,
     })
+    const stop = (): void => void upload.abort()
+    signal?.addEventListener('abort', stop)
+    try {
+      await this.#send('write objects', () => upload.done())
+    } catch (error) {
+      if (upload.uploadId !== undefined) await this.#abort(key.Key, upload.uploadId)
+      throw error
+    } finally {
+      signal?.removeEventListener('abort', stop)
+    }
   }
 
   /** Aborts uploads that were started before `beforeMs` and never finished. */
@@ -161,9 +161,15 @@ export class S3Bucket {
   }
 
   async #uploads(): Promise<MultipartUpload[]> {
-    const command = new ListMultipartUploadsCommand({ Bucket: this.#bucket, Prefix: this.#prefix })
+    const uploads: MultipartUpload[] = []
     try {
-      return (await this.#client.send(command)).Uploads ?? []
+      for (let from = {}; ;) {
+        const command = new ListMultipartUploadsCommand({ Bucket: this.#bucket, Prefix: this.#prefix, ...from })
+        const { Uploads = [], IsTruncated, NextKeyMarker, NextUploadIdMarker } = await this.#client.send(command)
+        uploads.push(...Uploads)
+        if (IsTruncated !== true || !NextKeyMarker) return uploads
+        from = { KeyMarker: NextKeyMarker, UploadIdMarker: NextUploadIdMarker }
+      }
     } catch (error) {
       // Not every store implements this, and not every user is allowed to do it.
       if (hasStatus(error, 400, 403, 405, 501)) return []
@@ -221,6 +227,11 @@ export class S3Bucket {
       throw plainError(this.url, permission, error, permission === 'write objects' && checksums === 'WHEN_SUPPORTED')
     }
   }
+}
+
+async function* blocksOf(content: ByteSource): AsyncGenerator<Uint8Array, void, undefined> {
+  for (let position = 0; position < content.sizeBytes; position += BLOCK_BYTES)
+    yield content.read(position, BLOCK_BYTES)
 }
 
 const abortedBy = (signal: AbortSignal | undefined): { abortSignal?: AbortSignal } =>

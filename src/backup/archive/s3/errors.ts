@@ -42,6 +42,10 @@ const reasonOf = (permission: string, error: ServiceError): string => {
     case 'SignatureDoesNotMatch':
       return `the credentials are wrong (${name})`
   }
+  // The permissions for the bucket may be complete; the message names the one for its key.
+  if (hasStatus(error, 403) && message.includes('kms:')) return `${name}: ${message}`
+  if (name === 'RequestTimeTooSkewed') return `the clock of this machine is wrong (${name})`
+  if (name === 'InvalidObjectState') return `the object is in a storage class that cannot be read at once (${name})`
   if (hasStatus(error, 403)) return `the user may not ${permission} (${name})`
   if (hasStatus(error, 404) && permission === 'list the bucket') return 'no such bucket'
   if (hasStatus(error, 407)) return 'the proxy demands a user and password: HTTP_PROXY=http://user:password@host:port'
