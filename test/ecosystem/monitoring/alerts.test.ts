@@ -38,6 +38,7 @@ const SIZE = member('etcd_mvcc_db_total_size_in_bytes')
 const IN_USE = member('etcd_mvcc_db_total_size_in_use_in_bytes')
 const REACHED = member('quorate_limit_reached', 'rule="events", resource="bytes"')
 const FULL_SNAPSHOT = archiver('quorate_backup_full_snapshot_timestamp_seconds')
+const FAILING = archiver('quorate_backup_failing')
 
 const HEALTHY: Series = {
   ...Object.fromEntries([...UP, archiver('up'), member('etcd_server_has_leader')].map((name) => [name, constant(1)])),
@@ -125,6 +126,8 @@ const CASES: Readonly<Record<string, Case>> = {
   'the archiver does not respond': { series: { [archiver('up')]: constant(0) }, fire: ['etcdBackupDown critical'] },
   'the archiver never starts': { series: { [archiver('up')]: '' }, fire: ['etcdBackupDown critical'] },
   'the archiver restarts': { series: { [archiver('up')]: '1 0 0 1+0x10' }, fire: [], minute: 6 },
+  'no snapshot can be stored': { series: { [FAILING]: constant(1) }, fire: ['etcdBackupFailing critical'] },
+  'the first snapshot takes some minutes': { series: { [FAILING]: constant(1) }, fire: [], minute: 9 },
   'the archiver lags, with gaps and an old snapshot': {
     series: {
       [archiver('quorate_backup_lag_seconds')]: constant(90),

@@ -147,7 +147,7 @@ t.test('users that changed while no archiver ran are restored', async (t) => {
   await one.client.call('Auth/UserAdd', { name: 'bob', password: 'b' })
   const archivers = await startArchiver(workbench, one, directory)
   await archivers.stop()
-  t.notMatch(archivers.log, 'cannot read the users')
+  t.notMatch(archivers.log, 'cannot read the newest full snapshot')
   await loseAll([one])
   await one.start({ extra: [`--quorate-restore-from=${directory}`] })
   t.same((await one.client.call<{ users: string[] }>('Auth/UserList')).users, ['ann', 'bob'])

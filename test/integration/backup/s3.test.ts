@@ -6,6 +6,7 @@ import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { createServer } from 'node:https'
 import type { AddressInfo } from 'node:net'
 import { dirname, join } from 'node:path'
+import { Readable } from 'node:stream'
 import { promisify } from 'node:util'
 import t, { type Test } from 'tap'
 import { Archive, listTimelines, verifyArchive } from '#src/backup/archive/index.js'
@@ -18,6 +19,7 @@ import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.js
 import { example } from '../../docs/examples.js'
 import { GrpcClient } from '../../support/grpc-client.js'
 import { BUCKET, missingObjectStorage, ObjectStorage } from '../../support/object-storage.js'
+import { freePort } from '../../support/ports.js'
 import { delay, waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 import { Archivers, PROGRAM } from './archivers.js'
@@ -148,6 +150,21 @@ t.test('archives to a bucket', { skip: missingObjectStorage() }, async (t) => {
     )
     t.same([await store.list(), await uploads()], [[], 0])
 
+    // Amazon S3 sends the status of a completion before it knows the result.
+    storage.fault = (line) => (/^POST .*uploadId/.test(line) ? { status: 200, code: 'InternalError' } : undefined)
+    await t.rejects(
+      store.save(chunks(), async () => FULL),
+      /InternalError/,
+    )
+    const stop = new AbortController()
+    storage.hold = (line) => (line.includes('partNumber=2') ? new Promise(() => stop.abort()) : undefined)
+    await t.rejects(
+      store.save(chunks(), async () => FULL, stop.signal),
+      /aborted/,
+    )
+    storage.hold = () => undefined
+    t.same([await store.list(), await uploads()], [[], 0])
+
     // Simulates the death of its archiver: nothing can be completed.
     storage.fault = (line) => (/partNumber=3|^DELETE/.test(line) ? SLOW_DOWN : undefined)
     await t.rejects(
@@ -170,6 +187,8 @@ t.test('archives to a bucket', { skip: missingObjectStorage() }, async (t) => {
     t.equal(await store.save(chunks(), async (source) => (source.sizeBytes === content.length ? FULL : '')), FULL)
     t.same(await store.list(), [{ name: FULL, sizeBytes: content.length }])
     t.ok(content.equals(await readAll(store, FULL)))
+    process.env.AWS_REQUEST_CHECKSUM_CALCULATION = 'when_required'
+    t.equal(await (await open('plain', { isWriter: true })).save(chunks(), async () => FULL), FULL, 'without checksums')
     const stopped = AbortSignal.abort()
     await t.rejects(store.save(chunks(), async () => FULL, stopped))
     t.same(readdirSync(directory), ['config'], 'nothing is left in the temporary directory')
@@ -247,17 +266,90 @@ t.test('archives to a bucket', { skip: missingObjectStorage() }, async (t) => {
     t.equal(new Set(files.map(({ name }) => name)).size, 1500)
   })
 
+  t.test('finds unfinished uploads on every page', async (t) => {
+    storage.fault = (line) => {
+      if (!line.includes('uploads')) return undefined
+      const next =
+        '<IsTruncated>true</IsTruncated><NextKeyMarker>k</NextKeyMarker><NextUploadIdMarker>u</NextUploadIdMarker>'
+      const page = /key-marker=k.*upload-id-marker=u/.test(line) ? '<Upload><Key>paged/last</Key></Upload>' : next
+      return { status: 200, body: `<ListMultipartUploadsResult>${page}</ListMultipartUploadsResult>` }
+    }
+    t.same(await (await open('paged')).listOthers(), ['last (unfinished upload)'])
+  })
+
+  t.test('an archiver is healthy only while it has a snapshot and can store more', async (t) => {
+    const server = await workbench.start('quorate')
+    const address = `127.0.0.1:${await freePort()}`
+    const start = async (every: string): Promise<Archivers> => {
+      const flags = [`--metrics-listen=${address}`, `--full-every=${every}`]
+      const options = { place: `s3://${BUCKET}/loud`, env: environment }
+      const archivers = new Archivers(workbench, server.endpoint, seededRandom(SEED), flags, options)
+      await archivers.following(archivers.start())
+      return archivers
+    }
+    const refuse = (pattern?: RegExp): void => {
+      storage.fault = (line) => (pattern?.test(line) ? { status: 403, code: 'AccessDenied' } : undefined)
+    }
+    const metrics = async (): Promise<string> => (await fetch(`http://${address}/metrics`)).text()
+    const becomes = async (reasons: string, text: RegExp): Promise<void> => {
+      const failing = async () =>
+        (await metrics())
+          .match(/(?<=failing\{reason=")\w+(?="\} 1)/g)
+          ?.sort()
+          .join(' ') ?? ''
+      await waitFor(`the reasons "${reasons}"`, async () => (await failing()) === reasons, { intervalMs: 100 })
+      const response = await fetch(`http://${address}/readyz`)
+      t.match(`${response.status} ${await response.text()}`, text)
+    }
+    refuse(/^PUT .*full-/)
+    let archivers = await start('1s')
+    await becomes('no_snapshot snapshot_failed', /^503 the archive has no full .*\n.*may not write objects/)
+    refuse()
+    await becomes('', /^200 ok/)
+    refuse(/^PUT .*full-/)
+    await becomes('snapshot_failed', /^503 cannot store a full snapshot: .*AccessDenied/)
+    await t.rejects(run(process.execPath, [PROGRAM, 'health', `http://${address}`]), { code: 1 })
+    await archivers.stop()
+
+    refuse(/^PUT/)
+    archivers = await start('1h')
+    await becomes('log_failed', /^503 cannot store changes: .*AccessDenied/)
+    t.match(await metrics(), /full_snapshot_timestamp_seconds [1-9]/, 'the snapshot of the last run counts')
+    refuse()
+    await becomes('', /^200 ok/)
+    await archivers.stop()
+
+    const store = await open('loud')
+    const { name } = (await Archive.open(store)).timelines[0]!.fulls.at(-1)!
+    const corrupt = (await readAll(store, name)).fill('x', 9000, 9010)
+    await store.save(Readable.from([corrupt]), async () => name)
+    refuse(/^PUT .*full-/)
+    archivers = await start('1h')
+    await becomes('no_snapshot snapshot_failed', /^503/)
+    refuse()
+    await becomes('', /^200 ok/)
+    await archivers.stop()
+    t.match(archivers.log, /its checksum is wrong/)
+  })
+
   t.test('explains a problem in one line', async (t) => {
     await t.rejects((await open('x', { bucket: 'none' })).list(), { message: 's3://none/x: no such bucket' })
     const store = await open('x')
     for (const [code, expected] of [
       ['AccessDenied', 's3://backups/x: the user may not list the bucket (AccessDenied)'],
       ['InvalidAccessKeyId', 's3://backups/x: the credentials are wrong (InvalidAccessKeyId)'],
+      ['RequestTimeTooSkewed', 's3://backups/x: the clock of this machine is wrong (RequestTimeTooSkewed)'],
+      ['InvalidObjectState', 'the object is in a storage class that cannot be read at once'],
       ['ExpiredToken', 's3://backups/x: the credentials have expired'],
     ] as const) {
       storage.fault = () => ({ status: 403, code })
       await t.rejects(store.list(), { message: expected })
     }
+    storage.fault = () => ({
+      status: 403,
+      body: '<Error><Code>AccessDenied</Code><Message>no kms:Decrypt</Message></Error>',
+    })
+    await t.rejects(store.list(), /kms:Decrypt/)
     delete process.env.AWS_ACCESS_KEY_ID
     await t.rejects((await open('x')).list(), { message: /^s3:\/\/backups\/x: no credentials: set AWS_ACCESS_KEY_ID/ })
   })

@@ -124,6 +124,12 @@
   for: 5m
   labels: { severity: critical }
   annotations: { summary: 'No archiver of {{ $labels.job }} runs: changes are not backed up.' }
+- alert: etcdBackupFailing
+  expr: quorate_backup_failing{$BACKUP} == 1
+  for: 10m
+  labels: { severity: critical }
+  annotations:
+    summary: "The backup does not work ({{ $labels.reason }}): the archiver's log and its /readyz name the cause."
 - alert: etcdBackupBehind
   expr: quorate_backup_lag_seconds{$BACKUP} > 60
   for: 5m

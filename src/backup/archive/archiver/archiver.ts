@@ -9,7 +9,7 @@
 // Full snapshots and the removal of old files run beside the watch and only need its position.
 
 import type { Endpoint, Endpoints } from '../../../client/index.js'
-import { type Clock, type Logger, type Metrics, pause } from '../../../env/index.js'
+import { type Clock, type LabelledMetrics, type Logger, pause } from '../../../env/index.js'
 import type { ArchiveStore } from '../store.js'
 import { ClockJump } from './clock-jump.js'
 import { takeFulls } from './fulls.js'
@@ -28,7 +28,7 @@ export interface ArchiverOptions {
   readonly encrypts: boolean
   readonly clock: Clock
   readonly logger: Logger
-  readonly metrics: Metrics
+  readonly metrics: LabelledMetrics
   /** Eight hexadecimal digits, new for each run. */
   readonly writer: string
   readonly newTimeline: () => string
@@ -46,6 +46,8 @@ const GAP_PAUSE_MS = 100
 /** Longest pause between two sessions. The archiver retries without end. */
 const RETRY_MAX_MS = 5_000
 const REPORT_EVERY_MS = 60_000
+/** Lag, beyond the interval of syncs, from which the archiver is not healthy. */
+const LAG_MAX_MS = 60_000
 /** Longest wait for a slow or hanging store at shutdown. */
 const STOP_MAX_MS = 5_000
 
@@ -117,6 +119,15 @@ export class Archiver {
     const resumed = await resume(this.#options.store, this.#options.encrypts)
     const checks = this.#keyCheck?.run(() => (this.#position ?? resumed.position)?.timeline)
     this.#running = Promise.all([this.#runSessions(resumed), this.#takeFulls(), this.#report(), checks])
+  }
+
+  /** Reasons why the backup does not work now; empty if it does. */
+  get problems(): string[] {
+    const { clock, syncIntervalMs } = this.#options
+    const { problems } = this.#metrics.health
+    const behindMs = this.#lag.behindMs(clock.wallMs())
+    if (behindMs <= syncIntervalMs + LAG_MAX_MS) return problems
+    return [...problems, `changes of the last ${Math.round(behindMs / 1000)} s may be missing from the archive`]
   }
 
   /** Call it when the store has got other keys. */
@@ -269,6 +280,8 @@ export class Archiver {
     for (;;) {
       await pause(clock, REPORT_EVERY_MS, this.#stopping.signal)
       if (this.#stopping.signal.aborted) return
+      const { problems } = this
+      if (problems.length > 0) logger.error('backup: not healthy', { place: store.location, problems })
       logger.info('backup: archive', {
         place: store.location,
         revision: this.#position?.revisions.complete ?? 0,

@@ -1,21 +1,28 @@
 // Takes full snapshots: at the start of each timeline, then periodically, and after changes of users or roles, which a
 // watch does not report.
 
+import { errorText } from '../../../base/index.js'
 import type { Endpoint, Endpoints } from '../../../client/index.js'
 import { type Clock, type Logger, pause } from '../../../env/index.js'
 import { checkedBlobs } from '../../snapshot/index.js'
 import { etcdserverpb } from '../../../proto/index.js'
 import { type ByteSource, EtcdDatabase, openSnapshot } from '../../../storage/index.js'
-import { fullName, timelinesOf } from '../names.js'
+import { type FullFile, fullName, timelinesOf } from '../names.js'
+import { stoppableSource } from '../stoppable-source.js'
 import type { ArchiveReader, ArchiveStore } from '../store.js'
+import { NO_SNAPSHOT } from './health.js'
 import type { ArchiverMetrics } from './metrics.js'
 import { type ArchivePosition, readHead } from './session.js'
 
 const LOOK_EVERY_MS = 500
+/** Interval at which the archive is listed: a lifecycle rule or a person may have removed its snapshot. */
+const LIST_EVERY_MS = 300_000
 /** Shortest interval between two snapshots that are taken only for changed users or roles. */
 const AUTH_PAUSE_MS = 600_000
 /** Revision of the users and roles in a cluster that never had any. */
 const UNUSED_AUTH_REVISION = 1
+/** Stands for that revision in a snapshot that cannot be restored. */
+const UNREADABLE = -1
 /** File names have a resolution of one second. */
 const NAME_STEP_MS = 1_000
 const RETRY_MIN_MS = 1_000
@@ -49,6 +56,7 @@ export const takeFulls = async (options: FullsOptions): Promise<void> => {
   let retryMs = RETRY_MIN_MS
   let timeline = ''
   let dueMs = 0
+  let listedMs = -Infinity
   let takenMs = -Infinity
   /** Revision of the users and roles in the newest snapshot. */
   let authRevision: number | undefined
@@ -57,15 +65,30 @@ export const takeFulls = async (options: FullsOptions): Promise<void> => {
     if (signal.aborted) return
     const current = position()
     const newAuthRevision = options.authRevision()
-    if (current !== undefined && newAuthRevision !== undefined)
-      authRevision ??= await archivedAuthRevision(options, current.timeline, newAuthRevision)
-    const isOutdated = newAuthRevision !== authRevision && clock.monotonicMs() >= takenMs + AUTH_PAUSE_MS
-    if (current === undefined || (current.timeline === timeline && !isOutdated && !isDue(options, dueMs))) continue
+    if (current === undefined) continue
+    if (newAuthRevision !== undefined && authRevision === undefined) {
+      authRevision = await archivedAuthRevision(options, current.timeline, newAuthRevision)
+      listedMs = -Infinity
+    }
+    const nowMs = clock.monotonicMs()
+    const isOutdated =
+      authRevision === UNREADABLE || (newAuthRevision !== authRevision && nowMs >= takenMs + AUTH_PAUSE_MS)
+    const isListed = current.timeline === timeline && nowMs < listedMs + LIST_EVERY_MS
+    if (isListed && !isOutdated && !isDue(options, dueMs)) continue
     try {
-      timeline = current.timeline
       // Another archiver may have taken a snapshot.
-      dueMs = isOutdated ? 0 : await nextFullMs(options, timeline)
-      if (!isDue(options, dueMs)) continue
+      const fulls = await fullsOf(store, current.timeline)
+      timeline = current.timeline
+      listedMs = nowMs
+      const isRestorable = fulls.length > 0 && authRevision !== undefined && authRevision !== UNREADABLE
+      metrics.health.set('no_snapshot', isRestorable ? undefined : NO_SNAPSHOT)
+      const newestMs = newestMsOf(fulls, clock.wallMs())
+      if (isRestorable) metrics.fullTime.set(Math.floor(newestMs / 1000))
+      dueMs = isOutdated || newestMs === 0 ? 0 : newestMs + options.everyMs
+      if (!isDue(options, dueMs)) {
+        metrics.health.set('snapshot_failed', undefined)
+        continue
+      }
       await prune()
       const name = await endpoints.follow((member) => takeFull(options, member, current), {
         signal,
@@ -74,12 +97,15 @@ export const takeFulls = async (options: FullsOptions): Promise<void> => {
       authRevision = newAuthRevision
       takenMs = clock.monotonicMs()
       metrics.fullTime.set(Math.floor(clock.wallMs() / 1000))
+      metrics.health.set('no_snapshot', undefined)
+      metrics.health.set('snapshot_failed', undefined)
       logger.info('backup: saved a full snapshot', { file: `${store.location}/${name}` })
       options.onSaved()
       retryMs = RETRY_MIN_MS
     } catch (error) {
       if (signal.aborted) return
       metrics.fullErrors.inc()
+      metrics.health.set('snapshot_failed', `cannot store a full snapshot: ${errorText(error)}`)
       logger.error('backup: no full snapshot, trying again', { error, 'retry-in': `${retryMs / 1000}s` })
       await pause(clock, retryMs, signal)
       retryMs = Math.min(RETRY_MAX_MS, retryMs * 2)
@@ -88,26 +114,25 @@ export const takeFulls = async (options: FullsOptions): Promise<void> => {
 }
 
 /**
- * Returns the revision of the users and roles in the newest snapshot of a timeline, or `live` if that needs no reading.
+ * Verifies the newest snapshot of a timeline, and returns the revision of its users and roles; `live` without any.
  * They may have changed while no archiver ran: a new password of its own user always restarts it.
  */
 const archivedAuthRevision = async (
-  { store, logger }: FullsOptions,
+  { store, logger, signal }: FullsOptions,
   timelineId: string,
   live: number,
 ): Promise<number> => {
-  if (live <= UNUSED_AUTH_REVISION) return live
   let file: ArchiveReader | undefined
   try {
-    const timeline = timelinesOf(await store.list()).find(({ id }) => id === timelineId)
-    const newest = timeline?.fulls.at(-1)
+    const newest = (await fullsOf(store, timelineId)).at(-1)
     if (newest === undefined) return live
-    file = await store.open(newest.name)
-    const database = await databaseIn(file)
-    return (await database.auth()).revision
+    file = await stoppableSource(store, signal).open(newest.name)
+    const { database, checksum } = await openSnapshot(file)
+    if (checksum !== 'good') throw new Error(`${file.path}: its checksum is ${checksum}`)
+    return live <= UNUSED_AUTH_REVISION ? live : (await (await EtcdDatabase.open(database)).auth()).revision
   } catch (error) {
-    logger.warn('backup: cannot read the users of the newest full snapshot, taking another', { error })
-    return 0
+    if (!signal.aborted) logger.warn('backup: cannot read the newest full snapshot, taking another', { error })
+    return UNREADABLE
   } finally {
     await file?.close().catch(() => undefined)
   }
@@ -119,13 +144,12 @@ const isDue = ({ clock, everyMs }: FullsOptions, dueMs: number): boolean => {
   return waitMs <= 0 || waitMs > everyMs + NAME_STEP_MS
 }
 
-const nextFullMs = async ({ store, clock, everyMs }: FullsOptions, timelineId: string): Promise<number> => {
-  const timeline = timelinesOf(await store.list()).find(({ id }) => id === timelineId)
-  // Snapshots from the future were taken while the clock was wrong.
-  const times = (timeline?.fulls ?? []).map(({ timeMs }) => timeMs).filter((ms) => ms <= clock.wallMs() + NAME_STEP_MS)
-  const newest = Math.max(0, ...times)
-  return newest === 0 ? 0 : newest + everyMs
-}
+const fullsOf = async (store: ArchiveStore, timelineId: string): Promise<readonly FullFile[]> =>
+  timelinesOf(await store.list()).find(({ id }) => id === timelineId)?.fulls ?? []
+
+/** Returns 0 without a snapshot. Those from the future were taken while the clock was wrong. */
+const newestMsOf = (fulls: readonly FullFile[], nowMs: number): number =>
+  Math.max(0, ...fulls.map(({ timeMs }) => timeMs).filter((ms) => ms <= nowMs + NAME_STEP_MS))
 
 const takeFull = async (options: FullsOptions, member: Endpoint, current: ArchivePosition): Promise<string> => {
   const { store, clock, signal } = options

@@ -1,7 +1,7 @@
 // Writes records to the logs of one archiver. Records that arrive during an append, or within the interval between two
 // appends, are appended together.
 
-import { concatBytes, type LeaseId } from '../../../base/index.js'
+import { concatBytes, errorText, type LeaseId } from '../../../base/index.js'
 import { type Clock, type Logger, pause } from '../../../env/index.js'
 import { encodeLeases } from '../lease-log.js'
 import { logName } from '../names.js'
@@ -203,9 +203,11 @@ export class LogWriter {
         this.#storedTimeline = log.start.timeline
         if (this.#complainedMs > -Infinity) logger.info('backup: writing again', { place: store.location })
         this.#complainedMs = -Infinity
+        metrics.health.set('log_failed', undefined)
         return true
       } catch (error) {
         metrics.writeErrors.inc()
+        metrics.health.set('log_failed', `cannot store changes: ${errorText(error)}`)
         if (clock.monotonicMs() - this.#complainedMs >= COMPLAIN_EVERY_MS) {
           this.#complainedMs = clock.monotonicMs()
           logger.error('backup: cannot write, trying again', { place: store.location, error })

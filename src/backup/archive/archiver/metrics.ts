@@ -1,9 +1,11 @@
-import type { Metrics } from '../../../env/index.js'
+import type { LabelledMetrics } from '../../../env/index.js'
+import { ArchiverHealth } from './health.js'
 
 export type ArchiverMetrics = Readonly<ReturnType<typeof archiverMetrics>>
 
 /** Metrics served at `--metrics-listen`. */
-export const archiverMetrics = (metrics: Metrics) => ({
+export const archiverMetrics = (metrics: LabelledMetrics) => ({
+  health: new ArchiverHealth(metrics),
   revision: metrics.gauge('quorate_backup_revision', 'The newest revision that is in the archive.'),
   events: metrics.counter('quorate_backup_events_total', 'Changes of keys that were received.'),
   bytes: metrics.counter('quorate_backup_log_bytes_total', 'Bytes that were written to logs.'),

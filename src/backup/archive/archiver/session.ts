@@ -52,7 +52,7 @@ export interface SessionOptions {
   onPosition(position: ArchivePosition): void
   /** Called with the client URLs of the voting members. */
   onMembers(urls: readonly string[]): void
-  /** Called with the revision of the users and roles. */
+  /** Called with the revision of the users and roles; 0 if the member does not tell it. */
   onAuthRevision(revision: number): void
 }
 
@@ -268,6 +268,7 @@ export class ArchiverSession {
     } catch (error) {
       // etcd 3.4 does not implement the call.
       if (!hasCode(error, 'UNIMPLEMENTED')) throw error
+      onAuthRevision(0)
     }
   }
 

@@ -37,7 +37,7 @@ export const run: Subcommand = {
     durationFlag('keep', '168h', 'how far back the archive can be restored; 0 keeps everything'),
     durationFlag('sync-interval', '100ms', 'longest time until a change is on disk'),
     durationFlag('lease-interval', '5s', 'interval at which leases are polled'),
-    textFlag('metrics-listen', '', 'host:port on which /metrics is served'),
+    textFlag('metrics-listen', '', 'host:port on which /metrics and /readyz are served'),
   ],
   run: async (flags, args) => {
     refuseArguments('backup run', args)
@@ -54,7 +54,6 @@ export const run: Subcommand = {
     const metrics = new MetricsRegistry(new Map())
     const writer = randomId()
     const store = await openTarget(flags, writer)
-    const metricsServer = await serveMetrics(flags, metrics)
     const keyFile = flags.text(KEYS_FLAG.name)
     const archiver = new Archiver({
       store,
@@ -70,6 +69,7 @@ export const run: Subcommand = {
       syncIntervalMs: durationAtLeast(flags, 'sync-interval', 0),
       leaseIntervalMs: durationAtLeast(flags, 'lease-interval', 200),
     })
+    const metricsServer = await serveMetrics(flags, metrics, archiver)
     await archiver.open().catch((error: unknown) => {
       metricsServer?.close()
       throw error
@@ -104,7 +104,11 @@ const durationAtLeast = (flags: FlagValues, name: string, leastMs: number): numb
   return valueMs
 }
 
-const serveMetrics = async (flags: FlagValues, metrics: MetricsRegistry): Promise<Server | undefined> => {
+const serveMetrics = async (
+  flags: FlagValues,
+  metrics: MetricsRegistry,
+  archiver: Archiver,
+): Promise<Server | undefined> => {
   const address = flags.text('metrics-listen')
   if (address === '') return undefined
   const split = splitHostPort(address)
@@ -115,8 +119,13 @@ const serveMetrics = async (flags: FlagValues, metrics: MetricsRegistry): Promis
   }
   const respond = metricsPage(metrics)
   const server = createServer((request, response) => {
-    if (request.url?.split('?')[0] === '/metrics') respond(request, response)
-    else response.writeHead(404).end('404 page not found\n')
+    const path = request.url?.split('?')[0]
+    if (path === '/metrics') respond(request, response)
+    else if (path === '/readyz') {
+      const { problems } = archiver
+      response.writeHead(problems.length === 0 ? 200 : 503, { 'content-type': 'text/plain; charset=utf-8' })
+      response.end(`${problems.join('\n') || 'ok'}\n`)
+    } else response.writeHead(404).end('404 page not found\n')
   })
   server.on('connection', (socket) => withTcpProbes(socket))
   await new Promise<void>((resolve, reject) => {

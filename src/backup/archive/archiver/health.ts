@@ -1,0 +1,30 @@
+// Whether a backup works, and why not. A log without a full snapshot restores nothing, however little it lags.
+
+import type { Gauge, LabelledMetrics } from '../../../env/index.js'
+
+export const NO_SNAPSHOT = 'the archive has no full snapshot from which its newest changes can be restored'
+
+type Reason = 'no_snapshot' | 'snapshot_failed' | 'log_failed'
+
+export class ArchiverHealth {
+  readonly #gauge: (reason: Reason) => Gauge
+  readonly #problems = new Map<Reason, string>()
+
+  constructor(metrics: LabelledMetrics) {
+    this.#gauge = metrics.gauges('quorate_backup_failing', '1 while the backup does not work for a reason.', ['reason'])
+    this.set('no_snapshot', NO_SNAPSHOT)
+    this.set('snapshot_failed', undefined)
+    this.set('log_failed', undefined)
+  }
+
+  get problems(): string[] {
+    return [...this.#problems.values()]
+  }
+
+  /** An undefined `problem` ends it. */
+  set(reason: Reason, problem: string | undefined): void {
+    if (problem === undefined) this.#problems.delete(reason)
+    else this.#problems.set(reason, problem)
+    this.#gauge(reason).set(problem === undefined ? 0 : 1)
+  }
+}
