@@ -3,16 +3,22 @@
 // Linux: the kernel's locks, which etcd takes too, so that each keeps the other out. Releases up to 0.3.0, and a process
 // without the binding, hold only a listening abstract Unix socket whose name has the device and inode of the file, so
 // that is taken as well. Elsewhere: a file `<path>.lock` that names the process (pid-lock.ts).
+//
+// On SMB both kinds of the kernel's locks are ranges of bytes, and mandatory (flock(2), "CIFS details"): no other
+// descriptor could use the file, not even one of the holder. So there the lock covers only a byte that nobody uses.
 
 import { close, open } from 'node:fs'
-import { stat } from 'node:fs/promises'
+import { access, constants, stat, statfs } from 'node:fs/promises'
 import { createServer } from 'node:net'
 import { promisify } from 'node:util'
 import { FileLocked, type FileLock } from '../env/index.js'
-import { lockOpenFile } from './libc.js'
+import { lockFarByte, lockOpenFile } from './libc.js'
 import { takePidLock } from './pid-lock.js'
 
 type Release = () => Promise<void>
+
+/** Types of file system that Linux reports for SMB 1, and for later versions. */
+const SMB_TYPES = [0xff534d42n, 0xfe534d42n]
 
 /**
  * Locks a file.
@@ -28,10 +34,20 @@ const hasAbstractSockets = ((): boolean => {
 })()
 
 async function lockInKernel(path: string): Promise<FileLock> {
+  const isSmb = await statfs(path, { bigint: true }).then(
+    ({ type }) => SMB_TYPES.includes(BigInt.asUintN(32, type)),
+    () => false,
+  )
+  const isWritable =
+    isSmb &&
+    (await access(path, constants.W_OK).then(
+      () => true,
+      () => false,
+    ))
   // A plain descriptor: Node.js closes a `FileHandle` that nobody refers to, which would end the lock.
-  const fd = await promisify(open)(path, 'r')
+  const fd = await promisify(open)(path, isWritable ? 'r+' : 'r')
   try {
-    const outcome = lockOpenFile(fd)
+    const outcome = isSmb ? lockFarByte(fd, isWritable) : lockOpenFile(fd)
     if (outcome === 'held') throw new FileLocked(path)
     const releaseName = await takeSocketName(path).catch((error: unknown) => {
       // A sandbox may forbid Unix sockets.

@@ -16,6 +16,7 @@ type Call = (...args: readonly (number | Uint8Array | null)[]) => number
 // Linux has these values on x64, arm64 and arm.
 const [AF_UNIX, SOCK_DGRAM, SOCK_NONBLOCK, SOCK_CLOEXEC] = [1, 2, 0o4000, 0o2000000]
 const [LOCK_EX, LOCK_NB, F_OFD_SETLK] = [2, 4, 37]
+const [F_RDLCK, F_WRLCK] = [0, 1]
 const [IPPROTO_TCP, TCP_KEEPINTVL, TCP_KEEPCNT] = [6, 5, 6]
 const PR_SET_NAME = 15
 const SA_RESTORER = 0x04000000
@@ -23,6 +24,11 @@ const SA_RESTORER = 0x04000000
 const SA_FLAGS_AT = 136
 /** More than any structure that is passed here. */
 const STRUCT_BYTES = 256
+
+/** Offset that no file reaches. */
+const FAR_OFFSET = 2n ** 62n
+
+type LockOutcome = 'locked' | 'held' | 'unsupported'
 
 /** Sends datagrams to one address. */
 export interface DatagramSocket {
@@ -52,13 +58,27 @@ export function datagramSocket(path: string): DatagramSocket | undefined {
  * on the segments of its log. The second is a read lock, which needs no permission to write and excludes etcd's as
  * well. `unsupported` means that the file system or the process has neither kind.
  */
-export function lockOpenFile(fd: number): 'locked' | 'held' | 'unsupported' {
-  const { EAGAIN, EACCES } = constants.errno
-  const results = [
+export function lockOpenFile(fd: number): LockOutcome {
+  return outcomeOf([
     bind('int flock(int, int)')?.(fd, LOCK_EX | LOCK_NB),
     // A `struct flock` of zeros is a read lock on the whole file.
     bind('int fcntl(int, int, void *)')?.(fd, F_OFD_SETLK, Buffer.alloc(STRUCT_BYTES)),
-  ]
+  ])
+}
+
+/**
+ * Locks one byte far beyond the end of an open file, which conflicts with every lock on the whole file but with no read
+ * or write. An exclusive lock needs a descriptor for writing.
+ */
+export function lockFarByte(fd: number, isExclusive: boolean): LockOutcome {
+  // `struct flock64`: type and origin, start, length, process.
+  const range = BigInt64Array.of(BigInt(isExclusive ? F_WRLCK : F_RDLCK), FAR_OFFSET, 1n, 0n)
+  const fcntl = bind('int fcntl64(int, int, void *)') ?? bind('int fcntl(int, int, void *)')
+  return outcomeOf([fcntl?.(fd, F_OFD_SETLK, new Uint8Array(range.buffer))])
+}
+
+function outcomeOf(results: readonly (number | undefined)[]): LockOutcome {
+  const { EAGAIN, EACCES } = constants.errno
   if (results.includes(-EAGAIN) || results.includes(-EACCES)) return 'held'
   return results.includes(0) ? 'locked' : 'unsupported'
 }

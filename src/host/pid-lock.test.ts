@@ -1,4 +1,4 @@
-import { existsSync, readFileSync, readdirSync, utimesSync, writeFileSync } from 'node:fs'
+import { cpSync, existsSync, readFileSync, readdirSync, renameSync, statSync, utimesSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import t, { type Test } from 'tap'
 import { seededRandom } from '#support/base.js'
@@ -40,6 +40,25 @@ t.test('leaves the lock of a running process, also of a release that writes only
   await t.rejects(takePidLock(fileWithLock(t, `${OTHER}\n`)), /if that is not quorate, remove .*f\.lock/)
 })
 
+t.test('a copy of a locked directory is free, and the original stays locked under any name', async (t) => {
+  const path = fileWithLock(t, '')
+  await takePidLock(path)
+  const start = await processStart(process.pid)
+  t.equal(readFileSync(`${path}.lock`, 'latin1').trim(), `${process.pid} ${start}`.trim(), 'as 0.4.0 reads it')
+  const [copy, moved] = [join(temporaryDirectory(t), 'copy'), join(temporaryDirectory(t), 'moved')]
+  cpSync(dirname(path), copy, { recursive: true })
+  writeFileSync(join(copy, `f.claim-${process.pid}-${start}-00-${statSync(dirname(path), { bigint: true }).ino}`), '')
+  await takePidLock(join(copy, 'f'))
+  renameSync(copy, moved)
+  for (const each of [path, join(moved, 'f')]) await t.rejects(takePidLock(each), { name: 'FileLocked' })
+})
+
+t.test('leaves the lock that 0.4.0 has taken in a copy', async (t) => {
+  const path = fileWithLock(t, `${OTHER} ${await processStart(OTHER)}`.trim() + '\n')
+  writeFileSync(`${path}.lock-dir`, `${process.pid} earlier 1\n`)
+  await t.rejects(takePidLock(path), { name: 'FileLocked' })
+})
+
 t.test('waits for a release that has just created the file to write its pid', async (t) => {
   const path = fileWithLock(t, '')
   // It is the time of the file's last change.
@@ -55,7 +74,7 @@ t.test('exactly one of many takes over a stale lock', async (t) => {
     const path = fileWithLock(t, `${OTHER} earlier\n`)
     const results = await Promise.allSettled([1, 2, 3, 4].map(() => takePidLock(path, pause)))
     t.equal(results.filter(({ status }) => status === 'fulfilled').length, 1)
-    t.same(readdirSync(dirname(path)).sort(), ['f', 'f.lock'])
+    t.same(readdirSync(dirname(path)).sort(), ['f', 'f.lock', 'f.lock-dir'])
   }
   await Promise.all(Array.from({ length: 10 }, round))
 })

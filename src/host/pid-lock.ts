@@ -2,10 +2,14 @@
 // and is stale when no such process runs. In doubt it counts as held.
 //
 // Judging and replacing that file takes several steps, so only one process does it at a time: it creates a claim,
-// `<path>.claim-PID-START-NONCE`, and goes on only if it then finds no claim of another running process. Of two
+// `<path>.claim-PID-START-NONCE-DIR`, and goes on only if it finds no claim of another running process. Of two
 // claimants the later one sees the earlier. The name identifies the claimant, so a claim is never incomplete, and
 // removing a stale one cannot hit its successor. Of claimants that meet, the one with the lowest name keeps its claim,
 // and the others claim again only when no claim is left: one of them goes on, however slow the machine is.
+//
+// A copy of a directory has these files too, but nobody holds it. So a claim names the inode of its directory, DIR, and
+// `<path>.lock-dir` holds `PID START DIR`. That is a file of its own, since 0.4.0 takes a longer lock file for stale.
+// The device is left out: one directory has another one on each mount.
 //
 // Earlier releases write the PID alone, make no claims, and take a file with a START for held.
 
@@ -39,14 +43,19 @@ export const takePidLock = async (path: string, pause: Pause = sleep): Promise<(
   await stat(path)
   const self = { pid: process.pid, start: await (ownStart ??= processStart(process.pid)) }
   const lockPath = `${path}.lock`
-  const claim = await takeClaim(path, self, pause)
+  const inode = String((await stat(dirname(path), { bigint: true })).ino)
+  const claim = await takeClaim(path, self, inode, pause)
   try {
     const text = `${self.pid} ${self.start}`.trim()
-    if (!(await create(lockPath, text))) {
-      await removeStale(path, lockPath, claim, pause)
-      if (!(await create(lockPath, text))) throw new FileLocked(path)
+    await removeStale(path, lockPath, claim, inode, pause)
+    // It comes first and goes last, so that no copy has the lock without it.
+    await rm(`${lockPath}-dir`, { force: true })
+    await create(`${lockPath}-dir`, `${self.pid} ${self.start} ${inode}`)
+    if (!(await create(lockPath, text))) throw new FileLocked(path)
+    return async () => {
+      await rm(lockPath, { force: true })
+      await rm(`${lockPath}-dir`, { force: true })
     }
-    return () => rm(lockPath, { force: true })
   } finally {
     await rm(claim, { force: true })
   }
@@ -56,16 +65,18 @@ export const takePidLock = async (path: string, pause: Pause = sleep): Promise<(
  * Returns the path of the only claim of a running process.
  * @throws FileLocked
  */
-const takeClaim = async (path: string, { pid, start }: Holder, pause: Pause): Promise<string> => {
+const takeClaim = async (path: string, { pid, start }: Holder, inode: string, pause: Pause): Promise<string> => {
   const [directory, prefix] = [dirname(path), `${basename(path)}.claim-`]
-  const own = `${prefix}${pid}-${start}-${randomBytes(4).toString('hex')}`
+  const own = `${prefix}${pid}-${start}-${randomBytes(4).toString('hex')}-${inode}`
   const claim = join(directory, own)
   /** Returns the claims of other running processes, and removes the stale ones. */
   const rivals = async (): Promise<string[]> => {
     const names: string[] = []
     for (const name of await readdir(directory)) {
       if (name === own || !name.startsWith(prefix)) continue
-      if (await runs(holderIn(/^(\d+)-(\w*)-/, name.slice(prefix.length)))) names.push(name)
+      const fields = name.slice(prefix.length)
+      const isCopied = (fields.split('-')[3] ?? inode) !== inode
+      if (!isCopied && (await runs(holderIn(/^(\d+)-(\w*)-/, fields)))) names.push(name)
       else await rm(join(directory, name), { force: true })
     }
     return names
@@ -104,13 +115,19 @@ const create = async (lockPath: string, text: string): Promise<boolean> => {
   }
 }
 
-/** @throws FileLocked unless the file is stale */
-const removeStale = async (path: string, lockPath: string, claim: string, pause: Pause): Promise<void> => {
+/** @throws FileLocked unless the file is missing or stale */
+const removeStale = async (
+  path: string,
+  lockPath: string,
+  claim: string,
+  inode: string,
+  pause: Pause,
+): Promise<void> => {
   try {
     const { mtimeMs } = await stat(lockPath)
     const isFresh = Math.abs(Date.now() - mtimeMs) < FILL_MS
     if (isFresh && (await readHolder(lockPath)) === undefined) await pause(FILL_MS)
-    await mustBeStale(path, await readHolder(lockPath))
+    await mustBeStale(path, await readHolder(lockPath), inode)
     // A process without a claim may have replaced the file meanwhile: look again at the file that is really removed.
     await rename(lockPath, claim)
   } catch (error) {
@@ -118,15 +135,18 @@ const removeStale = async (path: string, lockPath: string, claim: string, pause:
     throw error
   }
   try {
-    await mustBeStale(path, await readHolder(claim))
+    await mustBeStale(path, await readHolder(claim), inode)
   } catch (error) {
     await rename(claim, lockPath)
     throw error
   }
 }
 
-const mustBeStale = async (path: string, holder: Holder | undefined): Promise<void> => {
+const mustBeStale = async (path: string, holder: Holder | undefined, inode: string): Promise<void> => {
   if (!(await runs(holder))) return
+  const origin = await readFile(`${path}.lock-dir`, 'latin1').catch(() => '')
+  const [, owner, lockedInode] = /^(\d+ \w*) (\d+)\n$/.exec(origin) ?? []
+  if (owner === `${holder!.pid} ${holder!.start}` && lockedInode !== inode) return
   const remedy = holder!.start === '' ? `; if that is not quorate, remove ${path}.lock` : ''
   throw new FileLocked(path, ` by process ${holder!.pid}${remedy}`)
 }

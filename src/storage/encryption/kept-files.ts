@@ -37,8 +37,8 @@ const SAFE = [
   /^(?:reserve|wal(?:\.damaged)?\/reserve\.tmp|\.touch)$/,
   /^store(?:\.next)?(?:\.sealing|\.broken|\.damaged)?\/(?:CURRENT|LOCK|LOG(?:\.old)?|MANIFEST-\d+)$/,
   /^store(?:\.next)?(?:\.sealing|\.broken|\.damaged)?\/\d+\.(?:val|idx|suspect|ldb|sst|dbtmp|log(?:\.broken)?)$/,
-  /^wal(?:\.damaged)?\/(?:[\da-f]{16}-[\da-f]{16}\.wal(?:\.broken|\.lock)?|\d+\.tmp)$/,
-  /^snap\/db\.lock$/,
+  /^wal(?:\.damaged)?\/(?:[\da-f]{16}-[\da-f]{16}\.wal(?:\.broken|\.lock(?:-dir)?)?|\d+\.tmp)$/,
+  /^snap\/db\.lock(?:-dir)?$/,
 ]
 /** Files of etcd or quorate whose first bytes tell whether they are encrypted. */
 const MARKED =
