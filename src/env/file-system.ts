@@ -131,6 +131,19 @@ export const RESERVE_FILE = 'reserve'
 /** Name of the reserve beside a log on its own disk. etcd warns of names with other endings there. */
 export const LOG_RESERVE_FILE = 'reserve.tmp'
 
+/** `errno` of an exceeded quota on Linux and on macOS. Node.js has no name for it. */
+const QUOTA_ERRNOS: readonly unknown[] = [-122, -69]
+
+/** Reports whether an error or its cause is an exceeded disk quota. */
+export const isOverQuota = (error: unknown): boolean =>
+  error instanceof Error &&
+  (QUOTA_ERRNOS.includes((error as { readonly errno?: unknown }).errno) ||
+    /: (?:dis[ck] )?quota exceeded/i.test(error.message) ||
+    isOverQuota(error.cause))
+
 /** Reports whether an error or its cause is a lack of disk space. LevelDB gives no code, only the system's words. */
 export const isDiskFull = (error: unknown): boolean =>
-  error instanceof Error && (/ENOSPC|EDQUOT|no space left on device/i.test(error.message) || isDiskFull(error.cause))
+  error instanceof Error &&
+  (/ENOSPC|no space left on device|not enough space on the disk/i.test(error.message) ||
+    isOverQuota(error) ||
+    isDiskFull(error.cause))

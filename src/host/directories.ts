@@ -2,7 +2,7 @@
 
 import { chmod, lchown, lstat, readdir, rm, stat, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
-import { closedMode } from '../env/index.js'
+import { closedMode, isOverQuota } from '../env/index.js'
 import { FileSystemSpace } from './file-system-space.js'
 
 type DirectoryState =
@@ -130,7 +130,7 @@ const WORDS: Readonly<Record<string, string>> = {
 }
 
 const inWords = (error: unknown, operation: string, path: string): Error => {
-  const words = WORDS[codeOf(error) ?? '']
+  const words = isOverQuota(error) ? 'disk quota exceeded' : WORDS[codeOf(error) ?? '']
   return new Error(words === undefined ? String(error) : `${operation} ${path}: ${words}`, { cause: error })
 }
 

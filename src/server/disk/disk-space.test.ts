@@ -8,6 +8,7 @@ import { temporaryDirectory } from '#support/host.js'
 import { DiskSpace } from './disk-space.js'
 
 const MIB = 2 ** 20
+const QUOTA = 'Unknown system error -122'
 
 /** A disk with a reserve, on which `rename` fails with the code that `failure` returns for the size of the reserve. */
 async function spaceWith(t: Test, failure: (reserveBytes: number) => string | undefined) {
@@ -15,7 +16,7 @@ async function spaceWith(t: Test, failure: (reserveBytes: number) => string | un
   const reserveBytes = (): number => statSync(`${memberDir}/${RESERVE_FILE}`, { throwIfNoEntry: false })?.size ?? 0
   const rename = async (): Promise<void> => {
     const code = failure(reserveBytes())
-    if (code !== undefined) throw Object.assign(new Error(code), { code })
+    if (code !== undefined) throw Object.assign(new Error(code), { code, errno: code === QUOTA ? -122 : -1 })
   }
   const fs = Object.assign(Object.create(unsyncedFileSystem(nodeFileSystem())) as FileSystem, { rename })
   const disk = async () => ({ totalBytes: 64 * MIB, freeBytes: 40 * MIB, device: 1, fileBytes: reserveBytes() })
@@ -62,4 +63,23 @@ t.test("a refresh of etcd's database leaves the space that the reserve still lac
   t.equal(kept(), 256_000_000 + 2 * MIB)
   await space.refill(0)
   t.equal(kept(), 256_000_000)
+})
+
+t.test('a quota that the free space does not show leaves no room, until the reserve finds some', async (t) => {
+  const { space, rename, reserveBytes } = await spaceWith(t, (bytes) => (bytes === MIB ? QUOTA : undefined))
+  await rename()
+  await space.measure()
+  t.ok(space.roomBytes(0) < 0)
+  await space.refill(0)
+  t.ok(reserveBytes() < MIB, 'the released space stays free for its write')
+  for (let i = 0; i < 10; i++) await space.refill(0)
+  t.same([space.data.freeBytes, reserveBytes()], [40 * MIB, MIB])
+})
+
+t.test('a store that meets a quota while it opens gets the reserve', async (t) => {
+  for (const words of ['Disk quota exceeded', 'Disc quota exceeded', 'Quota exceeded']) {
+    const { space, reserveBytes } = await spaceWith(t, () => undefined)
+    const open = () => Promise.reject(new Error(reserveBytes() === MIB ? `IO error: 1.log: ${words}` : 'got further'))
+    await t.rejects(space.openCatalogue(open), { message: 'got further' })
+  }
 })

@@ -11,6 +11,7 @@ import {
   LOG_RESERVE_FILE,
   RESERVE_FILE,
   isDiskFull,
+  isOverQuota,
 } from '../../env/index.js'
 import type { DiskRoom, DiskShortage } from '../../member/index.js'
 import { Disk, type DiskSpaceParts } from './disk.js'
@@ -130,7 +131,11 @@ export class DiskSpace implements DiskRoom {
     }
     const tableBytesMax = Math.min(TABLE_BYTES, data.unitBytes / 2)
     await ensureFree(tableBytesMax)
-    const catalogue = await open()
+    const catalogue = await open().catch((error: unknown) => {
+      // No measurement has shown this lack of space.
+      if (!isOverQuota(error)) throw error
+      return this.#repeat(error, data.path, tableBytesMax, open)
+    })
     /** Bytes that are only in LevelDB's log, at most. */
     let loggedBytes = 0
     return {
@@ -219,11 +224,11 @@ export class DiskSpace implements DiskRoom {
     for (let hasReserve = true; this.#isOpen && isDiskFull(error);) {
       if (!hasReserve) {
         const { message, code } = error as NodeJS.ErrnoException
-        const state = `${humanBytes(disk.freeBytes)} are free, and the reserve does not suffice: ${REMEDY}`
+        const state = `${humanBytes(disk.freeBytes)} are free, and the reserve does not suffice: ${isOverQuota(error) ? 'raise the disk quota' : REMEDY}`
         throw Object.assign(new Error(`${message}: ${path} needs ${bytes} bytes, ${state}`, { cause: error }), { code })
       }
       // Another write may have released the last of it just now, so one more attempt follows in any case.
-      hasReserve = await disk.release(bytes)
+      hasReserve = await disk.release(bytes, isOverQuota(error))
       try {
         return await work()
       } catch (next) {

@@ -3,6 +3,9 @@
 //
 // The reserve is a file without data. Other programs cannot take its space, and the member shortens it whenever one of
 // its own writes needs that space. So the reserve counts as available; env/disk-budget.ts divides that space.
+//
+// The quota of a user or a group does not show in the free space. Once a write has met it, nothing counts as free, and
+// the reserve measures what is available: it grows as far as it can, until it has proved that there is room again.
 
 import { dirname } from 'node:path'
 import {
@@ -13,6 +16,7 @@ import {
   type FileSystem,
   type Logger,
   diskUnitBytes,
+  isOverQuota,
   marginBytesOf,
   restBytesOf,
   roomFor,
@@ -55,6 +59,9 @@ export class Disk implements DiskSizes {
   #measuredAtBytes = 0
   #isTight = false
   #isMeasuring = false
+  #isAtQuota = false
+  /** Space was freed since the last refill began. Its write may still be under way. */
+  #hasReleased = false
   /** The last step that measures or changes the reserve; they run one at a time. Never rejects. */
   #queue: Promise<unknown> = Promise.resolve()
 
@@ -109,6 +116,11 @@ export class Disk implements DiskSizes {
     return this.workBytes + this.tombstoneBytes - (this.tombstoneBytes % this.#pieceBytes)
   }
 
+  /** Size of a reserve which shows that a quota leaves room again. */
+  get #proofBytes(): number {
+    return this.neededBytes + this.unitBytes
+  }
+
   /** Returns the bytes that `use` may take. Skips the measurement if the last one leaves more than `enoughBytes`. */
   async spareBytes(use: DiskUse, enoughBytes = Infinity): Promise<number> {
     if (roomFor(use, this) <= enoughBytes) await this.measure()
@@ -138,8 +150,9 @@ export class Disk implements DiskSizes {
   }
 
   /** Frees `bytes` of the reserve for a write that has failed. Returns false if it has nothing for that write. */
-  release(bytes: number): Promise<boolean> {
+  release(bytes: number, isForQuota = false): Promise<boolean> {
     return this.#inOrder(async () => {
+      if (isForQuota) await this.#noteQuota()
       await this.#measure()
       const restBytes = restBytesOf(this)
       return this.#release(bytes, bytes > restBytes ? restBytes : 0)
@@ -151,7 +164,13 @@ export class Disk implements DiskSizes {
     this.#dataBytes = dataBytes
     this.#resize()
     if (this.#totalBytes === Infinity) return
-    if (this.#reserveBytes > 2 * this.#fullReserveBytes) await this.#inOrder(() => this.#cut(this.#fullReserveBytes))
+    const hasReleased = this.#hasReleased
+    this.#hasReleased = false
+    if (this.#isAtQuota && hasReleased) return
+    if (this.#isAtQuota ? this.#reserveBytes >= this.#proofBytes : this.#reserveBytes > 2 * this.#fullReserveBytes) {
+      this.#isAtQuota = false
+      await this.#inOrder(() => this.#cut(this.#fullReserveBytes))
+    }
     const pieceBytes = this.#pieceBytes
     // Eight pieces of the smallest disk, and 8 MiB of a large one.
     for (let left = Math.max(8 * pieceBytes, this.unitBytes / 8); left > 0; left -= pieceBytes) {
@@ -177,11 +196,19 @@ export class Disk implements DiskSizes {
     // Some network and FUSE file systems report no size. Their writes go on until one fails.
     const isKnown = found !== undefined && found.totalBytes > 0
     this.#totalBytes = isKnown ? found.totalBytes : Infinity
-    this.#freeBytes = isKnown ? found.freeBytes : Infinity
+    this.#freeBytes = isKnown ? (this.#isAtQuota ? 0 : found.freeBytes) : Infinity
     this.#reserveBytes = found?.fileBytes ?? 0
     this.#measuredAtBytes = writtenBytes
     this.#resize()
     this.#isTight = this.#comingRoomBytes < this.unitBytes * TIGHT_UNITS[this.#isTight ? 'until' : 'from']
+  }
+
+  async #noteQuota(): Promise<void> {
+    await this.#measure()
+    // The quota of a directory does show.
+    if (this.#isAtQuota || this.#freeBytes < marginBytesOf(this)) return
+    this.#isAtQuota = true
+    this.#parts.logger.warn('the disk quota is exceeded; the disk counts as full', { path: this.path })
   }
 
   #resize(): void {
@@ -192,6 +219,7 @@ export class Disk implements DiskSizes {
   /** Frees little more than was asked for: a program that has filled the disk takes the rest too. */
   async #release(bytes: number, keptBytes = 0): Promise<boolean> {
     const before = this.#reserveBytes
+    this.#hasReleased = true
     if (before <= keptBytes) return false
     await this.#cut(Math.max(keptBytes, before - bytes - Math.min(MIB, this.unitBytes / 8)))
     this.#parts.logger.warn('the disk is full; using the reserve', {
@@ -218,14 +246,17 @@ export class Disk implements DiskSizes {
 
   /** Appends one piece, if it is missing and leaves the margin free. */
   async #grow(pieceBytes: number): Promise<boolean> {
-    const [offset, length] = [this.#reserveBytes, Math.min(pieceBytes, this.#fullReserveBytes - this.#reserveBytes)]
-    if (length <= 0 || this.availableBytes - offset - length < marginBytesOf(this)) return false
+    const offset = this.#reserveBytes
+    const length = Math.min(pieceBytes, (this.#isAtQuota ? this.#proofBytes : this.#fullReserveBytes) - offset)
+    const isNeeded = this.#isAtQuota ? this.#hasReleased : this.availableBytes - offset - length < marginBytesOf(this)
+    if (length <= 0 || isNeeded) return false
     try {
       await this.#withFile((file) => file.writeDurably(noise(length, offset), offset))
       // A start after a power cut needs the file.
       if (offset === 0) await this.#parts.fs.syncDirectory(this.path)
       return true
     } catch (error) {
+      if (isOverQuota(error)) await this.#noteQuota()
       // The next refill tries again, and the metric of the reserve shows what is missing.
       this.#parts.logger.debug('failed to write the reserve', { path: this.#reservePath, error })
       return false
