@@ -21,7 +21,7 @@ const open = async (t: Test, zone: Partial<Zone>, settings = '', before: readonl
   const write = (name: string, text: string): void => writeFileSync(join(directory, name), text)
   write('resolv.conf', `search\n${settings}`)
   const lookupWithLibc = async () => ['192.0.2.99']
-  const resolver = new NameResolver({ directory, servers: [...before, address], lookupWithLibc })
+  const resolver = new NameResolver({ directory, servers: [...before, address], hostName: 'm1', lookupWithLibc })
   const outcome = (name: string): Promise<string> =>
     resolver.addresses(name).then(String, ({ code, message }: NodeJS.ErrnoException) => `${code} ${message}`)
   return { server, address, resolver, write, outcome, lookup: (name: string) => resolver.services(name) }
@@ -96,6 +96,19 @@ t.test('asks the next server after one that fails', async (t) => {
   t.match(await outcome('b.test'), /^ENOTFOUND/, 'but not after one that knows of no such name')
 })
 
+t.test('asks the next server after an empty referral, but not after a name without such records', async (t) => {
+  const first = await serve(t, { services: { 'a.test': [] } })
+  const zone = { hosts: { 'a.test': '192.0.2.1' }, services: { 's.test': [{ host: 'a.test', port: 1 }] } }
+  const { outcome, lookup, server, address } = await open(t, zone, '', [first.address])
+  t.match(await outcome('a.test'), /^ENOTFOUND/)
+  t.same(server.asked, [])
+  first.server.isLame = true
+  t.equal(await outcome('a.test'), '192.0.2.1')
+  t.match(await lookup('s.test'), [{ host: 'a.test' }])
+  server.isLame = true
+  t.equal(await outcome('b.test'), `EAI_AGAIN lookup b.test on ${address}: lame referral`)
+})
+
 t.test('returns records by priority', async (t) => {
   const services = {
     '_x._tcp.a.test': [
@@ -150,7 +163,9 @@ t.test('parses the search settings', async (t) => {
   ]
   for (const [text, expected] of cases) t.same(candidatesOf('a.b', parseDnsSettings(text)), expected, text)
   t.same(candidatesOf('a.', parseDnsSettings('search x')), ['a.'])
-  t.same(parseDnsSettings('', 'm1.x.test').domains, ['x.test'])
+  for (const text of ['', 'search .', 'search y\nsearch', 'domain'])
+    t.same(parseDnsSettings(text, 'm1.x.test').domains, ['x.test'], text)
+  t.same(parseDnsSettings('domain .', 'm1.x.test').domains, [])
   const servers = ['192.0.2.1', 'name', '::1', '192.0.2.2', '192.0.2.3'].map((server) => `nameserver ${server}\n`)
   const settings = parseDnsSettings(`${servers.join('')}options timeout:0 attempts:3 no-aaaa`)
   t.same(settings.servers, ['192.0.2.1', '::1', '192.0.2.2'])

@@ -11,6 +11,7 @@ import { hostname } from 'node:os'
 import { join } from 'node:path'
 import { sameIp } from '../base/index.js'
 import type { ServiceRecord } from '../env/index.js'
+import { isLameReferral } from './lame-referral.js'
 import { NO_SUCH_HOST, lookupError, lookupWithLibc } from './libc-lookup.js'
 import { readText } from './machine.js'
 import { candidatesOf, hostsKey, parseDnsSettings, parseHostSources, parseHosts } from './resolver-files.js'
@@ -20,6 +21,7 @@ export interface NameResolverOptions {
   readonly directory?: string
   /** `address:port`, in place of the servers of resolv.conf. */
   readonly servers?: readonly string[]
+  readonly hostName?: string
   readonly lookupWithLibc?: (name: string) => Promise<string[]>
 }
 
@@ -28,12 +30,18 @@ interface Answer<T> {
   readonly records: readonly T[]
   readonly reason: string
   readonly server: string
+  /** The response had neither records nor an error. */
+  readonly isEmpty?: boolean
 }
 
 /** `isOwn`: the candidate is the name itself. */
 type SearchAnswer<T> = Answer<T> & { readonly isOwn: boolean }
 
-type Query<T> = (resolver: Resolver, name: string) => Promise<T[]>
+interface Query<T> {
+  /** Number of the records' type. */
+  readonly type: number
+  readonly send: (resolver: Resolver, name: string) => Promise<T[]>
+}
 
 const TIMEOUT = 'i/o timeout'
 const REASONS: Readonly<Record<string, string>> = {
@@ -44,8 +52,9 @@ const REASONS: Readonly<Record<string, string>> = {
   ECONNREFUSED: 'connection refused',
 }
 
-const IPV4: Query<string> = (resolver, name) => resolver.resolve4(name)
-const IPV6: Query<string> = (resolver, name) => resolver.resolve6(name)
+const IPV4: Query<string> = { type: 1, send: (resolver, name) => resolver.resolve4(name) }
+const IPV6: Query<string> = { type: 28, send: (resolver, name) => resolver.resolve6(name) }
+const SERVICES = { type: 33, send: (resolver: Resolver, name: string) => resolver.resolveSrv(name) }
 
 export class NameResolver {
   readonly #options: NameResolverOptions
@@ -57,7 +66,9 @@ export class NameResolver {
     const { directory = '/etc' } = options
     this.#options = options
     this.#hosts = parsedFile(join(directory, 'hosts'), parseHosts)
-    this.#settings = parsedFile(join(directory, 'resolv.conf'), (text) => parseDnsSettings(text, hostname()))
+    this.#settings = parsedFile(join(directory, 'resolv.conf'), (text) =>
+      parseDnsSettings(text, options.hostName ?? hostname()),
+    )
     this.#sources = parsedFile(join(directory, 'nsswitch.conf'), parseHostSources)
   }
 
@@ -88,7 +99,7 @@ export class NameResolver {
 
   /** @throws Error with Go's text when there is no record. */
   async services(name: string): Promise<ServiceRecord[]> {
-    const answers = await this.#search(name, [(resolver, candidate) => resolver.resolveSrv(candidate)])
+    const answers = await this.#search(name, [SERVICES])
     const { records } = answers.at(-1)!
     if (records.length === 0) {
       const { reason, server } = failureIn(answers)
@@ -115,7 +126,11 @@ export class NameResolver {
   async #search<T>(name: string, queries: readonly Query<T>[]): Promise<SearchAnswer<T>[]> {
     const answers: SearchAnswer<T>[] = []
     for (const candidate of candidatesOf(name, this.#settings())) {
-      const parts = await Promise.all(queries.map((query) => this.#ask(candidate, query)))
+      const ask = (isWary: boolean) => Promise.all(queries.map((query) => this.#ask(candidate, query, isWary)))
+      let parts = await ask(false)
+      // Most hosts lack one kind of address, which is no reason for more queries.
+      if (parts.some(({ isEmpty }) => isEmpty) && parts.every(({ records }) => records.length === 0))
+        parts = await ask(true)
       const records = parts.flatMap(({ records }) => records)
       // A name is absent only if it has no record of any kind.
       const worst = parts.find(({ reason }) => reason !== NO_SUCH_HOST) ?? parts[0]!
@@ -125,8 +140,11 @@ export class NameResolver {
     return answers
   }
 
-  /** Asks one server after the other, until one knows the records or that there are none. Never rejects. */
-  async #ask<T>(name: string, query: Query<T>): Promise<Answer<T>> {
+  /**
+   * Asks one server after the other, until one knows the records or that there are none. Unless `isWary`, an empty
+   * response counts as the latter. Never rejects.
+   */
+  async #ask<T>(name: string, query: Query<T>, isWary: boolean): Promise<Answer<T>> {
     const settings = this.#settings()
     const servers =
       this.#options.servers ?? (settings.servers.length > 0 ? settings.servers : new Resolver().getServers())
@@ -136,10 +154,13 @@ export class NameResolver {
         // A resolver that is used again shortens its timeout to the speed of earlier responses.
         const resolver = new Resolver({ timeout: settings.timeoutMs, tries: 1 })
         resolver.setServers([server])
-        return { records: await query(resolver, name), reason: NO_SUCH_HOST, server }
+        return { records: await query.send(resolver, name), reason: NO_SUCH_HOST, server }
       } catch (error) {
-        const reason = REASONS[(error as NodeJS.ErrnoException).code ?? ''] ?? 'server misbehaving'
-        answer = { records: [], reason, server }
+        const { code = '' } = error as NodeJS.ErrnoException
+        const isEmpty = code === 'ENODATA'
+        const isLame = isEmpty && isWary && (await isLameReferral(server, name, query.type, settings.timeoutMs))
+        const reason = isLame ? 'lame referral' : (REASONS[code] ?? 'server misbehaving')
+        answer = { records: [], reason, server, isEmpty }
         if (reason === NO_SUCH_HOST) break
       }
     }

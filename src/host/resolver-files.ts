@@ -39,17 +39,18 @@ export interface DnsSettings {
 
 const SERVERS_MAX = 3
 
-/** Parses `/etc/resolv.conf`; the last search list wins. Without one, the domain of `hostName` is searched. */
+/** Parses `/etc/resolv.conf`; the last search list wins. If it is empty, the domain of `hostName` is searched. */
 export function parseDnsSettings(text: string, hostName = ''): DnsSettings {
   const servers: string[] = []
   const options: string[] = []
-  let domains = hostName.includes('.') ? [hostName.slice(hostName.indexOf('.') + 1)] : []
+  let domains: string[] = []
   for (const [word, ...values] of linesOf(text)) {
     if (word === 'nameserver' && isIP(values[0] ?? '') !== 0) servers.push(values[0]!)
-    else if (word === 'search') domains = values
-    else if (word === 'domain') domains = values.slice(0, 1)
+    else if (word === 'search') domains = values.filter((domain) => domain !== '.')
+    else if (word === 'domain' && values.length > 0) domains = values.slice(0, 1)
     else if (word === 'options') options.push(...values)
   }
+  if (domains.length === 0 && hostName.includes('.')) domains = [hostName.slice(hostName.indexOf('.') + 1)]
   const numberOf = (name: string, usual: number, min: number, max: number): number => {
     const option = options.findLast((option) => new RegExp(`^${name}:\\d+$`).test(option))
     return option === undefined ? usual : Math.max(min, Math.min(max, Number(option.slice(name.length + 1))))

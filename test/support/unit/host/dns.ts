@@ -30,6 +30,8 @@ export class TestNameServer {
   readonly asked: string[] = []
   /** While false, no query is answered. */
   answers = true
+  /** While true, it neither knows a zone nor recurses. */
+  isLame = false
   /** Names that it cannot look up. */
   readonly broken = new Set<string>()
   readonly #socket: Socket = createSocket('udp4')
@@ -87,7 +89,7 @@ export class TestNameServer {
           : []
     const header = Buffer.alloc(HEADER_BYTES)
     query.copy(header, 0, 0, 2)
-    header.writeUInt16BE(0x8580 | code, 2)
+    header.writeUInt16BE(this.isLame ? 0x8100 : 0x8580 | code, 2)
     header.writeUInt16BE(1, 4)
     header.writeUInt16BE(data.length, 6)
     return Buffer.concat([header, query.subarray(HEADER_BYTES, pos + 5), ...data.map((bytes) => record(type, bytes))])
