@@ -14,6 +14,8 @@ export interface ProcessMemory {
   /** Part of both that one server takes by default: less than 1 beside other servers or a host program. */
   readonly share: number
   residentBytes(): number
+  /** Reads `availableBytes` and `source` again: a cgroup's limit can change. */
+  readonly refresh?: () => void
   /** Collects garbage if dead buffers may exceed `bytesMax`. Cheap enough to call often. Absent in a shared process. */
   readonly boundDeadBuffers?: ((bytesMax: () => number) => void) | undefined
   /**

@@ -1,5 +1,5 @@
 import t from 'tap'
-import { cgroupLimit } from './cgroup.js'
+import { cgroupLimit, cgroupLimitReader } from './cgroup.js'
 
 const v2 = (root = '/'): string =>
   `30 25 0:26 ${root} /sys/fs/cgroup rw,nosuid shared:4 - cgroup2 cgroup2 rw,nsdelegate`
@@ -41,4 +41,11 @@ void t.test('without a limit or without cgroups there is none', async (t) => {
   t.equal(limitOf(v1(), '4:memory:/\n', { 'memory/memory.limit_in_bytes': V1_NONE }), Infinity)
   t.equal(limitOf(v2(), '0::/\n', { 'memory.max': 'max\n' }), Infinity)
   t.equal(limitOf('', '', {}), Infinity)
+})
+
+void t.test('follows a limit that changes, and keeps it while no file can be opened', async (t) => {
+  const files: Record<string, string> = { '/proc/self/mountinfo': v2(), '/proc/self/cgroup': '0::/\n' }
+  const limit = cgroupLimitReader((path) => files[path] ?? '', 'memory')
+  const after = (text: string): number => ((files['/sys/fs/cgroup/memory.max'] = text), limit())
+  t.same(['500', '200', '', 'max'].map(after), [500, 200, 200, Infinity])
 })

@@ -12,10 +12,14 @@ const FILES = {
  * without one. That of `cpu` is in cores. `process.constrainedMemory` ignores ancestors, where systemd slices and pods have their limits. `read`
  * returns an empty text for a missing file.
  */
-export function cgroupLimit(read: (path: string) => string, controller: keyof typeof FILES): number {
+export const cgroupLimit = (read: (path: string) => string, controller: keyof typeof FILES): number =>
+  cgroupLimitReader(read, controller)()
+
+/** Returns a function that reads `cgroupLimit` again. A file that it cannot read keeps its last text. */
+export function cgroupLimitReader(read: (path: string) => string, controller: keyof typeof FILES): () => number {
   const groups = read('/proc/self/cgroup')
   const inV1 = new RegExp(`^\\d+:(?:[^:\\n]*,)?${controller}(?:,[^:\\n]*)?:(.*)$`, 'm')
-  let lowest = Infinity
+  const limits: { readonly path: string; text: string }[][] = []
   for (const mount of read('/proc/self/mountinfo').split('\n')) {
     const [, root, point, type, options] = /^\S+ \S+ \S+ (\S+) (\S+) .* - (cgroup2?) \S+ (\S+)/.exec(mount) ?? []
     if (root === undefined || point === undefined) continue
@@ -29,13 +33,18 @@ export function cgroupLimit(read: (path: string) => string, controller: keyof ty
     const names = isBelow ? path.slice(base.length).split('/').filter(Boolean) : []
     for (let depth = 0; depth <= names.length; depth++) {
       const directory = [point, ...names.slice(0, depth)].join('/')
-      for (const files of FILES[controller][isV2 ? 'v2' : 'v1']) {
-        const words = files.flatMap((file) => read(`${directory}/${file}`).trim().split(' '))
-        // Version 2 writes no limit as "max", version 1 as -1 or a number near 2^63.
-        const [limit = 0, period = 1] = words.map(Number)
-        if (limit > 0 && Number.isSafeInteger(limit) && period > 0) lowest = Math.min(lowest, limit / period)
-      }
+      for (const files of FILES[controller][isV2 ? 'v2' : 'v1'])
+        limits.push(files.map((file) => ({ path: `${directory}/${file}`, text: '' })))
     }
   }
-  return lowest
+  return () => {
+    let lowest = Infinity
+    for (const files of limits) {
+      for (const file of files) file.text = read(file.path) || file.text
+      // Version 2 writes no limit as "max", version 1 as -1 or a number near 2^63.
+      const [limit = 0, period = 1] = files.flatMap(({ text }) => text.trim().split(' ')).map(Number)
+      if (limit > 0 && Number.isSafeInteger(limit) && period > 0) lowest = Math.min(lowest, limit / period)
+    }
+    return lowest
+  }
 }

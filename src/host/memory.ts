@@ -3,7 +3,7 @@
 import { totalmem } from 'node:os'
 import { getHeapStatistics } from 'node:v8'
 import type { ProcessMemory } from '../env/index.js'
-import { cgroupLimit } from './cgroup.js'
+import { cgroupLimitReader } from './cgroup.js'
 import { cpuLimit, readText } from './machine.js'
 import { DeadBuffers } from './dead-buffers.js'
 import { Slack } from './slack.js'
@@ -15,15 +15,21 @@ const OLD_PART = 0.95
 /** `share` is the part of the process that one server may take. */
 export function processMemory(share = 1): ProcessMemory {
   const machineBytes = totalmem()
-  const groupBytes = cgroupLimit(readText, 'memory')
+  const groupLimit = cgroupLimitReader(readText, 'memory')
+  let groupBytes = groupLimit()
   const flags = [process.env['NODE_OPTIONS'] ?? '', ...process.execArgv].join(' ')
   const oldMib = Number([...flags.matchAll(/max[-_]old[-_]space[-_]size=(\d+)/g)].at(-1)?.[1] ?? 0)
   const heap = new V8Heap()
   const [deadBuffers, slack] = [new DeadBuffers(heap), new Slack(heap, cpuLimit())]
   return {
-    availableBytes: Math.min(machineBytes, groupBytes),
+    get availableBytes() {
+      return Math.min(machineBytes, groupBytes)
+    },
     heapLimitBytes: Math.min(getHeapStatistics().heap_size_limit * OLD_PART, oldMib * 2 ** 20 || Infinity),
-    source: groupBytes < machineBytes ? 'cgroup' : 'machine',
+    get source() {
+      return groupBytes < machineBytes ? 'cgroup' : 'machine'
+    },
+    refresh: () => void (groupBytes = groupLimit()),
     share,
     residentBytes: () => heap.residentBytes(),
     boundDeadBuffers: share === 1 ? (bytesMax) => deadBuffers.bound(bytesMax) : undefined,

@@ -74,13 +74,13 @@ const FREQUENT_MS = 200
  * survived. V8 may shrink it later, so the checks continue; a second step within one turn is one too many, which only
  * makes the pauses longer. A size set by a flag is kept.
  */
-export const boundYoungGeneration = (bytesMax = Infinity): void => {
+export const boundYoungGeneration = (bytesMax = (): number => Infinity): void => {
   if (isGiven(/semi[-_]space/)) return
   let factor = 0
   let lookedMs = performance.now()
   afterCollections(() => {
     const nowMs = performance.now()
-    const wanted = nowMs - lookedMs < FREQUENT_MS ? growthFactor(newSpaceBytes(), bytesMax) : 1
+    const wanted = nowMs - lookedMs < FREQUENT_MS ? growthFactor(newSpaceBytes(), bytesMax()) : 1
     if (wanted !== factor) setFlagsFromString(`--semi-space-growth-factor=${wanted}`)
     factor = wanted
     lookedMs = nowMs
@@ -116,11 +116,11 @@ const GROWTH_PERCENT_SHORT = 10
  * ms. V8 reads the factor at the end of every full collection. A factor set by a flag is kept.
  * `garbageBytes` limits the growth between two collections.
  */
-export const boundFullCollections = (garbageBytes = Infinity): void => {
+export const boundFullCollections = (garbageBytes = (): number => Infinity): void => {
   if (isGiven(/heap[-_]growing/)) return
   let percent = 0
   afterCollections(() => {
-    const wanted = growthPercent(getHeapStatistics().used_heap_size, garbageBytes)
+    const wanted = growthPercent(getHeapStatistics().used_heap_size, garbageBytes())
     // Small changes are not worth a flag.
     if (Math.abs(wanted - percent) < percent / 10) return
     percent = wanted

@@ -30,14 +30,20 @@ export function memberOptions(config: ServerConfig, env: RoomEnvironment, fileBy
     commit: {
       intervalMs: config.backendBatchIntervalMs,
       operationsMax: config.backendBatchLimit,
-      bytesMax: Math.min(BATCH_BYTES, shares.unflushed / 4, fileBytes / 4),
-      unflushedBytesMax: shares.unflushed,
+      get bytesMax() {
+        return Math.min(BATCH_BYTES, shares.unflushed / 4, fileBytes / 4)
+      },
+      get unflushedBytesMax() {
+        return shares.unflushed
+      },
       allowance: accounts.unflushed,
     },
     snapshot: {
       everyEntries: config.snapshotCount,
       // A start holds these entries in the share of snapshots.
-      everyBytes: Math.min(SNAPSHOT_BYTES, shares.snapshots / 2),
+      get everyBytes() {
+        return Math.min(SNAPSHOT_BYTES, shares.snapshots / 2)
+      },
       catchUpEntries: config.snapshotCatchUpEntries,
     },
     memory: {
@@ -75,7 +81,9 @@ export function memberOptions(config: ServerConfig, env: RoomEnvironment, fileBy
       backlogBytes: shares.watch_backlogs,
       progressIntervalMs: config.watchProgressNotifyMs,
       memory: {
-        outputFloorBytes: accounts.watch_backlogs.terms.floorBytes,
+        get outputFloorBytes() {
+          return accounts.watch_backlogs.terms.floorBytes
+        },
         outputBytesMax: () => accounts.watch_backlogs.bytesMax,
         hasRoomFor: roomCheck(env, 'watchers'),
       },

@@ -30,6 +30,7 @@ const open = () => {
   const size = { bytes: 0, heapBytes: 0 }
   const { logger, lines } = recordingLogger()
   const limit = new IndexLimit({
+    source: () => 'flag',
     bytesMax: () => ({ bytes: 100 * MIB, heapBytes: 70 * MIB }),
     size: () => size,
     isLive: (key) => key === 'old',
@@ -64,7 +65,7 @@ void t.test('warns, refuses new keys, then all growth, and admits them again', a
 void t.test("names V8's heap when that is the limit", async (t) => {
   const { refusalOf, refusedAt } = open()
   t.same(refusedAt(75, 71), ['create', 'nestedCreate'])
-  t.match(refusalOf('create')?.message, /takes 71MiB of 70MiB; .*--max-old-space-size/)
+  t.match(refusalOf('create')?.message, /takes 71MiB of 70MiB; .*restart .*--max-old-space-size/)
 })
 
 void t.test("a full index accepts the transaction before Kubernetes' compaction, at a bounded rate", async (t) => {
@@ -87,6 +88,7 @@ void t.test("a full index accepts the transaction before Kubernetes' compaction,
 void t.test('an empty index without any memory is full', async (t) => {
   const { logger, lines } = recordingLogger()
   const limit = new IndexLimit({
+    source: () => 'flag',
     bytesMax: () => ({ bytes: 0, heapBytes: MIB }),
     size: () => ({ bytes: 0, heapBytes: 0 }),
     isLive: () => false,

@@ -7,7 +7,7 @@ import { type Key, keyOf } from '../../base/index.js'
 import { Code, type LabelledMetrics, type Logger, type Status } from '../../env/index.js'
 import type { IndexSize, Steps } from '../../core/mvcc/index.js'
 import { type etcdserverpb, operationsOf } from '../../proto/index.js'
-import { mib } from './memory-budget.js'
+import { type MemoryBudget, mib } from './memory-budget.js'
 
 export const INDEX_CHECK_MS = 200
 
@@ -34,7 +34,16 @@ const LOG_LINES = [
   'the key index is far beyond its memory limit; all puts and new leases are refused',
 ]
 
+/** The way to more memory, by the origin of the limit. Only that of a cgroup can change while the member runs. */
+const RAISES = {
+  cgroup: "raise the memory limit of the member's container or unit",
+  machine: 'restart the member with more memory',
+  flag: 'restart the member with more memory and a higher --quorate-memory-limit',
+  heap: "restart the member with more memory: V8's heap limit is fixed at the start (--max-old-space-size in NODE_OPTIONS)",
+}
+
 export interface IndexLimitOptions {
+  readonly source: () => MemoryBudget['source']
   readonly bytesMax: () => IndexSize
   readonly size: () => IndexSize
   readonly isLive: (key: Key) => boolean
@@ -85,8 +94,8 @@ export class IndexLimit {
     this.#stage = STAGE_STARTS.findLastIndex((start, i) => this.#fullness >= (i > before ? start : start * HYSTERESIS))
     this.#refusal = undefined
     if (this.#stage === before && before < NO_KEYS) return
-    const raise = isHeap ? "V8's heap limit (--max-old-space-size in NODE_OPTIONS)" : '--quorate-memory-limit'
-    const remedy = `compact the history, delete keys and compact, or give the member more memory and raise ${raise}`
+    const raise = RAISES[isHeap ? 'heap' : this.#options.source()]
+    const remedy = `compact the history, delete keys and compact, or ${raise}`
     if (this.#stage >= NO_KEYS) {
       const what = this.#stage === NO_KEYS ? 'new keys' : 'new keys, revisions or leases'
       const message = `etcdserver: no memory for ${what}: the key index takes ${mib(used)} of ${mib(limit)}; ${remedy}`

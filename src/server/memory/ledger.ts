@@ -27,21 +27,22 @@ export type Rank = (typeof Rank)[keyof typeof Rank]
 
 export interface AccountTerms {
   readonly rank: Rank
-  readonly floorBytes: number
+  /** Changes with the limit. */
+  floorBytes: number
   readonly ceilingBytes: () => number
   /** Called often: it must not visit connections or keys. */
   readonly heldBytes: () => number
 }
 
 export interface Caches {
-  readonly floorBytes: number
+  readonly floorBytes: () => number
   readonly ceilingBytes: () => number
   /** Evicts what is beyond `sizeBytes`, and keeps to that limit. */
   readonly resize: (sizeBytes: number) => void
 }
 
 export class Ledger {
-  readonly #limitBytes: number
+  readonly #limitBytes: () => number
   readonly #caches: Caches
   readonly #onAsked: () => void
   readonly #accounts: Account[] = []
@@ -49,7 +50,7 @@ export class Ledger {
   #cacheBytes: number
 
   /** `limitBytes`: memory of all accounts and the caches. `onAsked` is called before memory above a floor is lent. */
-  constructor(limitBytes: number, caches: Caches, onAsked: () => void) {
+  constructor(limitBytes: () => number, caches: Caches, onAsked: () => void) {
     this.#onAsked = onAsked
     this.#limitBytes = limitBytes
     this.#caches = caches
@@ -79,7 +80,7 @@ export class Ledger {
   /** Returns the most that `account` can hold beside the others. The caches make room for `wantedBytes` of it. */
   roomFor(account: Account, wantedBytes: number): number {
     const leftBytes = this.#leftBytes(account.terms.rank, account)
-    const roomBytes = leftBytes - this.#caches.floorBytes
+    const roomBytes = leftBytes - this.#caches.floorBytes()
     const forCaches = leftBytes - Math.max(wantedBytes, account.terms.floorBytes)
     if (forCaches < this.#cacheBytes) this.#resizeCaches(forCaches)
     this.#onAsked()
@@ -88,7 +89,7 @@ export class Ledger {
 
   /** Returns what the accounts but `except` leave to a holder of `rank`. */
   #leftBytes(rank: Rank, except?: Account): number {
-    let leftBytes = this.#limitBytes
+    let leftBytes = this.#limitBytes()
     for (const account of this.#accounts) {
       if (account === except) continue
       const { terms, claimedBytes } = account
@@ -99,7 +100,7 @@ export class Ledger {
 
   #resizeCaches(sizeBytes: number): void {
     const { floorBytes, ceilingBytes, resize } = this.#caches
-    const cacheBytes = Math.min(Math.max(sizeBytes, floorBytes), ceilingBytes())
+    const cacheBytes = Math.min(Math.max(sizeBytes, floorBytes()), ceilingBytes())
     if (cacheBytes === this.#cacheBytes) return
     this.#cacheBytes = cacheBytes
     resize(cacheBytes)

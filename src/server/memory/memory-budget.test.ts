@@ -277,3 +277,22 @@ void t.test('a deletion takes the memory of caches and queues, and all is releas
   for (let i = 0; i < 5; i++) budget.balance()
   t.same([budget.unreleased().size, budget.cachePart], [0, 1])
 })
+
+void t.test('after a change of its cgroup, a budget equals one that began with that limit', async (t) => {
+  const stateOf = (budget: MemoryBudget) => {
+    budget.balance()
+    const { limitBytes, shares, indexLimit, twoIndexesMax, garbageBytes, freeBytes, cachePart } = budget
+    const accounts = Object.values(budget.accounts).map(({ terms, bytesMax }) => [terms.floorBytes, bytesMax])
+    return { limitBytes, shares, indexLimit, twoIndexesMax, garbageBytes, freeBytes, cachePart, accounts }
+  }
+  for (const config of [{}, { memoryLimitBytes: 512 * MIB }]) {
+    let availableBytes = 0
+    const budget: MemoryBudget = budgetOf(config, {
+      refresh: () => void Object.assign(budget.process, { availableBytes }),
+    })
+    for (availableBytes of [192 * MIB, 1024 * MIB, 256 * MIB]) {
+      t.same([budget.follow(), budget.follow()], [true, false])
+      t.same(stateOf(budget), stateOf(budgetOf(config, { availableBytes })))
+    }
+  }
+})

@@ -98,17 +98,10 @@ export type BudgetConfig = Pick<ServerConfig, 'memoryLimitBytes' | 'maxRequestBy
 }
 
 export class MemoryBudget {
-  readonly limitBytes: number
-  readonly source: 'flag' | ProcessMemory['source']
-  readonly shares: Shares
-  /** Ceiling of the key index while clients borrow little: its share, and what it borrows. */
-  readonly indexMax: IndexSize
-  /** Limit of the member's key index together with that of an arriving snapshot. */
-  readonly twoIndexesMax: IndexSize
-  /** Growth of V8's heap between two full collections, at most. */
-  readonly garbageBytes: number
   readonly process: ProcessMemory
   readonly accounts: Readonly<Record<AccountName, Account>>
+  readonly #config: BudgetConfig
+  #plan: ReturnType<typeof planOf>
   readonly #ledger: Ledger
   readonly #meters = new Map<Holder | Borrower, Meter[]>()
   #resizeCaches: (() => void) | undefined
@@ -119,35 +112,61 @@ export class MemoryBudget {
   readonly #boundGarbage = (): void => this.process.boundDeadBuffers?.(this.#deadBytesMax)
 
   constructor(config: BudgetConfig, process: ProcessMemory) {
-    this.limitBytes = config.memoryLimitBytes ?? Math.floor(process.availableBytes * process.share)
-    this.source = config.memoryLimitBytes === undefined ? process.source : 'flag'
-    // A cgroup below the minimum does not stop a start: small stores fit.
-    const limitBytes = Math.max(this.limitBytes, MEMORY_BYTES_MIN)
-    this.garbageBytes = Math.floor(limitBytes * GARBAGE_PART)
-    this.shares = divide(limitBytes, NODE_BYTES + this.garbageBytes, config)
-    // Servers that share a process also share its garbage, so the heap is divided only between several of them.
-    const heapBytes = Math.floor(process.heapLimitBytes * Math.min(1, 2 * process.share) * INDEX_HEAP_PART)
-    this.twoIndexesMax = { bytes: this.shares.key_index + this.shares.snapshots, heapBytes }
-    const bufferBytes = sum(Object.keys(BUFFERS).map((holder) => this.shares[holder as Holder]))
-    const idleBytes = Math.min(bufferBytes, limitBytes - this.shares.runtime - this.twoIndexesMax.bytes)
-    this.indexMax = { bytes: this.twoIndexesMax.bytes + Math.floor(idleBytes * LENT_PART), heapBytes }
+    this.#config = config
     this.process = process
-    const { runtime, leveldb, audit } = this.shares
-    const fixedBytes = runtime - Math.max(0, YOUNG_BYTES - this.garbageBytes / 2) + leveldb + audit
-    const clientBytes = Math.min(limitBytes * CLIENTS_PART_MIN * (1 - OUTPUT_PART), CLIENTS_KEPT_BYTES_MAX)
-    const plannedBytes = this.indexMax.bytes + Math.ceil(clientBytes) + CLIENT_KINDS.connection.spareBytes
-    const floors = floorsOf(this.shares, config.maxRequestBytes, limitBytes - fixedBytes - plannedBytes)
-    // Flags that size a buffer win here too: they do not take keys or clients away.
+    this.#plan = planOf(config, process)
     this.#ledger = new Ledger(
-      Math.max(limitBytes - fixedBytes, plannedBytes + sum(Object.values(floors))),
+      () => this.#plan.ledgerBytes,
       {
-        floorBytes: floors.caches,
+        floorBytes: () => this.#plan.floors.caches,
         ceilingBytes: () => cacheBytesOf(this.shares),
         resize: () => this.#resizeCaches?.(),
       },
       this.#boundGarbage,
     )
-    this.accounts = this.#openAccounts(floors)
+    this.accounts = this.#openAccounts(this.#plan.floors)
+  }
+
+  get limitBytes(): number {
+    return this.#plan.limitBytes
+  }
+
+  get source(): 'flag' | ProcessMemory['source'] {
+    return this.#config.memoryLimitBytes === undefined ? this.process.source : 'flag'
+  }
+
+  /** Always the same object; its numbers change with the limit. */
+  get shares(): Shares {
+    return this.#plan.shares
+  }
+
+  /** Ceiling of the key index while clients borrow little: its share, and what it borrows. */
+  get indexMax(): IndexSize {
+    return this.#plan.indexMax
+  }
+
+  /** Limit of the member's key index together with that of an arriving snapshot. */
+  get twoIndexesMax(): IndexSize {
+    return this.#plan.twoIndexesMax
+  }
+
+  /** Growth of V8's heap between two full collections, at most. */
+  get garbageBytes(): number {
+    return this.#plan.garbageBytes
+  }
+
+  /** Divides the memory again if the process has got more or less of it, and reports whether it has. */
+  follow(): boolean {
+    const { process, shares } = this
+    const beforeBytes = process.availableBytes
+    process.refresh?.()
+    if (process.availableBytes === beforeBytes) return false
+    const plan = planOf(this.#config, process)
+    this.#plan = { ...plan, shares: Object.assign(shares, plan.shares) }
+    for (const [name, bytes] of Object.entries(plan.floors))
+      if (name !== 'caches') this.accounts[name as AccountName].terms.floorBytes = bytes
+    this.balance()
+    return true
   }
 
   #openAccounts(floors: Floors): Record<AccountName, Account> {
@@ -285,11 +304,13 @@ export class MemoryBudget {
   }
 
   addMetrics(metrics: MetricsRegistry): void {
-    metrics.gauge('quorate_memory_limit_bytes', 'Memory limit of this member.').set(this.limitBytes)
+    metrics.gaugeFrom('quorate_memory_limit_bytes', 'Memory limit of this member.', () => this.limitBytes)
     const shares = metrics.gauges('quorate_memory_share_bytes', 'Part of the memory limit for a holder.', ['holder'])
-    for (const [holder, bytes] of Object.entries(this.shares)) shares(holder).set(bytes)
     const used = metrics.gauges('quorate_memory_used_bytes', 'Memory that a holder uses now.', ['holder'])
-    metrics.beforeRender(() => this.held().forEach((bytes, holder) => used(holder).set(bytes)))
+    metrics.beforeRender(() => {
+      for (const [holder, bytes] of Object.entries(this.shares)) shares(holder).set(bytes)
+      this.held().forEach((bytes, holder) => used(holder).set(bytes))
+    })
   }
 
   /** Memory that clients may borrow: what the key index and snapshots do not use. */
@@ -309,6 +330,29 @@ export class MemoryBudget {
     if (meters === undefined) this.#meters.set(holder, (meters = []))
     return meters
   }
+}
+
+/** Returns all sizes that follow from the limit. */
+function planOf(config: BudgetConfig, process: ProcessMemory) {
+  const givenBytes = config.memoryLimitBytes ?? Math.floor(process.availableBytes * process.share)
+  // A cgroup below the minimum does not stop a start: small stores fit.
+  const limitBytes = Math.max(givenBytes, MEMORY_BYTES_MIN)
+  const garbageBytes = Math.floor(limitBytes * GARBAGE_PART)
+  const shares = divide(limitBytes, NODE_BYTES + garbageBytes, config)
+  // Servers that share a process also share its garbage, so the heap is divided only between several of them.
+  const heapBytes = Math.floor(process.heapLimitBytes * Math.min(1, 2 * process.share) * INDEX_HEAP_PART)
+  const twoIndexesMax = { bytes: shares.key_index + shares.snapshots, heapBytes }
+  const bufferBytes = sum(Object.keys(BUFFERS).map((holder) => shares[holder as Holder]))
+  const idleBytes = Math.min(bufferBytes, limitBytes - shares.runtime - twoIndexesMax.bytes)
+  const indexMax = { bytes: twoIndexesMax.bytes + Math.floor(idleBytes * LENT_PART), heapBytes }
+  const { runtime, leveldb, audit } = shares
+  const fixedBytes = runtime - Math.max(0, YOUNG_BYTES - garbageBytes / 2) + leveldb + audit
+  const clientBytes = Math.min(limitBytes * CLIENTS_PART_MIN * (1 - OUTPUT_PART), CLIENTS_KEPT_BYTES_MAX)
+  const plannedBytes = indexMax.bytes + Math.ceil(clientBytes) + CLIENT_KINDS.connection.spareBytes
+  const floors = floorsOf(shares, config.maxRequestBytes, limitBytes - fixedBytes - plannedBytes)
+  // Flags that size a buffer win here too: they do not take keys or clients away.
+  const ledgerBytes = Math.max(limitBytes - fixedBytes, plannedBytes + sum(Object.values(floors)))
+  return { limitBytes: givenBytes, garbageBytes, shares, twoIndexesMax, indexMax, floors, ledgerBytes }
 }
 
 type Floors = ReturnType<typeof floorsOf>

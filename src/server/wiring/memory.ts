@@ -12,6 +12,9 @@ import { type MemoryBudget, mib } from '../memory/memory-budget.js'
 import type { Resources } from '../resources.js'
 import type { StoreMemory } from '../memory/store-memory.js'
 
+/** Interval at which the limit of the cgroup is read. */
+const FOLLOW_MS = 2000
+
 export function reportBudget({ memory, logger }: ServerEnvironment): void {
   const { limitBytes, source, indexMax, process } = memory
   const fields = { limit: mib(limitBytes), source, 'key-index-limit': mib(indexMax.bytes) }
@@ -24,13 +27,11 @@ export function reportBudget({ memory, logger }: ServerEnvironment): void {
   }
 }
 
-/** Returns the guard of clients' writes against the size of the key index. Its checks also balance the ledger. */
-export function limitIndex(
-  { memory, clock, logger, metrics }: ServerEnvironment,
-  indexes: StoreMemory,
-  resources: Resources,
-): Guard {
+/** Returns the guard of clients' writes against the size of the key index. Its checks also update the budget. */
+export function limitIndex(env: ServerEnvironment, indexes: StoreMemory, resources: Resources): Guard {
+  const { memory, clock, logger, metrics } = env
   const limit = new IndexLimit({
+    source: () => memory.source,
     bytesMax: () => memory.indexLimit,
     size: () => indexes.size(),
     isLive: (key) => indexes.isLive(key),
@@ -39,7 +40,9 @@ export function limitIndex(
   })
   const help = 'Writes that were refused because the key index is at its memory limit.'
   metrics.counterFrom('quorate_memory_refused_writes_total', help, () => limit.refused)
+  let checks = 0
   const check = (): void => {
+    if (checks++ % (FOLLOW_MS / INDEX_CHECK_MS) === 0 && memory.follow()) reportBudget(env)
     memory.balance()
     limit.check()
   }
@@ -60,7 +63,7 @@ export function releaseUnused({ memory, clock }: ServerEnvironment, indexes: Sto
 
 export function meterMember(budget: MemoryBudget, member: Member, network: RaftNetwork): void {
   const { store } = member.state
-  const logMax = budget.shares.raft_log
+  const { shares } = budget
   budget.meter('unflushed', () => store.pendingBytes + store.writingBytes)
   budget.meter('page_lists', () => store.aheadBytes)
   budget.meter('large_reads', () => member.largeReads.heldBytes)
@@ -70,10 +73,10 @@ export function meterMember(budget: MemoryBudget, member: Member, network: RaftN
   budget.meter('partial_requests', () => member.overflowBytes)
   // The log beyond its share is reported with the snapshot that it is held for, but is charged to the log.
   const logBytes = (): number => member.logBytes
-  budget.meter('raft_log', () => Math.min(logBytes(), logMax), logBytes)
+  budget.meter('raft_log', () => Math.min(logBytes(), shares.raft_log), logBytes)
   budget.meter(
     'snapshots',
-    () => Math.max(0, logBytes() - logMax),
+    () => Math.max(0, logBytes() - shares.raft_log),
     () => 0,
   )
   // A queue grows beyond its share only by entries, whose bytes the log or the proposals are charged for.

@@ -69,9 +69,9 @@ async function run({ config, lines }: RunOutcome): Promise<void> {
   setUpProcess('etcd')
   // A first start has compiled every function for the code cache.
   trimHeap()
-  const { garbageBytes } = new MemoryBudget(config, processMemory())
-  boundYoungGeneration(garbageBytes / 2)
-  boundFullCollections(garbageBytes)
+  let budget = new MemoryBudget(config, processMemory())
+  boundYoungGeneration(() => budget.garbageBytes / 2)
+  boundFullCollections(() => budget.garbageBytes)
   const logger = mustOpenLogger(config.logging)
   logRuntimeWarnings(logger)
   write(logger, lines)
@@ -92,7 +92,9 @@ async function run({ config, lines }: RunOutcome): Promise<void> {
       )
       // As in etcd, a removed member exits successfully.
       const onRemoved = (): void => void runner.close().finally(() => outliveLeave().then(() => process.exit(0)))
-      return { ...hostOf(config), logger, metrics, onFatal, onRemoved }
+      const host = hostOf(config)
+      budget = host.memory
+      return { ...host, logger, metrics, onFatal, onRemoved }
     },
     onReopen: (opened) => void mustOpen(opened, runner, logger).catch(onFatal),
   })
