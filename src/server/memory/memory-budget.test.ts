@@ -278,7 +278,7 @@ void t.test('a deletion takes the memory of caches and queues, and all is releas
   t.same([budget.unreleased().size, budget.cachePart], [0, 1])
 })
 
-void t.test('after a change of its cgroup, a budget equals one that began with that limit', async (t) => {
+void t.test('a raised budget equals one that began so, and a lowered one counts what does not shrink', async (t) => {
   const stateOf = (budget: MemoryBudget) => {
     budget.balance()
     const { limitBytes, shares, indexLimit, twoIndexesMax, garbageBytes, freeBytes, cachePart } = budget
@@ -286,13 +286,19 @@ void t.test('after a change of its cgroup, a budget equals one that began with t
     return { limitBytes, shares, indexLimit, twoIndexesMax, garbageBytes, freeBytes, cachePart, accounts }
   }
   for (const config of [{}, { memoryLimitBytes: 512 * MIB }]) {
-    let availableBytes = 0
+    let availableBytes = 192 * MIB
     const budget: MemoryBudget = budgetOf(config, {
+      availableBytes,
       refresh: () => void Object.assign(budget.process, { availableBytes }),
     })
-    for (availableBytes of [192 * MIB, 1024 * MIB, 256 * MIB]) {
+    for (availableBytes of [256 * MIB, 1024 * MIB]) {
       t.same([budget.follow(), budget.follow()], [true, false])
       t.same(stateOf(budget), stateOf(budgetOf(config, { availableBytes })))
     }
+    availableBytes = 256 * MIB
+    budget.follow()
+    const fresh = budgetOf(config, { availableBytes })
+    t.equal(budget.shares.runtime - fresh.shares.runtime, budget.source === 'flag' ? 0 : 32 * MIB)
+    t.ok(total(budget) <= fresh.limitBytes)
   }
 })

@@ -17,6 +17,8 @@ export const GRPC_OVERHEAD_BYTES = 512 * 1024
 export const NODE_BYTES = 96 * MIB
 /** Part of `NODE_BYTES` for the young generation. A small limit bounds that to half of the garbage. */
 const YOUNG_BYTES = 16 * MIB
+/** The young generation and LevelDB keep their sizes under a lowered limit: this part of the cut, up to 16 MiB each. */
+const UNSHRUNK = { part: 1 / 16, bytesMax: 32 * MIB }
 /** Part of the buffers' shares that the key index may borrow. */
 const LENT_PART = 1 / 2
 /** Part of the limit for garbage in V8's old generation. */
@@ -161,7 +163,7 @@ export class MemoryBudget {
     const beforeBytes = process.availableBytes
     process.refresh?.()
     if (process.availableBytes === beforeBytes) return false
-    const plan = planOf(this.#config, process)
+    const plan = planOf(this.#config, process, this.#plan.highestBytes)
     this.#plan = { ...plan, shares: Object.assign(shares, plan.shares) }
     for (const [name, bytes] of Object.entries(plan.floors))
       if (name !== 'caches') this.accounts[name as AccountName].terms.floorBytes = bytes
@@ -332,13 +334,15 @@ export class MemoryBudget {
   }
 }
 
-/** Returns all sizes that follow from the limit. */
-function planOf(config: BudgetConfig, process: ProcessMemory) {
+/** Returns all sizes that follow from the limit. `earlierBytes`: the highest limit so far. */
+function planOf(config: BudgetConfig, process: ProcessMemory, earlierBytes = 0) {
   const givenBytes = config.memoryLimitBytes ?? Math.floor(process.availableBytes * process.share)
   // A cgroup below the minimum does not stop a start: small stores fit.
   const limitBytes = Math.max(givenBytes, MEMORY_BYTES_MIN)
   const garbageBytes = Math.floor(limitBytes * GARBAGE_PART)
-  const shares = divide(limitBytes, NODE_BYTES + garbageBytes, config)
+  const highestBytes = Math.max(limitBytes, earlierBytes)
+  const unshrunkBytes = Math.min(Math.floor((highestBytes - limitBytes) * UNSHRUNK.part), UNSHRUNK.bytesMax)
+  const shares = divide(limitBytes, NODE_BYTES + garbageBytes + unshrunkBytes, config)
   // Servers that share a process also share its garbage, so the heap is divided only between several of them.
   const heapBytes = Math.floor(process.heapLimitBytes * Math.min(1, 2 * process.share) * INDEX_HEAP_PART)
   const twoIndexesMax = { bytes: shares.key_index + shares.snapshots, heapBytes }
@@ -352,7 +356,7 @@ function planOf(config: BudgetConfig, process: ProcessMemory) {
   const floors = floorsOf(shares, config.maxRequestBytes, limitBytes - fixedBytes - plannedBytes)
   // Flags that size a buffer win here too: they do not take keys or clients away.
   const ledgerBytes = Math.max(limitBytes - fixedBytes, plannedBytes + sum(Object.values(floors)))
-  return { limitBytes: givenBytes, garbageBytes, shares, twoIndexesMax, indexMax, floors, ledgerBytes }
+  return { limitBytes: givenBytes, highestBytes, garbageBytes, shares, twoIndexesMax, indexMax, floors, ledgerBytes }
 }
 
 type Floors = ReturnType<typeof floorsOf>
