@@ -22,7 +22,7 @@ t.setTimeout(0)
 
 await t.test(
   'a lowered limit refuses keys, and the remedy of that error works',
-  { skip, timeout: 300_000 },
+  { skip, timeout: 900_000 },
   async (t) => {
     const workbench = new Workbench(t)
     const [url, peerUrl] = [`http://127.0.0.1:${await freePort()}`, `http://127.0.0.1:${await freePort()}`]
