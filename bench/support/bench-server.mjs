@@ -32,6 +32,7 @@ export class BenchServer {
   #member
   #hasProxy
   #peerScheme
+  #isBehindRelay
   /** Process of the gRPC proxy. With one, the load and all figures are about it instead of the member. */
   #proxy
   #syncDelayMs
@@ -41,6 +42,7 @@ export class BenchServer {
   /**
    * `ca`: certificate (PEM) that clients check; the flags must name it and its key. `program`: a build of quorate.
    * `executable`: runs instead of Node.js and `program`. `prefix`: command that starts the server, with its process id.
+   * `isBehindRelay`: it listens for peers on `portBehindRelay`, and the caller relays `peerPort` to that.
    */
   constructor(
     kind,
@@ -54,6 +56,7 @@ export class BenchServer {
       executable,
       prefix = [],
       peerScheme,
+      isBehindRelay = false,
       proxy = false,
       syncDelayMs = 0,
       groupId,
@@ -63,6 +66,7 @@ export class BenchServer {
     const own = executable === undefined ? [process.execPath, ...nodeFlags, program] : [executable]
     this.#command = [...prefix, ...(kind === 'etcd' ? [etcd] : own)]
     this.#peerScheme = peerScheme
+    this.#isBehindRelay = isBehindRelay
     // A change of the group clears the signal that ends a child with this process.
     if (groupId !== undefined)
       this.#command.unshift('setpriv', `--regid=${groupId}`, '--keep-groups', '--pdeathsig=KILL')
@@ -96,6 +100,14 @@ export class BenchServer {
     return this.#member.address.peer
   }
 
+  get portBehindRelay() {
+    return this.#member.address.peerBehindProxy
+  }
+
+  get running() {
+    return this.#member.running
+  }
+
   get target() {
     return targetOf(this.port, this.ca)
   }
@@ -111,7 +123,8 @@ export class BenchServer {
         flags: ['--log-level=warn', `--listen-metrics-urls=http://127.0.0.1:${this.#metricsPort}`, ...this.#flags],
       }
       const command = [...this.#delayer, ...this.#command]
-      this.#member = new ClusterMember(this.#name, await freeAddress(), options, { command })
+      const address = { ...(await freeAddress()), peerBehindProxy: this.#isBehindRelay ? await freePort() : undefined }
+      this.#member = new ClusterMember(this.#name, address, options, { command })
     }
     return `${this.#name}=${this.#member.peerUrl}`
   }
@@ -126,16 +139,25 @@ export class BenchServer {
     await this.#ready(this.#member)
     if (this.#hasProxy) {
       this.port = await freePort()
-      const [program, ...first] = this.#command
-      const flags = [
-        `--listen-addr=127.0.0.1:${this.port}`,
-        '--advertise-client-url=',
-        `--endpoints=${this.#member.clientUrl}`,
-      ]
-      this.#proxy = new Child(program, [...first, 'grpc-proxy', 'start', ...flags])
+      this.#proxy = new Child(...this.proxyCommand(this.port, this.#member.clientUrl))
       await this.#ready(this.#proxy)
     }
     return performance.now() - startedMs
+  }
+
+  /** Kills the member and starts it again. Waits for /readyz, which needs no login. */
+  async restart() {
+    await this.#member.kill()
+    this.#member.launch()
+    const url = `http://127.0.0.1:${this.#metricsPort}/readyz`
+    await this.#ready(this.#member, async () => (await fetch(url).catch(() => undefined))?.ok)
+  }
+
+  /** Returns the program and the arguments of this contender's gRPC proxy. */
+  proxyCommand(port, endpoint) {
+    const [program, ...first] = this.#command
+    const flags = [`--listen-addr=127.0.0.1:${port}`, '--advertise-client-url=', `--endpoints=${endpoint}`]
+    return [program, [...first, 'grpc-proxy', 'start', ...flags]]
   }
 
   /** Asks on a connection of its own, so that none stays open during a measurement. */
@@ -160,9 +182,9 @@ export class BenchServer {
     return ['strace', '-D', '-f', '--seccomp-bpf', '-o', '/dev/null', `--trace=${calls}`, inject]
   }
 
-  async #ready(child) {
+  async #ready(child, isReady = () => this.#servesReads()) {
     const patience = { timeoutMs: START_TIMEOUT_MS, intervalMs: PROBE_MS, detail: () => lastWords(this.log) }
-    await waitFor(`start of ${this.#kind}`, () => !child.running || this.#servesReads(), patience)
+    await waitFor(`start of ${this.#kind}`, () => !child.running || isReady(), patience)
     if (!child.running) throw new Error(`${this.#kind} did not start: ${lastWords(this.log)}`)
   }
 
@@ -197,11 +219,8 @@ export class BenchServer {
     this.#remove()
   }
 
-  /** MiB of resident memory now and at its peak, and the current part that is not backed by files. */
   memory() {
-    const status = readFileSync(`/proc/${this.pid}/status`, 'utf8')
-    const mib = (name) => Math.round(Number(new RegExp(`^${name}:\\s+(\\d+)`, 'm').exec(status)?.[1] ?? 0) / 1024)
-    return { rssMib: mib('VmRSS'), peakMib: mib('VmHWM'), ownMib: mib('RssAnon') }
+    return memoryOf(this.pid)
   }
 
   /** Returns the user and system time of the process so far. */
@@ -269,6 +288,13 @@ export class BenchServer {
   }
 
   #remove = () => rmSync(this.#directory, { recursive: true, force: true })
+}
+
+/** MiB of resident memory now and at its peak, and the current part that is not backed by files. */
+export function memoryOf(pid) {
+  const status = readFileSync(`/proc/${pid}/status`, 'utf8')
+  const mib = (name) => Math.round(Number(new RegExp(`^${name}:\\s+(\\d+)`, 'm').exec(status)?.[1] ?? 0) / 1024)
+  return { rssMib: mib('VmRSS'), peakMib: mib('VmHWM'), ownMib: mib('RssAnon') }
 }
 
 /** Returns the message in the last line of a log, in JSON or plain text. */

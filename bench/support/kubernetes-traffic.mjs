@@ -1,9 +1,9 @@
-// Builds and runs the generator of Kubernetes' traffic (kubernetes-load/), and makes the certificates of its servers.
-import { execFileSync, spawn } from 'node:child_process'
+// Builds and runs the generator of Kubernetes' traffic (go/kubernetes-load), and makes the certificates of its servers.
+import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { CertificateLab } from '#support/net/tls/certificates.js'
+import { buildGoProgram } from './go-program.mjs'
 
 const HUNG_MS = 600_000
 const SAMPLE_MS = 250
@@ -18,9 +18,7 @@ export class KubernetesTraffic {
     this.lab = workbench.own(new CertificateLab())
     this.lab.createCa('ca')
     for (const name of ['server', 'client']) this.lab.certificate('ca', name)
-    this.#generator = join(workbench.directory(), 'kubernetes-load')
-    const cwd = new URL('../kubernetes-load', import.meta.url)
-    execFileSync('go', ['build', '-o', this.#generator, '.'], { cwd, stdio: 'inherit' })
+    this.#generator = buildGoProgram(workbench, 'kubernetes-load')
   }
 
   get serverFlags() {

@@ -1,4 +1,4 @@
-module kubernetes-load
+module bench
 
 go 1.26
 
