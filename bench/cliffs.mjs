@@ -64,6 +64,8 @@ if (rows.some(({ kind, when }) => when.startsWith('leader') && kind !== 'session
 for (const need of ['go', contenders.includes('etcd') && 'etcd 3.7'])
   if (need && missingTool(need) !== undefined) refuse(missingTool(need))
 
+// Each server and workbench cleans up at the exit.
+process.setMaxListeners(20)
 for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.once(signal, () => process.exit(1))
 const workbench = new Workbench()
 const common = {
@@ -106,6 +108,7 @@ async function runSteps(group, settings) {
     const isServed = failures.length === 0
     console.error(
       `${titleOf(settings)}, ${settings.size}, ${group[i]}: ${figure(result.rate)}/s, ${result.peakMib} MiB,`,
+      ...(result.faultSeconds === undefined ? [] : [`fault ${figure(result.faultSeconds)} s,`]),
       `CPU ${figure(result.cpuSeconds)} s, new terms ${result.terms ?? '?'}, recovery ${recoveryOf(result)} s:`,
       isServed ? 'served' : failures.join('; '),
     )

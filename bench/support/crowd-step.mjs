@@ -101,13 +101,16 @@ export class CrowdStep {
       `-prompt=${sized(1000 + 12 * rttMs, 30_000)}ms`,
       `-fault=${fault !== undefined}`,
     ])
+    let faultSeconds
     if (fault !== undefined) {
       await readyLine(child, rampSeconds * 1000 + SLACK_MS)
+      const startedMs = performance.now()
       await fault(this.#servers)
+      faultSeconds = (performance.now() - startedMs) / 1000
       child.write('\n')
     }
     if ((await child.exited).code !== 0) throw new Error(`the crowd failed: ${child.stderr.slice(0, 1000)}`)
-    return JSON.parse(child.stdout.trim().split('\n').at(-1))
+    return { ...JSON.parse(child.stdout.trim().split('\n').at(-1)), faultSeconds }
   }
 
   async #relay(pairs) {

@@ -45,8 +45,10 @@ type crowd struct {
 	successes atomic.Int64
 	// excusedUntil is the end of the fault, in Unix nanoseconds. Requests that began before it may fail.
 	excusedUntil atomic.Int64
-	mutex        sync.Mutex
-	failures     map[string]int
+	// gate holds new requests back during the fault.
+	gate     sync.RWMutex
+	mutex    sync.Mutex
+	failures map[string]int
 }
 
 func main() {
@@ -72,6 +74,9 @@ func main() {
 	}
 	time.Sleep(*duration - time.Since(began))
 	rate := float64(c.successes.Load()) / time.Since(began).Seconds()
+	if rate == 0 {
+		c.fail("no success")
+	}
 	c.mutex.Lock()
 	result := map[string]any{"rate": rate, "failures": maps.Clone(c.failures)}
 	c.mutex.Unlock()
@@ -102,7 +107,9 @@ func (c *crowd) arrive(kind kind) (clients []*clientv3.Client) {
 		}
 		client := clients[i%kind.connections]
 		go c.everySecond(func() {
+			c.gate.RLock()
 			began := time.Now()
+			c.gate.RUnlock()
 			c.judge(began, kind.act(c, client, i))
 		})
 	}
@@ -119,6 +126,8 @@ func (c *crowd) everySecond(act func()) {
 
 // sitOutFault ends gRPC's pauses after the fault, so that the clients return at once however long it took.
 func (c *crowd) sitOutFault(clients []*clientv3.Client) {
+	c.gate.Lock()
+	defer c.gate.Unlock()
 	c.excusedUntil.Store(time.Now().Add(time.Hour).UnixNano())
 	fmt.Println("ready")
 	must(bufio.NewReader(os.Stdin).ReadString('\n'))
