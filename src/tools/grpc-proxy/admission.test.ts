@@ -6,13 +6,15 @@ import { Admission } from './admission.js'
 import { PROXY_LIMITS } from './limits.js'
 import type { Encoded } from './relay.js'
 
-const { admittedCalls, callBytes } = PROXY_LIMITS
+const { commonCalls, admittedBytes, windowBytes, callBytes } = PROXY_LIMITS
+const LARGE = new Uint8Array(windowBytes)
+const LARGE_CALLS = commonCalls + admittedBytes / windowBytes
 
 t.test('a client that reads no responses gets no further ones, and delays no other client', async (t) => {
   const clock = new HandClock()
   const handle = new Admission(clock).guard<number>(
     (sizeBytes) => sizeBytes,
-    (_, call) => call.respond(new Uint8Array(10_000)),
+    (_, call) => call.respond(LARGE),
   )
   const unread: Encoded[] = []
   const failures: unknown[] = []
@@ -32,9 +34,9 @@ t.test('a client that reads no responses gets no further ones, and delays no oth
   }
   for (let i = 0; i < 5000; i++) ask('slow')
   await clock.settle()
-  t.equal(unread.length, 2 * admittedCalls)
+  t.equal(unread.length, LARGE_CALLS)
   ask('other')
-  t.equal(unread.length, 2 * admittedCalls + 1)
+  t.equal(unread.length, LARGE_CALLS + 1)
 
   const cancel = ask('slow', callBytes)
   ask('slow')
@@ -49,4 +51,29 @@ t.test('a client that reads no responses gets no further ones, and delays no oth
     await clock.settle()
   }
   t.equal(read, 5002)
+})
+
+t.test('a connection has thousands of calls under way while its responses are small', async (t) => {
+  const clock = new HandClock()
+  const admission = new Admission(clock)
+  const underWay: UnaryCall<Encoded>[] = []
+  const handle = admission.guard<number>(Number, (_, call) => underWay.push(call))
+  const call: UnaryCall<Encoded> = {
+    peer: 'far',
+    metadata: new Map<string, string>(),
+    deadlineMs: undefined,
+    canceled: false,
+    respond: (response) => response instanceof Uint8Array || closeSource(response),
+    fail: () => t.fail('refused'),
+    onCancel: () => undefined,
+  }
+  for (let i = 0; i < 10_000; i++) handle(1, call)
+  t.equal(admission.waitingCalls, 10_000 - LARGE_CALLS)
+  const afterRoundTrip = async (response: Uint8Array): Promise<number> => {
+    for (const each of underWay.splice(0)) each.respond(response)
+    await clock.settle()
+    return underWay.length
+  }
+  t.ok((await afterRoundTrip(new Uint8Array(100))) > 4000)
+  t.equal(await afterRoundTrip(LARGE), admittedBytes / windowBytes)
 })

@@ -1,6 +1,9 @@
 // Limits the ranges and transactions of one connection that are at a member, or whose responses are unread. The size of
 // a response is unknown before it arrives, so a client that asks for many and reads none would fill the memory.
 // Its further calls wait here, where they hold only their requests.
+//
+// Until its response arrives, a call counts with the size of the connection's recent ones. A fixed number of calls
+// would be a ceiling for each round trip, however small the responses.
 
 import {
   type CancelCause,
@@ -17,10 +20,13 @@ import type { Encoded } from './relay.js'
 
 /** Smaller responses count as read at once. The server's own limit bounds them. */
 const COUNTED_BYTES_MIN = 4096
+/** Factor by which each response lowers the expected size, unless it is larger. */
+const DECAY = 0.95
 
 interface ClientCalls {
   readonly peer: string
-  admitted: number
+  admittedBytes: number
+  expectedBytes: number
   /** Ordered oldest first. */
   readonly waiting: Set<() => void>
 }
@@ -38,27 +44,42 @@ export class Admission {
     this.#clock = clock
   }
 
+  get waitingCalls(): number {
+    return this.#waitingCalls
+  }
+
   /** Returns a handler that runs `handle` when the call is admitted. */
   guard<Req>(sizeOf: (request: Req) => number, handle: (request: Req, call: UnaryCall<Encoded>) => void) {
     return (request: Req, call: UnaryCall<Encoded>): void => {
-      if (this.#common < PROXY_LIMITS.admittedCalls) {
+      if (this.#common < PROXY_LIMITS.commonCalls) {
         this.#common++
         return handle(request, new AdmittedCall(call, this.#leaveCommon))
       }
       const client = this.#clientOf(call.peer)
-      const start = (): void => {
-        client.admitted++
-        handle(request, new AdmittedCall(call, () => this.#leave(client)))
-      }
-      if (client.admitted < PROXY_LIMITS.admittedCalls && client.waiting.size === 0) start()
+      const start = (): void => handle(request, this.#admit(client, call))
+      if (hasRoom(client) && client.waiting.size === 0) start()
       else this.#wait(client, call, sizeOf(request), start)
     }
   }
 
   #clientOf(peer: string): ClientCalls {
     let client = this.#clients.get(peer)
-    if (client === undefined) this.#clients.set(peer, (client = { peer, admitted: 0, waiting: new Set() }))
+    if (client !== undefined) return client
+    client = { peer, admittedBytes: 0, expectedBytes: PROXY_LIMITS.windowBytes, waiting: new Set() }
+    this.#clients.set(peer, client)
     return client
+  }
+
+  #admit(client: ClientCalls, call: UnaryCall<Encoded>): AdmittedCall {
+    let countedBytes = client.expectedBytes
+    client.admittedBytes += countedBytes
+    const onResponse = (sizeBytes: number): void => {
+      client.admittedBytes -= countedBytes
+      countedBytes = Math.min(Math.max(sizeBytes, PROXY_LIMITS.smallBytes), PROXY_LIMITS.windowBytes)
+      client.admittedBytes += countedBytes
+      client.expectedBytes = Math.max(countedBytes, Math.floor(DECAY * client.expectedBytes))
+    }
+    return new AdmittedCall(call, () => this.#leave(client, countedBytes), onResponse)
   }
 
   #wait(client: ClientCalls, call: UnaryCall<Encoded>, sizeBytes: number, start: () => void): void {
@@ -80,26 +101,33 @@ export class Admission {
     call.onCancel(stopWaiting)
   }
 
-  #leave(client: ClientCalls): void {
+  #leave(client: ClientCalls, countedBytes: number): void {
     // Later, since a source is closed in the middle of writing a frame.
     this.#clock.soon(() => {
-      client.admitted--
-      const [admit] = client.waiting
-      admit?.()
-      if (client.admitted === 0) this.#clients.delete(client.peer)
+      client.admittedBytes -= countedBytes
+      let left = PROXY_LIMITS.windowBytes / PROXY_LIMITS.smallBytes
+      for (const admit of client.waiting) {
+        if (left-- === 0 || !hasRoom(client)) break
+        admit()
+      }
+      if (client.admittedBytes === 0) this.#clients.delete(client.peer)
     })
   }
 }
 
+const hasRoom = ({ admittedBytes }: ClientCalls): boolean => admittedBytes < PROXY_LIMITS.admittedBytes
+
 /** A call that reports its end, or that of its response. */
 class AdmittedCall implements UnaryCall<Encoded> {
   readonly #call: UnaryCall<Encoded>
+  #onResponse: ((sizeBytes: number) => void) | undefined
   #onEnd: (() => void) | undefined
   #onCancel: ((cause: CancelCause) => void) | undefined = undefined
 
-  constructor(call: UnaryCall<Encoded>, onEnd: () => void) {
+  constructor(call: UnaryCall<Encoded>, onEnd: () => void, onResponse?: (sizeBytes: number) => void) {
     this.#call = call
     this.#onEnd = onEnd
+    this.#onResponse = onResponse
     call.onCancel((cause) => {
       this.#end()
       this.#onCancel?.(cause)
@@ -123,6 +151,7 @@ class AdmittedCall implements UnaryCall<Encoded> {
   }
 
   respond(response: Encoded): void {
+    this.#onResponse?.(response instanceof Uint8Array ? response.length : response.sizeBytes)
     if (!(response instanceof Uint8Array) || response.length >= COUNTED_BYTES_MIN) {
       return this.#call.respond(new AdmittedResponse(response, () => this.#end()))
     }
@@ -141,7 +170,7 @@ class AdmittedCall implements UnaryCall<Encoded> {
 
   #end(): void {
     this.#onEnd?.()
-    this.#onEnd = undefined
+    this.#onEnd = this.#onResponse = undefined
   }
 }
 

@@ -95,8 +95,8 @@ class Scene implements ExchangeContext {
   }
 
   /** Starts a call whose response has this size. */
-  read(sizeBytes: number, wholeBytesMax = 0): Call {
-    this.start({ wholeBytesMax })
+  read(sizeBytes: number, wholeBytesMax = 0, isRepeatable = true): Call {
+    this.start({ wholeBytesMax, isRepeatable })
     this.sent.at(-1)!.begin(sizeBytes)
     return this.sent.at(-1)!
   }
@@ -189,7 +189,7 @@ t.test('unread responses are bounded together, and are given up when there are m
   const few = scene.read(responseBytes)
   scene.clock.tick(2 * unreadMs)
   t.notOk(few.isCanceled)
-  while (scene.outcomes.at(-1) instanceof RelayedResponse) scene.read(responseBytes)
+  while (scene.outcomes.at(-1) instanceof RelayedResponse) scene.read(responseBytes, 0, false)
   t.same([scene.outcomes.length - 1, scene.outcomes.at(-1)], [PROXY_LIMITS.largeResponses, errors.tooManyRequests])
   const heldBytes = scene.sent.reduce((sum, { sentBytes }) => sum + sentBytes, 0)
   t.ok(heldBytes <= responseBytes / 2 + PROXY_LIMITS.largeResponses * 1.5 * windowBytes)
@@ -201,6 +201,27 @@ t.test('unread responses are bounded together, and are given up when there are m
     [scene.sent[5]],
   )
   t.match(pull(scene.outcomes[6]), { code: Code.resourceExhausted })
+})
+
+t.test('large reads beyond the limit wait for a place, and are sent once more', async (t) => {
+  const scene = new Scene()
+  const { largeReads } = PROXY_LIMITS
+  const count = 3 * largeReads
+  const exchanges = Array.from({ length: count }, () => scene.start())
+  for (const call of scene.sent.splice(0)) call.begin(2 * windowBytes)
+  exchanges.at(-1)!.cancel()
+  t.same([scene.outcomes.length, scene.large.waitingCalls], [largeReads, count - largeReads - 1])
+
+  for (const response of scene.outcomes.splice(0)) closeSource(response as RelayedResponse)
+  await scene.clock.settle()
+  t.equal(scene.sent.length, largeReads)
+  for (const { listener } of scene.sent.splice(0)) listener.onEnd(errors.permissionDenied, true)
+  scene.outcomes.length = 0
+  await scene.clock.settle()
+  for (const call of scene.sent.splice(0)) call.begin(2 * windowBytes)
+  t.equal(scene.outcomes.length, largeReads - 1, 'a read that fails passes its place on')
+  for (const response of scene.outcomes) closeSource(response as RelayedResponse)
+  t.same([scene.calls, scene.large.waitingCalls, scene.clock.timers], [0, 0, 0])
 })
 
 t.test('a response that is gathered waits for memory, which an unread one has to give back', async (t) => {

@@ -72,6 +72,8 @@ export class UnaryExchange implements ResponseListener, LinkWaiter {
   #share: Share | undefined = undefined
   /** Memory for a window that was widened with the request. */
   #advance: Share | undefined = undefined
+  /** Place among the large responses, of a read that had to wait for one. */
+  #place: Share | undefined = undefined
 
   constructor(
     context: ExchangeContext,
@@ -118,7 +120,9 @@ export class UnaryExchange implements ResponseListener, LinkWaiter {
     const beyondBytes = sizeBytes - PROXY_LIMITS.windowBytes
     if (this.#response !== undefined) return void this.#refuse(NO_RESPONSE)
     if (beyondBytes <= 0) return undefined
-    if (large.isFull) return void this.#refuse(errors.tooManyRequests)
+    if (this.#place !== undefined) large.remove(this.#place)
+    else if (this.#route.isRepeatable && large.defersReads) return void this.#defer()
+    else if (large.isFull) return void this.#refuse(errors.tooManyRequests)
     if (sizeBytes <= this.#outcome!.wholeBytesMax) {
       call.hold()
       const onGranted = (): void => {
@@ -162,6 +166,12 @@ export class UnaryExchange implements ResponseListener, LinkWaiter {
     this.#call.widen(sizeBytes)
   }
 
+  #defer(): void {
+    this.#call!.cancel()
+    this.#giveBack()
+    this.#context.large.defer((this.#place = { sizeBytes: 0, onGranted: () => this.#send() }))
+  }
+
   #refuse(status: Status): void {
     this.#call?.cancel()
     this.#settle()?.onFailure(status)
@@ -181,6 +191,7 @@ export class UnaryExchange implements ResponseListener, LinkWaiter {
   #giveBack(): void {
     if (this.#share !== undefined) this.#context.large.remove(this.#share)
     if (this.#advance !== undefined) this.#context.large.remove(this.#advance)
-    this.#share = this.#advance = undefined
+    if (this.#place !== undefined) this.#context.large.remove(this.#place)
+    this.#share = this.#advance = this.#place = undefined
   }
 }

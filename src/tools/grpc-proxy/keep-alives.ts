@@ -25,8 +25,6 @@ type Response = etcdserverpb.LeaseKeepAliveResponse
 
 const { LeaseService } = etcdserverpb
 const REOPEN_MS = 50
-/** Renewals under way on one lane. The others wait where a client that leaves can take them back. */
-const SENT_MAX = 1024
 
 interface RelayedRenewal {
   readonly id: LeaseId
@@ -99,6 +97,8 @@ class KeepAliveLane {
   /** Renewals under way, in the order in which the member responds. */
   readonly #sent = new Map<LeaseId, Set<RelayedRenewal>>()
   readonly #waiting = new Map<LeaseId, Set<RelayedRenewal>>()
+  /** Waiting leases that only lack a place among those under way, oldest first. */
+  readonly #due = new Set<LeaseId>()
   #send: ((request: Request) => void) | undefined
   #isRunning = false
 
@@ -111,14 +111,17 @@ class KeepAliveLane {
   renew(renewal: RelayedRenewal): void {
     const { id } = renewal
     this.#waiting.set(id, (this.#waiting.get(id) ?? new Set<RelayedRenewal>()).add(renewal))
-    if (this.#sent.size < SENT_MAX && !this.#sent.has(id)) this.#start(id)
+    if (!this.#sent.has(id)) this.#due.add(id)
+    this.#startDue()
     if (!this.#isRunning) void this.#run()
   }
 
   withdraw(renewal: RelayedRenewal): void {
     this.#sent.get(renewal.id)?.delete(renewal)
     const waiting = this.#waiting.get(renewal.id)
-    if (waiting?.delete(renewal) === true && waiting.size === 0) this.#waiting.delete(renewal.id)
+    if (waiting?.delete(renewal) !== true || waiting.size > 0) return
+    this.#waiting.delete(renewal.id)
+    this.#due.delete(renewal.id)
   }
 
   close(): void {
@@ -126,30 +129,38 @@ class KeepAliveLane {
     this.#closed.abort()
   }
 
-  #start(id: LeaseId): void {
+  #startDue(): void {
+    if (this.#sent.size >= PROXY_LIMITS.renewals) return
+    const [id] = this.#due
+    if (id === undefined) return
+    this.#due.delete(id)
     this.#sent.set(id, this.#waiting.get(id)!)
     this.#waiting.delete(id)
     this.#send?.({ id })
   }
 
   #settle(id: LeaseId, outcome: Response | Status): void {
-    const wasFull = this.#sent.size >= SENT_MAX
     const renewals = [...(this.#sent.get(id) ?? [])]
     this.#sent.delete(id)
     for (const renewal of renewals) {
       renewal.outcome = outcome
       renewal.onOutcome()
     }
-    for (const next of wasFull ? this.#waiting.keys() : [id]) {
-      if (this.#waiting.has(next) && !this.#sent.has(next)) return this.#start(next)
-    }
+    if (this.#waiting.has(id)) this.#due.add(id)
+    this.#startDue()
+  }
+
+  /** Returns the first lease of a new stream, after dropping the renewals whose callers have all gone. */
+  #firstWanted(): LeaseId | undefined {
+    for (const [id, renewals] of this.#sent) if (renewals.size === 0) this.#settle(id, errors.stopped)
+    return this.#sent.keys().next().value
   }
 
   /** Keeps a stream open, and replaces a broken one while renewals wait. */
   async #run(): Promise<void> {
     this.#isRunning = true
     const origin = { headers: this.#headers, signal: this.#closed.signal }
-    for (let [id] = this.#sent.keys(); id !== undefined; [id] = this.#sent.keys()) {
+    for (let id = this.#firstWanted(); id !== undefined; id = this.#firstWanted()) {
       const onOpen = (send: (request: Request) => void): void => {
         this.#send = send
         for (const other of this.#sent.keys()) if (other !== id) send({ id: other })

@@ -56,6 +56,11 @@ export class KvProxy {
     this.#parts = parts
     const { metrics, cache } = parts
     this.#isVerbatim = !parts.upstream.hasNamespace && !parts.isOrdered && parts.leasing === undefined
+    metrics.gaugeFrom(
+      'quorate_grpc_proxy_waiting_calls',
+      'Calls that wait for memory for their responses.',
+      () => parts.admission.waitingCalls + parts.upstream.large.waitingCalls,
+    )
     metrics.gaugeFrom('etcd_grpc_proxy_cache_keys_total', 'Ranges in the cache.', () => cache.size)
     metrics.gaugeFrom(
       'etcd_grpc_proxy_cache_hits_total',

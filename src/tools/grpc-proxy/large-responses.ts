@@ -4,6 +4,9 @@
 // to change or cache is gathered first, and waits at the member until its whole size fits into the budget. Clients that
 // do not read would keep that budget, and memory of the member, so they lose their responses when others are short of
 // it.
+//
+// Each response under way can fill its window, so their number is bounded too. A read beyond it is canceled, and sent
+// again when it has a place.
 
 import { RingQueue } from '../../base/index.js'
 import {
@@ -42,6 +45,8 @@ export class LargeResponses {
   readonly #granted = new Set<Share>()
   /** Ordered oldest first. */
   readonly #waiting = new Set<Share>()
+  /** Reads without a place, oldest first. */
+  readonly #deferred = new Set<Share>()
   #grantedBytes = 0
   #check: Timer | undefined
 
@@ -50,7 +55,19 @@ export class LargeResponses {
   }
 
   get isFull(): boolean {
-    return this.#granted.size + this.#waiting.size >= PROXY_LIMITS.largeResponses
+    return this.#count >= PROXY_LIMITS.largeResponses
+  }
+
+  get defersReads(): boolean {
+    return this.#deferred.size > 0 || this.#count >= PROXY_LIMITS.largeReads
+  }
+
+  get waitingCalls(): number {
+    return this.#waiting.size + this.#deferred.size
+  }
+
+  get #count(): number {
+    return this.#granted.size + this.#waiting.size
   }
 
   /** Returns the bytes by which a window may grow now. */
@@ -80,12 +97,18 @@ export class LargeResponses {
     this.#grant()
   }
 
+  /** Counts a share when there is a place for another read. Only while `defersReads`. */
+  defer(share: Share): void {
+    this.#deferred.add(share)
+  }
+
   /** Idempotent. */
   remove(share: Share): void {
     if (this.#granted.delete(share)) this.#grantedBytes -= share.sizeBytes
     this.#waiting.delete(share)
+    this.#deferred.delete(share)
     // Not at once: a gathered response comes back as a `LargeResponse` within this turn.
-    if (this.#waiting.size > 0) this.clock.soon(() => this.#grant())
+    if (this.waitingCalls > 0) this.clock.soon(() => this.#grant())
     if (this.#granted.size > 0) return
     this.#check?.cancel()
     this.#check = undefined
@@ -100,6 +123,12 @@ export class LargeResponses {
   }
 
   #grant(): void {
+    for (const share of this.#deferred) {
+      if (this.#count >= PROXY_LIMITS.largeReads) break
+      this.#deferred.delete(share)
+      this.add(share)
+      share.onGranted?.()
+    }
     for (const share of this.#waiting) {
       const fits = this.#grantedBytes + share.sizeBytes <= PROXY_LIMITS.responseBytes
       // A response above half of the budget may never fit beside the windows of others.

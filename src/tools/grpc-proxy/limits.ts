@@ -10,8 +10,11 @@ export const PROXY_LIMITS = {
   /** Unary calls that wait for the cluster, and the bytes of their requests. Beyond: "too many requests". */
   calls: 65_536,
   callBytes: 256 * MIB,
-  /** Ranges and transactions of one connection that are under way or unread, and as many of any. Beyond: they wait. */
-  admittedCalls: 256,
+  /** Ranges and transactions that are under way or unread. Beyond: they count for their connection ... */
+  commonCalls: 256,
+  /** ... with the expected size of their responses, from `smallBytes` to `windowBytes` each. Beyond: they wait. */
+  admittedBytes: 64 * MIB,
+  smallBytes: 16 * 1024,
   /** Flow-control window of a call. Larger responses count below. */
   windowBytes: MIB / 4,
   /** Most that the window of one large response grows, and that of a stream, while half of `responseBytes` is free. */
@@ -19,8 +22,10 @@ export const PROXY_LIMITS = {
   streamWindowBytes: 4 * MIB,
   /** Memory of large responses. Beyond: those that must be gathered wait at their member. */
   responseBytes: 128 * MIB,
-  /** Large responses under way. Beyond: "too many requests". */
-  largeResponses: 1024,
+  /** Large responses under way. Beyond: a read waits, and is sent again ... */
+  largeReads: 1024,
+  /** ... which leaves room for calls that cannot be repeated. Beyond: "too many requests". */
+  largeResponses: 2048,
   /** While more are under way, or one waits for memory, those not read for `unreadMs` fail. */
   unreadResponses: 64,
   unreadMs: 10_000,
@@ -29,9 +34,11 @@ export const PROXY_LIMITS = {
   streamRequestBytes: 16 * MIB,
   /** Watchers of all clients. Beyond: a stream that asks for another ends with "too many requests". */
   watchers: 200_000,
-  /** Unanswered create requests of one stream, of a client or to a member. Beyond: the others wait. */
-  openingWatches: 256,
-  /** Watchers that are served or started again in one turn; each KiB of events counts as one more. */
+  /** Unanswered create requests of one stream to a member: as much as its window takes. Beyond: the others wait. */
+  openingBytes: MIB,
+  /** Leases whose renewal is under way on one stream. Beyond: they wait where a client that leaves takes them back. */
+  renewals: 32_768,
+  /** Watchers that are created, served or started again in one turn; each KiB of events counts as one more. */
   watchersPerTurn: 2048,
   /** Tokens whose user is known, and the size of each with its name. Beyond: watchers share only within their token. */
   logins: 32_768,

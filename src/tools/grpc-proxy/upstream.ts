@@ -169,6 +169,8 @@ class ResponseInbox {
   readonly #signal: AbortSignal
   readonly #messages = new RingQueue<Uint8Array>()
   readonly #isBulky: boolean
+  /** Set for renewals, whose window needs no memory: each response is small, was asked for, and is consumed at once. */
+  readonly #isWide: boolean
   #receivedBytes = 0
   /** Memory for a wider window, which a stream gets when it has used up a first one. */
   #share: { sizeBytes: number } | undefined
@@ -185,6 +187,7 @@ class ResponseInbox {
     this.#large = large
     this.#signal = signal
     this.#isBulky = BULKY.test(path)
+    this.#isWide = path.endsWith('/LeaseKeepAlive')
     this.call = link.call(path, headers, receiveBytesMax, this)
     signal.addEventListener('abort', this.#wake)
   }
@@ -213,6 +216,7 @@ class ResponseInbox {
   }
 
   onMessage(bytes: Uint8Array): void {
+    if (this.#isWide && !this.hasResponded) this.call.widen(PROXY_LIMITS.streamWindowBytes)
     this.hasResponded = true
     this.#messages.push(bytes)
     this.call.hold()

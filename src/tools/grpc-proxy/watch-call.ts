@@ -139,7 +139,7 @@ export class ProxyWatchCall implements StreamHandler<etcdserverpb.WatchRequest>,
 
   #work(): void {
     for (let request = this.#requests.peek(); request !== undefined; request = this.#requests.peek()) {
-      if (this.#creating.size >= (request instanceof ProxyWatcher ? PROXY_LIMITS.openingWatches : 1)) return
+      if (this.#creating.size >= (request instanceof ProxyWatcher ? PROXY_LIMITS.watchersPerTurn : 1)) return
       this.#requests.shift()
       this.#requestBytes -= sizeOf(request)
       if (request instanceof ProxyWatcher) this.#create(request)

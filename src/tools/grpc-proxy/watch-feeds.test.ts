@@ -291,6 +291,25 @@ t.test('watchers of distinct keys share one stream', async (t) => {
   t.same([members.streams.size, members.watchCount, clients.map(({ asked }) => asked.length)], [1, 2000, [0, 0]])
 })
 
+t.test('the watches that open in one round trip are bounded by bytes, also after a broken stream', async (t) => {
+  for (const [keyBytes, count, expected] of [
+    [20, 10_000, 10_000],
+    [PROXY_LIMITS.openingBytes / 8, 20, 8],
+  ] as const) {
+    const members = new Members()
+    const clients = Array.from({ length: 10 }, () => new Client(members, 'ann'))
+    for (let i = 0; i < count; i++) clients[i % 10]!.watch(String(i).padEnd(keyBytes))
+    for (const _ of ['first stream', 'second stream']) {
+      await members.move(20, () => false)
+      const [stream] = members.streams
+      t.equal(stream!.requests.length, expected)
+      stream!.isBroken = true
+    }
+    await members.move(30)
+    t.equal(members.watchCount, count)
+  }
+})
+
 t.test('watchers of one key get events and start again in slices, with one request', async (t) => {
   const members = new Members()
   const client = new Client(members, 'ann')

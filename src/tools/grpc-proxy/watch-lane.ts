@@ -53,7 +53,8 @@ export class WatchLane implements FeedLane {
   /** Waiting feeds of watchers that start again, by their spec. */
   readonly #resuming = new Map<string, Feed>()
   readonly #opening = new RingQueue<Feed>()
-  /** Feeds whose request was lost with its stream. They go before `#waiting`. */
+  #openingBytes = 0
+  /** Feeds whose request was lost with its stream, the first one last. They go before `#waiting`. */
   #unanswered: Feed[] = []
   readonly #open = new Map<bigint, Feed>()
   #send: ((request: etcdserverpb.WatchRequest) => void) | undefined
@@ -135,13 +136,14 @@ export class WatchLane implements FeedLane {
   }
 
   #sendWaiting(): void {
-    for (let left = PROXY_LIMITS.openingWatches - this.#opening.length; left > 0 && this.#send !== undefined; left--) {
-      const feed = this.#unanswered.shift() ?? this.#waiting.shift()
+    let left = PROXY_LIMITS.watchersPerTurn
+    while (this.#send !== undefined && this.#openingBytes < PROXY_LIMITS.openingBytes) {
+      if (left-- === 0) return this.#sendSoon()
+      const feed = this.#unanswered.pop() ?? this.#waiting.shift()
       if (feed === undefined) return this.#closeIfEmpty()
       if (feed === this.#lastWaiting) this.#lastWaiting = undefined
       if (this.#resuming.get(feed.spec) === feed) this.#resuming.delete(feed.spec)
       if (feed.watchers.size > 0) this.#create(feed, this.#send)
-      else this.#sendSoon()
     }
   }
 
@@ -152,9 +154,9 @@ export class WatchLane implements FeedLane {
     try {
       send(request)
       this.#opening.push(feed)
+      this.#openingBytes += requestBytesOf(feed)
     } catch (error) {
       for (const { stream } of feed.watchers) stream.fail(statusFor(error))
-      this.#sendSoon()
     }
   }
 
@@ -217,7 +219,8 @@ export class WatchLane implements FeedLane {
 
   #onOpen(send: (request: etcdserverpb.WatchRequest) => void): void {
     this.#send = send
-    this.#unanswered = [...this.#opening.drain(), ...this.#unanswered]
+    this.#unanswered = [...this.#unanswered, ...this.#opening.drain().reverse()]
+    this.#openingBytes = 0
     for (const feed of this.#unanswered) feed.isReopening = false
     this.#progressSent = this.#progressReceived = 0
     this.#sendSoon()
@@ -227,6 +230,7 @@ export class WatchLane implements FeedLane {
     if (response.created) {
       const feed = this.#opening.shift()
       if (feed === undefined) return []
+      this.#openingBytes -= requestBytesOf(feed)
       if (this.#waiting.length + this.#unanswered.length > 0) this.#sendSoon()
       if (!response.canceled) this.#open.set((feed.id = response.watchId), feed)
       return this.#owner.onCreated(feed, response)
@@ -294,6 +298,9 @@ export class WatchLane implements FeedLane {
     if (isIncomplete || this.#wantingProgress.size > 0 || this.#awaitingProgress.size === 0) this.#sendProgressRequest()
   }
 }
+
+/** Returns the size of a create request with its framing, roughly. */
+const requestBytesOf = ({ spec }: Feed): number => spec.length + 24
 
 function* failing(feeds: readonly Feed[], status: Status): LaneSteps {
   for (const { watchers } of feeds) {
