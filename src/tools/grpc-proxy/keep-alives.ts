@@ -5,7 +5,7 @@
 // (keep-alives.test.ts).
 // Differs: etcd's proxy renews on a schedule of its own, which keeps a lease alive after its client has fallen silent.
 
-import { type LeaseId, RingQueue } from '../../base/index.js'
+import { type LeaseId, RingQueue, TextMap } from '../../base/index.js'
 import {
   type CallHeaders,
   type Clock,
@@ -35,7 +35,7 @@ interface RelayedRenewal {
 export class KeepAlives {
   readonly #upstream: Upstream
   readonly #clock: Clock
-  readonly #lanes = new Map<string, KeepAliveLane>()
+  readonly #lanes = new TextMap<string, KeepAliveLane>()
 
   constructor(upstream: Upstream, clock: Clock) {
     this.#upstream = upstream

@@ -9,7 +9,7 @@
 // (leasing.test.ts).
 
 import { pause } from '../../env/index.js'
-import { NO_LEASE, concatBytes, keyOf, untilAborted } from '../../base/index.js'
+import { NO_LEASE, TextMap, concatBytes, keyOf, untilAborted } from '../../base/index.js'
 import { rangeIn } from '../../client/index.js'
 import {
   bytesOfText,
@@ -46,7 +46,7 @@ export class Leasing {
   readonly #parts: OwnParts
   readonly #feeds: WatchFeeds
   readonly #prefix: Uint8Array
-  readonly #claims = new Map<string, KeyClaim>()
+  readonly #claims = new TextMap<string, KeyClaim>()
   #sizeBytes = 0
   #lease: OwnLease | undefined
 

@@ -6,7 +6,7 @@
 //
 // Differs: etcd's cache is common to all users, and never learns of writes that bypass it.
 
-import { OPEN_END, keyOf } from '../../base/index.js'
+import { OPEN_END, TextMap, keyOf } from '../../base/index.js'
 import type { Clock } from '../../env/index.js'
 import { etcdserverpb } from '../../proto/index.js'
 import { PROXY_LIMITS } from './limits.js'
@@ -23,6 +23,7 @@ interface KeyInterval {
 }
 
 interface CacheEntry extends KeyInterval {
+  readonly name: string
   readonly untilMs: number
   response: CachedRange | undefined
   sizeBytes: number
@@ -46,7 +47,7 @@ const nameOf = (token: string | undefined, request: etcdserverpb.RangeRequest): 
 export class RangeCache {
   readonly #clock: Clock
   /** Ordered oldest first. */
-  readonly #entries = new Map<string, CacheEntry>()
+  readonly #entries = new TextMap<string, CacheEntry>()
   #sizeBytes = 0
 
   constructor(clock: Clock) {
@@ -75,7 +76,7 @@ export class RangeCache {
     const entry = this.#entries.get(name) ?? this.#add(name, intervalOf(request))
     return (response) => {
       if (this.#entries.get(name) !== entry || response.revision < (entry.response?.revision ?? 0)) return
-      if (response.bytes.length > PROXY_LIMITS.cacheEntryBytes) return this.#remove(name, entry)
+      if (response.bytes.length > PROXY_LIMITS.cacheEntryBytes) return this.#remove(entry)
       const addedBytes = response.bytes.length - (entry.response?.bytes.length ?? 0)
       entry.response = response
       entry.sizeBytes += addedBytes
@@ -89,15 +90,13 @@ export class RangeCache {
     if (this.isEmpty || this.size === 0) return
     const name = nameOf(token, request)
     const entry = this.#entries.get(name)
-    if (entry !== undefined) this.#remove(name, entry)
+    if (entry !== undefined) this.#remove(entry)
   }
 
   invalidate(range: RequestedKeys): void {
     if (this.size === 0) return
     const { lo, hi } = intervalOf(range)
-    this.#entries.forEach((entry, name) => {
-      if (entry.lo < hi && lo < entry.hi) this.#remove(name, entry)
-    })
+    for (const entry of this.#entries.values()) if (entry.lo < hi && lo < entry.hi) this.#remove(entry)
   }
 
   clear(): void {
@@ -107,7 +106,7 @@ export class RangeCache {
 
   #add(name: string, { lo, hi }: KeyInterval): CacheEntry {
     const untilMs = this.#clock.monotonicMs() + PROXY_LIMITS.cacheAgeMs
-    const entry = { lo, hi, untilMs, response: undefined, sizeBytes: name.length + lo.length + hi.length }
+    const entry = { name, lo, hi, untilMs, response: undefined, sizeBytes: name.length + lo.length + hi.length }
     this.#entries.set(name, entry)
     this.#sizeBytes += entry.sizeBytes
     return entry
@@ -115,15 +114,15 @@ export class RangeCache {
 
   #trim(): void {
     const nowMs = this.#clock.monotonicMs()
-    for (const [name, entry] of this.#entries) {
+    for (const entry of this.#entries.values()) {
       const fits = this.#entries.size <= PROXY_LIMITS.cacheEntries && this.#sizeBytes <= PROXY_LIMITS.cacheBytes
       if (fits && nowMs < entry.untilMs) return
-      this.#remove(name, entry)
+      this.#remove(entry)
     }
   }
 
-  #remove(name: string, entry: CacheEntry): void {
-    this.#entries.delete(name)
+  #remove(entry: CacheEntry): void {
+    this.#entries.delete(entry.name)
     this.#sizeBytes -= entry.sizeBytes
   }
 }

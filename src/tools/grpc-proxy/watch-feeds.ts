@@ -13,6 +13,7 @@
 // Rejected: checking a joining watcher with a read, as etcd does. That costs a call, counts all keys of the range, and
 // authorizes a different request from the one that was made.
 
+import { TextMap } from '../../base/index.js'
 import type { Clock, Counter, Metrics } from '../../env/index.js'
 import { SharedWatchResponse, type etcdserverpb, messageOf } from '../../proto/index.js'
 import { PROXY_LIMITS } from './limits.js'
@@ -34,7 +35,7 @@ export class WatchFeeds implements WatchLaneOwner {
   /** Watchers of all streams, with or without a feed; kept by the streams. */
   watcherCount = 0
   readonly #lanes = new Map<string, WatchLane>()
-  readonly #joinable = new Map<string, Feed>()
+  readonly #joinable = new TextMap<string, Feed>()
   /** Users by the tokens that they got through this proxy, oldest first. */
   readonly #users = new Map<string, string>()
   readonly #savedEvents: Counter

@@ -4,7 +4,7 @@
 // and a broken stream leaves their order as it was. Responses are handled one after the other, in slices; meanwhile
 // flow control holds the member back. No client can: watchers that are behind leave their feeds.
 
-import { RingQueue } from '../../base/index.js'
+import { RingQueue, TextMap } from '../../base/index.js'
 import { type CallHeaders, type Clock, Code, type Codec, type Status, type Timer, pause } from '../../env/index.js'
 import { etcdserverpb, messageOf } from '../../proto/index.js'
 import { isLost, isRefusal } from './exchange.js'
@@ -51,7 +51,7 @@ export class WatchLane implements FeedLane {
   readonly #waiting = new RingQueue<Feed>()
   #lastWaiting: Feed | undefined
   /** Waiting feeds of watchers that start again, by their spec. */
-  readonly #resuming = new Map<string, Feed>()
+  readonly #resuming = new TextMap<string, Feed>()
   readonly #opening = new RingQueue<Feed>()
   #openingBytes = 0
   /** Feeds whose request was lost with its stream, the first one last. They go before `#waiting`. */
