@@ -18,13 +18,13 @@ import {
   utimesSync,
   writeFileSync,
 } from 'node:fs'
-import { basename, dirname, join, relative } from 'node:path'
+import { basename, dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { build } from 'esbuild'
 import { clientPackage } from './bundle/client.mjs'
 import { grpcClient } from './bundle/grpc.mjs'
 import { commonJsTypes, library } from './bundle/library.mjs'
-import { LATE_PACKAGES, packages } from './bundle/packages.mjs'
+import { LATE_PACKAGES, otherLatePackages, packages } from './bundle/packages.mjs'
 import { plainMembers } from './bundle/plain-members.mjs'
 import { positionsOf } from './bundle/positions.mjs'
 import { PARTS, SCRIPTS, fromScripts, script } from './bundle/script.mjs'
@@ -81,7 +81,7 @@ async function bundle() {
       format: 'cjs',
       outExtension: { '.js': '.cjs' },
       define: timeDefines,
-      plugins: [grpcClient],
+      plugins: [grpcClient, otherLatePackages],
       banner: { js: TIME_BANNER },
     }),
   ])
@@ -112,9 +112,10 @@ async function bundle() {
   chmodSync(join(output, MAIN), 0o755)
   // Gives the bundle the time at which the build started: files changed since then are newer.
   utimesSync(join(output, MAIN), startedAt, startedAt)
-  for (const entry of readdirSync(output, { recursive: true, withFileTypes: true })) {
-    const path = join(entry.parentPath, entry.name)
-    if (entry.isFile() && !files.has(relative(output, path))) rmSync(path, { force: true })
+  const paths = new Set([...files.keys()].map((name) => join(output, name)))
+  for (const name of readdirSync(output, { recursive: true })) {
+    const path = join(output, name)
+    if (!paths.has(path) && statSync(path, { throwIfNoEntry: false })?.isFile()) rmSync(path, { force: true })
   }
 }
 

@@ -8,7 +8,8 @@ const root = join(dirname(fileURLToPath(import.meta.url)), '..')
 const hasTools = () => existsSync(join(root, 'node_modules/esbuild'))
 
 // `npm pack` in a fresh clone needs the tools. An installation that omits them does so on purpose.
-if (!hasTools() && ['pack', 'publish'].includes(process.env.npm_command)) run('npm', ['ci', '--ignore-scripts'])
+if (!hasTools() && ['pack', 'publish'].includes(process.env.npm_command))
+  run(process.execPath, [process.env.npm_execpath, 'ci', '--ignore-scripts'])
 if (hasTools()) run(process.execPath, [join(root, 'scripts/bundle.mjs')])
 else console.error('quorate: not built, since development packages are not installed')
 

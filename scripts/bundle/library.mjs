@@ -22,6 +22,7 @@ export async function library(root, options, outside) {
   // esbuild lists the exports in this form, for Node.js to detect them.
   const names = /0 && \(module\.exports = \{([^}]*)\}\)/.exec(code.text)?.[1].replace(/\s+/g, ' ').replace(/,? $/, '')
   if (names === undefined) throw new Error('the library has no exports')
+  if (code.text.includes('$later(')) throw new Error('the library must load no ES module: Jest refuses `import()`')
   return {
     files: new Map([
       ...code.files,

@@ -1,12 +1,22 @@
 // Rules for third-party packages in the bundle.
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
+import { pathToFileURL } from 'node:url'
 
 /** Packages that load from their own file on first use of an export: package -> file. src/ imports them as usual. */
 export const LATE_PACKAGES = new Map([
   ['@grpc/grpc-js', 'grpc-js.cjs'],
-  ['yaml', 'yaml.cjs'],
+  ...['asn1js', 'jose', 'pkijs', 'ws', 'yaml'].map((name) => [name, `${name}.cjs`]),
 ])
+
+/** Makes a late package take another from that one's file, so that `instanceof` works between them. */
+export const otherLatePackages = {
+  name: 'other-late-packages',
+  setup: ({ onResolve }) =>
+    onResolve({ filter: /^[^./]/ }, ({ path, kind }) =>
+      kind !== 'entry-point' && LATE_PACKAGES.has(path) ? { path: `./${LATE_PACKAGES.get(path)}`, external: true } : undefined,
+    ),
+}
 
 /** Built-in modules that are slow to load and that many programs never need. No module uses them while it loads. */
 const LATE_BUILTINS = new Set([
@@ -26,15 +36,15 @@ const AWS_PACKAGES = /^@(aws-sdk|smithy)\//
  * - `LATE_PACKAGES` become modules of getters.
  * - Built-in modules and the packages `outside` are required, not imported: an import reads every property of a module,
  *   also lazy ones. `import 'node:http'` costs 40 ms on Node.js 24, since it loads undici.
+ * - A script requires them behind `import()` too, which the sandboxes of Jest and Vitest refuse.
  * - With `isLate`, some built-in modules load on first use.
- * - A CommonJS package behind `import()`, or as an entry point, gets named exports as in Node.js; esbuild gives it only
- *   `default`.
+ * - A CommonJS package behind `import()` gets named exports as in Node.js; esbuild gives it only `default`.
  * - The JavaScript of classic-level is bundled; its addon stays where it was installed. Their versions must match, so
  *   package.json pins it. It is in `bundleDependencies`, since pnpm fails on the install script of a plain dependency.
  */
 export const packages = (root, outside, isLate = false) => ({
   name: 'packages',
-  setup({ onResolve, onLoad }) {
+  setup({ initialOptions, onResolve, onLoad }) {
     const require = createRequire(join(root, 'package.json'))
     onResolve({ filter: /^\.\/binding$/ }, ({ importer }) => {
       if (!/node_modules.classic-level/.test(importer)) return undefined
@@ -46,15 +56,18 @@ export const packages = (root, outside, isLate = false) => ({
     }))
     onResolve({ filter: /^[^./]/ }, ({ path, kind, namespace }) => {
       const isOutside = path.startsWith('node:') || outside.includes(path) || path === NATIVE_STORE
-      if (isOutside) return kind === 'import-statement' ? { path, namespace: 'required' } : { path, external: true }
-      if (kind === 'entry-point') return { path, namespace: 'named' }
+      const isRequiredLater = kind === 'dynamic-import' && initialOptions.format === 'cjs'
+      if (isOutside) return kind === 'import-statement' || isRequiredLater ? { path, namespace: 'required' } : { path, external: true }
       if (namespace !== 'file') return undefined
-      if (LATE_PACKAGES.has(path)) return { path, namespace: 'late' }
-      return kind === 'dynamic-import' ? { path, namespace: 'named' } : undefined
+      if (kind === 'dynamic-import') return { path, namespace: 'named' }
+      return LATE_PACKAGES.has(path) ? { path, namespace: 'late' } : undefined
     })
-    onLoad({ filter: /.*/, namespace: 'named' }, ({ path }) => {
-      const names = Object.keys(require(path)).filter((name) => name !== 'default')
-      const contents = `const all = require('${path}')\nexport default all\nexport const { ${names.join(', ')} } = all`
+    onLoad({ filter: /.*/, namespace: 'named' }, async ({ path }) => {
+      // Before 20.19 and 22.12, Node.js cannot require an ES module.
+      const loaded = await import(pathToFileURL(require.resolve(path)))
+      const names = Object.keys(loaded.default ?? loaded).filter((name) => name !== 'default')
+      const file = LATE_PACKAGES.has(path) ? `./${LATE_PACKAGES.get(path)}` : path
+      const contents = `const all = require('${file}')\nexport default all\nexport const { ${names.join(', ')} } = all`
       return { contents, resolveDir: root }
     })
     const lateModule = (path, required) => {
@@ -67,6 +80,7 @@ export const packages = (root, outside, isLate = false) => ({
     onLoad({ filter: /.*/, namespace: 'late' }, ({ path }) => ({
       contents: lateModule(path, `./${LATE_PACKAGES.get(path)}`),
     }))
-    onResolve({ filter: /^\.\/[\w-]+\.cjs$/, namespace: 'late' }, ({ path }) => ({ path, external: true }))
+    for (const namespace of ['late', 'named'])
+      onResolve({ filter: /^\.\/[\w-]+\.cjs$/, namespace }, ({ path }) => ({ path, external: true }))
   },
 })

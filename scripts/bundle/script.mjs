@@ -11,7 +11,6 @@ import { bundledInputs } from './third-party.mjs'
  * module of src/ that it uses: `instanceof` does not work across its border.
  */
 export const PARTS = new Map([
-  ...['asn1js', 'jose', 'pkijs', 'ws'].map((name) => [name, name]),
   ['./src/tools/cli/backup/newest.js', 'newest'],
   ['./src/kubernetes/readable.js', 'kubernetes'],
 ])
@@ -52,7 +51,7 @@ const parts = (root) => ({
   setup({ onResolve }) {
     onResolve({ filter: /./ }, ({ path, kind, resolveDir }) => {
       if (kind !== 'dynamic-import') return undefined
-      const name = PARTS.get(path) ?? PARTS.get(`./${relative(root, join(resolveDir, path)).replaceAll('\\', '/')}`)
+      const name = PARTS.get(`./${relative(root, join(resolveDir, path)).replaceAll('\\', '/')}`)
       return name === undefined ? undefined : { path: `./${name}.js`, external: true }
     })
   },

@@ -30,14 +30,32 @@ t.test('a Node.js that is too old gets a one-line error', async (t) => {
   const { scripts } = JSON.parse(readFileSync(join(repositoryRoot, 'package.json'), 'utf8')) as {
     scripts: Record<string, string>
   }
-  writeFileSync(join(directory, 'package.json'), '{ "type": "module", "engines": { "node": ">=99" } }')
-  const commands = [
-    ['bin/quorate.js'],
-    ...['start', 'test', 'prepare'].map((name) => scripts[name]!.split(' ').slice(1)),
-  ]
-  for (const words of commands) {
-    const { status, stdout, stderr } = spawnSync(process.execPath, words, { cwd: directory, encoding: 'utf8' })
-    t.equal(stderr, `quorate needs Node.js 99 or newer. This is Node.js ${process.versions.node}.\n`, words.join(' '))
-    t.same([status, stdout], [1, ''])
+  const ofClone = ['start', 'test', 'prepare', 'build'].map((name) => scripts[name]!.split(' ').slice(1))
+  const run = (needed: string, words: string[]) => {
+    writeFileSync(join(directory, 'package.json'), `{ "type": "module", "engines": { "node": ">=${needed}" } }`)
+    return spawnSync(process.execPath, words, { cwd: directory, encoding: 'utf8' })
   }
+  const [major, minor] = process.versions.node.split('.').map(Number) as [number, number]
+  const next = `${major}.${minor + 1}`
+  for (const [needed, commands] of [
+    ['99', [['bin/quorate.js'], ...ofClone]],
+    [next, ofClone],
+  ] as const) {
+    for (const words of commands) {
+      const { status, stdout, stderr } = run(needed, [...words])
+      t.equal(
+        stderr,
+        `quorate needs Node.js ${needed} or newer. This is Node.js ${process.versions.node}.\n`,
+        words.join(' '),
+      )
+      t.same([status, stdout], [1, ''])
+    }
+  }
+  t.match(
+    run(next, ['bin/quorate.js']).stderr,
+    'without being built',
+    'an installed package needs only the major version',
+  )
+  for (const needed of [`${major}.${minor}`, `${major - 1}.999`])
+    t.equal(run(needed, ['-r', './bin/node-version.cjs', '-e', '0']).status, 0, needed)
 })

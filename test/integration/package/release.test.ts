@@ -27,7 +27,8 @@ t.test('the manual and the manifests name the version of package.json', { skip }
 })
 
 t.test('the workflow tests the oldest supported Node.js', async (t) => {
-  const oldest = Number(/\d+/.exec(engines.node)?.[0])
+  const oldest = engines.node.replace('>=', '')
+  t.match(read('README.md'), `Node.js ${oldest} or later`)
   t.has(parse(read('.github/workflows/test.yml')), { jobs: { quick: { strategy: { matrix: { node: [oldest] } } } } })
 })
 
