@@ -59,3 +59,15 @@ t.test('a missing native build is reported in one line', async (t) => {
   t.equal(platformProblem(new Error('listen EADDRINUSE')), undefined)
   t.equal(platformProblem('text'), undefined)
 })
+
+t.test('on Windows, an addon that is installed but does not load names the Visual C++ runtime', async (t) => {
+  const problemOf = (...causes: string[]) =>
+    platformProblem(
+      [...causes, 'Cannot find native binding.'].reduce<unknown>((cause, text) => new Error(text, { cause }), null),
+      'win32-x64',
+    )
+  const absent = "Cannot find module './crc32.win32-x64-msvc.node'\nRequire stack:\n- C:\\crc32\\index.js"
+  const refused = 'Das angegebene Modul wurde nicht gefunden.\r\n\\\\?\\C:\\crc32\\crc32.win32-x64-msvc.node'
+  t.match(problemOf(absent, refused, absent), /Visual C\+\+ Redistributable, vc_redist\.x64\.exe\.$/)
+  t.match(problemOf(absent, absent), /npm ci/)
+})

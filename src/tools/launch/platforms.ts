@@ -22,6 +22,10 @@ export const platformProblem = (error: unknown, platform = ownPlatform()): strin
   if (!(error instanceof Error)) return undefined
   const isMissing = MISSING.test(error.message) || (error as NodeJS.ErrnoException).code === 'ERR_DLOPEN_FAILED'
   if (!isMissing) return undefined
+  if (platform.startsWith('win32-') && lacksLibrary(error)) {
+    const installer = `vc_redist.${platform.slice('win32-'.length).replace('ia32', 'x86')}.exe`
+    return `quorate cannot run here: ${packageOf(error)} is installed, but Windows cannot load it. It needs the Visual C++ runtime (VCRUNTIME140.dll): install Microsoft's Visual C++ Redistributable, ${installer}.`
+  }
   const isKnown = (PLATFORMS as readonly string[]).includes(platform)
   const [cause = ''] = error.message.split('\n')
   const advice = isKnown
@@ -29,6 +33,13 @@ export const platformProblem = (error: unknown, platform = ownPlatform()): strin
     : `It runs on ${PLATFORMS.join(', ')}`
   return `quorate cannot run here: ${packageOf(error)} has no build for ${platform} that can be loaded. ${advice}. (${cause})`
 }
+
+/**
+ * Reports whether Windows refused an addon of @node-rs that exists; only those need a library that it may lack. Its
+ * reason is in the user's language, and Node.js appends the path. The packages keep the message, but not the code.
+ */
+const lacksLibrary = (error: unknown): boolean =>
+  error instanceof Error && (/\n.*-msvc\.node$/.test(error.message) || lacksLibrary(error.cause))
 
 const packageOf = ({ message, stack = '' }: Error): string =>
   /classic-level|@node-rs[/\\]\w+/.exec(`${message}\n${stack}`)?.[0].replace('\\', '/') ?? 'a package'
