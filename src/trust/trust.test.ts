@@ -4,45 +4,26 @@ import { X509Certificate } from 'node:crypto'
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { type TLSSocket, rootCertificates } from 'node:tls'
 import t from 'tap'
-import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.js'
+import { CertificateLab } from '#support/net/tls/certificates.js'
 import { hostRefusal } from './names.js'
 import { SentChains } from './sent-chains.js'
 import { byGo } from './sockets.js'
 import { readSystemCas } from './system-cas.js'
 import { TrustedCas } from './verify.js'
 
-const skip = missingOpenssl
 const lab = new CertificateLab()
 t.teardown(() => lab.close())
-const CA = { extensions: ['basicConstraints=CA:TRUE'] }
+const CA = { isCa: true }
 /** Signs the key and name of the CA `like` again. */
 function crossSign(by: string, like: string, name: string): void {
-  writeFileSync(lab.path('ca.ext'), CA.extensions.join())
-  const signer = ['-CA', `${by}.crt`, '-CAkey', `${by}.key`, '-extfile', 'ca.ext']
-  lab.openssl(
-    'x509',
-    '-new',
-    '-subj',
-    `/CN=${like}`,
-    '-force_pubkey',
-    publicKeyFile(like),
-    ...signer,
-    '-out',
-    `${name}.crt`,
-  )
+  lab.certificate(by, name, { ...CA, commonName: like, key: lab.key(like), usage: '', names: '' })
 }
-function publicKeyFile(name: string): string {
-  lab.openssl('pkey', '-in', `${name}.key`, '-pubout', '-out', `${name}.pub`)
-  return `${name}.pub`
-}
-if (skip === false) {
-  for (const name of ['ca', 'other', 'third']) lab.createCa(name)
-  lab.certificate('ca', 'middle', CA)
-  crossSign('other', 'middle', 'twin')
-  crossSign('other', 'third', 'third-by-other')
-  crossSign('third', 'other', 'other-by-third')
-  for (const name of ['a', 'b', 'c']) lab.certificate('middle', name)
-}
+for (const name of ['ca', 'other', 'third']) lab.createCa(name)
+lab.certificate('ca', 'middle', CA)
+crossSign('other', 'middle', 'twin')
+crossSign('other', 'third', 'third-by-other')
+crossSign('third', 'other', 'other-by-third')
+for (const name of ['a', 'b', 'c']) lab.certificate('middle', name)
 const read = (name: string): X509Certificate => new X509Certificate(lab.read(`${name}.crt`))
 const casOf = (...names: string[]): TrustedCas => new TrustedCas(names.map((name) => lab.text(`${name}.crt`)))
 const DAY_MS = 86_400_000
@@ -87,7 +68,7 @@ class LeakingRuntime {
   }
 }
 
-t.test('an expired or revoked client costs no leaking read', { skip }, async (t) => {
+t.test('an expired or revoked client costs no leaking read', async (t) => {
   const runtime = new LeakingRuntime(1)
   for (const name of ['a', 'middle']) {
     runtime.revoked = new Set([BigInt(`0x${read(name).serialNumber}`).toString(16)])
@@ -98,7 +79,7 @@ t.test('an expired or revoked client costs no leaking read', { skip }, async (t)
   t.equal(runtime.wholeReads, 0)
 })
 
-t.test('a refused chain is read again ever more rarely, and a mended one is admitted', { skip }, async (t) => {
+t.test('a refused chain is read again ever more rarely, and a mended one is admitted', async (t) => {
   const runtime = new LeakingRuntime(Infinity)
   const verdicts = new Set<string>()
   for (let i = 0; i < 100; i++, runtime.nowMs += 1000) verdicts.add(runtime.verdict('a', 'twin'))
@@ -112,7 +93,7 @@ t.test('a refused chain is read again ever more rarely, and a mended one is admi
   t.equal(runtime.verdict('a', 'twin', 'middle'), 'admitted', 'after the wait with a further intermediate')
 })
 
-t.test('past the limit of the leak, valid linked chains and kept ones are admitted', { skip }, async (t) => {
+t.test('past the limit of the leak, valid linked chains and kept ones are admitted', async (t) => {
   const runtime = new LeakingRuntime(1)
   t.equal(runtime.verdict('a', 'twin', 'middle'), 'admitted')
   t.same([runtime.verdict('a', 'twin', 'middle'), runtime.verdict('b', 'middle')], ['admitted', 'admitted'])
@@ -124,14 +105,14 @@ t.test('past the limit of the leak, valid linked chains and kept ones are admitt
   t.equal(runtime.wholeReads, 1)
 })
 
-t.test('Node.js is never asked to walk trusted CAs that form a cycle', { skip }, async (t) => {
+t.test('Node.js is never asked to walk trusted CAs that form a cycle', async (t) => {
   const runtime = new LeakingRuntime(Infinity)
   runtime.cas = casOf('ca', 'third-by-other', 'other-by-third')
   t.same([runtime.verdict('a', 'middle'), runtime.linkedReads], ['admitted', 0])
   t.equal(casOf('ca', 'middle', 'twin', 'third-by-other', 'other').hasCycle, false)
 })
 
-t.test("finds the system's CAs like Go, and takes those of Node.js only without a store", { skip }, async (t) => {
+t.test("finds the system's CAs like Go, and takes those of Node.js only without a store", async (t) => {
   mkdirSync(lab.path('store/nested'), { recursive: true })
   writeFileSync(lab.path('store/any-name'), lab.text('third.crt'))
   writeFileSync(lab.path('store/garbage'), 'BEGIN')

@@ -6,11 +6,9 @@ import { until } from '#support/base.js'
 import type { TestMember } from '#support/net/peer.js'
 import { opensslCiphers } from '../tls/cipher-suites.js'
 import { type PeerDialTls, peerRequestOptions } from '../tls/peer-tls.js'
-import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.js'
+import { CertificateLab } from '#support/net/tls/certificates.js'
 import { tlsFiles } from '../tls/tls-files.js'
 import { FakeEtcd, startSwitched } from '#support/net/rafthttp.js'
-
-const skip = missingOpenssl === false ? {} : { skip: missingOpenssl }
 
 const setup = async (
   t: Test,
@@ -43,7 +41,7 @@ const setup = async (
   return { lab, member, etcd, dialCount: () => dials }
 }
 
-t.test('replaced certificates are used for new connections', skip, async (t) => {
+t.test('replaced certificates are used for new connections', async (t) => {
   const { lab, etcd } = await setup(t)
   await until(() => etcd.isHeard('message') && etcd.isHeard('msgapp'))
   t.same([...new Set(etcd.clientNames)], ['one'])
@@ -54,7 +52,7 @@ t.test('replaced certificates are used for new connections', skip, async (t) => 
   await until(() => etcd.isHeard('message'))
 })
 
-t.test('a member without an allowed name is not trusted', skip, async (t) => {
+t.test('a member without an allowed name is not trusted', async (t) => {
   const { member, etcd, dialCount } = await setup(t, { allowedCommonNames: ['peer'] })
   // A dial begins only when the one before has an outcome.
   await until(() => dialCount() >= 2)

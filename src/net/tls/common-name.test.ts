@@ -10,21 +10,18 @@ import { listenSpecs } from '../address.js'
 import { createGrpcServer } from '../grpc/index.js'
 import { ServicePort } from '../service-port.js'
 import { echoService, grpcOptions, realClock, say } from '#support/net.js'
-import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.js'
+import { CertificateLab } from '#support/net/tls/certificates.js'
 import { tlsFiles } from './tls-files.js'
 import { verifiedCommonName } from './tls-settings.js'
 
-const skip = missingOpenssl === false ? {} : { skip: missingOpenssl }
 const lab = new CertificateLab()
 t.teardown(() => lab.close())
 
-if (missingOpenssl === false) {
-  lab.createCa('ca')
-  lab.certificate('ca', 'server', { usage: 'serverAuth' })
-  lab.certificate('ca', 'ann', { usage: 'clientAuth' })
-  lab.certificate('ca', 'two', { usage: 'clientAuth', commonName: 'first/CN=last' })
-  lab.certificate('ca', 'nameless', { usage: 'clientAuth', commonName: '/O=company' })
-}
+lab.createCa('ca')
+lab.certificate('ca', 'server', { usage: 'serverAuth' })
+lab.certificate('ca', 'ann', { usage: 'clientAuth' })
+lab.certificate('ca', 'two', { usage: 'clientAuth', commonName: 'first/CN=last' })
+lab.certificate('ca', 'nameless', { usage: 'clientAuth', commonName: '/O=company' })
 
 const serve = async (t: { teardown(close: () => Promise<void>): void }, requireClientCert: boolean) => {
   const port = new ServicePort({
@@ -68,7 +65,7 @@ const serve = async (t: { teardown(close: () => Promise<void>): void }, requireC
   return { connect, hang }
 }
 
-t.test('a verified certificate identifies its client by the last of several common names', skip, async (t) => {
+t.test('a verified certificate identifies its client by the last of several common names', async (t) => {
   const { connect, hang } = await serve(t, true)
   for (const [certificate, name] of [
     ['ann', 'ann'],
@@ -84,7 +81,7 @@ t.test('a verified certificate identifies its client by the last of several comm
   }
 })
 
-t.test('a certificate that was not requested identifies no client', skip, async (t) => {
+t.test('a certificate that was not requested identifies no client', async (t) => {
   const { connect, hang } = await serve(t, false)
   const client = connect('ann')
   const { call, ended } = await hang(client)
@@ -94,7 +91,7 @@ t.test('a certificate that was not requested identifies no client', skip, async 
   client.close()
 })
 
-t.test('a closed connection identifies no client', skip, async (t) => {
+t.test('a closed connection identifies no client', async (t) => {
   const files = { ca: lab.read('ca.crt'), cert: lab.read('server.crt'), key: lab.read('server.key') }
   const names: (string | undefined)[] = []
   const server = tls.createServer({ ...files, requestCert: true }, (socket) => {
@@ -110,7 +107,7 @@ t.test('a closed connection identifies no client', skip, async (t) => {
   await new Promise((resolve) => server.close(resolve))
 })
 
-t.test('a resumed session has the common name of the original one', skip, async (t) => {
+t.test('a resumed session has the common name of the original one', async (t) => {
   const ca = lab.read('ca.crt')
   for (const version of ['TLSv1.2', 'TLSv1.3'] as const) {
     const names: (string | undefined)[] = []

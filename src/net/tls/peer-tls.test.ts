@@ -13,21 +13,17 @@ import { DialedCall } from '../peer/dialed-call.js'
 import { DialedChannel } from '../peer/dialed-channel.js'
 import { type PeerDialTls, peerRequestOptions, secured } from './peer-tls.js'
 import { selfSignedPair } from './self-signed.js'
-import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.js'
+import { CertificateLab } from '#support/net/tls/certificates.js'
 import { echoService, grpcOptions, path, realClock, textCodec } from '#support/net.js'
 import { trustedCas, tlsFiles } from './tls-files.js'
 import type { TlsSettings } from './tls-settings.js'
 
-const skip = missingOpenssl === false ? {} : { skip: missingOpenssl }
-
 const lab = new CertificateLab()
 t.teardown(() => lab.close())
-if (missingOpenssl === false) {
-  lab.createCa('ca')
-  lab.createCa('other-ca')
-  for (const name of ['one', 'two']) lab.certificate('ca', name)
-  lab.certificate('other-ca', 'stranger')
-}
+lab.createCa('ca')
+lab.createCa('other-ca')
+for (const name of ['one', 'two']) lab.certificate('ca', name)
+lab.certificate('other-ca', 'stranger')
 const pair = (name: string) => tlsFiles(lab.path(`${name}.crt`), lab.path(`${name}.key`))
 
 const common = { minVersion: 'TLSv1.2', maxVersion: 'TLSv1.3', ciphers: opensslCiphers([]) } as const
@@ -114,7 +110,7 @@ const dial = async (tcpPort: number, tls: PeerDialTls, host = '127.0.0.1'): Prom
 
 const WELCOME = 'hello | a page'
 
-t.test('members accept each other with a common CA', skip, async (t) => {
+t.test('members accept each other with a common CA', async (t) => {
   const tcpPort = await serve(t, listening())
   t.equal(await dial(tcpPort, dialing()), WELCOME)
   t.equal(await dial(tcpPort, dialing(), 'localhost'), WELCOME, 'by name')
@@ -122,13 +118,13 @@ t.test('members accept each other with a common CA', skip, async (t) => {
   t.equal(await dial(tcpPort, dialing({ maxVersion: 'TLSv1.2' })), WELCOME)
 })
 
-t.test('a dial fails without a certificate, or with a foreign one', skip, async (t) => {
+t.test('a dial fails without a certificate, or with a foreign one', async (t) => {
   const tcpPort = await serve(t, listening())
   t.notMatch(await dial(tcpPort, dialing({ material: undefined })), /hello|https/)
   t.notMatch(await dial(tcpPort, dialing({ material: pair('stranger') })), /hello|https/)
 })
 
-t.test('verifies CA, name and allowed names of the other side', skip, async (t) => {
+t.test('verifies CA, name and allowed names of the other side', async (t) => {
   const tcpPort = await serve(t, listening())
   const failed = async (overrides: Partial<PeerDialTls>, why: RegExp): Promise<void> => {
     const response = await dial(tcpPort, dialing(overrides))
@@ -148,7 +144,7 @@ t.test('verifies CA, name and allowed names of the other side', skip, async (t) 
   await failed({ allowedHostnames: ['two.example'] }, /client certificate authentication failed/)
 })
 
-t.test('replaced CA files take effect for new dials', skip, async (t) => {
+t.test('replaced CA files take effect for new dials', async (t) => {
   const trusted = lab.path('trusted.crt')
   copyFileSync(lab.path('other-ca.crt'), trusted)
   const tls = dialing({ cas: trustedCas(trusted) })
@@ -187,7 +183,7 @@ t.test('accepts any self-signed certificates when verification is off', async (t
   )
 })
 
-t.test('replaced files are used for the next connection of the same channel', skip, async (t) => {
+t.test('replaced files are used for the next connection of the same channel', async (t) => {
   const tcpPort = await serve(t, listening())
   for (const end of ['crt', 'key']) copyFileSync(lab.path(`stranger.${end}`), lab.path(`own.${end}`))
   const tls = dialing({ material: pair('own') })

@@ -1,7 +1,8 @@
+import { X509Certificate } from 'node:crypto'
 import { rmSync, truncateSync, writeFileSync } from 'node:fs'
 import t from 'tap'
 import { seededRandom, seedsToRun } from '#support/base.js'
-import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.js'
+import { CertificateLab } from '#support/net/tls/certificates.js'
 import { revocationList } from '#support/net/tls/der-writer.js'
 import { MalformedDer, serialsIn } from '../../trust/index.js'
 import { RevocationFile } from './revocation-file.js'
@@ -16,14 +17,14 @@ function fileWith(name: string, content: Uint8Array): RevocationFile {
   return new RevocationFile(lab.path(name))
 }
 
-t.test('reads the lists that openssl writes, again after each change', { skip: missingOpenssl }, async (t) => {
+t.test('reads a list, and again after each change', async (t) => {
   lab.createCa('ca')
   lab.certificate('ca', 'a')
   lab.revoke('ca')
   const file = new RevocationFile(lab.path('ca.crl'))
   t.same([...(await file.serials())], [], 'a list without entries')
   lab.revoke('ca', 'a')
-  const serial = lab.openssl('x509', '-in', 'a.crt', '-noout', '-serial').trim().replace('serial=', '')
+  const serial = new X509Certificate(lab.read('a.crt')).serialNumber
   t.same([...(await file.serials())], [serial.toLowerCase().replace(/^0+/, '')])
   const broken = [Buffer.alloc(0), Buffer.from([0x30, 0x80]), lab.read('ca.crl').subarray(5)]
   for (const content of broken) {

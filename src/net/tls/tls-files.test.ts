@@ -1,19 +1,20 @@
+import { generateKeyPairSync } from 'node:crypto'
 import { renameSync, rmSync, writeFileSync } from 'node:fs'
 import t from 'tap'
 import { errorText } from '../../base/index.js'
 import type { LogFields } from '../../env/index.js'
 import { opensslCiphers, suitesFit } from './cipher-suites.js'
-import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.js'
+import { CertificateLab } from '#support/net/tls/certificates.js'
 import { trustedCas, tlsFiles } from './tls-files.js'
 
-t.test("refuses an invalid pair with Go's text", { skip: missingOpenssl }, async (t) => {
+t.test("refuses an invalid pair with Go's text", async (t) => {
   const lab = new CertificateLab()
   t.teardown(() => lab.close())
   lab.createCa('ca')
   lab.certificate('ca', 'a')
   lab.certificate('ca', 'b')
-  lab.openssl('genrsa', '-out', 'rsa.key', '2048')
-  lab.openssl('pkcs8', '-topk8', '-nocrypt', '-in', 'a.key', '-out', 'pkcs8.key')
+  lab.certificate('ca', 'rsa', { key: generateKeyPairSync('rsa', { modulusLength: 2048 }).privateKey })
+  writeFileSync(lab.path('sec1.key'), lab.key('a').export({ type: 'sec1', format: 'pem' }))
   writeFileSync(lab.path('empty'), '')
   const broken = (name: string, type: string): void =>
     writeFileSync(lab.path(name), `-----BEGIN ${type}-----\nAAAA\n-----END ${type}-----\n`)
@@ -21,11 +22,12 @@ t.test("refuses an invalid pair with Go's text", { skip: missingOpenssl }, async
   broken('broken.key', 'PRIVATE KEY')
   broken('other', 'X509 CRL')
   writeFileSync(lab.path('chain.crt'), lab.text('a.crt') + lab.text('ca.crt'))
-  writeFileSync(lab.path('params.key'), lab.openssl('ecparam', '-name', 'prime256v1') + lab.text('a.key'))
+  const p256 = '-----BEGIN EC PARAMETERS-----\nBggqhkjOPQMBBw==\n-----END EC PARAMETERS-----\n'
+  writeFileSync(lab.path('params.key'), p256 + lab.text('a.key'))
   const at = (name: string): string => lab.path(name)
   for (const [certificate, key, error] of [
     ['a.crt', 'a.key', undefined],
-    ['chain.crt', 'pkcs8.key', undefined],
+    ['chain.crt', 'sec1.key', undefined],
     ['a.crt', 'params.key', undefined],
     ['none', 'a.key', `open ${at('none')}: no such file or directory`],
     ['a.crt', 'none', `open ${at('none')}: no such file or directory`],
@@ -63,35 +65,35 @@ t.test("refuses an invalid pair with Go's text", { skip: missingOpenssl }, async
   t.throws(() => trustedCas(at('none')), { message: `open ${at('none')}: no such file or directory` })
 })
 
-t.test('keys that no client takes are refused', { skip: missingOpenssl }, async (t) => {
+t.test('keys that no client takes are refused', async (t) => {
   const lab = new CertificateLab()
   t.teardown(() => lab.close())
-  const curve = (name: string): string[] => ['ec', '-pkeyopt', `ec_paramgen_curve:${name}`]
-  for (const [name, newkey, error] of [
+  lab.createCa('ca')
+  const curve = (namedCurve: string) => generateKeyPairSync('ec', { namedCurve })
+  for (const [name, { privateKey }, error] of [
     ['p256', curve('P-256'), undefined],
     ['p521', curve('P-521'), undefined],
-    ['ed25519', ['ed25519'], undefined],
-    ['rsa2048', ['rsa:2048'], undefined],
+    ['ed25519', generateKeyPairSync('ed25519'), undefined],
+    ['rsa2048', generateKeyPairSync('rsa', { modulusLength: 2048 }), undefined],
     ['secp256k1', curve('secp256k1'), /^x509: unsupported elliptic curve$/],
     ['p224', curve('secp224r1'), /^x509: unsupported elliptic curve$/],
     ['brainpool', curve('brainpoolP256r1'), /^x509: unsupported elliptic curve$/],
-    ['ed448', ['ed448'], /^tls: unsupported public key algorithm ed448$/],
-    ['rsa512', ['rsa:512'], /^crypto\/rsa: 512-bit keys are insecure$/],
+    ['ed448', generateKeyPairSync('ed448'), /^tls: unsupported public key algorithm ed448$/],
+    ['rsa512', generateKeyPairSync('rsa', { modulusLength: 512 }), /^crypto\/rsa: 512-bit keys are insecure$/],
+    [
+      'dsa',
+      generateKeyPairSync('dsa', { modulusLength: 1024, divisorLength: 160 }),
+      /^tls: unsupported public key algorithm dsa$/,
+    ],
   ] as const) {
-    const files = ['-keyout', `${name}.key`, '-out', `${name}.crt`]
-    lab.openssl('req', '-x509', '-nodes', '-subj', `/CN=${name}`, '-newkey', ...newkey, ...files)
+    lab.certificate('ca', name, { key: privateKey })
     const read = (): unknown => tlsFiles(lab.path(`${name}.crt`), lab.path(`${name}.key`))
     if (error === undefined) t.doesNotThrow(read, name)
     else t.throws(read, { message: error }, name)
   }
-  lab.openssl('dsaparam', '-genkey', '-noout', '-out', 'dsa.key', '1024')
-  lab.openssl('req', '-x509', '-key', 'dsa.key', '-subj', '/CN=dsa', '-out', 'dsa.crt')
-  t.throws(() => tlsFiles(lab.path('dsa.crt'), lab.path('dsa.key')), {
-    message: 'tls: unsupported public key algorithm dsa',
-  })
 })
 
-t.test('suites of TLS 1.2 have to fit the key', { skip: missingOpenssl }, async (t) => {
+t.test('suites of TLS 1.2 have to fit the key', async (t) => {
   const lab = new CertificateLab()
   t.teardown(() => lab.close())
   lab.createCa('ca')
@@ -102,7 +104,7 @@ t.test('suites of TLS 1.2 have to fit the key', { skip: missingOpenssl }, async 
   t.equal(suitesFit(['TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256', 'TLS_AES_128_GCM_SHA256'], certificate), false)
 })
 
-t.test('the last good files stay in use until others can be used', { skip: missingOpenssl }, async (t) => {
+t.test('the last good files stay in use until others can be used', async (t) => {
   const lab = new CertificateLab()
   t.teardown(() => lab.close())
   for (const name of ['ca', 'ca2']) lab.createCa(name)

@@ -19,23 +19,19 @@ import { RevocationFile } from './revocation-file.js'
 import { trustedCas, tlsFiles } from './tls-files.js'
 import type { TlsSettings } from './tls-settings.js'
 
-const skip = missingOpenssl === false ? {} : { skip: missingOpenssl }
-
 const lab = new CertificateLab()
 t.teardown(() => lab.close())
 const file = (name: string): string => lab.path(name)
 const read = (name: string): Buffer => lab.read(name)
 
-if (missingOpenssl === false) {
-  lab.createCa('ca')
-  lab.createCa('other-ca')
-  lab.certificate('ca', 'server', { usage: 'serverAuth' })
-  lab.certificate('ca', 'server2', { usage: 'serverAuth' })
-  lab.certificate('ca', 'client', { usage: 'clientAuth' })
-  lab.certificate('other-ca', 'stranger', { usage: 'clientAuth' })
-  copyFileSync(file('server.crt'), file('current.crt'))
-  copyFileSync(file('server.key'), file('current.key'))
-}
+lab.createCa('ca')
+lab.createCa('other-ca')
+lab.certificate('ca', 'server', { usage: 'serverAuth' })
+lab.certificate('ca', 'server2', { usage: 'serverAuth' })
+lab.certificate('ca', 'client', { usage: 'clientAuth' })
+lab.certificate('other-ca', 'stranger', { usage: 'clientAuth' })
+copyFileSync(file('server.crt'), file('current.crt'))
+copyFileSync(file('server.key'), file('current.key'))
 
 class LogProbe implements Logger {
   readonly debugEnabled = true
@@ -111,7 +107,7 @@ const getHttps = (tcpPort: number, options: https.RequestOptions = {}): Promise<
     request.on('error', (error: NodeJS.ErrnoException) => resolve(`error ${error.code}`))
   })
 
-t.test('serves gRPC, HTTP/1.1 and HTTP/2 on one TLS port', skip, async (t) => {
+t.test('serves gRPC, HTTP/1.1 and HTTP/2 on one TLS port', async (t) => {
   const served = await serveTls()
   t.teardown(() => served.port.close(1000))
   const client = grpcClient(served.tcpPort)
@@ -130,7 +126,7 @@ t.test('serves gRPC, HTTP/1.1 and HTTP/2 on one TLS port', skip, async (t) => {
   session.close()
 })
 
-t.test('closing lets calls over TLS finish, and aborts handshakes', skip, async (t) => {
+t.test('closing lets calls over TLS finish, and aborts handshakes', async (t) => {
   const served = await serveTls()
   const client = grpcClient(served.tcpPort)
   const unary = say(client, 'Hang', 'x')
@@ -149,7 +145,7 @@ t.test('closing lets calls over TLS finish, and aborts handshakes', skip, async 
   client.close()
 })
 
-t.test('ALPN offers h2 and http/1.1, accepts clients without it, and refuses other protocols', skip, async (t) => {
+t.test('ALPN offers h2 and http/1.1, accepts clients without it, and refuses other protocols', async (t) => {
   const served = await serveTls()
   t.teardown(() => served.port.close(1000))
   const shake = (ALPNProtocols: string[] | undefined): Promise<string> =>
@@ -179,7 +175,7 @@ t.test('ALPN offers h2 and http/1.1, accepts clients without it, and refuses oth
   session.destroy()
 })
 
-t.test('health checks get HTTP/1.1 while gRPC waits', skip, async (t) => {
+t.test('health checks get HTTP/1.1 while gRPC waits', async (t) => {
   const served = await serveTls()
   t.teardown(() => served.port.close(1000))
   const chosen = (ALPNProtocols: string[]): Promise<string> =>
@@ -202,7 +198,7 @@ t.test('health checks get HTTP/1.1 while gRPC waits', skip, async (t) => {
   client.close()
 })
 
-t.test('serves http and https on the same port', skip, async (t) => {
+t.test('serves http and https on the same port', async (t) => {
   const probe = new ServicePort({
     specs: listenSpecs(['http://127.0.0.1:0']),
     tls: undefined,
@@ -227,7 +223,7 @@ t.test('serves http and https on the same port', skip, async (t) => {
   t.equal(await getHttps(free), '200 you want /health')
 })
 
-t.test('a TLS port closes plain connections without a byte, and logs them', skip, async (t) => {
+t.test('a TLS port closes plain connections without a byte, and logs them', async (t) => {
   const served = await serveTls()
   t.teardown(() => served.port.close(1000))
   t.equal((await exchange(served.tcpPort, 'GET / HTTP/1.1\r\nhost: a\r\n\r\n')).length, 0)
@@ -243,7 +239,7 @@ t.test('a TLS port closes plain connections without a byte, and logs them', skip
   await until(() => served.port.listeners[0]!.unclaimedCount === 0)
 })
 
-t.test('requires and verifies a client certificate', skip, async (t) => {
+t.test('requires and verifies a client certificate', async (t) => {
   const served = await serveTls({ requireClientCert: true, clientCas: () => [read('ca.crt').toString()] })
   t.teardown(() => served.port.close(1000))
   const known = grpcClient(served.tcpPort, 'client')
@@ -270,7 +266,7 @@ t.test('requires and verifies a client certificate', skip, async (t) => {
   t.equal(await say(known, 'Say', 'still'), 'still')
 })
 
-t.test('refuses old versions', skip, async (t) => {
+t.test('refuses old versions', async (t) => {
   const served = await serveTls({ minVersion: 'TLSv1.3' })
   t.teardown(() => served.port.close(1000))
   t.match(await getHttps(served.tcpPort, { maxVersion: 'TLSv1.2' }), /^error /)
@@ -278,7 +274,7 @@ t.test('refuses old versions', skip, async (t) => {
   t.match(served.logger.lines[0], /tls: client offered only unsupported versions/)
 })
 
-t.test('admits only allowed names', skip, async (t) => {
+t.test('admits only allowed names', async (t) => {
   const ask = async (settings: Partial<TlsSettings>): Promise<string> => {
     const served = await serveTls({
       requireClientCert: true,
@@ -295,13 +291,13 @@ t.test('admits only allowed names', skip, async (t) => {
   t.match(await ask({ allowedHostnames: ['client'] }), /^error/, 'the common name is no host name')
 })
 
-t.test('checks names only where certificates are required', skip, async (t) => {
+t.test('checks names only where certificates are required', async (t) => {
   const served = await serveTls({ allowedHostnames: ['nobody'] })
   t.teardown(() => served.port.close(1000))
   t.equal(await getHttps(served.tcpPort), '200 you want /health')
 })
 
-t.test('a CA file without certificates trusts no client', skip, async (t) => {
+t.test('a CA file without certificates trusts no client', async (t) => {
   const served = await serveTls({ requireClientCert: true, clientCas: () => [] })
   t.teardown(() => served.port.close(1000))
   t.match(await getHttps(served.tcpPort, { key: read('client.key'), cert: read('client.crt') }), /^error /)
@@ -309,7 +305,7 @@ t.test('a CA file without certificates trusts no client', skip, async (t) => {
   t.match(served.logger.lines[0], /certificate signed by unknown authority/)
 })
 
-t.test('refuses revoked certificates, and reads the list again when it changes', skip, async (t) => {
+t.test('refuses revoked certificates, and reads the list again when it changes', async (t) => {
   lab.certificate('ca', 'lost', { usage: 'clientAuth' })
   lab.revoke('ca')
   const served = await serveTls({
@@ -335,7 +331,7 @@ t.test('refuses revoked certificates, and reads the list again when it changes',
   t.match(await ask('client'), /^error .*: open .*ca\.crl: no such file or directory$/)
 })
 
-t.test('accepts a certificate only from an address that belongs to its names', skip, async (t) => {
+t.test('accepts a certificate only from an address that belongs to its names', async (t) => {
   lab.certificate('ca', 'afar', { names: 'IP:10.9.8.7' })
   lab.certificate('ca', 'named', { names: 'DNS:a.example,DNS:*.b.example' })
   lab.certificate('ca', 'nameless', { names: '' })
@@ -362,7 +358,7 @@ t.test('accepts a certificate only from an address that belongs to its names', s
   )
 })
 
-t.test('a client can be closed during the lookup of its names', skip, async (t) => {
+t.test('a client can be closed during the lookup of its names', async (t) => {
   let asked = 0
   const served = await serveTls({
     requireClientCert: true,
@@ -380,7 +376,7 @@ t.test('a client can be closed during the lookup of its names', skip, async (t) 
   t.equal(listener!.unclaimedCount, 0, 'nothing is left')
 })
 
-t.test('replaced files take effect for new connections; the last good pair serves meanwhile', skip, async (t) => {
+t.test('replaced files take effect for new connections; the last good pair serves meanwhile', async (t) => {
   const served = await serveTls()
   t.teardown(() => served.port.close(1000))
   const name = (): Promise<string> =>
@@ -405,7 +401,7 @@ t.test('replaced files take effect for new connections; the last good pair serve
   t.equal(await name(), 'server')
 })
 
-t.test('replaced CA files take effect for new connections, for resumed sessions too', skip, async (t) => {
+t.test('replaced CA files take effect for new connections, for resumed sessions too', async (t) => {
   const trusted = file('trusted.crt')
   copyFileSync(file('ca.crt'), trusted)
   const served = await serveTls({ requireClientCert: true, clientCas: trustedCas(trusted) })
@@ -445,7 +441,7 @@ t.test('replaced CA files take effect for new connections, for resumed sessions 
   t.match(await ask('stranger'), /^200/)
 })
 
-t.test("a refused client is named by its address, and alerts by Go's texts", skip, async (t) => {
+t.test("a refused client is named by its address, and alerts by Go's texts", async (t) => {
   const served = await serveTls({ requireClientCert: true, clientCas: () => [read('ca.crt').toString()] })
   t.teardown(() => served.port.close(1000))
   for (const [options, error] of [
@@ -460,13 +456,15 @@ t.test("a refused client is named by its address, and alerts by Go's texts", ski
       t.match(served.logger.fields[0], { 'remote-addr': /^127\.0\.0\.1:\d+$/, error })
     }
   }
-  served.logger.fields.length = 0
-  const options = ['-verify_return_error', '-CAfile', file('other-ca.crt')]
-  const client = spawn('openssl', ['s_client', '-connect', `127.0.0.1:${served.tcpPort}`, ...options])
-  client.stdin.on('error', () => undefined).end()
-  await until(() => served.logger.fields.length === 1)
-  t.match(served.logger.fields[0], {
-    'remote-addr': /^127\.0\.0\.1:\d+$/,
-    error: /^remote error: tls: unknown certificate authority$/,
+  await t.test('with an alert, which Node.js does not send', { skip: missingOpenssl }, async (t) => {
+    served.logger.fields.length = 0
+    const options = ['-verify_return_error', '-CAfile', file('other-ca.crt')]
+    const client = spawn('openssl', ['s_client', '-connect', `127.0.0.1:${served.tcpPort}`, ...options])
+    client.stdin.on('error', () => undefined).end()
+    await until(() => served.logger.fields.length === 1)
+    t.match(served.logger.fields[0], {
+      'remote-addr': /^127\.0\.0\.1:\d+$/,
+      error: /^remote error: tls: unknown certificate authority$/,
+    })
   })
 })

@@ -1,8 +1,9 @@
+import { generateKeyPairSync } from 'node:crypto'
 import { existsSync, writeFileSync } from 'node:fs'
 import t from 'tap'
 import { CIPHER_SUITES, loadConfig, type ServerConfig } from '../config/index.js'
 import { opensslCiphers } from '../../net/index.js'
-import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.js'
+import { CertificateLab } from '#support/net/tls/certificates.js'
 import { startFailure } from '../start-failed.js'
 import { recordingLogger } from '#support/server.js'
 import { HandClock } from '#support/env.js'
@@ -10,13 +11,10 @@ import { openClientTls, openPeerTls } from './tls.js'
 
 const lab = new CertificateLab()
 t.teardown(() => lab.close())
-if (missingOpenssl === false) {
-  lab.createCa('ca')
-  lab.certificate('ca', 'a')
-  lab.certificate('ca', 'b')
-  lab.revoke('ca')
-}
-const skip = missingOpenssl === false ? {} : { skip: missingOpenssl }
+lab.createCa('ca')
+lab.certificate('ca', 'a')
+lab.certificate('ca', 'b')
+lab.revoke('ca')
 const at = (name: string): string => lab.path(name)
 
 const CLIENT = ['--listen-client-urls=https://127.0.0.1:1,http://127.0.0.1:2', '--advertise-client-urls=https://a:1']
@@ -46,7 +44,7 @@ const failureOf = async (side: 'client' | 'peer', flags: readonly string[]): Pro
   }
 }
 
-t.test('unusable files fail the start', skip, async (t) => {
+t.test('unusable files fail the start', async (t) => {
   const [crt, key] = [at('a.crt'), at('a.key')]
   const missing = `open ${at('none')}: no such file or directory`
   const half = `ClientKeyFile and ClientCertFile must both be present or both absent: key: , cert: ${crt}]`
@@ -81,9 +79,8 @@ t.test('unusable files fail the start', skip, async (t) => {
   t.equal(await failureOf('client', [`--cert-file=${at('none')}`]), 'none', 'not looked at without a URL that needs it')
 })
 
-t.test('a pair that no handshake can succeed with fails the start', skip, async (t) => {
-  const files = ['-keyout', 'odd.key', '-out', 'odd.crt', '-subj', '/CN=odd']
-  lab.openssl('req', '-x509', '-nodes', '-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:secp256k1', ...files)
+t.test('a pair that no handshake can succeed with fails the start', async (t) => {
+  lab.certificate('ca', 'odd', { key: generateKeyPairSync('ec', { namedCurve: 'secp256k1' }).privateKey })
   const rsaOnly = ['--tls-max-version=TLS1.2', '--cipher-suites=TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256']
   for (const [name, more, error] of [
     ['odd', [], 'x509: unsupported elliptic curve'],
@@ -97,7 +94,7 @@ t.test('a pair that no handshake can succeed with fails the start', skip, async 
   }
 })
 
-t.test('replaced files are used in both directions, and logged once', skip, async (t) => {
+t.test('replaced files are used in both directions, and logged once', async (t) => {
   const now = (name: string): string => at(`now.${name}`)
   const put = (name: string, content: string): void => writeFileSync(now(name), content)
   for (const name of ['crt', 'key']) put(name, lab.text(`a.${name}`))
@@ -131,7 +128,7 @@ t.test('replaced files are used in both directions, and logged once', skip, asyn
   ])
 })
 
-t.test('the start logs the files, and URLs that do not use them', skip, async (t) => {
+t.test('the start logs the files, and URLs that do not use them', async (t) => {
   const pair = (side: '' | 'peer-'): string[] => [
     `--${side}cert-file=${at('a.crt')}`,
     `--${side}key-file=${at('a.key')}`,
@@ -169,7 +166,7 @@ t.test('the start logs the files, and URLs that do not use them', skip, async (t
   t.same((await open('peer', [])).lines, [])
 })
 
-t.test('flags become settings of listeners and outgoing connections', skip, async (t) => {
+t.test('flags become settings of listeners and outgoing connections', async (t) => {
   const given = [
     ...[`--peer-cert-file=${at('a.crt')}`, `--peer-key-file=${at('a.key')}`],
     ...[`--peer-client-cert-file=${at('b.crt')}`, `--peer-client-key-file=${at('b.key')}`],
@@ -257,7 +254,7 @@ t.test('warns of allowed names if certificates are not required', async (t) => {
   t.equal(warned((await open('peer', ['--peer-cert-allowed-cn=x', '--peer-client-cert-auth'])).lines), false)
 })
 
-t.test('a configured pair takes precedence over a generated one', skip, async (t) => {
+t.test('a configured pair takes precedence over a generated one', async (t) => {
   const { found, lines } = await open('client', [
     ...[...CLIENT, '--auto-tls', `--cert-file=${at('a.crt')}`, `--key-file=${at('a.key')}`],
     `--data-dir=${at('other-data')}`,

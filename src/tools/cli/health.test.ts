@@ -5,7 +5,7 @@ import type { AddressInfo, Server } from 'node:net'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
 import { temporaryDirectory } from '#support/host.js'
-import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.js'
+import { CertificateLab } from '#support/net/tls/certificates.js'
 import { type HealthCommandOptions, health, ownUrl } from './health.js'
 
 t.test('derives the listener from the environment of the server', async (t) => {
@@ -131,7 +131,7 @@ t.test('refuses wrong arguments and prints help', async (t) => {
   }
 })
 
-t.test('uses the certificate of the server if the server requires one', { skip: missingOpenssl }, async (t) => {
+t.test('uses the certificate of the server if the server requires one', async (t) => {
   const lab = new CertificateLab()
   t.teardown(() => lab.close())
   lab.createCa('ca')
@@ -146,7 +146,7 @@ t.test('uses the certificate of the server if the server requires one', { skip: 
   t.match(await run([], { env: foreign }), { code: 0 }, 'variables of etcdctl do not change the local check')
 })
 
-t.test('verifies the certificates of endpoints as status does', { skip: missingOpenssl }, async (t) => {
+t.test('verifies the certificates of endpoints as status does', async (t) => {
   const lab = new CertificateLab()
   t.teardown(() => lab.close())
   lab.createCa('ca')

@@ -46,7 +46,7 @@ t.test('a store is trusted by its issuing CA alone, with and without a proxy', {
   const workbench = new Workbench(t)
   const lab = workbench.own(new CertificateLab())
   lab.createCa('root')
-  for (const name of ['issuer', 'sibling']) lab.certificate('root', name, { extensions: ['basicConstraints=CA:TRUE'] })
+  for (const name of ['issuer', 'sibling']) lab.certificate('root', name, { isCa: true })
   lab.certificate('issuer', 'server', { names: 'IP:127.0.0.1,DNS:s3.test' })
   const pair = { key: lab.read('server.key'), cert: lab.read('server.crt') }
   const store = workbench.own(createServer(pair, (_request, response) => response.end()))

@@ -4,7 +4,7 @@ import type { RequestListener } from 'node:http'
 import { createServer } from 'node:https'
 import type { AddressInfo } from 'node:net'
 import t, { type Test } from 'tap'
-import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.js'
+import { CertificateLab } from '#support/net/tls/certificates.js'
 import { reasonToStay } from './stateful-set.js'
 
 /** Long enough for a busy machine. */
@@ -34,7 +34,7 @@ const kubernetes = async (t: Test, answer: RequestListener) => {
   }
 }
 
-t.test('only a pod beyond the wanted ones leaves', { skip: missingOpenssl }, async (t) => {
+t.test('only a pod beyond the wanted ones leaves', async (t) => {
   let answer: unknown
   const asked: unknown[] = []
   const { ask } = await kubernetes(t, ({ url, headers }, response) => {
@@ -66,7 +66,7 @@ t.test('only a pod beyond the wanted ones leaves', { skip: missingOpenssl }, asy
   t.match(asked.at(-1), [/statefulsets\/my-etcd$/])
 })
 
-t.test('a member stays in any doubt, and does not wait for long', { skip: missingOpenssl }, async (t) => {
+t.test('a member stays in any doubt, and does not wait for long', async (t) => {
   let status = 500
   const { ask, lab } = await kubernetes(t, (_, response) => {
     if (status === 0) return

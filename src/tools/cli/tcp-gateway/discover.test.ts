@@ -3,7 +3,7 @@ import { createServer } from 'node:tls'
 import t, { type Test } from 'tap'
 import type { Resolver } from '../../../env/index.js'
 import { recordingLogger } from '#support/server.js'
-import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.js'
+import { CertificateLab } from '#support/net/tls/certificates.js'
 import { type DiscoveryOptions, discoverEndpoints } from './discover.js'
 
 /** Discovers ports on 127.0.0.1 by service name. */
@@ -39,7 +39,7 @@ t.test('insecure discovery uses the endpoints of both services', async (t) => {
   })
 })
 
-t.test('secure discovery needs certificates for the domain', { skip: missingOpenssl }, async (t) => {
+t.test('secure discovery needs certificates for the domain', async (t) => {
   const lab = new CertificateLab()
   t.teardown(() => lab.close())
   lab.createCa('ca')

@@ -1,30 +1,36 @@
-// Test support: creates CAs and certificates as files with the openssl command.
+// Test support: creates CAs and certificates as files.
 
 import { spawnSync } from 'node:child_process'
+import { type KeyObject, X509Certificate, createPrivateKey, generateKeyPairSync } from 'node:crypto'
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { type Holder, type Signer, certificateOf, revocationListOf } from './x509.js'
 
-/** Reason for skipping such tests; false when they can run. */
-export const missingOpenssl: string | false =
-  spawnSync('openssl', ['version']).status === 0 ? false : 'openssl is missing (apt-get install openssl)'
+/** Reason for skipping tests that run `openssl`; false when they can run. That of macOS is LibreSSL, which differs. */
+export const missingOpenssl: string | false = /^OpenSSL [3-9]/.test(String(spawnSync('openssl', ['version']).stdout))
+  ? false
+  : 'OpenSSL 3 is missing (apt-get install openssl)'
 
 export interface CertificateOptions {
-  /** `serverAuth`, `clientAuth` or both; default: both. */
+  /** `serverAuth`, `clientAuth`, both or empty; default: both. */
   readonly usage?: string
   /** As openssl reads them; default: 127.0.0.1, localhost and `<name>.example`. Empty: none. */
   readonly names?: string
   /** Common name. Default: the name of its files. */
   readonly commonName?: string
-  /** Lines beside those for usage and names. */
-  readonly extensions?: readonly string[]
+  readonly isCa?: boolean
+  /** Private key; default: a new one on P-256. */
+  readonly key?: KeyObject
 }
 
-const EC_KEY = ['-nodes', '-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:P-256']
+const newKey = (): KeyObject => generateKeyPairSync('ec', { namedCurve: 'P-256' }).privateKey
+const listOf = (text: string): string[] => (text === '' ? [] : text.split(','))
 
 /** A temporary directory of certificates: `<name>.crt` and `<name>.key`. */
 export class CertificateLab {
   readonly directory = mkdtempSync(join(tmpdir(), 'certificates-'))
+  readonly #revoked = new Map<string, X509Certificate[]>()
 
   close(): void {
     rmSync(this.directory, { recursive: true, force: true })
@@ -42,41 +48,50 @@ export class CertificateLab {
     return this.read(name).toString()
   }
 
+  key(name: string): KeyObject {
+    return createPrivateKey(this.read(`${name}.key`))
+  }
+
   createCa(name: string): void {
-    const files = ['-keyout', `${name}.key`, '-out', `${name}.crt`]
-    this.openssl('req', '-x509', '-subj', `/CN=${name}`, '-days', '30', ...EC_KEY, ...files)
-    writeFileSync(this.path(`${name}.db`), '')
-    writeFileSync(this.path(`${name}.db.attr`), '')
+    const key = newKey()
+    this.#write(name, { subject: `/CN=${name}`, key, isCa: true, usages: [], names: [] }, { key })
+    this.#revoked.delete(name)
   }
 
-  /** Signed by `ca`, or by a certificate that itself is signed (its chain goes into the file). */
+  /** Signed by `ca`, which may itself be a signed certificate. */
   certificate(ca: string, name: string, options: CertificateOptions = {}): void {
-    const { usage = 'serverAuth,clientAuth', names, commonName = name, extensions = [] } = options
-    const subject = ['-subj', `/CN=${commonName}`, '-keyout', `${name}.key`, '-out', `${name}.csr`]
-    this.openssl('req', '-new', ...EC_KEY, ...subject)
-    const alternatives = names ?? `IP:127.0.0.1,DNS:localhost,DNS:${name}.example`
-    const lines = [`extendedKeyUsage=${usage}`, ...(alternatives === '' ? [] : [`subjectAltName=${alternatives}`])]
-    writeFileSync(this.path(`${name}.ext`), [...lines, ...extensions, ''].join('\n'))
-    const signing = ['-CA', `${ca}.crt`, '-CAkey', `${ca}.key`, '-CAcreateserial', '-days', '30']
-    this.openssl('x509', '-req', '-in', `${name}.csr`, ...signing, '-extfile', `${name}.ext`, '-out', `${name}.crt`)
+    const { usage = 'serverAuth,clientAuth', commonName = name, isCa = false, key = newKey() } = options
+    const names = listOf(options.names ?? `IP:127.0.0.1,DNS:localhost,DNS:${name}.example`)
+    this.#write(name, { subject: `/CN=${commonName}`, key, isCa, usages: listOf(usage), names }, this.#signer(ca))
   }
 
-  /** Writes `<ca>.crl` (DER) and `<ca>.crl.pem`, which list these certificates. */
+  /** Writes `<ca>.crl` (DER) and `<ca>.crl.pem`, which list these certificates and those revoked before. */
   revoke(ca: string, ...names: readonly string[]): void {
-    const config = `${ca}.cnf`
-    const section = [`database=${ca}.db`, 'default_md=sha256', 'default_crl_days=30', 'crl_extensions=v2']
-    // An extension makes it a list of version 2, the only one that Go reads.
-    section.push('[v2]', 'authorityKeyIdentifier=keyid')
-    writeFileSync(this.path(config), ['[ca]', 'default_ca=x', '[x]', ...section, ''].join('\n'))
-    const signer = ['-config', config, '-cert', `${ca}.crt`, '-keyfile', `${ca}.key`]
-    for (const name of names) this.openssl('ca', ...signer, '-revoke', `${name}.crt`)
-    this.openssl('ca', ...signer, '-gencrl', '-out', `${ca}.crl.pem`)
-    this.openssl('crl', '-in', `${ca}.crl.pem`, '-outform', 'DER', '-out', `${ca}.crl`)
+    const revoked = [...(this.#revoked.get(ca) ?? []), ...names.map((name) => this.#certificate(name))]
+    this.#revoked.set(ca, revoked)
+    const list = revocationListOf(revoked, this.#signer(ca))
+    writeFileSync(this.path(`${ca}.crl`), list)
+    const lines = list.toString('base64').replace(/.{1,64}/g, '$&\n')
+    writeFileSync(this.path(`${ca}.crl.pem`), `-----BEGIN X509 CRL-----\n${lines}-----END X509 CRL-----\n`)
   }
 
+  /** Only for tests that `missingOpenssl` skips. */
   openssl(...args: readonly string[]): string {
     const { status, stdout, stderr } = spawnSync('openssl', args, { cwd: this.directory })
     if (status !== 0) throw new Error(`openssl ${args.join(' ')}: ${stderr.toString()}`)
     return stdout.toString()
+  }
+
+  #certificate(name: string): X509Certificate {
+    return new X509Certificate(this.read(`${name}.crt`))
+  }
+
+  #signer(name: string): Required<Signer> {
+    return { key: this.key(name), certificate: this.#certificate(name) }
+  }
+
+  #write(name: string, holder: Holder, signer: Signer): void {
+    writeFileSync(this.path(`${name}.key`), holder.key.export({ type: 'pkcs8', format: 'pem' }), { mode: 0o600 })
+    writeFileSync(this.path(`${name}.crt`), certificateOf(holder, signer).toString())
   }
 }
