@@ -10,7 +10,14 @@ const seams = [
   },
   { selector: "NewExpression[callee.name='Date'][arguments.length=0]", message: 'Take a Clock from env/.' },
 ]
+/** The pattern of an assertion of tap that accepts more than it lists. */
+const pattern =
+  "CallExpression[callee.object.name='t'][callee.property.name=/^(match|matchStrict|has|hasStrict|resolveMatch|rejects|throws)$/] > :nth-child(2)"
 const everywhere = [
+  {
+    selector: `ArrayExpression[elements.length=0]:matches(${pattern}, ${pattern} *):not(${pattern} CallExpression *, ${pattern}:matches(CallExpression) *, SpreadElement *)`,
+    message: 'As a pattern, [] matches every array. Write { length: 0 }, or use t.same.',
+  },
   { selector: 'ObjectExpression > SpreadElement > ObjectExpression', message: 'Write the fields without a spread.' },
   {
     selector: "CallExpression[callee.name='invariant'] > TemplateLiteral",

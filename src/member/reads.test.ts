@@ -86,13 +86,13 @@ t.test('a read-only transaction evaluates its compares and sets headers and revi
       ],
     },
   ])
-  t.match(read(txnOf()), [{ header: { revision: 6 }, succeeded: true, responses: [] }])
+  t.match(read(txnOf()), [{ header: { revision: 6 }, succeeded: true, responses: { length: 0 } }])
   t.match(read(txnOf(range('k0', '', -1))), [{ responses: [{ responseRange: { count: 1 } }] }])
   t.same(read(txnOf(range('k0', '', -5))), [errors.compacted.message])
   t.same(read(txnOf(range('k0', '', 9), range('k0', '', -5))), [errors.futureRevision.message], 'the first decides')
   const guarded = txnOf(range('k0'))
   guarded.compare = [Object.assign(new etcdserverpb.Compare(), { key: Buffer.from('no'), version: 1 })]
-  t.match(read(guarded), [{ succeeded: false, responses: [] }])
+  t.match(read(guarded), [{ succeeded: false, responses: { length: 0 } }])
 })
 
 t.test('no write or compaction comes between the ranges of a transaction, however long they take', async (t) => {

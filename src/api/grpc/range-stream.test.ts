@@ -111,7 +111,7 @@ t.test('all messages together equal the response of Range', async (t) => {
 t.test('sends a single message for a negative limit, and for count only', async (t) => {
   t.equal(start(filled(50), all({ limit: -1 })).call.sent.length, 1)
   const { call } = start(filled(50), all({ countOnly: true }))
-  t.match(received(call), [{ kvs: [], count: 50 }])
+  t.match(received(call), [{ kvs: { length: 0 }, count: 50 }])
   t.equal(start(new FakeMember(), all()).call.sent.length, 1, 'and so does nothing at all')
 })
 

@@ -393,7 +393,7 @@ t.test('Lease.LeaseTimeToLive and LeaseLeases return TTLs, keys and ids', async 
     grantedTtl: 10,
     keys: [key],
   })
-  t.match(ask({ id: 4n as LeaseId }).answer, { keys: [] })
+  t.match(ask({ id: 4n as LeaseId }).answer, { keys: { length: 0 } })
   member.leases.left = { ttl: -1, grantedTtl: 0, keys: [] }
   t.match(ask({ id: 9n as LeaseId }).answer, { id: 9n, ttl: -1, grantedTtl: 0 }, 'unknown is no failure')
   member.leases.failure = errors.leaderChanged
@@ -426,7 +426,7 @@ t.test('Maintenance.Status returns the state of the member', async (t) => {
     raftIndex: 12,
     raftAppliedIndex: 11,
     raftTerm: 4,
-    errors: [],
+    errors: { length: 0 },
     isLearner: false,
     storageVersion: '3.7.0',
     dbSizeQuota: 2147483648,

@@ -86,7 +86,7 @@ const failureOf = (call: Promise<unknown>): Promise<unknown> =>
 t.test('answers unary calls on behalf of the client of the origin or another caller', async (t) => {
   const { channel, asked, counted } = setUp()
   const answer = channel.unary(SERVICE, ASK, 'how?', { origin: ORIGIN })
-  t.match(asked[0], { request: 'how?', caller: { kind: 'user', name: 'token of the client' }, canceled: [] })
+  t.match(asked[0], { request: 'how?', caller: { kind: 'user', name: 'token of the client' }, canceled: { length: 0 } })
   t.equal(asked[0]!.call.peer, 'client:1')
   asked[0]!.call.respond('so')
   asked[0]!.call.fail({ code: Code.internal, message: 'late' })

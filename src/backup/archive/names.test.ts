@@ -23,6 +23,6 @@ t.test('finds files by their names and ignores all others', async (t) => {
       ],
       logs: [{ after: 6, timeMs: 1_000, writer: 'aaaaaaaa' }],
     },
-    { id: '0000000b', fulls: [], logs: [{ after: 4, timeMs: 2_000 }] },
+    { id: '0000000b', fulls: { length: 0 }, logs: [{ after: 4, timeMs: 2_000 }] },
   ])
 })

@@ -38,9 +38,9 @@ t.test('a member publishes itself with a PUT of its attributes', async (t) => {
     peerUrls: ['http://p'],
   })
   machine.applyBytes(legacy('PUT', path, '{"name":"infra2","clientURLs":null}'))
-  t.match(machine.membership.get(ID), { name: 'infra2', clientUrls: [] })
+  t.match(machine.membership.get(ID), { name: 'infra2', clientUrls: { length: 0 } })
   machine.applyBytes(legacy('PUT', path, '{"name":"infra3"}'))
-  t.match(machine.membership.get(ID), { name: 'infra3', clientUrls: [] })
+  t.match(machine.membership.get(ID), { name: 'infra3', clientUrls: { length: 0 } })
   machine.applyBytes(legacy('PUT', '/0/members/77/attributes', '{"name":"x"}'))
   t.equal(machine.membership.get(0x77n as MemberId), undefined, 'an unknown member is ignored')
   t.throws(() => machine.applyBytes(legacy('PUT', path, '{"name":5}')), /member attributes that are none/)

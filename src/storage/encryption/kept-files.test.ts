@@ -51,7 +51,7 @@ t.test("leaves the member's own files alone", async (t) => {
     ...inMember('store.broken/000005.ldb'),
     ...['data/fixtures/peer/key.pem', `log/${SEGMENT}`, 'log/reserve.tmp', `log.damaged/${SEGMENT}`],
   ].sort()
-  t.match(await check(t, own, 'log'), { isAll: true, named: [], plain: own })
+  t.match(await check(t, own, 'log'), { isAll: true, named: { length: 0 }, plain: own })
 })
 
 t.test('names all others, and does not change them', async (t) => {

@@ -75,7 +75,7 @@ t.test('lists only the steps that took their share', async (t) => {
   const response = make(RangeResponse, { header })
   t.match(traceOf(range, response, 1100), { step_count: 2 })
   t.match(traceOf(range, response, 1000), { steps: ["'range keys'  (duration: 160ms)"] })
-  t.match(traceOf(range, response, 400), { steps: [], step_count: 0 })
+  t.match(traceOf(range, response, 400), { steps: { length: 0 }, step_count: 0 })
 })
 
 t.test('a long barrier has both of its steps', async (t) => {

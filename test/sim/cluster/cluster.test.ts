@@ -94,7 +94,7 @@ t.test('a member can be added through any member, joins, and can be removed agai
     ],
   )
   await cluster.stop(fourth)
-  t.match(put(leader).answers, [])
+  t.same(put(leader).answers, [])
   await clock.advance(100)
   t.equal(leader.state.store.revision, 2)
 })
