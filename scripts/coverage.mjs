@@ -45,7 +45,7 @@ async function runTests(args) {
   rmSync(records, { recursive: true, force: true })
   mkdirSync(records, { recursive: true })
   const preload = join(root, 'scripts/coverage/record.cjs')
-  const tests = spawn(process.execPath, ['--require', preload, join(root, 'scripts/test.mjs'), ...args], {
+  const tests = spawn(process.execPath, ['--require', preload, join(root, 'scripts/test.mjs'), '--package', ...args], {
     stdio: 'inherit',
     // The test of this command may be measured itself, and a process can record for only one run.
     env: { ...process.env, NODE_OPTIONS: undefined },

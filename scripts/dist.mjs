@@ -8,12 +8,10 @@ import { createHash } from 'node:crypto'
 import { copyFileSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { basename, join, resolve } from 'node:path'
-import { applicationOf } from './executable/application.mjs'
 import { contentsOf } from './executable/contents.mjs'
-import { executableOf } from './executable/elf.mjs'
-import { SPARE_FLAG, entryCode } from './executable/entry-code.mjs'
 import { ARCHITECTURES, addonsFor, nodeFor } from './executable/inputs.mjs'
 import { writeManual } from './executable/manual.mjs'
+import { writeExecutable } from './executable/program.mjs'
 
 const root = join(import.meta.dirname, '..')
 const bundle = join(root, 'bundle')
@@ -49,11 +47,7 @@ function archiveFor(arch, node, ownNode) {
   const directory = join(work, name)
   mkdirSync(directory)
   const addons = addonsFor(arch, work)
-  const blob = applicationOf(bundle, addons, ownNode.program, work)
-  const parts = executableOf(readFileSync(node.program), blob, (next, addressOf) =>
-    entryCode(arch, { count: addons.length, spareFlag: addressOf(SPARE_FLAG), next }),
-  )
-  writeFileSync(join(directory, 'etcd'), Buffer.concat(parts), { mode: 0o755 })
+  writeExecutable(join(directory, 'etcd'), { arch, bundle, node, addons, ownNode, work })
   for (const link of ['quorate', 'etcdctl', 'etcdutl']) symlinkSync('etcd', join(directory, link))
   for (const [file, text] of contentsOf(bundle, arch, node, addons)) writeFileSync(join(directory, file), text)
   for (const path of COPIED) copyFileSync(join(root, path), join(directory, basename(path)))

@@ -7,6 +7,7 @@
 //   node scripts/test.mjs --suite unit,sim   only these suites, without lint
 //   node scripts/test.mjs mvcc/key-index     only files whose path contains one of the words, without lint
 //   --without patroni,ui                     leaves these suites out; `quick` stands for the files of --quick
+//   --package                                starts the npm package on this Node.js, as --quick does, not the executable
 //   --forbid-skips                           counts each skipped test as failed, for example when a tool is missing
 //
 // The suite `unit` is every src/**/*.test.ts. The others are directories below test/, such as `sim`, `compat` or its
@@ -20,7 +21,7 @@
 // idle processor time with lint and the files that only compute, at a low priority.
 import { availableParallelism } from 'node:os'
 import { parseArgs } from 'node:util'
-import { build } from './test/build.mjs'
+import { build, buildExecutable } from './test/build.mjs'
 import { changedFiles, concernedTests } from './test/changes.mjs'
 import { lint } from './test/lint.mjs'
 import { Report } from './test/report.mjs'
@@ -37,6 +38,7 @@ const { values, positionals } = parseArgs({
     suite: { type: 'string' },
     without: { type: 'string' },
     quick: { type: 'boolean' },
+    package: { type: 'boolean' },
     gate: { type: 'boolean' },
     changed: { type: 'boolean' },
     'forbid-skips': { type: 'boolean' },
@@ -55,6 +57,9 @@ for (const file of wantedFiles()) {
   if (reason === undefined) runnable.push(file)
   else missing.push(reason)
 }
+const mayStartServers = runnable.some((file) => file.suite !== 'unit' && !isComputing(file))
+const executable = mayStartServers && !values.quick && !values.package ? buildExecutable() : undefined
+if (mayStartServers) console.log(`tests start ${executable ?? `the package on Node.js ${process.versions.node}`}`)
 const report = new Report(runnable, values['forbid-skips'])
 for (const reason of missing) report.skip(reason)
 
@@ -90,7 +95,7 @@ async function drain(jobs) {
 }
 
 async function runBatch(files) {
-  const runner = new Runner({ isBackground: files.every(isBackground) })
+  const runner = new Runner({ isBackground: files.every(isBackground), env: { TEST_EXECUTABLE: executable } })
   for (const file of files) {
     report.add(await runner.run(file, { isShared: isShared(file), isComputing: isComputing(file) }))
   }

@@ -1,12 +1,24 @@
 import { spawnSync } from 'node:child_process'
 import { join } from 'node:path'
 import { root } from './suites.mjs'
+import { ARCHITECTURES } from '../executable/inputs.mjs'
 
-/** Builds the project. A failure ends the process, and counts as one failed test. */
-export function build() {
-  const { status } = spawnSync(process.execPath, [join(root, 'scripts/build.mjs')], { cwd: root, stdio: 'inherit' })
+export const build = () => mustRun('build failed', 'scripts/build.mjs')
+
+/** Builds the executable from the bundle, and returns its path; undefined on a platform that has none. */
+export function buildExecutable() {
+  const hasGlibc = process.platform === 'linux' && 'glibcVersionRuntime' in process.report.getReport().header
+  if (!hasGlibc || !ARCHITECTURES.includes(process.arch)) return undefined
+  const path = join(root, 'dist-test/executable/quorate')
+  mustRun('the executable was not built; --package runs the tests without it', 'scripts/test/executable.mjs', path)
+  return path
+}
+
+/** A failure ends the process, and counts as one failed test. */
+function mustRun(failure, script, ...args) {
+  const { status } = spawnSync(process.execPath, [join(root, script), ...args], { cwd: root, stdio: 'inherit' })
   if (status === 0) return
-  console.error('build failed')
+  console.error(failure)
   console.log('0 passed, 1 failed')
   process.exit(1)
 }

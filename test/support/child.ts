@@ -1,6 +1,7 @@
 // One child process: started, observed, and ended by its process id.
 import { spawn, type ChildProcessWithoutNullStreams } from 'node:child_process'
 import { createWriteStream, existsSync } from 'node:fs'
+import { LogCheck } from './log-check.js'
 
 /** Maximum output kept per stream; older output is dropped. */
 const OUTPUT_MAX_BYTES = 4 * 1024 * 1024
@@ -29,7 +30,7 @@ export interface ChildOptions {
 export const cleanEnvironment = (): Record<string, string> => {
   const entries = Object.entries(process.env).filter(
     (entry): entry is [string, string] =>
-      entry[1] !== undefined && !/^(ETCD|QUORATE|NODE_OPTIONS|NODE_EXTRA_CA_CERTS|TAP)/.test(entry[0]),
+      entry[1] !== undefined && !/^(ETCD|QUORATE|NODE_OPTIONS|NODE_EXTRA_CA_CERTS|TAP|TEST_EXECUTABLE)/.test(entry[0]),
   )
   return { ...Object.fromEntries(entries), TZ: 'UTC' }
 }
@@ -54,6 +55,8 @@ export class Child {
     const { stdout, stderr } = this.#process
     stdout.setEncoding('utf8').on('data', (text: string) => (this.#stdout = keepTail(this.#stdout + text)))
     stderr.setEncoding('utf8').on('data', (text: string) => (this.#stderr = keepTail(this.#stderr + text)))
+    const check = new LogCheck([command, ...args])
+    for (const stream of [stdout, stderr]) stream.on('data', check.listener())
     if (logPath !== undefined) {
       const log = createWriteStream(logPath, { flags: 'a' })
       for (const stream of [stdout, stderr]) stream.pipe(log, { end: false })

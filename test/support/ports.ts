@@ -11,8 +11,8 @@ const FIRST_PORT = 12_000
 const LAST_PORT = 31_999
 const ATTEMPTS_MAX = 200
 
-/** One file with the pid for each port claimed by a test process, which may not listen on it yet. */
-const CLAIMS = join(tmpdir(), 'quorate-test-ports')
+/** One file with the pid for each port claimed by a test process, which may not listen on it yet. Per user. */
+const CLAIMS = join(tmpdir(), `quorate-test-ports${process.getuid?.() || ''}`)
 
 const claimed = new Set<number>()
 

@@ -1,10 +1,10 @@
 // One server under test: real etcd, or quorate, started with the same flags.
 import { readFileSync } from 'node:fs'
-import { join } from 'node:path'
 import { Child, type Exit } from './child.js'
 import { freePort } from './ports.js'
-import { mustFindTool, repositoryRoot } from './repository.js'
+import { mustFindTool } from './repository.js'
 import { waitFor } from './wait.js'
+import { type Command, programWith } from './program.js'
 
 export type ServerKind = 'reference' | 'quorate'
 
@@ -25,6 +25,8 @@ export interface ServerOptions {
   readonly kind: ServerKind
   /** Version of the reference etcd; default 3.7. */
   readonly version?: string
+  /** Program and first arguments, instead of those of `kind`. */
+  readonly command?: Command
   /** Must be missing or hold the data of an earlier run. */
   readonly dataDir: string
   /** Scheme of the client URLs; default http. */
@@ -38,9 +40,7 @@ export interface ServerOptions {
 
 /** Returns program and first arguments of a server; `version` is that of the reference. */
 export const serverCommand = (kind: ServerKind, version?: string): [string, string[]] =>
-  kind === 'reference'
-    ? [mustFindTool('etcd', version), []]
-    : [process.execPath, [join(repositoryRoot, 'bin/quorate.js')]]
+  kind === 'reference' ? [mustFindTool('etcd', version), []] : programWith([])
 
 export class Server {
   readonly options: ServerOptions
@@ -135,7 +135,7 @@ export class Server {
 }
 
 const launch = (options: ServerOptions, clientPort: number, peerPort: number): Child => {
-  const [path, firstArgs] = serverCommand(options.kind, options.version)
+  const [path, ...firstArgs] = options.command ?? serverCommand(options.kind, options.version).flat()
   const clientUrl = `${options.clientScheme ?? 'http'}://127.0.0.1:${clientPort}`
   const args = [
     ...firstArgs,

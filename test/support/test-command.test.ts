@@ -21,7 +21,7 @@ const withTap = (body: string): string => `(await import('tap')).default.test('s
 const run = (files: Record<string, string>, env = {}, command = ['test.mjs', '.test.js']) => {
   const root = workbench.directory()
   cpSync(join(repositoryRoot, 'scripts'), join(root, 'scripts'), { recursive: true })
-  writeFileSync(join(root, 'scripts/build.mjs'), '')
+  for (const name of ['build', 'test/executable']) writeFileSync(join(root, `scripts/${name}.mjs`), '')
   writeFileSync(join(root, 'package.json'), '{ "type": "module" }')
   symlinkSync(join(repositoryRoot, 'node_modules'), join(root, 'node_modules'))
   const pathOf = (name: string): string =>
@@ -63,6 +63,14 @@ t.test('each file runs once with the fixed seed, and every failure counts', asyn
     t.match(stdout, new RegExp(`^failed: node scripts/test.mjs \\S*${name}.test.js$`, 'm'))
   }
   for (const suite of ['unit', 'integration/server', 'sim']) t.match(stdout, new RegExp(`^ +\\d\\.\\d  ${suite}$`, 'm'))
+})
+
+t.test('the gate starts the executable, and the quick tests the package', async (t) => {
+  const body = `console.log('# note: ' + (await import(${urlOf('program.js')})).PROGRAM.at(-1)); ${PASSES}`
+  const outputOf = (...flags: string[]) =>
+    run({ 'integration/smoke/a': body }, {}, ['test.mjs', ...flags, '.js']).stdout
+  if (process.platform === 'linux') t.match(outputOf('--gate'), /note: .*executable.quorate$/m)
+  for (const flag of ['--quick', '--package']) t.match(outputOf(flag), /note: .*quorate\.js$/m)
 })
 
 t.test('SEED chooses other seeds, and is part of the command that replays a failure', async (t) => {

@@ -3,11 +3,13 @@ import { spawnSync } from 'node:child_process'
 import { copyFileSync, existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import { type Command, put, start, testOnAHost } from '../../integration/server/on-a-host.js'
+import { put, start, testOnAHost } from '../../integration/server/on-a-host.js'
 import { missing, mustFindTool } from '../../support/repository.js'
 import { waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 import { ARCHITECTURES, archivesUnderTest, ownArchitecture, unpack } from './archives.js'
+import { expectOutput } from '../../support/log-check.js'
+import { type Command } from '../../support/program.js'
 
 const LONG = { timeout: 10 * 60_000 }
 t.setTimeout(40 * 60_000)
@@ -59,6 +61,8 @@ for (const arch of ARCHITECTURES) {
   testOnAHost(t, program)
 
   t.test('NODE_OPTIONS still raises the heap limit, beside an option that is dropped', LONG, async (t) => {
+    // The lines of Node.js' report.
+    expectOutput(t, /^([ {}]|$|Writing Node|Node\.js report)/)
     const NODE_OPTIONS = `-r /missing --max-old-space-size=9000 --report-on-signal --report-signal=SIGTRAP --report-filename=stdout`
     const member = await start(t, ['env', `NODE_OPTIONS=${NODE_OPTIONS}`, 'nohup', etcd])
     for (const signal of ['SIGHUP', 'SIGTRAP'] as const) member.signal(signal)

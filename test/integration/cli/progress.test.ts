@@ -5,6 +5,7 @@ import { quorateCommand } from '../../support/quorate-command.js'
 import { serverCommand } from '../../support/server.js'
 import { waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
+import { PACKAGE } from '../../support/program.js'
 
 const ON_TERMINAL = { NODE_OPTIONS: '--import=data:text/javascript,process.stderr.isTTY=true' }
 
@@ -29,7 +30,7 @@ t.test('shows progress on a terminal, and clears its line', async (t) => {
     ['verify', `--data-dir=${member.dataDir}`],
     ['backup', 'verify', `--from=${archive}`],
   ]) {
-    const shown = await quorateCommand(workbench, args, ON_TERMINAL)
+    const shown = await quorateCommand(workbench, args, ON_TERMINAL, PACKAGE)
     t.match(shown.stderr.replaceAll('\r\x1b[K', '|'), /^(?:\|+verifying \S+ \d+ %)+\|$/, args.join(' '))
     t.same(await quorateCommand(workbench, args), { code: 0, stdout: shown.stdout, stderr: '' })
   }

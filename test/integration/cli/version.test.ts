@@ -9,6 +9,7 @@ import { quorateCommand } from '../../support/quorate-command.js'
 import { missing, repositoryRoot } from '../../support/repository.js'
 import { Workbench } from '../../support/workbench.js'
 import { bundledBuild } from './build.js'
+import { nodeVersionOfProgram } from '../../support/program.js'
 
 interface VersionScript {
   buildOf(root: string, env: Readonly<Record<string, string>>): Build
@@ -68,7 +69,7 @@ t.test('--version and the command version name the release', async (t) => {
   t.same([lines[0], ...lines.slice(4)], ['etcd Version: 3.7.3', ...own])
   t.same((await quorateCommand(workbench, ['version'])).stdout.split('\n').slice(0, 2), own)
   const { stdout } = await quorateCommand(workbench, ['version', '-w', 'json'])
-  t.has(JSON.parse(stdout), { version, commit, etcdVersion: '3.7.3', nodeVersion: process.version })
+  t.has(JSON.parse(stdout), { version, commit, etcdVersion: '3.7.3', nodeVersion: nodeVersionOfProgram() })
   const library = readFileSync(join(repositoryRoot, 'bundle/library.cjs'), 'utf8')
   t.ok(library.includes(`"${commit}"`) && !library.includes('QUORATE_COMMIT'), 'the library has the stamp too')
 })

@@ -10,6 +10,7 @@ import { missing, repositoryRoot } from '../../support/repository.js'
 import { waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 import { Operator, fill } from './support.js'
+import { PACKAGE } from '../../support/program.js'
 
 t.setTimeout(10 * 60_000)
 const PATIENT = { timeoutMs: 60_000 }
@@ -201,12 +202,12 @@ t.test('a member that stores objects, and a plain get, load no decoder', async (
     return decoders.some((name) => record.includes(`/bundle/${name}"`))
   }
   const isLoadedByMember = await loadsDecoder(async (env) => {
-    const server = await workbench.start('quorate', { env })
+    const server = await workbench.start('quorate', { command: PACKAGE, env })
     const client = await new Operator(workbench, server.endpoint).connect()
     await client.put(MAP, valueOf(MAP))
     const get = ['get', MAP, `--endpoints=${server.endpoint}`, '--dial-timeout=20s', '--command-timeout=60s']
-    t.equal(await loadsDecoder((env) => quorateCommand(workbench, get, env)), false)
-    t.equal(await loadsDecoder((env) => quorateCommand(workbench, [...get, '-w', 'yaml'], env)), true)
+    t.equal(await loadsDecoder((env) => quorateCommand(workbench, get, env, PACKAGE)), false)
+    t.equal(await loadsDecoder((env) => quorateCommand(workbench, [...get, '-w', 'yaml'], env, PACKAGE)), true)
     await server.terminate(60_000)
   })
   t.equal(isLoadedByMember, false)

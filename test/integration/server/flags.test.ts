@@ -7,6 +7,7 @@ import { GrpcClient } from '../../support/grpc-client.js'
 import { freePort } from '../../support/ports.js'
 import { waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
+import { nodeVersionOfProgram } from '../../support/program.js'
 
 const KEY = Buffer.from('k')
 const ALL = { key: Buffer.from('\0'), range_end: Buffer.from('\0') }
@@ -67,7 +68,7 @@ t.test('logs the lines of a start and a stop in order', async (t) => {
     lines.find(({ msg }) => msg === 'starting an etcd server'),
     {
       'etcd-version': '3.7.3',
-      'go-version': `node ${process.version}`,
+      'go-version': `node ${nodeVersionOfProgram()}`,
       'member-initialized': false,
       'data-dir': server.options.dataDir,
       'wal-dir': join(server.options.dataDir, 'member/wal'),

@@ -5,11 +5,11 @@ import { join } from 'node:path'
 import type { Test } from 'tap'
 import { DatagramReceiver } from '#support/host/datagrams.js'
 import type { ClusterMember } from '../../support/cluster.js'
+import { expectOutput } from '../../support/log-check.js'
+import type { Command } from '../../support/program.js'
 import { missing, mustFindTool } from '../../support/repository.js'
 import { waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
-
-export type Command = readonly [string, ...string[]]
 
 const WITHOUT_PROC = [
   'unshare',
@@ -74,6 +74,7 @@ export function testOnAHost(t: Test, program: Command): void {
   })
 
   void t.test('a SIGUSR1 at the first moment leaves no debugger', { skip }, async (t) => {
+    expectOutput(t, /^(Debugger (listening|ending)|For help, see)/)
     const member = await launch(t, ['env', 'NODE_OPTIONS=--inspect-port=127.0.0.1:0', ...program])
     const catches = (): boolean => (BigInt(`0x${/SigCgt:\s+(\w+)/.exec(procFile(member, 'status'))![1]}`) & 512n) !== 0n
     await waitFor('a handler', catches, { intervalMs: 1 })
@@ -92,6 +93,7 @@ export function testOnAHost(t: Test, program: Command): void {
   })
 
   void t.test('it serves although its rotated log cannot be created', { skip }, async (t) => {
+    expectOutput(t, /^write error: /)
     const flags = ['--enable-log-rotation', '--log-outputs=stdout,/dev/null/etcd.log']
     const member = await start(t, program, flags)
     t.match(member.log, /^write error: .*\/dev\/null/m)

@@ -10,6 +10,7 @@ import { freePort } from '../../support/ports.js'
 import { repositoryRoot } from '../../support/repository.js'
 import { HANG_MS, waitFor, within } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
+import { programWith } from '../../support/program.js'
 
 interface Line {
   readonly level: string
@@ -24,7 +25,7 @@ interface Run {
 
 /** Runs the server to its end. Everything on standard error must be JSON. */
 const run = async (workbench: Workbench, flags: readonly string[]): Promise<Run> => {
-  const child = workbench.spawn(process.execPath, [join(repositoryRoot, 'bin/quorate.js'), ...flags])
+  const child = workbench.spawn(...programWith(flags))
   const exit = await within(`the end of ${flags.join(' ')}`, HANG_MS, child.exited)
   const texts = child.stderr.split('\n').filter((text) => text !== '')
   return { exit, lines: texts.map((text) => JSON.parse(text) as Line) }

@@ -7,10 +7,10 @@ import t from 'tap'
 import { cleanEnvironment } from '../../support/child.js'
 import { GrpcClient, type Outcome } from '../../support/grpc-client.js'
 import { isListening, freePort } from '../../support/ports.js'
-import { repositoryRoot } from '../../support/repository.js'
 import { LONG_REQUEST_TIMEOUT } from '../../support/server.js'
 import { HANG_MS, waitFor, within } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
+import { PACKAGE, programWith } from '../../support/program.js'
 
 const KEY = Buffer.from('k')
 const PUTS = 200
@@ -31,7 +31,11 @@ const withHeldDisk = (flag: string): Record<string, string> => {
 t.test('open watches and keep-alive streams do not delay a stop, and pending puts complete', async (t) => {
   const workbench = new Workbench(t)
   const held = join(workbench.directory(), 'held')
-  const server = await workbench.start('quorate', { flags: LONG_REQUEST_TIMEOUT, env: withHeldDisk(held) })
+  const server = await workbench.start('quorate', {
+    flags: LONG_REQUEST_TIMEOUT,
+    command: PACKAGE,
+    env: withHeldDisk(held),
+  })
   const client = workbench.own(new GrpcClient(server.endpoint))
   const watches = Array.from({ length: 100 }, () => client.stream<{ created: boolean }>('Watch/Watch'))
   for (const watch of watches) watch.send({ create_request: { key: KEY } })
@@ -69,11 +73,18 @@ t.test('before the member is ready, a signal stops the process cleanly', async (
   // The first process has the store open, so the second one waits forever.
   await workbench.start('quorate', { dataDir })
   const [client, peer] = [await freePort(), await freePort()]
-  const child = workbench.spawn(process.execPath, [
-    ...[join(repositoryRoot, 'bin/quorate.js'), '--data-dir', dataDir],
-    ...['--listen-client-urls', `http://127.0.0.1:${client}`, '--advertise-client-urls', `http://127.0.0.1:${client}`],
-    ...['--listen-peer-urls', `http://127.0.0.1:${peer}`],
-  ])
+  const child = workbench.spawn(
+    ...programWith([
+      ...['--data-dir', dataDir],
+      ...[
+        '--listen-client-urls',
+        `http://127.0.0.1:${client}`,
+        '--advertise-client-urls',
+        `http://127.0.0.1:${client}`,
+      ],
+      ...['--listen-peer-urls', `http://127.0.0.1:${peer}`],
+    ]),
+  )
   await waitFor('the start line', () => child.stderr.includes('"starting an etcd server"'))
   await waitFor('the client port', () => isListening(client))
   t.same(await child.terminate(), { code: null, signal: 'SIGTERM' })

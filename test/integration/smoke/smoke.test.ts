@@ -7,8 +7,8 @@ import t from 'tap'
 import { simulate } from '../../sim/raft/simulate.js'
 import { GrpcClient, type Stream } from '../../support/grpc-client.js'
 import type { RangeResponse, WatchResponse } from '../../support/messages.js'
-import { repositoryRoot } from '../../support/repository.js'
 import { Workbench } from '../../support/workbench.js'
+import { programWith } from '../../support/program.js'
 
 t.setTimeout(3 * 60_000)
 
@@ -16,7 +16,7 @@ const SEEDS = 10
 const STEPS = 5000
 
 const run = promisify(execFile)
-const quorate = (...args: string[]) => run(process.execPath, [join(repositoryRoot, 'bin/quorate.js'), ...args])
+const quorate = (...args: string[]) => run(...programWith(args))
 
 const KEY = Buffer.from('greeting')
 const put = (client: GrpcClient, value: string) => client.call('KV/Put', { key: KEY, value: Buffer.from(value) })

@@ -15,10 +15,11 @@ import {
 } from '../../support/messages.js'
 import { freePort } from '../../support/ports.js'
 import { missingReference, ReferenceEtcd } from '../../support/reference-etcd.js'
-import { findTool, repositoryRoot } from '../../support/repository.js'
+import { findTool } from '../../support/repository.js'
 import type { Server } from '../../support/server.js'
 import { HANG_MS, waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
+import { programWith } from '../../support/program.js'
 
 t.setTimeout(10 * 60_000)
 
@@ -29,8 +30,7 @@ const OTHER_USER = 4242
 const run = promisify(execFile)
 const skip = missingReference('3.4') || missingReference('3.5')
 
-const quorate = (...args: string[]) =>
-  run(process.execPath, [join(repositoryRoot, 'bin/quorate.js'), ...args], { env: { PATH: process.env.PATH } })
+const quorate = (...args: string[]) => run(...programWith(args), { env: { PATH: process.env.PATH } })
 
 /** Returns how `command` ended. */
 const failureOf = async (command: Promise<unknown>): Promise<{ code: number; stderr: string }> =>

@@ -3,10 +3,11 @@ import { existsSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { freePort } from '../../support/ports.js'
-import { READY_LINE, serverCommand } from '../../support/server.js'
+import { READY_LINE } from '../../support/server.js'
 import { waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 import { buildRelease, cannotBuild } from './build-release.js'
+import { PROGRAM } from '../../support/program.js'
 
 t.setTimeout(5 * 60_000)
 
@@ -30,8 +31,8 @@ for (const [name, content] of [
     ]
     writeFileSync(join(cwd, 'etcd.yml'), lines.join('\n'))
     writeFileSync(join(cwd, 'password'), content)
-    const start = async (program = serverCommand('quorate')[1][0]!) => {
-      const child = workbench.spawn(process.execPath, [program, '--config-file=etcd.yml'], { cwd })
+    const start = async ([path, ...first] = PROGRAM) => {
+      const child = workbench.spawn(path, [...first, '--config-file=etcd.yml'], { cwd })
       await waitFor('the start', () => child.stderr.includes(READY_LINE), { detail: () => child.stderr })
       return child
     }
@@ -39,7 +40,7 @@ for (const [name, content] of [
       const body = JSON.stringify({ name: 'root', password: content.toString().replace(/\r?\n$/, '') })
       return (await fetch(`${url}/v3/auth/authenticate`, { method: 'POST', body })).status
     }
-    const old = await start(released)
+    const old = await start([process.execPath, released])
     t.equal(await logIn(), 200)
     await old.terminate()
 
