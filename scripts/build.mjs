@@ -1,5 +1,5 @@
 // Type-checks and compiles src/ to dist/ and test/ to dist-test/, and bundles the program into bundle/. Unit
-// tests run from dist/; tests that start a server run the bundle.
+// tests run from dist/; tests that start a server run the bundle, or the executable that is made of it.
 import { spawnSync } from 'node:child_process'
 import { existsSync, readdirSync, rmSync } from 'node:fs'
 import { createRequire } from 'node:module'

@@ -46,6 +46,7 @@ const PACKAGES = {
   'systemd-analyze': 'systemd',
   'systemd-nspawn': 'systemd-container',
   unshare: 'util-linux',
+  wine: 'wine wine64',
 }
 
 /** Checks for requirements that are more than one program. */
@@ -67,6 +68,11 @@ const COMPOSITE = {
       ? undefined
       : "etcd's alert rules are missing (scripts/operator-tools.sh gets them)",
   patroni: missingPatroni,
+  /** Runs Node.js for Windows. */
+  'wine for node': () =>
+    existsSync(join(referenceRoot, 'windows/node.exe'))
+      ? missingTool('wine')
+      : 'Node.js for Windows is missing (scripts/windows.sh gets it)',
   /** scripts/kubernetes-node starts it. */
   'kubernetes node': missingNode,
 }

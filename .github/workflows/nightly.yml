@@ -18,7 +18,11 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        node: [20, 26]
+        # The suite kubernetes-node needs control groups of version 1, which these runners lack.
+        include:
+          - { node: 24, flags: --without kubernetes-node }
+          - { node: 20, flags: '--package --without kubernetes-node,windows' }
+          - { node: 26, flags: '--package --without kubernetes-node,windows' }
     # Several tools come from Debian's packages. Tests create namespaces and mounts, start a container engine, and
     # boot systemd.
     container:
@@ -44,8 +48,7 @@ jobs:
       - run: apt-get update && apt-get install -y --no-install-recommends iproute2 iptables procps systemd
       - run: npm ci
       - run: .ci/install-tools
-      # The suite kubernetes-node needs control groups of version 1, which these runners lack.
-      - run: npm run test:all -- --forbid-skips --without kubernetes-node
+      - run: npm run test:all -- --forbid-skips ${{ matrix.flags }}
 
   search:
     runs-on: ubuntu-24.04

@@ -1,4 +1,4 @@
-# The gate without skips, and the quick tests on every supported version of Node.js.
+# The gate without skips, and the quick tests on every supported version of Node.js and on each system.
 name: test
 
 on:
@@ -15,12 +15,16 @@ concurrency:
 
 jobs:
   quick:
-    runs-on: ubuntu-24.04
-    timeout-minutes: 20
+    runs-on: ${{ matrix.os }}
+    timeout-minutes: 30
     strategy:
       fail-fast: false
       matrix:
-        node: [20, 22, 24, 26]
+        os: [ubuntu-24.04]
+        node: ['20.12', 22, 24, 26]
+        include:
+          - { os: macos-latest, node: 24 }
+          - { os: windows-latest, node: 24 }
     steps:
       - uses: actions/checkout@v6
         with:

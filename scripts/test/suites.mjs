@@ -29,9 +29,10 @@ const NEEDS = {
   'monitoring/': ['prometheus', 'mixin'],
   'patroni/': ['patroni', 'initdb'],
   'publishing/': ['container engine', 'docker-buildx', 'docker-registry', 'helm', 'etcdctl', 'openssl'],
+  'windows/': ['wine for node', 'git'],
 }
 /** Files that measure time or need the whole machine run alone. */
-const ALONE = ['floods/', 'kubernetes/', 'kubernetes-node/', 'load/', 'patroni/']
+const ALONE = ['floods/', 'kubernetes/', 'kubernetes-node/', 'load/', 'patroni/', 'windows/']
 /** Files that take a minute or more start first, so that none is left for the end. */
 const LONG = [
   'bench/',
@@ -118,6 +119,7 @@ const OUTSIDE_GATE = [
   'kubernetes-node/',
   'patroni/',
   'publishing/',
+  'windows/',
 ]
 
 const testDirectory = join('dist-test', 'test')
@@ -131,7 +133,7 @@ const GROUPS = ['compat', 'ecosystem', 'integration', 'stress']
  */
 export const testFiles = () =>
   [...filesIn('dist'), ...filesIn(testDirectory)].map((name) => {
-    const parts = name.split(sep)
+    const parts = name.split('/')
     const isUnit = parts[0] === 'dist'
     const group = isUnit ? 'unit' : parts[2]
     const rest = parts.slice(isUnit ? 1 : GROUPS.includes(group) ? 3 : 2)
@@ -143,7 +145,7 @@ function filesIn(directory) {
   return readdirSync(join(root, directory), { recursive: true })
     .filter((name) => name.endsWith('.test.js'))
     .sort()
-    .map((name) => join(directory, name))
+    .map((name) => join(directory, name).replaceAll(sep, '/'))
 }
 
 const isOneOf = (names) => (file) => names.some((name) => file.inSuite.startsWith(name))

@@ -3,6 +3,7 @@ import { join } from 'node:path'
 import t from 'tap'
 import { nodeDirectories, permissionText } from './directories.js'
 import { temporaryDirectory } from '#support/host.js'
+import { lacks } from '#support/host/platform.js'
 
 t.test('formats modes like ls', async (t) => {
   for (const [mode, text] of [
@@ -16,7 +17,7 @@ t.test('formats modes like ls', async (t) => {
   }
 })
 
-t.test('distinguishes a directory, a missing one and a file', async (t) => {
+t.test('distinguishes a directory, a missing one and a file', { skip: lacks.modes }, async (t) => {
   const path = temporaryDirectory(t)
   chmodSync(path, 0o750)
   for (const name of ['b', 'a']) mkdirSync(join(path, name))

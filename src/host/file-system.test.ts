@@ -1,5 +1,5 @@
 import { spawn, spawnSync } from 'node:child_process'
-import { existsSync, readdirSync, statSync, writeFileSync } from 'node:fs'
+import { existsSync, readdirSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import t from 'tap'
@@ -7,6 +7,7 @@ import { FileLocked } from '../env/index.js'
 import { lockByPidFile } from './file-lock.js'
 import { nodeFileSystem } from './file-system.js'
 import { temporaryDirectory } from '#support/host.js'
+import { hasMode } from '#support/host/platform.js'
 
 const fs = nodeFileSystem()
 
@@ -29,7 +30,7 @@ t.test('creates, writes, reads, truncates and extends files', async (t) => {
   const dir = temporaryDirectory(t)
   const path = join(dir, 'f')
   const file = await fs.open(path, 'create')
-  t.equal(statSync(path).mode & 0o777, 0o600)
+  hasMode(t, path, 0o600)
   await file.write(Buffer.from('hello'), 3)
   await file.writeDurably(Buffer.from('!!'), 8)
   await file.syncData()
@@ -60,7 +61,7 @@ t.test('creates directories with parents and mode 0700, lists them sorted, and i
   const dir = temporaryDirectory(t)
   await fs.makeDirectory(join(dir, 'a/b'))
   await fs.makeDirectory(join(dir, 'a/b'))
-  t.equal(statSync(join(dir, 'a')).mode & 0o777, 0o700)
+  hasMode(t, join(dir, 'a'), 0o700)
   for (const name of ['z', 'y', 'x']) writeFileSync(join(dir, 'a/b', name), '')
   t.same(await fs.list(join(dir, 'a/b')), ['x', 'y', 'z'])
   t.same(await fs.list(join(dir, 'none')), [])
@@ -115,8 +116,8 @@ for (const [name, lock] of [
     const path = join(temporaryDirectory(t), 'f')
     writeFileSync(path, '')
     const code = `
-      import { nodeFileSystem } from '${import.meta.dirname}/file-system.js'
-      import { lockByPidFile } from '${import.meta.dirname}/file-lock.js'
+      import { nodeFileSystem } from "${new URL('file-system.js', import.meta.url).href}"
+      import { lockByPidFile } from "${new URL('file-lock.js', import.meta.url).href}"
       await ${name === 'lock' ? 'nodeFileSystem().lock' : 'lockByPidFile'}(${JSON.stringify(path)})
       console.log('held')
       process.stdin.resume()`
@@ -135,7 +136,7 @@ t.test('a lock does not keep the process alive', async (t) => {
   const path = join(temporaryDirectory(t), 'f')
   writeFileSync(path, '')
   const code = `
-    import { nodeFileSystem } from '${import.meta.dirname}/file-system.js'
+    import { nodeFileSystem } from "${new URL('file-system.js', import.meta.url).href}"
     await nodeFileSystem().lock(${JSON.stringify(path)})`
   const child = spawn(process.execPath, ['--input-type=module', '-e', code], { stdio: ['pipe', 'ignore', 'inherit'] })
   t.equal(await new Promise((resolve) => child.once('exit', resolve)), 0)
@@ -147,7 +148,7 @@ const cannotMount = spawnSync('unshare', [...ownMount, tmpdir(), 'true']).status
 t.test('reports a read-only file system as the cause', { skip: cannotMount }, async (t) => {
   const path = temporaryDirectory(t)
   const code = `
-    import { nodeFileSystem } from '${import.meta.dirname}/file-system.js'
+    import { nodeFileSystem } from "${new URL('file-system.js', import.meta.url).href}"
     await nodeFileSystem().makeDirectory('${path}/a/b').catch(({ code }) => console.log(code))`
   const args = [...ownMount, path, process.execPath, '--input-type=module', '-e', code]
   t.equal(spawnSync('unshare', args, { encoding: 'utf8' }).stdout, 'EROFS\n')
@@ -162,7 +163,7 @@ t.test('a copy is whole, private, and replaces a longer file; a failed one leave
     await fs.copy(from, to)
     t.ok(bytes.equals(await fs.readFile(to)), `${size} bytes`)
   }
-  t.equal(statSync(to).mode & 0o777, 0o600)
+  hasMode(t, to, 0o600)
   await t.rejects(fs.copy(dir, to), { code: 'EISDIR' })
   t.notOk(existsSync(to))
 })

@@ -8,36 +8,41 @@ import { temporaryDirectory } from '#support/host.js'
 import { DatagramReceiver, missingDatagrams } from '#support/host/datagrams.js'
 import { openJournal, openOutput } from './log-outputs.js'
 import { invokedName } from './machine.js'
+import { lacks } from '#support/host/platform.js'
 
 const LINES = 4000
 const lineAt = (i: number): string => `${String(i).padEnd(999)}\n`
 
-t.test('a named pipe that is not read keeps whole lines in order, and counts the rest', async (t) => {
-  const path = join(temporaryDirectory(t), 'pipe')
-  execFileSync('mkfifo', [path])
-  const reader = openSync(path, constants.O_RDONLY | constants.O_NONBLOCK)
-  t.teardown(() => closeSync(reader))
-  const output = openOutput(path, undefined)
-  for (let i = 0; i < LINES; i++) output.write(lineAt(i), 'info')
-  const kept = LINES - output.droppedLines!
-  t.ok(kept > 1000 && kept < LINES, `${kept} lines wait`)
-  const bytes = Buffer.alloc(kept * 1000)
-  let count = 0
-  await until(() => {
-    try {
-      count += readSync(reader, bytes, count, bytes.length - count, null)
-    } catch (error) {
-      if ((error as NodeJS.ErrnoException).code !== 'EAGAIN') throw error
-    }
-    return count === bytes.length
-  })
-  t.ok(String(bytes) === Array.from({ length: kept }, (_, i) => lineAt(i)).join(''))
-  await output.close()
-})
+t.test(
+  'a named pipe that is not read keeps whole lines in order, and counts the rest',
+  { skip: lacks.fifos },
+  async (t) => {
+    const path = join(temporaryDirectory(t), 'pipe')
+    execFileSync('mkfifo', [path])
+    const reader = openSync(path, constants.O_RDONLY | constants.O_NONBLOCK)
+    t.teardown(() => closeSync(reader))
+    const output = openOutput(path, undefined)
+    for (let i = 0; i < LINES; i++) output.write(lineAt(i), 'info')
+    const kept = LINES - output.droppedLines!
+    t.ok(kept > 1000 && kept < LINES, `${kept} lines wait`)
+    const bytes = Buffer.alloc(kept * 1000)
+    let count = 0
+    await until(() => {
+      try {
+        count += readSync(reader, bytes, count, bytes.length - count, null)
+      } catch (error) {
+        if ((error as NodeJS.ErrnoException).code !== 'EAGAIN') throw error
+      }
+      return count === bytes.length
+    })
+    t.ok(String(bytes) === Array.from({ length: kept }, (_, i) => lineAt(i)).join(''))
+    await output.close()
+  },
+)
 
-t.test('a process whose standard error is not read continues, and ends', async (t) => {
+t.test('a process whose standard error is not read continues, and ends', { skip: lacks.fifos }, async (t) => {
   const script = `
-    import { openOutput } from ${JSON.stringify(join(import.meta.dirname, 'log-outputs.js'))}
+    import { openOutput } from ${JSON.stringify(new URL('log-outputs.js', import.meta.url).href)}
     const output = openOutput('stderr', undefined)
     for (let i = 0; i < ${LINES}; i++) output.write('x'.repeat(999) + '\\n')
     process.exitCode = output.droppedLines > 0 ? 7 : 0`
@@ -77,7 +82,7 @@ t.test(
 t.test('lines on a standard stream have priorities only if that stream is the journal', async (t) => {
   const path = join(temporaryDirectory(t), 'stream')
   const script = `
-    import { openLogger } from ${JSON.stringify(join(import.meta.dirname, 'process-logger.js'))}
+    import { openLogger } from ${JSON.stringify(new URL('process-logger.js', import.meta.url).href)}
     const logger = openLogger({ level: 'info', format: 'console', outputs: ['stderr'], stackTraces: false })
     logger.info('a'), logger.warn('b'), logger.error('c\\nd')`
   const prefixes = (isJournal: boolean): unknown => {

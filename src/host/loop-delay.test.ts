@@ -4,6 +4,7 @@ import { setImmediate, setTimeout as sleep } from 'node:timers/promises'
 import t from 'tap'
 import { until } from '#support/base.js'
 import { loopDelay } from './loop-delay.js'
+import { lacks } from '#support/host/platform.js'
 
 t.test('measures a blocked event loop', async (t) => {
   const delay = loopDelay()
@@ -26,7 +27,7 @@ t.test('a loop that sleeps has a sample without delay for each 5 ms', async (t) 
   delay.close()
 })
 
-t.test('measures a stop of a sleeping process', { skip: process.platform === 'win32' }, async (t) => {
+t.test('measures a stop of a sleeping process', { skip: lacks.signals }, async (t) => {
   const script = `
     import { loopDelay, systemClock } from ${JSON.stringify(new URL('./index.js', import.meta.url).href)}
     const delay = loopDelay()

@@ -5,6 +5,7 @@ import { seededRandom } from '#support/base.js'
 import { takePidLock } from './pid-lock.js'
 import { processStart } from './process-start.js'
 import { temporaryDirectory } from '#support/host.js'
+import { lacks } from '#support/host/platform.js'
 
 /** A process that runs throughout the test and holds no lock. */
 const OTHER = process.ppid
@@ -18,7 +19,7 @@ const fileWithLock = (t: Test, content: string | Uint8Array): string => {
   return path
 }
 
-t.test('takes over a lock whose pid was reused, or that is empty or corrupt', async (t) => {
+t.test('takes over a lock whose pid was reused, or that is empty or corrupt', { skip: lacks.powerShell }, async (t) => {
   const random = seededRandom()
   const noise = Array.from({ length: 20 }, () => Buffer.concat([random.bytes(random.below(40)), Buffer.of(0)]))
   const reused = [`${OTHER} earlier\n`, `${process.pid} earlier\n`]
@@ -67,7 +68,7 @@ t.test('waits for a release that has just created the file to write its pid', as
   await t.rejects(locking, { name: 'FileLocked' })
 })
 
-t.test('exactly one of many takes over a stale lock', async (t) => {
+t.test('exactly one of many takes over a stale lock', { skip: lacks.powerShell }, async (t) => {
   // Pauses that are short beside the steps, as on a slow machine.
   const pause = (): Promise<void> => new Promise((resolve) => setImmediate(resolve))
   const round = async (): Promise<void> => {

@@ -1,5 +1,5 @@
 import { spawnSync } from 'node:child_process'
-import { readFileSync, statSync } from 'node:fs'
+import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { LogOutputFailed } from './log-outputs.js'
@@ -8,6 +8,7 @@ import { FineWallClock, formatLogTime } from './log-time.js'
 import type { LogLevel } from './journal.js'
 import { loggerOver, openLogger } from './process-logger.js'
 import { temporaryDirectory } from '#support/host.js'
+import { hasMode } from '#support/host/platform.js'
 
 class Memory {
   text = ''
@@ -154,7 +155,7 @@ t.test("appends to files, which others may read; a missing directory gives etcd'
     .split('\n')
     .map((line) => (JSON.parse(line) as { msg: string }).msg)
   t.same(messages, ['one', 'two'])
-  t.equal(statSync(path).mode & 0o777, 0o644 & ~process.umask())
+  hasMode(t, path, 0o644 & ~process.umask())
   t.throws(
     () => openLogger({ level: 'info', format: 'json', outputs: ['/no/such/x'], rotation: undefined }),
     new LogOutputFailed('open sink "/no/such/x": open /no/such/x: no such file or directory'),
@@ -162,7 +163,7 @@ t.test("appends to files, which others may read; a missing directory gives etcd'
 })
 
 t.test('a logger without outputs writes nothing', async (t) => {
-  const door = join(import.meta.dirname, 'index.js')
+  const door = new URL('index.js', import.meta.url).href
   const script = `
     import { openLogger } from ${JSON.stringify(door)}
     const logger = openLogger({ level: 'info', format: 'json', outputs: [], rotation: undefined })

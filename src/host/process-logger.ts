@@ -187,5 +187,5 @@ const stackFrom = (entry: (...args: never[]) => void, frames: number): string[] 
 /** Returns `directory/file:line` of a frame, which may include the column; never empty, as tools require. */
 const callerOf = (frame: string | undefined): string => {
   const match = /([^/\\(\s]+[/\\][^/\\\s:]+:\d+)(?::\d+)?\)?$/.exec(frame ?? '')
-  return match?.[1] ?? 'unknown:0'
+  return match?.[1]?.replace('\\', '/') ?? 'unknown:0'
 }

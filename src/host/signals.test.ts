@@ -1,9 +1,9 @@
 import { spawn } from 'node:child_process'
-import { join } from 'node:path'
 import t from 'tap'
 import { silentLogger } from '../env/index.js'
 import { type ProcessControl, onStopSignal } from './signals.js'
 import { systemClock } from './system-clock.js'
+import { lacks } from '#support/host/platform.js'
 
 const recording = () => {
   const lines: string[] = []
@@ -88,8 +88,8 @@ t.test('undoing onStopSignal removes its listeners', async (t) => {
   t.equal(control.listeners.size, 0)
 })
 
-t.test('a real process ends by the signal', async (t) => {
-  const door = join(import.meta.dirname, 'index.js')
+t.test('a real process ends by the signal', { skip: lacks.signals }, async (t) => {
+  const door = new URL('index.js', import.meta.url).href
   const script = `
     import { onStopSignal, systemClock } from ${JSON.stringify(door)}
     const alive = setInterval(() => {}, 1000)

@@ -1,5 +1,4 @@
 import { execFileSync, spawnSync } from 'node:child_process'
-import { join } from 'node:path'
 import t from 'tap'
 import { growthFactor, growthPercent } from './v8-settings.js'
 
@@ -81,7 +80,7 @@ t.test('the growth between full collections follows the size of the heap, unless
 })
 
 t.test('V8 accepts the fixed flags', async (t) => {
-  const door = join(import.meta.dirname, 'index.js')
+  const door = new URL('index.js', import.meta.url).href
   const script = `import * as host from ${JSON.stringify(door)}; host.keepYoungObjectsYoung(); host.keepOptimisedCode(); host.spreadOver(0.25)`
   const { status, stderr } = spawnSync(process.execPath, ['--input-type=module', '-e', script], { encoding: 'utf8' })
   t.equal(status, 0)

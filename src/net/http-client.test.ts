@@ -5,8 +5,9 @@ import t from 'tap'
 import { FAR_MS } from '#support/env.js'
 import { temporaryDirectory } from '#support/host.js'
 import { getFromMember, httpGet } from './http-client.js'
+import { lacks } from '#support/host/platform.js'
 
-t.test('gets an endpoint of a member behind a socket file', async (t) => {
+t.test('gets an endpoint of a member behind a socket file', { skip: lacks.socketFiles }, async (t) => {
   const directory = temporaryDirectory(t)
   const reply: RequestListener = (request, response) => void response.end(`${request.headers.host} ${request.url}`)
   const server = createServer(reply)

@@ -13,6 +13,7 @@ import { ListenFailed } from './listener.js'
 import { createGrpcServer } from './grpc/index.js'
 import { HandClock } from '#support/env.js'
 import { chat, echoService, exchange, grpcOptions, realClock, say, serve } from '#support/net.js'
+import { lacks } from '#support/host/platform.js'
 
 const get = (options: http.RequestOptions): Promise<string> =>
   new Promise((resolve, reject) => {
@@ -238,7 +239,7 @@ const hasIpv6 = (): Promise<boolean> =>
     probe.listen(0, '::1', () => probe.close(() => resolve(true)))
   })
 
-t.test('unix sockets: replaces a stale file, and removes it at close', async (t) => {
+t.test('unix sockets: replaces a stale file, and removes it at close', { skip: lacks.socketFiles }, async (t) => {
   const path = join(temporaryDirectory(t), 'e.sock')
   // The server's own close finds no file to remove, as if it had crashed before.
   const stale = createServer()
@@ -259,7 +260,7 @@ t.test('unix sockets: replaces a stale file, and removes it at close', async (t)
   t.ok(existsSync(path))
 })
 
-t.test('unix sockets: refuses a path that the system would cut', async (t) => {
+t.test('unix sockets: refuses a path that the system would cut', { skip: lacks.socketFiles }, async (t) => {
   const directory = temporaryDirectory(t)
   const max = process.platform === 'linux' ? 107 : 103
   const longest = join(directory, 'ä').padEnd(max - 1, 's')

@@ -3,7 +3,7 @@
 // has narrowed the system's store does not get them back.
 
 import { readdirSync, statSync } from 'node:fs'
-import { join } from 'node:path'
+import { join, delimiter } from 'node:path'
 import { rootCertificates } from 'node:tls'
 import { pemText, readPem } from '../base/index.js'
 import { readOperatorFileNow } from '../files/index.js'
@@ -38,7 +38,7 @@ export function readSystemCas(env: NodeJS.ProcessEnv, usual: typeof LINUX): Syst
   const { SSL_CERT_FILE: file, SSL_CERT_DIR: directories, NODE_EXTRA_CA_CERTS: extraFile } = env
   const store = [
     ...(file ? [file] : usual.files).flatMap(textsOf).slice(0, 1),
-    ...(directories ? directories.split(':') : usual.directories).flatMap(filesIn).flatMap(textsOf),
+    ...(directories ? directories.split(delimiter) : usual.directories).flatMap(filesIn).flatMap(textsOf),
   ]
   const extra = extraFile ? textsOf(extraFile) : []
   const hasStore = Boolean(file || directories) || store.some((text) => text.includes('BEGIN CERTIFICATE'))

@@ -2,6 +2,7 @@
 
 import { X509Certificate } from 'node:crypto'
 import { mkdirSync, writeFileSync } from 'node:fs'
+import { delimiter } from 'node:path'
 import { type TLSSocket, rootCertificates } from 'node:tls'
 import t from 'tap'
 import { CertificateLab } from '#support/net/tls/certificates.js'
@@ -128,7 +129,10 @@ t.test("finds the system's CAs like Go, and takes those of Node.js only without 
   t.equal(found({ SSL_CERT_FILE: '', SSL_CERT_DIR: '' }), 'ca,third')
   t.equal(found({ SSL_CERT_FILE: lab.path('other.crt') }), 'other,third')
   t.equal(found({ SSL_CERT_DIR: lab.path('missing') }), 'ca')
-  t.equal(found({ SSL_CERT_FILE: lab.path('missing'), SSL_CERT_DIR: `/missing:${lab.path('store')}` }), 'third')
+  t.equal(
+    found({ SSL_CERT_FILE: lab.path('missing'), SSL_CERT_DIR: `/missing${delimiter}${lab.path('store')}` }),
+    'third',
+  )
   t.equal(found({ NODE_EXTRA_CA_CERTS: lab.path('other.crt') }), 'ca,third,other')
   const nowhere = { files: [], directories: [] }
   t.equal(found({ SSL_CERT_FILE: lab.path('missing') }, nowhere), '')

@@ -3,6 +3,7 @@
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { dirname, join, relative } from 'node:path'
 import t from 'tap'
+import { slashed } from '#support/host/platform.js'
 
 const root = join(import.meta.dirname, '../../../src')
 
@@ -101,6 +102,8 @@ interface Import {
   readonly path: string
 }
 
+const belowRoot = (path: string): string => slashed(relative(root, path))
+
 const moduleOf = (path: string): string => {
   const [top = '', second] = path.split('/')
   return `${top}/${second}` in MAY_IMPORT ? `${top}/${second}` : top
@@ -108,8 +111,8 @@ const moduleOf = (path: string): string => {
 
 const importsOf = (file: string, source: string): Import[] =>
   [...source.matchAll(/(?:from|import)\s*\(?\s*'(\.{1,2}\/[^']+)'/g)].map(([, specifier = '']) => ({
-    file: relative(root, file),
-    path: relative(root, join(dirname(file), specifier)),
+    file: belowRoot(file),
+    path: belowRoot(join(dirname(file), specifier)),
   }))
 
 const violation = ({ file, path }: Import): string | undefined => {
@@ -161,7 +164,7 @@ function directoryGraph(found: readonly Import[]): Map<string, string[]> {
 }
 
 const sources = (readdirSync(root, { recursive: true }) as string[])
-  .filter((name) => name.endsWith('.ts') && name.includes('/'))
+  .filter((name) => name.endsWith('.ts') && slashed(name).includes('/'))
   .map((name) => join(root, name))
 /** A unit test may import real parts that it needs. */
 const product = sources.filter((file) => !file.endsWith('.test.ts'))
@@ -184,7 +187,7 @@ t.test('only tests import test support', async (t) => {
 
 t.test('there are no import cycles', async (t) => {
   const graph = new Map(
-    product.map((file, i) => [relative(root, file), imports[i]!.map(({ path }) => path.replace(/\.js$/, '.ts'))]),
+    product.map((file, i) => [belowRoot(file), imports[i]!.map(({ path }) => path.replace(/\.js$/, '.ts'))]),
   )
   t.equal(cycleIn(graph)?.join(' -> '), undefined)
 })
@@ -194,7 +197,7 @@ t.test('the subdirectories of a module do not import each other in a cycle', asy
 })
 
 t.test('the rules name the existing modules, and so does the linter', async (t) => {
-  t.same(Object.keys(MAY_IMPORT).sort(), [...new Set(product.map((file) => moduleOf(relative(root, file))))].sort())
+  t.same(Object.keys(MAY_IMPORT).sort(), [...new Set(product.map((file) => moduleOf(belowRoot(file))))].sort())
   const linter = readFileSync(join(root, '../eslint.config.mjs'), 'utf8')
   const named = [...linter.matchAll(/'(src\/\w[\w/.-]*?)(?:\/\*\*)?'/g)].map((match) => match[1]!)
   t.ok(named.length > 3, 'the linter names directories')

@@ -3,6 +3,7 @@
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { repositoryRoot } from '../support/repository.js'
+import { slashed } from '#support/host/platform.js'
 
 export interface Example {
   readonly page: string
@@ -28,6 +29,7 @@ export const examplesIn = (page: string, content = readPage(page)): Example[] =>
 export const pages: readonly string[] = [
   'README.md',
   ...(readdirSync(join(repositoryRoot, 'docs'), { recursive: true }) as string[])
+    .map(slashed)
     .filter((name) => name.endsWith('.md'))
     .map((name) => `docs/${name}`)
     .sort(),

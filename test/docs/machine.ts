@@ -1,12 +1,13 @@
 // Machines for the examples of the documents: each has its own network, processes and files, and root can do everything
 // that a page describes. Written files are in memory and vanish with the machine.
 import { spawnSync } from 'node:child_process'
-import { copyFileSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { copyFileSync, readFileSync, rmSync, writeFileSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { Child, cleanEnvironment } from '../support/child.js'
 import { findTool, missing, repositoryRoot } from '../support/repository.js'
 import { waitFor } from '../support/wait.js'
 import type { Workbench } from '../support/workbench.js'
+import { LogCheck } from '../support/log-check.js'
 
 /** Time limit of one script. */
 const SCRIPT_TIMEOUT_S = 280
@@ -75,6 +76,7 @@ export class Machine {
     })
     if (!holder.running) throw new Error(holder.stderr)
     const machine = new Machine(holder)
+    workbench.own({ close: () => machine.#checkOutputs() })
     const tools = ['etcd', 'etcdctl', 'etcdutl'].flatMap((name) => findTool(name, '3.5') ?? [])
     // Some machines already have Node.js in this directory.
     await machine.run(`cd /usr/local/bin
@@ -160,6 +162,13 @@ ln -sf ${repositoryRoot}/bin/quorate.js quorate`)
   /** Copies a file of the working directory to other machines, like `scp`. */
   send(file: string, others: readonly Machine[]): void {
     for (const other of others) copyFileSync(this.path(join(HOME, file)), other.path(join(HOME, file)))
+  }
+
+  /** Members that scripts start write to these files, among other programs. */
+  #checkOutputs(): void {
+    if (!this.#holder.running) return
+    for (const name of readdirSync(this.path('/run')).filter((name) => /^output-|^job-.*\.log$/.test(name)))
+      new LogCheck(['bash']).listener()(readFileSync(this.path(`/run/${name}`), 'utf8'))
   }
 
   #space(flag: string, file = flag): string {

@@ -3,10 +3,13 @@ import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { repositoryRoot } from '../support/repository.js'
+import { slashed } from '#support/host/platform.js'
 
 const read = (path: string): string => readFileSync(join(repositoryRoot, path), 'utf8')
 const filesBelow = (directory: string): string[] =>
-  (readdirSync(join(repositoryRoot, directory), { recursive: true }) as string[]).map((name) => `${directory}/${name}`)
+  (readdirSync(join(repositoryRoot, directory), { recursive: true }) as string[])
+    .map(slashed)
+    .map((name) => `${directory}/${name}`)
 const matches = (text: string, pattern: RegExp): string[] => [...text.matchAll(pattern)].map(([, found = '']) => found)
 const wordsInCode = (markdown: string): string[] =>
   matches(markdown, /`([^`]+)`/g)

@@ -8,6 +8,7 @@ import { Workbench } from '../support/workbench.js'
 import { namesInFiles } from './surface/files.js'
 import { namesOfPrograms } from './surface/programs.js'
 import { Source } from './surface/source.js'
+import { lacks } from '#support/host/platform.js'
 
 const PATH = join(repositoryRoot, 'test/docs/surface/names.txt')
 
@@ -22,12 +23,12 @@ const source = new Source()
 const names = sorted([
   ...namesInFiles(),
   ...source.names(),
-  ...(await namesOfPrograms(new Workbench(t), source.paths())),
+  ...(lacks.fetch === false ? await namesOfPrograms(new Workbench(t), source.paths()) : []),
 ])
 if (process.env['REWRITE'] !== undefined) writeFileSync(PATH, `${sorted([...recordedNames(), ...names]).join('\n')}\n`)
 const recorded = recordedNames()
 
-t.test('no name has disappeared: keep the old one beside a new one', async (t) => {
+t.test('no name has disappeared: keep the old one beside a new one', { skip: lacks.fetch }, async (t) => {
   t.strictSame(without(recorded, names), [])
 })
 

@@ -558,6 +558,6 @@ function filesOf(node: SimNode | undefined, prefix = '', files = new Map<string,
   return files
 }
 
-const parts = (path: string): string[] => path.split('/').filter((part) => part !== '')
+const parts = (path: string): string[] => path.split(/[/\\]/).filter((part) => part !== '')
 
 const failure = (code: string, path: string): Error => Object.assign(new Error(`${code}: ${path}`), { code })

@@ -5,6 +5,7 @@ import { pathToFileURL } from 'node:url'
 import t from 'tap'
 import { repositoryRoot } from './repository.js'
 import { Workbench } from './workbench.js'
+import { lacks } from '#support/host/platform.js'
 
 const directory = new Workbench(t).directory()
 mkdirSync(join(directory, 'scripts'))
@@ -17,7 +18,7 @@ const fakeEtcdctl = join(directory, 'etcdctl')
 writeFileSync(fakeEtcdctl, '#!/bin/sh\necho "etcdctl version: 3.4.23"\n', { mode: 0o755 })
 process.env['PATH'] = `${directory}:${process.env['PATH']}`
 
-t.test('etcdctl on PATH is used only for its own version, which is 3.4 in Debian', async (t) => {
+t.test('etcdctl on PATH is used only for its own version, which is 3.4 in Debian', { skip: lacks.shell }, async (t) => {
   t.equal(findTool('etcdctl', '3.4'), fakeEtcdctl)
   t.equal(findTool('etcdctl', '3.5'), undefined)
   t.equal(missingTool('etcdctl 3.4'), undefined)

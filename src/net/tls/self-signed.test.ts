@@ -1,5 +1,5 @@
 import { X509Certificate } from 'node:crypto'
-import { existsSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
+import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import type { LogFields } from '../../env/index.js'
@@ -9,6 +9,7 @@ import { selfSignedPair } from './self-signed.js'
 import { realClock } from '#support/net.js'
 import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.js'
 import { tlsFiles } from './tls-files.js'
+import { hasMode } from '#support/host/platform.js'
 
 const NOON_MS = Date.UTC(2030, 0, 2, 12)
 
@@ -26,7 +27,7 @@ t.test('creates a pair for the hosts of the listeners', async (t) => {
   const pair = await selfSignedPair({ directory, hosts, validityYears: 2 }, parts)
   t.same(pair, { certFile: join(directory, 'cert.pem'), keyFile: join(directory, 'key.pem') })
   tlsFiles(pair.certFile, pair.keyFile)
-  t.equal(statSync(pair.keyFile).mode & 0o777, 0o600)
+  hasMode(t, pair.keyFile, 0o600)
   t.match(readFileSync(pair.keyFile, 'utf8'), /^-----BEGIN EC PRIVATE KEY-----\n/)
   t.same(lines, [
     'automatically generate certificates {"certificate-validity-bound-not-after":"2032-01-02T12:00:00.000Z"}',

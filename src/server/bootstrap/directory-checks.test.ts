@@ -6,6 +6,7 @@ import { nodeFileSystem, nodeDirectories } from '../../host/index.js'
 import { temporaryDirectory } from '#support/host.js'
 import { identifyDataDir, prepareDataDir } from './directory-checks.js'
 import { recordingLogger } from '#support/server.js'
+import { lacks } from '#support/host/platform.js'
 
 const configOf = (dataDir: string, ...flags: string[]): ServerConfig => {
   const outcome = loadConfig(['--data-dir', dataDir, ...flags], {}, () => new Uint8Array())
@@ -70,7 +71,7 @@ t.test('refuses directories of the v2 proxy and files in place of directories', 
   })
 })
 
-t.test('creates private directories and warns of others', async (t) => {
+t.test('creates private directories and warns of others', { skip: lacks.modes }, async (t) => {
   const fresh = world([])
   const inner = configOf(join(fresh.dataDir, 'a/b'))
   await prepareDataDir(inner, fresh.parts)

@@ -7,9 +7,10 @@ import { nodeFileSystem } from '../../host/index.js'
 import { temporaryDirectory } from '#support/host.js'
 import { SnapshotLost } from '../../member/index.js'
 import { withRemedies } from './open-data.js'
+import { slashed } from '#support/host/platform.js'
 
 t.test('reports a lost state with the data that was kept and the remedies', async (t) => {
-  const memberDir = temporaryDirectory(t)
+  const memberDir = slashed(temporaryDirectory(t))
   const parts = { fs: nodeFileSystem() }
   const wayOut = 'remove the member from its cluster .* a copy or a snapshot only if no other member has data'
   const damaged = await withRemedies(new StoreFileCorrupt('/store/000005.ldb', 'damaged'), { memberDir }, parts)

@@ -7,6 +7,7 @@ import { temporaryDirectory } from '#support/host.js'
 import { Cipher } from './cipher.js'
 import { checkFiles } from './kept-files.js'
 import { testKey } from '#support/storage/encryption.js'
+import { slashed } from '#support/host/platform.js'
 
 const SEGMENT = '0000000000000000-0000000000000000.wal'
 
@@ -34,7 +35,7 @@ async function check(t: Test, names: readonly string[], wal = 'data/member/wal',
     statSync(join(root, name)).isFile(),
   )
   const plain = files.filter((name) => readFileSync(join(root, name), 'latin1') === 'plain').sort()
-  return { isAll, named: named.map((path) => relative(root, path)).sort(), plain, files }
+  return { isAll, named: named.map((path) => slashed(relative(root, path))).sort(), plain, files }
 }
 
 const inMember = (...names: string[]): string[] => names.map((name) => `data/member/${name}`)

@@ -7,6 +7,7 @@ import { seededRandom } from '#support/base.js'
 import { type BackendRow, type Bucket, BUCKETS } from '../../env/index.js'
 import { temporaryDirectory } from '#support/host.js'
 import { BackendLocked, BackendNotOpened, LevelBackend } from './level-backend.js'
+import { lacks } from '#support/host/platform.js'
 
 const bytes = (text: string): Uint8Array => Buffer.from(text, 'latin1')
 const text = (row: Uint8Array | undefined): string | undefined =>
@@ -182,18 +183,22 @@ const withNextFile = async (make: (path: string) => void): Promise<string> => {
   return path
 }
 
-t.test('reports directory and cause when the system refuses to open a store', async (t) => {
-  const cases: [string, (path: string) => void][] = [['is a directory', (path) => mkdirSync(path)]]
-  if (existsSync('/dev/full')) cases.push(['no space left on device', (path) => symlinkSync('/dev/full', path)])
-  else t.comment('note: skipped without /dev/full: no space left on device')
-  for (const [cause, make] of cases) {
-    const path = await withNextFile(make)
-    const refused = await LevelBackend.open(path).catch((error: unknown) => error)
-    t.type(refused, BackendNotOpened)
-    const { message } = refused as BackendNotOpened
-    t.ok(message.startsWith(`open ${path}: `) && message.endsWith(`: ${cause}`), message)
-  }
-})
+t.test(
+  'reports directory and cause when the system refuses to open a store',
+  { skip: lacks.posixErrors },
+  async (t) => {
+    const cases: [string, (path: string) => void][] = [['is a directory', (path) => mkdirSync(path)]]
+    if (existsSync('/dev/full')) cases.push(['no space left on device', (path) => symlinkSync('/dev/full', path)])
+    else t.comment('note: skipped without /dev/full: no space left on device')
+    for (const [cause, make] of cases) {
+      const path = await withNextFile(make)
+      const refused = await LevelBackend.open(path).catch((error: unknown) => error)
+      t.type(refused, BackendNotOpened)
+      const { message } = refused as BackendNotOpened
+      t.ok(message.startsWith(`open ${path}: `) && message.endsWith(`: ${cause}`), message)
+    }
+  },
+)
 
 t.test("keeps LevelDB's report of the previous run", async (t) => {
   const path = directory()
@@ -318,7 +323,7 @@ t.test('reclaim fails if the log becomes a table, but the tables cannot be rewri
   await backend.close()
 })
 
-t.test('closes the files that LevelDB creates by itself to other users', async (t) => {
+t.test('closes the files that LevelDB creates by itself to other users', { skip: lacks.modes }, async (t) => {
   const umask = process.umask(0o022)
   t.teardown(() => void process.umask(umask))
   const path = directory()

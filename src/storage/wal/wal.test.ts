@@ -11,6 +11,7 @@ import { RecordType } from './frame.js'
 import { createWal, hasWal, openWal, readWal } from './open.js'
 import { readSegment } from './segment-reader.js'
 import { SEGMENT_BYTES, type WalOptions } from './wal.js'
+import { hasMode } from '#support/host/platform.js'
 
 const fs = nodeFileSystem()
 const IDENTITY = { memberId: 0xab73c610cfeaaca7n as MemberId, clusterId: 0x6e60cbb971e646ebn as ClusterId }
@@ -76,7 +77,7 @@ t.test('a new log is created atomically, with one full-sized segment', async (t)
   t.equal(await hasWal(fs, dir), true)
   const first = join(dir, '0000000000000000-0000000000000000.wal')
   t.equal(statSync(first).size, SEGMENT_BYTES)
-  t.equal(statSync(first).mode & 0o777, 0o600)
+  hasMode(t, first, 0o600)
   t.notOk(existsSync(`${dir}.tmp`))
   await t.rejects(createWal(fs, dir, '', IDENTITY, options), /a log is there already/)
   await t.rejects(open(), FileLocked)

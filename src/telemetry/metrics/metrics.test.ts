@@ -7,6 +7,7 @@ import { memoryUsage } from 'node:process'
 import { addProcessMetrics, addThreadMetrics } from './process-metrics.js'
 import { addServerFacts } from './server-facts.js'
 import { STANDARD_METRICS } from './standard-metrics.js'
+import { lacks } from '#support/host/platform.js'
 
 const typesIn = (text: string): Map<string, string> =>
   new Map([...text.matchAll(/^# TYPE (\S+) (\S+)$/gm)].map((match) => [match[1]!, match[2]!]))
@@ -278,7 +279,9 @@ t.test('process metrics have plausible values', async (t) => {
   process.close()
   const valueOf = (name: string) => Number(new RegExp(`^${name} (.*)$`, 'm').exec(text)?.[1])
   t.ok(valueOf('process_resident_memory_bytes') > 10e6)
-  t.ok(valueOf('process_virtual_memory_bytes') >= valueOf('process_resident_memory_bytes'))
+  await t.test('virtual memory', { skip: lacks.proc }, async (t) => {
+    t.ok(valueOf('process_virtual_memory_bytes') >= valueOf('process_resident_memory_bytes'))
+  })
   t.ok(valueOf('process_virtual_memory_max_bytes') >= valueOf('process_virtual_memory_bytes'))
   for (const way of ['receive', 'transmit']) t.ok(valueOf(`process_network_${way}_bytes_total`) >= 0, way)
   t.ok(valueOf('process_cpu_seconds_total') > 0)

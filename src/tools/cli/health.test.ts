@@ -7,6 +7,7 @@ import t, { type Test } from 'tap'
 import { temporaryDirectory } from '#support/host.js'
 import { CertificateLab } from '#support/net/tls/certificates.js'
 import { type HealthCommandOptions, health, ownUrl } from './health.js'
+import { lacks } from '#support/host/platform.js'
 
 t.test('derives the listener from the environment of the server', async (t) => {
   const cases: [Record<string, string>, string][] = [
@@ -93,7 +94,7 @@ t.test('takes the endpoints, flags and variables of status', async (t) => {
   for (const args of [[], ['--endpoints=']]) t.same(await run(args, { env }), healthy, 'a server checks only itself')
 })
 
-t.test('checks a member behind a socket file', async (t) => {
+t.test('checks a member behind a socket file', { skip: lacks.socketFiles }, async (t) => {
   const directory = temporaryDirectory(t)
   const server = createServer(member)
   t.teardown(() => void server.close())

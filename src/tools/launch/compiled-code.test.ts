@@ -3,21 +3,30 @@ import { join } from 'node:path'
 import t from 'tap'
 import { temporaryDirectory } from '#support/host.js'
 import { cacheDirectory, removeOld } from './compiled-code.js'
+import { lacks } from '#support/host/platform.js'
 
 const us = process.getuid?.() ?? 0
 
-t.test('creates the directory in the user’s cache directory, accessible only to the user', async (t) => {
-  const HOME = temporaryDirectory(t)
-  const directory = join(HOME, '.cache/quorate')
-  mkdirSync(join(HOME, '.cache'))
-  t.equal(cacheDirectory({ HOME }), directory)
-  t.equal(statSync(directory).mode & 0o777, 0o700)
-  t.equal(cacheDirectory({ HOME }), directory, 'again')
-  const chosen = join(HOME, 'chosen')
-  t.equal(cacheDirectory({ HOME, XDG_CACHE_HOME: chosen }), join(chosen, 'quorate'))
-  t.equal(cacheDirectory({ XDG_CACHE_HOME: chosen, NODE_COMPILE_CACHE: HOME }), join(HOME, 'quorate'))
-  t.equal(cacheDirectory({ HOME, XDG_CACHE_HOME: 'relative' }), directory, 'as the specification of that variable says')
-})
+t.test(
+  'creates the directory in the user’s cache directory, accessible only to the user',
+  { skip: lacks.userIds },
+  async (t) => {
+    const HOME = temporaryDirectory(t)
+    const directory = join(HOME, '.cache/quorate')
+    mkdirSync(join(HOME, '.cache'))
+    t.equal(cacheDirectory({ HOME }), directory)
+    t.equal(statSync(directory).mode & 0o777, 0o700)
+    t.equal(cacheDirectory({ HOME }), directory, 'again')
+    const chosen = join(HOME, 'chosen')
+    t.equal(cacheDirectory({ HOME, XDG_CACHE_HOME: chosen }), join(chosen, 'quorate'))
+    t.equal(cacheDirectory({ XDG_CACHE_HOME: chosen, NODE_COMPILE_CACHE: HOME }), join(HOME, 'quorate'))
+    t.equal(
+      cacheDirectory({ HOME, XDG_CACHE_HOME: 'relative' }),
+      directory,
+      'as the specification of that variable says',
+    )
+  },
+)
 
 t.test('writes nothing without a home directory owned by the user', async (t) => {
   const HOME = temporaryDirectory(t)
@@ -29,7 +38,7 @@ t.test('writes nothing without a home directory owned by the user', async (t) =>
   t.same(readdirSync(HOME), [])
 })
 
-t.test('leaves nothing in a home that is, or may become, a data directory', async (t) => {
+t.test('leaves nothing in a home that is, or may become, a data directory', { skip: lacks.userIds }, async (t) => {
   const HOME = temporaryDirectory(t)
   t.equal(cacheDirectory({ HOME }), undefined)
   t.same(readdirSync(HOME), [])
@@ -41,7 +50,7 @@ t.test('leaves nothing in a home that is, or may become, a data directory', asyn
   t.same(readdirSync(join(HOME, '.cache')), ['other'], 'but not what other programs keep there')
 })
 
-t.test('does not run code that another user could have written', async (t) => {
+t.test('does not run code that another user could have written', { skip: lacks.userIds }, async (t) => {
   const HOME = temporaryDirectory(t)
   const directory = join(HOME, '.cache/quorate')
   mkdirSync(directory, { recursive: true })

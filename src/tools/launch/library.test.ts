@@ -7,6 +7,7 @@ import { until } from '#support/base.js'
 import { temporaryDirectory } from '#support/host.js'
 import { loadScript } from './cached-script.js'
 import { loadLibrary } from './library.js'
+import { lacks } from '#support/host/platform.js'
 
 const SOURCE = `const { join } = require('node:path')
 exports.startIt = async (a, b) => [a + b, join(__dirname, 'x')]
@@ -14,6 +15,7 @@ exports.other = () => new Error('here')`
 
 t.test(
   'keeps compiled code after a start, uses it in the next process, and replaces it when it is damaged',
+  { skip: lacks.userIds },
   async (t) => {
     const directory = temporaryDirectory(t)
     writeFileSync(join(directory, 'library.cjs'), SOURCE)

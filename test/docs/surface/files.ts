@@ -9,6 +9,7 @@ import { GATE_SPECS } from '#src/server/config/feature-gates.js'
 import { FLAG_NAMES, fileKeyOf, rowOf, variableOf } from '#src/server/config/flag-table.js'
 import { STANDARD_METRICS } from '#src/telemetry/metrics/standard-metrics.js'
 import { repositoryRoot } from '../../support/repository.js'
+import { slashed } from '#support/host/platform.js'
 
 interface Schema {
   readonly properties?: Readonly<Record<string, Schema>>
@@ -20,6 +21,7 @@ const CHART = 'deploy/helm/quorate'
 const read = (path: string): string => readFileSync(join(repositoryRoot, path), 'utf8')
 const filesBelow = (directory: string, ending: RegExp): string[] =>
   (readdirSync(join(repositoryRoot, directory), { recursive: true }) as string[])
+    .map(slashed)
     .filter((name) => ending.test(name))
     .map((name) => `${directory}/${name}`)
 

@@ -5,6 +5,7 @@ import { join, relative } from 'node:path'
 import ts from 'typescript'
 import { ALIASES } from '#src/server/event-history.js'
 import { repositoryRoot } from '../../support/repository.js'
+import { slashed } from '#support/host/platform.js'
 
 /** Directories of the packages. */
 const PACKAGES = ['.', 'bundle/client']
@@ -200,7 +201,7 @@ function programOf(entries: readonly string[]): ts.Program {
 
 const withAlias = (name: string): string[] => [name, ALIASES.get(name) ?? name]
 
-const pathOf = (node: ts.Node): string => relative(join(repositoryRoot, 'src'), node.getSourceFile().fileName)
+const pathOf = (node: ts.Node): string => slashed(relative(join(repositoryRoot, 'src'), node.getSourceFile().fileName))
 
 function calleeOf({ expression }: ts.CallExpression | ts.NewExpression): string {
   const name = ts.isPropertyAccessExpression(expression) ? expression.name : expression

@@ -114,7 +114,7 @@ t.test('systemd accepts the units without a warning', { skip: missing('systemd-a
   for (const name of ['etcd.service', 'etcd-backup.service']) {
     const unit = join(workbench.directory(), name)
     // The program must exist.
-    writeFileSync(unit, read(`deploy/${name}`).replace(/\/usr\/local\/bin\/\w+/g, process.execPath))
+    writeFileSync(unit, read(`deploy/${name}`).replace(/\/usr\/local\/bin\/\w+/g, '/bin/sh'))
     const { status, stderr } = spawnSync('systemd-analyze', ['verify', '--man=no', unit], { encoding: 'utf8' })
     t.same({ status, stderr }, { status: 0, stderr: '' }, name)
   }

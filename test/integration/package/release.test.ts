@@ -26,6 +26,11 @@ t.test('the manual and the manifests name the version of package.json', { skip }
   t.same(paths.trim().split('\n').filter(isStale), [])
 })
 
+t.test("a clone has LF, whatever git's settings are", { skip }, async (t) => {
+  const args = ['-c', 'core.autocrlf=true', 'cat-file', '--filters', 'HEAD:src/main.ts']
+  t.notMatch(execFileSync('git', args, { cwd: repositoryRoot, encoding: 'utf8' }), '\r')
+})
+
 t.test('the workflow tests the oldest supported Node.js', async (t) => {
   const oldest = engines.node.replace('>=', '')
   t.match(read('README.md'), `Node.js ${oldest} or later`)

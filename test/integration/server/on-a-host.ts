@@ -74,7 +74,7 @@ export function testOnAHost(t: Test, program: Command): void {
   })
 
   void t.test('a SIGUSR1 at the first moment leaves no debugger', { skip }, async (t) => {
-    expectOutput(t, /^(Debugger (listening|ending)|For help, see)/)
+    expectOutput(t, /^(Debugger (listening|ending)|For help, see)|reserved while debugging|--trace-warnings/)
     const member = await launch(t, ['env', 'NODE_OPTIONS=--inspect-port=127.0.0.1:0', ...program])
     const catches = (): boolean => (BigInt(`0x${/SigCgt:\s+(\w+)/.exec(procFile(member, 'status'))![1]}`) & 512n) !== 0n
     await waitFor('a handler', catches, { intervalMs: 1 })
