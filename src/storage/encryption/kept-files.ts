@@ -157,10 +157,13 @@ const isEncryptedFile = (fs: FileSystem, path: string): Promise<boolean> =>
       source.sizeBytes === 0 || isSealed(await source.read(0, SEAL_MARK.length)) || isSealedFile(source),
   ).catch(() => false)
 
-const sealFile = (fs: FileSystem, path: string, sealer: Sealer, onProgress: () => void): Promise<void> =>
-  withSource(fs, path, async (source) => {
-    if (!(await isSealedFile(source))) await putFile(fs, path, sealChunks(chunksOf(source, onProgress), sealer))
-  })
+async function sealFile(fs: FileSystem, path: string, sealer: Sealer, onProgress: () => void): Promise<void> {
+  if (await withSource(fs, path, isSealedFile)) return
+  // The original is closed before the rename: Windows does not replace an open file.
+  const write = (file: FileHandle): Promise<void> =>
+    withSource(fs, path, (source) => writeChunks(file, sealChunks(chunksOf(source, onProgress), sealer)))
+  await replaceFile(fs, path, write, path + UNFINISHED)
+}
 
 /** Yields the paths of all kept files. */
 export async function* keptFiles(
@@ -188,7 +191,7 @@ export async function unsealFiles(fs: FileSystem, from: string, to: string, seal
       const content = await openSealedFile(source, sealer)
       const target = to + path.slice(from.length)
       await fs.makeDirectory(dirname(target))
-      await putFile(fs, target, chunksOf(content))
+      await replaceFile(fs, target, (file) => writeChunks(file, chunksOf(content)), target + UNFINISHED)
       count++
     })
   }
@@ -211,13 +214,10 @@ async function* chunksOf(source: ByteSource, onChunk?: () => void): AsyncGenerat
   }
 }
 
-function putFile(fs: FileSystem, path: string, chunks: AsyncIterable<Uint8Array>): Promise<void> {
-  const write = async (file: FileHandle): Promise<void> => {
-    let position = 0
-    for await (const chunk of chunks) {
-      await file.write(chunk, position)
-      position += chunk.length
-    }
+async function writeChunks(file: FileHandle, chunks: AsyncIterable<Uint8Array>): Promise<void> {
+  let position = 0
+  for await (const chunk of chunks) {
+    await file.write(chunk, position)
+    position += chunk.length
   }
-  return replaceFile(fs, path, write, path + UNFINISHED)
 }

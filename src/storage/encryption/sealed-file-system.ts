@@ -8,7 +8,7 @@ import { FileSealer, isSealedFile, openSealedFile } from './sealed-file.js'
 
 export type SealedFileSystem = FileSystem & { readonly sealer: Sealer }
 
-const DATABASE = /[/.-]db(?:\.part)?$/
+const DATABASE = /[/\\.-]db(?:\.part)?$/
 
 export const sealedFileSystem = (fs: FileSystem, sealer: Sealer): SealedFileSystem => ({
   sealer,

@@ -83,13 +83,18 @@ const checkTables = async (directory: string, names: readonly string[], { tables
   // Read the next table while this one is checked.
   const buffers = [new TableBuffer(), new TableBuffer()] as const
   let next = paths[0] && buffers[0].read(paths[0].path)
-  for (const [i, { path, sizeBytes }] of paths.entries()) {
-    const file = await readable(path, next!)
-    const following = paths[i + 1]
-    next = following && buffers[i % 2 === 0 ? 1 : 0].read(following.path)
-    next?.catch(() => undefined)
-    if (file.length !== sizeBytes) throw new StoreFileCorrupt(path, `${file.length} bytes instead of ${sizeBytes}`)
-    naming(path, () => checkTable(file))
+  try {
+    for (const [i, { path, sizeBytes }] of paths.entries()) {
+      const file = await readable(path, next!)
+      const following = paths[i + 1]
+      next = following && buffers[i % 2 === 0 ? 1 : 0].read(following.path)
+      next?.catch(() => undefined)
+      if (file.length !== sizeBytes) throw new StoreFileCorrupt(path, `${file.length} bytes instead of ${sizeBytes}`)
+      naming(path, () => checkTable(file))
+    }
+  } finally {
+    // Windows cannot set a corrupt store aside while one of its files is open.
+    await next?.catch(() => undefined)
   }
 }
 
