@@ -33,13 +33,17 @@ t.test('takes over a lock whose pid was reused, or that is empty or corrupt', { 
   }
 })
 
-t.test('leaves the lock of a running process, also of a release that writes only its pid', async (t) => {
-  const held = `${OTHER} ${await processStart(OTHER)}\n`
-  const path = fileWithLock(t, held)
-  await t.rejects(takePidLock(path), { message: `${path}: file already locked by process ${OTHER}` })
-  t.equal(readFileSync(`${path}.lock`, 'latin1'), held)
-  await t.rejects(takePidLock(fileWithLock(t, `${OTHER}\n`)), /if that is not quorate, remove .*f\.lock/)
-})
+t.test(
+  'leaves the lock of a running process, also of a release that writes only its pid',
+  { skip: lacks.powerShell },
+  async (t) => {
+    const held = `${OTHER} ${await processStart(OTHER)}\n`
+    const path = fileWithLock(t, held)
+    await t.rejects(takePidLock(path), { message: `${path}: file already locked by process ${OTHER}` })
+    t.equal(readFileSync(`${path}.lock`, 'latin1'), held)
+    await t.rejects(takePidLock(fileWithLock(t, `${OTHER}\n`)), /if that is not quorate, remove .*f\.lock/)
+  },
+)
 
 t.test('a copy of a locked directory is free, and the original stays locked under any name', async (t) => {
   const path = fileWithLock(t, '')

@@ -4,6 +4,7 @@ import { gunzipSync } from 'node:zlib'
 import t from 'tap'
 import { RotatingFile, type RotationOptions } from './rotating-file.js'
 import { temporaryDirectory } from '#support/host.js'
+import { lacks } from '#support/host/platform.js'
 
 const options = (changes: Partial<RotationOptions> = {}): RotationOptions => ({
   maxSizeBytes: 10,
@@ -98,7 +99,7 @@ t.test('compresses renamed files', async (t) => {
   t.equal(gunzipSync(readFileSync(join(directory, names()[0]!))).toString(), 'aaaaaaaa\n')
 })
 
-t.test('the next rotation creates a manually deleted file again', async (t) => {
+t.test('the next rotation creates a manually deleted file again', { skip: lacks.unlink }, async (t) => {
   const { path, file, names } = open()
   file.write('1234567\n')
   rmSync(path)

@@ -139,7 +139,8 @@ t.test('closes silent connections after the header timeout', async (t) => {
   t.equal(listener!.unclaimedCount, 2, 'the time is not over')
   clock.tick(1)
   await Promise.all([closed(silent), closed(trickling)])
-  t.equal(listener!.unclaimedCount, 0)
+  // On Windows the clients may see the close first.
+  await until(() => listener!.unclaimedCount === 0)
   t.equal(await say(client, 'Say', 'I go on'), 'I go on')
   // Once the protocol is known, the HTTP server of Node.js enforces the timeout, with its own clock.
   const halfRequest = await opened(listener!.port)

@@ -31,8 +31,8 @@ t.test('creates a pair for the hosts of the listeners', async (t) => {
   t.match(readFileSync(pair.keyFile, 'utf8'), /^-----BEGIN EC PRIVATE KEY-----\n/)
   t.same(lines, [
     'automatically generate certificates {"certificate-validity-bound-not-after":"2032-01-02T12:00:00.000Z"}',
-    `created cert file {"path":"${pair.certFile}"}`,
-    `created key file {"path":"${pair.keyFile}"}`,
+    `created cert file {"path":${JSON.stringify(pair.certFile)}}`,
+    `created key file {"path":${JSON.stringify(pair.keyFile)}}`,
   ])
   const certificate = new X509Certificate(readFileSync(pair.certFile))
   t.ok(certificate.verify(certificate.publicKey), 'signed by itself')

@@ -1,3 +1,4 @@
+import { normalize } from 'node:path'
 import t from 'tap'
 import { seededRandom } from '#support/base.js'
 import { FLAG_NAMES, fileKeyOf, rowOf } from './flag-table.js'
@@ -182,7 +183,7 @@ max-learners: 2
   t.match(config, {
     name: 'm1',
     dataDir: '/d',
-    walDir: '/d/member/wal',
+    walDir: normalize('/d/member/wal'),
     listenClientUrls: [{ text: 'http://127.0.0.1:4' }, { text: 'http://127.0.0.1:5' }],
     advertiseClientUrls: [{ text: 'http://localhost:2379' }],
     corruptCheckMs: 5000,

@@ -1,3 +1,4 @@
+import { normalize } from 'node:path'
 import t from 'tap'
 import { type Given, errorOf, messages, mustExit, mustRun } from '#support/server/config.js'
 
@@ -156,9 +157,9 @@ t.test('derives values from others', async (t) => {
   const { config } = mustRun({ argv: ['--name=m', '--heartbeat-interval=250', '--election-timeout=5100'] })
   t.match(config, {
     dataDir: 'm.etcd',
-    memberDir: 'm.etcd/member',
-    walDir: 'm.etcd/member/wal',
-    snapDir: 'm.etcd/member/snap',
+    memberDir: normalize('m.etcd/member'),
+    walDir: normalize('m.etcd/member/wal'),
+    snapDir: normalize('m.etcd/member/snap'),
     electionTicks: 20,
     electionMs: 5000,
     requestTimeoutMs: 15000,

@@ -31,9 +31,9 @@ async function check(t: Test, names: readonly string[], wal = 'data/member/wal',
     walDir: `${root}/${wal}`,
   }
   await checkFiles(fs, directories, new Cipher([testKey('a')]), { logger, onProgress: () => undefined })
-  const files = (readdirSync(root, { recursive: true }) as string[]).filter((name) =>
-    statSync(join(root, name)).isFile(),
-  )
+  const files = (readdirSync(root, { recursive: true }) as string[])
+    .map(slashed)
+    .filter((name) => statSync(join(root, name)).isFile())
   const plain = files.filter((name) => readFileSync(join(root, name), 'latin1') === 'plain').sort()
   return { isAll, named: named.map((path) => slashed(relative(root, path))).sort(), plain, files }
 }

@@ -295,8 +295,12 @@ const block = (path: string, ending: string, from = 1): (() => void) => {
   return () => free.forEach((name) => rmdirSync(name))
 }
 
+// Windows gives its reason in the user's language, with a line end.
 for (const method of ['sync', 'reclaim'] as const) {
-  for (const [ending, error] of Object.entries({ ldb: /\.ldb: Is a directory/, log: /cannot create a file/ })) {
+  for (const [ending, error] of Object.entries({
+    ldb: /\.ldb: (Is a directory|.*\r\n)/,
+    log: /cannot create a file/,
+  })) {
     t.test(`${method} fails if no .${ending} file can be created, and loses no row`, async (t) => {
       const path = directory()
       const backend = await LevelBackend.open(path, { syncWrites: false })
@@ -319,7 +323,7 @@ t.test('reclaim fails if the log becomes a table, but the tables cannot be rewri
   await backend.write([put('meta', 'k', 'v')])
   // The files 4 to 7 are two new logs, and the tables of the logs before them.
   block(path, 'ldb', 8)
-  await t.rejects(backend.reclaim(), /000008\.ldb: Is a directory/)
+  await t.rejects(backend.reclaim(), /000008\.ldb: (Is a directory|.*\r\n)/)
   await backend.close()
 })
 

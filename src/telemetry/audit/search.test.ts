@@ -152,7 +152,7 @@ t.test("reads logrotate's files in order and each line once, whatever their name
       for await (const { seq } of readLogs(paths, { isWanted: () => true, onLoss: (loss) => losses.push(loss) }))
         found.push(seq)
       t.same(found, [...Array(count).keys()])
-      t.same(losses, [`${directory}/a.log.11.xz: skipped, because only gzip can be read`])
+      t.same(losses, [`${join(directory, 'a.log.11.xz')}: skipped, because only gzip can be read`])
     }
   }
 })

@@ -77,6 +77,7 @@ async function linesOf(workbench: Workbench, kind: ServerKind): Promise<Map<stri
   await away!.terminate()
   const logs = [away!.log]
   for (let i = 0; i < 40; i++) await leader.client.attempt('KV/Put', { key: Buffer.from('k') })
+  await waitForLog(leader, 'saved snapshot to disk')
   await away!.start()
   await waitForLog(leader, 'finished peer corruption check')
   await ctl('compact', '5', '--physical')

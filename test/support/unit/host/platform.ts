@@ -15,6 +15,7 @@ export const lacks = {
   socketFiles: onWindows('Node.js has no socket files on Windows'),
   shell: onWindows('Windows runs no shell scripts'),
   posixErrors: onWindows('Windows names this error differently'),
+  unlink: onWindows('Windows may keep the name of a deleted file while it is open'),
   powerShell: underWine('Wine has no PowerShell'),
   fetch: underWine("Node.js' fetch cannot connect under Wine"),
   proc: process.platform !== 'linux' && 'needs /proc',
