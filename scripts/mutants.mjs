@@ -1,78 +1,123 @@
 // Measures the simulated cluster by the one-line bugs that it finds (docs/internals/simulation.md#mutants).
 //
 //   npm run mutants -- --seed 1 --count 50    draws mutants of core/, member/ and storage/wal/, and tries each
-//   --seconds 60                              CPU time for each; the run that is under way then ends
+//   --scenarios 40                            number of scenarios that each mutant meets
+//   --together 16                             most mutants that act in one run; 1 lets none hide another
 //   --mutant NAME                             tries this one instead; may be repeated
 //   --list                                    only prints what the seed draws
 //
 // The seed is also that of the first scenario. The exit code is 1 if a scenario fails without its mutant.
-import { spawnSync } from 'node:child_process'
-import { join } from 'node:path'
+//
+// Most runs find nothing, so mutants share them. A group that fails is halved, and only a run alone gives `found`.
 import { parseArgs } from 'node:util'
 import { copyBuild, plant } from './mutants/plant.mjs'
+import { Simulator } from './mutants/simulator.mjs'
 import { findMutant, mutantsOf, sources } from './mutants/sites.mjs'
 import { build } from './test/build.mjs'
-import { root } from './test/suites.mjs'
-
-/** CPU time beyond its share after which a trial counts as endless. A run that waits for liveness is long too. */
-const OVERTIME_SECONDS = 90
 
 const { values } = parseArgs({
   options: {
     seed: { type: 'string', default: '1' },
     count: { type: 'string', default: '10' },
-    seconds: { type: 'string', default: '60' },
+    scenarios: { type: 'string', default: '40' },
+    together: { type: 'string', default: '16' },
     mutant: { type: 'string', multiple: true },
     list: { type: 'boolean' },
   },
 })
-const [seed, count, seconds] = [values.seed, values.count, values.seconds].map(Number)
-if (![seed, count, seconds].every((value) => Number.isSafeInteger(value) && value >= 0))
-  refuse('--seed, --count and --seconds take whole numbers')
+const numbers = [values.seed, values.count, values.scenarios, values.together].map(Number)
+if (!numbers.every((value) => Number.isSafeInteger(value) && value > 0))
+  refuse('--seed, --count, --scenarios and --together take positive whole numbers')
+const [first, count, scenarios, together] = numbers
 
 build()
-const mutants = values.mutant?.map((name) => findMutant(name) ?? refuse(`no such mutant: ${name}`)) ?? (await draw())
+const { seededRandom } = await import('../dist-test/test/support/unit/base.js')
+const random = seededRandom(first)
+const mutants =
+  values.mutant?.map((name) => findMutant(name) ?? refuse(`no such mutant: ${name}`)) ??
+  take(sources().flatMap(mutantsOf), count)
+if (values.list) {
+  for (const mutant of mutants) console.log(describe(mutant))
+  process.exit(0)
+}
+const copy = copyBuild()
+plant(mutants, copy)
 const verdicts = new Map()
-const copy = values.list ? undefined : copyBuild()
-for (const { name, code } of mutants) {
-  console.log(`${name}  ${code.replace(/\s+/g, ' ').slice(0, 100)}`)
-  if (values.list) continue
-  const restore = plant(findMutant(name), copy)
-  const last = trial()
-  restore()
-  verdicts.set(last.verdict, (verdicts.get(last.verdict) ?? 0) + 1)
-  const time = last.seconds === undefined ? '' : ` and ${last.seconds.toFixed(0)} CPU seconds`
-  console.log(`  ${last.verdict}, after ${last.seed - seed + 1} seeds${time}`)
-  if (last.violation === undefined)
-    console.log(`  npm run mutants -- --seed ${seed} --seconds ${seconds} --mutant ${name}`)
-  else
-    console.log(
-      `  ${last.violation.split('\n')[0].slice(0, 200)}\n  npm run sim -- --seed ${last.seed} --mutant ${name}`,
-    )
-}
-console.log([...verdicts].map(([verdict, times]) => `${times} ${verdict}`).join(', '))
-process.exit(verdicts.has('fails without it') ? 1 : 0)
+/** For each mutant, the seeds that ran its line and passed. */
+const passed = mutants.map(() => new Set())
+const badSeeds = new Set()
 
-async function draw() {
-  const { seededRandom } = await import('../dist-test/test/support/unit/base.js')
-  const [random, all] = [seededRandom(seed), sources().flatMap(mutantsOf)]
-  const length = Math.min(count, all.length)
-  console.log(`${length} of ${all.length} mutants`)
-  return Array.from({ length }, () => all.splice(random.below(all.length), 1)[0])
-}
+const shared = new Simulator(copy)
+const { reached: early = refuse('the simulator does not start') } = await shared.open()
+await search(
+  shared,
+  [...mutants.keys()].filter((id) => !early.includes(id)),
+)
+// A mutant that acts while its module loads cannot be switched off again.
+for (const id of early) await search(new Simulator(copy, [id]), [id])
+shared.close()
+for (const [id, { size }] of passed.entries())
+  if (!verdicts.has(id))
+    judge(id, size > 0 || early.includes(id) ? 'survived' : 'never run', `ran in ${size} scenarios`)
+const all = [...verdicts.values()]
+console.log([...new Set(all)].map((name) => `${all.filter((each) => each === name).length} ${name}`).join(', '))
+process.exit(badSeeds.size > 0 ? 1 : 0)
 
-/** Returns the last report of the trial. The shell's limit ends a mutant that loops, however busy the machine is. */
-function trial() {
-  const program = [process.execPath, join(root, 'scripts/mutants/trial.mjs'), copy, seed, seconds].map(String)
-  const limited = `ulimit -c 0; ulimit -t ${seconds + OVERTIME_SECONDS}; exec "$@"`
-  const { stdout, stderr, status, signal } = spawnSync('sh', ['-c', limited, 'sh', ...program], { encoding: 'utf8' })
-  const line = stdout.split('\n').findLast((each) => each.startsWith('{"seed"'))
-  if (line === undefined) refuse(`the trial did not start: ${stderr}`)
-  return {
-    verdict: 'ends the simulator',
-    ...(status !== 0 && { violation: signal ?? stderr.trim() }),
-    ...JSON.parse(line),
+async function search(simulator, ids) {
+  const open = () => ids.filter((id) => !verdicts.has(id))
+  for (let seed = first; seed < first + scenarios && open().length > 0; seed++) {
+    const known = open().filter((id) => passed[id].size > 0)
+    const reached = known.length === 0 ? await tryGroup(shared, seed, []) : []
+    // The groups change with each seed, so that no mutant always hides another.
+    for (let groups = Math.ceil(known.length / together); groups > 0; groups--)
+      reached.push(...(await tryGroup(simulator, seed, take(known, Math.ceil(known.length / groups)))))
+    // Many fail in their first run, so they make it alone.
+    for (const id of open())
+      if (passed[id].size === 0 && [...reached, ...early].includes(id)) await tryGroup(simulator, seed, [id])
+    console.log(`# seed ${seed}: ${verdicts.size} of ${mutants.length} found, ${simulator.seconds.toFixed(0)} CPU s`)
   }
+  if (simulator !== shared) simulator.close()
+}
+
+/** Resolves with all mutants whose lines were reached, whether they acted or not. */
+async function tryGroup(simulator, seed, ids) {
+  if (badSeeds.has(seed)) return []
+  const { violation, hasEnded, reached = ids } = await simulator.run(seed, ids, ids.length > 1)
+  const suspects = ids.filter((id) => reached.includes(id))
+  if (violation === undefined) for (const id of suspects) passed[id].add(seed)
+  else if (ids.length > 1) {
+    for (const half of [take(suspects, Math.ceil(suspects.length / 2)), suspects])
+      if (half.length > 0) reached.push(...(await tryGroup(simulator, seed, half)))
+  } else if ((await passesUnchanged(seed)) && ids.length === 1) {
+    const replay = `npm run sim -- --seed ${seed} --mutant ${mutants[ids[0]].name}`
+    judge(ids[0], hasEnded ? 'ends the simulator' : 'found', `${violation.split('\n')[0].slice(0, 200)}\n  ${replay}`)
+  }
+  return reached
+}
+
+async function passesUnchanged(seed) {
+  if ((await shared.run(seed, [])).violation === undefined) return true
+  // A mutant may have damaged the process.
+  shared.close()
+  const { violation } = await shared.run(seed, [])
+  if (violation === undefined) return false
+  badSeeds.add(seed)
+  console.log(`fails without a mutant: npm run sim -- --seed ${seed}\n  ${violation.slice(0, 200)}`)
+  return false
+}
+
+function judge(id, verdict, detail) {
+  verdicts.set(id, verdict)
+  console.log(`${verdict}: ${describe(mutants[id])}\n  ${detail}`)
+}
+
+function describe({ name, code }) {
+  return `${name}  ${code.replace(/\s+/g, ' ').slice(0, 100)}`
+}
+
+/** Removes up to `length` random items, and returns them. */
+function take(items, length) {
+  return Array.from({ length: Math.min(length, items.length) }, () => items.splice(random.below(items.length), 1)[0])
 }
 
 function refuse(text) {

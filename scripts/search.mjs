@@ -5,7 +5,8 @@
 //
 // Time is divided between the groups by WEIGHTS, and evenly between the files of a group. Files that are running when
 // the time is over finish. A file that fails is not tried again; the command that replays it is printed at once and in
-// the summary. The last line is "N passed, N failed", counting runs of files.
+// the summary. The last line is "N passed, N failed", counting runs of files. A fault that the simulated cluster
+// has never judged counts as a failure (test/sim/server/tally.ts).
 import { randomInt } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import { availableParallelism } from 'node:os'
@@ -34,6 +35,8 @@ if (!(minutes > 0 && Number.isFinite(minutes))) {
 }
 
 build()
+const { Tally } = await import('../dist-test/test/sim/server/tally.js')
+let tally
 
 const targets = []
 for (const file of testFiles()) {
@@ -60,8 +63,10 @@ for (const { name, targets } of groups) {
 const failures = targets.flatMap(({ replay }) => replay ?? [])
 for (const replay of failures) console.log(`failed: ${replay}`)
 const passed = sum(targets, 'runs') - failures.length
-console.log(`${passed} passed, ${failures.length} failed`)
-process.exit(failures.length === 0 && passed > 0 ? 0 : 1)
+if (tally !== undefined) console.log(tally.render())
+const failed = failures.length + (tally?.neglected.length ?? 0)
+console.log(`${passed} passed, ${failed} failed`)
+process.exit(failed === 0 && passed > 0 ? 0 : 1)
 
 async function search() {
   for (let target = next(); target !== undefined && performance.now() < endMs; target = next()) {
@@ -74,6 +79,7 @@ async function search() {
     target.seconds += seconds
     // The tests of one file use the same seeds.
     target.seeds += Math.max(1, ...[...output.matchAll(/^# seeds: (\d+)$/gm)].map(([, count]) => Number(count)))
+    for (const [, marks] of output.matchAll(/^# marks: (.*)$/gm)) (tally ??= new Tally()).add(JSON.parse(marks), true)
     if (counts.failed === 0) continue
     target.replay = replayCommand([target.file.name], { ...process.env, ...env })
     console.log(`FAILED ${target.file.name}\n${failureExcerpt(output)}\nreplay: ${target.replay}`)

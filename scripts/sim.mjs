@@ -1,7 +1,7 @@
 // Replays the simulated cluster of real servers (test/sim/server/), or with --raft that of consensus alone.
 //
 //   npm run sim -- --seed 7                  one seed, with its timeline
-//   npm run sim -- --seed 1 --count 500      many seeds: failures only, and how often each rare path was reached
+//   npm run sim -- --seed 1 --count 500      many seeds: failures, and the counts of rare paths and of faults
 //   --verbose                                every call and log line in the timeline
 //   --bug NAME                               plants a bug (test/sim/server/bugs.ts)
 //   --mutant NAME                            plants a mutant (scripts/mutants.mjs)
@@ -41,32 +41,37 @@ build()
 const built = values.mutant === undefined ? root : copyBuild()
 const load = (path) => import(pathToFileURL(`${built}/dist-test/test/sim/${path}`))
 if (values.mutant !== undefined) {
-  plant(findMutant(values.mutant) ?? refuse(`no such mutant: ${values.mutant}`), built)
-  switchOn()
+  plant([findMutant(values.mutant) ?? refuse(`no such mutant: ${values.mutant}`)], built)
+  switchOn([0])
 }
 const withMutant = values.mutant === undefined ? '' : ` --mutant ${values.mutant}`
 const printGaps = values.coverage ? await measureCoverage() : undefined
 const failures = await (values.raft ? runRaft() : runServers())
 await printGaps?.()
 console.log(`${failures} of ${count} seeds failed`)
-process.exit(failures === 0 ? 0 : 1)
+process.exit(failures === 0 ? process.exitCode : 1)
 
 async function runServers() {
   const { BUGS } = await load('server/bugs.js')
-  const { RARE_PATHS, replayCommand, sweep } = await load('server/simulate.js')
+  const { RARE_PATHS, Sweep, replayCommand } = await load('server/simulate.js')
   const { bug, verbose } = values
   if (bug !== undefined && !(bug in BUGS)) refuse(`--bug takes one of: ${Object.keys(BUGS).join(', ')}`)
   const print = (line, kind) => (kind === 'event' || verbose) && console.log(line)
   const scenario = values.options && JSON.parse(values.options)
   const options = { bug, scenario, ...(count === 1 && { print }) }
-  const { failed, reached, simulatedMs } = await sweep(seeds, options, (seed, { violations, traceHash }) => {
+  const sweep = new Sweep()
+  const { failed, reached, tally } = sweep
+  for (const seed of seeds) {
+    const { violations, traceHash } = await sweep.run(seed, options)
     if (count === 1) console.log(`trace hash ${traceHash}`)
     else if (violations.length > 0) console.log(`${replayCommand(seed, options)}${withMutant}\n  ${violations[0]}`)
-  })
-  if (count > 1)
-    for (const name of Object.keys(RARE_PATHS)) console.log(`${String(reached.get(name) ?? 0).padStart(8)}  ${name}`)
+  }
+  if (count === 1) return failed.length
+  for (const name of Object.keys(RARE_PATHS)) console.log(`${String(reached.get(name) ?? 0).padStart(8)}  ${name}`)
+  console.log(tally.render())
+  if (tally.neglected.length > 0) process.exitCode = 1
   const { user, system } = process.cpuUsage()
-  console.log(`${((simulatedMs * 1000) / (user + system)).toFixed(1)} simulated minutes per CPU minute`)
+  console.log(`${((count * 60e6) / (user + system)).toFixed(1)} seeds per CPU minute`)
   return failed.length
 }
 

@@ -1,4 +1,4 @@
-// Plants a mutant in a copy of the build. A loader hook would do without the copy, but then every `import()` of a server
+// Plants mutants in a copy of the build. A loader hook would do without the copy, but then every `import()` of a server
 // waits for the hook's thread, in real time, and a seed no longer repeats its run.
 import { cpSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -17,19 +17,22 @@ export function copyBuild() {
   return copy
 }
 
-/** Changes the mutant's file in `copy`. Returns the function that restores it. */
-export function plant(mutant, copy) {
-  const path = join(copy, relative(root, mutant.path))
-  writeFileSync(path, mutatedText(mutant))
-  return () => cpSync(mutant.path, path)
+/** Changes the mutants' files in `copy`. The ID of each is its position. */
+export function plant(mutants, copy) {
+  for (const path of new Set(mutants.map(({ path }) => path))) {
+    const own = mutants.flatMap((mutant, id) => (mutant.path === path ? { ...mutant, id } : []))
+    writeFileSync(join(copy, relative(root, path)), mutatedText(path, own))
+  }
 }
 
-/** Call it before a planted mutant is imported. Returns its switch, and whether it has run. */
-export function switchOn() {
-  const state = { isOn: true, hasRun: false }
-  globalThis.isMutated = () => {
-    state.hasRun = true
-    return state.isOn
+const switches = { on: new Set(), reached: new Set() }
+
+/** Lets only these mutants act. Call it before the copy is imported. The result lists the mutants reached since. */
+export function switchOn(ids) {
+  Object.assign(switches, { on: new Set(ids), reached: new Set() })
+  globalThis.isMutated ??= (id) => {
+    switches.reached.add(id)
+    return switches.on.has(id)
   }
-  return state
+  return () => [...switches.reached]
 }

@@ -32,7 +32,7 @@ export function mutantsOf(source) {
     const segment = lines[loc.start.line - 1]?.findLast(([column]) => column <= loc.start.column)
     if (segment === undefined) return
     const name = `${kind}:${source}:${segment[2] + 1}:${segment[3] + 1}`
-    if (!found.has(name)) found.set(name, { name, kind, start, end, code: text.slice(start, end) })
+    if (!found.has(name)) found.set(name, { name, kind, path, start, end, code: text.slice(start, end) })
   }
   const onlyReports = (node) =>
     node.type === 'BlockStatement'
@@ -55,14 +55,21 @@ export function mutantsOf(source) {
 export function findMutant(name) {
   const source = name.split(':')[1] ?? ''
   if (!source.endsWith('.ts') || !existsSync(compiledPath(source))) return undefined
-  const mutant = mutantsOf(source).find((each) => each.name === name)
-  return mutant && { ...mutant, path: compiledPath(source) }
+  return mutantsOf(source).find((each) => each.name === name)
 }
 
-/** Returns the compiled file with the mutant, which acts while `globalThis.isMutated()` returns true. */
-export function mutatedText({ kind, path, start, end, code }) {
-  const text = readFileSync(path, 'utf8')
-  const changed =
-    kind === 'drop' ? `{ if (!globalThis.isMutated()) { ${code} } }` : `globalThis.isMutated() !== Boolean(${code})`
-  return text.slice(0, start) + changed + text.slice(end)
+/** Returns a compiled file with its mutants. Each acts while `globalThis.isMutated(id)` returns true. */
+export function mutatedText(path, mutants) {
+  // Insertions, because one mutant may lie within another.
+  const insertions = mutants.flatMap(({ id, kind, start, end }) => {
+    const isOn = `globalThis.isMutated(${id})`
+    const [before, after] = kind === 'drop' ? [`{ if (!${isOn}) { `, ' } }'] : [`${isOn} !== Boolean(`, ')']
+    return [
+      { at: start, other: end, text: before },
+      { at: end, other: start, text: after },
+    ]
+  })
+  return insertions
+    .sort((a, b) => b.at - a.at || a.other - b.other)
+    .reduce((whole, { at, text }) => whole.slice(0, at) + text + whole.slice(at), readFileSync(path, 'utf8'))
 }

@@ -1,28 +1,30 @@
-// Runs drawn scenarios with one mutant until one fails or the CPU time is used: trial.mjs BUILD FIRST_SEED SECONDS.
-// It prints a line of JSON before each run and one with the verdict, so the last line also explains a crash.
-import { writeSync } from 'node:fs'
+// Runs seeds on a build with planted mutants, as its parent asks: trial.mjs BUILD [MUTANT_THAT_ACTS_WHILE_LOADING].
 import { pathToFileURL } from 'node:url'
+import { Worker } from 'node:worker_threads'
 import { switchOn } from './plant.mjs'
 
-const [copy, first, seconds] = process.argv.slice(2)
-const state = switchOn()
-const cpuSeconds = () => (process.cpuUsage().user + process.cpuUsage().system) / 1e6
-const tell = (fields) => writeSync(1, `${JSON.stringify({ ...fields, seconds: fields.verdict && cpuSeconds() })}\n`)
-tell({ seed: Number(first) })
-const { simulate } = await import(pathToFileURL(`${copy}/dist-test/test/sim/server/simulate.js`))
+/** CPU time after which one run counts as endless. A run that waits for liveness is long too. */
+const RUN_SECONDS_MAX = 90
 
-let seed = Number(first)
-for (; ; seed++) {
-  tell({ seed })
-  const [violation] = (await simulate(seed)).violations
-  if (violation !== undefined) {
-    state.isOn = false
-    const [own] = (await simulate(seed)).violations
-    tell({ seed, verdict: own === undefined ? 'found' : 'fails without it', violation: own ?? violation })
-    break
-  }
-  if (cpuSeconds() < Number(seconds)) continue
-  tell({ seed, verdict: state.hasRun ? 'survived' : 'never run' })
-  break
-}
-process.exit(0)
+// A thread ends a mutant that loops. It counts CPU time, so the load of the machine does not matter.
+const watchdog = new Worker(
+  `const seconds = () => process.cpuUsage().user / 1e6
+  let limit = ${RUN_SECONDS_MAX}
+  require('node:worker_threads').parentPort.on('message', (more) => (limit = seconds() + more))
+  setInterval(() => seconds() > limit && process.kill(process.pid, 'SIGKILL'), 500)`,
+  { eval: true },
+)
+
+const [copy, ...early] = process.argv.slice(2)
+const loaded = switchOn(early.map(Number))
+const { simulate } = await import(pathToFileURL(`${copy}/dist-test/test/sim/server/simulate.js`))
+const seconds = () => (process.cpuUsage().user + process.cpuUsage().system) / 1e6
+
+process.on('disconnect', () => process.exit(0))
+process.on('message', async ({ seed, ids, isHasty }) => {
+  watchdog.postMessage(isHasty ? RUN_SECONDS_MAX / 3 : RUN_SECONDS_MAX)
+  const [reached, before] = [switchOn(ids), seconds()]
+  const { violations } = await simulate(seed, { recoveryMs: isHasty ? 110_000 : undefined })
+  process.send({ violation: violations[0], reached: reached(), seconds: seconds() - before })
+})
+process.send({ reached: loaded(), seconds: seconds() })

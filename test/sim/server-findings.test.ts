@@ -67,7 +67,7 @@ const SEARCHES: readonly (SimulateOptions & { finding: RegExp })[] = [
   },
   {
     bug: 'failed proposals stay queued',
-    scenario: { ...SINGLE, members: 2, faultGapMs: 3000, features: ['partition'] },
+    scenario: { ...SINGLE, members: 2, faultGapMs: 3000, lastingPercent: 50, features: ['partition'] },
     finding: /^leak/,
   },
   {
@@ -96,6 +96,26 @@ const SEARCHES: readonly (SimulateOptions & { finding: RegExp })[] = [
     scenario: { ...SINGLE, features: ['leases'] },
     finding: /^early lease/,
   },
+  ...[60, 200].map((roundTripMs) => ({
+    bug: 'only 96 renewals are forwarded at once' as const,
+    scenario: { ...TRIAL, roundTripMs, outage: 'many leases are far away' as const },
+    finding: /^renewed lease/,
+  })),
+  {
+    bug: 'a follower drops renewals',
+    scenario: { ...SINGLE, members: 3, features: ['leases'] },
+    finding: /^renewed lease/,
+  },
+  {
+    bug: 'a follower repeats the result of an earlier renewal',
+    scenario: { ...SINGLE, members: 3, features: ['sessions'] },
+    finding: /^stale renewal/,
+  },
+  {
+    bug: 'memory is lent twice',
+    scenario: { ...SINGLE, faultGapMs: 1500, features: ['bursts', 'memory pressure', 'slow disk'] },
+    finding: /^memory: .*with room for/,
+  },
   { bug: 'a member differs, and nobody checks', scenario: { ...SINGLE, members: 2, features: [] }, finding: /^hash/ },
   { bug: 'events are sent twice', scenario: WATCHED, finding: /^watch unique/ },
   { bug: 'events are dropped', scenario: WATCHED, finding: /^watch reliable/ },
@@ -116,7 +136,7 @@ const SEARCHES: readonly (SimulateOptions & { finding: RegExp })[] = [
   { bug: 'hand-overs know no rest', scenario: { ...TRIAL, outage: 'links flap' }, finding: /^leader changes/ },
   {
     bug: 'reads wait for a quorum without end',
-    scenario: { ...SINGLE, members: 2, faultGapMs: 3000, features: ['partition'] },
+    scenario: { ...SINGLE, members: 2, faultGapMs: 3000, lastingPercent: 50, features: ['partition'] },
     finding: /^unanswered/,
   },
   { bug: 'leases do not expire', scenario: { ...SINGLE, features: ['leases'] }, finding: /^endless lease/ },

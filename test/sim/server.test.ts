@@ -1,21 +1,23 @@
 // Clusters of real servers under faults (docs/internals/simulation.md).
 import { hasFixedSeeds, seedsToRun } from '#support/base.js'
-import { BASE_FLAGS, type FixedScenario, OUTAGES } from './server/scenario.js'
-import { RARE_PATHS, simulate, sweep } from './server/simulate.js'
+import { BASE_FLAGS, FAULTS, type FixedScenario, OUTAGES, RUNBOOKS } from './server/scenario.js'
+import { RARE_PATHS, Sweep, simulate } from './server/simulate.js'
+import { TALLIED, Tally, marksOf } from './server/tally.js'
 
-/** Seeds that have failed. */
-const FAILED = [31_040, 60_491, 70_410, 71_813]
+/** Freely drawn scenarios. A search gives a process many, since the first ones run on cold code. */
+const DRAWN = hasFixedSeeds() ? 4 : 40
 /** Seeds that each scenario may take to reach its paths. */
 const TRIES_MAX = 30
 
 const TRIAL = { members: 3, durationMs: 1000, hasAuth: false, flags: BASE_FLAGS, features: [] }
 
-/** Short scenarios, each with the rare paths that it must reach. They keep doing so when the timing changes. */
+/** Short scenarios, each with the rare paths that it must reach and the faults that it must judge, at any timing. */
 const AIMED: readonly [FixedScenario, readonly string[]][] = [
   [
     {
       members: 3,
       flags: [...BASE_FLAGS, '--snapshot-count=20', '--snapshot-catchup-entries=2'],
+      lastingPercent: 25,
       features: ['partition', 'locks', 'leases', 'compaction', 'watches', 'lists'],
     },
     ['snapshot installed', 'proposal repeated', 'lock held', 'lease expired', 'timed out', 'refused: compacted'],
@@ -43,6 +45,8 @@ const AIMED: readonly [FixedScenario, readonly string[]][] = [
       'nested transaction',
       'cold row',
       'range streamed',
+      'renewed in a sound cluster',
+      'refused: future revision',
       'lease inspected',
       'segment cut',
       'refused: permission',
@@ -55,7 +59,10 @@ const AIMED: readonly [FixedScenario, readonly string[]][] = [
   ],
   [{ members: 3, durationMs: 15_000, faultGapMs: 3000, features: ['hand-over'] }, ['handed over']],
   [{ members: 3, features: ['hung disk'] }, ['handed over from a slow disk']],
+  [{ ...TRIAL, roundTripMs: 200, outage: 'many leases are far away' }, ['many leases are far away']],
   ...OUTAGES.map((outage): [FixedScenario, string[]] => [{ ...TRIAL, outage }, [outage]]),
+  [{ ...TRIAL, outage: 'leader freezes' }, ['took over from a silent leader']],
+  [{ ...TRIAL, outage: 'links are cut' }, ['handed over from bad links']],
   [{ ...TRIAL, members: 5, outage: 'leader loses packets' }, ['resigned']],
   [{ ...TRIAL, outage: 'leader crashes', hasOldMember: true }, ['without fast failover']],
   [{ members: 1, tearsWrites: true, features: ['power loss', 'large values'] }, ['tail cut']],
@@ -85,10 +92,8 @@ const AIMED: readonly [FixedScenario, readonly string[]][] = [
   [{ members: 1, features: ['corrupt log'] }, ['member salvaged']],
   [{ members: 1, durationMs: 10_000, features: ['archive', 'abandon'] }, ['archive restored', 'cluster abandoned']],
   [{ members: 1, durationMs: 10_000, log: 'usual', features: ['mislaid log'] }, ['log moved', 'earlier --wal-dir']],
-  [
-    { members: 3, durationMs: 10_000, flags: BASE_FLAGS, features: ['old copy', 'divergence'] },
-    ['old copy noticed', 'diverged member rebuilt'],
-  ],
+  [{ ...TRIAL, features: ['old copy'] }, ['old copy noticed']],
+  [{ ...TRIAL, features: ['divergence'] }, ['diverged member rebuilt']],
   [
     {
       members: 3,
@@ -101,30 +106,56 @@ const AIMED: readonly [FixedScenario, readonly string[]][] = [
   [{ members: 1, features: ['scale'] }, ['member added', 'member removed']],
   [{ members: 1, features: ['replica', 'corrupt log'] }, ['replica added', 'replica forced']],
   [
-    { members: 3, state: 'join', features: ['lost majority', 'force beside a majority', 'kill'] },
-    ['cluster forced', 'order ignored', 'refused: loss of data'],
+    { ...TRIAL, members: 2, durationMs: 20_000, state: 'join', faultGapMs: 6000, features: ['lost majority', 'kill'] },
+    ['cluster forced', 'order ignored'],
   ],
+  [
+    { ...TRIAL, durationMs: 10_000, state: 'join', features: ['force beside a majority'] },
+    ['refused: loss of data', 'force beside a majority'],
+  ],
+  [
+    {
+      members: 3,
+      roundTripMs: 60,
+      faultGapMs: 1500,
+      aimedPercent: 40,
+      lastingPercent: 25,
+      features: ['sessions', ...FAULTS],
+    },
+    ['fault at a change of state', 'fault after a fault', 'lasting fault'],
+  ],
+  ...[...FAULTS, ...RUNBOOKS].map((name): [FixedScenario, string[]] => [
+    { ...TRIAL, durationMs: 3000, faultGapMs: 1500, features: [name] },
+    [name],
+  ]),
 ]
 
-const seeds = seedsToRun(1, FAILED)
-const traces = new Map<number, string>()
-const { failed, reached } = await sweep(seeds, {}, (seed, { traceHash }) => traces.set(seed, traceHash))
-const again = await simulate(seeds[0]!)
-for (const [fixed, paths] of hasFixedSeeds() ? AIMED : []) {
-  for (let seed = 1; seed <= TRIES_MAX && !paths.every((name) => reached.has(name)); seed++) {
-    const more = await sweep([seed], { scenario: { durationMs: 30_000, ...fixed } })
-    failed.push(...more.failed)
-    for (const [name, count] of more.reached) reached.set(name, count)
-  }
+const seeds = seedsToRun(DRAWN)
+const sweep = new Sweep()
+const traces = []
+for (const seed of seeds) {
+  const { traceHash, counts } = await sweep.run(seed)
+  traces.push(traceHash)
+  // The search sums these up.
+  if (!hasFixedSeeds()) console.log(`# marks: ${JSON.stringify(marksOf(counts))}`)
 }
+const again = await simulate(seeds[0]!)
+const isMissing = (name: string): boolean => !sweep.reached.has(name) && sweep.tally.runsOf('judged', name) === 0
+for (const [fixed, paths] of hasFixedSeeds() ? AIMED : [])
+  for (let seed = 1; seed <= TRIES_MAX && paths.some(isMissing); seed++)
+    await sweep.run(seed, { scenario: { durationMs: 15_000, ...fixed } })
 
 // Loaded last: its hooks slow every promise down, and take the exceptions that simulated processes do not catch.
 const { default: t } = await import('tap')
-t.same(failed, [], `${seeds.length} seeds keep the guarantees`)
-t.equal(again.traceHash, traces.get(seeds[0]!), 'a seed repeats its run')
-if (hasFixedSeeds())
-  t.same(
-    Object.keys(RARE_PATHS).filter((name) => !reached.has(name)),
-    [],
-    'every rare path is reached',
-  )
+t.same(sweep.failed, [], `${seeds.length} seeds keep the guarantees`)
+t.equal(again.traceHash, traces[0], 'a seed repeats its run')
+if (hasFixedSeeds()) {
+  t.same(Object.keys(RARE_PATHS).filter(isMissing), [], 'every rare path is reached')
+  t.same(TALLIED.filter(isMissing), [], 'every fault, runbook and outage is judged')
+}
+
+const tally = new Tally()
+for (let i = 0; i < 20; i++) tally.add(['drawn: kill', 'effective: kill', 'drawn: pause', 'judged: pause'], true)
+t.same(tally.neglected, ['kill'], 'a search fails for a fault that is often drawn and never judged')
+for (let i = 0; i < 400; i++) tally.add([], true)
+t.equal(tally.neglected.length, TALLIED.length - 1, 'a long search fails for one that is never drawn')

@@ -6,7 +6,7 @@ import { SelfReplacement } from '#src/server/bootstrap/replace/self-replacement.
 import { SpaceGuard } from '#src/member/space-guard.js'
 import { DiskSpace } from '#src/server/disk/disk-space.js'
 import { SegmentReader } from '#src/storage/wal/segment-reader.js'
-import { NO_LEASE, RingQueue } from '#src/base/index.js'
+import { type LeaseId, NO_LEASE, RingQueue } from '#src/base/index.js'
 import { Permissions } from '#src/core/auth/permissions.js'
 import { Lessor } from '#src/core/lease/lessor.js'
 import { HubStream } from '#src/core/mvcc/watch/stream.js'
@@ -16,6 +16,8 @@ import { Rest } from '#src/member/placement/rest.js'
 import { ReadBarrier } from '#src/member/inflight/read-barrier.js'
 import { etcdserverpb, messageOf } from '#src/proto/index.js'
 import { PendingProposals } from '#src/member/inflight/pending-proposals.js'
+import { LeaseForwarder } from '#src/member/leases/lease-forwarder.js'
+import { Account } from '#src/server/memory/ledger.js'
 import { MemberLoop } from '#src/member/member-loop.js'
 import { Member } from '#src/member/member.js'
 import { DiskDataDir } from '#src/server/bootstrap/disk-data-dir.js'
@@ -82,6 +84,24 @@ const PAST_FAULTS = {
           original.call(this, leader, term)
         },
     ),
+  'only 96 renewals are forwarded at once': () =>
+    patch(LeaseForwarder.prototype, 'forward', (forward) => {
+      const waiting: (() => void)[] = []
+      let open = 0
+      const next = (): void => {
+        open--
+        waiting.shift()?.()
+      }
+      return function (this: LeaseForwarder<unknown>, id, waiter) {
+        const start = (): void =>
+          forward.call(this, id, {
+            onResult: (result) => (next(), waiter.onResult(result)),
+            onFailed: (status) => (next(), waiter.onFailed(status)),
+          })
+        if (++open <= 96) start()
+        else waiting.push(start)
+      }
+    }),
   // Only the repair looks at the head of the unsent proposals, the last queue that `add` pushes to.
   'failed proposals stay queued': () =>
     patch(
@@ -155,6 +175,19 @@ const PLANTED = {
           return renew.call(this, id, nowMs - 1500)
         },
     ),
+  'a follower repeats the result of an earlier renewal': () =>
+    patch(LeaseForwarder.prototype, 'forward', (forward) => {
+      const results = new Map<LeaseId, unknown>()
+      return function (this: LeaseForwarder<unknown>, id, waiter) {
+        if (results.has(id)) return waiter.onResult(results.get(id))
+        forward.call(this, id, {
+          onResult: (result) => (results.set(id, result), waiter.onResult(result)),
+          onFailed: (status) => waiter.onFailed(status),
+        })
+      }
+    }),
+  'a follower drops renewals': () => patch(LeaseForwarder.prototype, 'forward', () => ignore),
+  'memory is lent twice': () => patch(Account.prototype, 'fits', () => () => true),
   'a member differs, and nobody checks': (world: World) =>
     patch(
       Member.prototype,

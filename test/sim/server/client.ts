@@ -10,9 +10,9 @@ import { RelayedCall } from '#src/net/peer/relayed-call.js'
 import { etcdserverpb, messageOf, mvccpb } from '#src/proto/index.js'
 import type { ProcessClock } from '../client/clock.js'
 import { type Machine, ROOT_PASSWORD } from './machine.js'
+import { CLIENT_HOST } from './network.js'
 import type { World } from './world.js'
 
-const CLIENT_HOST = '10.0.1.1'
 /** Largest message that gRPC clients accept by default. */
 const MESSAGE_BYTES_MAX = 4 * 1024 * 1024
 export const GAVE_UP: Status = { code: Code.canceled, message: 'the client gave up' }

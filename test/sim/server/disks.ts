@@ -13,13 +13,16 @@ import type { ProcessClock } from '../client/clock.js'
 export const DATA_DIR = '/data'
 export const USUAL_WAL_DIR = `${DATA_DIR}/member/wal`
 export const WAL_DIR = '/log/wal'
+export const SYNC_MS = 2
 
 export class Disks {
   readonly data: SimFileSystem
   /** Disk of `WAL_DIR`, which may be the same. */
   readonly log: SimFileSystem
   /** Longest time of a sync; other operations take a tenth. */
-  syncMs = 2
+  syncMs = SYNC_MS
+  /** Operations that a slow disk holds up: those that have begun, and those that last. */
+  readonly delays = { begun: 0, open: 0 }
   /** Called while a write of several sectors is in the cache and not durable yet. */
   onLongWrite: (() => void) | undefined
   /** Called for each blocking read. */
@@ -50,8 +53,19 @@ export class Disks {
     directories: Directories
     openCatalogue: (path: string) => Promise<Backend>
   } {
+    const { delays } = this
+    delays.open = 0
     const wait = (share: number): Promise<void> =>
-      new Promise((resolve) => clock.after(this.#random.fraction() * this.syncMs * share, resolve))
+      new Promise((resolve) => {
+        const waitMs = this.#random.fraction() * this.syncMs * share
+        const delayed = waitMs > SYNC_MS ? 1 : 0
+        delays.begun += delayed
+        delays.open += delayed
+        clock.after(waitMs, () => {
+          delays.open -= delayed
+          resolve()
+        })
+      })
     const slow = <T>(work: () => Promise<T>, share = 0.1): Promise<T> => wait(share).then(work)
     const handleOf = (file: FileHandle): FileHandle => ({
       write: (bytes, position) => slow(() => file.write(bytes, position)),

@@ -3,19 +3,20 @@
 
 import { etcdserverpb, messageOf } from '#src/proto/index.js'
 import { MAINTENANCE } from './client.js'
+import { SYNC_MS } from './disks.js'
 import type { Machine } from './machine.js'
 import type { Fault } from './scenario.js'
 import type { World } from './world.js'
 
-/** Begins a fault, and returns the function that ends it. */
-type Begin = (world: World, victim: Machine) => (() => void) | undefined
+/** Begins a fault, and returns the function that ends it. Calls `hit` once it has had an effect. */
+type Begin = (world: World, victim: Machine, hit: () => void) => (() => void) | undefined
 
 /** One direction between two machines. */
 export type Link = readonly [Machine, Machine]
 
 /** Adds links to a set of the network. A link returns when the last fault that has marked it ends. */
-export const markLinks = (world: World, links: Set<string>, pairs: readonly Link[]): (() => void) => {
-  const cut = { links, names: pairs.map(([from, to]) => `${from.host}>${to.host}`) }
+export const markLinks = (world: World, links: Set<string>, pairs: readonly Link[], hit?: () => void): (() => void) => {
+  const cut = { links, hit, names: pairs.map(([from, to]) => `${from.host}>${to.host}`) }
   world.cuts.add(cut)
   for (const name of cut.names) links.add(name)
   world.network.resetRejected()
@@ -37,44 +38,76 @@ const reversed = (links: readonly Link[]): Link[] => links.map(([from, to]) => [
 
 export const bothWays = (links: readonly Link[]): Link[] => [...links, ...reversed(links)]
 
+const onLinks =
+  (links: 'rejected' | 'lossy' | 'narrow'): Begin =>
+  (world, victim, hit) =>
+    markLinks(world, world.network[links], bothWays(linksFrom(world, victim)), hit)
+
+/** Such a fault has an effect whenever the member runs. */
+const onProcess =
+  (begin: (victim: Machine, world: World) => ReturnType<Begin>): Begin =>
+  (world, victim, hit) => {
+    if (victim.process !== undefined) hit()
+    return begin(victim, world)
+  }
+
+const onDisks =
+  (syncMs: readonly number[]): Begin =>
+  ({ random }, { disks }, hit) => {
+    const { begun } = disks.delays
+    disks.syncMs = random.pick(syncMs)
+    return () => {
+      disks.syncMs = SYNC_MS
+      if (disks.delays.begun > begun) hit()
+    }
+  }
+
 const FAULTS: Readonly<Record<Fault, Begin>> = {
-  partition: (world, victim) => {
+  partition: (world, victim, hit) => {
     const side = [victim, ...world.machines.filter(() => world.random.chance(15))]
     const links = side.flatMap((one) => linksFrom(world, one)).filter(([, to]) => !side.includes(to))
-    return markLinks(world, world.network.cut, bothWays(links))
+    return markLinks(world, world.network.cut, bothWays(links), hit)
   },
-  'one-way link': (world, victim) => {
+  'one-way link': (world, victim, hit) => {
     const links = linksFrom(world, victim)
-    return markLinks(world, world.network.cut, world.random.chance(50) ? links : reversed(links))
+    return markLinks(world, world.network.cut, world.random.chance(50) ? links : reversed(links), hit)
   },
-  firewall: (world, victim) => {
-    const end = markLinks(world, world.network.filtered, reversed(linksFrom(world, victim)))
-    FAULTS.resets(world, victim)
+  firewall: (world, victim, hit) => {
+    const end = markLinks(world, world.network.filtered, reversed(linksFrom(world, victim)), hit)
+    FAULTS.resets(world, victim, () => undefined)
     return end
   },
-  'rejecting firewall': (world, victim) => markLinks(world, world.network.rejected, bothWays(linksFrom(world, victim))),
-  'packet loss': (world, victim) => markLinks(world, world.network.lossy, bothWays(linksFrom(world, victim))),
-  'little bandwidth': (world, victim) => markLinks(world, world.network.narrow, bothWays(linksFrom(world, victim))),
-  resets: ({ network, random }, victim) => {
-    for (const socket of [...network.sockets])
-      if (socket.localAddress === victim.host && random.chance(70)) socket.reset()
+  'rejecting firewall': onLinks('rejected'),
+  'packet loss': onLinks('lossy'),
+  'little bandwidth': onLinks('narrow'),
+  resets: ({ network, random }, victim, hit) => {
+    const sockets = [...network.sockets].filter(({ localAddress }) => localAddress === victim.host && random.chance(70))
+    for (const socket of sockets) socket.reset()
+    if (sockets.length > 0) hit()
     return undefined
   },
-  delay: ({ network, random }) => {
+  delay: ({ network, random }, _, hit) => {
+    const { busyUntilMs } = network
     network.delayMs = { min: 0.1, max: random.pick([20, 200, 800]) }
-    return () => (network.delayMs = { min: 0.1, max: 1 })
+    return () => {
+      network.delayMs = { min: 0.1, max: 1 }
+      if (network.busyUntilMs > busyUntilMs) hit()
+    }
   },
-  pause: (_, { process }) => {
+  pause: onProcess(({ process }) => {
     process?.clock.hang()
     return () => process?.clock.resume()
-  },
-  'clock jump': ({ random }, victim) => void victim.skewClock(random.pick([-1, 1]) * random.pick([2000, 3_600_000])),
-  kill: (_, victim) => void victim.kill(),
-  restart: (_, victim) => void victim.terminate(),
-  'power loss': (world, victim) => {
+  }),
+  'clock jump': onProcess(
+    (victim, { random }) => void victim.skewClock(random.pick([-1, 1]) * random.pick([2000, 3_600_000])),
+  ),
+  kill: onProcess((victim) => void victim.kill()),
+  restart: onProcess((victim) => void victim.terminate()),
+  'power loss': (world, victim, hit) => {
     const { disks } = victim
     const cut = (): undefined => {
       disks.onLongWrite = undefined
+      if (victim.process !== undefined) hit()
       for (const each of world.random.chance(20) ? world.machines : [victim]) each.cutPower(world.random.below(5000))
     }
     if (!world.scenario.tearsWrites) return cut()
@@ -82,11 +115,13 @@ const FAULTS: Readonly<Record<Fault, Begin>> = {
     return () => (disks.onLongWrite = undefined)
   },
   // Cuts the power during each start.
-  'crash loop': (world, victim) => {
+  'crash loop': (world, victim, hit) => {
     const { random, timeline } = world
+    const { incarnation } = victim
     let isOver = false
     void (async () => {
       while (!isOver) {
+        if (victim.incarnation > incarnation) hit()
         victim.cutPower(10)
         await timeline.until(() => victim.process !== undefined, 5000)
         await timeline.sleep(random.below(random.pick([30, 1500])))
@@ -94,43 +129,57 @@ const FAULTS: Readonly<Record<Fault, Begin>> = {
     })()
     return () => (isOver = true)
   },
-  'slow disk': ({ random }, { disks }) => {
-    disks.syncMs = random.pick([30, 300, 2000])
-    return () => (disks.syncMs = 2)
-  },
-  'hung disk': (_, { disks }) => {
-    disks.syncMs = 20_000
-    return () => (disks.syncMs = 2)
-  },
+  'slow disk': onDisks([30, 300, 2000]),
+  'hung disk': onDisks([20_000]),
   // Another fault may strike the old leader or its successor in the middle of it.
-  'hand-over': (world) => {
+  'hand-over': (world, _, hit) => {
     const { leader, random } = world
     const target = random.pick(world.machines)
     const targetId = target.process?.server.memberId
     if (leader === undefined || targetId === undefined) return undefined
-    void world.admin.call(leader, MAINTENANCE.moveLeader, messageOf(etcdserverpb.MoveLeaderRequest, { targetId }))
+    const request = messageOf(etcdserverpb.MoveLeaderRequest, { targetId })
+    void world.admin.call(leader, MAINTENANCE.moveLeader, request).then((outcome) => {
+      if (typeof outcome !== 'string' && target !== leader) hit()
+    })
     return random.chance(70) ? strike(world, random.pick([leader, leader, target]), 2) : undefined
   },
-  'memory pressure': ({ random }, victim) => {
-    victim.ballastBytes = (victim.process?.memory.freeBytes ?? 0) + random.below(20) * 2 ** 20
-    return () => (victim.ballastBytes = 0)
+  'memory pressure': (_, { process }, hit) => {
+    if (process === undefined) return undefined
+    const { ballast, memory } = process
+    ballast.take()
+    return () => {
+      if (memory.cachePart < 1) hit()
+      ballast.release()
+    }
   },
-  'foreign files': ({ random }, victim) => {
-    const disk = random.pick(victim.disks.all)
+  'foreign files': (world, victim, hit) => {
+    const disk = world.random.pick(victim.disks.all)
+    const complaints = (): number => world.countOf(/ENOSPC|disk space|disk is full|space exceeded/)
+    const before = complaints()
     victim.suffered.add('foreign files')
-    disk.fill(random.pick([0, 100_000, 2_000_000]))
-    return () => disk.unfill()
+    disk.fill(world.random.pick([0, 100_000, 2_000_000]))
+    return () => {
+      disk.unfill()
+      if (complaints() > before) hit()
+    }
   },
 }
 
 const STALLING: readonly Fault[] = ['pause', 'slow disk', 'hung disk', 'memory pressure']
 
+/** Log lines with which a member changes its state. */
+const MOMENTS =
+  /became (?:leader|candidate)|elected leader|took over|handing over|leadership transfer|resigned|snapshot|reopening|new WAL segment|compact|defragment|(?:added|removed|promoted?) member|rebuilding|alarm|ready to serve/
+/** A fault causes further changes of state, so without a pause the cluster would never serve. */
+const MOMENT_GAP_MS = 1500
+
 /** Returns the function that ends the fault; undefined if it is over at once. */
 export function beginFault(world: World, fault: Fault, victim: Machine): (() => void) | undefined {
   world.note('fault', `${fault} at ${victim.name}`)
-  world.count(fault)
-  const end = FAULTS[fault](world, victim)
-  if (end === undefined) return undefined
+  world.count(`drawn: ${fault}`)
+  const settle = world.disturb()
+  const end = FAULTS[fault](world, victim, () => world.onEffect(fault))
+  if (end === undefined) return void settle()
   const stalls = STALLING.includes(fault) ? 1 : 0
   victim.stalls.begun += stalls
   victim.stalls.open += stalls
@@ -138,6 +187,7 @@ export function beginFault(world: World, fault: Fault, victim: Machine): (() => 
     victim.stalls.open -= stalls
     world.note('fault', `${fault} at ${victim.name} ends`)
     end()
+    settle()
   }
 }
 
@@ -155,20 +205,49 @@ export function strike(world: World, victim: Machine, withinMs: number): () => v
   }
 }
 
-/** Injects the faults of the scenario while `world.hasFaults`. Resolves when all have ended. */
+/**
+ * Injects the faults of the scenario while `world.hasFaults`: at random times, when a member changes its state, and at
+ * the end of another fault. Resolves when all have ended.
+ */
 export async function injectFaults(world: World): Promise<void> {
   const { random, scenario, timeline } = world
+  if (scenario.faults.length === 0) return
   const running: Promise<void>[] = []
-  while (scenario.faults.length > 0) {
-    await timeline.until(() => !world.hasFaults, random.below(scenario.faultGapMs))
-    if (!world.hasFaults) break
-    const joiner = world.machines.find(({ hasServed }) => !hasServed)
-    const victim = random.pick([world.leader, joiner, undefined]) ?? random.pick(world.machines)
-    const end = beginFault(world, random.pick(scenario.faults), victim)
-    if (end !== undefined)
-      running.push(timeline.sleep(random.below(random.pick([1000, 1000, 5000, 5000, 15_000, 30_000]))).then(end))
+  let aimedMs = -Infinity
+  world.onMessage = (machine, message) => {
+    if (timeline.nowMs < aimedMs + MOMENT_GAP_MS || !MOMENTS.test(message)) return
+    if (!random.chance(scenario.aimedPercent)) return
+    aimedMs = timeline.nowMs
+    world.count('fault at a change of state')
+    running.push(runFault(world, random.pick([machine, machine, world.leader]) ?? machine))
   }
+  while (!(await timeline.until(() => !world.hasFaults, random.below(scenario.faultGapMs)))) {
+    const joiner = world.machines.find(({ hasServed }) => !hasServed)
+    running.push(runFault(world, random.pick([world.leader, joiner, undefined]) ?? random.pick(world.machines)))
+  }
+  world.onMessage = undefined
   await Promise.all(running)
+}
+
+/** Runs a fault and those that follow it, with calls in flight as they begin and end. */
+async function runFault(world: World, victim: Machine): Promise<void> {
+  const { random, scenario, timeline } = world
+  const stir = (): Promise<void> => {
+    if (world.hasFaults && random.chance(40)) world.callInBurst?.()
+    return timeline.sleep(random.fraction() * random.pick([1, 5, 20 + scenario.roundTripMs]))
+  }
+  await stir()
+  const end = beginFault(world, random.pick(scenario.faults), victim)
+  if (end === undefined) await timeline.sleep(random.below(500))
+  else if (random.chance(scenario.lastingPercent)) {
+    world.count('lasting fault')
+    await timeline.sleep(20_000 + random.below(10_000))
+  } else await timeline.until(() => !world.hasFaults, random.below(random.pick([1000, 1000, 3000, 5000, 15_000])))
+  await stir()
+  end?.()
+  if (!world.hasFaults || !random.chance(scenario.aimedPercent)) return
+  world.count('fault after a fault')
+  await runFault(world, random.pick([victim, world.leader]) ?? victim)
 }
 
 /** Takes most of the CPU from busy members: no single turn is long, but what they receive waits for several. */

@@ -52,6 +52,7 @@ export interface Heritage {
 
 export interface LeaseRecord {
   readonly id: number
+  readonly ttl: number
   /** Time until which the cluster has promised it. */
   promisedMs: number
   /** Time at which a client first asked to revoke it. */
@@ -71,6 +72,8 @@ export class Ledger {
   changes: Change[] = []
   /** Newest revision that the recorder has seen. */
   revision = 1
+  /** Highest revision whose compaction was acknowledged. */
+  compacted = 0
   /** Revision before the first operation. */
   startRevision = 1
   readonly #world: World
@@ -91,6 +94,15 @@ export class Ledger {
       (max, each) => Math.max(max, each.member === (member ?? each.member) ? (each.answer?.revision ?? 0) : 0),
       1,
     )
+  }
+
+  /** Draws a revision that exists or has existed: a recent one, or one at an edge of the history. */
+  drawRevision(): number {
+    const { random, compacted } = this.#world
+    if (random.chance(40)) return Math.max(1, this.revision - random.below(40))
+    const deleted = this.changes.findLast(({ type }) => type === 'delete')?.kv.modRevision ?? 1
+    const edge = random.pick([this.revision, deleted, compacted || this.startRevision])
+    return Math.max(1, Math.min(this.revision, edge + random.pick([-1, 0, 0, 1])))
   }
 
   /** Ends the clients, and checks what they saw. Unless `isComplete`, the recorder may lack the last revisions. */

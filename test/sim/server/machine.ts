@@ -10,6 +10,7 @@ import { MemoryBudget, type Server, type ServerEnvironment, ServerRunner, startF
 import { type SecretKey, readKeyFile } from '#src/storage/encryption/index.js'
 import { MetricsRegistry } from '#src/telemetry/metrics/index.js'
 import { ProcessClock } from '../client/clock.js'
+import { Ballast } from './ballast.js'
 import { DATA_DIR, Disks, USUAL_WAL_DIR, WAL_DIR } from './disks.js'
 import { shrinkBudget, shrinkOptions } from './shrunk.js'
 import type { World } from './world.js'
@@ -29,6 +30,15 @@ const FILES = {
     bulk: { prefix: bulk/, keys: { hard: 1000 } }`,
 }
 
+const verified = new Map<string, boolean>()
+
+/** Remembers its results: all runs have the same few passwords. */
+function verify(password: string | Uint8Array, hash: string | Uint8Array): boolean {
+  const key = `${String(hash)} ${String(password)}`
+  if (!verified.has(key)) verified.set(key, verifySync(password, hash))
+  return verified.get(key)!
+}
+
 interface Process {
   readonly clock: ProcessClock
   readonly runner: ServerRunner
@@ -37,6 +47,7 @@ interface Process {
   /** The newest server, also when it is closed, and its budget. */
   readonly server: Server
   readonly memory: MemoryBudget
+  readonly ballast: Ballast
 }
 
 export class Machine {
@@ -50,8 +61,6 @@ export class Machine {
   logDir = USUAL_WAL_DIR
   /** Member whose hashes differ from those of the others. */
   divergedId: MemberId | undefined
-  /** Memory that its ledger counts as taken. */
-  ballastBytes = 0
   /** Whether it stays a learner. */
   isReplica = false
   /** Faults that hold up its process: those that have begun, and those that last. */
@@ -98,7 +107,7 @@ export class Machine {
 
   /** Term in which it believes to lead; 0 if it does not. */
   get ledTerm(): number {
-    return this.process?.server.isLeader === true ? (this.#member?.header().raftTerm ?? 0) : 0
+    return this.process?.server.isLeader === true ? this.term : 0
   }
 
   get metrics(): string {
@@ -215,7 +224,7 @@ export class Machine {
     let memory: MemoryBudget
     const follow = (opened: Promise<void>): void => {
       const server = runner.server!
-      this.process = Object.assign(process, { server, memory })
+      this.process = Object.assign(process, { server, memory, ballast: new Ballast(memory) })
       opened.then(
         () => {
           if (!server.isServing || clock.isEnded) return
@@ -234,9 +243,9 @@ export class Machine {
     const runner: ServerRunner = new ServerRunner(loaded.config, {
       environment: (config) => ({
         ...host,
-        memory: (memory = this.#withBallast(new MemoryBudget(config, { ...limits, source: 'machine' }))),
+        memory: (memory = shrinkBudget(world.scenario, new MemoryBudget(config, { ...limits, source: 'machine' }))),
         memberHooks: {
-          adjust: (parts, options) => [this.#diverging(parts), shrinkOptions(scenario, options)],
+          adjust: (parts, options) => [this.#diverging(this.#notingRenewals(parts)), shrinkOptions(scenario, options)],
           beforeOpen: async (member) => void (this.#member = member),
         },
         metrics: (this.#metrics = new MetricsRegistry()),
@@ -250,13 +259,16 @@ export class Machine {
     follow(runner.open())
   }
 
-  #withBallast(budget: MemoryBudget): MemoryBudget {
-    budget.meter(
-      'peer_queues',
-      () => 0,
-      () => this.ballastBytes,
-    )
-    return shrinkBudget(this.#world.scenario, budget)
+  #notingRenewals(parts: MemberParts): MemberParts {
+    const [{ lessor }, { renewals, timeline }] = [parts, this.#world]
+    const renew = lessor.renew.bind(lessor)
+    lessor.renew = (id, nowMs) => {
+      const outcome = renew(id, nowMs)
+      const term = Math.max(this.term, renewals.get(Number(id))?.term ?? 0)
+      if (outcome.kind === 'ok') renewals.set(Number(id), { term, atMs: timeline.nowMs })
+      return outcome
+    }
+    return parts
   }
 
   #diverging(parts: MemberParts): MemberParts {
@@ -296,7 +308,7 @@ export class Machine {
       sockets: this.#world.network.socketsOf(this.host, clock),
       bcrypt: async () => ({
         hash: (password, cost) => later(hashSync(password, cost, SALT)),
-        verify: (password, hash) => later(verifySync(password, hash)),
+        verify: (password, hash) => later(verify(password, hash)),
       }),
       busyPoll: { begin: () => undefined, end: () => undefined },
       lookup: async (host) => host,
@@ -313,6 +325,7 @@ export class Machine {
         if (clock.isEnded) return
         if (level === 'error' && typeof fields['remedy'] === 'string') onRemedy(fields['remedy'])
         this.#world.onLog(this.name, level, message, fields)
+        this.#world.onMessage?.(this, message)
         if (message === 'the disk is full; using the reserve') this.#mayBeTorn = true
         if (message.startsWith('failed to save incoming') && /disk space/.test(textOf(fields['error'])))
           this.refusedSnapshots++

@@ -11,6 +11,8 @@ import type { SeededRandom } from '#support/base.js'
 import type { Sockets } from '#src/net/index.js'
 import type { ProcessClock, Timeline } from '../client/clock.js'
 
+export const CLIENT_HOST = '10.0.1.1'
+
 /** Bytes that a sender may be ahead of its reader. */
 const WINDOW_BYTES = 256 * 1024
 
@@ -31,6 +33,12 @@ export class Network {
   readonly random: SeededRandom
   /** Range of the one-way delay. */
   delayMs = { min: 0.1, max: 1 }
+  /** Added to each round trip between two members. Clients are near all of them. */
+  roundTripMs = 0
+  /** Time at which the last segment is due, apart from that distance. */
+  busyUntilMs = 0
+  /** Called when a set of links affects a segment. */
+  onHit: ((links: Set<string>, link: string) => void) | undefined
   /** Hosts without power. */
   readonly dark = new Set<string>()
   /** Directions, as `from>to`, that drop all packets, and that drop only new connections as a firewall does. */
@@ -73,8 +81,15 @@ export class Network {
     this.stalled.clear()
   }
 
+  /** Tells whether `links` has the link of a segment. */
+  hits(links: Set<string>, link: string): boolean {
+    if (links.size === 0 || !links.has(link)) return false
+    this.onHit?.(links, link)
+    return true
+  }
+
   resetRejected(): void {
-    for (const socket of [...this.sockets]) if (this.rejected.has(socket.link)) socket.reset()
+    for (const socket of [...this.sockets]) if (this.hits(this.rejected, socket.link)) socket.reset()
   }
 
   heal(): void {
@@ -178,7 +193,11 @@ class SimSocket extends Duplex {
     const { cut, dark, filtered, stalled } = this.#network
     const { link } = this
     for (let segment = this.#arrived[0]; segment !== undefined; segment = this.#arrived[0]) {
-      if (cut.has(link) || dark.has(this.remoteAddress) || (segment === 'syn' && filtered.has(link)))
+      if (
+        this.#network.hits(cut, link) ||
+        dark.has(this.remoteAddress) ||
+        (segment === 'syn' && this.#network.hits(filtered, link))
+      )
         return void stalled.add(this)
       this.#arrived.shift()
       if (segment === 'syn') this.#accept()
@@ -191,7 +210,7 @@ class SimSocket extends Duplex {
   #accept(): void {
     const listener = this.#network.listeners.get(`${this.remoteAddress}:${this.remotePort}`)
     if (this.#isClosed) return
-    if (listener === undefined || this.#network.rejected.has(this.link)) return this.#receive('rst')
+    if (listener === undefined || this.#network.hits(this.#network.rejected, this.link)) return this.#receive('rst')
     const peer = (this.#peer = new SimSocket(this.#network, this.remoteAddress, listener.clock))
     peer.#peer = this
     peer.allowHalfOpen = true
@@ -206,10 +225,12 @@ class SimSocket extends Duplex {
   }
 
   #transmit(segment: Segment): void {
-    const { timeline, random, delayMs } = this.#network
+    const { timeline, random, delayMs, roundTripMs, busyUntilMs } = this.#network
     const dueMs = this.#leavesAtMs(segment) + delayMs.min + random.fraction() * (delayMs.max - delayMs.min)
+    this.#network.busyUntilMs = Math.max(busyUntilMs, dueMs)
+    const isFar = this.localAddress !== CLIENT_HOST && this.remoteAddress !== CLIENT_HOST
     // A margin keeps the order in spite of rounding.
-    this.#lastDueMs = Math.max(this.#lastDueMs + 1e-6, dueMs)
+    this.#lastDueMs = Math.max(this.#lastDueMs + 1e-6, dueMs + (isFar ? roundTripMs / 2 : 0))
     timeline.after(this.#lastDueMs - timeline.nowMs, () => {
       this.#arrived.push(segment)
       this.deliver()
@@ -222,11 +243,12 @@ class SimSocket extends Duplex {
     let leavesMs = Math.max(timeline.nowMs, this.#busyUntilMs)
     if (backlogged.has(this.link) && leavesMs === timeline.nowMs) leavesMs += random.below(BACKLOG_MS)
     // Segments that queue behind a stall leave with its retransmission.
-    if (lossy.has(this.link) && leavesMs === timeline.nowMs) {
+    if (this.#network.hits(lossy, this.link) && leavesMs === timeline.nowMs) {
       let timeoutMs = segment === 'syn' ? RETRANSMIT_SYN_MS : RETRANSMIT_MS
       for (; random.chance(LOSS_PERCENT); timeoutMs *= 2) leavesMs += Math.min(timeoutMs, 120_000)
     }
-    if (narrow.has(this.link) && typeof segment !== 'string') leavesMs += segment.length / NARROW_BYTES_PER_MS
+    if (this.#network.hits(narrow, this.link) && typeof segment !== 'string')
+      leavesMs += segment.length / NARROW_BYTES_PER_MS
     return (this.#busyUntilMs = leavesMs)
   }
 
@@ -263,7 +285,7 @@ class SimSocket extends Duplex {
     const { random } = this.#network
     const cut = data.length > 1 && random.chance(2) ? 1 + random.below(data.length - 1) : 0
     if (cut > 0) this.#send(Buffer.from(data.subarray(0, cut)))
-    const size = this.#network.narrow.has(this.link) ? NARROW_SEGMENT_BYTES : Infinity
+    const size = this.#network.hits(this.#network.narrow, this.link) ? NARROW_SEGMENT_BYTES : Infinity
     for (let pos = cut; pos < data.length; pos += size) this.#send(Buffer.from(data.subarray(pos, pos + size)))
     this.#unreadBytes += data.length
     if (this.#unreadBytes <= WINDOW_BYTES) done()

@@ -25,7 +25,7 @@ import { forceLate, loseMajority } from './runbooks/force.js'
 import { addReplica, loseDisk, replaceByHand, scale } from './runbooks/members.js'
 import { type Backup, abandon, restore, saveBackup } from './runbooks/restore.js'
 import { enlargeDisks, freeSpace } from './runbooks/space.js'
-import type { Feature } from './scenario.js'
+import { RUNBOOKS, type Runbook } from './scenario.js'
 import type { World } from './world.js'
 
 /** Exits in a row after which the operator looks at a member. */
@@ -62,7 +62,7 @@ export class Operator {
   async run(): Promise<void> {
     const { world } = this
     const { random, scenario, timeline } = world
-    const runbooks: Partial<Record<Feature, () => Promise<void>>> = {
+    const runbooks: Record<Runbook, () => Promise<void>> = {
       replace: () => loseDisk(this),
       scale: () => scale(this),
       replica: () => addReplica(this),
@@ -80,14 +80,19 @@ export class Operator {
       'mislaid log': () => mislayLog(this),
       'force beside a majority': () => forceLate(this),
     }
-    const names = [...scenario.features].filter((name) => name in runbooks)
-    while (world.hasFaults) {
+    const names = RUNBOOKS.filter((name) => scenario.features.has(name))
+    for (let isFirst = true; world.hasFaults || isFirst; isFirst = false) {
       await timeline.until(() => !world.hasFaults, random.below(scenario.durationMs / 3))
       await this.#repairAndTry()
-      if (!world.hasFaults || names.length === 0) continue
+      // The first one is followed even if the cluster was never whole among the faults.
+      if ((!world.hasFaults && !isFirst) || names.length === 0) continue
       const name = random.pick(names)
       world.note('operator', name)
-      await runbooks[name]!()
+      // A runbook counts itself unless the cluster is unfit for it.
+      const [before, settle] = [world.countOf(/^runbook: /), world.disturb()]
+      await runbooks[name]()
+      settle()
+      if (world.countOf(/^runbook: /) > before) world.onEffect(name)
     }
     await this.until('the end of the faults', () => world.isCalm)
     await this.#repairAndTry()
@@ -119,6 +124,7 @@ export class Operator {
     const { world } = this
     for (let problem = await this.#findProblem(); problem !== undefined; problem = await this.#findProblem()) {
       this.task = problem
+      world.soundSinceMs = Infinity
       await this.#tend()
       if (REFUSED_WRITE.test(problem)) await freeSpace(this)
       if (/corrupt cluster/.test(problem)) await treatAlarm(this)
@@ -196,7 +202,7 @@ export class Operator {
 
   dawdle(): Promise<void> {
     const { random, timeline } = this.world
-    return timeline.sleep(random.below(random.pick([500, 15_000])))
+    return timeline.sleep(random.below(random.pick([500, 3000, 15_000])))
   }
 
   newMachine(): Machine {

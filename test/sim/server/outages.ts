@@ -3,25 +3,31 @@
 //   outage           service returns in bounded time wherever a voter that can be elected reaches all running voters,
 //                    and no read or renewal fails on the way
 //   leader changes   a harmless fault moves no leadership, and flapping links move it ever more rarely
+//   renewed lease    no lease that is renewed in time ends, however far away its member is from the leader
 
 import { leaseId } from '#src/base/index.js'
 import { etcdserverpb, messageOf } from '#src/proto/index.js'
-import { Client, LEASE, MAINTENANCE } from './client.js'
+import { Client, GAVE_UP, LEASE, MAINTENANCE } from './client.js'
 import { type Link, bothWays, markLinks, starve } from './faults.js'
 import { execute, get, put } from './kv.js'
+import { LONG_SECONDS, beginRenewal, grant, judgeRenewal } from './leases.js'
+import type { LeaseRecord } from './ledger.js'
 import type { Machine } from './machine.js'
+import type { Operator } from './operator.js'
+import { addMember, loseDisk } from './runbooks/members.js'
+import { freeSpace } from './runbooks/space.js'
 import type { Outage } from './scenario.js'
+import { Sessions } from './sessions.js'
 import type { World } from './world.js'
 
 const ELECTION_MS = 1000
 /** Latency of a call that meets no outage. */
 const NORMAL_MS = 100
-/** Time after which members have forgotten all earlier stalls. */
-const QUIET_MS = 21_000
-const FIRST_REST_MS = 10_000
+/** Time after which the members of a sound cluster have forgotten all earlier stalls. */
+const QUIET_MS = 18_000
+const ROOMY_DISK_BYTES = 64 * 1024 * 1024
 
-const BY_LINKS = 'log: handing over because of bad links'
-const BY_DISK = 'log: handing over because of a slow disk'
+const HAND_OVERS = /^log: (handing over because|the disk holds the cluster back)/
 const NEW_STEPS = /^log: (took over from a leader|handing over because of bad links)/
 /** Refusals that only a member in service gives. */
 const SERVED = /space exceeded|no memory|limit "/
@@ -39,19 +45,21 @@ class Trial {
   readonly world: World
   readonly leader: Machine
   readonly followers: readonly Machine[]
+  /** Reason for which the promises do not hold of this trial. */
+  excuse: string | undefined
   readonly #name: Outage
   readonly #term: number
-  readonly #leaseId: number
+  readonly #lease: LeaseRecord
   readonly #clients = new Map<Machine, Client>()
 
-  constructor(world: World, name: Outage, leader: Machine, lease: number) {
+  constructor(world: World, name: Outage, leader: Machine, lease: LeaseRecord) {
     this.world = world
     this.leader = leader
     const followers = world.machines.filter((each) => each !== leader && !each.isReplica)
     this.followers = [...followers.splice(world.random.below(followers.length)), ...followers]
     this.#name = name
     this.#term = leader.ledTerm
-    this.#leaseId = lease
+    this.#lease = lease
   }
 
   get voters(): Machine[] {
@@ -68,9 +76,14 @@ class Trial {
     const { world } = this
     const { timeline } = world
     const [calls, beganMs] = [[] as Call[], timeline.nowMs]
-    const renewal = messageOf(etcdserverpb.LeaseKeepAliveRequest, { id: leaseId(BigInt(this.#leaseId)) })
-    const ask = (client: Client, to: Machine, kind: Call['kind']): Promise<object | string> => {
-      if (kind === 'renewal') return client.call(to, LEASE.leaseKeepAlive, renewal, { patienceMs })
+    const renewal = messageOf(etcdserverpb.LeaseKeepAliveRequest, { id: leaseId(BigInt(this.#lease.id)) })
+    const ask = async (client: Client, to: Machine, kind: Call['kind']): Promise<object | string> => {
+      if (kind === 'renewal') {
+        const begun = beginRenewal(world, this.#lease)
+        const outcome = await client.call(to, LEASE.leaseKeepAlive, renewal, { patienceMs })
+        judgeRenewal(world, to, begun, outcome)
+        return outcome
+      }
       const step = kind === 'put' ? put(world, 'k/probe') : get({ key: 'k/probe' })
       return execute(world, client, to, { steps: [step] }, { patienceMs })
     }
@@ -81,11 +94,51 @@ class Trial {
         const outcome = await ask(client, to, kind)
         const error = typeof outcome === 'string' && !SERVED.test(outcome) ? outcome : undefined
         calls.push({ to, kind, startMs, tookMs: timeline.nowMs - beganMs - startMs, error })
-        await client.sleep(world.random.below(startMs < 1500 ? 40 : 400))
+        await client.sleep(world.random.below(startMs < 300 ? 40 : startMs < 1500 ? 200 : 1000))
       }
     }
     await Promise.all(members.flatMap((to) => (['put', 'read', 'renewal'] as const).map((kind) => repeat(to, kind))))
     return calls
+  }
+
+  /** Connects, and logs in. A member that has restarted refuses the first call with an old token. */
+  async connect(): Promise<void> {
+    for (let i = 0; i < 2; i++) await this.probe(this.voters, 1)
+  }
+
+  /** Sends many calls at once, and resolves while they are in flight. */
+  async burst(members: readonly Machine[]): Promise<{ calls: Promise<Call[]> }> {
+    const { random, timeline } = this.world
+    const calls = this.probe(
+      members.flatMap((to) => Array<Machine>(1 + random.below(4)).fill(to)),
+      Number.MIN_VALUE,
+    )
+    await timeline.sleep(random.fraction() * 5)
+    return { calls }
+  }
+
+  /** Kills a leader. */
+  async crash(leader: Machine): Promise<void> {
+    const { timeline, random } = this.world
+    const others = this.voters.filter((each) => each !== leader)
+    const calls = this.probe(others, 600)
+    await timeline.sleep(100 + random.below(100))
+    const burst = await this.burst(others)
+    leader.kill()
+    this.expectService([...(await calls), ...(await burst.calls)], 0, 2 * NORMAL_MS)
+  }
+
+  /** Silences the leader, shortly or for long. Neither its absence nor its return may disturb its successor. */
+  async silence(begin: () => () => void): Promise<void> {
+    const { followers, world } = this
+    const burst = await this.burst(followers)
+    const end = begin()
+    this.expectService([...(await this.probe(followers, 1500)), ...(await burst.calls)], 0, ELECTION_MS + 150)
+    const { elections } = this
+    const lastsMs = world.random.pick([0, 500, 12_000])
+    world.timeline.after(lastsMs, end)
+    this.expectService(await this.probe(followers, lastsMs + 1500), 0, NORMAL_MS)
+    this.expectElections(elections)
   }
 
   /** Calls that begin at `fromMs` or later must succeed within `limitMs`; earlier ones may only run out of time. */
@@ -103,7 +156,7 @@ class Trial {
   }
 
   fail(rule: string, text: string): void {
-    this.world.violate(rule, `${this.#name}: ${text}`)
+    if (this.excuse === undefined) this.world.violate(rule, `${this.#name}: ${text}`)
   }
 
   linksOf(one: Machine): Link[] {
@@ -130,26 +183,29 @@ class Trial {
 
 const TRIALS: Readonly<Record<Outage, (trial: Trial) => Promise<void>>> = {
   'leader crashes': async (trial) => {
-    const calls = trial.probe(trial.followers, 600)
-    await trial.world.timeline.sleep(100 + trial.world.random.below(100))
-    trial.leader.kill()
-    trial.expectService(await calls, 0, 2 * NORMAL_MS)
+    await trial.crash(trial.leader)
     trial.expectElections(1)
   },
-  'leader freezes': async (trial) => {
-    const { clock } = trial.leader.process!
-    clock.hang()
-    const calls = await trial.during(() => clock.resume(), trial.probe(trial.followers, 2000))
-    trial.expectService(calls, 0, ELECTION_MS + 150)
+  'leaders crash in turn': async (trial) => {
+    const { world, voters } = trial
+    for (let crashes = 1; crashes <= 3; crashes++) {
+      await trial.crash(world.leader ?? trial.leader)
+      trial.expectElections(crashes)
+      await world.timeline.until(() => voters.every(({ isServing }) => isServing), Infinity)
+      await trial.connect()
+      await world.timeline.sleep(ELECTION_MS)
+    }
   },
-  'leader is deaf': async (trial) => {
+  'leader freezes': (trial) =>
+    trial.silence(() => {
+      const { clock } = trial.leader.process!
+      clock.hang()
+      return () => clock.resume()
+    }),
+  'leader is deaf': (trial) => {
     const { world, leader, followers } = trial
-    const end = markLinks(
-      world,
-      world.network.cut,
-      followers.map((from) => [from, leader]),
-    )
-    trial.expectService(await trial.during(end, trial.probe(followers, 2000)), 0, ELECTION_MS + 150)
+    const links = followers.map((from): Link => [from, leader])
+    return trial.silence(() => markLinks(world, world.network.cut, links))
   },
   // One voter keeps all its links. The leader may lose its quorum, and be followed by another one first.
   'links are cut': async (trial) => {
@@ -162,7 +218,7 @@ const TRIALS: Readonly<Record<Outage, (trial: Trial) => Promise<void>>> = {
     const directions = links.flatMap((link) => random.pick([bothWays([link]), [link], bothWays([link]).slice(1)]))
     const end = markLinks(world, world.network.cut, directions)
     const fromMs = links.length === 1 ? 3000 : 16_000
-    const calls = await trial.during(end, trial.probe(trial.voters, fromMs + 2000, 500))
+    const calls = await trial.during(end, trial.probe(trial.voters, fromMs + random.pick([2000, 2000, 15_000]), 500))
     trial.expectService(calls, fromMs, NORMAL_MS)
     trial.expectElections(links.length === 1 ? 1 : 4)
   },
@@ -219,6 +275,35 @@ const TRIALS: Readonly<Record<Outage, (trial: Trial) => Promise<void>>> = {
     await trial.during(() => (network.delayMs = before), trial.probe(trial.voters, 8000))
     trial.expectElections(0)
   },
+  'many leases are far away': async (trial) => {
+    const { world, leader } = trial
+    const { network, random, timeline, scenario } = world
+    const to = trial.followers[0]!
+    const roundTripMs = scenario.roundTripMs || random.pick([60, 200, 200])
+    const sessions = new Sessions(world, new Client(world, world.ledger.clock, 'sessions'))
+    const changesLeader = random.chance(50)
+    const hold = async (): Promise<void> => {
+      // That makes 200 renewals in each round trip.
+      if (!(await sessions.grant(leader, Math.round(200_000 / roundTripMs)))) trial.excuse = 'grants are refused'
+      network.roundTripMs = roundTripMs
+      await timeline.sleep(6000)
+      // A client takes its lease for lost when the last response is a TTL old.
+      const late = sessions.leases.filter(({ promisedMs }) => promisedMs < timeline.nowMs).length
+      if (late > 0) world.violate('renewed lease', `${late} leases have lapsed, ${roundTripMs} ms from the leader`)
+      trial.expectElections(0)
+      if (!changesLeader) return
+      leader.kill()
+      await timeline.sleep(5000)
+      const lost = sessions.leases.filter(({ promisedMs }) => promisedMs < timeline.nowMs).length
+      if (lost > 0) trial.fail('renewed lease', `${lost} leases have lapsed after a change of leader`)
+    }
+    await sessions.grant(leader, 1)
+    const held = hold()
+    const end = await sessions.renew(to, held)
+    if (end !== GAVE_UP.message) trial.fail('renewed lease', `the stream of renewals ends: ${end}`)
+    await held
+    network.roundTripMs = 0
+  },
   'bandwidth is low': async (trial) => {
     const { world, leader } = trial
     const end = markLinks(world, world.network.narrow, bothWays(trial.linksOf(leader)))
@@ -251,41 +336,70 @@ const TRIALS: Readonly<Record<Outage, (trial: Trial) => Promise<void>>> = {
   },
 }
 
-const countOf = ({ counts }: World, pattern: RegExp): number =>
-  [...counts].reduce((sum, [name, count]) => sum + (pattern.test(name) ? count : 0), 0)
-
-/** Runs the trial of the scenario, if its cluster is one of which the promises hold. False if there was none. */
-export async function tryOutage(world: World): Promise<boolean> {
-  const { scenario, timeline, counts } = world
-  const { outage: name } = scenario
-  const voters = world.machines.filter(({ isReplica }) => !isReplica)
-  // A disk that is full or damaged is a second fault, and so is a member that must close for a snapshot.
-  const isRoomy = !scenario.features.has('full disk') && !scenario.features.has('one index')
-  const isSound = isRoomy && voters.every(({ suffered }) => !suffered.has('corruption'))
-  if (name === undefined || voters.length < 3 || !isSound || counts.has(BY_DISK)) return false
-  const moves = counts.get(BY_LINKS) ?? 0
-  if (moves > 2) return false
-  await timeline.sleep(Math.max(QUIET_MS, FIRST_REST_MS * 2 ** moves) + world.random.fraction() * 100)
-  const { leader } = world
-  const lease = world.nextId()
-  const grant = messageOf(etcdserverpb.LeaseGrantRequest, { id: leaseId(BigInt(lease)), ttl: 3600 })
-  if (leader === undefined || typeof (await world.admin.call(leader, LEASE.leaseGrant, grant)) === 'string')
-    return false
-  const trial = new Trial(world, name, leader, lease)
-  // Connects, and logs in.
-  await trial.probe(trial.voters, 1)
-  world.note('trial', name)
-  if (scenario.flags.includes('--pre-vote=false') || voters.some(({ isOld }) => isOld)) {
-    const steps = countOf(world, NEW_STEPS)
-    trial.fail = () => undefined
-    await TRIALS[name](trial)
-    if (countOf(world, NEW_STEPS) > steps) world.violate('leader changes', `${name}: not all voters take part`)
-    world.count('trial: without fast failover')
-    return true
+/** Runs the trials of the scenario, and repairs the cluster after each. */
+export async function tryOutages(op: Operator): Promise<void> {
+  const { world } = op
+  for (const name of [world.scenario.outage, world.scenario.nextOutage]) {
+    if (name === undefined) continue
+    world.expectRecovery(op)
+    const lease = await prepare(op, name)
+    op.task = `the trial '${name}'`
+    world.expectRecovery(op)
+    await runTrial(world, name, lease)
+    world.expectRecovery(op)
+    await op.repair()
   }
-  // An earlier hand-over has lengthened the pause after the next one.
-  if (moves > 0 && name === 'links are cut' && voters.length > 3) return false
+}
+
+/** Makes the cluster one of which the promises hold. Resolves with a lease for the probes. */
+async function prepare(op: Operator, name: Outage): Promise<LeaseRecord> {
+  const { world } = op
+  const { scenario, timeline, machines, random } = world
+  // Distance, a full or damaged disk, and a member that must close for a snapshot would each be a second fault.
+  world.network.roundTripMs = 0
+  world.scenario = {
+    ...scenario,
+    diskBytes: ROOMY_DISK_BYTES,
+    features: new Set([...scenario.features].filter((feature) => feature !== 'one index')),
+  }
+  for (const disk of machines.flatMap(({ disks }) => disks.all))
+    disk.capacityBytes = Math.max(disk.capacityBytes, ROOMY_DISK_BYTES)
+  while (op.voters.length < 3) await addMember(op, op.newMachine()).then(() => op.repair())
+  if (op.damaged !== undefined) await loseDisk(op).then(() => op.repair())
+  // After a hand-over the next one may wait for minutes. Only a restart of all members ends that pause.
+  const isResting =
+    world.countOf(HAND_OVERS) > 0 &&
+    (name === 'links are cut' || name === 'leader loses packets' || name === 'links flap')
+  const restarts = isResting || scenario.features.has('one index')
+  if (restarts) {
+    world.note('operator', 'restarts all members')
+    await Promise.all(machines.map((machine) => machine.stop()))
+    for (const machine of machines) machine.start()
+    await op.repair()
+  }
+  op.task = 'a sound cluster'
+  const quietMs = restarts || world.countOf(/^effective: /) === 0 ? 0 : QUIET_MS
+  for (;;) {
+    await timeline.until(() => timeline.nowMs >= world.soundSinceMs + quietMs, Infinity)
+    await timeline.sleep(random.fraction() * 100)
+    const lease = await grant(world, world.admin, op.anyVoter, LONG_SECONDS)
+    if (lease !== undefined) return lease
+    await freeSpace(op).then(() => op.repair())
+  }
+}
+
+async function runTrial(world: World, name: Outage, lease: LeaseRecord): Promise<void> {
+  const trial = new Trial(world, name, world.leader!, lease)
+  await trial.connect()
+  world.note('trial', name)
+  const isSlow = world.scenario.flags.includes('--pre-vote=false') || trial.voters.some(({ isOld }) => isOld)
+  // Elections then wait for random timeouts, as in etcd, and may fail any number of times.
+  if (isSlow) trial.excuse = 'without fast failover'
+  const [steps, settle] = [world.countOf(NEW_STEPS), world.disturb()]
+  world.count(`effective: ${name}`)
   await TRIALS[name](trial)
-  world.count(`trial: ${name}`)
-  return true
+  settle()
+  if (isSlow && world.countOf(NEW_STEPS) > steps) world.violate('leader changes', `${name}: not all voters take part`)
+  world.count(`trial: ${trial.excuse ?? name}`)
+  world.count(trial.excuse === undefined ? `judged: ${name}` : `not judged: an outage, ${trial.excuse}`)
 }

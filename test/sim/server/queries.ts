@@ -51,7 +51,7 @@ export async function query(world: World, client: Client, to: Machine, options: 
   const how = random.pick(['range', 'stream', 'transaction'] as const)
   const request = drawRange(world, range, how === 'stream')
   const comparison = drawComparison(world)
-  const seen = ledger.reportedBy()
+  const [seen, { compacted }] = [Math.max(ledger.reportedBy(), ledger.revision), ledger]
   let succeeded: boolean | undefined
   let response: Outcome<etcdserverpb.RangeResponse>
   if (how === 'range') response = await client.call(to, KV.range, request, options)
@@ -68,11 +68,13 @@ export async function query(world: World, client: Client, to: Machine, options: 
   if (typeof response === 'string') {
     if (/has been compacted/.test(response) && request.revision >= world.compacted && request.revision > 0)
       wrong(response)
-    if (/future revision/.test(response)) wrong(response, 'stale read')
+    if (/future revision/.test(response) && request.revision <= seen) wrong(response, 'stale read')
     return
   }
   const { revision } = response.header!
   if (revision < seen) return wrong(`it is at revision ${revision}, after ${seen} was reported`, 'stale read')
+  if (request.revision > revision || (request.revision > 0 && request.revision < compacted))
+    return wrong(`it is served from a history of the revisions ${compacted} to ${revision}`)
   while (ledger.revision < revision) await client.sleep(100)
   const isKnown = ({ kv }: { kv: KeyValue }): boolean => inRange(range, kv.key) || inRange(comparison.range, kv.key)
   const truth = new Truth(ledger.changes.filter(isKnown))
@@ -84,11 +86,10 @@ export async function query(world: World, client: Client, to: Machine, options: 
 }
 
 function drawRange({ random, ledger }: World, range: KeyRange, isStream: boolean): etcdserverpb.RangeRequest {
-  const recent = (percent: number): number =>
-    random.chance(percent) ? Math.max(1, ledger.revision - random.below(40)) : 0
+  const recent = (percent: number): number => (random.chance(percent) ? ledger.drawRevision() : 0)
   return messageOf(RangeRequest, {
     ...bytesOf(range),
-    revision: recent(30),
+    revision: random.chance(5) ? ledger.revision + 1 : recent(30),
     limit: random.pick([0, 0, 1, 3]),
     keysOnly: random.chance(20),
     countOnly: random.chance(10),

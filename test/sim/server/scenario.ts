@@ -10,6 +10,7 @@ const WORKLOADS = [
   'lists',
   'watches',
   'leases',
+  'sessions',
   'locks',
   'elections',
   'compaction',
@@ -22,7 +23,7 @@ const WORKLOADS = [
   'queries',
   'bursts',
 ] as const
-const FAULTS = [
+export const FAULTS = [
   'partition',
   'one-way link',
   'firewall',
@@ -43,7 +44,7 @@ const FAULTS = [
   'foreign files',
   'memory pressure',
 ] as const
-const RUNBOOKS = [
+export const RUNBOOKS = [
   'replace',
   'scale',
   'replica',
@@ -59,9 +60,10 @@ const RUNBOOKS = [
   'force beside a majority',
 ] as const
 
-/** Faults that the whole cluster meets at the end, one in a run (outages.ts). */
+/** Faults that the whole cluster meets at the end, one at a time (outages.ts). */
 export const OUTAGES = [
   'leader crashes',
+  'leaders crash in turn',
   'leader freezes',
   'leader is deaf',
   'links are cut',
@@ -70,6 +72,7 @@ export const OUTAGES = [
   'follower is down',
   'members are throttled',
   'round trips are long',
+  'many leases are far away',
   'bandwidth is low',
   'firewall rejects for a moment',
   'operator moves the leader',
@@ -89,6 +92,7 @@ const SHRUNK = [
 ] as const
 
 export type Fault = (typeof FAULTS)[number]
+export type Runbook = (typeof RUNBOOKS)[number]
 export type Outage = (typeof OUTAGES)[number]
 export type Feature = (typeof LIMITS | typeof SHRUNK | typeof WORKLOADS | typeof FAULTS | typeof RUNBOOKS)[number]
 
@@ -106,13 +110,23 @@ export interface Scenario {
   readonly flags: readonly string[]
   readonly features: ReadonlySet<Feature>
   readonly faults: readonly Fault[]
-  /** Time with faults. */
+  /** Added to each round trip between two members. */
+  readonly roundTripMs: number
+  /** Time with faults, after the bootstrap. */
   readonly durationMs: number
   /** Longest time between two faults. */
   readonly faultGapMs: number
+  /** Chance that a member meets a fault when its state changes, and that a fault follows at the end of another. */
+  readonly aimedPercent: number
+  /** Chance that a fault outlasts every timeout of a request, and the members' memory of links. */
+  readonly lastingPercent: number
+  /** Whether faults begin before the bootstrap, when no client is there yet. */
+  readonly hasEarlyFaults: boolean
   /** A power loss waits for a write of several sectors, which a random moment hardly ever meets. */
   readonly tearsWrites: boolean
   readonly outage: Outage | undefined
+  /** Follows `outage`, and meets what the members remember of it. */
+  readonly nextOutage: Outage | undefined
   /** The first machine tells its peers only what release 0.3.0 does. */
   readonly hasOldMember: boolean
 }
@@ -132,15 +146,27 @@ export function drawScenario(random: SeededRandom, fixed: FixedScenario = {}): S
   const maybe = (percent: number, ...flags: string[]): string[] => (random.chance(percent) ? flags : [])
   const faults = some(FAULTS, random.pick([15, 30, 60]))
   // These take most of the time of their runs.
-  const workloads = some(WORKLOADS, 50).filter((name) => !['bulk load', 'bursts'].includes(name) || random.chance(20))
-  const limits = some(LIMITS, 8)
+  const costly: readonly Feature[] = ['bulk load', 'bursts', 'sessions']
+  const workloads = some(WORKLOADS, 50).filter((name) => !costly.includes(name) || random.chance(20))
+  const limits = some(LIMITS, 5)
   const features = new Set<Feature>(
-    fixed.features ?? [...workloads, ...faults, ...some(RUNBOOKS, 15), ...limits, ...some(SHRUNK, 35)],
+    fixed.features ?? [
+      ...workloads,
+      ...faults,
+      ...some(RUNBOOKS, random.pick([0, 10, 15])),
+      ...limits,
+      ...some(SHRUNK, 35),
+    ],
   )
   if (features.has('full disk') || features.has('full key index')) features.add('bulk load')
   if (features.has('full disk')) features.delete('bursts')
   const hasAuth = fixed.hasAuth ?? random.chance(30)
   if (!hasAuth) features.delete('users')
+  const isFree = fixed.features === undefined
+  const members = fixed.members ?? random.pick([1, 1, 2, 3, 3, 3, 3, 3, 3, 3, 4, 5])
+  const outage = isFree && members >= 3 && random.chance(60) ? random.pick(OUTAGES) : undefined
+  // Outages have no promised times without fast failover.
+  const slowFailoverPercent = outage === undefined ? 25 : 5
   const flags = [
     ...BASE_FLAGS,
     ...random.pick([[], [], ['--quorate-encryption-keys=/etc/keys'], ['--quorate-etcd-database=10s']]),
@@ -148,7 +174,7 @@ export function drawScenario(random: SeededRandom, fixed: FixedScenario = {}): S
     ...maybe(25, `--quota-backend-bytes=${random.pick([1, 4]) * MIB}`),
     ...maybe(20, '--quorate-limits-file=/etc/limits'),
     ...maybe(30, '--quorate-auto-disarm'),
-    ...maybe(20, '--pre-vote=false'),
+    ...maybe(slowFailoverPercent, '--pre-vote=false'),
     ...maybe(30, '--corrupt-check-time=10s'),
     ...maybe(15, '--quorate-self-healing=false'),
     ...maybe(20, '--feature-gates=InitialCorruptCheck=true'),
@@ -157,24 +183,23 @@ export function drawScenario(random: SeededRandom, fixed: FixedScenario = {}): S
   const smallDisk = random.pick([8, 16]) * MIB
   const smallHeap = random.pick([1, 2]) * MIB
   return {
-    members: random.weighted([
-      [2, 1],
-      [1, 2],
-      [6, 3],
-      [1, 4],
-      [2, 5],
-    ]),
+    members,
     state: random.pick(['new', 'auto', 'join'] as const),
     log: random.pick(['usual', 'usual', 'own directory', 'own disk'] as const),
     hasAuth,
     diskBytes: features.has('full disk') ? smallDisk : 64 * MIB,
     heapBytes: features.has('full key index') ? smallHeap : 1024 * MIB,
     lookMs: random.pick([0, 0, 0.002, 0.02]),
-    durationMs: random.pick([15_000, 30_000, 30_000, 60_000, 120_000]),
-    faultGapMs: random.pick([3000, 10_000, 20_000]),
+    roundTripMs: isFree ? random.pick([0, 0, 0, 60, 200]) : 0,
+    durationMs: random.chance(3) ? 60_000 : random.pick([4000, 4000, 8000, 8000, 16_000]),
+    faultGapMs: random.pick([1500, 3000, 6000]),
+    aimedPercent: random.pick([0, 15, 40]),
+    lastingPercent: random.pick([0, 0, 0, 25]),
+    hasEarlyFaults: random.chance(20),
     tearsWrites: random.chance(25),
-    outage: fixed.features === undefined && random.chance(60) ? random.pick(OUTAGES) : undefined,
-    hasOldMember: fixed.features === undefined && random.chance(15),
+    outage,
+    nextOutage: outage !== undefined && random.chance(25) ? random.pick(OUTAGES) : undefined,
+    hasOldMember: isFree && random.chance(slowFailoverPercent),
     ...fixed,
     flags: [
       ...(fixed.flags ?? flags),

@@ -18,6 +18,12 @@ const SMALL_PASSES = {
   revisionBytes: 2 * KIB,
 }
 
+const SMALL_BUFFERS = [
+  ['large_reads', 128 * KIB],
+  ['watch_backlogs', 64 * KIB],
+  ['raft_log', 64 * KIB],
+] as const
+
 /** Returns the limit of the cache of rows. */
 export const cacheBytesOf = ({ features }: Scenario, { shares }: MemoryBudget): number =>
   features.has('cold rows') ? KIB : shares.row_cache
@@ -26,8 +32,11 @@ export const cacheBytesOf = ({ features }: Scenario, { shares }: MemoryBudget): 
 export function shrinkBudget(scenario: Scenario, budget: MemoryBudget): MemoryBudget {
   const { features } = scenario
   Object.assign(budget.shares, { row_cache: cacheBytesOf(scenario, budget) })
-  if (features.has('small buffers'))
-    Object.assign(budget.shares, { large_reads: 128 * KIB, watch_backlogs: 64 * KIB, raft_log: 64 * KIB })
+  for (const [holder, bytes] of features.has('small buffers') ? SMALL_BUFFERS : []) {
+    Object.assign(budget.shares, { [holder]: bytes })
+    // An account grants its floor whatever the share is.
+    Object.assign(budget.accounts[holder].terms, { floorBytes: bytes })
+  }
   // The member then reopens to install a snapshot.
   if (features.has('one index')) Object.assign(budget.twoIndexesMax, { heapBytes: 0 })
   return budget

@@ -15,8 +15,8 @@ import { Store } from '#src/core/mvcc/store.js'
 import { COLD } from '#src/core/mvcc/watch/index.js'
 import { BUGS } from './bugs.js'
 import { patch } from './patch.js'
-import { OUTAGES } from './scenario.js'
 import { shrinkSegments } from './shrunk.js'
+import { Tally, marksOf } from './tally.js'
 import { type RunOptions, World } from './world.js'
 
 export interface SimulateOptions extends RunOptions {
@@ -146,7 +146,12 @@ export const RARE_PATHS: Readonly<Record<string, RegExp>> = {
   'took over from a dead leader': /^log: took over from a leader whose process/,
   'took over from a silent leader': /^log: took over from a leader that had fallen silent/,
   resigned: /^log: resigned/,
-  ...Object.fromEntries([...OUTAGES, 'without fast failover'].map((name) => [name, new RegExp(`^trial: ${name}`)])),
+  'without fast failover': /^trial: without fast failover/,
+  'renewed in a sound cluster': /^renewed in a sound cluster/,
+  'fault at a change of state': /^fault at a change of state/,
+  'fault after a fault': /^fault after a fault/,
+  'lasting fault': /^lasting fault/,
+  'refused: future revision': /^error: .*future revision/,
   'watch: canceled': /^watch: canceled/,
   'watch: compacted': /^watch: compacted/,
   'watch: fragment': /^watch: fragment/,
@@ -192,23 +197,21 @@ export const replayCommand = (seed: number, { bug, scenario }: SimulateOptions =
     ...(scenario === undefined ? [] : [`--options '${JSON.stringify(scenario)}'`]),
   ].join(' ')
 
-/** Runs the seeds in turn. Returns the failures, each with its command, and how often each rare path was reached. */
-export async function sweep(
-  seeds: readonly number[],
-  options: SimulateOptions = {},
-  onRun?: (seed: number, run: Simulated) => void,
-) {
-  const failed: string[] = []
-  const reached = new Map<string, number>()
-  let simulatedMs = 0
-  for (const seed of seeds) {
+/** Sums up runs. */
+export class Sweep {
+  /** Failures, each with its command. */
+  readonly failed: string[] = []
+  /** Number of times that each rare path was reached. */
+  readonly reached = new Map<string, number>()
+  readonly tally = new Tally()
+
+  async run(seed: number, options: SimulateOptions = {}): Promise<Simulated> {
     const run = await simulate(seed, options)
-    onRun?.(seed, run)
-    if (run.violations.length > 0) failed.push(`${replayCommand(seed, options)}: ${run.violations[0]}`)
-    simulatedMs += run.simulatedMs
+    if (run.violations.length > 0) this.failed.push(`${replayCommand(seed, options)}: ${run.violations[0]}`)
+    this.tally.add(marksOf(run.counts), options.scenario === undefined)
     for (const [name, pattern] of Object.entries(RARE_PATHS))
       for (const [event, count] of run.counts)
-        if (pattern.test(event)) reached.set(name, (reached.get(name) ?? 0) + count)
+        if (pattern.test(event)) this.reached.set(name, (this.reached.get(name) ?? 0) + count)
+    return run
   }
-  return { failed, reached, simulatedMs }
 }

@@ -85,7 +85,7 @@ export class WatchStream {
     const { random, ledger } = this.#world
     const watchId = BigInt(this.#watchers.size + 1)
     const range = random.pick(RANGES)
-    const startRevision = random.chance(30) ? 0 : Math.max(1, ledger.revision - random.below(50))
+    const startRevision = random.chance(30) ? 0 : random.chance(15) ? ledger.revision + 1 : ledger.drawRevision()
     const [noPut, noDelete, previous] = [random.chance(15), random.chance(15), random.chance(50)]
     const segment: WatchSegment = {
       watcher: `${this.#client.name}/${watchId}`,

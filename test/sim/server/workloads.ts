@@ -4,17 +4,17 @@ import { type LeaseId, leaseId } from '#src/base/index.js'
 import { etcdserverpb, messageOf, v3electionpb, v3lockpb } from '#src/proto/index.js'
 import { type CallOptions, Client, GAVE_UP, KV, LEASE, MAINTENANCE, type Outcome, rpcsOf } from './client.js'
 import { type Plan, execute, get, prefix, put, remove, spell } from './kv.js'
+import { LONG_SECONDS, beginRenewal, grant, judgeRenewal } from './leases.js'
 import { type LeaseRecord, WATCH, bytes, keyValueOf } from './ledger.js'
 import type { Machine } from './machine.js'
 import { query } from './queries.js'
+import { Sessions } from './sessions.js'
 import { Guest } from './users.js'
 import { WatchStream } from './watchers.js'
 import type { World } from './world.js'
 
 const LOCK = rpcsOf(v3lockpb.LockService)
 const ELECTION = rpcsOf(v3electionpb.ElectionService)
-/** TTL of leases that outlast a run. */
-const LONG_SECONDS = 3600
 const BULK_BYTES_MAX = 3 * 1024 * 1024
 
 const idOf = ({ id }: LeaseRecord): LeaseId => leaseId(BigInt(id))
@@ -29,8 +29,11 @@ export class Workloads {
   /** Holder of each lock and election. */
   readonly #holders = new Map<string, string>()
 
-  /** Starts the clients of the scenario. They end with the ledger, or when the faults do. */
-  static start(world: World): void {
+  /**
+   * Starts the clients of the scenario. They end with the ledger, or when the faults do.
+   * Returns a function that makes many calls within a few milliseconds.
+   */
+  static start(world: World): () => void {
     const loads = new Workloads(world)
     const { features } = world.scenario
     const queue = `queue/${world.nextId()}`
@@ -46,11 +49,18 @@ export class Workloads {
     if (features.has('bursts')) run('uploader', 1, (client) => loads.#burst(client))
     if (features.has('users')) run('admin', 1, (client) => new Guest(world, client).visit())
     if (features.has('leases')) run('tenant', 3, (client) => loads.#useLease(client))
+    if (features.has('sessions')) run('sessions', 1, (client) => loads.#keepSessions(client))
     if (features.has('locks')) run('locker', 3, (client) => loads.#compete(client, `${queue}/lock`))
     if (features.has('elections')) run('candidate', 3, (client) => loads.#compete(client, `${queue}/election`))
     if (features.has('compaction')) run('compactor', 1, (client) => loads.#compact(client))
     if (features.has('defragmentation')) run('defragmenter', 1, (client) => loads.#defragment(client))
     if (features.has('bulk load')) run('loader', 1, (client) => loads.#load(client))
+    const crowd = new Client(world, world.ledger.clock, 'crowd')
+    return () => {
+      const withinMs = world.random.pick([1, 10, 100])
+      for (let left = 4 + world.random.below(16); left > 0; left--)
+        void crowd.sleep(world.random.fraction() * withinMs).then(() => loads.#useKeys(crowd))
+    }
   }
 
   /** Makes each kind of call at each voter of a whole cluster, where none may go unanswered. */
@@ -61,7 +71,7 @@ export class Workloads {
     for (const to of world.machines) {
       await loads.#useKeys(client)
       await query(world, client, to, {})
-      if (lease !== undefined && !to.isReplica) await loads.#inspect(client, lease, 60, [], to)
+      if (lease !== undefined && !to.isReplica) await loads.#inspect(client, lease, [], to)
     }
     if (lease !== undefined) await loads.#revoke(client, lease)
   }
@@ -124,7 +134,7 @@ export class Workloads {
       [2, () => ({ steps: [remove({ key: `k/one/${random.below(6)}` })] })],
       [1, () => ({ steps: [remove(prefix('k/many/'))] })],
       [3, () => ({ steps: [get({ key: key() })], serializable: random.chance(30) })],
-      [2, () => ({ steps: [get(list, random.chance(30) ? Math.max(1, ledger.revision - random.below(20)) : 0)] })],
+      [2, () => ({ steps: [get(list, random.chance(30) ? ledger.drawRevision() : 0)] })],
     ])()
     const outcome = await execute(world, client, to, plan, this.#options())
     if (typeof outcome !== 'string' && plan.nesting !== undefined) world.count('nested transaction')
@@ -139,21 +149,28 @@ export class Workloads {
     const patienceMs = step.type === 'put' ? 12_000 : 19_000
     const began = { ...stalls }
     const outcome = isServing ? await execute(world, client, to, { steps: [step] }, { patienceMs }) : ''
+    // A process that is held up cannot answer, and a connection to one that has lost its power stays silent.
     const hasRun = to.process === process && to.isServing && began.open === 0 && began.begun === stalls.begun
     if (outcome === GAVE_UP.message && hasRun)
       world.violate('unanswered', `${to.name} leaves a ${step.type} without an answer for ${patienceMs} ms`)
     await client.sleep(1000)
   }
 
-  /** Returns undefined if it is unknown whether the lease exists. */
-  async #grant(client: Client, ttl: number): Promise<LeaseRecord | undefined> {
-    const { ledger, timeline, shortLeases } = this.#world
-    const lease = { id: this.#world.nextId(), promisedMs: timeline.nowMs + ttl * 1000, revokedMs: Infinity }
-    if (ttl < LONG_SECONDS) shortLeases.add(lease.id)
-    const request = messageOf(etcdserverpb.LeaseGrantRequest, { id: idOf(lease), ttl })
-    if (typeof (await client.call(this.#anyMember, LEASE.leaseGrant, request)) === 'string') return undefined
-    ledger.leases.set(lease.id, lease)
-    return lease
+  #grant(client: Client, ttl: number): Promise<LeaseRecord | undefined> {
+    return grant(this.#world, client, this.#anyMember, ttl)
+  }
+
+  async #keepSessions(client: Client): Promise<void> {
+    const world = this.#world
+    const sessions = new Sessions(world, client)
+    await sessions.grant(this.#anyMember, world.random.pick([10, 120]))
+    for (let streams = 0; streams < 3 && world.hasFaults && sessions.leases.length > 0; streams++) {
+      const until = world.timeline.until(() => !world.hasFaults, world.random.below(10_000))
+      await sessions.renew(
+        this.#anyMember,
+        until.then(() => undefined),
+      )
+    }
   }
 
   async #revoke(client: Client, lease: LeaseRecord): Promise<void> {
@@ -166,7 +183,7 @@ export class Workloads {
 
   async #useLease(client: Client): Promise<void> {
     const world = this.#world
-    const { random, timeline } = world
+    const { random } = world
     const ttl = 2 + random.below(6)
     const lease = await this.#grant(client, ttl)
     if (lease === undefined) return
@@ -179,35 +196,22 @@ export class Workloads {
     for (let renewals = random.below(isEager ? 60 : 8); renewals > 0 && world.hasFaults; renewals--) {
       await client.sleep(random.below(isEager ? 300 : ttl * 1100))
       if (!isEager || random.chance(10)) await this.#moveKey(client, lease)
-      if (random.chance(isEager ? 3 : 30)) await this.#inspect(client, lease, ttl, hasKeys ? keys : [])
-      const sentMs = timeline.nowMs
+      if (random.chance(isEager ? 3 : 30)) await this.#inspect(client, lease, hasKeys ? keys : [])
+      const renewal = beginRenewal(world, lease)
       const request = messageOf(etcdserverpb.LeaseKeepAliveRequest, { id: idOf(lease) })
-      const [to, patienceMs] = isEager ? [home, 500] : [this.#anyMember, 3000]
-      const term = Math.max(...world.machines.map(({ ledTerm }) => ledTerm))
+      const [to, patienceMs] = [isEager ? home : this.#anyMember, random.pick([500, 3000, 10_000])]
       const renewed = await client.call(to, LEASE.leaseKeepAlive, request, { patienceMs })
-      // The lease would end early only in the worst case, which few runs meet.
-      if (typeof renewed !== 'string' && to.ledTerm > 0 && to.ledTerm < term)
-        world.violate('stale renewal', `${to.name} renews in term ${to.ledTerm}, after the election of term ${term}`)
-      if (typeof renewed === 'string') {
-        if (isEager) return
-      } else if (renewed.ttl > 0) lease.promisedMs = Math.max(lease.promisedMs, sentMs + renewed.ttl * 1000)
-      else if (timeline.nowMs >= lease.promisedMs) return world.count('lease expired')
-      else return world.violate('early lease', `lease ${lease.id} is reported as ended before ${lease.promisedMs}`)
+      judgeRenewal(world, to, renewal, renewed)
+      if (typeof renewed === 'string' ? isEager : renewed.ttl <= 0) return
     }
     if (random.chance(50)) await this.#revoke(client, lease)
   }
 
   /** A lease that is still promised is listed, with its keys and at least that time. */
-  async #inspect(
-    client: Client,
-    lease: LeaseRecord,
-    grantedTtl: number,
-    keys: readonly string[],
-    to = this.#anyMember,
-  ): Promise<void> {
+  async #inspect(client: Client, lease: LeaseRecord, keys: readonly string[], to = this.#anyMember): Promise<void> {
     const world = this.#world
     const { random, timeline } = world
-    const [id, options] = [idOf(lease), { patienceMs: 500 }]
+    const [id, options] = [idOf(lease), { patienceMs: random.pick([500, 3000]) }]
     const request = messageOf(etcdserverpb.LeaseTimeToLiveRequest, { id, keys: random.chance(70) })
     const found = await client.call(to, LEASE.leaseTimeToLive, request, options)
     const leftSeconds = (lease.promisedMs - timeline.nowMs) / 1000
@@ -219,7 +223,7 @@ export class Workloads {
     const isUnlisted = request.keys && !list.leases.some((each) => each.id === id)
     if (found.ttl < Math.floor(leftSeconds) || isUnlisted)
       world.violate('early lease', `${to.name} lacks lease ${id}, or gives it ${found.ttl} s of ${leftSeconds}`)
-    else if (found.grantedTtl !== grantedTtl || (request.keys && !keys.every((key) => listed.includes(key))))
+    else if (found.grantedTtl !== lease.ttl || (request.keys && !keys.every((key) => listed.includes(key))))
       world.violate('wrong answer', `${to.name} has lease ${id} with ${found.grantedTtl} s and ${listed.join()}`)
   }
 
@@ -242,22 +246,22 @@ export class Workloads {
     let to = this.#anyMember
     while (world.hasFaults) {
       if (random.chance(30) || !world.machines.includes(to)) to = this.#anyMember
-      const grant = await this.#acquire(client, to, name, idOf(lease), {
+      const held = await this.#acquire(client, to, name, idOf(lease), {
         patienceMs: random.below(random.pick([100, 3000, 10_000])),
       })
-      await (typeof grant === 'string' ? client.sleep(random.below(random.pick([10, 500]))) : undefined)
-      if (typeof grant === 'string') continue
+      await (typeof held === 'string' ? client.sleep(random.below(random.pick([10, 500]))) : undefined)
+      if (typeof held === 'string') continue
       const holder = this.#holders.get(name)
       if (holder !== undefined) world.violate('two holders', `${holder} and ${client.name} hold ${name}`)
       world.note(client.name, `holds ${name}`, 'detail')
       world.count('lock held')
       const key = `${name}/${lease.id.toString(16)}`
       this.#holders.set(name, client.name)
-      ledger.held.set(key, grant.revision)
+      ledger.held.set(key, held.revision)
       await client.sleep(random.below(random.pick([50, 3000])))
       this.#holders.delete(name)
       ledger.held.delete(key)
-      if (typeof (await grant.release()) === 'string') break
+      if (typeof (await held.release()) === 'string') break
     }
     await this.#revoke(client, lease)
   }
@@ -321,18 +325,19 @@ export class Workloads {
 
   async #compact(client: Client): Promise<void> {
     const { random, ledger } = this.#world
-    await client.sleep(random.below(10_000))
-    const revision = Math.max(1, ledger.revision - random.below(30))
+    await client.sleep(random.below(this.#world.scenario.durationMs / 3))
+    const revision = ledger.drawRevision()
     this.#world.compacted = Math.max(this.#world.compacted, revision)
-    await client.call(
+    const outcome = await client.call(
       this.#anyMember,
       KV.compact,
       messageOf(etcdserverpb.CompactionRequest, { revision, physical: random.chance(50) }),
     )
+    if (typeof outcome !== 'string') ledger.compacted = Math.max(ledger.compacted, revision)
   }
 
   async #defragment(client: Client): Promise<void> {
-    await client.sleep(this.#world.random.below(15_000))
+    await client.sleep(this.#world.random.below(this.#world.scenario.durationMs / 2))
     await client.call(this.#anyMember, MAINTENANCE.defragment, new etcdserverpb.DefragmentRequest())
   }
 

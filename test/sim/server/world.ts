@@ -7,7 +7,7 @@
 
 import { createHash } from 'node:crypto'
 import { type SeededRandom, seededRandom } from '#support/base.js'
-import type { LogFields } from '#src/env/index.js'
+import type { LogFields, Timer } from '#src/env/index.js'
 import { etcdserverpb, messageOf } from '#src/proto/index.js'
 import { type Operation, describeOperation } from '../../stress/chaos/history.js'
 import { ProcessClock, Timeline } from '../client/clock.js'
@@ -18,9 +18,10 @@ import { ALL_KEYS, type Heritage, type LeaseRecord, Ledger } from './ledger.js'
 import { type Machine, textOf } from './machine.js'
 import { Network } from './network.js'
 import { Operator } from './operator.js'
-import { tryOutage } from './outages.js'
+import { tryOutages } from './outages.js'
 import { type FixedScenario, type Scenario, drawScenario } from './scenario.js'
 import { cacheBytesOf } from './shrunk.js'
+import { TALLIED, type Tallied } from './tally.js'
 import { Workloads } from './workloads.js'
 
 /** Time after the faults within which the cluster must be whole again. */
@@ -29,9 +30,15 @@ const RECOVERY_MS = 10 * 60_000
 /** Time within which a whole cluster must end dead leases, feed its watchers and release memory. */
 const SETTLE_MS = 60_000
 
+/** Longest time with faults before the first client. */
+const BOOTSTRAP_MS = 10_000
+
+/** Time without any trouble after which a cluster counts as sound: its members have connected again, and caught up. */
+const SOUND_AFTER_MS = 3000
+
 /** Exits that a fault explains. Any other one is a finding. */
 const EXCUSED_EXITS = [
-  ['corruption', /./],
+  ['corruption', /corrupt|damaged|checksum|; remedy: /],
   ['foreign files', /ENOSPC|not enough disk space/],
   ['removal', /removed/],
   ['old log', /two logs/],
@@ -41,14 +48,17 @@ const EXCUSED_EXITS = [
   ['odd peer', /data inconsistency/],
 ] as const
 /** A joining member of etcd's kind gives up when it reaches nobody, or a member that lags. */
-const JOIN_FAILED =
-  /cannot fetch cluster info|error validating peerURLs|incompatible with current running cluster|not enough disk space: the step/
+const JOIN_FAILED = /cannot fetch cluster info|error validating peerURLs|incompatible with current running cluster/
+/** A member refuses to begin a step for which its disk is too small, and the operator has a remedy. */
+const NO_ROOM = /not enough disk space: the step/
 
 export interface RunOptions {
   /** Replaces parts of what the seed draws. */
   readonly scenario?: FixedScenario | undefined
   /** Replaces the operator, the clients, the faults and their checks (stage.ts). */
   readonly script?: (world: World) => Promise<void>
+  /** Replaces `RECOVERY_MS`. With less, a violation of `liveness` is cheaper, but only a suspicion. */
+  readonly recoveryMs?: number | undefined
   /** Receives the timeline. */
   readonly print?: (line: string, kind: 'event' | 'detail') => void
 }
@@ -56,16 +66,28 @@ export interface RunOptions {
 export class World {
   readonly timeline = new Timeline()
   readonly random: SeededRandom
-  readonly scenario: Scenario
+  scenario: Scenario
   readonly network: Network
   /** Machines that should be members. */
   readonly machines: Machine[] = []
   ledger!: Ledger
   hasFaults = true
   /** Links that faults have cut, with the set of the network that names them. */
-  readonly cuts = new Set<{ readonly links: Set<string>; readonly names: readonly string[] }>()
+  readonly cuts = new Set<{
+    readonly links: Set<string>
+    readonly names: readonly string[]
+    readonly hit: (() => void) | undefined
+  }>()
   /** Whether the last fault has ended. */
   isCalm = false
+  /** Time since which all members serve under one leader, without a fault or a runbook. It may be in the future. */
+  soundSinceMs = Infinity
+  /** For each lease, the last time and the highest term in which a leader has renewed it. */
+  readonly renewals = new Map<number, { readonly term: number; readonly atMs: number }>()
+  /** Receives the log lines of members. */
+  onMessage: ((machine: Machine, message: string) => void) | undefined
+  /** Makes many calls at once; undefined while there are no clients. */
+  callInBurst: (() => void) | undefined
   /** Highest revision that a client has asked to compact. */
   compacted = 0
   /** Client of the operator and of faults. */
@@ -80,6 +102,10 @@ export class World {
   readonly #options: RunOptions
   readonly #trace = createHash('sha256')
   readonly #adminClock = new ProcessClock(this.timeline)
+  /** Faults that have taken effect, and wait for the checks. */
+  readonly #effects = new Set<Tallied>()
+  #disturbances = 0
+  #recovery: Timer | undefined
   #lastId = 0
   #abort = (): void => undefined
 
@@ -87,6 +113,10 @@ export class World {
     this.random = seededRandom(seed)
     this.scenario = drawScenario(this.random.fork(), options.scenario)
     this.network = new Network(this.timeline, this.random.fork())
+    this.network.roundTripMs = this.scenario.roundTripMs
+    this.network.onHit = (links, link) => {
+      for (const cut of this.cuts) if (cut.links === links && cut.names.includes(link)) cut.hit?.()
+    }
     this.admin = new Client(this, this.#adminClock, 'operator')
     this.#options = options
   }
@@ -106,41 +136,81 @@ export class World {
 
   async #run(): Promise<void> {
     const { scenario, timeline } = this
-    const { members, state, log, diskBytes, flags, features, durationMs } = scenario
-    this.note('scenario', `${members} members, ${state}, log: ${log}, disks of ${diskBytes} bytes, ${flags.join(' ')}`)
+    const { members, state, log, diskBytes, flags, features, durationMs, roundTripMs, outage, nextOutage } = scenario
+    this.note(
+      'scenario',
+      `${members} members ${roundTripMs} ms apart, ${state}, log: ${log}, disks of ${diskBytes} bytes, ${flags.join(' ')}`,
+    )
     this.note('scenario', `${durationMs / 1000} s with ${[...features].join(', ')}`)
     const operator = new Operator(this)
     const bootstrapped = operator.bootstrap()
-    timeline.after(durationMs, () => (this.hasFaults = false))
-    timeline.after(durationMs + RECOVERY_MS, () => {
-      const exits = this.machines.flatMap(({ name, exits }) =>
-        exits.slice(-1).map((cause) => `; ${name} exits: ${cause}`),
-      )
-      this.violate('liveness', `the operator still waits for ${operator.task}${exits.join('')}`)
+    const drawn = new Set([...features, outage, nextOutage])
+    for (const name of TALLIED) if (drawn.has(name)) this.count(`drawn: ${name}`)
+    void Promise.race([bootstrapped, timeline.sleep(BOOTSTRAP_MS)]).then(async () => {
+      await timeline.sleep(durationMs)
+      this.hasFaults = false
+      this.expectRecovery(operator)
     })
-    void injectFaults(this)
+    void (scenario.hasEarlyFaults ? injectFaults(this) : bootstrapped.then(() => injectFaults(this)))
       .then(() => timeline.until(() => !this.hasFaults, Infinity))
       .then(() => (this.isCalm = true))
     void this.#checkMemory()
+    void this.#followSoundness()
     await bootstrapped
     this.beginLedger(undefined, 1)
     await operator.run()
-    operator.task = 'the trial of an outage'
-    if (await tryOutage(this)) await operator.repair()
+    await tryOutages(operator)
     operator.task = 'the final checks'
     await Workloads.tour(this)
     await this.#checkSettled()
     await this.#checkEnd()
     await this.#checkReleased()
+    if (this.violations.length === 0) for (const name of this.#effects) this.count(`judged: ${name}`)
+  }
+
+  /** Starts anew the time within which the run must end. */
+  expectRecovery(operator: Operator): void {
+    this.#recovery?.cancel()
+    this.#recovery = this.timeline.after(this.#options.recoveryMs ?? RECOVERY_MS, () => {
+      const exits = this.machines.flatMap(({ name, exits }) =>
+        exits.slice(-1).map((cause) => `; ${name} exits: ${cause}`),
+      )
+      this.violate('liveness', `the operator still waits for ${operator.task}${exits.join('')}`)
+    })
+  }
+
+  /** An effect before the first client does not count as judged: no history could show its harm. */
+  onEffect(name: Tallied): void {
+    this.count(`effective: ${name}`)
+    if (this.callInBurst !== undefined) this.#effects.add(name)
+  }
+
+  /** The cluster is not sound until the returned function is called. */
+  disturb(): () => void {
+    this.#disturbances++
+    this.soundSinceMs = Infinity
+    return () => void this.#disturbances--
+  }
+
+  /** Segments and writes that a fault has delayed may outlast it. */
+  async #followSoundness(): Promise<never> {
+    const { timeline, network, machines } = this
+    for (let term = 0; ; await timeline.sleep(100)) {
+      const isWell = (each: Machine): boolean => each.isServing && each.term === term && each.disks.delays.open === 0
+      const isSound = this.#disturbances === 0 && network.busyUntilMs <= timeline.nowMs + 1 && machines.every(isWell)
+      this.soundSinceMs = isSound ? Math.min(this.soundSinceMs, timeline.nowMs + SOUND_AFTER_MS) : Infinity
+      term = this.leader?.term ?? 0
+    }
   }
 
   beginLedger(heritage: Heritage | undefined, revision: number): void {
     this.ledger = new Ledger(this, heritage)
     this.ledger.startRevision = revision
-    Workloads.start(this)
+    this.callInBurst = Workloads.start(this)
   }
 
   endLedger(): void {
+    this.callInBurst = undefined
     this.ledger.close(false)
   }
 
@@ -234,6 +304,8 @@ export class World {
         const { memory } = process
         const heldBytes = [...memory.held().values()].reduce((sum, bytes) => sum + bytes, memory.shares.runtime)
         if (heldBytes > memory.limitBytes) this.violate('memory', `${name} holds ${heldBytes} bytes`)
+        const { excess } = process.ballast
+        if (excess !== undefined) this.violate('memory', `${name} holds ${excess}`)
         const cachedBytes = memory.heldBy('row_cache')
         if (cachedBytes > cacheBytesOf(this.scenario, memory))
           this.violate('memory', `${name} caches ${cachedBytes} bytes`)
@@ -256,6 +328,10 @@ export class World {
 
   count(name: string): void {
     this.counts.set(name, (this.counts.get(name) ?? 0) + 1)
+  }
+
+  countOf(pattern: RegExp): number {
+    return [...this.counts].reduce((sum, [name, count]) => sum + (pattern.test(name) ? count : 0), 0)
   }
 
   violate(rule: string, text: string): void {
@@ -299,6 +375,8 @@ export class World {
     this.note(machine.name, `exits: ${cause}`)
     this.count(`exit: ${cause.replace(/\b[\da-f]*\d[\da-f]*\b/g, 'N')}`)
     const isExcused = EXCUSED_EXITS.some(([fault, causes]) => machine.suffered.has(fault) && causes.test(cause))
-    if (!isExcused && !JOIN_FAILED.test(cause) && !this.isScripted) this.violate('exit', `${machine.name}: ${cause}`)
+    const isRefusal =
+      NO_ROOM.test(cause) || (JOIN_FAILED.test(cause) && (!machine.hasServed || machine.suffered.has('removal')))
+    if (!isExcused && !isRefusal && !this.isScripted) this.violate('exit', `${machine.name}: ${cause}`)
   }
 }

@@ -61,6 +61,7 @@ export async function corrupt(op: Operator, directoryOf: (machine: Machine) => s
     'fault',
     `${zeroes ? 'a sector is zeroed' : 'a bit flips'} at byte ${position} of ${path} on ${machine.name}`,
   )
+  world.count('runbook: corruption')
   machine.suffered.add('corruption').add('removal')
   if (zeroes) content.fill(0, sector, sector + 512)
   else content[position]! ^= 1 << random.below(8)
@@ -101,6 +102,7 @@ export async function diverge(op: Operator): Promise<void> {
   const id = (machine.divergedId = machine.process?.server.memberId)
   if (id === undefined) return
   world.note('fault', `the data of ${machine.name} diverges`)
+  world.count('runbook: divergence')
   machine.suffered.add('divergence').add('removal')
   // A member that starts and reaches only this one cannot tell which of the two is wrong.
   for (const other of world.machines) other.suffered.add('odd peer')
@@ -139,6 +141,7 @@ export async function mislayLog(op: Operator): Promise<void> {
   if (typeof (await world.admin.call(machine, MAINTENANCE.hash, new etcdserverpb.HashRequest())) === 'string') return
   await machine.stop()
   world.note('fault', `${machine.name} gets the wrong --wal-dir`)
+  world.count('runbook: mislaid log')
   machine.suffered.add('mislaid log')
   machine.logDir = machine.logDir === WAL_DIR ? USUAL_WAL_DIR : WAL_DIR
   machine.start()

@@ -62,6 +62,7 @@ async function force(op: Operator, machine: Machine): Promise<void> {
 export async function forceLate(op: Operator): Promise<void> {
   const { world } = op
   if (op.voters.length < 3 || world.scenario.state === 'new' || op.damaged !== undefined) return
+  world.count('runbook: force beside a majority')
   const machine = world.random.pick(op.voters)
   await machine.stop()
   await op.dawdle()
