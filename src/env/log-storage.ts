@@ -76,6 +76,16 @@ export interface LogStorage {
   release(index: Index): Promise<void>
   /** Deletes the oldest released segments and snapshot files beyond the limits; 0 keeps all. */
   purge(maxSegments: number, maxSnapshots: number): Promise<void>
+  /** Protects the entries after `index` from `release` and `purge`, until the next call. */
+  keepAfter(index: Index | undefined): void
+  /** Returns the approximate size of the entries after `index`; undefined when they are gone. */
+  bytesAfter(index: Index): number | undefined
+  /**
+   * Reads about 1 MiB of consecutive entries from `from` on, which is durable; none when it is gone. Only committed
+   * entries after the last installed or recovered snapshot are final.
+   * @throws WalCorrupt, or an error of the file system. The log stays usable.
+   */
+  read(from: Index): Promise<readonly LogEntry[]>
   close(): Promise<void>
 }
 

@@ -71,9 +71,14 @@ export interface PeerNetwork<Message> {
    * Streams one snapshot: the message and then `chunks`, each borrowed until the next is requested. They are a bbolt
    * file for an etcd member, and rows for others. Resolves with true once everything is durable at the receiver, which
    * has then stepped the message; otherwise with false. Never rejects; ends early when `signal` aborts, and always ends
-   * `chunks`.
+   * `chunks`. `sizeBytes` is an estimate, for the receiver's report of its progress.
    */
-  sendSnapshot(message: Message, chunks: AsyncIterable<Uint8Array>, signal: AbortSignal): Promise<boolean>
+  sendSnapshot(
+    message: Message,
+    chunks: AsyncIterable<Uint8Array>,
+    signal: AbortSignal,
+    sizeBytes?: number,
+  ): Promise<boolean>
   /** @throws PeerUnavailable */
   query<Req, Res>(to: MemberId, method: QueryMethod<Req, Res>, request: Req, timeoutMs: number): Promise<Res>
   /** Closes all links and transfers; no message is delivered afterwards. Idempotent. */
@@ -98,7 +103,7 @@ export interface PeerReceiver<Message> {
    * Opens a receipt for a snapshot that is about to arrive; undefined declines it, for now or for good. Its first bytes
    * tell whether it comes as rows or as a bbolt file.
    */
-  beginSnapshot(message: Message): Promise<SnapshotReceipt | undefined>
+  beginSnapshot(message: Message, sizeBytes?: number): Promise<SnapshotReceipt | undefined>
 }
 
 /** One incoming snapshot. Calls do not overlap; exactly one of `finish` and `abort` ends it. */

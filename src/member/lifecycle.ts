@@ -1,7 +1,7 @@
 // Opens and closes the parts of a member in order, and runs its periodic work.
 
 import { NO_MEMBER, type Term } from '../base/index.js'
-import { type Timer, UNUSED_MS, noEventHistory } from '../env/index.js'
+import { type Timer, noEventHistory } from '../env/index.js'
 import { errors } from '../proto/index.js'
 import { startCompactor } from './auto-compactor.js'
 import { startAutoDisarm } from './auto-disarm.js'
@@ -56,8 +56,10 @@ export class Lifecycle {
     this.#ticks.open()
     this.#timers.push(
       clock.every(HOUSEKEEPING_MS, () => this.#housekeep()),
-      clock.every(PURGE_PERIOD_MS, () => this.#purge()),
-      clock.every(UNUSED_MS, () => this.#loop.ageLog()),
+      clock.every(PURGE_PERIOD_MS, () => {
+        this.#loop.storedLog.observe()
+        this.#purge()
+      }),
     )
     if (lag !== undefined) this.#timers.push(clock.every(PROBE_MS, () => this.#probeLag()))
     space?.open()
@@ -147,6 +149,7 @@ export class Lifecycle {
     await peerSnapshots.close()
     await clientSnapshots.close()
     await stopped
+    await this.#loop.storedLog.idle()
     proposer.failAll(errors.stopped)
     this.#parts.lessor.demote()
     await logSnapshots.close()
@@ -205,17 +208,17 @@ export class Lifecycle {
     this.#loop.termCheck.tick(nowMs)
     appliedWaits.tick(nowMs)
     this.#loop.admission.tick()
+    this.#loop.catchUpReport.tick(nowMs)
     if (this.#leaderlessSinceMs === undefined) return
     const electionMs = this.#options.electionTicks * this.#options.heartbeatMs
     if (leadership.leader !== NO_MEMBER) this.#leaderlessSinceMs = nowMs
     else if (!this.#refuses && nowMs - this.#leaderlessSinceMs >= electionMs) this.#refuse()
   }
 
-  /** Keeps only the segments that a start needs, unless `--max-wals=0` asks for all. */
+  /** Keeps only the segments that a start needs, or a member that is catching up, unless `--max-wals=0` asks for all. */
   async shortenLog(): Promise<void> {
     const { log } = this.#parts.started
     await this.#loop.logSnapshots.take()
-    // Also while a snapshot is sent: the entries for its receiver are in memory.
     await log.release(this.#loop.logSnapshots.lastIndex)
     await this.#purging
     this.#purge(Math.min(1, this.#options.segmentsMax))
@@ -224,6 +227,7 @@ export class Lifecycle {
 
   #purge(segmentsMax = this.#options.segmentsMax): void {
     const { snapshotsMax } = this.#options
+    this.#loop.storedLog.keep()
     this.#purging ??= this.#parts.started.log
       .purge(segmentsMax, snapshotsMax)
       .catch((error: unknown) => this.#parts.logger.error('failed to purge files', { error }))

@@ -5,8 +5,7 @@
 // 1. Consensus, then pending configuration changes: the next one may be proposed only after consensus knows that the
 //    last one is applied.
 // 2. Readers that wait for this index.
-// 3. The committer, the log's snapshots and the log in memory: a snapshot needs what was counted for the backend, and
-//    entries go only when neither a snapshot nor a lagging member needs them.
+// 3. The committer, the log's snapshots and the log in memory: a snapshot needs what was counted for the backend.
 // 4. Proposals that were refused for lack of room, after the steps above have made room.
 //
 // A received snapshot (`#installed`), in the turn in which the state was exchanged:
@@ -25,20 +24,22 @@ import {
   confStateOf,
 } from '../core/apply/index.js'
 import { EMPTY_BYTES, type Index, type MemberId, NO_INDEX, NO_MEMBER, type Term, hexId } from '../base/index.js'
-import { type LogEntry, type LogSnapshot, UNUSED_MS, noEventHistory, schedulerOf } from '../env/index.js'
+import { type LogEntry, type LogSnapshot, noEventHistory, schedulerOf } from '../env/index.js'
 import type { etcdserverpb, raftpb } from '../proto/index.js'
 import type { MemberObserver } from './api.js'
 import { Admission } from './admission.js'
 import { Cluster } from './cluster/cluster.js'
 import { reachPeers } from './cluster/peers.js'
 import { Applier, type ApplierListener } from './consensus/applier.js'
+import { CatchUpReport } from './consensus/catch-up-report.js'
 import { HeartbeatGaps } from './consensus/heartbeat-gaps.js'
 import { LeaderPace } from './consensus/leader-pace.js'
 import { LeaderTracker } from './consensus/leadership.js'
 import { isLowerVersion } from './cluster/version-rules.js'
-import type { EntryReaders, LogRetention } from './consensus/log-retention.js'
+import type { LogRetention } from './consensus/log-retention.js'
 import { RaftDriver, type RaftObserver } from './consensus/raft-driver.js'
 import { followerLogBytes, startNode, startRetention, uncommittedBytesMax } from './consensus/start-node.js'
+import { StoredLog } from './consensus/stored-log.js'
 import { Placement } from './placement/placement.js'
 import { AppliedWaits } from './inflight/applied-waits.js'
 import { Proposer } from './inflight/proposer.js'
@@ -95,6 +96,8 @@ export class MemberLoop implements StateMachineListener, RaftObserver, ApplierLi
   readonly space: SpaceGuard | undefined
   readonly admission: Admission
   readonly appliedWaits: AppliedWaits
+  readonly storedLog: StoredLog
+  readonly catchUpReport: CatchUpReport
   readonly logSnapshots: LogSnapshots
   readonly peerSnapshots: PeerSnapshots
   readonly clientSnapshots: ClientSnapshots
@@ -142,7 +145,21 @@ export class MemberLoop implements StateMachineListener, RaftObserver, ApplierLi
       this,
     ))
     this.applier = new Applier(machine, clock, this)
+    const storedLog = (this.storedLog = new StoredLog({
+      clock,
+      logger,
+      store,
+      membership,
+      network,
+      log: started.log,
+      catchUpEntries: options.snapshot.catchUpEntries,
+      startIndex: started.recovered.snapshot?.index ?? NO_INDEX,
+      driver: () => this.driver,
+      snapshotIndex: () => this.peerSnapshots.heldIndex,
+      spaceFor: () => this.space?.keepsLogFor ?? 'all',
+    }))
     const node = startNode(parts, options, {
+      entrySource: storedLog,
       snapshotSource: (floor) => this.peerSnapshots.source(floor),
       unreadableIndex: (id) => this.#unreadableIndex(id),
       isReachable: (id) => network.activeSinceMs(id) !== undefined,
@@ -252,16 +269,18 @@ export class MemberLoop implements StateMachineListener, RaftObserver, ApplierLi
       clusterId,
       state: { store, lessor, alarms, membership, authStore, rows, machine },
       snapshots: parts.snapshots,
+      storedLog,
       planFile,
       installing: metrics.installing,
       onInstalled: (point) => this.#installed(point),
     }))
+    this.catchUpReport = new CatchUpReport({ driver, snapshots, membership, network, eventHistory })
     this.#retention = startRetention(parts, options.snapshot.catchUpEntries, options.memory)
     this.logSnapshots = new LogSnapshots({
       self: started.memberId,
       logger,
       committer,
-      snapshots,
+      storedLog,
       describe,
       onFatal,
       log: started.log,
@@ -368,22 +387,8 @@ export class MemberLoop implements StateMachineListener, RaftObserver, ApplierLi
     this.#parts.onFatal(error)
   }
 
-  /** Drops the entries that all members have had for a while. Called every `UNUSED_MS`. */
-  ageLog(): void {
-    const { clock, membership, network } = this.#parts
-    const { node } = this.driver
-    // A follower does not know what the others have, but it may lead when one of them returns.
-    const sinceMs = clock.monotonicMs() - UNUSED_MS
-    const wasLinked = ({ id }: { readonly id: MemberId }): boolean =>
-      id === node.id || (network.activeSinceMs(id) ?? Infinity) <= sinceMs
-    const isWhole = !this.peerSnapshots.isInFlight && membership.members().every(wasLinked)
-    const matches = node.role === 'leader' ? node.status().progress.map(({ match }) => match) : []
-    const droppable = this.#retention.takeAged(isWhole ? Math.min(node.applied, ...matches) : NO_INDEX)
-    if (droppable !== undefined) node.compact(droppable)
-  }
-
   #dropEntries(): void {
-    const droppable = this.#retention.takeDue(this.#entryReaders())
+    const droppable = this.#retention.takeDue(this.#parts.membership.size <= 1)
     if (droppable !== undefined) this.driver.node.compact(droppable)
   }
 
@@ -397,11 +402,6 @@ export class MemberLoop implements StateMachineListener, RaftObserver, ApplierLi
     if (legacyIndex === NO_INDEX || !network.isEtcd(id)) return NO_INDEX
     const version = network.etcdVersionOf?.(id)
     return version !== undefined && isLowerVersion(version, '3.7') ? NO_INDEX : legacyIndex
-  }
-
-  #entryReaders(): EntryReaders {
-    if (this.peerSnapshots.isInFlight) return 'newcomer'
-    return this.#parts.membership.size > 1 ? 'laggards' : 'nobody'
   }
 
   #installed({ index }: AppliedPoint): void {

@@ -415,8 +415,8 @@ export class Member implements MemberApi {
   }
 
   /** Prepares the store for a snapshot that is about to arrive. */
-  beginSnapshot(message: raftpb.Message): Promise<SnapshotReceipt | undefined> {
-    return this.isClosing ? Promise.resolve(undefined) : this.#loop.peerSnapshots.begin(message)
+  beginSnapshot(message: raftpb.Message, sizeBytes?: number): Promise<SnapshotReceipt | undefined> {
+    return this.isClosing ? Promise.resolve(undefined) : this.#loop.peerSnapshots.begin(message, sizeBytes)
   }
 
   // --- lifecycle; see `Lifecycle`

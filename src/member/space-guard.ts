@@ -114,6 +114,12 @@ export class SpaceGuard implements Throttle {
     return !this.hasRoom || this.#roomBytes < DISK_USES.data.growth * this.#options.store.bytesAddedWhileCompacting
   }
 
+  /** The members for which there is space to keep segments of the log. */
+  get keepsLogFor(): 'all' | 'catching up' | 'none' {
+    if (!this.#options.disk.isLogTight) return 'all'
+    return this.#roomUnits < RESUME_UNITS ? 'none' : 'catching up'
+  }
+
   get #roomBytes(): number {
     return this.#options.disk.roomBytes(this.#options.committer.unflushedBytes) - this.#excessBytes
   }

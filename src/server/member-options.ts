@@ -7,14 +7,11 @@ import { type RoomEnvironment, roomCheck, waitingRoomFor } from './client-room.j
 const BATCH_BYTES = 8 * 1024 * 1024
 /** Approximate limit of the log bytes that a restart has to read. */
 const SNAPSHOT_BYTES = 128 * 1024 * 1024
-/** Most log bytes in memory while another member receives a snapshot. */
-const HELD_BYTES = 512 * 1024 * 1024
 
 /** `fileBytes`: size of the store's files, which a batch should not exceed by much. */
 export function memberOptions(config: ServerConfig, env: RoomEnvironment, fileBytes = Infinity): MemberOptions {
   const budget = env.memory
   const { shares, accounts } = budget
-  const log = accounts.raft_log.terms
   return {
     name: config.name,
     clientUrls: config.advertiseClientUrls.map((url) => url.text),
@@ -49,10 +46,8 @@ export function memberOptions(config: ServerConfig, env: RoomEnvironment, fileBy
     memory: {
       proposalBytes: shares.proposals,
       logBytes: shares.raft_log,
-      heldLogBytes: Math.min(HELD_BYTES, shares.raft_log + shares.snapshots),
-      // Each applied batch asks for both, so a small log measures neither the key index nor the other accounts.
+      // Each applied batch asks, so a small log does not measure the key index.
       unlentLogBytes: (logBytes) => shares.raft_log + (logBytes <= shares.raft_log ? 0 : budget.unlentSnapshotBytes),
-      allowedLogBytes: () => (log.heldBytes() <= log.floorBytes ? Infinity : accounts.raft_log.bytesMax),
     },
     largeReadBytes: shares.large_reads,
     // Requests that are still arriving keep their share of the account.

@@ -82,9 +82,21 @@ const work = async (
       await wal.release(index(expected.snapshotIndex))
       await wal.purge(2, 2)
     } else await settle(pending)
+    if (step % 8 === 0) await readBack(wal, expected)
     if (random.below(3) > 0) await settle(pending)
   }
   await settle(pending)
+}
+
+/** Reads the committed entries after the snapshot as a leader would, also while later ones are being written. */
+async function readBack(wal: Wal, expected: Expectation): Promise<void> {
+  const last = Math.min(expected.state.commit, expected.durable)
+  for (let at = expected.snapshotIndex + 1; at <= last;) {
+    const found = (await wal.read(index(at))).slice(0, last - at + 1).map(describeEntry)
+    const wanted = expected.entries.slice(at - 1, at - 1 + Math.max(1, found.length)).map(describeEntry)
+    if (found.join() !== wanted.join()) throw new Error(`the entries from ${at} on are not read as they were appended`)
+    at += found.length
+  }
 }
 
 const settle = async (pending: Promise<unknown>[]): Promise<void> => {

@@ -145,26 +145,12 @@ async function forgetUnused(stage: Stage): Promise<void> {
   }
   await putMegabyte(stage, reader, 'a')
   await stage.world.timeline.sleep(3000)
-  for (const each of machines) assert(Math.min(heldBy(each, 'raft_log'), heldBy(each, 'row_cache')) > 1e6)
+  for (const each of machines) assert(heldBy(each, 'row_cache') > 1e6)
   for (let i = 0; i < 6; i++) await Promise.all([read(7), stage.world.timeline.sleep(5000)])
   for (const each of machines) assert(heldBy(each, 'raft_log') + heldBy(each, 'row_slots') < 300_000)
   const rows = machines.map((each) => Math.round(heldBy(each, 'row_cache') / 10_000))
   assert.deepEqual(rows, [2, 1, 1], 'the last row, and the one in use')
   for (let i = 0; i < 100; i++) await read(i)
-}
-
-/** The member returns under a leader that was a follower while it was away. */
-async function keepLogForAbsent(stage: Stage): Promise<void> {
-  const [leader, next, absent] = (await leaderOf(stage, await stage.bootstrap(3))) as [Machine, Machine, Machine]
-  await absent.stop()
-  await putMegabyte(stage, leader, 'a')
-  await stage.world.timeline.sleep(35_000)
-  const targetId = next.process!.server.memberId!
-  await stage.client.call(leader, MAINTENANCE.moveLeader, messageOf(etcdserverpb.MoveLeaderRequest, { targetId }))
-  absent.start()
-  await stage.serving(absent)
-  assert.equal(await stage.count(absent, 'a/'), 100)
-  assert(heldBy(absent, 'raft_log') > 1e6, 'it has got a snapshot instead of the entries')
 }
 
 const ROOMY = { flags: ['--quorate-memory-limit=1GiB'] }
@@ -173,8 +159,7 @@ const results = new Map([
   ['a deposed leader renews no lease', await play(renewAtDeposedLeader)],
   ['a follower takes a renewal to the new leader at once', await play(renewAcrossElection)],
   ['a member that reopens does not force a new cluster again', await play(reopenAfterForce, SHORT_LOG)],
-  ['unused rows and entries that all members have leave the memory', await play(forgetUnused, ROOMY)],
-  ['the log stays in memory for a member that is away', await play(keepLogForAbsent, ROOMY)],
+  ['unused rows leave the memory, and the log keeps only a tail there', await play(forgetUnused, ROOMY)],
   ['a write that a snapshot may contain is not proposed again', await play(installOwnWrite, SHORT_LOG)],
 ])
 const restore = patch(Proposer.prototype, 'onInstalled', () => () => undefined)

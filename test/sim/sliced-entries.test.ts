@@ -22,7 +22,7 @@ const BIG_LEASE = 1n as LeaseId
 const SHORT_LEASE = 2n as LeaseId
 const ALL = { key: 'k/', rangeEnd: 'k0' }
 
-const MEMORY = { proposalBytes: 50_000, logBytes: 50_000, heldLogBytes: 1e6 }
+const MEMORY = { proposalBytes: 50_000, logBytes: 50_000 }
 
 const ENTRIES = {
   delete: () => request.delete({ ...ALL, prevKv: true }),

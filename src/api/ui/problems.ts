@@ -30,7 +30,7 @@ type ManualLink = (typeof MANUAL)[keyof typeof MANUAL]
 
 const SLOW_SYNC_SECONDS = 0.5
 const FAILED_SHARE = 0.01
-/** Lag in entries beyond which a member gets a snapshot instead (`--snapshot-catchup-entries`). */
+/** Lag in entries that counts as a problem. */
 const FAR_BEHIND = 5000
 
 /** Reports whether the member does not respond, and this member is not connected to it. */

@@ -5,6 +5,6 @@ export { RawNode } from './node.js'
 export type { AppendJob, Acceptance, Ready } from './node.js'
 
 export { DEFAULT_LIMITS } from './settings.js'
-export type { RaftConfig, RaftState } from './settings.js'
+export type { EntryRead, EntrySource, RaftConfig, RaftState } from './settings.js'
 export type { PeerStatus, RaftStatus } from './status.js'
 export type { RaftEvent, SuspicionCause } from './trace.js'

@@ -164,7 +164,10 @@ export const maybeLeaveJoint = (raft: Raft): void => {
 const onRejected = (raft: Raft, peer: Progress, message: Message): void => {
   let hint = message.rejectHint
   // The follower has `logTerm` at the hint, so entries of later terms in this log cannot match.
-  if (message.logTerm !== NO_TERM) hint = raft.log.agreementAtOrBelow(hint, message.logTerm).index
+  if (message.logTerm !== NO_TERM) {
+    hint = raft.log.agreementAtOrBelow(hint, message.logTerm).index
+    if (raft.config.entrySource !== undefined) hint = raft.log.pastTerms.agreementAtOrBelow(hint, message.logTerm)
+  }
   if (!peer.maybeStepBack(message.index, hint)) return
   if (peer.state === 'replicate') peer.becomeProbe()
   raft.wantAppend(peer, WantsAppend.always)

@@ -14,6 +14,7 @@ import { index as toIndex, invariant, InvariantViolation, NO_INDEX, NO_TERM } fr
 import type { Index, Term } from '../../base/index.js'
 import { entryBytes } from './entry-bytes.js'
 import { PackedEntries } from './packed-entries.js'
+import { type LogPosition, PastTerms } from './past-terms.js'
 import { EntryType } from './pb.js'
 import type { Entry, Snapshot } from './pb.js'
 
@@ -33,11 +34,7 @@ export class EntriesLost extends InvariantViolation {
   }
 }
 
-/** A position in the log. */
-export interface LogPosition {
-  readonly index: Index
-  readonly term: Term
-}
+export type { LogPosition }
 
 /**
  * Proof of a finished append job: every entry up to `index` is durable, unless entries handed out were overwritten
@@ -62,6 +59,8 @@ export interface LogStart {
 }
 
 export class RaftLog {
+  /** Only this class changes it. */
+  pastTerms: PastTerms
   #compacted: LogPosition
   /** Entries in (compacted.index, packed.last]. */
   readonly #packed: PackedEntries
@@ -83,6 +82,7 @@ export class RaftLog {
   /** @throws InvariantViolation when the parts contradict each other: the log was lost or cut. */
   constructor(start: LogStart) {
     this.#compacted = start.compacted
+    this.pastTerms = new PastTerms(start.compacted)
     this.#packed = new PackedEntries(start.compacted.index)
     this.#live = [...start.entries]
     this.#liveBytes = sumBytes(this.#live)
@@ -236,6 +236,7 @@ export class RaftLog {
   restore(snapshot: Snapshot, at: LogPosition): void {
     invariant(at.index > this.#committed, 'snapshot % is behind the commit index %', at.index, this.#committed)
     this.#compacted = at
+    this.pastTerms = new PastTerms(at)
     this.#packed.dropThrough(at.index)
     this.#live = []
     this.#liveBytes = 0
@@ -348,6 +349,8 @@ export class RaftLog {
     if (at <= this.#compacted.index || this.#pendingSnapshot !== undefined) return
     const term = this.term(at)
     invariant(term !== undefined, 'no term at %', at)
+    if (term !== this.#compacted.term)
+      for (let i = this.firstIndex; i <= at; i = toIndex(i + 1)) this.pastTerms.note(i, this.term(i)!)
     if (at > this.#packed.last) this.#takeOldestLive(at - this.#packed.last)
     this.#packed.dropThrough(at)
     this.#compacted = { index: at, term }

@@ -37,10 +37,11 @@ import type { Payload } from './raft.js'
 import type { ReadState } from './read-index.js'
 import { feedBehind, feedNext } from './replica-feed.js'
 import { flushReplication } from './replication.js'
-import type { RaftConfig, RaftState } from './settings.js'
+import type { EntryRead, RaftConfig, RaftState } from './settings.js'
 import { statusOf } from './status.js'
 import type { RaftStatus } from './status.js'
 import { step } from './step.js'
+import { onEntriesRead } from './stored-entries.js'
 import type { Role } from './trace.js'
 
 /**
@@ -194,6 +195,14 @@ export class RawNode {
     if (this.raft.role === 'leader' && peer !== undefined) onSnapshotReported(peer, ok)
   }
 
+  /**
+   * Ends a read of the entry source. False when `entries` are not the wanted ones: the source must then no longer serve
+   * that position.
+   */
+  onEntriesRead(read: EntryRead, entries: readonly Entry[]): boolean {
+    return onEntriesRead(this.raft, read, entries)
+  }
+
   /** Narrows the window of appends to `id` if the others commit without it and it has entries to catch up on. */
   slowDown(id: MemberId): void {
     const peer = this.raft.peers.get(id)
@@ -323,7 +332,7 @@ export class RawNode {
 
   /**
    * Drops log entries up to `index` from memory, at most up to the applied index. Followers that lag behind `index`
-   * need a snapshot.
+   * need the entry source, or a snapshot.
    */
   compact(index: Index): void {
     if (feedBehind(this.raft, index)) flushReplication(this.raft)

@@ -1,6 +1,6 @@
 // The leader's view of one peer's log, and flow control towards that peer (etcd-io/raft tracker/progress.go).
 //
-//              ack                          log no longer holds `next - 1`
+//              ack                          `next` is not sent from storage
 //   probe ------------> replicate ------------------> snapshot
 //     ^                     |                            |
 //     +---------------------+----------------------------+
@@ -9,6 +9,8 @@
 import { index as toIndex, invariant } from '../../base/index.js'
 import type { Index } from '../../base/index.js'
 import { Inflights } from './inflights.js'
+import type { Entry } from './pb.js'
+import type { EntryRead } from './settings.js'
 
 /** probe: one append at a time. replicate: pipelined appends. snapshot: no appends until the transfer ends. */
 export type ProgressState = 'probe' | 'replicate' | 'snapshot'
@@ -47,6 +49,9 @@ export class Progress {
   /** Appends to this read replica are not held back until it was sent the whole log. */
   isFeeding = false
   wantsAppend: WantsAppend = WantsAppend.no
+  /** The read from storage that is under way, and the unsent entries of the last one. */
+  reading: EntryRead | undefined = undefined
+  fetched: Entry[] = []
   /** Highest commit index sent; keeps empty appends from repeating it. */
   #sentCommit: Index = toIndex(0)
   /** A snapshot was sent, and the appends after it have not been pipelined yet. */
@@ -142,6 +147,7 @@ export class Progress {
     invariant(this.match < this.next, 'match % is not below next %', this.match, this.next)
     this.state = state
     this.paused = false
+    this.fetched = []
     this.pendingSnapshot = toIndex(0)
     this.inflights.reset()
   }

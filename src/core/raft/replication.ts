@@ -1,7 +1,7 @@
 // Messages that a leader sends on its own: appends, snapshots and heartbeats.
 
 import { EMPTY_BYTES, NO_INDEX, index as toIndex } from '../../base/index.js'
-import type { Index, MemberId } from '../../base/index.js'
+import type { Index, MemberId, Term } from '../../base/index.js'
 import { MessageType } from './pb.js'
 import type { Entry } from './pb.js'
 import { WantsAppend } from './progress.js'
@@ -10,6 +10,7 @@ import { quorumReached } from './quorum.js'
 import type { Raft } from './raft.js'
 import { encodePosition } from './read-index.js'
 import { maybeHold } from './replica-feed.js'
+import { takeStored } from './stored-entries.js'
 
 /**
  * `rejectHint` of a leader's appends and heartbeats, which have no other use for it: this leader takes a forwarded
@@ -83,11 +84,13 @@ const sendHeartbeats = (raft: Raft): void => {
 const maybeSendAppend = (raft: Raft, to: MemberId, peer: Progress, evenEmpty: boolean): boolean => {
   if (peer.isPaused) return false
   const prev = toIndex(peer.next - 1)
-  const prevTerm = raft.log.term(prev)
+  const prevTerm = termBefore(raft, to, prev)
   const floor = prev < raft.log.applied ? (raft.config.unreadableIndex?.(to) ?? NO_INDEX) : NO_INDEX
   if (prevTerm === undefined || prev < floor) return maybeSendSnapshot(raft, to, peer, floor)
-  const entries = entriesFor(raft, peer)
-  if (entries.length === 0 && !evenEmpty) return false
+  const entries = entriesFor(raft, to, peer)
+  // A probe without entries finds the match too, and costs no read for a member that is down.
+  const isBareProbe = peer.state === 'probe' && peer.next < raft.log.firstIndex
+  if (entries.length === 0 && !evenEmpty && !isBareProbe) return false
 
   const message = raft.newMessage(MessageType.MsgApp, to)
   message.index = prev
@@ -97,17 +100,23 @@ const maybeSendAppend = (raft: Raft, to: MemberId, peer: Progress, evenEmpty: bo
   message.rejectHint = hintOf(raft)
   raft.send(message)
   peer.sent(entries.length, payloadBytes(entries))
+  peer.paused ||= isBareProbe
   peer.sentCommit(raft.log.committed)
   if (peer.state === 'replicate' && peer.paused) raft.trace({ kind: 'windowFull', to })
   return true
 }
 
+/** Returns the term at `prev`, if the entries after it can be sent to `to`. */
+const termBefore = ({ log, config }: Raft, to: MemberId, prev: Index): Term | undefined =>
+  log.term(prev) ?? (config.entrySource?.serves(to, prev) === true ? log.pastTerms.at(prev) : undefined)
+
 /**
  * Returns the next entries for a peer, none while its window is full: an empty append may still tell it the commit
  * index.
  */
-const entriesFor = (raft: Raft, peer: Progress): Entry[] => {
+const entriesFor = (raft: Raft, to: MemberId, peer: Progress): Entry[] => {
   if (peer.state === 'replicate' && peer.inflights.full) return []
+  if (peer.next < raft.log.firstIndex) return peer.state === 'probe' ? [] : takeStored(raft, to, peer)
   const end: Index = toIndex(raft.log.lastIndex + 1)
   return peer.next >= end ? [] : raft.log.slice(peer.next, end, raft.config.maxSizePerMessageBytes)
 }
@@ -118,7 +127,7 @@ const maybeSendSnapshot = (raft: Raft, to: MemberId, peer: Progress, floor: Inde
   const snapshot = raft.config.snapshotSource(floor)
   const at = snapshot?.metadata?.index
   if (snapshot === undefined || at === undefined) return false
-  if (at < Math.max(raft.log.firstIndex - 1, floor) || at > raft.log.applied) return false
+  if (at < floor || at > raft.log.applied || termBefore(raft, to, at) === undefined) return false
   const message = raft.newMessage(MessageType.MsgSnap, to)
   message.snapshot = snapshot
   peer.becomeSnapshot(at)

@@ -8,6 +8,20 @@ import type { ConfStateView } from './configuration.js'
 import type { Entry, Snapshot } from './pb.js'
 import type { RaftTracer } from './trace.js'
 
+export interface EntryRead {
+  readonly follower: MemberId
+  /** The entries in [lo, hi) are wanted; the first few of them suffice. */
+  readonly lo: Index
+  readonly hi: Index
+}
+
+export interface EntrySource {
+  /** Tells whether a follower should get the entries after `prev` from storage, and not a snapshot. */
+  serves(follower: MemberId, prev: Index): boolean
+  /** Starts a read, which ends with a later call of `RawNode.onEntriesRead`. */
+  read(read: EntryRead): void
+}
+
 export interface RaftConfig {
   /** ID of this member: never 0, and never reused for another member. */
   readonly id: MemberId
@@ -56,9 +70,11 @@ export interface RaftConfig {
    * silent for an election timeout. Default: false.
    */
   readonly isReadReplica?: boolean
+  /** Storage of the compacted entries. Without it, a follower that needs one gets a snapshot. */
+  readonly entrySource?: EntrySource
   /**
    * Returns a snapshot for a follower that needs compacted entries; its metadata must name an applied position, not
-   * before the compaction or `floor`. Undefined means "not now": the node asks again later.
+   * before `floor`, whose later entries can be sent. Undefined means "not now": the node asks again later.
    */
   readonly snapshotSource: (floor: Index) => Snapshot | undefined
   /**

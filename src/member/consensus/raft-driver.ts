@@ -1,7 +1,7 @@
 // Drives consensus: feeds the pure core with input and carries out its `Ready` batches. Log writes overlap with
 // everything that does not depend on them (see the write path in docs/architecture.md).
 
-import { type Index, type MemberId, type Term, asError, NO_TERM } from '../../base/index.js'
+import { type Index, type MemberId, type Term, asError, NO_INDEX, NO_TERM } from '../../base/index.js'
 import {
   type Clock,
   type LogEntry,
@@ -16,7 +16,7 @@ import {
   schedulerOf,
 } from '../../env/index.js'
 import { raftpb, errors } from '../../proto/index.js'
-import type { Acceptance, AppendJob, RawNode, Ready } from '../../core/raft/index.js'
+import type { Acceptance, AppendJob, EntryRead, RawNode, Ready } from '../../core/raft/index.js'
 import { CommitTimes } from './commit-times.js'
 import type { HeartbeatGaps } from './heartbeat-gaps.js'
 import type { LeaderPace } from './leader-pace.js'
@@ -55,6 +55,8 @@ const FEED_MS = 2
 export class RaftDriver {
   readonly commitTimes: CommitTimes
   readonly node: RawNode
+  /** Commit index in the last append, which may be far beyond this log. */
+  leaderCommit = NO_INDEX
   readonly #log: LogStorage
   readonly #peers: PeerSender
   readonly #clock: Clock
@@ -133,6 +135,7 @@ export class RaftDriver {
     try {
       for (const message of messages) {
         if (message.type === raftpb.MessageType.MsgProp && this.#pace?.holds(message) === true) continue
+        if (message.type === raftpb.MessageType.MsgApp) this.leaderCommit = message.commit
         if (!this.#hasNoRoomFor(message)) this.node.step(message)
       }
     } catch (error) {
@@ -174,6 +177,13 @@ export class RaftDriver {
   reportSnapshot(id: MemberId, ok: boolean): void {
     if (this.#stopped) return
     this.node.reportSnapshot(id, ok)
+    this.pump()
+  }
+
+  /** Ends a read from the log on the disk. `onWrong` is called before consensus goes on, if it cannot use the result. */
+  onEntriesRead(read: EntryRead, entries: readonly LogEntry[], onWrong: () => void): void {
+    if (this.#stopped) return
+    if (!this.node.onEntriesRead(read, entries)) onWrong()
     this.pump()
   }
 

@@ -11,22 +11,21 @@ import { LogRetention } from './log-retention.js'
 const APPLY_TURN_BYTES = 64 * 1024
 /** Members whose proposals a leader holds uncommitted before it drops any. */
 const PROPOSERS = 3
+/** Applied entries that stay in memory at most. */
+const TAIL_ENTRIES = 5000
+const TAIL_BYTES = 256 * 1024
 
 /** Memory for the log. */
 export interface LogMemory {
   /** Bytes of this member's proposals without a result. */
   readonly proposalBytes: number
-  /** Bytes of applied entries kept for members that lag a little. */
+  /** Share of the log in memory. */
   readonly logBytes: number
-  /** The same bound while a member receives a snapshot and will need the entries after it. */
-  readonly heldLogBytes: number
   /** Lowers the size of the log between two snapshots while the key index has borrowed that memory. */
   readonly unlentLogBytes?: (logBytes: number) => number
-  /** Lowers `logBytes` and `heldLogBytes` while memory is short. */
-  readonly allowedLogBytes?: () => number
 }
 
-const UNLIMITED: LogMemory = { proposalBytes: Infinity, logBytes: Infinity, heldLogBytes: Infinity }
+const UNLIMITED: LogMemory = { proposalBytes: Infinity, logBytes: Infinity }
 
 /**
  * Returns the size of all entries that a follower may hold: the applied ones, and what its leader may have uncommitted.
@@ -56,7 +55,7 @@ export function startNode(
     readonly readReplica?: object | undefined
     readonly memory?: LogMemory
   },
-  sources: Pick<RaftConfig, 'snapshotSource' | 'unreadableIndex' | 'isReachable' | 'tracer'>,
+  sources: Pick<RaftConfig, 'entrySource' | 'snapshotSource' | 'unreadableIndex' | 'isReachable' | 'tracer'>,
 ): RawNode {
   const { recovered } = started
   return new RawNode(
@@ -87,15 +86,13 @@ export function startNode(
 
 export function startRetention(
   { started, applied }: Recovered,
-  catchUpEntries: number,
+  catchUpEntries = TAIL_ENTRIES,
   memory = UNLIMITED,
 ): LogRetention {
   const { recovered } = started
   const retention = new LogRetention({
     entriesMax: catchUpEntries,
-    bytesMax: memory.logBytes,
-    heldBytesMax: memory.heldLogBytes,
-    allowedBytes: memory.allowedLogBytes,
+    bytesMax: Math.min(TAIL_BYTES, memory.logBytes),
     after: recovered.snapshot?.index ?? NO_INDEX,
   })
   retention.note(recovered.entries.filter(({ index }) => index <= applied.index))

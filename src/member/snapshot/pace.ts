@@ -15,7 +15,7 @@ const MIB_S = (1024 * 1024) / 1000
 const FIRST_SPEED = 16 * MIB_S
 /**
  * Lowest speed at the start, and the time in which it doubles. The log after the snapshot is kept only up to a bound
- * (log-retention.ts), so a transfer has to end even if clients are slow for another reason.
+ * (stored-log.ts), so a transfer has to end even if clients are slow for another reason.
  */
 const FLOOR_SPEED = 8 * MIB_S
 const FLOOR_DOUBLES_MS = 4000

@@ -1,6 +1,6 @@
 // Snapshots between members, in both directions.
 
-import { PeerSnapshotSender } from './sender.js'
+import { PeerSnapshotSender, type SenderOptions } from './sender.js'
 import { Installation } from './installation.js'
 import { type ReceiverOptions, PeerSnapshotReceiver } from './receiver.js'
 import { type ExchangedState, type InstallerOptions, PeerSnapshotInstaller } from './installer.js'
@@ -9,6 +9,7 @@ import type { ClusterId } from '../../base/index.js'
 import type { Clock, Gauge, Logger, PeerNetwork, PlanDatabaseFile, SnapshotReceipt } from '../../env/index.js'
 import type { raftpb } from '../../proto/index.js'
 import type { BackendCommitter } from '../state/backend-committer.js'
+import type { TransferProgress } from '../consensus/catch-up-report.js'
 import type { RaftDriver } from '../consensus/raft-driver.js'
 
 /** Parts that snapshots need in addition to those of every member. */
@@ -26,6 +27,7 @@ export interface PeerSnapshotsOptions {
   readonly logger: Logger
   readonly committer: Pick<BackendCommitter, 'capture' | 'pause' | 'resume'>
   readonly driver: RaftDriver
+  readonly storedLog: SenderOptions['storedLog']
   /** Gauge that is 1 while a snapshot is being installed. */
   readonly installing: Gauge
   /** Called right after the exchange, in the same turn. */
@@ -53,6 +55,8 @@ export class PeerSnapshots {
       committer,
       membership,
       driver,
+      store: state.store,
+      storedLog: options.storedLog,
     })
     const installation = this.#installation
     const installer: PeerSnapshotInstaller = new PeerSnapshotInstaller({
@@ -88,9 +92,17 @@ export class PeerSnapshots {
     this.#receiver = receiver
   }
 
-  /** Whether the log must be kept, because another member will need the entries after a snapshot. */
-  get isInFlight(): boolean {
-    return this.#sender?.isInFlight ?? false
+  /** See `PeerSnapshotSender.heldIndex`. */
+  get heldIndex(): number {
+    return this.#sender?.heldIndex ?? Infinity
+  }
+
+  get outgoing(): readonly TransferProgress[] {
+    return this.#sender?.progress ?? []
+  }
+
+  get incoming(): TransferProgress | undefined {
+    return this.#receiver?.progress
   }
 
   /** Whether a snapshot is being received: from its first chunk until the store that it replaces is removed. */
@@ -107,8 +119,8 @@ export class PeerSnapshots {
     else this.#sender.send(message)
   }
 
-  async begin(message: raftpb.Message): Promise<SnapshotReceipt | undefined> {
-    return this.#receiver?.begin(message)
+  async begin(message: raftpb.Message, sizeBytes?: number): Promise<SnapshotReceipt | undefined> {
+    return this.#receiver?.begin(message, sizeBytes)
   }
 
   async install(snapshot: raftpb.Snapshot): Promise<void> {

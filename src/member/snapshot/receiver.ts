@@ -2,9 +2,10 @@
 // with the snapshot.
 
 import type { AppliedPoint } from '../../core/apply/index.js'
-import type { ClusterId } from '../../base/index.js'
+import { type ClusterId, NO_MEMBER } from '../../base/index.js'
 import type { Backend, BackendDirectories, Logger, SnapshotReceipt, StoreDirectory } from '../../env/index.js'
 import type { raftpb } from '../../proto/index.js'
+import type { TransferProgress } from '../consensus/catch-up-report.js'
 import type { RaftDriver } from '../consensus/raft-driver.js'
 import { ArrivingRows, type ReceiveDatabase } from './arriving-rows.js'
 import type { Installation } from './installation.js'
@@ -42,6 +43,7 @@ export class PeerSnapshotReceiver {
   readonly #options: ReceiverOptions
   /** Complete store; set while the installation waits for the log. */
   #received: Received | undefined
+  #progress = { peer: NO_MEMBER, doneBytes: 0, sizeBytes: 0 }
   #arriving: ArrivingRows | undefined
   /** The last step that uses the disk. Never rejects. */
   #lastStep: Promise<unknown> = Promise.resolve()
@@ -51,8 +53,12 @@ export class PeerSnapshotReceiver {
     this.#options = options
   }
 
+  get progress(): TransferProgress | undefined {
+    return this.#arriving === undefined ? undefined : this.#progress
+  }
+
   /** Returns undefined when the snapshot is not needed, or cannot be received now. */
-  async begin(message: raftpb.Message): Promise<SnapshotReceipt | undefined> {
+  async begin(message: raftpb.Message, sizeBytes = 0): Promise<SnapshotReceipt | undefined> {
     const { driver, installation } = this.#options
     const at = message.snapshot?.metadata
     if (at === undefined || at.index === 0 || installation.stage === 'receiving' || this.#closed) return undefined
@@ -64,6 +70,7 @@ export class PeerSnapshotReceiver {
     }
     if (installation.stage === 'switching' || this.#isWaiting()) return undefined
     installation.enter('receiving')
+    this.#progress = { peer: message.from, doneBytes: 0, sizeBytes }
     try {
       const arriving = await this.#step(this.#begin())
       return this.#receipt(arriving, message, { index: at.index, term: at.term })
@@ -142,6 +149,7 @@ export class PeerSnapshotReceiver {
     return {
       write: async (chunk) => {
         if (this.#closed) throw closing()
+        this.#progress.doneBytes += chunk.length
         await this.#step(arriving.add(chunk))
       },
       finish: async () => {

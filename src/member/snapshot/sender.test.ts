@@ -73,9 +73,12 @@ const setup = () => {
     planFile: planTextFile,
     clusterId: 9n as ClusterId,
     committer: { capture },
+    store: { storedBytes: 0 },
+    storedLog: { reaches: () => false },
     membership: { members: () => state.voters.map(memberOf) },
     driver: {
       node: {
+        applied: index(state.applied),
         termAt: (at) => (at >= state.firstIndex ? term(3) : undefined),
         slowDown: (id) => void reports.push(`${id} slower`),
       },
@@ -100,9 +103,9 @@ const setup = () => {
 
 t.test('one snapshot is prepared at a time, and serves all members that need it', async (t) => {
   const { clock, sent, reports, captures, sender, prepare, messageTo } = setup()
-  t.notOk(sender.isInFlight)
+  t.equal(sender.heldIndex, Infinity)
   t.equal(sender.source(), undefined)
-  t.ok(sender.isInFlight, 'the log is held from now on')
+  t.equal(sender.heldIndex, 100, 'the log is held from now on')
   t.equal(sender.source(), undefined)
   t.equal(captures.length, 1)
   const snapshot = await prepare()
@@ -175,9 +178,9 @@ t.test('a snapshot is kept for 30 s after its last use, and so is the log after 
   sent[0]!.end(true)
   await clock.settle()
   await clock.advance(29_999)
-  t.ok(sender.isInFlight)
+  t.equal(sender.heldIndex, 100)
   await clock.advance(1)
-  t.notOk(sender.isInFlight)
+  t.equal(sender.heldIndex, Infinity)
   t.equal(state.openViews, 0)
   t.equal(clock.timers, 0)
 })
@@ -228,7 +231,7 @@ t.test('a failed capture is repeated when consensus asks again', async (t) => {
   sender.source()
   captures.shift()!.fail()
   await clock.settle()
-  t.notOk(sender.isInFlight)
+  t.equal(sender.heldIndex, Infinity)
   t.ok(await prepare())
 })
 

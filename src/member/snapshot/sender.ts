@@ -13,7 +13,9 @@ import {
   schedulerOf,
 } from '../../env/index.js'
 import { raftpb } from '../../proto/index.js'
+import type { TransferProgress } from '../consensus/catch-up-report.js'
 import type { RaftDriver } from '../consensus/raft-driver.js'
+import type { StoredLog } from '../consensus/stored-log.js'
 import type { BackendCommitter, Capture } from '../state/backend-committer.js'
 import { SLICE_BYTES } from './client-snapshots.js'
 import { planEtcdFile } from './etcd-file.js'
@@ -39,9 +41,11 @@ export interface SenderOptions {
   readonly clusterId: ClusterId
   readonly committer: Pick<BackendCommitter, 'capture'>
   readonly membership: Pick<Membership, 'members'>
+  readonly store: { readonly storedBytes: number }
+  readonly storedLog: Pick<StoredLog, 'reaches'>
   /** Receives the result of each transfer, unless a later one to the same member replaced it. */
   readonly driver: Pick<RaftDriver, 'reportSnapshot' | 'commitTimes'> & {
-    readonly node: Pick<RaftDriver['node'], 'termAt' | 'slowDown'>
+    readonly node: Pick<RaftDriver['node'], 'applied' | 'termAt' | 'slowDown'>
   }
 }
 
@@ -50,6 +54,8 @@ interface Prepared {
   readonly configuration: string
   readonly view: BackendView
   readonly preparedMs: number
+  /** Estimated size of the rows. */
+  readonly sizeBytes: number
   users: number
   timer: Timer | undefined
   /** Whether only running transfers use this snapshot. */
@@ -59,6 +65,8 @@ interface Prepared {
 interface Transfer {
   readonly to: MemberId
   readonly abort: AbortController
+  readonly sizeBytes: number
+  doneBytes: number
   superseded: boolean
 }
 
@@ -73,6 +81,10 @@ export class PeerSnapshotSender {
   /** Number of calls of `forget`. A capture that began before the last one is not offered. */
   #forgotten = 0
   #preparing: Promise<void> | undefined
+  /** Applied index when the preparation began. */
+  #preparingFrom = 0
+  /** Index of the last snapshot that has arrived, and the time until which its receiver may still install it. */
+  #arrivedIndex = Infinity
   #holdUntilMs = -Infinity
   #closed = false
   #onIdle: (() => void) | undefined
@@ -81,10 +93,17 @@ export class PeerSnapshotSender {
     this.#options = options
   }
 
-  /** Whether the log in memory must be kept, because a member will need the entries after a snapshot. */
-  get isInFlight(): boolean {
-    if (this.#preparing !== undefined || this.#prepared.length > 0) return true
-    return this.#options.clock.monotonicMs() < this.#holdUntilMs
+  /** Index of the oldest snapshot after which a member will need the entries; Infinity without one. */
+  get heldIndex(): number {
+    return Math.min(
+      this.#preparing === undefined ? Infinity : this.#preparingFrom,
+      this.#prepared[0]?.snapshot.metadata!.index ?? Infinity,
+      this.#options.clock.monotonicMs() < this.#holdUntilMs ? this.#arrivedIndex : Infinity,
+    )
+  }
+
+  get progress(): TransferProgress[] {
+    return [...this.#transfers].map(({ to, doneBytes, sizeBytes }) => ({ peer: to, doneBytes, sizeBytes }))
   }
 
   /**
@@ -122,7 +141,13 @@ export class PeerSnapshotSender {
       earlier.superseded = true
       earlier.abort.abort()
     }
-    const transfer = { to, abort: new AbortController(), superseded: false }
+    const transfer = {
+      to,
+      abort: new AbortController(),
+      sizeBytes: prepared.sizeBytes,
+      doneBytes: 0,
+      superseded: false,
+    }
     this.#transfers.add(transfer)
     prepared.users++
     prepared.timer?.cancel()
@@ -149,15 +174,17 @@ export class PeerSnapshotSender {
   }
 
   #isUsable({ snapshot, configuration }: Prepared): boolean {
-    const { driver, membership } = this.#options
+    const { driver, membership, storedLog } = this.#options
+    const { index } = snapshot.metadata!
+    const isInLog = driver.node.termAt(index) !== undefined || storedLog.reaches(index)
     // A member that joined later is missing from the configuration of an earlier snapshot, and would reject it.
-    const isInLog = driver.node.termAt(snapshot.metadata!.index) !== undefined
     return isInLog && configuration === confStateJson(confStateOf(membership))
   }
 
   async #prepare(): Promise<void> {
     const { committer, logger } = this.#options
     const forgotten = this.#forgotten
+    this.#preparingFrom = this.#options.driver.node.applied
     let captured: Capture
     try {
       captured = await committer.capture()
@@ -171,6 +198,7 @@ export class PeerSnapshotSender {
       configuration: confStateJson(snapshot.confState),
       view,
       preparedMs: this.#options.clock.monotonicMs(),
+      sizeBytes: this.#options.store.storedBytes,
       users: 0,
       timer: undefined,
       retired: forgotten !== this.#forgotten,
@@ -191,7 +219,8 @@ export class PeerSnapshotSender {
       const chunks = network.isEtcd(transfer.to)
         ? await this.#pages(prepared, signal)
         : encodeRows(prepared.view, { clusterId, index, term })
-      ok = await network.sendSnapshot(message, paced(chunks, clock, driver.commitTimes, ended.signal), signal)
+      const sent = paced(counted(chunks, transfer), clock, driver.commitTimes, ended.signal)
+      ok = await network.sendSnapshot(message, sent, signal, transfer.sizeBytes)
     } catch (error) {
       if (!signal.aborted) logger.error('failed to send a snapshot', { 'remote-peer-id': hexId(transfer.to), error })
     }
@@ -204,7 +233,10 @@ export class PeerSnapshotSender {
       else this.#keep(prepared)
     }
     if (ok && !signal.aborted) this.#paceLogOf(transfer.to)
-    if (ok) this.#holdUntilMs = clock.monotonicMs() + UNUSED_MS
+    if (ok) {
+      this.#arrivedIndex = index
+      this.#holdUntilMs = clock.monotonicMs() + UNUSED_MS
+    }
     if (!this.#closed && !transfer.superseded) driver.reportSnapshot(transfer.to, ok)
   }
 
@@ -249,6 +281,13 @@ export class PeerSnapshotSender {
       .close()
       .catch((error: unknown) => this.#options.logger.warn('failed to close a view', { error }))
       .finally(closed)
+  }
+}
+
+async function* counted(chunks: AsyncIterable<Uint8Array>, transfer: Transfer): AsyncGenerator<Uint8Array, void, void> {
+  for await (const chunk of chunks) {
+    yield chunk
+    transfer.doneBytes += chunk.length
   }
 }
 

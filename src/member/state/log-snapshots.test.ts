@@ -19,7 +19,7 @@ const conf = (...voters: bigint[]) => ({
 const setup = (everyEntries = 10, lastIndex = 0) => {
   const log = new MemoryLog()
   const state = { applied: 0, voters: [1n], unlentBytes: Infinity }
-  const snapshots = { isInFlight: false }
+  const storedLog = { keep: (): unknown => undefined }
   const commits: { done: () => void; fail: (error: Error) => void }[] = []
   const fatal: Error[] = []
   const snapshotter = new LogSnapshots({
@@ -41,14 +41,14 @@ const setup = (everyEntries = 10, lastIndex = 0) => {
     unlentBytes: () => state.unlentBytes,
     logger: silentLogger,
     lastIndex: index(lastIndex),
-    snapshots,
+    storedLog,
     onFatal: (error) => fatal.push(error),
   })
   const apply = (to: number, bytes = 0): void => {
     state.applied = to
     snapshotter.noteApplied(index(to), bytes)
   }
-  return { clock: new HandClock(), log, state, snapshots, commits, fatal, snapshotter, apply }
+  return { clock: new HandClock(), log, state, storedLog, commits, fatal, snapshotter, apply }
 }
 
 t.test('commits the backend, then saves the snapshot, then releases segments', async (t) => {
@@ -163,88 +163,67 @@ const entries = (from: number, count: number, bytes: number) =>
   }))
 
 t.test('retention: entries are dropped in runs, and the newest ones stay', async (t) => {
-  const retention = new LogRetention({ entriesMax: 200, bytesMax: 1e9, heldBytesMax: 1e9, after: index(0) })
+  const retention = new LogRetention({ entriesMax: 200, bytesMax: 1e9, after: index(0) })
   retention.note(entries(1, 299, 10))
-  t.equal(retention.takeDue('laggards'), undefined)
+  t.equal(retention.takeDue(false), undefined)
   retention.note(entries(300, 1, 10))
-  t.equal(retention.takeDue('laggards'), 100)
-  t.equal(retention.takeDue('laggards'), undefined)
+  t.equal(retention.takeDue(false), 100)
+  t.equal(retention.takeDue(false), undefined)
   retention.note(entries(290, 11, 10))
   t.equal(retention.bytes, 200 * 210, 'entries seen before do not count again')
   retention.note(entries(301, 100, 10))
-  t.equal(retention.takeDue('laggards'), 200)
-})
-
-t.test('retention: entries age out once they are a period old and all members have them', async (t) => {
-  const retention = new LogRetention({ entriesMax: 5000, bytesMax: 128 * 5000, heldBytesMax: 1e9, after: index(0) })
-  retention.note(entries(1, 100, 800))
-  t.equal(retention.takeAged(100), undefined, 'too young')
-  retention.note(entries(101, 20, 800))
-  t.equal(retention.takeAged(120), 100)
-  t.equal(retention.takeAged(0), undefined, 'a member is missing')
-  t.equal(retention.takeAged(110), 110, 'a member lags')
-  t.equal(retention.takeAged(120), 115, 'a few stay')
+  t.equal(retention.takeDue(false), 200)
 })
 
 t.test('retention: where few entries are kept, runs are as short', async (t) => {
-  const retention = new LogRetention({ entriesMax: 10, bytesMax: 1e9, heldBytesMax: 1e9, after: index(0) })
+  const retention = new LogRetention({ entriesMax: 10, bytesMax: 1e9, after: index(0) })
   retention.note(entries(1, 19, 10))
-  t.equal(retention.takeDue('laggards'), undefined)
+  t.equal(retention.takeDue(false), undefined)
   retention.note(entries(20, 1, 10))
-  t.equal(retention.takeDue('laggards'), 10)
+  t.equal(retention.takeDue(false), 10)
 })
 
 t.test('retention: a lone member keeps less than a run', async (t) => {
-  const retention = new LogRetention({ entriesMax: 5000, bytesMax: 1e9, heldBytesMax: 1e9, after: index(0) })
+  const retention = new LogRetention({ entriesMax: 5000, bytesMax: 1e9, after: index(0) })
   retention.note(entries(1, 99, 10))
-  t.equal(retention.takeDue('nobody'), undefined)
+  t.equal(retention.takeDue(true), undefined)
   retention.note(entries(100, 1, 10))
-  t.equal(retention.takeDue('nobody'), 99, 'the newest stays')
+  t.equal(retention.takeDue(true), 99, 'the newest stays')
   retention.note(entries(101, 4000, 10))
-  t.equal(retention.takeDue('laggards'), undefined)
-  t.equal(retention.takeDue('nobody'), 4099)
+  t.equal(retention.takeDue(false), undefined)
+  t.equal(retention.takeDue(true), 4099)
 })
 
 t.test('retention: the bound on bytes applies to any number of entries', async (t) => {
-  const retention = new LogRetention({ entriesMax: 5000, bytesMax: 10_000, heldBytesMax: 20_000, after: index(7) })
+  const retention = new LogRetention({ entriesMax: 5000, bytesMax: 10_000, after: index(7) })
   retention.note(entries(8, 9, 1000))
-  t.equal(retention.takeDue('laggards'), 8, 'nine of 1200 bytes: one has to go')
+  t.equal(retention.takeDue(false), 8, 'nine of 1200 bytes: one has to go')
   retention.note(entries(17, 1, 1_000_000))
-  t.equal(retention.takeDue('laggards'), 16, 'the newest stays in any case')
-  t.equal(retention.takeDue('laggards'), undefined)
+  t.equal(retention.takeDue(false), 16, 'the newest stays in any case')
+  t.equal(retention.takeDue(false), undefined)
 })
 
 t.test('retention: requests of etcd 3.5 stay like other entries, and the newest is known', async (t) => {
-  const retention = new LogRetention({ entriesMax: 5000, bytesMax: 1e9, heldBytesMax: 1e9, after: index(0) })
+  const retention = new LogRetention({ entriesMax: 5000, bytesMax: 1e9, after: index(0) })
   const old = new etcdserverpb.Request()
   old.method = 'PUT'
   old.path = '/0/version'
   const data = etcdserverpb.RequestCodec.encode(old)
   retention.note([...entries(1, 20, 10), { ...entries(21, 1, 0)[0]!, data }])
   retention.note(entries(22, 10, 10))
-  t.equal(retention.takeDue('laggards'), undefined)
+  t.equal(retention.takeDue(false), undefined)
   t.equal(retention.legacyIndex, 21)
 })
 
-t.test(
-  'while a member receives a snapshot, segments stay, and entries in memory are bounded by bytes only',
-  async (t) => {
-    const { clock, log, commits, apply, snapshots } = setup()
-    snapshots.isInFlight = true
-    apply(11)
-    await clock.settle()
-    commits[0]!.done()
-    await clock.settle()
-    t.same(log.calls, ['commit 11', 'snapshot 11'])
-
-    const retention = new LogRetention({ entriesMax: 5, bytesMax: 1e4, heldBytesMax: 1e5, after: index(0) })
-    retention.note(entries(1, 300, 100))
-    t.equal(retention.takeDue('newcomer'), undefined)
-    retention.note(entries(301, 100, 100))
-    t.equal(retention.takeDue('newcomer'), 67, '333 of 300 bytes stay')
-    t.equal(retention.takeDue('laggards'), 395)
-  },
-)
+t.test('protects the entries that other members need before it releases any', async (t) => {
+  const { clock, log, commits, apply, storedLog } = setup()
+  storedLog.keep = () => log.calls.push('keep')
+  apply(11)
+  await clock.settle()
+  commits[0]!.done()
+  await clock.settle()
+  t.same(log.calls, ['commit 11', 'snapshot 11', 'keep', 'release 11'])
+})
 
 t.test('a snapshot of another member counts as the last one, and restarts the log', async (t) => {
   const { clock, log, snapshotter, apply } = setup()
@@ -256,12 +235,12 @@ t.test('a snapshot of another member counts as the last one, and restarts the lo
   await clock.settle()
   t.same(log.calls, ['commit 111'])
 
-  const retention = new LogRetention({ entriesMax: 50, bytesMax: 1e9, heldBytesMax: 1e9, after: index(0) })
+  const retention = new LogRetention({ entriesMax: 50, bytesMax: 1e9, after: index(0) })
   retention.note(entries(1, 140, 10))
   retention.restart(index(500))
   t.equal(retention.bytes, 0)
   retention.note(entries(501, 150, 10))
-  t.equal(retention.takeDue('laggards'), 600)
+  t.equal(retention.takeDue(false), 600)
 })
 
 t.test('keeps the log shorter while the key index has the memory of a restart', async (t) => {
@@ -272,16 +251,4 @@ t.test('keeps the log shorter while the key index has the memory of a restart', 
   apply(2)
   await clock.settle()
   t.same(log.calls, ['commit 2'])
-})
-
-t.test('keeps fewer entries while other holders have the memory', async (t) => {
-  let allowed = Infinity
-  const bounds = { entriesMax: 5000, bytesMax: 1e9, heldBytesMax: 1e9 }
-  const retention = new LogRetention({ ...bounds, allowedBytes: () => allowed, after: index(0) })
-  retention.note([1, 2, 3, 4].map((i) => ({ index: index(i), term: term(1), type: 0, data: new Uint8Array(800) })))
-  t.equal(retention.takeDue('laggards'), undefined)
-  allowed = 3000
-  t.equal(retention.takeDue('newcomer'), 1)
-  allowed = 2000
-  t.equal(retention.takeDue('laggards'), 2)
 })

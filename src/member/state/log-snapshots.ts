@@ -13,8 +13,8 @@ export interface SnapshotPolicy {
    * snapshot.
    */
   readonly everyBytes: number
-  /** Applied entries kept in memory for members that lag a little (--snapshot-catchup-entries). */
-  readonly catchUpEntries: number
+  /** Lag beyond which a member gets a snapshot (--snapshot-catchup-entries); undefined: whichever is cheaper. */
+  readonly catchUpEntries: number | undefined
 }
 
 export interface LogSnapshotsOptions {
@@ -32,8 +32,8 @@ export interface LogSnapshotsOptions {
    * Size of the entries after `lastIndex` that earlier runs applied. Without it each restart would lengthen the log.
    */
   readonly bytesSinceLast?: number
-  /** Older segments are kept while another member receives a snapshot. */
-  readonly snapshots: { readonly isInFlight: boolean }
+  /** Protects the entries that other members need. */
+  readonly storedLog: { keep(): void }
   /** Called when a snapshot could not be saved; as in etcd the process has to exit, before the log fills the disk. */
   readonly onFatal: (error: Error) => void
 }
@@ -93,7 +93,7 @@ export class LogSnapshots {
   }
 
   async #snapshot(isForced: boolean): Promise<void> {
-    const { committer, describe, log, logger, policy, self, snapshots } = this.#options
+    const { committer, describe, log, logger, policy, self, storedLog } = this.#options
     // Take all three in one turn, because they must belong to the same index. The backend may get ahead of them.
     const snapshot = describe()
     const { index } = snapshot
@@ -110,7 +110,8 @@ export class LogSnapshots {
     await log.saveSnapshot(snapshot)
     this.#lastIndex = toIndex(Math.max(this.#lastIndex, index))
     logger.info('saved snapshot to disk', { 'snapshot-index': index })
-    if (!snapshots.isInFlight) await log.release(index)
+    storedLog.keep()
+    await log.release(index)
   }
 
   #failed(error: unknown): void {

@@ -115,6 +115,7 @@ export class GrpcPeerNetwork implements RaftNetwork, LinkSurvey, NetworkHooks, L
     message: raftpb.Message,
     chunks: AsyncIterable<Uint8Array>,
     signal: AbortSignal,
+    sizeBytes = 0,
   ): Promise<boolean> {
     const peer = this.#peers.get(message.to)
     const route = peer?.snapshotRoute
@@ -130,7 +131,7 @@ export class GrpcPeerNetwork implements RaftNetwork, LinkSurvey, NetworkHooks, L
     }
     const sender = new SnapshotSender(this.#context, message.to, route)
     const { snapshotsSending } = this.#context.metrics.of(message.to)
-    const task = sender.run(message, chunks, signal)
+    const task = sender.run(message, chunks, signal, sizeBytes)
     this.#senders.set(message.to, { sender, task })
     snapshotsSending.set(1)
     const isDone = await task

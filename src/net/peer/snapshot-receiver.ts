@@ -24,6 +24,8 @@ const { SnapshotCode, SnapshotReply } = quoratepeer
 
 /** The part of a transfer that depends on the protocol. */
 interface Transfer {
+  /** The sender's estimate of the size. */
+  readonly expectedBytes?: number
   /** Writes all data to the receipt, and returns its size. */
   copy(receipt: SnapshotReceipt): Promise<number>
 }
@@ -58,7 +60,7 @@ export class IncomingSnapshots {
     try {
       if (this.#active > PEER_LIMITS.snapshots)
         throw new TransferFailed(SnapshotCode.SNAPSHOT_BUSY, 'too many snapshots')
-      const receipt = await this.receiver?.beginSnapshot(message)
+      const receipt = await this.receiver?.beginSnapshot(message, transfer.expectedBytes)
       if (receipt === undefined) throw new TransferFailed(SnapshotCode.SNAPSHOT_REFUSED, 'the snapshot is not wanted')
       logger.info('receiving database snapshot', fields)
       const sizeBytes = await transfer.copy(receipt).catch(async (error: unknown) => {
@@ -220,13 +222,14 @@ export class AcceptedSnapshot implements StreamHandler<quoratepeer.SnapshotFrame
       this.#refuse('a message that is not a snapshot, not for this member, or not of its sender')
       return
     }
-    this.#snapshots.track(this.#receive(message, begin.transferId))
+    this.#snapshots.track(this.#receive(message, begin))
   }
 
   /** Receives the snapshot. Never rejects. */
-  async #receive(message: raftpb.Message, transferId: bigint): Promise<void> {
+  async #receive(message: raftpb.Message, { transferId, expectedBytes }: quoratepeer.SnapshotBegin): Promise<void> {
     try {
       const sizeBytes = await this.#snapshots.save(message, {
+        expectedBytes,
         copy: async (receipt) => {
           const sizeBytes = await this.#copy(receipt, transferId)
           if (this.#problem !== undefined) throw this.#problem

@@ -52,7 +52,12 @@ export class SnapshotSender implements CallListener<quoratepeer.SnapshotReply> {
    * Sends the snapshot; called once. Resolves with true when the receiver has everything durably and has stepped the
    * message. Never rejects.
    */
-  async run(message: raftpb.Message, chunks: AsyncIterable<Uint8Array>, signal: AbortSignal): Promise<boolean> {
+  async run(
+    message: raftpb.Message,
+    chunks: AsyncIterable<Uint8Array>,
+    signal: AbortSignal,
+    expectedBytes: number,
+  ): Promise<boolean> {
     const { logger, memberId, clock } = this.#context.options
     const instruments = this.#context.metrics.of(this.#to)
     const startMs = this.#context.nowMs()
@@ -71,7 +76,7 @@ export class SnapshotSender implements CallListener<quoratepeer.SnapshotReply> {
     const source = new ChunkSource(chunks)
     let isDone = false
     try {
-      isDone = await this.#transfer(message, source)
+      isDone = await this.#transfer(message, source, expectedBytes)
     } catch (error) {
       this.#problem ??= errorText(error)
     } finally {
@@ -100,7 +105,7 @@ export class SnapshotSender implements CallListener<quoratepeer.SnapshotReply> {
     this.#wake?.()
   }
 
-  async #transfer(message: raftpb.Message, source: ChunkSource): Promise<boolean> {
+  async #transfer(message: raftpb.Message, source: ChunkSource, expectedBytes: number): Promise<boolean> {
     if (this.#problem !== undefined) return false
     this.#channel = this.#context.dial(this.#route)
     const call = new DialedCall(this.#channel, PATH, quoratepeer.SnapshotReplyCodec, this)
@@ -109,7 +114,7 @@ export class SnapshotSender implements CallListener<quoratepeer.SnapshotReply> {
     await this.#until(() => this.#isAcknowledged && call.isWritable)
     const raftMessage = raftpb.MessageCodec.encode(message)
     const transferId = this.#context.options.random.uint64()
-    call.write(frameOf({ begin: messageOf(quoratepeer.SnapshotBegin, { raftMessage, transferId }) }))
+    call.write(frameOf({ begin: messageOf(quoratepeer.SnapshotBegin, { raftMessage, transferId, expectedBytes }) }))
     await this.#until(() => this.#accept !== undefined && call.isWritable)
     const windowBytes = Math.max(this.#accept?.windowBytes ?? 0, 1)
     const chunkBytes = Math.max(1, Math.min(this.#accept?.maxChunkBytes ?? 1, PEER_LIMITS.snapshotChunkBytes))

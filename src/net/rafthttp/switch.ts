@@ -90,8 +90,14 @@ class SwitchedNetwork implements RaftNetwork, LinkSurvey, LinksOwner {
     return this.#etcd.versionOf(id)
   }
 
-  sendSnapshot(message: raftpb.Message, chunks: AsyncIterable<Uint8Array>, signal: AbortSignal): Promise<boolean> {
-    return (this.isEtcd(message.to) ? this.#etcd : this.#own).sendSnapshot(message, chunks, signal)
+  sendSnapshot(
+    message: raftpb.Message,
+    chunks: AsyncIterable<Uint8Array>,
+    signal: AbortSignal,
+    sizeBytes?: number,
+  ): Promise<boolean> {
+    if (this.isEtcd(message.to)) return this.#etcd.sendSnapshot(message, chunks, signal)
+    return this.#own.sendSnapshot(message, chunks, signal, sizeBytes)
   }
 
   query<Req, Res>(to: MemberId, method: QueryMethod<Req, Res>, request: Req, timeoutMs: number): Promise<Res> {

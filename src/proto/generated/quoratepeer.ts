@@ -2213,6 +2213,8 @@ export const CallbackFrameCodec: WireCodec<CallbackFrame> = {
 export class SnapshotBegin {
   transferId: bigint = 0n
   raftMessage: Uint8Array = EMPTY_BYTES
+  /** Estimated size of all chunks. Since 0.5.0. */
+  expectedBytes: number = 0
 }
 
 /** Merges the fields up to `end` into `m`. */
@@ -2228,6 +2230,10 @@ export function readSnapshotBegin(r: Reader, end: number, m: SnapshotBegin): voi
         m.raftMessage = r.view(end)
         break
       }
+      case 24: {
+        m.expectedBytes = r.uint53(end)
+        break
+      }
       default:
         r.skip(tag, end)
     }
@@ -2236,6 +2242,10 @@ export function readSnapshotBegin(r: Reader, end: number, m: SnapshotBegin): voi
 
 /** Writes the fields from the last to the first: the writer runs backwards. */
 export function writeSnapshotBegin(w: Writer, m: SnapshotBegin): void {
+  if (m.expectedBytes !== 0) {
+    w.int53(m.expectedBytes)
+    w.varint32(24)
+  }
   if (m.raftMessage.length > 0) {
     w.bytes(m.raftMessage)
     w.varint32(18)

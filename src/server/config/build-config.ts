@@ -73,7 +73,9 @@ export const buildConfig = (parts: ConfigParts, lines: DeferredLine[]): ServerCo
     preVote: settings.get('pre-vote'),
     failsOverFast: settings.get('pre-vote') && settings.get('quorate-fast-failover'),
     snapshotCount: orDefault(settings, 'snapshot-count', 10_000, lines),
-    snapshotCatchUpEntries: orDefault(settings, 'snapshot-catchup-entries', 5_000, lines),
+    snapshotCatchUpEntries: settings.isSet('snapshot-catchup-entries')
+      ? orDefault(settings, 'snapshot-catchup-entries', CATCH_UP_ENTRIES, lines)
+      : undefined,
     maxSnapshots: settings.get('max-snapshots'),
     maxWals: settings.get('max-wals'),
     requestTimeoutMs: 5_000 + 2 * electionMs,
@@ -187,6 +189,8 @@ const dataDirOf = (settings: Settings, lines: DeferredLine[]): string => {
   lines.push(line('warn', "'data-dir' was empty; using default", { 'data-dir': dataDir }))
   return dataDir
 }
+
+const CATCH_UP_ENTRIES = 5000
 
 const orDefault = (
   settings: Settings,
@@ -309,7 +313,7 @@ const startFields = (
   'snapshot-count': config.snapshotCount,
   'max-wals': config.maxWals,
   'max-snapshots': config.maxSnapshots,
-  'snapshot-catchup-entries': config.snapshotCatchUpEntries,
+  'snapshot-catchup-entries': config.snapshotCatchUpEntries ?? CATCH_UP_ENTRIES,
   'initial-advertise-peer-urls': urlTexts(config.advertisePeerUrls),
   'listen-peer-urls': urlTexts(config.listenPeerUrls),
   'advertise-client-urls': urlTexts(config.advertiseClientUrls),

@@ -25,7 +25,7 @@ export const memberFlags = {
     'uint64',
     '5000',
     WORKS,
-    'Log entries kept in memory for slow followers after a snapshot.',
+    'If given, the lag in entries beyond which a member gets a snapshot. Otherwise it gets the log while that is smaller than the store.',
   ),
   'heartbeat-interval': row(
     'uint',

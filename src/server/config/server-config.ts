@@ -135,7 +135,8 @@ export interface ServerConfig {
   readonly preVote: boolean
   readonly failsOverFast: boolean
   readonly snapshotCount: number
-  readonly snapshotCatchUpEntries: number
+  /** Undefined unless the flag is given. */
+  readonly snapshotCatchUpEntries: number | undefined
   /** Number of snapshot files to keep; 0 keeps all. */
   readonly maxSnapshots: number
   /** Number of WAL files to keep; 0 keeps all. */

@@ -153,6 +153,9 @@ export class KeptDatabase {
       },
       release: (index) => log.release(toIndex(Math.min(index, this.#released))),
       purge: (maxSegments, maxSnapshots) => log.purge(maxSegments, maxSnapshots),
+      keepAfter: (index) => log.keepAfter(index),
+      bytesAfter: (index) => log.bytesAfter(index),
+      read: (from) => log.read(from),
       close: async () => undefined,
     }
   }

@@ -160,7 +160,7 @@ export const receiverOf = (member: Member): PeerReceiver<raftpb.Message> => ({
   onGone: (id) => member.onGone(id),
   onBeat: (from, beat) => member.onBeat(from, beat),
   onRemoved: () => member.onRemoved(),
-  beginSnapshot: (message) => member.beginSnapshot(message),
+  beginSnapshot: (message, sizeBytes) => member.beginSnapshot(message, sizeBytes),
 })
 
 /** Queries that other members of this cluster may make. */

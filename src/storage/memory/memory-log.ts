@@ -13,12 +13,20 @@ import {
 import type { Metadata } from '../format/messages.js'
 import type { MemoryDisk } from './memory-disk.js'
 
+/** Entries of one read. They are not copied. */
+const READ_ENTRIES = 1024
+/** Memory of an entry besides its data, about. */
+const ENTRY_BYTES = 200
+
 /** Entries and state that are still needed. */
 class LogState {
   readonly ids: Metadata
   hardState: LogHardState = { term: NO_TERM, vote: NO_MEMBER, commit: NO_INDEX }
   /** Consecutive, starting at any index. */
   entries: LogEntry[] = []
+  /** For each entry, the size of all that were appended before it. */
+  #bytesBefore: number[] = []
+  #bytes = 0
   snapshot: LogSnapshot | undefined
 
   constructor({ memberId, clusterId }: Metadata) {
@@ -30,12 +38,28 @@ class LogState {
     if (entries.length === 0) return
     const first = this.entries[0]?.index ?? entries[0]!.index
     this.entries.length = Math.max(0, Math.min(this.entries.length, entries[0]!.index - first))
-    this.entries.push(...entries)
+    this.#bytesBefore.length = this.entries.length
+    for (const entry of entries) {
+      this.entries.push(entry)
+      this.#bytesBefore.push(this.#bytes)
+      this.#bytes += ENTRY_BYTES + entry.data.length
+    }
   }
 
-  dropUpTo(index: Index): void {
-    const first = this.entries[0]?.index
-    if (first !== undefined && first <= index) this.entries = this.entries.slice(index - first + 1)
+  /** Returns the position of the entry at `index`; negative when it is gone. */
+  positionOf(index: number): number {
+    return index - (this.entries[0]?.index ?? (this.snapshot?.index ?? 0) + 1)
+  }
+
+  bytesFrom(pos: number): number {
+    return this.#bytes - (this.#bytesBefore[pos] ?? this.#bytes)
+  }
+
+  dropUpTo(index: number): void {
+    const pos = this.positionOf(index + 1)
+    if (pos <= 0) return
+    this.entries = this.entries.slice(pos)
+    this.#bytesBefore = this.#bytesBefore.slice(pos)
   }
 }
 
@@ -43,6 +67,7 @@ class LogState {
 class MemoryLog implements LogStorage {
   readonly #state: LogState
   readonly #disk: MemoryDisk
+  #keptAfter = Infinity
   #isClosed = false
 
   constructor(state: LogState, disk: MemoryDisk) {
@@ -73,7 +98,21 @@ class MemoryLog implements LogStorage {
   }
 
   async release(index: Index): Promise<void> {
-    this.#open().dropUpTo(index)
+    this.#open().dropUpTo(Math.min(index, this.#keptAfter))
+  }
+
+  keepAfter(index: Index | undefined): void {
+    this.#keptAfter = index ?? Infinity
+  }
+
+  bytesAfter(index: Index): number | undefined {
+    const pos = this.#state.positionOf(index + 1)
+    return pos < 0 ? undefined : this.#state.bytesFrom(pos)
+  }
+
+  async read(from: Index): Promise<readonly LogEntry[]> {
+    const pos = this.#state.positionOf(from)
+    return pos < 0 ? [] : this.#state.entries.slice(pos, pos + READ_ENTRIES)
   }
 
   async purge(): Promise<void> {}

@@ -12,6 +12,8 @@ import { FieldReader } from '../format/protobuf.js'
 export const RecordType = { metadata: 1, entry: 2, state: 3, crc: 4, snapshot: 5, sealedEntries: 120 } as const
 
 export interface RecordVisitor {
+  /** Called before `visit`, with the record's offset and the running CRC before it. */
+  locate?(offset: number, crc: number): void
   /**
    * Called for each checked record, with its data in `bytes[start, end)`.
    * @throws MalformedRecord to refuse it.

@@ -13,6 +13,7 @@ import {
 import type { raftpb } from '../../proto/index.js'
 import { removeCheckpoints } from '../snap/snap-directory.js'
 import { WalCorrupt } from '../format/errors.js'
+import { EntrySpans } from './entry-spans.js'
 import { RecordType } from './frame.js'
 import { EMPTY_HARD_STATE, encodeMetadata, encodeSnapshotRecord, type Metadata } from '../format/messages.js'
 import { RecordBuffer } from './record-buffer.js'
@@ -82,6 +83,7 @@ export const createWal = async (
       hardState: EMPTY_HARD_STATE,
       lastIndex: NO_INDEX,
       snapshot: undefined,
+      spans: new EntrySpans(),
     }
     return new Wal(state, options)
   } catch (error) {
@@ -134,6 +136,7 @@ export const openWal = async (
       hardState,
       lastIndex,
       snapshot,
+      spans: recovery.spans,
     }
     const wal = new Wal(state, options)
     await wal.release(snapshot?.index ?? index(0))

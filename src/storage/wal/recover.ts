@@ -20,6 +20,7 @@ import type { FileSystem, LogHardState, Logger, LogSnapshot, RecoveredLog } from
 import { raftpb, walpb } from '../../proto/index.js'
 import { listSnapFiles, loadSnapFile, snapFileName, type SnapFileName } from '../snap/snap-directory.js'
 import { MalformedRecord, WalCorrupt } from '../format/errors.js'
+import { EntrySpans } from './entry-spans.js'
 import { RecordType, type RecordVisitor } from './frame.js'
 import {
   decodeEntry,
@@ -49,6 +50,7 @@ export interface Recovery {
   /** End of the valid records in the last segment, and the running CRC there. */
   readonly endOffset: number
   readonly crc: number
+  readonly spans: EntrySpans
   readonly tail: TornTail | undefined
 }
 
@@ -82,7 +84,7 @@ export const recover = async (
     const log = scan.finish(lastPath, snapshot, start)
     const lastIndex = log.entries.at(-1)?.index ?? log.snapshot?.index ?? index(0)
     const tail = end.torn === undefined ? undefined : { path: lastPath, offset: end.offset, reason: end.torn }
-    return { log, metadata: scan.metadata!, lastIndex, endOffset: end.offset, crc: end.crc, tail }
+    return { log, metadata: scan.metadata!, lastIndex, endOffset: end.offset, crc: end.crc, spans: scan.spans, tail }
   }
 }
 
@@ -124,7 +126,7 @@ const readAll = async (fs: FileSystem, directory: string, segments: readonly Seg
   for (const segment of segments) {
     const path = `${directory}/${segment.name}`
     const isLast = segment === segments.at(-1)
-    scan.beginSegment()
+    scan.beginSegment(segment)
     end = await readSegment(fs, path, isLast, end.crc, scan)
     // The head was durable before the segment got its name, so no crash can have removed it.
     if (!scan.sawMetadata) throw new WalCorrupt(path, 'no metadata record', end.offset)
@@ -160,6 +162,11 @@ const loadStart = async (
 class Scan implements RecordVisitor {
   metadata: Uint8Array | undefined
   sawMetadata = false
+  readonly spans = new EntrySpans()
+  /** Position of the current record. */
+  #segment: SegmentName | undefined
+  #offset = 0
+  #crc = 0
   readonly #files: ReadonlyMap<string, SnapFileName>
   readonly #checkpoint: SnapFileName | undefined
   readonly #startMax: number
@@ -179,8 +186,14 @@ class Scan implements RecordVisitor {
     this.#startMax = startMax
   }
 
-  beginSegment(): void {
+  beginSegment(segment: SegmentName): void {
+    this.#segment = segment
     this.sawMetadata = false
+  }
+
+  locate(offset: number, crc: number): void {
+    this.#offset = offset
+    this.#crc = crc
   }
 
   visit(type: number, bytes: Uint8Array, start: number, end: number): void {
@@ -268,6 +281,7 @@ class Scan implements RecordVisitor {
   }
 
   #addEntry(entry: raftpb.Entry): void {
+    this.spans.note(entry.index, entry.data.length, this.#segment!, this.#offset, this.#crc)
     if (entry.index <= this.#prunedTo) return
     this.#entriesRead++
     const pos = entry.index - this.#floor - 1

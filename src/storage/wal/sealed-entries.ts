@@ -49,6 +49,7 @@ export class SealedEntries {
  * @throws KeyRefused while visiting
  */
 export const unsealing = (visitor: RecordVisitor, sealer: Sealer | undefined, path: string): RecordVisitor => ({
+  locate: (offset, crc) => visitor.locate?.(offset, crc),
   visit: (type, bytes, start, end) => {
     if (type !== RecordType.sealedEntries) return visitor.visit(type, bytes, start, end)
     const sealed = bytes.subarray(start, end)

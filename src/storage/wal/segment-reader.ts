@@ -32,6 +32,8 @@ import { hasLaterWrite, readRemains } from './tail.js'
 
 /** Bytes read at once. Entries are views into such blocks; adjacent entries are usually released together. */
 const BLOCK_SIZE = 1024 * 1024
+/** Bytes read beyond the start of the last wanted record, which usually hold it. */
+const LAST_RECORD_SIZE = 16 * 1024
 
 export interface SegmentEnd {
   /** End offset of the last valid record. */
@@ -65,6 +67,28 @@ export const readSegment = async (
   }
 }
 
+/**
+ * Reads the records that begin in [start, end), which are durable. `crc` is the running value at `start`.
+ * @throws WalCorrupt
+ */
+export async function readRecords(
+  fs: FileSystem,
+  path: string,
+  start: number,
+  end: number,
+  crc: number,
+  visitor: RecordVisitor,
+): Promise<void> {
+  const file = await fs.open(path, 'read')
+  try {
+    const reader = new SegmentReader(path, file, await file.sizeBytes(), false, crc)
+    const { offset } = await reader.read(unsealing(visitor, fs.sealer, path), start, end)
+    if (offset < end) throw new WalCorrupt(path, 'records are missing', offset)
+  } finally {
+    await file.close()
+  }
+}
+
 export class SegmentReader {
   readonly #path: string
   readonly #file: FileHandle
@@ -77,6 +101,8 @@ export class SegmentReader {
   #block: Uint8Array = new Uint8Array(0)
   /** File offset of the block's first byte. */
   #blockOffset = 0
+  /** Offset beyond which nothing is read ahead. */
+  #wantedEnd = Infinity
 
   constructor(path: string, file: FileHandle, fileSize: number, isLast: boolean, crc: number) {
     this.#path = path
@@ -86,11 +112,11 @@ export class SegmentReader {
     this.#crc = crc
   }
 
-  async read(visitor: RecordVisitor): Promise<SegmentEnd> {
-    let offset = 0
+  async read(visitor: RecordVisitor, offset = 0, end = Infinity): Promise<SegmentEnd> {
+    this.#wantedEnd = end + LAST_RECORD_SIZE
     for (;;) {
       const left = this.#fileSize - offset
-      if (left === 0) return this.#end(offset, undefined)
+      if (left === 0 || offset >= end) return this.#end(offset, undefined)
       if (left < LENGTH_WORD_SIZE) return this.#torn(offset, 'file ends inside a length word')
       if (!this.#holds(offset, LENGTH_WORD_SIZE)) await this.#load(offset, LENGTH_WORD_SIZE)
       const size = readLengthWord(this.#block, offset - this.#blockOffset)
@@ -125,6 +151,7 @@ export class SegmentReader {
       throw error
     }
     const { type, dataStart, dataEnd } = record
+    visitor.locate?.(offset, this.#crc)
     if (type === RecordType.crc) {
       if (dataEnd > dataStart) throw this.#corrupt(offset, 'CRC record with data')
       if (this.#crc !== 0 && record.crc !== this.#crc) return 'CRC mismatch'
@@ -198,7 +225,10 @@ export class SegmentReader {
   }
 
   async #load(offset: number, length: number): Promise<void> {
-    this.#block = await this.#file.read(offset, Math.max(length, BLOCK_SIZE))
+    this.#block = await this.#file.read(
+      offset,
+      Math.max(length, Math.min(BLOCK_SIZE + LAST_RECORD_SIZE, this.#wantedEnd - offset)),
+    )
     this.#blockOffset = offset
     if (this.#block.length < length) throw this.#corrupt(offset, 'file became shorter while it was read')
   }

@@ -15,6 +15,7 @@ import {
   type SnapshotPoint,
 } from '../../env/index.js'
 import { purgeSnapFiles, removeCheckpoints, saveSnapFile, snapFileName } from '../snap/snap-directory.js'
+import type { EntrySpans } from './entry-spans.js'
 import { RecordType } from './frame.js'
 import { encodeSnapshotRecord, isEmptyHardState } from '../format/messages.js'
 import { NextSegment } from './next-segment.js'
@@ -70,6 +71,7 @@ export interface WalState {
   readonly crc: number
   readonly hardState: LogHardState
   readonly lastIndex: Index
+  readonly spans: EntrySpans
   /** The snapshot from which recovery started; undefined for a checkpoint. */
   readonly snapshot: SnapshotPoint | undefined
 }
@@ -119,6 +121,10 @@ export class Wal implements LogStorage {
   readonly #records: RecordBuffer
   /** Encrypts the entries; undefined in a plain log. */
   readonly #sealed: SealedEntries | undefined
+  readonly #spans: EntrySpans
+  /** End of the last durable batch. */
+  readonly #durable: { sequence: number; offset: number }
+  #keptAfter: Index | undefined
   #segments: LockedSegment[]
   #file: FileHandle
   #next: NextSegment
@@ -162,6 +168,8 @@ export class Wal implements LogStorage {
     this.#records.addCrc()
     this.#sealed = state.fs.sealer && new SealedEntries(state.fs.sealer, this.#records)
     this.#segments = [...state.segments]
+    this.#spans = state.spans
+    this.#durable = { sequence: state.segments.at(-1)!.sequence, offset: state.offset }
     this.#file = state.file
     this.#flushedTo = state.offset
     this.#mayHaveZeros = options.isTight?.() !== true
@@ -232,7 +240,12 @@ export class Wal implements LogStorage {
     if (maxSegments > 0) {
       const segments = segmentsOf(await this.#fs.list(this.#directory))
       const surplus = segments.slice(0, Math.max(0, segments.length - maxSegments))
-      const names = surplus.filter(({ sequence }) => sequence < this.#segments[0]!.sequence).map(({ name }) => name)
+      const kept = this.#keptAfter === undefined ? undefined : this.#spans.sequenceFrom(this.#keptAfter + 1)
+      const unneeded = surplus.filter(
+        ({ sequence }) => sequence < Math.min(this.#segments[0]!.sequence, kept ?? Infinity),
+      )
+      this.#spans.dropThrough(unneeded.at(-1)?.sequence ?? -1)
+      const names = unneeded.map(({ name }) => name)
       await removeSegments(this.#fs, this.#directory, names, Math.ceil(this.#segmentBytes / REMOVED_PIECES))
       for (const name of names) this.#options.logger.info('purged', { path: `${this.#directory}/${name}` })
     }
@@ -243,6 +256,18 @@ export class Wal implements LogStorage {
     for (const name of await purgeSnapFiles(this.#fs, this.#snapDirectory, maxSnapshots, needed)) {
       this.#options.logger.info('purged', { path: `${this.#snapDirectory}/${name}` })
     }
+  }
+
+  keepAfter(index: Index | undefined): void {
+    this.#keptAfter = index
+  }
+
+  bytesAfter(index: Index): number | undefined {
+    return index >= this.#lastIndex ? 0 : this.#spans.bytesFrom(index + 1)
+  }
+
+  read(from: Index): Promise<readonly LogEntry[]> {
+    return this.#spans.read(this.#fs, this.#directory, from, this.#durable)
   }
 
   /** Writes and syncs everything appended, then closes files and locks. */
@@ -329,6 +354,7 @@ export class Wal implements LogStorage {
   #settle(): boolean {
     const batch = this.#batch
     this.#batch = []
+    this.#durable.offset = this.#flushedTo
     for (const job of batch) job.resolve()
     const isTight = this.#options.isTight?.() === true
     if (isTight) this.#next.dropZeros()
@@ -390,19 +416,26 @@ export class Wal implements LogStorage {
 
   /** Writes the data of a large entry from where it is: a copy would hold up the event loop. */
   async #writeUncopied(entry: LogEntry): Promise<void> {
+    this.#noteEntry(entry)
     const padding = this.#records.addEntryHead(entry)
     await this.#writePiece()
     await this.#file.write(entry.data, this.#flushedTo)
     this.#flushedTo += entry.data.length
     this.#bytesSinceSync += entry.data.length
     this.#records.addPadding(padding)
-    this.#lastIndex = entry.index
   }
 
   #addEntry(entry: LogEntry): void {
+    this.#noteEntry(entry)
     if (this.#sealed === undefined) this.#records.addEntry(entry)
     else this.#sealed.addEntry(entry)
-    this.#lastIndex = entry.index
+  }
+
+  /** Called before the record of an entry is added. */
+  #noteEntry({ index, data }: LogEntry): void {
+    const segment = this.#segments[this.#segments.length - 1]!
+    this.#spans.note(index, data.length, segment, this.#flushedTo + this.#records.length, this.#records.crc)
+    this.#lastIndex = index
   }
 
   #addHardState(hardState: LogHardState): void {
@@ -485,6 +518,7 @@ export class Wal implements LogStorage {
     // until then.
     const lock = await this.#fs.lock(path)
     this.#segments.push({ name, sequence, index, lock })
+    Object.assign(this.#durable, { sequence, offset: this.#flushedTo })
     this.#next = this.#prepareNext()
     this.#options.logger.info('created a new WAL segment', { path })
   }

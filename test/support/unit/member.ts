@@ -42,6 +42,7 @@ export class MemoryLog implements LogStorage {
   snapshot: LogSnapshot | undefined
   /** Calls in order. */
   readonly calls: string[] = []
+  keptAfter: Index | undefined
   isHeld = false
   isClosed = false
   /** When set, every later call throws it. */
@@ -83,6 +84,18 @@ export class MemoryLog implements LogStorage {
   async purge(maxSegments: number, maxSnapshots: number): Promise<void> {
     this.calls.push(`purge ${maxSegments} ${maxSnapshots}`)
     await this.#turn()
+  }
+
+  keepAfter(index: Index | undefined): void {
+    this.keptAfter = index
+  }
+
+  bytesAfter(index: Index): number {
+    return this.entries.slice(index).reduce((sum, { data }) => sum + data.length, 0)
+  }
+
+  async read(from: Index): Promise<readonly LogEntry[]> {
+    return this.entries.slice(from - 1, from + 199)
   }
 
   async close(): Promise<void> {

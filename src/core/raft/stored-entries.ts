@@ -1,0 +1,41 @@
+// Entries that have left the leader's memory, on their way from storage to a follower. The core asks for them, and is
+// given them later. Only applied entries leave memory, so storage has their final version.
+//
+// Differs: etcd sends a snapshot to a follower that needs such an entry.
+
+import type { MemberId } from '../../base/index.js'
+import { entryBytes } from './entry-bytes.js'
+import type { Entry } from './pb.js'
+import { type Progress, WantsAppend } from './progress.js'
+import type { Raft } from './raft.js'
+import type { EntryRead } from './settings.js'
+
+/** Returns the entries of the next append to `peer`. Starts a read when none are at hand. */
+export function takeStored(raft: Raft, follower: MemberId, peer: Progress): Entry[] {
+  const { fetched } = peer
+  if (fetched[0]?.index !== peer.next) {
+    if (peer.reading === undefined)
+      raft.config.entrySource!.read((peer.reading = { follower, lo: peer.next, hi: raft.log.firstIndex }))
+    return []
+  }
+  let count = 1
+  for (let bytes = entryBytes(fetched[0]); count < fetched.length; count++) {
+    if ((bytes += entryBytes(fetched[count]!)) > raft.config.maxSizePerMessageBytes) break
+  }
+  return fetched.splice(0, count)
+}
+
+/** Takes the result of a read. False when it does not hold the entries of this log. */
+export function onEntriesRead(raft: Raft, read: EntryRead, found: readonly Entry[]): boolean {
+  const peer = raft.peers.get(read.follower)
+  // Each term has progress records of its own.
+  if (peer?.reading !== read) return true
+  peer.reading = undefined
+  raft.wantAppend(peer, WantsAppend.entries)
+  const entries = found.slice(0, read.hi - read.lo)
+  const isOfLog = ({ index, term }: Entry, i: number): boolean =>
+    index === read.lo + i && term === raft.log.pastTerms.at(index)
+  if (entries.length === 0 || !entries.every(isOfLog)) return false
+  if (peer.state === 'replicate' && peer.next === read.lo) peer.fetched = entries
+  return true
+}

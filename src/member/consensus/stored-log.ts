@@ -1,0 +1,157 @@
+// The log on the disk as a source for members that lag (design note 10). Decides who gets entries instead of a snapshot,
+// reads them, and keeps the segments that a member may still need.
+
+import { type Index, type MemberId, NO_INDEX, RingQueue, hexId, index as toIndex } from '../../base/index.js'
+import type { Membership } from '../../core/apply/index.js'
+import type { EntryRead, EntrySource } from '../../core/raft/index.js'
+import type { Clock, LogStorage, Logger, PeerNetwork } from '../../env/index.js'
+import type { RaftDriver } from './raft-driver.js'
+
+/** Size of a log that is sent even if the store is smaller: installing a snapshot has a fixed cost. */
+const CHEAP_BYTES = 16 * 1024 * 1024
+/** Time after its last read for which a member counts as catching up. */
+const READING_MS = 30_000
+/** Age beyond which no entry is kept for a member that does not read. */
+const KEEP_MS = 3600_000
+
+export interface StoredLogOptions {
+  readonly log: Pick<LogStorage, 'bytesAfter' | 'read' | 'keepAfter'>
+  readonly clock: Pick<Clock, 'monotonicMs'>
+  readonly logger: Logger
+  readonly store: { readonly storedBytes: number }
+  readonly membership: Pick<Membership, 'members'>
+  readonly network: Pick<PeerNetwork<never>, 'activeSinceMs'>
+  /** Lag beyond which a member gets a snapshot, if the operator has set one. */
+  readonly catchUpEntries: number | undefined
+  /** Index of the snapshot that this process has started from. */
+  readonly startIndex: Index
+  readonly driver: () => Pick<RaftDriver, 'node' | 'onEntriesRead'>
+  /** Returns the index of the oldest snapshot whose receiver may need the entries after it; Infinity without one. */
+  readonly snapshotIndex: () => number
+  /** Returns the members for which the disk has space to keep segments. */
+  readonly spaceFor: () => 'all' | 'catching up' | 'none'
+}
+
+/** State of another member, as far as this one knows it. */
+interface Other {
+  /** Index that it has probably reached. */
+  index: Index
+  /** Periods without a link, less those with one since. A follower takes it to lag until that is 0 again. */
+  absence: number
+  readsUntilMs: number
+}
+
+export class StoredLog implements EntrySource {
+  readonly #options: StoredLogOptions
+  readonly #others = new Map<MemberId, Other>()
+  /** The applied index at each `observe` within `KEEP_MS`. */
+  readonly #history = new RingQueue<{ readonly atMs: number; readonly index: Index }>()
+  /** Index of the newest entry that is older than that. */
+  #aged = NO_INDEX
+  readonly #reads = new Set<Promise<void>>()
+  /** Index of the newest entry that could not be read. */
+  #unreadable = NO_INDEX
+
+  constructor(options: StoredLogOptions) {
+    this.#options = options
+  }
+
+  /** Tells whether the disk has all entries after `prev`. */
+  reaches(prev: Index): boolean {
+    return prev >= this.#unreadable && this.#options.log.bytesAfter(prev) !== undefined
+  }
+
+  /** A new member gets a snapshot instead, so that it inherits no deleted values. */
+  serves(id: MemberId, prev: Index): boolean {
+    const { catchUpEntries, driver, snapshotIndex } = this.#options
+    if (prev === NO_INDEX || !this.reaches(prev)) return false
+    if (prev >= snapshotIndex() || this.#isReading(id)) return true
+    return catchUpEntries === undefined ? this.#isCheap(prev) : driver().node.applied - prev <= catchUpEntries
+  }
+
+  read(read: EntryRead): void {
+    this.#otherOf(read.follower).readsUntilMs = this.#options.clock.monotonicMs() + READING_MS
+    const reading = this.#read(read).finally(() => this.#reads.delete(reading))
+    this.#reads.add(reading)
+  }
+
+  async #read(read: EntryRead): Promise<void> {
+    const { driver, log, logger } = this.#options
+    let error: unknown = 'the entries are missing, or are of another term'
+    const entries = await log.read(read.lo).catch((cause: unknown) => {
+      error = cause
+      return []
+    })
+    driver().onEntriesRead(read, entries, () => {
+      this.#unreadable = toIndex(Math.max(this.#unreadable, read.lo))
+      const fields = { 'remote-peer-id': hexId(read.follower), index: read.lo, error }
+      logger.warn('failed to read entries from the WAL; the member gets a snapshot instead', fields)
+    })
+  }
+
+  /** Estimates how far the others are, since a follower may lead when one of them returns. Called periodically. */
+  observe(): void {
+    const { clock, driver, membership } = this.#options
+    const { node } = driver()
+    const history = this.#history
+    const earlier = history.length === 0 ? this.#origin : history.at(history.length - 1).index
+    const atMs = clock.monotonicMs()
+    history.push({ atMs, index: node.applied })
+    while (history.peek()!.atMs < atMs - KEEP_MS) this.#aged = history.shift()!.index
+    const ids = membership.members().flatMap(({ id }) => (id === node.id ? [] : [id]))
+    for (const id of this.#others.keys()) if (!ids.includes(id)) this.#others.delete(id)
+    for (const id of ids) {
+      const other = this.#otherOf(id)
+      other.absence = Math.max(0, Math.min(history.length, other.absence + (this.#isLinked(id) ? -1 : 1)))
+      if (other.absence === 0) other.index = earlier
+    }
+  }
+
+  /** Tells the log which entries to keep. Called before it releases or removes any. */
+  keep(): void {
+    const { driver, log, snapshotIndex, spaceFor } = this.#options
+    const space = spaceFor()
+    if (space === 'none') return log.keepAfter(undefined)
+    const { node } = driver()
+    for (const { id, match } of node.status().progress)
+      if (id !== node.id && match !== NO_INDEX) this.#otherOf(id).index = match
+    const wanted = snapshotIndex() === Infinity ? [] : [toIndex(snapshotIndex())]
+    for (const [id, { index, absence }] of this.#others) {
+      // Only the leader knows that a member with a link lags.
+      const lags = absence > 0 || node.role === 'leader'
+      if (this.#isReading(id) || (space === 'all' && lags && index >= this.#aged && this.serves(id, index)))
+        wanted.push(index)
+    }
+    const kept = wanted.filter((index) => this.#isCheap(index))
+    log.keepAfter(kept.length === 0 ? undefined : toIndex(Math.min(...kept)))
+  }
+
+  /** Resolves when no read is under way. */
+  async idle(): Promise<void> {
+    await Promise.all(this.#reads)
+  }
+
+  get #origin(): Index {
+    return toIndex(Math.max(1, this.#options.startIndex))
+  }
+
+  #isCheap(prev: Index): boolean {
+    const { log, store } = this.#options
+    return (log.bytesAfter(prev) ?? Infinity) <= Math.max(CHEAP_BYTES, store.storedBytes)
+  }
+
+  #isReading(id: MemberId): boolean {
+    return this.#options.clock.monotonicMs() < (this.#others.get(id)?.readsUntilMs ?? -Infinity)
+  }
+
+  #isLinked(id: MemberId): boolean {
+    return this.#options.network.activeSinceMs(id) !== undefined
+  }
+
+  #otherOf(id: MemberId): Other {
+    let other = this.#others.get(id)
+    if (other === undefined)
+      this.#others.set(id, (other = { index: this.#origin, absence: 0, readsUntilMs: -Infinity }))
+    return other
+  }
+}

@@ -1,0 +1,120 @@
+// Positions of the entries in the segments, so that a leader can read them again.
+//
+// A span is a run of whole records in one segment. It holds the entries from the lowest index written in it up to that
+// of the next span. The rule of recovery applies within a span and between spans: a later record overrides its own index
+// and drops everything after it.
+//
+//   written   1 2 3 4 | 5 6 | 4' 5' 6' 6"
+//   spans     from 1    gone  from 4
+//   entries   1 2 3           4' 5'    6"
+//
+// Rejected: picking records by index and term. etcd's --force-new-cluster overwrites entries within a term.
+
+import type { FileSystem } from '../../env/index.js'
+import type { raftpb } from '../../proto/index.js'
+import { decodeEntry } from '../format/messages.js'
+import type { SegmentName } from '../format/segment-name.js'
+import { RecordType } from './frame.js'
+import { readRecords } from './segment-reader.js'
+
+/** Bytes and entries after which the next record begins a new span. One span is decoded in one turn. */
+const SPAN_BYTES = 1024 * 1024
+const SPAN_ENTRIES = 4096
+/** Maximum of spans, which only `--max-wals=0` reaches; then the older half is forgotten. */
+const SPANS_MAX = 65_536
+/** Size of an entry's record besides its data, about. */
+const FRAME_BYTES = 32
+
+interface Span {
+  readonly segment: SegmentName
+  /** Offset of the first record, and the running CRC before it. */
+  readonly offset: number
+  readonly crc: number
+  /** Size of all entries that were written before. */
+  readonly bytesBefore: number
+  /** Offset of the last record. */
+  lastOffset: number
+  first: number
+  count: number
+}
+
+export class EntrySpans {
+  /** Invariant: `first` ascends (wal-crash.test.ts reads every entry through them). */
+  readonly #spans: Span[] = []
+  #bytes = 0
+
+  /** Records an entry in the order of writing. `offset` is that of its record, `crc` the value before that. */
+  note(index: number, dataBytes: number, segment: SegmentName, offset: number, crc: number): void {
+    const spans = this.#spans
+    let span = spans[spans.length - 1]
+    if (span?.segment.sequence !== segment.sequence || (offset > span.lastOffset && isFull(span, offset))) {
+      if (spans.length >= SPANS_MAX) spans.splice(0, SPANS_MAX / 2)
+      span = { segment, offset, crc, bytesBefore: this.#bytes, lastOffset: offset, first: Infinity, count: 0 }
+      spans.push(span)
+    }
+    if (index < span.first) {
+      span.first = index
+      while (spans.length > 1 && spans.at(-2)!.first >= index) spans.splice(-2, 1)
+    }
+    span.lastOffset = offset
+    span.count++
+    this.#bytes += FRAME_BYTES + dataBytes
+  }
+
+  /** Forgets the segments up to `sequence`. */
+  dropThrough(sequence: number): void {
+    this.#spans.splice(0, this.#spans.findLastIndex(({ segment }) => segment.sequence <= sequence) + 1)
+  }
+
+  /** Returns the size of the entries from the span of `index` on; undefined when it is gone. */
+  bytesFrom(index: number): number | undefined {
+    const span = this.#spans[this.#find(index)]
+    return span && this.#bytes - span.bytesBefore
+  }
+
+  /** Returns the sequence number of the oldest segment with an entry from `index` on. */
+  sequenceFrom(index: number): number | undefined {
+    return this.#spans[Math.max(0, this.#find(index))]?.segment.sequence
+  }
+
+  /**
+   * Reads the entries of one span from `index` on; none when it is gone. `durable` is the end of the complete records.
+   * @throws WalCorrupt, or an error of the file system
+   */
+  async read(
+    fs: FileSystem,
+    directory: string,
+    index: number,
+    durable: { readonly sequence: number; readonly offset: number },
+  ): Promise<raftpb.Entry[]> {
+    const pos = this.#find(index)
+    if (pos < 0) return []
+    const { segment, offset, lastOffset, crc } = this.#spans[pos]!
+    const endIndex = this.#spans[pos + 1]?.first ?? Infinity
+    const endOffset = Math.min(lastOffset + 1, segment.sequence === durable.sequence ? durable.offset : Infinity)
+    const entries: raftpb.Entry[] = []
+    await readRecords(fs, `${directory}/${segment.name}`, offset, endOffset, crc, {
+      visit: (type, bytes, start, end) => {
+        if (type !== RecordType.entry) return
+        const entry = decodeEntry(bytes, start, end)
+        const at = entry.index - index
+        if (at < entries.length) entries.length = Math.max(0, at)
+        if (at === entries.length && entry.index < endIndex) entries.push(entry)
+      },
+    })
+    return entries
+  }
+
+  /** Returns the position of the last span that begins at or before `index`, or -1. */
+  #find(index: number): number {
+    let [lo, hi] = [0, this.#spans.length]
+    while (lo < hi) {
+      const middle = (lo + hi) >>> 1
+      if (this.#spans[middle]!.first <= index) lo = middle + 1
+      else hi = middle
+    }
+    return lo - 1
+  }
+}
+
+const isFull = (span: Span, offset: number): boolean => offset - span.offset >= SPAN_BYTES || span.count >= SPAN_ENTRIES

@@ -1,0 +1,158 @@
+// Members that lag get their entries from the leader's WAL: scripted runs of real servers.
+import assert from 'node:assert/strict'
+import { StoredLog } from '#src/member/consensus/stored-log.js'
+import { etcdserverpb, messageOf } from '#src/proto/index.js'
+import { LoggedEventHistory } from '#src/server/event-history.js'
+import { MAINTENANCE, rpcsOf } from './server/client.js'
+import { USUAL_WAL_DIR } from './server/disks.js'
+import type { Machine } from './server/machine.js'
+import { patch } from './server/patch.js'
+import { BASE_FLAGS, type FixedScenario } from './server/scenario.js'
+import { type Stage, play } from './server/stage.js'
+
+/** Long enough for two purges. */
+const PURGED_MS = 65_000
+const UNREADABLE = 'log: failed to read entries from the WAL; the member gets a snapshot instead'
+/** Without a member that needs them, segments go at the next purge. */
+const shortLog = (...flags: string[]): FixedScenario => ({
+  features: ['small segments'],
+  diskBytes: 1 << 30,
+  flags: [
+    ...BASE_FLAGS,
+    '--snapshot-count=20',
+    '--max-wals=1',
+    '--heartbeat-interval=500',
+    '--election-timeout=5000',
+    ...flags,
+  ],
+})
+
+const snapshotsOf = ({ world }: Stage): number => world.counts.get('log: receiving database snapshot') ?? 0
+
+const segmentsOf = async ({ disks }: Machine): Promise<string[]> =>
+  (await disks.data.list(USUAL_WAL_DIR)).filter((name) => name.endsWith('.wal')).sort()
+
+async function fill(stage: Stage, to: Machine, count: number, valueBytes = 10_000): Promise<void> {
+  for (let i = 0; i < count; i++) await stage.put(to, `k/${stage.world.nextId()}`, Buffer.alloc(valueBytes, i))
+}
+
+async function assertEqualHashes(stage: Stage): Promise<void> {
+  const hashes = new Set<number>()
+  for (const machine of stage.world.machines) {
+    await stage.count(machine, 'k/')
+    const response = await stage.client.call(machine, MAINTENANCE.hashKv, new etcdserverpb.HashKVRequest())
+    assert(typeof response === 'object')
+    hashes.add(response.hash)
+  }
+  assert.equal(hashes.size, 1)
+}
+
+/** Returns the leader, a follower, and one that has missed a megabyte. */
+async function withAbsent(stage: Stage): Promise<[Machine, Machine, Machine]> {
+  const machines = await stage.bootstrap(3)
+  const leader = stage.world.leader!
+  const [next, absent] = machines.filter((each) => each !== leader) as [Machine, Machine]
+  await absent.stop()
+  await fill(stage, leader, 100)
+  await stage.world.timeline.sleep(PURGED_MS)
+  return [leader, next, absent]
+}
+
+async function returnUnderNewLeader(stage: Stage): Promise<void> {
+  const [leader, next, absent] = await withAbsent(stage)
+  const targetId = next.process!.server.memberId!
+  await stage.client.call(leader, MAINTENANCE.moveLeader, messageOf(etcdserverpb.MoveLeaderRequest, { targetId }))
+  absent.start()
+  await assertEqualHashes(stage)
+  assert.equal(snapshotsOf(stage), 0, 'a snapshot was sent')
+  await stage.world.timeline.sleep(2 * PURGED_MS)
+  for (const each of [leader, next]) assert((await segmentsOf(each)).length < 30, 'the extra segments stay')
+}
+
+async function returnBeyondFlag(stage: Stage): Promise<void> {
+  const [leader, , absent] = await withAbsent(stage)
+  assert((await segmentsOf(leader)).length < 30, 'segments are kept that nobody gets')
+  absent.start()
+  await assertEqualHashes(stage)
+  assert.equal(snapshotsOf(stage), 1)
+}
+
+const returnToDamaged = (damage: (bytes: Uint8Array) => Uint8Array) => async (stage: Stage) => {
+  const [leader, , absent] = await withAbsent(stage)
+  const path = `${USUAL_WAL_DIR}/${(await segmentsOf(leader))[20]}`
+  leader.disks.data.replace(path, damage(leader.disks.data.content(path).slice()))
+  absent.start()
+  await assertEqualHashes(stage)
+  assert.deepEqual([snapshotsOf(stage), stage.world.counts.get(UNREADABLE), leader.exits], [1, 1, []])
+}
+
+/** The link carries 250 kB/s. Writers take 100 of them at first, and later more than all. */
+async function joinOverNarrowLink(stage: Stage): Promise<void> {
+  const { timeline, network } = stage.world
+  const [leader] = (await stage.bootstrap(1)) as [Machine]
+  await fill(stage, leader, 80, 100_000)
+  const learner = stage.newMachine()
+  const request = messageOf(etcdserverpb.MemberAddRequest, { peerUrls: [learner.peerUrl], isLearner: true })
+  await stage.client.call(leader, rpcsOf(etcdserverpb.ClusterService).memberAdd, request)
+  network.narrow.add(`${leader.host}>${learner.host}`)
+  learner.start(stage.flags('existing'))
+  const write = async (seconds: number, each: number): Promise<void> => {
+    for (let i = 0; i < seconds; i++) await Promise.all([fill(stage, leader, each, 100_000), timeline.sleep(1000)])
+  }
+  await write(80, 1)
+  assert.deepEqual([snapshotsOf(stage), learner.isServing], [1, true])
+  assert.match(leader.metrics, /^quorate_autopilot_waiting_seconds 0$/m)
+  assert(leader.process!.memory.heldBy('raft_log') < 300_000)
+  assert.doesNotMatch(reports.join(), /cannot keep up/)
+  await write(25, 4)
+}
+
+const reports: string[] = []
+const stopRecording = patch(
+  LoggedEventHistory.prototype,
+  'waits',
+  (waits) =>
+    function (this: LoggedEventHistory, task, why) {
+      if (why !== undefined) reports.push(`${task}: ${why}`)
+      waits.call(this, task, why)
+    },
+)
+const joined = await play(joinOverNarrowLink, shortLog('--snapshot-catchup-entries=50')).finally(stopRecording)
+const results = new Map([
+  ['a new member whose link outpaces the writers needs one snapshot', joined],
+  ['a member that was away gets the log, also from a new leader', await play(returnUnderNewLeader, shortLog())],
+  ['the same with encryption', await play(returnUnderNewLeader, shortLog('--quorate-encryption-keys=/etc/keys'))],
+  [
+    '--snapshot-catchup-entries bounds the lag',
+    await play(returnBeyondFlag, shortLog('--snapshot-catchup-entries=50')),
+  ],
+  [
+    'a corrupt segment costs a snapshot',
+    await play(
+      returnToDamaged((bytes) => bytes.fill(255, 5000, 5001)),
+      shortLog(),
+    ),
+  ],
+  [
+    'so does a truncated one',
+    await play(
+      returnToDamaged((bytes) => bytes.subarray(0, 5000)),
+      shortLog(),
+    ),
+  ],
+])
+const restore = patch(StoredLog.prototype, 'keep', () => () => undefined)
+const [withoutKeeping] = await play(returnUnderNewLeader, shortLog()).finally(restore)
+
+// Loaded last, as in server.test.ts.
+const { default: t } = await import('tap')
+for (const [name, failures] of results) t.same(failures, [], name)
+t.match(withoutKeeping, 'a snapshot was sent', 'the segments would have been purged')
+for (const report of [
+  /^catch up with the leader: it has received [\d.]+ MB of a snapshot of about 8[\d.]* MB, about \d+s left$/m,
+  /^bring members up to date: \w+ has received [\d.]+ MB of a snapshot of about 8[\d.]* MB, about \d+s left$/m,
+  /^bring members up to date: \w+ is \d+ entries behind, about \d+s left$/m,
+  /^bring members up to date: \w+ is \d+ entries behind, and cannot keep up/m,
+  /^catch up with the leader: it is \d+ entries behind/m,
+])
+  t.match(reports.join('\n'), report)
