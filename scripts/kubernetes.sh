@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
-# Installs conda-forge's builds of Kubernetes programs into .reference/:
+# Installs conda-forge's builds of Kubernetes programs, and of an object store, into .reference/:
 #   kube-apiserver, kube-controller-manager, kubectl   a control plane without nodes
 #   helm             for the chart in deploy/helm
+#   weed             SeaweedFS, for backups
 #   kubernetes-node  for scripts/kubernetes-node: kubeadm, kubelet and the others, 600 MB
 #   scripts/kubernetes.sh [NAME]...      default: all
 # Needs micromamba. Exits at the first failure and prints the reason; suites that need the tool are then skipped.
@@ -26,12 +27,13 @@ fetch() {
   mkdir -p "$root" && mv "$work/$name" "$root/$name"
 }
 
-[ $# -gt 0 ] || set -- kube-apiserver kube-controller-manager kubectl helm kubernetes-node
+[ $# -gt 0 ] || set -- kube-apiserver kube-controller-manager kubectl helm weed kubernetes-node
 for tool in "$@"; do
   case $tool in
     kube-apiserver | kube-controller-manager) fetch "$tool" kubernetes-server=1.34.3 "$tool" ;;
     kubectl) fetch "$tool" kubernetes-client=1.34.3 kubectl ;;
     helm) fetch "$tool" kubernetes-helm=4.2.0 helm ;;
+    weed) fetch "$tool" seaweedfs=4.18 weed ;;
     kubernetes-node)
       fetch "$tool" "kubernetes=1.34.3 coredns=1.8.4" \
         kubeadm kubelet kubectl kube-apiserver kube-controller-manager kube-scheduler kube-proxy coredns ;;

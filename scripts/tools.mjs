@@ -28,6 +28,7 @@ const SCRIPTS = {
   prometheus: 'scripts/operator-tools.sh',
   promtool: 'scripts/operator-tools.sh',
   moto_server: 'scripts/moto.sh',
+  weed: 'scripts/kubernetes.sh',
 }
 
 /** Debian packages whose name differs from the program's. */

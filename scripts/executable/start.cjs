@@ -94,7 +94,7 @@ function loadFromMemory(module, library) {
     orAdvise('Allow the process to write and execute files in memory (SELinux, AppArmor, ulimit -f)', () => {
       writeFileSync(Number(name), library)
       // The dynamic linker knows a library by its path. All files were open at once, so each has another number.
-      process.dlopen(module, `/proc/self/fd/${name}`)
+      openLibrary(module, `/proc/self/fd/${name}`)
     })
   } finally {
     closeSync(Number(name))
@@ -106,10 +106,16 @@ function loadFromDisk(module, library) {
   const directory = mkdtempSync(`${tmpdir()}/quorate-`)
   try {
     writeFileSync(`${directory}/addon.node`, library)
-    process.dlopen(module, `${directory}/addon.node`)
+    openLibrary(module, `${directory}/addon.node`)
   } finally {
     rmSync(directory, { recursive: true })
   }
+}
+
+/** A worker thread loads the library by `libraryPath`, which the dynamic linker still knows when the file is gone. */
+function openLibrary(module, path) {
+  process.dlopen(module, path)
+  Object.defineProperty(module.exports, 'libraryPath', { value: path })
 }
 
 function orAdvise(advice, step) {

@@ -55,7 +55,7 @@ export const PEER_LIMITS = {
   /** Callbacks on one control lane. Beyond: the dial fails. */
   tunnels: 8,
   /** Bytes that a tunnel has delivered and HTTP/2 has not read: twice its window. Beyond: the connection is closed. */
-  tunnelUnreadBytes: 16 * MIB,
+  tunnelUnreadBytes: 32 * MIB,
   /** Tunnels over HTTP/1.1 that one peer port has accepted. Beyond: refused with 503. */
   httpTunnels: 256,
   /** Size of one post of such a tunnel; nginx accepts 1 MiB by default. Beyond: refused with 413. */

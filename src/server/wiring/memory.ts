@@ -71,7 +71,7 @@ export function meterMember(budget: MemoryBudget, member: Member, network: RaftN
   budget.meter('watchers', () => member.watches.hub.watcherBytes)
   budget.meter('proposals', () => member.proposalBytes)
   budget.meter('partial_requests', () => member.overflowBytes)
-  // The log beyond its share is reported with the snapshot that it is held for, but is charged to the log.
+  // A log beyond its share, as at a start, is reported in the share of snapshots, but is charged to the log.
   const logBytes = (): number => member.logBytes
   budget.meter('raft_log', () => Math.min(logBytes(), shares.raft_log), logBytes)
   budget.meter(
