@@ -9,6 +9,7 @@
 // --when also takes leader-death and leader-transfer, for sessions.
 // --memory is the limit of each process, in MiB.
 // --together runs the step of both contenders at the same time, so that the noise of a machine hits them alike.
+// It needs spare cores: without them, etcd's threads get more time than quorate's one.
 // --logs prints the servers' warnings after a step that failed.
 import { parseArgs } from 'node:util'
 import { Workbench } from '../dist-test/test/support/workbench.js'
