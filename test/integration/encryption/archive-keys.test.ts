@@ -102,7 +102,8 @@ t.test('locked files are retained as long as they would be with their keys', asy
   }
   const times = names.map((name) => Number(name.split('-')[2]) * 1000)
   const counts = new Set<number>()
-  for (let nowMs = Math.min(...times); nowMs < Date.now() + 2000; nowMs += 250) {
+  const endMs = Date.now() + 2000
+  for (let nowMs = Math.min(...times); nowMs < endMs; nowMs += 250) {
     const [locked, open] = [await removedBy(['third'], nowMs), await removedBy(['third', 'second', 'first'], nowMs)]
     if (locked.some((name) => !open.includes(name))) t.fail(`removed too early: ${locked.join()}`)
     counts.add(locked.length)
