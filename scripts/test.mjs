@@ -30,6 +30,8 @@ import { batchesOf, isAlone, isComputing, isInGate, isQuick, isShared, missingFo
 
 /** More processes than processors, because tests spend much time waiting. */
 const MORE_WORKERS = 2
+/** One file of this suite runs all of `npm test` under Wine. */
+const WINDOWS_TIMEOUT_MS = 60 * 60_000
 const PROCESSORS = Math.min(4, availableParallelism())
 
 const { values, positionals } = parseArgs({
@@ -95,7 +97,12 @@ async function drain(jobs) {
 }
 
 async function runBatch(files) {
-  const runner = new Runner({ isBackground: files.every(isBackground), env: { TEST_EXECUTABLE: executable } })
+  const timeoutMs = files[0].suite === 'windows' ? WINDOWS_TIMEOUT_MS : undefined
+  const runner = new Runner({
+    timeoutMs,
+    isBackground: files.every(isBackground),
+    env: { TEST_EXECUTABLE: executable },
+  })
   for (const file of files) {
     report.add(await runner.run(file, { isShared: isShared(file), isComputing: isComputing(file) }))
   }
