@@ -229,3 +229,11 @@ t.test('a busy loop polls again for each new connection, and its work still has 
   t.ok(spent['accept']! > clock.monotonicMs() / 4, 'accepting has its share')
   t.ok(gapMs <= CONNECT_MS + TURN_MS + 4 * STEP_MS, `${gapMs} ms between turns`)
 })
+
+t.test('a queue of requests keeps its part of the turn behind one that always overruns', async (t) => {
+  const { scheduler, spent, steps, endless, measure } = setUp()
+  scheduler.queue('request').run(steps('input', Infinity, 2 * REQUEST_MS))
+  endless('request', 'apply')
+  await measure()
+  t.equal(spent.apply, (100 * REQUEST_MS) / 2)
+})

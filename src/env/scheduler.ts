@@ -228,11 +228,13 @@ class Scheduler {
     do {
       let weights = 0
       for (let i = 0; i < lanes.length; i++) weights += weightOf(lanes.at(i))
-      // Each lane runs in each round, and later ones get what earlier ones leave.
+      // Each lane runs in each round, and later ones get what earlier ones leave. Requests pass through several lanes,
+      // so each keeps its part after an overrun: at one step a turn, it would set the pace of all.
+      const leastMs = priority === 'request' ? (allowedMs - usedMs) / weights : 0
       for (let left = lanes.length; left > 0; left--) {
         const lane = lanes.shift()!
         const weight = weightOf(lane)
-        this.#runLane(lane, Math.max(0, allowedMs - usedMs) * Math.min(1, weight / Math.max(weights, 1)))
+        this.#runLane(lane, Math.max(leastMs, (allowedMs - usedMs) * Math.min(1, weight / Math.max(weights, 1))))
         weights -= weight
         usedMs = this.#clock.monotonicMs() - startedMs + this.#lentMs - lentMs
       }

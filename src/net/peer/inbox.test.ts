@@ -60,3 +60,13 @@ t.test('limits the proposals per turn, and delivers the rest in later ones', asy
   while (receiver.messages.length < count) await new Promise((resolve) => setImmediate(resolve))
   t.equal(receiver.messages.length, count)
 })
+
+t.test('a member without time still gets its messages in batches, of a bounded size', async (t) => {
+  let nowMs = 0
+  const inbox = new Inbox(SELF, { ...realClock, monotonicMs: () => (nowMs += 10) })
+  const receiver = new TestReceiver()
+  inbox.open(receiver)
+  for (let i = 0; i < 1000; i++) inbox.push(source, batchOf(MessageType.MsgApp), false)
+  while (receiver.messages.length < 1000) await new Promise((resolve) => setImmediate(resolve))
+  t.equal(receiver.batches.length, 8)
+})

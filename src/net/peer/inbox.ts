@@ -1,6 +1,7 @@
 // Received batches of all lanes that wait to be decoded. Control messages come before appends, and forwarded proposals
 // last. Lanes have separate connections, so one callback need not contain everything that a member sent. Decoding
-// stops at the scheduler's deadline.
+// stops at the scheduler's deadline, but not before a few small messages: consensus pays for each delivery, so a member
+// that is short of time would fall further behind with single ones.
 
 import { type MemberId, RingQueue } from '../../base/index.js'
 import {
@@ -28,6 +29,9 @@ export interface BatchSource {
   onOverflow(): void
 }
 
+/** Messages and entries that are decoded whatever the time. */
+const LEAST_ITEMS = 256
+
 interface Item {
   readonly source: BatchSource
   readonly batch: ReceivedBatch
@@ -43,6 +47,8 @@ export class Inbox {
   readonly #proposals = new RingQueue<raftpb.Message>()
   #receiver: PeerReceiver<raftpb.Message> | undefined
   #isScheduled = false
+  /** Messages and entries of the current delivery. */
+  #items = 0
   readonly #run = (): void => this.#decode()
 
   constructor(self: MemberId, clock: Clock) {
@@ -89,10 +95,11 @@ export class Inbox {
     if (receiver === undefined) return
     const deadlineMs = this.#scheduler.deadline()
     const messages: raftpb.Message[] = []
+    this.#items = 0
     while (this.#control.length > 0 || this.#appends.length > 0) {
       const queue = this.#control.length > 0 ? this.#control : this.#appends
       if (this.#take(queue.peek()!, messages, deadlineMs)) queue.shift()
-      if (!this.#scheduler.hasTime(deadlineMs)) break
+      if (!this.#goesOn(deadlineMs, 1)) break
     }
     for (let i = 0; i < PEER_LIMITS.proposalsPerTurn && this.#proposals.length > 0; i++) {
       messages.push(this.#proposals.shift()!)
@@ -116,7 +123,7 @@ export class Inbox {
         if (message.type !== raftpb.MessageType.MsgProp) messages.push(message)
         else if (this.#proposals.length < PEER_LIMITS.proposals) this.#proposals.push(message)
         else source.onOverflow()
-        if (!this.#scheduler.hasTime(deadlineMs)) return false
+        if (!this.#goesOn(deadlineMs, 1 + message.entries.length)) return false
       }
     } catch (error) {
       if (!(error instanceof MalformedMessage)) throw error
@@ -125,6 +132,11 @@ export class Inbox {
     }
     source.onConsumed(batch)
     return true
+  }
+
+  #goesOn(deadlineMs: number, items: number): boolean {
+    this.#items += items
+    return this.#scheduler.hasTime(deadlineMs) || this.#items < LEAST_ITEMS
   }
 
   #isFrom(message: raftpb.Message, source: BatchSource): boolean {

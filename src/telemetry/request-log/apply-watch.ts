@@ -105,6 +105,8 @@ export class ApplyWatch implements MemberObserver {
       prefix: '',
       ...this.#textsOf(index, outcome),
     })
+    // Otherwise a slow line would make the next request look slow, and cause another line.
+    this.#lastMs = this.#options.clock.monotonicMs()
   }
 
   #textsOf(index: number, { response, status }: ApplyOutcome): Readonly<Record<string, string>> {

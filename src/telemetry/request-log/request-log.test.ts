@@ -13,7 +13,7 @@ const FAILED = { code: Code.unavailable, message: 'etcdserver: no leader' }
 
 const isStatus = (answer: object): answer is Status => 'code' in answer
 
-const world = (options: { debug?: boolean } = {}) => {
+const world = (options: { debug?: boolean; lineMs?: number } = {}) => {
   const clock = new HandClock({ startMs: 1000 })
   const { logger, lines } = recordingLogger(options.debug)
   const metrics = new MetricsRegistry()
@@ -37,6 +37,7 @@ const world = (options: { debug?: boolean } = {}) => {
     if (!endsNow) clock.tick(tookMs)
     const decodeRequest = (): object => {
       decoded++
+      clock.skip(options.lineMs ?? 0)
       return request
     }
     const status = answer === undefined ? FAILED : isStatus(answer) ? answer : undefined
@@ -183,4 +184,13 @@ t.test('a flood of slow calls is counted whole, and logged ten times a second', 
   }
   t.same(flood(false), { logged: 20, later: 2, decoded: 22, slowReads: 51 })
   t.same(flood(true), { logged: 100, later: 2, decoded: 102, slowReads: 51 })
+})
+
+t.test('a flood of lines that are slow to write leaves the time to the calls', async (t) => {
+  const { call, lines } = world({ lineMs: 50 })
+  for (let i = 0; i < 1000; i++) {
+    call('Put', put, 10, new PutResponse())
+    call('Put', put, 400, new PutResponse(), true)
+  }
+  t.ok(lines.length > 5 && lines.length < 20, `${lines.length} lines in 10 s`)
 })

@@ -44,6 +44,10 @@ export interface RequestLogOptions {
  * second their lines would take a tenth of the thread.
  */
 const SLOW_LINES_PER_SECOND = 10
+/** In a flood, a line counts once more for each such time that it takes: a member short of CPU would do little else. */
+const LINE_MS = 1
+/** So that one stall does not silence the log for long. */
+const LINE_MS_MAX = 100
 
 /** Names of the metric's label. */
 type ReadKind = 'Range' | 'ReadonlyTxn'
@@ -106,25 +110,28 @@ class KindOfRequest implements AnswerWatcher {
   answered(call: WatchedCall, response: unknown, status: Status | undefined): void {
     const { clock, warningUnaryMs, warningApplyMs, logger, traces, onSlowRead } = this.#options
     const reads = this.#reads
+    const { stats, trace, read } = this.#lines
     const tookMs = clock.monotonicMs() - call.startedMs
     if (reads !== undefined && (status === undefined || !reads.isUnread(status))) {
       reads.durations.observe(status === undefined, tookMs / 1000)
     }
-    if (tookMs > warningUnaryMs) {
-      if (this.#mayLog(this.#lines.stats)) logger.warn('request stats', this.#stats(call, response, tookMs))
-    } else if (logger.debugEnabled) logger.debug('request stats', this.#stats(call, response, tookMs))
-    if (tookMs > TRACE_MS && this.#mayLog(this.#lines.trace)) traces?.write(call, response, tookMs)
+    if (tookMs > warningUnaryMs)
+      this.#log(stats, () => logger.warn('request stats', this.#stats(call, response, tookMs)))
+    else if (logger.debugEnabled) logger.debug('request stats', this.#stats(call, response, tookMs))
+    if (tookMs > TRACE_MS) this.#log(trace, () => traces?.write(call, response, tookMs))
     if (reads === undefined || tookMs <= warningApplyMs) return
     onSlowRead()
-    if (this.#mayLog(this.#lines.read)) this.#logSlowRead(call.decodeRequest(), response, status, tookMs)
+    this.#log(read, () => this.#logSlowRead(call.decodeRequest(), response, status, tookMs))
   }
 
-  #mayLog(lines: TokenBucket): boolean {
+  #log(lines: TokenBucket, write: () => void): void {
     const { clock, logger } = this.#options
-    if (logger.debugEnabled) return true
-    if (lines.fill(clock.monotonicMs()).tokens < 1) return false
-    lines.tokens--
-    return true
+    if (logger.debugEnabled) return write()
+    const startedMs = clock.monotonicMs()
+    if (lines.fill(startedMs).tokens < 1) return
+    write()
+    if (--lines.tokens < SLOW_LINES_PER_SECOND / 2)
+      lines.tokens -= Math.min(LINE_MS_MAX, clock.monotonicMs() - startedMs) / LINE_MS
   }
 
   #logSlowRead(request: unknown, response: unknown, status: Status | undefined, tookMs: number): void {
