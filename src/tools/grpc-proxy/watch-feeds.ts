@@ -34,10 +34,10 @@ export class WatchFeeds implements WatchLaneOwner {
   readonly receiveBytesMax: number
   /** Watchers of all streams, with or without a feed; kept by the streams. */
   watcherCount = 0
-  readonly #lanes = new Map<string, WatchLane>()
+  readonly #lanes = new TextMap<string, WatchLane>()
   readonly #joinable = new TextMap<string, Feed>()
   /** Users by the tokens that they got through this proxy, oldest first. */
-  readonly #users = new Map<string, string>()
+  readonly #users = new TextMap<string, string>()
   readonly #savedEvents: Counter
   /** Watchers of all feeds, without the first of each. */
   #sharing = 0

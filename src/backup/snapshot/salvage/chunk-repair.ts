@@ -4,7 +4,7 @@
 // whether an entry succeeded. So its values are only candidates: those of the same key and size that differ least from
 // the corrupt bytes. A repair counts only if the chunk then has the checksum of its record.
 
-import { EMPTY_BYTES, type Key, equalBytes, keyOf, varintSize } from '../../../base/index.js'
+import { EMPTY_BYTES, type Key, TextMap, equalBytes, keyOf, varintSize } from '../../../base/index.js'
 import { ChunkBuilder, ChunkHint, ChunkView } from '../../../core/mvcc/index.js'
 import { KeyValueView, type etcdserverpb, encodeKeyValue, encodeTombstone } from '../../../proto/index.js'
 
@@ -43,7 +43,7 @@ interface Slot {
 
 /** Takes corrupt chunks (`add`), then all puts of the log (`offer`). */
 export class ChunkRepairs {
-  readonly #slots = new Map<Key, Slot[]>()
+  readonly #slots = new TextMap<Key, Slot[]>()
 
   /** `corrupt` is borrowed. Returns a function for the end, which returns the original chunk if it was found. */
   add(hint: Uint8Array, corrupt: Uint8Array, isOriginal: (chunk: Uint8Array) => boolean): () => Uint8Array | undefined {
