@@ -127,7 +127,7 @@ metadata:
   annotations:
     quorate/chart: quorate
     quorate/members: "3"
-    quorate/pod-template: "52d594a81e2b831fa34ab6b95efb2d6774ed1fa0203cb0c44e5d8ae85f04cad5"
+    quorate/pod-template: "67ef7d4d8f28cbb05140890fa9c21cc614650f79ef79cd8850594abb1a534cb7"
 spec:
   serviceName: etcd
   replicas: 3
