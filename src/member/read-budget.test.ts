@@ -133,3 +133,23 @@ t.test('reads take turns while other holders have the memory', async (t) => {
   await clock.advance(500)
   t.same(events(), ['b', 'c'])
 })
+
+t.test('a crowd of clients that all hold memory takes turns', async (t) => {
+  const budget = new ReadBudget(new HandClock(), 300)
+  const admitted: LargeRead[] = []
+  for (let i = 0; i < 5000; i++) {
+    const read: LargeRead = {
+      client: `client ${i % 100}`,
+      isRefusable: true,
+      canceled: false,
+      idleSinceMs: undefined,
+      onAdmitted: () => admitted.push(read),
+      onDropped: (cause) => t.fail(cause),
+    }
+    budget.request(read, 1, 1)
+  }
+  for (let i = 0; i < 1700; i++) budget.release(admitted[i]!)
+  const turns = new Map<string, number>()
+  for (const { client } of admitted) turns.set(client, (turns.get(client) ?? 0) + 1)
+  t.same([turns.size, ...new Set(turns.values())], [100, 20])
+})

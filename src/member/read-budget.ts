@@ -20,6 +20,8 @@ const SPARE_SHARE = 0.5
 const CHECK_MS = 500
 /** Reads that one check ends; the others follow at the next. */
 const DROPS_PER_CHECK = 4096
+/** Clients that are compared for the next read, so that a crowd does not make each read dearer. They take turns. */
+const COMPARED_CLIENTS = 8
 
 export interface LargeRead {
   /** Address and port of the client. */
@@ -138,6 +140,7 @@ export class ReadBudget {
     for (let next = this.#next(); next !== undefined && this.#fits(next); next = this.#next()) {
       this.#dequeue(next.read)
       this.#hold(next.read, next.sizeBytes)
+      this.#moveToEnd(next.read.client)
       next.read.onAdmitted()
     }
     if (this.#queue.size > 0) this.#timer ??= this.#clock.every(CHECK_MS, () => this.#check())
@@ -147,14 +150,21 @@ export class ReadBudget {
     }
   }
 
+  #moveToEnd(client: string): void {
+    const own = this.#queueByClient.get(client)
+    if (own === undefined || this.#queueByClient.size <= COMPARED_CLIENTS) return
+    this.#queueByClient.delete(client)
+    this.#queueByClient.set(client, own)
+  }
+
   #next(): QueuedRead | undefined {
     let [next] = this.#unserved
     if (next === undefined) {
-      // Each of these clients holds memory, which bounds their number.
-      let leastBytes = Infinity
+      let [leastBytes, left] = [Infinity, COMPARED_CLIENTS]
       for (const [client, own] of this.#queueByClient) {
         const heldBytes = this.#heldByClient.get(client)!
         if (heldBytes < leastBytes) [next, leastBytes] = [own, heldBytes]
+        if (--left === 0) break
       }
     }
     const [oldest] = next ?? []

@@ -88,9 +88,11 @@ export class RequestDurations {
 
 /** Returns the name under which etcd counts a request: that of its only set field, such as `Put`. */
 export function kindOf(request: etcdserverpb.InternalRaftRequest): string {
-  // The most frequent kind.
+  // The most frequent kinds.
   if (request.put !== undefined) return 'Put'
   if (request.txn !== undefined) return 'Txn'
+  if (request.leaseGrant !== undefined) return 'LeaseGrant'
+  if (request.leaseRevoke !== undefined) return 'LeaseRevoke'
   const [name] = fieldOf(request) ?? ['unknown']
   return name.charAt(0).toUpperCase() + name.slice(1)
 }
