@@ -141,7 +141,10 @@ t.test('decoding yields to the loop, reads control first, and stops for streams 
     return read()
   }
   costMs = 1
-  const list = Array.from({ length: 10 }, (_, i) => message(MessageType.MsgApp, OTHER, SELF, { index: index(i) }))
+  const entries = Array.from({ length: 100 }, () => new raftpb.Entry())
+  const list = Array.from({ length: 10 }, (_, i) =>
+    message(MessageType.MsgApp, OTHER, SELF, { index: index(i), entries }),
+  )
   appends.send(new BatchWriter().write(list, 1))
   control.send(new BatchWriter().write([message(MessageType.MsgHeartbeat, OTHER, SELF)], 1))
   await turn()

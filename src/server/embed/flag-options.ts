@@ -10,7 +10,7 @@ export interface FlagOptions {
   readonly walDir?: string | undefined
   /** Applied entries after which a snapshot of the raft state is written. Default: `10000`. */
   readonly snapshotCount?: number | undefined
-  /** Log entries kept in memory for slow followers after a snapshot. Default: `5000`. */
+  /** If given, the lag in entries beyond which a member gets a snapshot. Otherwise it gets the log while that is smaller than the store. Default: `5000`. */
   readonly snapshotCatchupEntries?: number | undefined
   /** Interval of the leader's heartbeats, and length of a raft tick, in milliseconds. Default: `100`. */
   readonly heartbeatInterval?: number | undefined
