@@ -94,7 +94,7 @@ const SHRUNK = [
 export type Fault = (typeof FAULTS)[number]
 export type Runbook = (typeof RUNBOOKS)[number]
 export type Outage = (typeof OUTAGES)[number]
-export type Feature = (typeof LIMITS | typeof SHRUNK | typeof WORKLOADS | typeof FAULTS | typeof RUNBOOKS)[number]
+type Feature = (typeof LIMITS | typeof SHRUNK | typeof WORKLOADS | typeof FAULTS | typeof RUNBOOKS)[number]
 
 export interface Scenario {
   readonly members: number
