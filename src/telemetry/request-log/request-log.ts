@@ -108,18 +108,25 @@ class KindOfRequest implements AnswerWatcher {
   }
 
   answered(call: WatchedCall, response: unknown, status: Status | undefined): void {
-    const { clock, warningUnaryMs, warningApplyMs, logger, traces, onSlowRead } = this.#options
+    const { clock, warningUnaryMs, warningApplyMs, logger } = this.#options
     const reads = this.#reads
-    const { stats, trace, read } = this.#lines
     const tookMs = clock.monotonicMs() - call.startedMs
     if (reads !== undefined && (status === undefined || !reads.isUnread(status))) {
       reads.durations.observe(status === undefined, tookMs / 1000)
     }
+    if (tookMs > Math.min(warningUnaryMs, warningApplyMs, TRACE_MS) || logger.debugEnabled)
+      this.#report(call, response, status, tookMs)
+  }
+
+  /** Apart from `answered`, so that a fast call allocates nothing for these closures. */
+  #report(call: WatchedCall, response: unknown, status: Status | undefined, tookMs: number): void {
+    const { warningUnaryMs, warningApplyMs, logger, traces, onSlowRead } = this.#options
+    const { stats, trace, read } = this.#lines
     if (tookMs > warningUnaryMs)
       this.#log(stats, () => logger.warn('request stats', this.#stats(call, response, tookMs)))
     else if (logger.debugEnabled) logger.debug('request stats', this.#stats(call, response, tookMs))
     if (tookMs > TRACE_MS) this.#log(trace, () => traces?.write(call, response, tookMs))
-    if (reads === undefined || tookMs <= warningApplyMs) return
+    if (this.#reads === undefined || tookMs <= warningApplyMs) return
     onSlowRead()
     this.#log(read, () => this.#logSlowRead(call.decodeRequest(), response, status, tookMs))
   }
