@@ -152,7 +152,8 @@ export function serverRefusal(socket: TLSSocket, options: ServerChecks): Error |
 
 /** Like `tls.connect`. The socket of a refused server is destroyed before what was written to it is sent. */
 export function connectTrusted(options: ServerChecks): TLSSocket {
-  const socket = connect(trustingOptions(options))
+  // `serverRefusal` checks the names, so `authorized` need only tell of the chain.
+  const socket = connect({ ...trustingOptions(options), checkServerIdentity: () => undefined })
   // Listeners of 'secureConnect' must not take a refused socket for a trusted one.
   const emit = socket.emit.bind(socket) as (event: string | symbol, ...args: unknown[]) => boolean
   socket.emit = (event: string | symbol, ...args: unknown[]): boolean => {

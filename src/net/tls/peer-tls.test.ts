@@ -8,7 +8,7 @@ import { opensslCiphers } from './cipher-suites.js'
 import { ServicePort } from '../service-port.js'
 import { createGrpcServer } from '../grpc/index.js'
 import { IoBatcher } from '../http2/index.js'
-import { getFromMember } from '../http-client.js'
+import { getFromMember, secureAgent } from '../http-client.js'
 import { DialedCall } from '../peer/dialed-call.js'
 import { DialedChannel } from '../peer/dialed-channel.js'
 import { type PeerDialTls, peerRequestOptions, secured } from './peer-tls.js'
@@ -201,4 +201,18 @@ t.test('replaced files are used for the next connection of the same channel', as
     await new Promise((resolve) => setTimeout(resolve, 10))
   }
   t.throws(() => peerRequestOptions(dialing({ material: pair('none') })), /open .*none\.crt: no such file or directory/)
+})
+
+t.test('requests to a member share a kept connection', async (t) => {
+  const url = `https://127.0.0.1:${await serve(t, listening())}`
+  const agent = secureAgent({ keepAlive: true })
+  t.teardown(() => agent.destroy())
+  const sockets = new Set()
+  agent.on('free', (socket) => sockets.add(socket))
+  for (let i = 0; i < 5; i++) {
+    await getFromMember(url, '/', 30_000, { ...peerRequestOptions(dialing()), agent })
+    await new Promise(setImmediate)
+  }
+  t.equal(sockets.size, 1)
+  t.notOk('checkServerIdentity' in peerRequestOptions(dialing()), 'on every version of Node.js')
 })

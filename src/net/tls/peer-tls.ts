@@ -2,7 +2,7 @@
 
 import type { RequestOptions } from 'node:https'
 import { type Socket, isIP } from 'node:net'
-import { type PeerCertificate, type SecureVersion, checkServerIdentity } from 'node:tls'
+import type { PeerCertificate, SecureVersion } from 'node:tls'
 import { connectTrusted } from '../../trust/index.js'
 import type { TlsMaterial } from './tls-files.js'
 import { type AllowedNames, REJECTED, hasNames, namesAdmit } from './tls-settings.js'
@@ -46,7 +46,10 @@ export const secured = (socket: Socket, settings: PeerDialTls, host: string): Pr
     })
   })
 
-/** Options of one request to `https://host...`, for `secureAgent`. */
+/**
+ * Options of one request to `https://host...`, for `secureAgent`. They must lack `checkServerIdentity`: with it,
+ * Node.js 24 opens a new connection for each request.
+ */
 export const peerRequestOptions = (tls: PeerDialTls): RequestOptions => ({
   ...contextOf(tls),
   ...checks(tls),
@@ -70,12 +73,4 @@ const checks = (settings: PeerDialTls) => ({
   otherName: settings.otherName,
   checkCertificate: (certificate: PeerCertificate): Error | undefined =>
     namesAdmit(certificate, settings) ? undefined : new Error(REJECTED),
-  // Part of OpenSSL's verdict.
-  checkServerIdentity: (host: string, certificate: PeerCertificate): Error | undefined => {
-    const failure = checkServerIdentity(host.replace(/%.*$/, ''), certificate)
-    const { otherName } = settings
-    const isOther = otherName !== undefined && checkServerIdentity(otherName, certificate) === undefined
-    if (failure !== undefined && !isOther) return failure
-    return namesAdmit(certificate, settings) ? undefined : new Error(REJECTED)
-  },
 })
