@@ -23,7 +23,7 @@ import { missing, repositoryRoot } from '../../support/repository.js'
 import { Workbench } from '../../support/workbench.js'
 import { RELEASES, type StoredValues } from './releases.js'
 
-t.setTimeout(5 * 60_000)
+t.setTimeout(RELEASES.length * 60_000)
 
 const WRITES = 300
 /** All keys, as requested by `etcdctl get "" --prefix`. */
