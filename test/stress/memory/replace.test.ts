@@ -16,7 +16,7 @@ const VALUE = Buffer.alloc(IS_FULL ? 4096 : 32_768, 'value')
 const KEYS = Math.ceil(STORE_BYTES / VALUE.length)
 const PUTS_PER_TXN = (256 * 1024) / VALUE.length
 const LOADERS = 8
-/** Bytes a second when the replacement begins. */
+/** Bytes a second during the replacement. */
 const WRITE_RATE = 1e6
 const WAIT_MS = IS_FULL ? 600_000 : 120_000
 
@@ -55,7 +55,13 @@ await t.test('members with little memory hold a large store and replace one of t
     kind: 'quorate',
     size: 3,
     directory: workbench.directory(),
-    flags: ['--quota-backend-bytes=8589934592', '--election-timeout=3000', '--strict-reconfig-check=false'],
+    flags: [
+      '--quota-backend-bytes=8589934592',
+      '--election-timeout=3000',
+      '--strict-reconfig-check=false',
+      // Without it, the member that restarts would catch up from the log.
+      '--snapshot-catchup-entries=100',
+    ],
     spawn: (path, args) => {
       groups.push(new MemoryGroup(LIMIT_BYTES))
       return workbench.spawn(...groups.at(-1)!.command(path, args))
@@ -94,12 +100,8 @@ await t.test('members with little memory hold a large store and replace one of t
   const writer = { stops: false }
   const writing = (async () => {
     const txnBytes = PUTS_PER_TXN * VALUE.length
-    for (let bytes = 0; !writer.stops; bytes += txnBytes) {
-      // The leader keeps a quarter of its limit for these writes. On a busy machine the transfer takes minutes, so the
-      // writer slows down on the way there.
-      const slowness = 16 ** ((8 * bytes) / LIMIT_BYTES)
-      await Promise.all([write(leader, (next += PUTS_PER_TXN)), delay((slowness * 1000 * txnBytes) / WRITE_RATE)])
-    }
+    while (!writer.stops)
+      await Promise.all([write(leader, (next += PUTS_PER_TXN)), delay((1000 * txnBytes) / WRITE_RATE)])
   })()
   const [old, kept] = cluster.members.filter((member) => member !== leader) as [ClusterMember, ClusterMember]
   const replace = async (): Promise<ClusterMember> => {
@@ -117,8 +119,11 @@ await t.test('members with little memory hold a large store and replace one of t
 
   // This member has a full index of its own when it needs a snapshot, and a log to replay.
   await kept.kill()
+  // For 30 s after a transfer or a read of its log, the leader sends entries whatever the lag.
+  const forgotten = delay(36_000)
   for (let bytes = 0; bytes < LIMIT_BYTES / 3; bytes += PUTS_PER_TXN * VALUE.length)
     await write(leader, (next += PUTS_PER_TXN))
+  await forgotten
   kept.launch()
   await kept.ready(WAIT_MS)
   t.match(kept.log, 'applied snapshot')
