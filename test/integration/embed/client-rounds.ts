@@ -60,8 +60,13 @@ const KINDS: Readonly<Record<string, Kind>> = {
   },
   election: async ({ client, signal }, name) => {
     await using leadership = await client.elect(name, 'a', { ttl: TTL_S, signal })
-    for await (const _ of client.observe(name, { signal })) break
+    // Once the lease has expired, no leader will come.
+    for await (const _ of client.observe(name, { signal: leadership.signal })) break
     await leadership.proclaim('b')
+  },
+  observer: async ({ client, signal }, name) => {
+    await client.put(`${name}/1`, 'a')
+    for await (const _ of client.observe(name, { signal })) break
   },
   'lock of a session': async ({ client, session }, name) => {
     await using _ = await client.lock(name, { lease: session })
