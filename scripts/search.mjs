@@ -35,8 +35,8 @@ if (!(minutes > 0 && Number.isFinite(minutes))) {
 }
 
 build()
-const { Tally } = await import('../dist-test/test/sim/server/tally.js')
-let tally
+/** Faults that the runs of the simulated cluster have drawn and judged. */
+const marks = []
 
 const targets = []
 for (const file of testFiles()) {
@@ -63,8 +63,7 @@ for (const { name, targets } of groups) {
 const failures = targets.flatMap(({ replay }) => replay ?? [])
 for (const replay of failures) console.log(`failed: ${replay}`)
 const passed = sum(targets, 'runs') - failures.length
-if (tally !== undefined) console.log(tally.render())
-const failed = failures.length + (tally?.neglected.length ?? 0)
+const failed = failures.length + (marks.length === 0 ? 0 : await printTally())
 console.log(`${passed} passed, ${failed} failed`)
 process.exit(failed === 0 && passed > 0 ? 0 : 1)
 
@@ -79,11 +78,20 @@ async function search() {
     target.seconds += seconds
     // The tests of one file use the same seeds.
     target.seeds += Math.max(1, ...[...output.matchAll(/^# seeds: (\d+)$/gm)].map(([, count]) => Number(count)))
-    for (const [, marks] of output.matchAll(/^# marks: (.*)$/gm)) (tally ??= new Tally()).add(JSON.parse(marks), true)
+    for (const [, json] of output.matchAll(/^# marks: (.*)$/gm)) marks.push(JSON.parse(json))
     if (counts.failed === 0) continue
     target.replay = replayCommand([target.file.name], { ...process.env, ...env })
     console.log(`FAILED ${target.file.name}\n${failureExcerpt(output)}\nreplay: ${target.replay}`)
   }
+}
+
+/** Returns the number of faults that were never judged. */
+async function printTally() {
+  const { Tally } = await import('../dist-test/test/sim/server/tally.js')
+  const tally = new Tally()
+  for (const ofRun of marks) tally.add(ofRun, true)
+  console.log(tally.render())
+  return tally.neglected.length
 }
 
 /** Returns the file that is furthest behind its share of the time. */

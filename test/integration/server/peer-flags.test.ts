@@ -13,7 +13,7 @@ t.test('--raft-read-timeout and --raft-write-timeout limit the wait for a frozen
   const workbench = new Workbench(t)
   const cluster = await workbench.startCluster({
     size: 3,
-    flags: [...STEADY_LEADER, '--raft-read-timeout=1h', '--raft-write-timeout=8s'],
+    flags: [...STEADY_LEADER, '--raft-read-timeout=1h', '--raft-write-timeout=8s', '--max-request-bytes=16000000'],
   })
   const leader = await cluster.leader()
   const [frozen, other] = cluster.members.filter((member) => member !== leader)
@@ -21,9 +21,8 @@ t.test('--raft-read-timeout and --raft-write-timeout limit the wait for a frozen
   const frozenMs = performance.now()
   process.kill(frozen.pid, 'SIGSTOP')
   t.teardown(() => frozen.running && process.kill(frozen.pid, 'SIGCONT'))
-  // More than its connection accepts while it reads nothing.
-  for (let i = 0; i < 12; i++)
-    await leader.client.call('KV/Put', { key: Buffer.from('k'), value: Buffer.alloc(1_000_000) })
+  // One entry beyond the window of the connection. Of many small ones, Raft would send less than that.
+  await leader.client.call('KV/Put', { key: Buffer.from('k'), value: Buffer.alloc(12_000_000) })
   await waitFor('the write timeout', () => lossesIn(leader.log).length > 0)
   t.same(lossesIn(leader.log), ['append: the connection takes nothing'])
   t.ok(performance.now() - frozenMs >= 8000, 'no sooner')
