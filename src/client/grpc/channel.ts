@@ -96,11 +96,6 @@ export class GrpcChannel {
     const route: ChannelRoute = isDirect
       ? { target: endpoint.target, credentials }
       : routeTo(endpoint, credentials, address)
-    const noting = connectingBy(route.credentials, (socket, connector) => {
-      this.#socket = socket
-      this.#dialed.add(socket.once('close', () => this.#dialed.delete(socket)))
-      return connector.connect(socket)
-    })
     const channelOptions = {
       'grpc.enable_http_proxy': 0,
       'grpc.max_receive_message_length': -1,
@@ -110,7 +105,20 @@ export class GrpcChannel {
       ...(endpoint.fileName !== undefined && { 'grpc.ssl_target_name_override': endpoint.fileName }),
       ...settings,
     }
-    this.#newClient = () => new Client(route.target, noting, channelOptions)
+    this.#newClient = () => {
+      const noting = connectingBy(route.credentials, (socket, connector) => {
+        // grpc-js forgets a socket that connects after its channel was closed, and leaves it open.
+        if (stateOf(client) === connectivityState.SHUTDOWN) {
+          socket.destroy()
+          return Promise.reject(new Error('the channel is closed'))
+        }
+        this.#socket = socket
+        this.#dialed.add(socket.once('close', () => this.#dialed.delete(socket)))
+        return connector.connect(socket)
+      })
+      const client = new Client(route.target, noting, channelOptions)
+      return client
+    }
     this.#client = this.#newClient()
   }
 
@@ -276,7 +284,9 @@ export class GrpcChannel {
     return { responses, close }
   }
 
+  /** Open calls may still get their responses. A handshake is broken off. */
   close(): void {
+    if (stateOf(this.#client) !== connectivityState.READY) for (const socket of this.#dialed) socket.destroy()
     this.#client.close()
   }
 
@@ -310,6 +320,9 @@ export class GrpcChannel {
     return this.#clock.wallMs() + timeoutMs
   }
 }
+
+/** Returns the state without starting a dial. */
+const stateOf = (client: Client): connectivityState => client.getChannel().getConnectivityState(false)
 
 /** Fails `stream` if the server ends it without a status. Returns the function that sends further requests. */
 const keptOpen = <Req>(stream: ClientDuplexStream<Req, unknown>, codec: Codec<Req>): ((request: Req) => void) => {

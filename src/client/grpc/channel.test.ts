@@ -1,0 +1,36 @@
+import { subscribe, unsubscribe } from 'node:diagnostics_channel'
+import { once } from 'node:events'
+import { type AddressInfo, type Socket, createServer } from 'node:net'
+import t, { type Test } from 'tap'
+import { parseEndpoint } from '../../base/index.js'
+import { GrpcChannel } from './channel.js'
+
+/** Returns a channel to a server that never responds, and the server's side of the first connection. */
+async function silentServer(t: Test, scheme: string): Promise<[GrpcChannel, Promise<Socket>]> {
+  const server = createServer()
+  await once(server.listen(0, '127.0.0.1'), 'listening')
+  t.teardown(() => void server.close())
+  const endpoint = parseEndpoint(`${scheme}://127.0.0.1:${(server.address() as AddressInfo).port}`)
+  const accepted = once(server, 'connection').then(([socket]) => (socket as Socket).on('error', () => undefined))
+  return [new GrpcChannel({ clock: { wallMs: Date.now }, endpoint, isDirect: true, settings: {} }), accepted]
+}
+
+const closeOf = (socket: Socket): Promise<unknown> => new Promise((resolve) => socket.once('close', resolve).resume())
+
+t.test('closes a socket that connects after the channel was closed', { timeout: 60_000 }, async (t) => {
+  const [channel, accepted] = await silentServer(t, 'http')
+  const onDial = (): void => void process.nextTick(() => channel.close())
+  subscribe('net.client.socket', onDial)
+  t.teardown(() => void unsubscribe('net.client.socket', onDial))
+  channel.connect()
+  await t.resolves(closeOf(await accepted))
+})
+
+t.test('closes a socket whose handshake is under way', { timeout: 60_000 }, async (t) => {
+  const [channel, accepted] = await silentServer(t, 'https')
+  channel.connect()
+  const socket = await accepted
+  await once(socket, 'data')
+  channel.close()
+  await t.resolves(closeOf(socket))
+})
