@@ -4,7 +4,8 @@
 //   node bench/cliffs.mjs [--only sessions,connections,watchers,readers,writers,waiters,logins]
 //                         [--at follower,proxy] [--rtt 0,60,200] [--when steady,restart]
 //                         [--first SIZE] [--last SIZE] [--ramp 5] [--seconds 10] [--memory 1024]
-//                         [--contender etcd,quorate] [--program bin/quorate.js] [--together] [--logs]
+//                         [--contender etcd,quorate] [--program bin/quorate.js | --executable PATH]
+//                         [--together] [--logs]
 //
 // --when also takes leader-death and leader-transfer, for sessions.
 // --memory is the limit of each process, in MiB.
@@ -43,6 +44,7 @@ const { values: options } = parseArgs({
     memory: text('1024'),
     contender: text(sized('etcd,quorate', 'quorate')),
     program: text(),
+    executable: text(),
     together: { type: 'boolean' },
     logs: { type: 'boolean' },
   },
@@ -73,6 +75,7 @@ const common = {
   crowd: buildGoProgram(workbench, 'crowd'),
   delay: buildGoProgram(workbench, 'delay'),
   program: options.program,
+  executable: options.executable,
   memoryMib: Number(options.memory),
   rampSeconds: Number(options.ramp),
 }

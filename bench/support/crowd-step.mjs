@@ -38,11 +38,12 @@ export class CrowdStep {
 
   /** `settings`: the row, the size and the options of cliffs.mjs, and the paths of the programs `crowd` and `delay`. */
   constructor(contender, settings) {
-    const { memoryMib, program, rttMs } = settings
+    const { memoryMib, program, executable, rttMs } = settings
     this.#settings = settings
     this.#cluster = new BenchCluster(contender, {
       members: 3,
       program,
+      executable,
       isBehindRelay: rttMs > 0,
       ...(contender === 'etcd'
         ? { flags: TIMING, prefix: ['env', `GOMEMLIMIT=${memoryMib}MiB`] }
