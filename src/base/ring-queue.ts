@@ -33,6 +33,15 @@ export class RingQueue<T> {
     return item
   }
 
+  /** Removes the newest item. */
+  pop(): T | undefined {
+    if (this.length === 0) return undefined
+    const pos = (this.#head + --this.length) & (this.#slots.length - 1)
+    const item = this.#slots[pos]
+    this.#slots[pos] = undefined
+    return item
+  }
+
   peek(): T | undefined {
     return this.length === 0 ? undefined : this.#slots[this.#head]
   }

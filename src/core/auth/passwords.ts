@@ -1,15 +1,9 @@
 // Password hashes (bcrypt) in the format of etcd. A hash takes tens of milliseconds of processor time, so it is
 // computed on other threads: a few at a time, the others wait in a queue, which a caller leaves when it gives up.
-//
-// The oldest goes first. Under overload its caller is about to give up, and every hash would be in vain. So each hash
-// that was in vain lets some of the newest go first.
 
-import { WAITING_CALL_BYTES, WaitingRoom } from '../../env/index.js'
+import { QueueOrder, WAITING_CALL_BYTES, WaitingRoom } from '../../env/index.js'
 import { errors } from '../../proto/index.js'
 import { type PasswordHasher, PasswordRefused } from './tokens/api.js'
-
-/** Hashes that go first for each one that was in vain. */
-const NEWEST_FIRST = 16
 
 /** bcrypt ignores further bytes. A longer password gets no hash, but matches by its first 72 bytes, as in etcd. */
 export const PASSWORD_BYTES_MAX = 72
@@ -36,7 +30,7 @@ export class BcryptHasher implements PasswordHasher {
   readonly #room: WaitingRoom
   /** Starts of the waiting hashes, oldest first. */
   readonly #waiting: (() => void)[] = []
-  #newestFirst = 0
+  readonly #order = new QueueOrder()
 
   /** `cost`: 4 to 31. `load` is called at the first use, since most servers never need the library. */
   constructor(cost: number, load: () => Promise<Bcrypt> = () => import('@node-rs/bcrypt'), room = new WaitingRoom()) {
@@ -89,11 +83,11 @@ export class BcryptHasher implements PasswordHasher {
   #turn(bcrypt: Bcrypt, gaveUp: AbortSignal | undefined): Promise<boolean> {
     return new Promise((resolve) => {
       const start = (): void => resolve(true)
-      // The listener outlives the hash: that is in vain too if the caller leaves while its login is proposed.
+      // The listener outlives the hash: that is wasted too if the caller leaves while its login is proposed.
       gaveUp?.addEventListener('abort', () => {
         const pos = this.#waiting.indexOf(start)
         if (pos >= 0) this.#waiting.splice(pos, 1)
-        else this.#newestFirst += NEWEST_FIRST
+        else this.#order.onWasted()
         resolve(false)
       })
       this.#waiting.push(start)
@@ -105,8 +99,8 @@ export class BcryptHasher implements PasswordHasher {
     const waiting = this.#waiting
     const threads = bcrypt.threadsFor?.(this.#running + waiting.length) ?? 1
     for (; this.#running < threads && waiting.length > 0; this.#running++) {
-      const start = this.#newestFirst > 0 ? waiting.pop()! : waiting.shift()!
-      this.#newestFirst = waiting.length === 0 ? 0 : Math.max(0, this.#newestFirst - 1)
+      const start = this.#order.isNewestFirst ? waiting.pop()! : waiting.shift()!
+      this.#order.onServed(waiting.length)
       start()
     }
   }

@@ -13,7 +13,7 @@
 import type { KindDurations } from './request-durations.js'
 import { type ApplyOutcome, refused } from '../../core/apply/index.js'
 import { NO_TERM, RingQueue, type Term } from '../../base/index.js'
-import type { Status, Requester } from '../../env/index.js'
+import { QueueOrder, type Status, type Requester } from '../../env/index.js'
 import { errors } from '../../proto/index.js'
 import type { ProposalWaiter } from '../api.js'
 
@@ -87,6 +87,7 @@ export class PendingProposals {
   readonly #byAge = new RingQueue<Pending>()
   readonly #unsent = new RingQueue<Pending>()
   readonly #held = new RingQueue<Pending>()
+  readonly #order = new QueueOrder()
   readonly #timeoutMs: number
   readonly #countMax: number
   readonly #bytesMax: number
@@ -171,17 +172,22 @@ export class PendingProposals {
   }
 
   /**
-   * Releases held proposals in order of arrival, while `admits` accepts the `releasedBytes` that would result, and the
+   * Releases held proposals in their `QueueOrder`, while `admits` accepts the `releasedBytes` that would result, and the
    * next batch has room for them.
    */
   release(admits: (bytes: number) => boolean): void {
-    for (let head = this.#held.peek(); head !== undefined; head = this.#held.peek()) {
-      if (head.isHeld) {
-        if (this.#unsent.length >= BATCH_PROPOSALS || !admits(this.releasedBytes + head.sizeBytes)) return
-        this.#setHeld(head, false)
-        this.#unsent.push(head)
+    const held = this.#held
+    while (held.length > 0) {
+      const { isNewestFirst } = this.#order
+      const next = held.at(isNewestFirst ? held.length - 1 : 0)
+      if (next.isHeld) {
+        if (this.#unsent.length >= BATCH_PROPOSALS || !admits(this.releasedBytes + next.sizeBytes)) return
+        this.#setHeld(next, false)
+        this.#unsent.push(next)
+        this.#order.onServed(this.#heldCount)
       }
-      this.#held.shift()
+      if (isNewestFirst) held.pop()
+      else held.shift()
     }
   }
 
@@ -322,6 +328,7 @@ export class PendingProposals {
     if (waiter === undefined) return undefined
     durations?.observe(isApplied || taken, (this.#nowMs() - startedMs) / 1000)
     if (pending.isHeld) this.#setHeld(pending, false)
+    else if (this.hasHeld && taken && (!isApplied || waiter.canceled === true)) this.#order.onWasted()
     this.#count--
     this.#bytes -= pending.sizeBytes
     if (pending.sizeBytes <= SMALL_BYTES) this.#smallBytes -= pending.sizeBytes

@@ -20,9 +20,12 @@ import type { TimeoutCauses } from './timeout-cause.js'
 const PROPOSALS_MAX = 100_000
 const PROPOSAL_BYTES_MAX = 256 * 1024 * 1024
 /**
- * Entries that wait to be applied, from which this member keeps no more than as many proposals in flight. The others
- * wait here, where they cost nothing once their caller has gone.
+ * A member keeps this many proposals in flight, and as many more as it has lately completed in a share of the timeout.
+ * The others wait here, where they cost nothing once their caller has gone, and the newest can go first.
  */
+const IN_FLIGHT_MIN = 2048
+const IN_FLIGHT_TIMEOUT_SHARE = 0.2
+/** Entries that wait to be applied, from which a refusal counts as caused by them. */
 const BACKLOG_ENTRIES = 5000
 /** A write that waits is in memory twice: as its call's request, and encoded. */
 const COPIES = 2
@@ -56,6 +59,9 @@ export class Proposer {
   readonly #throttles: Admission['throttles']
   /** Guard that has last made a proposal wait. */
   #heldBy: Reason = 'compaction'
+  /** Number of completed proposals, which decays with time. */
+  #completedLately = 0
+  #tickedMs = 0
   #flushScheduled = false
   #closed = false
 
@@ -133,16 +139,13 @@ export class Proposer {
     return pending.count < PROPOSALS_MAX && this.#options.overflow?.fits(COPIES * sizeBytes) === true
   }
 
-  get #lags(): boolean {
-    return (this.#options.backlog?.() ?? 0) > BACKLOG_ENTRIES
-  }
-
   get #hasEnoughInFlight(): boolean {
-    return this.#pending.fullWithoutHeld || (this.#pending.releasedCount >= BACKLOG_ENTRIES && this.#lags)
+    return this.#pending.fullWithoutHeld || this.#pending.releasedCount >= IN_FLIGHT_MIN + this.#completedLately
   }
 
   #refuse(waiter: ProposalWaiter): void {
-    this.#options.admission?.count(this.#lags ? 'apply_backlog' : 'proposals')
+    const { admission, backlog } = this.#options
+    admission?.count((backlog?.() ?? 0) > BACKLOG_ENTRIES ? 'apply_backlog' : 'proposals')
     waiter.onFailed(errors.tooManyRequests)
   }
 
@@ -223,12 +226,14 @@ export class Proposer {
   }
 
   resolve(id: bigint, outcome: ApplyOutcome): void {
-    this.#pending.resolve(id, outcome)
+    if (this.#pending.resolve(id, outcome)) this.#completedLately++
   }
 
   /** Fails requests that have timed out and proposes the waiting ones again. Returns the number of failed ones. */
   tick(nowMs: number): number {
-    const { causes } = this.#options
+    const { causes, timeoutMs } = this.#options
+    this.#completedLately *= Math.exp((this.#tickedMs - nowMs) / (timeoutMs * IN_FLIGHT_TIMEOUT_SHARE))
+    this.#tickedMs = nowMs
     for (const [, throttle] of this.#throttles) throttle.tick()
     const expired = this.#pending.expire(nowMs, (startedMs, taken) => causes.of(startedMs, taken))
     this.flush()

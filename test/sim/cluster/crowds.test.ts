@@ -12,12 +12,19 @@ async function booted(limit: string) {
 }
 
 /** Sends puts all at once, and resolves with the number of each answer. */
-function burst({ member }: ClusterNode, count: number, valueBytes: number, caller = { canceled: false }) {
+function burst(
+  { member }: ClusterNode,
+  count: number,
+  valueBytes: number,
+  caller = { canceled: false },
+  onOk = () => {},
+) {
   const put = messageOf(etcdserverpb.PutRequest, { key: Buffer.from('key'), value: Buffer.alloc(valueBytes) })
   return new Promise<Record<string, number>>((resolve) => {
     const answers: Record<string, number> = {}
     let left = count
     const end = (answer = 'ok'): void => {
+      if (answer === 'ok') onOk()
       answers[answer] = (answers[answer] ?? 0) + 1
       if (--left === 0) resolve(answers)
     }
@@ -63,4 +70,37 @@ t.test('50 MB of writes cross a round trip of 200 ms within their timeout', asyn
   const { cluster, follower } = await booted('1GiB')
   cluster.delayMs = () => 100
   t.same(await cluster.drive(burst(follower, 5000, 10_000)), { ok: 5000 })
+})
+
+t.test('a member keeps most of its rate while twice as many writers wait as it can serve in time', async (t) => {
+  const { clock, follower } = await booted('1GiB')
+  const [RATE, PATIENCE_MS, MEASURED_MS, GROUP] = [1000, 5000, 5000, 250]
+  const log = follower.disk.log.log!
+  const append = log.append.bind(log)
+  let freeMs = 0
+  log.append = (state, entries, ...rest) => {
+    freeMs = Math.max(freeMs, clock.monotonicMs()) + (entries.length * 1000) / RATE
+    return sleep(clock, freeMs - clock.monotonicMs()).then(() => append(state, entries, ...rest))
+  }
+  let successes = 0
+  const write = (): void => {
+    const caller = { canceled: false }
+    let left = GROUP
+    const timer = clock.after(PATIENCE_MS, () => {
+      caller.canceled = true
+      write()
+    })
+    void burst(follower, GROUP, 1, caller, () => {
+      if (caller.canceled) return
+      successes++
+      if (--left > 0) return
+      timer.cancel()
+      write()
+    })
+  }
+  for (let ms = 0; ms < PATIENCE_MS; ms += (1000 * GROUP) / (2 * RATE)) clock.after(ms, write)
+  await clock.advance(2 * PATIENCE_MS)
+  successes = 0
+  await clock.advance(MEASURED_MS)
+  t.ok(successes > (0.7 * RATE * MEASURED_MS) / 1000, `${successes} successes`)
 })
