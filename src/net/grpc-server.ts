@@ -42,6 +42,8 @@ export interface GrpcServerOptions {
   readonly keepaliveTimeoutMs: number
   /** Minimum interval between pings of a client on a plain connection; 0 or less means five minutes. */
   readonly keepaliveMinTimeMs: number
+  /** Called when a connection is ended for too many resets, pings or other frames. */
+  readonly onFlood?: (() => void) | undefined
   /** Status of endless streams when the server stops. */
   readonly stoppedStatus: Status
   /** Handles HTTP/2 requests other than gRPC, on TLS connections only. Without it they are refused with 415. */

@@ -43,6 +43,8 @@ export interface ListenerOptions {
   readonly endpoint: 'client' | 'peer' | 'metrics'
   /** Maximum of open connections; more are closed without a response. */
   readonly connectionsMax: number
+  /** Called for each connection beyond `connectionsMax`. */
+  readonly onDropped?: (() => void) | undefined
   /** Time within which a connection must show its protocol. */
   readonly headerTimeoutMs: number
   /** SO_REUSEPORT on TCP. Versions of Node.js before 22.12 ignore it, so the configuration refuses it there. */
@@ -103,6 +105,7 @@ export class Listener {
       (socket) => this.#onConnection(socket),
     )
     this.#server.maxConnections = options.connectionsMax
+    this.#server.on('drop', () => options.onDropped?.())
   }
 
   get spec(): ListenSpec {

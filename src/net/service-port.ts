@@ -16,6 +16,7 @@ export interface ServicePortOptions {
   readonly logger: Logger
   readonly endpoint: 'client' | 'peer' | 'metrics'
   readonly connectionsMax: number
+  readonly onDropped?: (() => void) | undefined
   /** SO_REUSEPORT on TCP listeners. */
   readonly reusePort?: boolean
   /** Time within which a connection must send its headers. Default: 5 minutes. */
@@ -47,6 +48,7 @@ export class ServicePort {
           logger: options.logger,
           endpoint: options.endpoint,
           connectionsMax: options.connectionsMax,
+          onDropped: options.onDropped,
           headerTimeoutMs: this.#headerTimeoutMs,
           ...(options.reusePort !== undefined && { reusePort: options.reusePort }),
         }),

@@ -1,4 +1,4 @@
-// Asks the memory budget on behalf of clients, and counts its refusals.
+// Asks the memory budget on behalf of clients, and counts the clients that a built-in limit refuses.
 
 import { WaitingRoom } from '../env/index.js'
 import type { ServerEnvironment } from './environment.js'
@@ -15,17 +15,28 @@ const KINDS = {
 } as const
 
 /** Returns a function that reports whether there is memory for one more of `resource`. */
-export function roomCheck({ memory, metrics }: RoomEnvironment, resource: keyof typeof KINDS): () => boolean {
+export function roomCheck(env: RoomEnvironment, resource: keyof typeof KINDS): () => boolean {
+  const count = refusalCounter(env, 'memory', resource)
+  return () => {
+    if (env.memory.hasRoomFor(KINDS[resource])) return true
+    count()
+    return false
+  }
+}
+
+/** Returns a function that counts a refusal by a built-in limit. The series exists from the first one on. */
+export function refusalCounter(
+  { metrics }: Pick<RoomEnvironment, 'metrics'>,
+  rule: 'memory' | 'open_files' | 'flood',
+  resource: keyof typeof KINDS,
+): () => void {
   let refused = 0
   return () => {
-    if (memory.hasRoomFor(KINDS[resource])) return true
-    if (refused++ === 0) {
-      const help = 'Requests that a limit has refused.'
-      metrics.seriesFrom('quorate_limit_refused_total', help, 'counter', ['rule', 'resource'], () => [
-        [['memory', resource], refused],
-      ])
-    }
-    return false
+    if (refused++ > 0) return
+    const help = 'Requests that a limit has refused.'
+    metrics.seriesFrom('quorate_limit_refused_total', help, 'counter', ['rule', 'resource'], () => [
+      [[rule, resource], refused],
+    ])
   }
 }
 

@@ -156,6 +156,10 @@ export class GrpcConnection implements ConnectionOwner, ConnectionContext {
     return pings.onPing(this.server.clock.monotonicMs(), connection.streams.size) ? TOO_MANY_PINGS : undefined
   }
 
+  onFlood(): void {
+    this.#setup.options.onFlood?.()
+  }
+
   onClosed(): void {
     this.#keepalive?.cancel()
     this.#setup.onClosed(this)

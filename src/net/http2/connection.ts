@@ -28,6 +28,8 @@ export interface ConnectionOwner {
    * (ENHANCE_YOUR_CALM).
    */
   onPing(connection: Http2Connection): string | undefined
+  /** Called when the connection ends with ENHANCE_YOUR_CALM. */
+  onFlood?(): void
   /** Called after output was written or dropped, so that `isFull` may have become false. */
   onWritten?(): void
   /** Called once, when the socket is closed and every stream has been told. */
@@ -312,6 +314,7 @@ export class Http2Connection implements StreamOwner, SenderOwner, ReceiverHost, 
 
   onFailure(code: Http2Error, text: string): void {
     this.#isEnding = true
+    if (code === Http2Error.enhanceYourCalm) this.#owner.onFlood?.()
     this.control.goAway(this.#receiver.lastStreamId, code, text)
     // The client no longer reads responses.
     this.#loseStreams()

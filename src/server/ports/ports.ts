@@ -14,6 +14,7 @@ import {
   listenSpecs,
 } from '../../net/index.js'
 import type { CertificateExpiry } from './certificate-expiry.js'
+import { refusalCounter } from '../client-room.js'
 import { connectionsMaxOf } from './connections-max.js'
 import type { ServerEnvironment } from '../environment.js'
 import { GRPC_OVERHEAD_BYTES } from '../memory/memory-budget.js'
@@ -42,6 +43,7 @@ export async function openPorts(
   expiry: CertificateExpiry,
 ): Promise<Ports> {
   const { clock, logger, openFilesMax, sockets } = env
+  const onDropped = refusalCounter(env, 'open_files', 'connections')
   const bind = async (
     endpoint: 'client' | 'peer' | 'metrics',
     urls: readonly ListenUrl[],
@@ -55,6 +57,7 @@ export async function openPorts(
       logger,
       endpoint,
       connectionsMax: connectionsMaxOf(openFilesMax, config.quotaBytes ?? UNLIMITED_STORE_BYTES),
+      onDropped,
       reusePort: config.socketReusePort,
     })
     try {

@@ -8,6 +8,7 @@ import type { Member } from '../../member/index.js'
 import { createGrpcServer } from '../../net/index.js'
 import { openInitialAuth } from '../auth/initial-auth.js'
 import { type PasswordFile, readRootPassword } from '../auth/password-file.js'
+import { refusalCounter } from '../client-room.js'
 import { LateGateway } from './gateway.js'
 import { addServerGauges } from '../ports/gauges.js'
 import { createInvoker } from './invoker.js'
@@ -57,6 +58,7 @@ export async function serveClients(
     // Less than large proposals may use, so that a request that has waited is not refused.
     largeRequestBytes: env.memory.shares.proposals * 0.75,
     memory: clientMemory(env),
+    onFlood: refusalCounter(env, 'flood', 'connections'),
   })
   meterClients(env.memory, grpc, gateway)
   ports.client.serve({ grpc, http })
