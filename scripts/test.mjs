@@ -23,6 +23,7 @@ import { availableParallelism } from 'node:os'
 import { parseArgs } from 'node:util'
 import { build, buildExecutable } from './test/build.mjs'
 import { changedFiles, concernedTests } from './test/changes.mjs'
+import { cpuSecondsOfEnded } from './test/cpu.mjs'
 import { lint } from './test/lint.mjs'
 import { Report } from './test/report.mjs'
 import { Runner } from './test/run-files.mjs'
@@ -62,6 +63,8 @@ for (const file of wantedFiles()) {
 const mayStartServers = runnable.some((file) => file.suite !== 'unit' && !isComputing(file))
 const executable = mayStartServers && !values.quick && !values.package ? buildExecutable() : undefined
 if (mayStartServers) console.log(`tests start ${executable ?? `the package on Node.js ${process.versions.node}`}`)
+// The builds must not count for the first file.
+cpuSecondsOfEnded()
 const report = new Report(runnable, values['forbid-skips'])
 for (const reason of missing) report.skip(reason)
 
@@ -110,6 +113,5 @@ async function runBatch(files) {
 }
 
 async function runLint() {
-  const startedMs = performance.now()
-  report.addCheck('lint', await lint(changed, { isBackground: isWhole }), (performance.now() - startedMs) / 1000)
+  report.addCheck('lint', await lint(changed, { isBackground: isWhole }))
 }

@@ -3,12 +3,13 @@
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { join } from 'node:path'
+import { cpuSecondsOfEnded } from './cpu.mjs'
 import { putInBackground } from './run-files.mjs'
 import { root } from './suites.mjs'
 
 const CACHE = join(root, 'node_modules/.cache/eslint')
 
-/** Checks `files`, by default all, and resolves with the number of failed checks. Each check prints its findings. */
+/** Checks `files`, by default all, and resolves with the number of failed checks and their times. Each prints its findings. */
 export async function lint(files, { isBackground }) {
   const cache = files === undefined ? [] : ['--cache', '--cache-location', CACHE]
   const sources = files?.filter((name) => /\.(?:ts|js|mjs)$/.test(name))
@@ -19,7 +20,8 @@ export async function lint(files, { isBackground }) {
     ['knip/bin/knip.js', '--no-progress'],
   ]
   if (sources?.length === 0) checks.shift()
-  let failed = 0
+  const startedMs = performance.now()
+  let [failed, cpuSeconds] = [0, 0]
   for (const [program, ...args] of checks) {
     const child = spawn(process.execPath, [join(root, 'node_modules', program), ...args], {
       cwd: root,
@@ -27,9 +29,10 @@ export async function lint(files, { isBackground }) {
     })
     if (isBackground) putInBackground(child)
     const [code] = await once(child, 'exit')
+    cpuSeconds += cpuSecondsOfEnded()
     if (code === 0) continue
     console.log(`FAILED ${program}`)
     failed++
   }
-  return failed
+  return { failed, seconds: (performance.now() - startedMs) / 1000, cpuSeconds }
 }

@@ -40,44 +40,54 @@ export class Report {
   }
 
   /** Counts a check that is no test file, such as lint. Its failures count like failed tests. */
-  addCheck(name, failed, seconds) {
+  addCheck(name, { failed, seconds, cpuSeconds }) {
     this.#totals.failed += failed
-    this.#results.push({ name, suite: name, seconds, isFailed: false })
+    this.#results.push({ name, suite: name, seconds, cpuSeconds, isFailed: false })
   }
 
   /** Counts and prints the results of a file. */
   add(result) {
-    const { file, counts, skipped, seconds } = result
+    const { file, counts, skipped, seconds, cpuSeconds } = result
     this.#done++
     this.#weightDone += weightOf(file)
     this.#show(counts.failed > 0 ? 'FAILED' : 'ok    ', result)
     for (const name of ['passed', 'failed']) this.#totals[name] += counts[name]
     for (const { name, reason } of skipped) this.skip(reason === '' ? `${file.name}: ${name}` : reason)
     const suite = file.suite === file.group ? file.group : `${file.group}/${file.suite}`
-    this.#results.push({ name: file.name, suite, seconds, isFailed: counts.failed > 0 })
+    this.#results.push({ name: file.name, suite, seconds, cpuSeconds, isFailed: counts.failed > 0 })
   }
 
   summary() {
-    const slowest = this.#results.toSorted((a, b) => b.seconds - a.seconds).slice(0, SLOWEST)
-    console.log(`slowest: ${slowest.map(({ name, seconds }) => `${name} ${seconds.toFixed(1)} s`).join(', ')}`)
-    const bySuite = new Map()
-    for (const { suite, seconds } of this.#results) bySuite.set(suite, (bySuite.get(suite) ?? 0) + seconds)
-    const minutes = (seconds) => (seconds / 60).toFixed(1)
-    console.log(`minutes by suite, of files that ran side by side in ${minutes(this.#seconds)}:`)
-    for (const [suite, seconds] of [...bySuite].sort((a, b) => b[1] - a[1]))
-      console.log(`${minutes(seconds).padStart(6)}  ${suite}`)
+    this.#showCosts()
     const word = this.#forbidsSkips ? 'FAILED, skipped' : 'skipped'
     for (const [reason, count] of this.#skipped) console.log(`${word} ${count}: ${reason}`)
     for (const { name, isFailed } of this.#results) if (isFailed) console.log(`failed: ${replayCommand([name])}`)
     console.log(countsText(this.#totals))
   }
 
+  /** Prefers CPU time: the duration of a file mostly shows what ran beside it. */
+  #showCosts() {
+    const hasCpu = this.#results.some(({ cpuSeconds }) => cpuSeconds > 0)
+    const costs = this.#results.map((result) => ({ ...result, cost: hasCpu ? result.cpuSeconds || 0 : result.seconds }))
+    const kind = hasCpu ? 'CPU time' : 'duration'
+    const slowest = costs.toSorted((a, b) => b.cost - a.cost).slice(0, SLOWEST)
+    console.log(`slowest by ${kind}: ${slowest.map(({ name, cost }) => `${name} ${cost.toFixed(1)} s`).join(', ')}`)
+    const bySuite = new Map()
+    for (const { suite, cost } of costs) bySuite.set(suite, (bySuite.get(suite) ?? 0) + cost)
+    const minutes = (seconds) => (seconds / 60).toFixed(1)
+    const total = costs.reduce((sum, { cost }) => sum + cost, 0)
+    console.log(`minutes of ${kind} by suite, ${minutes(total)} in a run of ${minutes(this.#seconds)}:`)
+    for (const [suite, cost] of [...bySuite].sort((a, b) => b[1] - a[1]))
+      console.log(`${minutes(cost).padStart(6)}  ${suite}`)
+  }
+
   get #seconds() {
     return (performance.now() - this.#startedMs) / 1000
   }
 
-  #show(word, { file, counts, output, seconds }) {
-    console.log(`${this.#progress()} ${word} ${file.name} (${countsText(counts)}, ${seconds.toFixed(1)} s)`)
+  #show(word, { file, counts, output, seconds, cpuSeconds }) {
+    const cpu = Number.isNaN(cpuSeconds) ? '' : `, CPU ${cpuSeconds.toFixed(1)} s`
+    console.log(`${this.#progress()} ${word} ${file.name} (${countsText(counts)}, ${seconds.toFixed(1)} s${cpu})`)
     // Notes of a test, such as figures, are TAP comments starting with "# note:".
     for (const note of output.match(/^\s*# note:.*$/gm) ?? []) console.log(`       ${note.trim()}`)
     if (counts.failed > 0) console.log(`${failureExcerpt(output)}\nreplay: ${replayCommand([file.name])}`)

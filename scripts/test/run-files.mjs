@@ -4,6 +4,7 @@ import { once } from 'node:events'
 import { constants, getPriority, setPriority } from 'node:os'
 import { fileURLToPath } from 'node:url'
 import { readTap } from '../tap-results.mjs'
+import { cpuSecondsOf, cpuSecondsOfEnded } from './cpu.mjs'
 import { root } from './suites.mjs'
 
 /** Ends a file that hangs. No test comes near it, even on a slow machine. */
@@ -42,17 +43,17 @@ export class Runner {
     this.#timeoutMs = timeoutMs
   }
 
-  /** Resolves with the file's counts, TAP output, skipped tests and duration, even if it crashes or hangs. */
+  /** Resolves with the file's counts, TAP output, skipped tests, duration and CPU time, even if it crashes or hangs. */
   async run(file, { isShared = false, isComputing = false } = {}) {
     const started = performance.now()
-    const output = await (isShared ? this.#runShared(file.path) : this.#runAlone(file.path, isComputing))
+    const { output, cpuSeconds } = await (isShared ? this.#runShared(file.path) : this.#runAlone(file.path, isComputing))
     const results = readTap(output)
     const counts = { passed: results.passed, failed: results.failed, skipped: results.skipped.length }
     if (counts.passed + counts.failed + counts.skipped === 0) counts.failed = 1 // a file that tests nothing is a mistake
     // A failure may be caused by state that earlier files left behind.
     if (counts.failed > 0) await this.close()
     const seconds = (performance.now() - started) / 1000
-    return { file, counts, output, skipped: results.skipped, seconds }
+    return { file, counts, output, skipped: results.skipped, seconds, cpuSeconds }
   }
 
   /** Resolves once the shared process has exited. */
@@ -67,26 +68,32 @@ export class Runner {
     clearTimeout(timer)
   }
 
-  #runAlone(path, isComputing) {
+  async #runAlone(path, isComputing) {
     const preload = isComputing ? ['--require', NO_ASYNC_HOOKS] : []
     const child = spawn(process.execPath, ['--enable-source-maps', ...preload, path], {
       ...this.#options,
       stdio: ['ignore', 'pipe', 'pipe'],
     })
     if (this.#isBackground) putInBackground(child)
-    return collectOutput(child, path, this.#timeoutMs, (finish) => {
+    let cpuSeconds
+    child.once('exit', () => (cpuSeconds = cpuSecondsOfEnded()))
+    const output = await collectOutput(child, path, this.#timeoutMs, (finish) => {
       onEnd(child, (code) => finish(code === 0 ? '' : `exited with code ${code}`))
     })
+    return { output, cpuSeconds }
   }
 
-  #runShared(path) {
+  async #runShared(path) {
     // It may have exited since its last file.
     if (!this.#shared?.connected) {
       const execArgv = ['--enable-source-maps']
       this.#shared = fork(MANY_FILES, [], { ...this.#options, execArgv, stdio: ['ignore', 'pipe', 'pipe', 'ipc'] })
+      // Its files have their own times.
+      this.#shared.once('exit', cpuSecondsOfEnded)
     }
     const child = this.#shared
-    return collectOutput(child, path, this.#timeoutMs, (finish) => {
+    const cpuBefore = cpuSecondsOf(child.pid)
+    const output = await collectOutput(child, path, this.#timeoutMs, (finish) => {
       const onMessage = ({ output }) => {
         if (output !== undefined) finish('', output) // tap sends messages too
       }
@@ -102,6 +109,7 @@ export class Runner {
         unlisten()
       }
     })
+    return { output, cpuSeconds: cpuSecondsOf(child.pid) - cpuBefore }
   }
 }
 

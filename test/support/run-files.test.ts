@@ -9,6 +9,7 @@ import { Workbench } from './workbench.js'
 interface Result {
   readonly counts: { readonly passed: number; readonly failed: number; readonly skipped: number }
   readonly output: string
+  readonly cpuSeconds: number
 }
 interface Runner {
   run(file: { readonly path: string }, options: { readonly isShared: boolean }): Promise<Result>
@@ -73,5 +74,15 @@ t.test('a file that hangs is killed, and the next one runs', async (t) => {
     await runner.close()
     const next = workbench.own(new Runner({ timeoutMs: TIMEOUT_MS }))
     t.same((await next.run(fileOf('next', GOOD), { isShared })).counts, { passed: 1, failed: 0, skipped: 0 })
+  }
+})
+
+t.test('the CPU time of a file includes its children', { skip: process.platform !== 'linux' && 'no /proc' }, async (t) => {
+  const spin = 'while (process.cpuUsage().user < 1e6) for (let i = 0; i < 1e6; i++);'
+  const lines = `import { execFileSync } from 'node:child_process'\nexecFileSync(process.execPath, ['-e', '${spin}'])`
+  for (const isShared of [true, false]) {
+    const runner = workbench.own(new Runner({ timeoutMs: TIMEOUT_MS }))
+    const { cpuSeconds } = await runner.run(fileOf('busy', `${lines}\n${GOOD}`), { isShared })
+    t.ok(cpuSeconds >= 1, `${cpuSeconds} s`)
   }
 })
