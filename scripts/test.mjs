@@ -107,7 +107,7 @@ async function runBatch(files) {
     env: { TEST_EXECUTABLE: executable },
   })
   for (const file of files) {
-    report.add(await runner.run(file, { isShared: isShared(file), isComputing: isComputing(file) }))
+    report.add(await runner.run(file, { isShared: isShared(file) }))
   }
   await runner.close()
 }

@@ -16,6 +16,8 @@ const TAP_GRACE_MS = 10_000
 const EXIT_GRACE_MS = 60_000
 const OUTPUT_GRACE_MS = 1000
 
+/** Other files keep all processors busy, so threads that help the collector would only add work. */
+const NODE_FLAGS = ['--enable-source-maps', '--single-threaded-gc']
 const MANY_FILES = fileURLToPath(new URL('many-files.mjs', import.meta.url))
 const NO_ASYNC_HOOKS = fileURLToPath(new URL('no-async-hooks.cjs', import.meta.url))
 
@@ -44,9 +46,9 @@ export class Runner {
   }
 
   /** Resolves with the file's counts, TAP output, skipped tests, duration and CPU time, even if it crashes or hangs. */
-  async run(file, { isShared = false, isComputing = false } = {}) {
+  async run(file, { isShared = false } = {}) {
     const started = performance.now()
-    const { output, cpuSeconds } = await (isShared ? this.#runShared(file.path) : this.#runAlone(file.path, isComputing))
+    const { output, cpuSeconds } = await (isShared ? this.#runShared(file.path) : this.#runAlone(file.path))
     const results = readTap(output)
     const counts = { passed: results.passed, failed: results.failed, skipped: results.skipped.length }
     if (counts.passed + counts.failed + counts.skipped === 0) counts.failed = 1 // a file that tests nothing is a mistake
@@ -68,9 +70,8 @@ export class Runner {
     clearTimeout(timer)
   }
 
-  async #runAlone(path, isComputing) {
-    const preload = isComputing ? ['--require', NO_ASYNC_HOOKS] : []
-    const child = spawn(process.execPath, ['--enable-source-maps', ...preload, path], {
+  async #runAlone(path) {
+    const child = spawn(process.execPath, [...NODE_FLAGS, '--require', NO_ASYNC_HOOKS, path], {
       ...this.#options,
       stdio: ['ignore', 'pipe', 'pipe'],
     })
@@ -86,8 +87,8 @@ export class Runner {
   async #runShared(path) {
     // It may have exited since its last file.
     if (!this.#shared?.connected) {
-      const execArgv = ['--enable-source-maps']
-      this.#shared = fork(MANY_FILES, [], { ...this.#options, execArgv, stdio: ['ignore', 'pipe', 'pipe', 'ipc'] })
+      const stdio = ['ignore', 'pipe', 'pipe', 'ipc']
+      this.#shared = fork(MANY_FILES, [], { ...this.#options, execArgv: NODE_FLAGS, stdio })
       // Its files have their own times.
       this.#shared.once('exit', cpuSecondsOfEnded)
     }

@@ -65,6 +65,16 @@ t.test('files that share a process', async (t) => {
   t.same(last.counts, { passed: 1, failed: 0, skipped: 0 })
 })
 
+t.test('an uncaught error fails a file that has a process of its own', async (t) => {
+  const runner = workbench.own(new Runner({ timeoutMs: TIMEOUT_MS }))
+  for (const fault of ["setTimeout(() => { throw new Error('stray') })", "Promise.reject(new Error('stray'))"]) {
+    const lines = `t.test('waits', async (t) => { t.pass(); ${fault}; await new Promise((end) => setTimeout(end, 50)) })`
+    const { counts, output } = await runner.run(fileOf('uncaught', lines), { isShared: false })
+    t.ok(counts.failed > 0, fault)
+    t.match(output, 'stray')
+  }
+})
+
 t.test('a file that hangs is killed, and the next one runs', async (t) => {
   for (const isShared of [true, false]) {
     const runner = workbench.own(new Runner({ timeoutMs: 1000 }))
@@ -77,12 +87,16 @@ t.test('a file that hangs is killed, and the next one runs', async (t) => {
   }
 })
 
-t.test('the CPU time of a file includes its children', { skip: process.platform !== 'linux' && 'no /proc' }, async (t) => {
-  const spin = 'while (process.cpuUsage().user < 1e6) for (let i = 0; i < 1e6; i++);'
-  const lines = `import { execFileSync } from 'node:child_process'\nexecFileSync(process.execPath, ['-e', '${spin}'])`
-  for (const isShared of [true, false]) {
-    const runner = workbench.own(new Runner({ timeoutMs: TIMEOUT_MS }))
-    const { cpuSeconds } = await runner.run(fileOf('busy', `${lines}\n${GOOD}`), { isShared })
-    t.ok(cpuSeconds >= 1, `${cpuSeconds} s`)
-  }
-})
+t.test(
+  'the CPU time of a file includes its children',
+  { skip: process.platform !== 'linux' && 'no /proc' },
+  async (t) => {
+    const spin = 'while (process.cpuUsage().user < 1e6) for (let i = 0; i < 1e6; i++);'
+    const lines = `import { execFileSync } from 'node:child_process'\nexecFileSync(process.execPath, ['-e', '${spin}'])`
+    for (const isShared of [true, false]) {
+      const runner = workbench.own(new Runner({ timeoutMs: TIMEOUT_MS }))
+      const { cpuSeconds } = await runner.run(fileOf('busy', `${lines}\n${GOOD}`), { isShared })
+      t.ok(cpuSeconds >= 1, `${cpuSeconds} s`)
+    }
+  },
+)
