@@ -9,7 +9,7 @@ import { Workbench } from '../support/workbench.js'
 
 t.setTimeout(0)
 
-const LOAD = { valueBytes: 100, timeoutMs: 1000 }
+const LOAD = { valueBytes: 100, timeoutMs: 1000, pauseMs: 25 }
 
 const membersOf = async ({ client }: ClusterMember): Promise<MemberListResponse['members']> =>
   (await client.call<MemberListResponse>('Cluster/MemberList')).members

@@ -7,7 +7,7 @@ import type { ClusterMember } from '../support/cluster.js'
 import { openStoreIn } from '../support/disk-store.js'
 import { Ledger } from '../support/ledger.js'
 import type { MemberListResponse, RangeResponse } from '../support/messages.js'
-import { waitFor } from '../support/wait.js'
+import { delay, waitFor } from '../support/wait.js'
 import { Workbench } from '../support/workbench.js'
 import { EMPTY_BYTES } from '#src/base/index.js'
 import type { BackendRow } from '#src/env/index.js'
@@ -34,9 +34,13 @@ const flip = (path: string | undefined, where: (bytes: Buffer) => number): void 
   writeFileSync(path, bytes)
 }
 
+/** A log is preallocated: most of its 64 MB are zeros. */
+const ZEROS = Buffer.alloc(64 * 1024)
+
 /** Position after the last byte that is not zero. */
 const endOf = (bytes: Buffer): number => {
   let end = bytes.length
+  while (end >= ZEROS.length && ZEROS.compare(bytes, end - ZEROS.length, end) === 0) end -= ZEROS.length
   while (end > 0 && bytes[end - 1] === 0) end--
   return end
 }
@@ -113,7 +117,7 @@ t.test('heals a flipped bit in each kind of file of a member, and an old copy of
   const workbench = new Workbench(t)
   const cluster = await workbench.startCluster({ kind: 'quorate', size: 3, flags: FLAGS })
   const [first, second, third] = cluster.members as [ClusterMember, ClusterMember, ClusterMember]
-  const ledger = new Ledger({ lanes: 20, valueBytes: 500, timeoutMs: 5000, pauseMs: 20 })
+  const ledger = new Ledger({ lanes: 20, valueBytes: 500, timeoutMs: 5000, pauseMs: 20, restMs: 500 })
   const writer = workbench.own(ledger.startWriting([first, second]))
   for (const [what, damage] of Object.entries(DAMAGE)) {
     const startedMs = Date.now()
@@ -300,7 +304,7 @@ t.test(
         const moves = others.map(({ client }) =>
           client.attempt('Maintenance/MoveLeader', { targetID }, { timeoutMs: 2000 }),
         )
-        await Promise.all(moves)
+        await Promise.all([...moves, delay(100)])
       }
       t.equal((await odd.exited).code, 1, 'a supervisor starts it again')
       t.match(odd.log, /the next start rebuilds it/)

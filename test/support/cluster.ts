@@ -6,7 +6,7 @@ import { Child, type ChildOptions, type Exit } from './child.js'
 import { GrpcClient, type GrpcClientOptions } from './grpc-client.js'
 import type { HashKVResponse, StatusResponse } from './messages.js'
 import { freePort } from './ports.js'
-import { READY_LINE, serverCommand, type ServerKind } from './server.js'
+import { READY_INTERVAL_MS, READY_LINE, serverCommand, type ServerKind } from './server.js'
 import { HANG_MS, waitFor } from './wait.js'
 
 const START_ATTEMPTS = 3
@@ -175,6 +175,7 @@ export class ClusterMember {
   async ready(timeoutMs = HANG_MS): Promise<void> {
     await waitFor(`"${READY_LINE}" from ${this.name}`, () => this.isReady || !this.running, {
       timeoutMs,
+      intervalMs: READY_INTERVAL_MS,
       detail: () => `\n${this.log.slice(-4000)}`,
     })
     if (!this.running) throw new Error(`${this.name} ended instead of starting:\n${this.log.slice(-4000)}`)

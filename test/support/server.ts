@@ -15,6 +15,8 @@ export type ServerKind = 'reference' | 'quorate'
 export const subjectKind: ServerKind = process.env.QUORATE_SUBJECT === 'reference' ? 'reference' : 'quorate'
 
 export const READY_LINE = 'ready to serve client requests'
+/** Pause between two looks for `READY_LINE`. A start takes many times as long. */
+export const READY_INTERVAL_MS = 30
 /** Raises the server's limit for a request from 7 s to 105 s. A single member still elects itself at once. */
 export const LONG_REQUEST_TIMEOUT = ['--heartbeat-interval=1000', '--election-timeout=50000'] as const
 const START_ATTEMPTS = 3
@@ -127,7 +129,7 @@ export class Server {
 
   async #ready(): Promise<void> {
     await waitFor(`"${READY_LINE}" from ${this.kind}`, () => this.log.includes(READY_LINE) || !this.running, {
-      intervalMs: 5,
+      intervalMs: READY_INTERVAL_MS,
       detail: () => `\n${this.log.slice(-4000)}`,
     })
     if (!this.running) throw new Error(`${this.kind} ended instead of starting:\n${this.log.slice(-4000)}`)

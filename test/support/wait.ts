@@ -6,28 +6,34 @@ export { delay }
 /** Limit that only ends a hang: no machine is so slow that a step of a test takes this long. */
 export const HANG_MS = 120_000
 
+const PAUSE_MS = 10
+/** An asynchronous probe asks a server or starts a program, so the pause after it grows up to this. */
+const PAUSE_MS_MAX = 150
+
 export interface WaitOptions {
   readonly timeoutMs?: number
+  /** Fixed pause between two probes. */
   readonly intervalMs?: number
   /** Returns details for the error. */
   readonly detail?: () => string
 }
 
 /**
- * Calls `probe` every `intervalMs` until it returns something other than undefined or false, and returns that.
+ * Calls `probe` until it returns something other than undefined or false, and returns that.
  * @throws after `timeoutMs`, with `what` and the text of `detail`.
  */
 export const waitFor = async <T>(
   what: string,
   probe: () => T | undefined | false | Promise<T | undefined | false>,
-  { timeoutMs = HANG_MS, intervalMs = 10, detail = () => '' }: WaitOptions = {},
+  { timeoutMs = HANG_MS, intervalMs, detail = () => '' }: WaitOptions = {},
 ): Promise<T> => {
   const deadline = Date.now() + timeoutMs
-  for (;;) {
-    const found = await probe()
+  for (let attempt = 1; ; attempt++) {
+    const result = probe()
+    const found = await result
     if (found !== undefined && found !== false) return found
     if (Date.now() >= deadline) throw new Error(`no ${what} within ${timeoutMs} ms ${detail()}`)
-    await delay(intervalMs)
+    await delay(intervalMs ?? (result instanceof Promise ? Math.min(attempt * PAUSE_MS, PAUSE_MS_MAX) : PAUSE_MS))
   }
 }
 
