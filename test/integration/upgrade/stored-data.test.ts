@@ -37,7 +37,8 @@ const flagsOf = ({ member }: StoredValues): string[] => [
 const unpack = (sample: string, directory: string): string => {
   const archive = readFileSync(join(repositoryRoot, `test/integration/upgrade/testdata/data-${sample}.tar.br`))
   const { status, stderr } = spawnSync('tar', ['-x', '-f', '-', '-C', directory], {
-    input: brotliDecompressSync(archive),
+    // One buffer holds it all: a sample has a preallocated log of 64 MB.
+    input: brotliDecompressSync(archive, { chunkSize: 2 ** 28 }),
   })
   if (status !== 0) throw new Error(`tar: ${stderr}`)
   return join(directory, 'data')
