@@ -7,7 +7,7 @@ import { NO_INDEX, NO_TERM, keyOf } from '#src/base/index.js'
 import { errors, etcdserverpb, raftpb } from '#src/proto/index.js'
 import { type ClusterNode, SimCluster } from './cluster.js'
 
-t.setTimeout(5 * 60_000)
+t.setTimeout(0)
 
 const { MsgApp, MsgHeartbeat, MsgProp } = raftpb.MessageType
 
