@@ -18,6 +18,7 @@ export const lacks = {
   unlink: onWindows('Windows may keep the name of a deleted file while it is open'),
   powerShell: underWine('Wine has no PowerShell'),
   fetch: underWine("Node.js' fetch cannot connect under Wine"),
+  longWritev: underWine('Wine cannot send more than 1,024 buffers at once'),
   proc: process.platform !== 'linux' && 'needs /proc',
 } as const
 

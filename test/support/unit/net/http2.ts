@@ -10,6 +10,7 @@ import { IoBatcher } from '#src/net/http2/output.js'
 import { FRAME_HEAD_BYTES, readUint31, readUint32, writeFrameHead, writeUint32 } from '#src/net/http2/protocol.js'
 import type { Http2Request } from '#src/net/http2/request.js'
 import type { Http2Stream } from '#src/net/http2/stream.js'
+import { lacks } from '../host/platform.js'
 
 export const hex = (text: string): Buffer => Buffer.from(text.replaceAll(/\s/g, ''), 'hex')
 
@@ -78,6 +79,8 @@ export class RawClient {
   constructor(port: number) {
     this.socket = connect(port, '127.0.0.1')
     this.socket.setNoDelay(true)
+    // Waiting frames would be joined in one call, and Wine refuses more than 1,024 buffers.
+    if (lacks.longWritev !== false) Object.assign(this.socket, { _writev: null })
     this.socket.on('data', (chunk: Buffer) => this.#read(chunk))
     this.socket.on('error', () => undefined)
     this.socket.on('close', () => {
