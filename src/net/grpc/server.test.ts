@@ -6,6 +6,7 @@ import { Code } from '../../env/index.js'
 import { RawClient, frame, hex, literal, uint32 } from '#support/net/http2.js'
 import { chat, count, echoService, ended, framed, grpcOptions, path, realClock, say, serve } from '#support/net.js'
 import { FAR_MS, HandClock } from '#support/env.js'
+import { lacks } from '#support/host/platform.js'
 import { GRPC_LIMITS } from './limits.js'
 import { createGrpcServer } from './server.js'
 
@@ -473,7 +474,7 @@ t.test('pings a silent connection, and closes it without an acknowledgement', as
   t.equal(await say(served.client, 'Say', 'hello'), 'hello', 'the client that acknowledges stays')
 })
 
-t.test('transfers large messages both ways, in many streams at once', async (t) => {
+t.test('transfers large messages both ways, in many streams at once', { skip: lacks.longWritev }, async (t) => {
   const served = await serve({ receiveBytesMax: 2 ** 22 })
   t.teardown(() => served.close())
   const texts = Array.from({ length: 30 }, (_, i) => String.fromCharCode(97 + (i % 26)).repeat(1_000_000 + i))
