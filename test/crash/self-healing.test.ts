@@ -117,7 +117,7 @@ t.test('heals a flipped bit in each kind of file of a member, and an old copy of
   const workbench = new Workbench(t)
   const cluster = await workbench.startCluster({ kind: 'quorate', size: 3, flags: FLAGS })
   const [first, second, third] = cluster.members as [ClusterMember, ClusterMember, ClusterMember]
-  const ledger = new Ledger({ lanes: 20, valueBytes: 500, timeoutMs: 5000, pauseMs: 20, restMs: 500 })
+  const ledger = new Ledger({ lanes: 20, valueBytes: 500, timeoutMs: 5000, pauseMs: 20 })
   const writer = workbench.own(ledger.startWriting([first, second]))
   for (const [what, damage] of Object.entries(DAMAGE)) {
     const startedMs = Date.now()

@@ -58,8 +58,6 @@ export interface LedgerOptions {
   readonly timeoutMs?: number
   /** Pause of a background lane after each put; default 0. */
   readonly pauseMs?: number
-  /** The same while no call of `progress` waits; default `pauseMs`. It keeps the waits of a test cheap. */
-  readonly restMs?: number
   /** Replaces the numbered keys and values. No key may repeat. */
   readonly nextPair?: () => Pair
 }
@@ -79,8 +77,6 @@ export class Ledger {
   readonly #acknowledged = new AcknowledgedWrites<Pair>(({ key }) => key)
   #lastMs = performance.now()
   #next = 0
-  /** Number of calls of `progress` that wait. */
-  #waiting = 0
 
   constructor(options: LedgerOptions = {}) {
     this.#options = options
@@ -114,15 +110,14 @@ export class Ledger {
   }
 
   startWritingWith(put: Put): BackgroundWriter {
-    const { pauseMs = 0, restMs = pauseMs } = this.#options
+    const { pauseMs = 0 } = this.#options
     let isClosed = false
     const writer = { count: 0, close: () => ((isClosed = true), done) }
     const done = this.#inLanes(async () => {
       while (!isClosed) {
         const isAcknowledged = await this.#writeOne(put)
         if (isAcknowledged) writer.count++
-        const waitMs = this.#waiting > 0 ? pauseMs : restMs
-        if (!isAcknowledged || waitMs > 0) await delay(isAcknowledged ? waitMs : PAUSE_AFTER_FAILURE_MS)
+        if (!isAcknowledged || pauseMs > 0) await delay(isAcknowledged ? pauseMs : PAUSE_AFTER_FAILURE_MS)
       }
     })
     return writer
@@ -131,8 +126,7 @@ export class Ledger {
   /** Resolves once `count` more puts have been acknowledged. */
   async progress(count: number): Promise<void> {
     const goal = this.size + count
-    this.#waiting++
-    await waitFor(`${count} more writes`, () => this.size >= goal, { intervalMs: 1 }).finally(() => this.#waiting--)
+    await waitFor(`${count} more writes`, () => this.size >= goal, { intervalMs: 1 })
   }
 
   /** Describes each acknowledged put that `stored` lacks. */
