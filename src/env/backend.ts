@@ -65,6 +65,17 @@ export interface Backend extends RowSource {
    * @throws StoreFileCorrupt
    */
   fetch?(key: Uint8Array, mayShare?: boolean): Promise<Uint8Array | undefined>
+  /**
+   * Returns the address of the value of a row of the bucket `key`, as of the last completed write: byte i of the value
+   * is at this number plus i. Undefined when it has none. Present together with `readAt`.
+   */
+  addressOf?(key: Uint8Array): number | undefined
+  /**
+   * Fills `target` from an address on, and blocks meanwhile. Nothing is checked: the caller needs a checksum of its own.
+   * False when the bytes are no longer there, since rows move. Absent where a row can only be read whole.
+   * @throws StoreFileCorrupt
+   */
+  readAt?(address: number, target: Uint8Array): boolean
   /** Opens a view of all rows, while no write is in flight. Created in this turn; the caller closes it. */
   view(): BackendView
   /**

@@ -21,7 +21,7 @@ export type OnLeasedKey = (key: Key, lease: LeaseId) => void
 
 export interface StoreLoadOptions {
   readonly logger: Logger
-  /** Maximum of bytes of rows cached after a read or write. Default 96 MiB. */
+  /** Maximum of bytes of cached rows and of the tables of their values. Default 96 MiB. */
   readonly cacheBytes?: number
   /** Maximum of bytes read ahead for a list that is read page by page. Default 16 MiB. */
   readonly aheadBytes?: number

@@ -22,7 +22,7 @@ import {
   startRange,
   type RangeOutcome,
 } from '#support/core/mvcc.js'
-import { coldBackend } from '#support/core/mvcc/cold.js'
+import { coldBackend, movingAddresses } from '#support/core/mvcc/cold.js'
 import { quickClock } from '#support/env.js'
 import { Model, storedValue } from '#support/core/mvcc/model.js'
 
@@ -86,6 +86,7 @@ class Run {
     }
     this.isSlow = this.chance(50)
     const backend: Backend = this.isSlow ? this.onSlowDisk() : this.backend
+    if (this.seed % 2 === 0) Object.assign(backend, movingAddresses(this.backend))
     if (this.chance(50)) {
       backend.spareBytes = async () => this.random.below(3) * 10_000
       backend.makeRoom = async () => 1 + this.random.below(40_000)

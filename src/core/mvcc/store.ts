@@ -416,7 +416,7 @@ export class Store implements WatchSource {
     return this.#state.log.writingBytes
   }
 
-  /** Bytes of rows in the read cache. */
+  /** Bytes of cached rows and of the tables of their values. */
   get cachedBytes(): number {
     return this.#state.log.cachedBytes
   }

@@ -17,7 +17,7 @@ import {
 import type { LevelBackendOptions } from '../leveldb/index.js'
 import { UpkeepRoom } from './disk-room.js'
 import { FetchQueue } from './fetch-queue.js'
-import type { HintOf } from './file-format.js'
+import { HEAD_BYTES, type HintOf } from './file-format.js'
 import { formatOf, readFormat1, removeOldRows, upgrade } from './format-1.js'
 import { withFullSync } from './full-sync.js'
 import { ValueView } from './locators.js'
@@ -28,6 +28,8 @@ import { FORMAT_VERSION, ValueLog } from './value-log.js'
 
 const FILE_BYTES = 64 * 1024 * 1024
 const SLICE_BYTES = 256 * 1024
+/** An address is the number of a value file times this, plus an offset in it. */
+const FILE_ADDRESSES = 2 ** 29
 /** LevelDB's tables and logs. Its file LOCK must never be opened: closing it would release the lock. */
 const CATALOGUE_FILE = /^\d+\.(?:ldb|sst|log)$/
 
@@ -130,6 +132,28 @@ export class DiskStore implements Backend {
     this.#mustBeOpen()
     const locator = this.#log.locators.get(keyOf(key))
     return locator && this.#fetches.fetch(locator.file, locator.record, mayShare)
+  }
+
+  addressOf(key: Uint8Array): number | undefined {
+    this.#mustBeOpen()
+    const locator = this.#log.locators.get(keyOf(key))
+    if (locator === undefined) return undefined
+    const { file, record } = locator
+    const fileAddress = file.number * FILE_ADDRESSES
+    // Only a huge batch makes a file so long.
+    if (file.offsetOf(record + 1) > FILE_ADDRESSES || !Number.isSafeInteger(fileAddress + FILE_ADDRESSES))
+      return undefined
+    return fileAddress + file.offsetOf(record) + HEAD_BYTES + key.length
+  }
+
+  /** The old copy of a row that has moved is read as long as it is there: a record never changes. */
+  readAt(address: number, target: Uint8Array): boolean {
+    this.#mustBeOpen()
+    const number = Math.floor(address / FILE_ADDRESSES)
+    const offset = address - number * FILE_ADDRESSES
+    const file = this.#log.locators.files.get(number)
+    if (file === undefined || offset + target.length > file.sizeBytes) return false
+    return file.readAt(offset, target) === target.length
   }
 
   scan(

@@ -147,6 +147,10 @@ export class ValueFile {
     return encodeFileRow(this.#extent, this.#dead)
   }
 
+  offsetOf(record: number): number {
+    return this.#offsets[record]!
+  }
+
   bytesOf(record: number): number {
     return this.#offsets[record + 1]! - this.#offsets[record]!
   }
@@ -200,17 +204,25 @@ export class ValueFile {
     // Allocated before the time is taken: a step of V8's collector would look like a read from the disk.
     const bytes =
       sizeBytes <= scratch.length ? bufferOf(scratch).subarray(0, sizeBytes) : Buffer.allocUnsafeSlow(sizeBytes)
-    let count: number
+    const count = this.readAt(start, bytes)
+    return this.#recordIn(count < sizeBytes ? bytes.subarray(0, count) : bytes, start, start, start + sizeBytes)
+  }
+
+  /**
+   * Fills `target` without a check, and blocks meanwhile. Returns the number of bytes.
+   * @throws StoreFileCorrupt
+   */
+  readAt(offset: number, target: Uint8Array): number {
     try {
       const { clock } = this.#parts
       const startedMs = clock.monotonicMs()
-      count = this.#handle.readNow(bytes, start)
+      const count = this.#handle.readNow(target, offset)
       const nowMs = clock.monotonicMs()
-      if (nowMs - startedMs > CACHED_READ_MS + sizeBytes / PIECE_BYTES) this.#readAround(start, nowMs)
+      if (nowMs - startedMs > CACHED_READ_MS + target.length / PIECE_BYTES) this.#readAround(offset, nowMs)
+      return count
     } catch (error) {
       throw this.#readError(error)
     }
-    return this.#recordIn(count < sizeBytes ? bytes.subarray(0, count) : bytes, start, start, start + sizeBytes)
   }
 
   /** Tells whether one `read` should cover `next` together with `records`, which are at least one. */

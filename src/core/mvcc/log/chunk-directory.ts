@@ -3,6 +3,14 @@
 import type { ChunkView } from './chunk.js'
 import type { RowMemory } from './row-memory.js'
 
+/** Memory that holds the tables of some chunks (value-tables.ts). */
+export interface TablePage {
+  /** Undefined once the page is dropped. */
+  view: DataView | undefined
+  usedBytes: number
+  liveBytes: number
+}
+
 /** One chunk row. Owned by the directory; others may read it within one turn. */
 export class Chunk {
   /** Main revision of the chunk's first revision; part of the row key. */
@@ -18,6 +26,9 @@ export class Chunk {
   deadRowBytes = 0
   /** The row value, while it is in memory. */
   view: ChunkView | undefined = undefined
+  /** Position of the table of its values. */
+  tablePage: TablePage | undefined = undefined
+  tableAt = 0
   /** Number of the batch that writes the row; 0 once the backend has it. Rows being written stay in memory. */
   batch = 0
   /** Set by each read that is likely to be repeated, cleared by the cache. */
@@ -143,6 +154,11 @@ export class ChunkCache {
 
   get bytesMax(): number {
     return this.#bytesMax
+  }
+
+  /** Reports whether a row that was read fits without an eviction, also when more rows are written. */
+  hasRoomFor(chunk: Chunk): boolean {
+    return this.#bytes - this.#writtenBytes + chunk.rowBytes <= this.#bytesMax * (1 - WRITTEN_SHARE)
   }
 
   /** Changes the limit, and evicts what is beyond it. */

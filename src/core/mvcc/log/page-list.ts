@@ -1,6 +1,7 @@
 // Read-ahead for lists that clients read page by page. Adjacent keys were written at different times, so the values of
 // one page are spread over many rows, and the next page needs most of those rows again. Once a client continues a list,
-// one pass over the rows fetches the values of several pages.
+// one pass over the rows fetches the values of several pages. Only a store that cannot read a value without its row,
+// such as an encrypted one, does this.
 //
 // Only values by revision are kept, which never change. The index alone decides which of them a page shows.
 

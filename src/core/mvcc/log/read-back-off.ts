@@ -38,12 +38,17 @@ export class ReadBackOff {
     this.#scheduler = scheduler
   }
 
+  /** Whether the last `begin` was refused for lack of time in its slice. A reader that can pause should do so. */
+  get isOverrun(): boolean {
+    return this.#overrunMs >= OVERRUN_MS
+  }
+
   /** False when the read must be asynchronous; otherwise `end` follows it. */
   begin(): boolean {
     const scheduler = this.#scheduler
     this.#isInSlice = scheduler.leftMs > 0
     if (this.#isInSlice) this.#overrunMs = 0
-    else if (this.#overrunMs >= OVERRUN_MS) return false
+    else if (this.isOverrun) return false
     this.#deadlineMs = scheduler.deadline()
     this.#startedMs = scheduler.nowMs
     return this.#startedMs >= this.#asyncUntilMs

@@ -1,5 +1,8 @@
 // All revisions in revision order: packed in chunks (chunk.ts) of which the backend has the rows, the newest ones still
 // in the tail. What a batch being written holds stays in memory until the backend has it, so reads never see a gap.
+//
+// A value is taken from the first of these that has it: the tail, a row in memory, the backend by the table of its chunk
+// (value-tables.ts), its whole row with a blocking call, its whole row from the thread pool.
 
 import { BlockPool, copyBytes, keyOf } from '../../../base/index.js'
 import { type Backend, type BackendRow, type Bucket, type RowSink, fetchRow } from '../../../env/index.js'
@@ -23,12 +26,24 @@ import { compareRevisions, REVISION_KEY_BYTES, revisionKey, TOMBSTONE_KEY_BYTES 
 import { fitsSlot, RowMemory } from './row-memory.js'
 import { awaitSteps, type Steps } from '../slices.js'
 import { Tail, TailRevision } from './tail.js'
+import { ValueTables } from './value-tables.js'
 
 /**
  * Revisions are packed whenever the tail reaches this size, not all at once for a batch: that spreads the work, and
  * packed revisions no longer live in many small objects.
  */
 const TAIL_BYTES_MAX = CHUNK_BYTES
+/**
+ * Part of the cache for rows, and their largest size, where values can be read alone. The rest is for tables. A row in
+ * memory then saves only a system call, so the cache holds a small store, or the newest and the hottest rows.
+ */
+const ROWS_PART = 1 / 4
+const ROWS_BYTES_MAX = 8 * 1024 * 1024
+/** Room for the backend's framing of a row. */
+const FRAME_BYTES = 1024
+
+/** Allocates the memory for a KeyValue. */
+export type TakeValue = (sizeBytes: number) => Uint8Array
 
 interface WrittenBatch {
   readonly batch: number
@@ -42,10 +57,13 @@ export class RevisionLog {
   readonly #directory = new ChunkDirectory()
   readonly #memory: RowMemory
   readonly #cache: ChunkCache
+  readonly #tables: ValueTables
   readonly #builder = new ChunkBuilder()
   readonly #value = new FoundValue()
-  /** Holds the row of the last `tryPeek`, or one on its way into a slot, with room for the backend's framing. */
-  readonly #scratch = Buffer.allocUnsafeSlow(2 * CHUNK_BYTES)
+  /** Holds the last borrowed value or row, or a row on its way into a slot. */
+  readonly #scratch = Buffer.allocUnsafeSlow(CHUNK_BYTES + FRAME_BYTES)
+  /** The same for rows of one large value. Weak, so that the next full collection frees it. */
+  #largeScratch: WeakRef<Uint8Array> | undefined
   /** Page-by-page lists in progress, with values of this log. */
   readonly pageLists: PageLists
   /** Long reads fetch their rows one after another. */
@@ -56,6 +74,8 @@ export class RevisionLog {
   blocking: ReadBackOff | undefined
   /** Allocates an owned row of the given size for `setRow`. */
   readonly takeRow = (sizeBytes: number): Uint8Array => this.#memory.take(sizeBytes)
+  /** Lends memory for a value of a chunk until the next read. */
+  readonly takeScratch: TakeValue = (sizeBytes) => this.#scratch.subarray(0, sizeBytes)
 
   /** Row changes for the next batch, by bucket and row key: only the last change of a row counts. */
   #queued = new Map<string, BackendRow>()
@@ -75,12 +95,19 @@ export class RevisionLog {
   #recent: Chunk | undefined
   #recentView: ChunkView | undefined
 
-  /** `cacheBytes` limits the rows kept in memory only because they were read or written. */
+  /** `cacheBytes` limits the tables, and the rows kept in memory only because they were read or written. */
   constructor(backend: Backend, cacheBytes: number, memory = new RowMemory(), aheadBytes?: number) {
     this.pageLists = new PageLists(aheadBytes)
     this.#backend = backend
     this.#memory = memory
-    this.#cache = new ChunkCache(cacheBytes, memory)
+    this.#cache = new ChunkCache(0, memory)
+    this.#tables = new ValueTables(backend)
+    this.#divideCache(cacheBytes)
+  }
+
+  /** Whether a value can be read without its row. */
+  get readsValues(): boolean {
+    return this.#backend.readAt !== undefined
   }
 
   /** Size of all rows, keys and values, including those not written yet. */
@@ -118,16 +145,22 @@ export class RevisionLog {
     return this.#writingBytes
   }
 
-  /** Limit of `cachedBytes`. */
+  /** Limit of the cached rows. */
   get cacheBytesMax(): number {
     return this.#cache.bytesMax
   }
 
-  /** Changes the limits of cached rows, spare slots and values read ahead. Rows in use stay valid within this turn. */
+  /** Changes the limits of the cache, spare slots and values read ahead. Rows in use stay valid within this turn. */
   resizeCaches(cacheBytes: number, spareBytes: number, aheadBytes: number): void {
     this.#memory.resize(spareBytes)
-    this.#cache.resize(cacheBytes)
+    this.#divideCache(cacheBytes)
     this.pageLists.resize(aheadBytes)
+  }
+
+  #divideCache(cacheBytes: number): void {
+    const rowsBytes = this.readsValues ? Math.min(cacheBytes * ROWS_PART, ROWS_BYTES_MAX) : cacheBytes
+    this.#cache.resize(rowsBytes)
+    this.#tables.resize(cacheBytes - rowsBytes)
   }
 
   /** Frees the cached rows and spare memory that were not used since the last call. Called in a turn of its own. */
@@ -141,8 +174,9 @@ export class RevisionLog {
     this.#forgetRecent()
   }
 
+  /** Size of the cached rows and of the tables. */
   get cachedBytes(): number {
-    return this.#cache.bytes
+    return this.#cache.bytes + this.#tables.bytes
   }
 
   /** Memory that waits for the next rows. */
@@ -229,6 +263,9 @@ export class RevisionLog {
     this.#rowBytes += row.length - chunk.rowBytes + (chunk.rowBytes === 0 ? REVISION_KEY_BYTES : 0)
     chunk.rowBytes = row.length
     chunk.view = new ChunkView(row)
+    this.#tables.remove(chunk)
+    // A small row is likely to be extended.
+    if (row.length >= SMALL_CHUNK_BYTES) this.#tables.add(chunk, chunk.view)
     if (chunk.batch !== this.nextBatch) this.#queuedChunks.push(chunk)
     chunk.batch = this.nextBatch
     this.queueRow('key', revisionKey(chunk.main, chunk.sub), row)
@@ -240,6 +277,7 @@ export class RevisionLog {
     for (let i = pos; i < pos + count; i++) {
       const old = this.#directory.at(i)!
       this.#cache.remove(old)
+      this.#tables.remove(old)
       if (old.batch === 0 && old.view !== undefined) this.#memory.letGo(old.view)
       this.#rowBytes -= old.rowBytes + REVISION_KEY_BYTES + old.deadRowBytes
       this.#deadBytes -= old.deadBytes + old.deadRowBytes
@@ -340,7 +378,12 @@ export class RevisionLog {
   tryRead(main: number, sub: number): Uint8Array | undefined {
     const found = this.#value
     if (this.isResident(main, sub, found, true)) return found.keep()
-    const view = this.tryView(this.chunkOf(main, sub), true)
+    const kv = this.tryValue(main, sub, true, ownValue)
+    if (kv !== undefined) return kv
+    const chunk = this.chunkOf(main, sub)
+    // A large value is kept without a copy, so its row needs memory of its own.
+    const view =
+      chunk.rowBytes > CHUNK_BYTES ? this.tryView(chunk, this.#admits(chunk, true)) : this.tryPeek(main, sub, true)
     if (view === undefined) return undefined
     this.#place(view, main, sub, found)
     return found.keep()
@@ -350,6 +393,8 @@ export class RevisionLog {
   tryBorrow(main: number, sub: number): Uint8Array | undefined {
     const found = this.#value
     if (!this.isResident(main, sub, found, false)) {
+      const kv = this.tryValue(main, sub, false, this.takeScratch)
+      if (kv !== undefined) return kv
       const view = this.tryPeek(main, sub, false)
       if (view === undefined) return undefined
       this.#place(view, main, sub, found)
@@ -383,14 +428,51 @@ export class RevisionLog {
   }
 
   /**
+   * Reads the KeyValue of an existing put alone, into memory from `take`. The put is not in the tail. Undefined when its
+   * whole row has to be read, or is in memory, or should be (`cached`); that memory may have been taken all the same.
+   */
+  tryValue(main: number, sub: number, cached: boolean, take: TakeValue): Uint8Array | undefined {
+    const chunk = this.chunkOf(main, sub)
+    if (chunk.view !== undefined || this.#admits(chunk, cached)) return undefined
+    const tables = this.#tables
+    const entry = tables.find(chunk, main, sub)
+    if (entry < 0) return undefined
+    const kv = take(tables.sizeOf(chunk, entry))
+    if (this.blocking?.begin() === false) return undefined
+    const isRead = tables.read(chunk, entry, kv)
+    this.blocking?.end(kv.length)
+    return isRead ? kv : undefined
+  }
+
+  /**
    * Returns the row that has an existing revision, which is not in the tail; undefined when it must be fetched. The row
    * is valid until the next read. `cached`: keep it if it had to be read.
    * @throws CorruptStore when the revision is missing.
    */
   tryPeek(main: number, sub: number, cached: boolean): ChunkView | undefined {
     const chunk = this.chunkOf(main, sub)
-    const view = this.tryView(chunk, cached, cached || chunk.rowBytes > CHUNK_BYTES ? undefined : this.#scratch)
-    return view && this.checked(view, main, sub)
+    const isKept = this.#admits(chunk, cached)
+    const view = this.tryView(chunk, isKept, isKept || chunk.view !== undefined ? undefined : this.#scratchFor(chunk))
+    if (view === undefined) return undefined
+    this.#tables.add(chunk, view)
+    return this.checked(view, main, sub)
+  }
+
+  /**
+   * Decides whether a row that is read enters the cache. Where values can be read alone, it never evicts another one:
+   * a whole row costs as much as six values, and scattered reads would pay that each time. Unused rows age out.
+   */
+  #admits(chunk: Chunk, cached: boolean): boolean {
+    return cached && (!this.readsValues || this.#cache.hasRoomFor(chunk))
+  }
+
+  #scratchFor({ rowBytes }: Chunk): Uint8Array | undefined {
+    if (rowBytes <= CHUNK_BYTES) return this.#scratch
+    if (!this.readsValues) return undefined
+    let scratch = this.#largeScratch?.deref()
+    if (scratch === undefined || scratch.length < rowBytes + FRAME_BYTES)
+      this.#largeScratch = new WeakRef((scratch = Buffer.allocUnsafeSlow(rowBytes + FRAME_BYTES)))
+    return scratch
   }
 
   /**
@@ -490,7 +572,9 @@ export class RevisionLog {
     try {
       const view = await fetching
       // A row only changes by growing.
-      if (cached && chunk.rowBytes === rowBytes && chunk.view === undefined && !chunk.dropped)
+      if (chunk.rowBytes !== rowBytes || chunk.dropped) return view
+      this.#tables.add(chunk, view)
+      if (chunk.view === undefined && this.#admits(chunk, cached))
         this.#keep(chunk, rowBytes > CHUNK_BYTES || fitsSlot(rowBytes) ? view.bytes : copyBytes(view.bytes))
       return view
     } finally {
@@ -528,6 +612,8 @@ export class RevisionLog {
     this.#recentView = undefined
   }
 }
+
+const ownValue: TakeValue = (sizeBytes) => Buffer.allocUnsafe(sizeBytes)
 
 const rowBytes = (row: BackendRow): number => row.key.length + (row.value?.length ?? 0)
 

@@ -7,7 +7,7 @@
 import { EMPTY_BYTES, type Key, type LeaseId, NO_LEASE } from '../../../base/index.js'
 import { encodeKeyValue, keyValueBytes, leaseOf } from '../../../proto/index.js'
 import type { KeyState } from '../keys/key-record.js'
-import { type OnPair, PairBatch, type ReadStyle } from './pair-batch.js'
+import { type OnPair, PairBatch, type PlaceOf, type ReadStyle } from './pair-batch.js'
 import type { RevisionLog } from '../log/revision-log.js'
 import type { Steps } from '../slices.js'
 
@@ -38,9 +38,13 @@ export class KeyBatch extends PairBatch {
     this.add(state.mod, state.sub, sizeBytes)
   }
 
-  /** Passes each KeyValue without its value to `onPair` once, in any order. */
-  override *readSteps(log: RevisionLog, style: ReadStyle, onPair: OnPair): Steps<void> {
+  /** Passes each KeyValue without its value on once, in any order. */
+  override *readSteps(log: RevisionLog, style: ReadStyle, onPair: OnPair, placeOf?: PlaceOf): Steps<void> {
+    let pair = 0
+    let place: Buffer | undefined
+    const take = (sizeBytes: number): Buffer => (place = placeOf?.(pair, sizeBytes)) ?? Buffer.allocUnsafe(sizeBytes)
     const pass = (i: number, lease: LeaseId): number => {
+      pair = i
       const kv = encodeKeyValue(
         this.#keys[i]!,
         this.#creates[i]!,
@@ -48,8 +52,9 @@ export class KeyBatch extends PairBatch {
         this.#versions[i]!,
         EMPTY_BYTES,
         lease,
+        take,
       )
-      onPair(i, kv, 0, kv.length)
+      if (kv !== place) onPair(i, kv, 0, kv.length)
       return kv.length
     }
     for (let i = 0, n = 0, work = 0; i < this.length; i++) {
@@ -62,6 +67,7 @@ export class KeyBatch extends PairBatch {
     const leased = this.#leased
     yield* leased.readSteps(log, style, (n, bytes, start, end) => pass(this.#leasedAt[n]!, leaseOf(bytes, start, end)))
     this.rowsRead = leased.rowsRead
+    this.valuesRead = leased.valuesRead
     this.hasFetched = leased.hasFetched
   }
 }

@@ -1,9 +1,10 @@
 // Some pairs of a response, by revision and size, and the reading of their values. Adjacent keys were written at
-// different times, so values that are not in memory are read in log order: each row once, and neighbouring rows
-// together. Since the sizes are known, each value can go straight to its place in the response, in whatever order it
+// different times, so values that are not in memory are read in log order: each alone, or as their whole row if it has
+// many of them. Since the sizes are known, each value can go straight to its place in the response, in whatever order it
 // arrives.
 
 import { varintSize } from '../../../base/index.js'
+import { CorruptStore } from '../corrupt-store.js'
 import type { ChunkView } from '../log/chunk.js'
 import { FoundValue } from '../log/found-value.js'
 import type { PageList } from '../log/page-list.js'
@@ -13,12 +14,19 @@ import type { Steps } from '../slices.js'
 /** Takes the KeyValue `bytes[start, end)`, borrowed, of pair `i`. */
 export type OnPair = (i: number, bytes: Uint8Array, start: number, end: number) => void
 
+/** Returns the final memory of pair `i`, if it has any in one piece. A pair that is read into it skips `OnPair`. */
+export type PlaceOf = (i: number, sizeBytes: number) => Buffer | undefined
+
+/** From this many values on, reading their whole row is cheaper than reading each. */
+export const ROW_VALUES_MIN = 6
+
 /**
  * Work between two chances to pause, in bytes copied. A lookup counts as `PAIR_COST`, a read from the backend as
- * `ROW_COST`.
+ * `VALUE_COST` or `ROW_COST`.
  */
 const STEP_BYTES = 256 * 1024
 const PAIR_COST = 1024
+const VALUE_COST = 4 * 1024
 const ROW_COST = 16 * 1024
 /** Limits of the rows that are fetched together. */
 const FETCH_ROWS = 32
@@ -41,8 +49,9 @@ export class PairBatch {
   readonly subs: number[] = []
   /** Offset of each pair's field in the encoded batch, and the end of the last one. */
   readonly offsets: number[] = [0]
-  /** Rows that `readSteps` has read from the backend, and whether it had to wait for any. */
+  /** Rows and single values that `readSteps` has read from the backend, and whether it had to wait for any. */
   rowsRead = 0
+  valuesRead = 0
   hasFetched = false
   #work = 0
 
@@ -61,8 +70,18 @@ export class PairBatch {
     this.subs.push(sub)
   }
 
-  /** Passes each stored KeyValue to `onPair` once, in any order. The revisions must stay readable. */
-  *readSteps(log: RevisionLog, style: ReadStyle, onPair: OnPair): Steps<void> {
+  /**
+   * Returns the offset of pair `i` in the encoded batch, behind its tag and length.
+   * @throws CorruptStore when `sizeBytes` is not the size that was added.
+   */
+  startOf(i: number, sizeBytes: number): number {
+    const end = this.offsets[i + 1]!
+    if (this.offsets[i]! + fieldBytes(sizeBytes) === end) return end - sizeBytes
+    throw new CorruptStore(`revision ${this.mains[i]}.${this.subs[i]} does not have the size that the index has`)
+  }
+
+  /** Passes each stored KeyValue on once, in any order. The revisions must stay readable. */
+  *readSteps(log: RevisionLog, style: ReadStyle, onPair: OnPair, placeOf?: PlaceOf): Steps<void> {
     const { mains, subs } = this
     const found = new FoundValue()
     const missing: number[] = []
@@ -80,14 +99,34 @@ export class PairBatch {
       }
       if (this.#isStepOver(PAIR_COST)) yield
     }
-    if (missing.length > 0) yield* this.#missingSteps(log, yield* byPlaceSteps(missing, places), style, onPair)
+    if (missing.length > 0) yield* this.#missingSteps(log, yield* byPlaceSteps(missing, places), style, onPair, placeOf)
   }
 
   /** Compaction may move revisions meanwhile: the order of `missing` is then less efficient, never wrong. */
-  *#missingSteps(log: RevisionLog, missing: Missing, style: ReadStyle, onPair: OnPair): Steps<void> {
-    const { pairs } = missing
-    for (let n = 0; n < pairs.length;) {
-      const view = log.tryPeek(this.mains[pairs[n]!]!, this.subs[pairs[n]!]!, style.cached)
+  *#missingSteps(log: RevisionLog, missing: Missing, style: ReadStyle, onPair: OnPair, placeOf?: PlaceOf): Steps<void> {
+    const { pairs, places } = missing
+    let n = 0
+    let place: Uint8Array | undefined
+    const take = (sizeBytes: number): Uint8Array =>
+      (place = placeOf?.(pairs[n]!, sizeBytes)) ?? log.takeScratch(sizeBytes)
+    for (let pausedAt = -1; n < pairs.length;) {
+      const i = pairs[n]!
+      const isAlone = n + ROW_VALUES_MIN > pairs.length || places[n + ROW_VALUES_MIN - 1] !== places[n]
+      const kv = isAlone ? log.tryValue(this.mains[i]!, this.subs[i]!, style.cached, take) : undefined
+      if (kv !== undefined) {
+        if (kv !== place) onPair(i, kv, 0, kv.length)
+        n++
+        this.valuesRead++
+        if (this.#isStepOver(VALUE_COST + kv.length)) yield
+        continue
+      }
+      const view = log.tryPeek(this.mains[i]!, this.subs[i]!, style.cached)
+      // The next slice is nearer than the thread pool.
+      if (view === undefined && pausedAt < n && log.blocking?.isOverrun === true) {
+        pausedAt = n
+        yield
+        continue
+      }
       for (const row of view === undefined ? yield* this.#fetchSteps(log, missing, n, style) : [view]) {
         n = this.#readRow(row, pairs, n, onPair)
         this.rowsRead++

@@ -2,13 +2,12 @@
 
 import { BLOCK_BYTES, type BlockPool, type LentBytes, putVarint } from '../../../base/index.js'
 import { CHUNK_BYTES } from '../log/chunk.js'
-import { CorruptStore } from '../corrupt-store.js'
 import { SHARING_PAIR_BYTES_MAX } from '../log/page-list.js'
-import { fieldBytes } from './pair-batch.js'
+import type { OnPair } from './pair-batch.js'
 import type { RangeRead } from './range-read.js'
 import type { Steps } from '../slices.js'
 
-/** Values that are not in memory cost a row each in a small window. In a large one they share rows, and reads. */
+/** Values that are not in memory cost a read each in a small window. In a large one they may share rows, and reads. */
 const WINDOW_BYTES_MAX = 16 * 1024 * 1024
 const WINDOW_GROWTH = 8
 /** Smaller blocks have memory of their own. */
@@ -65,15 +64,27 @@ export class PairEncoder {
     const { offsets, sizeBytes } = batch
     const blocks: LentBytes[] = []
     for (let at = 0; at < sizeBytes; at += BLOCK_BYTES) blocks.push(this.#block(Math.min(BLOCK_BYTES, sizeBytes - at)))
-    yield* this.#read.readSteps(batch, true, (i, bytes, start, end) => {
-      if (offsets[i]! + fieldBytes(end - start) !== offsets[i + 1])
-        throw new CorruptStore(`revision ${batch.mains[i]}.${batch.subs[i]} does not have the size that the index has`)
+    const placeOf = (i: number, pairBytes: number): Buffer | undefined => {
+      const start = batch.startOf(i, pairBytes)
+      const index = Math.floor(offsets[i]! / BLOCK_BYTES)
+      const pos = start - index * BLOCK_BYTES
+      if (pos + pairBytes > BLOCK_BYTES) return undefined
+      const block = blocks[index]!
+      const headPos = offsets[i]! % BLOCK_BYTES
+      block[headPos] = this.#tag
+      putVarint(block, headPos + 1, pairBytes)
+      return block.subarray(pos, pos + pairBytes) as Buffer
+    }
+    const onPair: OnPair = (i, bytes, start, end) => {
+      batch.startOf(i, end - start)
       this.#write(blocks, offsets[i]!, bytes, start, end)
-    })
+    }
+    yield* this.#read.readSteps(batch, true, onPair, placeOf)
     this.#blocks = blocks
     this.windowPairs = batch.length
     const wastesRows = batch.rowsRead * CHUNK_BYTES > 2 * sizeBytes && sizeBytes < batch.length * SHARING_PAIR_BYTES_MAX
-    if (wastesRows) this.wantedBytes = WINDOW_BYTES_MAX
+    if (wastesRows || (batch.valuesRead > 0 && this.#read.sharesRows(WINDOW_BYTES_MAX)))
+      this.wantedBytes = WINDOW_BYTES_MAX
     else if (batch.hasFetched) this.wantedBytes = Math.min(windowBytes * WINDOW_GROWTH, WINDOW_BYTES_MAX)
     else this.wantedBytes = batch.rowsRead > 0 ? windowBytes : BLOCK_BYTES
   }

@@ -14,8 +14,8 @@ import type { KeyIndex } from '../keys/key-index.js'
 import { KeyRecord, KeyState } from '../keys/key-record.js'
 import { MatchWalk, WALK_STEP } from './match-walk.js'
 import { PageList } from '../log/page-list.js'
-import { fieldBytes, type OnPair, PairBatch, type ReadStyle } from './pair-batch.js'
-import type { RangeQuery } from './range.js'
+import { fieldBytes, type OnPair, PairBatch, type PlaceOf, type ReadStyle, ROW_VALUES_MIN } from './pair-batch.js'
+import { type RangeQuery, tryGet } from './range.js'
 import { rankingBytes, rankSteps } from './ranking.js'
 import type { RevisionLog } from '../log/revision-log.js'
 import type { Steps } from '../slices.js'
@@ -73,9 +73,16 @@ export class RangeRead {
     return this.#query.isInKeyOrder ? 0 : rankingBytes(this.#query, this.#matches, this.length)
   }
 
+  /** Reports whether a batch of this size has so many pairs that it is cheaper to read them by rows. */
+  sharesRows(batchBytes: number): boolean {
+    const pairs = batchBytes / Math.max(BYTES_PER_PAIR, this.sizeBytes / this.length)
+    return Math.min(pairs, this.length - this.#done) >= 2 * ROW_VALUES_MIN * this.#log.chunkCount
+  }
+
   *countSteps(): Steps<void> {
     const query = this.#query
     const { countOnly, isInKeyOrder } = query
+    if (query.end === undefined) return this.#countOne()
     const limit = query.limit > 0 ? query.limit : Infinity
     // Differs: with a target but no order, etcd sorts only the first `limit + 1` keys.
     const walk = this.#walk(countOnly ? 0 : isInKeyOrder ? limit + 1 : Infinity)
@@ -96,6 +103,18 @@ export class RangeRead {
       this.count += yield* this.#index.countSteps(walk.from, walk.end, this.#at, query.subLimit)
   }
 
+  /** A single key needs no walk; transactions read up to 128 of them. */
+  #countOne(): void {
+    const query = this.#query
+    const record = this.#index.get(query.key)
+    const state = new KeyState()
+    if (record?.lookup(this.#at, state, query.subLimit) !== true) return
+    this.count = 1
+    if (query.countOnly || !query.admits(state)) return
+    this.#matches = this.length = 1
+    this.#addSize(this.#sizeOf(record, state))
+  }
+
   /** Makes `sizeBytes` exact. Unless it `keepsRanking`, the first batch ranks the matches again. */
   *selectSteps(keepsRanking: boolean): Steps<void> {
     if (this.#query.isInKeyOrder || !this.more) return
@@ -111,22 +130,25 @@ export class RangeRead {
     if (!keepsRanking) this.#ids = undefined
   }
 
-  /** Returns all KeyValues, owned, instead of batches. Only for few bytes. */
+  /** Returns all KeyValues, frozen, instead of batches. Only for few bytes. */
   *pairSteps(): Steps<Uint8Array[]> {
-    const kvs = new Array<Uint8Array>(this.length)
-    if (this.length === 0) return kvs
+    if (this.length === 0) return []
+    const got = tryGet(this.#index, this.#log, this.#query, this.#at)
+    if (got !== undefined) return got.kvs
     const batch = yield* this.batchSteps(Infinity)
-    yield* this.readSteps(batch, false, (i, bytes, start, end) => {
-      kvs[i] = Buffer.allocUnsafe(end - start)
-      kvs[i].set(bytes.subarray(start, end))
-    })
+    const kvs = new Array<Uint8Array>(this.length)
+    const all = Buffer.allocUnsafe(batch.sizeBytes)
+    const placeOf = (i: number, sizeBytes: number): Buffer =>
+      (kvs[i] = all.subarray(batch.startOf(i, sizeBytes), batch.offsets[i + 1]))
+    const onPair: OnPair = (i, bytes, start, end) => placeOf(i, end - start).set(bytes.subarray(start, end))
+    yield* this.readSteps(batch, false, onPair, placeOf)
     return kvs
   }
 
   /** Returns the next pairs: at least one, else up to `bytesMax`. Pass them to `readSteps` before the next call. */
   *batchSteps(bytesMax: number): Steps<PairBatch> {
     invariant(this.#done < this.length, 'a pair is left')
-    if (this.#done === 0 && this.#query.isPage) yield* this.#continueListSteps()
+    if (this.#done === 0 && this.#readsAhead) yield* this.#continueListSteps()
     const batch: PairBatch = this.#query.keysOnly ? new KeyBatch() : new PairBatch()
     const add = (record: KeyRecord, state: KeyState): boolean => {
       const sizeBytes = this.#sizeOf(record, state)
@@ -150,11 +172,11 @@ export class RangeRead {
     return batch
   }
 
-  /** Passes each pair of `batch` to `onPair` once, in any order. `isLong` as in `ReadStyle`. */
-  *readSteps(batch: PairBatch, isLong: boolean, onPair: OnPair): Steps<void> {
-    yield* batch.readSteps(this.#log, this.#style(isLong), onPair)
+  /** Passes each pair of `batch` on once, in any order. `isLong` as in `ReadStyle`. */
+  *readSteps(batch: PairBatch, isLong: boolean, onPair: OnPair, placeOf: PlaceOf): Steps<void> {
+    yield* batch.readSteps(this.#log, this.#style(isLong), onPair, placeOf)
     this.#rowsRead += batch.rowsRead
-    if (this.#done === this.length && this.#query.isPage) this.#notePage()
+    if (this.#done === this.length && this.#readsAhead) this.#notePage()
   }
 
   #walk(matchesMax: number, from?: Key): MatchWalk {
@@ -214,6 +236,10 @@ export class RangeRead {
   }
 
   // Lists that are read page by page
+
+  get #readsAhead(): boolean {
+    return this.#query.isPage && !this.#log.readsValues
+  }
 
   /** Takes over the list that ended before this page, and reads ahead for it when its values are used up. */
   *#continueListSteps(): Steps<void> {

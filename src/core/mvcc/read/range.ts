@@ -1,6 +1,7 @@
 // Range queries, and the read of a single key. All other reads go in stages (range-read.ts).
 
-import type { Key } from '../../../base/index.js'
+import { BLOCK_BYTES, type Key } from '../../../base/index.js'
+import { FoundValue } from '../log/found-value.js'
 import type { KeyIndex } from '../keys/key-index.js'
 import { KeyState } from '../keys/key-record.js'
 import type { RevisionLog } from '../log/revision-log.js'
@@ -77,13 +78,15 @@ export interface RangeResult {
 }
 
 /**
- * Reads a single key at revision `at`, the most frequent read. Undefined for other queries, and when the value is cold.
+ * Reads a single key at revision `at`, the most frequent read. Undefined for other queries, and when the value is cold,
+ * or large and not in memory: a response reads that into its blocks.
  */
 export function tryGet(index: KeyIndex, log: RevisionLog, query: RangeQuery, at: number): RangeResult | undefined {
   if (query.end !== undefined || query.keysOnly) return undefined
   const state = new KeyState()
   if (!index.lookup(query.key, at, state, query.subLimit)) return { count: 0, more: false, kvs: [] }
   if (query.countOnly || (query.filters && !query.admits(state))) return { count: 1, more: false, kvs: [] }
+  if (state.sizeBytes > BLOCK_BYTES && !log.isResident(state.mod, state.sub, new FoundValue(), false)) return undefined
   const kv = log.tryRead(state.mod, state.sub)
   return kv && { count: 1, more: false, kvs: [kv] }
 }

@@ -49,3 +49,24 @@ export function coldBackend(rows: Backend, wait: () => Promise<void>): ColdBacke
   }
   return cold
 }
+
+const ROW_ADDRESSES = 2 ** 24
+
+/** Reads parts of `rows`. An address holds the row as it was, and only the newest few are valid, as if rows moved. */
+export function movingAddresses(rows: Backend): Pick<Backend, 'addressOf' | 'readAt'> {
+  const placed = new Map<number, Uint8Array | undefined>()
+  let last = 0
+  return {
+    addressOf: (key) => {
+      placed.set(++last, rows.get('key', key))
+      placed.delete(last - 3)
+      return last * ROW_ADDRESSES
+    },
+    readAt: (address, target) => {
+      const row = placed.get(Math.floor(address / ROW_ADDRESSES))
+      const start = address % ROW_ADDRESSES
+      if (row !== undefined) target.set(row.subarray(start, start + target.length))
+      return row !== undefined
+    },
+  }
+}

@@ -1,0 +1,177 @@
+// Reads one value without its row. The checksum on disk covers a whole row, so a table in memory has the position and a
+// checksum of each put. A table is made from a row that was just packed, or read and checked. It can be dropped at any
+// time: the next read then takes the whole row, and makes the table again.
+//
+//   size  content
+//   8     address of the row in the backend; NaN until the first read
+//   2     n, number of puts
+//   14*n  for each put, ascending:
+//           4  main revision, less that of the chunk
+//           2  sub revision; less that of the chunk, if they have the same main revision
+//           2  start of the KeyValue in the row
+//           2  its size
+//           4  its XXH32
+//
+// Tables lie side by side in pages, which the collector does not look into. The oldest page goes first, and so does one
+// whose chunks have mostly been replaced.
+
+import type { Backend } from '../../../env/index.js'
+import { CHUNK_BYTES, type ChunkView } from './chunk.js'
+import type { Chunk, TablePage } from './chunk-directory.js'
+import { revisionKey } from '../revision-key.js'
+import { dataViewOf, xxHash32 } from './xxhash.js'
+
+const COUNT_AT = 8
+const HEAD_BYTES = 10
+const SUB_AT = 4
+const START_AT = 6
+const SIZE_AT = 8
+const CHECKSUM_AT = 10
+const ENTRY_BYTES = 14
+const MAIN_END = 2 ** 32
+const SUB_END = 2 ** 16
+
+const PAGE_BYTES_MAX = 64 * 1024
+/** A new page has this part of the size of all, so that a small store or a small limit has small pages. */
+const PAGE_PART = 1 / 8
+/** A page is dropped when less than this part of its tables is in use. */
+const LIVE_PART_MIN = 1 / 4
+
+export class ValueTables {
+  readonly #backend: Backend
+  /** Oldest first. */
+  readonly #pages = new Set<TablePage>()
+  /** The page that takes the next table. */
+  #open: TablePage | undefined
+  #bytes = 0
+  #bytesMax = 0
+
+  /** Holds nothing until `resize` gives it memory. Only a backend with `readAt` can use any. */
+  constructor(backend: Backend) {
+    this.#backend = backend
+  }
+
+  get bytes(): number {
+    return this.#bytes
+  }
+
+  /** Changes the limit, and drops what is beyond it. */
+  resize(bytesMax: number): void {
+    this.#bytesMax = bytesMax
+    this.#shrinkTo(bytesMax)
+  }
+
+  /** Makes the table of a chunk from its present row, unless it has one. A row of one large value needs none. */
+  add(chunk: Chunk, row: ChunkView): void {
+    if (this.#bytesMax === 0 || chunk.tablePage?.view !== undefined || row.bytes.length > CHUNK_BYTES) return
+    const page = this.#pageFor(HEAD_BYTES + ENTRY_BYTES * row.count)
+    if (page === undefined) return
+    const table = page.view!
+    const values = dataViewOf(row.bytes)
+    const tableAt = page.usedBytes
+    let at = tableAt + HEAD_BYTES
+    for (let i = 0; i < row.count; i++) {
+      if (row.tombstone(i)) continue
+      const main = row.main(i) - chunk.main
+      const sub = main === 0 ? row.sub(i) - chunk.sub : row.sub(i)
+      if (main >= MAIN_END || sub >= SUB_END) continue
+      const start = row.valueStart(i)
+      const end = row.end(i)
+      table.setUint32(at, main, true)
+      table.setUint16(at + SUB_AT, sub, true)
+      table.setUint16(at + START_AT, start, true)
+      table.setUint16(at + SIZE_AT, end - start, true)
+      table.setInt32(at + CHECKSUM_AT, xxHash32(values, start, end), true)
+      at += ENTRY_BYTES
+    }
+    table.setFloat64(tableAt, Number.NaN, true)
+    table.setUint16(tableAt + COUNT_AT, (at - tableAt - HEAD_BYTES) / ENTRY_BYTES, true)
+    page.usedBytes = at
+    page.liveBytes += at - tableAt
+    chunk.tablePage = page
+    chunk.tableAt = tableAt
+  }
+
+  /** Drops the table of a chunk whose row changes, or that leaves the directory. */
+  remove(chunk: Chunk): void {
+    const page = chunk.tablePage
+    chunk.tablePage = undefined
+    if (page?.view === undefined) return
+    page.liveBytes -= HEAD_BYTES + ENTRY_BYTES * page.view.getUint16(chunk.tableAt + COUNT_AT, true)
+    if (page.liveBytes < page.usedBytes * LIVE_PART_MIN) this.#drop(page)
+  }
+
+  /** Returns the entry of a put, for `read` within this turn; -1 without one. */
+  find(chunk: Chunk, main: number, sub: number): number {
+    const table = chunk.tablePage?.view
+    if (table === undefined) return -1
+    const wantedMain = main - chunk.main
+    const wantedSub = wantedMain === 0 ? sub - chunk.sub : sub
+    let lo = 0
+    let hi = table.getUint16(chunk.tableAt + COUNT_AT, true)
+    while (lo < hi) {
+      const mid = (lo + hi) >>> 1
+      const at = chunk.tableAt + HEAD_BYTES + ENTRY_BYTES * mid
+      const order = table.getUint32(at, true) - wantedMain || table.getUint16(at + SUB_AT, true) - wantedSub
+      if (order === 0) return at
+      if (order < 0) lo = mid + 1
+      else hi = mid
+    }
+    return -1
+  }
+
+  /** Returns the size of an entry's KeyValue. */
+  sizeOf(chunk: Chunk, entry: number): number {
+    return chunk.tablePage!.view!.getUint16(entry + SIZE_AT, true)
+  }
+
+  /**
+   * Reads the KeyValue of an entry into `target`, which has its size, and blocks meanwhile. The backend has the row.
+   * False when the bytes are missing or wrong. The table is then dropped, and the caller reads the whole row: that tells
+   * whether it is corrupt, and reports it.
+   */
+  read(chunk: Chunk, entry: number, target: Uint8Array): boolean {
+    const table = chunk.tablePage!.view!
+    const start = table.getUint16(entry + START_AT, true)
+    let isRead = this.#readAt(table.getFloat64(chunk.tableAt, true) + start, target)
+    if (!isRead) {
+      // This is the first read, or the row has moved.
+      const address = this.#backend.addressOf!(revisionKey(chunk.main, chunk.sub)) ?? Number.NaN
+      table.setFloat64(chunk.tableAt, address, true)
+      isRead = this.#readAt(address + start, target)
+    }
+    if (isRead && xxHash32(dataViewOf(target), 0, target.length) === table.getInt32(entry + CHECKSUM_AT, true))
+      return true
+    this.remove(chunk)
+    return false
+  }
+
+  #readAt(address: number, target: Uint8Array): boolean {
+    return !Number.isNaN(address) && this.#backend.readAt!(address, target)
+  }
+
+  #pageFor(tableBytes: number): TablePage | undefined {
+    const open = this.#open
+    if (open?.view !== undefined && open.usedBytes + tableBytes <= open.view.byteLength) return open
+    const sizeBytes = Math.max(tableBytes, Math.min(Math.floor(this.#bytes * PAGE_PART), PAGE_BYTES_MAX))
+    if (sizeBytes > this.#bytesMax) return undefined
+    this.#shrinkTo(this.#bytesMax - sizeBytes)
+    this.#open = { view: new DataView(new ArrayBuffer(sizeBytes)), usedBytes: 0, liveBytes: 0 }
+    this.#pages.add(this.#open)
+    this.#bytes += sizeBytes
+    return this.#open
+  }
+
+  #shrinkTo(bytesMax: number): void {
+    for (const page of this.#pages) {
+      if (this.#bytes <= bytesMax) return
+      this.#drop(page)
+    }
+  }
+
+  #drop(page: TablePage): void {
+    this.#pages.delete(page)
+    this.#bytes -= page.view!.byteLength
+    page.view = undefined
+  }
+}
