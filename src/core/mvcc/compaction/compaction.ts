@@ -23,8 +23,8 @@ import type { ReadPins } from '../read/read-pins.js'
 import { revisionKey } from '../revision-key.js'
 import type { RevisionLog } from '../log/revision-log.js'
 import { awaitSteps, type Steps } from '../slices.js'
-import { survivorSteps, WALK_STEP } from './survivors.js'
-import { type Rewriting, Sweep } from './sweep.js'
+import { Survivors, survivorSteps, WALK_STEP } from './survivors.js'
+import { type HashRule, type Rewriting, Sweep } from './sweep.js'
 
 export const SCHEDULED_COMPACT_KEY = 'scheduledCompactRev'
 export const FINISHED_COMPACT_KEY = 'finishedCompactRev'
@@ -69,6 +69,11 @@ export interface CompactorParts {
 
 /** Revision from which a defragmentation continues. */
 type Position = Pick<Chunk, 'main' | 'sub'>
+
+/** State that the passes of a defragmentation share, until a compaction comes between them. */
+interface Defragmentation {
+  survivors: Survivors | undefined
+}
 
 interface Waiter {
   /** Batch number or revision to wait for. */
@@ -230,10 +235,13 @@ export class Compactor {
     const { backend, log, onFailure } = this.#parts
     await this.finished(this.#scheduled)
     await this.#written
+    const shared: Defragmentation = { survivors: undefined }
     for (let from: Position | undefined = { main: 0, sub: 0 }; from && log.deadBytes > 0 && !this.#stopped;) {
       const start: Position = from
       const bytesMax = (await backend.makeRoom?.()) ?? Infinity
-      const pass = this.#passes.then(() => this.#defragmentRunner.runAsync(this.#defragmentSteps(start, bytesMax)))
+      const pass = this.#passes.then(() =>
+        this.#defragmentRunner.runAsync(this.#defragmentSteps(shared, start, bytesMax)),
+      )
       this.#passes = pass.then(() => undefined, onFailure)
       from = await pass
       await this.#writtenUpTo(Math.max(0, ...this.#unwritten.keys()))
@@ -242,11 +250,12 @@ export class Compactor {
   }
 
   /** Writes about `bytesMax` at most. Returns the position for the next pass; undefined at the end. */
-  *#defragmentSteps(from: Position, bytesMax: number): Steps<Position | undefined> {
+  *#defragmentSteps(shared: Defragmentation, from: Position, bytesMax: number): Steps<Position | undefined> {
     const { index, log, backend } = this.#parts
+    if (shared.survivors?.at !== this.#finished) shared.survivors = yield* Survivors.collectSteps(index, this.#finished)
     const rows = new ReadAhead(log, backend, this.#finished)
     const pos = Math.max(0, log.placeOf(from.main, from.sub) - 1)
-    const sweep = new Sweep(index, log, rows, this.#finished, undefined, pos)
+    const sweep = new Sweep(index, log, rows, shared.survivors, undefined, pos)
     try {
       while (!this.#stopped && sweep.changedBytes < bytesMax && sweep.visitedBytes < STRETCH_BYTES) {
         const wait = sweep.prepare() ?? this.#roomInBatch()
@@ -287,9 +296,14 @@ export class Compactor {
   *#steps(at: number, previous: number | undefined): Steps<void> {
     const { index, log, backend, hashes, logger, clock, observer } = this.#parts
     const begun = clock.monotonicMs()
-    const rule = previous === undefined ? undefined : { previous, filtered: yield* survivorSteps(index, at, true) }
+    const survivors = yield* Survivors.collectSteps(index, at)
+    let rule: HashRule | undefined
+    if (previous !== undefined) {
+      const isFiltered = yield* survivorSteps(index, at, true)
+      rule = { previous, counted: isFiltered ? survivors : yield* Survivors.collectSteps(index, previous) }
+    }
     const rows = new ReadAhead(log, backend, at)
-    const sweep = new Sweep(index, log, rows, at, rule)
+    const sweep = new Sweep(index, log, rows, survivors, rule)
     try {
       yield* this.#sweepSteps(sweep)
     } finally {

@@ -2,7 +2,6 @@
 
 import { crc32c } from '@node-rs/crc32'
 import type { Backend } from '../../../env/index.js'
-import { KeyValueView } from '../../../proto/index.js'
 import type { ChunkView } from '../log/chunk.js'
 import type { KeyIndex } from '../keys/key-index.js'
 import { ReadAhead } from '../log/read-ahead.js'
@@ -79,7 +78,7 @@ export interface HashedState {
 
 /** HashKV at `at`, with `compactRevision` in force. The caller keeps later compactions from starting. */
 export function* hashKvSteps(state: HashedState, at: number, compactRevision: number): Steps<HashKvResult> {
-  const hash = new KvHash(state.index, at, compactRevision, yield* survivorSteps(state.index, at, false))
+  const hash = yield* beginSteps(state.index, at, compactRevision, false)
   yield* fillSteps(state, at, hash, () => false)
   return hash.result()
 }
@@ -91,9 +90,19 @@ export function* compactionHashSteps(
   previous: number,
   isStopped: () => boolean,
 ): Steps<HashKvResult | undefined> {
-  const hash = new KvHash(state.index, at, previous, yield* survivorSteps(state.index, at, true))
+  const hash = yield* beginSteps(state.index, at, previous, true)
   yield* fillSteps(state, at, hash, isStopped)
   return isStopped() ? undefined : hash.result()
+}
+
+/**
+ * Of the compacted revisions, those count that survive `at`. When none does, etcd filters nothing: all count that the
+ * last compaction leaves, whether or not its pass has run here. `tombstones` as in `survivorSteps`.
+ */
+function* beginSteps(index: KeyIndex, at: number, compactRevision: number, tombstones: boolean): Steps<KvHash> {
+  if (compactRevision <= 0) return new KvHash(index, at, compactRevision, undefined)
+  const isFiltered = yield* survivorSteps(index, at, tombstones)
+  return new KvHash(index, at, compactRevision, yield* Survivors.collectSteps(index, isFiltered ? at : compactRevision))
 }
 
 function* fillSteps({ log, backend }: HashedState, at: number, hash: KvHash, isStopped: () => boolean): Steps<void> {
@@ -114,23 +123,19 @@ class KvHash {
   readonly #index: KeyIndex
   readonly #at: number
   readonly #compactRevision: number
-  /**
-   * The compacted revisions that count. When none survives `at`, etcd filters nothing: all count that the last
-   * compaction leaves, whether or not its pass has run here.
-   */
-  readonly #survivors: Survivors
+  /** The compacted revisions that count; undefined when there are none. */
+  readonly #survivors: Survivors | undefined
   readonly #hasher = new RevisionHasher()
   readonly #whole: RevisionHasher | undefined
-  readonly #kv = new KeyValueView()
   /** The revision to continue from. A compaction may move the chunks between two steps. */
   #main = 0
   #sub = 0
 
-  constructor(index: KeyIndex, at: number, compactRevision: number, filtered: boolean) {
+  constructor(index: KeyIndex, at: number, compactRevision: number, survivors: Survivors | undefined) {
     this.#index = index
     this.#at = at
     this.#compactRevision = compactRevision
-    this.#survivors = new Survivors(filtered ? at : compactRevision)
+    this.#survivors = survivors
     this.#whole = index.lost.isEmpty ? undefined : new RevisionHasher()
   }
 
@@ -164,11 +169,7 @@ class KvHash {
     const main = view.main(i)
     const sub = view.sub(i)
     const isCompacted = main <= this.#compactRevision
-    if (isCompacted) {
-      if (main === this.#compactRevision && view.tombstone(i)) return
-      const record = this.#index.get(this.#kv.load(view.bytes, view.valueStart(i), view.end(i)).key())
-      if (record === undefined || !this.#survivors.has(record, main, sub)) return
-    }
+    if (isCompacted && this.#survivors?.has(view, i, main, sub) !== true) return
     if (!isCompacted || !this.#index.lost.has(main, sub)) this.#hasher.add(view, i)
     this.#whole?.add(view, i)
   }

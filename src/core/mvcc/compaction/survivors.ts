@@ -1,6 +1,8 @@
 // Decides which revisions a compaction at some revision keeps.
 
 import { type Key, TextMap } from '../../../base/index.js'
+import { KeyValueView } from '../../../proto/index.js'
+import type { ChunkView } from '../log/chunk.js'
 import { FIRST_KEY, type KeyIndex, OPEN_END } from '../keys/key-index.js'
 import { type KeyRecord, KeyState } from '../keys/key-record.js'
 import type { Steps } from '../slices.js'
@@ -8,30 +10,85 @@ import type { Steps } from '../slices.js'
 /** Keys visited between two chances to pause. */
 export const WALK_STEP = 1024
 const REMEMBERED_KEYS_MAX = 16_384
+/** A block has a bit for each of this many main revisions, all with the same sub revision below this number. */
+const BLOCK_BITS = 1024
+const BLOCK_BYTES = BLOCK_BITS / 8
+/** Limits of the blocks: about 3 bytes for each key, which a compaction can afford beside a full index. */
+const BLOCKS_MIN = 1024
+const BLOCKS_MAX = 128 * 1024
+const KEYS_PER_BLOCK = 64
 
 /**
- * The revisions that survive a compaction at `at`. Searching the history of a key takes the longer the more often it
- * has changed since, and a pass asks once for each of its revisions. So the result is remembered for keys that have
- * changed: the state at `at` is fixed.
+ * The puts that are visible at `at`, and so survive a compaction there. A pass over the chunks asks for each revision,
+ * in an order unlike that of the keys. So one walk of the index sets a bit for each survivor, in blocks that exist only
+ * where there is one. If the survivors are too scattered for the blocks, the others are searched by their keys.
  */
 export class Survivors {
-  readonly #at: number
+  readonly at: number
+  readonly #index: KeyIndex
+  readonly #blocksMax: number
+  /** Offsets in `#bits`, by `blockOf`. A block that exists is complete: it was made for its first survivor. */
+  readonly #blocks = new Map<number, number>()
+  readonly #bits: Uint8Array
+  #isComplete = true
+  readonly #kv = new KeyValueView()
   readonly #state = new KeyState()
-  /** State at `at` by key; its `mod` is 0 when the key did not exist. */
+  /**
+   * State at `at` of searched keys that have changed since; its `mod` is 0 when the key did not exist. A history takes
+   * the longer to search the longer it is, and a pass asks once for each of its revisions.
+   */
   readonly #remembered = new TextMap<Key, KeyState>()
 
-  constructor(at: number) {
-    this.#at = at
+  private constructor(index: KeyIndex, at: number, blocksMax: number) {
+    this.at = at
+    this.#index = index
+    this.#blocksMax = blocksMax
+    this.#bits = new Uint8Array(blocksMax * BLOCK_BYTES)
   }
 
-  /** Reports whether the revision is the put that is visible at `at`. Tombstones exactly at `at` survive as well. */
-  has(record: KeyRecord, main: number, sub: number): boolean {
-    const state = this.#stateOf(record)
+  /** The index must keep its state at `at` for as long as the result is used. */
+  static *collectSteps(
+    index: KeyIndex,
+    at: number,
+    blocksMax = Math.min(BLOCKS_MIN + Math.floor(index.size / KEYS_PER_BLOCK), BLOCKS_MAX),
+  ): Steps<Survivors> {
+    const survivors = new Survivors(index, at, blocksMax)
+    const state = new KeyState()
+    const visit = (record: KeyRecord): void => {
+      if (record.lookup(at, state)) survivors.#add(state.mod, state.sub)
+    }
+    for (let from: Key | undefined = FIRST_KEY; from !== undefined;) {
+      from = index.walk(from, OPEN_END, WALK_STEP, visit)
+      if (from !== undefined) yield
+    }
+    return survivors
+  }
+
+  /** Reports whether revision `i` of `view`, which is (main, sub), is such a put. */
+  has(view: ChunkView, i: number, main: number, sub: number): boolean {
+    const offset = sub < BLOCK_BITS ? this.#blocks.get(blockOf(main, sub)) : undefined
+    const bit = main % BLOCK_BITS
+    if (offset !== undefined) return (this.#bits[offset + (bit >> 3)]! & (1 << (bit & 7))) !== 0
+    if (view.tombstone(i) || (this.#isComplete && sub < BLOCK_BITS)) return false
+    const record = this.#index.get(this.#kv.load(view.bytes, view.valueStart(i), view.end(i)).key())
+    const state = record && this.#stateOf(record)
     return state?.mod === main && state.sub === sub
   }
 
+  #add(main: number, sub: number): void {
+    if (sub >= BLOCK_BITS) return
+    const blocks = this.#blocks
+    let offset = blocks.get(blockOf(main, sub))
+    if (offset === undefined) {
+      if (blocks.size === this.#blocksMax) return void (this.#isComplete = false)
+      blocks.set(blockOf(main, sub), (offset = blocks.size * BLOCK_BYTES))
+    }
+    const bit = main % BLOCK_BITS
+    this.#bits[offset + (bit >> 3)]! |= 1 << (bit & 7)
+  }
+
   #stateOf(record: KeyRecord): KeyState | undefined {
-    const at = this.#at
+    const { at } = this
     const changedAt = record.live ? record.main : record.deletedAt
     if (changedAt <= at) return record.lookup(at, this.#state) ? this.#state : undefined
     let state = this.#remembered.get(record.key)
@@ -44,6 +101,8 @@ export class Survivors {
     return state
   }
 }
+
+const blockOf = (main: number, sub: number): number => main - (main % BLOCK_BITS) + sub
 
 /**
  * Reports whether a compaction at `at` keeps any revision (with `tombstones`) or any put (without) of any key. Usually

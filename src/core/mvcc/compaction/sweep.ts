@@ -1,7 +1,6 @@
 // One pass over the chunks: hashes their revisions, drops dead chunks, and rewrites others without their dead
 // revisions.
 
-import { KeyValueView } from '../../../proto/index.js'
 import { Chunk } from '../log/chunk-directory.js'
 import {
   CHUNK_BYTES,
@@ -14,11 +13,10 @@ import {
 } from '../log/chunk.js'
 import { digestsOf, type HashKvResult, RevisionHasher, STEP_BYTES, STEP_REVISIONS } from './hash.js'
 import type { KeyIndex } from '../keys/key-index.js'
-import type { KeyRecord } from '../keys/key-record.js'
 import { RevisionSet } from '../keys/lost-puts.js'
 import type { ReadAhead } from '../log/read-ahead.js'
 import type { RevisionLog } from '../log/revision-log.js'
-import { Survivors } from './survivors.js'
+import type { Survivors } from './survivors.js'
 
 /** Cost of a changed chunk for the batch that commits it, besides its bytes. */
 const CHANGE_BYTES = 2048
@@ -27,8 +25,11 @@ const CHANGE_BYTES = 2048
 export interface HashRule {
   /** The compact revision before this compaction. */
   readonly previous: number
-  /** Whether some revision at or below the new compact revision stays. */
-  readonly filtered: boolean
+  /**
+   * The revisions up to `previous` that count: those that survive the new compaction. If there are none, those that the
+   * one before leaves; its pass may have been postponed.
+   */
+  readonly counted: Survivors
 }
 
 /**
@@ -46,7 +47,7 @@ interface Verdict {
 }
 
 /**
- * Processes the rows at or below `at`. The index is pruned only after the pass, since it tells which revisions the
+ * Processes the rows up to the revision of its survivors. The index is pruned only after the pass, since it tells which revisions the
  * compaction keeps. The pass goes upwards, so that after a crash no put is visible whose tombstone was removed.
  */
 export class Sweep {
@@ -57,14 +58,11 @@ export class Sweep {
   readonly #survivors: Survivors
   /** Rule of the hash; undefined when the pass makes none. */
   readonly #rule: HashRule | undefined
-  /** Revisions that the compaction before leaves; its pass may have been postponed. */
-  readonly #left: Survivors
   readonly #hasher = new RevisionHasher()
   /** Second hasher, which includes lost puts; undefined when there are none. */
   readonly #whole: RevisionHasher | undefined
   /** Lost puts that stay. */
   readonly keptLost = new RevisionSet()
-  readonly #kv = new KeyValueView()
   /** Position of the next chunk. Only passes move chunks, and passes run one after the other. */
   #pos: number
   /** Number of revisions removed by the pass so far. */
@@ -76,15 +74,21 @@ export class Sweep {
   changedBytes = 0
 
   /** `pos`: position of the first chunk. */
-  constructor(index: KeyIndex, log: RevisionLog, rows: ReadAhead, at: number, rule: HashRule | undefined, pos = 0) {
+  constructor(
+    index: KeyIndex,
+    log: RevisionLog,
+    rows: ReadAhead,
+    survivors: Survivors,
+    rule: HashRule | undefined,
+    pos = 0,
+  ) {
     this.#pos = pos
     this.#index = index
     this.#log = log
     this.#rows = rows
-    this.#at = at
-    this.#survivors = new Survivors(at)
+    this.#at = survivors.at
+    this.#survivors = survivors
     this.#rule = rule
-    this.#left = new Survivors(rule?.previous ?? at)
     if (!index.lost.isEmpty) this.#whole = new RevisionHasher()
   }
 
@@ -152,11 +156,8 @@ export class Sweep {
       const main = view.main(i)
       if (main > this.#at) break
       const sub = view.sub(i)
-      const record = this.#index.get(this.#kv.load(view.bytes, view.valueStart(i), view.end(i)).key())
-      // A defragmentation finds no record for the tombstones of the compact revision.
-      const available =
-        (main === this.#at && view.tombstone(i)) || (record !== undefined && this.#survivors.has(record, main, sub))
-      if (this.#rule !== undefined) this.#hash(this.#rule, view, i, record, available)
+      const available = view.tombstone(i) ? main === this.#at : this.#survivors.has(view, i, main, sub)
+      if (this.#rule !== undefined) this.#hash(this.#rule, view, i, main, sub)
       if (available && this.#index.lost.has(main, sub)) this.keptLost.add(main, sub)
       if (available) continue
       markDead(dead, i)
@@ -166,18 +167,8 @@ export class Sweep {
     return { dead, deadCount, deadBytes }
   }
 
-  #hash(
-    { previous, filtered }: HashRule,
-    view: ChunkView,
-    i: number,
-    record: KeyRecord | undefined,
-    available: boolean,
-  ): void {
-    const main = view.main(i)
-    const sub = view.sub(i)
-    const existed =
-      main > previous || (filtered ? available : record !== undefined && this.#left.has(record, main, sub))
-    if (!existed || (main === previous && view.tombstone(i))) return
+  #hash({ previous, counted }: HashRule, view: ChunkView, i: number, main: number, sub: number): void {
+    if (main <= previous && !counted.has(view, i, main, sub)) return
     // The compaction that loses a put still hashes it.
     if (main > previous || !this.#index.lost.has(main, sub)) this.#hasher.add(view, i)
     this.#whole?.add(view, i)
