@@ -38,9 +38,6 @@ const ENTRY_BYTES = 4
 const TOMBSTONE_BIT = 0x8000_0000
 const DEAD_MARK = 0x64
 
-/** Initial buffer size of a builder, which it keeps. */
-const SCRATCH_BYTES = CHUNK_BYTES
-
 /** Bytes that one revision adds to a chunk row besides its data. */
 export const CHUNK_ENTRY_BYTES = ENTRY_BYTES
 
@@ -153,9 +150,21 @@ export function completeLoneRow(row: Uint8Array, main: number, sub: number): voi
   writeRevisionKey(row, HEADER_BYTES + ENTRY_BYTES, main, sub, false)
 }
 
-/** Collects revisions in order and builds a chunk row from them. Copies its input. */
+/** Bytes of a row's data. Unless `main` is `HAS_KEYS`, they are one KeyValue, and its revision key goes before it. */
+interface Part {
+  readonly source: Uint8Array
+  readonly start: number
+  end: number
+  readonly main: number
+  readonly sub: number
+  readonly tombstone: boolean
+}
+
+const HAS_KEYS = -1
+
+/** Collects revisions in order and builds a chunk row from them. Its input is borrowed until `build` or `clear`. */
 export class ChunkBuilder {
-  #data = Buffer.allocUnsafeSlow(SCRATCH_BYTES)
+  #parts: Part[] = []
   #dataBytes = 0
   /** For each revision its end offset in the data, and the tombstone flag. */
   readonly #offsets: number[] = []
@@ -170,16 +179,15 @@ export class ChunkBuilder {
 
   /** Adds the revision at `source[start, end)`: revision key, then KeyValue. */
   add(source: Uint8Array, start: number, end: number, tombstone: boolean): void {
-    this.#reserve(end - start)
-    this.#data.set(source.subarray(start, end), this.#dataBytes)
-    this.#note(this.#dataBytes + end - start, tombstone)
+    const last = this.#parts.at(-1)
+    if (last?.source === source && last.end === start && last.main === HAS_KEYS) last.end = end
+    else this.#parts.push({ source, start, end, main: HAS_KEYS, sub: 0, tombstone })
+    this.#note(end - start, tombstone)
   }
 
   addRevision(main: number, sub: number, tombstone: boolean, kv: Uint8Array): void {
-    this.#reserve(TOMBSTONE_KEY_BYTES + kv.length)
-    const valueStart = writeRevisionKey(this.#data, this.#dataBytes, main, sub, tombstone)
-    this.#data.set(kv, valueStart)
-    this.#note(valueStart + kv.length, tombstone)
+    this.#parts.push({ source: kv, start: 0, end: kv.length, main, sub, tombstone })
+    this.#note((tombstone ? TOMBSTONE_KEY_BYTES : REVISION_KEY_BYTES) + kv.length, tombstone)
   }
 
   /** Returns the row value (owned) in memory from `take`, and empties the builder. */
@@ -192,27 +200,24 @@ export class ChunkBuilder {
       writeUint32(row, at, offset)
       at += ENTRY_BYTES
     }
-    row.set(this.#data.subarray(0, this.#dataBytes), at)
+    for (const { source, start, end, main, sub, tombstone } of this.#parts) {
+      if (main !== HAS_KEYS) at = writeRevisionKey(row, at, main, sub, tombstone)
+      row.set(end - start === source.length ? source : source.subarray(start, end), at)
+      at += end - start
+    }
     this.clear()
     return row
   }
 
   clear(): void {
+    this.#parts = []
     this.#offsets.length = 0
     this.#dataBytes = 0
-    if (this.#data.length > SCRATCH_BYTES) this.#data = Buffer.allocUnsafeSlow(SCRATCH_BYTES)
   }
 
-  #note(end: number, tombstone: boolean): void {
-    this.#dataBytes = end
-    this.#offsets.push(tombstone ? end + TOMBSTONE_BIT : end)
-  }
-
-  #reserve(bytes: number): void {
-    if (this.#dataBytes + bytes <= this.#data.length) return
-    const larger = Buffer.allocUnsafeSlow(2 * (this.#dataBytes + bytes))
-    this.#data.copy(larger, 0, 0, this.#dataBytes)
-    this.#data = larger
+  #note(sizeBytes: number, tombstone: boolean): void {
+    this.#dataBytes += sizeBytes
+    this.#offsets.push(tombstone ? this.#dataBytes + TOMBSTONE_BIT : this.#dataBytes)
   }
 }
 
