@@ -10,9 +10,6 @@ const STRIPE_BYTES = 16
 
 const rotate = (word: number, bits: number): number => (word << bits) | (word >>> (32 - bits))
 
-const round = (lane: number, word: number): number =>
-  Math.imul(rotate((lane + Math.imul(word, PRIME_2)) | 0, 13), PRIME_1)
-
 /** Returns the hash of `view[start, end)`, as a signed 32-bit number. */
 export function xxHash32(view: DataView, start: number, end: number): number {
   let at = start
@@ -22,11 +19,16 @@ export function xxHash32(view: DataView, start: number, end: number): number {
     let b = PRIME_2
     let c = 0
     let d = -PRIME_1 | 0
+    // Written out: until V8 has optimised this loop, calls would take most of its time.
     for (; at + STRIPE_BYTES <= end; at += STRIPE_BYTES) {
-      a = round(a, view.getInt32(at, true))
-      b = round(b, view.getInt32(at + 4, true))
-      c = round(c, view.getInt32(at + 8, true))
-      d = round(d, view.getInt32(at + 12, true))
+      a = (a + Math.imul(view.getInt32(at, true), PRIME_2)) | 0
+      b = (b + Math.imul(view.getInt32(at + 4, true), PRIME_2)) | 0
+      c = (c + Math.imul(view.getInt32(at + 8, true), PRIME_2)) | 0
+      d = (d + Math.imul(view.getInt32(at + 12, true), PRIME_2)) | 0
+      a = Math.imul((a << 13) | (a >>> 19), PRIME_1)
+      b = Math.imul((b << 13) | (b >>> 19), PRIME_1)
+      c = Math.imul((c << 13) | (c >>> 19), PRIME_1)
+      d = Math.imul((d << 13) | (d >>> 19), PRIME_1)
     }
     hash = (rotate(a, 1) + rotate(b, 7) + rotate(c, 12) + rotate(d, 18)) | 0
   }
