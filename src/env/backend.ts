@@ -51,7 +51,18 @@ export interface BackendView extends RowSource {
   close(): Promise<void>
 }
 
+/** Allocates memory with arbitrary content. */
+export type TakeBytes = (sizeBytes: number) => Uint8Array
+
 export interface Backend extends RowSource {
+  /** Like that of `RowSource`. Rows may lie in memory from `take`, which is no longer written once the scan has ended. */
+  scan(
+    bucket: Bucket,
+    lo: Uint8Array,
+    hi: Uint8Array | undefined,
+    sliceBytes?: number,
+    take?: TakeBytes,
+  ): AsyncIterable<BackendSlice>
   /**
    * Reads one row as of the last completed write, and blocks meanwhile. The result is owned, unless `scratch` is given:
    * then it may be a view of it.

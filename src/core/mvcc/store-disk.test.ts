@@ -40,6 +40,38 @@ const play = async (store: Store, backend: Backend, round: number): Promise<void
   await commit(store, backend)
 }
 
+t.test('passes over many windows of rows reuse their memory, and see the same as in memory', async (t) => {
+  const options = { fs: nodeFileSystem(), clock: systemClock, logger: silentLogger, hintOf, syncWrites: false }
+  const disk = await openDiskStore(join(temporaryDirectory(t), 'store'), options)
+  const buffers = new Set<ArrayBufferLike>()
+  const scan = disk.scan.bind(disk)
+  disk.scan = async function* (...args) {
+    for await (const slice of scan(...args)) {
+      for (const { value } of slice) buffers.add(value.buffer)
+      yield slice
+    }
+  }
+  const hashes = []
+  for (const backend of [disk, new MemoryBackend()]) {
+    const store = await openStore(backend, { cacheBytes: 0 })
+    for (let i = 0; i < 4000; i++) {
+      const txn = store.beginWrite()
+      txn.put(key(`k${(i * 7919) % 3500}`), Buffer.alloc(5000, i), NO_LEASE)
+      txn.end()
+    }
+    await commit(store, backend)
+    buffers.clear()
+    const before = await store.hashKv(0)
+    t.ok(buffers.size <= 8, `${buffers.size} buffers for 20 MB`)
+    await sweep(store, backend, store.compact(store.revision).swept)
+    await sweep(store, backend, store.defragment())
+    hashes.push([before, store.compactionHashes(), await store.hashKv(0)])
+    await store.close()
+    await backend.close()
+  }
+  t.same(hashes[0], hashes[1])
+})
+
 t.test('a store on disk is the same after every restart', async (t) => {
   const path = join(temporaryDirectory(t), 'store')
   const memory = new MemoryBackend()

@@ -13,6 +13,7 @@ import {
   type FileSystem,
   type Logger,
   type StoreFileCorrupt,
+  type TakeBytes,
 } from '../../env/index.js'
 import type { LevelBackendOptions } from '../leveldb/index.js'
 import { UpkeepRoom } from './disk-room.js'
@@ -161,10 +162,11 @@ export class DiskStore implements Backend {
     lo: Uint8Array,
     hi: Uint8Array | undefined,
     sliceBytes = SLICE_BYTES,
+    take?: TakeBytes,
   ): AsyncIterable<BackendSlice> {
     if (bucket !== 'key') return this.#catalogue.scan(bucket, lo, hi, sliceBytes)
     const view = this.#valueView()
-    return closing(view, view.scan(lo, hi, sliceBytes))
+    return closing(view, view.scan(lo, hi, sliceBytes, take))
   }
 
   hints(): AsyncIterable<readonly Uint8Array[]> {

@@ -2,7 +2,7 @@
 
 import sortedBtree from 'sorted-btree'
 import { type Key, keyOf } from '../../base/index.js'
-import type { BackendSlice } from '../../env/index.js'
+import type { BackendSlice, TakeBytes } from '../../env/index.js'
 import type { Row } from './file-format.js'
 import type { ValueFile } from './value-file.js'
 
@@ -94,7 +94,12 @@ export class ValueView {
   }
 
   /** Like `Backend.scan`. Reads ahead while the caller works on a slice. */
-  async *scan(lo: Uint8Array, hi: Uint8Array | undefined, sliceBytes: number): AsyncGenerator<BackendSlice> {
+  async *scan(
+    lo: Uint8Array,
+    hi: Uint8Array | undefined,
+    sliceBytes: number,
+    take?: TakeBytes,
+  ): AsyncGenerator<BackendSlice> {
     const runs = this.#runs(keyOf(lo), hi === undefined ? END : keyOf(hi))
     const ahead: Promise<Row[]>[] = []
     let slice: Row[] = []
@@ -103,7 +108,7 @@ export class ValueView {
       while (ahead.length < RUNS_MAX) {
         const { done, value: run } = runs.next()
         if (done === true) break
-        ahead.push(this.#track(() => run.file.read(run.records)))
+        ahead.push(this.#track(() => run.file.read(run.records, take)))
       }
       const rows = await ahead.shift()
       if (rows === undefined) break

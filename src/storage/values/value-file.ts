@@ -5,7 +5,14 @@
 
 import { crc32c } from '@node-rs/crc32'
 import { EMPTY_BYTES, type Key, keyOf, keyOfRange } from '../../base/index.js'
-import { type Clock, type FileHandle, type FileSystem, type Logger, StoreFileCorrupt } from '../../env/index.js'
+import {
+  type Clock,
+  type FileHandle,
+  type FileSystem,
+  type Logger,
+  StoreFileCorrupt,
+  type TakeBytes,
+} from '../../env/index.js'
 import {
   bufferOf,
   decodeFileRow,
@@ -238,13 +245,13 @@ export class ValueFile {
   }
 
   /**
-   * Reads ascending records, and all bytes between them, in one call.
+   * Reads ascending records, and all bytes between them, in one call: into memory from `take`, or new memory.
    * @throws StoreFileCorrupt
    */
-  async read(records: readonly number[]): Promise<Row[]> {
+  async read(records: readonly number[], take?: TakeBytes): Promise<Row[]> {
     const offsets = this.#offsets
     const start = offsets[records[0]!]!
-    const bytes = await this.#readBytes(start, this.spanBytes(records))
+    const bytes = await this.#readBytes(start, this.spanBytes(records), take)
     return records.map((record) => this.#recordIn(bytes, start, offsets[record]!, offsets[record + 1]!))
   }
 
@@ -507,9 +514,9 @@ export class ValueFile {
     return Buffer.concat(entries)
   }
 
-  async #readBytes(start: number, length: number): Promise<Buffer> {
+  async #readBytes(start: number, length: number, take?: TakeBytes): Promise<Buffer> {
     try {
-      return bufferOf(await this.#handle.read(start, length))
+      return bufferOf(await this.#handle.read(start, length, take?.(length)))
     } catch (error) {
       throw this.#readError(error)
     }

@@ -1,8 +1,11 @@
 // Rows for a pass over all chunks in order. Cold rows are fetched ahead of the pass and never with a blocking call.
 // They come from range scans, which read neighbouring rows with one call: a fetch for each row would need a turn of the
 // event loop for a few rows, or fill the thread pool that the raft log needs too.
+//
+// The scans of a pass reuse their memory. New memory for each would cost a page fault for every 4 KiB, and a full
+// collection for every 64 MiB.
 
-import { keyOf } from '../../../base/index.js'
+import { EMPTY_BYTES, keyOf } from '../../../base/index.js'
 import type { Backend } from '../../../env/index.js'
 import { ChunkView } from './chunk.js'
 import type { Chunk } from './chunk-directory.js'
@@ -14,6 +17,8 @@ import type { Steps } from '../slices.js'
 /** Extent of the chunks ahead of the pass whose rows may be held. A scan starts when half of it is used up. */
 const WINDOW_BYTES = 4 * 1024 * 1024
 const WINDOW_CHUNKS = 1024
+/** Unit of the memory that scans read into. */
+const SLAB_BYTES = 1024 * 1024
 
 export class ReadAhead {
   readonly #log: RevisionLog
@@ -21,6 +26,11 @@ export class ReadAhead {
   readonly #lastMain: number
   /** Rows as of their scan. A replaced chunk is another object, and an extended one has a longer row. */
   #rows = new Map<Chunk, ChunkView>()
+  /** Slabs that scans have read into, and those without a needed row. */
+  #usedSlabs: Uint8Array[] = []
+  readonly #freeSlabs: Uint8Array[] = []
+  /** Rest of the slab that the scan in progress has taken last. */
+  #slabRest: Uint8Array = EMPTY_BYTES
   /** The scan in progress. Never rejects. */
   #scan: Promise<void> | undefined
   #failure: { readonly error: unknown } | undefined
@@ -32,7 +42,7 @@ export class ReadAhead {
     this.#lastMain = lastMain
   }
 
-  /** Returns the row of a chunk in the directory, valid within this turn; undefined when it has not been fetched. */
+  /** Returns the row of a chunk in the directory, valid until the next `prepare` or turn; undefined when it has not been fetched. */
   view(chunk: Chunk): ChunkView | undefined {
     return this.#isCold(chunk) ? this.#fetched(chunk) : this.#log.view(chunk, false)
   }
@@ -77,9 +87,26 @@ export class ReadAhead {
     }
     if (wanted.length === 0) return
     this.#rows = kept
+    this.#freeUnneededSlabs()
     this.#scan = this.#read(wanted)
       .catch((error: unknown) => void (this.#failure = { error }))
       .finally(() => (this.#scan = undefined))
+  }
+
+  #freeUnneededSlabs(): void {
+    const needed = new Set([...this.#rows.values()].map(({ bytes }) => bytes.buffer))
+    this.#freeSlabs.push(...this.#usedSlabs.filter(({ buffer }) => !needed.has(buffer)))
+    this.#usedSlabs = this.#usedSlabs.filter(({ buffer }) => needed.has(buffer))
+    this.#slabRest = EMPTY_BYTES
+  }
+
+  readonly #take = (sizeBytes: number): Uint8Array => {
+    if (sizeBytes > SLAB_BYTES) return Buffer.allocUnsafeSlow(sizeBytes)
+    if (sizeBytes > this.#slabRest.length)
+      this.#usedSlabs.push((this.#slabRest = this.#freeSlabs.pop() ?? Buffer.allocUnsafeSlow(SLAB_BYTES)))
+    const bytes = this.#slabRest.subarray(0, sizeBytes)
+    this.#slabRest = this.#slabRest.subarray(sizeBytes)
+    return bytes
   }
 
   /** Reads the rows of ascending chunks, at least the first one. The backend has them: unwritten rows are not cold. */
@@ -88,7 +115,8 @@ export class ReadAhead {
     const last = chunks.at(-1)!
     let next = 0
     let scannedBytes = 0
-    for await (const slice of this.#backend.scan('key', wanted[0]!.key, revisionKey(last.main, last.sub + 1))) {
+    const end = revisionKey(last.main, last.sub + 1)
+    for await (const slice of this.#backend.scan('key', wanted[0]!.key, end, undefined, this.#take)) {
       for (const { key, value } of slice) {
         scannedBytes += value.length
         const row = wanted[next]

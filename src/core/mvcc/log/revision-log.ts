@@ -5,7 +5,14 @@
 // (value-tables.ts), its whole row with a blocking call, its whole row from the thread pool.
 
 import { BlockPool, copyBytes, keyOf } from '../../../base/index.js'
-import { type Backend, type BackendRow, type Bucket, type RowSink, fetchRow } from '../../../env/index.js'
+import {
+  type Backend,
+  type BackendRow,
+  type Bucket,
+  type RowSink,
+  type TakeBytes,
+  fetchRow,
+} from '../../../env/index.js'
 import {
   CHUNK_BYTES,
   CHUNK_ENTRY_BYTES,
@@ -42,9 +49,6 @@ const ROWS_BYTES_MAX = 8 * 1024 * 1024
 /** Room for the backend's framing of a row. */
 const FRAME_BYTES = 1024
 
-/** Allocates the memory for a KeyValue. */
-export type TakeValue = (sizeBytes: number) => Uint8Array
-
 interface WrittenBatch {
   readonly batch: number
   readonly chunks: readonly Chunk[]
@@ -75,7 +79,7 @@ export class RevisionLog {
   /** Allocates an owned row of the given size for `setRow`. */
   readonly takeRow = (sizeBytes: number): Uint8Array => this.#memory.take(sizeBytes)
   /** Lends memory for a value of a chunk until the next read. */
-  readonly takeScratch: TakeValue = (sizeBytes) => this.#scratch.subarray(0, sizeBytes)
+  readonly takeScratch: TakeBytes = (sizeBytes) => this.#scratch.subarray(0, sizeBytes)
 
   /** Row changes for the next batch, by bucket and row key: only the last change of a row counts. */
   #queued = new Map<string, BackendRow>()
@@ -431,7 +435,7 @@ export class RevisionLog {
    * Reads the KeyValue of an existing put alone, into memory from `take`. The put is not in the tail. Undefined when its
    * whole row has to be read, or is in memory, or should be (`cached`); that memory may have been taken all the same.
    */
-  tryValue(main: number, sub: number, cached: boolean, take: TakeValue): Uint8Array | undefined {
+  tryValue(main: number, sub: number, cached: boolean, take: TakeBytes): Uint8Array | undefined {
     const chunk = this.chunkOf(main, sub)
     if (chunk.view !== undefined || this.#admits(chunk, cached)) return undefined
     const tables = this.#tables
@@ -613,7 +617,7 @@ export class RevisionLog {
   }
 }
 
-const ownValue: TakeValue = (sizeBytes) => Buffer.allocUnsafe(sizeBytes)
+const ownValue: TakeBytes = (sizeBytes) => Buffer.allocUnsafe(sizeBytes)
 
 const rowBytes = (row: BackendRow): number => row.key.length + (row.value?.length ?? 0)
 
