@@ -1,0 +1,82 @@
+// Many kinds of work on one member whose keys were written in no order, at two sizes: etcd 3.7 and this build in turn.
+// Prints Markdown tables of the server's CPU time and memory; docs/bench.md has the method. Needs a build and Go:
+//
+//   node bench/shapes.mjs [--rounds 1] [--contender etcd,quorate] [--sizes small,large] [--only REGEXP]
+//                         [--quorate-flags=...] [--record FILE]
+//
+// --only chooses rows by name. Later rows use what earlier ones have changed: `compact` needs `update-watched`.
+// --record appends each run to FILE, and skips the runs that it has.
+import { execFile } from 'node:child_process'
+import { parseArgs, promisify } from 'node:util'
+import { Workbench } from '../dist-test/test/support/workbench.js'
+import { missingTool } from '../scripts/tools.mjs'
+import { BenchServer } from './support/bench-server.mjs'
+import { sized } from './support/brief.mjs'
+import { buildGoProgram } from './support/go-program.mjs'
+import { Rounds } from './support/rounds.mjs'
+
+const SIZES = {
+  small: { keys: sized(500_000, 1000), bytes: 300 },
+  large: { keys: sized(50_000, 1000), bytes: 5000 },
+}
+
+const { values: options } = parseArgs({
+  options: {
+    rounds: { type: 'string', default: '1' },
+    contender: { type: 'string', default: sized('etcd,quorate', 'quorate') },
+    sizes: { type: 'string', default: sized('small,large', 'small') },
+    only: { type: 'string', default: '' },
+    'quorate-flags': { type: 'string', default: '' },
+    record: { type: 'string' },
+  },
+})
+const roundCount = Number(options.rounds)
+if (!Number.isInteger(roundCount) || roundCount < 1) refuse('--rounds takes a positive integer')
+const sizes = options.sizes
+  .split(',')
+  .map((name) => (Object.hasOwn(SIZES, name) ? SIZES[name] : refuse(`--sizes takes ${Object.keys(SIZES)}`)))
+const contenders = options.contender.split(',')
+if (contenders.some((name) => name !== 'etcd' && name !== 'quorate')) refuse('--contender takes etcd,quorate')
+for (const need of contenders.includes('etcd') ? ['go', 'etcd 3.7'] : ['go'])
+  if (missingTool(need) !== undefined) refuse(missingTool(need))
+
+const rounds = new Rounds(contenders, options.record)
+const workbench = new Workbench()
+const program = buildGoProgram(workbench, 'shapes')
+for (let round = 0; round < roundCount; round++) {
+  for (const size of sizes) {
+    const title = `${size.keys.toLocaleString('en-US')} keys of ${size.bytes} bytes: CPU ms / ms / peak MiB`
+    for (const contender of rounds.orderOf(round)) await rounds.run(title, round, contender, () => run(contender, size))
+  }
+}
+await workbench.close()
+console.log(rounds.markdown())
+if (rounds.hasFailures) process.exitCode = 1
+
+async function run(contender, { keys, bytes }) {
+  const ownFlags = contender === 'quorate' ? options['quorate-flags'].split(' ').filter(Boolean) : []
+  const server = new BenchServer(contender, { flags: [`--quota-backend-bytes=${8 * 2 ** 30}`, ...ownFlags] })
+  try {
+    await server.start()
+    const { stdout } = await promisify(execFile)(program, [
+      `-endpoint=http://127.0.0.1:${server.port}`,
+      `-pid=${server.pid}`,
+      `-keys=${keys}`,
+      `-bytes=${bytes}`,
+      `-scale=${sized(1, 0.005)}`,
+      `-only=${options.only}`,
+    ])
+    const rows = stdout
+      .trim()
+      .split('\n')
+      .map((line) => line.split(' '))
+    return Object.fromEntries(rows.map(([name, ms, cpuMs, mib]) => [name, [cpuMs, ms, mib].map(Number)]))
+  } finally {
+    await server.close()
+  }
+}
+
+function refuse(text) {
+  console.error(text)
+  process.exit(1)
+}
