@@ -3,7 +3,6 @@ import { randomBytes } from 'node:crypto'
 import { RawMethod } from './raw-client.mjs'
 import { putRequest } from './requests.mjs'
 
-const WRITE_BYTES = 256
 const WRITE_KEYS = 10_000
 const TURN_MS = 5
 /**
@@ -22,11 +21,12 @@ export const bytesAt = (i, size) => {
 const percentile = (samples, share) => samples[Math.min(samples.length - 1, Math.floor(samples.length * share))] ?? 0
 
 /**
- * Puts values of `WRITE_BYTES` on `WRITE_KEYS` keys, `rate` a second, until it is closed; closes its clients as well.
+ * Puts values of `valueBytes` on `WRITE_KEYS` keys, `rate` a second, until it is closed; closes its clients as well.
  */
 export class SteadyWriter {
   #clients
   #rate
+  #valueBytes
   #timer
   #startedMs = performance.now()
   #sent = 0
@@ -35,9 +35,10 @@ export class SteadyWriter {
   #leftOut = 0
   #failed = 0
 
-  constructor(clients, rate) {
+  constructor(clients, rate, valueBytes = 256) {
     this.#clients = clients
     this.#rate = rate
+    this.#valueBytes = valueBytes
     this.#timer = setInterval(() => this.#turn(), TURN_MS)
   }
 
@@ -80,7 +81,7 @@ export class SteadyWriter {
     const client = this.#clients[i % this.#clients.length]
     this.#waiting++
     try {
-      await client.call(PUT, putRequest(Buffer.from(`/steady/${i % WRITE_KEYS}`), bytesAt(i, WRITE_BYTES)), true)
+      await client.call(PUT, putRequest(Buffer.from(`/steady/${i % WRITE_KEYS}`), bytesAt(i, this.#valueBytes)), true)
       this.#samples.push(performance.now() - dueMs)
     } catch {
       this.#failed++
