@@ -1,156 +1,181 @@
-// Catch-up of lagging members under load: first a member that was stopped for 200,000 entries and 500 MB, then a new
-// and empty one. Runs three members on this machine, of real etcd and of quorate in turn. Run after a build, on a quiet
-// machine:
+// A member of three is replaced, restarts, and returns after an absence, all under steady writes. Runs real etcd and
+// quorate in turn. Run after a build, on a quiet machine with free disk space of five times the store:
 //
-//   node bench/catch-up.mjs [--servers etcd,quorate] [--entries 200000] [--mb 500] [--rate 2000] [--json FILE]
+//   node bench/catch-up.mjs [--servers etcd,quorate] [--gb 1] [--memory-mib N] [--rate 300] [--away 60] [--json FILE]
 //
-// Writes of 256 bytes go to the leader at `--rate` per second all the time; latencies count from the time at which a
-// write was due. A member has caught up when its applied index reaches the leader's commit index of the same check.
-import { readFileSync, writeFileSync } from 'node:fs'
+// One member is filled with values of 10 kB, and a second joins it: that is the state after a lost member's removal.
+// From then on, the leader gets `--rate` updates of 5 kB a second; latencies count from the time at which one was due.
+// A member has caught up when its applied index reaches the leader's commit index of the same check.
+//
+// `--memory-mib` puts each member of quorate into a cgroup of that size, which also limits its page cache, and needs
+// root. etcd has no limit. `--away` is in seconds.
+import { readFileSync, statSync, writeFileSync } from 'node:fs'
 import { cpus } from 'node:os'
 import { setTimeout as delay } from 'node:timers/promises'
 import { parseArgs } from 'node:util'
 import { STEADY_LEADER } from '../dist-test/test/support/cluster.js'
+import { MemoryGroup } from '../dist-test/test/support/memory-group.js'
+import { serverCommand } from '../dist-test/test/support/server.js'
 import { waitFor } from '../dist-test/test/support/wait.js'
 import { Workbench } from '../dist-test/test/support/workbench.js'
+import { memoryOf } from './support/bench-server.mjs'
 import { sized } from './support/brief.mjs'
+import { cpuSecondsOf } from './support/measured-child.mjs'
 import { RawClient, RawMethod } from './support/raw-client.mjs'
-import { putRequest } from './support/requests.mjs'
+import { putRequest, txnOfPuts } from './support/requests.mjs'
 import { SteadyWriter, bytesAt } from './support/steady-writer.mjs'
 
 const { values: options } = parseArgs({
   options: {
     servers: { type: 'string', default: sized('etcd,quorate', 'quorate') },
-    entries: { type: 'string', default: sized('200000', '10') },
-    mb: { type: 'string', default: sized('500', '0.01') },
-    rate: { type: 'string', default: sized('2000', '1') },
+    gb: { type: 'string', default: sized('1', '0.001') },
+    'memory-mib': { type: 'string' },
+    rate: { type: 'string', default: sized('300', '1') },
+    away: { type: 'string', default: sized('60', '0') },
     json: { type: 'string' },
   },
 })
-const ENTRIES = Number(options.entries)
-const VALUE_BYTES = Math.round((Number(options.mb) * 1e6) / ENTRIES)
-const RATE = Number(options.rate)
-const LOAD_CONNECTIONS = sized(8, 1)
-const LOAD_IN_FLIGHT = sized(32, 1)
-const BEFORE_MS = sized(8_000, 100)
-const SETTLE_MS = sized(3_000, 0)
-const POLL_MS = 50
-const CATCH_UP_TIMEOUT_MS = 150_000
+const VALUE_BYTES = 10_000
+const UPDATE_BYTES = 5000
+const KEYS = Math.round((Number(options.gb) * 1e9) / VALUE_BYTES)
+const KEYS_PER_TXN = 100
+const LOAD_IN_FLIGHT = 4
+/** Prime, so that stepping by it visits all keys out of order. */
+const KEY_STEP = 7_368_787
+const BEFORE_MS = sized(10_000, 100)
+const SETTLE_MS = sized(5000, 0)
+const PATIENCE = { timeoutMs: 1_800_000, intervalMs: 200 }
 
-const PUT = new RawMethod('/etcdserverpb.KV/Put')
+const TXN = new RawMethod('/etcdserverpb.KV/Txn')
 
-const openAll = (port, count) => Promise.all(Array.from({ length: count }, () => RawClient.open(port)))
-
-/** Writes `ENTRIES` keys at full speed and returns the seconds it took. */
-const load = async (port) => {
-  const clients = await openAll(port, LOAD_CONNECTIONS)
-  const startedMs = performance.now()
+async function fill(member) {
+  const client = await RawClient.open(member.address.client)
+  const putAt = (i) => putRequest(Buffer.from(`/bulk/${(i * KEY_STEP) % KEYS}`), bytesAt(i, VALUE_BYTES))
   let next = 0
-  const lane = async (client) => {
-    while (next < ENTRIES) {
-      const i = next++
-      const request = putRequest(Buffer.from(`/bulk/${i}`), bytesAt(i, VALUE_BYTES))
-      // An election fails the puts in flight.
-      await waitFor('successful put of the load', () => client.call(PUT, request, true).catch(() => false))
+  const lane = async () => {
+    while (next < KEYS) {
+      const puts = Array.from({ length: Math.min(KEYS_PER_TXN, KEYS - next) }, () => putAt(next++))
+      await waitFor('successful write', () => client.call(TXN, txnOfPuts(puts), true).catch(() => false))
     }
   }
-  await Promise.all(clients.flatMap((client) => Array.from({ length: LOAD_IN_FLIGHT }, () => lane(client))))
-  for (const client of clients) client.close()
-  return (performance.now() - startedMs) / 1000
+  await Promise.all(Array.from({ length: LOAD_IN_FLIGHT }, lane)).finally(() => client.close())
 }
 
-const residentMib = (member) => {
-  const status = readFileSync(`/proc/${member.pid}/status`, 'utf8')
-  return Math.round(Number(/^VmRSS:\s+(\d+)/m.exec(status)?.[1] ?? 0) / 1024)
-}
-
-/** Returns the seconds until `member` has caught up, and the peak memory of both sides. */
-const catchUp = async (leader, member, startedMs) => {
-  let leaderPeakMib = 0
-  let memberPeakMib = 0
-  for (;;) {
-    leaderPeakMib = Math.max(leaderPeakMib, residentMib(leader))
-    memberPeakMib = Math.max(memberPeakMib, residentMib(member))
+/** Starts `member`, and returns what it has cost until it had caught up. */
+async function catchUp(leader, member) {
+  const logPath = `${member.dataDir}.log`
+  const logBytes = statSync(logPath, { throwIfNoEntry: false })?.size ?? 0
+  const leaderCpuSeconds = cpuSecondsOf(leader.pid)
+  const startedMs = performance.now()
+  const peakMib = { own: 0, resident: 0 }
+  const hasCaughtUp = async () => {
+    for (const each of [leader, member]) {
+      if (!each.running) throw new Error(`${each.name} has ended:\n${each.log.slice(-3000)}`)
+      const { ownMib, rssMib } = memoryOf(each.pid)
+      peakMib.own = Math.max(peakMib.own, ownMib)
+      peakMib.resident = Math.max(peakMib.resident, rssMib)
+    }
     const wanted = (await leader.status())?.raftIndex
-    const applied = (await member.status())?.raftAppliedIndex
-    if (wanted !== undefined && applied !== undefined && Number(applied) >= Number(wanted)) break
-    if (performance.now() - startedMs > CATCH_UP_TIMEOUT_MS) {
-      throw new Error(`${member.name} applied ${applied} of ${wanted}:\n${member.log.slice(-3000)}`)
-    }
-    await delay(POLL_MS)
+    return member.isReady && Number((await member.status())?.raftAppliedIndex) >= Number(wanted)
   }
-  const seconds = Number(((performance.now() - startedMs) / 1000).toFixed(1))
-  return { seconds, leaderPeakMib, memberPeakMib, bySnapshot: member.log.includes('applied snapshot') }
+  member.launch()
+  await waitFor(`catch-up of ${member.name}`, hasCaughtUp, { ...PATIENCE, detail: () => member.log.slice(-3000) })
+  return {
+    seconds: (performance.now() - startedMs) / 1000,
+    cpuSeconds: { member: cpuSecondsOf(member.pid), leader: cpuSecondsOf(leader.pid) - leaderCpuSeconds },
+    snapshots: `${readFileSync(logPath).subarray(logBytes)}`.split('"receiving database snapshot"').length - 1,
+    peakMib,
+  }
 }
 
-const measure = async (name) => {
-  const workbench = new Workbench()
-  let writer
-  try {
-    const kind = name === 'etcd' ? 'reference' : 'quorate'
-    const flags = ['--quota-backend-bytes=8000000000', ...sized([], STEADY_LEADER)]
-    const cluster = await workbench.startCluster({ kind, size: 3, flags })
-    const [leader, , stopped] = cluster.members
-    await cluster.lead(leader)
-    await stopped.kill()
-    const loadSeconds = Number((await load(leader.address.client)).toFixed(1))
-    writer = new SteadyWriter(await openAll(leader.address.client, LOAD_CONNECTIONS), RATE)
-    await delay(SETTLE_MS)
-    writer.take()
-    await delay(BEFORE_MS)
-    const before = { ...writer.take(), leaderMib: residentMib(leader) }
+async function mustAgree(members) {
+  const { revision } = (await members[0].client.call('Maintenance/Status')).header
+  const hashOf = ({ client }) =>
+    waitFor('a hash', async () => (await client.attempt('Maintenance/HashKV', { revision }, PATIENCE)).value, PATIENCE)
+  const hashes = await Promise.all(members.map(hashOf))
+  if (hashes.some(({ hash }) => hash !== hashes[0].hash)) throw new Error('the members differ')
+}
 
-    const restartedMs = performance.now()
-    stopped.launch()
-    const lagging = { ...(await catchUp(leader, stopped, restartedMs)), ...writer.take() }
-    await delay(SETTLE_MS)
-    writer.take()
-
-    const old = [...cluster.members]
-    const joined = await cluster.add(leader, old)
-    writer.take()
-    const joinedMs = performance.now()
-    joined.launch()
-    const empty = { ...(await catchUp(leader, joined, joinedMs)), ...writer.take() }
-    writer.close()
-    writer = undefined
-    const hashes = new Set((await cluster.hashes()).map(({ hash }) => hash))
-    if (hashes.size !== 1) throw new Error(`${name}: the members differ`)
-    return { loadSeconds, before, lagging, empty }
-  } finally {
-    writer?.close()
-    await workbench.close()
+async function measure(name, workbench, groups) {
+  const kind = name === 'etcd' ? 'reference' : 'quorate'
+  const limit = (member) => {
+    if (name === 'etcd' || options['memory-mib'] === undefined) return member
+    const group = new MemoryGroup(Number(options['memory-mib']) * 2 ** 20)
+    if (!group.isEnforced) throw new Error('cannot make a memory cgroup')
+    groups.push(group)
+    member.useFlags({ command: group.command(...serverCommand(kind)).flat() })
+    return member
   }
+  const flags = [`--quota-backend-bytes=${2 * KEYS * VALUE_BYTES + 2 ** 33}`, ...sized(STEADY_LEADER, [])]
+  const cluster = await workbench.makeCluster({ kind, size: 1, flags, logsToFiles: true })
+  const leader = limit(cluster.members[0])
+  const addLearner = async () => limit(await cluster.add(leader, [...cluster.members], true))
+  const promote = async (member) => {
+    const request = { ID: await member.id() }
+    await waitFor('the promotion', async () => (await leader.client.attempt('Cluster/MemberPromote', request)).ok)
+  }
+  await leader.start()
+  await fill(leader)
+  console.error(`${name}: filled with ${cpuSecondsOf(leader.pid)} s of CPU`)
+  const second = await addLearner()
+  console.error(`${name}: second member: ${JSON.stringify(await catchUp(leader, second))}`)
+  await promote(second)
+
+  const client = await RawClient.open(leader.address.client)
+  const writer = workbench.own(new SteadyWriter([client], Number(options.rate), UPDATE_BYTES))
+  const result = {}
+  const phase = async (title, work) => {
+    writer.take()
+    const figures = await work()
+    // Writes that the work has delayed count too.
+    await delay(sized(1000, 0))
+    result[title] = { ...figures, ...writer.take() }
+    console.error(`${name}: ${title}: ${JSON.stringify(result[title])}`)
+    await delay(SETTLE_MS)
+  }
+  await delay(SETTLE_MS)
+  await phase('before', () => delay(BEFORE_MS))
+  const third = await addLearner()
+  await phase('replacement', () => catchUp(leader, third))
+  await promote(third)
+  await third.kill()
+  await phase('restart', () => catchUp(leader, third))
+  await third.kill()
+  await delay(Number(options.away) * 1000)
+  await phase('return', () => catchUp(leader, third))
+  writer.stop()
+  await mustAgree([leader, third])
+  return result
 }
 
 const results = {}
-for (const name of options.servers.split(',')) results[name] = await measure(name)
+for (const name of options.servers.split(',')) {
+  const [workbench, groups] = [new Workbench(), []]
+  try {
+    results[name] = await measure(name, workbench, groups)
+  } finally {
+    await workbench.close()
+    for (const group of groups) group.close()
+  }
+}
 
+const writes = ({ p99Ms, maxMs, failed, leftOut }) => `${p99Ms} / ${maxMs}; ${failed + leftOut}`
 const rows = [
-  ['load, s', (r) => r.loadSeconds],
-  ['p50 / p99 / longest write before, ms', (r) => latency(r.before)],
-  ['memory of the leader before, MiB', (r) => r.before.leaderMib],
-  ...[
-    ['stopped member', 'lagging'],
-    ['empty member', 'empty'],
-  ].flatMap(([what, phase]) => [
-    [`${what}: caught up after, s`, (r) => `${r[phase].seconds}${r[phase].bySnapshot ? '' : ' (log)'}`],
-    [`${what}: p50 / p99 / longest write meanwhile, ms`, (r) => latency(r[phase])],
+  ['before: p99 / longest write, ms; failed', ({ before }) => writes(before)],
+  ...['replacement', 'restart', 'return'].flatMap((phase) =>
     [
-      `${what}: writes answered, left out, failed`,
-      (r) => `${r[phase].writes}, ${r[phase].leftOut}, ${r[phase].failed}`,
-    ],
-    [`${what}: peak memory of it / of the leader, MiB`, (r) => `${r[phase].memberPeakMib} / ${r[phase].leaderPeakMib}`],
-  ]),
+      ['caught up after, s', ({ seconds }) => seconds.toFixed(1)],
+      ['snapshots', ({ snapshots }) => snapshots],
+      ['p99 / longest write, ms; failed', writes],
+      ['CPU of the member / the leader, s', ({ cpuSeconds: s }) => `${s.member.toFixed(1)} / ${s.leader.toFixed(1)}`],
+      ['peak of either, anonymous / resident MiB', ({ peakMib }) => `${peakMib.own} / ${peakMib.resident}`],
+    ].map(([title, read]) => [`${phase}: ${title}`, (result) => read(result[phase])]),
+  ),
 ]
 const line = (cells) => `| ${cells.join(' | ')} |`
-console.log(`${ENTRIES} entries of ${VALUE_BYTES} bytes behind, ${RATE} writes/s, Node.js ${process.version}, `)
-console.log(`${cpus().length} x ${cpus()[0].model.trim()}, four processes of members at most\n`)
+console.log(`${options.gb} GB, ${options.rate} updates/s, ${options.away} s away, Node.js ${process.version},`)
+console.log(`${cpus().length} x ${cpus()[0].model.trim()}\n`)
 console.log(line(['', ...Object.keys(results)]))
 console.log(line(['---', ...Object.keys(results).map(() => '---:')]))
-for (const [name, read] of rows) console.log(line([name, ...Object.values(results).map(read)]))
+for (const [title, read] of rows) console.log(line([title, ...Object.values(results).map(read)]))
 if (options.json !== undefined) writeFileSync(options.json, `${JSON.stringify(results, null, 2)}\n`)
-
-function latency({ p50Ms, p99Ms, maxMs }) {
-  return `${p50Ms} / ${p99Ms} / ${maxMs}`
-}
