@@ -37,9 +37,6 @@ class Pair {
   #applying = 0
   #applied = 0
   #handedOut = 0
-  readonly #read: { got: Entry[]; expected: Entry[] }[] = []
-  /** Counts entries that were read back from packed memory. */
-  packedSeen = 0
   restores = 0
 
   constructor(random: SeededRandom) {
@@ -90,7 +87,7 @@ class Pair {
     this.#model.push(...entries)
   }
 
-  /** Appends another leader's entries, sometimes with a repeated part of this log, packed entries included. */
+  /** Appends another leader's entries, sometimes with a repeated part of this log, applied entries included. */
   #replaceTail(): void {
     this.#term++
     const first = this.#committed + 1 + this.#random.below(this.#last - this.#committed + 1)
@@ -127,7 +124,6 @@ class Pair {
     const payload = own.reduce((sum, { data }) => sum + data.length, 0)
     equal(this.#log.appliedTo(index(to), term(this.#term)), payload, 'payload applied')
     this.#applied = to
-    this.#log.packApplied(this.#random.pick([1, 30, 300]))
   }
 
   #compact(): void {
@@ -166,7 +162,7 @@ class Pair {
     this.#checkAgreement(this.#somewhere(), Math.max(0, this.#term - this.#random.below(10)))
     const lo = Math.max(this.#somewhere(), this.#base.index + 1)
     this.#checkSlice(lo, lo + this.#random.below(Math.min(this.#last + 1 - lo, 500) + 1))
-    // Near the end of the packed entries.
+    // Near the end of the applied entries.
     const applied = Math.max(this.#applied, this.#base.index)
     this.#checkSlice(Math.max(applied - 300, this.#base.index + 1), Math.min(applied + 20, this.#last + 1))
   }
@@ -190,11 +186,6 @@ class Pair {
     while (expected.length > 1 && sumBytes(expected) > maxBytes) expected.pop()
     const got = this.#log.slice(index(lo), index(hi), maxBytes)
     truth(isSame(got, expected), `[${lo}, ${hi}) in ${maxBytes}`)
-    this.packedSeen += got.filter((entry, i) => entry !== expected[i]).length
-    this.#read.push({ got, expected })
-    if (this.#read.length <= 60) return
-    const earlier = this.#read.shift()!
-    truth(isSame(earlier.got, earlier.expected), 'entries read earlier')
   }
 }
 
@@ -217,6 +208,5 @@ t.test('agrees with a plain array', async (t) => {
       return
     }
   }
-  t.ok(pair.packedSeen > 1000, `read ${pair.packedSeen} packed entries`)
-  t.comment(`${pair.restores} snapshots`)
+  t.ok(pair.restores > 0, `${pair.restores} snapshots`)
 })

@@ -341,9 +341,9 @@ t.test('hands out a long backlog for apply in batches, in order and without gap'
 })
 
 /** A log of `count` applied entries: the first half of term 1, the rest of term 2. */
-const appliedLog = (count: number, size = 8): RaftLog => {
+const appliedLog = (count: number): RaftLog => {
   const l = log()
-  l.append(Array.from({ length: count }, (_, i) => sized(i + 1, i < count / 2 ? 1 : 2, size)))
+  l.append(Array.from({ length: count }, (_, i) => sized(i + 1, i < count / 2 ? 1 : 2, 8)))
   settle(l)
   l.commitTo(index(count))
   applyAll(l)
@@ -359,39 +359,10 @@ const sized = (at: number, of: number, size: number): Entry => {
 const applyAll = (l: RaftLog): void => {
   while (l.hasCommittedToApply) {
     l.appliedTo(l.takeCommitted().at(-1)!.index, term(1))
-    l.packApplied(32)
   }
 }
 
-const isSame = (a: readonly Entry[], b: readonly Entry[]): boolean =>
-  a.length === b.length &&
-  a.every(({ index, term, type, data }, i) => {
-    const other = b[i]!
-    return index === other.index && term === other.term && type === other.type && Buffer.compare(data, other.data) === 0
-  })
-
-t.test('packs entries when they are applied, not earlier', async (t) => {
-  const l = log()
-  const given = Array.from({ length: 600 }, (_, i) => sized(i + 1, 1, 8))
-  l.append(given)
-  settle(l)
-  l.commitTo(index(500))
-  const own = (at: number): boolean => l.slice(index(at), index(at + 1), 0)[0] === given[at - 1]
-  while (l.hasCommittedToApply) l.takeCommitted()
-  l.packApplied(1)
-  t.ok(own(1), 'being applied')
-  l.appliedTo(index(300), term(1))
-  l.packApplied(301)
-  t.ok(own(1), 'a short run stays')
-  l.packApplied(300)
-  t.notOk(own(1) || own(300), 'packed')
-  t.ok(own(301), 'not applied')
-  l.appliedTo(index(500), term(1))
-  l.packApplied(1)
-  t.ok(isSame(l.slice(index(1), index(601), 1 << 20), given), 'and all are there')
-})
-
-t.test('positions are exact across packed entries', async (t) => {
+t.test('positions are exact across applied entries', async (t) => {
   const l = appliedLog(1000)
   l.append([sized(1001, 3, 8), sized(1002, 3, 8)])
   const size = 8 + ENTRY_OVERHEAD_BYTES
@@ -418,20 +389,12 @@ t.test('positions are exact across packed entries', async (t) => {
     l.takeUnwritten().entries.map((e) => e.index),
     [1001, 1002],
   )
-  t.equal(l.maybeAppend(at(400, 1), [sized(401, 1, 8), sized(402, 1, 8)]), 402, 'a repetition of packed ones')
+  t.equal(l.maybeAppend(at(400, 1), [sized(401, 1, 8), sized(402, 1, 8)]), 402, 'a repetition of applied ones')
   t.equal(l.lastIndex, 1002)
   t.throws(() => l.maybeAppend(at(400, 1), entries(401, 9)), InvariantViolation)
 })
 
-t.test('a log of only packed entries ends at the last of them', async (t) => {
-  const l = appliedLog(512)
-  t.not(l.slice(index(512), index(513), 0)[0], l.slice(index(512), index(513), 0)[0], 'the last one is packed')
-  t.same([l.lastIndex, l.lastTerm, l.isUpToDate(at(512, 1))], [512, 2, false])
-  l.append(entries(513, 2))
-  t.same([l.lastIndex, l.term(index(513))], [513, 2])
-})
-
-t.test('compaction cuts at any packed entry and after them', async (t) => {
+t.test('compaction cuts at any applied entry', async (t) => {
   const l = appliedLog(1000)
   const size = 8 + ENTRY_OVERHEAD_BYTES
   for (const to of [1, 2, 300, 499, 500, 501, 700, 999, 1000]) {
@@ -445,7 +408,7 @@ t.test('compaction cuts at any packed entry and after them', async (t) => {
   }
 })
 
-t.test('a snapshot replaces packed entries too', async (t) => {
+t.test('a snapshot replaces applied entries too', async (t) => {
   const l = appliedLog(1000)
   l.append(entries(1001, 2, 2))
   l.restore(snapshot(1500, 4), at(1500, 4))
@@ -458,20 +421,6 @@ t.test('a snapshot replaces packed entries too', async (t) => {
   applyAll(l)
   t.same([l.applied, l.lastIndex], [1900, 1900])
   t.same(terms(l), new Array<number>(400).fill(4))
-})
-
-t.test('entries handed out stay unchanged when their memory is reused', async (t) => {
-  const l = appliedLog(1000, 200)
-  const before = l.slice(index(100), index(500), 1 << 20)
-  const copies = before.map((e) => sized(e.index, e.term, 200))
-  for (let last = 1000; last < 10_000; last += 500) {
-    l.append(Array.from({ length: 500 }, (_, i) => sized(last + 1 + i, 3, 200)))
-    settle(l)
-    l.commitTo(l.lastIndex)
-    applyAll(l)
-    l.compact(index(last - 500))
-  }
-  t.ok(isSame(before, copies))
 })
 
 t.test('every configuration change but the last is known to be committed', async (t) => {

@@ -3,26 +3,21 @@
 //        compacted  first                                                    last
 //            v        v                                                        v
 //   ... -----|--------+--------|--------+-----------+-----------+--------------+
-//                  packed      |     applied     applying    committed
-//                              | live                  stable           handedOut
+//                           applied  applying    committed
+//                                          stable           handedOut
 //
 // Two chains of cursors, each in order: applied <= applying <= min(committed, stable), and stable <= handedOut <= last.
 // Entries after `handedOut` wait for the next append job; those up to `stable` are known to be durable here.
-// Invariant: only applied entries are packed. So nothing that may still be written, replaced or applied ever is.
 
 import { index as toIndex, invariant, InvariantViolation, NO_INDEX, NO_TERM } from '../../base/index.js'
 import type { Index, Term } from '../../base/index.js'
 import { entryBytes } from './entry-bytes.js'
-import { PackedEntries } from './packed-entries.js'
 import { type LogPosition, PastTerms } from './past-terms.js'
 import { EntryType } from './pb.js'
 import type { Entry, Snapshot } from './pb.js'
 
 /** Maximum of entries in one batch for apply, so that the member can check its time budget between batches. */
 const ENTRIES_TO_APPLY_MAX = 32
-
-/** Maximum of bytes packed at once, though always one entry: after a start thousands may wait. */
-const PACK_BYTES_MAX = 1 << 20
 
 /**
  * Thrown when the log ends before entries that this member had acknowledged: it is an old copy, or a disk lost synced
@@ -62,11 +57,9 @@ export class RaftLog {
   /** Only this class changes it. */
   pastTerms: PastTerms
   #compacted: LogPosition
-  /** Entries in (compacted.index, packed.last]. */
-  readonly #packed: PackedEntries
-  /** Entries in (packed.last, lastIndex]. */
-  #live: Entry[]
-  #liveBytes: number
+  /** Entries in (compacted.index, lastIndex]. */
+  #entries: Entry[]
+  #bytes: number
   #committed: Index
   #stable: Index
   #handedOut: Index
@@ -83,9 +76,8 @@ export class RaftLog {
   constructor(start: LogStart) {
     this.#compacted = start.compacted
     this.pastTerms = new PastTerms(start.compacted)
-    this.#packed = new PackedEntries(start.compacted.index)
-    this.#live = [...start.entries]
-    this.#liveBytes = sumBytes(this.#live)
+    this.#entries = [...start.entries]
+    this.#bytes = sumBytes(this.#entries)
     this.#committed = start.committed
     this.#applied = start.applied
     this.#applying = start.applied
@@ -93,7 +85,7 @@ export class RaftLog {
     this.#onReplaced = start.onReplaced
     this.#stable = this.lastIndex
     this.#handedOut = this.lastIndex
-    invariant(followsOn(start.compacted, this.#live), 'recovered entries do not follow on the snapshot')
+    invariant(followsOn(start.compacted, this.#entries), 'recovered entries do not follow on the snapshot')
     invariant(
       start.compacted.index <= start.committed && start.committed <= this.lastIndex,
       'commit index % is outside the log [%, %]',
@@ -115,11 +107,11 @@ export class RaftLog {
   }
 
   get lastIndex(): Index {
-    return (this.#packed.last + this.#live.length) as Index
+    return (this.#compacted.index + this.#entries.length) as Index
   }
 
   get lastTerm(): Term {
-    return this.#live[this.#live.length - 1]?.term ?? this.#packed.term(this.#packed.last) ?? this.#compacted.term
+    return this.#entries[this.#entries.length - 1]?.term ?? this.#compacted.term
   }
 
   get compacted(): LogPosition {
@@ -144,7 +136,7 @@ export class RaftLog {
 
   /** Size of all entries held, in `entryBytes`. */
   get bytes(): number {
-    return this.#packed.bytes + this.#liveBytes
+    return this.#bytes
   }
 
   get pendingSnapshot(): Snapshot | undefined {
@@ -153,9 +145,7 @@ export class RaftLog {
 
   /** Returns the term at `at`, known from `firstIndex - 1` to `lastIndex`, else undefined. */
   term(at: Index): Term | undefined {
-    if (at === this.#compacted.index) return this.#compacted.term
-    const { last } = this.#packed
-    return at > last ? this.#live[at - last - 1]?.term : this.#packed.term(at)
+    return at === this.#compacted.index ? this.#compacted.term : this.#entryAt(at)?.term
   }
 
   matches(at: Index, term: Term): boolean {
@@ -176,14 +166,10 @@ export class RaftLog {
     let bytes = 0
     let end = lo
     for (; end < hi; end = toIndex(end + 1)) {
-      bytes += end <= this.#packed.last ? this.#packed.entryBytes(end) : entryBytes(this.#liveAt(end)!)
+      bytes += entryBytes(this.#entryAt(end)!)
       if (bytes > maxBytes && end > lo) break
     }
-    const liveFirst = toIndex(this.#packed.last + 1)
-    if (lo >= liveFirst) return this.#live.slice(lo - liveFirst, end - liveFirst)
-    const entries = this.#packed.read(lo, toIndex(Math.min(end, liveFirst)))
-    for (let at = liveFirst; at < end; at = toIndex(at + 1)) entries.push(this.#liveAt(at)!)
-    return entries
+    return this.#entries.slice(lo - this.firstIndex, end - this.firstIndex)
   }
 
   /**
@@ -205,8 +191,8 @@ export class RaftLog {
     invariant(first <= this.lastIndex + 1, 'entry % leaves a gap after %', first, this.lastIndex)
     if (first <= this.lastIndex) this.#truncate(first)
     for (const entry of entries) {
-      this.#live.push(entry)
-      this.#liveBytes += entryBytes(entry)
+      this.#entries.push(entry)
+      this.#bytes += entryBytes(entry)
     }
   }
 
@@ -237,9 +223,8 @@ export class RaftLog {
     invariant(at.index > this.#committed, 'snapshot % is behind the commit index %', at.index, this.#committed)
     this.#compacted = at
     this.pastTerms = new PastTerms(at)
-    this.#packed.dropThrough(at.index)
-    this.#live = []
-    this.#liveBytes = 0
+    this.#entries = []
+    this.#bytes = 0
     this.#committed = at.index
     this.#handedOut = at.index
     this.#stable = NO_INDEX // the durable entries belong to the replaced history
@@ -259,7 +244,7 @@ export class RaftLog {
   takeUnwritten(): { readonly snapshot: Snapshot | undefined; readonly entries: Entry[] } {
     const snapshot = this.#snapshotHandedOut ? undefined : this.#pendingSnapshot
     this.#snapshotHandedOut = this.#pendingSnapshot !== undefined
-    const entries = this.#live.slice(this.#handedOut - this.#packed.last)
+    const entries = this.#entries.slice(this.#handedOut - this.#compacted.index)
     this.#handedOut = this.lastIndex
     return { snapshot, entries }
   }
@@ -313,22 +298,12 @@ export class RaftLog {
     invariant(at <= this.#applying, 'applied index % was never handed out (%)', at, this.#applying)
     let payload = 0
     for (let i = this.#applied + 1; i <= at; i++) {
-      const entry = this.#liveAt(i)!
+      const entry = this.#entryAt(i)!
       this.#applyingBytes -= entryBytes(entry)
       if (entry.term === term) payload += entry.data.length
     }
     this.#applied = at
     return payload
-  }
-
-  /** Packs applied entries once there are at least `run`. */
-  packApplied(run: number): void {
-    const applied = this.#applied - this.#packed.last
-    if (applied < run) return
-    invariant(this.#applied <= this.#stable, 'applied entry % is not durable (%)', this.#applied, this.#stable)
-    let count = 0
-    for (let bytes = 0; count < applied && bytes < PACK_BYTES_MAX; count++) bytes += entryBytes(this.#live[count]!)
-    this.#packed.append(this.#takeOldestLive(count))
   }
 
   /**
@@ -337,7 +312,7 @@ export class RaftLog {
    */
   get hasUnappliedConfChange(): boolean {
     for (let i = this.#applied + 1; i <= this.#committed; i++) {
-      const entry = this.#liveAt(i)
+      const entry = this.#entryAt(i)
       if (entry !== undefined && entry.type !== EntryType.EntryNormal) return true
     }
     return false
@@ -351,19 +326,12 @@ export class RaftLog {
     invariant(term !== undefined, 'no term at %', at)
     if (term !== this.#compacted.term)
       for (let i = this.firstIndex; i <= at; i = toIndex(i + 1)) this.pastTerms.note(i, this.term(i)!)
-    if (at > this.#packed.last) this.#takeOldestLive(at - this.#packed.last)
-    this.#packed.dropThrough(at)
+    this.#bytes -= sumBytes(this.#entries.splice(0, at - this.#compacted.index))
     this.#compacted = { index: at, term }
   }
 
-  #liveAt(at: number): Entry | undefined {
-    return this.#live[at - this.#packed.last - 1]
-  }
-
-  #takeOldestLive(count: number): Entry[] {
-    const taken = this.#live.splice(0, count)
-    this.#liveBytes -= sumBytes(taken)
-    return taken
+  #entryAt(at: number): Entry | undefined {
+    return at > this.#compacted.index ? this.#entries[at - this.#compacted.index - 1] : undefined
   }
 
   #applyLimit(): Index {
@@ -372,8 +340,8 @@ export class RaftLog {
 
   #truncate(first: Index): void {
     this.#onReplaced?.(first, this.lastIndex)
-    const dropped = this.#live.splice(first - this.#packed.last - 1)
-    this.#liveBytes -= sumBytes(dropped)
+    const dropped = this.#entries.splice(first - this.#compacted.index - 1)
+    this.#bytes -= sumBytes(dropped)
     const before = toIndex(first - 1)
     if (this.#handedOut > before) {
       this.#handedOut = before

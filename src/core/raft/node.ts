@@ -203,6 +203,15 @@ export class RawNode {
     return onEntriesRead(this.raft, read, entries)
   }
 
+  /** Index up to which every follower that takes appends was sent the log. The last index unless this node leads. */
+  get sentIndex(): Index {
+    const { id, log, peers, role } = this.raft
+    let sent: number = log.lastIndex
+    if (role === 'leader')
+      for (const [to, { state, next }] of peers) if (to !== id && state === 'replicate') sent = Math.min(sent, next - 1)
+    return sent as Index
+  }
+
   /** Narrows the window of appends to `id` if the others commit without it and it has entries to catch up on. */
   slowDown(id: MemberId): void {
     const peer = this.raft.peers.get(id)

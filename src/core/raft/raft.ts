@@ -317,8 +317,6 @@ export class Raft {
     this.#history.appliedTo(at)
     const payload = this.log.appliedTo(at, this.term)
     this.uncommittedBytes = Math.max(0, this.uncommittedBytes - payload)
-    // Without other members nothing reads them, and they are soon dropped.
-    if (this.peers.size > 1) this.log.packApplied(this.config.packRun)
   }
 
   /** Keeps the progress of peers that stay; new peers start at the end of the log and count as active. */

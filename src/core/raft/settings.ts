@@ -54,11 +54,6 @@ export interface RaftConfig {
    * limit.
    */
   readonly maxUncommittedBytes: number
-  /**
-   * Number of applied entries that are packed together, at least 1. Until then they are young objects, which
-   * collections copy.
-   */
-  readonly packRun: number
   readonly random: Random
   /**
    * A leader becomes follower when it applies its own removal or demotion; otherwise it goes on leading but takes no
@@ -113,7 +108,6 @@ export const DEFAULT_LIMITS = {
   maxInflightMessages: 512,
   maxInflightBytes: 8 * 1024 * 1024,
   maxUncommittedBytes: 128 * 1024 * 1024,
-  packRun: 32,
 } as const
 
 /** @throws InvariantViolation for values that no configuration check lets through. */
@@ -128,5 +122,4 @@ export const checkConfig = (config: RaftConfig): void => {
   whole('maxInflightMessages', config.maxInflightMessages, 1)
   whole('maxInflightBytes', config.maxInflightBytes, 0)
   whole('maxUncommittedBytes', config.maxUncommittedBytes, 0)
-  whole('packRun', config.packRun, 1)
 }

@@ -1,4 +1,7 @@
 // Decides which applied entries stay in memory: a short tail. Members that lag more get them from the disk.
+//
+// An entry keeps alive the buffer in which it arrived, which may be far larger. So more than `ENTRIES_MIN` stay only
+// until the leader has sent them, as to read replicas, whose appends it holds back.
 
 import { type Index, NO_INDEX, RingQueue, index as toIndex } from '../../base/index.js'
 import type { LogEntry } from '../../env/index.js'
@@ -8,6 +11,8 @@ import { isLegacyRequest } from '../../proto/index.js'
  * Approximate number of entries dropped at once, since dropping moves all remaining ones. Fewer where fewer are kept.
  */
 const RUN = 100
+/** Entries that stay although all followers were sent them, for those that lose a message or their leader. */
+const ENTRIES_MIN = 100
 /** Estimated memory per entry besides its data. */
 const ENTRY_OVERHEAD_BYTES = 200
 
@@ -62,10 +67,10 @@ export class LogRetention {
 
   /**
    * Returns the index up to which entries should be dropped now; undefined when too few are due. At least one entry
-   * stays.
+   * stays. `sent`: index after which a follower still waits for the entries.
    */
-  takeDue(isAlone: boolean): Index | undefined {
-    const entriesMax = isAlone ? 0 : this.#entriesMax
+  takeDue(isAlone: boolean, sent = NO_INDEX): Index | undefined {
+    const entriesMax = isAlone ? 0 : Math.min(this.#entriesMax, Math.max(ENTRIES_MIN, this.#last - sent))
     const bytesMax = this.#bytesMax
     const before = this.#sizes.length
     if (before < entriesMax + this.#run && this.#bytes <= bytesMax) return undefined

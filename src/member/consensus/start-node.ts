@@ -11,8 +11,7 @@ import { LogRetention } from './log-retention.js'
 const APPLY_TURN_BYTES = 64 * 1024
 /** Members whose proposals a leader holds uncommitted before it drops any. */
 const PROPOSERS = 3
-/** Applied entries that stay in memory at most. */
-const TAIL_ENTRIES = 5000
+/** Size of the applied entries that stay in memory at most. */
 const TAIL_BYTES = 256 * 1024
 
 /** Memory for the log. */
@@ -86,7 +85,7 @@ export function startNode(
 
 export function startRetention(
   { started, applied }: Recovered,
-  catchUpEntries = TAIL_ENTRIES,
+  catchUpEntries = Infinity,
   memory = UNLIMITED,
 ): LogRetention {
   const { recovered } = started

@@ -135,7 +135,6 @@ export class World {
         maxInflightMessages: options.maxInflightMessages,
         maxInflightBytes: options.maxInflightBytes,
         maxUncommittedBytes: options.maxUncommittedBytes,
-        packRun: PACK_RUNS[Number(id) % PACK_RUNS.length]!,
         stepDownOnRemoval: options.stepDownOnRemoval,
         isReadReplica: options.learners > 1,
         random: this.random.fork(Number(id)),
@@ -338,9 +337,6 @@ export class World {
     this.counts.set(name, (this.counts.get(name) ?? 0) + 1)
   }
 }
-
-/** Members of one cluster pack their logs in runs of different lengths. */
-const PACK_RUNS = [32, 1, 4]
 
 const nameOf = (event: RaftEvent): string => {
   switch (event.kind) {

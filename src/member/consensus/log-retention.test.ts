@@ -1,0 +1,17 @@
+import t from 'tap'
+import { index } from '../../base/index.js'
+import { raftpb } from '../../proto/index.js'
+import { LogRetention } from './log-retention.js'
+
+function retentionOf(count: number): LogRetention {
+  const retention = new LogRetention({ entriesMax: Infinity, bytesMax: 1e9, after: index(0) })
+  retention.note(Array.from({ length: count }, (_, i) => Object.assign(new raftpb.Entry(), { index: index(i + 1) })))
+  return retention
+}
+
+t.test('keeps more than a hundred entries only until they are sent', async (t) => {
+  const retention = retentionOf(1000)
+  t.equal(retention.takeDue(false, index(50)), undefined)
+  t.equal(retention.takeDue(false, index(400)), 400)
+  t.equal(retention.takeDue(false, index(1000)), 900)
+})
