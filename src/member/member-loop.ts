@@ -388,7 +388,7 @@ export class MemberLoop implements StateMachineListener, RaftObserver, ApplierLi
   }
 
   #dropEntries(): void {
-    const droppable = this.#retention.takeDue(this.#parts.membership.size <= 1)
+    const droppable = this.#retention.takeDue(this.#parts.membership.size <= 1, this.driver.node.sentIndex)
     if (droppable !== undefined) this.driver.node.compact(droppable)
   }
 
