@@ -1,6 +1,6 @@
-// Members that lag get their entries from the leader's WAL: scripted runs of real servers.
+// Members that lag get their entries from the leader's WAL: scripted runs of real servers. Drawn runs have such
+// members too (server/slow-link.ts).
 import assert from 'node:assert/strict'
-import { StoredLog } from '#src/member/consensus/stored-log.js'
 import { etcdserverpb, messageOf } from '#src/proto/index.js'
 import { LoggedEventHistory } from '#src/server/event-history.js'
 import { MAINTENANCE, rpcsOf } from './server/client.js'
@@ -12,17 +12,19 @@ import { type Stage, play } from './server/stage.js'
 
 /** Long enough for two purges. */
 const PURGED_MS = 65_000
+/** Values that an absent member misses. Each fills a segment. */
+const MISSED = 24
 const UNREADABLE = 'log: failed to read entries from the WAL; the member gets a snapshot instead'
 /** Without a member that needs them, segments go at the next purge. */
 const shortLog = (...flags: string[]): FixedScenario => ({
-  features: ['small segments'],
+  features: ['small segments', 'short tail'],
   diskBytes: 1 << 30,
   flags: [
     ...BASE_FLAGS,
-    '--snapshot-count=20',
+    '--snapshot-count=4',
     '--max-wals=1',
-    '--heartbeat-interval=500',
-    '--election-timeout=5000',
+    '--heartbeat-interval=1000',
+    '--election-timeout=10000',
     ...flags,
   ],
 })
@@ -47,31 +49,32 @@ async function assertEqualHashes(stage: Stage): Promise<void> {
   assert.equal(hashes.size, 1)
 }
 
-/** Returns the leader, a follower, and one that has missed a megabyte. */
+/** Returns the leader, a follower, and one that has missed writes. */
 async function withAbsent(stage: Stage): Promise<[Machine, Machine, Machine]> {
   const machines = await stage.bootstrap(3)
   const leader = stage.world.leader!
   const [next, absent] = machines.filter((each) => each !== leader) as [Machine, Machine]
   await absent.stop()
-  await fill(stage, leader, 100)
+  await fill(stage, leader, MISSED)
   await stage.world.timeline.sleep(PURGED_MS)
   return [leader, next, absent]
 }
 
 async function returnUnderNewLeader(stage: Stage): Promise<void> {
   const [leader, next, absent] = await withAbsent(stage)
+  for (const each of [leader, next]) assert((await segmentsOf(each)).length >= MISSED, 'segments are gone')
   const targetId = next.process!.server.memberId!
   await stage.client.call(leader, MAINTENANCE.moveLeader, messageOf(etcdserverpb.MoveLeaderRequest, { targetId }))
   absent.start()
   await assertEqualHashes(stage)
   assert.equal(snapshotsOf(stage), 0, 'a snapshot was sent')
   await stage.world.timeline.sleep(2 * PURGED_MS)
-  for (const each of [leader, next]) assert((await segmentsOf(each)).length < 30, 'the extra segments stay')
+  for (const each of [leader, next]) assert((await segmentsOf(each)).length < MISSED / 3, 'the extra segments stay')
 }
 
 async function returnBeyondFlag(stage: Stage): Promise<void> {
   const [leader, , absent] = await withAbsent(stage)
-  assert((await segmentsOf(leader)).length < 30, 'segments are kept that nobody gets')
+  assert((await segmentsOf(leader)).length < MISSED / 3, 'segments are kept that nobody gets')
   absent.start()
   await assertEqualHashes(stage)
   assert.equal(snapshotsOf(stage), 1)
@@ -79,25 +82,26 @@ async function returnBeyondFlag(stage: Stage): Promise<void> {
 
 const returnToDamaged = (damage: (bytes: Uint8Array) => Uint8Array) => async (stage: Stage) => {
   const [leader, , absent] = await withAbsent(stage)
-  const path = `${USUAL_WAL_DIR}/${(await segmentsOf(leader))[20]}`
+  const path = `${USUAL_WAL_DIR}/${(await segmentsOf(leader))[5]}`
   leader.disks.data.replace(path, damage(leader.disks.data.content(path).slice()))
   absent.start()
   await assertEqualHashes(stage)
   assert.deepEqual([snapshotsOf(stage), stage.world.counts.get(UNREADABLE), leader.exits], [1, 1, []])
 }
 
-/** The link carries 250 kB/s. Writers take 100 of them at first, and later more than all. */
+/** The link carries 62.5 kB/s. Writers take 25 of them at first, and later more than all. */
 async function joinOverNarrowLink(stage: Stage): Promise<void> {
   const { timeline, network } = stage.world
   const [leader] = (await stage.bootstrap(1)) as [Machine]
-  await fill(stage, leader, 80, 100_000)
+  await fill(stage, leader, 20, 100_000)
   const learner = stage.newMachine()
   const request = messageOf(etcdserverpb.MemberAddRequest, { peerUrls: [learner.peerUrl], isLearner: true })
   await stage.client.call(leader, rpcsOf(etcdserverpb.ClusterService).memberAdd, request)
+  network.narrowBytesPerMs = 62.5
   network.narrow.add(`${leader.host}>${learner.host}`)
   learner.start(stage.flags('existing'))
   const write = async (seconds: number, each: number): Promise<void> => {
-    for (let i = 0; i < seconds; i++) await Promise.all([fill(stage, leader, each, 100_000), timeline.sleep(1000)])
+    for (let i = 0; i < seconds; i++) await Promise.all([fill(stage, leader, each, 25_000), timeline.sleep(1000)])
   }
   await write(80, 1)
   assert.deepEqual([snapshotsOf(stage), learner.isServing], [1, true])
@@ -117,14 +121,17 @@ const stopRecording = patch(
       waits.call(this, task, why)
     },
 )
-const joined = await play(joinOverNarrowLink, shortLog('--snapshot-catchup-entries=50')).finally(stopRecording)
+const joined = await play(joinOverNarrowLink, {
+  ...shortLog('--snapshot-count=20', '--snapshot-catchup-entries=10'),
+  features: ['small segments'],
+}).finally(stopRecording)
 const results = new Map([
   ['a new member whose link outpaces the writers needs one snapshot', joined],
   ['a member that was away gets the log, also from a new leader', await play(returnUnderNewLeader, shortLog())],
   ['the same with encryption', await play(returnUnderNewLeader, shortLog('--quorate-encryption-keys=/etc/keys'))],
   [
     '--snapshot-catchup-entries bounds the lag',
-    await play(returnBeyondFlag, shortLog('--snapshot-catchup-entries=50')),
+    await play(returnBeyondFlag, shortLog('--snapshot-catchup-entries=10')),
   ],
   [
     'a corrupt segment costs a snapshot',
@@ -141,16 +148,13 @@ const results = new Map([
     ),
   ],
 ])
-const restore = patch(StoredLog.prototype, 'keep', () => () => undefined)
-const [withoutKeeping] = await play(returnUnderNewLeader, shortLog()).finally(restore)
 
 // Loaded last, as in server.test.ts.
 const { default: t } = await import('tap')
 for (const [name, failures] of results) t.same(failures, [], name)
-t.match(withoutKeeping, 'a snapshot was sent', 'the segments would have been purged')
 for (const report of [
-  /^catch up with the leader: it has received [\d.]+ MB of a snapshot of about 8[\d.]* MB, about \d+s left$/m,
-  /^bring members up to date: \w+ has received [\d.]+ MB of a snapshot of about 8[\d.]* MB, about \d+s left$/m,
+  /^catch up with the leader: it has received [\d.]+ [kM]B of a snapshot of about 2[\d.]* MB, about \d+s left$/m,
+  /^bring members up to date: \w+ has received [\d.]+ [kM]B of a snapshot of about 2[\d.]* MB, about \d+s left$/m,
   /^bring members up to date: \w+ is \d+ entries behind, about \d+s left$/m,
   /^bring members up to date: \w+ is \d+ entries behind, and cannot keep up/m,
   /^catch up with the leader: it is \d+ entries behind/m,
