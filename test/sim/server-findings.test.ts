@@ -133,6 +133,21 @@ const SEARCHES: readonly (SimulateOptions & { finding: RegExp })[] = [
     scenario: { ...TRIAL, outage: 'leader freezes' },
     finding: /^outage: .*leader changed/,
   },
+  {
+    bug: 'entries are sent only from memory',
+    scenario: { ...TRIAL, outage: 'a new member has a slow link' },
+    finding: /^snapshots/,
+  },
+  {
+    bug: 'a read of entries never ends',
+    scenario: { ...TRIAL, outage: 'a member returns over a slow link' },
+    finding: /^catch-up/,
+  },
+  {
+    bug: 'an entry from the disk loses its data',
+    scenario: { ...SINGLE, members: 3, faultGapMs: 3000, features: ['short tail', 'partition'] },
+    finding: /^wrong entry/,
+  },
   { bug: 'hand-overs know no rest', scenario: { ...TRIAL, outage: 'links flap' }, finding: /^leader changes/ },
   {
     bug: 'reads wait for a quorum without end',

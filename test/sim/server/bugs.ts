@@ -22,6 +22,8 @@ import { MemberLoop } from '#src/member/member-loop.js'
 import { Member } from '#src/member/member.js'
 import { DiskDataDir } from '#src/server/bootstrap/disk-data-dir.js'
 import { MemoryBudget, ServerRunner } from '#src/server/index.js'
+import { StoredLog } from '#src/member/consensus/stored-log.js'
+import { EntrySpans } from '#src/storage/wal/entry-spans.js'
 import { patch } from './patch.js'
 import { STORAGE_BUGS } from './storage-bugs.js'
 import type { World } from './world.js'
@@ -102,6 +104,7 @@ const PAST_FAULTS = {
         else waiting.push(start)
       }
     }),
+  'entries are sent only from memory': () => patch(StoredLog.prototype, 'reaches', () => () => false),
   // Only the repair looks at the head of the unsent proposals, the last queue that `add` pushes to.
   'failed proposals stay queued': () =>
     patch(
@@ -187,6 +190,18 @@ const PLANTED = {
       }
     }),
   'a follower drops renewals': () => patch(LeaseForwarder.prototype, 'forward', () => ignore),
+  'a read of entries never ends': () => patch(StoredLog.prototype, 'read', () => ignore),
+  'an entry from the disk loses its data': () =>
+    patch(
+      EntrySpans.prototype,
+      'read',
+      (read) =>
+        async function (this: EntrySpans, ...args) {
+          const entries = await read.apply(this, args)
+          if (entries.length > 0) entries[0]!.data = new Uint8Array()
+          return entries
+        },
+    ),
   'memory is lent twice': () => patch(Account.prototype, 'fits', () => () => true),
   'a member differs, and nobody checks': (world: World) =>
     patch(

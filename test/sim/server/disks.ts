@@ -16,6 +16,8 @@ export const WAL_DIR = '/log/wal'
 export const SYNC_MS = 2
 
 export class Disks {
+  /** Checksums of the entries that a member has applied on these disks, by index (sent-entries.ts). */
+  readonly applied = new Map<number, number>()
   readonly data: SimFileSystem
   /** Disk of `WAL_DIR`, which may be the same. */
   readonly log: SimFileSystem

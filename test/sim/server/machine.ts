@@ -12,6 +12,7 @@ import { MetricsRegistry } from '#src/telemetry/metrics/index.js'
 import { ProcessClock } from '../client/clock.js'
 import { Ballast } from './ballast.js'
 import { DATA_DIR, Disks, USUAL_WAL_DIR, WAL_DIR } from './disks.js'
+import { checkSentEntries } from './sent-entries.js'
 import { shrinkBudget, shrinkOptions } from './shrunk.js'
 import type { World } from './world.js'
 
@@ -245,7 +246,10 @@ export class Machine {
         ...host,
         memory: (memory = shrinkBudget(world.scenario, new MemoryBudget(config, { ...limits, source: 'machine' }))),
         memberHooks: {
-          adjust: (parts, options) => [this.#diverging(this.#notingRenewals(parts)), shrinkOptions(scenario, options)],
+          adjust: (parts, options) => [
+            checkSentEntries(world, this, this.#diverging(this.#notingRenewals(parts))),
+            shrinkOptions(scenario, options),
+          ],
           beforeOpen: async (member) => void (this.#member = member),
         },
         metrics: (this.#metrics = new MetricsRegistry()),

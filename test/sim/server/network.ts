@@ -20,8 +20,7 @@ const WINDOW_BYTES = 256 * 1024
 const LOSS_PERCENT = 30
 const RETRANSMIT_MS = 200
 const RETRANSMIT_SYN_MS = 1000
-/** Rate of each connection on a narrow link, 2 Mbit/s, and the size of its segments. */
-const NARROW_BYTES_PER_MS = 250
+/** Size of the segments on a narrow link. */
 const NARROW_SEGMENT_BYTES = 16 * 1024
 /** Longest wait of a segment for a receiver that is behind with its reading. */
 const BACKLOG_MS = 400
@@ -35,6 +34,8 @@ export class Network {
   delayMs = { min: 0.1, max: 1 }
   /** Added to each round trip between two members. Clients are near all of them. */
   roundTripMs = 0
+  /** Rate of each connection on a narrow link; 2 Mbit/s. */
+  narrowBytesPerMs = 250
   /** Time at which the last segment is due, apart from that distance. */
   busyUntilMs = 0
   /** Called when a set of links affects a segment. */
@@ -248,7 +249,7 @@ class SimSocket extends Duplex {
       for (; random.chance(LOSS_PERCENT); timeoutMs *= 2) leavesMs += Math.min(timeoutMs, 120_000)
     }
     if (this.#network.hits(narrow, this.link) && typeof segment !== 'string')
-      leavesMs += segment.length / NARROW_BYTES_PER_MS
+      leavesMs += segment.length / this.#network.narrowBytesPerMs
     return (this.#busyUntilMs = leavesMs)
   }
 

@@ -18,6 +18,7 @@ import { addMember, loseDisk } from './runbooks/members.js'
 import { freeSpace } from './runbooks/space.js'
 import type { Outage } from './scenario.js'
 import { Sessions } from './sessions.js'
+import { catchUpSlowly } from './slow-link.js'
 import type { World } from './world.js'
 
 const ELECTION_MS = 1000
@@ -141,6 +142,11 @@ class Trial {
     this.expectElections(elections)
   }
 
+  async catchUp(op: Operator, how: 'new' | 'returning'): Promise<void> {
+    // Its rules hold without fast failover too.
+    this.excuse = (await catchUpSlowly(op, this.followers[0]!, how)) ? undefined : 'writes are refused'
+  }
+
   /** Calls that begin at `fromMs` or later must succeed within `limitMs`; earlier ones may only run out of time. */
   expectService(calls: readonly Call[], fromMs: number, limitMs: number): void {
     const bad = calls.find(({ startMs, tookMs, error }) =>
@@ -181,7 +187,7 @@ class Trial {
   }
 }
 
-const TRIALS: Readonly<Record<Outage, (trial: Trial) => Promise<void>>> = {
+const TRIALS: Readonly<Record<Outage, (trial: Trial, op: Operator) => Promise<void>>> = {
   'leader crashes': async (trial) => {
     await trial.crash(trial.leader)
     trial.expectElections(1)
@@ -313,6 +319,8 @@ const TRIALS: Readonly<Record<Outage, (trial: Trial) => Promise<void>>> = {
     trial.expectService(calls, 16_000, NORMAL_MS)
     trial.expectElections(0)
   },
+  'a new member has a slow link': (trial, op) => trial.catchUp(op, 'new'),
+  'a member returns over a slow link': (trial, op) => trial.catchUp(op, 'returning'),
   // To this one follower, the leader's process looks ended.
   'firewall rejects for a moment': async (trial) => {
     const { world, leader, followers } = trial
@@ -345,7 +353,7 @@ export async function tryOutages(op: Operator): Promise<void> {
     const lease = await prepare(op, name)
     op.task = `the trial '${name}'`
     world.expectRecovery(op)
-    await runTrial(world, name, lease)
+    await runTrial(op, name, lease)
     world.expectRecovery(op)
     await op.repair()
   }
@@ -388,7 +396,8 @@ async function prepare(op: Operator, name: Outage): Promise<LeaseRecord> {
   }
 }
 
-async function runTrial(world: World, name: Outage, lease: LeaseRecord): Promise<void> {
+async function runTrial(op: Operator, name: Outage, lease: LeaseRecord): Promise<void> {
+  const { world } = op
   const trial = new Trial(world, name, world.leader!, lease)
   await trial.connect()
   world.note('trial', name)
@@ -397,7 +406,7 @@ async function runTrial(world: World, name: Outage, lease: LeaseRecord): Promise
   if (isSlow) trial.excuse = 'without fast failover'
   const [steps, settle] = [world.countOf(NEW_STEPS), world.disturb()]
   world.count(`effective: ${name}`)
-  await TRIALS[name](trial)
+  await TRIALS[name](trial, op)
   settle()
   if (isSlow && world.countOf(NEW_STEPS) > steps) world.violate('leader changes', `${name}: not all voters take part`)
   world.count(`trial: ${trial.excuse ?? name}`)

@@ -74,6 +74,8 @@ export const OUTAGES = [
   'round trips are long',
   'many leases are far away',
   'bandwidth is low',
+  'a new member has a slow link',
+  'a member returns over a slow link',
   'firewall rejects for a moment',
   'operator moves the leader',
 ] as const
@@ -88,6 +90,7 @@ const SHRUNK = [
   'small segments',
   'small watch passes',
   'small buffers',
+  'short tail',
   'one index',
 ] as const
 

@@ -43,10 +43,11 @@ export function shrinkBudget(scenario: Scenario, budget: MemoryBudget): MemoryBu
 }
 
 export function shrinkOptions({ features }: Scenario, options: MemberOptions): MemberOptions {
-  const { commit, watch } = options
+  const { commit, memory, watch } = options
   return {
     ...options,
     ...(features.has('small batches') && { commit: { ...commit, operationsMax: 5, bytesMax: 2 * KIB } }),
+    ...(features.has('short tail') && { memory: { ...memory!, logBytes: KIB } }),
     ...(features.has('small watch passes') && { watch: { ...watch, fragmentBytes: 200, limits: SMALL_PASSES } }),
   }
 }

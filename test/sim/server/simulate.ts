@@ -130,6 +130,7 @@ export async function simulate(seed: number, options: SimulateOptions = {}): Pro
 /** Paths that the fixed seeds must reach, with the log lines, errors or events that show them. */
 export const RARE_PATHS: Readonly<Record<string, RegExp>> = {
   'snapshot installed': /^log: applied snapshot/,
+  'entries from the disk': /^entries from the disk/,
   'reopened for a snapshot': /^log: reopening the member/,
   'proposal repeated': /^proposal repeated/,
   'tail cut': /^log: repaired WAL/,

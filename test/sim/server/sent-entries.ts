@@ -1,0 +1,39 @@
+// Rule `wrong entry`: an entry that a leader sends after it has applied it, from its disk or its memory, is the committed
+// one. The record belongs to the disks, since a forced or restored cluster gives old indexes to new entries.
+
+import { crc32 } from '@node-rs/crc32'
+import type { MemberParts } from '#src/member/index.js'
+import { raftpb } from '#src/proto/index.js'
+import type { Machine } from './machine.js'
+import type { World } from './world.js'
+
+const checksumOf = ({ term, type, data }: raftpb.Entry): number => crc32(data, 4 * term + type)
+
+/** Returns the parts of a member that is checked. */
+export function checkSentEntries(world: World, { name, disks }: Machine, parts: MemberParts): MemberParts {
+  const { network, started, observers = [] } = parts
+  let appliedIndex = parts.applied.index
+  const onBatch = (entries: readonly raftpb.Entry[]): void => {
+    for (const entry of entries) disks.applied.set((appliedIndex = entry.index), checksumOf(entry))
+  }
+  const isWrong = (entry: raftpb.Entry): boolean =>
+    entry.index <= appliedIndex &&
+    disks.applied.has(entry.index) &&
+    disks.applied.get(entry.index) !== checksumOf(entry)
+
+  const send = network.send.bind(network)
+  network.send = (messages) => {
+    for (const { type, entries } of messages) {
+      const wrong = type === raftpb.MessageType.MsgApp ? entries.find(isWrong) : undefined
+      if (wrong !== undefined)
+        world.violate('wrong entry', `${name} sends another entry ${wrong.index} than it applied`)
+    }
+    send(messages)
+  }
+  const read = started.log.read.bind(started.log)
+  started.log.read = (index) => {
+    world.count('entries from the disk')
+    return read(index)
+  }
+  return { ...parts, observers: [...observers, { onBatch, onResult: () => undefined }] }
+}
