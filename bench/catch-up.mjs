@@ -38,8 +38,9 @@ const { values: options } = parseArgs({
 const VALUE_BYTES = 10_000
 const UPDATE_BYTES = 5000
 const KEYS = Math.round((Number(options.gb) * 1e9) / VALUE_BYTES)
-const KEYS_PER_TXN = 100
-const LOAD_IN_FLIGHT = 4
+/** etcd keeps thousands of entries in memory, so larger ones would cost it gigabytes. */
+const KEYS_PER_TXN = 10
+const LOAD_IN_FLIGHT = 32
 /** Prime, so that stepping by it visits all keys out of order. */
 const KEY_STEP = 7_368_787
 const BEFORE_MS = sized(10_000, 100)
