@@ -14,4 +14,5 @@ export {
 } from './sockets.js'
 export { systemCas } from './system-cas.js'
 export { type TlsInput, tlsInput } from './tls-input.js'
-export { type TrustedCas, certificatesIn } from './verify.js'
+export { invalidityOf } from './validity.js'
+export { TrustedCas, certificatesIn, forbiddenHost } from './verify.js'

@@ -8,6 +8,7 @@ import type { Certificate, Names } from './certificate.js'
 import { type DerItem, Tag } from './der.js'
 import { constraintRefusal, hostRefusal } from './names.js'
 import { Curve, Extension, HASH_BYTES, KeyType, Signature, Usage } from './oids.js'
+import { outsideText } from './validity.js'
 
 export interface Purpose {
   readonly usage: 'server' | 'client'
@@ -161,10 +162,13 @@ export const PATH_RULES: readonly Rule<Place>[] = [
       'x509: unhandled critical extension',
   },
   {
+    // Differs: Go's text goes on with the current time. This one stays the same, and tells a CA from a leaf.
     name: 'validity',
     // isValid; RFC 5280, 6.1.3 (a)(2)
-    check: ({ notBeforeMs, notAfterMs }, { purpose: { nowMs } }) =>
-      !(nowMs >= notBeforeMs && nowMs <= notAfterMs) && 'x509: certificate has expired or is not yet valid',
+    check: ({ notBeforeMs, notAfterMs }, { purpose: { nowMs }, below }) => {
+      const why = outsideText(notBeforeMs, notAfterMs, nowMs)
+      return why && `x509: certificate has expired or is not yet valid: ${below.length > 0 ? 'its CA' : 'it'} ${why}`
+    },
   },
   {
     name: 'usable key',

@@ -6,9 +6,10 @@
 // signed are used.
 
 import { X509Certificate, createHash } from 'node:crypto'
-import { type PemBlock, decodePem, pemText } from '../base/index.js'
+import { type PemBlock, decodePem, ipBytes, pemText } from '../base/index.js'
 import { type Certificate, decodeCertificate } from './certificate.js'
 import { MalformedDer } from './der.js'
+import { constraintRefusal } from './names.js'
 import { FORM_RULES, PATH_RULES, type Purpose, type Rule, UNKNOWN_CA } from './rules.js'
 
 export interface Refusal {
@@ -45,6 +46,15 @@ export function parsedBlock(block: PemBlock): X509Certificate[] {
   } catch {
     return []
   }
+}
+
+/** Returns why the name constraints of `ca` forbid a DNS name or an address; undefined if they allow it. */
+export function forbiddenHost(ca: X509Certificate, host: string, kind: 'dns' | 'ip'): string | undefined {
+  const certificate = wellFormed(ca)
+  if (isRefusal(certificate) || certificate.constraints === undefined) return undefined
+  const ip = kind === 'ip' ? ipBytes(host) : undefined
+  const names = ip === undefined ? { dns: [host], ips: [] } : { dns: [], ips: [Buffer.from(ip)] }
+  return constraintRefusal(certificate.constraints, { ...names, emails: [], uris: [], otherCount: 0 })
 }
 
 export class TrustedCas {

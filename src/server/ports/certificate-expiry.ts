@@ -1,9 +1,11 @@
-// Reports when the certificates and CAs in use expire, and which revocation lists cannot be read: as metrics, and for
-// `quorate status`.
+// Reports when the certificates and CAs in use expire, and which revocation lists cannot be read: as metrics, for
+// `quorate status`, and in the log of a start.
 
+import type { X509Certificate } from 'node:crypto'
+import type { Logger } from '../../env/index.js'
 import type { RevocationFile } from '../../net/index.js'
 import type { MetricsRegistry } from '../../telemetry/metrics/index.js'
-import { certificatesIn } from '../../trust/index.js'
+import { certificatesIn, invalidityOf } from '../../trust/index.js'
 
 export interface CertificateEnd {
   readonly file: string
@@ -24,6 +26,23 @@ export interface CertificatesBody {
 /** Returns PEM texts: the same object until the file is replaced. */
 type Content = () => Uint8Array | readonly string[]
 
+const certificatesOf = (pem: ReturnType<Content>): X509Certificate[] =>
+  certificatesIn(pem instanceof Uint8Array ? Buffer.from(pem).toString('latin1') : pem.join('\n'))
+
+/** The member starts nevertheless, as etcd does: it uses a replaced file without a restart. */
+export function warnOfInvalid(logger: Logger, file: string, pem: ReturnType<Content>, nowMs: number): void {
+  for (const certificate of certificatesOf(pem)) {
+    const cause = invalidityOf(certificate, nowMs)
+    if (cause === undefined) continue
+    const { subject = '' } = certificate
+    logger.warn('certificate has expired or is not yet valid; connections that need it fail until it is replaced', {
+      file,
+      subject: subject.replaceAll('\n', ','),
+      cause,
+    })
+  }
+}
+
 export class CertificateExpiry {
   readonly #files = new Map<string, { readonly content: Content; seen?: unknown; ends: CertificateEnd[] }>()
   readonly #lists = new Map<string, RevocationFile>()
@@ -42,8 +61,7 @@ export class CertificateExpiry {
       const now = state.content()
       if (now === state.seen) return state.ends
       state.seen = now
-      const pem = now instanceof Uint8Array ? Buffer.from(now).toString('latin1') : now.join('\n')
-      const ends = certificatesIn(pem).flatMap(({ subject = '', serialNumber, validTo }) => {
+      const ends = certificatesOf(now).flatMap(({ subject = '', serialNumber, validTo }) => {
         const notAfter = new Date(validTo).toJSON() as string | null
         if (notAfter === null) return []
         return [{ file, subject: subject.replaceAll('\n', ','), serial: serialNumber.toLowerCase(), notAfter }]

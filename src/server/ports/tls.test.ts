@@ -26,9 +26,11 @@ const configOf = (flags: readonly string[]): ServerConfig => {
   return outcome.config
 }
 
-const open = async (side: 'client' | 'peer', flags: readonly string[]) => {
+const clockAt = (wallMs: number): HandClock => new HandClock({ startMs: wallMs - new HandClock().wallMs() })
+
+const open = async (side: 'client' | 'peer', flags: readonly string[], nowMs = Date.now()) => {
   const { logger, lines } = recordingLogger()
-  const parts = { clock: new HandClock(), logger }
+  const parts = { clock: clockAt(nowMs), logger }
   const config = configOf(flags)
   const found = side === 'peer' ? await openPeerTls(config, parts) : await openClientTls(config, parts)
   return { found, lines }
@@ -101,7 +103,7 @@ t.test('replaced files are used in both directions, and logged once', async (t) 
   put('ca', lab.text('ca.crt'))
   const flags = [`cert-file=${now('crt')}`, `key-file=${now('key')}`, `trusted-ca-file=${now('ca')}`]
   const { logger, lines } = recordingLogger()
-  const parts = { clock: new HandClock(), logger }
+  const parts = { clock: clockAt(Date.now()), logger }
   const { listen, dial } = await openPeerTls(configOf([...PEER, ...flags.map((flag) => `--peer-${flag}`)]), parts)
   lines.length = 0
   const leaves = (): string[] =>
@@ -270,4 +272,18 @@ t.test('knows every suite of etcd, and leaves out only those that OpenSSL does n
   )
   const gone = lost.filter((suite) => !/^TLS_(AES|CHACHA20)|RC4|3DES/.test(suite))
   t.same(gone, [])
+})
+
+t.test('warns of each certificate and CA that is not valid at the start', async (t) => {
+  const flags = [`--peer-cert-file=${at('a.crt')}`, `--peer-key-file=${at('a.key')}`]
+  for (const [nowMs, cause] of [
+    [0, /^is not valid before \d/],
+    [Date.UTC(2200, 0), /^expired at \d/],
+  ] as const) {
+    const { lines } = await open('peer', [...flags, `--peer-trusted-ca-file=${at('ca.crt')}`], nowMs)
+    t.match(
+      lines.filter(({ message }) => message.startsWith('certificate has expired')),
+      ['a', 'ca'].map((name) => ({ fields: { file: at(`${name}.crt`), subject: `CN=${name}`, cause } })),
+    )
+  }
 })

@@ -15,7 +15,7 @@ import {
   systemNames,
   tlsFiles,
 } from '../../net/index.js'
-import type { CertificateExpiry } from './certificate-expiry.js'
+import { type CertificateExpiry, warnOfInvalid } from './certificate-expiry.js'
 import type { ServerEnvironment } from '../environment.js'
 import { StartFailed } from '../start-failed.js'
 
@@ -165,10 +165,11 @@ interface FilesInUse {
   readonly cas: (() => readonly string[]) | undefined
 }
 
-function openFiles(files: TlsFiles, { logger, expiry }: TlsParts): FilesInUse {
+function openFiles(files: TlsFiles, { clock, logger, expiry }: TlsParts): FilesInUse {
   const { certFile, keyFile, clientCertFile, clientKeyFile, trustedCaFile } = files
   const watch = (file: string, content: () => Uint8Array | readonly string[]): void => {
     warnOfWeakKeys(logger, file, content())
+    warnOfInvalid(logger, file, content(), clock.wallMs())
     expiry?.watch(file, content)
   }
   const cas = (): FilesInUse['cas'] => {

@@ -4,6 +4,7 @@
 
 import type { RequestOptions } from 'node:https'
 import { errorText } from '../../base/index.js'
+import type { ClientTls } from '../../client/index.js'
 import { httpGet } from '../../net/http-client.js'
 import { CONNECTION_FLAGS, tlsOf } from './common/connection-flags.js'
 import {
@@ -20,6 +21,7 @@ import { readPair } from './common/tls-files.js'
 import { JSON_FLAG, wantsJson } from './common/format.js'
 import { asTyped } from './common/program.js'
 import { type CommandHelp, helpText, usageText } from './common/run.js'
+import { explainDial } from './common/tls-mistakes.js'
 
 const NAME = asTyped('quorate health')
 const WRONG_ARGUMENTS = 2
@@ -63,10 +65,12 @@ export interface HealthCommandOptions {
   readonly print?: (text: string, stream: 'stdout' | 'stderr') => void
 }
 
+type Tls = Pick<ClientTls, 'ca' | 'cert' | 'key'> & Pick<RequestOptions, 'rejectUnauthorized'>
+
 interface Checks {
   readonly endpoints: readonly { readonly endpoint: string; readonly url: URL }[]
   /** Returns the TLS options; it may fail to read the server's own certificate. */
-  readonly tls: () => RequestOptions
+  readonly tls: () => Tls
   readonly timeoutMs: number
   readonly isJson: boolean
 }
@@ -99,7 +103,7 @@ export const health = async (
         const prefix = endpoints.length > 1 ? `${endpoint}: ` : ''
         return { endpoint, health: status === 200, text: text.trimEnd(), prefix }
       } catch (error) {
-        return { endpoint, health: false, text: causeOf(error), prefix: `${url.href}: ` }
+        return { endpoint, health: false, text: errorText(error), prefix: `${url.href}: ` }
       }
     }),
   )
@@ -137,7 +141,7 @@ function checksOf(flags: FlagValues, args: readonly string[], env: NodeJS.Proces
   })
   // A member's certificate names it as other machines know it, not its loopback address. Kubernetes' probes do not
   // verify it either.
-  const tls = (): RequestOptions => {
+  const tls = (): Tls => {
     const { cert, key, problem } = given?.cert === undefined && listed.length === 0 ? ownPair(env) : (given ?? {})
     if (problem !== undefined) throw new Error(problem)
     return { ca, cert, key, rejectUnauthorized: !skipVerify && (listed.length > 0 || ca !== undefined) }
@@ -169,9 +173,13 @@ const ask = async (url: URL, tls: Checks['tls'], timeoutMs: number): Promise<{ s
   const isTls = url.protocol === 'https:' || url.protocol === 'unixs:'
   const socketPath = url.protocol.startsWith('unix') ? decodeURIComponent(url.host + url.pathname) : undefined
   const target = socketPath === undefined ? url : new URL(READINESS, 'http://localhost')
-  const secure = isTls && { ...tls(), protocol: 'https:' }
-  const { status, body } = await httpGet(target, timeoutMs, { socketPath, ...secure })
-  return { status, text: body.toString().slice(0, PRINTED_MAX) }
+  const secure = isTls ? { ...tls(), protocol: 'https:' } : undefined
+  try {
+    const { status, body } = await httpGet(target, timeoutMs, { socketPath, ...secure })
+    return { status, text: body.toString().slice(0, PRINTED_MAX) }
+  } catch (cause) {
+    throw new Error(explainDial(causeOf(cause), url.href, secure), { cause })
+  }
 }
 
 /** The error for a name with several addresses has no text of its own, but an error for each address. */

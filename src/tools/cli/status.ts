@@ -13,6 +13,7 @@ import { CommandFailed, type Subcommand, exitWith, refuseArguments, runSubcomman
 import { LinkMap, type LinkedMember } from './common/status-links.js'
 import { replacingObstacles } from './common/status-replacing.js'
 import { type ClusterState, type MemberState, statusText } from './common/status-text.js'
+import { blamesCertificate } from './common/tls-mistakes.js'
 
 const command: Subcommand = {
   usage: '[flags]',
@@ -63,7 +64,7 @@ interface Probe {
   readonly endpoint: string | undefined
   /** Reason why there is no status. */
   readonly reason: string
-  /** Whether the member did not respond at all, as opposed to refusing the request. */
+  /** Whether the member did not respond at all, as opposed to refusing the request or failing the TLS handshake. */
   readonly isSilent: boolean
   readonly eventHistory: MemberPage | undefined
   /** Result of /health, for a member that was sent no password and therefore gives no status. */
@@ -164,6 +165,7 @@ class Survey {
       status: undefined,
       endpoint: undefined,
       ...answer,
+      isSilent: answer.isSilent && !blamesCertificate(answer.reason),
       eventHistory: isOther ? undefined : eventHistory,
     }
     if (id === undefined || !this.#servers.isAnonymous || !answer.reason.includes('user name is empty')) return failed
@@ -268,6 +270,13 @@ const unlistedState = (endpoint: string, probe: Probe): MemberState => {
   }
 }
 
+/** The last line of the output is often all that a script keeps. */
+function expiryNote(members: readonly MemberState[]): string {
+  const hasExpired = ({ problem, certificates = [] }: MemberState): boolean =>
+    problem.includes(' expired at ') || certificates.some(({ notAfter }) => Date.parse(notAfter) < Date.now())
+  return members.some(hasExpired) ? '; a certificate has expired' : ''
+}
+
 const ALARM = /^memberID:(\d+) alarm:(\w+)/
 
 const clusterOf = (members: readonly MemberState[], probes: readonly Probe[], map: LinkMap): ClusterState => {
@@ -296,7 +305,7 @@ const clusterOf = (members: readonly MemberState[], probes: readonly Probe[], ma
   )
   const trouble =
     unhealthy.length > 0
-      ? `${unhealthy.length} of ${members.length} members ${unhealthy.length === 1 ? 'is' : 'are'} not healthy`
+      ? `${unhealthy.length} of ${members.length} members ${unhealthy.length === 1 ? 'is' : 'are'} not healthy${expiryNote(members)}`
       : alarms.length > 0
         ? `alarm ${alarms.map(({ alarm }) => alarm).join(', ')}`
         : leaders.size > 1

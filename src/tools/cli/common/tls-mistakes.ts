@@ -1,15 +1,25 @@
-// Turns the reason of a failed connection into one line that names the flag or the scheme that is missing.
+// Turns the reason of a failed connection into one line that names the flag or the scheme that is missing, or the
+// certificate that has expired.
 
 import { parseEndpoint } from '../../../base/index.js'
 import type { ClientTls } from '../../../client/index.js'
+import { certificatesIn, invalidityOf } from '../../../trust/index.js'
 
 /** The other side has closed the connection, or sent bytes of another protocol, without a reason. */
-const CLOSED = /^$|^Failed to connect|ECONNRESET|EPIPE|Protocol error|socket disconnected|Session closed/i
+const CLOSED =
+  /^$|^Failed to connect|ECONNRESET|EPIPE|Protocol error|socket disconnected|socket hang up|Session closed/i
 const NOT_TLS = /wrong version number|packet length too long/
 /** Alerts with which a server refuses the client's certificate, or its absence. */
 const CLIENT_REFUSED = /alert (?:.*certificate|unknown ca|handshake failure|decrypt error)/
 const UNKNOWN_CA = /unknown authority|self.signed|unable to (?:verify|get .*issuer)/
 const OTHER_NAME = /certificate is valid for|certificate is not valid for any|cannot validate certificate for|altnames/
+const OUT_OF_DATE = /certificate has expired or is not yet valid: (it|its CA) (.*)/
+/** The beginnings of the texts below that tell of a server which has answered. */
+const ANSWERED =
+  /^(?:the (?:server's|client) certificate |the CA of the server |the server (?:refuses|requires) )|\bx509: /
+
+/** Reports whether a text of `explainDial` blames a certificate, so that the server runs. */
+export const blamesCertificate = (text: string): boolean => ANSWERED.test(text)
 
 /** Returns `reason` itself if it has nothing to do with TLS. */
 export function explainDial(reason: string, url: string, tls: ClientTls | undefined): string {
@@ -24,6 +34,17 @@ export function explainDial(reason: string, url: string, tls: ClientTls | undefi
   const hasCert = tls?.cert !== undefined
   if (NOT_TLS.test(reason)) return `the server does not use TLS: ${plain}`
   if (/before secure TLS connection/.test(reason)) return `the server closed the connection; if it has no TLS, ${plain}`
+  const [, whose, why] = OUT_OF_DATE.exec(reason) ?? []
+  const isRefused = why !== undefined || CLIENT_REFUSED.test(reason) || CLOSED.test(reason)
+  // Certificates that were made together expire together.
+  const invalid = [
+    ...(why === undefined ? [] : [`${whose === 'it' ? "the server's certificate" : 'the CA of the server'} ${why}`]),
+    ...(isRefused ? clientInvalidity(tls) : []),
+  ].join(', and ')
+  if (invalid !== '') {
+    const remedy = `replace what has expired, for example with "quorate cert renew${whose === 'its CA' ? ' --ca' : ''}"`
+    return `${invalid}: ${invalid.includes('expired') ? remedy : 'check the clocks'}`
+  }
   if (CLIENT_REFUSED.test(reason)) {
     return hasCert
       ? 'the server refuses the certificate of --cert: it must be valid, for clients, and from a CA that the server trusts'
@@ -38,4 +59,10 @@ export function explainDial(reason: string, url: string, tls: ClientTls | undefi
     ? 'it may refuse the certificate of --cert'
     : 'if it requires a client certificate, give --cert and --key'
   return `the server closed the connection; ${remedy}`
+}
+
+function clientInvalidity(tls: ClientTls | undefined): string[] {
+  const [leaf] = certificatesIn(Buffer.from(tls?.cert ?? '').toString('latin1'))
+  const why = leaf && invalidityOf(leaf, Date.now())
+  return why === undefined ? [] : [`the client certificate ${why}`]
 }
