@@ -8,22 +8,18 @@ import { installServices } from './services.js'
 t.setTimeout(10 * 60_000)
 
 const unit = example('docs/operating/containers.md', 'useradd')
-const certificates = example('docs/operating/security.md', 'quorate cert create m1')
+const certificates = example('docs/operating/security.md', 'quorate cert create m1=10.0.0.1 ')
 const start = example('docs/operating/security.md', 'systemctl enable')
 const connect = example('docs/operating/security.md', 'export ETCDCTL_ENDPOINTS=')
 const enableAuth = example('docs/operating/security.md', 'etcdctl user add root')
 const grant = example('docs/operating/security.md', 'quorate cert create --client')
+const nameless = example('docs/operating/security.md', 'quorate cert create --nameless-client')
 
 const ADDRESSES = ['10.0.0.1', '10.0.0.2', '10.0.0.3']
 const CLIENT_PORT = 'https://10.0.0.2:2379'
 const PEER_PORT = 'https://10.0.0.2:2380'
 
-/** A certificate without a common name identifies no user, and the JSON gateway accepts it. */
-const NAMELESS = `cd pki
-openssl ecparam -name prime256v1 -genkey -noout -out nameless.key
-openssl req -new -key nameless.key -subj /O=example | openssl x509 -req -CA ca.crt -CAkey ca.key -set_serial 1 -out nameless.crt`
-
-t.test('TLS and authentication', { skip: missingMachines('etcdctl', 'curl', 'openssl', 'useradd') }, async (t) => {
+t.test('TLS and authentication', { skip: missingMachines('etcdctl', 'curl', 'useradd') }, async (t) => {
   const machines = await Machine.startNetwork(new Workbench(t), ADDRESSES)
   const [m1] = machines as [Machine]
   const [create = ''] = certificates.split('\n')
@@ -68,17 +64,21 @@ t.test('TLS and authentication', { skip: missingMachines('etcdctl', 'curl', 'ope
     t.equal(await status('shop', `${CLIENT_PORT}/v3/auth/status`, '{}'), 400, 'not in the JSON gateway')
   })
 
+  await t.test('a client without a common name logs in at the JSON gateway', async (t) => {
+    const [, token] = /"token":"(.*?)"/.exec(await m1.run(nameless)) ?? []
+    t.equal(await status('web', `-H 'Authorization: ${token}' ${CLIENT_PORT}/v3/kv/range`, '{"key":"YQ=="}'), 200)
+  })
+
   await t.test('the listed endpoints and calls need no login', async (t) => {
-    await m1.run(NAMELESS)
     for (const path of ['health', 'livez', 'readyz', 'metrics', 'quorate/journal', 'version', 'debug/vars']) {
-      t.equal(await status('nameless', `${CLIENT_PORT}/${path}`), 200, path)
+      t.equal(await status('web', `${CLIENT_PORT}/${path}`), 200, path)
     }
     for (const call of ['auth/status', 'kv/txn']) {
-      t.equal(await status('nameless', `${CLIENT_PORT}/v3/${call}`, '{}'), 200, call)
+      t.equal(await status('web', `${CLIENT_PORT}/v3/${call}`, '{}'), 200, call)
     }
-    t.equal(await status('nameless', `${CLIENT_PORT}/v3/kv/range`, '{"key":"YQ=="}'), 400, 'a range needs one')
+    t.equal(await status('web', `${CLIENT_PORT}/v3/kv/range`, '{"key":"YQ=="}'), 400, 'a range needs one')
     for (const call of ['cluster/member/list', 'maintenance/status', 'lease/grant']) {
-      t.equal(await status('nameless', `${CLIENT_PORT}/v3/${call}`, '{}'), 400, `${call} needs one`)
+      t.equal(await status('web', `${CLIENT_PORT}/v3/${call}`, '{}'), 400, `${call} needs one`)
     }
     t.equal(await status('m1/peer', `${PEER_PORT}/members`), 200, 'the peer port does not')
   })

@@ -21,6 +21,8 @@ export interface Profile {
 export interface CertificateRequest {
   /** An earlier certificate passes on its subject and its extensions. */
   readonly holder: Profile | X509Certificate
+  /** Replaces the holder's alternative names. */
+  readonly hosts?: readonly string[] | undefined
   readonly publicKey: KeyObject
   readonly notBefore: Date
   readonly notAfter: Date
@@ -57,9 +59,13 @@ export const canIssue = (key: KeyObject): boolean => algorithmOf(key) !== undefi
 export async function issueCertificate(request: CertificateRequest, issuer: Issuer): Promise<X509Certificate> {
   const [asn1, pki] = await Promise.all([import('asn1js'), import('pkijs')])
   const decode = ({ raw }: X509Certificate): Pki.Certificate => pki.Certificate.fromBER(raw)
-  const { holder, publicKey } = request
-  const { subject, extensions = [] } =
+  const { holder, hosts, publicKey } = request
+  const { subject, extensions: own = [] } =
     holder instanceof X509Certificate ? decode(holder) : encode(holder, { asn1, pki })
+  const extensions =
+    hosts === undefined
+      ? own
+      : [...own.filter(({ extnID }) => extnID !== Extension.subjectAltName), ...hostsExtension(hosts, { asn1, pki })]
   const parent = issuer.certificate && decode(issuer.certificate)
   const subjectPublicKeyInfo = pki.PublicKeyInfo.fromBER(publicKey.export({ type: 'spki', format: 'der' }))
   const [algorithmId, hash] = algorithmOf(issuer.key)!
@@ -88,7 +94,7 @@ function encode(profile: Profile, { asn1, pki }: Library): Pick<Pki.Certificate,
   const name =
     'commonName' in subject
       ? { type: Attribute.commonName, value: new asn1.Utf8String({ value: subject.commonName }) }
-      : { type: Attribute.organization, value: new asn1.PrintableString({ value: subject.organization }) }
+      : { type: Attribute.organization, value: stringOf(subject.organization, asn1) }
   const extensions: Pki.Extension[] = []
   const add = (extnID: string, critical: boolean, value: Asn1.BaseBlock): void => {
     extensions.push(new pki.Extension({ extnID, critical, extnValue: value.toBER() }))
@@ -100,14 +106,25 @@ function encode(profile: Profile, { asn1, pki }: Library): Pick<Pki.Certificate,
   const keyPurposes = sides.map((side) => Usage[side])
   if (sides.length > 0) add(Extension.extendedKeyUsage, false, new pki.ExtKeyUsage({ keyPurposes }).toSchema())
   add(Extension.basicConstraints, true, new pki.BasicConstraints({ cA: isCa }).toSchema())
+  extensions.push(...hostsExtension(hosts, { asn1, pki }))
+  const typesAndValues = [new pki.AttributeTypeAndValue(name)]
+  return { subject: new pki.RelativeDistinguishedNames({ typesAndValues }), extensions }
+}
+
+/** Like Go, prefers a PrintableString. */
+const stringOf = (value: string, asn1: Library['asn1']): Asn1.PrintableString | Asn1.Utf8String =>
+  /^[a-z\d '()+,./:=?-]*$/i.test(value) ? new asn1.PrintableString({ value }) : new asn1.Utf8String({ value })
+
+/** Returns nothing without hosts: the extension must not be empty. */
+function hostsExtension(hosts: readonly string[], { asn1, pki }: Library): Pki.Extension[] {
+  if (hosts.length === 0) return []
   const names = hosts.map((host) => {
     const ip = ipBytes(host)
     if (ip === undefined) return new pki.GeneralName({ type: NameType.dns, value: host })
     return new pki.GeneralName({ type: NameType.ip, value: new asn1.OctetString({ valueHex: ip }) })
   })
-  if (names.length > 0) add(Extension.subjectAltName, false, new pki.GeneralNames({ names }).toSchema())
-  const typesAndValues = [new pki.AttributeTypeAndValue(name)]
-  return { subject: new pki.RelativeDistinguishedNames({ typesAndValues }), extensions }
+  const extnValue = new pki.GeneralNames({ names }).toSchema().toBER()
+  return [new pki.Extension({ extnID: Extension.subjectAltName, critical: false, extnValue })]
 }
 
 /**

@@ -1,86 +1,34 @@
-// `quorate cert` as a process: its files, what it refuses, and real etcd with its certificates.
-import { type KeyObject, X509Certificate, createPublicKey, generateKeyPairSync } from 'node:crypto'
-import { cpSync, mkdirSync, readFileSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs'
+// `quorate cert`: its files, what it refuses, and real etcd with its certificates.
+import { spawnSync } from 'node:child_process'
+import { type X509Certificate, generateKeyPairSync } from 'node:crypto'
+import { appendFileSync, chmodSync, mkdirSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import { type Profile, issueCertificate } from '#src/net/index.js'
+import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.js'
 import { cleanEnvironment } from '../../support/child.js'
 import { etcdctl } from '../../support/etcdctl.js'
 import { freePort } from '../../support/ports.js'
-import { quorateCommand } from '../../support/quorate-command.js'
-import { missing } from '../../support/repository.js'
+import { missing, repositoryRoot } from '../../support/repository.js'
 import { READY_LINE, serverCommand } from '../../support/server.js'
 import { waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
+import { DAY_MS, Pki, ecKey } from './pki.js'
 
-const DAY_MS = 24 * 60 * 60_000
+t.setTimeout(10 * 60_000)
+
 const workbench = new Workbench(t)
 
-class Pki {
-  readonly path = join(workbench.directory(), 'pki')
-
-  /** Runs `quorate cert`. The output has `pki` for the directory. */
-  async run(line: string): Promise<{ code: number | null; output: string }> {
-    const { code, stdout, stderr } = await quorateCommand(workbench, ['cert', '--dir', this.path, ...line.split(' ')])
-    return { code, output: (stdout + stderr).replaceAll(this.path, 'pki') }
-  }
-
-  async must(line: string): Promise<string> {
-    const { code, output } = await this.run(line)
-    if (code !== 0) throw new Error(output)
-    return output
-  }
-
-  copy(): Pki {
-    const other = new Pki()
-    cpSync(this.path, other.path, { recursive: true })
-    return other
-  }
-
-  readonly at = (name: string): string => join(this.path, name)
-  readonly read = (name: string): string => readFileSync(this.at(name), 'utf8')
-  readonly certificate = (name: string): X509Certificate => new X509Certificate(this.read(`${name}.crt`))
-
-  /** Returns the text of every file by its name; a directory has an empty one. */
-  contents(): Record<string, string> {
-    const names = (readdirSync(this.path, { recursive: true }) as string[]).sort()
-    return Object.fromEntries(names.map((name) => [name, statSync(this.at(name)).isFile() ? this.read(name) : '']))
-  }
-
-  /** Returns the names of the files that `line` adds or changes. */
-  async changedBy(line: string): Promise<string[]> {
-    const before = this.contents()
-    await this.must(line)
-    return Object.entries(this.contents()).flatMap(([name, text]) => (before[name] === text ? [] : name))
-  }
-
-  settings(member: string): Record<string, string> {
-    return Object.fromEntries([...this.read(`${member}/etcd.env`).matchAll(/^(\w+)=(.*)/gm)].map((m) => [m[1]!, m[2]!]))
-  }
-
-  /** Writes a CA of the operator's, which is valid in the given days from now. */
-  async writeCa([from, to]: readonly [number, number], key: KeyObject = ecKey(), isCa = true): Promise<void> {
-    const holder: Profile = { subject: { commonName: 'own' }, hosts: [], keyUsages: ['keyCertSign'], sides: [], isCa }
-    const validity = { notBefore: new Date(Date.now() + from * DAY_MS), notAfter: new Date(Date.now() + to * DAY_MS) }
-    const certificate = await issueCertificate({ holder, publicKey: createPublicKey(key), ...validity }, { key })
-    mkdirSync(this.path, { recursive: true })
-    writeFileSync(this.at('ca.crt'), certificate.toString())
-    writeFileSync(this.at('ca.key'), key.export({ type: 'pkcs8', format: 'pem' }))
-  }
-}
-
-const ecKey = (): KeyObject => generateKeyPairSync('ec', { namedCurve: 'P-384' }).privateKey
 const daysLeft = ({ validTo }: X509Certificate): number => Math.round((Date.parse(validTo) - Date.now()) / DAY_MS)
 const filesOf = (member: string, ...names: string[]): string[] => names.map((name) => `${member}/${name}`)
 const MEMBER_FILES = ['ca.crt', 'etcd.env', 'peer.crt', 'peer.key', 'server.crt', 'server.key']
 
-const made = new Pki()
+const made = new Pki(workbench)
 await made.must('create m1=10.0.0.1 m2=fd00::2 m3=m3.example,10.0.0.3')
 
 t.test('creates a CA, the client root, and certificates and settings for each member', async (t) => {
   const members = ['m1', 'm2', 'm3'].flatMap((name) => [name, ...filesOf(name, ...MEMBER_FILES)])
   const names = Object.keys(made.contents())
-  t.strictSame(names, ['ca.crt', 'ca.key', ...members, 'root.crt', 'root.key'])
+  t.strictSame(names, ['ca.crt', 'ca.key', 'cluster.env', ...members, 'root.crt', 'root.key'])
   t.equal(statSync(made.path).mode & 0o777, 0o700)
   for (const name of names.filter((each) => each.includes('.'))) {
     t.equal(statSync(made.at(name)).mode & 0o777, name.endsWith('.key') ? 0o600 : 0o644, name)
@@ -110,6 +58,151 @@ t.test('a later run only adds, and its members join the cluster of the others', 
   t.equal(daysLeft(pki.certificate('app')), 20)
 })
 
+const TOKEN = 'ETCD_INITIAL_CLUSTER_TOKEN'
+const ALL = 'm1=10.0.0.1 m2=fd00::2 m3=m3.example,10.0.0.3'
+const removeMembers = (pki: Pki, ...names: string[]): void =>
+  names.forEach((name) => rmSync(pki.at(name), { recursive: true }))
+
+t.test('a further host changes only certificates, and an earlier command line does not take it away', async (t) => {
+  const pki = made.copy()
+  t.strictSame(await pki.changedBy('create m1=10.0.0.1,db.test,*.db.test'), ['m1/peer.crt', 'm1/server.crt'])
+  t.match(pki.certificate('m1/peer'), { subject: 'CN=quorate:peer', subjectAltName: 'DNS:db.test, DNS:*.db.test' })
+  t.strictSame(await pki.changedBy(`create ${ALL}`), [])
+  t.match(await pki.must('create m1=10.0.0.1,10.1.0.1'), /Warning: .* lacks 10.1.0.1 in ETCD_LISTEN_CLIENT_URLS/)
+})
+
+t.test("the cluster token outlasts the members' directories", async (t) => {
+  const pki = made.copy()
+  // Release 0.4.0 kept it only with the members.
+  rmSync(pki.at('cluster.env'))
+  removeMembers(pki, 'm1')
+  await pki.must(`create ${ALL}`)
+  removeMembers(pki, 'm1', 'm2', 'm3')
+  t.match(await pki.must(`create ${ALL}`), `Kept the cluster token ${made.settings('m1')[TOKEN]}`)
+  for (const name of ['m1', 'm2', 'm3']) t.strictSame(pki.settings(name), made.settings(name))
+  removeMembers(pki, 'm1', 'm2', 'm3', 'cluster.env')
+  t.match(await pki.must(`create ${ALL}`), /Warning: the cluster token is new/)
+})
+
+t.test('a corrected address gives the settings that the right one would have given', async (t) => {
+  for (const isRemoved of [false, true]) {
+    const pki = new Pki(workbench)
+    await pki.must(`create ${ALL.replace('10.0.0.1', '10.0.0.11')}`)
+    const token = pki.settings('m2')[TOKEN]
+    if (isRemoved) removeMembers(pki, 'm1')
+    t.match(await pki.must('create m1=10.0.0.1'), /Copy the files of (m1, )?m2, m3 to their machines again/)
+    for (const name of ['m1', 'm2', 'm3']) t.strictSame(pki.settings(name), { ...made.settings(name), [TOKEN]: token })
+    t.equal(pki.certificate('m1/peer').subjectAltName, made.certificate('m1/peer').subjectAltName)
+  }
+})
+
+t.test("another address keeps the operator's edits, and says so", async (t) => {
+  const pki = made.copy()
+  const edits = '# mine\nETCD_LISTEN_PEER_URLS=https://10.0.0.1:1\nETCD_QUOTA_BACKEND_BYTES=1\n'
+  appendFileSync(pki.at('m1/etcd.env'), edits)
+  t.match(await pki.must('create m1=10.0.0.9'), /Warning: .* keeps its edited ETCD_LISTEN_PEER_URLS/)
+  t.ok(pki.read('m1/etcd.env').endsWith(edits))
+  t.has(pki.settings('m1'), { ETCD_ADVERTISE_CLIENT_URLS: 'https://10.0.0.9:2379' })
+})
+
+t.test('a nameless client has no common name', async (t) => {
+  const pki = made.copy()
+  await pki.must('create --nameless-client web_1')
+  t.equal(pki.certificate('web_1').subject, 'O=web_1')
+})
+
+t.test('each round of a rotation can be repeated, and other commands work between them', async (t) => {
+  const pki = made.copy()
+  const lab = workbench.own(new CertificateLab())
+  lab.createCa('further')
+  appendFileSync(pki.at('ca.crt'), lab.text('further.crt'))
+  chmodSync(pki.at('m1/peer.key'), 0o644)
+  const old = pki.certificate('ca')
+  await pki.must('rotate 1')
+  const next = pki.certificate('ca.new/ca')
+  const signerOf = (name: string) => [old, next].find(({ publicKey }) => pki.certificate(name).verify(publicKey))
+  t.strictSame(await pki.changedBy('rotate 1'), [])
+  await pki.must('create m4')
+  t.equal(signerOf('m4/peer'), old, 'not everybody trusts the new CA yet')
+  await pki.must('rotate 2')
+  t.strictSame(await pki.changedBy('rotate 2'), [])
+  await pki.must('create m5')
+  await pki.must('renew m1')
+  for (const name of ['m1', 'm4', 'm5']) {
+    t.equal(signerOf(`${name}/peer`), next, name)
+    t.equal(pki.read(`${name}/ca.crt`), [old, lab.text('further.crt'), next].join(''))
+  }
+  // An interrupted last round has replaced the key, but not the certificate.
+  writeFileSync(pki.at('ca.key'), pki.read('ca.new/ca.key'))
+  await pki.must('rotate 3')
+  for (const name of ['ca.crt', 'm1/ca.crt']) t.equal(pki.read(name), [next, lab.text('further.crt')].join(''))
+  t.notOk('ca.new' in pki.contents())
+  for (const name of ['root.key', 'm1/peer.key', 'm1/server.key']) t.not(pki.read(name), made.read(name), name)
+  t.equal(statSync(pki.at('m1/peer.key')).mode & 0o777, 0o644)
+  t.strictSame(pki.settings('m1'), made.settings('m1'))
+})
+
+t.test('certificates of an own CA verify, or none is written', { skip: missingOpenssl }, async (t) => {
+  const lab = workbench.own(new CertificateLab())
+  const ownCa = (name: string, ...words: string[]): void => {
+    const request = `req -x509 -newkey ed25519 -nodes -days 900 -subj /CN=${name} -keyout ${name}.key -out ${name}.crt`
+    lab.openssl(...request.split(' '), ...words)
+  }
+  const withCa = (name: string, chain: string[] = [], pki = new Pki(workbench), directory = ''): Pki => {
+    mkdirSync(pki.at(directory), { recursive: true })
+    writeFileSync(pki.at(`${directory}/ca.key`), lab.read(`${name}.key`))
+    writeFileSync(pki.at(`${directory}/ca.crt`), [name, ...chain].map((each) => lab.text(`${each}.crt`)).join(''))
+    return pki
+  }
+  const refuses = async (pki: Pki, line: string, error: RegExp): Promise<void> => {
+    const before = pki.contents()
+    t.match(await pki.run(line), { code: 1, output: error }, line)
+    t.strictSame(pki.contents(), before)
+  }
+  ownCa('top', '-addext', 'nameConstraints=critical,permitted;DNS:.corp.test,permitted;IP:10.0.0.0/255.0.0.0')
+  ownCa('below', '-CA', 'top.crt', '-CAkey', 'top.key')
+  ownCa('servers', '-addext', 'extendedKeyUsage=serverAuth')
+
+  for (const pki of [withCa('top'), withCa('below', ['top'])]) {
+    await refuses(
+      pki,
+      'create m1=m1.corp.test m2=m2.test',
+      /m2.server.crt would not verify .* "m2.test" is not permitted/,
+    )
+    t.match(await pki.must('create m1=m1.corp.test m2=10.0.0.2'), /Warning: .* forbid localhost, 127.0.0.1, ::1/)
+    const files = ['root', 'm1/server', 'm1/peer', 'm2/server'].map((name) => pki.at(`${name}.crt`))
+    t.equal(lab.openssl('verify', '-CAfile', pki.at('ca.crt'), ...files).match(/: OK/g)?.length, 4)
+  }
+  await refuses(withCa('top'), 'create 10.0.0.1', /OpenSSL takes the name 10.0.0.1 for a DNS name/)
+  await refuses(withCa('servers'), 'create m1', /would not verify .* incompatible key usage/)
+  await refuses(withCa('top', [], made.copy(), 'ca.new'), 'rotate 1', /"fd00::2" is not permitted/)
+
+  const moving = new Pki(workbench)
+  await moving.must('create m1=m1.corp.test')
+  withCa('top', [], moving, 'ca.new')
+  for (const round of [1, 2, 3]) await moving.must(`rotate ${round}`)
+  t.match(lab.openssl('verify', '-CAfile', 'top.crt', moving.at('m1/peer.crt')), ': OK', 'after a rotation to it')
+})
+
+t.test('deploy/certificates.sh has the command line and the files of release 0.3.0', async (t) => {
+  const pki = new Pki(workbench)
+  const script = (...args: string[]) =>
+    spawnSync(join(repositoryRoot, 'deploy/certificates.sh'), [pki.path, ...args], { encoding: 'utf8' })
+  t.match(script(), { status: 0, stderr: /^$/ })
+  const before = pki.contents()
+  const files = MEMBER_FILES.filter((name) => name !== 'etcd.env')
+  const members = ['tls1', 'tls2', 'tls3'].flatMap((name) => [name, ...filesOf(name, ...files)])
+  t.strictSame(Object.keys(before), ['ca.crt', 'ca.key', 'client.crt', 'client.key', ...members])
+  t.match(script('tls1', 'n1=10.0.0.11,*.example'), { status: 0 })
+  t.has(pki.contents(), before)
+  t.match(pki.certificate('n1/peer'), {
+    subject: /^CN=n1$/,
+    subjectAltName: '10.0.0.11, DNS:*.example, DNS:n1, DNS:localhost',
+  })
+  const modes = ['', 'ca.key', 'n1', 'n1/peer.key'].map((name) => statSync(pki.at(name)).mode & 0o777)
+  t.strictSame(modes, [0o700, 0o600, 0o755, 0o644])
+})
+
 t.test('without settings of the others, a new member gets none, and its own name for the peer port', async (t) => {
   const pki = made.copy()
   for (const name of ['m1', 'm2', 'm3']) rmSync(pki.at(`${name}/etcd.env`))
@@ -130,7 +223,7 @@ t.test('renewal keeps names and keys, unless it is asked for new keys', async (t
 })
 
 t.test('no certificate outlasts its CA, and an extended CA verifies the earlier ones', async (t) => {
-  const [pki, key] = [new Pki(), ecKey()]
+  const [pki, key] = [new Pki(workbench), ecKey()]
   await pki.writeCa([-1, 30], key)
   t.match(await pki.must('create m1 --client app'), /Warning: pki.ca.crt is valid until .* "quorate cert renew --ca"/)
   t.equal(daysLeft(pki.certificate('app')), 30)
@@ -149,7 +242,7 @@ t.test('signs with a CA of RSA or Ed25519', async (t) => {
     generateKeyPairSync('rsa', { modulusLength: 2048 }),
     generateKeyPairSync('ed25519'),
   ]) {
-    const pki = new Pki()
+    const pki = new Pki(workbench)
     await pki.writeCa([-1, 1000], privateKey)
     await pki.must('create --client app')
     t.ok(pki.certificate('app').verify(publicKey), publicKey.asymmetricKeyType!)
@@ -171,7 +264,13 @@ t.test('a refusal names its cause, and changes nothing', async (t) => {
     ['create m4 --days 0', /--days must be between/],
     ['create m4 --client M1', /the client M1 has the name of the member m1/],
     ['create m4=10.0.0.1', /m1 and m4 would both have the peer URL .* remove pki.m1/],
-    ['create m4 m1=10.0.0.9', /server.crt exists, and is not for 10.0.0.9. .* remove pki.m1/],
+    ['create m2=10.0.0.1', /m1 and m2 would both have the peer URL/],
+    ['create m4 m1', /member m1 exists, with the hosts 10.0.0.1. Give it as m1=HOST/],
+    ['create m4 --nameless-client root', /root.crt exists, and has a common name/],
+    ['rotate', /needs the round/],
+    ['rotate 2', /not in a rotation/],
+    ['rotate 3', /comes from the old CA. Run round 2 first/, (pki) => pki.must('rotate 1')],
+    ['renew --ca', /Finish "quorate cert rotate" first/, (pki) => pki.must('rotate 1')],
     ['renew m1 m9', /no member or client "m9"/],
     ['create m4', /ca.key is missing/, remove('ca.key')],
     ['renew', /m2.peer.crt is missing. .* remove pki.m2/, remove('m2/peer.crt')],
@@ -202,7 +301,7 @@ t.test('a refusal names its cause, and changes nothing', async (t) => {
 })
 
 t.test('etcd and etcdctl accept new and renewed certificates', { skip: missing('etcd', 'etcdctl') }, async (t) => {
-  const pki = new Pki()
+  const pki = new Pki(workbench)
   await pki.must('create m1=127.0.0.1 m2=localhost')
   const ports = [await freePort(), await freePort(), await freePort(), await freePort()]
   const urls = ['127.0.0.1:2379', '127.0.0.1:2380', 'localhost:2379', 'localhost:2380']

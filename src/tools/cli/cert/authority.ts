@@ -1,10 +1,13 @@
-// Signs certificates with the CA of a directory, and decides their keys and their validity.
+// Signs certificates with a CA, decides their keys and their validity, and verifies each before it hands it out.
 
 import { type KeyObject, type X509Certificate, createPublicKey, generateKeyPairSync, randomBytes } from 'node:crypto'
+import { isIp } from '../../../base/index.js'
 import { type Profile, issueCertificate } from '../../../net/index.js'
+import { TrustedCas, Usage, forbiddenHost } from '../../../trust/index.js'
 import { type FlagValues, uintFlag } from '../common/flags.js'
 import { CommandFailed, badArguments } from '../common/run.js'
-import type { Pair } from './directory.js'
+import { type Pair, chainOf, commonNameIn } from './directory.js'
+import { LOCAL_HOSTS, hostsOf } from './names.js'
 
 const DAY_MS = 24 * 60 * 60_000
 const CA_DAYS = 3650
@@ -36,6 +39,8 @@ export class Authority {
   readonly ca: Pair
   readonly #nowMs: number
   readonly #days: number
+  /** Local hosts that certificates lack because of name constraints. */
+  readonly #leftOut = new Set<string>()
 
   /** @throws CommandFailed unless `ca` is valid now */
   constructor(ca: Pair, nowMs: number, days: number) {
@@ -71,33 +76,93 @@ export class Authority {
     return new Authority(withCertificate(ca, await signRoot(ca.certificate, ca.key, nowMs, days)), nowMs, days)
   }
 
-  /** Says that certificates end with the CA, if they do. */
-  get warning(): string | undefined {
+  /** Says where the certificates so far fall short of what was asked for. */
+  get warnings(): string[] {
     const { ca } = this
-    if (this.#endMs === this.#nowMs + this.#days * DAY_MS) return undefined
-    return `${ca.stem}.crt is ${validityText(ca.certificate, this.#nowMs)}, and no certificate for longer. ${remedyFor(ca)}`
+    const warnings: string[] = []
+    if (this.#endMs < this.#nowMs + this.#days * DAY_MS) {
+      const validity = validityText(ca.certificate, this.#nowMs)
+      warnings.push(`${ca.stem}.crt is ${validity}, and no certificate for longer. ${remedyFor(ca)}`)
+    }
+    if (this.#leftOut.size > 0) {
+      const hosts = [...this.#leftOut].join(', ')
+      warnings.push(`the name constraints of ${ca.stem}.crt forbid ${hosts}. Connect to members by their own hosts`)
+    }
+    return warnings
   }
 
-  /** Makes a key and its certificate. */
-  async issue(stem: string, commonName: string, sides: Profile['sides'], hosts: readonly string[]): Promise<Pair> {
+  /** Reports whether the name constraints of the CA and its issuers allow a host. */
+  allows(host: string): boolean {
+    return this.#forbidden(host) === undefined
+  }
+
+  /** Returns a member's own hosts, followed by the local ones that the CA allows. */
+  withLocalHosts(hosts: readonly string[]): string[] {
+    return [...new Set([...hosts, ...this.#withoutForbiddenLocals(LOCAL_HOSTS)])]
+  }
+
+  /**
+   * Makes a key and its certificate.
+   * @throws CommandFailed if the certificate does not verify
+   */
+  async issue(stem: string, holder: Pick<Profile, 'subject' | 'sides' | 'hosts'>): Promise<Pair> {
     const key = newKey()
-    const profile: Profile = { subject: { commonName }, hosts, keyUsages: ['digitalSignature'], sides, isCa: false }
-    const certificate = await this.#sign(profile, key)
+    const certificate = await this.#sign(stem, { ...holder, keyUsages: ['digitalSignature'], isCa: false }, key)
     return { stem, key, certificate, all: [certificate] }
   }
 
-  /** Makes a certificate with the names of an earlier one, for `key`. */
-  async reissue(pair: Pair, key: KeyObject): Promise<Pair> {
-    return { ...withCertificate(pair, await this.#sign(pair.certificate, key)), key }
+  /**
+   * Makes a certificate like an earlier one, for `key`. Without `hosts` it keeps the earlier ones, except for local
+   * hosts that the CA forbids.
+   * @throws CommandFailed if the certificate does not verify
+   */
+  async reissue(pair: Pair, key: KeyObject, hosts?: readonly string[]): Promise<Pair> {
+    const earlier = hostsOf(pair.certificate)
+    const allowed = [...earlier.slice(0, 1), ...this.#withoutForbiddenLocals(earlier.slice(1))]
+    const changed = hosts ?? (allowed.length < earlier.length ? allowed : undefined)
+    return { ...withCertificate(pair, await this.#sign(pair.stem, pair.certificate, key, changed)), key }
   }
 
   get #endMs(): number {
     return Math.min(this.#nowMs + this.#days * DAY_MS, Date.parse(this.ca.certificate.validTo))
   }
 
-  #sign(holder: Profile | X509Certificate, key: KeyObject): Promise<X509Certificate> {
+  async #sign(stem: string, holder: Profile | X509Certificate, key: KeyObject, hosts?: readonly string[]) {
     const validity = { notBefore: new Date(this.#nowMs - BACKDATE_MS), notAfter: new Date(this.#endMs) }
-    return issueCertificate({ holder, publicKey: createPublicKey(key), ...validity }, this.ca)
+    const certificate = await issueCertificate({ holder, hosts, publicKey: createPublicKey(key), ...validity }, this.ca)
+    const refusal = this.#refusalOf(certificate)
+    if (refusal === undefined) return certificate
+    throw new CommandFailed(`${stem}.crt would not verify with ${this.ca.stem}.crt: ${refusal}`)
+  }
+
+  /** Applies the rules of Go, which stop at this CA, and the name constraints that OpenSSL adds to them. */
+  #refusalOf(certificate: X509Certificate): string | undefined {
+    const usages = certificate.keyUsage as readonly string[] | undefined
+    const sides = (['server', 'client'] as const).filter((side) => usages?.includes(Usage[side]) ?? true)
+    const hosts = hostsOf(certificate)
+    const forbidden = hosts.map((host) => this.#forbidden(host)).find(Boolean)
+    if (forbidden !== undefined) return `${forbidden}. Use hosts that the CA allows, or another CA`
+    // OpenSSL takes a common name with a dot for a DNS name, unless the certificate has one.
+    const name = commonNameIn(certificate) ?? ''
+    const isHostName = sides.includes('server') && name.includes('.') && hosts.every(isIp)
+    if (isHostName && this.#forbidden(name, 'dns') !== undefined)
+      return `OpenSSL takes the name ${name} for a DNS name that the CA forbids. Use a name without a dot`
+    const cas = new TrustedCas([this.ca.certificate.toString()])
+    const refusals = sides.map((usage) => cas.refusalOf([certificate], { usage, hosts: [], nowMs: this.#nowMs }))
+    const refusal = refusals.find(Boolean)
+    return refusal && `${refusal.text}. Use another CA`
+  }
+
+  #forbidden(host: string, kind: 'dns' | 'ip' = isIp(host) ? 'ip' : 'dns'): string | undefined {
+    return chainOf(this.ca)
+      .map((ca) => forbiddenHost(ca, host, kind))
+      .find(Boolean)
+  }
+
+  #withoutForbiddenLocals(hosts: readonly string[]): string[] {
+    const forbidden = hosts.filter((host) => LOCAL_HOSTS.includes(host) && !this.allows(host))
+    for (const host of forbidden) this.#leftOut.add(host)
+    return hosts.filter((host) => !forbidden.includes(host))
   }
 }
 

@@ -1,8 +1,9 @@
 // Writes the files of one run together. New files are created exclusively, so none is overwritten. A replacement goes to
-// PATH.new, and is renamed once all are on the disk. A failure before that removes everything that was made.
+// PATH.new, and is renamed once all are on the disk, in the order in which they were added. A failure before that
+// removes everything that was made.
 
 import { closeSync, existsSync, fchmodSync, fsyncSync, mkdirSync, openSync } from 'node:fs'
-import { renameSync, rmSync, rmdirSync, writeFileSync } from 'node:fs'
+import { renameSync, rmSync, rmdirSync, statSync, writeFileSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { nodeFileSystem } from '../../../host/index.js'
 import { fileError } from '../common/file-error.js'
@@ -20,12 +21,14 @@ interface File {
 }
 
 export class Changes {
-  readonly #directories: { readonly path: string; readonly mode: number }[] = []
+  /** Modes by path. */
+  readonly #directories = new Map<string, number>()
   readonly #files: File[] = []
+  readonly #removed: string[] = []
 
   /** Creates a directory unless it exists. Its parent must exist, or have been added before. */
   directory(path: string, mode: number): void {
-    this.#directories.push({ path, mode })
+    this.#directories.set(path, mode)
   }
 
   /** Adds a file that holds no secret. */
@@ -37,15 +40,23 @@ export class Changes {
     this.file(action, `${pair.stem}.crt`, certificatesText(pair))
   }
 
+  /** A replaced key keeps its mode: the operator may have opened it to the user of a container. */
   pair(action: Action, pair: Pair): void {
-    const text = pair.key.export({ type: 'pkcs8', format: 'pem' }).toString()
-    this.#files.push({ action, path: `${pair.stem}.key`, text, mode: 0o600 })
+    const [path, text] = [`${pair.stem}.key`, pair.key.export({ type: 'pkcs8', format: 'pem' }).toString()]
+    this.#files.push({ action, path, text, mode: action === 'create' ? 0o600 : statSync(path).mode & 0o777 })
     this.certificate(action, pair)
+  }
+
+  /** Removes a file or a directory, after all else. */
+  remove(path: string): void {
+    this.#removed.push(path)
   }
 
   /** @throws CommandFailed with the path that could not be written */
   async write(): Promise<void> {
-    const directories = this.#directories.filter(({ path }) => !existsSync(path))
+    const directories = [...this.#directories]
+      .map(([path, mode]) => ({ path, mode }))
+      .filter(({ path }) => !existsSync(path))
     const undo: (() => void)[] = []
     let current = ''
     try {
@@ -67,6 +78,7 @@ export class Changes {
     for (const { action, path } of this.#files) if (action === 'replace') renameSync(`${path}.new`, path)
     const parents = new Set([...directories, ...this.#files].map(({ path }) => dirname(path)))
     for (const path of parents) await nodeFileSystem().syncDirectory(path)
+    for (const path of this.#removed) rmSync(path, { recursive: true })
   }
 }
 

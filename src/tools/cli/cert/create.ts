@@ -1,17 +1,29 @@
-// `quorate cert create`: makes the CA, members and clients that a directory lacks, and changes nothing that it has.
+// `quorate cert create`: makes the CA, members and clients that a directory lacks, and changes the hosts of members. It
+// replaces no key.
 
-import { randomBytes } from 'node:crypto'
 import { join } from 'node:path'
-import { isIp } from '../../../base/index.js'
-import { textFlag } from '../common/flags.js'
+import { boolFlag, textFlag } from '../common/flags.js'
 import { CommandFailed, type Subcommand, badArguments } from '../common/run.js'
-import { Authority, DAYS_FLAG, certificatesText, daysOf, validityText } from './authority.js'
+import { Authority, DAYS_FLAG, certificatesText, daysOf } from './authority.js'
 import { Changes } from './changes.js'
-import { DIRECTORY_FLAG, type Holder, type Pair, directoryOf, readDirectory, readSettings } from './directory.js'
-import { CA, type MemberArgument, parseMember, parseName } from './names.js'
-import { type ClusterSettings, PEER_NAME, SETTINGS_FILE, peerUrlOf, settingsText } from './settings.js'
+import { Cluster } from './cluster.js'
+import { DIRECTORY_FLAG, type Holder, type Pair, commonNameIn, directoryOf, readDirectory } from './directory.js'
+import { CA, LOCAL_HOSTS, type MemberArgument, hostsOf, parseMember, parseName } from './names.js'
+import { Report } from './report.js'
+import { PEER_NAME, SETTINGS_FILE } from './settings.js'
 
-const LOCAL_HOSTS = ['localhost', '127.0.0.1', '::1']
+interface ClientArgument {
+  readonly name: string
+  /** Whether the certificate has the name as its common name, and so identifies a user. */
+  readonly isUser: boolean
+}
+
+interface Run {
+  readonly path: string
+  readonly authority: Authority
+  readonly changes: Changes
+  readonly report: Report
+}
 
 export const create: Subcommand = {
   usage: '[NAME[=HOST,...]]... [flags]',
@@ -20,141 +32,162 @@ export const create: Subcommand = {
 
   quorate cert create m1=10.0.0.1 m2=10.0.0.2 m3=10.0.0.3
 
-Copy the files of pki/m1 to /etc/quorate on m1, and so on. A later run adds members and clients, and
-overwrites nothing.`,
+Copy the files of pki/m1 to /etc/quorate on m1, and so on. A later run adds members and clients. To add or
+correct a host, name the member again with all its hosts. Keys and the cluster token stay.`,
   flags: [
     DIRECTORY_FLAG,
     DAYS_FLAG,
+    textFlag('client', '', 'users to create client certificates for, separated by commas; at first, root unless given'),
     textFlag(
-      'client',
+      'nameless-client',
       '',
-      'users to create client certificates for, separated by commas; with a new CA, root unless given',
+      'like --client, but without a common name: for the JSON gateway and the gRPC proxy',
     ),
+    boolFlag('no-settings', 'give the first members no etcd.env, and their own names in their peer certificates'),
   ],
   run: async (flags, args) => {
     const [path, days, nowMs] = [directoryOf(flags), daysOf(flags), Date.now()]
     const members = args.map(parseMember)
-    const named = flags.list('client').map(parseName)
-    if (members.length + named.length === 0)
+    const [users, nameless] = [flags.list('client').map(parseName), flags.list('nameless-client').map(parseName)]
+    if (members.length + users.length + nameless.length === 0)
       throw badArguments('cert create needs a member, such as m1=10.0.0.1, or --client')
-    const { ca, holders } = readDirectory(path)
-    const clients = named.length === 0 && ca === undefined ? ['root'] : named
+    const directory = readDirectory(path)
+    const holders = directory?.holders ?? []
+    const clients = [
+      ...(users.length + holders.length === 0 ? ['root'] : users).map((name) => ({ name, isUser: true })),
+      ...nameless.map((name) => ({ name, isUser: false })),
+    ]
     refuseTwins(members, clients, holders)
-    const holderOf = (name: string): Holder | undefined => holders.find((holder) => holder.name === name)
-    for (const member of members) refuseOtherHosts(member, holderOf(member.name), path)
-    const added = members.filter(({ name }) => holderOf(name) === undefined)
-    const cluster = added.length === 0 ? undefined : clusterOf(path, holders, added)
     const authority =
-      ca === undefined ? await Authority.create(join(path, CA), nowMs, days) : new Authority(ca, nowMs, days)
-
-    const changes = new Changes()
-    const lines: string[] = []
-    const report = (verb: string, what: string, { certificate }: Pair): void =>
-      void lines.push(`${verb} ${what}, ${validityText(certificate, nowMs)}\n`)
-    if (ca === undefined) {
+      directory === undefined
+        ? await Authority.create(join(path, CA), nowMs, days)
+        : new Authority(directory.signer, nowMs, days)
+    const [changes, report] = [new Changes(), new Report(nowMs)]
+    const run = { path, authority, changes, report }
+    if (directory === undefined) {
       changes.directory(path, 0o700)
       changes.pair('create', authority.ca)
-      report('Created', `the CA in ${authority.ca.stem}.crt`, authority.ca)
+      report.pair(`Created the CA in ${authority.ca.stem}.crt`, authority.ca)
     }
-    for (const member of members) {
-      const directory = join(path, member.name)
-      const kept = holderOf(member.name)?.pairs[0]
-      const pair = kept ?? (await addMember(changes, authority, directory, member, cluster))
-      report(kept ? 'Kept' : 'Created', `member ${member.name} in ${directory}`, pair)
+
+    const holderOf = (name: string): Holder | undefined => holders.find((holder) => holder.name === name)
+    const cluster = new Cluster(path, holders, changes, report)
+    const stale = new Set<string>()
+    for (const [i, member] of members.entries()) {
+      const holder = holderOf(member.name)
+      if (holder !== undefined && (await maybeChangeHosts(run, cluster, member, holder, args[i]!.includes('='))))
+        stale.add(member.name)
     }
-    for (const name of clients) {
-      const kept = holderOf(name)?.pairs[0]
-      const pair = kept ?? (await authority.issue(join(path, name), name, ['client'], []))
-      if (kept === undefined) changes.pair('create', pair)
-      report(kept ? 'Kept' : 'Created', `client ${name} in ${pair.stem}.crt`, pair)
-    }
+    const added = members.filter(({ name }) => holderOf(name) === undefined)
+    const hasMembers = holders.some(({ kind }) => kind === 'member')
+    const hasSettings = hasMembers ? cluster.hasSettings : !flags.isOn('no-settings')
+    // The settings come first: a member that has keys but no settings is then never one that was cut short.
+    const resettled = hasSettings ? cluster.settle(added, directory === undefined) : []
+    for (const member of added) await addMember(run, member, directory?.ca ?? authority.ca, hasSettings)
+    for (const client of clients) await maybeAddClient(run, client, holderOf(client.name))
     await changes.write()
-    process.stdout.write(lines.join(''))
-    if (authority.warning !== undefined) process.stderr.write(`Warning: ${authority.warning}\n`)
-    if (added.length > 0 && cluster === undefined) {
-      process.stderr.write(
-        `Warning: the other members have no ${SETTINGS_FILE}, so the new ones get none. Add their names to --peer-cert-allowed-cn\n`,
+
+    const copied = [...new Set([...stale, ...resettled])].sort()
+    if (copied.length > 0) report.line(`Copy the files of ${copied.join(', ')} to their machines again`)
+    if (resettled.length > 0) {
+      report.line('The settings have changed. Restart a member if it has another address, or still waits to bootstrap')
+    }
+    report.warn(...authority.warnings)
+    if (added.length > 0 && hasMembers && !hasSettings) {
+      report.warn(
+        `the other members have no ${SETTINGS_FILE}, so the new ones get none. Add their names to --peer-cert-allowed-cn`,
       )
     }
+    report.print()
   },
 }
 
-/** Adds the files of a member, and returns its server's pair. Without `cluster` it gets no settings. */
+/** `trusted` has the certificates of the member's CA file. */
 async function addMember(
-  changes: Changes,
-  authority: Authority,
-  directory: string,
-  member: MemberArgument,
-  cluster: ClusterSettings | undefined,
-): Promise<Pair> {
-  const hosts = [...new Set([...member.hosts, ...LOCAL_HOSTS])]
+  run: Run,
+  { name, hosts }: MemberArgument,
+  trusted: Pair,
+  hasSettings: boolean,
+): Promise<void> {
+  const { authority, changes, report } = run
+  const directory = join(run.path, name)
   // etcd dials its own client port with the server's certificate, so that one is a client's too.
+  const profile = { sides: ['server', 'client'], hosts: authority.withLocalHosts(hosts) } as const
   const issue = (role: string, commonName: string): Promise<Pair> =>
-    authority.issue(join(directory, role), commonName, ['server', 'client'], hosts)
-  const server = await issue('server', member.name)
+    authority.issue(join(directory, role), { ...profile, subject: { commonName } })
+  const server = await issue('server', name)
   changes.directory(directory, 0o755)
-  // The settings come first: a member that has keys but no settings is then never one that was cut short.
-  if (cluster !== undefined) changes.file('create', join(directory, SETTINGS_FILE), settingsText(member, cluster))
-  changes.file('create', join(directory, `${CA}.crt`), certificatesText(authority.ca))
+  changes.file('create', join(directory, `${CA}.crt`), certificatesText(trusted))
   changes.pair('create', server)
-  changes.pair('create', await issue('peer', cluster === undefined ? member.name : PEER_NAME))
-  return server
+  changes.pair('create', await issue('peer', hasSettings ? PEER_NAME : name))
+  report.pair(`Created member ${name} in ${directory}`, server)
 }
 
-/** The first members bootstrap a cluster, and later ones join it. Returns undefined if no earlier one has settings. */
-function clusterOf(
-  path: string,
-  holders: readonly Holder[],
-  added: readonly MemberArgument[],
-): ClusterSettings | undefined {
-  const earlier = holders.filter(({ kind }) => kind === 'member')
-  const known = earlier.flatMap(({ name }) => {
-    const settings = readSettings(path, name)
-    return settings === undefined ? [] : [{ name, ...settings }]
-  })
-  if (earlier.length > 0 && known.length === 0) return undefined
-  const other = known.find(({ token }) => token !== known[0]!.token)
-  if (other !== undefined) {
-    const files = [known[0]!, other].map(({ name }) => join(path, name, SETTINGS_FILE)).join(' and ')
-    throw new CommandFailed(`${files} differ in ETCD_INITIAL_CLUSTER_TOKEN. Give both the token of the cluster`)
+/**
+ * Gives an existing member the hosts of its argument, and returns whether that changed it. Fewer hosts change nothing,
+ * so that the command line of an earlier run stays harmless. `hasHosts` is false for a bare name.
+ */
+async function maybeChangeHosts(
+  { path, authority, changes, report }: Run,
+  cluster: Cluster,
+  member: MemberArgument,
+  { pairs }: Holder,
+  hasHosts: boolean,
+): Promise<boolean> {
+  const { name, hosts } = member
+  const before = hostsOf(pairs[0].certificate)
+  const [first = ''] = before
+  const isNamed = pairs.every(({ certificate }) => hosts.every((host) => hostsOf(certificate).includes(host)))
+  const isMoved = hasHosts && cluster.hasSettings && hosts[0] !== first
+  if (isNamed && !isMoved && before.every((host) => authority.allows(host))) {
+    report.pair(`Kept member ${name} in ${join(path, name)}`, pairs[0])
+    return false
   }
-  const peers = new Map(known.map(({ name, peerUrl }) => [name, peerUrl]))
-  for (const member of added) {
-    const url = peerUrlOf(member)
-    const [owner] = [...peers].find(([, taken]) => taken === url) ?? []
-    if (owner !== undefined) {
-      const remedy = known.some(({ name }) => name === owner)
-        ? `. If ${owner} is gone, remove ${join(path, owner)}`
-        : ''
-      throw badArguments(`${owner} and ${member.name} would both have the peer URL ${url}${remedy}`)
-    }
-    peers.set(member.name, url)
+  if (!hasHosts && hosts[0] !== first) {
+    throw new CommandFailed(`member ${name} exists, with the hosts ${ownText(before)}. Give it as ${name}=HOST,...`)
   }
-  const token = known[0]?.token ?? `cluster-${randomBytes(8).toString('hex')}`
-  return { peers, token, state: known.length === 0 ? 'auto' : 'join' }
+  // deploy/certificates.sh makes each member's name one of its hosts.
+  const own = cluster.hasSettings ? [] : before.filter((host) => host === name.toLowerCase() && authority.allows(host))
+  const all = authority.withLocalHosts([...hosts, ...own])
+  const changed = await Promise.all(pairs.map((pair) => authority.reissue(pair, pair.key, all)))
+  for (const pair of changed) changes.certificate('replace', pair)
+  cluster.changeHosts(member, first)
+  report.pair(`Changed the hosts of member ${name} from ${ownText(before)} to ${ownText(all)}`, changed[0]!)
+  return true
+}
+
+/** Leaves out the local hosts that every member has. */
+const ownText = (hosts: readonly string[]): string =>
+  hosts.filter((host, i) => i === 0 || !LOCAL_HOSTS.includes(host)).join()
+
+async function maybeAddClient(run: Run, { name, isUser }: ClientArgument, holder: Holder | undefined): Promise<void> {
+  const stem = join(run.path, name)
+  if (holder === undefined) {
+    const subject = isUser ? { commonName: name } : { organization: name }
+    const pair = await run.authority.issue(stem, { subject, sides: ['client'], hosts: [] })
+    run.changes.pair('create', pair)
+    return run.report.pair(`Created client ${name} in ${stem}.crt`, pair)
+  }
+  if (isUser !== (commonNameIn(holder.pairs[0].certificate) !== undefined)) {
+    const remedy = 'Use another name, or remove it and its key'
+    throw new CommandFailed(`${stem}.crt exists, and has ${isUser ? 'no' : 'a'} common name. ${remedy}`)
+  }
+  run.report.pair(`Kept client ${name} in ${stem}.crt`, holder.pairs[0])
 }
 
 /** A name is that of a user, and of files on systems that ignore case. So it has one holder, in one spelling. */
-function refuseTwins(members: readonly MemberArgument[], clients: readonly string[], holders: readonly Holder[]): void {
+function refuseTwins(
+  members: readonly MemberArgument[],
+  clients: readonly ClientArgument[],
+  holders: readonly Holder[],
+): void {
   const wanted = [
     ...members.map(({ name }) => ({ kind: 'member', name })),
-    ...clients.map((name) => ({ kind: 'client', name })),
+    ...clients.map(({ name }) => ({ kind: 'client', name })),
   ]
   for (const [i, { kind, name }] of wanted.entries()) {
     const others = [...wanted.slice(0, i), ...holders.filter((holder) => holder.kind !== kind || holder.name !== name)]
     const twin = others.find((other) => other.name.toLowerCase() === name.toLowerCase())
     if (twin !== undefined) throw badArguments(`the ${kind} ${name} has the name of the ${twin.kind} ${twin.name}`)
-  }
-}
-
-function refuseOtherHosts({ name, hosts }: MemberArgument, holder: Holder | undefined, path: string): void {
-  for (const { certificate, stem } of holder?.pairs ?? []) {
-    const isNamed = (host: string) =>
-      isIp(host) ? certificate.checkIP(host) : certificate.checkHost(host, { subject: 'never' })
-    const missing = hosts.find((host) => isNamed(host) === undefined)
-    if (missing === undefined) continue
-    throw new CommandFailed(
-      `${stem}.crt exists, and is not for ${missing}. To give up its key, remove ${join(path, name)} first`,
-    )
   }
 }

@@ -1,6 +1,8 @@
 // Reads and checks the directory of `quorate cert`, which is all its state:
 //
 //   ca.crt ca.key                         the CA; ca.crt may hold further certificates, such as its root
+//   ca.new/ca.crt ca.key                  during a rotation, what replaces these two at its end
+//   cluster.env                           the cluster token, for the time when no member has a directory
 //   CLIENT.crt CLIENT.key                 one pair for each client
 //   MEMBER/ca.crt etcd.env
 //   MEMBER/server.crt server.key peer.crt peer.key
@@ -14,7 +16,7 @@ import { canIssue } from '../../../net/index.js'
 import { type FlagValues, textFlag } from '../common/flags.js'
 import { CommandFailed, badArguments } from '../common/run.js'
 import { CA } from './names.js'
-import { type KnownSettings, SETTINGS_FILE, parseSettings } from './settings.js'
+import { SETTINGS_FILE } from './settings.js'
 
 export const DIRECTORY_FLAG = textFlag('dir', 'pki', 'directory of the CA and the certificates')
 
@@ -42,26 +44,38 @@ export interface Holder {
 }
 
 export interface Directory {
-  /** Undefined only if there are no holders either. */
-  readonly ca: Pair | undefined
+  /** All certificates of its file are those that members trust. */
+  readonly ca: Pair
+  /** The CA that a rotation leads to. */
+  readonly next: Pair | undefined
+  /** Signs certificates: `next` from the second round of a rotation on, else `ca`. */
+  readonly signer: Pair
   readonly holders: readonly Holder[]
 }
+
+/** Directory of the next CA. No member can have this name. */
+export const NEXT = `${CA}.new`
 
 const MEMBER_PAIRS = ['server', 'peer'] as const
 const PAIR_FILE = /\.(crt|key)$/
 
-/** @throws CommandFailed unless every holder has all its files, with certificates from the CA; expired ones pass */
-export function readDirectory(path: string): Directory {
+/**
+ * Returns undefined if there is neither a CA nor a holder.
+ * @throws CommandFailed unless every holder has all its files, with certificates from the CA; expired ones pass
+ */
+export function readDirectory(path: string): Directory | undefined {
   const entries = existsSync(path) ? readdirSync(path).sort() : []
   const stems = new Set(entries.filter((name) => PAIR_FILE.test(name)).map((name) => name.replace(PAIR_FILE, '')))
   const members = entries.filter((name) => isMember(join(path, name)))
-  if (stems.size === 0 && members.length === 0) return { ca: undefined, holders: [] }
-  const ca = readCa(path)
+  if (stems.size === 0 && members.length === 0) return undefined
+  const ca = readCa(path, 'Restore it, or begin a new CA in an empty directory')
+  const hasNext = entries.includes(NEXT) && readdirSync(join(path, NEXT)).length > 0
+  const next = hasNext ? readCa(join(path, NEXT), `Restore it, or remove ${join(path, NEXT)}`) : undefined
   stems.delete(CA)
   const issued = (stem: string, owned: string): Pair => {
     const remedy = remedyFor(owned)
     const pair = readPair(stem, remedy)
-    if (pair.certificate.checkIssued(ca.certificate) && pair.certificate.verify(ca.certificate.publicKey)) return pair
+    if (isFrom(pair, ca) || (next !== undefined && isFrom(pair, next))) return pair
     throw new CommandFailed(`${stem}.crt comes from another CA than ${ca.stem}.crt. ${remedy}`)
   }
   const hasSettings = members.some((name) => existsSync(join(path, name, SETTINGS_FILE)))
@@ -76,14 +90,36 @@ export function readDirectory(path: string): Directory {
     const stem = join(path, name)
     return { kind: 'client', name, pairs: [issued(stem, `${stem}.crt and its key`)] }
   }
-  return { ca, holders: [...members.map(member), ...[...stems].map(client)] }
+  const holders = [...members.map(member), ...[...stems].map(client)]
+  const hasSigned = next !== undefined && holders.some(({ pairs }) => pairs.some((pair) => isFrom(pair, next)))
+  return { ca, next, signer: hasSigned ? next : ca, holders }
 }
 
-/** Returns undefined in a directory without settings, as the script of releases up to 0.3.0 made it. */
-export function readSettings(directory: string, member: string): KnownSettings | undefined {
-  const path = join(directory, member, SETTINGS_FILE)
-  return existsSync(path) ? parseSettings(fileText(readOperatorFileNow(path)), path) : undefined
+/** Like `readDirectory`, for the commands that make no CA. */
+export function readExisting(path: string): Directory {
+  const directory = readDirectory(path)
+  if (directory === undefined) throw new CommandFailed(`${path} has no CA. Give the --dir of "quorate cert create"`)
+  return directory
 }
+
+/** Returns undefined for a missing file. */
+export const readText = (path: string): string | undefined =>
+  existsSync(path) ? fileText(readOperatorFileNow(path)) : undefined
+
+export const isFrom = (pair: Pair, ca: Pair): boolean => hasIssued(ca.certificate, pair.certificate)
+
+const hasIssued = (issuer: X509Certificate, subject: X509Certificate): boolean =>
+  subject.checkIssued(issuer) && subject.verify(issuer.publicKey)
+
+/** Returns a CA's certificate, and those of its file that lead from it to a root. */
+export function chainOf({ certificate, all }: Pair): X509Certificate[] {
+  const chain = new Set([certificate])
+  // The loop sees what it adds.
+  for (const subject of chain) for (const issuer of all) if (hasIssued(issuer, subject)) chain.add(issuer)
+  return [...chain]
+}
+
+export const commonNameIn = ({ subject = '' }: X509Certificate): string | undefined => /^CN=(.*)/m.exec(subject)?.[1]
 
 const remedyFor = (owned: string): string => `Restore it, or remove ${owned} and create it again`
 
@@ -94,8 +130,7 @@ function isMember(path: string): boolean {
   return names.some((name) => existsSync(join(path, name)))
 }
 
-function readCa(directory: string): Pair {
-  const remedy = 'Restore it, or begin a new CA in an empty directory'
+function readCa(directory: string, remedy: string): Pair {
   const ca = readPair(join(directory, CA), remedy)
   if (!ca.certificate.ca) throw new CommandFailed(`${ca.stem}.crt may not sign certificates. ${remedy}`)
   if (!canIssue(ca.key))

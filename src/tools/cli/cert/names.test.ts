@@ -4,7 +4,7 @@ import { isIp } from '../../../base/index.js'
 import { parseCluster, parseUrlList } from '../../../server/config/index.js'
 import { CommandFailed } from '../common/run.js'
 import { parseMember, parseName } from './names.js'
-import { PEER_NAME, parseSettings, peerUrlOf, settingsText } from './settings.js'
+import { PEER_NAME, Settings, peerUrlOf, settingsText } from './settings.js'
 
 t.test('a member has a name and canonical hosts', async (t) => {
   for (const [word, name, ...hosts] of [
@@ -12,6 +12,7 @@ t.test('a member has a name and canonical hosts', async (t) => {
     ['Node-1=10.0.0.1,Node.Example', 'Node-1', '10.0.0.1', 'node.example'],
     ['m=FD00:0::01,[::1]', 'm', 'fd00::1', '::1'],
     ['10.0.0.1', '10.0.0.1', '10.0.0.1'],
+    ['m=a,*.Example', 'm', 'a', '*.example'],
   ] as const) {
     t.strictSame(parseMember(word), { name, hosts }, word)
   }
@@ -23,13 +24,26 @@ t.test('refuses names and hosts that are none', async (t) => {
   }
   const addresses = ['10.0.0.256', '10.0.1', '010.0.0.1', '0x7f', '0.0.0.0', '[::]', '::ffff:10.0.0.1', 'fe80::1%eth0']
   const urls = ['10.0.0.1:2380', '[::1]:2380', 'https://a', '[10.0.0.1]', 'a=b']
-  const names = ['', 'a,', '*.example', 'a..b', 'a.', '-a', 'a'.repeat(64), `${'a.'.repeat(127)}a`, '$(a)']
+  const names = [
+    '',
+    'a,',
+    '*.example',
+    'a,*',
+    'a,*.*.b',
+    'a,*.1',
+    'a..b',
+    'a.',
+    '-a',
+    'a'.repeat(64),
+    `${'a.'.repeat(127)}a`,
+    '$(a)',
+  ]
   for (const host of [...addresses, ...urls, ...names]) t.throws(() => parseMember(`m=${host}`), /^invalid host /, host)
 })
 
 t.test('any word is refused, or gives settings that a member and a later run can read', async (t) => {
   const random = seededRandom()
-  const pieces = ['m', 'A', '1', '10.0.0.1', 'fd00', '::', 'example', ...'.:,=[]-_@%/ $"\n']
+  const pieces = ['m', 'A', '1', '10.0.0.1', 'fd00', '::', 'example', ...'.:,=[]-_@%/* $"\n']
   const text = (): string => Array.from({ length: 1 + random.below(4) }, () => random.pick(pieces)).join('')
   const kinds = new Set<string>()
   for (let i = 0; i < 20_000; i++) {
@@ -49,7 +63,9 @@ t.test('any word is refused, or gives settings that a member and a later run can
       return variable === 'INITIAL_CLUSTER' ? parseCluster(value).ok : variable !== ''
     }
     const lines = settings.trim().split('\n').slice(1)
-    if (!lines.every(isSound) || parseSettings(settings, 'file').peerUrl !== peerUrl) t.fail(JSON.stringify(word))
+    const read = new Settings('file', settings)
+    const isRead = read.mustGet('INITIAL_ADVERTISE_PEER_URLS') === peerUrl && read.peers[0]?.[1] === peerUrl
+    if (!lines.every(isSound) || !isRead) t.fail(JSON.stringify(word))
     kinds.add(!isIp(member.hosts[0]) ? 'name' : member.hosts[0].includes(':') ? 'IPv6' : 'IPv4')
   }
   t.same([...kinds].sort(), ['IPv4', 'IPv6', 'name'])
@@ -58,8 +74,13 @@ t.test('any word is refused, or gives settings that a member and a later run can
 t.test('reads edited settings, and names a line that it cannot use', async (t) => {
   const url = 'ETCD_INITIAL_ADVERTISE_PEER_URLS'
   const text = `${url}="https://a:1"\r\nETCD_INITIAL_CLUSTER_TOKEN=a\nETCD_INITIAL_CLUSTER_TOKEN=b \n`
-  t.same(parseSettings(text, 'f'), { peerUrl: 'https://a:1', token: 'b' })
+  const peerUrlIn = (content: string): string => new Settings('f', content).mustGet('INITIAL_ADVERTISE_PEER_URLS')
+  const settings = new Settings('f', text)
+  t.same([peerUrlIn(text), settings.get('INITIAL_CLUSTER_TOKEN')], ['https://a:1', 'b'])
+  settings.set('INITIAL_ADVERTISE_PEER_URLS', 'https://a:1')
+  settings.set('INITIAL_CLUSTER_TOKEN', 'c')
+  t.equal(settings.text, text.replace('=b ', '=c'), 'only the line that counts is changed')
   for (const last of ['', 'a b', '"a', 'https://a:1,https://b:1']) {
-    t.throws(() => parseSettings(`${text}${url}=${last}`, 'f'), new RegExp(`^f needs a line ${url}=`), last)
+    t.throws(() => peerUrlIn(`${text}${url}=${last}`), new RegExp(`^f needs a line ${url}=`), last)
   }
 })

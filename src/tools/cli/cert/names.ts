@@ -1,6 +1,7 @@
 // Parses the names of members and clients, and the hosts of members. They end up in paths, certificates, URLs and
 // settings, so only characters that need no quoting in any of these pass.
 
+import type { X509Certificate } from 'node:crypto'
 import { canonicalHost, isIp } from '../../../base/index.js'
 import { badArguments } from '../common/run.js'
 
@@ -12,6 +13,9 @@ export interface MemberArgument {
 
 /** Name of the CA, and of its files. */
 export const CA = 'ca'
+
+/** Hosts that every member gets besides its own, unless the CA forbids them. */
+export const LOCAL_HOSTS: readonly string[] = ['localhost', '127.0.0.1', '::1']
 
 /** RFC 5280 limits a common name to 64 characters. */
 const NAME = /^[a-z\d][\w.@-]{0,63}$/i
@@ -34,23 +38,36 @@ export function parseName(name: string): string {
 export function parseMember(word: string): MemberArgument {
   const [name = '', list = name] = word.split(/=(.*)/s)
   const [first = '', ...others] = list.split(',')
-  return { name: parseName(name), hosts: [parseHost(first, name), ...others.map((host) => parseHost(host, name))] }
+  // A wildcard makes no URL, so it cannot be the first host.
+  const further = (host: string): string => (isWildcard(host) ? host.toLowerCase() : parseHost(host, name))
+  return { name: parseName(name), hosts: [parseHost(first, name), ...others.map(further)] }
+}
+
+/** Returns the DNS names and addresses of a certificate, in its order and in the form of `MemberArgument`. */
+export const hostsOf = ({ subjectAltName = '' }: X509Certificate): string[] =>
+  [...subjectAltName.matchAll(/(?:^|, )(?:DNS|IP Address):([^,"]+)/g)].map(([, host = '']) => canonical(host))
+
+const canonical = (host: string): string => canonicalHost(host).replace(/[[\]]/g, '').toLowerCase()
+
+const isWildcard = (text: string): boolean => text.startsWith('*.') && isDnsName(text.slice(2))
+
+function isDnsName(text: string): boolean {
+  const labels = text.split('.')
+  // Resolvers take a name whose last label is a number for an address.
+  const isNumber = /^(\d+|0x[\da-f]*)$/i.test(labels.at(-1)!)
+  return !isNumber && text.length <= DNS_NAME_LENGTH_MAX && labels.every((label) => LABEL.test(label))
 }
 
 function parseHost(text: string, member: string): string {
   const refuse = (why: string) => badArguments(`invalid host ${JSON.stringify(text)} of ${member}: ${why}`)
   const address = /^\[(.*:.*)\]$/.exec(text)?.[1] ?? text
   if (isIp(address)) {
-    const ip = canonicalHost(address).replace(/[[\]]/g, '')
+    const ip = canonical(address)
     if (ip === '0.0.0.0' || ip === '::') throw refuse('give the address at which others reach the member')
     if (/^::ffff:\w+:\w+$/.test(ip)) throw refuse('write it as an IPv4 address')
     return ip
   }
-  const labels = text.split('.')
-  // Resolvers take a name whose last label is a number for an address.
-  const isNumber = /^(\d+|0x[\da-f]*)$/i.test(labels.at(-1)!)
-  if (isNumber || text.length > DNS_NAME_LENGTH_MAX || !labels.every((label) => LABEL.test(label))) {
-    throw refuse('give an IP address or a DNS name, without scheme, port, zone or wildcard')
-  }
+  if (isWildcard(text)) throw refuse('its URLs use the first host, so put the wildcard after another')
+  if (!isDnsName(text)) throw refuse('give an IP address or a DNS name, without scheme, port or zone')
   return text.toLowerCase()
 }

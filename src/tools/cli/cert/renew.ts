@@ -3,10 +3,11 @@
 import { join } from 'node:path'
 import { boolFlag } from '../common/flags.js'
 import { CommandFailed, type Subcommand } from '../common/run.js'
-import { Authority, DAYS_FLAG, certificatesText, daysOf, newKey, validityText } from './authority.js'
+import { Authority, DAYS_FLAG, certificatesText, daysOf, newKey } from './authority.js'
 import { Changes } from './changes.js'
-import { DIRECTORY_FLAG, directoryOf, readDirectory } from './directory.js'
+import { DIRECTORY_FLAG, directoryOf, readExisting } from './directory.js'
 import { CA } from './names.js'
+import { Report } from './report.js'
 
 export const renew: Subcommand = {
   usage: '[NAME]... [flags]',
@@ -20,22 +21,24 @@ export const renew: Subcommand = {
   ],
   run: async (flags, names) => {
     const [path, days, nowMs] = [directoryOf(flags), daysOf(flags), Date.now()]
-    const { ca, holders } = readDirectory(path)
-    if (ca === undefined) throw new CommandFailed(`${path} has no CA. Give the --dir of "quorate cert create"`)
+    const { ca, next, signer, holders } = readExisting(path)
+    if (flags.isOn('ca') && next !== undefined)
+      throw new CommandFailed(`${next.stem}.crt is about to replace the CA. Finish "quorate cert rotate" first`)
     const unknown = names.find((name) => !holders.some((holder) => holder.name === name))
     if (unknown !== undefined) throw new CommandFailed(`${path} has no member or client ${JSON.stringify(unknown)}`)
-    const authority = flags.isOn('ca') ? await Authority.renew(ca, nowMs, days) : new Authority(ca, nowMs, days)
+    const authority = flags.isOn('ca') ? await Authority.renew(ca, nowMs, days) : new Authority(signer, nowMs, days)
+    const trusted = certificatesText(flags.isOn('ca') ? authority.ca : ca)
 
     const changes = new Changes()
-    const lines: string[] = []
+    const report = new Report(nowMs)
     if (flags.isOn('ca')) {
       changes.certificate('replace', authority.ca)
-      lines.push(`Renewed the CA, ${validityText(authority.ca.certificate, nowMs)}\n`)
+      report.pair('Renewed the CA', authority.ca)
     }
     for (const { kind, name, pairs } of holders) {
       const isChosen = names.length === 0 || names.includes(name)
       if (kind === 'member' && (isChosen || flags.isOn('ca'))) {
-        changes.file('replace', join(path, name, `${CA}.crt`), certificatesText(authority.ca))
+        changes.file('replace', join(path, name, `${CA}.crt`), trusted)
       }
       if (!isChosen) continue
       const renewed = await Promise.all(
@@ -45,10 +48,10 @@ export const renew: Subcommand = {
         if (flags.isOn('new-keys')) changes.pair('replace', pair)
         else changes.certificate('replace', pair)
       }
-      lines.push(`Renewed ${kind} ${name}, ${validityText(renewed[0]!.certificate, nowMs)}\n`)
+      report.pair(`Renewed ${kind} ${name}`, renewed[0]!)
     }
     await changes.write()
-    process.stdout.write(lines.join(''))
-    if (authority.warning !== undefined) process.stderr.write(`Warning: ${authority.warning}\n`)
+    report.warn(...authority.warnings)
+    report.print()
   },
 }

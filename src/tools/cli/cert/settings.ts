@@ -24,34 +24,37 @@ export interface ClusterSettings {
   readonly state: 'auto' | 'join'
 }
 
-/** What a later member takes from the settings of an earlier one. */
-export interface KnownSettings {
-  readonly peerUrl: string
-  readonly token: string
-}
-
 const urlOf = (host: string, port: number): string => `https://${joinHostPort(host, port)}`
 
 export const peerUrlOf = ({ hosts: [host] }: MemberArgument): string => urlOf(host, PEER_PORT)
 
-export function settingsText(member: MemberArgument, { peers, token, state }: ClusterSettings): string {
-  const { name, hosts } = member
+export const peersText = (peers: Iterable<readonly [name: string, url: string]>): string =>
+  [...peers].map(([name, url]) => `${name}=${url}`).join()
+
+/** Returns the variables that depend on a member's hosts, without their prefix. */
+export function urlVariables(hosts: MemberArgument['hosts']) {
   // A listen URL needs an address. The further hosts of a member may belong to any of its interfaces.
   const listen = hosts.length === 1 && isIp(hosts[0]) ? hosts[0] : '0.0.0.0'
   const forClients = listen === '0.0.0.0' || listen.startsWith('127.') ? [listen] : [listen, '127.0.0.1']
-  const variables = {
-    NAME: name,
-    INITIAL_CLUSTER: [...peers].map(([peer, url]) => `${peer}=${url}`).join(),
-    INITIAL_CLUSTER_STATE: state,
-    INITIAL_CLUSTER_TOKEN: token,
+  return {
     LISTEN_CLIENT_URLS: forClients.map((host) => urlOf(host, CLIENT_PORT)).join(),
     ADVERTISE_CLIENT_URLS: urlOf(hosts[0], CLIENT_PORT),
+    LISTEN_PEER_URLS: urlOf(listen, PEER_PORT),
+    INITIAL_ADVERTISE_PEER_URLS: urlOf(hosts[0], PEER_PORT),
+  }
+}
+
+export function settingsText({ name, hosts }: MemberArgument, { peers, token, state }: ClusterSettings): string {
+  const variables = {
+    NAME: name,
+    INITIAL_CLUSTER: peersText(peers),
+    INITIAL_CLUSTER_STATE: state,
+    INITIAL_CLUSTER_TOKEN: token,
+    ...urlVariables(hosts),
     CERT_FILE: `${HOME}/server.crt`,
     KEY_FILE: `${HOME}/server.key`,
     TRUSTED_CA_FILE: `${HOME}/ca.crt`,
     CLIENT_CERT_AUTH: 'true',
-    LISTEN_PEER_URLS: urlOf(listen, PEER_PORT),
-    INITIAL_ADVERTISE_PEER_URLS: peerUrlOf(member),
     PEER_CERT_FILE: `${HOME}/peer.crt`,
     PEER_KEY_FILE: `${HOME}/peer.key`,
     PEER_TRUSTED_CA_FILE: `${HOME}/ca.crt`,
@@ -63,15 +66,48 @@ export function settingsText(member: MemberArgument, { peers, token, state }: Cl
 }
 
 /**
- * Reads a file of `settingsText`, which the operator may have edited. As in systemd, the last line of a variable counts.
- * @throws CommandFailed
+ * A file of `settingsText`, which the operator may have edited. As in systemd, the last line of a variable counts.
+ * Variables are named without their prefix.
  */
-export function parseSettings(text: string, path: string): KnownSettings {
-  const valueOf = (variable: string): string => {
-    const line = text.split(/\r?\n/).findLast((each) => each.startsWith(`${variable}=`))
-    const value = /^(["']?)([\w.:/[\]@+-]+)\1\s*$/.exec(line?.slice(variable.length + 1) ?? '')?.[2]
-    if (value === undefined) throw new CommandFailed(`${path} needs a line ${variable}=VALUE, with one plain value`)
-    return value
+export class Settings {
+  readonly path: string
+  /** The odd ones are the ends of lines. */
+  readonly #parts: string[]
+
+  constructor(path: string, text: string) {
+    this.path = path
+    this.#parts = text.split(/(\r?\n)/)
   }
-  return { peerUrl: valueOf('ETCD_INITIAL_ADVERTISE_PEER_URLS'), token: valueOf('ETCD_INITIAL_CLUSTER_TOKEN') }
+
+  get text(): string {
+    return this.#parts.join('')
+  }
+
+  /** Returns undefined unless the variable has a value that needs no quotes. */
+  get(variable: string): string | undefined {
+    const line = this.#parts[this.#lineOf(variable)] ?? ''
+    return /^\w+=(["']?)([\w.,:/=[\]@+-]+)\1\s*$/.exec(line)?.[2]
+  }
+
+  /** @throws CommandFailed unless the variable has one plain value */
+  mustGet(variable: string): string {
+    const value = this.get(variable)
+    if (value !== undefined && !value.includes(',')) return value
+    throw new CommandFailed(`${this.path} needs a line ETCD_${variable}=VALUE, with one plain value`)
+  }
+
+  /** Changes a variable that `get` has found, and keeps all other lines. */
+  set(variable: string, value: string): void {
+    if (this.get(variable) !== value) this.#parts[this.#lineOf(variable)] = `ETCD_${variable}=${value}`
+  }
+
+  /** Names and URLs of the initial members. */
+  get peers(): [name: string, url: string][] {
+    const entries = this.get('INITIAL_CLUSTER')?.split(',') ?? []
+    return entries.map((entry) => entry.split(/=(.*)/)).map(([name = '', url = '']) => [name, url])
+  }
+
+  #lineOf(variable: string): number {
+    return this.#parts.findLastIndex((part) => part.startsWith(`ETCD_${variable}=`))
+  }
 }

@@ -1,0 +1,169 @@
+// Keeps the settings of a directory's members in agreement when members are added or get another address.
+//
+// The directory cannot tell whether its cluster has started, so the settings must be right in both cases. The first
+// members bootstrap, which needs the same list in all of them, and a running member ignores its list. So a new address
+// goes into every list, and an initial member that is created again is an initial member again. Any other member joins.
+
+import { randomBytes } from 'node:crypto'
+import { join } from 'node:path'
+import { isIp, joinHostPort } from '../../../base/index.js'
+import { CommandFailed, badArguments } from '../common/run.js'
+import type { Changes } from './changes.js'
+import { type Holder, readText } from './directory.js'
+import type { MemberArgument } from './names.js'
+import type { Report } from './report.js'
+import { SETTINGS_FILE, Settings, peerUrlOf, peersText, settingsText, urlVariables } from './settings.js'
+
+const TOKEN_FILE = 'cluster.env'
+const TOKEN = 'INITIAL_CLUSTER_TOKEN'
+const PEER_URL = 'INITIAL_ADVERTISE_PEER_URLS'
+
+export class Cluster {
+  readonly #path: string
+  readonly #changes: Changes
+  readonly #report: Report
+  /** Settings of the members that the directory had before this run. */
+  readonly #known = new Map<string, Settings>()
+  readonly #moved: string[] = []
+
+  constructor(path: string, holders: readonly Holder[], changes: Changes, report: Report) {
+    this.#path = path
+    this.#changes = changes
+    this.#report = report
+    for (const { name } of holders.filter(({ kind }) => kind === 'member')) {
+      const settings = readSettings(join(path, name, SETTINGS_FILE))
+      if (settings !== undefined) this.#known.set(name, settings)
+    }
+  }
+
+  /** False without members, and for those of deploy/certificates.sh. */
+  get hasSettings(): boolean {
+    return this.#known.size > 0
+  }
+
+  /** Gives a member other hosts. Its URLs change only with the first, which was `before`; edited ones stay. */
+  changeHosts({ name, hosts }: MemberArgument, before: string): void {
+    const settings = this.#known.get(name)
+    if (settings === undefined) return
+    if (hosts[0] === before) return this.#warnOfUnserved(settings, hosts)
+    this.#moved.push(name)
+    const unedited: Record<string, string>[] = [urlVariables([before]), urlVariables([before, before])]
+    for (const [variable, value] of Object.entries(urlVariables(hosts))) {
+      const now = settings.get(variable)
+      if (unedited.some((variables) => variables[variable] === now)) settings.set(variable, value)
+      else if (now !== value) this.#report.warn(`${settings.path} keeps its edited ETCD_${variable}. Check it`)
+    }
+  }
+
+  /**
+   * Adds the changes to all settings, after those of `changeHosts`. `isNewCa` tells that no cluster can be running.
+   * Returns the names of earlier members whose settings have changed.
+   * @throws CommandFailed if the settings cannot agree
+   */
+  settle(added: readonly MemberArgument[], isNewCa: boolean): string[] {
+    if (added.length + this.#moved.length === 0) {
+      const [token, ...others] = new Set([...this.#known.values()].map((settings) => settings.get(TOKEN)))
+      if (token !== undefined && others.length === 0) this.#record(token)
+      return []
+    }
+    const token = this.#token(isNewCa)
+    this.#record(token)
+    const peers = this.#peers(added)
+    const changed = new Set([...this.#moved, ...added.map(({ name }) => name)])
+    for (const settings of this.#known.values()) relist(settings, peers, changed)
+    const initial = [...this.#known.values()].find((settings) => settings.get('INITIAL_CLUSTER_STATE') === 'auto')
+    const listed = this.hasSettings ? new Map(initial?.peers) : peers
+    for (const member of added) {
+      const cluster = listed.has(member.name)
+        ? { peers: listed, state: 'auto' as const }
+        : { peers, state: 'join' as const }
+      this.#changes.directory(join(this.#path, member.name), 0o755)
+      this.#changes.file(
+        'create',
+        join(this.#path, member.name, SETTINGS_FILE),
+        settingsText(member, { ...cluster, token }),
+      )
+    }
+    const gone = [...listed.keys()].filter((name) => !peers.has(name))
+    if (gone.length > 0 && added.some(({ name }) => !listed.has(name))) {
+      this.#report.line(
+        `A new member joins the running cluster. A cluster that has never started still waits for ${gone.join(', ')}: ` +
+          'in that case, remove the directories of all members, and create them in one run',
+      )
+    }
+    const edited = [...this.#known].filter(([, { path, text }]) => text !== readText(path))
+    for (const [, { path, text }] of edited) this.#changes.file('replace', path, text)
+    return edited.map(([name]) => name)
+  }
+
+  /** The token of the members counts, which the operator changes for a restore. */
+  #token(isNewCa: boolean): string {
+    const [first, ...others] = this.#known.values()
+    if (first !== undefined) {
+      const token = first.mustGet(TOKEN)
+      const other = others.find((settings) => settings.mustGet(TOKEN) !== token)
+      if (other === undefined) return token
+      throw new CommandFailed(
+        `${first.path} and ${other.path} differ in ETCD_${TOKEN}. Give both the token of the cluster`,
+      )
+    }
+    const recorded = readSettings(join(this.#path, TOKEN_FILE))
+    const token = recorded?.mustGet(TOKEN) ?? `cluster-${randomBytes(8).toString('hex')}`
+    this.#report.line(`${recorded === undefined ? 'Created' : 'Kept'} the cluster token ${token}`)
+    if (recorded === undefined && !isNewCa) {
+      const files = join(this.#path, '*', SETTINGS_FILE)
+      this.#report.warn(`the cluster token is new. If the cluster runs already, put its ETCD_${TOKEN} into ${files}`)
+    }
+    return token
+  }
+
+  #record(token: string): void {
+    const path = join(this.#path, TOKEN_FILE)
+    const recorded = readSettings(path)
+    if (recorded?.get(TOKEN) === token) return
+    const text = `# Members get this token if no other member has a directory here.\nETCD_${TOKEN}=${token}\n`
+    this.#changes.file(recorded === undefined ? 'create' : 'replace', path, text)
+  }
+
+  /** Returns the peer URLs of all members, by their names. */
+  #peers(added: readonly MemberArgument[]): Map<string, string> {
+    const all = [
+      ...[...this.#known].map(([name, settings]) => [name, settings.mustGet(PEER_URL)] as const),
+      ...added.map((member) => [member.name, peerUrlOf(member)] as const),
+    ]
+    for (const [i, [name, url]] of all.entries()) {
+      const [owner] = all.slice(0, i).find(([, taken]) => taken === url) ?? []
+      if (owner === undefined) continue
+      const other = [owner, name].find((each) => this.#known.has(each) && !this.#moved.includes(each))
+      const remedy = other === undefined ? '' : `. If ${other} is gone, remove ${join(this.#path, other)}`
+      throw badArguments(`${owner} and ${name} would both have the peer URL ${url}${remedy}`)
+    }
+    return new Map(all)
+  }
+
+  #warnOfUnserved(settings: Settings, hosts: readonly string[]): void {
+    const urls = settings.get('LISTEN_CLIENT_URLS') ?? ''
+    const isServed = (host: string): boolean => urls.includes(`//${joinHostPort(host, 0).slice(0, -1)}`)
+    const unserved = isServed('0.0.0.0') || isServed('::') ? [] : hosts.filter((host) => isIp(host) && !isServed(host))
+    if (unserved.length === 0) return
+    this.#report.warn(
+      `${settings.path} lacks ${unserved.join(', ')} in ETCD_LISTEN_CLIENT_URLS. Add what the machine has`,
+    )
+  }
+}
+
+function readSettings(path: string): Settings | undefined {
+  const text = readText(path)
+  return text === undefined ? undefined : new Settings(path, text)
+}
+
+/** Puts the URLs of the `changed` members into a list that names them. A member that is gone loses its URL to them. */
+function relist(settings: Settings, peers: ReadonlyMap<string, string>, changed: ReadonlySet<string>): void {
+  const urls = settings.peers.flatMap(([name]) => (changed.has(name) ? peers.get(name)! : []))
+  if (urls.length === 0) return
+  const entries = settings.peers.flatMap(([name, url]): [string, string][] => {
+    if (changed.has(name)) return [[name, peers.get(name)!]]
+    return urls.includes(url) ? [] : [[name, url]]
+  })
+  settings.set('INITIAL_CLUSTER', peersText(entries))
+}

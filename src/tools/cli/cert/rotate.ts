@@ -1,0 +1,131 @@
+// `quorate cert rotate`: replaces the CA in three rounds. Between two rounds the operator hands out the files, so the
+// files of each round must work with those of the round before:
+//
+//   after round   ca.crt trusts   certificates come from   ca.new
+//   1             old and new     old                      the new CA
+//   2             old and new     new                      the new CA
+//   3             new             new                      removed
+//
+// The files alone tell how far a rotation is. The operator names the round, so that a repeated command never skips one.
+
+import type { X509Certificate } from 'node:crypto'
+import { dirname, join } from 'node:path'
+import { CommandFailed, type Subcommand, badArguments } from '../common/run.js'
+import { Authority, DAYS_FLAG, certificatesText, daysOf, newKey } from './authority.js'
+import { Changes } from './changes.js'
+import {
+  DIRECTORY_FLAG,
+  type Directory,
+  NEXT,
+  type Pair,
+  chainOf,
+  directoryOf,
+  isFrom,
+  readExisting,
+} from './directory.js'
+import { CA } from './names.js'
+import { Report } from './report.js'
+
+interface Run extends Directory {
+  readonly path: string
+  readonly days: number
+  readonly nowMs: number
+  readonly changes: Changes
+  readonly report: Report
+}
+
+export const rotate: Subcommand = {
+  usage: '1|2|3 [flags]',
+  summary: 'Replaces the CA and all keys in three rounds, while the cluster runs',
+  details: `Round 1 makes a new CA, and adds it to ca.crt. Round 2 replaces all keys and certificates. Round 3 removes the
+old CA from ca.crt. Give all members and clients the files of a round before you begin the next.
+To change to a CA of your own, put its ca.crt and ca.key into pki/${NEXT} before round 1.`,
+  flags: [DIRECTORY_FLAG, DAYS_FLAG],
+  run: async (flags, args) => {
+    const round = ROUNDS.get(args.join(' '))
+    if (round === undefined) throw badArguments('cert rotate needs the round: 1, 2 or 3')
+    const [path, days, nowMs] = [directoryOf(flags), daysOf(flags), Date.now()]
+    const [changes, report] = [new Changes(), new Report(nowMs)]
+    await round({ ...readExisting(path), path, days, nowMs, changes, report })
+    await changes.write()
+    report.print()
+  },
+}
+
+async function trustBoth(run: Run): Promise<void> {
+  const { path, ca, next, holders, days, nowMs, changes, report } = run
+  if (next?.key.equals(ca.key) === true) {
+    throw new CommandFailed(
+      `${next.stem}.key is the key of the present CA. Put another CA there, or remove ${dirname(next.stem)}`,
+    )
+  }
+  const authority =
+    next === undefined ? await Authority.create(join(path, NEXT, CA), nowMs, days) : new Authority(next, nowMs, days)
+  // A CA that cannot sign for everybody is refused now, and not in the middle of the rotation.
+  for (const pair of holders.flatMap(({ pairs }) => pairs)) await authority.reissue(pair, pair.key)
+  // Further CAs that the operator has added to the file outlast the rotation.
+  const old = chainOf(ca)
+  const others = ca.all.filter((certificate) => !old.includes(certificate))
+  const last = { ...authority.ca, all: distinct([...authority.ca.all, ...others]) }
+  changes.directory(join(path, NEXT), 0o700)
+  if (next === undefined) changes.pair('create', last)
+  else changes.certificate('replace', last)
+  const both = { ...ca, all: distinct([...ca.all, ...last.all]) }
+  giveToMembers(run, both)
+  changes.certificate('replace', both)
+  report.pair(`${next === undefined ? 'Created' : 'Kept'} the new CA in ${last.stem}.crt`, last)
+  report.line(`${ca.stem}.crt now trusts both CAs`)
+  report.line(`Give each member its files, and each client ${ca.stem}.crt. Once all use them, run round 2`)
+  report.warn(...authority.warnings)
+}
+
+async function replacePairs(run: Run): Promise<void> {
+  const { holders, days, nowMs, changes, report } = run
+  const next = trustedNext(run)
+  const authority = new Authority(next, nowMs, days)
+  for (const { kind, name, pairs } of holders) {
+    const old = pairs.filter((pair) => !isFrom(pair, next))
+    // Further certificates of a file belong to the chain of the old CA.
+    const replaced = await Promise.all(
+      old.map((pair) => authority.reissue({ ...pair, all: [pair.certificate] }, newKey())),
+    )
+    for (const pair of replaced) changes.pair('replace', pair)
+    report.pair(`${old.length > 0 ? 'Replaced' : 'Kept'} ${kind} ${name}`, replaced[0] ?? pairs[0])
+  }
+  report.line('Give each member its files, and each client its certificate and key. Once all use them, run round 3')
+  report.warn(...authority.warnings)
+}
+
+function dropOld(run: Run): void {
+  const { ca, holders, changes, report } = run
+  const next = trustedNext(run)
+  const old = holders.flatMap(({ pairs }) => pairs).find((pair) => !isFrom(pair, next))
+  if (old !== undefined) throw new CommandFailed(`${old.stem}.crt comes from the old CA. Run round 2 first`)
+  giveToMembers(run, next)
+  // The key goes first: the earlier ca.crt has its certificate too, so an interrupted round can be run again.
+  changes.pair('replace', { ...next, stem: ca.stem })
+  changes.remove(dirname(next.stem))
+  report.pair(`${ca.stem}.crt now has the new CA without the old one`, next)
+  report.line(`Give each member its files, and each client ${ca.stem}.crt. That ends the rotation`)
+}
+
+const ROUNDS = new Map<string, (run: Run) => Promise<void> | void>([
+  ['1', trustBoth],
+  ['2', replacePairs],
+  ['3', dropOld],
+])
+
+/** @throws CommandFailed before round 1 */
+function trustedNext({ path, ca, next }: Run): Pair {
+  if (next !== undefined && ca.all.some(({ raw }) => raw.equals(next.certificate.raw))) return next
+  throw new CommandFailed(`${path} is not in a rotation. Begin one with round 1`)
+}
+
+function giveToMembers({ path, holders, changes }: Run, trusted: Pair): void {
+  for (const { kind, name } of holders) {
+    if (kind === 'member') changes.file('replace', join(path, name, `${CA}.crt`), certificatesText(trusted))
+  }
+}
+
+const distinct = (certificates: readonly X509Certificate[]): X509Certificate[] =>
+  certificates.filter(({ raw }, i) => certificates.findIndex((other) => other.raw.equals(raw)) === i)

@@ -1,0 +1,116 @@
+// Runs the lines of docs/operating/security.md that change the certificates of three machines: a corrected address, a
+// further host name, and the rounds of a new CA under load.
+import { readFileSync } from 'node:fs'
+import t, { type Test } from 'tap'
+import { Workbench } from '../support/workbench.js'
+import { example } from './examples.js'
+import { HEALTHY, Machine, missingMachines } from './machine.js'
+import { installServices } from './services.js'
+
+t.setTimeout(20 * 60_000)
+
+const unit = example('docs/operating/containers.md', 'useradd')
+const create = example('docs/operating/security.md', 'quorate cert create m1=10.0.0.1 ')
+const start = example('docs/operating/security.md', 'systemctl enable')
+const connect = example('docs/operating/security.md', 'export ETCDCTL_ENDPOINTS=')
+const addHost = example('docs/operating/security.md', 'quorate cert create m1=10.0.0.1,')
+const rounds = [
+  example('docs/operating/security.md', 'quorate cert rotate 1'),
+  example('docs/operating/security.md', 'quorate cert rotate 2'),
+  example('docs/operating/security.md', 'quorate cert rotate 3'),
+]
+
+const ADDRESSES = ['10.0.0.1', '10.0.0.2', '10.0.0.3']
+const [, COPY = ''] = create.split('\n')
+const EXPORTS = connect.replace(/^etcdctl.*\n/m, '')
+/** A starved machine must not cost a client its request by an election. */
+const STEADY = 'ETCD_HEARTBEAT_INTERVAL=500\nETCD_ELECTION_TIMEOUT=10000\n'
+
+/** Gives a client the present files at once, as a restart would. */
+const GIVE = `give() { ln -sfn "$(mktemp -d -p .)" $1.new; cp pki/ca.crt pki/root.* $1.new/; mv -T $1.new $1; }`
+
+/** Each client writes to each member, always on a new connection. */
+const LOAD = `while :; do
+  for client in early late; do
+    for address in ${ADDRESSES.join(' ')}; do
+      files=$(readlink $client)
+      etcdctl --endpoints=https://$address:2379 --cacert=$files/ca.crt --cert=$files/root.crt --key=$files/root.key \\
+        put /load/$client x >>puts 2>>errors || echo "$client at $address" >>failures
+    done
+  done
+  echo >>passes
+  sleep 0.2
+done`
+
+/** Waits for a whole pass of the load in the present state, and dials each peer port as m1 would. */
+const EXERCISE = `exercise() {
+  local goal=$(($(wc -l <passes) + 2))
+  until [ -s failures ] || [ $(wc -l <passes) -ge $goal ]; do sleep 0.1; done
+  for address in ${ADDRESSES.join(' ')}; do
+    (cd /etc/quorate; curl -sSf -o /dev/null --cacert ca.crt --cert peer.crt --key peer.key https://$address:2380/version)
+  done
+}`
+
+t.test('certificates change', { skip: missingMachines('etcdctl', 'curl', 'useradd') }, async (t) => {
+  const workbench = new Workbench(t)
+  const machines = await Machine.startNetwork(workbench, ADDRESSES)
+  const [m1, , m3] = machines as [Machine, Machine, Machine]
+  // All machines see this directory, which has the /etc/quorate of each under its address.
+  const shared = workbench.directory()
+  const deliver = `deliver() { local target=\${!#}; target=\${target#root@}; cp "\${@:1:$#-1}" ${shared}/\${target%%:*}/; }`
+  const admin = (lines: string): Promise<string> => m1.run(`${deliver}\nscp() { deliver "$@"; }\n${lines}`)
+  for (const [i, machine] of machines.entries()) {
+    await installServices(machine)
+    const own = `${shared}/${ADDRESSES[i]}`
+    await machine.run(`ln -sf quorate /usr/local/bin/etcd\n${unit}mkdir ${own}\nmount --bind ${own} /etc/quorate`)
+    machine.write('/etc/default/etcd', STEADY)
+  }
+  const stops = new Map<Machine, () => Promise<unknown>>()
+  const restart = async (machine: Machine, between = ':'): Promise<void> => {
+    await stops.get(machine)?.()
+    await machine.run(between)
+    stops.set(machine, await machine.begin(start))
+  }
+  const step = async (name: string, run: (t: Test) => Promise<void>): Promise<void> => {
+    if (t.passing()) await t.test(name, run)
+  }
+  const members = async (): Promise<string[]> =>
+    (await admin(`${EXPORTS}${HEALTHY}\netcdctl member list`)).trim().split('\n')
+
+  await step('a cluster with a mistyped address starts once that is corrected', async (t) => {
+    await admin(create.replace('m3=10.0.0.3', 'm3=10.0.0.33'))
+    await restart(m1)
+    await m1.run('until grep -q \'"waiting"\' /var/log/etcd.log; do sleep 0.2; done')
+    t.match(await admin(`quorate cert create m3=10.0.0.3\n${COPY}`), 'Copy the files of m1, m2, m3 to their machines')
+    for (const machine of machines) await restart(machine)
+    t.equal((await members()).length, 3)
+  })
+
+  await step('a further host name needs no restart, and a wiped member still rejoins', async (t) => {
+    await admin(addHost)
+    const named = 'echo 10.0.0.2 db.example >>/etc/hosts\nETCDCTL_ENDPOINTS=https://db.example:2379 etcdctl put a b'
+    t.equal(await admin(EXPORTS + named), 'OK\n')
+    await restart(m3, 'rm -r /var/lib/etcd/default')
+    await admin(`${EXPORTS}${HEALTHY}\nwhile [[ $(etcdctl member list) == *true* ]]; do sleep 0.5; done`)
+    t.equal((await members()).length, 3)
+    t.equal(await admin(`${EXPORTS}ETCDCTL_ENDPOINTS=https://10.0.0.3:2379 etcdctl get a`), 'a\nb\n')
+  })
+
+  await step('no client fails while the CA changes, whether it gets its files first or last', async (t) => {
+    await admin(`${GIVE}\ngive early; give late; cp -rL late old; touch passes failures errors`)
+    const stopLoad = await m1.begin(LOAD)
+    const slowScp = `${GIVE}\n${EXERCISE}\nscp() { give early; deliver "$@"; exercise; }`
+    for (const lines of rounds) await admin(`${slowScp}\n${lines}give late; exercise`)
+    const read = (file: string): string => readFileSync(m1.path(`/var/home/${file}`), 'utf8')
+    t.equal(read('failures'), '', read('errors') || 'no failure')
+    await stopLoad()
+    t.ok(read('puts').match(/^OK$/gm)!.length >= 12 * 6, 'both clients wrote to all members after each copy')
+
+    const statusWith = (ca: string, pair: string): Promise<string> =>
+      m1.run(`curl -s -o /dev/null -w '%{http_code}' --cacert ${ca}/ca.crt --cert ${pair}/root.crt \
+        --key ${pair}/root.key https://10.0.0.2:2379/version || true`)
+    t.same([await statusWith('pki', 'pki'), await statusWith('pki', 'old')], ['200', '000'], 'the old CA is out')
+    await restart(m3)
+    t.equal((await members()).length, 3, 'members accept each other on new links')
+  })
+})
