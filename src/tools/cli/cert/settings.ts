@@ -17,7 +17,7 @@ const HOME = '/etc/quorate'
 const CLIENT_PORT = 2379
 const PEER_PORT = 2380
 
-export interface ClusterSettings {
+interface ClusterSettings {
   /** Peer URLs by the name of their member. */
   readonly peers: ReadonlyMap<string, string>
   readonly token: string
