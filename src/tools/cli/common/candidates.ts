@@ -1,0 +1,83 @@
+// Answers a shell that asks how a command line can go on, in the protocol of cobra's hidden command `__complete`:
+//
+//   a line for each candidate, with its description after a tab
+//   a last line `:4`, or `:0` if the shell may offer file names in their place
+//
+// Each command answers for itself, from the flags that it parses. It gets the question as its first word, and the typed
+// words after it, the last of which is incomplete.
+
+import type { Flag } from './flags.js'
+import { splitCommand } from './split-command.js'
+
+type Candidate = readonly [word: string, description?: string]
+
+/** Starts the word that asks. No argument can contain it, so no key is mistaken for a question. */
+const MARK = '\0'
+const PLAIN = '__completeNoDesc'
+
+/** Returns the word that asks a command, if `name` is one of cobra's hidden commands. */
+export const questionOf = (name: string | undefined): string | undefined =>
+  name === '__complete' || name === PLAIN ? MARK + name : undefined
+
+export const isQuestion = (words: readonly string[]): boolean => words[0]?.startsWith(MARK) === true
+
+/** Offers those of `candidates` that start with the incomplete word. Without any, it allows file names. */
+function answer(words: readonly string[], candidates: readonly Candidate[], start = words.at(-1)!): string {
+  const lines = candidates
+    .filter(([word]) => word.startsWith(start))
+    .map(([word, text]) => (!text || words[0] === MARK + PLAIN ? `${word}\n` : `${word}\t${text}\n`))
+  return `${lines.sort().join('')}:${candidates.length === 0 ? 0 : 4}\n`
+}
+
+/**
+ * Answers for a command without subcommands. A help that ends with `(a, b)` names the values of its flag, and a `usage`
+ * that starts with `{a | b}` those of the first argument.
+ */
+export function answerOfFlags(words: readonly string[], flags: readonly Flag[], usage = ''): string {
+  const [last = '', before = ''] = words.slice(1).reverse()
+  const listIn = (pattern: RegExp, text: string): Candidate[] =>
+    [...(pattern.exec(text)?.[1] ?? '').matchAll(/\w+/g)].map(([word]) => [word])
+  const flagOf = (word: string): Flag | undefined =>
+    flags.find(({ name, short }) => word === `--${name}` || (short !== undefined && word === `-${short}`))
+  const valuesOf = (flag?: Flag): Candidate[] => listIn(/\((\w+(?:, \w+)+)\)$/, flag?.help ?? '')
+  if (words.slice(0, -1).includes('--')) return answer(words, [])
+  if ((flagOf(before)?.kind ?? 'bool') !== 'bool') return answer(words, valuesOf(flagOf(before)))
+  const [, name, value] = /^(-[^=]+)=(.*)/s.exec(last) ?? []
+  if (name !== undefined) return answer(words, valuesOf(flagOf(name)), value)
+  if (!last.startsWith('-')) return answer(words, words.length > 2 ? [] : listIn(/^\{(\w+(?: \| \w+)+)\}/, usage))
+  const names = flags.flatMap(({ name, short, help }): Candidate[] =>
+    short === undefined
+      ? [[`--${name}`, help]]
+      : [
+          [`--${name}`, help],
+          [`-${short}`, help],
+        ],
+  )
+  return answer(words, [...names, ['--help', 'show this help']])
+}
+
+/** Returns the subcommand among the complete words of a question, and the question that is left for it. */
+export function splitQuestion(words: readonly string[]): { name: string | undefined; rest: string[] } {
+  const typed = words.slice(1, -1)
+  const { name, rest } = splitCommand(typed[0] === 'help' ? typed.slice(1) : typed)
+  return { name, rest: [words[0]!, ...rest, words.length > 1 ? words.at(-1)! : ''] }
+}
+
+/** Answers where the name of one of `commands` may come next, or one of `flags`. */
+export function answerOfGroup(
+  words: readonly string[],
+  commands: readonly Candidate[],
+  flags: readonly Flag[],
+): string {
+  const { name, rest } = splitQuestion(words)
+  const isName = name === undefined && splitCommand([...rest.slice(1, -1), 'x']).name !== undefined
+  return isName && !rest.at(-1)!.startsWith('-') ? answer(rest, commands) : answerOfFlags(rest, flags)
+}
+
+/** Returns the flags that all of `commands` take, which may therefore precede the name. */
+export function sharedFlags(commands: readonly { flags: readonly Flag[]; globalFlags?: readonly Flag[] }[]): Flag[] {
+  const lists = commands.map(
+    ({ flags, globalFlags = [] }) => new Map([...globalFlags, ...flags].map((flag) => [flag.name, flag])),
+  )
+  return [...(lists[0]?.values() ?? [])].filter(({ name }) => lists.every((list) => list.has(name)))
+}
