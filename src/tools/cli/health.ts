@@ -6,6 +6,7 @@ import type { RequestOptions } from 'node:https'
 import { errorText } from '../../base/index.js'
 import type { ClientTls } from '../../client/index.js'
 import { httpGet } from '../../net/http-client.js'
+import { answerOfFlags, isQuestion } from './common/candidates.js'
 import { CONNECTION_FLAGS, tlsOf } from './common/connection-flags.js'
 import {
   type Flag,
@@ -79,6 +80,10 @@ export const health = async (
   words: readonly string[],
   { env = process.env, print = printed }: HealthCommandOptions = {},
 ): Promise<number> => {
+  if (isQuestion(words)) {
+    print(answerOfFlags(words, HELP.flags), 'stdout')
+    return 0
+  }
   const parsed = parseWords(words, env)
   if (parsed.kind === 'help') {
     print(helpText(NAME, HELP), 'stdout')

@@ -1,6 +1,7 @@
 // Selects and runs subcommands, and determines the exit code.
 
 import { errorText } from '../../../base/index.js'
+import { answerOfFlags, answerOfGroup, isQuestion, sharedFlags, splitQuestion } from './candidates.js'
 import { ETCDCTL_FLAGS } from './etcdctl.js'
 import { type Flag, type FlagValues, flagHelp, parseFlags, wrongFlagText } from './flags.js'
 import { IS_ETCDCTL, TOOL, asTyped } from './program.js'
@@ -98,6 +99,10 @@ export const runSubcommand = async (
     prefix === undefined ? undefined : { prefix, variables: process.env, names, isExclusive: IS_ETCDCTL }
   const { flags: own, globalFlags = [] } = command
   const further = globalFlags.filter((flag) => !own.some(({ name }) => name === flag.name))
+  if (isQuestion(words)) {
+    out(answerOfFlags(words, [...own, ...further], command.usage))
+    return Exit.ok
+  }
   const parsed = parseFlags([...own, ...further], words, environment)
   if (parsed.kind === 'help') {
     out(helpText(name, command))
@@ -133,10 +138,15 @@ export const runGroup = async (
   words: readonly string[],
   output: CommandOutput = standard,
 ): Promise<number> => {
-  const { name: word = '', rest } = splitCommand(expandHelp(words))
+  const { name: word = '', rest } = isQuestion(words) ? splitQuestion(words) : splitCommand(expandHelp(words))
   const names = Object.keys(commands)
   const first = TOOL === undefined ? names.find((one) => one === word) : commandNamed(word, names)
   if (first !== undefined) return runSubcommand(`${name} ${first}`, commands[first]!, rest, output)
+  if (isQuestion(words)) {
+    const rows = names.map((one) => [one, commands[one]!.summary] as const)
+    output.out(answerOfGroup(words, rows, sharedFlags(Object.values(commands))))
+    return Exit.ok
+  }
   if (word !== '' && word !== 'help') {
     output.err(unknownCommand(asTyped(name), word, names))
     // etcd's tools answer with the help, and succeed.

@@ -10,6 +10,7 @@ import {
   textFlag,
   wrongFlagText,
 } from '../common/flags.js'
+import { answerOfFlags, answerOfGroup, isQuestion, splitQuestion } from '../common/candidates.js'
 import { expandHelp, splitCommand } from '../common/split-command.js'
 import { unknownCommand } from '../common/unknown-command.js'
 import { type Parsed, failed, parsed, quote, splitHostPort } from '../../../base/index.js'
@@ -77,6 +78,10 @@ export interface GatewayValues {
 
 /** `args` are the words after `gateway`. */
 export const parseGatewayArgs = (args: readonly string[]): GatewayRequest => {
+  if (isQuestion(args)) {
+    const isStart = splitQuestion(args).name === 'start'
+    return exit(0, { stdout: isStart ? answerOfFlags(args, FLAGS) : answerOfGroup(args, [['start']], FLAGS) })
+  }
   const { name, rest } = splitCommand(expandHelp(args))
   if (name === 'start') return parseStartArgs(rest)
   if (name === undefined || name === 'help') return exit(0, { stdout: GROUP_HELP })
