@@ -62,23 +62,17 @@ const EXCEPTIONS = {
 /** Tests whose subject is etcdctl or etcdutl. */
 const OF_TOOLS =
   /^Test(CtlV3|UtlV3|AuthCluster$|Issue6361$|MemberReplace|RemoveNonExistingMember$|RestoreCompactionRevBump$)/
-const LEFT_OUT = 'the command is left out (docs/reference/compatibility.md)'
+/** Tests of `--tools` that run with this program as the server too: its etcdutl does not rewrite etcd's files. */
+const ON_OWN_FILES = /^TestCtlV3DefragOffline$/
 const REFUSED = 'expects "context deadline exceeded" for a refused certificate, where the error names the cause'
 /** The same as `EXCEPTIONS`, for `--tools`. */
 const TOOL_EXCEPTIONS = {
   TestCtlV3AuthCertCNWithWithConcurrentOperation: 'gives 400 commands 40 s, which two cores do not manage with Node.js',
   TestCtlV3AuthFromKeyPerm: 'passes an argument that is not UTF-8 (docs/reference/compatibility.md)',
-  TestCtlV3CompletionBash: LEFT_OUT,
-  TestCtlV3DefragOffline: LEFT_OUT,
   TestCtlV3GetRevokedCRL: REFUSED,
   TestCtlV3GetRevokedCRLGRPCOnly: REFUSED,
   TestCtlV3Lock: 'interrupts the command after 200 ms, when Node.js may still be loading it',
-  TestCtlV3MakeMirror: LEFT_OUT,
-  TestCtlV3MakeMirrorModifyDestPrefix: LEFT_OUT,
-  TestCtlV3MakeMirrorNoDestPrefix: LEFT_OUT,
-  TestCtlV3MakeMirrorWithWatchRev: LEFT_OUT,
   TestCtlV3SnapshotCorrupt: "expects etcdutl's wording for a wrong checksum",
-  TestUtlV3CompletionBash: LEFT_OUT,
 }
 
 const root = join(dirname(fileURLToPath(import.meta.url)), '..')
@@ -101,7 +95,7 @@ const readyMark = join(directory, `ready-${VERSION}`)
 if (!existsSync(readyMark)) fetchSuite()
 if (values.proxy && !existsSync(binaryOf('e2e')))
   go('test', '-tags', 'e2e,cluster_proxy', '-c', '-o', binaryOf('e2e'), './e2e')
-const programs = values.tools ? linkTools() : join(directory, 'bin')
+const programs = values.tools ? linkProgram('etcdctl', 'etcdutl') : join(directory, 'bin')
 linkServer('etcd', values.etcd)
 linkServer('etcd-last-release', values.beside)
 const isOneRelease = values.beside === undefined || releaseOf(values.etcd) === releaseOf(values.beside)
@@ -122,11 +116,11 @@ await drain(alone)
 console.log(`${counts.passed} passed, ${counts.failed} failed, ${counts.skipped} skipped`)
 process.exit(counts.failed === 0 && counts.passed > 0 ? 0 : 1)
 
-/** Returns a temporary directory of programs, in which this one has the names of the tools. */
-function linkTools() {
+/** Returns a temporary directory of programs, in which this one has `names`. */
+function linkProgram(...names) {
   const path = mkdtempSync(join(tmpdir(), 'quorate-tools-'))
   process.on('exit', () => rmSync(path, { recursive: true }))
-  for (const tool of ['etcdctl', 'etcdutl']) symlinkSync(quorate, join(path, tool))
+  for (const name of names) symlinkSync(quorate, join(path, name))
   return path
 }
 
@@ -172,8 +166,9 @@ function mixedSkipReason(test) {
 function runTest({ package: name, test }) {
   const excluded = Object.keys(exceptions).flatMap((part) => (part.startsWith(`${test}/`) ? [`^${part}$`] : []))
   if (values.beside !== undefined) excluded.push(...NOT_BESIDE)
+  const bin = values.tools && ON_OWN_FILES.test(test) ? linkProgram('etcd', 'etcdctl', 'etcdutl') : programs
   const command = [
-    ...[binaryOf(name), '-test.v', `-test.timeout=${LIMIT_S}s`, `-bin-dir=${programs}`],
+    ...[binaryOf(name), '-test.v', `-test.timeout=${LIMIT_S}s`, `-bin-dir=${bin}`],
     ...[`-test.run=^${test}$`, `-test.skip=${excluded.join('|')}`],
   ]
   // Own network and process namespaces, so that no process outlives its test.

@@ -1,10 +1,11 @@
 // Commands of the program. Each is loaded only when it is used, so that it does not slow down the start of the others.
 
 import type { Command } from './command.js'
+import { questionOf, splitQuestion } from './common/candidates.js'
 import { ETCDCTL_FLAGS } from './common/etcdctl.js'
 import { TOOL, asTyped } from './common/program.js'
 import { expandHelp, splitCommand } from './common/split-command.js'
-import { ETCDCTL, isLeftOut, refuseLeftOut, runTool } from './etcdctl/root.js'
+import { ETCDCTL, runTool } from './etcdctl/root.js'
 import { endEarlyAsProcessOne, ignoreSignals } from './signals.js'
 
 /** Commands by name. Without one, the arguments are flags of the server. */
@@ -40,16 +41,28 @@ const server: Command = async (args) => {
 /** `args` are the words after the program's name. */
 export const runCommand = async (args: readonly string[]): Promise<number | undefined> => {
   ignoreSignals()
-  if (TOOL !== undefined) return runTool(TOOL, args)
+  const question = questionOf(args[0])
+  const words = question === undefined ? args : [question, ...args.slice(1)]
+  if (TOOL !== undefined) return runTool(TOOL, words)
+  if (question !== undefined) return complete(words)
   const [name, ...rest] = expandHelp(await withCommandFirst(args))
   const load = name !== undefined && Object.hasOwn(SUBCOMMANDS, name) ? SUBCOMMANDS[name] : undefined
   if (load !== undefined) return (await load())(rest)
   if (name === undefined) return server([])
+  // Under the name `etcd`, the help is split between the two outputs as scripts expect it.
+  if (/^--?h(?:elp)?$/.test(name) && asTyped('etcd').startsWith('quorate'))
+    return (await import('./overview.js')).help()
   if (name === '' || name.startsWith('-')) return server([name, ...rest])
-  if (isLeftOut(name)) return refuseLeftOut('etcdctl', name)
   const { unknownCommand } = await import('./common/unknown-command.js')
   process.stderr.write(unknownCommand(asTyped('quorate'), name, Object.keys(SUBCOMMANDS).sort()))
   return 1
+}
+
+/** Answers the question of a shell, or passes it to the command that it is about. */
+async function complete(words: readonly string[]): Promise<number | undefined> {
+  const { name = '', rest } = splitQuestion(words)
+  if (Object.hasOwn(SUBCOMMANDS, name)) return (await SUBCOMMANDS[name]!())(rest)
+  return (await import('./overview.js')).completeServer(words)
 }
 
 /**
@@ -60,7 +73,7 @@ async function withCommandFirst(args: readonly string[]): Promise<readonly strin
   const [, flag] = /^--?([^=]+)/.exec(args[0] ?? '') ?? []
   const { name, rest } = splitCommand(args)
   if (flag === undefined || name === undefined) return args
-  const isCommand = Object.hasOwn(SUBCOMMANDS, name) || isLeftOut(name) || name === 'help'
+  const isCommand = Object.hasOwn(SUBCOMMANDS, name) || name === 'help'
   if (!isCommand && !ETCDCTL_FLAGS.has(flag)) return args
   const { isFlagName } = await import('../../server/config/index.js')
   if (isFlagName(flag)) return args

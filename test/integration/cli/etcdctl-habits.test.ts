@@ -47,7 +47,7 @@ t.test('variables set every flag of the commands that etcdctl lacks', async (t) 
   t.match(await run('get gone/a', env), { code: 0, stdout: 'gone/a\n1\n' })
 })
 
-t.test("etcdctl's other commands work too, or say that they are left out", async (t) => {
+t.test("etcdctl's other commands work too", async (t) => {
   t.match(await run(`${at} member list`), { code: 0, stdout: /^[\da-f]+, started, default, / })
-  t.match(await run(`${at} check perf`), { code: 1, stderr: /^Error: [^\n]*does not have etcdctl's command "check"/ })
+  t.match(await run(`${at} check perf --load=none`), { code: 4, stderr: /^Error: unknown load option none\n$/ })
 })

@@ -41,8 +41,9 @@ t.test('under the name of a tool, the program has its commands and starts no ser
       ['--data-dir=a'],
       { code: 1, stderr: /^Error: unknown flag: --data-dir\nUsage:\n {2}etcdctl-3.7 / },
     ],
-    ['etcdutl', [], { code: 0, stdout: /Commands:\n {2}snapshot .*\n {2}version .*\n\n/ }],
-    ['quorate', ['--help'], { code: 0, stdout: /^ {2}quorate member$/m, stderr: /^ {2}quorate \[flags\]$/m }],
+    ['etcdutl', [], { code: 0, stdout: /Commands:\n {2}completion .*\n {2}defrag .*\n {2}hashkv / }],
+    ['quorate', ['--help'], { code: 0, stdout: /^Usage:\n.*^ {2}member .*^Member:$/ms, stderr: /^$/ }],
+    ['etcd', ['--help'], { code: 0, stdout: /^\nMember:\n/, stderr: /^Usage:\n\n {2}etcd \[flags\]$/m }],
     ['etcd', ['help', 'member', 'add'], { code: 0, stdout: /^ {2}etcd member add <name> .*"etcd options"/ms }],
   ] as const) {
     const child = workbench.spawn(process.execPath, [linkNamed(workbench, name), ...args], { cwd })
@@ -52,8 +53,6 @@ t.test('under the name of a tool, the program has its commands and starts no ser
   t.strictSame(readdirSync(cwd), [])
   t.match(await etcdctl('version'), { code: 0, stdout: /^etcdctl version: 3\.7\.\d+\nAPI version: 3\.7\n$/ })
   t.match(await etcdctl('backup list'), { code: 1, stderr: /unknown command "backup" for "etcdctl"/ })
-  t.match(await etcdctl('make-mirror a'), { code: 1, stderr: /does not have etcdctl's command "make-mirror"/ })
-  t.match(await runnerNamed('etcdutl')('defrag --data-dir a'), { code: 1, stderr: /Run "etcdctl defrag"/ })
 })
 
 t.test('only the name etcdctl gives up the ways of the released commands', async (t) => {

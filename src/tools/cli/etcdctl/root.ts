@@ -1,8 +1,10 @@
 // The program under the names `etcdctl` and `etcdutl`: it has their commands, and never starts a server.
 
 import type { Command } from '../command.js'
+import { answerOfGroup, isQuestion, splitQuestion } from '../common/candidates.js'
 import { asTyped } from '../common/program.js'
 import { commandNamed, expandHelp, splitCommand } from '../common/split-command.js'
+import type * as Etcdutl from '../etcdutl.js'
 import type * as Commands from './commands.js'
 
 type Row = readonly [summary: string, load: () => Promise<Command>]
@@ -11,11 +13,18 @@ type Table = Readonly<Record<string, Row>>
 const load = (name: Exclude<keyof typeof Commands, 'overview'>) => async (): Promise<Command> =>
   (await import('./commands.js'))[name]
 
-/** etcdctl's commands, which quorate has under all its names. */
+const completion: Row = [
+  'Print a script for the completion in a shell',
+  async () => (await import('../completion.js')).completion,
+]
+
+/** etcdctl's commands, which quorate has under all its names. Rare ones stay out of the script that `load` reads. */
 export const ETCDCTL: Table = {
   alarm: ['List and clear alarms', load('alarm')],
   auth: ['Turn authentication on and off', load('auth')],
+  check: ['Measure throughput, latency and memory', async () => (await import('./check.js')).check],
   compaction: ['Discard old history', load('compaction')],
+  completion,
   defrag: ['Return unused space to the file system', load('defrag')],
   del: ['Delete keys', load('del')],
   downgrade: ['Lower the version of the cluster', load('downgrade')],
@@ -24,6 +33,10 @@ export const ETCDCTL: Table = {
   get: ['Read keys', load('get')],
   lease: ['Grant, renew, list and revoke leases', load('lease')],
   lock: ['Hold a lock', load('lock')],
+  'make-mirror': [
+    'Copy keys and their changes to another cluster',
+    async () => (await import('./make-mirror.js')).makeMirror,
+  ],
   member: ['List, add, change and remove members', load('member')],
   'move-leader': ['Make another member the leader', load('moveLeader')],
   options: ['List the flags that these commands share', load('options')],
@@ -37,57 +50,51 @@ export const ETCDCTL: Table = {
 
 const version: Row = ['Print the version of etcd that it matches', load('version')]
 
+const ofEtcdutl = (name: keyof typeof Etcdutl) => async (): Promise<Command> => (await import('../etcdutl.js'))[name]
+
 const TOOLS = {
   etcdctl: { ...ETCDCTL, version },
-  etcdutl: { snapshot: ETCDCTL['snapshot']!, version },
-} satisfies Record<string, Table>
-
-const NO_COMPLETION = 'It has no completion for shells.'
-
-/** Commands of each tool that quorate does not have, with what to do instead. */
-const LEFT_OUT: Readonly<Record<keyof typeof TOOLS, Readonly<Record<string, string>>>> = {
-  etcdctl: {
-    check: "etcd's own etcdctl runs it against quorate.",
-    completion: NO_COMPLETION,
-    'make-mirror': "etcd's own etcdctl runs it against quorate.",
-  },
   etcdutl: {
-    completion: NO_COMPLETION,
-    defrag: 'Run "etcdctl defrag" on the running member.',
-    hashkv: 'Run "etcdctl endpoint hashkv" on the running member, or "quorate verify" on its data directory.',
-    migrate: 'A member converts its data directory when it starts.',
+    completion,
+    defrag: ["Return a stopped member's unused space to the file system", ofEtcdutl('defrag')],
+    hashkv: ['Print the hash of the keys in a snapshot or a stopped member', ofEtcdutl('hashkv')],
+    migrate: ["Not available: it rewrites etcd's own files", ofEtcdutl('migrate')],
+    snapshot: ETCDCTL['snapshot']!,
+    version,
   },
-}
-
-export const isLeftOut = (name: string): boolean => Object.hasOwn(LEFT_OUT.etcdctl, name)
-
-/** Says that `name` is left out, and returns the exit code. */
-export function refuseLeftOut(tool: keyof typeof TOOLS, name: string): number {
-  process.stderr.write(`Error: quorate does not have ${tool}'s command "${name}". ${LEFT_OUT[tool][name]}\n`)
-  return 1
-}
+} satisfies Record<string, Table>
 
 /** `args` are the words after the program's name. */
 export async function runTool(tool: keyof typeof TOOLS, args: readonly string[]): Promise<number | undefined> {
   const table: Table = TOOLS[tool]
+  if (isQuestion(args)) return complete(tool, args)
   if (/^(?:-h|--help)$/.test(args[0] ?? '') && args[1]?.startsWith('-') === false)
     return runTool(tool, [...args.slice(1), '--help'])
   const { name: word, rest } = splitCommand(args)
   if (word === undefined) {
     const { overview } = await import('./commands.js')
-    return overview(
-      tool,
-      Object.entries(table).map(([name, [summary]]) => [name, summary]),
-      rest,
-    )
+    return overview(tool, rowsOf(table), rest)
   }
-  const name = commandNamed(word, [...Object.keys(table), ...Object.keys(LEFT_OUT[tool]), 'help'])
+  const name = commandNamed(word, [...Object.keys(table), 'help'])
   if (name === 'help') return runTool(tool, expandHelp(['help', ...args.slice(args.indexOf(word) + 1)]))
   if (name === undefined) {
     const { unknownCommand } = await import('../common/unknown-command.js')
     process.stderr.write(unknownCommand(asTyped('quorate'), word, Object.keys(table)))
     return 1
   }
-  const row = table[name]
-  return row === undefined ? refuseLeftOut(tool, name) : (await row[1]())(rest)
+  return (await table[name]![1]())(rest)
+}
+
+const rowsOf = (table: Table): [string, string][] => Object.entries(table).map(([name, [summary]]) => [name, summary])
+
+/** Answers the question of a shell, or passes it to the command that it is about. */
+async function complete(tool: keyof typeof TOOLS, words: readonly string[]): Promise<number | undefined> {
+  const table: Table = TOOLS[tool]
+  const { name: word = '', rest } = splitQuestion(words)
+  const name = commandNamed(word, Object.keys(table))
+  if (name !== undefined) return (await table[name]![1]())(rest)
+  const { FORMAT_FLAG, IGNORED_FLAGS } = await import('../common/format.js')
+  const flags = tool === 'etcdutl' ? [FORMAT_FLAG, ...IGNORED_FLAGS] : (await import('./global-flags.js')).GLOBAL_FLAGS
+  process.stdout.write(answerOfGroup(words, [...rowsOf(table), ['help', 'Print the help of a command']], flags))
+  return 0
 }

@@ -1,0 +1,267 @@
+// `make-mirror`: copies keys to another cluster, and then their changes.
+//
+// It reads the keys at one revision, page by page, and puts each. Then it watches from the next revision, and writes
+// each revision as a transaction. One write is in flight at a time, which keeps their order. A write whose outcome is
+// unknown ends the command, as in etcdctl: if it were repeated, the first one could still arrive after later changes.
+
+import { concatBytes } from '../../../base/index.js'
+import { type Endpoint, EtcdError, type MethodOf, hasCode } from '../../../client/index.js'
+import { bytesOfText, etcdserverpb as pb, keyBytesOf, messageOf, modRevisionOf, valueOf } from '../../../proto/index.js'
+import { type FlagValues, boolFlag, intFlag, parseFlags, textFlag, uintFlag } from '../common/flags.js'
+import { reasonOf } from '../common/members.js'
+import { IS_ETCDCTL } from '../common/program.js'
+import { CommandFailed, Exit, badArguments } from '../common/run.js'
+import { endEarlyAsProcessOne } from '../signals.js'
+import { RangePages } from '../keys/pages.js'
+import { Backlog } from './backlog.js'
+import { Context, endAtLimit, requestOf, single } from './context.js'
+import { GLOBAL_FLAGS } from './global-flags.js'
+import { counterOf } from './go-text.js'
+import { eventsOf, typeText } from './print/result.js'
+import { rangeOf } from './requests.js'
+
+const { KVService, WatchService } = pb
+type Event = ReturnType<typeof eventsOf>[number]
+
+const REPORT_MS = 30_000
+/** Changes that wait for the destination. Beyond this they wait at the source, where a compaction can remove them. */
+const BACKLOG_BYTES = 64 * 1024 * 1024
+/** Memory that a waiting change takes beside its key and value. */
+const EVENT_BYTES = 1024
+/** Global flags that apply to both clusters, and those that the destination has with the prefix `dest-`. */
+const SHARED_FLAGS = [
+  ...['command-timeout', 'dial-timeout', 'keepalive-time', 'keepalive-timeout'],
+  ...['max-recv-bytes', 'max-request-bytes'],
+]
+const TLS_FLAGS = ['cacert', 'cert', 'key', 'insecure-transport']
+
+export const makeMirror = single('make-mirror', {
+  args: '<destination>',
+  count: [1, 1],
+  summary: 'Copies keys to another cluster, and then their changes',
+  details: 'It prints the number of copied keys and changes every 30 seconds. Leases are not copied.',
+  flags: [
+    textFlag('prefix', '', 'copy only the keys with this prefix'),
+    textFlag('dest-prefix', '', 'prefix that replaces --prefix at the destination'),
+    boolFlag('no-dest-prefix', 'remove --prefix at the destination'),
+    intFlag('rev', '0', 'copy only the changes from this revision on'),
+    uintFlag('max-txn-ops', '128', 'most changes in one transaction; 0 means any number'),
+    textFlag('dest-cacert', '', '--cacert for the destination'),
+    textFlag('dest-cert', '', '--cert for the destination'),
+    textFlag('dest-key', '', '--key for the destination'),
+    { ...boolFlag('dest-insecure-transport', '--insecure-transport for the destination'), value: 'true' },
+    textFlag('dest-user', '', '--user for the destination'),
+    textFlag('dest-password', '', '--password for the destination'),
+  ],
+  run: async (context, [url = '']) => {
+    endEarlyAsProcessOne()
+    const prefixes = prefixesOf(context.flags)
+    const destination = new Cluster(await destinationOf(context, url), (text) =>
+      text.replace(new RegExp(`--(?=(?:${TLS_FLAGS.join('|')})\\b)`, 'g'), '--dest-'),
+    )
+    const source = new Cluster(context)
+    await destination.logIn()
+    await source.logIn()
+    const mirror = new Mirror(source, destination, prefixes, context.flags.count('max-txn-ops'))
+    const report = setInterval(() => void context.say([String(mirror.copied)]), REPORT_MS)
+    try {
+      await mirror.copyChanges(startOf(context.flags) ?? (await mirror.copyKeys()) + 1)
+    } finally {
+      clearInterval(report)
+    }
+  },
+})
+
+/** Returns the first revision to copy; undefined if the existing keys come first. */
+const startOf = (flags: FlagValues): number | undefined =>
+  flags.count('rev') > 1 ? counterOf(flags.count('rev')) : undefined
+
+interface Prefixes {
+  readonly from: string
+  readonly to: string
+}
+
+function prefixesOf(flags: FlagValues): Prefixes {
+  const [from, to, isRemoved] = [flags.text('prefix'), flags.text('dest-prefix'), flags.isOn('no-dest-prefix')]
+  if (isRemoved && to !== '')
+    throw badArguments('`--dest-prefix` and `--no-dest-prefix` cannot be set at the same time, choose one')
+  if (isRemoved || to !== '' || from === '') return { from, to }
+  // Differs: only etcdctl writes other keys when a mirror is resumed.
+  if (!IS_ETCDCTL || startOf(flags) === undefined) return { from, to: from }
+  process.stderr.write('Warning: with --rev, keys lose their --prefix at the destination. --dest-prefix keeps it.\n')
+  return { from, to }
+}
+
+/** Returns the context that a command would have whose own flags named the destination. */
+async function destinationOf({ flags, input }: Context, url: string): Promise<Context> {
+  if (/^[\s,]*$/.test(url)) throw badArguments('the destination is empty')
+  const [user, password] = [flags.text('dest-user'), flags.text('dest-password')]
+  const isAsked = user !== '' && password === '' && !user.includes(':')
+  const values = [
+    ['endpoints', url],
+    ['user', isAsked ? `${user}:${await input.password('Destination Password: ')}` : user],
+    ['password', password],
+    ...SHARED_FLAGS.map((name) => [name, flags.text(name)]),
+    ...TLS_FLAGS.map((name) => [name, flags.text(`dest-${name}`)]),
+  ]
+  const words = values.flatMap(([name, value]) => (value === '' ? [] : `--${name}=${value}`))
+  const parsed = parseFlags(GLOBAL_FLAGS, words)
+  if (parsed.kind !== 'ok') throw badArguments('invalid flags for the destination')
+  return new Context(parsed.flags)
+}
+
+/** One of the two clusters. Calls wait for it without end once it has been reached. */
+class Cluster {
+  readonly #context: Context
+  /** Rewrites an error, so that it names the flags of this cluster. */
+  readonly #reword: (text: string) => string
+  #isPatient: boolean
+  #isLost = false
+
+  constructor(context: Context, reword = (text: string) => text) {
+    this.#context = context
+    this.#reword = reword
+    this.#isPatient = IS_ETCDCTL && context.flags.text('user') === ''
+  }
+
+  /** Finds a wrong address or password now, and not at the first change. */
+  async logIn(): Promise<void> {
+    const probe = requestOf(KVService.methods.range, { key: Uint8Array.of(0), countOnly: true, serializable: true })
+    try {
+      await this.#call(KVService.methods.range, probe)
+    } catch (error) {
+      if (hasCode(error, 'PERMISSION_DENIED')) return
+      const own = error instanceof CommandFailed ? error.exitCode : Exit.failed
+      throw new CommandFailed(
+        this.#reword(reasonOf(error)),
+        this.#context.isFailedLogin(error) ? Exit.noConnection : own,
+      )
+    }
+  }
+
+  call<Req, Res>(method: MethodOf<Req, Res, 'unary'>, fields: NoInfer<Partial<Req>>): Promise<Res> {
+    return this.#call(method, requestOf(method, fields)).catch(this.#fail)
+  }
+
+  /** Runs `task` at a member, and again at the next when that one is lost. */
+  follow(task: (endpoint: Endpoint) => Promise<void>, signal: AbortSignal): Promise<void> {
+    return this.#follow(task, signal).catch(this.#fail)
+  }
+
+  async #call<Req, Res>(method: MethodOf<Req, Res, 'unary'>, request: Req): Promise<Res> {
+    // `any` alone would give up after the dial timeout.
+    await this.#follow(() => Promise.resolve())
+    return (await this.#context.endpoints()).any(KVService, method, request, { timeoutMs: Infinity })
+  }
+
+  async #follow(task: (endpoint: Endpoint) => Promise<void>, signal?: AbortSignal): Promise<void> {
+    const reached = (endpoint: Endpoint): Promise<void> => {
+      this.#isPatient = true
+      this.#isLost = false
+      return task(endpoint)
+    }
+    const onLost = (error: unknown): void => {
+      endAtLimit(error)
+      if (!this.#isLost) process.stderr.write(`Warning: ${this.#reword(reasonOf(error))}; reconnecting\n`)
+      this.#isLost = true
+    }
+    await (await this.#context.endpoints()).follow(reached, { signal, isPatient: this.#isPatient, onLost })
+  }
+
+  readonly #fail = (error: unknown): never => {
+    throw error instanceof EtcdError ? new CommandFailed(this.#reword(reasonOf(error))) : error
+  }
+}
+
+class Mirror {
+  /** Number of keys and changes that the destination has. */
+  copied = 0
+  readonly #source: Cluster
+  readonly #destination: Cluster
+  readonly #range: ReturnType<typeof rangeOf>
+  readonly #oldPrefixBytes: number
+  readonly #newPrefix: Uint8Array
+  readonly #operationsMax: number
+
+  constructor(source: Cluster, destination: Cluster, { from, to }: Prefixes, operationsMax: number) {
+    this.#source = source
+    this.#destination = destination
+    this.#range = rangeOf('make-mirror', [from], true)
+    this.#oldPrefixBytes = bytesOfText(from).length
+    this.#newPrefix = bytesOfText(to)
+    this.#operationsMax = operationsMax || Infinity
+  }
+
+  /** Returns the revision that was copied. */
+  async copyKeys(): Promise<number> {
+    const pages = new RangePages(
+      { range: (fields) => this.#source.call(KVService.methods.range, fields) },
+      this.#range,
+      0,
+    )
+    while (!pages.isDone) {
+      for (const kv of (await pages.next(false)).kvs) {
+        await this.#destination.call(KVService.methods.put, { key: this.#keyOf(kv), value: valueOf(kv) })
+        this.copied++
+      }
+    }
+    return pages.revision
+  }
+
+  /** Only ends with an error. If that is the source's, the changes that have arrived are written first. */
+  async copyChanges(startRevision: number): Promise<void> {
+    // Progress keeps the revision to resume at ahead of compactions. Fragments bound the size of a response.
+    const fields = { ...this.#range, startRevision, progressNotify: true, fragment: true }
+    const create = messageOf(pb.WatchCreateRequest, fields)
+    const backlog = new Backlog(BACKLOG_BYTES)
+    await this.#source
+      .follow((endpoint) => this.#watch(endpoint, create, backlog), backlog.failed)
+      .finally(() => backlog.drain())
+  }
+
+  /** Keeps the start of `create` at the first revision that is not in the backlog. */
+  async #watch(endpoint: Endpoint, create: pb.WatchCreateRequest, backlog: Backlog): Promise<never> {
+    const request = messageOf(pb.WatchRequest, { createRequest: create })
+    const call = { needsLeader: true, signal: backlog.failed }
+    /** Changes of one revision, which may go on in the next fragment. */
+    let changes: Event[] = []
+    const endRevision = async (): Promise<void> => {
+      const events = changes
+      changes = []
+      create.startRevision = modRevisionOf(events[0]!.kv!) + 1
+      const bytes = events.reduce((sum, { kv }) => sum + kv!.length + EVENT_BYTES, 0)
+      await backlog.add(bytes, () => this.#write(events))
+    }
+    for await (const response of endpoint.stream(WatchService, WatchService.methods.watch, request, call)) {
+      const { header, created, canceled, cancelReason, compactRevision, fragment, events } = response
+      if (compactRevision > 0) throw new CommandFailed('etcdserver: mvcc: required revision has been compacted')
+      if (canceled) throw new CommandFailed(`watch was canceled (${reasonOf(cancelReason)})`)
+      for (const event of eventsOf(response)) {
+        if (changes.length > 0 && modRevisionOf(event.kv!) !== modRevisionOf(changes[0]!.kv!)) await endRevision()
+        changes.push(event)
+      }
+      if (changes.length > 0 && !fragment) await endRevision()
+      if (events.length === 0 && !created) create.startRevision = Math.max(create.startRevision, header!.revision + 1)
+    }
+    throw new EtcdError('UNAVAILABLE', 'the server ended the watch')
+  }
+
+  async #write(events: readonly Event[]): Promise<void> {
+    for (let pos = 0; pos < events.length; pos += this.#operationsMax) {
+      const success = events.slice(pos, pos + this.#operationsMax).map((event) => this.#operationOf(event))
+      await this.#destination.call(KVService.methods.txn, { success })
+      this.copied += success.length
+    }
+  }
+
+  #operationOf(event: Event): pb.RequestOp {
+    const key = this.#keyOf(event.kv!)
+    return typeText(event) === 'PUT'
+      ? messageOf(pb.RequestOp, { requestPut: messageOf(pb.PutRequest, { key, value: valueOf(event.kv!) }) })
+      : messageOf(pb.RequestOp, { requestDeleteRange: messageOf(pb.DeleteRangeRequest, { key }) })
+  }
+
+  #keyOf(keyValue: Uint8Array): Uint8Array {
+    return concatBytes([this.#newPrefix, keyBytesOf(keyValue).subarray(this.#oldPrefixBytes)])
+  }
+}
