@@ -70,6 +70,7 @@ const COMPUTING = [
   'crash/snapshot-crash',
   'crash/space',
   'crash/start-crash',
+  'crash/stopped-store-crash',
   'crash/two-programs-crash',
   'crash/value-files-crash',
   'crash/wal-corruption',

@@ -74,7 +74,7 @@ for (const arch of ARCHITECTURES) {
 const system = new BareSystem(shared, archives, ownArchitecture)
 
 t.test('each command loads', LONG, async (t) => {
-  const commands = [...(await system.run(['--help'])).stdout.matchAll(/^ {2}quorate ([a-z][a-z-]+)$/gm)]
+  const commands = [...(await system.run(['--help'])).stdout.matchAll(/^ {2}([a-z][a-z-]+) {3,}[A-Z]/gm)]
   t.ok(commands.length >= 19)
   for (const [, name] of commands) t.match(await system.run([name!, '--help']), { code: 0, stdout: name }, name!)
   t.match(await system.run(['version']), { code: 0, stdout: version })
