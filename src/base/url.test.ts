@@ -52,13 +52,20 @@ t.test('parses endpoints with and without a scheme', async (t) => {
   }
 })
 
+t.test('an endpoint may have the forms that Go dials', async (t) => {
+  for (const text of [':1', 'http://:1', '[]:1', '[127.0.0.1]:+1', 'http://u:p@127.0.0.1:1?a#b'])
+    t.equal(parseEndpoint(text).target, '127.0.0.1:1', text)
+  t.equal(parseEndpoint('http://[fe80::1%25eth0]:1').target, '[fe80::1%eth0]:1')
+})
+
 t.test('any text gives a target', async (t) => {
   const { below } = seededRandom()
   const parts = ['http', 'https', 'unix', 'unixs', '://', ':', '/', 'a', '[::1]', '2379', '', ' ', 'é', '\n', '%']
   for (let round = 0; round < 5000; round++) {
     const text = Array.from({ length: below(7) }, () => parts[below(parts.length)]!).join('')
     const { target, secure } = parseEndpoint(text)
-    if (typeof target !== 'string' || !text.includes(target.replace(/^unix:/, ''))) t.fail(JSON.stringify(text))
+    if (typeof target !== 'string' || !text.includes(target.replace(/^unix:|^127\.0\.0\.1/, '')))
+      t.fail(JSON.stringify(text))
     if (/^https:\/\//.test(text) && !text.includes('\n') && secure !== true) t.fail(JSON.stringify(text))
   }
 })

@@ -97,8 +97,15 @@ export const parseEndpoint = (text: string): ClientEndpoint => {
     const secure = kind === 'unixs' ? true : undefined
     return { target: `unix:${rest.replace(/^\/+/, '/')}`, secure, fileName: socketName(rest) }
   }
-  if (kind === '' || slashes === undefined) return { target: text, secure: undefined }
-  return { target: rest.replace(/\/.*$/, ''), secure: kind === 'https' }
+  if (kind === '' || slashes === undefined) return { target: dialed(text), secure: undefined }
+  return { target: dialed(unescaped(splitUrl(text).host)), secure: kind === 'https' }
+}
+
+/** Reads an address as Go's dialer does: an empty host is this machine, and any host may stand in brackets. */
+function dialed(text: string): string {
+  const address = splitHostPort(text)
+  if (!address.ok || !/^\+?\d+$/.test(address.value.port)) return text
+  return joinHostPort(address.value.hostname || '127.0.0.1', address.value.port.replace('+', ''))
 }
 
 /** Returns host and port, by default gRPC's; undefined for a socket file and for a target in gRPC's own notation. */
