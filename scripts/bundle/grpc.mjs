@@ -10,6 +10,10 @@ exports.Metadata = require('@grpc/grpc-js/build/src/metadata').Metadata
 exports.status = require('@grpc/grpc-js/build/src/constants').Status
 exports.connectivityState = require('@grpc/grpc-js/build/src/connectivity-state').ConnectivityState
 exports.credentials = require('@grpc/grpc-js/build/src/channel-credentials').ChannelCredentials
+exports.experimental = {
+  registerResolver: require('@grpc/grpc-js/build/src/resolver').registerResolver,
+  statusOrFromError: require('@grpc/grpc-js/build/src/call-interface').statusOrFromError,
+}
 require('@grpc/grpc-js/build/src/resolver-dns').setup()
 require('@grpc/grpc-js/build/src/resolver-uds').setup()
 require('@grpc/grpc-js/build/src/resolver-ip').setup()
