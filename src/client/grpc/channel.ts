@@ -15,6 +15,7 @@ import type { Clock, Codec } from '../../env/index.js'
 import type { MethodOf } from '../link/link.js'
 import { type ClientTls, connectingBy, credentialsOf } from './credentials.js'
 import { type Http2Session, onChunk, onHalfEnd, sessionOf, writerOf } from './internals.js'
+import { type NameLookup, resolvedBy } from './resolver.js'
 import { type ChannelRoute, routeTo } from './route.js'
 
 export interface ChannelOptions {
@@ -22,6 +23,8 @@ export interface ChannelOptions {
   readonly endpoint: ClientEndpoint
   /** IP address to dial in place of the endpoint's host. */
   readonly address?: string | undefined
+  /** Finds the addresses of the host, or of its proxy. Default: the C library. */
+  readonly lookup?: NameLookup | undefined
   /** Ignores the proxy of the environment. */
   readonly isDirect?: boolean
   readonly tls?: ClientTls | undefined
@@ -96,7 +99,9 @@ export class GrpcChannel {
     const route: ChannelRoute = isDirect
       ? { target: endpoint.target, credentials }
       : routeTo(endpoint, credentials, address)
+    const resolved = resolvedBy(options.lookup, route.target)
     const channelOptions = {
+      ...resolved.options,
       'grpc.enable_http_proxy': 0,
       'grpc.max_receive_message_length': -1,
       'grpc.enable_channelz': 0,
@@ -116,7 +121,7 @@ export class GrpcChannel {
         this.#dialed.add(socket.once('close', () => this.#dialed.delete(socket)))
         return connector.connect(socket)
       })
-      const client = new Client(route.target, noting, channelOptions)
+      const client = new Client(resolved.target, noting, channelOptions)
       return client
     }
     this.#client = this.#newClient()

@@ -21,6 +21,8 @@ export interface GrpcLinkOptions {
   readonly endpoint: string
   /** IP address to dial in place of the endpoint's host. */
   readonly address?: string | undefined
+  /** Returns the addresses of a host. Default: the C library. */
+  readonly lookup?: ((host: string) => Promise<readonly string[]>) | undefined
   readonly tls?: ClientTls | undefined
   /** Default: `runtime`. */
   readonly defaultCas?: DefaultCas | undefined
@@ -86,7 +88,8 @@ export class GrpcLink implements Link {
       'grpc.max_send_message_length': options.sendBytesMax ?? -1,
       'grpc.max_receive_message_length': options.receiveBytesMax ?? -1,
     }
-    this.#channel = new GrpcChannel({ clock, endpoint: parsed, address, credentials, settings })
+    const lookup = options.lookup && { addresses: options.lookup, clock }
+    this.#channel = new GrpcChannel({ clock, endpoint: parsed, address, lookup, credentials, settings })
     this.#calls = new UserChannel(this.#channel, user, clock)
     if (pingMs > 0 && keepaliveTimeoutMs !== undefined)
       this.#guard = new SilenceGuard(this.#channel, clock, pingMs + keepaliveTimeoutMs)
