@@ -3,11 +3,12 @@ import { readdirSync } from 'node:fs'
 import t from 'tap'
 import { quorateCommand } from '../../support/quorate-command.js'
 import { serverCommand } from '../../support/server.js'
+import { onTerminal } from '../../support/terminal.js'
 import { waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 import { PACKAGE } from '../../support/program.js'
 
-const ON_TERMINAL = { NODE_OPTIONS: '--import=data:text/javascript,process.stderr.isTTY=true' }
+const ON_TERMINAL = { NODE_OPTIONS: onTerminal('stderr') }
 
 t.test('shows progress on a terminal, and clears its line', async (t) => {
   const workbench = new Workbench(t)

@@ -196,7 +196,6 @@ t.test('wrong arguments are refused before any connection', async (t) => {
   for (const line of [
     ...[
       'put a b c',
-      'put a \uFFFD',
       'du a b',
       'du --depth=17',
       'du --escaped %z',

@@ -5,6 +5,7 @@ import { type Child, cleanEnvironment } from '../../support/child.js'
 import type { CommandResult } from '../../support/etcdctl.js'
 import { quorateCommand } from '../../support/quorate-command.js'
 import { repositoryRoot } from '../../support/repository.js'
+import { onTerminal } from '../../support/terminal.js'
 import type { Workbench } from '../../support/workbench.js'
 
 /** Keeps logins quick. */
@@ -50,7 +51,7 @@ export class Operator {
   /** Starts a command. With `rows`, it takes its input and `output` for a terminal of that height. */
   spawn(args: readonly string[], rows?: number, output: 'stdout' | 'stderr' = 'stdout'): Child {
     const terminal =
-      `--import=data:text/javascript,Object.assign(process.${output},{isTTY:true,rows:${rows}});` +
+      `${onTerminal(output, rows)};` +
       'Object.assign(process.stdin.pause(),{isTTY:true,setRawMode(on){process.stderr.write(`raw=${on};`)}})'
     const env = {
       ...cleanEnvironment(),

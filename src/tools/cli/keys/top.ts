@@ -78,7 +78,7 @@ function enterScreen(): void {
     stdout.write(isShown ? ENTER : LEAVE)
   }
   show(true)
-  process.on('exit', () => show(false))
+  process.prependListener('exit', () => show(false))
   for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => process.exit(0))
   if (!stdin.isTTY) return
   // In raw mode the terminal sends Ctrl-C and Ctrl-Z as bytes.
