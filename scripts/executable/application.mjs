@@ -8,7 +8,7 @@ import { SPARE_FLAG } from './entry-code.mjs'
 /** Files of the bundle that only the library, the client package or people need. */
 const NOT_FOR_THE_PROGRAM = /^(client\/|types\/|index\.|library[.-]|sbom\.|build\.json|THIRD-PARTY)/
 
-const LOAD = "globalThis[Symbol.for('quorate.loadAddon')](module)\n"
+const LOAD = "globalThis[Symbol.for('quorate.loadAddon')]"
 
 /**
  * Returns the blob of a single executable application. `node` is the path of the same version of Node.js for this
@@ -24,9 +24,9 @@ export function applicationOf(bundle, addons, node, directory) {
     if (!NOT_FOR_THE_PROGRAM.test(name) && statSync(join(bundle, name)).isFile()) assets[name] = join(bundle, name)
   }
   generate('import-main.cjs', "import('./main.js')\n")
-  for (const { specifier, path, isOnlyRequired } of addons) {
+  for (const { specifier, path, isOptional } of addons) {
     assets[`addons/${specifier}.node`] = path
-    generate(`addons/${specifier}.cjs`, isOnlyRequired ? LOAD : moduleOf(specifier))
+    generate(`addons/${specifier}.cjs`, isOptional ? `${LOAD}(module, true)\n` : moduleOf(specifier))
   }
   // The blob contains the script's path, so it is relative.
   copyFileSync(join(import.meta.dirname, 'start.cjs'), join(directory, 'start.cjs'))
@@ -40,5 +40,5 @@ export function applicationOf(bundle, addons, node, directory) {
 /** Returns the module that stands for an addon's package. Its second line never runs: it tells `import()` the names. */
 function moduleOf(specifier) {
   const names = Object.keys(createRequire(import.meta.url)(specifier)).sort()
-  return `${LOAD}0 && (module.exports = { ${names.join(', ')} })\n`
+  return `${LOAD}(module)\n0 && (module.exports = { ${names.join(', ')} })\n`
 }

@@ -7,7 +7,7 @@
 //   // 2. Node.js resets the signals that it finds ignored, as nohup leaves SIGHUP, unless they have this flag.
 //   sigaction(SIGHUP, NULL, &action); action.sa_flags |= SA_SIGINFO; sigaction(SIGHUP, &action, NULL);
 //
-//   // 3. Swap the names NODE_OPTIONS and nODE_OPTIONS, so that start.cjs decides which options Node.js sees.
+//   // 3. Swap the names NODE_OPTIONS and nODE_OPTIONS, so that src/host/node-options.ts chooses the options.
 //   for (each text of envp) if ((text[0] | 0x20) == 'n' && !strncmp(text + 1, REST, 12)) text[0] ^= 0x20;
 //
 //   // 4. Where V8 would crash for lack of such memory, run without its compilers.

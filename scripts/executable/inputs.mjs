@@ -24,8 +24,8 @@ export function nodeFor(arch, directory) {
 
 /**
  * Unpacks the addons below `directory`. Each has the `specifier` by which the bundle loads it, the `path` of its shared
- * library, the `packages` that it comes from, and the paths of its `licences`. One that `isOnlyRequired` is never
- * imported.
+ * library, the `packages` that it comes from, and the paths of its `licences`. One that `isOptional` is never
+ * imported, and the program runs without it.
  */
 export function addonsFor(arch, directory) {
   const locked = readJson(join(root, 'package-lock.json')).packages
@@ -48,7 +48,7 @@ export function addonsFor(arch, directory) {
       path: binding,
       packages: [koffi],
       licences: from('koffi', ['LICENSE.txt']),
-      isOnlyRequired: true,
+      isOptional: true,
     },
     inRust('bcrypt', ['LICENSE', 'LICENSE.rust-bcrypt']),
     inRust('crc32', ['LICENSE']),

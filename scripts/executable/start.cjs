@@ -13,13 +13,6 @@ const DIRECTORY = `${process.execPath}/`
 const DIRECTORY_URL = pathToFileURL(DIRECTORY).href
 /** Name in /proc of the files that entry-code.mjs creates, one for each addon. */
 const MEMORY_FILE = '/memfd:quorate-addon'
-/** The name that entry-code.mjs gives to NODE_OPTIONS. */
-const HIDDEN_OPTIONS = 'nODE_OPTIONS'
-/** Options that load code from the disk, or let a debugger run it. */
-const RUNS_CODE =
-  /^(-r|--(require|import|loader|experimental-loader|inspect|inspect-brk|inspect-wait|snapshot-blob))(=|$)/
-
-applyNodeOptions()
 
 const files = new Map(getAssetKeys().map((name) => [DIRECTORY + name, Buffer.from(getRawAsset(name))]))
 // See src/base/embedded-files.ts.
@@ -46,31 +39,8 @@ registerHooks({
 // This script cannot import modules itself.
 createRequire(`${DIRECTORY}start.cjs`)('./import-main.cjs')
 
-/**
- * Takes from NODE_OPTIONS what only tunes Node.js, and starts again with it; returns if there is nothing. Hosts set the
- * variable for other programs, to load agents for example, and such code does not belong into a database.
- */
-function applyNodeOptions() {
-  const { [HIDDEN_OPTIONS]: given, ...env } = process.env
-  if (given === undefined) return
-  delete process.env[HIDDEN_OPTIONS]
-  // As Node.js splits them. A word without a dash is the value of the option before it.
-  const words = given.match(/(?:"(?:\\.|[^"\\])*"|[^ "])+/gs) ?? []
-  let isKept = false
-  const kept = words.filter((word) => {
-    const plain = word.replace(/["\\]/g, '').replaceAll('_', '-')
-    return plain.startsWith('-') ? (isKept = !RUNS_CODE.test(plain)) : isKept
-  })
-  if (kept.length === 0) return
-  // The entry code swaps the names again, so this time Node.js sees the options.
-  process.execve(process.execPath, [process.argv0, ...process.argv.slice(2)], {
-    ...env,
-    [HIDDEN_OPTIONS]: kept.join(' '),
-  })
-}
-
-/** Loads the shared library beside `module`, or exits with the remedy. */
-function loadAddon(module) {
+/** Loads the shared library beside `module`. A failure is thrown if it `isOptional`, and else exits with the remedy. */
+function loadAddon(module, isOptional = false) {
   const library = files.get(module.filename.replace(/\.cjs$/, '.node'))
   try {
     loadFromMemory(module, library)
@@ -78,6 +48,7 @@ function loadAddon(module) {
     try {
       loadFromDisk(module, library)
     } catch (second) {
+      if (isOptional) throw second
       const remedies = `${error.message}; set TMPDIR to a directory for programs (${second.message})`
       writeSync(2, `quorate cannot load its native code: ${remedies}; or install quorate's npm package instead.\n`)
       process.exit(1)

@@ -11,7 +11,7 @@ import { getSystemErrorName } from 'node:util'
 import type * as Koffi from 'koffi'
 
 /** A call of a C function. Returns its result, or the negated `errno`. */
-type Call = (...args: readonly (number | Uint8Array | null)[]) => number
+type Call = (...args: readonly (number | Uint8Array | readonly (Uint8Array | null)[] | null)[]) => number
 
 // Linux has these values on x64, arm64 and arm.
 const [AF_UNIX, SOCK_DGRAM, SOCK_NONBLOCK, SOCK_CLOEXEC] = [1, 2, 0o4000, 0o2000000]
@@ -19,11 +19,15 @@ const [LOCK_EX, LOCK_NB, F_OFD_SETLK] = [2, 4, 37]
 const [F_RDLCK, F_WRLCK] = [0, 1]
 const [IPPROTO_TCP, TCP_KEEPINTVL, TCP_KEEPCNT] = [6, 5, 6]
 const PR_SET_NAME = 15
+const [F_SETFD, POLLIN, POLLOUT, SIG_IGN, WNOHANG] = [2, 1, 4, 1, 1]
+const [ECHO, TCSANOW, POSIX_SPAWN_SETSIGDEF] = [8, 0, 4]
+/** Offset of `c_lflag` in `struct termios`. */
+const LOCAL_FLAGS_AT = 12
 const SA_RESTORER = 0x04000000
 /** Offset of `sa_flags` in `struct sigaction` on x64. */
 const SA_FLAGS_AT = 136
 /** More than any structure that is passed here. */
-const STRUCT_BYTES = 256
+const STRUCT_BYTES = 512
 
 /** Offset that no file reaches. */
 const FAR_OFFSET = 2n ** 62n
@@ -106,6 +110,74 @@ export function wasActionSet(signal: NodeJS.Signals): boolean | undefined {
     return undefined
   return (action.readUInt32LE(SA_FLAGS_AT) & SA_RESTORER) !== 0
 }
+
+/** Unlike a listener, this action passes to other programs. */
+export const ignoreSignal = (signal: NodeJS.Signals): void =>
+  void bind('long signal(int, long)')?.(constants.signals[signal], SIG_IGN)
+
+/** Lets a descriptor stay open in the programs that this one executes. */
+export const keepOnExec = (fd: number): void => void bind('int fcntl(int, int, long)')?.(fd, F_SETFD, 0)
+
+/** Reports whether a read, or a write of up to 4 KiB, would return at once; undefined without the binding. */
+export function isReady(fd: number, call: 'read' | 'write'): boolean | undefined {
+  // `struct pollfd`: the descriptor, then 16 bits each of wanted and found events.
+  const wanted = new Uint8Array(Int32Array.of(fd, call === 'read' ? POLLIN : POLLOUT).buffer)
+  const count = bind('int poll(void *, unsigned long, int)')?.(wanted, 1, 0)
+  if (count === -constants.errno.EINTR) return false
+  return count === undefined || count < 0 ? undefined : count > 0
+}
+
+/** Stops the echo of a terminal, and returns a function that undoes only that. Undefined if it could not. */
+export function hideEcho(fd: number): (() => void) | undefined {
+  /** Returns the previous bit. */
+  const setEcho = (bit: number): number | undefined => {
+    const settings = Buffer.alloc(STRUCT_BYTES)
+    if (bind('int tcgetattr(int, void *)')?.(fd, settings) !== 0) return undefined
+    const flags = settings.readInt32LE(LOCAL_FLAGS_AT)
+    settings.writeInt32LE((flags & ~ECHO) | bit, LOCAL_FLAGS_AT)
+    return bind('int tcsetattr(int, int, const void *)')?.(fd, TCSANOW, settings) === 0 ? flags & ECHO : undefined
+  }
+  const before = setEcho(0)
+  return before === undefined ? undefined : () => void setEcho(before)
+}
+
+/**
+ * Starts a program of the PATH without input, and returns its process ID; undefined if it could not. Signals stay
+ * ignored, except for the two that Node.js ignores by itself, and SIGQUIT, as in Go.
+ */
+export function spawnProgram(args: readonly Uint8Array[], env: readonly Uint8Array[]): number | undefined {
+  const spawn = bind('int posix_spawnp(void *, const void *, const void *, const void *, const void **, const void **)')
+  if (spawn === undefined) return undefined
+  const text = (bytes: Uint8Array): Buffer => Buffer.concat([bytes, Buffer.of(0)])
+  const [actions, attributes, defaults] = [0, 1, 2].map(() => Buffer.alloc(STRUCT_BYTES)) as [Buffer, Buffer, Buffer]
+  const { SIGPIPE, SIGXFSZ, SIGQUIT } = constants.signals
+  defaults.writeUInt32LE([SIGPIPE, SIGXFSZ, SIGQUIT].reduce((bits, signal) => bits | (1 << (signal - 1)), 0))
+  const open = bind('int posix_spawn_file_actions_addopen(void *, int, const void *, int, unsigned int)')
+  const prepared = [
+    bind('int posix_spawn_file_actions_init(void *)')?.(actions),
+    open?.(actions, 0, Buffer.from('/dev/null\0'), 0, 0),
+    bind('int posix_spawnattr_init(void *)')?.(attributes),
+    bind('int posix_spawnattr_setsigdefault(void *, const void *)')?.(attributes, defaults),
+    bind('int posix_spawnattr_setflags(void *, short)')?.(attributes, POSIX_SPAWN_SETSIGDEF),
+  ]
+  const pid = Buffer.alloc(4)
+  const words = args.map(text)
+  const isStarted =
+    prepared.every((result) => result === 0) &&
+    spawn(pid, words[0]!, actions, attributes, [...words, null], [...env.map(text), null]) === 0
+  bind('int posix_spawn_file_actions_destroy(void *)')?.(actions)
+  return isStarted ? pid.readInt32LE() : undefined
+}
+
+/** Returns the status of wait(2) for a program of `spawnProgram`; undefined while it runs. */
+export function waitStatus(pid: number): number | undefined {
+  const status = Buffer.alloc(4)
+  const found = checked(bind('int waitpid(int, void *, int)')!(pid, status, WNOHANG), 'waitpid')
+  return found === 0 ? undefined : status.readInt32LE()
+}
+
+/** Ends the process without waiting for its threads. Returns only without the binding. */
+export const exitAtOnce = (code: number): void => void bind('void _exit(int)')?.(code)
 
 /** Returns the free pages of the C library's heap to the system. Does nothing without glibc. */
 export const trimHeap = (): void => void bind('int malloc_trim(size_t)')?.(0)

@@ -2,7 +2,7 @@
 
 import { closeSync, constants, existsSync, fstatSync, openSync, writeSync } from 'node:fs'
 import { JOURNAL_SOCKET, type LogLevel, isJournalStream, journalEntry, messageOf, withPriority } from './journal.js'
-import { type DatagramSocket, datagramSocket } from './libc.js'
+import { type DatagramSocket, datagramSocket, isReady } from './libc.js'
 import { RotatingFile, type RotationOptions } from './rotating-file.js'
 
 /** Accepts whole lines. */
@@ -50,6 +50,8 @@ const OPEN_ERRORS: Readonly<Record<string, string>> = {
 
 /** Maximum of bytes kept for an output that does not accept them; further lines are dropped. */
 const UNWRITTEN_MAX = 1024 * 1024
+/** Bytes that a pipe with any room takes without blocking. */
+const PIPE_BYTES = 4096
 const RETRY_MS = 20
 /** Retries for which the end of the process waits for a slow reader. */
 const LAST_RETRIES = 50
@@ -65,10 +67,23 @@ interface Sink {
 
 const plain = (text: string): Buffer => Buffer.from(text)
 
+/**
+ * Other programs may share a pipe or socket, so it must stay blocking: each write first asks whether there is room.
+ * Without the C library, a reader that stalls stops the program, as it stops etcd.
+ */
 function standardStream(name: keyof typeof STANDARD): Sink {
-  // Node.js makes a pipe or socket non-blocking when it creates the stream.
-  const fd = process[name].fd ?? STANDARD[name]
-  return { encode: isJournalStream(fd) ? withPriority : plain, write: (bytes) => writeSync(fd, bytes) }
+  const fd = STANDARD[name]
+  const encode = isJournalStream(fd) ? withPriority : plain
+  const found = fstatSync(fd)
+  const asksFirst = (found.isFIFO() || found.isSocket()) && isReady(fd, 'write') !== undefined
+  const write = (bytes: Buffer): number => {
+    if (!asksFirst) return writeSync(fd, bytes)
+    if (isReady(fd, 'write') === false) throw Object.assign(new Error(`${name} is full`), { code: 'EAGAIN' })
+    return writeSync(fd, bytes.subarray(0, PIPE_BYTES))
+  }
+  // In a program that embeds a member, creating the stream of Node.js makes the descriptor non-blocking.
+  if (!asksFirst) void process[name]
+  return { encode, write }
 }
 
 /** Differs: without the journal's socket, lines go to standard error; etcd does not start. Exported for its test. */
@@ -130,7 +145,8 @@ class QueuedOutput implements LogOutput {
     this.#flush()
     if (this.#unwrittenBytes === 0 || this.#retry !== undefined) return
     this.#retry = setInterval(() => this.#flush(), RETRY_MS).unref()
-    process.on('exit', this.#finish)
+    // Other listeners close the standard streams.
+    process.prependListener('exit', this.#finish)
   }
 
   async close(): Promise<void> {

@@ -8,6 +8,7 @@ import type { Logger } from '../env/index.js'
 import { cgroupLimit } from './cgroup.js'
 import { setThreadName, wasActionSet } from './libc.js'
 import { invokedName, readText } from './machine.js'
+import { ignoredNodeOptions } from './node-options.js'
 
 /** Threads of a member, and a few to spare. Node.js and LevelDB abort without a word when they cannot create one. */
 const THREADS_NEEDED = 16
@@ -43,6 +44,8 @@ export function warnOfHostLimits(logger: Logger, read = readText): void {
       remedy: "remove MemoryDenyWriteExecute from the unit, or allow SELinux's execmem",
     })
   }
+  const options = ignoredNodeOptions()
+  if (options.length > 0) logger.info('ignoring options of NODE_OPTIONS', { options })
   const ofUser = Number(/^Max processes +(\d+)/m.exec(read('/proc/self/limits'))?.[1] ?? Infinity)
   const limit = Math.min(ofUser, cgroupLimit(read, 'pids'))
   if (limit < THREADS_NEEDED) {

@@ -1,10 +1,30 @@
 // The thread of `ProgramThread`. It gives each command its own streams, variables and exit.
-import { Readable, Writable } from 'node:stream'
+import fs from 'node:fs'
+import { syncBuiltinESMExports } from 'node:module'
+import { Writable } from 'node:stream'
+import tty from 'node:tty'
 import { parentPort, workerData } from 'node:worker_threads'
 import type { Invocation } from './own-etcdctl.js'
 
 process.argv[1] = workerData as string
 process.setMaxListeners(0)
+
+// Commands read descriptor 0 themselves. Here it looks like a file with the bytes of `input`.
+let input = Buffer.alloc(0)
+const { fstatSync, readSync } = fs
+Object.assign(tty, { isatty: () => false })
+Object.assign(fs, {
+  fstatSync: (...args: Parameters<typeof fstatSync>) =>
+    args[0] === 0 ? { isFile: (): boolean => true } : fstatSync(...args),
+  readSync: (...args: Parameters<typeof readSync>) => {
+    if (args[0] !== 0) return readSync(...args)
+    const count = input.copy(args[1] as Buffer)
+    input = input.subarray(count)
+    return count
+  },
+})
+syncBuiltinESMExports()
+
 const { runCommand } = await import('#src/tools/cli/index.js')
 
 const replace = (name: string, value: unknown): unknown =>
@@ -19,7 +39,7 @@ async function run({ args, stdin = '', env = {} }: Invocation): Promise<void> {
     }
     replace(name, new Writable({ write }))
   }
-  replace('stdin', Readable.from([Buffer.from(stdin, 'latin1')]))
+  input = Buffer.from(stdin, 'latin1')
   let exitCode: number | undefined
   replace('exit', (code: number) => (exitCode = code))
   Object.assign(process.env, env)

@@ -10,7 +10,7 @@ import { reasonOf } from './common/members.js'
 import { IS_ETCDCTL } from './common/program.js'
 import { ProgressLine } from './common/progress.js'
 import { CommandFailed, Exit, type Subcommand, badArguments, onlyArgument } from './common/run.js'
-import { GLOBAL_FLAGS, serversOf } from './etcdctl/global-flags.js'
+import { GLOBAL_FLAGS, givenEndpoints, serversOf } from './etcdctl/global-flags.js'
 import { salvage } from './snapshot-salvage.js'
 
 export const save: Subcommand = {
@@ -37,7 +37,8 @@ export const save: Subcommand = {
     if (flags.isGiven(KEYS_FLAG.name)) process.stderr.write('Warning: the snapshot is not encrypted\n')
     if (flags.isGiven('data-dir')) return writeEtcdDatabase(flags, args)
     const path = onlyArgument(args, 'snapshot save expects one argument <filename>')
-    if (flags.list('endpoints').length === 0) throw badArguments('--endpoints is empty')
+    if (givenEndpoints(flags).length === 0)
+      throw new CommandFailed('--endpoints is empty', IS_ETCDCTL ? Exit.interrupted : Exit.badArguments)
     const { endpoints: urls, options: connection } = await serversOf(flags)
     if (IS_ETCDCTL && urls.length > 1) {
       const message = `snapshot must be requested to one selected node, not multiple [${urls.join(' ')}]`

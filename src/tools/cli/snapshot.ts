@@ -1,11 +1,23 @@
 // `quorate snapshot save|status|restore`, compatible with etcdctl and etcdutl.
 
+import { keepIgnoredSignals } from '../../host/index.js'
 import type { Command } from './command.js'
 import { TOOL } from './common/program.js'
 import { exitWith, runGroup } from './common/run.js'
+import { GLOBAL_FLAGS } from './etcdctl/global-flags.js'
 import { restore } from './snapshot-restore.js'
 import { save } from './snapshot-save.js'
 import { status } from './snapshot-status.js'
 
-export const snapshot: Command = (words) =>
-  runGroup('quorate snapshot', { ...(TOOL !== 'etcdutl' && { save }), status, restore }, words).then(exitWith)
+/** Scripts for etcdctl up to 3.5 pass their connection flags to all three commands. */
+const IGNORING = { globalFlags: GLOBAL_FLAGS }
+
+const COMMANDS =
+  TOOL === 'etcdutl'
+    ? { status, restore }
+    : { save, status: { ...status, ...IGNORING }, restore: { ...restore, ...IGNORING } }
+
+export const snapshot: Command = (words) => {
+  keepIgnoredSignals(TOOL !== undefined)
+  return runGroup('quorate snapshot', COMMANDS, words).then(exitWith)
+}

@@ -39,6 +39,21 @@ t.test("variables set only etcdctl's global flags", async (t) => {
   t.match(await run(save, { ...env, ETCDCTL_DATA_DIR: workbench.directory() }), { code: 0, stdout: /saved/ })
 })
 
+t.test('a variable with an invalid value gets a warning, and a valid U+FFFD none', async (t) => {
+  const stderr = /^Warning: invalid value "yes" for ETCDCTL_DEBUG: .*; using false\n$/
+  t.match(await run(`${at} put debug 1`, { ETCDCTL_DEBUG: 'yes' }), { code: 0, stdout: 'OK\n', stderr })
+  // Other systems hide whether the bytes were valid.
+  if (process.platform === 'linux') t.match(await run(`${at} put a \uFFFD`), { code: 0, stderr: /^$/ })
+})
+
+t.test('the commands for snapshot files ignore connection flags', async (t) => {
+  const directory = workbench.directory()
+  const flags = `${at} --cacert none --cert=none --key none --user=root`
+  await run(`${at} snapshot save ${directory}/a.db`)
+  t.match(await run(`${flags} snapshot status ${directory}/a.db -w json`), { code: 0, stdout: /^\{"hash"/ })
+  t.match(await run(`snapshot restore ${directory}/a.db --data-dir ${directory}/data ${flags}`), { code: 0 })
+})
+
 t.test('variables set every flag of the commands that etcdctl lacks', async (t) => {
   await run(`${at} put gone/a 1`)
   await run(`${at} del gone/a`)

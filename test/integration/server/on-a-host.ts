@@ -1,6 +1,6 @@
 // What a host sees of a member's process. The npm package and the executable must both pass.
 import { spawnSync } from 'node:child_process'
-import { readFileSync, readdirSync } from 'node:fs'
+import { constants, readFileSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Test } from 'tap'
 import { DatagramReceiver } from '#support/host/datagrams.js'
@@ -55,6 +55,13 @@ export function testOnAHost(t: Test, program: Command): void {
     )
     member.signal('SIGHUP')
     await waitFor('the end', () => !member.running)
+  })
+
+  void t.test('the pipe of its log stays blocking for the programs that share it', { skip }, async (t) => {
+    const member = await start(t, program, ['--log-outputs=stdout,stderr'])
+    t.equal(await put(member), 200)
+    for (const fd of [1, 2])
+      t.equal(parseInt(/flags:\s+(\d+)/.exec(procFile(member, `fdinfo/${fd}`))![1]!, 8) & constants.O_NONBLOCK, 0)
   })
 
   void t.test('under nohup it survives a hang-up', { skip }, async (t) => {

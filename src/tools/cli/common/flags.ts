@@ -2,6 +2,7 @@
 // arguments, in any order.
 
 import { parseBoolean, parseDuration, parseInteger, quote, suggestionFor } from '../../../server/config/index.js'
+import { csvFields } from './csv.js'
 import { ETCDCTL_FLAGS } from './etcdctl.js'
 
 export interface Flag {
@@ -36,7 +37,10 @@ export type ParsedFlags =
       readonly kind: 'ok'
       readonly flags: FlagValues
       readonly args: readonly string[]
-      /** One for each flag whose value stands for its absence, without which a command may restore or delete more. */
+      /**
+       * One for each ignored variable, and for each flag whose value stands for its absence, without which a command
+       * may restore or delete more.
+       */
       readonly warnings: readonly string[]
     }
   | { readonly kind: 'help' }
@@ -73,9 +77,10 @@ export class FlagValues {
     return this.#given.get(name) ?? [this.text(name)]
   }
 
-  /** Items of a comma-separated flag that may be repeated, without empty ones. */
+  /** Items of a comma-separated flag that may be repeated, without empty ones. An item may stand in quotes. */
   list(name: string): string[] {
-    return this.texts(name).flatMap((text) => text.split(',').flatMap((item) => item.trim() || []))
+    const itemsOf = (text: string): string[] => (text.includes('"') ? csvFields(text) : undefined) ?? text.split(',')
+    return this.texts(name).flatMap((text) => itemsOf(text).flatMap((item) => item.trim() || []))
   }
 
   text(name: string): string {
@@ -119,8 +124,9 @@ export const parseFlags = (
   /** How each flag got its last value, by the flag's name. */
   const sources = new Map<string, string>()
   const wrong = (message: string): ParsedFlags => ({ kind: 'wrong', message })
+  const ignored: string[] = []
 
-  for (const { name, kind } of environment === undefined ? [] : known) {
+  for (const { name, kind, value } of environment === undefined ? [] : known) {
     const variable = `${environment!.prefix}_${name.toUpperCase().replaceAll('-', '_')}`
     const text = environment!.variables[variable]
     if (text === undefined || environment!.names?.has(name) === false) continue
@@ -128,9 +134,15 @@ export const parseFlags = (
     if (text !== '' || !ETCDCTL_FLAGS.has(name)) sources.set(name, variable)
     if (text === '') continue
     const problem = valueError(kind, text)
-    if (problem !== undefined) return wrong(`invalid value ${quote(text)} for ${variable}: ${problem}`)
-    texts.set(name, text)
-    given.set(name, [text])
+    // etcdctl goes on, with a switch turned off. Hosts have such variables, for example ETCDCTL_DEBUG=yes.
+    const used = problem === undefined ? text : kind === 'bool' ? 'false' : value
+    if (problem !== undefined) {
+      const message = `invalid value ${quote(text)} for ${variable}: ${problem}`
+      if (!ETCDCTL_FLAGS.has(name)) return wrong(message)
+      ignored.push(`${message}; using ${used}`)
+    }
+    texts.set(name, used)
+    given.set(name, [used])
   }
 
   const named = new Set<string>()
@@ -183,7 +195,7 @@ export const parseFlags = (
     const state = isEmpty ? 'empty' : isZeroAbsent === true && flags.count(name) === 0 ? '0' : undefined
     return sources.has(name) && state !== undefined ? `${sources.get(name)} is ${state}, as from an unset variable` : []
   })
-  return { kind: 'ok', flags, args, warnings }
+  return { kind: 'ok', flags, args, warnings: [...ignored, ...warnings] }
 }
 
 /** Returns undefined for words that are not flags, such as `--=x`. */

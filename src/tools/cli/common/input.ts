@@ -1,35 +1,75 @@
-// Reads lines and passwords from standard input. One command may read both, so what follows a line is kept.
+// Reads lines and passwords from standard input, which the commands of a script share. It reads the descriptor itself:
+// `process.stdin` would read ahead, and make a pipe non-blocking for all who have it.
 
+import { fstatSync, readSync } from 'node:fs'
+import { setTimeout as pause } from 'node:timers/promises'
+import { isatty } from 'node:tty'
+import { errorText } from '../../../base/index.js'
+import { hideEcho, isReady } from '../../../host/index.js'
 import { IS_ETCDCTL } from './program.js'
+import { CommandFailed, Exit } from './run.js'
 
+const STDIN = 0
 const [INTERRUPT, END_OF_TEXT, BACKSPACE, LINE_FEED, RETURN, ERASE_LINE, DELETE] = [3, 4, 8, 10, 13, 21, 127]
+/** etcdctl reads this far ahead of a line, except for a password. */
+const LINE_CHUNK_BYTES = 4096
+const CHUNK_BYTES = 65_536
+/** Interval of the checks for input while the command must not block. */
+const POLL_MS = 25
+const STOP_SIGNALS = ['SIGINT', 'SIGTERM', 'SIGQUIT'] as const
+
+/** Returns the next bytes; none at the end of the input. */
+type Read = () => Promise<Buffer>
+
+const lineEnd = (chunk: Buffer): number => chunk.indexOf(LINE_FEED)
 
 export class Input {
   #chunks: AsyncIterator<Buffer, undefined> | undefined
   #unread: Buffer = Buffer.alloc(0)
 
-  /** Returns a line without its end; undefined if the input ends before the line does. */
-  async line(): Promise<Buffer | undefined> {
-    const { bytes, isWhole } = await this.#until((chunk) => chunk.indexOf(LINE_FEED))
+  /**
+   * Returns a line without its end; undefined if the input ends before the line does. Unless `isAside`, nothing else
+   * runs while it waits.
+   * @throws CommandFailed
+   */
+  async line({ isAside = false } = {}): Promise<Buffer | undefined> {
+    const read = (): Promise<Buffer> => (isAside ? this.#readAside(LINE_CHUNK_BYTES) : readBlocking(LINE_CHUNK_BYTES))
+    const { bytes, isWhole } = await this.#until(lineEnd, read, Exit.badInput)
     return isWhole ? bytes : undefined
   }
 
+  /** @throws CommandFailed */
   async rest(): Promise<Buffer> {
-    return (await this.#until(() => -1)).bytes
+    const read = (): Promise<Buffer> => readBlocking(CHUNK_BYTES)
+    return (await this.#until(() => -1, read)).bytes
   }
 
-  /** Reads a line, which a terminal does not show. Only etcdctl prompts on standard output. */
+  /**
+   * Reads one line and no byte more. A terminal does not show it. Only etcdctl prompts on standard output.
+   * @throws CommandFailed
+   */
   async password(prompt: string): Promise<string> {
-    const { stdin } = process
     const output = IS_ETCDCTL ? process.stdout : process.stderr
-    // The echo ends before the prompt invites typing.
-    if (stdin.isTTY) stdin.setRawMode(true)
-    try {
+    const ask = (read: Read) => async (): Promise<string> => {
       output.write(prompt)
-      if (stdin.isTTY) return await this.#typed()
-      return (await this.#until((chunk) => chunk.indexOf(LINE_FEED))).bytes.toString().replace(/\r$/, '')
+      return (await this.#until(lineEnd, read)).bytes.toString().replace(/\r$/, '')
+    }
+    try {
+      if (!isatty(STDIN)) return await ask(() => readBlocking(1))()
+      // The echo ends before the prompt invites typing.
+      const showEcho = hideEcho(STDIN)
+      if (showEcho !== undefined)
+        return await restoring(
+          showEcho,
+          ask(() => this.#readAside(1)),
+        )
+      process.stdin.setRawMode(true)
+      output.write(prompt)
+      return await restoring(
+        () => process.stdin.setRawMode(false),
+        () => this.#typed(),
+      )
     } finally {
-      if (stdin.isTTY) stdin.setRawMode(false)
       if (prompt !== '') output.write('\n')
     }
   }
@@ -37,14 +77,12 @@ export class Input {
   /** Does the editing that a terminal leaves to the program in raw mode. */
   async #typed(): Promise<string> {
     const ends: readonly number[] = [INTERRUPT, END_OF_TEXT, LINE_FEED, RETURN]
-    const { bytes } = await this.#until((chunk) => {
+    const findEnd = (chunk: Buffer): number => {
       const end = chunk.findIndex((byte) => ends.includes(byte))
-      if (chunk[end] !== INTERRUPT) return end
-      process.stdin.setRawMode(false)
-      process.kill(process.pid, 'SIGINT')
-      // Process 1 is not ended by the signal.
-      return process.exit(130)
-    })
+      if (chunk[end] === INTERRUPT) process.emit('SIGINT', 'SIGINT')
+      return end
+    }
+    const { bytes } = await this.#until(findEnd, () => this.#readStream())
     const characters: string[] = []
     for (const character of bytes.toString()) {
       const code = character.charCodeAt(0)
@@ -55,25 +93,79 @@ export class Input {
     return characters.join('')
   }
 
-  /** Reads up to the byte that `findEnd` finds, and drops that byte. */
-  async #until(findEnd: (chunk: Buffer) => number): Promise<{ bytes: Buffer; isWhole: boolean }> {
+  /** Reads up to the byte that `findEnd` finds, and drops that byte. `failure` is the exit code of a failed read. */
+  async #until(
+    findEnd: (chunk: Buffer) => number,
+    read: Read,
+    failure: number = Exit.badArguments,
+  ): Promise<{ bytes: Buffer; isWhole: boolean }> {
     const parts: Buffer[] = []
-    for (let chunk: Buffer | undefined = this.#unread; chunk !== undefined; chunk = await this.#next()) {
+    for (let chunk = this.#unread; ;) {
       const end = findEnd(chunk)
       this.#unread = chunk.subarray(end < 0 ? chunk.length : end + 1)
       if (end >= 0) return { bytes: Buffer.concat([...parts, chunk.subarray(0, end)]), isWhole: true }
       parts.push(chunk)
+      chunk = await read().catch((error: unknown) => {
+        throw new CommandFailed(`cannot read standard input: ${errorText(error)}`, failure)
+      })
+      if (chunk.length === 0) return { bytes: Buffer.concat(parts), isWhole: false }
     }
-    return { bytes: Buffer.concat(parts), isWhole: false }
   }
 
-  /** An open pipe or terminal keeps the process alive only while it is read. A file has no `ref`. */
-  async #next(): Promise<Buffer | undefined> {
+  /** Lets the event loop run meanwhile. Rejected: `fs.read`, whose waiting thread would prevent the exit. */
+  async #readAside(sizeBytes: number): Promise<Buffer> {
+    if (fstatSync(STDIN).isFile()) return readBlocking(sizeBytes)
+    for (;;) {
+      const hasInput = isReady(STDIN, 'read')
+      if (hasInput === undefined) return this.#readStream()
+      if (hasInput) return readBlocking(sizeBytes)
+      await pause(POLL_MS)
+    }
+  }
+
+  /** The way without the C library. An open pipe or terminal keeps the process alive only while it is read. */
+  async #readStream(): Promise<Buffer> {
     const handle: { ref?: () => void; unref?: () => void } = process.stdin
     this.#chunks ??= process.stdin[Symbol.asyncIterator]() as AsyncIterator<Buffer, undefined>
     handle.ref?.()
-    const { value } = await this.#chunks.next()
+    const { value = Buffer.alloc(0) } = await this.#chunks.next()
     handle.unref?.()
     return value
+  }
+}
+
+async function readBlocking(sizeBytes: number): Promise<Buffer> {
+  const bytes = Buffer.allocUnsafe(sizeBytes)
+  for (;;) {
+    try {
+      return bytes.subarray(0, readSync(STDIN, bytes))
+    } catch (error) {
+      const { code } = error as NodeJS.ErrnoException
+      // Windows reports the end of a pipe so.
+      if (code === 'EOF') return Buffer.alloc(0)
+      if (code !== 'EAGAIN') throw error
+    }
+    // Another program has made the descriptor non-blocking.
+    await pause(POLL_MS)
+  }
+}
+
+/** Calls `restore` after `work`, or before a signal ends the process. */
+async function restoring<T>(restore: () => void, work: () => Promise<T>): Promise<T> {
+  const finish = (): void => {
+    for (const signal of STOP_SIGNALS) process.off(signal, onSignal)
+    restore()
+  }
+  const onSignal = (signal: NodeJS.Signals): void => {
+    finish()
+    process.kill(process.pid, signal)
+    // Process 1 is not ended by the signal.
+    process.exit(130)
+  }
+  for (const signal of STOP_SIGNALS) process.on(signal, onSignal)
+  try {
+    return await work()
+  } finally {
+    finish()
   }
 }

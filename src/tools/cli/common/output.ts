@@ -1,6 +1,9 @@
 // Standard output of commands that print keys and values.
 
 import { constants } from 'node:os'
+import { hasLostBytes } from '../../../host/index.js'
+import { endByBrokenPipe } from '../../launch/index.js'
+import { TOOL } from './program.js'
 import { Exit, type Subcommand, badArguments } from './run.js'
 
 /** Writes to standard output, and waits for a slow reader. */
@@ -13,12 +16,12 @@ export const printing = (command: Subcommand): Subcommand => ({
   run: (flags, args) => {
     // A reader such as `head` may exit early.
     process.stdout.on('error', (error: NodeJS.ErrnoException) => {
+      if (error.code === 'EPIPE' && TOOL !== undefined) endByBrokenPipe()
       if (error.code === 'EPIPE') process.exit(128 + constants.signals.SIGPIPE)
       process.stderr.write(`Error: ${error.message}\n`, () => process.exit(Exit.failed))
     })
     // Node.js has replaced such bytes, so the command would use another key or value.
-    if (args.some((arg) => arg.includes('\uFFFD')))
-      throw badArguments('an argument is not UTF-8; put reads any value from standard input')
+    if (args.some(hasLostBytes)) throw badArguments('an argument is not UTF-8; put reads any value from standard input')
     return command.run(flags, args)
   },
 })

@@ -1,6 +1,7 @@
 // Selects and runs subcommands, and determines the exit code.
 
 import { errorText } from '../../../base/index.js'
+import { exitAtOnce } from '../../../host/index.js'
 import { answerOfFlags, answerOfGroup, isQuestion, sharedFlags, splitQuestion } from './candidates.js'
 import { ETCDCTL_FLAGS } from './etcdctl.js'
 import { type Flag, type FlagValues, flagHelp, parseFlags, wrongFlagText } from './flags.js'
@@ -128,6 +129,8 @@ export const runSubcommand = async (
  */
 export const exitWith = async (code: number): Promise<never> => {
   for (const stream of [process.stdout, process.stderr]) await new Promise((resolve) => stream.write('', resolve))
+  // Node.js would wait for a name that the resolver has left to the C library.
+  if (process.getActiveResourcesInfo().includes('GetAddrInfoReqWrap')) process.once('exit', exitAtOnce)
   process.exit(code)
 }
 

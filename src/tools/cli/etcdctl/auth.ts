@@ -70,7 +70,13 @@ export const auth = group('auth', {
 })
 
 async function askPassword({ flags, input }: Context, name: string): Promise<string> {
-  if (!flags.isOn(INTERACTIVE_FLAG.name)) return (await input.password('')).trim().split(/\s/)[0]!
+  if (!flags.isOn(INTERACTIVE_FLAG.name)) {
+    // Differs: etcdctl leaves the rest of the line, such as the end of CR LF, as the password of the next command.
+    const word = (await input.password('')).trim().split(/\s/)[0]!
+    if (word === '')
+      process.stderr.write(`Warning: the password of ${name} is empty, so anybody can log in as that user\n`)
+    return word
+  }
   const password = await input.password(`Password of ${name}: `)
   if (password === '') throw badArguments('empty password')
   if ((await input.password(`Type password of ${name} again for confirmation: `)) !== password)

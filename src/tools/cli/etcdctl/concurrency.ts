@@ -9,7 +9,7 @@ import { boolFlag, intFlag } from '../common/flags.js'
 import { CommandFailed, badArguments } from '../common/run.js'
 import { type Context, single } from './context.js'
 import type { Reply } from './print/result.js'
-import { runProgram } from './run-program.js'
+import { programRunner } from './run-program.js'
 
 const { KVService } = pb
 
@@ -64,8 +64,9 @@ export const lock = single('lock', {
   details:
     "The program gets ETCD_LOCK_KEY and ETCD_LOCK_REV. Its flags must follow --, and its exit code is the command's.",
   flags: [intFlag('ttl', '10', 'seconds for which the lock outlives a lost holder')],
-  run: (context, [name = '', ...program]) =>
-    withClient(context, async (client, signal) => {
+  run: (context, [name = '', ...program]) => {
+    const runner = programRunner()
+    return withClient(context, async (client, signal) => {
       const ttl = context.flags.count('ttl')
       const lease = await client.lease(ttl > 0 ? ttl : SESSION_SECONDS, { signal })
       const turn = await client.lock(name, { lease, signal, timeoutMs: Infinity })
@@ -75,12 +76,10 @@ export const lock = single('lock', {
       const warn = (): void =>
         void process.stderr.write(`Warning: the lock is lost: ${errorText(turn.signal.reason)}\n`)
       turn.signal.addEventListener('abort', warn)
-      await runProgram(program, {
-        ETCD_LOCK_KEY: turn.key,
-        ETCD_LOCK_REV: `${header!.revision}`,
-        ...process.env,
-      }).finally(() => turn.signal.removeEventListener('abort', warn))
-    }),
+      const env = { ETCD_LOCK_KEY: turn.key, ETCD_LOCK_REV: `${header!.revision}`, ...runner.env }
+      await runner.run(program, env).finally(() => turn.signal.removeEventListener('abort', warn))
+    })
+  },
 })
 
 async function observe(context: Context, client: EtcdClient, name: string, signal: AbortSignal): Promise<void> {

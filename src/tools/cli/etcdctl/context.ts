@@ -2,6 +2,7 @@
 
 import { EMPTY_BYTES } from '../../../base/index.js'
 import { type Endpoints, EtcdError, type MethodOf, type ServiceName, hasCode } from '../../../client/index.js'
+import { keepIgnoredSignals } from '../../../host/index.js'
 import { etcdserverpb as pb } from '../../../proto/index.js'
 import type { Command } from '../command.js'
 import { reach, timeoutOf } from '../common/connection.js'
@@ -13,7 +14,7 @@ import type { ChosenServers } from '../common/own-server.js'
 import { IS_ETCDCTL } from '../common/program.js'
 import { CommandFailed, Exit, type Subcommand, badArguments, exitWith, runGroup, runSubcommand } from '../common/run.js'
 import { GLOBAL_FLAGS, WRITE_OUT_FLAG, serversOf } from './global-flags.js'
-import { FORMATS, bytesOf, printerOf } from './print/index.js'
+import { FORMATS, chunksOf, printerOf } from './print/index.js'
 import type { PrintOptions, Printed, Reply, Results } from './print/result.js'
 
 /** A row of the table of commands. */
@@ -29,6 +30,8 @@ export interface Definition {
   readonly formats?: readonly string[]
   /** Exit code of a failed call. Default: 1. */
   readonly failure?: number
+  /** Whether it ends too soon to spend 8 ms on finding the signals that it should ignore. */
+  readonly isBrief?: boolean
   run(context: Context, args: readonly string[]): Promise<void>
 }
 
@@ -47,7 +50,6 @@ export function endAtLimit(error: unknown): void {
 export class Context {
   readonly flags: FlagValues
   readonly format: string
-  readonly printOptions: PrintOptions
   readonly input = new Input()
   #servers: Promise<ChosenServers> | undefined
   #endpoints: Endpoints | undefined
@@ -55,8 +57,11 @@ export class Context {
   constructor(flags: FlagValues) {
     this.flags = flags
     this.format = flags.text(WRITE_OUT_FLAG.name)
+  }
+
+  get printOptions(): PrintOptions {
     // Differs: stored data must not control a terminal.
-    this.printOptions = { isHex: flags.isOn('hex'), isEscaped: !IS_ETCDCTL && process.stdout.isTTY === true }
+    return { isHex: this.flags.isOn('hex'), isEscaped: !IS_ETCDCTL && process.stdout.isTTY === true }
   }
 
   /** The first call asks for the password, if that is missing. */
@@ -95,8 +100,8 @@ export class Context {
   }
 
   /** Prints the same in all formats. */
-  say(printed: Printed): Promise<void> {
-    return print(bytesOf(printed))
+  async say(printed: Printed): Promise<void> {
+    for (const chunk of chunksOf(printed)) await print(chunk)
   }
 
   /** etcdctl logs in before its first call, and has an exit code for that. */
@@ -117,6 +122,7 @@ function subcommandOf(name: string, definition: Definition): Subcommand {
     environment: 'ETCDCTL',
     run: async (values, args) => {
       if (args.length < least || args.length > most) throw badArguments(`${name} takes ${names ?? 'no arguments'}`)
+      if (definition.isBrief !== true) keepIgnoredSignals(IS_ETCDCTL)
       const context = new Context(values)
       if (![...FORMATS, ...formats].includes(context.format))
         throw new CommandFailed('unsupported output format', Exit.badFormat)

@@ -1,14 +1,16 @@
 // The flags that all of etcdctl's commands take, and the members that they select.
 
+import { quote } from '../../../base/index.js'
 import type { Logger } from '../../../env/index.js'
 import { systemResolver } from '../../../host/index.js'
 import { CLUSTER_FLAGS, type Connection, connectionOf, timeoutOf } from '../common/connection.js'
+import { csvFields } from '../common/csv.js'
 import { type Flag, type FlagValues, boolFlag, intFlag, textFlag } from '../common/flags.js'
 import { FORMAT_FLAG } from '../common/format.js'
 import type { Input } from '../common/input.js'
 import { type ChosenServers, chosenServers } from '../common/own-server.js'
 import { IS_ETCDCTL } from '../common/program.js'
-import { badArguments } from '../common/run.js'
+import { CommandFailed, Exit, badArguments } from '../common/run.js'
 
 const DEFAULT_ENDPOINT = '127.0.0.1:2379'
 /** Default of `--max-request-bytes` in etcdctl. */
@@ -45,6 +47,10 @@ export async function serversOf(flags: FlagValues, input?: Input): Promise<Chose
   const token = flags.text('auth-jwt-token')
   const basic = await connectionOf(flags, { input, isAnonymous: token !== '' })
   const [sendBytes, receiveBytes] = [flags.count('max-request-bytes'), flags.count('max-recv-bytes')]
+  if (IS_ETCDCTL && receiveBytes > 0 && sendBytes > receiveBytes) {
+    const message = `gRPC message recv limit (${receiveBytes} bytes) must be greater than send limit (${sendBytes} bytes)`
+    throw new CommandFailed(message, Exit.noConnection)
+  }
   const timeoutMs = timeoutOf(flags)
   const options: Connection = {
     ...basic,
@@ -56,10 +62,27 @@ export async function serversOf(flags: FlagValues, input?: Input): Promise<Chose
     ...(IS_ETCDCTL && basic.user === undefined && timeoutMs < Infinity && { dialTimeoutMs: timeoutMs }),
   }
   const found = flags.text('discovery-srv') === '' ? [] : await discovered(flags)
-  const endpoints = found.length > 0 ? found : flags.list('endpoints')
-  if (endpoints.length === 0 && !IS_ETCDCTL) return chosenServers(options, flags)
-  const orDefault = endpoints.length === 0 ? [DEFAULT_ENDPOINT] : endpoints
-  return { endpoints: orDefault, options, others: options, isAnonymous: false }
+  const endpoints = found.length > 0 ? found : givenEndpoints(flags)
+  if (endpoints.length > 0) return { endpoints, options, others: options, isAnonymous: false }
+  // The default must not stand in for an unset variable: it may be another cluster.
+  if (IS_ETCDCTL) throw new CommandFailed('etcdclient: no available endpoints', Exit.noConnection)
+  return chosenServers(options, flags)
+}
+
+/**
+ * Reads `--endpoints`. For etcdctl an empty item is an endpoint that cannot be reached.
+ * @throws CommandFailed
+ */
+export function givenEndpoints(flags: FlagValues): string[] {
+  if (!IS_ETCDCTL) return flags.list('endpoints')
+  if (!flags.isGiven('endpoints')) return [DEFAULT_ENDPOINT]
+  return flags.texts('endpoints').flatMap((text) => {
+    const items = csvFields(text)
+    if (items === undefined)
+      throw new CommandFailed(`invalid argument ${quote(text)} for "--endpoints" flag: not a list`)
+    // A list of one empty item is empty.
+    return items.join() === '' ? [] : items.map((item) => item.trim())
+  })
 }
 
 async function discovered(flags: FlagValues): Promise<string[]> {

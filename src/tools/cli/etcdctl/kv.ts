@@ -32,6 +32,7 @@ function formatHelp(more = ''): string {
 
 export const get = single('get', {
   args: '<key> [range_end]',
+  isBrief: true,
   summary: 'Gets a key or a range of keys',
   details: 'With -w yaml, it prints Kubernetes objects as kubectl does.',
   formats: FOR_OBJECTS.formats,
@@ -81,6 +82,7 @@ async function printObjects({ flags }: Context, request: pb.RangeRequest, { kvs 
 
 export const put = single('put', {
   args: '<key> [value]',
+  isBrief: true,
   summary: 'Puts a key into the store',
   details: 'Without a value, it reads one from standard input. A value that starts with - must follow --.',
   flags: [...requests.PUT_FLAGS, ...LISTED],
@@ -100,6 +102,7 @@ export const put = single('put', {
 
 export const del = single('del', {
   args: '<key> [range_end]',
+  isBrief: true,
   summary: 'Deletes a key or a range of keys',
   flags: [...requests.DEL_FLAGS, ...LISTED],
   run: async (context, args) => {
@@ -112,6 +115,7 @@ export const del = single('del', {
 
 export const txn = single('txn', {
   count: [0, 0],
+  isBrief: true,
   summary: 'Runs a transaction from standard input',
   details:
     'The input has three parts, each ended by an empty line: comparisons, requests for the case that all hold,\n' +

@@ -23,8 +23,10 @@ function stopwatch(): () => string {
   return () => formatDuration((performance.now() - startMs) * 1e6)
 }
 
-function failIfAny(failures: number, all: number): void {
-  if (failures > 0) throw new CommandFailed(`${failures} of ${all} endpoints failed`)
+/** Fails with the last cause, as etcdctl does: scripts look for it in the last line. */
+function failIfAny(outcomes: readonly ({ kind: 'ok' } | { kind: 'failed'; error: unknown })[]): void {
+  const last = outcomes.filter((outcome) => outcome.kind === 'failed').at(-1)
+  if (last !== undefined) throw new CommandFailed(reasonOf(last.error))
 }
 
 /** Shows the responses of the endpoints that give one, and fails if another does not. */
@@ -43,7 +45,7 @@ async function askEach<Req, Res>(
     else warn(`Failed to get the ${what} of endpoint ${outcome.url} (${reasonOf(outcome.error)})`)
   }
   await show(items)
-  failIfAny(outcomes.length - items.length, outcomes.length)
+  failIfAny(outcomes)
 }
 
 /** A member is healthy if it serves a linearizable read, or refuses it for lack of permission, and has no alarm. */
@@ -113,7 +115,7 @@ export const defrag = single('defrag', {
     const outcomes = await (await context.targets()).each(defragment, { isSerial: true })
     const failed = outcomes.filter((outcome) => outcome.kind === 'failed')
     for (const { error } of failed) if (context.isFailedLogin(error)) throw error
-    failIfAny(failed.length, outcomes.length)
+    failIfAny(outcomes)
   },
 })
 

@@ -1,25 +1,34 @@
 // Runs the program that `lock` or `watch` was given.
 
-import { spawn } from 'node:child_process'
 import { quote } from '../../../base/index.js'
+import { inheritedDescriptors, inheritedEnvironment, runChildProgram } from '../../../host/index.js'
 import { CommandFailed } from '../common/run.js'
 
 /** Exit code of etcdctl for a program that a signal has ended. */
 const SIGNALED = 255
 
-/**
- * The program shares the output, but not the input.
- * @throws CommandFailed with the program's exit code, unless that is 0
- */
-export const runProgram = ([name = '', ...args]: readonly string[], env: NodeJS.ProcessEnv): Promise<void> =>
-  new Promise((resolve, reject) => {
-    const child = spawn(name, args, { env, stdio: ['ignore', 'inherit', 'inherit'] })
-    child.once('error', ({ code, message }: NodeJS.ErrnoException) => {
-      const reason = code === 'ENOENT' ? 'executable file not found in $PATH' : message
-      reject(new CommandFailed(`exec: ${quote(name)}: ${reason}`))
-    })
-    child.once('exit', (code, signal) => {
-      if (code === 0) resolve()
-      else reject(new CommandFailed(code === null ? `signal: ${signal}` : `exit status ${code}`, code ?? SIGNALED))
-    })
-  })
+export interface ProgramRunner {
+  /** The variables that the command was started with. */
+  readonly env: NodeJS.ProcessEnv
+  /**
+   * The program inherits what the command has inherited, except for the input.
+   * @throws CommandFailed with the program's exit code, unless that is 0
+   */
+  run(words: readonly string[], env: NodeJS.ProcessEnv): Promise<void>
+}
+
+/** Call it before the command opens a file or connection. */
+export function programRunner(): ProgramRunner {
+  const descriptors = inheritedDescriptors()
+  return {
+    env: inheritedEnvironment(),
+    run: async (words, env) => {
+      const end = await runChildProgram(words, env, descriptors).catch(({ code, message }: NodeJS.ErrnoException) => {
+        const reason = code === 'ENOENT' ? 'executable file not found in $PATH' : message
+        throw new CommandFailed(`exec: ${quote(words[0] ?? '')}: ${reason}`)
+      })
+      if ('signal' in end) throw new CommandFailed(`signal: ${end.signal}`, SIGNALED)
+      if (end.code !== 0) throw new CommandFailed(`exit status ${end.code}`, end.code)
+    },
+  }
+}

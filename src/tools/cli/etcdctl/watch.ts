@@ -16,7 +16,7 @@ import { printerOf } from './print/index.js'
 import { eventsOf, typeText } from './print/result.js'
 import { eventLines } from './print/simple.js'
 import { PREFIX_FLAG, rangeOf } from './requests.js'
-import { runProgram } from './run-program.js'
+import { type ProgramRunner, programRunner } from './run-program.js'
 
 const { WatchService } = pb
 const method = WatchService.methods.watch
@@ -44,19 +44,20 @@ export const watch = single('watch', {
   ],
   run: async (context, args) => {
     const { flags } = context
+    const runner = programRunner()
     if (!IS_ETCDCTL && context.format !== 'yaml') printerOf(context.format, 'watch')
-    if (flags.isOn('interactive')) return converse(context)
-    await new Watcher(context, flags, args).run()
+    if (flags.isOn('interactive')) return converse(context, runner)
+    await new Watcher(context, runner, flags, args).run()
     throw new CommandFailed('watch is canceled by the server', Exit.interrupted)
   },
 })
 
 /** Starts a watch for each line, until the input ends or a watch fails. */
-async function converse(context: Context): Promise<never> {
+async function converse(context: Context, runner: ProgramRunner): Promise<never> {
   await context.servers()
   const watchers = new Set<Watcher>()
   const readLines = async (fail: (error: unknown) => void): Promise<never> => {
-    for (let bytes; (bytes = await context.input.line()) !== undefined;) {
+    for (let bytes; (bytes = await context.input.line({ isAside: true })) !== undefined;) {
       const line = textOf(bytes)
       const words = wordsOf(line)
       if (words === undefined) throw new CommandFailed(`invalid escape in ${line}`, Exit.badInput)
@@ -66,7 +67,7 @@ async function converse(context: Context): Promise<never> {
       } else if (name === 'watch' && (rest.length > 0 || keysOfVariables().length > 0)) {
         const parsed = parseFlags(WATCH_FLAGS, rest)
         if (parsed.kind !== 'ok') throw badArguments(parsed.kind === 'wrong' ? parsed.message : `invalid line: ${line}`)
-        const watcher = new Watcher(context, parsed.flags, parsed.args)
+        const watcher = new Watcher(context, runner, parsed.flags, parsed.args)
         watchers.add(watcher)
         // The next line may rely on this watch.
         await new Promise<void>((onCreated) => {
@@ -103,6 +104,7 @@ function partsOf(flags: FlagValues, args: readonly string[]): { keys: readonly s
 
 class Watcher {
   readonly #context: Context
+  readonly #runner: ProgramRunner
   readonly #flags: FlagValues
   readonly #program: readonly string[]
   /** Its start is kept at the first revision that was not printed. */
@@ -112,10 +114,11 @@ class Watcher {
   #send: ((request: pb.WatchRequest) => void) | undefined
   #progressRequests = 0
 
-  constructor(context: Context, flags: FlagValues, args: readonly string[]) {
+  constructor(context: Context, runner: ProgramRunner, flags: FlagValues, args: readonly string[]) {
     const { keys, program } = partsOf(flags, args)
     const { format, printOptions } = context
     this.#context = context
+    this.#runner = runner
     this.#flags = flags
     this.#program = program
     this.#isForPeople = format === 'yaml' || (format === 'simple' && printOptions.isEscaped && !printOptions.isHex)
@@ -199,7 +202,7 @@ class Watcher {
         ETCD_WATCH_KEY: quoteBytes(key),
         ETCD_WATCH_VALUE: quoteBytes(value),
       }
-      await runProgram(this.#program, { ...process.env, ...variables }).catch((error: unknown) => {
+      await this.#runner.run(this.#program, { ...this.#runner.env, ...variables }).catch((error: unknown) => {
         throw new CommandFailed(`command [${this.#program.map(quote).join(' ')}] error (${reasonOf(error)})`)
       })
     }

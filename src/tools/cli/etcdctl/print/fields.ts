@@ -3,7 +3,16 @@
 import { hexId } from '../../../../base/index.js'
 import { authpb, decodeKeyValue, etcdserverpb as pb } from '../../../../proto/index.js'
 import { quoteBytes } from '../go-text.js'
-import { type Headed, type PrintOptions, type Printer, eventsOf, leaseText, nameIn, typeText } from './result.js'
+import {
+  type Headed,
+  type Lines,
+  type PrintOptions,
+  type Printer,
+  eventsOf,
+  leaseText,
+  nameIn,
+  typeText,
+} from './result.js'
 
 type Value = string | number | bigint | boolean
 
@@ -32,22 +41,21 @@ function pair(encoded: Uint8Array | undefined, options: PrintOptions, prefix = '
   )
 }
 
-const got = (response: pb.RangeResponse, options: PrintOptions): string[] => [
-  ...head(response, options),
-  ...response.kvs.flatMap((kv) => pair(kv, options)),
-  ...fieldsOf({ More: response.more, Count: response.count }),
-]
+function* got(response: pb.RangeResponse, options: PrintOptions): Lines {
+  yield* head(response, options)
+  for (const kv of response.kvs) yield* pair(kv, options)
+  yield* fieldsOf({ More: response.more, Count: response.count })
+}
 
 const put = (response: pb.PutResponse, options: PrintOptions): string[] => [
   ...head(response, options),
   ...pair(response.prevKv, options, 'Prev'),
 ]
 
-const deleted = (response: pb.DeleteRangeResponse, options: PrintOptions): string[] => [
-  ...head(response, options),
-  field('Deleted', response.deleted),
-  ...response.prevKvs.flatMap((kv) => pair(kv, options, 'Prev')),
-]
+function* deleted(response: pb.DeleteRangeResponse, options: PrintOptions): Lines {
+  yield* [...head(response, options), field('Deleted', response.deleted)]
+  for (const kv of response.prevKvs) yield* pair(kv, options, 'Prev')
+}
 
 const lease = ({ response }: { response: pb.LeaseKeepAliveResponse }, options: PrintOptions): string[] => [
   ...head(response, options),
@@ -58,23 +66,19 @@ export const fields: Printer = {
   get: ({ response }, options) => got(response, options),
   put: ({ response }, options) => put(response, options),
   del: ({ response }, options) => deleted(response, options),
-  txn: ({ response }, options) => [
-    ...head(response, options),
-    field('Succeeded', response.succeeded),
-    ...response.responses.flatMap(({ responseRange, responsePut, responseDeleteRange }) => [
-      ...(responseRange ? got(responseRange, options) : []),
-      ...(responsePut ? put(responsePut, options) : []),
-      ...(responseDeleteRange ? deleted(responseDeleteRange, options) : []),
-    ]),
-  ],
-  watch: ({ response }, options) => [
-    ...head(response, options),
-    ...eventsOf(response).flatMap((event) => [
-      field('Type', typeText(event)),
-      ...pair(event.prevKv, options, 'Prev'),
-      ...pair(event.kv, options),
-    ]),
-  ],
+  *txn({ response }, options) {
+    yield* [...head(response, options), field('Succeeded', response.succeeded)]
+    for (const { responseRange, responsePut, responseDeleteRange } of response.responses) {
+      if (responseRange) yield* got(responseRange, options)
+      if (responsePut) yield* put(responsePut, options)
+      if (responseDeleteRange) yield* deleted(responseDeleteRange, options)
+    }
+  },
+  *watch({ response }, options) {
+    yield* head(response, options)
+    for (const event of eventsOf(response))
+      yield* [field('Type', typeText(event)), ...pair(event.prevKv, options, 'Prev'), ...pair(event.kv, options)]
+  },
   grant: lease,
   keepAlive: lease,
   timeToLive: ({ response }, options) => [

@@ -5,19 +5,31 @@ import { CommandFailed, Exit } from '../../common/run.js'
 import { fields } from './fields.js'
 import { json } from './json.js'
 import { protobuf } from './protobuf.js'
-import type { PrintOptions, Printed, Printer, Results } from './result.js'
+import { type PrintOptions, type Printed, type Printer, type Results, eachOf } from './result.js'
 import { simple } from './simple.js'
 import { table } from './table.js'
 
 const PRINTERS: Readonly<Record<string, Printer>> = { fields, json, protobuf, simple, table }
 const LINE_END = Buffer.from('\n')
+const CHUNK_BYTES = 65_536
 
 export const FORMATS = Object.keys(PRINTERS)
 
-export const bytesOf = (printed: Printed): Uint8Array =>
-  printed instanceof Uint8Array
-    ? printed
-    : Buffer.concat(printed.flatMap((line) => [typeof line === 'string' ? bytesOfText(line) : line, LINE_END]))
+/** Returns the output in chunks. A short result is a single one, so that it is written at once. */
+export function* chunksOf(printed: Printed): Generator<Uint8Array> {
+  if (printed instanceof Uint8Array) return yield printed
+  const pieces = 'pieces' in printed ? printed.pieces : eachOf(printed, (line) => [line, LINE_END])
+  const parts: Uint8Array[] = []
+  let sizeBytes = 0
+  for (const piece of pieces) {
+    const bytes = typeof piece === 'string' ? bytesOfText(piece) : piece
+    parts.push(bytes)
+    if ((sizeBytes += bytes.length) < CHUNK_BYTES) continue
+    yield Buffer.concat(parts.splice(0))
+    sizeBytes = 0
+  }
+  if (sizeBytes > 0) yield Buffer.concat(parts)
+}
 
 /** @throws CommandFailed if `format` does not have this kind of result */
 export function printerOf<Kind extends keyof Results>(

@@ -2,7 +2,7 @@
 
 import { hexId } from '../../../../base/index.js'
 import { decodeKeyValue, etcdserverpb as pb } from '../../../../proto/index.js'
-import { type Headed, type PrintOptions, type Printer, eventsOf } from './result.js'
+import { type Headed, type PrintOptions, type Printed, type Printer, eachOf, eventsOf } from './result.js'
 
 /** Names of messages' fields in JSON, where they differ from ours. Those of a header are all in snake case. */
 const NAMES: Readonly<Record<string, string>> = {
@@ -17,9 +17,9 @@ const ENCODED = /^(?:kv|prevKv)s?$/
 
 const isEmpty = (value: unknown): boolean => !value || (value as { length?: number }).length === 0
 
-/** Returns a message with the names of its .proto file, and without fields that are zero. */
+/** Returns a message with the names of its .proto file, and without fields that are zero. Its lists can be read once. */
 function plain(value: unknown, hexIds = false, field = ''): unknown {
-  if (Array.isArray(value)) return value.map((item) => plain(item, hexIds, field))
+  if (Array.isArray(value)) return eachOf(value, (item) => [plain(item, hexIds, field)])
   if (value instanceof Uint8Array) return ENCODED.test(field) ? plain(decodeKeyValue(value)) : value
   if (typeof value === 'bigint' && hexIds) return hexId(value)
   if (typeof value !== 'object' || value === null) return value
@@ -35,28 +35,55 @@ function plain(value: unknown, hexIds = false, field = ''): unknown {
 const escaped = (character: string): string =>
   `\\u${(character >= '\ud800' ? 0xfffd : character.charCodeAt(0)).toString(16).padStart(4, '0')}`
 
+const isNested = (value: unknown): value is object =>
+  typeof value === 'object' && value !== null && !(value instanceof Uint8Array)
+
+/** No piece is longer than one message without lists: the whole text may exceed the longest string. */
+function* piecesOf(value: unknown): Generator<string> {
+  if (!isNested(value)) return yield textOf(value)
+  let separator = ''
+  if (Symbol.iterator in value) {
+    yield '['
+    for (const item of value as Iterable<unknown>) {
+      yield separator
+      yield* piecesOf(item)
+      separator = ','
+    }
+    return yield ']'
+  }
+  let text = '{'
+  for (const [name, item] of Object.entries(value)) {
+    text += `${separator}"${name}":`
+    separator = ','
+    if (isNested(item)) {
+      yield text
+      yield* piecesOf(item)
+      text = ''
+    } else text += textOf(item)
+  }
+  yield `${text}}`
+}
+
 function textOf(value: unknown): string {
-  if (Array.isArray(value)) return `[${value.map(textOf).join(',')}]`
-  if (value instanceof Uint8Array) return `"${Buffer.from(value).toString('base64')}"`
+  if (value instanceof Uint8Array)
+    return `"${Buffer.from(value.buffer, value.byteOffset, value.length).toString('base64')}"`
   if (typeof value === 'string') {
     // The odd parts are the characters that Go escapes and JavaScript does not, or otherwise.
     const parts = value.split(/([<>&\u2028\u2029\p{Cs}])/u)
     return `"${parts.map((part, i) => (i % 2 === 1 ? escaped(part) : JSON.stringify(part).slice(1, -1))).join('')}"`
   }
-  if (typeof value !== 'object' || value === null) return String(value)
-  const fields = Object.entries(value).map(([name, item]) => `"${name}":${textOf(item)}`)
-  return `{${fields.join(',')}}`
+  return String(value)
 }
 
-const line = (value: unknown): string[] => [textOf(value)]
+const line = (value: unknown): Printed => ({ pieces: eachOf([piecesOf(value), ['\n']], (part) => part) })
 const orNull = <T>(items: readonly T[]): readonly T[] | null => (items.length === 0 ? null : items)
 
 /** `--hex` applies only to the responses about members. */
-const message = ({ response }: { response: Headed }, { isHex }: PrintOptions): string[] =>
+const message = ({ response }: { response: Headed }, { isHex }: PrintOptions): Printed =>
   line(plain(response, isHex && 'members' in response))
 
 /** The responses about leases have the header's fields among their own. */
-const flat = ({ header }: Headed, fields: object): string[] => line({ ...(plain(header) as object), ...fields })
+const flat = ({ header }: Headed, fields: object): Printed => line({ ...(plain(header) as object), ...fields })
 
 export const json: Printer = {
   get: message,

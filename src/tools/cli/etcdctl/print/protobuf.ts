@@ -9,10 +9,23 @@ const message = <Response>({ response, codec }: Reply<Response>): Uint8Array => 
 const header = ({ response }: { response: Headed }): Uint8Array =>
   pb.ResponseHeaderCodec.encode(response.header ?? new pb.ResponseHeader())
 
+// Encodings that follow each other are one message, so pairs are encoded one at a time, in the order of the fields.
+
+function* got({ response: { header, kvs, more, count }, codec }: Reply<pb.RangeResponse>): Generator<Uint8Array> {
+  yield codec.encode(messageOf(pb.RangeResponse, { header }))
+  for (const kv of kvs) yield codec.encode(messageOf(pb.RangeResponse, { kvs: [kv] }))
+  yield codec.encode(messageOf(pb.RangeResponse, { more, count }))
+}
+
+function* deleted({ response, codec }: Reply<pb.DeleteRangeResponse>): Generator<Uint8Array> {
+  yield codec.encode(messageOf(pb.DeleteRangeResponse, { header: response.header, deleted: response.deleted }))
+  for (const kv of response.prevKvs) yield codec.encode(messageOf(pb.DeleteRangeResponse, { prevKvs: [kv] }))
+}
+
 export const protobuf: Printer = {
-  get: message,
+  get: (reply) => ({ pieces: got(reply) }),
   put: message,
-  del: message,
+  del: (reply) => ({ pieces: deleted(reply) }),
   txn: message,
   members: message,
   alarms: message,

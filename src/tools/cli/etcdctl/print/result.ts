@@ -59,8 +59,19 @@ export interface PrintOptions {
   readonly isEscaped: boolean
 }
 
-/** Bytes, or lines without their ends. */
-export type Printed = Uint8Array | readonly (string | Uint8Array)[]
+/** Lines without their ends. */
+export type Lines = Iterable<string | Uint8Array>
+
+/** Bytes, lines, or pieces with nothing between them. Large results are generated while they are written. */
+export type Printed = Uint8Array | Lines | { readonly pieces: Iterable<string | Uint8Array> }
+
+/** Like `flatMap`, but converts an item only when its results are needed. */
+export function* eachOf<Item, Result>(
+  items: Iterable<Item>,
+  convert: (item: Item) => Iterable<Result>,
+): Generator<Result> {
+  for (const item of items) yield* convert(item)
+}
 
 /** One format. It lacks the results that etcdctl does not print in it. */
 export type Printer = { readonly [Kind in keyof Results]?: (result: Results[Kind], options: PrintOptions) => Printed }

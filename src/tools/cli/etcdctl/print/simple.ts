@@ -2,15 +2,13 @@
 
 import { equalBytes, prefixEndBytes, valueText } from '../../../../base/index.js'
 import { authpb, decodeKeyValue, etcdserverpb as pb, type mvccpb, textOf } from '../../../../proto/index.js'
-import { type PrintOptions, type Printer, eventsOf, leaseText, nameIn, typeText } from './result.js'
+import { type Lines, type PrintOptions, type Printer, eachOf, eventsOf, leaseText, nameIn, typeText } from './result.js'
 import { rowPrinter } from './table.js'
-
-type Lines = (string | Uint8Array)[]
 
 const { READ, WRITE, READWRITE } = authpb.PermissionType
 
 /** Returns the key and the value of an encoded KeyValue; nothing without one. */
-function pair(encoded: Uint8Array | undefined, { isHex, isEscaped }: PrintOptions): Lines {
+function pair(encoded: Uint8Array | undefined, { isHex, isEscaped }: PrintOptions): (string | Uint8Array)[] {
   if (encoded === undefined) return []
   const { key, value } = decodeKeyValue(encoded)
   if (isHex) return [key, value].map((bytes) => Buffer.from(bytes).toString('hex').replace(/../g, '\\x$&'))
@@ -18,14 +16,14 @@ function pair(encoded: Uint8Array | undefined, { isHex, isEscaped }: PrintOption
 }
 
 const got = ({ kvs }: pb.RangeResponse, options: PrintOptions, isValueOnly = false): Lines =>
-  kvs.flatMap((kv) => pair(kv, options).slice(isValueOnly ? 1 : 0))
+  eachOf(kvs, (kv) => pair(kv, options).slice(isValueOnly ? 1 : 0))
 
 const put = ({ prevKv }: pb.PutResponse, options: PrintOptions): Lines => ['OK', ...pair(prevKv, options)]
 
-const deleted = ({ deleted, prevKvs }: pb.DeleteRangeResponse, options: PrintOptions): Lines => [
-  String(deleted),
-  ...prevKvs.flatMap((kv) => pair(kv, options)),
-]
+function* deleted({ deleted, prevKvs }: pb.DeleteRangeResponse, options: PrintOptions): Lines {
+  yield String(deleted)
+  for (const kv of prevKvs) yield* pair(kv, options)
+}
 
 export const eventLines = (event: mvccpb.Event, options: PrintOptions): Lines => [
   typeText(event),
@@ -47,16 +45,16 @@ export const simple: Printer = {
   get: ({ response, isValueOnly }, options) => got(response, options, isValueOnly),
   put: ({ response }, options) => put(response, options),
   del: ({ response }, options) => deleted(response, options),
-  txn: ({ response }, options) => [
-    response.succeeded ? 'SUCCESS' : 'FAILURE',
-    ...response.responses.flatMap(({ responseRange, responsePut, responseDeleteRange }) => [
-      '',
-      ...(responseRange ? got(responseRange, options) : []),
-      ...(responsePut ? put(responsePut, options) : []),
-      ...(responseDeleteRange ? deleted(responseDeleteRange, options) : []),
-    ]),
-  ],
-  watch: ({ response }, options) => eventsOf(response).flatMap((event) => eventLines(event, options)),
+  *txn({ response }, options) {
+    yield response.succeeded ? 'SUCCESS' : 'FAILURE'
+    for (const { responseRange, responsePut, responseDeleteRange } of response.responses) {
+      yield ''
+      if (responseRange) yield* got(responseRange, options)
+      if (responsePut) yield* put(responsePut, options)
+      if (responseDeleteRange) yield* deleted(responseDeleteRange, options)
+    }
+  },
+  watch: ({ response }, options) => eachOf(eventsOf(response), (event) => eventLines(event, options)),
   grant: ({ response: { id, ttl } }) => [`lease ${leaseText(id)} granted with TTL(${ttl}s)`],
   keepAlive: ({ response: { id, ttl } }) => [`lease ${leaseText(id)} keepalived with TTL(${ttl})`],
   timeToLive: ({ response: { id, ttl, grantedTtl, keys }, withKeys }, { isEscaped }) => {

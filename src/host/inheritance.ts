@@ -1,0 +1,83 @@
+// What the process got from its parent, where Node.js has changed it before any script runs: descriptors, ignored
+// signals, and the bytes of its arguments. All of it is read from Linux; elsewhere the lists are empty.
+
+import { isUtf8 } from 'node:buffer'
+import { readFileSync, readdirSync, readlinkSync } from 'node:fs'
+import { ignoreSignal, wasActionSet } from './libc.js'
+
+/** Signals that shells and `nohup` make a program ignore, and for which Node.js has no handler of its own. */
+const OFTEN_IGNORED = ['SIGHUP', 'SIGQUIT', 'SIGTSTP', 'SIGTTIN', 'SIGTTOU'] as const
+/** Descriptors of event loops, and the files of scripts/executable/entry-code.mjs. */
+const RUNTIME_FILE = /^(?:anon_inode:\[(?:eventpoll|eventfd|io_uring)\]|\/memfd:quorate-addon)/
+
+/**
+ * Returns the inherited descriptors above 2. Call it before the program opens any of its own.
+ *
+ * Node.js has marked them to be closed by `exec`, like its own, so they are told apart by their files. Its own pipes are
+ * those with both ends here that were opened after its first event loop.
+ */
+export function inheritedDescriptors(): number[] {
+  const open = openDescriptors()
+  const firstLoop = Math.min(...open.filter(({ file }) => file.endsWith('[eventpoll]')).map(({ fd }) => fd))
+  const isOwnPipe = (file: string): boolean => {
+    const ends = open.filter((one) => one.file === file)
+    return file.startsWith('pipe:') && ends.length === 2 && ends.every(({ fd }) => fd > firstLoop) && isPair(ends)
+  }
+  return open.filter(({ fd, file }) => fd > 2 && !RUNTIME_FILE.test(file) && !isOwnPipe(file)).map(({ fd }) => fd)
+}
+
+/**
+ * Ignores the signals again that were ignored at the start, where that can be told. Node.js always replaces the action
+ * of SIGINT. With `infersInterrupt` it is ignored if SIGQUIT was, since a script ignores both for its background jobs.
+ */
+export function keepIgnoredSignals(infersInterrupt = false): void {
+  const ignored = OFTEN_IGNORED.filter((signal) => process.listenerCount(signal) === 0 && wasActionSet(signal))
+  for (const signal of ignored) ignoreSignal(signal)
+  if (infersInterrupt && ignored.includes('SIGQUIT') && process.listenerCount('SIGINT') === 0) ignoreSignal('SIGINT')
+}
+
+/** Tells whether Node.js may have put U+FFFD into the argument `text` for bytes that are not UTF-8. */
+export function hasLostBytes(text: string): boolean {
+  // Windows passes characters, not bytes.
+  if (!text.includes('\uFFFD') || process.platform === 'win32') return false
+  const given = startTexts('cmdline').filter((bytes) => bytes.toString() === text)
+  return given.length === 0 || !given.every((bytes) => isUtf8(bytes))
+}
+
+/** Returns the entries `NAME=value` of `env`, with the bytes that Node.js has replaced in inherited ones. */
+export function environmentBytes(env: NodeJS.ProcessEnv): Buffer[] {
+  const entries = Object.entries(env).flatMap(([name, value]) => (value === undefined ? [] : `${name}=${value}`))
+  const given = entries.some((entry) => entry.includes('\uFFFD')) ? startTexts('environ') : []
+  return entries.map((entry) => given.find((bytes) => bytes.toString() === entry) ?? Buffer.from(entry))
+}
+
+function startTexts(name: 'cmdline' | 'environ'): Buffer[] {
+  try {
+    const texts = readFileSync(`/proc/self/${name}`, 'latin1').split('\0')
+    return texts.map((text) => Buffer.from(text, 'latin1'))
+  } catch {
+    return []
+  }
+}
+
+function openDescriptors(): { readonly fd: number; readonly file: string }[] {
+  const fileOf = (name: string) => {
+    try {
+      return { fd: Number(name), file: readlinkSync(`/proc/self/fd/${name}`) }
+    } catch {
+      // The descriptor of the listing itself.
+      return []
+    }
+  }
+  try {
+    return readdirSync('/proc/self/fd').flatMap(fileOf)
+  } catch {
+    return []
+  }
+}
+
+/** Tells whether one descriptor reads and the other writes. The last octal digit of the flags is the access mode. */
+function isPair(ends: readonly { readonly fd: number }[]): boolean {
+  const modeOf = (fd: number) => /^flags:\s+\d*(\d)$/m.exec(readFileSync(`/proc/self/fdinfo/${fd}`, 'latin1'))?.[1]
+  return new Set(ends.map(({ fd }) => modeOf(fd))).size === 2
+}
