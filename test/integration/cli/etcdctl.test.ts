@@ -127,18 +127,38 @@ t.test('an election is observed, and a leader exits when its key is gone', async
   t.match(await observer.terminate(), { code: 0 })
 })
 
+/** Variables with which the program cannot load koffi, as on a system without a build of it. */
+const WITHOUT_LIBC = {
+  NODE_OPTIONS:
+    '--import=data:text/javascript,const{dlopen}=process;' +
+    'process.dlopen=(module,path)=>dlopen(module,path.replace(/koffi/g,`missing`))',
+}
+
 t.test('a terminal does not show passwords', { skip: missing('script') }, async (t) => {
-  const command = `'${process.execPath}' '${link}' user add typed`
-  const child = workbench.spawn('script', ['-qec', command, '/dev/null'], { env: { ...cleanEnvironment(), ...env } })
-  await printed(child, /Password of typed: $/)
-  child.write('wrong\x15secreä\x7ft\r')
-  await printed(child, /confirmation: $/)
-  child.write('secret\r')
+  for (const [name, variables] of Object.entries({ typed: {}, raw: WITHOUT_LIBC })) {
+    // A terminal erases whole characters only if it knows the encoding.
+    const command = `stty iutf8; '${process.execPath}' '${link}' user add ${name}`
+    const options = { env: { ...cleanEnvironment(), ...env, ...variables } }
+    const child = workbench.spawn('script', ['-qec', command, '/dev/null'], options)
+    await printed(child, /Password of \w+: $/)
+    child.write('wrong\x15secreä\x7ft\r')
+    await printed(child, /confirmation: $/)
+    child.write('secret\r')
+    t.match(await child.exited, { code: 0 })
+    t.equal(
+      child.stdout,
+      `Password of ${name}: \r\nType password of ${name} again for confirmation: \r\nUser ${name} created\r\n`,
+    )
+  }
+})
+
+const ON_LINUX = { skip: process.platform !== 'linux' && 'it needs Linux' }
+
+t.test('without the C library, lock passes descriptors on', ON_LINUX, async (t) => {
+  const args = ['-c', `echo passed | "$@" lock fd -- sh -c 'cat <&5' 5<&0`, '-', process.execPath, link]
+  const child = workbench.spawn('sh', args, { env: { ...cleanEnvironment(), ...env, ...WITHOUT_LIBC } })
   t.match(await child.exited, { code: 0 })
-  t.match(
-    child.stdout,
-    /^Password of typed: \r\nType password of typed again for confirmation: \r\nUser typed created\r\n$/,
-  )
+  t.equal(child.stdout, 'passed\n')
 })
 
 t.test('a terminal gets nothing but the result from etcdutl', { skip: missing('script') }, async (t) => {
