@@ -8,7 +8,9 @@ import { type IOType, spawn } from 'node:child_process'
 import { constants } from 'node:os'
 import { environmentBytes } from './inheritance.js'
 import { keepOnExec, spawnProgram, waitStatus } from './libc.js'
-import { stayAwake } from './stay-awake.js'
+
+/** Interval of the checks beside those at SIGCHLD, which a worker thread does not get. */
+const CHECK_MS = 500
 
 export type ProgramEnd = { readonly code: number } | { readonly signal: string }
 
@@ -30,17 +32,18 @@ export function runChildProgram(
 }
 
 function endOf(pid: number): Promise<ProgramEnd> {
-  const release = stayAwake()
   return new Promise((resolve) => {
     const check = (): void => {
       const status = waitStatus(pid)
       if (status === undefined) return
       process.off('SIGCHLD', check)
-      release()
+      clearInterval(timer)
       const number = status & 0x7f
       const [signal = `signal ${number}`] = Object.entries(constants.signals).find(([, one]) => one === number) ?? []
       resolve(number === 0 ? { code: status >> 8 } : { signal })
     }
+    // Unlike a listener, the timer keeps the process alive.
+    const timer = setInterval(check, CHECK_MS)
     process.on('SIGCHLD', check)
     check()
   })
