@@ -135,6 +135,8 @@ const WRITTEN_SHARE = 1 / 4
  */
 export class ChunkCache {
   #bytesMax: number
+  /** The part of the limit that written rows have their share of. */
+  #baseBytes: number
   readonly #memory: RowMemory
   readonly #read = new Set<Chunk>()
   readonly #written = new Set<Chunk>()
@@ -144,7 +146,7 @@ export class ChunkCache {
 
   /** Evicted rows go back to `memory`. */
   constructor(bytesMax: number, memory: RowMemory) {
-    this.#bytesMax = bytesMax
+    this.#bytesMax = this.#baseBytes = bytesMax
     this.#memory = memory
   }
 
@@ -156,15 +158,20 @@ export class ChunkCache {
     return this.#bytesMax
   }
 
-  /** Reports whether a row that was read fits without an eviction, also when more rows are written. */
-  hasRoomFor(chunk: Chunk): boolean {
-    return this.#bytes - this.#writtenBytes + chunk.rowBytes <= this.#bytesMax * (1 - WRITTEN_SHARE)
+  /**
+   * Reports whether a row that was read fits without an eviction, also when more rows are written: into the base, or
+   * into the whole limit if it `isFetched`.
+   */
+  hasRoomFor(chunk: Chunk, isFetched: boolean): boolean {
+    const roomBytes = (isFetched ? this.#bytesMax : this.#baseBytes) - this.#baseBytes * WRITTEN_SHARE
+    return this.#bytes - this.#writtenBytes + chunk.rowBytes <= roomBytes
   }
 
-  /** Changes the limit, and evicts what is beyond it. */
-  resize(bytesMax: number): void {
+  /** Changes the limits, and evicts what is beyond them. */
+  resize(bytesMax: number, baseBytes: number): void {
     this.#bytesMax = bytesMax
-    if (this.#writtenBytes > bytesMax * WRITTEN_SHARE) this.#shrinkWritten()
+    this.#baseBytes = baseBytes
+    if (this.#writtenBytes > baseBytes * WRITTEN_SHARE) this.#shrinkWritten()
     if (this.#bytes > bytesMax) this.#shrink()
   }
 
@@ -179,7 +186,7 @@ export class ChunkCache {
     } else {
       this.#written.add(chunk)
       this.#writtenBytes += chunk.rowBytes
-      if (this.#writtenBytes > this.bytesMax * WRITTEN_SHARE) this.#shrinkWritten()
+      if (this.#writtenBytes > this.#baseBytes * WRITTEN_SHARE) this.#shrinkWritten()
     }
     if (this.#bytes > this.bytesMax) this.#shrink()
   }
@@ -212,7 +219,7 @@ export class ChunkCache {
 
   #shrinkWritten(): void {
     for (const chunk of this.#written) {
-      if (this.#writtenBytes <= this.bytesMax * WRITTEN_SHARE * SHRUNK_SHARE) return
+      if (this.#writtenBytes <= this.#baseBytes * WRITTEN_SHARE * SHRUNK_SHARE) return
       this.#written.delete(chunk)
       this.#writtenBytes -= chunk.rowBytes
       this.#keepIfUsed(chunk)

@@ -41,8 +41,8 @@ import { ValueTables } from './value-tables.js'
  */
 const TAIL_BYTES_MAX = CHUNK_BYTES
 /**
- * Part of the cache for rows, and their largest size, where values can be read alone. The rest is for tables. A row in
- * memory then saves only a system call, so the cache holds a small store, or the newest and the hottest rows.
+ * Part of the cache for rows, and their largest size, where values can be read alone: a row in memory then saves only a
+ * system call. The rest is for tables. What those leave takes rows that were fetched, and so saves the thread pool.
  */
 const ROWS_PART = 1 / 4
 const ROWS_BYTES_MAX = 8 * 1024 * 1024
@@ -62,6 +62,7 @@ export class RevisionLog {
   readonly #memory: RowMemory
   readonly #cache: ChunkCache
   readonly #tables: ValueTables
+  #cacheBytes = 0
   readonly #builder = new ChunkBuilder()
   readonly #value = new FoundValue()
   /** Holds the last borrowed value or row, or a row on its way into a slot. */
@@ -163,8 +164,15 @@ export class RevisionLog {
 
   #divideCache(cacheBytes: number): void {
     const rowsBytes = this.readsValues ? Math.min(cacheBytes * ROWS_PART, ROWS_BYTES_MAX) : cacheBytes
-    this.#cache.resize(rowsBytes)
+    this.#cacheBytes = cacheBytes
     this.#tables.resize(cacheBytes - rowsBytes)
+    this.#cache.resize(cacheBytes - this.#tables.bytes, rowsBytes)
+  }
+
+  #addTable(chunk: Chunk, row: ChunkView): void {
+    const { bytes } = this.#tables
+    this.#tables.add(chunk, row)
+    if (this.#tables.bytes !== bytes) this.#divideCache(this.#cacheBytes)
   }
 
   /** Frees the cached rows and spare memory that were not used since the last call. Called in a turn of its own. */
@@ -269,7 +277,7 @@ export class RevisionLog {
     chunk.view = new ChunkView(row)
     this.#tables.remove(chunk)
     // A small row is likely to be extended.
-    if (row.length >= SMALL_CHUNK_BYTES) this.#tables.add(chunk, chunk.view)
+    if (row.length >= SMALL_CHUNK_BYTES) this.#addTable(chunk, chunk.view)
     if (chunk.batch !== this.nextBatch) this.#queuedChunks.push(chunk)
     chunk.batch = this.nextBatch
     this.queueRow('key', revisionKey(chunk.main, chunk.sub), row)
@@ -458,7 +466,7 @@ export class RevisionLog {
     const isKept = this.#admits(chunk, cached)
     const view = this.tryView(chunk, isKept, isKept || chunk.view !== undefined ? undefined : this.#scratchFor(chunk))
     if (view === undefined) return undefined
-    this.#tables.add(chunk, view)
+    this.#addTable(chunk, view)
     return this.checked(view, main, sub)
   }
 
@@ -466,8 +474,8 @@ export class RevisionLog {
    * Decides whether a row that is read enters the cache. Where values can be read alone, it never evicts another one:
    * a whole row costs as much as six values, and scattered reads would pay that each time. Unused rows age out.
    */
-  #admits(chunk: Chunk, cached: boolean): boolean {
-    return cached && (!this.readsValues || this.#cache.hasRoomFor(chunk))
+  #admits(chunk: Chunk, cached: boolean, isFetched = false): boolean {
+    return cached && (!this.readsValues || this.#cache.hasRoomFor(chunk, isFetched))
   }
 
   #scratchFor({ rowBytes }: Chunk): Uint8Array | undefined {
@@ -577,8 +585,8 @@ export class RevisionLog {
       const view = await fetching
       // A row only changes by growing.
       if (chunk.rowBytes !== rowBytes || chunk.dropped) return view
-      this.#tables.add(chunk, view)
-      if (chunk.view === undefined && this.#admits(chunk, cached))
+      this.#addTable(chunk, view)
+      if (chunk.view === undefined && this.#admits(chunk, cached, true))
         this.#keep(chunk, rowBytes > CHUNK_BYTES || fitsSlot(rowBytes) ? view.bytes : copyBytes(view.bytes))
       return view
     } finally {

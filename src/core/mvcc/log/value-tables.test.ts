@@ -8,6 +8,7 @@ import { nodeFileSystem } from '../../../host/index.js'
 import { openDiskStore } from '../../../storage/index.js'
 import { hintOf } from './hint.js'
 import { RangeQuery, SortOrder, SortTarget } from '../read/range.js'
+import { Restore } from '../restore.js'
 import { finish } from '../slices.js'
 import type { Store } from '../store.js'
 import { commit, key, openStore, rangeOf, sweep } from '#support/core/mvcc.js'
@@ -134,6 +135,15 @@ t.test('a row that is read stays in memory only while the cache has room', async
   const reads = Array.from({ length: 100 }, (_, i) => rig.read(i)).flat()
   t.ok(reads.length > 50 && areValues(reads, reads.length), 'the others are read alone')
   t.same(rig.read(500), [], 'and evict nothing')
+})
+
+t.test('fetched rows may take what the tables leave of the cache', async (t) => {
+  const rig = await Rig.create(t)
+  const restore = new Restore(rig.backend, { logger: silentLogger, cacheBytes: 400_000 })
+  await restore.scan()
+  const { log } = restore
+  for (let pos = 1; pos < log.chunkCount; pos++) await log.fetch(log.chunkAt(pos)!, true)
+  t.ok(log.cachedBytes > 300_000 && log.cachedBytes <= 400_000, `${log.cachedBytes} bytes`)
 })
 
 t.test('tables keep to their limit, and are made again', async (t) => {
