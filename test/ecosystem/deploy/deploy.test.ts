@@ -8,6 +8,7 @@ import { parse } from 'yaml'
 import { run } from '#src/tools/cli/backup/run.js'
 import { ownUrl } from '#src/tools/cli/health.js'
 import { urlTexts } from '#src/server/config/index.js'
+import { lacks } from '#support/host/platform.js'
 import { openStoreIn } from '../../support/disk-store.js'
 import { freePort } from '../../support/ports.js'
 import { missing, repositoryRoot } from '../../support/repository.js'
@@ -74,28 +75,32 @@ t.test('each replica of statefulset.yaml is a member with the name that the head
   t.end()
 })
 
-t.test('a member that is still preparing its data passes the startup probe, and is not ready', async (t) => {
-  const workbench = new Workbench(t)
-  const dataDir = join(workbench.directory(), 'data')
-  // The start waits for it, as it does for any long work.
-  const store = await openStoreIn(join(dataDir, 'member/store'))
-  const metrics = `http://127.0.0.1:${await freePort()}`
-  const starting = workbench.start('quorate', { dataDir, flags: ['--listen-metrics-urls', metrics] })
-  const statusOf = async (probe: Probe | undefined): Promise<number> => {
-    const ask = (): Promise<Response | undefined> => fetch(metrics + probe!.httpGet.path).catch(() => undefined)
-    return (await waitFor('response', ask)).status
-  }
-  const [pod] = manifests(t, 'deploy/kubernetes/static-pod.yaml')
-  const set = manifests(t, 'deploy/kubernetes/statefulset.yaml').find(({ kind }) => kind === 'StatefulSet')
-  const containers = [pod?.spec.containers?.[0], set?.spec.template?.spec.containers[0]]
-  for (const container of containers) {
-    t.equal(await statusOf(container?.startupProbe), 200)
-    t.equal(await statusOf(container?.readinessProbe), 503)
-  }
-  await store.close()
-  await starting
-  for (const container of containers) t.equal(await statusOf(container?.readinessProbe), 200)
-})
+t.test(
+  'a member that is still preparing its data passes the startup probe, and is not ready',
+  { skip: lacks.fetch },
+  async (t) => {
+    const workbench = new Workbench(t)
+    const dataDir = join(workbench.directory(), 'data')
+    // The start waits for it, as it does for any long work.
+    const store = await openStoreIn(join(dataDir, 'member/store'))
+    const metrics = `http://127.0.0.1:${await freePort()}`
+    const starting = workbench.start('quorate', { dataDir, flags: ['--listen-metrics-urls', metrics] })
+    const statusOf = async (probe: Probe | undefined): Promise<number> => {
+      const ask = (): Promise<Response | undefined> => fetch(metrics + probe!.httpGet.path).catch(() => undefined)
+      return (await waitFor('response', ask)).status
+    }
+    const [pod] = manifests(t, 'deploy/kubernetes/static-pod.yaml')
+    const set = manifests(t, 'deploy/kubernetes/statefulset.yaml').find(({ kind }) => kind === 'StatefulSet')
+    const containers = [pod?.spec.containers?.[0], set?.spec.template?.spec.containers[0]]
+    for (const container of containers) {
+      t.equal(await statusOf(container?.startupProbe), 200)
+      t.equal(await statusOf(container?.readinessProbe), 503)
+    }
+    await store.close()
+    await starting
+    for (const container of containers) t.equal(await statusOf(container?.readinessProbe), 200)
+  },
+)
 
 t.test('etcd.service has valid variables', (t) => {
   const lines = [...read('deploy/etcd.service').matchAll(/^Environment=(.*)$/gm)].flatMap(([, list = '']) =>
