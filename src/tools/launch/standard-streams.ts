@@ -5,7 +5,7 @@
 // - at the exit, and at SIGINT and SIGTERM, set the mode of each standard descriptor and the settings of its terminal
 //   to those of its own start. That undoes what a pager or a shell has set since.
 
-import { closeSync, fstatSync, openSync, writeSync } from 'node:fs'
+import { closeSync, constants as fileConstants, fstatSync, openSync, writeSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { constants, devNull } from 'node:os'
 import type { Writable } from 'node:stream'
@@ -29,7 +29,10 @@ export function shareStandardStreams(): void {
     if (process.listenerCount('uncaughtException') === 0) keptAtExit.delete(STDERR)
   })
   // Node.js restores only a descriptor that still has its first file.
-  process.on('exit', () => keptAtExit.forEach(replaceByNull))
+  process.on('exit', () => {
+    holdTerminal()
+    keptAtExit.forEach(replaceByNull)
+  })
   useDefaultAction('SIGINT')
   useDefaultAction('SIGTERM')
 }
@@ -89,6 +92,15 @@ function writeAll(fd: number, bytes: Buffer): void {
       if ((error as NodeJS.ErrnoException).code !== 'EAGAIN') throw error
       Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, RETRY_MS)
     }
+  }
+}
+
+/** The owner of a pseudo-terminal, such as `ssh -t`, hangs up once nobody has it open. SIGHUP would end this process. */
+function holdTerminal(): void {
+  try {
+    openSync('/dev/tty', fileConstants.O_RDONLY | fileConstants.O_NONBLOCK)
+  } catch {
+    // The process has no controlling terminal.
   }
 }
 

@@ -170,6 +170,20 @@ t.test('a terminal gets nothing but the result from etcdutl', { skip: missing('s
   t.match(child.stdout, /^\{"hash":.*\}\r\n$/)
 })
 
+t.test('a terminal that hangs up once it is unused leaves the exit code', { skip: missing('python3') }, async (t) => {
+  const owner = `import os, pty, sys
+pid, terminal = pty.fork()
+if pid == 0: os.execv(sys.argv[1], sys.argv[1:])
+try:
+    while os.read(terminal, 4096): pass
+except OSError: pass
+os.close(terminal)
+print(os.waitpid(pid, 0)[1])`
+  const child = workbench.spawn('python3', ['-c', owner, process.execPath, linkNamed(workbench, 'etcdutl'), 'version'])
+  await child.exited
+  t.equal(child.stdout, '0\n')
+})
+
 t.test('users and roles', async (t) => {
   for (const [line, stdin] of [
     ['user add root', 'secret\nsecret\n'],
