@@ -34,3 +34,10 @@ t.test('closes a socket whose handshake is under way', { timeout: 60_000 }, asyn
   channel.close()
   await t.resolves(closeOf(socket))
 })
+
+t.test('stays closed when it is asked for a connection', { timeout: 60_000 }, async (t) => {
+  const [channel] = await silentServer(t, 'http')
+  channel.close()
+  t.equal(channel.connect(), false)
+  t.equal(await channel.waitForDial(100), 'closed')
+})

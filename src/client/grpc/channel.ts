@@ -180,7 +180,9 @@ export class GrpcChannel {
 
   /** Returns the state, and starts a dial if there is no connection. */
   #state(): connectivityState {
-    const state = this.#client.getChannel().getConnectivityState(true)
+    const state = stateOf(this.#client)
+    // grpc-js would also bring a closed channel back, with a connection that nobody closes.
+    if (state !== connectivityState.SHUTDOWN) this.#client.getChannel().getConnectivityState(true)
     if (state === connectivityState.READY && (this.#dial !== undefined || this.#dialed.size > 0)) {
       this.#dial = undefined
       this.#dialed.clear()
