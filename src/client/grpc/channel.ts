@@ -15,7 +15,7 @@ import type { Clock, Codec } from '../../env/index.js'
 import type { MethodOf } from '../link/link.js'
 import { type ClientTls, connectingBy, credentialsOf } from './credentials.js'
 import { type Http2Session, onChunk, onHalfEnd, sessionOf, writerOf } from './internals.js'
-import { type NameLookup, resolvedBy } from './resolver.js'
+import type { TargetResolver } from './resolver.js'
 import { type ChannelRoute, routeTo } from './route.js'
 
 export interface ChannelOptions {
@@ -24,7 +24,7 @@ export interface ChannelOptions {
   /** IP address to dial in place of the endpoint's host. */
   readonly address?: string | undefined
   /** Finds the addresses of the host, or of its proxy. Default: the C library. */
-  readonly lookup?: NameLookup | undefined
+  readonly resolver?: TargetResolver | undefined
   /** Ignores the proxy of the environment. */
   readonly isDirect?: boolean
   readonly tls?: ClientTls | undefined
@@ -99,7 +99,7 @@ export class GrpcChannel {
     const route: ChannelRoute = isDirect
       ? { target: endpoint.target, credentials }
       : routeTo(endpoint, credentials, address)
-    const resolved = resolvedBy(options.lookup, route.target)
+    const resolved = options.resolver?.(route.target) ?? { target: route.target, options: {} }
     const channelOptions = {
       ...resolved.options,
       'grpc.enable_http_proxy': 0,

@@ -13,6 +13,7 @@ import {
   handshakeCredentials,
 } from './credentials.js'
 import { type Link, type LinkOptions, type MethodOf, NotSent, type ServiceName, errorOf } from '../link/link.js'
+import type { TargetResolver } from './resolver.js'
 import { SilenceGuard } from './silence-guard.js'
 import { type LoginClock, type User, UserChannel } from './user-channel.js'
 
@@ -21,8 +22,8 @@ export interface GrpcLinkOptions {
   readonly endpoint: string
   /** IP address to dial in place of the endpoint's host. */
   readonly address?: string | undefined
-  /** Returns the addresses of a host. Default: the C library. */
-  readonly lookup?: ((host: string) => Promise<readonly string[]>) | undefined
+  /** Finds the addresses of a host. Default: the C library. */
+  readonly resolver?: TargetResolver | undefined
   readonly tls?: ClientTls | undefined
   /** Default: `runtime`. */
   readonly defaultCas?: DefaultCas | undefined
@@ -74,7 +75,7 @@ export class GrpcLink implements Link {
 
   /** @throws Error for bad PEM */
   constructor(options: GrpcLinkOptions) {
-    const { clock, endpoint, address, tls, defaultCas = 'runtime', handshake, user, onEvent } = options
+    const { clock, endpoint, address, resolver, tls, defaultCas = 'runtime', handshake, user, onEvent } = options
     const { keepaliveTimeMs = KEEPALIVE_MS, keepaliveTimeoutMs } = options
     const pingMs = keepaliveTimeMs > 0 ? Math.max(KEEPALIVE_MS, keepaliveTimeMs) : -1
     this.#explain = options.explain
@@ -88,8 +89,7 @@ export class GrpcLink implements Link {
       'grpc.max_send_message_length': options.sendBytesMax ?? -1,
       'grpc.max_receive_message_length': options.receiveBytesMax ?? -1,
     }
-    const lookup = options.lookup && { addresses: options.lookup, clock }
-    this.#channel = new GrpcChannel({ clock, endpoint: parsed, address, lookup, credentials, settings })
+    this.#channel = new GrpcChannel({ clock, endpoint: parsed, address, resolver, credentials, settings })
     this.#calls = new UserChannel(this.#channel, user, clock)
     if (pingMs > 0 && keepaliveTimeoutMs !== undefined)
       this.#guard = new SilenceGuard(this.#channel, clock, pingMs + keepaliveTimeoutMs)

@@ -2,8 +2,9 @@ import { once } from 'node:events'
 import { createServer } from 'node:http2'
 import type { AddressInfo } from 'node:net'
 import t from 'tap'
-import { stayAwake, systemClock } from '../../host/index.js'
+import { stayAwake, systemClock as clock } from '../../host/index.js'
 import { GrpcLink } from './grpc-link.js'
+import { resolverOf } from './resolver.js'
 
 const PATIENT_MS = 60_000
 
@@ -18,7 +19,7 @@ t.test('a link dials the addresses of its lookup, and asks again after a failure
     return ['127.0.0.1']
   }
   const endpoint = `localhost:${(server.address() as AddressInfo).port}`
-  const link = new GrpcLink({ clock: systemClock, endpoint, lookup })
+  const link = new GrpcLink({ clock, endpoint, resolver: resolverOf({ addresses: lookup, clock }) })
   t.teardown(() => void (link.close(), server.close()))
   await link.dial(PATIENT_MS, true)
   t.strictSame(asked, ['localhost', 'localhost'])
@@ -32,7 +33,7 @@ t.test('a failed dial has the reason of the lookup, or of the address', async (t
     ['localhost:65536', /: address localhost:65536: invalid port$/],
     ['', /: lookup : no such host$/],
   ] as const) {
-    const link = new GrpcLink({ clock: systemClock, endpoint, lookup })
+    const link = new GrpcLink({ clock, endpoint, resolver: resolverOf({ addresses: lookup, clock }) })
     await t.rejects(link.dial(PATIENT_MS, false), { message }, endpoint)
     link.close()
   }

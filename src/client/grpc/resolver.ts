@@ -5,7 +5,7 @@ import { type ChannelOptions, experimental, status } from '@grpc/grpc-js'
 import { type HostPort, errorText, splitHostPort } from '../../base/index.js'
 import type { Clock, Timer } from '../../env/index.js'
 
-export interface NameLookup {
+interface NameLookup {
   /** Returns at least one address, also for a host that is one. */
   readonly addresses: (host: string) => Promise<readonly string[]>
   readonly clock: Pick<Clock, 'after'>
@@ -20,12 +20,17 @@ const DEFAULT_PORT = '443'
 /** Shortest time between two lookups. Each failed connection asks for one. */
 const PAUSE_MS = 1000
 
-/** Returns the target and the further options of a channel that resolves `target` by `lookup`. */
-export function resolvedBy(lookup: NameLookup | undefined, target: string): { target: string; options: object } {
-  if (lookup === undefined || HAS_SCHEME.test(target)) return { target, options: {} }
+/** Returns the target and the further options of a channel to `target`. */
+export type TargetResolver = (target: string) => { target: string; options: object }
+
+/** Callers pass the result to their links, so that the client package does not contain this file. */
+export function resolverOf(lookup: NameLookup): TargetResolver {
   experimental.registerResolver(SCHEME, LookupResolver)
-  // grpc-js cannot parse an empty path.
-  return { target: `${SCHEME}:///${target || `:${DEFAULT_PORT}`}`, options: { [OPTION]: lookup } }
+  return (target) => {
+    if (HAS_SCHEME.test(target)) return { target, options: {} }
+    // grpc-js cannot parse an empty path.
+    return { target: `${SCHEME}:///${target || `:${DEFAULT_PORT}`}`, options: { [OPTION]: lookup } }
+  }
 }
 
 class LookupResolver implements experimental.Resolver {

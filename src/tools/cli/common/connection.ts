@@ -1,7 +1,7 @@
 // Connects commands to a server by etcdctl's flags.
 
 import { errorText } from '../../../base/index.js'
-import { Endpoints, type EndpointsOptions, GrpcLink, type GrpcLinkOptions } from '../../../client/index.js'
+import { Endpoints, type EndpointsOptions, GrpcLink, type GrpcLinkOptions, resolverOf } from '../../../client/index.js'
 import { stayAwake, systemClock, systemResolver } from '../../../host/index.js'
 import { CONNECTION_FLAGS, tlsOf } from './connection-flags.js'
 import { type Flag, type FlagValues, durationFlag, textFlag } from './flags.js'
@@ -58,9 +58,9 @@ export const reach = (urls: readonly string[], connection: Connection, timeoutMs
 
 export function linkTo(endpoint: string, connection: Connection): GrpcLink {
   const explain = (reason: string): string => explainDial(reason, endpoint, connection.tls)
-  const lookup = (host: string): Promise<string[]> => systemResolver.addresses(host)
+  const resolver = resolverOf({ addresses: (host) => systemResolver.addresses(host), clock: systemClock })
   try {
-    return new GrpcLink({ ...connection, endpoint, lookup, defaultCas: 'system', explain })
+    return new GrpcLink({ ...connection, endpoint, resolver, defaultCas: 'system', explain })
   } catch (cause) {
     throw /key values mismatch/.test(errorText(cause)) ? new Error('--key is not the key of --cert', { cause }) : cause
   }
