@@ -25,9 +25,10 @@ const OTHER_READERS = {
     'tools/cli/common/snapshot-file.ts',
   ],
   "the system's files in /proc, /sys and /etc": [
-    ...['host/file-system-space.ts', 'host/machine.ts', 'host/process-start.ts'],
+    ...['host/file-system-space.ts', 'host/inheritance.ts', 'host/machine.ts', 'host/process-start.ts'],
     ...['telemetry/metrics/process-metrics.ts', 'tools/cli/leave-hook.ts'],
   ],
+  'standard input': ['tools/cli/common/input.ts'],
   'the program itself': ['api/http/status-page.ts', 'tools/launch/'],
 }
 

@@ -17,7 +17,10 @@ export const FORMATS = Object.keys(PRINTERS)
 
 /** Returns the output in chunks. A short result is a single one, so that it is written at once. */
 export function* chunksOf(printed: Printed): Generator<Uint8Array> {
-  if (printed instanceof Uint8Array) return yield printed
+  if (printed instanceof Uint8Array) {
+    yield printed
+    return
+  }
   const pieces = 'pieces' in printed ? printed.pieces : eachOf(printed, (line) => [line, LINE_END])
   const parts: Uint8Array[] = []
   let sizeBytes = 0

@@ -40,7 +40,10 @@ const isNested = (value: unknown): value is object =>
 
 /** No piece is longer than one message without lists: the whole text may exceed the longest string. */
 function* piecesOf(value: unknown): Generator<string> {
-  if (!isNested(value)) return yield textOf(value)
+  if (!isNested(value)) {
+    yield textOf(value)
+    return
+  }
   let separator = ''
   if (Symbol.iterator in value) {
     yield '['
@@ -49,7 +52,8 @@ function* piecesOf(value: unknown): Generator<string> {
       yield* piecesOf(item)
       separator = ','
     }
-    return yield ']'
+    yield ']'
+    return
   }
   let text = '{'
   for (const [name, item] of Object.entries(value)) {
