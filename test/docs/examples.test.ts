@@ -76,7 +76,7 @@ t.test("runs three members, with an operator's tasks on them", { skip }, async (
     [...printed.matchAll(/^(ETCDCTL_\w+)=(.*)$/gm)].map(([, name, value]) => [name!, value!]),
   )
   t.match(exported, { ETCDCTL_ENDPOINTS: /,/, ETCDCTL_USER: /^root:/ })
-  const moved = '--listen-peer-urls http://127.0.0.1:42380 --initial-advertise-peer-urls http://127.0.0.1:42380'
+  const moved = '--listen-peer-urls http://127.0.0.1:22390 --initial-advertise-peer-urls http://127.0.0.1:22390'
   const clients = '--listen-client-urls http://127.0.0.1:22379 --advertise-client-urls http://127.0.0.1:22379'
   await machine.run('kill $(cat /run/b.pid)\nwhile kill -s 0 $(cat /run/b.pid) 2>/dev/null; do sleep 0.1; done')
   await machine.begin(`etcd --name b --data-dir /var/lib/b.etcd ${moved} ${clients}`)
@@ -87,7 +87,7 @@ t.test("runs three members, with an operator's tasks on them", { skip }, async (
   const replaced = await machine.run(`${HEALTHY}\n${replace}${check}`, first)
   t.match(replaced, /Member +[0-9a-f]+ removed from cluster/)
   t.match(replaced, /ETCD_INITIAL_CLUSTER_STATE="existing"/)
-  t.match(replaced, /http:\/\/127\.0\.0\.1:42380/, 'the others know the new address')
+  t.match(replaced, /http:\/\/127\.0\.0\.1:22390/, 'the others know the new address')
 })
 
 t.test(

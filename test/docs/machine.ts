@@ -127,7 +127,7 @@ ln -sf ${repositoryRoot}/bin/quorate.js quorate`)
     child.endInput()
     const { code } = await child.exited
     const printed = readFileSync(this.path(output), 'utf8')
-    if (code !== 0) throw new Error(`code ${code} of\n${script}\n${printed}${child.stderr}`)
+    if (code !== 0) throw new Error(`code ${code} of\n${script}\n${printed}${child.stderr}${this.#jobLogs()}`)
     return printed
   }
 
@@ -162,6 +162,12 @@ ln -sf ${repositoryRoot}/bin/quorate.js quorate`)
   /** Copies a file of the working directory to other machines, like `scp`. */
   send(file: string, others: readonly Machine[]): void {
     for (const other of others) copyFileSync(this.path(join(HOME, file)), other.path(join(HOME, file)))
+  }
+
+  /** Returns the last output of each background script, since a script often fails by waiting for one. */
+  #jobLogs(): string {
+    const names = readdirSync(this.path('/run')).filter((name) => /^job-.*\.log$/.test(name))
+    return names.map((name) => `\n${name}: ${readFileSync(this.path(`/run/${name}`), 'utf8').slice(-3000)}`).join('')
   }
 
   /** Members that scripts start write to these files, among other programs. */
