@@ -7,6 +7,7 @@
 //                         [--contender etcd,quorate] [--program bin/quorate.js | --executable PATH]
 //                         [--together] [--logs]
 //
+// A search starts at --first, and halves the crowd if that size fails. The next row of a kind starts where it ended.
 // --when also takes leader-death and leader-transfer, for sessions.
 // --memory is the limit of each process, in MiB.
 // --together runs the step of both contenders at the same time, so that the noise of a machine hits them alike.
@@ -19,16 +20,18 @@ import { sized } from './support/brief.mjs'
 import { CrowdStep, FAULTS } from './support/crowd-step.mjs'
 import { buildGoProgram } from './support/go-program.mjs'
 
-/** Default sizes. Sessions are measured for two TTLs. */
+/** Default sizes; two cores serve about the first. Sessions are measured for two TTLs. */
 const KINDS = {
-  sessions: { first: 2000, last: 128_000, seconds: 20 },
-  connections: { first: 2000, last: 16_000 },
-  watchers: { first: 8000, last: 256_000 },
-  readers: { first: 1000, last: 64_000 },
-  writers: { first: 4000, last: 128_000 },
-  waiters: { first: 250, last: 16_000 },
-  logins: { first: 16, last: 4096 },
+  sessions: { first: 16_000, last: 128_000, seconds: 20 },
+  connections: { first: 4000, last: 16_000 },
+  watchers: { first: 16_000, last: 256_000 },
+  readers: { first: 2000, last: 64_000 },
+  writers: { first: 8000, last: 128_000 },
+  waiters: { first: 500, last: 16_000 },
+  logins: { first: 64, last: 4096 },
 }
+/** A search gives up at this share of its first size. */
+const SMALLEST_SHARE = 1 / 16
 
 const text = (value) => ({ type: 'string', ...(value === undefined ? {} : { default: value }) })
 const { values: options } = parseArgs({
@@ -79,6 +82,8 @@ const common = {
   memoryMib: Number(options.memory),
   rampSeconds: Number(options.ramp),
 }
+/** Last size served in the previous row, by kind and contender. */
+const served = new Map()
 console.log(`Each cell: ${contenders.join(' / ')}\n`)
 console.log('| crowd | last size served | successes/s at twice that | share of the best rate | recovery, s |')
 console.log(`|${' --- |'.repeat(5)}`)
@@ -88,30 +93,36 @@ for (const row of rows) {
 }
 await workbench.close()
 
-/** Returns the steps of each contender, up to its first failure. */
+/** Returns the steps of each contender, ordered by size: those that it served, then those that it failed. */
 async function search(row) {
   const { first, last, seconds = 10 } = { ...KINDS[row.kind], ...options }
   const steps = new Map(contenders.map((contender) => [contender, []]))
-  let [size, left] = [Number(options.first ?? Math.min(first, last)), contenders]
-  do {
+  const nextSize = (contender) => {
+    const done = steps.get(contender)
+    if (done.length === 0) return served.get(row.kind + contender) ?? Number(options.first ?? Math.min(first, last))
+    if (done[0].isServed !== done.at(-1).isServed) return undefined
+    const size = done[0].isServed ? done.at(-1).size * 2 : Math.floor(done[0].size / 2)
+    return size <= Number(last) && size >= first * SMALLEST_SHARE ? size : undefined
+  }
+  for (let left = contenders; left.length > 0; left = left.filter(nextSize)) {
     for (const group of options.together ? [left] : left.map((contender) => [contender])) {
-      const results = await runSteps(group, { ...common, ...row, size, seconds: Number(seconds) })
+      const results = await runSteps(group, group.map(nextSize), { ...common, ...row, seconds: Number(seconds) })
       for (const [i, contender] of group.entries()) steps.get(contender).push(results[i])
+      for (const contender of group) steps.get(contender).sort((a, b) => a.size - b.size)
     }
-    left = left.filter((contender) => steps.get(contender).at(-1).isServed)
-    size *= 2
-  } while (left.length > 0 && size <= Number(last))
+  }
+  for (const [contender, done] of steps) served.set(row.kind + contender, done.findLast((step) => step.isServed)?.size)
   return [...steps.values()]
 }
 
-async function runSteps(group, settings) {
-  const steps = group.map((contender) => new CrowdStep(contender, settings))
+async function runSteps(group, sizes, settings) {
+  const steps = group.map((contender, i) => new CrowdStep(contender, { ...settings, size: sizes[i] }))
   const run = async (step, i) => {
     const result = await step.run()
     const failures = Object.entries(result.failures).map(([message, count]) => `${count} x ${message}`)
     const isServed = failures.length === 0
     console.error(
-      `${titleOf(settings)}, ${settings.size}, ${group[i]}: ${figure(result.rate)}/s, ${result.peakMib} MiB,`,
+      `${titleOf(settings)}, ${sizes[i]}, ${group[i]}: ${figure(result.rate)}/s, ${result.peakMib} MiB,`,
       ...(result.faultSeconds === undefined ? [] : [`fault ${figure(result.faultSeconds)} s,`]),
       `CPU ${figure(result.cpuSeconds)} s, new terms ${result.terms ?? '?'}, recovery ${recoveryOf(result)} s:`,
       isServed ? 'served' : failures.join('; '),
@@ -119,7 +130,7 @@ async function runSteps(group, settings) {
     if (options.logs && !isServed) console.error(step.logs)
     // A step without a result is rot of this program if the crowd is tiny.
     if (sized(false, result.terms === undefined)) process.exitCode = 1
-    return { ...result, size: settings.size, isServed }
+    return { ...result, size: sizes[i], isServed }
   }
   try {
     await Promise.all(steps.map((step) => step.open()))
@@ -130,11 +141,12 @@ async function runSteps(group, settings) {
 }
 
 function cellsOf(steps) {
-  const last = steps.at(-1)
-  if (last.isServed) return [`≥ ${figure(last.size)}`, '-', '-', '-']
-  if (steps.length === 1) return [`< ${figure(last.size)}`, `(${figure(last.rate)})`, '-', recoveryOf(last)]
-  const share = last.rate / Math.max(...steps.map(({ rate }) => rate))
-  return [figure(last.size / 2), figure(last.rate), `${Math.round(share * 100)} %`, recoveryOf(last)]
+  const best = steps.findLast((step) => step.isServed)
+  const failed = steps.find((step) => !step.isServed)
+  if (failed === undefined) return [`≥ ${figure(best.size)}`, '-', '-', '-']
+  if (best === undefined) return [`< ${figure(failed.size)}`, `(${figure(failed.rate)})`, '-', recoveryOf(failed)]
+  const share = failed.rate / Math.max(best.rate, failed.rate)
+  return [figure(best.size), figure(failed.rate), `${Math.round(share * 100)} %`, recoveryOf(failed)]
 }
 
 function titleOf({ kind, at, rttMs, when }) {
