@@ -43,7 +43,8 @@ export {
   requestKindOf,
   requestText,
 } from './requests/kinds.js'
-export { type Attribute, hexLease, isReadOnly } from './requests/text.js'
+export { type Attribute, hexLease, isReadOnly, isSerializable } from './requests/text.js'
+export { type AuditKind, methodKindOf } from './requests/methods.js'
 export { decodeLogged, readDeepRequest } from './requests/deep-txn.js'
 export * from './downgrade-json.js'
 export * from './member-json.js'

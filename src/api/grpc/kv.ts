@@ -2,10 +2,10 @@
 
 import { type Caller, type Service, type Status, type UnaryCall, streamMethod, unaryMethod } from '../../env/index.js'
 import type { MemberApi, ApplyOutcome, ProposalWaiter } from '../../member/index.js'
-import { etcdserverpb, isReadOnly, lazyCodec } from '../../proto/index.js'
+import { etcdserverpb, isReadOnly, isSerializable, lazyCodec } from '../../proto/index.js'
 import { ProposalResponder, ReadCall, failForSpace } from './responses.js'
 import { RangeStream, type RangeStreamOptions } from './range-stream.js'
-import { checkDeleteRange, checkPut, checkRange, checkTxn, isSerializable } from './validate.js'
+import { checkDeleteRange, checkPut, checkRange, checkTxn } from './validate.js'
 
 export interface KvOptions extends RangeStreamOptions {
   /** Value of `--max-txn-ops`. */

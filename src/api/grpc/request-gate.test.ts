@@ -12,6 +12,12 @@ const watch: MethodInfo = { service: 'etcdserverpb.Watch', method: 'Watch', kind
 const snapshot: MethodInfo = { service: 'etcdserverpb.Maintenance', method: 'Snapshot', kind: 'server_stream' }
 const put = new etcdserverpb.PutRequest()
 
+/** Returns the method that takes a request. */
+const methodOf = (request: object): MethodInfo => ({
+  ...unary,
+  method: request.constructor.name.replace(/Request$/, ''),
+})
+
 const stream = (): GatedStream & { status: Status | undefined } => {
   const probe = { status: undefined as Status | undefined, abort: (status: Status) => void (probe.status ??= status) }
   return probe
@@ -54,7 +60,7 @@ t.test('runs the checks in order', async (t) => {
 t.test('a learner serves only a few calls', async (t) => {
   const { member, gate } = setUp()
   member.isLearner = true
-  const ask = (request: unknown): Status | undefined => gate.unary(unary, request, metadata())
+  const ask = (request: object): Status | undefined => gate.unary(methodOf(request), request, metadata())
   t.equal(ask(new etcdserverpb.StatusRequest()), undefined)
   t.equal(ask(new etcdserverpb.DefragmentRequest()), undefined)
   t.equal(ask(make(etcdserverpb.RangeRequest, { serializable: true })), undefined)
@@ -110,7 +116,7 @@ t.test('a timer runs only while a stream needs it, and closing leaves none', asy
   t.equal(clock.timers, 0)
 })
 
-t.test('a read replica serves reads within its bound, and snapshots beyond it', async (t) => {
+t.test('a read replica serves reads within its bound, and maintenance beyond it', async (t) => {
   const { member, gate, clock } = setUp()
   member.isLearner = member.isReadReplica = true
   const { KVService, LeaseService, MaintenanceService, WatchService } = etcdserverpb
@@ -127,22 +133,24 @@ t.test('a read replica serves reads within its bound, and snapshots beyond it', 
   )
   const served = () => calls.filter((call) => gate.openStream(call, metadata(), call.open) === undefined)
   const names = (some: typeof calls): string => some.map(({ method }) => method).join(' ')
+  const maintenance = 'Status Defragment Hash HashKV Snapshot'
   const within = served()
   clock.tick(5000)
   t.equal(
     names(within.filter(({ open }) => open.status === undefined)),
-    'Range RangeStream Watch LeaseTimeToLive LeaseLeases Snapshot Leader Observe Check List Watch',
+    `Range RangeStream Watch LeaseTimeToLive LeaseLeases ${maintenance} Leader Observe Check List Watch`,
   )
   member.lagRefusal = errors.timeout
   clock.tick(1000)
-  t.equal(names(within.filter(({ open }) => open.status !== errors.timeout)), 'Snapshot')
-  t.equal(names(served()), 'Snapshot')
+  t.equal(names(within.filter(({ open }) => open.status !== errors.timeout)), maintenance)
+  t.equal(names(served()), maintenance)
 })
 
 t.test('a read replica beyond its bound refuses logins', async (t) => {
   const { member, gate } = setUp()
   member.isLearner = member.isReadReplica = true
-  const login = () => gate.unary(unary, new etcdserverpb.AuthenticateRequest(), metadata())
+  const login = () =>
+    gate.unary({ ...unary, method: 'Authenticate' }, new etcdserverpb.AuthenticateRequest(), metadata())
   t.equal(login(), undefined)
   member.lagRefusal = errors.timeout
   t.equal(login(), member.lagRefusal)
@@ -161,7 +169,7 @@ t.test('a read replica beyond its bound tells callers that require a leader when
     const refusals = (values: CallMetadata) => [
       gate.openStream(watch, values, stream()),
       gate.unary({ ...unary, method: 'Range' }, new etcdserverpb.RangeRequest(), values),
-      gate.unary(unary, new etcdserverpb.AuthenticateRequest(), values),
+      gate.unary({ ...unary, method: 'Authenticate' }, new etcdserverpb.AuthenticateRequest(), values),
     ]
     t.same([asking.status, ...refusals(metadata(LEADER))], Array(4).fill(hasLeader ? lags : errors.noLeader))
     t.same([other.status, ...refusals(metadata())], Array(4).fill(lags))

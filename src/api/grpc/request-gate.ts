@@ -3,8 +3,8 @@
 import { NO_MEMBER } from '../../base/index.js'
 import type { CallGate, CallMetadata, Clock, GatedStream, MethodInfo, Status, Timer } from '../../env/index.js'
 import type { MemberApi } from '../../member/index.js'
+import { etcdserverpb, methodKindOf } from '../../proto/index.js'
 import { errors } from './error-catalogue.js'
-import { isRead, learnerRefusal } from './learner-calls.js'
 
 export interface RequestGateOptions {
   readonly member: MemberApi
@@ -56,7 +56,8 @@ export class RequestGate implements CallGate {
     const refusal = this.#check('stream', metadata, method, undefined)
     if (refusal !== undefined) return refusal
     if (metadata.get(REQUIRE_LEADER) === 'true') this.#streams.add(stream)
-    if (this.#options.member.isReadReplica && isRead(method)) this.#readers.add(stream)
+    if (this.#options.member.isReadReplica && methodKindOf(method.service, method.method).atReplica === 'within lag')
+      this.#readers.add(stream)
     if (this.#streams.size + this.#readers.size > 0)
       this.#timer ??= this.#options.clock.every(this.#options.electionTimeoutMs, () => this.#checkStreams())
     return undefined
@@ -96,4 +97,13 @@ export class RequestGate implements CallGate {
     for (const stream of [...this.#streams]) stream.abort(errors.noLeader)
     this.#streams.clear()
   }
+}
+
+/** Returns the reason why the learner `member` refuses a call. `request` is undefined for a stream. */
+function learnerRefusal(member: MemberApi, { service, method }: MethodInfo, request: unknown): Status | undefined {
+  const { atReplica, isForLearners } = methodKindOf(service, method, request)
+  if (member.isReadReplica && atReplica !== undefined) return atReplica === 'always' ? undefined : member.lagRefusal
+  // Differs: etcd's learner refuses to leave its cluster.
+  const isLeaving = request instanceof etcdserverpb.MemberRemoveRequest && request.id === member.id
+  return isForLearners === true || isLeaving ? undefined : errors.notSupportedForLearner
 }

@@ -90,9 +90,3 @@ function checkOp(op: etcdserverpb.RequestOp, budget: number): Status | undefined
   if (op.requestTxn !== undefined) return checkTree(op.requestTxn, budget)
   return errors.keyNotFound
 }
-
-/** Whether no operation needs the newest state of the cluster, also without any operation. */
-export const isSerializable = ({ success, failure }: etcdserverpb.TxnRequest): boolean =>
-  success.every(isSerializableRange) && failure.every(isSerializableRange)
-
-const isSerializableRange = (op: etcdserverpb.RequestOp): boolean => op.requestRange?.serializable === true

@@ -1,11 +1,10 @@
 import t from 'tap'
-import { etcdserverpb, messageOf, quoratepb, v3electionpb, v3lockpb } from '../../proto/index.js'
+import { etcdserverpb, messageOf, methodKindOf, quoratepb, v3electionpb, v3lockpb } from '../../proto/index.js'
 import { HandClock } from '#support/env.js'
 import { FakeMember } from '#support/client/links.js'
 import { EtcdError } from '../api.js'
 import { type Endpoint, Endpoints } from './endpoints.js'
 import { NotSent } from '../link/link.js'
-import { effectOf } from './methods.js'
 
 const { KVService, PutRequest, RangeRequest } = etcdserverpb
 const DIAL_MS = 2000
@@ -176,14 +175,14 @@ t.test("of etcd's methods, only those that change nothing count as reads", async
   const reads = [...services, v3lockpb.LockService, v3electionpb.ElectionService, quoratepb.InspectService].flatMap(
     (service) =>
       Object.values<{ name: string; request: { decode(bytes: Uint8Array): unknown } }>(service.methods)
-        .filter((method) => effectOf(service, method, method.request.decode(new Uint8Array())).isRead)
+        .filter((method) => methodKindOf(service.name, method.name, method.request.decode(new Uint8Array())).isRead)
         .map(({ name }) => name),
   )
   t.equal(
     reads.sort().join(' '),
-    'Activity Alarm AuthStatus Hash HashKV History Keys Leader LeaseLeases LeaseTimeToLive MemberList Range RangeStream ' +
-      'RoleGet RoleList Status Usage UserGet UserList',
+    'Activity Alarm AuthStatus Hash HashKV History Keys Leader LeaseLeases LeaseTimeToLive MemberList Observe Range ' +
+      'RangeStream RoleGet RoleList Snapshot Status Txn Usage UserGet UserList',
   )
   const disarm = messageOf(AlarmRequest, { action: AlarmAction.DEACTIVATE })
-  t.notOk(effectOf(MaintenanceService, MaintenanceService.methods.alarm, disarm).isRead)
+  t.notOk(methodKindOf(MaintenanceService.name, 'Alarm', disarm).isRead)
 })

@@ -7,9 +7,9 @@
 // All endpoints are dialed side by side, and the first connection wins, so a dead one delays nothing.
 
 import { parseEndpoint, untilAborted } from '../../base/index.js'
+import { methodKindOf } from '../../proto/index.js'
 import { EtcdError } from '../api.js'
 import { type Link, type MethodOf, NotSent, type ServiceName } from '../link/link.js'
-import { effectOf } from './methods.js'
 import { LEARNER, isInterruption, isTransient, messageIn } from '../link/retry.js'
 import { REQUIRE_LEADER, Servers, type ServersOptions, pauseAfter } from './servers.js'
 import { pause } from '../link/signals.js'
@@ -115,7 +115,7 @@ export class Endpoints {
     request: Req,
     { signal, timeoutMs = this.#options.timeoutMs, repeatable }: AnyOptions = {},
   ): Promise<Res> {
-    const { isRead, isLocal } = effectOf(service, method, request)
+    const { isRead = false, isLocal = false } = methodKindOf(service.name, method.name, request)
     await this.#connect(signal)
     try {
       return await this.#servers.unary(service, method, request, {

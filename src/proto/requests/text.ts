@@ -29,6 +29,12 @@ const isRange = (op: etcdserverpb.RequestOp): boolean => op.requestRange !== und
 export const isReadOnly = ({ success, failure }: etcdserverpb.TxnRequest): boolean =>
   success.every(isRange) && failure.every(isRange)
 
+/** Whether no operation needs the newest state of the cluster, also without any operation. */
+export const isSerializable = ({ success, failure }: etcdserverpb.TxnRequest): boolean =>
+  success.every(isSerializableRange) && failure.every(isSerializableRange)
+
+const isSerializableRange = (op: etcdserverpb.RequestOp): boolean => op.requestRange?.serializable === true
+
 export function txnAttributes(txn: etcdserverpb.TxnRequest): Attribute[] {
   const { compare, success, failure } = txn
   const keys = success.map(({ requestPut, requestRange, requestDeleteRange }) =>

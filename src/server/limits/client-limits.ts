@@ -3,7 +3,7 @@
 
 import { TokenBucket, TextMap } from '../../base/index.js'
 import type { CallLimiter, Clock } from '../../env/index.js'
-import { type ClientMethod, etcdserverpb, operationsOf } from '../../proto/index.js'
+import { etcdserverpb, methodKindOf, operationsOf } from '../../proto/index.js'
 import { type ClientName, clientNameOf } from '../../telemetry/activity/index.js'
 import { Limit } from './limit.js'
 import { type Network, contains } from './network.js'
@@ -12,12 +12,6 @@ import { type ClientRule, RATE } from './rules.js'
 /** Active clients that one rule tells apart. Further ones share a bucket until idle ones are forgotten. */
 export const CLIENTS_MAX = 4096
 const OTHERS = '*'
-
-/** All other calls pass: deletions, renewals, logins and administration. */
-const LIMITED: ReadonlySet<string> = new Set<ClientMethod>([
-  ...(['Range', 'RangeStream', 'Put', 'Txn', 'Watch', 'LeaseGrant', 'LeaseTimeToLive', 'LeaseLeases'] as const),
-  ...(['Lock', 'Campaign', 'Proclaim', 'Leader', 'Observe', 'Usage', 'Keys', 'History'] as const),
-])
 
 class RuleBuckets {
   readonly limit: Limit
@@ -80,9 +74,9 @@ export class ClientLimits {
   }
 
   /** A refused request takes no token of any rule. */
-  readonly check: CallLimiter = ({ method }, request, call, caller) => {
-    if (this.#rules.length === 0 || caller.kind === 'member' || !LIMITED.has(method) || onlyDeletes(request))
-      return undefined
+  readonly check: CallLimiter = ({ service, method }, request, call, caller) => {
+    if (this.#rules.length === 0 || caller.kind === 'member') return undefined
+    if (methodKindOf(service, method).isLimited !== true || onlyDeletes(request)) return undefined
     const client = clientNameOf(call, caller)
     const nowMs = this.#clock.monotonicMs()
     const buckets = this.#rules.map((rule) => rule.count(client, nowMs))

@@ -14,10 +14,11 @@ import {
 import type { MethodInfo } from '../../env/index.js'
 import {
   type AccessVisitor,
-  type ClientMethod,
+  type AuditKind,
   authpb,
   etcdserverpb as pb,
   hexLease,
+  methodKindOf,
   quoratepb,
   requestKindOf,
   v3electionpb,
@@ -25,29 +26,15 @@ import {
 } from '../../proto/index.js'
 import { field } from './line.js'
 
-export type AuditKind = 'write' | 'read' | 'lease' | 'auth' | 'admin' | 'status'
+export type { AuditKind }
+
 type Op = 'put' | 'delete' | 'get' | 'compare' | 'watch' | 'queue' | 'permission'
-type AuthMethod = (typeof pb.AuthService.methods)[keyof typeof pb.AuthService.methods]['name']
 
-const each = <Name extends ClientMethod>(kind: AuditKind, ...names: Name[]) =>
-  Object.fromEntries(names.map((name) => [name, kind])) as Record<Name, AuditKind>
-
-/** Kind of each method. All other methods of the Auth service are `auth`. */
-const KINDS: Readonly<Record<Exclude<ClientMethod, AuthMethod> | 'AuthStatus', AuditKind>> = {
-  ...each('write', 'Put', 'DeleteRange', 'Txn', 'LeaseRevoke', 'Lock', 'Unlock', 'Campaign', 'Proclaim', 'Resign'),
-  ...each('read', 'Range', 'RangeStream', 'Watch', 'Leader', 'Observe', 'Usage', 'Keys', 'History'),
-  ...each('lease', 'LeaseGrant', 'LeaseKeepAlive', 'LeaseTimeToLive', 'LeaseLeases'),
-  ...each('status', 'Status', 'MemberList', 'AuthStatus', 'Activity'),
-  ...each('admin', 'Compact', 'Alarm', 'Defragment', 'Hash', 'HashKV', 'Snapshot', 'MoveLeader', 'Downgrade'),
-  ...each('admin', 'MemberAdd', 'MemberRemove', 'MemberUpdate', 'MemberPromote'),
-}
-const KIND_BY_METHOD: ReadonlyMap<string, AuditKind> = new Map(Object.entries(KINDS))
 const READS_ONLY: AccessVisitor = { range: (right) => right === 'read', lease: () => true, leases: () => true }
 
 export function kindOf({ service, method }: MethodInfo, request: unknown): AuditKind {
   if (request instanceof pb.TxnRequest && requestKindOf(request).visitKeys!(request, READS_ONLY)) return 'read'
-  if (request instanceof pb.AlarmRequest && request.action === pb.AlarmAction.GET) return 'status'
-  return KIND_BY_METHOD.get(method) ?? (service === pb.AuthService.name ? 'auth' : 'admin')
+  return methodKindOf(service, method, request).audit
 }
 
 export class Subject {

@@ -3,6 +3,7 @@
 import { RingQueue, untilAborted } from '../../base/index.js'
 import { type EtcdError, type MethodOf, type ServiceName, errorOf } from '../../client/index.js'
 import { type CallHeaders, Code, type MemberLink, type Status, pause } from '../../env/index.js'
+import { methodKindOf } from '../../proto/index.js'
 import {
   type ExchangeContext,
   type OutcomeListener,
@@ -30,7 +31,6 @@ export interface UpstreamOptions extends LinksOptions {
 }
 
 const REOPEN_MS = 100
-const REPEATABLE: ReadonlySet<string> = new Set(['Range', 'LeaseTimeToLive', 'LeaseLeases', 'MemberList', 'Leader'])
 /** Streams that can carry much. */
 const BULKY = /\/(Snapshot|RangeStream|Watch)$/
 
@@ -38,7 +38,7 @@ export const failure = ({ code, message }: Status): EtcdError => errorOf(code, m
 
 export const routeOf = (service: ServiceName, { name }: { readonly name: string }): MethodRoute => ({
   path: `/${service.name}/${name}`,
-  isRepeatable: REPEATABLE.has(name),
+  isRepeatable: methodKindOf(service.name, name).isRead === true,
 })
 
 export class Upstream implements ExchangeContext {
