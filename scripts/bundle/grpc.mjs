@@ -26,12 +26,13 @@ const UNUSED = new Map([
   ['@js-sdsl/ordered-map', 'exports.OrderedMap = class { eraseElementByKey() {} }'],
 ])
 
-/** Stubs for files of grpc-js that only its own proxy support and its load balancers for xDS use. */
+/** Stubs for files of grpc-js that only its servers, its own proxy support and its load balancers for xDS use. */
 const UNUSED_FILES = new Map([
   [
     './http_proxy',
     'exports.mapProxyName = (target) => ({ target, extraOptions: {} }); exports.getProxiedConnection = async () => null',
   ],
+  ['./admin', ''],
   ['./single-subchannel-channel', ''],
 ])
 

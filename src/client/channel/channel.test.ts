@@ -7,11 +7,12 @@ import { ServerChannel } from './channel.js'
 const { KVService } = etcdserverpb
 const UNAVAILABLE = 14
 
-/** Servers that respond to each call with the next of `responses`. */
+/** Servers that respond to each call with the next of `responses`, and to every probe. */
 function setUp(...responses: (Error | 'ok')[][]) {
   const asked: string[] = []
   const links = responses.map((own, i): Link => {
-    const unary = async (_service: unknown, _method: unknown, _request: unknown, { headers }: LinkOptions) => {
+    const unary = async (_service: unknown, _method: unknown, request: unknown, { headers }: LinkOptions) => {
+      if (request instanceof etcdserverpb.MemberListRequest) return new etcdserverpb.MemberListResponse()
       asked.push(`${i}${headers['hasleader'] === 'true' ? '' : ' any'}`)
       const response = own.shift() ?? 'ok'
       if (response !== 'ok') throw response

@@ -10,12 +10,11 @@ import { parseEndpoint, untilAborted } from '../../base/index.js'
 import { methodKindOf } from '../../proto/index.js'
 import { EtcdError } from '../api.js'
 import { type Link, type MethodOf, NotSent, type ServiceName } from '../link/link.js'
-import { LEARNER, isInterruption, isTransient, messageIn } from '../link/retry.js'
-import { REQUIRE_LEADER, Servers, type ServersOptions, pauseAfter } from './servers.js'
+import { LEARNER, REQUIRE_LEADER, isInterruption, isTransient, messageIn } from '../link/retry.js'
+import { HEAD_START_MS } from './search.js'
+import { Servers, type ServersOptions, pauseAfter } from './servers.js'
 import { pause } from '../link/signals.js'
 
-/** Lead of the endpoint in use when dialing, so that the order of the endpoints counts while all is well. */
-const HEAD_START_MS = 50
 /** A task that ran this long resets the backoff. */
 const STEADY_MS = 10_000
 

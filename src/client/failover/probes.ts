@@ -11,7 +11,8 @@
 import type { Clock, Timer } from '../../env/index.js'
 import { etcdserverpb } from '../../proto/index.js'
 import { EtcdError } from '../api.js'
-import { type Link, NotSent } from '../link/link.js'
+import { type Link, type LinkOptions, NotSent } from '../link/link.js'
+import { LEARNER, REQUIRE_LEADER, hasCode, messageIn } from '../link/retry.js'
 
 /** Shortest wait for a response before another member is tried. */
 export const ATTEMPT_MS = 400
@@ -187,14 +188,24 @@ export class Probes {
   }
 }
 
-/** A refusal is a response too. */
-const responds = async (link: Link, signal: AbortSignal): Promise<boolean> => {
+/** Resolves with the error of a probe, or with undefined. */
+const probe = (link: Link, options: LinkOptions): Promise<unknown> => {
   const request = Object.assign(new MemberListRequest(), { linearizable: true })
-  try {
-    await link.unary(ClusterService, ClusterService.methods.memberList, request, { signal, headers: {} })
-    return true
-  } catch (error) {
-    if (error instanceof NotSent) return false
-    return !(error instanceof EtcdError && (error.code === 'UNAVAILABLE' || error.code === 'DEADLINE_EXCEEDED'))
-  }
+  return link.unary(ClusterService, ClusterService.methods.memberList, request, options).then(
+    () => undefined,
+    (error: unknown) => error,
+  )
+}
+
+/** A refusal is a response too. */
+const isResponse = (error: unknown): boolean =>
+  !(error instanceof NotSent || hasCode(error, 'UNAVAILABLE') || hasCode(error, 'DEADLINE_EXCEEDED'))
+
+const responds = async (link: Link, signal: AbortSignal): Promise<boolean> =>
+  isResponse(await probe(link, { signal, headers: {} }))
+
+/** Tells whether a member reaches a quorum and accepts writes. One that knows no leader says so at once. */
+export const canServe = async (link: Link, signal: AbortSignal): Promise<boolean> => {
+  const error = await probe(link, { signal, headers: REQUIRE_LEADER, connectMs: ATTEMPT_MS })
+  return isResponse(error) && messageIn(error) !== LEARNER
 }

@@ -149,3 +149,28 @@ t.test('a stream ends with its signal while a read waits, and leaves no timer', 
   await cluster.clock.settle()
   t.strictSame([cluster.members[0].openStreams, cluster.clock.timers], [0, 0])
 })
+
+t.test('after an election that made its member late, writes and streams avoid one that is cut off', async (t) => {
+  const cluster = fakeCluster()
+  const { members, client, clock, timed } = cluster
+  const electedMs = clock.monotonicMs() + 1200
+  for (const i of [0, 2]) members[i]!.delayMs = () => Math.max(1, electedMs - clock.monotonicMs())
+  members[1].hang()
+  const calls: Promise<unknown>[] = []
+  for (let i = 0; i < 20; i++, await clock.advance(75)) {
+    calls.push(client.put('a', ''))
+    if (i === 10) calls.push(open(cluster).next())
+  }
+  await timed(Promise.all(calls))
+  t.strictSame(members[1].calls, ['MemberList'])
+  t.ok(members[1].canceled.includes('MemberList'))
+})
+
+t.test('a write that finds no member in time is not sent, and leaves no probe behind', async (t) => {
+  const { members, client, clock, timed } = fakeCluster()
+  for (const member of members) member.hang()
+  await t.rejects(timed(client.get('a', { timeoutMs: 500 })), { code: 'DEADLINE_EXCEEDED' })
+  await t.rejects(timed(client.put('a', '', { timeoutMs: 2000 })), { code: 'DEADLINE_EXCEEDED' })
+  await clock.settle()
+  t.strictSame([members.map((member) => member.count('Put')), clock.timers], [[0, 0, 0], 0])
+})

@@ -7,14 +7,16 @@
 // repeatable call is also sent there; the first response wins, and the other attempts are canceled. A read of many keys
 // may be slow because it is large, so it stays where it is as long as that server responds to probes (`probes.ts`).
 // Streams leave a server that fails a probe. With a single endpoint, streams and repeatable calls move to a new
-// connection instead.
+// connection instead. After each move, writes and streams wait for a server that has shown that it can serve
+// (`search.ts`).
 
 import type { Clock, Timer } from '../../env/index.js'
 import { etcdserverpb } from '../../proto/index.js'
 import { type ClientEvent, EtcdError } from '../api.js'
 import { type Link, type MethodOf, NotSent, type ServiceName } from '../link/link.js'
 import { ATTEMPT_MS, AdaptiveTimeout, Probes } from './probes.js'
-import { LEARNER, NO_LEADER, backOffMs } from '../link/retry.js'
+import { Search } from './search.js'
+import { LEARNER, NO_LEADER, REQUIRE_LEADER, backOffMs } from '../link/retry.js'
 import { type Waiting, pause, shared } from '../link/signals.js'
 
 /** Time for which a server that did not respond is used only when all others are lost. */
@@ -22,8 +24,6 @@ const REST_MS = 10_000
 /** A read of more keys than this may be large. */
 const FEW_KEYS = 10
 const PAUSE_MS_MAX = 500
-/** Makes a member without a leader refuse the call, so that another one can be used. */
-export const REQUIRE_LEADER = { hasleader: 'true' }
 const ANY_MEMBER = {}
 const NO_RESPONSE = 'no answer yet'
 /** Reason with which a stream is canceled after its last read. Nobody sees it. */
@@ -76,6 +76,9 @@ export class Servers {
   #sources: { readonly given: readonly Link[]; readonly found: readonly Link[] }
   #links: readonly Link[]
   #inUse: Link
+  /** Set from a move until a server has responded to a probe. */
+  #isInDoubt = false
+  #search: Search | undefined
   /** Time at which each link that did not respond may be used again. */
   readonly #restUntilMs = new WeakMap<Link, number>()
   /** Called when the server in use is lost. */
@@ -160,8 +163,13 @@ export class Servers {
     }
     /** Links that have failed permanently. */
     let useless: readonly Link[] = []
+    let lastReason: EtcdError | undefined
     try {
       for (let attempt = 0; ; attempt++) {
+        if (this.#isInDoubt && !repeatable && !local) {
+          const isOver = await this.#awaitSearch(untilMs - clock.monotonicMs(), signal)
+          if (!isOver) throw lastReason ?? new EtcdError('DEADLINE_EXCEEDED', 'no member can serve')
+        }
         signal?.throwIfAborted()
         const link = this.#inUse
         send(link)
@@ -184,12 +192,33 @@ export class Servers {
           throw reason ?? error
         }
         if (pauseMs > 0 && closed.aborted) throw closed.reason
+        lastReason = reason
         this.#retry(outcome.link, service, method, reason)
         if (pauseMs > 0) await pause(this.#options, pauseMs, closed, signal)
       }
     } finally {
       for (const loser of open.values()) loser?.abort()
     }
+  }
+
+  /**
+   * Resolves with false if the search has not ended in time. When it finds no server, the call goes to the one in use,
+   * and gets its error.
+   * @throws the reason of the signal
+   */
+  async #awaitSearch(timeoutMs: number, signal: AbortSignal | undefined): Promise<boolean> {
+    const { clock } = this.#options
+    const untilMs = clock.monotonicMs() + timeoutMs
+    if (this.#search?.isOver !== false) {
+      const links = [...new Set([this.#inUse, ...this.#links])]
+      this.#search = new Search(this.#options).start(links, (link) => {
+        this.prefer(link)
+        this.#isInDoubt = false
+      })
+    }
+    await this.#search.wait(timeoutMs, signal)
+    signal?.throwIfAborted()
+    return clock.monotonicMs() < untilMs
   }
 
   /** Resolves with the first outcome, or with undefined when it is time to try another server too. */
@@ -256,6 +285,7 @@ export class Servers {
   ): AsyncGenerator<Res, void, void> {
     const { clock } = this.#options
     const { signal } = options
+    if (this.#isInDoubt && method.kind === 'bidi_stream') await this.#awaitSearch(Infinity, signal)
     const link = this.#inUse
     const health = this.#probes.of(link)
     const over = new AbortController()
@@ -385,6 +415,7 @@ export class Servers {
     const at = links.indexOf(link)
     const others = [...links.slice(at + 1), ...links.slice(0, at)]
     this.#inUse = others.reduce((best, other) => (restOf(other) < restOf(best) ? other : best), others[0] ?? link)
+    this.#isInDoubt = others.length > 0
     for (const listener of this.onLost) listener()
   }
 }

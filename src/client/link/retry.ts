@@ -17,6 +17,8 @@ import { pause } from './signals.js'
 
 const PAUSE_MS = 50
 const PAUSE_MS_MAX = 2000
+/** Makes a member without a leader refuse the call, so that another one can be used. */
+export const REQUIRE_LEADER = { hasleader: 'true' }
 /** The server returns this error before it executes a request that demands a leader. */
 export const NO_LEADER = 'etcdserver: no leader'
 /**

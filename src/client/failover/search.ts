@@ -1,0 +1,56 @@
+// Finds a member that can serve, after the one in use was left.
+//
+// A late response says little about its member: during an election all healthy ones are late. And the next endpoint may
+// be cut off from its peers, where a write fails only after seconds and with an unknown outcome. So writes and streams
+// wait until a member has responded to a probe. Reads do not, since they can be repeated.
+
+import type { Link } from '../link/link.js'
+import { backOffMs } from '../link/retry.js'
+import { type Waiting, pause } from '../link/signals.js'
+import { canServe } from './probes.js'
+
+/** Lead of the first link, so that the order of the endpoints counts while all is well. */
+export const HEAD_START_MS = 50
+const PAUSE_MS_MAX = 200
+
+/** Probes all links, and repeats the probes that fail. Ends when one succeeds, all have failed, or nobody waits. */
+export class Search {
+  readonly #waiting: Waiting
+  readonly #over = new AbortController()
+  readonly #failed = new Set<Link>()
+  readonly #firstFailure = new AbortController()
+  #waiters = 0
+
+  constructor(waiting: Waiting) {
+    this.#waiting = waiting
+  }
+
+  get isOver(): boolean {
+    return this.#over.signal.aborted
+  }
+
+  /** `onFound` runs before the waiters continue. */
+  start(links: readonly Link[], onFound: (link: Link) => void): this {
+    const probe = async (link: Link): Promise<void> => {
+      const { signal } = this.#over
+      if (link !== links[0]) await pause(this.#waiting, HEAD_START_MS, signal, this.#firstFailure.signal)
+      for (let failures = 0; !this.isOver; failures++) {
+        const isFound = await canServe(link, signal)
+        if (signal.aborted) return
+        if (isFound) onFound(link)
+        if (isFound || this.#failed.add(link).size === links.length) return this.#over.abort()
+        this.#firstFailure.abort()
+        await pause(this.#waiting, backOffMs(failures, PAUSE_MS_MAX), signal)
+      }
+    }
+    for (const link of links) void probe(link)
+    return this
+  }
+
+  /** Resolves at the end of the search, after `timeoutMs`, or when `signal` aborts. */
+  async wait(timeoutMs: number, signal: AbortSignal | undefined): Promise<void> {
+    this.#waiters++
+    await pause(this.#waiting, timeoutMs, this.#over.signal, signal)
+    if (--this.#waiters === 0) this.#over.abort()
+  }
+}
