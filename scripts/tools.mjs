@@ -38,6 +38,7 @@ const PACKAGES = {
   h2load: 'nghttp2-client',
   initdb: 'postgresql',
   ip: 'iproute2',
+  java: 'default-jdk-headless',
   nft: 'nftables',
   nghttp: 'nghttp2-client',
   pgrep: 'procps',
@@ -68,6 +69,8 @@ const COMPOSITE = {
     existsSync(join(referenceRoot, 'mixin'))
       ? undefined
       : "etcd's alert rules are missing (scripts/operator-tools.sh gets them)",
+  /** etcd's client for Java. */
+  jetcd: () => (existsSync(join(referenceRoot, 'jetcd')) ? missingTool('java') : 'jetcd is missing (scripts/jetcd.sh)'),
   patroni: missingPatroni,
   /** Runs Node.js for Windows. */
   'wine for node': () =>

@@ -99,6 +99,8 @@ export interface StreamHandler<Req> {
   onCancel(cause: CancelCause): void
   /** Called when the buffered bytes have fallen below the low-water mark after `send` returned false. */
   onDrain(): void
+  /** Tells whether the stream has responses to send without any new event, as a watcher that reads history. */
+  isCatchingUp?(): boolean
 }
 
 export interface UnaryMethod<Req, Res> {

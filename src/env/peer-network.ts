@@ -37,9 +37,16 @@ export interface Beat {
   readonly declines: boolean
   readonly hasPaused: boolean
   readonly lagMs: number
+  readonly isSlow: boolean
   readonly movedTerm: number
   readonly restMs: number
   readonly restedMs: number
+}
+
+/** The settings of a voter that decide its place in the order of succession. */
+export interface Rank {
+  readonly priority: number
+  readonly electionMs: number
 }
 
 export interface PeerNetwork<Message> {
@@ -63,6 +70,8 @@ export interface PeerNetwork<Message> {
    * turned off. Missing, like `sendBeat`, in networks without it.
    */
   failsOverFast?(id: MemberId): boolean
+  /** Returns the rank from a member's last handshake, if any. Releases before 0.5.0 announce zeros. */
+  rankOf?(id: MemberId): Rank | undefined
   /** Sends a beat ahead of the waiting messages. It may be lost, or replaced by the next. */
   sendBeat?(to: MemberId, beat: Beat): void
   /** Server version that an etcd member gave when a stream from or to it last opened. */

@@ -54,6 +54,8 @@ export interface MemberApi {
   readonly leader: MemberId
   /** Whether no leader is known, and none is about to be. */
   readonly lacksLeader: boolean
+  /** Whether this member has reached no quorum for longer than an election takes. */
+  readonly isIsolated: boolean
   readonly isLearner: boolean
   /** Whether this member is a learner that serves reads. */
   readonly isReadReplica: boolean
@@ -298,6 +300,8 @@ export interface LeaseTimeToLive {
 
 /** Client side of one stream of watchers. */
 export interface WatchRequests {
+  /** Whether a watcher has yet to receive some of the history. */
+  readonly isCatchingUp: boolean
   /**
    * Handles a create, cancel or progress request; unknown kinds are ignored. `caller` defaults to the one who opened
    * the stream.

@@ -163,6 +163,8 @@ export class MemberLoop implements StateMachineListener, RaftObserver, ApplierLi
       snapshotSource: (floor) => this.peerSnapshots.source(floor),
       unreadableIndex: (id) => this.#unreadableIndex(id),
       isReachable: (id) => network.activeSinceMs(id) !== undefined,
+      rankOf: (id) => this.placement.rankOf(id),
+      isSlow: () => this.placement.isSlow,
       tracer: { trace: (event) => this.placement.onEvent(event) },
     })
     const isStoreFull = (): boolean => this.applier.isWaiting

@@ -40,6 +40,8 @@ export interface MemberOptions {
   readonly preVote: boolean
   /** Replace a lost leader at once, and let the best placed member lead, while all voters do so. */
   readonly failsOverFast?: boolean
+  /** Default: 0. */
+  readonly leaderPriority?: number
   /** Advance the election timer after a restart: wait two ticks for an existing leader instead of a whole timeout. */
   readonly initialTickAdvance: boolean
   /** Timeout of proposals, read barriers and publications. */

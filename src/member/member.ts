@@ -149,6 +149,10 @@ export class Member implements MemberApi {
     return this.leader === NO_MEMBER && !this.#loop.placement.isElecting
   }
 
+  get isIsolated(): boolean {
+    return this.#loop.placement.isIsolated
+  }
+
   get isLearner(): boolean {
     return this.#parts.membership.get(this.id)?.isLearner ?? false
   }

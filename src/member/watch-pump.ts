@@ -124,6 +124,10 @@ export class CheckedWatches implements WatchRequests {
     this.#stream = stream
   }
 
+  get isCatchingUp(): boolean {
+    return this.#stream.isCatchingUp
+  }
+
   onRequest(request: etcdserverpb.WatchRequest, caller = this.#opener): void {
     const { createRequest: create } = request
     if (create === undefined) return this.#stream.onRequest(request)

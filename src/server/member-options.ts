@@ -19,6 +19,7 @@ export function memberOptions(config: ServerConfig, env: RoomEnvironment, fileBy
     electionTicks: config.electionTicks,
     preVote: config.preVote,
     failsOverFast: config.failsOverFast,
+    leaderPriority: config.leaderPriority,
     initialTickAdvance: config.initialElectionTickAdvance,
     requestTimeoutMs: config.requestTimeoutMs,
     maxRequestBytes: config.maxRequestBytes,

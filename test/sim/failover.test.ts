@@ -1,5 +1,9 @@
 // What a change of leader must not do, and what operators are told. server.test.ts has the trials of outages.
+//
+// Runs: long, computing
 import assert from 'node:assert/strict'
+import { etcdserverpb, messageOf } from '#src/proto/index.js'
+import { MAINTENANCE } from './server/client.js'
 import { bothWays, markLinks, starve } from './server/faults.js'
 import type { Machine } from './server/machine.js'
 import { BASE_FLAGS } from './server/scenario.js'
@@ -16,7 +20,98 @@ async function cluster(stage: Stage, count: number): Promise<[Machine, Machine, 
 
 const cut = ({ world }: Stage, ...pairs: [Machine, Machine][]) => markLinks(world, world.network.cut, bothWays(pairs))
 
+async function restartWith(stage: Stage, machine: Machine, ...more: string[]): Promise<void> {
+  const { flags } = machine
+  await machine.stop()
+  machine.start([...flags, ...more])
+  await stage.serving(machine)
+  await stage.world.timeline.sleep(1000)
+}
+
+async function moveLeader(stage: Stage, to: Machine): Promise<void> {
+  const request = messageOf(etcdserverpb.MoveLeaderRequest, { targetId: to.process!.server.memberId! })
+  await stage.client.call(stage.world.leader!, MAINTENANCE.moveLeader, request)
+  assert.equal(stage.world.leader, to)
+}
+
+/** Ends each of the other two as leader, so that `last` is once the next by its ID. It must never take over. */
+const succession = (
+  prepare: (stage: Stage, last: Machine) => Promise<void>,
+  freezes = false,
+  priorities: number[] = [],
+) =>
+  play(
+    async (stage) => {
+      const { world } = stage
+      const [a, b, last] = (await stage.bootstrap(3)) as [Machine, Machine, Machine]
+      await prepare(stage, last)
+      for (const [leader, next] of [
+        [a, b],
+        [b, a],
+      ] as const) {
+        await moveLeader(stage, leader)
+        await world.timeline.sleep(1000)
+        const { clock } = leader.process!
+        if (freezes) clock.hang()
+        else await leader[priorities.length > 0 && leader === b ? 'stop' : 'kill']()
+        await stage.put(next, 'k')
+        assert(next.process!.server.isLeader, `${next.name} does not lead`)
+        if (freezes) clock.resume()
+        else if (leader === b && priorities.length > 0) leader.start()
+        await stage.serving(leader)
+        await stage.put(leader, 'k')
+        await world.timeline.sleep(2000)
+      }
+    },
+    { priorities },
+  )
+
+const slowTimeout = (stage: Stage, last: Machine) => restartWith(stage, last, '--election-timeout=5000')
+
 const results = {
+  'a low priority comes last after a crash and a stop': await succession(async () => undefined, false, [1, 1, 0]),
+  'a long election timeout comes last after a crash': await succession(slowTimeout),
+  'a long election timeout comes last after a silence': await succession(slowTimeout, true),
+  'a slow disk comes last': await succession(async (stage, last) => {
+    last.disks.syncMsMin = 200
+    for (let i = 0; i < 8; i++) await stage.put(last, 'k')
+  }),
+  'the last in the order leads when it alone has the newest entries': await play(
+    async (stage) => {
+      const { world } = stage
+      const [leader, behind, last] = (await stage.bootstrap(3)) as [Machine, Machine, Machine]
+      await moveLeader(stage, leader)
+      const mend = cut(stage, [leader, behind])
+      await stage.put(leader, 'k')
+      leader.kill()
+      await stage.put(behind, 'k')
+      assert.equal(world.leader, last)
+      mend()
+      await stage.until('a higher priority', () => [leader, behind].includes(world.leader!))
+    },
+    { priorities: [1, 1, 0] },
+  ),
+  'the choice of an operator stands for its term, and bad links come before a priority': await play(
+    async (stage) => {
+      const { world } = stage
+      const [a, b, preferred] = (await stage.bootstrap(3)) as [Machine, Machine, Machine]
+      await moveLeader(stage, a)
+      await world.timeline.sleep(25_000)
+      assert.equal(world.leader, a)
+      a.kill()
+      await stage.put(b, 'k')
+      assert.equal(world.leader, preferred)
+      await stage.serving(a)
+      const mend = cut(stage, [preferred, a])
+      await stage.until('a hand-over', () => world.leader === b)
+      await world.timeline.sleep(30_000)
+      assert.equal(world.leader, b)
+      mend()
+      await stage.until('the higher priority', () => world.leader === preferred)
+      assert.equal(world.counts.get('log: handing over to a member of higher priority'), 1)
+    },
+    { priorities: [0, 0, 1] },
+  ),
   'a member that some voter reaches is not removed': await play(
     async (stage) => {
       const { world } = stage

@@ -1,5 +1,7 @@
 // The checks of the simulated cluster can fail: each of these searches has a fault of the product, and must report it.
 // They fix the features that the fault needs, to be short, and try seeds in order, to survive changes of timing.
+//
+// Runs: nightly, long, computing
 import { readFileSync } from 'node:fs'
 import { BASE_FLAGS } from './server/scenario.js'
 import { type SimulateOptions, replayCommand, simulate } from './server/simulate.js'
@@ -147,6 +149,16 @@ const SEARCHES: readonly (SimulateOptions & { finding: RegExp })[] = [
     bug: 'an entry from the disk loses its data',
     scenario: { ...SINGLE, members: 3, faultGapMs: 3000, features: ['short tail', 'partition'] },
     finding: /^wrong entry/,
+  },
+  {
+    bug: 'a write that waits is redirected',
+    scenario: { ...SINGLE, members: 3, faultGapMs: 3000, redirects: true, features: ['partition'] },
+    finding: /^applied twice/,
+  },
+  {
+    bug: 'the failures of a preferred member are forgotten',
+    scenario: { ...TRIAL, outage: 'the preferred member keeps crashing' },
+    finding: /^leader changes/,
   },
   { bug: 'hand-overs know no rest', scenario: { ...TRIAL, outage: 'links flap' }, finding: /^leader changes/ },
   {

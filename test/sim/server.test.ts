@@ -1,4 +1,6 @@
 // Clusters of real servers under faults (docs/internals/simulation.md).
+//
+// Runs: long, computing
 import { hasFixedSeeds, seedsToRun } from '#support/base.js'
 import { BASE_FLAGS, FAULTS, type FixedScenario, OUTAGES, RUNBOOKS } from './server/scenario.js'
 import { RARE_PATHS, Sweep, simulate } from './server/simulate.js'
@@ -61,6 +63,7 @@ const AIMED: readonly [FixedScenario, readonly string[]][] = [
   [{ members: 3, features: ['hung disk'] }, ['handed over from a slow disk']],
   [{ ...TRIAL, roundTripMs: 200, outage: 'many leases are far away' }, ['many leases are far away']],
   ...OUTAGES.map((outage): [FixedScenario, string[]] => [{ ...TRIAL, outage }, [outage]]),
+  [{ ...TRIAL, durationMs: 15_000, priorities: [0, 1, 2] }, ['handed over for a priority']],
   [{ ...TRIAL, outage: 'leader freezes' }, ['took over from a silent leader']],
   [{ ...TRIAL, outage: 'links are cut' }, ['handed over from bad links']],
   [{ ...TRIAL, members: 5, outage: 'leader loses packets' }, ['resigned']],

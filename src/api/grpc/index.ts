@@ -1,5 +1,6 @@
 export { HealthState } from './health.js'
 export { inspectService } from './inspect.js'
+export { Redirector } from './redirector.js'
 export { RequestGate } from './request-gate.js'
 export { peerQueryService } from './peer-queries.js'
 export { coordinationServices, createServices } from './services.js'

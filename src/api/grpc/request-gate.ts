@@ -15,8 +15,8 @@ export interface RequestGateOptions {
   readonly onClientRequest?: ((kind: 'unary' | 'stream', clientApiVersion: string) => void) | undefined
 }
 
-const API_VERSION = 'client-api-version'
-const REQUIRE_LEADER = 'hasleader'
+export const API_VERSION = 'client-api-version'
+export const REQUIRE_LEADER = 'hasleader'
 /** Number of consecutive checks without a leader after which streams that require one are ended. */
 const LEADERLESS_CHECKS_MAX = 3
 /** Replacement for bytes in metadata that are not UTF-8. */

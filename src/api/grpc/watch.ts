@@ -77,6 +77,10 @@ class WatchCall implements StreamHandler<etcdserverpb.WatchRequest>, WatchSink {
     this.#watchers.drained()
   }
 
+  isCatchingUp(): boolean {
+    return this.#watchers.isCatchingUp
+  }
+
   send(response: etcdserverpb.WatchResponse): boolean {
     return this.call.send(response)
   }

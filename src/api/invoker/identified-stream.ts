@@ -63,6 +63,10 @@ export class IdentifiedStream implements StreamHandler<unknown> {
     this.#handler?.onDrain()
   }
 
+  isCatchingUp(): boolean {
+    return this.#handler?.isCatchingUp?.() === true
+  }
+
   #inOrder(step: () => void): void {
     if (this.#isOver) return
     if (this.#waiting === undefined) return step()

@@ -1,5 +1,12 @@
 export { type Endpoint, type StreamEndpoint, type UnaryEndpoint, isUnary } from './endpoint.js'
-export { Invoker, type InvokedStream, type InvokedUnary, type InvokerOptions, NOT_STARTED } from './invoker.js'
+export {
+  Invoker,
+  type CallRedirector,
+  type InvokedStream,
+  type InvokedUnary,
+  type InvokerOptions,
+  NOT_STARTED,
+} from './invoker.js'
 export type { LargeReceiver } from './large-response.js'
 export { CANCELED, CallFailed, type LocalCallOptions } from './local-call.js'
 export { LocalChannel, type MethodDescriptor } from './local-channel.js'

@@ -67,10 +67,21 @@ export interface InvokedStream extends StreamCall<unknown>, GatedStream, Invoked
   holdForCaller?(isHeld: boolean): void
 }
 
+/** Sends clients elsewhere. It sees the calls that the gate has admitted, before their callers are identified. */
+export interface CallRedirector {
+  /** True if it ends the call itself, which then must not reach its service. */
+  refuses(method: MethodInfo, request: unknown, call: InvokedUnary): boolean
+  onEnded(call: InvokedUnary): void
+  /** It may abort the stream until `onClosed`. */
+  onOpened(method: MethodInfo, call: InvokedStream, handler: StreamHandler<unknown>): void
+  onClosed(call: InvokedStream): void
+}
+
 export interface InvokerOptions {
   readonly services: readonly Service[]
   readonly clock: Clock
   readonly gate?: CallGate | undefined
+  readonly redirector?: CallRedirector | undefined
   readonly observer?: CallObserver | undefined
   readonly requests?: RequestWatcher | undefined
   readonly limiter?: CallLimiter | undefined
@@ -92,6 +103,7 @@ export class Invoker {
   readonly #services: ReadonlySet<string>
   readonly #clock: Clock
   readonly #gate: CallGate | undefined
+  readonly #redirector: CallRedirector | undefined
   readonly #observer: CallObserver | undefined
   readonly #limiter: CallLimiter | undefined
   readonly #load: LoadRecorder | undefined
@@ -104,6 +116,7 @@ export class Invoker {
     this.#clock = options.clock
     this.slices = schedulerOf(options.clock).queue('large')
     this.#gate = options.gate
+    this.#redirector = options.redirector
     this.#observer = options.observer
     this.#limiter = options.limiter
     this.#load = options.load
@@ -130,6 +143,7 @@ export class Invoker {
       call.fail(refusal)
       return
     }
+    if (this.#redirector?.refuses(endpoint.info, request, call) === true) return
     const caller = this.#callerNow(endpoint, call)
     if (caller !== undefined) return this.#handle(endpoint, request, sizeBytes, call, caller)
     // The caller is not known yet, so the call has to keep its request for the watcher.
@@ -167,6 +181,12 @@ export class Invoker {
       call.fail(refusal)
       return undefined
     }
+    const handler = this.#openAdmitted(endpoint, call)
+    if (handler !== undefined) this.#redirector?.onOpened(endpoint.info, call, handler)
+    return handler
+  }
+
+  #openAdmitted(endpoint: StreamEndpoint, call: InvokedStream): StreamHandler<unknown> | undefined {
     const open = (caller: Caller): StreamHandler<unknown> | undefined => {
       if (!this.#start(endpoint, call, caller)) return undefined
       const limited = this.#limiter?.(endpoint.info, undefined, call, caller)
@@ -208,18 +228,21 @@ export class Invoker {
     const { watcher } = call
     if (watcher === undefined) return
     call.watcher = undefined
+    if (call.startedMs === NOT_STARTED) return
     watcher.answered(call, response, status)
     this.#record(endpoint, call, status !== undefined)
   }
 
   /** Reports the end of a unary call, whatever the reason; refused calls too. */
-  ended({ info }: UnaryEndpoint, { startedMs }: InvokedUnary, { code }: Status): void {
-    this.#handled(info, startedMs, code)
+  ended({ info }: UnaryEndpoint, call: InvokedUnary, { code }: Status): void {
+    this.#redirector?.onEnded(call)
+    this.#handled(info, call.startedMs, code)
   }
 
   /** Like `ended`, for a stream. */
   closed(endpoint: StreamEndpoint, call: InvokedStream, { code }: Status): void {
     this.#gate?.closeStream(call)
+    this.#redirector?.onClosed(call)
     this.#handled(endpoint.info, call.startedMs, code)
     // Clients end endless streams by canceling them.
     if (endpoint.method.endless !== true || code === Code.resourceExhausted)

@@ -63,7 +63,7 @@ export const suspect = (raft: Raft, cause: SuspicionCause): void => {
   raft.votes.clear()
   const { isReachable = () => true } = raft.config
   const voters = allVoters(raft.members).filter((id) => id !== raft.leader && (id === raft.id || isReachable(id)))
-  raft.suspicion = new Suspicion(cause, raft.leader, raft.id, voters)
+  raft.suspicion = new Suspicion(cause, raft.leader, voters, raft.config)
   maybeAsk(raft)
   for (const request of new Map([...older, ...newer]).values()) handleVoteRequest(raft, request)
 }
@@ -164,6 +164,7 @@ export const learnCommit = (raft: Raft, { commit, rejectHint }: Message): void =
 
 /** Advances the election timer of a node that does not lead. */
 export const tickElection = (raft: Raft): void => {
+  raft.contact.tick()
   raft.electionElapsed++
   if (raft.abstainTicks > 0) raft.abstainTicks--
   raft.suspicion?.tick()

@@ -1,8 +1,9 @@
 // The follower: appends the leader's entries and forwards proposals and reads to it.
 
-import { index as toIndex, NO_MEMBER, NO_TERM } from '../../base/index.js'
+import { equalBytes, index as toIndex, NO_MEMBER, NO_TERM } from '../../base/index.js'
 import { campaign, onPreVoteGranted } from './candidate.js'
 import { configurationError, configurationOf } from './configuration.js'
+import { CHOSEN_CONTEXT } from './leader.js'
 import { Message, MessageType } from './pb.js'
 import type { Snapshot } from './pb.js'
 import type { Raft } from './raft.js'
@@ -35,6 +36,7 @@ export const stepFollower = (raft: Raft, message: Message): void => {
     case MessageType.MsgTimeoutNow:
       // The leader transfers its leadership to this node: skip the pre-vote, and have voters ignore their lease.
       campaign(raft, 'transfer')
+      if (raft.role !== 'follower' && equalBytes(message.context, CHOSEN_CONTEXT)) raft.chosenTerm = raft.term
       break
     case MessageType.MsgPreVoteResp:
       if (!message.reject) onPreVoteGranted(raft, message)
@@ -69,6 +71,7 @@ export const forwardToLeader = (raft: Raft, message: Message): boolean => {
 const hearLeader = (raft: Raft, message: Message): void => {
   const doubtTicks = raft.failsOverFast ? Math.max(0, message.rejectHint - BINDS_PROPOSALS) : 0
   raft.electionElapsed = doubtTicks
+  raft.contact.onLed(doubtTicks)
   raft.leader = message.from
   if (doubtTicks + 1 < raft.config.electionTicks) raft.suspicion = undefined
   if (message.rejectHint >= BINDS_PROPOSALS) raft.leaderBindsProposals = true

@@ -18,8 +18,12 @@ import { READ_REPLICA, feedAll, feedReader } from './replica-feed.js'
 import { quorumSilence } from './replication.js'
 import type { ProposalDropReason } from './trace.js'
 
+/** Marks the order to campaign as an operator's. Differs: etcd sends no context with it, and ignores one. */
+export const CHOSEN_CONTEXT: Uint8Array = Buffer.from('Chosen', 'latin1')
+
 export const becomeLeading = (raft: Raft): void => {
   raft.becomeLeader()
+  raft.contact.onLed(0)
   raft.wantAppendToAll()
 }
 
@@ -291,7 +295,10 @@ export const tickLeader = (raft: Raft): void => {
   raft.heartbeatElapsed++
   raft.electionElapsed++
   for (const [id, peer] of raft.peers) if (id !== raft.id) peer.silentTicks++
-  raft.missesQuorum = raft.failsOverFast && quorumSilence(raft) > 1
+  const silentTicks = quorumSilence(raft)
+  raft.missesQuorum = raft.failsOverFast && silentTicks > 1
+  raft.contact.tick()
+  raft.contact.onLed(Math.max(0, silentTicks - 1))
   if (raft.electionElapsed >= raft.config.electionTicks) {
     raft.electionElapsed = 0
     if (raft.config.checkQuorum && !raft.checkQuorumActive()) {
@@ -318,9 +325,15 @@ export const tickLeader = (raft: Raft): void => {
 /**
  * Stops taking proposals, brings `target` up to date, then tells it to campaign. Aborted after one election timeout.
  */
-export const startTransfer = (raft: Raft, target: MemberId): void => {
+export const startTransfer = (raft: Raft, target: MemberId, isChosen = false): void => {
   const peer = raft.peers.get(target)
-  if (peer === undefined || peer.isLearner || target === raft.id || target === raft.transferee) return
+  if (peer === undefined || peer.isLearner) return
+  if (target === raft.id) {
+    if (isChosen) raft.chosenTerm = raft.term
+    return
+  }
+  raft.isTransferChosen = isChosen || (target === raft.transferee && raft.isTransferChosen)
+  if (target === raft.transferee) return
   raft.endTransfer()
   raft.electionElapsed = 0
   raft.transferee = target
@@ -336,7 +349,9 @@ export const resign = (raft: Raft, abstainTicks: number): void => {
 }
 
 const sendTimeoutNow = (raft: Raft): void => {
-  raft.send(raft.newMessage(MessageType.MsgTimeoutNow, raft.transferee))
+  const message = raft.newMessage(MessageType.MsgTimeoutNow, raft.transferee)
+  if (raft.isTransferChosen) message.context = CHOSEN_CONTEXT
+  raft.send(message)
   raft.trace({ kind: 'transfer', target: raft.transferee, phase: 'timeoutNow' })
 }
 

@@ -158,9 +158,12 @@ export class RawNode {
     return this.#forward(MessageType.MsgReadIndex, raft.id, [entry])
   }
 
-  /** Asks the leader to transfer leadership to `target`; ignored unless `target` is another voter. */
-  transferLeader(target: MemberId): void {
-    if (this.raft.role === 'leader') startTransfer(this.raft, target)
+  /**
+   * Asks the leader to transfer leadership to `target`; ignored unless `target` is another voter. `isChosen`: an
+   * operator wants that member to lead, which may also be this leader.
+   */
+  transferLeader(target: MemberId, isChosen = false): void {
+    if (this.raft.role === 'leader') startTransfer(this.raft, target, isChosen)
     else this.#forward(MessageType.MsgTransferLeader, target, [])
   }
 
@@ -375,6 +378,16 @@ export class RawNode {
   /** Returns the ticks for which this leader has not heard from `id`; 0 on other nodes. */
   silenceOf(id: MemberId): number {
     return this.raft.peers.get(id)?.silentTicks ?? 0
+  }
+
+  /** Ticks since this node was last in touch with a quorum, itself or through its leader. */
+  get ticksWithoutQuorum(): number {
+    return this.raft.contact.silence(this.raft.members, this.raft.id)
+  }
+
+  /** Whether an operator has made this node the leader of the current term. */
+  get isChosen(): boolean {
+    return this.raft.role === 'leader' && this.raft.chosenTerm === this.raft.term
   }
 
   /** Size of the entries in memory. */

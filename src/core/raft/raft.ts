@@ -9,6 +9,7 @@ import type { ChangeOutcome } from './config-change.js'
 import { ConfigurationHistory } from './configuration-history.js'
 import { allMembers, confStateOf, isVoter, configurationOf } from './configuration.js'
 import type { Configuration } from './configuration.js'
+import { Contact } from './contact.js'
 import { Entry, HardState, Message, MessageType } from './pb.js'
 import type { ConfChangeV2 } from './pb.js'
 import { Progress, WantsAppend } from './progress.js'
@@ -54,6 +55,7 @@ export class Raft {
   readonly config: RaftConfig
   readonly log: RaftLog
   readonly reads = new ReadQueue()
+  readonly contact = new Contact()
 
   role: Role = 'follower'
   term: Term
@@ -85,6 +87,10 @@ export class Raft {
   abstainTicks = 0
   /** Target of a leadership transfer, else NO_MEMBER. */
   transferee: MemberId = NO_MEMBER
+  /** Whether an operator has asked for that transfer. */
+  isTransferChosen = false
+  /** Term for which an operator has chosen this node as leader. */
+  chosenTerm: Term = NO_TERM
   /**
    * Others' proposals that arrived during the transfer: appended should it fail, while their owners keep them for the
    * next term.

@@ -2,7 +2,7 @@
 
 import { invariant } from '../../base/index.js'
 import type { Index, MemberId } from '../../base/index.js'
-import type { LogHardState, Random } from '../../env/index.js'
+import type { LogHardState, Random, Rank } from '../../env/index.js'
 import type { LogPosition } from './log.js'
 import type { ConfStateView } from './configuration.js'
 import type { Entry, Snapshot } from './pb.js'
@@ -79,6 +79,10 @@ export interface RaftConfig {
   readonly unreadableIndex?: (follower: MemberId) => Index
   /** Tells whether a member can be reached; one that cannot is skipped in the order of succession. Default: true. */
   readonly isReachable?: (id: MemberId) => boolean
+  /** Returns the rank of a voter in that order, which must be the same at all of them. Default: equal ranks. */
+  readonly rankOf?: (id: MemberId) => Rank
+  /** Tells whether this node's log is so slow that it lets all others campaign first. Default: false. */
+  readonly isSlow?: () => boolean
   readonly tracer?: RaftTracer
 }
 

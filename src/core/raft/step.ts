@@ -16,6 +16,7 @@ export const step = (raft: Raft, message: Message): void => {
     raft.trace({ kind: 'malformedMessage', from: message.from, type: message.type })
     return
   }
+  if (isAboutVotes(message) && raft.peers.has(message.from)) raft.contact.onVoteMessage(message.from)
   // Proposals and reads carry no term: any leader may take them.
   if (message.term > raft.term) {
     if (!enterLaterTerm(raft, message)) return
@@ -45,6 +46,12 @@ export const step = (raft: Raft, message: Message): void => {
 
 const isFromLeader = ({ type }: Message): boolean =>
   type === MessageType.MsgApp || type === MessageType.MsgHeartbeat || type === MessageType.MsgSnap
+
+const isAboutVotes = ({ type }: Message): boolean =>
+  type === MessageType.MsgVote ||
+  type === MessageType.MsgVoteResp ||
+  type === MessageType.MsgPreVote ||
+  type === MessageType.MsgPreVoteResp
 
 const isVoteRefusal = ({ type, reject }: Message): boolean =>
   reject && (type === MessageType.MsgVoteResp || type === MessageType.MsgPreVoteResp)

@@ -5,19 +5,29 @@
 // candidate.ts: this file decides only when to ask, and when to answer.
 
 import type { MemberId } from '../../base/index.js'
+import type { Rank } from '../../env/index.js'
 import type { RaftLog } from './log.js'
 import type { Message } from './pb.js'
+import type { RaftConfig } from './settings.js'
 import type { SuspicionCause } from './trace.js'
 
 /** Ticks that a member leaves to a better candidate, besides its own turn. They cover its sync and a round trip. */
 const GIVE_WAY_TICKS = 3
 
+export const EQUAL_RANK: Rank = { priority: 0, electionMs: 0 }
+
+/** Sorts the higher priority first, and then the shorter election timeout: a long one keeps an etcd from leading. */
+export const compareRanks = (a: Rank, b: Rank): number => b.priority - a.priority || a.electionMs - b.electionMs
+
+type SuspicionConfig = Pick<RaftConfig, 'id' | 'electionTicks' | 'rankOf' | 'isSlow'>
+
 export class Suspicion {
   readonly cause: SuspicionCause
   readonly #leader: MemberId
-  /** Number of reachable voters that campaign before this one. */
+  /** Ticks that this voter leaves to those that campaign before it, one for each. */
   readonly #turn: number
   readonly #self: MemberId
+  readonly #rankOf: (id: MemberId) => Rank
   /** Members whose first request has been weighed. Later ones get a plain answer: their sender may be unable to win. */
   readonly #met = new Set<MemberId>()
   readonly #patienceTicks: number
@@ -25,14 +35,22 @@ export class Suspicion {
   #waitTicks: number
 
   /** `voters` are the reachable ones, without the leader. */
-  constructor(cause: SuspicionCause, leader: MemberId, self: MemberId, voters: readonly MemberId[]) {
+  constructor(cause: SuspicionCause, leader: MemberId, voters: readonly MemberId[], config: SuspicionConfig) {
+    const { id: self, rankOf = () => EQUAL_RANK } = config
     this.cause = cause
     this.#leader = leader
     this.#self = self
-    this.#turn = voters.filter((id) => this.#precedes(id, self)).length
+    this.#rankOf = rankOf
+    const ahead = voters.filter((id) => this.#precedes(id, self))
+    // The others do not know that this log is slow. They wait for its usual turn, and then take theirs.
+    const slowTicks = config.isSlow?.() === true ? voters.length + 1 : 0
+    // A voter with a shorter timeout has asked long ago, and asks again only at its random timeout.
+    const isLate = cause === 'silent' && ahead.some((id) => rankOf(id).electionMs < rankOf(self).electionMs)
+    const delayTicks = slowTicks + (isLate ? config.electionTicks : 0)
+    this.#turn = ahead.length + delayTicks
     // The first tick may come at once.
     this.#waitTicks = this.#turn === 0 ? 0 : this.#turn + 1
-    this.#patienceTicks = voters.length + 2
+    this.#patienceTicks = voters.length + 2 + delayTicks
   }
 
   /** Whether this member asks for pre-votes, at every tick. */
@@ -64,8 +82,10 @@ export class Suspicion {
     return 'answer'
   }
 
-  /** The order is that of the IDs, beginning after the leader's. */
+  /** The order is that of the ranks, and then that of the IDs, beginning after the leader's. */
   #precedes(a: MemberId, b: MemberId): boolean {
+    const order = compareRanks(this.#rankOf(a), this.#rankOf(b))
+    if (order !== 0) return order < 0
     return a > this.#leader === b > this.#leader ? a < b : a > b
   }
 }

@@ -74,7 +74,7 @@ export interface ClusterParts {
   readonly ids: RequestIds
   readonly driver: RaftDriver
   readonly leadership: LeaderTracker
-  readonly placement: Pick<Placement, 'isReached'>
+  readonly placement: Pick<Placement, 'isReached' | 'rankOf'>
   readonly barrier: ReadBarrier
   readonly proposer: Proposer
   readonly appliedWaits: AppliedWaits
@@ -167,6 +167,7 @@ export class Cluster implements MemberClusterApi {
       timeoutMs,
       leadership,
       driver,
+      placement,
     })
     this.#removal = new Removal({ clock, logger, onRemoved: parts.onRemoved })
     this.version = new ClusterVersion({

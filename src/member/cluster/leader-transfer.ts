@@ -2,12 +2,14 @@
 // server/etcdserver/server.go).
 
 import type { Membership } from '../../core/apply/index.js'
+import { compareRanks } from '../../core/raft/index.js'
 import { type MemberId, NO_MEMBER, formatMs, hexId } from '../../base/index.js'
 import { type Clock, type Logger, type Status, sleep } from '../../env/index.js'
 import { errors } from '../../proto/index.js'
 import type { LeaderTracker } from '../consensus/leadership.js'
 import type { RaftDriver } from '../consensus/raft-driver.js'
 import { type LinkActivity, byConnection } from '../consensus/connectivity.js'
+import type { Placement } from '../placement/placement.js'
 
 /** Interval at which a transfer checks for the new leader. */
 const CHECK_MS = 20
@@ -24,6 +26,7 @@ export interface LeaderTransferHost {
   readonly timeoutMs: number
   readonly leadership: Pick<LeaderTracker, 'leader'>
   readonly driver: Pick<RaftDriver, 'transferLeader'>
+  readonly placement: Pick<Placement, 'rankOf'>
 }
 
 export class LeaderTransfer {
@@ -33,11 +36,12 @@ export class LeaderTransfer {
     this.#host = host
   }
 
-  /** Transfers the leadership to `target`. Resolves with undefined once it leads. */
+  /** Transfers the leadership to `target`, which then keeps it whatever its priority. Resolves with undefined once it leads. */
   async move(target: MemberId, signal?: AbortSignal): Promise<Status | undefined> {
     const { self, membership, timeoutMs } = this.#host
     if (this.#host.leadership.leader !== self) return errors.notLeader
     if (membership.get(target)?.isLearner !== false) return errors.badLeaderTransferee
+    this.#host.driver.transferLeader(target, true)
     if (target === self) return undefined
     const isOver = (): boolean => this.#host.leadership.leader === target
     return (await this.#handTo(target, isOver, timeoutMs, signal)) ? undefined : errors.timeoutLeaderTransfer
@@ -87,13 +91,11 @@ export class LeaderTransfer {
     return this.#host.membership.members().flatMap(({ id, isLearner }) => (isLearner ? [] : [id]))
   }
 
-  /** Returns the other connected voters, the longest connection first. */
+  /** Returns the other connected voters, the best rank first, and among those the longest connection. */
   #connected(): readonly MemberId[] {
-    const { links, self } = this.#host
-    return byConnection(
-      links,
-      this.#voters().filter((id) => id !== self),
-    )
+    const { links, self, placement } = this.#host
+    const others = this.#voters().filter((id) => id !== self)
+    return byConnection(links, others).toSorted((a, b) => compareRanks(placement.rankOf(a), placement.rankOf(b)))
   }
 
   /** Starts a transfer and tells whether `isOver` became true within `limitMs`. */

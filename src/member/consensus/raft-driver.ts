@@ -187,10 +187,10 @@ export class RaftDriver {
     this.pump()
   }
 
-  /** Asks consensus to transfer the leadership to `target`. */
-  transferLeader(target: MemberId): void {
+  /** Asks consensus to transfer the leadership to `target`, which may be an operator's choice. */
+  transferLeader(target: MemberId, isChosen = false): void {
     if (this.#stopped) return
-    this.node.transferLeader(target)
+    this.node.transferLeader(target, isChosen)
     this.pump()
   }
 

@@ -54,7 +54,10 @@ export function startNode(
     readonly readReplica?: object | undefined
     readonly memory?: LogMemory
   },
-  sources: Pick<RaftConfig, 'entrySource' | 'snapshotSource' | 'unreadableIndex' | 'isReachable' | 'tracer'>,
+  sources: Pick<
+    RaftConfig,
+    'entrySource' | 'snapshotSource' | 'unreadableIndex' | 'isReachable' | 'rankOf' | 'isSlow' | 'tracer'
+  >,
 ): RawNode {
   const { recovered } = started
   return new RawNode(

@@ -6,6 +6,8 @@ import type { GaugeTicks } from './link-gauge.js'
 
 /** Part of their period by which ticks may be late on average. Full load on a core of its own stays below it. */
 const LATE_PART = 1 / 10
+/** Weight of the last probe in the share of slow ones. Three in a row change the verdict. */
+const PROBE_WEIGHT = 1 / 4
 
 export class Fitness {
   readonly #node: Pick<RawNode, 'lastIndex' | 'stable' | 'committed' | 'applied'>
@@ -21,6 +23,9 @@ export class Fitness {
   #written: Index = NO_INDEX
   #committed: Index = NO_INDEX
   #probedTick = 0
+  /** Whether the probe has a new entry, and the moving share of such entries that were not durable a tick later. */
+  #isProbeNew = false
+  #slowShare = 0
   /** Longest waits in the current period of `memory` ticks, and in the one before. */
   #lagTicks = 0
   #earlierLagTicks = 0
@@ -45,6 +50,11 @@ export class Fitness {
     return this.#ticks - this.#laggedTick <= this.#limits.memory
   }
 
+  /** Whether most writes of the log take longer than a tick. Without writes, the last verdict stands. */
+  get isSlow(): boolean {
+    return this.#slowShare > 1 / 2
+  }
+
   get lagMs(): number {
     return Math.max(this.#lagTicks, this.#earlierLagTicks) * this.#tickMs
   }
@@ -56,7 +66,11 @@ export class Fitness {
     this.#tickedMs = nowMs
     if (this.#ticks % this.#limits.memory === 0) [this.#earlierLagTicks, this.#lagTicks] = [this.#lagTicks, 0]
     // A new leader may have replaced the probed entry by fewer.
-    if (node.stable >= Math.min(this.#written, node.lastIndex) && node.applied >= this.#committed) {
+    const isDurable = node.stable >= Math.min(this.#written, node.lastIndex)
+    if (this.#isProbeNew) this.#slowShare += PROBE_WEIGHT * (Number(!isDurable) - this.#slowShare)
+    this.#isProbeNew = false
+    if (isDurable && node.applied >= this.#committed) {
+      this.#isProbeNew = node.lastIndex !== this.#written
       this.#written = node.lastIndex
       this.#committed = node.committed
       this.#probedTick = this.#ticks

@@ -2,14 +2,15 @@
 
 import { type MemberId, NO_MEMBER, NO_TERM, type Term } from '../../base/index.js'
 import type { Membership } from '../../core/apply/index.js'
-import type { RaftEvent } from '../../core/raft/index.js'
-import type { Beat, Clock, PeerNetwork } from '../../env/index.js'
+import { EQUAL_RANK, type RaftEvent } from '../../core/raft/index.js'
+import type { Beat, Clock, PeerNetwork, Rank } from '../../env/index.js'
 import type { DiskFault, LeaderPace } from '../consensus/leader-pace.js'
 import type { RaftDriver } from '../consensus/raft-driver.js'
 import { Beats } from './beats.js'
 import { Fitness } from './fitness.js'
 import type { GaugeTicks } from './link-gauge.js'
 import { type HandOver, type Voter, badLinksOf, decide } from './policy.js'
+import { Preference } from './preference.js'
 import { PlacementReport, type ReportParts } from './report.js'
 import { Rest } from './rest.js'
 
@@ -27,6 +28,7 @@ export interface PlacementOptions {
   readonly heartbeatMs: number
   readonly electionTicks: number
   readonly failsOverFast?: boolean
+  readonly leaderPriority?: number
   readonly removeAfterMs: number
 }
 
@@ -34,7 +36,7 @@ export interface PlacementParts extends ReportParts {
   readonly driver: Pick<RaftDriver, 'node' | 'transferLeader' | 'resign'>
   readonly pace: Pick<LeaderPace, 'tick' | 'isStrained'>
   readonly membership: Pick<Membership, 'members' | 'get'>
-  readonly network: Pick<PeerNetwork<never>, 'activeSinceMs' | 'failsOverFast' | 'sendBeat'>
+  readonly network: Pick<PeerNetwork<never>, 'activeSinceMs' | 'failsOverFast' | 'rankOf' | 'sendBeat'>
   readonly clock: Pick<Clock, 'monotonicMs'>
 }
 
@@ -46,12 +48,16 @@ export class Placement {
   readonly #beats: Beats
   readonly #fitness: Fitness
   readonly #rest: Rest
+  readonly #preference: Preference
+  readonly #rank: Rank
   readonly #report: PlacementReport
   #isOn = false
+  /** Whether all voters order by rank. Release 0.4.0 orders by ID alone. */
+  #hasRanks = false
   /** The other voters. */
   #voters: readonly MemberId[] = []
   #ticks = 0
-  /** Ticks for which the links have called for a hand-over. */
+  /** Ticks for which the links or a priority have called for a hand-over. */
   #betterTicks = 0
   /** The commit index at the last two multiples of twice the election timeout. */
   #commits: readonly [number, number] = [0, 0]
@@ -59,6 +65,7 @@ export class Placement {
   #running: HandOver | undefined
   #slowUntilMs = -Infinity
   #term: Term = NO_TERM
+  #lastLeader: MemberId = NO_MEMBER
   #electingUntilMs = -Infinity
 
   constructor(options: PlacementOptions, parts: PlacementParts) {
@@ -72,6 +79,8 @@ export class Placement {
     this.#beats = new Beats(this.#limits)
     this.#fitness = new Fitness(parts.driver.node, this.#limits, heartbeatMs)
     this.#rest = new Rest(this.#electionMs)
+    this.#preference = new Preference(this.#electionMs)
+    this.#rank = { priority: options.leaderPriority ?? 0, electionMs: this.#electionMs }
     this.#report = new PlacementReport(parts.driver.node.id, parts)
   }
 
@@ -83,6 +92,22 @@ export class Placement {
   /** Whether the last leader was lost to an election that should end in a moment. */
   get isElecting(): boolean {
     return this.#isOn && this.#parts.clock.monotonicMs() < this.#electingUntilMs
+  }
+
+  /** Whether this member has reached no quorum for longer than an election takes to begin. */
+  get isIsolated(): boolean {
+    const campaignTicks = (this.#isOn ? 1 : 2) * this.#options.electionTicks
+    return this.#parts.driver.node.ticksWithoutQuorum >= campaignTicks + this.#limits.stall
+  }
+
+  get isSlow(): boolean {
+    return this.#fitness.isSlow
+  }
+
+  /** Returns equal ranks unless all voters take part. */
+  rankOf(id: MemberId): Rank {
+    if (!this.#hasRanks) return EQUAL_RANK
+    return id === this.#parts.driver.node.id ? this.#rank : (this.#parts.network.rankOf?.(id) ?? EQUAL_RANK)
   }
 
   /** Tells whether this member or a voter that it hears from is connected to `id`. */
@@ -107,8 +132,13 @@ export class Placement {
     if (leader === NO_MEMBER && this.#term !== NO_TERM && term > this.#term)
       this.#electingUntilMs = nowMs + this.#limits.stall * this.#options.heartbeatMs
     this.#term = leader === NO_MEMBER ? NO_TERM : term
+    if (leader !== NO_MEMBER) {
+      const last = this.#lastLeader
+      if (this.rankOf(last).priority > this.rankOf(leader).priority) this.#preference.onFailed(last, nowMs)
+      this.#lastLeader = leader
+    }
     if (leader === driver.node.id) return this.#report.onElected(term)
-    if (this.#running !== undefined && this.#running.cause !== 'links')
+    if (this.#running !== undefined && isForDisk(this.#running))
       this.#slowUntilMs = nowMs + SLOW_ELECTIONS * this.#electionMs
     this.#running = undefined
   }
@@ -123,43 +153,57 @@ export class Placement {
     const takesPart = (id: MemberId): boolean => network.failsOverFast?.(id) === true
     this.#isOn = this.#options.failsOverFast === true && this.#voters.every(takesPart)
     node.failOverFast(this.#isOn)
+    this.#hasRanks = this.#isOn && this.#voters.every((id) => network.rankOf?.(id)?.electionMs !== 0)
     this.#fitness.tick(nowMs)
     if (++this.#ticks % (2 * this.#limits.down) === 0) this.#commits = [this.#commits[1], node.committed]
 
     const disk = pace.tick()
     const misses = (id: MemberId): boolean => node.silenceOf(id) >= this.#limits.stall
     const mayRemove = this.#options.removeAfterMs > 0 && others.some(({ id }) => !this.#isLinked(id))
-    if (disk !== undefined || pace.isStrained || mayRemove || this.#voters.some(misses)) this.#beats.want()
+    const isOutranked = this.#voters.some((id) => this.#isPreferred(id, nowMs))
+    if (disk !== undefined || pace.isStrained || mayRemove || isOutranked || this.#voters.some(misses))
+      this.#beats.want()
     const isVoter = membership.get(node.id)?.isLearner === false
     this.#beats.tick(this.#isOn && isVoter ? this.#voters : [], this.#fitness.isPausing)
 
     const mayDecide = node.role === 'leader' && (disk !== undefined || this.#beats.isRunning)
-    const voters = mayDecide ? this.#describeVoters() : []
+    const voters = mayDecide ? this.#describeVoters(nowMs) : []
     const isRunning = ({ id, link }: Voter): boolean => link === 'lossy' || this.#isReachedByOther(id)
     const bad = badLinksOf(voters, this.#fitness.hasPaused).filter(isRunning)
-    if (this.#running !== undefined) this.#follow(this.#running)
+    if (this.#running !== undefined) this.#follow(this.#running, nowMs)
     else if (!mayDecide || isStopping || node.transferee !== NO_MEMBER) this.#betterTicks = 0
     else this.#decide(voters, disk, nowMs)
     this.#report.onLinks(bad)
     if (this.#beats.isRunning) this.#sendBeats(others, isStopping, nowMs)
   }
 
-  #describeVoters(): Voter[] {
+  #describeVoters(nowMs: number): Voter[] {
     const { progress } = this.#parts.driver.node.status()
     return this.#voters.map((id) => ({
       id,
       link: this.#beats.gradeOf(id),
       match: progress.find((peer) => peer.id === id)?.match ?? 0,
+      rank: this.rankOf(id),
+      isPreferred: this.#isPreferred(id, nowMs),
       view: this.#beats.viewOf(id),
     }))
   }
 
+  /** The choice of an operator stands for its term. */
+  #isPreferred(id: MemberId, nowMs: number): boolean {
+    const { driver, network } = this.#parts
+    if (!this.#hasRanks || driver.node.role !== 'leader' || driver.node.isChosen) return false
+    const linkedMs = network.activeSinceMs(id) ?? Infinity
+    return this.rankOf(id).priority > this.#rank.priority && this.#preference.isDue(id, linkedMs, nowMs)
+  }
+
   #decide(voters: readonly Voter[], disk: DiskFault | undefined, nowMs: number): void {
     const { driver } = this.#parts
-    const { hasPaused } = this.#fitness
+    const { hasPaused, isSlow } = this.#fitness
     const handOver = decide({
       voters,
       hasPaused,
+      isSlow,
       committed: driver.node.committed,
       earlierCommitted: this.#commits[0],
       lagMsMax: Math.max(this.#limits.stall * this.#options.heartbeatMs, this.#fitness.lagMs),
@@ -168,19 +212,20 @@ export class Placement {
       isResting: !this.#rest.isOver(nowMs),
     })
     this.#betterTicks = handOver === undefined ? 0 : this.#betterTicks + 1
-    if (handOver === undefined || (handOver.cause === 'links' && this.#betterTicks < this.#limits.stall)) return
+    if (handOver === undefined || (!isForDisk(handOver) && this.#betterTicks < this.#limits.stall)) return
     this.#betterTicks = 0
     this.#running = handOver
-    if (this.#isOn) this.#rest.begin(driver.node.term, nowMs)
+    if (this.#isOn && handOver.cause !== 'priority') this.#rest.begin(driver.node.term, nowMs)
     this.#report.onHandOver(handOver, badLinksOf(voters, hasPaused))
     driver.transferLeader(handOver.target)
   }
 
   /** Consensus gives a transfer up after an election timeout; a bad link may well take longer. */
-  #follow({ target, mayResign }: HandOver): void {
+  #follow({ target, cause, mayResign }: HandOver, nowMs: number): void {
     const { driver } = this.#parts
     if (driver.node.transferee === target) return
     this.#running = undefined
+    if (cause === 'priority') this.#preference.onFailed(target, nowMs)
     // Another transferee is the choice of an operator.
     if (!mayResign || driver.node.transferee !== NO_MEMBER || driver.node.role !== 'leader') return
     this.#report.onResigned(target)
@@ -194,6 +239,7 @@ export class Placement {
       declines: isStopping || nowMs < this.#slowUntilMs,
       hasPaused: this.#fitness.hasPaused,
       lagMs: this.#fitness.lagMs,
+      isSlow: this.#fitness.isSlow,
     })
     for (const [id, beat] of beats) this.#parts.network.sendBeat?.(id, beat)
   }
@@ -206,3 +252,5 @@ export class Placement {
     return this.#voters.some((voter) => this.#beats.viewOf(voter)?.linkedIds.includes(id) === true)
   }
 }
+
+const isForDisk = ({ cause }: HandOver): boolean => cause !== 'links' && cause !== 'priority'

@@ -9,7 +9,9 @@ const voter = (n: number, link: LinkGrade, clean?: number[], view = {}, match = 
   id: id(n),
   link,
   match,
-  view: clean && { cleanIds: clean.map(id), declines: false, hasPaused: false, lagMs: 0, ...view },
+  rank: { priority: 0, electionMs: 1000 },
+  isPreferred: false,
+  view: clean && { cleanIds: clean.map(id), declines: false, hasPaused: false, lagMs: 0, isSlow: false, ...view },
 })
 const CALM = {
   committed: 10,
@@ -19,6 +21,7 @@ const CALM = {
   wasSlow: false,
   isResting: false,
   hasPaused: false,
+  isSlow: false,
 }
 const targetOf = (voters: Voter[], more: Partial<Situation> = {}) =>
   Number(decide({ ...CALM, voters, ...more })?.target ?? 0)
@@ -65,4 +68,26 @@ t.test('disks', async (t) => {
   t.same([targetOf(worse, slow), targetOf(worse, hung)], [0, 2], 'only a hung disk is worse than a cut link')
   const oneSlow = [voter(2, 'clean', [1, 3], { declines: true }), voter(3, 'clean', [1, 2])]
   t.same([targetOf(oneSlow, slow), targetOf(oneSlow, hung)], [3, 3])
+})
+
+t.test('priorities', async (t) => {
+  const preferred = (each: Voter, priority = 1): Voter => ({
+    ...each,
+    isPreferred: true,
+    rank: { ...each.rank, priority },
+  })
+  const other = voter(2, 'clean', [1, 3])
+  const best = (view = {}, match = 10) => [other, preferred(voter(3, 'clean', [1, 2], view, match))]
+  t.same(decide({ ...CALM, voters: best() }), { target: id(3), cause: 'priority', mayResign: false })
+  t.equal(targetOf([preferred(other, 2), best()[1]!]), 2, 'the highest')
+  t.equal(targetOf([voter(2, 'down'), preferred(voter(3, 'clean', [1]))]), 3, 'another member is down')
+  t.equal(targetOf(best({ isSlow: true }), { isSlow: true }), 3, 'all disks are slow')
+  t.equal(targetOf(best(), { isResting: true }), 0, 'after a hand-over for another cause')
+  const stays: Record<string, Voter[]> = {
+    'it has a bad link': [other, preferred(voter(3, 'clean', [1]))],
+    'its disk is slow': best({ isSlow: true }),
+    'it is stopping': best({ declines: true }),
+    'it is catching up': best({}, 4),
+  }
+  for (const [name, voters] of Object.entries(stays)) t.equal(targetOf(voters), 0, name)
 })

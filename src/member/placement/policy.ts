@@ -1,10 +1,12 @@
-// Decides whether a leader hands over, and to whom: because of its disk, or because of its links (design note 28).
+// Decides whether a leader hands over, and to whom: because of its disk, its links, or the priority of another voter
+// (design note 28).
 //
 // The comparison of links leans towards staying. Of the leader's own, only those count against it that are clearly bad.
 // Of a successor's, all count that are not clearly good. A member that is simply down counts against both.
 
 import type { MemberId } from '../../base/index.js'
-import type { Beat } from '../../env/index.js'
+import { compareRanks } from '../../core/raft/index.js'
+import type { Beat, Rank } from '../../env/index.js'
 import { quorumOf } from '../consensus/connectivity.js'
 import type { DiskFault } from '../consensus/leader-pace.js'
 import type { LinkGrade } from './link-gauge.js'
@@ -14,14 +16,19 @@ export interface Voter {
   readonly id: MemberId
   readonly link: LinkGrade
   readonly match: number
+  readonly rank: Rank
+  /** Whether it has a higher priority than the leader, and may get the leadership for it now. */
+  readonly isPreferred: boolean
   /** Undefined while it sends no beats. */
-  readonly view: Pick<Beat, 'cleanIds' | 'declines' | 'hasPaused' | 'lagMs'> | undefined
+  readonly view: Pick<Beat, 'cleanIds' | 'declines' | 'hasPaused' | 'lagMs' | 'isSlow'> | undefined
 }
 
 export interface Situation {
   readonly voters: readonly Voter[]
   /** Whether the leader's own process has stalled of late. */
   readonly hasPaused: boolean
+  /** Whether most writes of the leader's log take longer than a tick. */
+  readonly isSlow: boolean
   readonly committed: number
   /** The commit index of some time ago. A voter below it is catching up. */
   readonly earlierCommitted: number
@@ -36,7 +43,7 @@ export interface Situation {
 
 export interface HandOver {
   readonly target: MemberId
-  readonly cause: DiskFault | 'links'
+  readonly cause: DiskFault | 'links' | 'priority'
   /** Whether the target has a quorum without this leader, which may then step down if the hand-over fails. */
   readonly mayResign: boolean
 }
@@ -46,7 +53,8 @@ export function decide(situation: Situation): HandOver | undefined {
   const isHung = disk === 'a write of the log hangs' || (disk === 'a write of the store hangs' && !wasSlow)
   if (isHung) return forHungDisk(situation, disk)
   if (isResting) return undefined
-  return (disk === undefined || wasSlow ? undefined : forSlowDisk(situation, disk)) ?? forLinks(situation)
+  const forDisk = disk === undefined || wasSlow ? undefined : forSlowDisk(situation, disk)
+  return forDisk ?? forLinks(situation) ?? forPriority(situation)
 }
 
 /** Returns the voters to which the leader's link is clearly bad. A process that stalls makes all its links look lossy. */
@@ -86,6 +94,20 @@ function forLinks(situation: Situation): HandOver | undefined {
   return { target: target.id, cause: 'links', mayResign: followers.length + 1 >= quorum }
 }
 
+/** Links and disks come first: the successor must serve no worse, or it would have to hand the leadership back. */
+function forPriority(situation: Situation): HandOver | undefined {
+  const { voters, earlierCommitted, isSlow } = situation
+  const down = voters.filter(({ link }) => link === 'down').length
+  const isHealthy = (voter: Voter): boolean =>
+    voter.link === 'clean' &&
+    voter.match >= earlierCommitted &&
+    isFit(voter, situation) &&
+    (isSlow || voter.view?.isSlow === false) &&
+    uncleanOf(voter, situation) <= down
+  const target = ranked(situation).find((voter) => voter.isPreferred && isHealthy(voter))
+  return target && { target: target.id, cause: 'priority', mayResign: false }
+}
+
 const isFit = ({ link, view }: Voter, { lagMsMax }: Situation): boolean =>
   link !== 'down' && view !== undefined && !view.declines && view.lagMs <= lagMsMax
 
@@ -100,6 +122,12 @@ function uncleanOf({ link, view }: Voter, { voters }: Situation): number {
   return voters.length - toOthers - (isCleanToLeader ? 1 : 0)
 }
 
-/** Returns the voters with the best links first, and among those the longest logs. */
+/** Returns the voters with the best links first, then the quick disks, the best ranks and the longest logs. */
 const ranked = (situation: Situation): Voter[] =>
-  situation.voters.toSorted((a, b) => uncleanOf(a, situation) - uncleanOf(b, situation) || b.match - a.match)
+  situation.voters.toSorted(
+    (a, b) =>
+      uncleanOf(a, situation) - uncleanOf(b, situation) ||
+      Number(a.view?.isSlow === true) - Number(b.view?.isSlow === true) ||
+      compareRanks(a.rank, b.rank) ||
+      b.match - a.match,
+  )

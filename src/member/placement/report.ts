@@ -47,6 +47,7 @@ export class PlacementReport {
   onHandOver({ target, cause }: HandOver, bad: readonly Voter[]): void {
     const { logger, eventHistory } = this.#parts
     const to = this.#nameOf(target)
+    if (cause === 'priority') return eventHistory.did('handing over to a member of higher priority', { to })
     if (cause === 'links')
       return eventHistory.did('handing over because of bad links', { to, cause: this.#textOf(bad) })
     const fields = { cause, 'transferee-member-id': hexId(target) }

@@ -6,8 +6,8 @@
 import type { Beat } from '../../env/index.js'
 
 /** In election timeouts. */
-const FIRST_REST = 10
-const LONGEST_REST = 7200
+export const FIRST_REST = 10
+export const LONGEST_REST = 7200
 
 type Told = Pick<Beat, 'movedTerm' | 'restMs' | 'restedMs'>
 

@@ -43,8 +43,7 @@ export function helloOf(
   hello.incarnationId = incarnationId
   hello.peerUrls = [...options.peerUrls]
   hello.maxFrameBytes = peerFrameBytes(options.maxRequestBytes)
-  hello.failsOverFast = options.failsOverFast === true
-  return hello
+  return Object.assign(hello, failoverOf(options))
 }
 
 export function ackOf(options: PeerNetworkOptions, code: PeerCode, creditBytes: number): quoratepeer.HelloAck {
@@ -58,10 +57,17 @@ export function ackOf(options: PeerNetworkOptions, code: PeerCode, creditBytes: 
   ack.creditBytes = creditBytes
   ack.hasAccounts = true
   ack.hasDowngrades = true
-  ack.failsOverFast = options.failsOverFast === true
   if (code === PeerCode.DUPLICATE_INCARNATION) ack.retryAfterMs = PEER_LIMITS.refusedRedialMs
-  return ack
+  return Object.assign(ack, failoverOf(options))
 }
+
+export type Failover = Pick<quoratepeer.Hello, 'failsOverFast' | 'leaderPriority' | 'electionMs'>
+
+const failoverOf = ({ failsOverFast = false, rank }: PeerNetworkOptions): Failover => ({
+  failsOverFast,
+  leaderPriority: rank?.priority ?? 0,
+  electionMs: rank?.electionMs ?? 0,
+})
 
 /** The accepting member's view of the cluster. */
 export interface ClusterView {

@@ -7,6 +7,7 @@
 import { type MemberId, hexId } from '../../base/index.js'
 import {
   type Beat,
+  type Rank,
   Code,
   type PeerEndpoint,
   type PeerReceiver,
@@ -101,6 +102,10 @@ export class GrpcPeerNetwork implements RaftNetwork, LinkSurvey, NetworkHooks, L
 
   failsOverFast(id: MemberId): boolean {
     return this.#peers.get(id)?.presence.failsOverFast !== false
+  }
+
+  rankOf(id: MemberId): Rank | undefined {
+    return this.#peers.get(id)?.presence.rank
   }
 
   activeSinceMs(id: MemberId): number | undefined {

@@ -4,7 +4,16 @@ import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { RequestOptions } from 'node:https'
 import type { Socket } from 'node:net'
 import type { ClusterId, MemberId } from '../../base/index.js'
-import type { Clock, LabelledMetrics, Logger, PeerNetwork, PeerReceiver, Random, Service } from '../../env/index.js'
+import type {
+  Clock,
+  LabelledMetrics,
+  Logger,
+  PeerNetwork,
+  PeerReceiver,
+  Random,
+  Rank,
+  Service,
+} from '../../env/index.js'
 import type { quoratepeer, raftpb } from '../../proto/index.js'
 import type { Sockets } from '../sockets.js'
 import type { PeerDialTls } from '../tls/peer-tls.js'
@@ -73,6 +82,7 @@ export interface PeerNetworkOptions {
   readonly localAddress?: string | undefined
   /** Whether this member takes part in fast failover. */
   readonly failsOverFast?: boolean
+  readonly rank?: Rank
   /** Limits the size of frames, see `peerFrameBytes`; must be the same on all members. */
   readonly maxRequestBytes: number
   /** Lowers `PEER_LIMITS.appendQueueBytes`. */

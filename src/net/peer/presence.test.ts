@@ -5,7 +5,7 @@ import { Presence } from './presence.js'
 const setup = () => {
   const state = { isHeard: true, reports: 0 }
   const presence = new Presence(memberId(2n), { hears: () => state.isHeard, onGone: () => void state.reports++ })
-  presence.onMet({ incarnationId: 7n, failsOverFast: true })
+  presence.onMet({ incarnationId: 7n, failsOverFast: true, leaderPriority: 0, electionMs: 0 })
   return { state, presence }
 }
 
@@ -16,7 +16,7 @@ t.test('gone needs both: ended streams and a refused dial, in either order', asy
   state.isHeard = false
   presence.check()
   t.equal(state.reports, 1)
-  presence.onMet({ incarnationId: 7n, failsOverFast: true })
+  presence.onMet({ incarnationId: 7n, failsOverFast: true, leaderPriority: 0, electionMs: 0 })
   presence.check()
   presence.onDialFailed(true)
   t.equal(state.reports, 1, 'reset connections, and silence')
@@ -26,6 +26,6 @@ t.test('gone needs both: ended streams and a refused dial, in either order', asy
 
 t.test('another process proves the end of the first', async (t) => {
   const { state, presence } = setup()
-  presence.onMet({ incarnationId: 8n, failsOverFast: false })
+  presence.onMet({ incarnationId: 8n, failsOverFast: false, leaderPriority: 0, electionMs: 0 })
   t.same([state.reports, presence.failsOverFast], [1, false])
 })

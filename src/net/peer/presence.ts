@@ -4,12 +4,14 @@
 // ended and a dial is refused or closed before the handshake, or when another process has taken its place.
 
 import type { MemberId } from '../../base/index.js'
-import type { quoratepeer } from '../../proto/index.js'
+import type { Rank } from '../../env/index.js'
 import type { NetworkHooks } from './context.js'
+import type { Failover } from './handshake.js'
 
 export class Presence {
   /** From the last handshake; undefined before the first. */
   failsOverFast: boolean | undefined
+  rank: Rank | undefined
   readonly #id: MemberId
   readonly #hooks: Pick<NetworkHooks, 'hears' | 'onGone'>
   #incarnationId = 0n
@@ -21,10 +23,11 @@ export class Presence {
   }
 
   /** The member has sent a handshake, or responded to one. */
-  onMet({ incarnationId, failsOverFast }: Pick<quoratepeer.Hello, 'incarnationId' | 'failsOverFast'>): void {
+  onMet({ incarnationId, failsOverFast, leaderPriority, electionMs }: Failover & { incarnationId: bigint }): void {
     if (this.#incarnationId !== 0n && this.#incarnationId !== incarnationId) this.#hooks.onGone(this.#id)
     this.#incarnationId = incarnationId
     this.failsOverFast = failsOverFast
+    this.rank = { priority: leaderPriority, electionMs }
     this.#isRefusing = false
   }
 

@@ -3,7 +3,7 @@
 
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { MemberId } from '../../base/index.js'
-import type { Beat, PeerEndpoint, PeerReceiver, QueryMethod, Service } from '../../env/index.js'
+import type { Beat, Rank, PeerEndpoint, PeerReceiver, QueryMethod, Service } from '../../env/index.js'
 import type { quoratepeer, raftpb } from '../../proto/index.js'
 import { PeerContext } from '../peer/context.js'
 import { GrpcPeerNetwork } from '../peer/network.js'
@@ -80,6 +80,10 @@ class SwitchedNetwork implements RaftNetwork, LinkSurvey, LinksOwner {
 
   failsOverFast(id: MemberId): boolean {
     return !this.isEtcd(id) && this.#own.failsOverFast(id)
+  }
+
+  rankOf(id: MemberId): Rank | undefined {
+    return this.#own.rankOf(id)
   }
 
   sendBeat(to: MemberId, beat: Beat): void {

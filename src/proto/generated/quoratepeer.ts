@@ -1147,6 +1147,9 @@ export class Hello {
   callsBack: boolean = false
   /** The dialer replaces a lost leader in the agreed order, and exchanges beats. */
   failsOverFast: boolean = false
+  /** The dialer's rank in the order of succession. Releases that order by ID alone send no election timeout. */
+  leaderPriority: number = 0
+  electionMs: number = 0
 }
 
 /** Merges the fields up to `end` into `m`. */
@@ -1210,6 +1213,14 @@ export function readHello(r: Reader, end: number, m: Hello): void {
         m.failsOverFast = r.bool(end)
         break
       }
+      case 120: {
+        m.leaderPriority = r.uint32(end)
+        break
+      }
+      case 128: {
+        m.electionMs = r.uint32(end)
+        break
+      }
       default:
         r.skip(tag, end)
     }
@@ -1218,6 +1229,14 @@ export function readHello(r: Reader, end: number, m: Hello): void {
 
 /** Writes the fields from the last to the first: the writer runs backwards. */
 export function writeHello(w: Writer, m: Hello): void {
+  if (m.electionMs !== 0) {
+    w.varint32(m.electionMs)
+    w.varint32(128)
+  }
+  if (m.leaderPriority !== 0) {
+    w.varint32(m.leaderPriority)
+    w.varint32(120)
+  }
   if (m.failsOverFast) {
     w.bool(m.failsOverFast)
     w.varint32(112)
@@ -1306,6 +1325,8 @@ export class HelloAck {
   incarnationId: bigint = 0n
   /** Like in Hello. */
   failsOverFast: boolean = false
+  leaderPriority: number = 0
+  electionMs: number = 0
 }
 
 /** Merges the fields up to `end` into `m`. */
@@ -1361,6 +1382,14 @@ export function readHelloAck(r: Reader, end: number, m: HelloAck): void {
         m.failsOverFast = r.bool(end)
         break
       }
+      case 104: {
+        m.leaderPriority = r.uint32(end)
+        break
+      }
+      case 112: {
+        m.electionMs = r.uint32(end)
+        break
+      }
       default:
         r.skip(tag, end)
     }
@@ -1369,6 +1398,14 @@ export function readHelloAck(r: Reader, end: number, m: HelloAck): void {
 
 /** Writes the fields from the last to the first: the writer runs backwards. */
 export function writeHelloAck(w: Writer, m: HelloAck): void {
+  if (m.electionMs !== 0) {
+    w.varint32(m.electionMs)
+    w.varint32(112)
+  }
+  if (m.leaderPriority !== 0) {
+    w.varint32(m.leaderPriority)
+    w.varint32(104)
+  }
   if (m.failsOverFast) {
     w.bool(m.failsOverFast)
     w.varint32(96)
@@ -1805,6 +1842,8 @@ export class Beat {
   movedTerm: number = 0
   restMs: number = 0
   restedMs: number = 0
+  /** Most writes of its log take longer than a tick. */
+  isSlow: boolean = false
 }
 
 /** Merges the fields up to `end` into `m`. */
@@ -1866,6 +1905,10 @@ export function readBeat(r: Reader, end: number, m: Beat): void {
         m.restedMs = r.uint32(end)
         break
       }
+      case 96: {
+        m.isSlow = r.bool(end)
+        break
+      }
       default:
         r.skip(tag, end)
     }
@@ -1874,6 +1917,10 @@ export function readBeat(r: Reader, end: number, m: Beat): void {
 
 /** Writes the fields from the last to the first: the writer runs backwards. */
 export function writeBeat(w: Writer, m: Beat): void {
+  if (m.isSlow) {
+    w.bool(m.isSlow)
+    w.varint32(96)
+  }
   if (m.restedMs !== 0) {
     w.varint32(m.restedMs)
     w.varint32(88)

@@ -72,6 +72,8 @@ export const buildConfig = (parts: ConfigParts, lines: DeferredLine[]): ServerCo
     initialElectionTickAdvance: settings.get('initial-election-tick-advance'),
     preVote: settings.get('pre-vote'),
     failsOverFast: settings.get('pre-vote') && settings.get('quorate-fast-failover'),
+    leaderPriority: settings.get('quorate-leader-priority'),
+    redirectsClients: settings.get('quorate-redirect-clients'),
     snapshotCount: orDefault(settings, 'snapshot-count', 10_000, lines),
     snapshotCatchUpEntries: settings.isSet('snapshot-catchup-entries')
       ? orDefault(settings, 'snapshot-catchup-entries', CATCH_UP_ENTRIES, lines)

@@ -44,6 +44,8 @@ const OWN = [
   'quorate-root-password-file',
   'quorate-self-healing',
   'quorate-fast-failover',
+  'quorate-leader-priority',
+  'quorate-redirect-clients',
   'quorate-auto-disarm',
   'quorate-memory-limit',
   'quorate-restore-from',

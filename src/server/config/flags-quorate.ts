@@ -52,6 +52,18 @@ export const quorateFlags = {
     WORKS,
     'Replace a leader at once when its process has ended, and move the leadership away from bad links. Needs --pre-vote.',
   ),
+  'quorate-leader-priority': row(
+    'uint32',
+    '0',
+    WORKS,
+    'The healthy voter with the highest priority leads. Needs fast failover on all voters.',
+  ),
+  'quorate-redirect-clients': row(
+    'bool',
+    'false',
+    WORKS,
+    'While this member reaches no quorum, make Go clients repeat their calls and reopen their streams at other endpoints.',
+  ),
   'quorate-remove-after': row(
     'duration',
     '0s',

@@ -134,6 +134,8 @@ export interface ServerConfig {
   readonly initialElectionTickAdvance: boolean
   readonly preVote: boolean
   readonly failsOverFast: boolean
+  readonly leaderPriority: number
+  readonly redirectsClients: boolean
   readonly snapshotCount: number
   /** Undefined unless the flag is given. */
   readonly snapshotCatchUpEntries: number | undefined

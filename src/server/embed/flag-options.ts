@@ -228,6 +228,10 @@ export interface FlagOptions {
   readonly quorateSelfHealing?: boolean | undefined
   /** Replace a leader at once when its process has ended, and move the leadership away from bad links. Needs --pre-vote. Default: `true`. */
   readonly quorateFastFailover?: boolean | undefined
+  /** The healthy voter with the highest priority leads. Needs fast failover on all voters. Default: `0`. */
+  readonly quorateLeaderPriority?: number | undefined
+  /** While this member reaches no quorum, make Go clients repeat their calls and reopen their streams at other endpoints. Default: `false`. */
+  readonly quorateRedirectClients?: boolean | undefined
   /** Remove a member that has been unreachable for this long, if at least three healthy voters remain. 0 disables it. Default: `0s`. */
   readonly quorateRemoveAfter?: number | string | undefined
   /** Serve reads and watches as a learner; with --initial-cluster-state=auto, join as one and never become a voter. Default: `false`. */

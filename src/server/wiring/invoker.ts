@@ -7,7 +7,7 @@ import { parsePeerUrls } from '../config/index.js'
 import type { ServerCall, CallObserver, Caller, Counter, Service } from '../../env/index.js'
 import { GrpcMetrics, STANDARD_METHODS } from '../../telemetry/metrics/index.js'
 import type { Member } from '../../member/index.js'
-import { RequestGate, coordinationServices, createServices, inspectService } from '../../api/grpc/index.js'
+import { Redirector, RequestGate, coordinationServices, createServices, inspectService } from '../../api/grpc/index.js'
 import type { ServerEnvironment } from '../environment.js'
 import { RequestLog } from '../../telemetry/request-log/index.js'
 import type { Limits } from '../limits/index.js'
@@ -57,8 +57,14 @@ export function createInvoker(context: StartContext, wiring: MemberWiring): Invo
   const services = [...basic, ...traced([...coordinationServices({ member, clock, channel }), inspect])]
   const clients = openGate((kind, version) => requests(kind, version).inc())
   const gate = env.outerGate?.(clients) ?? clients
+  const help = 'Calls and streams that this member has sent to other endpoints, since it reached no quorum.'
+  const redirected = metrics.counter('quorate_redirected_calls_total', help)
+  const redirector = config.redirectsClients
+    ? resources.use(new Redirector({ member, clock, logger, heartbeatMs: config.heartbeatMs, redirected }).open())
+    : undefined
   const options = {
     gate: tracing?.gate(gate) ?? gate,
+    redirector,
     observer,
     requests: log,
     limiter: limits?.limiter,

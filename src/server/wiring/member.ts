@@ -111,7 +111,7 @@ export class MemberWiring {
   }
 
   get links(): LinksBody {
-    return linksPage(this.member, this.#opened.network)
+    return linksPage(this.member, this.#opened.network, this.#context.config.leaderPriority)
   }
 
   get isDefragmenting(): boolean {

@@ -79,6 +79,7 @@ export function networkOptions(
     writeTimeoutMs: config.peerWriteTimeoutMs,
     localAddress: config.peerLocalAddress,
     failsOverFast: config.failsOverFast,
+    rank: { priority: config.leaderPriority, electionMs: config.electionTicks * config.heartbeatMs },
     maxRequestBytes: config.maxRequestBytes,
     // Queued proposals share their bytes with the pending ones, and none of them should be dropped.
     queueBytes: env.memory.shares.peer_queues + env.memory.shares.proposals,
@@ -130,9 +131,11 @@ export interface LinksBody {
   }[]
   /** Whether this member knows a leader. */
   readonly hasLeader?: boolean
+  /** Its `--quorate-leader-priority`, unless that is 0. */
+  readonly leaderPriority?: number
 }
 
-export function linksPage(member: Member, { survey }: RaftNetwork): LinksBody {
+export function linksPage(member: Member, { survey }: RaftNetwork, leaderPriority: number): LinksBody {
   const { reportedVersion } = member.cluster
   const links = survey?.links().map(({ id, isEtcd, works, dialError, tunnelError = '', detour, dialedAt }) => {
     const { name = '', peerUrls: urls = [] } = member.state.membership.get(id) ?? {}
@@ -150,6 +153,7 @@ export function linksPage(member: Member, { survey }: RaftNetwork): LinksBody {
       isLearner,
     })),
     hasLeader: member.leader !== NO_MEMBER,
+    ...(leaderPriority > 0 && { leaderPriority }),
   }
 }
 

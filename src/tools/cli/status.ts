@@ -199,11 +199,15 @@ const hostOf = (url: string): string => url.replace(/^\w+:\/\//, '').replace(/\/
 
 const eventHistoryOf = ({
   eventHistory,
-}: Probe): Pick<MemberState, 'program' | 'build' | 'steps' | 'waits' | 'certificates' | 'unreadableCrls'> => ({
+}: Probe): Pick<
+  MemberState,
+  'program' | 'build' | 'steps' | 'waits' | 'certificates' | 'unreadableCrls' | 'leaderPriority'
+> => ({
   ...(eventHistory !== undefined && { program: 'quorate' }),
   ...(eventHistory?.build !== undefined && { build: eventHistory.build }),
   ...(eventHistory?.certificates !== undefined && { certificates: eventHistory.certificates }),
   ...(eventHistory?.unreadableCrls !== undefined && { unreadableCrls: eventHistory.unreadableCrls }),
+  ...(eventHistory?.leaderPriority !== undefined && { leaderPriority: eventHistory.leaderPriority }),
   steps: eventHistory?.steps ?? [],
   waits: eventHistory?.waits ?? [],
 })

@@ -1,6 +1,7 @@
 // Bugs that a run can plant, and that the simulation must find (server-findings.test.ts).
 
 import { KeysInUse } from '#src/api/grpc/keys-in-use.js'
+import { REDIRECT, Redirector } from '#src/api/grpc/redirector.js'
 import { KeyRecord } from '#src/core/mvcc/keys/key-record.js'
 import { SelfReplacement } from '#src/server/bootstrap/replace/self-replacement.js'
 import { SpaceGuard } from '#src/member/space-guard.js'
@@ -12,6 +13,7 @@ import { Lessor } from '#src/core/lease/lessor.js'
 import { HubStream } from '#src/core/mvcc/watch/stream.js'
 import { WatchHub } from '#src/core/mvcc/watch/index.js'
 import { RawNode } from '#src/core/raft/index.js'
+import { Preference } from '#src/member/placement/preference.js'
 import { Rest } from '#src/member/placement/rest.js'
 import { ReadBarrier } from '#src/member/inflight/read-barrier.js'
 import { etcdserverpb, messageOf } from '#src/proto/index.js'
@@ -235,6 +237,19 @@ const PLANTED = {
     })
   },
   'followers wait for a leader that is gone': () => patch(RawNode.prototype, 'reportGone', () => ignore),
+  'a write that waits is redirected': (world: World) =>
+    patch(
+      Redirector.prototype,
+      'refuses',
+      (original) =>
+        function (this: Redirector, method, request, call) {
+          const isRefused = original.call(this, method, request, call)
+          if (!isRefused && request instanceof etcdserverpb.PutRequest)
+            world.timeline.after(1500, () => call.fail(REDIRECT))
+          return isRefused
+        },
+    ),
+  'the failures of a preferred member are forgotten': () => patch(Preference.prototype, 'onFailed', () => ignore),
   'hand-overs know no rest': () => patch(Rest.prototype, 'isOver', () => () => true),
   'a new leader fails waiting reads': () =>
     patch(

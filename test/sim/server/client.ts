@@ -15,6 +15,7 @@ import type { World } from './world.js'
 
 /** Largest message that gRPC clients accept by default. */
 const MESSAGE_BYTES_MAX = 4 * 1024 * 1024
+const GO_FIELDS = [new PreparedField('user-agent', 'grpc-go/1'), new PreparedField('client-api-version', '3.7')]
 export const GAVE_UP: Status = { code: Code.canceled, message: 'the client gave up' }
 
 /** A method with its service. */
@@ -60,6 +61,8 @@ export class Client {
   readonly name: string
   /** Whether a call that takes half a minute, or times out, is a violation. */
   demandsAnswers = false
+  /** Whether members take it for etcd's Go client, which they may redirect. */
+  isGo = false
   readonly #world: World
   readonly #clock: ProcessClock
   readonly #dial: DialOptions
@@ -160,17 +163,22 @@ export class Client {
       const send = (next: Req): void => {
         if (!isOver) call.write(method.request.encode(next), method.kind !== 'bidi_stream')
       }
-      const call: MemberCall = new RelayedCall(channel, [...channel.fieldsOf(path), ...token], Infinity, {
-        onMessage: (frozen) => {
-          const message = method.response.decode(Buffer.from(frozen), 0, frozen.length)
-          if (frozen.length > MESSAGE_BYTES_MAX && joinsRevisions(message))
-            this.#world.violate('watch size', `${to.name} sends several revisions in ${frozen.length} bytes`)
-          if (onMessage(message, send)) return
-          call.cancel()
-          end({ code: Code.ok, message: '' })
+      const call: MemberCall = new RelayedCall(
+        channel,
+        [...channel.fieldsOf(path), ...token, ...(this.isGo ? GO_FIELDS : [])],
+        Infinity,
+        {
+          onMessage: (frozen) => {
+            const message = method.response.decode(Buffer.from(frozen), 0, frozen.length)
+            if (frozen.length > MESSAGE_BYTES_MAX && joinsRevisions(message))
+              this.#world.violate('watch size', `${to.name} sends several revisions in ${frozen.length} bytes`)
+            if (onMessage(message, send)) return
+            call.cancel()
+            end({ code: Code.ok, message: '' })
+          },
+          onEnd: end,
         },
-        onEnd: end,
-      })
+      )
       send(request)
       if (stallMs === undefined) return
       call.hold()

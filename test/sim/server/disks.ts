@@ -23,6 +23,8 @@ export class Disks {
   readonly log: SimFileSystem
   /** Longest time of a sync; other operations take a tenth. */
   syncMs = SYNC_MS
+  /** Added to each drawn time. */
+  syncMsMin = 0
   /** Operations that a slow disk holds up: those that have begun, and those that last. */
   readonly delays = { begun: 0, open: 0 }
   /** Called while a write of several sectors is in the cache and not durable yet. */
@@ -59,7 +61,7 @@ export class Disks {
     delays.open = 0
     const wait = (share: number): Promise<void> =>
       new Promise((resolve) => {
-        const waitMs = this.#random.fraction() * this.syncMs * share
+        const waitMs = (this.syncMsMin + this.#random.fraction() * this.syncMs) * share
         const delayed = waitMs > SYNC_MS ? 1 : 0
         delays.begun += delayed
         delays.open += delayed

@@ -1,5 +1,6 @@
 // Carries out a request of the model as a call of the KV service, and records it in the ledger.
 
+import { REDIRECT } from '#src/api/grpc/redirector.js'
 import { leaseId } from '#src/base/index.js'
 import type { SeededRandom } from '#support/base.js'
 import { etcdserverpb, messageOf } from '#src/proto/index.js'
@@ -23,7 +24,9 @@ const { DeleteRangeRequest, PutRequest, RangeRequest } = etcdserverpb
 
 /** Errors that promise that nothing has happened. The quota's is none: as in etcd, a write that exceeds it is kept. */
 const REFUSAL =
-  /^login: |no memory|no disk space|limit ".*" exceeded|too many requests|permission denied|auth token|auth store is old|not found|not supported for learner|proposal dropped|corrupt cluster/
+  /^login: |no memory|no disk space|limit ".*" exceeded|too many requests|permission denied|auth token|auth store is old|not found|not supported for learner|proposal dropped|corrupt cluster|no connection available/
+/** Members at which a client repeats a redirected call. */
+const REPEATS_MAX = 5
 
 /** An action of the model, with the bytes of a put. */
 export type Step = Action & { readonly bytes?: Uint8Array }
@@ -71,7 +74,13 @@ export async function execute(
     failedMs: undefined,
   }
   world.ledger.operations.push(operation)
-  const outcome = await send(client, to, plan, options)
+  let outcome = await send(client, to, plan, options)
+  for (let repeats = 0; outcome === REDIRECT.message && repeats < REPEATS_MAX; repeats++) {
+    world.count(steps.some(({ type }) => type !== 'get') ? 'redirected write' : 'redirected read')
+    to = world.machines[(world.machines.indexOf(to) + 1) % world.machines.length]!
+    Object.assign(operation, { member: to.name, incarnation: to.incarnation })
+    outcome = await send(client, to, plan, options)
+  }
   if (typeof outcome === 'string') Object.assign(operation, { failure: outcome, isRefused: REFUSAL.test(outcome) })
   else
     Object.assign(operation, { answer: outcome, returnedMs: world.timeline.nowMs, incarnationAtReturn: to.incarnation })

@@ -207,6 +207,8 @@ export class Machine {
       ...[`--listen-peer-urls=${this.peerUrl}`, `--initial-advertise-peer-urls=${this.peerUrl}`],
       ...[`--listen-client-urls=${clientUrl}`, `--advertise-client-urls=${clientUrl}`],
       ...(this.isOld ? ['--quorate-fast-failover=false'] : []),
+      `--quorate-redirect-clients=${scenario.redirects}`,
+      `--quorate-leader-priority=${scenario.priorities[world.machines.indexOf(this)] ?? 0}`,
       ...scenario.flags,
       ...this.flags,
     ]

@@ -5,13 +5,14 @@
 //   leader changes   a harmless fault moves no leadership, and flapping links move it ever more rarely
 //   renewed lease    no lease that is renewed in time ends, however far away its member is from the leader
 
+import { REDIRECT } from '#src/api/grpc/redirector.js'
 import { leaseId } from '#src/base/index.js'
 import { etcdserverpb, messageOf } from '#src/proto/index.js'
 import { Client, GAVE_UP, LEASE, MAINTENANCE } from './client.js'
 import { type Link, bothWays, markLinks, starve } from './faults.js'
 import { execute, get, put } from './kv.js'
 import { LONG_SECONDS, beginRenewal, grant, judgeRenewal } from './leases.js'
-import type { LeaseRecord } from './ledger.js'
+import { type LeaseRecord, WATCH, bytes } from './ledger.js'
 import type { Machine } from './machine.js'
 import type { Operator } from './operator.js'
 import { addMember, loseDisk } from './runbooks/members.js'
@@ -29,6 +30,7 @@ const QUIET_MS = 18_000
 const ROOMY_DISK_BYTES = 64 * 1024 * 1024
 
 const HAND_OVERS = /^log: (handing over because|the disk holds the cluster back)/
+const BY_PRIORITY = /^log: handing over to a member of higher priority/
 const NEW_STEPS = /^log: (took over from a leader|handing over because of bad links)/
 /** Refusals that only a member in service gives. */
 const SERVED = /space exceeded|no memory|limit "/
@@ -90,6 +92,7 @@ class Trial {
     }
     const repeat = async (to: Machine, kind: Call['kind']): Promise<void> => {
       const client = this.#clients.get(to) ?? new Client(world, world.ledger.clock, `prober of ${to.name}`)
+      client.isGo = world.scenario.redirects
       this.#clients.set(to, client)
       for (let startMs = 0; startMs < forMs; startMs = timeline.nowMs - beganMs) {
         const outcome = await ask(client, to, kind)
@@ -342,6 +345,54 @@ const TRIALS: Readonly<Record<Outage, (trial: Trial, op: Operator) => Promise<vo
     trial.expectService(await calls, 0, 2 * NORMAL_MS)
     trial.expectElections(1)
   },
+  'a member is cut off from Go clients': async (trial) => {
+    const { world, voters } = trial
+    const { timeline, random } = world
+    const victim = random.pick(voters)
+    const others = voters.filter((each) => each !== victim)
+    const client = Object.assign(new Client(world, world.ledger.clock, 'follower of events'), { isGo: true })
+    const createRequest = messageOf(etcdserverpb.WatchCreateRequest, { key: bytes('k/probe') })
+    const request = messageOf(etcdserverpb.WatchRequest, { createRequest })
+    const watchAt = (to: Machine) => client.stream(to, WATCH.watch, request, { patienceMs: 3000 }, () => true)
+    const [moved, ...kept] = [victim, ...others].map(watchAt)
+    await timeline.sleep(200)
+    const burst = await trial.burst(voters)
+    const end = markLinks(world, world.network.cut, bothWays(trial.linksOf(victim)))
+    // Callers are kept busy, so that new ones stand for the calls that an application makes later.
+    const early = trial.probe([victim], 1)
+    await timeline.sleep(2000)
+    const calls = await trial.probe([victim], 1500)
+    trial.expectService(
+      calls.filter(({ kind }) => kind !== 'renewal'),
+      0,
+      3 * NORMAL_MS,
+    )
+    const waited = [...(await early), ...(await trial.during(end, burst.calls))]
+    trial.expectService(
+      waited.filter(({ kind }) => kind === 'read'),
+      0,
+      2000,
+    )
+    if (calls.some(({ kind, error, tookMs }) => kind === 'renewal' && (error !== REDIRECT.message || tookMs > 500)))
+      trial.fail('outage', `${victim.name} keeps a stream of renewals`)
+    if ((await moved) !== REDIRECT.message) trial.fail('outage', `${victim.name} keeps a watch`)
+    if ((await Promise.all(kept)).includes(REDIRECT.message)) trial.fail('outage', 'an election ends a watch')
+    trial.expectElections(1)
+  },
+  // Each of its runs is long enough for the first hand-over, and for the second.
+  'the preferred member keeps crashing': async (trial) => {
+    const { world } = trial
+    const preferred = world.machines[world.scenario.priorities.indexOf(1)]!
+    for (const endMs = world.timeline.nowMs + 15_000; world.leader !== preferred; await world.timeline.sleep(100))
+      if (world.timeline.nowMs > endMs) return trial.fail('outage', `${preferred.name} does not get the leadership`)
+    const handOvers = world.countOf(BY_PRIORITY)
+    for (let crashes = 0; crashes < 3; crashes++) {
+      preferred.kill()
+      await world.timeline.sleep(27_000)
+    }
+    const count = world.countOf(BY_PRIORITY) - handOvers
+    if (count > 1) trial.fail('leader changes', `${count} hand-overs to a member that keeps crashing`)
+  },
 }
 
 /** Runs the trials of the scenario, and repairs the cluster after each. */
@@ -378,7 +429,14 @@ async function prepare(op: Operator, name: Outage): Promise<LeaseRecord> {
   const isResting =
     world.countOf(HAND_OVERS) > 0 &&
     (name === 'links are cut' || name === 'leader loses packets' || name === 'links flap')
-  const restarts = isResting || scenario.features.has('one index')
+  // A hand-over for a priority would be a second event in other trials.
+  const isForPriority = name === 'the preferred member keeps crashing'
+  const preferred = isForPriority ? random.pick(op.voters) : undefined
+  const priorities = isForPriority ? machines.map((machine) => Number(machine === preferred)) : []
+  const redirects = name === 'a member is cut off from Go clients'
+  world.scenario = { ...world.scenario, priorities, redirects }
+  const hasNewFlags = isForPriority || scenario.priorities.length > 0 || (redirects && !scenario.redirects)
+  const restarts = isResting || hasNewFlags || scenario.features.has('one index')
   if (restarts) {
     world.note('operator', 'restarts all members')
     await Promise.all(machines.map((machine) => machine.stop()))

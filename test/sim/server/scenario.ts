@@ -78,6 +78,8 @@ export const OUTAGES = [
   'a member returns over a slow link',
   'firewall rejects for a moment',
   'operator moves the leader',
+  'a member is cut off from Go clients',
+  'the preferred member keeps crashing',
 ] as const
 
 /** Limits that a bulk load reaches. */
@@ -132,6 +134,10 @@ export interface Scenario {
   readonly nextOutage: Outage | undefined
   /** The first machine tells its peers only what release 0.3.0 does. */
   readonly hasOldMember: boolean
+  /** The members redirect clients, and the workloads behave like Go's client. */
+  readonly redirects: boolean
+  /** Leader priorities of the first machines. */
+  readonly priorities: readonly number[]
 }
 
 /** Parts of a scenario that a run does not draw. `features` includes the faults. */
@@ -203,6 +209,8 @@ export function drawScenario(random: SeededRandom, fixed: FixedScenario = {}): S
     outage,
     nextOutage: outage !== undefined && random.chance(25) ? random.pick(OUTAGES) : undefined,
     hasOldMember: isFree && random.chance(slowFailoverPercent),
+    redirects: isFree && random.chance(40),
+    priorities: isFree && random.chance(30) ? Array.from({ length: 5 }, () => random.below(3)) : [],
     ...fixed,
     flags: [
       ...(fixed.flags ?? flags),

@@ -37,8 +37,10 @@ export class Workloads {
     const loads = new Workloads(world)
     const { features } = world.scenario
     const queue = `queue/${world.nextId()}`
+    const clientNamed = (name: string): Client =>
+      Object.assign(new Client(world, world.ledger.clock, name), { isGo: world.scenario.redirects })
     const run = (name: string, count: number, turn: (client: Client) => Promise<void>): void => {
-      for (let i = 0; i < count; i++) void loads.#repeat(new Client(world, world.ledger.clock, `${name} ${i}`), turn)
+      for (let i = 0; i < count; i++) void loads.#repeat(clientNamed(`${name} ${i}`), turn)
     }
     run('client', 1 + world.random.below(4), (client) => loads.#useKeys(client))
     // As in etcd, a member waits without a limit for the login of a token that it does not know yet.
@@ -55,7 +57,7 @@ export class Workloads {
     if (features.has('compaction')) run('compactor', 1, (client) => loads.#compact(client))
     if (features.has('defragmentation')) run('defragmenter', 1, (client) => loads.#defragment(client))
     if (features.has('bulk load')) run('loader', 1, (client) => loads.#load(client))
-    const crowd = new Client(world, world.ledger.clock, 'crowd')
+    const crowd = clientNamed('crowd')
     return () => {
       const withinMs = world.random.pick([1, 10, 100])
       for (let left = 4 + world.random.below(16); left > 0; left--)

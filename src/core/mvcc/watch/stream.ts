@@ -104,6 +104,14 @@ export class HubStream implements Claimant, EventStream {
     return this.#closed
   }
 
+  /** Whether a watcher has yet to receive some of the history. */
+  get isCatchingUp(): boolean {
+    if (this.syncedCount === this.#watchers.size) return false
+    for (const { state } of this.#watchers.values())
+      if (state !== WatcherState.synced && state !== WatcherState.compacted) return true
+    return false
+  }
+
   /** Number of watchers with an id on this stream, including those cancelled by compaction. */
   get watcherCount(): number {
     return this.#watchers.size

@@ -49,7 +49,7 @@ const jsonAt = async (
 export const pageOf = (value: unknown): MemberPage => {
   const { name, id, steps, waits, links, heldVersion, members, hasLeader, build } = recordOf(value)
   const { version, commit } = recordOf(build)
-  const { certificates, unreadableCrls } = recordOf(value)
+  const { certificates, unreadableCrls, leaderPriority } = recordOf(value)
   return {
     name: stringIn(name),
     id: stringIn(id),
@@ -85,6 +85,7 @@ export const pageOf = (value: unknown): MemberPage => {
     }),
     ...(Array.isArray(members) && { members: listOf(members).map(memberOf) }),
     ...(typeof hasLeader === 'boolean' && { hasLeader }),
+    ...(typeof leaderPriority === 'number' && { leaderPriority }),
     ...(stringIn(version) !== '' && { build: { version: stringIn(version), commit: stringIn(commit) } }),
   }
 }

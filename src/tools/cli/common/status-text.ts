@@ -12,6 +12,8 @@ export interface MemberState extends Partial<StopVerdict> {
   readonly name: string
   readonly endpoint: string
   readonly role: 'leader' | 'voter' | 'learner' | ''
+  /** Left out if it is 0. */
+  readonly leaderPriority?: number
   /** Health: `waiting` has yet to bootstrap or join a cluster; `new` was added, but has not started yet. */
   readonly health: 'ok' | 'down' | 'waiting' | 'new' | 'ill'
   /** Reason why the member is not healthy; empty if it is. */
@@ -171,7 +173,7 @@ const membersText = (members: readonly MemberState[], { columns }: Terminal, pai
   const titles = ['NAME', 'ROLE', 'HEALTH', 'VERSION', 'LAG', 'DB SIZE', 'ENDPOINT']
   const rows = members.map((member) => [
     titleOf(member),
-    member.role || '-',
+    roleText(member) || '-',
     healthText(member),
     versionText(member) || '-',
     member.lag?.toLocaleString('en') ?? '-',
@@ -199,6 +201,9 @@ const blockOf = (member: MemberState, row: readonly string[], columns: number, p
   const lines = [facts, endpoint].filter((line) => line !== '').map((line) => wrapped(line, columns))
   return `${paint(BOLD, name)} ${paint(COLOURS[member.health], healthText(member))}\n${lines.join('')}`
 }
+
+const roleText = ({ role, leaderPriority }: MemberState): string =>
+  role === '' || leaderPriority === undefined ? role : `${role}, priority ${leaderPriority}`
 
 const healthText = ({ health }: MemberState): string => (health === 'ill' ? 'unhealthy' : health)
 

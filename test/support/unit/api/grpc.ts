@@ -137,6 +137,7 @@ export class FakeMember implements MemberApi {
   get lacksLeader(): boolean {
     return this.leader === 0n
   }
+  isIsolated = false
   isLearner = false
   isReadReplica = false
   lagRefusal: Status | undefined
@@ -318,6 +319,7 @@ export class FakeMember implements MemberApi {
 }
 
 export class FakeWatch implements WatchRequests {
+  isCatchingUp = false
   readonly sink: WatchSink
   readonly requests: etcdserverpb.WatchRequest[] = []
   drains = 0

@@ -1,0 +1,134 @@
+import t from 'tap'
+import { type MethodInfo, type Status, type StreamHandler } from '../../env/index.js'
+import { etcdserverpb, healthpb } from '../../proto/index.js'
+import type { InvokedStream, InvokedUnary } from '../invoker/index.js'
+import { REDIRECT, Redirector } from './redirector.js'
+import { make } from '#support/api/grpc.js'
+import { HandClock } from '#support/env.js'
+
+const { AuthenticateRequest, LeaseGrantRequest, PutRequest, RangeRequest, StatusRequest } = etcdserverpb
+const GO = { 'user-agent': 'kube-apiserver grpc-go/1.70.0', 'client-api-version': '3.6.0' }
+
+class Call {
+  readonly metadata
+  readonly via
+  bufferedBytes = 0
+  isCatchingUp = false
+  status: Status | undefined
+
+  constructor(fields: Record<string, string> = GO, via?: 'gateway' | 'process') {
+    this.metadata = { get: (name: string) => fields[name] }
+    this.via = via
+  }
+
+  get canceled(): boolean {
+    return this.status !== undefined
+  }
+
+  fail(status: Status): void {
+    this.status = status
+  }
+}
+
+function setUp() {
+  const [member, clock] = [{ isIsolated: false }, new HandClock()]
+  const logger = { info: () => undefined, warn: () => undefined } as never
+  const redirected = { inc: () => undefined }
+  const redirector = new Redirector({ member, clock, logger, heartbeatMs: 100, redirected }).open()
+  const info = (path: string): MethodInfo => ({
+    service: path.split('/')[0]!,
+    method: path.split('/')[1]!,
+    kind: 'unary',
+  })
+  const unary = (method: string, request: object, call = new Call()): Call => {
+    const path = method.includes('/') ? method : `etcdserverpb/${method}`
+    redirector.refuses(info(path), request, call as unknown as InvokedUnary)
+    return call
+  }
+  const stream = (service: string, call = new Call()): Call => {
+    const abort = (status: Status): void => {
+      call.fail(status)
+      redirector.onClosed(invoked)
+    }
+    const invoked = Object.assign(call, { abort }) as unknown as InvokedStream
+    const handler = { isCatchingUp: () => call.isCatchingUp } as StreamHandler<unknown>
+    redirector.onOpened(info(`etcdserverpb.${service}/`), invoked, handler)
+    return call
+  }
+  const isolate = (): Promise<void> => {
+    member.isIsolated = true
+    return clock.advance(100)
+  }
+  return { member, clock, unary, stream, isolate }
+}
+
+const areRedirected = (calls: readonly Call[]): boolean[] => calls.map(({ status }) => status === REDIRECT)
+
+t.test('of the calls that wait, only those are redirected that may be executed twice', async (t) => {
+  const { unary, isolate } = setUp()
+  const calls = [
+    unary('Range', new RangeRequest()),
+    unary('Authenticate', new AuthenticateRequest()),
+    unary('Put', new PutRequest()),
+    unary('LeaseGrant', new LeaseGrantRequest()),
+    unary('Range', new RangeRequest(), new Call({})),
+  ]
+  await isolate()
+  t.same(areRedirected(calls), [true, true, false, false, false])
+})
+
+t.test('a new call is refused after a pause, and none once the quorum is back', async (t) => {
+  const { member, clock, unary, isolate } = setUp()
+  await isolate()
+  const put = unary('Put', new PutRequest())
+  member.isIsolated = false
+  const later = unary('Put', new PutRequest())
+  await clock.advance(59)
+  t.notOk(put.canceled)
+  await clock.advance(1000)
+  t.same(areRedirected([put, later]), [true, false])
+})
+
+t.test('calls that need no quorum, and those of other clients, are left alone', async (t) => {
+  const { clock, unary, stream, isolate } = setUp()
+  await isolate()
+  const others = () => [
+    new Call({ 'user-agent': GO['user-agent'] }),
+    new Call({ ...GO, 'user-agent': 'grpc-python/1.60.0' }),
+    new Call(GO, 'gateway'),
+    new Call(GO, 'process'),
+  ]
+  const calls = [
+    unary('Range', make(RangeRequest, { serializable: true })),
+    unary('Status', new StatusRequest()),
+    unary('grpc.health.v1.Health/Check', new healthpb.HealthCheckRequest()),
+    stream('Maintenance'),
+    stream('Watch', new Call({ ...GO, hasleader: 'true' })),
+    ...others().map((call) => unary('Put', new PutRequest(), call)),
+    ...others().map((call) => stream('Watch', call)),
+  ]
+  await clock.advance(5000)
+  t.notOk(calls.some(({ canceled }) => canceled))
+})
+
+t.test('a stream ends once it has sent the history, and later ones stay for up to a second', async (t) => {
+  const { clock, stream, isolate } = setUp()
+  const calls = [
+    stream('Watch'),
+    stream('Lease', new Call({ ...GO, hasleader: 'true' })),
+    stream('Watch'),
+    stream('Watch'),
+  ]
+  calls[2]!.isCatchingUp = true
+  calls[3]!.bufferedBytes = 1
+  await isolate()
+  t.same(areRedirected(calls), [true, true, false, false])
+  for (const call of calls) Object.assign(call, { isCatchingUp: false, bufferedBytes: 0 })
+  await clock.advance(60_000)
+  t.same(areRedirected(calls), [true, true, true, true])
+  const late = stream('Watch')
+  await clock.advance(900)
+  t.notOk(late.canceled)
+  await clock.advance(100)
+  t.equal(late.status, REDIRECT)
+})
