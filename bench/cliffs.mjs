@@ -22,12 +22,12 @@ import { buildGoProgram } from './support/go-program.mjs'
 
 /** Default sizes; two cores serve about the first. Sessions are measured for two TTLs. */
 const KINDS = {
-  sessions: { first: 16_000, last: 128_000, seconds: 20 },
+  sessions: { first: 8000, last: 128_000, seconds: 20 },
   connections: { first: 4000, last: 16_000 },
-  watchers: { first: 16_000, last: 256_000 },
+  watchers: { first: 32_000, last: 256_000 },
   readers: { first: 2000, last: 64_000 },
   writers: { first: 8000, last: 128_000 },
-  waiters: { first: 500, last: 16_000 },
+  waiters: { first: 2000, last: 16_000 },
   logins: { first: 64, last: 4096 },
 }
 /** A search gives up at this share of its first size. */

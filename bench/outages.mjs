@@ -1,20 +1,25 @@
-// What the clients of the followers see when something happens to the leader, with real etcd and with quorate in turn.
+// What clients see when something happens to a member, with real etcd and with quorate in turn.
 // Each run has a fresh cluster on this machine, with default timeouts. Run after a build, on a quiet machine:
 //
 //   node bench/outages.mjs [--servers etcd,quorate] [--members 3] [--only kill,kill-loaded,freeze,deaf,link,loss]
 //     [--kills 50] [--rounds 5] [--seconds 15] [--warmup-seconds 3] [--load-calls 100] [--json FILE]
 //     [--server-flags='...']
+//   node bench/outages.mjs --application go|node|kubernetes [--only cut-leader,cut-follower,kill,rolling]
+//     [--servers etcd,quorate] [--rounds 5] [--seconds 15] [--server-flags=--quorate-redirect-clients]
 //   node bench/outages.mjs --load-minutes 10 [--load-calls 1000]
 //
 // The rows with a kill run `--kills` times, the others `--rounds` times, and each fault is watched for `--seconds`.
 // support/outage-probe.mjs defines the figures. `--json` keeps every run, and a later call continues from it.
-// `--server-flags` go to quorate alone. The second form has no fault: it counts the elections under full load.
+// `--server-flags` go to quorate alone. The first form calls the followers. The second runs an application that holds
+// all endpoints (support/applications.mjs). The third has no fault: it counts the elections under full load.
 import { cpus } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import { parseArgs } from 'node:util'
 import { Child } from '../dist-test/test/support/child.js'
+import { Workbench } from '../dist-test/test/support/workbench.js'
 import { missingTool } from '../scripts/tools.mjs'
+import { APPLICATIONS } from './support/applications.mjs'
 import { BenchCluster } from './support/bench-cluster.mjs'
 import { sized } from './support/brief.mjs'
 import { payloadOf, runLoad } from './support/grpc-load.mjs'
@@ -27,6 +32,7 @@ const { values: options } = parseArgs({
     servers: { type: 'string', default: sized('etcd,quorate', 'quorate') },
     members: { type: 'string', default: '3' },
     only: { type: 'string' },
+    application: { type: 'string' },
     kills: { type: 'string', default: sized('50', '1') },
     rounds: { type: 'string', default: '5' },
     seconds: { type: 'string', default: sized('15', '0.2') },
@@ -52,7 +58,7 @@ const both = (a, b) => [
 ]
 
 /** A cluster that has got over a kill stays well, so the watch of those rows ends then. */
-const FAULTS = {
+const LEADER_FAULTS = {
   kill: { title: 'leader killed', isKill: true, cause: kill },
   'kill-loaded': { title: 'leader killed under load', isKill: true, isLoaded: true, cause: kill },
   freeze: { title: 'leader frozen', cause: ({ leader }) => leader.signal('SIGSTOP') },
@@ -76,6 +82,33 @@ const FAULTS = {
       ),
   },
 }
+
+const cutOff = (member, others, filter) => filter.drop(others.flatMap((other) => both(member, other)))
+
+const APPLICATION_FAULTS = {
+  'cut-leader': {
+    title: 'leader cut off',
+    needsFilter: true,
+    cause: ({ leader, followers, filter }) => cutOff(leader, followers, filter),
+  },
+  'cut-follower': {
+    title: 'follower cut off',
+    needsFilter: true,
+    cause: ({ leader, followers: [follower, ...rest], filter }) => cutOff(follower, [leader, ...rest], filter),
+  },
+  kill: { title: 'leader killed', cause: kill },
+  rolling: {
+    title: 'rolling restart',
+    cause: async ({ leader, followers }) => {
+      for (const server of [leader, ...followers]) await server.restart('SIGTERM')
+    },
+  },
+}
+
+const application = options.application && APPLICATIONS[options.application]
+if (options.application !== undefined && !Object.hasOwn(APPLICATIONS, options.application))
+  throw new Error(`--application takes ${Object.keys(APPLICATIONS).join(', ')}`)
+const FAULTS = application ? APPLICATION_FAULTS : LEADER_FAULTS
 
 const clusterOf = (kind, hasGroups = false) => {
   const own = kind === 'quorate' ? options['server-flags'].split(' ').filter(Boolean) : []
@@ -109,6 +142,34 @@ async function measureFault(kind, { isKill, isLoaded, needsFilter, cause }) {
   } finally {
     probe.close()
     await load?.kill()
+    await cluster.close()
+    filter?.close()
+  }
+}
+
+async function measureApplication(kind, { needsFilter, cause }) {
+  const cluster = clusterOf(kind, needsFilter)
+  const workbench = new Workbench()
+  let filter
+  try {
+    if (needsFilter) filter = new PacketFilter(cluster.servers)
+    await cluster.start()
+    const urls = cluster.servers.map(({ port }) => `http://127.0.0.1:${port}`)
+    const run = await application.open(workbench, urls)
+    const [leader, ...followers] = await cluster.leaderFirst()
+    const fault = delay(WARMUP_SECONDS * 1000).then(() =>
+      Promise.all([cause({ leader, followers, filter }), delay(WATCH_MS)]),
+    )
+    const { failedPutsMs, failedReadsMs, lostSessions, silenceMs } = await run(fault)
+    return {
+      'failed puts': failedPutsMs.length,
+      'start of the last failed put, s': Math.max(0, Math.max(...failedPutsMs) / 1000 - WARMUP_SECONDS),
+      'failed reads': failedReadsMs.length,
+      'longest silence of a watch, s': silenceMs / 1000,
+      'lost sessions': lostSessions,
+    }
+  } finally {
+    await workbench.close()
     await cluster.close()
     filter?.close()
   }
@@ -149,7 +210,10 @@ const isLoadOnly = options['load-minutes'] !== undefined
 const wanted = isLoadOnly ? [] : (options.only?.split(',') ?? sized(Object.keys(FAULTS), ['kill']))
 const unknown = wanted.find((name) => !Object.hasOwn(FAULTS, name))
 if (unknown !== undefined) throw new Error(`unknown row ${unknown}; there are ${Object.keys(FAULTS).join(', ')}`)
-const faults = available(wanted, (name) => (FAULTS[name].needsFilter ? missingPacketFilter() : undefined))
+const faults = available(wanted, (name) => {
+  const missing = application?.need && missingTool(application.need)
+  return missing ?? (FAULTS[name].needsFilter ? missingPacketFilter() : undefined)
+})
 if (faults.some((name) => FAULTS[name].needsFilter)) enterOwnNetwork()
 const kinds = available(options.servers.split(','), (kind) => (kind === 'etcd' ? missingTool('etcd') : undefined))
 const rounds = new Rounds(kinds, options.json)
@@ -167,7 +231,8 @@ if (isLoadOnly) {
 }
 for (const fault of faults.map((name) => FAULTS[name])) {
   const count = Number(fault.isKill ? options.kills : options.rounds)
-  await repeat(`${fault.title}, watched for ${options.seconds} s`, count, (kind) => measureFault(kind, fault))
+  const title = [options.application, fault.title, `watched for ${options.seconds} s`].filter(Boolean).join(', ')
+  await repeat(title, count, (kind) => (application ? measureApplication : measureFault)(kind, fault))
 }
 console.log(`Node.js ${process.version}, ${cpus().length} x ${cpus()[0].model.trim()}\n\n${rounds.markdown()}`)
 process.exit(rounds.hasFailures ? 1 : 0)

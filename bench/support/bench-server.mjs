@@ -145,9 +145,9 @@ export class BenchServer {
     return performance.now() - startedMs
   }
 
-  /** Kills the member and starts it again. Waits for /readyz, which needs no login. */
-  async restart() {
-    await this.#member.kill()
+  /** Ends the member and starts it again. Waits for /readyz, which needs no login. */
+  async restart(signal = 'SIGKILL') {
+    await this.stop(signal)
     this.#member.launch()
     const url = `http://127.0.0.1:${this.#metricsPort}/readyz`
     await this.#ready(this.#member, async () => (await fetch(url).catch(() => undefined))?.ok)

@@ -1,4 +1,7 @@
 // Runs every program of bench/ with --brief, so that none rots unnoticed. No figure is judged.
+//
+// Runs: long
+// Needs: etcd 3.7, etcdctl 3.7, etcdutl 3.7, go, openssl
 import { readFileSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
@@ -10,6 +13,7 @@ const BENCH = join(repositoryRoot, 'bench')
 const MODES = [
   ['run.mjs', '--cold', '--members=1'],
   ['run.mjs', '--proxy'],
+  ['outages.mjs', '--application=node', '--rounds=1'],
 ]
 
 const programs = readdirSync(BENCH).filter((name) => name.endsWith('.mjs'))

@@ -100,7 +100,12 @@ export class ApiServer {
   }
 
   /** Adds events to `seen` until the server ends the watch. */
-  async watch(path: string, resourceVersion: string, seen: WatchEvent[]): Promise<void> {
+  async watch(
+    path: string,
+    resourceVersion: string,
+    seen: Pick<WatchEvent[], 'push'>,
+    onEnd = (): void => undefined,
+  ): Promise<void> {
     const response = await this.#send('GET', `${path}?watch=1&resourceVersion=${resourceVersion}`)
     let rest = ''
     response.setEncoding('utf8').on('data', (text: string) => {
@@ -109,7 +114,7 @@ export class ApiServer {
       seen.push(...lines.map((line) => JSON.parse(line) as WatchEvent))
     })
     // The server aborts the response when it stops.
-    response.on('error', () => undefined)
+    response.on('error', () => undefined).on('close', onEnd)
   }
 
   async #isReady(): Promise<boolean> {
