@@ -2,7 +2,7 @@
 //
 //   node scripts/test.mjs                    everything (npm run test:all)
 //   node scripts/test.mjs --quick            unit and smoke tests, which need only Node.js, without lint (npm test)
-//   node scripts/test.mjs --gate             everything but stress and OUTSIDE_GATE of test/suites.mjs (.ci/run)
+//   node scripts/test.mjs --gate             everything but stress and the files marked `nightly` (.ci/run)
 //   node scripts/test.mjs --changed          tests that the changes since `main` affect (npm run check)
 //   node scripts/test.mjs --suite unit,sim   only these suites, without lint
 //   node scripts/test.mjs mvcc/key-index     only files whose path contains one of the words, without lint

@@ -1,144 +1,37 @@
-// Test files and their properties for the test command.
-import { existsSync, readdirSync } from 'node:fs'
-import { dirname, join, relative, sep } from 'node:path'
+// Lists the test files, each with what its opening comment declares (CONTRIBUTING.md):
+//
+//   // Runs: nightly, alone
+//   // Needs: etcd 3.7, go
+import { existsSync, readFileSync, readdirSync } from 'node:fs'
+import { dirname, join, sep } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { missingTool } from '../tools.mjs'
 
 export const root = join(dirname(fileURLToPath(import.meta.url)), '../..')
 
-/** Programs that all tests of these files need; suites end with a slash. Single tests use `missing` instead. */
-const NEEDS = {
-  'bench/': ['etcd 3.7', 'etcdctl 3.7', 'etcdutl 3.7', 'go', 'openssl'],
-  'clients/own-etcdctl': ['etcd 3.7', 'etcdctl 3.7', 'etcdutl 3.7'],
-  'conformance/': ['etcd 3.7', 'etcdctl 3.7', 'etcdutl 3.7'],
-  'containers/': ['container engine', 'etcdctl'],
-  'cluster/discovery': ['etcd', 'etcdctl'],
-  'cluster/lost-majority': ['etcd', 'etcdctl', 'etcdutl'],
-  'cluster/refusals': ['etcd', 'etcdctl'],
-  'cluster/session': ['etcd', 'etcdctl'],
-  'cluster/starts': ['etcd', 'etcdctl'],
-  'differential/': ['etcd 3.7'],
-  'executable/': ['bare system', 'qemu', 'readelf', 'etcd 3.7', 'etcdctl 3.7', 'etcdutl 3.7', 'openssl'],
-  'hosts/': ['debian machine', 'etcd 3.7', 'etcdctl 3.7'],
-  'http2/': ['h2spec'],
-  'kubernetes/api-server': ['kube-apiserver', 'etcdctl'],
-  'kubernetes/chart-': ['kube-apiserver', 'helm'],
-  'kubernetes/objects': ['kube-apiserver', 'kube-controller-manager', 'kubectl', 'openssl'],
-  'kubernetes-node/': ['kubernetes node', 'helm', 'moto_server', 'etcdctl 3.7', 'openssl'],
-  'monitoring/alerts': ['promtool', 'helm'],
-  'monitoring/': ['prometheus', 'mixin'],
-  'patroni/': ['patroni', 'initdb'],
-  'publishing/': ['container engine', 'docker-buildx', 'docker-registry', 'helm', 'etcdctl', 'openssl'],
-  'windows/': ['wine for node', 'git'],
-}
-/** Files that measure time or need the whole machine run alone. */
-const ALONE = ['floods/', 'kubernetes/', 'kubernetes-node/', 'load/', 'patroni/', 'windows/']
-/** Files that take a minute or more start first, so that none is left for the end. */
-const LONG = [
-  'bench/',
-  'containers/',
-  'executable/',
-  'hosts/',
-  'publishing/',
-  'sim/',
-  'crash/kill',
-  'crash/start-crash',
-  'differential/differential',
-  'cluster/refusals',
-  'cluster/session',
-  'cluster/own-cluster',
-  'crash/self-healing',
-  'conformance/etcdctl',
-  'snapshot/save-restore',
-  'chaos/chaos',
-  'cluster/catch-up',
-  'crash/disk-errors',
-  'upgrade/',
-]
-/** Files that start no server and never wait in real time. Their verdict is the same however slowly they run. */
-const COMPUTING = [
-  'architecture/',
-  'crash/first-state-crash',
-  'crash/forced-cluster-crash',
-  'crash/full-disk-crash',
-  'crash/import-crash',
-  'crash/kept-database',
-  'crash/known-cluster',
-  'crash/log-move-crash',
-  'crash/replace-file-crash',
-  'crash/restore-crash',
-  'crash/snapshot-crash',
-  'crash/space',
-  'crash/start-crash',
-  'crash/stopped-store-crash',
-  'crash/two-programs-crash',
-  'crash/value-files-crash',
-  'crash/wal-corruption',
-  'crash/wal-crash',
-  'sim/',
-]
-/** Unit tests that cannot share a process, with the reason. */
-const OWN_PROCESS = {
-  'core/mvcc/index-size': 'measures the heap',
-  'net/grpc/server-fuzz': 'measures the heap',
-}
-/** Unit tests that `npm test` leaves to the rest of the gate, which has the programs that they need. */
-const NOT_QUICK = ['server/config/load-config-reference']
-/** Files of test/ that `npm test` runs beside the unit tests: they take seconds and need no other program. */
-const SMOKE = [
-  'architecture/imports',
-  'chaos/check/',
-  'deploy/deploy',
-  'docs/coverage',
-  'docs/links',
-  'docs/reference',
-  'docs/surface',
-  'smoke/',
-  'support/ledger',
-  'support/tap-results',
-  'support/tools',
-  'support/unit/',
-]
-/** Simulations that `npm test` runs too. */
-const QUICK_SIMULATIONS = ['sim/client.test', 'sim/cluster/']
-
-/** Files that only `npm run test:all` runs, besides the group `stress`. */
-const OUTSIDE_GATE = [
-  // They plant bugs to check the simulators, not the product.
-  'sim/client-mistakes',
-  'sim/raft-bugs',
-  'sim/server-findings',
-  'sim/server-storage-bugs',
-  // They take minutes of CPU time, and shorter tests of the gate cover their usual cases.
-  'certificates/matrix',
-  'upgrade/clients',
-  // They need containers or a whole machine.
-  'containers/',
-  'executable/',
-  'hosts/',
-  'kubernetes/',
-  'kubernetes-node/',
-  'patroni/',
-  'publishing/',
-  'windows/',
-]
-
-const testDirectory = join('dist-test', 'test')
+/** Each stage also runs the files of those before it. */
+const STAGES = ['quick', 'gate', 'nightly']
+const MARKS = [...STAGES, 'alone', 'long', 'computing', 'own process']
 
 /** Directories of test/ whose subdirectories are suites. */
 const GROUPS = ['compat', 'ecosystem', 'integration', 'stress']
 
 /**
  * Lists the compiled test files. `name` is the path in the repository, `suite` is `unit` or a directory below test/,
- * `group` is the directory of test/, and `inSuite` is the path that the lists above use.
+ * `group` is the directory of test/, and `inSuite` is the path from the suite on.
  */
 export const testFiles = () =>
-  [...filesIn('dist'), ...filesIn(testDirectory)].map((name) => {
+  [...filesIn('dist'), ...filesIn(join('dist-test', 'test'))].map((name) => {
     const parts = name.split('/')
     const isUnit = parts[0] === 'dist'
     const group = isUnit ? 'unit' : parts[2]
     const rest = parts.slice(isUnit ? 1 : GROUPS.includes(group) ? 3 : 2)
-    return { name, path: join(root, name), group, suite: isUnit ? 'unit' : rest[0], inSuite: rest.join('/') }
+    const source = [...(isUnit ? ['src'] : []), ...parts.slice(1)].join('/').replace(/\.js$/, '.ts')
+    const { marks, needs } = declaredBy(source)
+    const usualStage = isUnit ? 'quick' : group === 'stress' ? 'nightly' : 'gate'
+    const stage = STAGES.find((each) => marks.includes(each)) ?? usualStage
+    const suite = isUnit ? 'unit' : rest[0]
+    return { name, path: join(root, name), group, suite, inSuite: rest.join('/'), stage, marks, needs }
   })
 
 function filesIn(directory) {
@@ -149,15 +42,21 @@ function filesIn(directory) {
     .map((name) => join(directory, name).replaceAll(sep, '/'))
 }
 
-const isOneOf = (names) => (file) => names.some((name) => file.inSuite.startsWith(name))
+function declaredBy(source) {
+  const text = readFileSync(join(root, source), 'utf8')
+  const listOf = (label) => new RegExp(`^// ${label}: (.*)$`, 'm').exec(text)?.[1].split(', ') ?? []
+  const marks = listOf('Runs')
+  const unknown = marks.find((mark) => !MARKS.includes(mark))
+  if (unknown !== undefined) throw new Error(`${source}: "Runs" takes ${MARKS.join(', ')}, but not ${unknown}`)
+  return { marks, needs: listOf('Needs') }
+}
 
-export const isAlone = (file) => file.suite !== 'unit' && isOneOf(ALONE)(file)
-export const isComputing = (file) => file.suite !== 'unit' && isOneOf(COMPUTING)(file)
-const isLong = isOneOf(LONG)
-export const isShared = (file) => file.suite === 'unit' && !isOneOf(Object.keys(OWN_PROCESS))(file)
-export const isQuick = (file) =>
-  (file.suite === 'unit' && !isOneOf(NOT_QUICK)(file)) || isOneOf(QUICK_SIMULATIONS)(file) || isOneOf(SMOKE)(file)
-export const isInGate = (file) => isQuick(file) || (file.group !== 'stress' && !isOneOf(OUTSIDE_GATE)(file))
+export const isAlone = ({ marks }) => marks.includes('alone')
+export const isComputing = ({ marks }) => marks.includes('computing')
+const isLong = ({ marks }) => marks.includes('long')
+export const isShared = ({ suite, marks }) => suite === 'unit' && !marks.includes('own process')
+export const isQuick = ({ stage }) => stage === 'quick'
+export const isInGate = ({ stage }) => stage !== 'nightly'
 
 function batchOf(file) {
   const parts = file.inSuite.split('/')
@@ -178,7 +77,4 @@ export function batchesOf(files) {
 }
 
 /** Returns the reason why no test of a file can run here; undefined when they can. */
-export function missingFor(file) {
-  const needs = Object.entries(NEEDS).find(([name]) => isOneOf([name])(file))?.[1] ?? []
-  return needs.map(missingTool).find((reason) => reason !== undefined)
-}
+export const missingFor = ({ needs }) => needs.map(missingTool).find((reason) => reason !== undefined)

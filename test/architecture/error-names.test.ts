@@ -1,4 +1,6 @@
 // Node.js names only the system errors that libuv knows. A comparison with any other name is never true.
+//
+// Runs: computing
 import { readFileSync, readdirSync } from 'node:fs'
 import { constants } from 'node:os'
 import { join } from 'node:path'

@@ -1,5 +1,7 @@
 // The import rules: a module imports only the modules of its row, through their `index.ts`, and there are no cycles
 // between files or between the subdirectories of a module.
+//
+// Runs: quick, computing
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { dirname, join, relative } from 'node:path'
 import t from 'tap'

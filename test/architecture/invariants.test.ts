@@ -1,4 +1,6 @@
 // A file whose header states an invariant asserts it, or names the test that checks it.
+//
+// Runs: computing
 import { readFileSync, readdirSync } from 'node:fs'
 import { basename, join } from 'node:path'
 import t from 'tap'

@@ -1,4 +1,6 @@
 // Files that an operator supplies have one reader, src/files/, and PEM has one parser, src/base/pem.ts.
+//
+// Runs: computing
 import { readFileSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'

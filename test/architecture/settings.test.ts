@@ -1,6 +1,8 @@
 // Some code must read the setting of every documented flag and feature gate. A working flag changes a property of
 // `ServerConfig`, and the type checker must find a read of that property outside of config/. Properties of option
 // records built from settings must be read too.
+//
+// Runs: computing
 import { join, relative } from 'node:path'
 import ts from 'typescript'
 import t from 'tap'

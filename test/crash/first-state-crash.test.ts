@@ -1,5 +1,7 @@
 // An initial member restores its first state from a backup, on a disk that loses unsynced data. After a crash at any
 // point, a start finds either no log and no row of the backup, or the log and the whole state.
+//
+// Runs: computing
 import t from 'tap'
 import { EMPTY_BYTES, NO_LEASE, keyOf } from '#src/base/index.js'
 import { hasFixedSeeds, seededRandom, seedsToRun } from '#support/base.js'

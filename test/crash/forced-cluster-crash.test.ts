@@ -1,5 +1,7 @@
 // --force-new-cluster on a disk that loses unsynced data: after a crash at any step the cluster is either the old one
 // or this member alone, and using the flag again completes the change.
+//
+// Runs: computing
 import t from 'tap'
 import { Membership, RowBuffer, replayMembership } from '#src/core/apply/index.js'
 import { type ClusterId, type MemberId, index, term } from '#src/base/index.js'

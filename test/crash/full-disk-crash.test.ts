@@ -1,6 +1,8 @@
 // Another program fills the simulated disk of a server at each write of log rotation, compaction, defragmentation and a
 // snapshot transfer. The member serves reads, restarts after a power cut on the full disk, and takes writes again once
 // keys are deleted. Nothing acknowledged is lost. SEEDS sets the number of passes.
+//
+// Runs: computing
 import assert from 'node:assert/strict'
 import { seedsToRun } from '#support/base.js'
 import { DiskSpace } from '#src/server/disk/disk-space.js'

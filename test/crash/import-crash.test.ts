@@ -1,6 +1,8 @@
 // Importing the data of etcd on a disk that loses unsynced data. After a crash at any point, and a second one in the
 // next start, either etcd's directory is unchanged, or the member has its whole state and the original is kept beside
 // it.
+//
+// Runs: computing
 import t from 'tap'
 import { EMPTY_BYTES, NO_LEASE, index, keyOf, term } from '#src/base/index.js'
 import { seededRandom, seedsToRun } from '#support/base.js'

@@ -1,4 +1,6 @@
 // The times at which a member writes and removes etcd's database, and the log that it keeps for it.
+//
+// Runs: computing
 import t from 'tap'
 import { index, term } from '#src/base/index.js'
 import type { FileSystem } from '#src/env/index.js'

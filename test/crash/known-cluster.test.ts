@@ -1,5 +1,7 @@
 // `member/cluster.json` on a simulated disk: what a member remembers after crashes, from the files of earlier releases,
 // and from the other members.
+//
+// Runs: computing
 import t from 'tap'
 import { type ClusterId, type MemberId, NO_MEMBER, hexId } from '#src/base/index.js'
 import { seededRandom } from '#support/base.js'

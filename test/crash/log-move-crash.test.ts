@@ -1,5 +1,7 @@
 // A restored log is moved to a `--wal-dir`, on a disk that loses unsynced data. After a crash at any step the member
 // starts with the same directory, with another one, and without any.
+//
+// Runs: computing
 import t from 'tap'
 import { index, term } from '#src/base/index.js'
 import { seededRandom, seedsToRun } from '#support/base.js'

@@ -1,4 +1,6 @@
 // `replaceFile` and `moveFile` on a simulated disk that crashes or fails at each operation.
+//
+// Runs: computing
 import t from 'tap'
 import { seededRandom, seedsToRun } from '#support/base.js'
 import { type FileHandle, type Random, moveFile, replaceFile } from '#src/env/index.js'

@@ -1,6 +1,8 @@
 // `snapshot restore` on a disk that loses unsynced data. After a crash at any point a server finds either no log, and
 // starts as on an empty directory; or a log and the whole database that it needs; or a log without it, which it
 // refuses.
+//
+// Runs: computing
 import t from 'tap'
 import { seededRandom, seedsToRun } from '#support/base.js'
 import { silentLogger } from '#src/env/index.js'

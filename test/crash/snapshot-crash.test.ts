@@ -1,5 +1,7 @@
 // A member receives a snapshot on a disk that loses unsynced data, records it in the log, and makes it a store. After a
 // crash at any point, and a second one during recovery, the member has the state before or after, with a matching log.
+//
+// Runs: computing
 import t from 'tap'
 import { type ClusterId, type Index, type MemberId, index, term } from '#src/base/index.js'
 import { hasFixedSeeds, seededRandom, seedsToRun } from '#support/base.js'

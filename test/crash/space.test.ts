@@ -1,5 +1,7 @@
 // Space that compaction and defragmentation give back, on simulated disks of any size. SEEDS sets the number of
 // histories.
+//
+// Runs: computing
 import t from 'tap'
 import { EMPTY_BYTES, NO_LEASE, index, term } from '#src/base/index.js'
 import { seededRandom, seedsToRun } from '#support/base.js'

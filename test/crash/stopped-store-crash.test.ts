@@ -1,4 +1,6 @@
 // The defragmentation of a stopped member, on a disk that loses power at each of its operations.
+//
+// Runs: computing
 import t from 'tap'
 import { defragmentStopped, hashStopped } from '#src/backup/snapshot/index.js'
 import { offlineLoadOptions } from '#src/backup/snapshot/verify.js'

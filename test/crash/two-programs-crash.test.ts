@@ -5,6 +5,8 @@
 //
 // A state is a single role, named after the last entry applied. etcd is played by a few lines with its rules for a
 // start.
+//
+// Runs: computing
 import t from 'tap'
 import { EMPTY_BYTES, type Index, index, term } from '#src/base/index.js'
 import { hasFixedSeeds, seededRandom, type SeededRandom, seedsToRun } from '#support/base.js'

@@ -1,5 +1,7 @@
 // The store on a disk that loses unsynced data: crashes and disk errors at any step of writing, cleaning and upgrading,
 // and corruption of each kind of its files. SEEDS sets the number of new histories.
+//
+// Runs: computing
 import t from 'tap'
 import { EMPTY_BYTES } from '#src/base/index.js'
 import { hasFixedSeeds, seededRandom, type SeededRandom, seedsToRun } from '#support/base.js'

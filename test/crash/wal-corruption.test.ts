@@ -1,4 +1,6 @@
 // Corrupt logs: a truncation loses only the torn tail, a flipped bit has no effect or is refused with file and offset.
+//
+// Runs: computing
 import t from 'tap'
 import { index, term, type ClusterId, type MemberId } from '#src/base/index.js'
 import { runSeed, seededRandom } from '#support/base.js'

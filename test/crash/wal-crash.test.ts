@@ -1,5 +1,7 @@
 // The log on a failing disk: after a crash at any point it opens again, has every acknowledged entry, and no entry
 // that was not appended.
+//
+// Runs: computing
 import t from 'tap'
 import { index, term, type ClusterId, type MemberId, type Term } from '#src/base/index.js'
 import { hasFixedSeeds, seededRandom, seedsToRun } from '#support/base.js'

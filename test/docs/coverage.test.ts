@@ -1,4 +1,6 @@
 // Checks that tests run every fenced example of the documents. Examples that need no machine are run here.
+//
+// Runs: quick
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'

@@ -1,4 +1,6 @@
 // Checks the links and the paths in all Markdown of the repository, and in the manual that the bundle serves.
+//
+// Runs: quick
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { join, posix } from 'node:path'
 import t from 'tap'

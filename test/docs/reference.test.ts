@@ -1,4 +1,6 @@
 // Checks that the reference pages are complete: they name all that the packages export, and all metrics of our own.
+//
+// Runs: quick
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'

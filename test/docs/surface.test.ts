@@ -1,5 +1,7 @@
 // Released means kept: surface/names.txt lists every name that programs, dashboards and deployments can rely on, and
 // the product must have each of them. `REWRITE=1` adds new names to the list. It never removes one.
+//
+// Runs: quick
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'

@@ -1,4 +1,6 @@
 // The client simulation finds each planted mistake, and names it.
+//
+// Runs: nightly, long, computing
 import t from 'tap'
 import { MISTAKES } from './client/mistakes.js'
 import { sweep } from './client/sweep.js'

@@ -1,4 +1,6 @@
 // The client under faults of every message, member and history (client/world.ts). `SEEDS=100000` makes a long run.
+//
+// Runs: quick, long, computing
 import t from 'tap'
 import { hasFixedSeeds, seedsToRun } from '#support/base.js'
 import { sweep } from './client/sweep.js'

@@ -1,4 +1,6 @@
 // Cluster formation never makes two clusters, whatever fails in between (docs/internals/design/0020).
+//
+// Runs: long, computing
 import t from 'tap'
 import { hasFixedSeeds, seedsToRun } from '#support/base.js'
 import { PLANTED_MISTAKES } from './formation/mistakes.js'

@@ -1,4 +1,6 @@
 // Promises that rest on the order of a few events: scripted runs of real servers (docs/guarantees.md).
+//
+// Runs: long, computing
 import assert from 'node:assert/strict'
 import { leaseId } from '#src/base/index.js'
 import { Proposer } from '#src/member/inflight/proposer.js'

@@ -1,4 +1,6 @@
 // The simulator must find every planted bug within its budget of seeds; otherwise its success would prove nothing.
+//
+// Runs: nightly, long, computing
 import t from 'tap'
 import { PLANTED_BUGS } from './raft/bugs.js'
 import { SLOW_FAILOVER } from './raft/options.js'

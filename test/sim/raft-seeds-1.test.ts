@@ -1,4 +1,6 @@
 // The raft simulator, first half of the seeds: all invariants hold, and every interesting event occurs.
+//
+// Runs: long, computing
 import { checkSeeds } from './raft/check-seeds.js'
 
 checkSeeds(1)

@@ -1,4 +1,6 @@
 // Recovery never costs an acknowledged write: scripted runs of real servers (docs/guarantees.md).
+//
+// Runs: long, computing
 import assert from 'node:assert/strict'
 import { restoreSnapshot } from '#src/backup/snapshot/index.js'
 import { silentLogger } from '#src/env/index.js'

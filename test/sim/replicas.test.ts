@@ -1,4 +1,6 @@
 // Read replicas on the simulated network: their cost for the leader, and their lag under faults.
+//
+// Runs: long, computing
 import t from 'tap'
 import { NO_MEMBER } from '#src/base/index.js'
 import { runSeed, seededRandom } from '#support/base.js'

@@ -1,4 +1,6 @@
 // Three members in one process, one of which is cut off for so long that it needs a snapshot.
+//
+// Runs: long, computing
 import t, { type Test } from 'tap'
 import { stateOf } from '#support/core/apply.js'
 import { seededRandom } from '#support/base.js'

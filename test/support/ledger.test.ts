@@ -1,3 +1,4 @@
+// Runs: quick
 import t from 'tap'
 import { Ledger, type Pair } from './ledger.js'
 import { Workbench } from './workbench.js'

@@ -1,3 +1,4 @@
+// Runs: quick
 import t from 'tap'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'

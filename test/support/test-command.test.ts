@@ -17,6 +17,17 @@ const FAILS = "console.log('not ok 1 - a committed entry is never lost')"
 const TIMES_OUT = `await wait.waitFor('leader', () => false, { timeoutMs: 1 }).catch((e) => console.log('not ok 1 - ' + e.message))`
 const withTap = (body: string): string => `(await import('tap')).default.test('sample', async (t) => { ${body} })`
 
+/** Opening comments of the sample files. */
+const DECLARED: Readonly<Record<string, string>> = {
+  'integration/smoke/a': '// Runs: quick',
+  'ecosystem/containers/d': '// Runs: long, nightly',
+  'compat/http2/c': '// Needs: h2spec',
+  'sim/fine': '// Runs: computing',
+  'sim/throws': '// Runs: computing',
+  'sim/rejects': '// Runs: computing',
+  'crash/misspelt': '// Runs: nigthly',
+}
+
 /** Runs a command on files with these bodies. Each run of a file records its seed. */
 const run = (files: Record<string, string>, env = {}, command = ['test.mjs', '.test.js']) => {
   const root = workbench.directory()
@@ -28,7 +39,9 @@ const run = (files: Record<string, string>, env = {}, command = ['test.mjs', '.t
     join(root, `${name.startsWith('dist/') ? '' : 'dist-test/test/'}${name}.test.js`)
   for (const [name, body] of Object.entries(files)) {
     const record = JSON.stringify(`${pathOf(name)}.runs`)
-    mkdirSync(dirname(pathOf(name)), { recursive: true })
+    const source = join(root, `${name.startsWith('dist/') ? name.replace('dist', 'src') : `test/${name}`}.test.ts`)
+    for (const path of [source, pathOf(name)]) mkdirSync(dirname(path), { recursive: true })
+    writeFileSync(source, DECLARED[name] ?? '')
     writeFileSync(
       pathOf(name),
       `import { appendFileSync } from 'node:fs'
@@ -92,6 +105,11 @@ t.test(
     t.same(runsWith('--gate', '--without=quick', '.test.js'), [0, 1, 0, 0])
   },
 )
+
+t.test('an unknown mark stops the run', async (t) => {
+  const { status, seedsOf } = run({ 'crash/misspelt': PASSES })
+  t.same([status, seedsOf('crash/misspelt')], [1, []])
+})
 
 t.test('the gate runs files that only compute at a low priority, and their uncaught errors count', async (t) => {
   // The priority is set right after the start.

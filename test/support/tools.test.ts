@@ -1,4 +1,6 @@
 // Finds the programs that tests need, on a machine without .reference/.
+//
+// Runs: quick
 import { copyFileSync, mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'

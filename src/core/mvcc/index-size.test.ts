@@ -1,3 +1,4 @@
+// Runs: own process
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import t from 'tap'

@@ -1,5 +1,7 @@
 // Sends invalid input to a server. FUZZ_CONNECTIONS and FUZZ_BYTES set the minimum of each run; SEED repeats a
 // run.
+//
+// Runs: own process
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import t from 'tap'

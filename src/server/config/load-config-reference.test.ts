@@ -1,5 +1,7 @@
 // Compares exit code, stream and text with those of a real etcd 3.5 for the same command lines and variables, where 3.7
 // has not changed.
+//
+// Runs: gate
 
 import { execFile } from 'node:child_process'
 import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'

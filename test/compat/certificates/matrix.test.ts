@@ -1,4 +1,6 @@
 // The certificate matrix. test/stress/certificates also dials every case.
+//
+// Runs: nightly
 
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'

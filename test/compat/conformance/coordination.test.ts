@@ -1,6 +1,8 @@
 // Compares the Lock and Election services over gRPC with etcd 3.7: the same calls must give equal responses.
 //
 //   QUORATE_SUBJECT=reference    real etcd on both sides: tests the suite itself
+//
+// Needs: etcd 3.7, etcdctl 3.7, etcdutl 3.7
 import t from 'tap'
 import { CallFailure, GrpcClient, type Stream } from '../../support/grpc-client.js'
 import type { Header, LeaseGrantResponse, RangeResponse } from '../../support/messages.js'

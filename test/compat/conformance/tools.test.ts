@@ -1,5 +1,7 @@
 // etcdctl's larger tools, which use many parts at once. The result of `check perf` depends on the machine and takes a
 // minute, so it is not tested here.
+//
+// Needs: etcd 3.7, etcdctl 3.7, etcdutl 3.7
 import t from 'tap'
 
 import { GrpcClient } from '../../support/grpc-client.js'

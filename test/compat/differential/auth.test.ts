@@ -2,6 +2,8 @@
 // be equal, and each call must have exactly its line in the audit log.
 //
 //   OPERATIONS=20000 SEED=1   number of operations, and first seed
+//
+// Needs: etcd 3.7
 import t from 'tap'
 import { runSeed, seededRandom } from '#support/base.js'
 import { AuditFile } from '../../support/audit-log.js'

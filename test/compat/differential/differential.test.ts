@@ -3,6 +3,9 @@
 //   SEEDS=2 OPERATIONS=2000   number of new histories, and of operations in each
 //   SHRINK_SECONDS=60                       time limit for shrinking a history with a difference
 //   QUORATE_SUBJECT=reference               real etcd on both sides: tests the suite itself
+//
+// Runs: long
+// Needs: etcd 3.7
 import { isDeepStrictEqual } from 'node:util'
 import t from 'tap'
 import { seededRandom, seedsToRun } from '#support/base.js'

@@ -1,4 +1,6 @@
 // Each member that applies a write beyond its own quota raises its own alarm, as in etcd.
+//
+// Needs: etcd 3.7
 import t from 'tap'
 import { etcdserverpb } from '#src/proto/index.js'
 import { STEADY_LEADER } from '../../support/cluster.js'

@@ -1,5 +1,7 @@
 // After the same random history, a compaction and a defragmentation, at least as many keys fit into the quota as in
 // etcd, and no file of the store holds a deleted value. SEEDS sets the number of histories.
+//
+// Needs: etcd 3.7
 import { readFileSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'

@@ -1,4 +1,6 @@
 // Exchanges tokens and password hashes between real etcd and our own modules with the same keys.
+//
+// Needs: etcd 3.7
 import { generateKeyPairSync } from 'node:crypto'
 import { writeFileSync } from 'node:fs'
 import { readFile } from 'node:fs/promises'

@@ -1,4 +1,6 @@
 // Runs the public conformance suite for HTTP/2, complete and in strict mode, on the bare connection.
+//
+// Needs: h2spec
 import { spawn } from 'node:child_process'
 import t from 'tap'
 import { mustFindTool } from '../../support/repository.js'

@@ -1,5 +1,7 @@
 // Checks that docker-compose.yml and the files in deploy/ have only settings that the server accepts, and members that
 // find each other.
+//
+// Runs: quick
 import { spawnSync } from 'node:child_process'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'

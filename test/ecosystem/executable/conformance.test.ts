@@ -1,6 +1,9 @@
 // Runs the topics of the suite `conformance` on three members with TLS: etcd 3.7 beside the executable in a bare system.
 //
 //   TOPIC=watch     only topics whose name contains the word
+//
+// Runs: nightly, long
+// Needs: bare system, qemu, readelf, etcd 3.7, etcdctl 3.7, etcdutl 3.7, openssl
 import { mkdirSync } from 'node:fs'
 import t from 'tap'
 import { computeClusterId, computeMemberId } from '#src/proto/index.js'

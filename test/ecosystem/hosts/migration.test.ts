@@ -1,5 +1,8 @@
 // Three machines run etcd with TLS under the unit of Debian's etcd-server. They move to the executable under load, as
 // docs/operating/migration.md says, by a new /usr/bin/etcd and `systemctl restart`. Then they all reboot.
+//
+// Runs: nightly, long
+// Needs: debian machine, etcd 3.7, etcdctl 3.7
 import { execFileSync } from 'node:child_process'
 import { readFileSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'

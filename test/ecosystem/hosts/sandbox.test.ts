@@ -2,6 +2,9 @@
 // executable under it. They get equally far, or docs/reference/compatibility.md lists the setting.
 //
 //   SETTING='Protect|@mount'     only settings whose name matches the expression
+//
+// Runs: nightly, long
+// Needs: debian machine, etcd 3.7, etcdctl 3.7
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'

@@ -1,5 +1,8 @@
 // The units of deploy/ on a new machine, installed by the lines of the manual: with the executable, and with the npm
 // package.
+//
+// Runs: nightly, long
+// Needs: debian machine, etcd 3.7, etcdctl 3.7
 import { execFileSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'

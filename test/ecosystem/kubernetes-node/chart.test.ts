@@ -1,5 +1,8 @@
 // The Helm chart on a real Kubernetes whose own store is quorate, with generated secrets. No `member` command is
 // needed.
+//
+// Runs: nightly, alone
+// Needs: kubernetes node, helm, moto_server, etcdctl 3.7, openssl
 import t from 'tap'
 import { parse } from 'yaml'
 import { CertificateLab } from '#support/net/tls/certificates.js'

@@ -1,4 +1,7 @@
 // The Helm chart beside other releases of its namespace, through restarts, rollbacks and pods that cannot start.
+//
+// Runs: nightly, alone
+// Needs: kubernetes node, helm, moto_server, etcdctl 3.7, openssl
 import t from 'tap'
 import { example } from '../../docs/examples.js'
 import { Workbench } from '../../support/workbench.js'

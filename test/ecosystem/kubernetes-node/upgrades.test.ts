@@ -1,4 +1,7 @@
 // Upgrades of earlier releases to the Helm chart, and the chart as a dependency, on a real Kubernetes.
+//
+// Runs: nightly, alone
+// Needs: kubernetes node, helm, moto_server, etcdctl 3.7, openssl
 import { spawnSync } from 'node:child_process'
 import { join } from 'node:path'
 import t from 'tap'

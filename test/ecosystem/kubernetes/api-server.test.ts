@@ -1,5 +1,8 @@
 // Uses quorate as the store of Kubernetes: its API server writes, lists and watches while the cluster loses its leader,
 // and continues on a snapshot restored as Kubernetes needs it.
+//
+// Runs: nightly, alone
+// Needs: kube-apiserver, etcdctl
 import { join } from 'node:path'
 import t from 'tap'
 import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.js'

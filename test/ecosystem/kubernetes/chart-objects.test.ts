@@ -1,5 +1,8 @@
 // Shows every object that the Helm chart renders to Kubernetes' API server, which checks fields, names and values
 // without keeping it.
+//
+// Runs: nightly, alone
+// Needs: kube-apiserver, helm
 import t from 'tap'
 import { parseAllDocuments } from 'yaml'
 import { CertificateLab } from '#support/net/tls/certificates.js'

@@ -1,5 +1,8 @@
 // Installs and upgrades the Helm chart on Kubernetes' API server, where its lookups work. No pods run: the test writes
 // their status.
+//
+// Runs: nightly, alone
+// Needs: kube-apiserver, helm
 import t, { type Test } from 'tap'
 import { CertificateLab } from '#support/net/tls/certificates.js'
 import { CHART, type HelmResult, helm, unpackChart, writeParentChart } from '../deploy/helm.js'

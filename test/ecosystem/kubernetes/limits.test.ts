@@ -1,5 +1,7 @@
 // A flood of events in a real control plane: the operator finds and limits it, while deletions and the leader election
 // go on. Once with readable values, and once with values that the API server encrypts.
+//
+// Runs: nightly, alone
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'

@@ -1,6 +1,9 @@
 // Compares every object that a real control plane has stored with what kubectl shows of it.
 //
 //   SAMPLES=rewrite   also writes the samples of src/kubernetes/testdata/, which the unit tests read
+//
+// Runs: nightly, alone
+// Needs: kube-apiserver, kube-controller-manager, kubectl, openssl
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'

@@ -1,5 +1,7 @@
 // What undelete checks before it writes, in a real control plane while another namespace changes: things that the API
 // server keeps unique, and values that it encrypts or stores as CBOR.
+//
+// Runs: nightly, alone
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'

@@ -1,5 +1,7 @@
 // A namespace is deleted by mistake and undeleted, while the API server and all default controllers keep running, and
 // other namespaces change.
+//
+// Runs: nightly, alone
 import t from 'tap'
 import { compressed } from '#support/kubernetes.js'
 import { Operator } from '../../integration/inspect/support.js'

@@ -1,5 +1,7 @@
 // The alert rules as the Helm chart renders them, evaluated by `promtool test rules`: each fires for its fault, and no
 // other does.
+//
+// Needs: promtool, helm
 import { spawnSync } from 'node:child_process'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'

@@ -1,4 +1,6 @@
 // Debian's Prometheus with etcd's own alert rules and dashboard queries, on a cluster under load that then fails.
+//
+// Needs: prometheus, mixin
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'

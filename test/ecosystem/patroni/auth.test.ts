@@ -1,5 +1,8 @@
 // Patroni with its own user, over TLS: it loses its token and its leases, which it detects by the texts of errors.
 // Patroni 3.0 reads them from a field that later releases of etcd removed; on such an etcd its primary steps down here.
+//
+// Runs: nightly, alone
+// Needs: patroni, initdb
 import t from 'tap'
 import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.js'
 import type { CallOptions } from '../../support/grpc-client.js'

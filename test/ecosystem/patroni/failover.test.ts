@@ -1,4 +1,7 @@
 // Patroni with two PostgreSQL nodes and three members: first etcd loses its leader, then PostgreSQL its primary.
+//
+// Runs: nightly, alone
+// Needs: patroni, initdb
 import t from 'tap'
 import type { RangeResponse } from '../../support/messages.js'
 import { waitFor } from '../../support/wait.js'

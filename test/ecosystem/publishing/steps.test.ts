@@ -1,4 +1,7 @@
 // The steps of scripts/release.sh in their order, with registries of this test.
+//
+// Runs: nightly, long
+// Needs: container engine, docker-buildx, docker-registry, helm, etcdctl, openssl
 import { execFileSync } from 'node:child_process'
 import { createHash } from 'node:crypto'
 import { copyFileSync, mkdirSync, readFileSync, readdirSync, symlinkSync, writeFileSync } from 'node:fs'

@@ -1,4 +1,7 @@
 // The README's two commands under Wine, in a clone of the last commit with the settings of Git for Windows.
+//
+// Runs: nightly, alone
+// Needs: wine for node, git
 import { execFileSync } from 'node:child_process'
 import { readdirSync } from 'node:fs'
 import { join } from 'node:path'

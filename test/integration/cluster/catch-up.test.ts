@@ -2,6 +2,8 @@
 // while its watchers waited.
 //
 //   QUORATE_SUBJECT=reference    tests the suite itself with real etcd
+//
+// Runs: long
 import t, { type Test } from 'tap'
 import { seededRandom } from '#support/base.js'
 import { STEADY_LEADER, type Cluster, type ClusterMember } from '../../support/cluster.js'

@@ -1,4 +1,6 @@
 // Discovery through another cluster, of real etcd and of quorate.
+//
+// Needs: etcd, etcdctl
 import t from 'tap'
 import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.js'
 import type { ClusterMember } from '../../support/cluster.js'

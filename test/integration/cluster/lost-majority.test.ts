@@ -1,5 +1,7 @@
 // Two of three members are lost with their data: the third continues alone with --force-new-cluster, and the cluster
 // grows to three again. Real etcd is recovered in the same way (docs/operating/lost-majority.md).
+//
+// Needs: etcd, etcdctl, etcdutl
 import { execFile } from 'node:child_process'
 import { join } from 'node:path'
 import { promisify } from 'node:util'

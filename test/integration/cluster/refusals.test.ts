@@ -2,6 +2,9 @@
 //
 //   QUORATE_SUBJECT=reference    real etcd on both sides: tests the suite itself
 //   TRANSCRIPT=1                 prints the output of real etcd
+//
+// Runs: long
+// Needs: etcd, etcdctl
 import t from 'tap'
 import { status } from '@grpc/grpc-js'
 import { STEADY_LEADER, type Cluster } from '../../support/cluster.js'

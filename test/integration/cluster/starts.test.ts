@@ -2,6 +2,8 @@
 //
 //   QUORATE_SUBJECT=reference    real etcd on both sides: tests the suite itself
 //   TRANSCRIPT=1                 prints the output of real etcd
+//
+// Needs: etcd, etcdctl
 import t from 'tap'
 import type { ClusterMember, StartFlags } from '../../support/cluster.js'
 import { waitForLog } from '../../support/wait.js'

@@ -1,5 +1,7 @@
 // A little of every suite that needs no other program, in seconds: a server, a cluster that loses its leader, a
 // snapshot and its restore, and the Raft simulator with a few seeds.
+//
+// Runs: quick
 import { execFile } from 'node:child_process'
 import { join } from 'node:path'
 import { promisify } from 'node:util'

@@ -1,5 +1,7 @@
 // The current client delivers what the client of any release delivers, in the same programs, against quorate and etcd.
 // With `SEED` or `SEEDS`, each program also runs against a released quorate or an older etcd.
+//
+// Runs: nightly, long
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'

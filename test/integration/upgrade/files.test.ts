@@ -1,4 +1,6 @@
 // Files that a release read otherwise than they are read today keep their effect after an upgrade.
+//
+// Runs: long
 import { existsSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'

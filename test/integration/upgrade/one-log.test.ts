@@ -1,5 +1,7 @@
 // Members of a release and of the current build reach the same state, whichever of them receives requests that the two
 // check or refuse at different stages.
+//
+// Runs: long
 import t from 'tap'
 import type { ClusterMember } from '../../support/cluster.js'
 import { waitFor } from '../../support/wait.js'

@@ -1,6 +1,8 @@
 // Programs written against the type declarations of each release compile and run with the current package.
 // testdata/program-COMMIT.txt is compiled with the declarations of that commit too, so it shows what they allowed.
 // RELEASED_BUILDS=1 also builds each release and runs the program with it.
+//
+// Runs: long
 import { execFile, spawnSync } from 'node:child_process'
 import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'

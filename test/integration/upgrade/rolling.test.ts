@@ -1,5 +1,7 @@
 // Clusters of a release and the current build: members are replaced one by one while clients continue, and each build
 // sends the other snapshots when the log is not enough.
+//
+// Runs: long
 import { renameSync } from 'node:fs'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'

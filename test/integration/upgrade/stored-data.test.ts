@@ -1,4 +1,6 @@
 // Opens a data directory of each release with the current build, and compares every recorded value.
+//
+// Runs: long
 import { spawnSync } from 'node:child_process'
 import { createHash } from 'node:crypto'
 import { readFileSync } from 'node:fs'

@@ -1,5 +1,7 @@
 // A cluster of a release that knows no token works together with the current build, and learns its token with the
 // upgrade.
+//
+// Runs: long
 import t from 'tap'
 import type { ClusterMember } from '../../support/cluster.js'
 import { waitForLog } from '../../support/wait.js'

@@ -1,4 +1,6 @@
 // Writers during background work, in a cluster: a compaction near the quota, and the hash of the whole store.
+//
+// Runs: quick, long, computing
 import t from 'tap'
 import { MEMBER } from '#src/env/index.js'
 import { errors, etcdserverpb } from '#src/proto/index.js'

@@ -1,4 +1,6 @@
 // A cluster in one process: membership changes and queries between members.
+//
+// Runs: quick, long, computing
 import { ANONYMOUS, MEMBER } from '#src/env/index.js'
 import t from 'tap'
 import type { LeaseId, MemberId } from '#src/base/index.js'

@@ -1,4 +1,6 @@
 // Lock and Election on members that share one process and a clock that the tests advance.
+//
+// Runs: quick, long, computing
 import t from 'tap'
 import type { LeaseId } from '#src/base/index.js'
 import { hasFixedSeeds, seededRandom, seedsToRun } from '#support/base.js'

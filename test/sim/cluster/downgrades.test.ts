@@ -1,4 +1,6 @@
 // Downgrades in a cluster within one process.
+//
+// Runs: quick, long, computing
 import t from 'tap'
 import type { MemberId } from '#src/base/index.js'
 import { silentLogger } from '#src/env/index.js'

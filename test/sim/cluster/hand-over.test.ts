@@ -1,5 +1,7 @@
 // Writes through every member while the leadership moves: no write is lost with the old leader, and none is applied
 // twice.
+//
+// Runs: quick, long, computing
 import { hasFixedSeeds, seededRandom, seedsToRun } from '#support/base.js'
 import { MEMBER } from '#src/env/index.js'
 import t from 'tap'

@@ -1,4 +1,6 @@
 // A whole member with log and backend in memory: errors for clients, start and shutdown.
+//
+// Runs: quick, long, computing
 import t from 'tap'
 import { addUser, enableAuth, grantRole } from '#src/core/auth/index.js'
 import { EMPTY_BYTES as NOTHING, type MemberId } from '#src/base/index.js'

@@ -1,4 +1,6 @@
 // A watcher whose client pauses while the history is compacted, in a cluster.
+//
+// Runs: quick, long, computing
 import t from 'tap'
 import { POSTPONED_MS } from '#src/core/mvcc/compaction/postponement.js'
 import { MEMBER } from '#src/env/index.js'

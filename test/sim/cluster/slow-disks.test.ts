@@ -1,4 +1,6 @@
 // Members whose log or store is slower than the writers, or hangs.
+//
+// Runs: quick, long, computing
 import t from 'tap'
 import { MEMBER, sleep } from '#src/env/index.js'
 import { etcdserverpb } from '#src/proto/index.js'

@@ -1,5 +1,7 @@
 // A real server under each attack must keep serving a well-behaved client, limit its memory, and disconnect attackers.
 // Delays and CPU time are reported, not checked.
+//
+// Runs: alone
 import { Client, credentials } from '@grpc/grpc-js'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'

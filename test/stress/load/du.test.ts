@@ -1,4 +1,6 @@
 // `quorate du` on a million keys: the member serves other calls meanwhile. bench/du.mjs measures the times.
+//
+// Runs: alone
 import t from 'tap'
 import { fill, Operator, type Du } from '../../integration/inspect/support.js'
 import { waitFor } from '../../support/wait.js'

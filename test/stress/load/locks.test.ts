@@ -1,3 +1,4 @@
+// Runs: alone
 import t from 'tap'
 import { holdsMany } from '../../integration/embed/many-locks.js'
 

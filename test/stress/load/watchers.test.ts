@@ -1,6 +1,8 @@
 // 1,000 watchers on 100 streams under a long load: every event must arrive once, in order and in whole revisions, in
 // spite of slow readers and a compaction, and the server's memory must stay limited. FULL=1 makes ten times as many
 // writes; SEED repeats the random choices.
+//
+// Runs: alone
 import t from 'tap'
 import { seededRandom, type SeededRandom } from '#support/base.js'
 import { GrpcClient } from '../../support/grpc-client.js'

@@ -1,3 +1,4 @@
+// Runs: quick
 import t from 'tap'
 import { hasFixedSeeds, runSeed, seededRandom, seedsToRun } from './base.js'
 

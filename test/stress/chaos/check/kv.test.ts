@@ -1,4 +1,6 @@
 // Hand-made histories of KV calls: valid ones must pass, each invalid one must fail with the rule that it breaks.
+//
+// Runs: quick
 import t from 'tap'
 import { HandMade } from './hand-made.js'
 import { checkMembersGoForward, checkNotFromTheFuture, checkRealTime, countStaleReads } from './order.js'

@@ -1,4 +1,6 @@
 // Checks of the members' final state, and of time limits.
+//
+// Runs: quick
 import t from 'tap'
 import { HandMade, changesOf } from './hand-made.js'
 import { judge } from './index.js'

@@ -1,4 +1,6 @@
 // Compares the fast checker with a search through all orders, over many small histories, valid and corrupted.
+//
+// Runs: quick
 import t from 'tap'
 import { seededRandom, type SeededRandom } from '#support/base.js'
 import type { Operation } from '../history.js'

@@ -1,4 +1,6 @@
 // Hand-made watches: valid ones must pass, each invalid one must fail with the rule that it breaks.
+//
+// Runs: quick
 import t from 'tap'
 import type { WatchMessage } from '../history.js'
 import { HandMade, message } from './hand-made.js'
