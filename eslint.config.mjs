@@ -86,13 +86,7 @@ export default tseslint.config(
     extends: [tseslint.configs.recommendedTypeChecked, tseslint.configs.strict],
     languageOptions: {
       parserOptions: {
-        project: [
-          './tsconfig.json',
-          './src/api/ui/tsconfig.json',
-          './test/support/unit/tsconfig.json',
-          './tsconfig.unit.json',
-          './test/tsconfig.json',
-        ],
+        project: ['./tsconfig.json', './src/api/ui/tsconfig.json'],
         tsconfigRootDir: import.meta.dirname,
       },
     },
@@ -142,15 +136,8 @@ export default tseslint.config(
       ],
     },
   },
-  {
-    files: ['src/**/*.test.ts', 'test/**/*.ts'],
-    ignores: [support],
-    rules: {
-      // tap returns promises from t.test() that the runner itself awaits.
-      '@typescript-eslint/no-floating-promises': 'off',
-      '@typescript-eslint/no-misused-promises': 'off',
-    },
-  },
+  // Rules that need types would double the time of lint for the tests, whose types the build checks anyway.
+  { files: ['src/**/*.test.ts', 'test/**/*.ts'], extends: [tseslint.configs.disableTypeChecked] },
   {
     files: ['src/**/*.test.ts', 'test/**/*.ts'],
     ignores: ['test/support/unit/base.ts'],
