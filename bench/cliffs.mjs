@@ -145,7 +145,7 @@ function cellsOf(steps) {
   const failed = steps.find((step) => !step.isServed)
   if (failed === undefined) return [`≥ ${figure(best.size)}`, '-', '-', '-']
   if (best === undefined) return [`< ${figure(failed.size)}`, `(${figure(failed.rate)})`, '-', recoveryOf(failed)]
-  const share = failed.rate / Math.max(best.rate, failed.rate)
+  const share = failed.rate / Math.max(...steps.map(({ rate }) => rate))
   return [figure(best.size), figure(failed.rate), `${Math.round(share * 100)} %`, recoveryOf(failed)]
 }
 
