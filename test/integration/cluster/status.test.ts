@@ -53,6 +53,15 @@ t.test('a cluster with a member down', async (t) => {
   await looksAt(t, workbench, await workbench.startCluster({ size: 3, flags: STEADY_LEADER }), / of 2 GiB \(0 %\)/)
 })
 
+t.test('a priority stands beside the role', async (t) => {
+  const workbench = new Workbench(t)
+  const cluster = await workbench.startCluster({ kind: 'quorate', size: 1, flags: ['--quorate-leader-priority=2'] })
+  const status = (...flags: string[]) =>
+    quorateCommand(workbench, [...STATUS, `--endpoints=${cluster.members[0]!.endpoint}`, ...flags])
+  t.match((await status()).stdout, /leader, priority 2\b/)
+  t.match(JSON.parse((await status('-w', 'json')).stdout), { members: [{ role: 'leader', leaderPriority: 2 }] })
+})
+
 t.test('a cluster of etcd', { skip: missing('etcd') }, async (t) => {
   const workbench = new Workbench(t)
   await looksAt(
