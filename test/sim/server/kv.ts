@@ -77,7 +77,8 @@ export async function execute(
   let outcome = await send(client, to, plan, options)
   for (let repeats = 0; outcome === REDIRECT.message && repeats < REPEATS_MAX; repeats++) {
     world.count(steps.some(({ type }) => type !== 'get') ? 'redirected write' : 'redirected read')
-    to = world.machines[(world.machines.indexOf(to) + 1) % world.machines.length]!
+    const endpoints = world.machines.filter(({ isReplica }) => !isReplica)
+    to = endpoints[(endpoints.indexOf(to) + 1) % endpoints.length] ?? to
     Object.assign(operation, { member: to.name, incarnation: to.incarnation })
     outcome = await send(client, to, plan, options)
   }

@@ -146,6 +146,8 @@ export class Workloads {
   async #awaitAnswer(client: Client): Promise<void> {
     const world = this.#world
     const to = this.#anyMember
+    // The rule is about this member, so the call must not be repeated at another.
+    client.isGo = false
     const { process, stalls, isServing } = to
     const step = world.random.pick([put(world, 'k/probe'), get({ key: 'k/probe' })])
     const patienceMs = step.type === 'put' ? 12_000 : 19_000
