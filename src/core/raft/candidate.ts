@@ -1,10 +1,11 @@
 // Elections: conditions for campaigning, counting votes, and voting for other candidates (Raft paper 5.2, 5.4.1; thesis
 // 9.6).
 
-import { EMPTY_BYTES, equalBytes, index as toIndex, NO_MEMBER, NO_TERM, term as toTerm } from '../../base/index.js'
+import { EMPTY_BYTES, equalBytes, NO_MEMBER, NO_TERM } from '../../base/index.js'
 import type { Term } from '../../base/index.js'
 import { becomeLeading } from './leader.js'
 import { allVoters } from './configuration.js'
+import { committedTermOf, setCommitted } from './dialect.js'
 import { MessageType } from './pb.js'
 import type { Message } from './pb.js'
 import type { Raft } from './raft.js'
@@ -138,25 +139,17 @@ export const handleVoteRequest = (raft: Raft, message: Message): void => {
   if (verdict === 'answer and ask') maybeAsk(raft)
 }
 
-/**
- * Adds the commit index to a vote request or refusal, and the term of its entry in `rejectHint`, which both leave
- * unused.
- */
-const tellCommit = (raft: Raft, message: Message): void => {
-  message.commit = raft.log.committed
-  message.rejectHint = toIndex(raft.log.term(raft.log.committed) ?? NO_TERM)
-}
+const tellCommit = ({ log }: Raft, message: Message): void =>
+  setCommitted(message, log.committed, log.term(log.committed) ?? NO_TERM)
 
 /**
  * Adopts the commit index of a refusal, or of a request that is refused, if this log holds the same entry. Differs:
- * etcd's votes do not carry it. There, no leader can be elected any more when the longest logs belong to members that
- * may not campaign: members that were removed or demoted by a change whose commit the others have not heard of (the
- * refusal tells them), or members that have not heard of the commit of the change that made them voters (the request
- * tells them).
+ * etcd's votes do not carry it, so an election can fail for good after a configuration change.
  */
-export const learnCommit = (raft: Raft, { commit, rejectHint }: Message): void => {
+export const learnCommit = (raft: Raft, message: Message): void => {
   const { log } = raft
-  if (commit <= log.committed || !log.matches(commit, toTerm(rejectHint))) return
+  const { commit } = message
+  if (commit <= log.committed || !log.matches(commit, committedTermOf(message))) return
   log.commitTo(commit)
   // Votes may not be counted over an outdated configuration.
   if (raft.role !== 'follower' && log.hasUnappliedConfChange) raft.becomeFollower(raft.term, NO_MEMBER)

@@ -1,14 +1,12 @@
 // The follower: appends the leader's entries and forwards proposals and reads to it.
 
-import { equalBytes, index as toIndex, NO_MEMBER, NO_TERM } from '../../base/index.js'
+import { index as toIndex, NO_MEMBER, NO_TERM } from '../../base/index.js'
 import { campaign, onPreVoteGranted } from './candidate.js'
 import { configurationError, configurationOf } from './configuration.js'
-import { CHOSEN_CONTEXT } from './leader.js'
+import * as dialect from './dialect.js'
 import { Message, MessageType } from './pb.js'
 import type { Snapshot } from './pb.js'
 import type { Raft } from './raft.js'
-import { READ_REPLICA } from './replica-feed.js'
-import { BINDS_PROPOSALS } from './replication.js'
 
 export const stepFollower = (raft: Raft, message: Message): void => {
   switch (message.type) {
@@ -25,7 +23,7 @@ export const stepFollower = (raft: Raft, message: Message): void => {
       handleSnapshot(raft, message)
       break
     case MessageType.MsgProp:
-      if (message.logTerm === NO_TERM) forwardToLeader(raft, message)
+      if (dialect.forwardedTermOf(message) === NO_TERM) forwardToLeader(raft, message)
       // Its owner makes it again once it knows that it is in no log.
       else raft.trace({ kind: 'proposalDropped', reason: 'another term' })
       break
@@ -36,7 +34,7 @@ export const stepFollower = (raft: Raft, message: Message): void => {
     case MessageType.MsgTimeoutNow:
       // The leader transfers its leadership to this node: skip the pre-vote, and have voters ignore their lease.
       campaign(raft, 'transfer')
-      if (raft.role !== 'follower' && equalBytes(message.context, CHOSEN_CONTEXT)) raft.chosenTerm = raft.term
+      if (raft.role !== 'follower' && dialect.isChosenByOperator(message)) raft.chosenTerm = raft.term
       break
     case MessageType.MsgPreVoteResp:
       if (!message.reject) onPreVoteGranted(raft, message)
@@ -61,20 +59,19 @@ export const forwardToLeader = (raft: Raft, message: Message): boolean => {
   forward.from = message.from
   // Proposals and reads carry no term: any leader that receives them may take them.
   if (message.type === MessageType.MsgTransferLeader) forward.term = raft.term
-  // The term in which the sender asked, or proposed.
-  forward.logTerm = message.logTerm
+  dialect.setForwardedTerm(forward, dialect.forwardedTermOf(message))
   forward.entries = message.entries
   raft.send(forward)
   return true
 }
 
 const hearLeader = (raft: Raft, message: Message): void => {
-  const doubtTicks = raft.failsOverFast ? Math.max(0, message.rejectHint - BINDS_PROPOSALS) : 0
+  const doubtTicks = raft.failsOverFast ? dialect.ticksWithoutQuorumOf(message) : 0
   raft.electionElapsed = doubtTicks
   raft.contact.onLed(doubtTicks)
   raft.leader = message.from
   if (doubtTicks + 1 < raft.config.electionTicks) raft.suspicion = undefined
-  if (message.rejectHint >= BINDS_PROPOSALS) raft.leaderBindsProposals = true
+  if (dialect.bindsProposals(message)) raft.leaderBindsProposals = true
 }
 
 const handleAppend = (raft: Raft, message: Message): void => {
@@ -99,10 +96,8 @@ const handleAppend = (raft: Raft, message: Message): void => {
   }
   const committedBefore = log.committed
   log.commitTo(toIndex(Math.min(message.commit, last)))
-  // Differs: etcd answers this as well. An empty append that only raises the commit index, for entries acknowledged
-  // before, needs no answer: with one write at a time that would be half of all answers. If the earlier answer was
-  // lost, the leader repeats the append after each heartbeat, and the first one that does not raise the commit index is
-  // answered. A leader of etcd repeats it more slowly, and always gets its answer.
+  // Differs: an empty append that only raises the commit index, for entries acknowledged before, gets no response. If
+  // the earlier response was lost, the leader repeats the append after a heartbeat, and that one is answered.
   const isKnown = log.committed > committedBefore && last <= raft.acknowledged
   if (raft.leaderBindsProposals && message.entries.length === 0 && isKnown) return
   raft.acknowledged = toIndex(Math.max(raft.acknowledged, last))
@@ -114,7 +109,7 @@ const handleHeartbeat = (raft: Raft, message: Message): void => {
   raft.log.commitTo(message.commit)
   const response = raft.newMessage(MessageType.MsgHeartbeatResp, message.from)
   response.context = message.context
-  if (raft.config.isReadReplica === true) response.rejectHint = READ_REPLICA
+  if (raft.config.isReadReplica === true) dialect.setFromReadReplica(response)
   raft.send(response)
 }
 

@@ -1,10 +1,11 @@
 // The leader: takes proposals, counts acknowledgements, answers reads, checks its quorum, transfers leadership.
 
 import { EMPTY_BYTES, index as toIndex, invariant, NO_MEMBER, NO_TERM } from '../../base/index.js'
-import type { Index, MemberId } from '../../base/index.js'
+import type { Index, MemberId, Term } from '../../base/index.js'
 import { asksToLeave } from './config-change.js'
 import { decodeConfChange } from './conf-change-entry.js'
 import { isJoint, isVoter } from './configuration.js'
+import { forwardedTermOf, isFromReadReplica, setChosen } from './dialect.js'
 import { entryBytes } from './entry-bytes.js'
 import { Entry, EntryType, MessageType } from './pb.js'
 import type { Message } from './pb.js'
@@ -14,12 +15,9 @@ import { quorumReached } from './quorum.js'
 import type { Payload, Raft } from './raft.js'
 import { decodePosition } from './read-index.js'
 import type { ReadAnswer, ReadRequest } from './read-index.js'
-import { READ_REPLICA, feedAll, feedReader } from './replica-feed.js'
+import { feedAll, feedReader } from './replica-feed.js'
 import { quorumSilence } from './replication.js'
 import type { ProposalDropReason } from './trace.js'
-
-/** Marks the order to campaign as an operator's. Differs: etcd sends no context with it, and ignores one. */
-export const CHOSEN_CONTEXT: Uint8Array = Buffer.from('Chosen', 'latin1')
 
 export const becomeLeading = (raft: Raft): void => {
   raft.becomeLeader()
@@ -30,10 +28,10 @@ export const becomeLeading = (raft: Raft): void => {
 export const stepLeader = (raft: Raft, message: Message): void => {
   switch (message.type) {
     case MessageType.MsgProp:
-      proposeForOther(raft, message)
+      proposeForOther(raft, message.entries, forwardedTermOf(message))
       return
     case MessageType.MsgReadIndex:
-      readAsLeader(raft, { from: message.from, askedIn: message.logTerm, context: message.entries[0]!.data })
+      readAsLeader(raft, { from: message.from, askedIn: forwardedTermOf(message), context: message.entries[0]!.data })
       return
     case MessageType.MsgTransferLeader:
       startTransfer(raft, message.from)
@@ -53,7 +51,7 @@ export const stepLeader = (raft: Raft, message: Message): void => {
     case MessageType.MsgHeartbeatResp:
       peer.recentActive = true
       peer.silentTicks = 0
-      peer.servesReads = message.rejectHint === READ_REPLICA
+      peer.servesReads = isFromReadReplica(message)
       if (peer.repeatDue) repeatLost(raft, peer)
       raft.reads.acknowledge(message.from, decodePosition(message.context))
       answerConfirmedReads(raft)
@@ -76,8 +74,8 @@ const repeatLost = (raft: Raft, peer: Progress): void => {
 
 // --- Proposals ---
 
-const proposeForOther = (raft: Raft, { entries, logTerm }: Message): void => {
-  if (logTerm !== NO_TERM && logTerm !== raft.term) {
+const proposeForOther = (raft: Raft, entries: readonly Entry[], term: Term): void => {
+  if (term !== NO_TERM && term !== raft.term) {
     raft.trace({ kind: 'proposalDropped', reason: 'another term' })
   } else if (raft.transferee === NO_MEMBER || !hold(raft, entries)) {
     proposeAsLeader(raft, entries)
@@ -320,7 +318,7 @@ export const tickLeader = (raft: Raft): void => {
   }
 }
 
-// --- Handing over ---
+// --- Leadership transfer ---
 
 /**
  * Stops taking proposals, brings `target` up to date, then tells it to campaign. Aborted after one election timeout.
@@ -350,7 +348,7 @@ export const resign = (raft: Raft, abstainTicks: number): void => {
 
 const sendTimeoutNow = (raft: Raft): void => {
   const message = raft.newMessage(MessageType.MsgTimeoutNow, raft.transferee)
-  if (raft.isTransferChosen) message.context = CHOSEN_CONTEXT
+  if (raft.isTransferChosen) setChosen(message)
   raft.send(message)
   raft.trace({ kind: 'transfer', target: raft.transferee, phase: 'timeoutNow' })
 }

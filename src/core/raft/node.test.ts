@@ -5,7 +5,6 @@ import { runSeed, seededRandom } from '#support/base.js'
 import type { AppendJob, Ready } from './node.js'
 import { RawNode } from './node.js'
 import { ConfState, Entry, EntryType, HardState, Message, MessageType, Snapshot, SnapshotMetadata } from './pb.js'
-import { BINDS_PROPOSALS } from './replication.js'
 import { DEFAULT_LIMITS } from './settings.js'
 import type { RaftConfig, RaftState } from './settings.js'
 import type { RaftEvent } from './trace.js'
@@ -257,6 +256,16 @@ t.test('a follower confirms its own read only in a term that the leader knows', 
   t.same(asked(3), [MsgHeartbeat, MsgHeartbeat], 'in a later one')
 })
 
+t.test('tells a leader of an earlier term the current one, also without pre-vote and the quorum check', async (t) => {
+  const { node } = leader({ preVote: false, checkQuorum: false })
+  node.step(message(MessageType.MsgHeartbeat, 2, 1))
+  const sent = settle(node).flatMap(({ messages, append }) => [...messages, ...(append?.messagesAfterAppend ?? [])])
+  t.same(
+    sent.map(({ type, to, term }) => [type, to, term]),
+    [[MessageType.MsgAppResp, id(2), term(2)]],
+  )
+})
+
 t.test('ignores malformed and foreign messages', async (t) => {
   const app = { index: index(1), logTerm: term(2) }
   const cases: [string, Message][] = [
@@ -373,7 +382,7 @@ t.test("drops reads beyond the queue's limit and reports them only to the tracer
 t.test('answers an append that only raises the commit index, unless the leader is of quorate', async (t) => {
   for (const [leaderIs, rejectHint, answers] of [
     ['etcd', index(0), 1],
-    ['quorate', BINDS_PROPOSALS, 0],
+    ['quorate', index(1), 0],
   ] as const) {
     const { node } = start([1, 2, 3])
     node.step(message(MessageType.MsgApp, 2, 2, { entries: [entry(1, 2)], rejectHint }))

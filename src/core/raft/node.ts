@@ -15,6 +15,7 @@ import { asV2 } from './config-change.js'
 import { campaign, onOwnVoteDurable, suspect, tickElection } from './candidate.js'
 import { encodeConfChange } from './conf-change-entry.js'
 import { entryBytes } from './entry-bytes.js'
+import { setForwardedTerm } from './dialect.js'
 import { forwardToLeader } from './follower.js'
 import {
   maybeLeaveJoint,
@@ -454,8 +455,8 @@ export class RawNode {
     const message = new Message()
     message.type = type
     message.from = from
-    if (type === MessageType.MsgReadIndex) message.logTerm = this.raft.term
-    else if (type === MessageType.MsgProp) message.logTerm = this.proposalTerm
+    if (type === MessageType.MsgReadIndex) setForwardedTerm(message, this.raft.term)
+    else if (type === MessageType.MsgProp) setForwardedTerm(message, this.proposalTerm)
     message.entries = entries
     return forwardToLeader(this.raft, message) ? 'accepted' : 'dropped'
   }

@@ -97,7 +97,7 @@ export class Raft {
    */
   held: Payload[] = []
   heldBytes = 0
-  /** Follower: the leader of this term takes no proposal of another term (`BINDS_PROPOSALS`). */
+  /** Follower: the leader of this term takes no proposal of another term (dialect.ts). */
   leaderBindsProposals = false
   /** No configuration change may be proposed until this index is applied. */
   pendingConfIndex: Index = NO_INDEX

@@ -11,12 +11,9 @@
 //
 // Rejected: one append in flight per replica. With a single client that is still a message per write and replica.
 
-import { type Index, index as toIndex } from '../../base/index.js'
+import type { Index } from '../../base/index.js'
 import { type Progress, WantsAppend } from './progress.js'
 import type { Raft } from './raft.js'
-
-/** `rejectHint` of a read replica's heartbeat responses. Leaders of etcd and of earlier releases ignore it. */
-export const READ_REPLICA = toIndex(1)
 
 /** Holds back the append that `replica` wants, unless it is due. True when it is held. */
 export const maybeHold = (raft: Raft, replica: Progress): boolean => {

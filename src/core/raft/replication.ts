@@ -2,6 +2,7 @@
 
 import { EMPTY_BYTES, NO_INDEX, index as toIndex } from '../../base/index.js'
 import type { Index, MemberId, Term } from '../../base/index.js'
+import { setLeaderState } from './dialect.js'
 import { MessageType } from './pb.js'
 import type { Entry } from './pb.js'
 import { WantsAppend } from './progress.js'
@@ -12,22 +13,8 @@ import { encodePosition } from './read-index.js'
 import { maybeHold } from './replica-feed.js'
 import { takeStored } from './stored-entries.js'
 
-/**
- * `rejectHint` of a leader's appends and heartbeats, which have no other use for it: this leader takes a forwarded
- * proposal only in the term that the proposal names. A proposal that was forwarded in an earlier term and is not in the
- * log before the first entry of a later one will then never be there, and may be made again. Differs: etcd's leaders
- * take proposals of any age, and so did release 0.1.0.
- */
-export const BINDS_PROPOSALS = toIndex(1)
-
-/**
- * Returns that `rejectHint`, plus the ticks for which this leader has missed a quorum. Its followers count these
- * against their election timeout, so a leader that hears nothing is replaced as soon as one that sends nothing.
- */
-const hintOf = (raft: Raft): Index => {
-  if (!raft.missesQuorum) return BINDS_PROPOSALS
-  return toIndex(BINDS_PROPOSALS + Math.max(0, quorumSilence(raft) - 1))
-}
+/** Followers add these ticks to their election timers, so a leader that hears nothing is replaced like a silent one. */
+const ticksWithoutQuorum = (raft: Raft): number => (raft.missesQuorum ? Math.max(0, quorumSilence(raft) - 1) : 0)
 
 /** Returns the ticks since a quorum was last heard from. */
 export const quorumSilence = ({ members, peers }: Raft): number =>
@@ -75,7 +62,7 @@ const sendHeartbeats = (raft: Raft): void => {
     const message = raft.newMessage(MessageType.MsgHeartbeat, id)
     message.commit = toIndex(Math.min(peer.match, raft.log.committed))
     message.context = context
-    message.rejectHint = hintOf(raft)
+    setLeaderState(message, ticksWithoutQuorum(raft))
     raft.send(message)
   }
 }
@@ -97,7 +84,7 @@ const maybeSendAppend = (raft: Raft, to: MemberId, peer: Progress, evenEmpty: bo
   message.logTerm = prevTerm
   message.entries = entries
   message.commit = raft.log.committed
-  message.rejectHint = hintOf(raft)
+  setLeaderState(message, ticksWithoutQuorum(raft))
   raft.send(message)
   peer.sent(entries.length, payloadBytes(entries))
   peer.paused ||= isBareProbe

@@ -79,8 +79,8 @@ export class EtcdLinks implements PeerEvents, EndpointOwner, LinkOwner {
 
   /** Sends one message to an etcd member. */
   send(message: raftpb.Message): void {
-    // A proposal that is bound to a term is for a quorate leader that etcd has replaced: etcd would pass it on to a
-    // leader of any term, and its owner makes it again.
+    // A proposal that is bound to a term (core/raft/dialect.ts) is for a quorate leader that etcd has replaced: etcd
+    // would pass it on to a leader of any term, and its owner makes it again.
     const isBound = isProposal(message.type) && message.logTerm !== NO_TERM
     if (isBound || !isForLanes(message.type)) return
     this.#peers.get(message.to)?.send(message)

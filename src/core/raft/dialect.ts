@@ -1,0 +1,51 @@
+// Values that quorate adds to etcd's Raft messages. Each travels in a field that etcd leaves unused in that type of
+// message, so the bytes stay etcd's. docs/internals/raft.md gives the argument and the test of each.
+//
+//   message                            field        value
+//   MsgApp, MsgHeartbeat               rejectHint   1 + the ticks for which the leader has missed a quorum
+//   MsgHeartbeatResp                   rejectHint   1 from a read replica
+//   (pre-)vote requests and refusals   commit       the sender's commit index
+//                                      rejectHint   the term of that entry
+//   MsgProp, MsgReadIndex              logTerm      the term in which the sender forwarded it
+//   MsgTimeoutNow                      context      "Chosen" if an operator asked for the transfer
+//
+// etcd sends 0 or nothing there, which always means "no statement". Other files use `rejectHint` only in etcd's sense.
+
+import { type Index, type Term, equalBytes, index as toIndex, term as toTerm } from '../../base/index.js'
+import type { Message } from './pb.js'
+
+export function setLeaderState(message: Message, ticksWithoutQuorum: number): void {
+  message.rejectHint = toIndex(1 + ticksWithoutQuorum)
+}
+
+/** Whether the sender takes a forwarded proposal only in the term that it names. Release 0.1.0 and etcd do not. */
+export const bindsProposals = ({ rejectHint }: Message): boolean => rejectHint >= 1
+export const ticksWithoutQuorumOf = ({ rejectHint }: Message): number => Math.max(0, rejectHint - 1)
+
+export function setFromReadReplica(response: Message): void {
+  response.rejectHint = toIndex(1)
+}
+
+export const isFromReadReplica = ({ rejectHint }: Message): boolean => rejectHint === 1
+
+export function setCommitted(vote: Message, index: Index, term: Term): void {
+  vote.commit = index
+  vote.rejectHint = toIndex(term)
+}
+
+export const committedTermOf = ({ rejectHint }: Message): Term => toTerm(rejectHint)
+
+export function setForwardedTerm(message: Message, term: Term): void {
+  message.logTerm = term
+}
+
+/** NO_TERM: a leader of any term may take the proposal, and the read needs a round of heartbeats. */
+export const forwardedTermOf = ({ logTerm }: Message): Term => logTerm
+
+const CHOSEN: Uint8Array = Buffer.from('Chosen', 'latin1')
+
+export function setChosen(timeoutNow: Message): void {
+  timeoutNow.context = CHOSEN
+}
+
+export const isChosenByOperator = ({ context }: Message): boolean => equalBytes(context, CHOSEN)
