@@ -27,20 +27,20 @@ export class PeerUnavailable extends Error {
   }
 }
 
-/** See `Beat` in proto/quoratepeer. */
-export interface Beat {
+/** Measures the link between two voters. `Beat` in proto/quoratepeer describes the fields. */
+export interface LinkProbe {
   readonly seq: number
   readonly echo: number
-  readonly urge: number
+  readonly hopLimit: number
   readonly linkedIds: readonly MemberId[]
   readonly cleanIds: readonly MemberId[]
   readonly declines: boolean
   readonly hasPaused: boolean
   readonly lagMs: number
   readonly isSlow: boolean
-  readonly movedTerm: number
-  readonly restMs: number
-  readonly restedMs: number
+  readonly transferTerm: number
+  readonly cooldownMs: number
+  readonly sinceTransferMs: number
 }
 
 /** The settings of a voter that decide its place in the order of succession. */
@@ -67,13 +67,13 @@ export interface PeerNetwork<Message> {
   isEtcd(id: MemberId): boolean
   /**
    * False for a member that is known not to take part in fast failover: etcd, an earlier release, or one that has it
-   * turned off. Missing, like `sendBeat`, in networks without it.
+   * turned off. Missing, like `sendProbe`, in networks without it.
    */
   failsOverFast?(id: MemberId): boolean
   /** Returns the rank from a member's last handshake, if any. Releases before 0.5.0 announce zeros. */
   rankOf?(id: MemberId): Rank | undefined
-  /** Sends a beat ahead of the waiting messages. It may be lost, or replaced by the next. */
-  sendBeat?(to: MemberId, beat: Beat): void
+  /** Sends a probe ahead of the waiting messages. It may be lost, or replaced by the next. */
+  sendProbe?(to: MemberId, probe: LinkProbe): void
   /** Server version that an etcd member gave when a stream from or to it last opened. */
   etcdVersionOf?(id: MemberId): string | undefined
   /**
@@ -105,7 +105,7 @@ export interface PeerReceiver<Message> {
    * closed before the handshake, or meets another process. Silence is never reported.
    */
   onGone?(id: MemberId): void
-  onBeat?(from: MemberId, beat: Beat): void
+  onProbe?(from: MemberId, probe: LinkProbe): void
   /** Called when another member of this cluster reports that this member was removed for good. */
   onRemoved(): void
   /**

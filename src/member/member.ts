@@ -4,7 +4,7 @@
 import { type AppliedPoint, NEWEST_RELEASE } from '../core/apply/index.js'
 import { type ClusterId, type Index, type MemberId, NO_MEMBER, type Term } from '../base/index.js'
 import {
-  type Beat,
+  type LinkProbe,
   type Caller,
   Code,
   MEMBER,
@@ -414,8 +414,8 @@ export class Member implements MemberApi {
     this.#loop.driver.reportGone(id)
   }
 
-  onBeat(from: MemberId, beat: Beat): void {
-    this.#loop.placement.onBeat(from, beat)
+  onProbe(from: MemberId, probe: LinkProbe): void {
+    this.#loop.placement.onProbe(from, probe)
   }
 
   /** Prepares the store for a snapshot that is about to arrive. */

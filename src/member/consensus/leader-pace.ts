@@ -2,7 +2,7 @@
 // written, so its reads would wait longer and longer.
 //
 // While the leader's log or store is behind, proposals wait: its own in the proposer, forwarded ones here. To consensus
-// that is a slow network. A leader that stays behind hands over (placement/policy.ts).
+// that is a slow network. A leader that stays behind transfers its leadership (placement/policy.ts).
 //
 // The log is probed with one entry at a time. Each tick of a probe is spent waiting either for the quorum, or for this
 // disk alone. Only the second kind counts against the leader, so disks that are all slow move no leadership.

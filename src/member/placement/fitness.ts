@@ -6,8 +6,8 @@ import type { GaugeTicks } from './link-gauge.js'
 
 /** Part of their period by which ticks may be late on average. Full load on a core of its own stays below it. */
 const LATE_PART = 1 / 10
-/** Weight of the last probe in the share of slow ones. Three in a row change the verdict. */
-const PROBE_WEIGHT = 1 / 4
+/** Weight of the last sample in the share of slow ones. Three in a row change the verdict. */
+const SAMPLE_WEIGHT = 1 / 4
 
 export class Fitness {
   readonly #node: Pick<RawNode, 'lastIndex' | 'stable' | 'committed' | 'applied'>
@@ -22,9 +22,9 @@ export class Fitness {
   /** Indexes that must become durable and be applied, and the tick at which they were taken. */
   #written: Index = NO_INDEX
   #committed: Index = NO_INDEX
-  #probedTick = 0
-  /** Whether the probe has a new entry, and the moving share of such entries that were not durable a tick later. */
-  #isProbeNew = false
+  #sampledTick = 0
+  /** Whether the sample has a new entry, and the moving share of such entries that were not durable a tick later. */
+  #isSampleNew = false
   #slowShare = 0
   /** Longest waits in the current period of `memory` ticks, and in the one before. */
   #lagTicks = 0
@@ -45,7 +45,7 @@ export class Fitness {
     return this.#ticks - this.#pausedTick <= 1
   }
 
-  /** Many short stalls count too: a process that lacks CPU reads a beat only several turns after its arrival. */
+  /** Many short stalls count too: a process that lacks CPU reads a probe only several turns after its arrival. */
   get hasPaused(): boolean {
     return this.#ticks - this.#laggedTick <= this.#limits.memory
   }
@@ -65,17 +65,17 @@ export class Fitness {
     this.#countLateness(Math.max(0, nowMs - (this.#tickedMs ?? nowMs) - this.#tickMs))
     this.#tickedMs = nowMs
     if (this.#ticks % this.#limits.memory === 0) [this.#earlierLagTicks, this.#lagTicks] = [this.#lagTicks, 0]
-    // A new leader may have replaced the probed entry by fewer.
+    // A new leader may have replaced the sampled entry by fewer.
     const isDurable = node.stable >= Math.min(this.#written, node.lastIndex)
-    if (this.#isProbeNew) this.#slowShare += PROBE_WEIGHT * (Number(!isDurable) - this.#slowShare)
-    this.#isProbeNew = false
+    if (this.#isSampleNew) this.#slowShare += SAMPLE_WEIGHT * (Number(!isDurable) - this.#slowShare)
+    this.#isSampleNew = false
     if (isDurable && node.applied >= this.#committed) {
-      this.#isProbeNew = node.lastIndex !== this.#written
+      this.#isSampleNew = node.lastIndex !== this.#written
       this.#written = node.lastIndex
       this.#committed = node.committed
-      this.#probedTick = this.#ticks
+      this.#sampledTick = this.#ticks
     }
-    this.#lagTicks = Math.max(this.#lagTicks, this.#ticks - this.#probedTick)
+    this.#lagTicks = Math.max(this.#lagTicks, this.#ticks - this.#sampledTick)
   }
 
   #countLateness(lateMs: number): void {

@@ -1,4 +1,4 @@
-// Grades one link by the echoes of its beats. Only gaps between echoes count, so a long but even round trip is clean.
+// Grades one link by the echoes of its probes. Only gaps between echoes count, so a long but even round trip is clean.
 
 /** Between `clean` and `lossy` lies a wide margin, so that two members do not judge one link in opposite ways. */
 export type LinkGrade = 'clean' | 'unsure' | 'lossy' | 'down'

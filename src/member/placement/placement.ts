@@ -3,23 +3,23 @@
 import { type MemberId, NO_MEMBER, NO_TERM, type Term } from '../../base/index.js'
 import type { Membership } from '../../core/apply/index.js'
 import { EQUAL_RANK, type RaftEvent } from '../../core/raft/index.js'
-import type { Beat, Clock, PeerNetwork, Rank } from '../../env/index.js'
+import type { LinkProbe, Clock, PeerNetwork, Rank } from '../../env/index.js'
 import type { DiskFault, LeaderPace } from '../consensus/leader-pace.js'
 import type { RaftDriver } from '../consensus/raft-driver.js'
-import { Beats } from './beats.js'
+import { Probes } from './probes.js'
 import { Fitness } from './fitness.js'
 import type { GaugeTicks } from './link-gauge.js'
-import { type HandOver, type Voter, badLinksOf, decide } from './policy.js'
+import { type Transfer, type Voter, badLinksOf, decide } from './policy.js'
 import { Preference } from './preference.js'
 import { PlacementReport, type ReportParts } from './report.js'
-import { Rest } from './rest.js'
+import { Cooldown } from './cooldown.js'
 
 /** A gap is a stall from this many ticks on, but never below TCP's first retransmission. */
 const STALL_TICKS = 3
 const STALL_MS_MIN = 250
 /** Multiple of the time until a link is down for which its stalls are remembered. */
 const MEMORY_DOWNS = 10
-/** Election timeouts for which a member counts as slow after a hand-over because of its disk. */
+/** Election timeouts for which a member counts as slow after a transfer because of its disk. */
 const SLOW_ELECTIONS = 600
 /** Election timeouts that a leader leaves to the others when it resigns. */
 const ABSTAIN_ELECTIONS = 3
@@ -36,7 +36,7 @@ export interface PlacementParts extends ReportParts {
   readonly driver: Pick<RaftDriver, 'node' | 'transferLeader' | 'resign'>
   readonly pace: Pick<LeaderPace, 'tick' | 'isStrained'>
   readonly membership: Pick<Membership, 'members' | 'get'>
-  readonly network: Pick<PeerNetwork<never>, 'activeSinceMs' | 'failsOverFast' | 'rankOf' | 'sendBeat'>
+  readonly network: Pick<PeerNetwork<never>, 'activeSinceMs' | 'failsOverFast' | 'rankOf' | 'sendProbe'>
   readonly clock: Pick<Clock, 'monotonicMs'>
 }
 
@@ -45,9 +45,9 @@ export class Placement {
   readonly #parts: PlacementParts
   readonly #limits: GaugeTicks
   readonly #electionMs: number
-  readonly #beats: Beats
+  readonly #probes: Probes
   readonly #fitness: Fitness
-  readonly #rest: Rest
+  readonly #cooldown: Cooldown
   readonly #preference: Preference
   readonly #rank: Rank
   readonly #report: PlacementReport
@@ -57,12 +57,12 @@ export class Placement {
   /** The other voters. */
   #voters: readonly MemberId[] = []
   #ticks = 0
-  /** Ticks for which the links or a priority have called for a hand-over. */
+  /** Ticks for which the links or a priority have called for a transfer. */
   #betterTicks = 0
   /** The commit index at the last two multiples of twice the election timeout. */
   #commits: readonly [number, number] = [0, 0]
-  /** The hand-over that consensus carries out. */
-  #running: HandOver | undefined
+  /** The transfer that consensus carries out. */
+  #running: Transfer | undefined
   #slowUntilMs = -Infinity
   #term: Term = NO_TERM
   #lastLeader: MemberId = NO_MEMBER
@@ -76,9 +76,9 @@ export class Placement {
     this.#parts = parts
     this.#limits = { stall, down, memory: MEMORY_DOWNS * down }
     this.#electionMs = electionTicks * heartbeatMs
-    this.#beats = new Beats(this.#limits)
+    this.#probes = new Probes(this.#limits)
     this.#fitness = new Fitness(parts.driver.node, this.#limits, heartbeatMs)
-    this.#rest = new Rest(this.#electionMs)
+    this.#cooldown = new Cooldown(this.#electionMs)
     this.#preference = new Preference(this.#electionMs)
     this.#rank = { priority: options.leaderPriority ?? 0, electionMs: this.#electionMs }
     this.#report = new PlacementReport(parts.driver.node.id, parts)
@@ -115,10 +115,10 @@ export class Placement {
     return this.#isLinked(id) || this.#isReachedByOther(id)
   }
 
-  onBeat(from: MemberId, beat: Beat): void {
+  onProbe(from: MemberId, probe: LinkProbe): void {
     if (!this.#isOn || !this.#voters.includes(from)) return
-    this.#beats.onBeat(from, beat)
-    this.#rest.learn(beat, this.#parts.clock.monotonicMs())
+    this.#probes.onProbe(from, probe)
+    this.#cooldown.learn(probe, this.#parts.clock.monotonicMs())
   }
 
   onEvent(event: RaftEvent): void {
@@ -162,11 +162,11 @@ export class Placement {
     const mayRemove = this.#options.removeAfterMs > 0 && others.some(({ id }) => !this.#isLinked(id))
     const isOutranked = this.#voters.some((id) => this.#isPreferred(id, nowMs))
     if (disk !== undefined || pace.isStrained || mayRemove || isOutranked || this.#voters.some(misses))
-      this.#beats.want()
+      this.#probes.want()
     const isVoter = membership.get(node.id)?.isLearner === false
-    this.#beats.tick(this.#isOn && isVoter ? this.#voters : [], this.#fitness.isPausing)
+    this.#probes.tick(this.#isOn && isVoter ? this.#voters : [], this.#fitness.isPausing)
 
-    const mayDecide = node.role === 'leader' && (disk !== undefined || this.#beats.isRunning)
+    const mayDecide = node.role === 'leader' && (disk !== undefined || this.#probes.isRunning)
     const voters = mayDecide ? this.#describeVoters(nowMs) : []
     const isRunning = ({ id, link }: Voter): boolean => link === 'lossy' || this.#isReachedByOther(id)
     const bad = badLinksOf(voters, this.#fitness.hasPaused).filter(isRunning)
@@ -174,18 +174,18 @@ export class Placement {
     else if (!mayDecide || isStopping || node.transferee !== NO_MEMBER) this.#betterTicks = 0
     else this.#decide(voters, disk, nowMs)
     this.#report.onLinks(bad)
-    if (this.#beats.isRunning) this.#sendBeats(others, isStopping, nowMs)
+    if (this.#probes.isRunning) this.#sendProbes(others, isStopping, nowMs)
   }
 
   #describeVoters(nowMs: number): Voter[] {
     const { progress } = this.#parts.driver.node.status()
     return this.#voters.map((id) => ({
       id,
-      link: this.#beats.gradeOf(id),
+      link: this.#probes.gradeOf(id),
       match: progress.find((peer) => peer.id === id)?.match ?? 0,
       rank: this.rankOf(id),
       isPreferred: this.#isPreferred(id, nowMs),
-      view: this.#beats.viewOf(id),
+      view: this.#probes.viewOf(id),
     }))
   }
 
@@ -200,7 +200,7 @@ export class Placement {
   #decide(voters: readonly Voter[], disk: DiskFault | undefined, nowMs: number): void {
     const { driver } = this.#parts
     const { hasPaused, isSlow } = this.#fitness
-    const handOver = decide({
+    const transfer = decide({
       voters,
       hasPaused,
       isSlow,
@@ -209,19 +209,19 @@ export class Placement {
       lagMsMax: Math.max(this.#limits.stall * this.#options.heartbeatMs, this.#fitness.lagMs),
       disk,
       wasSlow: nowMs < this.#slowUntilMs,
-      isResting: !this.#rest.isOver(nowMs),
+      isInCooldown: !this.#cooldown.isOver(nowMs),
     })
-    this.#betterTicks = handOver === undefined ? 0 : this.#betterTicks + 1
-    if (handOver === undefined || (!isForDisk(handOver) && this.#betterTicks < this.#limits.stall)) return
+    this.#betterTicks = transfer === undefined ? 0 : this.#betterTicks + 1
+    if (transfer === undefined || (!isForDisk(transfer) && this.#betterTicks < this.#limits.stall)) return
     this.#betterTicks = 0
-    this.#running = handOver
-    if (this.#isOn && handOver.cause !== 'priority') this.#rest.begin(driver.node.term, nowMs)
-    this.#report.onHandOver(handOver, badLinksOf(voters, hasPaused))
-    driver.transferLeader(handOver.target)
+    this.#running = transfer
+    if (this.#isOn && transfer.cause !== 'priority') this.#cooldown.begin(driver.node.term, nowMs)
+    this.#report.onTransfer(transfer, badLinksOf(voters, hasPaused))
+    driver.transferLeader(transfer.target)
   }
 
   /** Consensus gives a transfer up after an election timeout; a bad link may well take longer. */
-  #follow({ target, cause, mayResign }: HandOver, nowMs: number): void {
+  #follow({ target, cause, mayResign }: Transfer, nowMs: number): void {
     const { driver } = this.#parts
     if (driver.node.transferee === target) return
     this.#running = undefined
@@ -232,16 +232,16 @@ export class Placement {
     driver.resign(ABSTAIN_ELECTIONS * this.#options.electionTicks)
   }
 
-  #sendBeats(others: readonly { readonly id: MemberId }[], isStopping: boolean, nowMs: number): void {
-    const beats = this.#beats.toSend({
-      ...this.#rest.told(nowMs),
+  #sendProbes(others: readonly { readonly id: MemberId }[], isStopping: boolean, nowMs: number): void {
+    const probes = this.#probes.toSend({
+      ...this.#cooldown.told(nowMs),
       linkedIds: others.map(({ id }) => id).filter((id) => this.#isLinked(id)),
       declines: isStopping || nowMs < this.#slowUntilMs,
       hasPaused: this.#fitness.hasPaused,
       lagMs: this.#fitness.lagMs,
       isSlow: this.#fitness.isSlow,
     })
-    for (const [id, beat] of beats) this.#parts.network.sendBeat?.(id, beat)
+    for (const [id, probe] of probes) this.#parts.network.sendProbe?.(id, probe)
   }
 
   #isLinked(id: MemberId): boolean {
@@ -249,8 +249,8 @@ export class Placement {
   }
 
   #isReachedByOther(id: MemberId): boolean {
-    return this.#voters.some((voter) => this.#beats.viewOf(voter)?.linkedIds.includes(id) === true)
+    return this.#voters.some((voter) => this.#probes.viewOf(voter)?.linkedIds.includes(id) === true)
   }
 }
 
-const isForDisk = ({ cause }: HandOver): boolean => cause !== 'links' && cause !== 'priority'
+const isForDisk = ({ cause }: Transfer): boolean => cause !== 'links' && cause !== 'priority'

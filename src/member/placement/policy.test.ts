@@ -4,7 +4,7 @@ import type { LinkGrade } from './link-gauge.js'
 import { type Situation, type Voter, decide } from './policy.js'
 
 const id = (n: number) => memberId(BigInt(n))
-/** The leader is 1. Without `clean` the voter sends no beats. */
+/** The leader is 1. Without `clean` the voter sends no probes. */
 const voter = (n: number, link: LinkGrade, clean?: number[], view = {}, match = 10): Voter => ({
   id: id(n),
   link,
@@ -19,7 +19,7 @@ const CALM = {
   lagMsMax: 300,
   disk: undefined,
   wasSlow: false,
-  isResting: false,
+  isInCooldown: false,
   hasPaused: false,
   isSlow: false,
 }
@@ -51,7 +51,7 @@ t.test('links', async (t) => {
   const lossy = [voter(2, 'lossy', [3]), voter(3, 'lossy', [2])]
   t.equal(targetOf(lossy, { hasPaused: true }), 0, 'the leader stalls')
   t.equal(targetOf(cut(), { hasPaused: true }), 3, 'a cut link counts against a leader that stalls')
-  t.equal(targetOf(cut(), { isResting: true }), 0, 'the cluster rests')
+  t.equal(targetOf(cut(), { isInCooldown: true }), 0, 'the cluster rests')
   const needsLeader = [voter(2, 'down'), voter(3, 'down'), voter(4, 'lossy', []), voter(5, 'clean', [1, 2])]
   t.match(decide({ ...CALM, voters: needsLeader }), { target: id(5), mayResign: false })
 })
@@ -60,10 +60,10 @@ t.test('disks', async (t) => {
   const slow = { disk: 'the log is far slower than that of the followers' } as const
   const hung = { disk: 'a write of the log hangs' } as const
   const silent = [voter(2, 'unsure', undefined, {}, 9), voter(3, 'unsure')]
-  t.equal(targetOf(silent, slow), 3, 'without beats: a voter that is up to date')
-  t.same([targetOf(silent, { ...slow, wasSlow: true }), targetOf(silent, { ...slow, isResting: true })], [0, 0])
+  t.equal(targetOf(silent, slow), 3, 'without probes: a voter that is up to date')
+  t.same([targetOf(silent, { ...slow, wasSlow: true }), targetOf(silent, { ...slow, isInCooldown: true })], [0, 0])
   t.equal(targetOf(silent, { disk: 'a write of the store hangs', wasSlow: true }), 0)
-  t.equal(targetOf(silent, { ...hung, wasSlow: true, isResting: true }), 3)
+  t.equal(targetOf(silent, { ...hung, wasSlow: true, isInCooldown: true }), 3)
   const worse = [voter(2, 'clean', [1]), voter(3, 'clean', [1])]
   t.same([targetOf(worse, slow), targetOf(worse, hung)], [0, 2], 'only a hung disk is worse than a cut link')
   const oneSlow = [voter(2, 'clean', [1, 3], { declines: true }), voter(3, 'clean', [1, 2])]
@@ -82,7 +82,7 @@ t.test('priorities', async (t) => {
   t.equal(targetOf([preferred(other, 2), best()[1]!]), 2, 'the highest')
   t.equal(targetOf([voter(2, 'down'), preferred(voter(3, 'clean', [1]))]), 3, 'another member is down')
   t.equal(targetOf(best({ isSlow: true }), { isSlow: true }), 3, 'all disks are slow')
-  t.equal(targetOf(best(), { isResting: true }), 0, 'after a hand-over for another cause')
+  t.equal(targetOf(best(), { isInCooldown: true }), 0, 'after a transfer for another cause')
   const stays: Record<string, Voter[]> = {
     'it has a bad link': [other, preferred(voter(3, 'clean', [1]))],
     'its disk is slow': best({ isSlow: true }),

@@ -1,4 +1,4 @@
-// Decides whether a leader hands over, and to whom: because of its disk, its links, or the priority of another voter
+// Decides whether a leader transfers its leadership, and to whom: because of its disk, its links, or the priority of another voter
 // (design note 28).
 //
 // The comparison of links leans towards staying. Of the leader's own, only those count against it that are clearly bad.
@@ -6,7 +6,7 @@
 
 import type { MemberId } from '../../base/index.js'
 import { compareRanks } from '../../core/raft/index.js'
-import type { Beat, Rank } from '../../env/index.js'
+import type { LinkProbe, Rank } from '../../env/index.js'
 import { quorumOf } from '../consensus/connectivity.js'
 import type { DiskFault } from '../consensus/leader-pace.js'
 import type { LinkGrade } from './link-gauge.js'
@@ -19,8 +19,8 @@ export interface Voter {
   readonly rank: Rank
   /** Whether it has a higher priority than the leader, and may get the leadership for it now. */
   readonly isPreferred: boolean
-  /** Undefined while it sends no beats. */
-  readonly view: Pick<Beat, 'cleanIds' | 'declines' | 'hasPaused' | 'lagMs' | 'isSlow'> | undefined
+  /** Undefined while it sends no probes. */
+  readonly view: Pick<LinkProbe, 'cleanIds' | 'declines' | 'hasPaused' | 'lagMs' | 'isSlow'> | undefined
 }
 
 export interface Situation {
@@ -35,24 +35,24 @@ export interface Situation {
   /** Longest `lagMs` of a successor. */
   readonly lagMsMax: number
   readonly disk: DiskFault | undefined
-  /** Whether this member has handed over because of its disk of late. */
+  /** Whether this member has transferred its leadership because of its disk of late. */
   readonly wasSlow: boolean
-  /** Whether the cluster's pause after the last hand-over still lasts. */
-  readonly isResting: boolean
+  /** Whether the cluster's cooldown after the last transfer still lasts. */
+  readonly isInCooldown: boolean
 }
 
-export interface HandOver {
+export interface Transfer {
   readonly target: MemberId
   readonly cause: DiskFault | 'links' | 'priority'
-  /** Whether the target has a quorum without this leader, which may then step down if the hand-over fails. */
+  /** Whether the target has a quorum without this leader, which may then step down if the transfer fails. */
   readonly mayResign: boolean
 }
 
-export function decide(situation: Situation): HandOver | undefined {
-  const { disk, wasSlow, isResting } = situation
+export function decide(situation: Situation): Transfer | undefined {
+  const { disk, wasSlow, isInCooldown } = situation
   const isHung = disk === 'a write of the log hangs' || (disk === 'a write of the store hangs' && !wasSlow)
   if (isHung) return forHungDisk(situation, disk)
-  if (isResting) return undefined
+  if (isInCooldown) return undefined
   const forDisk = disk === undefined || wasSlow ? undefined : forSlowDisk(situation, disk)
   return forDisk ?? forLinks(situation) ?? forPriority(situation)
 }
@@ -62,13 +62,13 @@ export const badLinksOf = (voters: readonly Voter[], hasPaused: boolean): Voter[
   voters.filter(({ link, view }) => link === 'down' || (link === 'lossy' && !hasPaused && view?.hasPaused !== true))
 
 /** A leader that cannot write serves nobody, so any voter that is up to date is better. */
-function forHungDisk(situation: Situation, cause: DiskFault): HandOver | undefined {
+function forHungDisk(situation: Situation, cause: DiskFault): Transfer | undefined {
   const current = ranked(situation).filter(({ match }) => match >= situation.committed)
   const target = current.find((voter) => isFit(voter, situation)) ?? current[0]
   return target && { target: target.id, cause, mayResign: false }
 }
 
-function forSlowDisk(situation: Situation, cause: DiskFault): HandOver | undefined {
+function forSlowDisk(situation: Situation, cause: DiskFault): Transfer | undefined {
   const { voters, committed } = situation
   const doubtful = voters.filter(({ link }) => link !== 'clean').length
   const isBetter = (voter: Voter): boolean =>
@@ -77,7 +77,7 @@ function forSlowDisk(situation: Situation, cause: DiskFault): HandOver | undefin
   return target && { target: target.id, cause, mayResign: false }
 }
 
-function forLinks(situation: Situation): HandOver | undefined {
+function forLinks(situation: Situation): Transfer | undefined {
   const { voters, hasPaused, earlierCommitted } = situation
   const quorum = quorumOf(voters.length + 1)
   const bad = badLinksOf(voters, hasPaused)
@@ -94,8 +94,8 @@ function forLinks(situation: Situation): HandOver | undefined {
   return { target: target.id, cause: 'links', mayResign: followers.length + 1 >= quorum }
 }
 
-/** Links and disks come first: the successor must serve no worse, or it would have to hand the leadership back. */
-function forPriority(situation: Situation): HandOver | undefined {
+/** Links and disks come first: the successor must serve no worse, or it would have to transfer the leadership back. */
+function forPriority(situation: Situation): Transfer | undefined {
   const { voters, earlierCommitted, isSlow } = situation
   const down = voters.filter(({ link }) => link === 'down').length
   const isHealthy = (voter: Voter): boolean =>

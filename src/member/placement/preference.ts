@@ -2,11 +2,11 @@
 //
 // Each change of leader restarts all leases, so a preferred member that keeps failing must get it ever more rarely. The
 // time that it must have run doubles whenever it loses the leadership or fails to take it. Every member keeps its own
-// count, since it sees the changes of leader itself. This wait is apart from the rest between hand-overs, which would
-// otherwise delay a hand-over from bad links.
+// count, since it sees the changes of leader itself. This wait is apart from the cooldown between transfers, which would
+// otherwise delay a transfer from bad links.
 
 import type { MemberId } from '../../base/index.js'
-import { FIRST_REST, LONGEST_REST } from './rest.js'
+import { FIRST_COOLDOWN, LONGEST_COOLDOWN } from './cooldown.js'
 
 interface Failures {
   readonly count: number
@@ -24,15 +24,15 @@ export class Preference {
 
   onFailed(id: MemberId, nowMs: number): void {
     for (const [each, { lastMs }] of this.#failures)
-      if (nowMs - lastMs > LONGEST_REST * this.#electionMs) this.#failures.delete(each)
+      if (nowMs - lastMs > LONGEST_COOLDOWN * this.#electionMs) this.#failures.delete(each)
     this.#failures.set(id, { count: (this.#failures.get(id)?.count ?? 0) + 1, lastMs: nowMs })
   }
 
   /** `linkedMs`: time since which the member has been connected without a break. */
   isDue(id: MemberId, linkedMs: number, nowMs: number): boolean {
     const { count = 0, lastMs = -Infinity } = this.#failures.get(id) ?? {}
-    const isForgotten = nowMs - lastMs > LONGEST_REST * this.#electionMs
-    const elections = isForgotten ? FIRST_REST : Math.min(FIRST_REST * 2 ** count, LONGEST_REST)
+    const isForgotten = nowMs - lastMs > LONGEST_COOLDOWN * this.#electionMs
+    const elections = isForgotten ? FIRST_COOLDOWN : Math.min(FIRST_COOLDOWN * 2 ** count, LONGEST_COOLDOWN)
     return nowMs - Math.max(linkedMs, lastMs) >= elections * this.#electionMs
   }
 }

@@ -5,7 +5,7 @@ import { type MemberId, type Term, hexId } from '../../base/index.js'
 import type { Membership } from '../../core/apply/index.js'
 import type { SuspicionCause } from '../../core/raft/index.js'
 import type { EventHistory, Gauge, LabelledMetrics, Logger } from '../../env/index.js'
-import type { HandOver, Voter } from './policy.js'
+import type { Transfer, Voter } from './policy.js'
 
 export interface ReportParts {
   readonly membership: Pick<Membership, 'get'>
@@ -44,7 +44,7 @@ export class PlacementReport {
     else eventHistory.did('took over from a leader that had fallen silent', fields)
   }
 
-  onHandOver({ target, cause }: HandOver, bad: readonly Voter[]): void {
+  onTransfer({ target, cause }: Transfer, bad: readonly Voter[]): void {
     const { logger, eventHistory } = this.#parts
     const to = this.#nameOf(target)
     if (cause === 'priority') return eventHistory.did('handing over to a member of higher priority', { to })

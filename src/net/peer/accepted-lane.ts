@@ -80,7 +80,7 @@ export class AcceptedLane implements StreamHandler<ReceivedFrame>, BatchSource, 
     } else if (frame instanceof ReceivedBatch) this.#onBatch(frame, this.#instruments)
     else if (frame.ping !== undefined) this.#onPing(frame.ping)
     else if (frame.traces !== undefined) this.#onTraces(frame.traces)
-    else if (frame.beat !== undefined) this.#onBeat(frame.beat)
+    else if (frame.beat !== undefined) this.#onProbe(frame.beat)
     else if (frame.hello !== undefined) this.#refuse('a second hello')
     else if (frame.goAway !== undefined) this.#leave(() => this.#call.end())
   }
@@ -167,9 +167,10 @@ export class AcceptedLane implements StreamHandler<ReceivedFrame>, BatchSource, 
     if (onTraced !== undefined) for (const request of requests) onTraced(request)
   }
 
-  #onBeat(beat: quoratepeer.Beat): void {
-    const isSmall = Math.max(beat.linkedIds.length, beat.cleanIds.length) <= PEER_LIMITS.beatMembers
-    if (isSmall) this.#inbox.onBeat(this.from, beat)
+  #onProbe({ urge, movedTerm, restMs, restedMs, ...probe }: quoratepeer.Beat): void {
+    const isSmall = Math.max(probe.linkedIds.length, probe.cleanIds.length) <= PEER_LIMITS.probeMembers
+    const renamed = { hopLimit: urge, transferTerm: movedTerm, cooldownMs: restMs, sinceTransferMs: restedMs }
+    if (isSmall) this.#inbox.onProbe(this.from, { ...probe, ...renamed })
   }
 
   #onPing({ nonce }: quoratepeer.Ping): void {

@@ -8,7 +8,7 @@
 // A protobuf message may have its fields in any order. With the entries last they are one run of bytes, which is
 // encoded once for all members that get the same entries.
 
-import type { Beat, Codec } from '../../env/index.js'
+import type { LinkProbe, Codec } from '../../env/index.js'
 import {
   DEPTH_MARGIN,
   DEPTH_MAX,
@@ -228,9 +228,16 @@ export const helloFrame = (hello: quoratepeer.Hello): Uint8Array => laneFrame({ 
 export const tracesFrame = (requests: quoratepeer.TracedRequest[]): Uint8Array =>
   laneFrame({ traces: messageOf(quoratepeer.Traces, { requests }) })
 
-export const beatFrame = (beat: Beat): Uint8Array =>
-  laneFrame({
-    beat: messageOf(quoratepeer.Beat, { ...beat, linkedIds: [...beat.linkedIds], cleanIds: [...beat.cleanIds] }),
-  })
+export const probeFrame = ({
+  hopLimit,
+  transferTerm,
+  cooldownMs,
+  sinceTransferMs,
+  ...probe
+}: LinkProbe): Uint8Array => {
+  const renamed = { urge: hopLimit, movedTerm: transferTerm, restMs: cooldownMs, restedMs: sinceTransferMs }
+  const lists = { linkedIds: [...probe.linkedIds], cleanIds: [...probe.cleanIds] }
+  return laneFrame({ beat: messageOf(quoratepeer.Beat, { ...probe, ...renamed, ...lists }) })
+}
 
 export const pingFrame = (nonce: bigint): Uint8Array => laneFrame({ ping: messageOf(quoratepeer.Ping, { nonce }) })

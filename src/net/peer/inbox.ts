@@ -5,7 +5,7 @@
 
 import { type MemberId, RingQueue } from '../../base/index.js'
 import {
-  type Beat,
+  type LinkProbe,
   type Clock,
   type PeerReceiver,
   type Scheduler,
@@ -77,9 +77,9 @@ export class Inbox {
     this.#schedule()
   }
 
-  /** A beat measures its link, so it waits for nothing. */
-  onBeat(from: MemberId, beat: Beat): void {
-    this.#receiver?.onBeat?.(from, beat)
+  /** A probe measures its link, so it waits for nothing. */
+  onProbe(from: MemberId, probe: LinkProbe): void {
+    this.#receiver?.onProbe?.(from, probe)
   }
 
   /** Runs after the current callback: a turn later, responses would leave two turns later. */

@@ -11,14 +11,14 @@
 // were dropped.
 
 import { type MemberId, hexId, errorText } from '../../base/index.js'
-import type { Beat, Timer } from '../../env/index.js'
+import type { LinkProbe, Timer } from '../../env/index.js'
 import { quoratepeer, type raftpb } from '../../proto/index.js'
 import { DialedCallback } from './callback.js'
 import { COMPLAIN_AGAIN_MS } from './complaints.js'
 import type { NetworkHooks, PeerContext, Route } from './context.js'
 import { type CallListener, DialedCall } from './dialed-call.js'
 import type { DialedChannel } from './dialed-channel.js'
-import { beatFrame, creditOf, helloFrame, isHuge, pingFrame, tracesFrame } from './frames.js'
+import { probeFrame, creditOf, helloFrame, isHuge, pingFrame, tracesFrame } from './frames.js'
 import { PeerCode, codeText } from './handshake.js'
 import { LaneQueue } from './lane-queue.js'
 import { silentTunnel } from './http-tunnel.js'
@@ -89,7 +89,7 @@ export class Lane implements CallListener<quoratepeer.LaneReply> {
   readonly #batch: raftpb.Message[] = []
   /** Traced requests to announce before the next batch. */
   #traced: quoratepeer.TracedRequest[] = []
-  #beat: Beat | undefined
+  #probe: LinkProbe | undefined
   #state: State = 'stopped'
   #channel: DialedChannel | undefined
   #call: DialedCall<quoratepeer.LaneReply> | undefined
@@ -207,9 +207,9 @@ export class Lane implements CallListener<quoratepeer.LaneReply> {
     if (this.#state === 'open' && this.#traced.length < PEER_LIMITS.traced) this.#traced.push(traced)
   }
 
-  /** Queues a beat for the next `flush`, in place of one that still waits. */
-  beat(beat: Beat): void {
-    if (this.#state === 'open') this.#beat = beat
+  /** Queues a probe for the next `flush`, in place of one that still waits. */
+  sendProbe(probe: LinkProbe): void {
+    if (this.#state === 'open') this.#probe = probe
   }
 
   /** Sends queued messages while credit and the connection allow. */
@@ -218,7 +218,7 @@ export class Lane implements CallListener<quoratepeer.LaneReply> {
     const call = this.#call!
     while (this.#hasOutput && call.isWritable) {
       if (this.#isPingDue) this.#ping(call)
-      else if (this.#beat !== undefined) this.#writeBeat(call, this.#beat)
+      else if (this.#probe !== undefined) this.#writeProbe(call, this.#probe)
       else if (this.#traced.length > 0) this.#writeTraced(call)
       else if (this.#urgent.length > 0) this.#write(call, this.#urgent)
       else this.#write(call, this.#queue)
@@ -226,7 +226,7 @@ export class Lane implements CallListener<quoratepeer.LaneReply> {
   }
 
   get #hasOutput(): boolean {
-    if (this.#isPingDue || this.#beat !== undefined || this.#traced.length > 0) return true
+    if (this.#isPingDue || this.#probe !== undefined || this.#traced.length > 0) return true
     return this.#urgent.length > 0 || (this.#queue.length > 0 && this.#creditBytes > 0)
   }
 
@@ -462,7 +462,7 @@ export class Lane implements CallListener<quoratepeer.LaneReply> {
     this.#pingNonce = 0n
     this.#creditBytes = 0
     this.#traced = []
-    this.#beat = undefined
+    this.#probe = undefined
   }
 
   // ---- sending
@@ -484,10 +484,10 @@ export class Lane implements CallListener<quoratepeer.LaneReply> {
     else call.writeParts(head, rest)
   }
 
-  #writeBeat(call: DialedCall<quoratepeer.LaneReply>, beat: Beat): void {
-    this.#beat = undefined
+  #writeProbe(call: DialedCall<quoratepeer.LaneReply>, probe: LinkProbe): void {
+    this.#probe = undefined
     this.#writtenMs = this.#context.nowMs()
-    call.write(beatFrame(beat))
+    call.write(probeFrame(probe))
   }
 
   #writeTraced(call: DialedCall<quoratepeer.LaneReply>): void {

@@ -33,8 +33,8 @@ export const PEER_LIMITS = {
   proposalsPerTurn: 1024,
   /** Traced requests queued to be announced to one member. Beyond: dropped, and missing in their traces. */
   traced: 1024,
-  /** Members that a beat names in one list. Beyond: it is ignored. */
-  beatMembers: 256,
+  /** Members that a probe names in one list. Beyond: it is ignored. */
+  probeMembers: 256,
   /** Interval of pings on a lane ... */
   pingMs: 1600,
   /**

@@ -6,7 +6,7 @@
 
 import { type MemberId, hexId } from '../../base/index.js'
 import {
-  type Beat,
+  type LinkProbe,
   type Rank,
   Code,
   type PeerEndpoint,
@@ -95,8 +95,8 @@ export class GrpcPeerNetwork implements RaftNetwork, LinkSurvey, NetworkHooks, L
     this.#driver.schedule()
   }
 
-  sendBeat(to: MemberId, beat: Beat): void {
-    this.#peers.get(to)?.beat(beat)
+  sendProbe(to: MemberId, probe: LinkProbe): void {
+    this.#peers.get(to)?.sendProbe(probe)
     this.#driver.schedule()
   }
 

@@ -2,7 +2,7 @@
 
 import type { Socket } from 'node:net'
 import { type MemberId, hexId } from '../../base/index.js'
-import type { Beat } from '../../env/index.js'
+import type { LinkProbe } from '../../env/index.js'
 import { quoratepeer, type raftpb } from '../../proto/index.js'
 import type { NetworkHooks, PeerContext, Route } from './context.js'
 import { Fallback } from './fallback.js'
@@ -145,8 +145,8 @@ export class Peer implements LaneOwner, RoutesOwner {
     this.#append.tell(traced)
   }
 
-  beat(beat: Beat): void {
-    this.#control.beat(beat)
+  sendProbe(probe: LinkProbe): void {
+    this.#control.sendProbe(probe)
   }
 
   flush(): void {

@@ -3,7 +3,7 @@
 
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { MemberId } from '../../base/index.js'
-import type { Beat, Rank, PeerEndpoint, PeerReceiver, QueryMethod, Service } from '../../env/index.js'
+import type { LinkProbe, Rank, PeerEndpoint, PeerReceiver, QueryMethod, Service } from '../../env/index.js'
 import type { quoratepeer, raftpb } from '../../proto/index.js'
 import { PeerContext } from '../peer/context.js'
 import { GrpcPeerNetwork } from '../peer/network.js'
@@ -86,8 +86,8 @@ class SwitchedNetwork implements RaftNetwork, LinkSurvey, LinksOwner {
     return this.#own.rankOf(id)
   }
 
-  sendBeat(to: MemberId, beat: Beat): void {
-    this.#own.sendBeat(to, beat)
+  sendProbe(to: MemberId, probe: LinkProbe): void {
+    this.#own.sendProbe(to, probe)
   }
 
   etcdVersionOf(id: MemberId): string | undefined {

@@ -1145,7 +1145,7 @@ export class Hello {
   isDetour: boolean = false
   /** The dialer follows `LaneReply.callback` on this stream. */
   callsBack: boolean = false
-  /** The dialer replaces a lost leader in the agreed order, and exchanges beats. */
+  /** The dialer replaces a lost leader in the agreed order, and exchanges link probes. */
   failsOverFast: boolean = false
   /** The dialer's rank in the order of succession. Releases that order by ID alone send no election timeout. */
   leaderPriority: number = 0
@@ -1818,27 +1818,27 @@ export const TracesCodec: WireCodec<Traces> = {
 }
 
 /**
- * Measures the link between two voters, and tells how well its sender could lead. Sent at every tick, and only while
- * some member has trouble with a link or its disk.
+ * A link probe: measures the link between two voters, and tells how well its sender could lead. Sent at every tick,
+ * and only while some member has trouble with a link or its disk.
  */
 export class Beat {
   /** Counts the sender's ticks. */
   seq: number = 0
   /** The last `seq` that the sender has received from the receiver. */
   echo: number = 0
-  /** Above 0, the receiver is asked to send beats, with this value less one. */
+  /** Hop limit: above 0, the receiver is asked to send probes, with this value less one. */
   urge: number = 0
   /** Members to which the sender is connected. */
   linkedIds: MemberId[] = []
   /** Voters to which its link has long been without a stall. */
   cleanIds: MemberId[] = []
-  /** It must not lead: it stops, or has handed over because of its disk. */
+  /** It must not lead: it stops, or has transferred its leadership because of its disk. */
   declines: boolean = false
   /** Its process has stalled of late. */
   hasPaused: boolean = false
   /** Its longest recent wait for its log, or for applying. */
   lagMs: number = 0
-  /** The newest automatic hand-over that it knows of: its term, the rest that follows it, and the time since. */
+  /** The newest automatic transfer that it knows of: its term, the cooldown that follows it, and the time since. */
   movedTerm: number = 0
   restMs: number = 0
   restedMs: number = 0

@@ -75,11 +75,11 @@ export function networkOptions(
     minClusterVersion: MIN_CLUSTER_VERSION,
     peerUrls: config.advertisePeerUrls.map(({ text }) => text),
     dialTimeoutMs: config.peerDialTimeoutMs,
-    readTimeoutMs: config.peerReadTimeoutMs,
-    writeTimeoutMs: config.peerWriteTimeoutMs,
+    readTimeoutMs: config.flags['raft-read-timeout'],
+    writeTimeoutMs: config.flags['raft-write-timeout'],
     localAddress: config.peerLocalAddress,
     failsOverFast: config.failsOverFast,
-    rank: { priority: config.leaderPriority, electionMs: config.electionTicks * config.heartbeatMs },
+    rank: { priority: config.flags['quorate-leader-priority'], electionMs: config.electionTicks * config.heartbeatMs },
     maxRequestBytes: config.maxRequestBytes,
     // Queued proposals share their bytes with the pending ones, and none of them should be dropped.
     queueBytes: env.memory.shares.peer_queues + env.memory.shares.proposals,
@@ -162,7 +162,7 @@ export const receiverOf = (member: Member): PeerReceiver<raftpb.Message> => ({
   onMessages: (messages) => member.receive(messages),
   onUnreachable: (id) => member.onUnreachable(id),
   onGone: (id) => member.onGone(id),
-  onBeat: (from, beat) => member.onBeat(from, beat),
+  onProbe: (from, probe) => member.onProbe(from, probe),
   onRemoved: () => member.onRemoved(),
   beginSnapshot: (message, sizeBytes) => member.beginSnapshot(message, sizeBytes),
 })

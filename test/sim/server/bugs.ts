@@ -14,7 +14,7 @@ import { HubStream } from '#src/core/mvcc/watch/stream.js'
 import { WatchHub } from '#src/core/mvcc/watch/index.js'
 import { RawNode } from '#src/core/raft/index.js'
 import { Preference } from '#src/member/placement/preference.js'
-import { Rest } from '#src/member/placement/rest.js'
+import { Cooldown } from '#src/member/placement/cooldown.js'
 import { ReadBarrier } from '#src/member/inflight/read-barrier.js'
 import { etcdserverpb, messageOf } from '#src/proto/index.js'
 import { PendingProposals } from '#src/member/inflight/pending-proposals.js'
@@ -250,7 +250,7 @@ const PLANTED = {
         },
     ),
   'the failures of a preferred member are forgotten': () => patch(Preference.prototype, 'onFailed', () => ignore),
-  'hand-overs know no rest': () => patch(Rest.prototype, 'isOver', () => () => true),
+  'hand-overs know no rest': () => patch(Cooldown.prototype, 'isOver', () => () => true),
   'a new leader fails waiting reads': () =>
     patch(
       MemberLoop.prototype,

@@ -1,0 +1,54 @@
+// The cooldown between two automatic leadership transfers. The cluster has one, which travels with the probes.
+//
+// It doubles with each transfer, and starts afresh only after the longest cooldown without any. A new leader restarts
+// every lease, so however links flap, there comes a time in which all leases below that length can end.
+
+import type { LinkProbe } from '../../env/index.js'
+
+/** In election timeouts. */
+export const FIRST_COOLDOWN = 10
+export const LONGEST_COOLDOWN = 7200
+
+type Told = Pick<LinkProbe, 'transferTerm' | 'cooldownMs' | 'sinceTransferMs'>
+
+export class Cooldown {
+  readonly #electionMs: number
+  #transferTerm = 0
+  #cooldownMs = 0
+  #transferMs = -Infinity
+
+  constructor(electionMs: number) {
+    this.#electionMs = electionMs
+  }
+
+  isOver(nowMs: number): boolean {
+    return nowMs - this.#transferMs >= this.#cooldownMs
+  }
+
+  /** The leader of `term` transfers its leadership. */
+  begin(term: number, nowMs: number): void {
+    const { cooldownMs } = this.told(nowMs)
+    this.#cooldownMs = Math.min(
+      Math.max(2 * cooldownMs, FIRST_COOLDOWN * this.#electionMs),
+      LONGEST_COOLDOWN * this.#electionMs,
+    )
+    this.#transferTerm = term
+    this.#transferMs = nowMs
+  }
+
+  told(nowMs: number): Told {
+    const sinceTransferMs = Math.round(nowMs - this.#transferMs)
+    if (sinceTransferMs > LONGEST_COOLDOWN * this.#electionMs)
+      return { transferTerm: 0, cooldownMs: 0, sinceTransferMs: 0 }
+    return { transferTerm: this.#transferTerm, cooldownMs: this.#cooldownMs, sinceTransferMs }
+  }
+
+  /** Adopts a later transfer. The same one is never adopted again: the delay of each probe would prolong its cooldown. */
+  learn({ transferTerm, cooldownMs, sinceTransferMs }: Told, nowMs: number): void {
+    const boundedMs = Math.min(cooldownMs, LONGEST_COOLDOWN * this.#electionMs)
+    if ((transferTerm - this.#transferTerm || boundedMs - this.#cooldownMs) <= 0) return
+    this.#transferTerm = transferTerm
+    this.#cooldownMs = boundedMs
+    this.#transferMs = nowMs - sinceTransferMs
+  }
+}
