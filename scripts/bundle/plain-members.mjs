@@ -1,5 +1,6 @@
 // Turns the `#private` members of the write path's classes into properties named `$private`. V8 reaches a private member
-// through a keyed inline cache until its last compiler has run, which at an ordinary load takes minutes.
+// through a keyed inline cache until TurboFan has run, which at an ordinary load takes minutes.
+// docs/internals/runtime.md has the gain.
 //
 // The sources stay private, so the type checker still guards them. A file in which a class extends another is left
 // alone: then a chain of classes has plain members only at its root, and no two can collide.

@@ -23,11 +23,4 @@ export { systemClock } from './system-clock.js'
 export { systemRandom } from './system-random.js'
 export { withTcpProbes } from './tcp-probes.js'
 export { unsyncedFileSystem } from './unsynced-files.js'
-export {
-  boundFullCollections,
-  boundYoungGeneration,
-  keepOptimisedCode,
-  keepYoungObjectsYoung,
-  optimiseEarly,
-  spreadOver,
-} from './v8-settings.js'
+export { boundFullCollections, boundYoungGeneration, keepYoungObjectsYoung, optimiseLater } from './v8-settings.js'

@@ -81,38 +81,8 @@ t.test('the growth between full collections follows the size of the heap, unless
 
 t.test('V8 accepts the fixed flags', async (t) => {
   const door = new URL('index.js', import.meta.url).href
-  const script = `import * as host from ${JSON.stringify(door)}; host.keepYoungObjectsYoung(); host.keepOptimisedCode(); host.spreadOver(0.25)`
+  const script = `import * as host from ${JSON.stringify(door)}; host.keepYoungObjectsYoung(); host.optimiseLater(0.25)`
   const { status, stderr } = spawnSync(process.execPath, ['--input-type=module', '-e', script], { encoding: 'utf8' })
   t.equal(status, 0)
   t.equal(stderr, '')
-})
-
-/** Returns the number of calls until V8 optimised a function, and the process' output on stderr. */
-function callsUntilOptimised(isEarly: boolean, nodeFlags: readonly string[] = []): { calls: number; stderr: string } {
-  const url = new URL('./v8-settings.js', import.meta.url).href
-  const script = `
-    import { optimiseEarly } from ${JSON.stringify(url)}
-    if (${isEarly}) optimiseEarly()
-    const add = (a, b) => a + b
-    const OPTIMISED = 1 << 4
-    let calls = 0
-    while ((%GetOptimizationStatus(add) & OPTIMISED) === 0 && calls < 1e6) add(calls++, 1)
-    process.stdout.write(String(calls))`
-  // Compile synchronously, so that the count does not depend on the load of the machine, and not as a part of the
-  // surrounding loop.
-  const compiling = ['--allow-natives-syntax', '--no-concurrent-recompilation', '--no-use-osr']
-  const flags = [...compiling, '--input-type=module', ...nodeFlags]
-  const { stdout, stderr } = spawnSync(process.execPath, [...flags, '-e', script], { encoding: 'utf8' })
-  return { calls: Number(stdout), stderr }
-}
-
-t.test('optimises functions after fewer calls where V8 counts bytecode, unless a flag sets the budget', async (t) => {
-  const own = callsUntilOptimised(false)
-  const early = callsUntilOptimised(true)
-  t.equal(early.stderr, '', 'no version gets a flag that it does not know')
-  if (Number.parseInt(process.versions.v8) > 11) t.equal(early.calls, own.calls)
-  else {
-    t.ok(early.calls < own.calls * 0.7, `${early.calls} instead of ${own.calls}`)
-    t.equal(callsUntilOptimised(true, ['--interrupt-budget=67584']).calls, own.calls)
-  }
 })

@@ -1,4 +1,4 @@
-// Tunes V8 for a server whose objects mostly live for one request.
+// Tunes V8 for a server whose objects mostly live for one request. docs/internals/runtime.md has the gain of each flag.
 
 import { PerformanceObserver } from 'node:perf_hooks'
 import { getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString } from 'node:v8'
@@ -16,47 +16,17 @@ export const keepYoungObjectsYoung = (): void => {
 /** The first major version of V8 in which Node.js has the intermediate compiler, Maglev: Node.js 24. */
 const HAS_MAGLEV = 13
 
-/**
- * Keeps the shapes of objects of which none is alive. A member with little load has no request at most collections, and
- * V8 would drop the optimised code of the write path with their shapes. Its memory reducer drops them in any case;
- * slack.ts does that work, and only when much is to gain.
- */
-export const keepOptimisedCode = (v8Version = process.versions.v8): void => {
-  setFlagsFromString('--retain-maps-for-n-gc=1000000')
-  if (Number.parseInt(v8Version) >= HAS_MAGLEV) setFlagsFromString('--memory-reducer-gc-count=0')
-}
-
 /** Calls of a function before its last optimisation, at a limit of one core. V8's default is 3,000. */
 const LIMITED_CALLS = 12_000
 
 /**
- * Fits V8's threads to a CPU limit below one core. What they spend beyond the quota of a period stops the main thread
- * too, and the last compiler takes tens of milliseconds for one function. So it comes later, and its work is spread
- * over a longer time. Without Maglev the code would be too slow meanwhile.
+ * Delays V8's optimising compiler, TurboFan, under a CPU limit below one core. It takes tens of milliseconds for one
+ * function, and what it spends beyond the quota of a period stops the main thread too. Without Maglev the code would be
+ * too slow meanwhile.
  */
-export const spreadOver = (cores: number, v8Version = process.versions.v8): void => {
-  setFlagsFromString('--no-parallel-scavenge')
-  if (Number.parseInt(v8Version) < HAS_MAGLEV || isGiven(/invocation[-_]count/)) return
+export const optimiseLater = (cores: number): void => {
+  if (cores >= 1 || Number.parseInt(process.versions.v8) < HAS_MAGLEV || isGiven(/invocation[-_]count/)) return
   setFlagsFromString(`--invocation-count-for-turbofan=${Math.round(LIMITED_CALLS / Math.max(cores, 1 / 8))}`)
-  setFlagsFromString('--concurrent-maglev-max-threads=1')
-}
-
-/**
- * Bytes of bytecode that a function runs between two checks by V8; V8's default is 67,584. With 16,000 the first
- * thousand writes cost more, since compilers do all their work then, and the first ten thousand no less.
- */
-const INTERRUPT_BUDGET = 33_000
-/** The last major version of V8 that counts bytecode: Node.js 20 and 21. */
-const COUNTS_BYTECODE = 11
-
-/**
- * Makes V8 optimise functions after half of the calls. A fresh server runs its first ten thousand writes in unoptimised
- * code, and their functions are optimised in the end anyway. Later versions of V8 have an intermediate tier, count
- * calls, and gain nothing. A budget set by a flag is kept.
- */
-export const optimiseEarly = (v8Version = process.versions.v8): void => {
-  if (Number.parseInt(v8Version) > COUNTS_BYTECODE || isGiven(/interrupt[-_]budget/)) return
-  setFlagsFromString(`--interrupt-budget=${INTERRUPT_BUDGET}`)
 }
 
 /**

@@ -12,7 +12,6 @@ import {
   cpuLimit,
   goArch,
   goOs,
-  keepOptimisedCode,
   keepYoungObjectsYoung,
   logRuntimeWarnings,
   lookupHost,
@@ -25,11 +24,10 @@ import {
   openFileCount,
   openFileLimit,
   openLogger,
-  optimiseEarly,
+  optimiseLater,
   processMemory,
   processorCounts,
   setUpProcess,
-  spreadOver,
   systemClock,
   systemRandom,
   systemResolver,
@@ -49,10 +47,7 @@ const OPEN_FILES_DEFAULT = 20_000
 /** `args` are the flags. Resolves when the server runs; a signal ends the process. */
 export async function serve(args: readonly string[]): Promise<void> {
   keepYoungObjectsYoung()
-  keepOptimisedCode()
-  const cores = cpuLimit()
-  if (cores < 1) spreadOver(cores)
-  else optimiseEarly()
+  optimiseLater(cpuLimit())
   const outcome = loadServerConfig(args)
   if (outcome.earlyLines.length > 0) write(openLogger(EARLY_LOGGING), outcome.earlyLines)
   if (outcome.kind === 'exit') {
