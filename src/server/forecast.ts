@@ -111,7 +111,8 @@ async function steadySurvey(dataDir: DiskDataDir, intent: Intent): Promise<Direc
 async function fileProblem(config: ServerConfig, env: ForecastEnvironment): Promise<string | undefined> {
   const { client, peer } = config.tls
   try {
-    if (config.rootPasswordFile !== '') await readRootPassword(env.fs, config.rootPasswordFile)
+    if (config.flags['quorate-root-password-file'] !== '')
+      await readRootPassword(env.fs, config.flags['quorate-root-password-file'])
     await readLimits(config, env)
     // Automatic TLS would create files.
     if (!peer.autoTls) await openPeerTls(config, env)
@@ -251,7 +252,7 @@ function describe(step: StartStep, { store, database, log, wal }: DirectorySurve
     case 'clean up':
       return 'remove temporary files that an interrupted process has left'
     case 'record order':
-      return `record the order ${config.forceId} as done: this member has no data to force`
+      return `record the order ${config.flags['quorate-force-once']} as done: this member has no data to force`
     case 'cut tail':
       return `cut a torn write off the log in ${walDir}, and keep a copy as *.broken`
     case 'create keyring':

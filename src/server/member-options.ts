@@ -10,6 +10,7 @@ const SNAPSHOT_BYTES = 128 * 1024 * 1024
 
 /** `fileBytes`: size of the store's files, which a batch should not exceed by much. */
 export function memberOptions(config: ServerConfig, env: RoomEnvironment, fileBytes = Infinity): MemberOptions {
+  const { flags } = config
   const budget = env.memory
   const { shares, accounts } = budget
   return {
@@ -17,10 +18,10 @@ export function memberOptions(config: ServerConfig, env: RoomEnvironment, fileBy
     clientUrls: config.advertiseClientUrls.map((url) => url.text),
     heartbeatMs: config.heartbeatMs,
     electionTicks: config.electionTicks,
-    preVote: config.preVote,
+    preVote: flags['pre-vote'],
     failsOverFast: config.failsOverFast,
-    leaderPriority: config.leaderPriority,
-    initialTickAdvance: config.initialElectionTickAdvance,
+    leaderPriority: flags['quorate-leader-priority'],
+    initialTickAdvance: flags['initial-election-tick-advance'],
     requestTimeoutMs: config.requestTimeoutMs,
     maxRequestBytes: config.maxRequestBytes,
     quotaBytes: config.quotaBytes ?? Infinity,
@@ -57,21 +58,21 @@ export function memberOptions(config: ServerConfig, env: RoomEnvironment, fileBy
       fits: (bytes) => accounts.large_reads.fits(bytes),
       waitingRoom: waitingRoomFor(env, 'reads'),
     },
-    segmentsMax: config.maxWals,
-    snapshotsMax: config.maxSnapshots,
-    autoDisarm: config.autoDisarm,
+    segmentsMax: flags['max-wals'],
+    snapshotsMax: flags['max-snapshots'],
+    autoDisarm: flags['quorate-auto-disarm'],
     autoCompaction: autoCompaction(config),
     serverVersion: SERVER_VERSION,
-    strictReconfigCheck: config.strictReconfigCheck,
-    removeAfterMs: config.removeAfterMs,
+    strictReconfigCheck: flags['strict-reconfig-check'],
+    removeAfterMs: flags['quorate-remove-after'],
     readReplica: config.readReplica,
     corruption: {
       initialCheck: isGateOn(config.gates, 'InitialCorruptCheck'),
-      periodMs: config.corruptCheckMs,
-      compactHashMs: isGateOn(config.gates, 'CompactHashCheck') ? config.compactHashCheckMs : 0,
-      compactHashBesideEtcd: String(config.startFields['feature-gates']).includes('CompactHashCheck=true'),
+      periodMs: flags['corrupt-check-time'],
+      compactHashMs: isGateOn(config.gates, 'CompactHashCheck') ? flags['compact-hash-check-time'] : 0,
+      compactHashBesideEtcd: flags['feature-gates'].get('CompactHashCheck') === true,
     },
-    downgradeCheckMs: config.downgradeCheckMs,
+    downgradeCheckMs: flags['downgrade-check-time'],
     watch: {
       fragmentBytes: config.maxRequestBytes + GRPC_OVERHEAD_BYTES,
       backlogBytes: shares.watch_backlogs,

@@ -79,7 +79,7 @@ export class Server {
     const [given, report, eventHistory] = [this.#config, this.#report, this.#eventHistory]
     const [indexes, resources, { signal }] = [this.#indexes, this.#resources, this.#stop]
     // Everything that the flags can get wrong comes before the first change of the data directory.
-    const { rootPasswordFile } = given
+    const rootPasswordFile = given.flags['quorate-root-password-file']
     const rootPassword = rootPasswordFile === '' ? undefined : await readRootPassword(this.#env.fs, rootPasswordFile)
     const limits = await readLimits(given, this.#env)
     const onProgress = (): void => this.#noteProgress()

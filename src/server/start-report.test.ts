@@ -13,7 +13,7 @@ t.test('reports how the first election is accelerated', (t) => {
       electionTicks: 10,
       electionMs: 1000,
       heartbeatMs: 100,
-      initialElectionTickAdvance: advances,
+      flags: { 'initial-election-tick-advance': advances },
     }
     const report = new StartReport(config as never, { info } as Logger, { monotonicMs: () => 0 })
     const membership = { members: () => Array.from({ length: members }), clusterVersion: undefined }

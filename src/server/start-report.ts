@@ -76,7 +76,7 @@ export class StartReport {
 
   bootstrapped({ isNew, clusterId, memberId, recovered }: Started, member: Member): void {
     this.waiting()
-    const { walDir, snapDir, maxWals, maxSnapshots } = this.#config
+    const { walDir, snapDir, flags } = this.#config
     const ids = { 'cluster-id': hexId(clusterId), 'local-member-id': hexId(memberId) }
     if (isNew) this.#logger.info('starting local member', ids)
     else this.#logger.info('restarting local member', { ...ids, 'commit-index': recovered.hardState.commit })
@@ -89,17 +89,17 @@ export class StartReport {
     const known = member.state.membership.members().length || recovered.entries.length
     this.#electionAdvance(memberId, known || this.#config.initialCluster.size)
     for (const { dir, suffix, max } of [
-      { dir: snapDir, suffix: 'snap', max: maxSnapshots },
-      { dir: walDir, suffix: 'wal', max: maxWals },
+      { dir: snapDir, suffix: 'snap', max: flags['max-snapshots'] },
+      { dir: walDir, suffix: 'wal', max: flags['max-wals'] },
     ]) {
       this.#logger.info('started to purge file', { dir, suffix, max, interval: PURGE_INTERVAL })
     }
   }
 
   #electionAdvance(memberId: bigint, members: number): void {
-    const { electionTicks, electionMs, heartbeatMs, initialElectionTickAdvance } = this.#config
+    const { electionTicks, electionMs, heartbeatMs, flags } = this.#config
     if (members > 1) {
-      const what = initialElectionTickAdvance ? 'starting' : 'skipping'
+      const what = flags['initial-election-tick-advance'] ? 'starting' : 'skipping'
       this.#logger.info(`${what} initial election tick advance`, { 'election-ticks': electionTicks })
       return
     }
@@ -121,14 +121,15 @@ export class StartReport {
       'listen-peer-urls': urlTexts(config.listenPeerUrls),
       'advertise-client-urls': urlTexts(config.advertiseClientUrls),
       'listen-client-urls': urlTexts(config.listenClientUrls),
-      'listen-metrics-urls': urlTexts(config.listenMetricsUrls),
+      'listen-metrics-urls': urlTexts(config.flags['listen-metrics-urls']),
     })
     this.#peerAddresses = peerPort.listeners.map(({ address }) => address)
     for (const address of this.#peerAddresses) {
       this.#logger.info('serving peer traffic', { address })
       this.#logger.info('cmux::serve', { address })
     }
-    for (const address of urlTexts(config.listenMetricsUrls)) this.#logger.info('serving metrics', { address })
+    for (const address of urlTexts(config.flags['listen-metrics-urls']))
+      this.#logger.info('serving metrics', { address })
   }
 
   /** Logs a line for each listener of clients. */

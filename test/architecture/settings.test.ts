@@ -1,6 +1,6 @@
-// Some code must read the setting of every documented flag and feature gate. A working flag changes a property of
-// `ServerConfig`, and the type checker must find a read of that property outside of config/. Properties of option
-// records built from settings must be read too.
+// Some code must read the setting of every documented flag and feature gate. Outside of config/, it reads the flag in
+// `ServerConfig.flags`, or the properties of `ServerConfig` that the flag changes. Properties of option records built
+// from settings must be read too.
 //
 // Runs: computing
 import { join, relative } from 'node:path'
@@ -168,6 +168,13 @@ const unreadOptions = (program: ts.Program): string[] => {
 const { declared, readIn, unreadOptions: unreadByAll } = findSettings()
 const read = readIn((path) => !path.startsWith('server/config/'))
 const initial = configOf([])
+const sources = ts.sys
+  .readDirectory(join(repositoryRoot, 'src'), ['.ts'], ['**/config/**', '**/*.test.ts'])
+  .map((path) => ts.sys.readFile(path) ?? '')
+const serverSources = sources.filter((source) => source.includes('ServerConfig') || source.includes('config.flags'))
+
+const isReadByName = (flag: FlagName): boolean =>
+  serverSources.some((source) => source.includes(flag.includes('-') ? `flags['${flag}']` : `flags.${flag}`))
 
 /** Records that are passed on whole, to code with its own types. */
 const WHOLE: ReadonlySet<string> = new Set(['logging'])
@@ -178,12 +185,13 @@ const WHOLE: ReadonlySet<string> = new Set(['logging'])
  */
 const changedBy = (argv: readonly string[]): string[] =>
   differences(initial, configOf(argv))
-    .filter(([name]) => name !== 'startFields')
+    .filter(([name]) => name !== 'startFields' && name !== 'flags')
     .map((path) => path.find((name) => WHOLE.has(name)) ?? path.findLast((name) => declared.has(name)) ?? '')
 
 t.test('the search distinguishes settings that are read from others', async (t) => {
   t.ok(declared.size > 70)
-  t.ok(read.has('walDir') && read.has('certFile') && read.has('maxLearners'))
+  t.ok(read.has('walDir') && read.has('certFile') && read.has('flags'))
+  t.same([isReadByName('max-learners'), isReadByName('wal-dir')], [true, false])
   // The wiring passes settings on under other names; equal property names elsewhere do not count.
   const others = readIn((path) => !/^(server|tools\/cli)\//.test(path))
   t.same([...others], [])
@@ -203,17 +211,17 @@ t.test('every flag documented as working is read', async (t) => {
     if (!works(effect) || WITHIN_CONFIG.has(flag) || kind === 'ignored') continue
     const argv = GIVEN[flag] ?? [`--${flag}=${kind === 'bool' ? String(text !== 'true') : OTHER[kind]}`]
     const changed = changedBy(argv)
+    // A deprecated flag sets its successor.
+    const flags = differences(initial.flags, configOf(argv).flags).map(([name]) => name as FlagName)
+    const isRead = flags.some((name) => isReadByName(name) && (name === flag || rowOf(flag).successor !== undefined))
     t.ok(
-      changed.length > 0 && changed.every((name) => read.has(name)),
+      (isRead || changed.length > 0) && changed.every((name) => read.has(name)),
       `--${flag} changes ${changed.join(', ') || 'nothing'}`,
     )
   }
 })
 
 t.test('every feature gate documented as working is read', async (t) => {
-  const sources = ts.sys
-    .readDirectory(join(repositoryRoot, 'src'), ['.ts'], ['**/config/**', '**/*.test.ts'])
-    .map((path) => ts.sys.readFile(path) ?? '')
   for (const [gate, { initial, effect }] of Object.entries(GATE_SPECS)) {
     if (!works(effect)) continue
     const argv = [`--feature-gates=${gate}=${!initial}`, '--initial-advertise-peer-urls=http://192.0.2.1:7']

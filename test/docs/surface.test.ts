@@ -1,5 +1,5 @@
 // Released means kept: surface/names.txt lists every name that programs, dashboards and deployments can rely on, and
-// the product must have each of them. `REWRITE=1` adds new names to the list. It never removes one.
+// the product must have each of them. `npm run generate` adds new names, and never removes one.
 //
 // Runs: quick
 import { readFileSync, writeFileSync } from 'node:fs'
@@ -27,14 +27,14 @@ const names = sorted([
   ...source.names(),
   ...(lacks.fetch === false ? await namesOfPrograms(new Workbench(t), source.paths()) : []),
 ])
-if (process.env['REWRITE'] !== undefined) writeFileSync(PATH, `${sorted([...recordedNames(), ...names]).join('\n')}\n`)
+if (process.env['GENERATE'] === '1') writeFileSync(PATH, `${sorted([...recordedNames(), ...names]).join('\n')}\n`)
 const recorded = recordedNames()
 
 t.test('no name has disappeared: keep the old one beside a new one', { skip: lacks.fetch }, async (t) => {
   t.strictSame(without(recorded, names), [])
 })
 
-t.test('every name is recorded, in order: REWRITE=1 does that', async (t) => {
+t.test('every name is recorded, in order: npm run generate does that', async (t) => {
   t.strictSame(without(names, recorded), [])
   t.ok(recorded.join('\n') === sorted(recorded).join('\n'), 'sorted')
 })

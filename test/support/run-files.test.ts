@@ -1,4 +1,6 @@
 // Tests the runner: a broken file fails with its reason, and does not affect other files.
+//
+// Runs: nightly
 import { symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'

@@ -18,7 +18,7 @@ import { cpuLimit } from '../../host/index.js'
 import { waitingRoomFor } from '../client-room.js'
 import { HashThreads } from './hash-threads.js'
 
-type LoginConfig = Pick<ServerConfig, 'authToken' | 'authTokenTtlSeconds' | 'bcryptCost' | 'tls'>
+type LoginConfig = Pick<ServerConfig, 'authToken' | 'flags' | 'bcryptCost' | 'tls'>
 type LoginEnvironment = Pick<
   ServerEnvironment,
   'bcrypt' | 'clock' | 'random' | 'logger' | 'fs' | 'machine' | 'memory' | 'metrics'
@@ -48,7 +48,7 @@ async function loadBcrypt({ clock, logger, machine }: LoginEnvironment, room: Wa
 }
 
 async function openTokens(
-  { authToken, authTokenTtlSeconds }: LoginConfig,
+  { authToken, flags }: LoginConfig,
   { clock, random, logger, fs }: LoginEnvironment,
   authRevision: () => number,
   room: WaitingRoom,
@@ -58,7 +58,7 @@ async function openTokens(
       return noTokens
     case 'simple':
       logger.warn('simple token is not cryptographically signed')
-      return new SimpleTokens({ clock, random, ttlSeconds: authTokenTtlSeconds, authRevision, room })
+      return new SimpleTokens({ clock, random, ttlSeconds: flags['auth-token-ttl'], authRevision, room })
     case 'jwt':
       return openJwtTokens(authToken, { clock, logger, readFile: (path) => fs.readOperatorFile(path) })
   }

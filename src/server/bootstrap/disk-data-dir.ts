@@ -99,7 +99,7 @@ export class DiskDataDir implements DataDir {
   }
 
   readonly receiveDatabase = (): Promise<DatabaseReceipt> =>
-    ReceivedDatabase.begin(this.fs, this.#config.snapDir, this.#config.maxLearners)
+    ReceivedDatabase.begin(this.fs, this.#config.snapDir, this.#config.flags['max-learners'])
 
   async prepare(): Promise<void> {
     await this.space.open()
@@ -180,7 +180,7 @@ export class DiskDataDir implements DataDir {
       logger: this.#env.logger,
       encryption: this.#encryption,
       logReaches: (from) => this.logReaches(from),
-      learnersMax: this.#config.maxLearners,
+      learnersMax: this.#config.flags['max-learners'],
       keepsDatabase: this.#encryption === undefined && this.#config.etcdDatabaseMs !== 0,
       onProgress,
       ...(indexes && { indexes }),
@@ -223,7 +223,7 @@ export class DiskDataDir implements DataDir {
       onProgress: this.#options.onProgress,
       openCatalogue: this.#options.openCatalogue,
       memoryBytes: memory.shares.leveldb,
-      syncWrites: !this.#config.unsafeNoFsync,
+      syncWrites: !this.#config.flags['unsafe-no-fsync'],
       onRepair: ({ path, reason }) => logger.warn('repaired backend db', { path, reason }),
     }
     return { ...options, openCatalogue: (directory) => space.openCatalogue(() => openCatalogue(directory, options)) }

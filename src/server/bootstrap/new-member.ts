@@ -161,9 +161,9 @@ export async function planJoin(config: ServerConfig, parts: StartCheckParts): Pr
   const others = existing.members.filter(({ id }) => id !== memberId)
   if (!(await fitsVersions(others, parts))) throw new Error('incompatible with current running cluster')
   const learners = existing.members.filter(({ isLearner }) => isLearner).length
-  if (learners > config.maxLearners) {
+  if (learners > config.flags['max-learners']) {
     throw new Error(
-      `failed to assign the local ID, the number of learners ${learners} exceeds the maximum ${config.maxLearners}`,
+      `failed to assign the local ID, the number of learners ${learners} exceeds the maximum ${config.flags['max-learners']}`,
     )
   }
   const remotes = others.map(({ id, peerUrls }) => ({ id, urls: peerUrls }))

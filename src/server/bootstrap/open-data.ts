@@ -98,7 +98,7 @@ function loadOptions(config: ServerConfig, env: LoadEnvironment, onRows: () => v
     clock: env.clock,
     logger: env.logger,
     metrics: noMetrics,
-    learnersMax: config.maxLearners,
+    learnersMax: config.flags['max-learners'],
     leaseMinTtlSeconds: config.minLeaseTtlSeconds,
     leaseCheckpoints: isGateOn(config.gates, 'LeaseCheckpoint'),
     expiredRetryMs: config.requestTimeoutMs,

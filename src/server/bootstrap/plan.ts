@@ -33,7 +33,8 @@ export function intentOf(config: ServerConfig, canBeReplaced: boolean, nowMs: nu
   return {
     initialClusterState,
     forceNewCluster,
-    forceOrder: config.forceId === '' ? undefined : `order.force.${config.forceId}.done`,
+    forceOrder:
+      config.flags['quorate-force-once'] === '' ? undefined : `order.force.${config.flags['quorate-force-once']}.done`,
     selfHealing,
     memberDir,
     snapDir,

@@ -163,7 +163,8 @@ async function open(
   )
   // No member can join before this, so a crash in between repeats the order without harm.
   if (order !== undefined) await dataDir.change({ kind: 'record order', name: order }, survey)
-  else if (config.forceId !== '') env.logger.info('the order to force a new cluster is done', { id: config.forceId })
+  else if (config.flags['quorate-force-once'] !== '')
+    env.logger.info('the order to force a new cluster is done', { id: config.flags['quorate-force-once'] })
   await formation?.settle(data.started)
   await dataDir.watchKeys(resources)
   await dataDir.closeToOthers()

@@ -69,7 +69,7 @@ t.test('parses --bcrypt-cost and --auth-token-ttl', async (t) => {
     (cost) => mustRun({ argv: [`--bcrypt-cost=${cost}`] }).config.bcryptCost,
   )
   t.same(costs, [10, 4, 31, 10, 10, 10])
-  t.equal(mustRun({ argv: ['--auth-token-ttl=0x10'] }).config.authTokenTtlSeconds, 16)
+  t.equal(mustRun({ argv: ['--auth-token-ttl=0x10'] }).config.flags['auth-token-ttl'], 16)
   t.equal(load({ argv: ['--auth-token-ttl=-1'] }).kind, 'exit')
 })
 

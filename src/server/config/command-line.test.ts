@@ -78,10 +78,10 @@ t.test('flags take one dash or two, and a value after = or as the next argument;
     t.equal(mustRun({ argv }).config.name, 'x', argv.join(' '))
   }
   t.equal(mustRun({ argv: ['--wal-dir=a=b'] }).config.walDir, 'a=b')
-  t.equal(mustRun({ argv: ['--pre-vote=F'] }).config.preVote, false)
+  t.equal(mustRun({ argv: ['--pre-vote=F'] }).config.flags['pre-vote'], false)
   t.equal(mustRun({ argv: ['--quota-backend-bytes=-1'] }).config.quotaBytes, undefined)
-  t.equal(mustRun({ argv: ['--max-txn-ops=0x1_0'] }).config.maxTxnOps, 16)
-  t.equal(mustRun({ argv: ['--max-txn-ops=010'] }).config.maxTxnOps, 8)
+  t.equal(mustRun({ argv: ['--max-txn-ops=0x1_0'] }).config.flags['max-txn-ops'], 16)
+  t.equal(mustRun({ argv: ['--max-txn-ops=010'] }).config.flags['max-txn-ops'], 8)
 })
 
 t.test('stray arguments are refused, even before --version', async (t) => {
@@ -140,7 +140,7 @@ t.test('distinguishes empty flags from missing ones', async (t) => {
     mustRun({ argv: ['--listen-metrics-urls=', '--listen-client-http-urls=', '--data-dir='] }).config.dataDir,
     'default.etcd',
   )
-  t.same(mustRun({ argv: ['--host-whitelist='] }).config.hostWhitelist, [''])
+  t.same(mustRun({ argv: ['--host-whitelist='] }).config.flags['host-whitelist'], [''])
   t.equal(errorOf({ argv: ['--cipher-suites='] }), 'unexpected TLS cipher suite ""')
   t.equal(errorOf({ argv: ['--log-outputs='] }), 'open sink "": open : no such file or directory')
   t.same(mustRun({ argv: ['--peer-cert-allowed-cn='] }).config.tls.peer.allowedCommonNames, [''])
@@ -164,8 +164,8 @@ t.test('lists: URLs and sets are sorted without repetitions, plain lists keep th
     config.advertiseClientUrls.map(({ text }) => text),
     ['http://a:1', 'http://b:1'],
   )
-  t.same(config.hostWhitelist, ['a', 'b'])
-  t.same(config.corsOrigins, ['http://a:1', 'http://b:1'])
+  t.same(config.flags['host-whitelist'], ['a', 'b'])
+  t.same(config.flags.cors, ['http://a:1', 'http://b:1'])
   t.same(config.tls.client.allowedHostnames, ['b', ' a', 'b'])
 })
 

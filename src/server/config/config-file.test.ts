@@ -68,7 +68,7 @@ t.test('keys: any case, unknown ones skipped, null leaves the default, the last 
 
 t.test('JSON, YAML 1.1 booleans, whole floats and undated texts are read', async (t) => {
   t.equal(mustRun({ file: '{"name": "a", "heartbeat-interval": 1e2}' }).config.heartbeatMs, 100)
-  t.equal(mustRun({ file: 'pre-vote: no' }).config.preVote, false)
+  t.equal(mustRun({ file: 'pre-vote: no' }).config.flags['pre-vote'], false)
   t.equal(mustRun({ file: 'name: 2001-01-01' }).config.name, '2001-01-01')
   t.equal(mustRun({ file: 'name: 1:30' }).config.name, '1:30')
   t.equal(mustRun({ file: 'snapshot-count: 010' }).config.snapshotCount, 8)
@@ -78,7 +78,7 @@ t.test('accepts any line breaks and encodings, and applies a file as a whole', a
   const text = 'name: "ä"\ndata-dir: /d\nmax-learners: 3\n'
   const wide = Buffer.from(`\ufeff${text}`, 'utf16le')
   for (const file of [text, text.replaceAll('\n', '\r'), text.replaceAll('\n', '\r\n'), wide]) {
-    t.match(mustRun({ file }).config, { name: 'ä', dataDir: '/d', maxLearners: 3 })
+    t.match(mustRun({ file }).config, { name: 'ä', dataDir: '/d', flags: { 'max-learners': 3 } })
   }
   t.equal(
     errorOf({ file: Buffer.from('# Gerät\nname: Gerät\n', 'latin1') }),
@@ -143,7 +143,7 @@ t.test('ignores other flags and the environment, but checks the syntax of flags'
   }
   const { config, earlyLines, lines } = mustRun(given)
   t.equal(config.name, 'x')
-  t.equal(config.preVote, true)
+  t.equal(config.flags['pre-vote'], true)
   t.same(earlyLines, [])
   t.ok(
     messages(lines).includes(
@@ -186,14 +186,16 @@ max-learners: 2
     walDir: normalize('/d/member/wal'),
     listenClientUrls: [{ text: 'http://127.0.0.1:4' }, { text: 'http://127.0.0.1:5' }],
     advertiseClientUrls: [{ text: 'http://localhost:2379' }],
-    corruptCheckMs: 5000,
-    warningApplyMs: 200,
+    flags: {
+      'corrupt-check-time': 5000,
+      'warning-apply-duration': 200,
+      cors: ['http://a:1'],
+      'host-whitelist': ['a', 'b'],
+      'socket-reuse-port': true,
+      'max-learners': 2,
+    },
     logging: { outputs: ['stdout'] },
-    corsOrigins: ['http://a:1'],
-    hostWhitelist: ['a', 'b'],
-    socketReusePort: true,
     compaction: { mode: 'revision', revisions: 1000 },
-    maxLearners: 2,
     tls: {
       cipherSuites: ['TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256'],
       client: {
@@ -224,7 +226,7 @@ t.test('invalid URLs end the process at once', async (t) => {
 t.test('checks state, gates and timing as for flags', async (t) => {
   t.equal(errorOf({ file: 'initial-cluster-state: bogus' }), 'unexpected clusterState "bogus"')
   const auto = 'initial-cluster-state: auto\nquorate-expect:'
-  t.equal(mustRun({ file: `${auto} 1` }).config.initialMembersExpected, 1)
+  t.equal(mustRun({ file: `${auto} 1` }).config.flags['quorate-expect'], 1)
   t.equal(errorOf({ file: `${auto} 2` }), '--quorate-expect is 2, but --initial-cluster has 1 members')
   const registry = ['--initial-cluster-state=auto', '--discovery-endpoints=a:1', '--discovery-token=t']
   t.equal(mustRun({ argv: registry }).config.initialClusterState, 'auto')
@@ -236,11 +238,11 @@ t.test('checks state, gates and timing as for flags', async (t) => {
   const number = '--quorate-expect must be the number of SRV records, at least 2'
   t.equal(errorOf({ file: `${auto} 1${records}` }), number)
   t.equal(mustRun({ file: `${auto} 2${records}` }).config.initialClusterState, 'auto')
-  t.same(mustRun({ file: 'quorate-accept-loss: e1,ab' }).config.acceptsLossOf, ['e1', 'ab'])
+  t.same(mustRun({ file: 'quorate-accept-loss: e1,ab' }).config.flags['quorate-accept-loss'], ['e1', 'ab'])
   const restore = 'quorate-restore-from: '
   t.equal(mustRun({ file: `${restore}s3://bucket/a/b` }).config.restoreFrom, 's3://bucket/a/b')
   t.equal(mustRun({ file: `${restore}/x\ninitial-cluster-state: auto` }).config.restoreFrom, '/x')
-  t.equal(mustRun({ argv: ['--quorate-restore-max-age=90m'] }).config.restoreMaxAgeMs, 5_400_000)
+  t.equal(mustRun({ argv: ['--quorate-restore-max-age=90m'] }).config.flags['quorate-restore-max-age'], 5_400_000)
   t.match(errorOf({ argv: ['--quorate-restore-max-age=-1s'] }), 'must not be negative')
   const toTime = ['--quorate-restore-to-time=2026-01-31T19:00:00+01:00', '--quorate-restore-from=/x']
   t.equal(mustRun({ argv: toTime }).config.restoreToTimeMs, Date.UTC(2026, 0, 31, 18))

@@ -9,7 +9,7 @@ t.test('a variable has the effect of its flag', async (t) => {
   const { config, earlyLines } = mustRun({ env: { ETCD_NAME: 'x', ETCD_WAL_DIR: '/w', ETCD_PRE_VOTE: 'False' } })
   t.equal(config.name, 'x')
   t.equal(config.walDir, '/w')
-  t.equal(config.preVote, false)
+  t.equal(config.flags['pre-vote'], false)
   t.same(earlyLines, [
     {
       level: 'info',

@@ -32,7 +32,7 @@ const GATES = {
   FastLeaseKeepAlive: {
     initial: true,
     stage: 'BETA',
-    effect: inert('always on: a lease that is known is renewed at once'),
+    effect: inert('always on: a renewal waits for a quorum to confirm the leader, but not for applying'),
   },
   PriorityRequest: {
     initial: false,

@@ -30,32 +30,6 @@ force-new-cluster unsafe-no-fsync config-file version`
   .trim()
   .split(/\s+/)
 
-/** Flags that etcd does not have. */
-const OWN = [
-  'enable-ui',
-  'quorate-encryption-keys',
-  ...['output', 'kinds', 'prefixes', 'read-percent', 'rotation', 'buffer-bytes'].map((end) => `quorate-audit-${end}`),
-  'quorate-etcd-database',
-  'quorate-expect',
-  'quorate-remove-after',
-  'quorate-learner-reads',
-  'quorate-learner-max-lag',
-  'quorate-limits-file',
-  'quorate-root-password-file',
-  'quorate-self-healing',
-  'quorate-fast-failover',
-  'quorate-leader-priority',
-  'quorate-redirect-clients',
-  'quorate-auto-disarm',
-  'quorate-memory-limit',
-  'quorate-restore-from',
-  'quorate-restore-max-age',
-  'quorate-restore-to-time',
-  'quorate-restore-id',
-  'quorate-force-once',
-  'quorate-accept-loss',
-]
-
 const IGNORED =
   `cluster-active-size cluster-remove-delay cluster-sync-interval config force max-result-buffer max-retry-attempts
 peer-heartbeat-interval peer-election-timeout retry-interval snapshot v vv test.coverprofile test.outputdir`.split(
@@ -69,8 +43,8 @@ t.test('the table has every flag of 3.7.1, and otherwise only old, ignored and o
     [],
   )
   t.same(
-    FLAG_NAMES.filter((name) => ![...FLAGS_OF_3_7, ...OWN, ...IGNORED].includes(name)).filter(
-      (name) => !name.startsWith('experimental-') && !isRemovedFlag(name),
+    FLAG_NAMES.filter((name) => ![...FLAGS_OF_3_7, 'enable-ui', ...IGNORED].includes(name)).filter(
+      (name) => !/^(experimental|quorate)-/.test(name) && !isRemovedFlag(name),
     ),
     [],
   )
@@ -103,6 +77,6 @@ t.test('docs/reference/flags.md describes every flag', async (t) => {
   t.equal(parts.length, 3, 'two markers')
   const generated = [parts[0], `\n\n${flagDocs()}\n`, parts[2]].join(FLAGS_MARKER)
   const expected = await format(generated, { ...(await resolveConfig(path)), filepath: path })
-  if (process.env['UPDATE'] === '1') writeFileSync(path, expected)
-  else t.equal(text, expected, 'UPDATE=1 rewrites it')
+  if (process.env['GENERATE'] === '1') writeFileSync(path, expected)
+  else t.equal(text, expected, 'npm run generate rewrites it')
 })

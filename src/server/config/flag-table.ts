@@ -37,6 +37,8 @@ const table = {
 export type FlagName = keyof typeof table
 /** Type of the flag's parsed value. */
 export type FlagValue<N extends FlagName> = KindValues[(typeof table)[N]['kind']]
+/** All values by flag. Durations are in milliseconds here. */
+export type FlagValues = { readonly [N in FlagName]: FlagValue<N> }
 
 export interface FlagGroup {
   readonly title: string

@@ -8,7 +8,7 @@ export const monitoringFlags = {
   'enable-pprof': row(
     'bool',
     'false',
-    inert('Node.js has its own profiler (--cpu-prof, --inspect)'),
+    inert('Node.js has its own profiler: set NODE_OPTIONS=--cpu-prof'),
     'Serve profiles under /debug/pprof/.',
   ),
   metrics: row(

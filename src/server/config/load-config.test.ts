@@ -148,9 +148,9 @@ t.test('refuses to share a port between processes where the runtime cannot', asy
     t.match(mustExit({ argv, platform: platform(nodeVersion) }).lines.at(-1), { level: 'fatal', message }, nodeVersion)
   }
   for (const nodeVersion of ['v22.12.0', 'v23.1.0', 'v24.0.0', 'v30.1.0']) {
-    t.equal(mustRun({ argv, platform: platform(nodeVersion) }).config.socketReusePort, true, nodeVersion)
+    t.equal(mustRun({ argv, platform: platform(nodeVersion) }).config.flags['socket-reuse-port'], true, nodeVersion)
   }
-  t.equal(mustRun({ platform: platform('v20.20.2') }).config.socketReusePort, false)
+  t.equal(mustRun({ platform: platform('v20.20.2') }).config.flags['socket-reuse-port'], false)
 })
 
 t.test('derives values from others', async (t) => {
@@ -178,8 +178,8 @@ t.test('derives values from others', async (t) => {
   )
   t.equal(mustRun({ argv: ['--warning-unary-request-duration=0'] }).config.warningUnaryMs, 300)
   t.equal(mustRun({ argv: ['--watch-progress-notify-interval=1ms'] }).config.watchProgressNotifyMs, 100)
-  t.equal(mustRun({ argv: ['--raft-read-timeout=1s'] }).config.peerReadTimeoutMs, 5000)
-  t.equal(mustRun({ argv: ['--raft-read-timeout=6s'] }).config.peerReadTimeoutMs, 6000)
+  t.equal(mustRun({ argv: ['--raft-read-timeout=1s'] }).config.flags['raft-read-timeout'], 5000)
+  t.equal(mustRun({ argv: ['--raft-read-timeout=6s'] }).config.flags['raft-read-timeout'], 6000)
   t.match(plain, { backendBatchIntervalMs: 2000, backendBatchLimit: 10_000 })
   t.match(mustRun({ argv: ['--backend-batch-interval=3s', '--backend-batch-limit=7'] }).config, {
     backendBatchIntervalMs: 3000,
@@ -251,7 +251,7 @@ t.test('old flags set their successors, warn, and cannot be combined with them',
     '--experimental-max-learners=3',
   ]
   const { config, lines } = mustRun({ argv })
-  t.match(config, { watchProgressNotifyMs: 5000, maxLearners: 3 })
+  t.match(config, { watchProgressNotifyMs: 5000, flags: { 'max-learners': 3 } })
   t.equal(config.gates.find(({ name }) => name === 'InitialCorruptCheck')?.enabled, true)
   t.same(
     messages(lines).filter((text) => text.includes('decommissioned')),

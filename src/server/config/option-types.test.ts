@@ -5,11 +5,11 @@ import { argumentsOf, optionTypes } from './option-types.js'
 
 t.test('src/server/embed/flag-options.ts has an option for every flag', async (t) => {
   const path = join(import.meta.dirname, '../../../src/server/embed/flag-options.ts')
-  if (process.env['UPDATE'] === '1') {
+  if (process.env['GENERATE'] === '1') {
     writeFileSync(path, optionTypes())
     return
   }
-  t.equal(readFileSync(path, 'utf8'), optionTypes(), 'UPDATE=1 rewrites it')
+  t.equal(readFileSync(path, 'utf8'), optionTypes(), 'npm run generate rewrites it')
 })
 
 t.test('options become arguments', async (t) => {

@@ -22,7 +22,7 @@ export const optionTypes = (): string => {
     const initial = row.initial === '' ? '' : ` Default: \`${row.initial}\`.`
     return `  /** ${row.help}${initial} */\n  readonly ${name}?: ${typeOf(row)} | undefined\n`
   })
-  return `// Written by \`UPDATE=1 node dist/server/config/option-types.test.js\` from the table of flags.
+  return `// Written by \`npm run generate\` from the table of flags.
 
 /** etcd's flags by their names. Durations are numbers of milliseconds, or texts as \`5m\`. */
 export interface FlagOptions {

@@ -2,6 +2,7 @@
 
 import type { Key } from '../../base/index.js'
 import type { FeatureGate } from './feature-gates.js'
+import type { FlagValues } from './flag-table.js'
 import type { ListenUrl } from './urls.js'
 
 /** Kind of the tokens that authenticate users. */
@@ -119,36 +120,27 @@ interface TracingConfig {
 }
 
 export interface ServerConfig {
+  /** The value of each flag. The other properties are derived from flags; where one exists, read it instead. */
+  readonly flags: FlagValues
   readonly name: string
   readonly dataDir: string
   /** `<dataDir>/member` */
   readonly memberDir: string
   readonly walDir: string
   readonly snapDir: string
-  readonly unsafeNoFsync: boolean
 
   readonly heartbeatMs: number
   readonly electionMs: number
   /** Heartbeats per election timeout, at least 5. */
   readonly electionTicks: number
-  readonly initialElectionTickAdvance: boolean
-  readonly preVote: boolean
   readonly failsOverFast: boolean
-  readonly leaderPriority: number
-  readonly redirectsClients: boolean
   readonly snapshotCount: number
   /** Undefined unless the flag is given. */
   readonly snapshotCatchUpEntries: number | undefined
-  /** Number of snapshot files to keep; 0 keeps all. */
-  readonly maxSnapshots: number
-  /** Number of WAL files to keep; 0 keeps all. */
-  readonly maxWals: number
 
   /** Timeout of a request through consensus: 5 s and two election timeouts. */
   readonly requestTimeoutMs: number
   readonly peerDialTimeoutMs: number
-  readonly peerReadTimeoutMs: number
-  readonly peerWriteTimeoutMs: number
   /** Local IP address of connections to other members; undefined leaves it to the system. */
   readonly peerLocalAddress: string | undefined
   /** Smallest TTL that is granted; at least 1. */
@@ -157,13 +149,10 @@ export interface ServerConfig {
   readonly listenPeerUrls: readonly ListenUrl[]
   /** Serve gRPC, and HTTP/1.1 if `listenClientHttpUrls` is empty. */
   readonly listenClientUrls: readonly ListenUrl[]
-  readonly listenClientHttpUrls: readonly ListenUrl[]
-  readonly listenMetricsUrls: readonly ListenUrl[]
   readonly advertisePeerUrls: readonly ListenUrl[]
   /** Whether --initial-advertise-peer-urls was given, rather than defaulted or derived from the host's address. */
   readonly arePeerUrlsGiven: boolean
   readonly advertiseClientUrls: readonly ListenUrl[]
-  readonly socketReusePort: boolean
 
   /**
    * Peer URLs by member name, as in `--initial-cluster`. With a discovery service it only has this member; with SRV
@@ -171,39 +160,21 @@ export interface ServerConfig {
    */
   readonly initialCluster: ReadonlyMap<string, readonly ListenUrl[]>
   readonly initialClusterState: 'new' | 'existing' | 'auto' | 'join'
-  /** Number of members that bootstrap a cluster in the state `auto`; 0: all that are listed. */
-  readonly initialMembersExpected: number
   /** Token of the cluster; with a discovery service, the discovery token. */
   readonly initialClusterToken: string
   readonly discovery: DiscoveryConfig
   readonly forceNewCluster: boolean
-  readonly strictReconfigCheck: boolean
-  readonly maxLearners: number
   readonly selfHealing: boolean
-  /** Time after which the leader removes an absent member; 0: never. */
-  readonly removeAfterMs: number
   /** Settings of a learner that serves reads; undefined for others. `lagMaxMs` is Infinity without a bound. */
   readonly readReplica: { readonly lagMaxMs: number } | undefined
   /** Directory or URL of the archive that a new cluster bootstraps from; empty for none. */
   readonly restoreFrom: string
-  /** Age above which that archive is not restored; 0 is no limit. */
-  readonly restoreMaxAgeMs: number
-  /** ID of the order to restore to a time; empty for none. */
-  readonly restoreId: string
-  /** ID of the order to force a new cluster; empty for none. */
-  readonly forceId: string
-  /** Hex IDs of the members whose data may be given up without proof that their cluster has it. */
-  readonly acceptsLossOf: readonly string[]
   /** Point in time to restore, in milliseconds since 1970; undefined for the newest state. */
   readonly restoreToTimeMs: number | undefined
   /** Path of the key file; empty for no encryption at rest. */
   readonly encryptionKeys: string
   /** Greatest age of `member/snap/db`; 0: no such file. */
   readonly etcdDatabaseMs: number | 'auto'
-  /** File with the password of root; empty leaves authentication alone. */
-  readonly rootPasswordFile: string
-  /** File with the limits by prefix and client; empty for none. */
-  readonly limitsFile: string
 
   /** Longest time between two commits of the store. */
   readonly backendBatchIntervalMs: number
@@ -214,46 +185,27 @@ export interface ServerConfig {
   readonly quotaConfiguredBytes: number
   /** Size of the store in bytes beyond which writes are refused; undefined for no limit. */
   readonly quotaBytes: number | undefined
-  /** Disarms the NOSPACE alarm once there is room again. */
-  readonly autoDisarm: boolean
   /** Memory limit; undefined uses that of the process. */
   readonly memoryLimitBytes: number | undefined
-  readonly maxTxnOps: number
   /** Limit of an encoded raft request; the gRPC receive limit is 512 KiB higher. */
   readonly maxRequestBytes: number
-  readonly maxConcurrentStreams: number
   readonly grpcKeepaliveMinTimeMs: number
   readonly grpcKeepaliveIntervalMs: number
   readonly grpcKeepaliveTimeoutMs: number
-  readonly enableGrpcGateway: boolean
-  /** Serves a status page under /ui. */
-  readonly enableUi: boolean
 
-  /** Allowed origins; `['*']` allows all. */
-  readonly corsOrigins: readonly string[]
-  /** Allowed host names; `['*']` allows all. */
-  readonly hostWhitelist: readonly string[]
   readonly extensiveMetrics: boolean
   readonly tls: TlsConfig
 
   readonly authToken: AuthTokenConfig
   /** Cost of password hashes, 4 to 31. */
   readonly bcryptCost: number
-  /** Lifetime of simple tokens after their last use; 0 is the default. */
-  readonly authTokenTtlSeconds: number
 
   readonly compaction: CompactionPolicy
   /** Number of revisions per slice of a compaction. */
   readonly compactionBatchLimit: number
   readonly compactionSleepMs: number
   readonly watchProgressNotifyMs: number
-  readonly warningApplyMs: number
   readonly warningUnaryMs: number
-  /** Interval of corruption checks; 0 disables them. */
-  readonly corruptCheckMs: number
-  readonly compactHashCheckMs: number
-  /** Interval of downgrade checks; 0 disables them. */
-  readonly downgradeCheckMs: number
 
   readonly gates: readonly FeatureGate[]
   readonly logging: LoggingConfig

@@ -1,9 +1,9 @@
 // Collects the values of all flags from the command line, the environment or the file.
 
-import { parseDuration } from './duration.js'
+import { MILLISECOND_NS, parseDuration } from './duration.js'
 import { parseGates } from './feature-gates.js'
 import type { FlagKind, FlagRow } from './flag-row.js'
-import { FLAG_NAMES, type FlagName, type FlagValue, rowOf } from './flag-table.js'
+import { FLAG_NAMES, type FlagName, type FlagValue, type FlagValues, rowOf } from './flag-table.js'
 import { type IntegerType, type Parsed, failed, parsed, parseBoolean, parseInteger } from './go-number.js'
 import { quote, sortedUnique } from './go-text.js'
 import { parseUrlList, urlTexts } from './urls.js'
@@ -20,6 +20,12 @@ export class Settings {
 
   get<N extends FlagName>(name: N): FlagValue<N> {
     return this.#values.get(name) as FlagValue<N>
+  }
+
+  values(): FlagValues {
+    const valueOf = (name: FlagName): unknown =>
+      rowOf(name).kind === 'duration' ? Number(this.get(name)) / MILLISECOND_NS : this.get(name)
+    return Object.fromEntries(FLAG_NAMES.map((name) => [name, valueOf(name)])) as FlagValues
   }
 
   /** Whether the flag was given, even with its default or an empty value. */

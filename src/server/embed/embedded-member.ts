@@ -127,7 +127,7 @@ export class EmbeddedMember {
       clock,
       random: systemRandom,
       busyPoll: NO_BUSY_POLL,
-      fs: config.unsafeNoFsync ? unsyncedFileSystem(files) : files,
+      fs: config.flags['unsafe-no-fsync'] ? unsyncedFileSystem(files) : files,
       directories: nodeDirectories,
       lookup: lookupHost,
       resolver: systemResolver,

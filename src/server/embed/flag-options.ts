@@ -1,4 +1,4 @@
-// Written by `UPDATE=1 node dist/server/config/option-types.test.js` from the table of flags.
+// Written by `npm run generate` from the table of flags.
 
 /** etcd's flags by their names. Durations are numbers of milliseconds, or texts as `5m`. */
 export interface FlagOptions {

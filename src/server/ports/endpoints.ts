@@ -103,13 +103,15 @@ export function clientEndpoints(
       },
     }),
     gateway,
-    statusPage: config.enableUi ? { logger, clientUrls: () => clientUrlsOf(member), recentFigures } : undefined,
+    statusPage: config.flags['enable-ui']
+      ? { logger, clientUrls: () => clientUrlsOf(member), recentFigures }
+      : undefined,
   }
 }
 
-export const accessTo = ({ corsOrigins, hostWhitelist }: ServerConfig, logger: Logger): AccessOptions => ({
-  corsOrigins,
-  hostWhitelist,
+export const accessTo = ({ flags }: ServerConfig, logger: Logger): AccessOptions => ({
+  corsOrigins: flags.cors,
+  hostWhitelist: flags['host-whitelist'],
   logger,
 })
 

@@ -70,14 +70,11 @@ function addFacts(metrics: MetricsRegistry, config: ServerConfig, member: Member
   })
 }
 
-/** Feature gates that switch whole stages; 1 if they are set, as in the start line. */
-const wholeStages = ({ startFields }: ServerConfig) => {
-  const set = String(startFields['feature-gates']).split(',')
-  return [
-    { name: 'AllAlpha', stage: 'ALPHA', enabled: set.includes('AllAlpha=true') },
-    { name: 'AllBeta', stage: 'BETA', enabled: set.includes('AllBeta=true') },
-  ]
-}
+/** Feature gates that switch whole stages; 1 if they are set. */
+const wholeStages = ({ flags }: ServerConfig) => [
+  { name: 'AllAlpha', stage: 'ALPHA', enabled: flags['feature-gates'].get('AllAlpha') === true },
+  { name: 'AllBeta', stage: 'BETA', enabled: flags['feature-gates'].get('AllBeta') === true },
+]
 
 /** Adds a gauge whose current series `read` returns, as labels and value. Former series stay, with the value 0. */
 function addSeries(

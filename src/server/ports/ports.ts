@@ -58,7 +58,7 @@ export async function openPorts(
       endpoint,
       connectionsMax: connectionsMaxOf(openFilesMax, config.quotaBytes ?? UNLIMITED_STORE_BYTES),
       onDropped,
-      reusePort: config.socketReusePort,
+      reusePort: config.flags['socket-reuse-port'],
     })
     try {
       await port.open()
@@ -78,8 +78,8 @@ export async function openPorts(
   return {
     peer,
     client: await bind('client', config.listenClientUrls, clientTls.listen),
-    http: await bind('client', config.listenClientHttpUrls, clientTls.listen),
-    metrics: await bind('metrics', config.listenMetricsUrls, clientTls.metrics),
+    http: await bind('client', config.flags['listen-client-http-urls'], clientTls.listen),
+    metrics: await bind('metrics', config.flags['listen-metrics-urls'], clientTls.metrics),
     dial: peerTls.dial,
   }
 }
@@ -106,7 +106,7 @@ export const grpcOptions = (
   receiveBytesMax: config.maxRequestBytes + GRPC_OVERHEAD_BYTES,
   partialRequestBytes: memory.accounts.partial_requests.terms.ceilingBytes(),
   sendQueueBytes: memory.shares.send_queues,
-  concurrentStreamsMax: config.maxConcurrentStreams,
+  concurrentStreamsMax: config.flags['max-concurrent-streams'],
   keepaliveTimeMs: config.grpcKeepaliveIntervalMs,
   keepaliveTimeoutMs: config.grpcKeepaliveTimeoutMs,
   keepaliveMinTimeMs: config.grpcKeepaliveMinTimeMs,

@@ -68,7 +68,7 @@ export async function openPeerTls(config: ServerConfig, parts: TlsParts): Promis
  */
 export async function openClientTls(config: ServerConfig, parts: TlsParts): Promise<ClientPortTls> {
   const { logger } = parts
-  const clientUrls = [...config.listenClientUrls, ...config.listenClientHttpUrls]
+  const clientUrls = [...config.listenClientUrls, ...config.flags['listen-client-http-urls']]
   const files = await effectiveFiles('client', config, clientUrls, parts)
   for (const url of clientUrls) {
     if (isTls(url)) continue
@@ -82,7 +82,7 @@ export async function openClientTls(config: ServerConfig, parts: TlsParts): Prom
     }
   }
   if (isConfigured(files)) logger.info('starting with client TLS', tlsFields(files, config))
-  const secure = [...clientUrls, ...config.listenMetricsUrls].some(isTls)
+  const secure = [...clientUrls, ...config.flags['listen-metrics-urls']].some(isTls)
   if (!secure) return { listen: undefined, metrics: undefined }
   try {
     if (clientUrls.some(isTls)) checkHttp2Suites(config)

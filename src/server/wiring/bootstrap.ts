@@ -53,7 +53,7 @@ export async function openDataDir(
   }
   if (storage !== undefined) {
     if (config.encryptionKeys !== '') throw new KeyRefused('--quorate-encryption-keys needs a data directory')
-    if (config.forceId !== '') throw new Error('--quorate-force-once needs a data directory')
+    if (config.flags['quorate-force-once'] !== '') throw new Error('--quorate-force-once needs a data directory')
     return memoryDataDir(fs, storage)
   }
   await identifyDataDir(config, env)

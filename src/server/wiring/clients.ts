@@ -37,7 +37,7 @@ export async function serveClients(
     const { authStore } = member.state
     await untilAborted(env.signal, openInitialAuth({ member, authStore, channel, clock, eventHistory }, rootPassword))
     if (member.isClosing) return undefined
-    const read = (): Promise<PasswordFile> => readRootPassword(env.fs, config.rootPasswordFile)
+    const read = (): Promise<PasswordFile> => readRootPassword(env.fs, config.flags['quorate-root-password-file'])
     const { hasher } = wiring
     resources.defer(watchRootPassword({ authStore, hasher, read, clock, eventHistory, logger, metrics: env.metrics }))
   }
@@ -68,7 +68,7 @@ export async function serveClients(
 
 function createGateway({ config, env }: StartContext, invoker: Invoker, member: Member): LateGateway | undefined {
   const { clock, logger, memory } = env
-  if (!config.enableGrpcGateway) return undefined
+  if (!config.flags['enable-grpc-gateway']) return undefined
   return new LateGateway({
     invoker,
     clock,
@@ -84,7 +84,7 @@ function createGateway({ config, env }: StartContext, invoker: Invoker, member: 
 /** Records figures from the start on, for the charts of the status page. */
 function recordFigures({ config, env: { clock, metrics }, resources }: StartContext): RecentFigures {
   const figures = new RecentFigures(metrics)
-  if (config.enableUi) {
+  if (config.flags['enable-ui']) {
     const timer = clock.every(FIGURES_EVERY_MS, () => figures.take(clock.wallMs()))
     resources.defer(() => timer.cancel())
   }

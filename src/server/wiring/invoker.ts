@@ -30,7 +30,7 @@ export function createInvoker(context: StartContext, wiring: MemberWiring): Invo
       member,
       health,
       clock,
-      txnOpsMax: config.maxTxnOps,
+      txnOpsMax: config.flags['max-txn-ops'],
       requestBytesMax: config.maxRequestBytes,
       parsePeerUrls,
     }),
@@ -41,7 +41,7 @@ export function createInvoker(context: StartContext, wiring: MemberWiring): Invo
     logger,
     metrics,
     warningUnaryMs: config.warningUnaryMs,
-    warningApplyMs: config.warningApplyMs,
+    warningApplyMs: config.flags['warning-apply-duration'],
     onSlowRead: () => wiring.countSlowApply(),
     traces,
   })
@@ -59,7 +59,7 @@ export function createInvoker(context: StartContext, wiring: MemberWiring): Invo
   const gate = env.outerGate?.(clients) ?? clients
   const help = 'Calls and streams that this member has sent to other endpoints, since it reached no quorum.'
   const redirected = metrics.counter('quorate_redirected_calls_total', help)
-  const redirector = config.redirectsClients
+  const redirector = config.flags['quorate-redirect-clients']
     ? resources.use(new Redirector({ member, clock, logger, heartbeatMs: config.heartbeatMs, redirected }).open())
     : undefined
   const options = {

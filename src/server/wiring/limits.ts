@@ -10,9 +10,10 @@ import { StartFailed } from '../start-failed.js'
  * @throws StartFailed
  */
 export async function readLimits(
-  { limitsFile }: ServerConfig,
+  { flags }: ServerConfig,
   env: Pick<ServerEnvironment, 'clock' | 'fs' | 'logger' | 'metrics'>,
 ): Promise<Limits | undefined> {
+  const limitsFile = flags['quorate-limits-file']
   if (limitsFile === '') return undefined
   const { Limits } = await import('../limits/index.js')
   const limits = await Limits.read(limitsFile, env)

@@ -80,7 +80,13 @@ export class MemberWiring {
     this.#owner = owner
     this.#opened = opened
     const onSlow = (): void => this.countSlowApply()
-    const applies = new ApplyWatch({ clock, logger, metrics, warningMs: config.warningApplyMs, onSlow })
+    const applies = new ApplyWatch({
+      clock,
+      logger,
+      metrics,
+      warningMs: config.flags['warning-apply-duration'],
+      onSlow,
+    })
     this.traces = new TraceLines({
       clock,
       random,
@@ -111,7 +117,7 @@ export class MemberWiring {
   }
 
   get links(): LinksBody {
-    return linksPage(this.member, this.#opened.network, this.#context.config.leaderPriority)
+    return linksPage(this.member, this.#opened.network, this.#context.config.flags['quorate-leader-priority'])
   }
 
   get isDefragmenting(): boolean {

@@ -22,6 +22,6 @@ t.test('docs/reference/metrics.md lists the metrics that stay at zero', async (t
   t.equal(parts.length, 3, 'two markers')
   const generated = [parts[0], `\n\n${metricsDocs()}\n`, parts[2]].join(METRICS_MARKER)
   const expected = await format(generated, { ...(await resolveConfig(path)), filepath: path })
-  if (process.env['UPDATE'] === '1') writeFileSync(path, expected)
-  else t.equal(text, expected, 'UPDATE=1 rewrites it')
+  if (process.env['GENERATE'] === '1') writeFileSync(path, expected)
+  else t.equal(text, expected, 'npm run generate rewrites it')
 })

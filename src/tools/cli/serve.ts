@@ -106,7 +106,7 @@ function hostOf(
     random: systemRandom,
     // Polling would spend the quota that the response needs.
     busyPoll: cpuLimit() < 1 ? undefined : new LoopBusyPoll(),
-    fs: config.unsafeNoFsync ? unsyncedFileSystem(files) : files,
+    fs: config.flags['unsafe-no-fsync'] ? unsyncedFileSystem(files) : files,
     directories: nodeDirectories,
     lookup: lookupHost,
     resolver: systemResolver,

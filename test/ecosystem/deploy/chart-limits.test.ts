@@ -21,7 +21,7 @@ function render(t: Test, values: object, ...flags: readonly string[]) {
   const { stdout, stderr } = template(values, '--namespace=store', ...flags)
   t.equal(stderr, '')
   const all = parseManifests(t, stdout)
-  const path = checkMembers(t, all).limitsFile
+  const path = checkMembers(t, all).flags['quorate-limits-file']
   const set = all.find(({ kind }) => kind === 'StatefulSet')!
   const { containers, volumes } = set.spec.template!.spec
   const mount = containers[0]!.volumeMounts!.find(({ mountPath }) => mountPath === posix.dirname(path))

@@ -91,7 +91,7 @@ t.test('values for files, flags and network reach their objects', { skip }, (t) 
   const all = parseManifests(t, template(VALUES['files, flags and network']!).stdout)
   const named = (kind: string, name: string) => all.find((one) => one.kind === kind && one.metadata.name === name)!
   t.match(checkMembers(t, all), {
-    maxTxnOps: 1024,
+    flags: { 'max-txn-ops': 1024 },
     encryptionKeys: '/etc/etcd/encryption/keys',
     authToken: { kind: 'jwt' },
     restoreToTimeMs: Date.UTC(2026, 0, 31, 18),
@@ -132,8 +132,8 @@ t.test('forcing and restoring to a time are orders with an ID', { skip }, (t) =>
   const configOf = (values: object, ...flags: readonly string[]): object =>
     checkMembers(t, parseManifests(t, template(values, ...flags).stdout))
   const forced = VALUES['a forced new cluster']!
-  t.has(configOf(forced), { forceId: 'revision-1', forceNewCluster: false })
-  t.has(configOf({ ...forced, forceNewClusterId: 'drill:' }), { forceId: 'drill:' })
+  t.has(configOf(forced), { flags: { 'quorate-force-once': 'revision-1' }, forceNewCluster: false })
+  t.has(configOf({ ...forced, forceNewClusterId: 'drill:' }), { flags: { 'quorate-force-once': 'drill:' } })
 
   const toTime = '2026-01-31T19:00:00+01:00'
   const joins = { initialClusterState: 'join', backup: { to: 's3://backups/etcd' } }
@@ -142,11 +142,15 @@ t.test('forcing and restoring to a time are orders with an ID', { skip }, (t) =>
   )!
   t.has(configOf(joins, ...advice.replace('"$TIME"', toTime).split(' ')), {
     initialClusterState: 'auto',
-    restoreId: toTime,
+    flags: { 'quorate-restore-id': toTime },
   })
-  t.has(configOf({ ...joins, restore: { toTime, id: 'again' } }, '--is-upgrade'), { restoreId: 'again' })
+  t.has(configOf({ ...joins, restore: { toTime, id: 'again' } }, '--is-upgrade'), {
+    flags: { 'quorate-restore-id': 'again' },
+  })
   // Argo CD renders the upgrades of a running release in this way.
-  t.has(configOf({ ...joins, restore: { toTime, from: 's3://backups/other' } }), { restoreId: '' })
+  t.has(configOf({ ...joins, restore: { toTime, from: 's3://backups/other' } }), {
+    flags: { 'quorate-restore-id': '' },
+  })
   t.end()
 })
 

@@ -131,7 +131,8 @@ export class FirstState {
   }
 
   async #checkOrder(): Promise<void> {
-    const { restoreFrom: from, restoreId: id } = this.#config
+    const from = this.#config.restoreFrom
+    const id = this.#config.flags['quorate-restore-id']
     if (id === '' || !(await (await this.#env.archives!()).hasOrder(from, id))) return
     throw new ArchiveRefused(
       `a cluster was already restored from ${from} with --quorate-restore-id=${id}; remove --quorate-restore-to-time and the ID to restore the newest state, or give a new ID to go back to that time again`,
@@ -140,7 +141,8 @@ export class FirstState {
 
   /** An archiver confirms every 10 s that nothing is missing, so the archive of an idle cluster does not age. */
   #checkAge(endMs: number, nowMs: number): void {
-    const { restoreFrom, restoreMaxAgeMs } = this.#config
+    const { restoreFrom, flags } = this.#config
+    const restoreMaxAgeMs = flags['quorate-restore-max-age']
     if (restoreMaxAgeMs === 0 || nowMs - endMs <= restoreMaxAgeMs) return
     throw new ArchiveRefused(
       `${restoreFrom} ends at ${timeText(endMs)}, longer ago than --quorate-restore-max-age=${formatMs(restoreMaxAgeMs)}; name a newer archive, or raise the limit`,
@@ -170,14 +172,15 @@ export class FirstState {
     if (this.#state === '') return
     const { eventHistory, onProgress } = this.#parts
     const { clock, fs, logger } = this.#env
-    const { memberDir, restoreId } = this.#config
+    const { memberDir, flags } = this.#config
+    const restoreId = flags['quorate-restore-id']
     if (restoreId !== '') await writeWhole(fs, memberDir, UNRECORDED_ORDER + restoreId, '')
     await restoreMember(this.#path, start, this.#config, {
       clock,
       fs,
       logger,
       directories: this.#parts.stores,
-      learnersMax: this.#config.maxLearners,
+      learnersMax: this.#config.flags['max-learners'],
       serverVersion: SERVER_VERSION,
       onProgress,
     })
@@ -188,7 +191,8 @@ export class FirstState {
   /** Records in the archive the order under which this member was restored. Call it with a leader. Never rejects. */
   async recordOrder(): Promise<void> {
     const { fs, logger } = this.#env
-    const { memberDir, restoreFrom: from, restoreId: id } = this.#config
+    const { memberDir, restoreFrom: from, flags } = this.#config
+    const id = flags['quorate-restore-id']
     const unrecorded = `${memberDir}/${UNRECORDED_ORDER}${id}`
     try {
       if (id === '' || !(await fs.exists(unrecorded))) return

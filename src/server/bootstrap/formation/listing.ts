@@ -64,7 +64,7 @@ export class SlotLister {
   }
 
   async #checked(cluster: ServerConfig['initialCluster']): Promise<SlotListing> {
-    const { name, advertisePeerUrls, initialMembersExpected, discovery } = this.#config
+    const { name, advertisePeerUrls, flags, discovery } = this.#config
     const own = cluster.get(name)
     const problem =
       own === undefined
@@ -72,7 +72,7 @@ export class SlotLister {
         : await newClusterProblem({ ...this.#config, initialCluster: cluster }, patientLookup(this.#env))
     if (problem !== undefined) throw new Error(problem)
     const slots = [...cluster.values()].map(slotOf)
-    const expected = initialMembersExpected || slots.length
+    const expected = flags['quorate-expect'] || slots.length
     // SRV records have no order that all members know.
     const initialMembers = discovery.srvDomain === '' ? slots.slice(0, expected) : [...slots]
     const names = new Map(discovery.srvDomain === '' ? [...cluster].map(([name, urls]) => [slotOf(urls), name]) : [])

@@ -30,6 +30,7 @@ const CONFIG = {
   initialCluster: new Map(),
   initialClusterToken: 'prod',
   requestTimeoutMs: 1000,
+  flags: { 'max-learners': 1 },
 } as unknown as ServerConfig
 
 type Answer = 'ok' | Status | PeerUnavailable

@@ -19,13 +19,7 @@ const TASK = 'join the cluster'
 
 type JoinConfig = Pick<
   ServerConfig,
-  | 'name'
-  | 'advertisePeerUrls'
-  | 'initialCluster'
-  | 'initialClusterToken'
-  | 'requestTimeoutMs'
-  | 'readReplica'
-  | 'maxLearners'
+  'name' | 'advertisePeerUrls' | 'initialCluster' | 'initialClusterToken' | 'requestTimeoutMs' | 'readReplica' | 'flags'
 >
 
 export interface JoinParts extends ReplaceParts {
@@ -133,7 +127,7 @@ async function requestJoin(
   { newId, clusterId, peerUrls, isVoter }: ReplacementRecord,
   token: string,
   others: readonly PeerEndpoint[],
-  { name, requestTimeoutMs, maxLearners }: JoinConfig,
+  { name, requestTimeoutMs, flags }: JoinConfig,
   ask: AskPeer,
 ): Promise<JoinOutcome> {
   const request = new quoratepeer.JoinMemberRequest()
@@ -142,7 +136,7 @@ async function requestJoin(
   request.hasToken = true
   request.token = token
   request.peerUrls = [...peerUrls]
-  request.replicaLearnersMax = isVoter ? 0 : maxLearners
+  request.replicaLearnersMax = isVoter ? 0 : flags['max-learners']
   const followers: MemberId[] = []
   const tooOld: MemberId[] = []
   /** Rejects if the member cannot decide. */

@@ -174,7 +174,7 @@ export async function refusalToLose(
   config: ServerConfig,
   { fs, fetch }: Pick<ReplaceParts, 'fs' | 'fetch'>,
 ): Promise<Error | undefined> {
-  if (log === undefined || config.acceptsLossOf.includes(hexId(id))) return undefined
+  if (log === undefined || config.flags['quorate-accept-loss'].includes(hexId(id))) return undefined
   const others = urlsBeside(urls, config)
   const [ofCluster, ofMember] = [hexId(clusterId), hexId(id)]
   const lists = await Promise.all(others.map((url) => clusterWithId(ofCluster, [url], MEMBERS_LIMIT_MS, fetch)))
