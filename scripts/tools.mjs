@@ -39,6 +39,8 @@ const PACKAGES = {
   initdb: 'postgresql',
   ip: 'iproute2',
   java: 'default-jdk-headless',
+  'llvm-mc': 'llvm',
+  'llvm-objcopy': 'llvm',
   nft: 'nftables',
   nghttp: 'nghttp2-client',
   pgrep: 'procps',
