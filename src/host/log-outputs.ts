@@ -74,8 +74,9 @@ const plain = (text: string): Buffer => Buffer.from(text)
 function standardStream(name: keyof typeof STANDARD): Sink {
   const fd = STANDARD[name]
   const encode = isJournalStream(fd) ? withPriority : plain
-  const found = fstatSync(fd)
-  const asksFirst = (found.isFIFO() || found.isSocket()) && isReady(fd, 'write') !== undefined
+  // Windows has no `poll`, and may refuse to describe a file that is open only for appending.
+  const found = isReady(fd, 'write') === undefined ? undefined : fstatSync(fd)
+  const asksFirst = found !== undefined && (found.isFIFO() || found.isSocket())
   const write = (bytes: Buffer): number => {
     if (!asksFirst) return writeSync(fd, bytes)
     if (isReady(fd, 'write') === false) throw Object.assign(new Error(`${name} is full`), { code: 'EAGAIN' })
