@@ -60,7 +60,7 @@ export class LogReader implements HistoryReader {
         const pos = Math.max(0, log.placeOf(this.#main, this.#sub) - 1)
         const chunk = log.chunkAt(pos)
         if (chunk === undefined) break
-        const view = log.tryView(chunk, false)
+        const view = log.tryView(chunk, false, log.scratchFor(chunk))
         if (view === undefined) return changes.length > 0 ? changes : this.#runner.runAsync(this.#fetchSteps(pos))
         row = { view, next: log.chunkAt(pos + 1) }
       }

@@ -56,3 +56,18 @@ t.test('a file takes no further batch once its index is large', async (t) => {
   await store.close()
   t.equal(readdirSync(directory).filter((name) => name.endsWith('.idx')).length, 3)
 })
+
+t.test('a scan reads rows that alternate between two files with one call for each file', async (t) => {
+  const clock = new HandClock({ turns: 'process' })
+  const options = { fs: nodeFileSystem(), clock, logger: silentLogger, hintOf: () => Buffer.of(), fileBytes: 1024 }
+  const store = await openDiskStore(temporaryDirectory(t), options)
+  const rows = Array.from({ length: 60 }, (_, name) => ({ ...row(name), value: Buffer.alloc(4096, name) }))
+  for (const half of [0, 1]) await store.write(rows.filter((_, name) => name % 2 === half))
+  let reads = 0
+  const take = (sizeBytes: number): Buffer => (reads++, Buffer.alloc(sizeBytes))
+  const found = []
+  for await (const slice of store.scan('key', Buffer.of(0), undefined, undefined, take)) found.push(...slice)
+  await store.close()
+  t.ok(found.length === rows.length && found.every(({ value }, name) => rows[name]!.value.equals(value)))
+  t.equal(reads, 2)
+})

@@ -4,7 +4,7 @@ import sortedBtree from 'sorted-btree'
 import { type Key, keyOf } from '../../base/index.js'
 import type { BackendSlice, TakeBytes } from '../../env/index.js'
 import type { Row } from './file-format.js'
-import type { ValueFile } from './value-file.js'
+import { PIECE_BYTES, type ValueFile } from './value-file.js'
 
 const BTree = sortedBtree.default
 type Tree = InstanceType<typeof BTree<Key, number>>
@@ -17,8 +17,10 @@ const END = '\u0100' as Key
 /** Rows that a view looks up at once, and hint bytes in a slice: about a millisecond of work each. */
 const STEP_ROWS = 1024
 const HINT_SLICE_BYTES = 128 * 1024
-/** Reads that one scan has in flight. The log's writes share the four threads of Node.js with them. */
-const RUNS_MAX = 2
+/** Pieces that one scan reads at a time. The log's writes share the four threads of Node.js with them. */
+const PIECES_MAX = 2
+/** Reads for one piece. */
+const RUNS_MAX = 8
 
 export interface Locator {
   readonly file: ValueFile
@@ -29,6 +31,8 @@ export interface Locator {
 interface Run {
   readonly file: ValueFile
   readonly records: number[]
+  /** Position of each record among the rows of its piece. */
+  readonly places: number[]
 }
 
 export class Locators {
@@ -100,15 +104,15 @@ export class ValueView {
     sliceBytes: number,
     take?: TakeBytes,
   ): AsyncGenerator<BackendSlice> {
-    const runs = this.#runs(keyOf(lo), hi === undefined ? END : keyOf(hi))
+    const pieces = this.#pieces(keyOf(lo), hi === undefined ? END : keyOf(hi))
     const ahead: Promise<Row[]>[] = []
     let slice: Row[] = []
     let bytes = 0
     for (;;) {
-      while (ahead.length < RUNS_MAX) {
-        const { done, value: run } = runs.next()
+      while (ahead.length < PIECES_MAX) {
+        const { done, value: runs } = pieces.next()
         if (done === true) break
-        ahead.push(this.#track(() => run.file.read(run.records, take)))
+        ahead.push(this.#track(() => readPiece(runs, take)))
       }
       const rows = await ahead.shift()
       if (rows === undefined) break
@@ -157,18 +161,28 @@ export class ValueView {
     return this.#closing
   }
 
-  *#runs(lo: Key, hi: Key): Generator<Run, void> {
-    let run: Run | undefined
+  /**
+   * Yields the runs that hold the next rows, about `PIECE_BYTES` at a time. After a compaction, neighbouring rows
+   * alternate between an old file and a new one, and each of the two still needs only one read.
+   */
+  *#pieces(lo: Key, hi: Key): Generator<Run[], void> {
+    let runs: Run[] = []
+    let [rows, bytes] = [0, 0]
     for (const locators of this.#locators.between(lo, hi)) {
       for (const { file, record } of locators) {
-        if (run?.file !== file || !file.continues(run.records, record)) {
-          if (run !== undefined) yield run
-          run = { file, records: [] }
+        let run = runs.findLast((each) => each.file === file)
+        if (run !== undefined && !file.continues(run.records, record)) run = undefined
+        bytes += file.offsetOf(record + 1) - file.offsetOf(run === undefined ? record : run.records.at(-1)! + 1)
+        if (rows > 0 && (bytes > PIECE_BYTES || (run === undefined && runs.length === RUNS_MAX))) {
+          yield runs
+          ;[runs, run, rows, bytes] = [[], undefined, 0, file.bytesOf(record)]
         }
+        if (run === undefined) runs.push((run = { file, records: [], places: [] }))
         run.records.push(record)
+        run.places.push(rows++)
       }
     }
-    if (run !== undefined) yield run
+    if (rows > 0) yield runs
   }
 
   #track<T>(read: () => Promise<T>): Promise<T> {
@@ -179,4 +193,12 @@ export class ValueView {
     reading.then(forget, forget)
     return reading
   }
+}
+
+/** Reads one run after the other, and returns their rows in key order. */
+async function readPiece(runs: readonly Run[], take?: TakeBytes): Promise<Row[]> {
+  const rows = new Array<Row>(runs.reduce((sum, { records }) => sum + records.length, 0))
+  for (const { file, records, places } of runs)
+    for (const [i, row] of (await file.read(records, take)).entries()) rows[places[i]!] = row
+  return rows
 }
