@@ -1,11 +1,13 @@
-// What three members with a small store cost at rest, at a low rate and after a burst, and how they serve within a CPU
-// limit. All contenders run at the same time, so that a noisy host slows them alike. docs/bench.md has the method.
-// Needs a build and Go, and root for `limit`:
+// What three members with a small store cost at rest, at a low rate and in a burst, and how they serve within a CPU
+// limit, within a memory limit and beside busy processes. All contenders run at the same time, so that a noisy host
+// slows them alike. docs/bench.md has the method. Needs a build and Go, and root for the cgroups:
 //
-//   node bench/ordinary-day.mjs [--contender etcd,quorate] [--only day,first,limit] [--rounds 3] [--record FILE]
-//                               [--cores 0.25] [--limited-rate 100]
+//   node bench/ordinary-day.mjs [--contender etcd,quorate] [--only day,first,limit,memory,busy,busy-groups]
+//                               [--rounds 3] [--members 3] [--record FILE] [--cores 0.25] [--limited-rate 100]
 //
 // A contender is etcd, quorate for this build on this Node.js, or the path of an executable from a release archive.
+import { spawn } from 'node:child_process'
+import { cpus } from 'node:os'
 import { resolve } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import { parseArgs } from 'node:util'
@@ -14,41 +16,46 @@ import { missingTool } from '../scripts/tools.mjs'
 import { BenchCluster } from './support/bench-cluster.mjs'
 import { sized } from './support/brief.mjs'
 import { CpuGroup, missingCpuGroup } from './support/cpu-group.mjs'
-import { KubernetesTraffic } from './support/kubernetes-traffic.mjs'
+import { KubernetesTraffic, measure } from './support/kubernetes-traffic.mjs'
 import { Rounds } from './support/rounds.mjs'
 
 /** 2,400 pods and 600 leases of nodes: a store of 12 MB. */
 const STORE_SCALE = sized(0.12, 0.01)
 const TIME_SCALE = sized(1, 0.003)
+const HALVES = ['the first 30 s', 'the next 30 s']
 
 const { values: options } = parseArgs({
   options: {
     contender: { type: 'string', default: sized('etcd,quorate', 'quorate') },
-    only: { type: 'string', default: sized('day,first,limit', 'day,first') },
+    only: { type: 'string', default: sized('day,first,limit,memory,busy,busy-groups', 'day,first') },
     rounds: { type: 'string', default: sized('3', '1') },
+    members: { type: 'string', default: '3' },
     cores: { type: 'string', default: '0.25' },
     'limited-rate': { type: 'string', default: '100' },
     record: { type: 'string' },
   },
 })
 const SETUPS = {
-  day: { title: 'All three members', run: day },
+  day: { title: 'All members', run: day },
   first: { title: 'A first start, which builds the code cache', run: empty, isFirst: true },
   limit: {
     title: `${options['limited-rate']} updates/s, ${options.cores} cores for each`,
     run: limited,
     cores: +options.cores,
   },
+  memory: { title: 'Full load with lists, 256 MiB for each', run: (phase) => burst(phase, []), memoryMib: 256 },
+  busy: { title: '40 updates/s beside eight busy processes', run: crowded },
+  'busy-groups': { title: 'The same, with a cgroup for each member', run: crowded, cores: cpus().length },
 }
 const contenders = options.contender.split(',')
 const setups = options.only
   .split(',')
   .map((name) => (Object.hasOwn(SETUPS, name) ? SETUPS[name] : refuse(`--only takes ${Object.keys(SETUPS)}`)))
-for (const name of ['rounds', 'cores', 'limited-rate'])
+for (const name of ['rounds', 'members', 'cores', 'limited-rate'])
   if (!(options[name] > 0)) refuse(`--${name} takes a positive number`)
 const missing = [
   ...['go', 'openssl', ...(contenders.includes('etcd') ? ['etcd 3.7'] : [])].map(missingTool),
-  setups.includes(SETUPS.limit) ? missingCpuGroup() : undefined,
+  setups.some(({ cores }) => cores) ? missingCpuGroup() : undefined,
 ].find(Boolean)
 if (missing !== undefined) refuse(missing)
 
@@ -72,7 +79,8 @@ async function runTogether({ run, ...setup }) {
   /** Runs a phase on all sides, and adds the rows that it returns. The next begins when all have ended this one. */
   const phase = (work) => Promise.all(sides.map(async (side) => Object.assign(side.figures, await work(side))))
   try {
-    await phase(({ cluster }) => cluster.start())
+    await phase(({ cluster }) => cluster.start().then(() => ({ 'the start: CPU, ms': 1000 * secondsOf(cluster) })))
+    if (run !== empty && run !== day) await phase(({ cluster }) => traffic.send(cluster, ['-create']))
     await run(phase)
     return sides.map(({ figures }) => figures)
   } finally {
@@ -81,16 +89,17 @@ async function runTogether({ run, ...setup }) {
   }
 }
 
-function sideOf(contender, { cores, isFirst }) {
+function sideOf(contender, { cores, memoryMib, isFirst }) {
   const { lab } = traffic
   const groups = []
   const prefixOf = () => [
     ...(cores ? groups[groups.push(new CpuGroup(cores)) - 1].prefix : []),
     ...(isFirst ? ['env', `XDG_CACHE_HOME=${workbench.directory()}`] : []),
+    ...(memoryMib ? ['env', `GOMEMLIMIT=${memoryMib}MiB`, `ETCD_QUORATE_MEMORY_LIMIT=${memoryMib}MiB`] : []),
   ]
   const peerTls = [`--peer-cert-file=${lab.path('server')}.crt`, `--peer-key-file=${lab.path('server')}.key`]
   const cluster = new BenchCluster(contender === 'etcd' ? 'etcd' : 'quorate', {
-    members: 3,
+    members: Number(options.members),
     flags: [...traffic.serverFlags, ...peerTls, `--peer-trusted-ca-file=${lab.path('ca')}.crt`],
     ca: lab.text('ca.crt'),
     peerScheme: 'https',
@@ -114,15 +123,38 @@ async function day(phase) {
       return { ...costsOf(title, spent), [`${title}: p99, ms`]: spent.updateP99Ms }
     })
   }
-  await phase(async ({ cluster }) => void (await traffic.send(cluster, [lasting(10), '-quiet'])))
-  await phase(({ cluster }) => ({ 'after a burst of 10 s: MiB': mibOf(cluster) }))
+  await burst(phase, ['-quiet'])
   await rest(40)
   await phase(async ({ cluster }) => costsOf('idle, a minute later', await spend(cluster, () => rest(20))))
 }
 
+function burst(phase, flags) {
+  return phase(async ({ cluster }) => {
+    const spent = await traffic.send(cluster, [lasting(20), ...flags], measure)
+    return {
+      'a burst of 20 s: CPU per update, µs': (1e6 * spent.cpuSeconds) / spent.updates,
+      'a burst of 20 s: peak MiB': spent.peakMib,
+    }
+  })
+}
+
+async function crowded(phase) {
+  const neighbours = Array.from({ length: 8 }, () => spawn('sh', ['-c', 'while kill -0 $PPID; do :; done']))
+  try {
+    for (const title of HALVES) {
+      await phase(async ({ cluster }) => {
+        const flags = [lasting(30), '-rate=40', '-quiet']
+        const spent = await traffic.send(cluster, flags, (_, load) => spend(cluster, load))
+        return { [`${title}: p99, ms`]: spent.updateP99Ms, [`${title}: CPU, % of a core`]: spent.percent }
+      })
+    }
+  } finally {
+    for (const child of neighbours) child.kill()
+  }
+}
+
 async function limited(phase) {
-  await phase(({ cluster }) => traffic.send(cluster, ['-create']))
-  for (const title of ['the first 30 s', 'the next 30 s']) {
+  for (const title of HALVES) {
     await phase(async ({ cluster, groups }) => {
       const throttled = () => groups.reduce((sum, group) => sum + group.throttledPeriods, 0)
       const before = throttled()
@@ -139,7 +171,7 @@ async function limited(phase) {
 
 /** Adds to the figures of `work` the CPU time of all members meanwhile, and their anonymous memory at its end. */
 async function spend(cluster, work) {
-  const cpuSeconds = () => cluster.servers.reduce((sum, server) => sum + server.threadSeconds(), 0)
+  const cpuSeconds = () => secondsOf(cluster)
   const [startedMs, before] = [performance.now(), cpuSeconds()]
   const figures = await work()
   return { ...figures, percent: (1e5 * (cpuSeconds() - before)) / (performance.now() - startedMs), mib: mibOf(cluster) }
@@ -147,6 +179,10 @@ async function spend(cluster, work) {
 
 function costsOf(title, { percent, mib }) {
   return { [`${title}: CPU, % of a core`]: percent, [`${title}: MiB`]: mib }
+}
+
+function secondsOf(cluster) {
+  return cluster.servers.reduce((sum, server) => sum + server.threadSeconds(), 0)
 }
 
 function mibOf(cluster) {

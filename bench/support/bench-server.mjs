@@ -7,6 +7,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { ClusterMember, freeAddress } from '../../dist-test/test/support/cluster.js'
 import { freePort } from '../../dist-test/test/support/ports.js'
+import { PACKAGE, PROGRAM } from '../../dist-test/test/support/program.js'
 import { Child } from '../../dist-test/test/support/child.js'
 import { repositoryRoot } from '../../dist-test/test/support/repository.js'
 import { LONG_REQUEST_TIMEOUT } from '../../dist-test/test/support/server.js'
@@ -41,7 +42,8 @@ export class BenchServer {
 
   /**
    * `ca`: certificate (PEM) that clients check; the flags must name it and its key. `program`: a build of quorate.
-   * `executable`: runs instead of Node.js and `program`. `prefix`: command that starts the server, with its process id.
+   * `executable`: runs instead of Node.js and `program`; TEST_EXECUTABLE names the default. `prefix`: command that starts
+   * the server, with its process id.
    * `isBehindRelay`: it listens for peers on `portBehindRelay`, and the caller relays `peerPort` to that.
    */
   constructor(
@@ -52,7 +54,7 @@ export class BenchServer {
       name = 'default',
       ca,
       etcd = findTool('etcd', '3.7'),
-      program = join(repositoryRoot, 'bin/quorate.js'),
+      program,
       executable,
       prefix = [],
       peerScheme,
@@ -63,7 +65,9 @@ export class BenchServer {
     } = {},
   ) {
     this.#kind = kind
-    const own = executable === undefined ? [process.execPath, ...nodeFlags, program] : [executable]
+    const onNode = [process.execPath, ...nodeFlags, program ?? PACKAGE[1]]
+    const own =
+      executable !== undefined ? [executable] : program !== undefined || nodeFlags.length > 0 ? onNode : PROGRAM
     this.#command = [...prefix, ...(kind === 'etcd' ? [etcd] : own)]
     this.#peerScheme = peerScheme
     this.#isBehindRelay = isBehindRelay
