@@ -1,4 +1,6 @@
 // Kubernetes objects in get, watch and history, and the history of a prefix and of a snapshot file.
+//
+// Runs: nightly
 import { readFileSync, readdirSync, truncateSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'

@@ -1,7 +1,7 @@
 // A cluster accepts its first user, and a downgrade, once the last member of a release without support for them is
 // gone. It works normally until then.
 //
-// Runs: long
+// Runs: nightly, long
 import { renameSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'

@@ -1,6 +1,6 @@
 // Files that a release read otherwise than they are read today keep their effect after an upgrade.
 //
-// Runs: long
+// Runs: nightly, long
 import { existsSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'

@@ -1,7 +1,7 @@
 // A member without data joins a cluster of a release whose leaders do not add members automatically: it waits, and
 // changes nothing, until a member of the current build leads.
 //
-// Runs: long
+// Runs: nightly, long
 import t from 'tap'
 import type { ClusterMember } from '../../support/cluster.js'
 import type { MemberListResponse } from '../../support/messages.js'

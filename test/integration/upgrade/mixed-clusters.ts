@@ -1,0 +1,140 @@
+// Clusters of a release and the current build: members are replaced one by one while clients continue, and each build
+// sends the other snapshots when the log is not enough.
+import { renameSync } from 'node:fs'
+import { join } from 'node:path'
+import type { Test } from 'tap'
+import { seededRandom } from '#support/base.js'
+import type { Cluster, ClusterMember } from '../../support/cluster.js'
+import type { LeaseGrantResponse, LeaseKeepAliveResponse, LeaseTimeToLiveResponse } from '../../support/messages.js'
+import { freePort } from '../../support/ports.js'
+import { quorateCommand } from '../../support/quorate-command.js'
+import { waitFor } from '../../support/wait.js'
+import { Workbench } from '../../support/workbench.js'
+import { buildRelease, cannotBuild } from './build-release.js'
+import type { Release } from './releases.js'
+import { Traffic } from './traffic.js'
+
+/** Makes snapshots necessary soon. */
+const SHORT_LOG = ['--snapshot-count=100', '--experimental-snapshot-catchup-entries=20']
+/** More than the log keeps for a member that is away. */
+const MISSED_WRITES = 600
+const WRITES_PER_STAGE = 50
+const LANES = 10
+const TTL_SECONDS = 600
+/** Value of `mainPath`. */
+const TODAY = undefined
+
+const sameHashes = async (t: Test, cluster: Cluster): Promise<void> => {
+  const hashes = await cluster.hashes()
+  t.equal(hashes.length, cluster.members.length, 'every member responds')
+  t.equal(new Set(hashes.map(({ hash }) => hash)).size, 1, 'equal hashes on all members')
+}
+
+const write = async ({ client }: ClusterMember, count: number): Promise<void> => {
+  const value = seededRandom().bytes(1024)
+  const lane = async (first: number): Promise<void> => {
+    for (let i = first; i < count; i += LANES)
+      await client.call('KV/Put', { key: Buffer.from(`key/${i % 100}`), value })
+  }
+  await Promise.all(Array.from({ length: LANES }, (_, i) => lane(i)))
+}
+
+const replaceOneByOne = async (t: Test, released: string): Promise<void> => {
+  const workbench = new Workbench(t)
+  const cluster = await workbench.startCluster({ kind: 'quorate', size: 3, mainPaths: [released, released, released] })
+  const traffic = new Traffic(cluster)
+  const tracing = [
+    ...['--enable-distributed-tracing', '--distributed-tracing-sampling-rate=1000000'],
+    `--distributed-tracing-address=127.0.0.1:${await freePort()}`,
+  ]
+  await traffic.progress(cluster.members, WRITES_PER_STAGE)
+  for (const member of cluster.members) {
+    // The leader is replaced too: each member leads before it is replaced.
+    await cluster.lead(member)
+    await member.terminate()
+    await traffic.progress(cluster.running, WRITES_PER_STAGE)
+    // Announcements of traces between new members must not disturb the released ones.
+    await member.start({ mainPath: TODAY, extra: tracing })
+    await traffic.progress(cluster.members, WRITES_PER_STAGE)
+  }
+  t.same(await traffic.finish(), [], `${traffic.writes} acknowledged writes are on all members and at all watchers`)
+  await sameHashes(t, cluster)
+}
+
+/** Calls that a follower forwards to the leader over the peer protocol. */
+const callsThroughFollower = async (t: Test, { client }: ClusterMember): Promise<void> => {
+  const { ID } = await client.call<LeaseGrantResponse>('Lease/LeaseGrant', { TTL: TTL_SECONDS })
+  await client.call('KV/Put', { key: Buffer.from('leased'), value: Buffer.from('v'), lease: ID })
+  const keepAlive = client.stream<LeaseKeepAliveResponse>('Lease/LeaseKeepAlive')
+  keepAlive.send({ ID })
+  t.equal((await keepAlive.next())?.TTL, String(TTL_SECONDS), 'a follower renews a lease')
+  keepAlive.halfClose()
+  const { keys } = await client.call<LeaseTimeToLiveResponse>('Lease/LeaseTimeToLive', { ID, keys: true })
+  t.same(keys.map(String), ['leased'], 'a follower returns the keys of a lease')
+}
+
+/** `leading` and `lagging` are the `mainPath` of two builds. */
+const catchUp = async (t: Test, leading: string | undefined, lagging: string | undefined): Promise<void> => {
+  const workbench = new Workbench(t)
+  const mainPaths = [leading, leading, lagging]
+  const cluster = await workbench.startCluster({ kind: 'quorate', size: 3, mainPaths, flags: SHORT_LOG })
+  const [leader, away] = [cluster.member('m1'), cluster.member('m3')]
+  await cluster.lead(leader)
+  await callsThroughFollower(t, away)
+  await away.kill()
+  await write(leader, MISSED_WRITES)
+  await away.start()
+  await waitFor('the snapshot', () => away.log.includes('applied snapshot'), { timeoutMs: 30_000 })
+  await write(away, WRITES_PER_STAGE)
+  await sameHashes(t, cluster)
+
+  const old = [...cluster.members]
+  const learner = await cluster.add(away, old, true)
+  await learner.start({ mainPath: lagging })
+  t.ok(learner.log.includes('applied snapshot'), 'a new member starts with a snapshot')
+  const ID = await learner.id()
+  await waitFor('the promotion', async () => (await away.client.attempt('Cluster/MemberPromote', { ID })).ok, {
+    timeoutMs: 30_000,
+  })
+  // The promotion is acknowledged before the new member has applied it.
+  await waitFor('the new voter', async () => (await learner.status())?.isLearner === false, { timeoutMs: 30_000 })
+  await write(learner, WRITES_PER_STAGE)
+  await sameHashes(t, cluster)
+
+  // The current build must open a store that the release created from a snapshot.
+  for (const member of [away, learner]) {
+    await member.terminate()
+    await member.start({ mainPath: TODAY })
+  }
+  await write(away, WRITES_PER_STAGE)
+  await sameHashes(t, cluster)
+}
+
+/** Follows docs/operating/upgrade.md. */
+const goBack = async (t: Test, released: string, dataVersion: number): Promise<void> => {
+  const workbench = new Workbench(t)
+  const cluster = await workbench.startCluster({ kind: 'quorate', size: 1, flags: SHORT_LOG })
+  const member = cluster.member('m1')
+  await write(member, 150)
+  const { hash } = (await cluster.hashes())[0]!
+  await member.terminate()
+  if (dataVersion === 1) {
+    await t.rejects(member.start({ mainPath: released }), /malformed row of the bucket meta/)
+    t.match(await quorateCommand(workbench, ['snapshot', 'save', '--data-dir', member.dataDir]), { code: 0 })
+    renameSync(join(member.dataDir, 'member/store'), join(workbench.directory(), 'store'))
+  }
+  await member.start({ mainPath: released })
+  t.equal((await cluster.hashes())[0]!.hash, hash)
+}
+
+export function testBeside(t: Test, { commit, dataVersion }: Release): void {
+  t.test(`clusters with members of ${commit} and the current build`, { skip: cannotBuild(commit) }, async (t) => {
+    const released = buildRelease(commit, new Workbench(t).directory())
+    // A new member is refused for five seconds after a start, so these mostly wait.
+    t.jobs = 2
+    t.test('replaces three members one by one', (t) => replaceOneByOne(t, released))
+    t.test('released members get a snapshot from a current leader', (t) => catchUp(t, TODAY, released))
+    t.test('current members get a snapshot from a released leader', (t) => catchUp(t, released, TODAY))
+    t.test('a member rolls back to the release', (t) => goBack(t, released, dataVersion))
+  })
+}
