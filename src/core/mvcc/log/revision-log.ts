@@ -464,7 +464,7 @@ export class RevisionLog {
   tryPeek(main: number, sub: number, cached: boolean): ChunkView | undefined {
     const chunk = this.chunkOf(main, sub)
     const isKept = this.#admits(chunk, cached)
-    const view = this.tryView(chunk, isKept, isKept || chunk.view !== undefined ? undefined : this.scratchFor(chunk))
+    const view = this.tryView(chunk, isKept, isKept ? undefined : this.scratchFor(chunk))
     if (view === undefined) return undefined
     this.#addTable(chunk, view)
     return this.checked(view, main, sub)
@@ -478,8 +478,9 @@ export class RevisionLog {
     return cached && (!this.readsValues || this.#cache.hasRoomFor(chunk, isFetched))
   }
 
-  /** Lends memory for the row of a chunk until the next read, if the log has any that fits. */
-  scratchFor({ rowBytes }: Chunk): Uint8Array | undefined {
+  /** Lends memory for the row of a chunk until the next read, if it needs any and the log has some that fits. */
+  scratchFor({ rowBytes, view }: Chunk): Uint8Array | undefined {
+    if (view !== undefined) return undefined
     if (rowBytes <= CHUNK_BYTES) return this.#scratch
     if (!this.readsValues) return undefined
     let scratch = this.#largeScratch?.deref()
