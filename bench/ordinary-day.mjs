@@ -43,7 +43,7 @@ const SETUPS = {
     run: limited,
     cores: +options.cores,
   },
-  memory: { title: 'Full load with lists, 256 MiB for each', run: (phase) => burst(phase, []), memoryMib: 256 },
+  memory: { title: 'Full load with lists, 256 MiB for each', run: squeezed, memoryMib: 256 },
   busy: { title: '40 updates/s beside eight busy processes', run: crowded },
   'busy-groups': { title: 'The same, with a cgroup for each member', run: crowded, cores: cpus().length },
 }
@@ -80,7 +80,6 @@ async function runTogether({ run, ...setup }) {
   const phase = (work) => Promise.all(sides.map(async (side) => Object.assign(side.figures, await work(side))))
   try {
     await phase(({ cluster }) => cluster.start().then(() => ({ 'the start: CPU, ms': 1000 * secondsOf(cluster) })))
-    if (run !== empty && run !== day) await phase(({ cluster }) => traffic.send(cluster, ['-create']))
     await run(phase)
     return sides.map(({ figures }) => figures)
   } finally {
@@ -116,7 +115,7 @@ async function empty(phase) {
 
 async function day(phase) {
   await empty(phase)
-  await phase(({ cluster }) => traffic.send(cluster, ['-create']))
+  await fill(phase)
   for (const title of ['40 updates/s, the first minute', '40 updates/s, the second minute']) {
     await phase(async ({ cluster }) => {
       const spent = await traffic.send(cluster, [lasting(60), '-rate=40', '-quiet'], (_, load) => spend(cluster, load))
@@ -126,6 +125,15 @@ async function day(phase) {
   await burst(phase, ['-quiet'])
   await rest(40)
   await phase(async ({ cluster }) => costsOf('idle, a minute later', await spend(cluster, () => rest(20))))
+}
+
+function fill(phase) {
+  return phase(({ cluster }) => traffic.send(cluster, ['-create']))
+}
+
+async function squeezed(phase) {
+  await fill(phase)
+  await burst(phase, [])
 }
 
 function burst(phase, flags) {
@@ -139,6 +147,7 @@ function burst(phase, flags) {
 }
 
 async function crowded(phase) {
+  await fill(phase)
   const neighbours = Array.from({ length: 8 }, () => spawn('sh', ['-c', 'while kill -0 $PPID; do :; done']))
   try {
     for (const title of HALVES) {
@@ -154,6 +163,7 @@ async function crowded(phase) {
 }
 
 async function limited(phase) {
+  await fill(phase)
   for (const title of HALVES) {
     await phase(async ({ cluster, groups }) => {
       const throttled = () => groups.reduce((sum, group) => sum + group.throttledPeriods, 0)
@@ -171,10 +181,13 @@ async function limited(phase) {
 
 /** Adds to the figures of `work` the CPU time of all members meanwhile, and their anonymous memory at its end. */
 async function spend(cluster, work) {
-  const cpuSeconds = () => secondsOf(cluster)
-  const [startedMs, before] = [performance.now(), cpuSeconds()]
+  const [startedMs, before] = [performance.now(), secondsOf(cluster)]
   const figures = await work()
-  return { ...figures, percent: (1e5 * (cpuSeconds() - before)) / (performance.now() - startedMs), mib: mibOf(cluster) }
+  return {
+    ...figures,
+    percent: (1e5 * (secondsOf(cluster) - before)) / (performance.now() - startedMs),
+    mib: mibOf(cluster),
+  }
 }
 
 function costsOf(title, { percent, mib }) {

@@ -116,7 +116,7 @@ func change(client *clientv3.Client, loaded int64) {
 	shape("count-at-old-revision", 20, 1, func(int) {
 		must(client.Get(ctx, "/app/", clientv3.WithPrefix(), clientv3.WithCountOnly(), clientv3.WithRev(loaded)))
 	})
-	shape("history-of-a-folder", 3, 1, func(i int) {
+	shape("history-of-a-prefix", 3, 1, func(i int) {
 		watching, stop := context.WithCancel(ctx)
 		defer stop()
 		history := client.Watch(watching, folder(i), clientv3.WithPrefix(), clientv3.WithRev(1))
