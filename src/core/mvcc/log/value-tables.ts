@@ -10,16 +10,16 @@
 //           2  sub revision; less that of the chunk, if they have the same main revision
 //           2  start of the KeyValue in the row
 //           2  its size
-//           4  its XXH32
+//           4  its CRC-32. The files have CRC-32C, which takes the library four times as long
 //
 // Tables lie side by side in pages, which the collector does not look into. The oldest page goes first, and so does one
 // whose chunks have mostly been replaced.
 
+import { crc32 } from '@node-rs/crc32'
 import type { Backend } from '../../../env/index.js'
 import { CHUNK_BYTES, type ChunkView } from './chunk.js'
 import type { Chunk, TablePage } from './chunk-directory.js'
 import { revisionKey } from '../revision-key.js'
-import { dataViewOf, xxHash32 } from './xxhash.js'
 
 const COUNT_AT = 8
 const HEAD_BYTES = 10
@@ -67,7 +67,6 @@ export class ValueTables {
     const page = this.#pageFor(HEAD_BYTES + ENTRY_BYTES * row.count)
     if (page === undefined) return
     const table = page.view!
-    const values = dataViewOf(row.bytes)
     const tableAt = page.usedBytes
     let at = tableAt + HEAD_BYTES
     for (let i = 0; i < row.count; i++) {
@@ -81,7 +80,7 @@ export class ValueTables {
       table.setUint16(at + SUB_AT, sub, true)
       table.setUint16(at + START_AT, start, true)
       table.setUint16(at + SIZE_AT, end - start, true)
-      table.setInt32(at + CHECKSUM_AT, xxHash32(values, start, end), true)
+      table.setUint32(at + CHECKSUM_AT, crc32(row.bytes.subarray(start, end)), true)
       at += ENTRY_BYTES
     }
     table.setFloat64(tableAt, Number.NaN, true)
@@ -140,8 +139,7 @@ export class ValueTables {
       table.setFloat64(chunk.tableAt, address, true)
       isRead = this.#readAt(address + start, target)
     }
-    if (isRead && xxHash32(dataViewOf(target), 0, target.length) === table.getInt32(entry + CHECKSUM_AT, true))
-      return true
+    if (isRead && crc32(target) === table.getUint32(entry + CHECKSUM_AT, true)) return true
     this.remove(chunk)
     return false
   }
