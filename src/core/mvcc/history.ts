@@ -1,6 +1,6 @@
 // Reads changes in revision order, and their previous values, for watchers and the audit log. Never waits for the disk.
 
-import { copyBytes } from '../../base/index.js'
+import { copyBytes, EMPTY_BYTES } from '../../base/index.js'
 import type { TaskQueue } from '../../env/index.js'
 import { encodeDeletion, KeyValueView } from '../../proto/index.js'
 import { StoredChange } from './change.js'
@@ -10,7 +10,7 @@ import type { KeyIndex } from './keys/key-index.js'
 import { KeyState } from './keys/key-record.js'
 import type { RevisionLog } from './log/revision-log.js'
 import { awaitSteps, type Steps } from './slices.js'
-import type { ChangedKey, HistoryReader } from './watch/index.js'
+import type { ChangedKey, HistoryReader, KeyFilter } from './watch/index.js'
 
 /** Size of changes at which a slice ends, and of the rows that are fetched together. */
 const SLICE_BYTES = 768 * 1024
@@ -35,6 +35,7 @@ export class LogReader implements HistoryReader {
   readonly #log: RevisionLog
   readonly #runner: TaskQueue
   readonly #to: number
+  readonly #isWanted: KeyFilter | undefined
   readonly #kv = new KeyValueView()
   #main: number
   #sub: number
@@ -42,12 +43,13 @@ export class LogReader implements HistoryReader {
   #fetched: Row[] = []
 
   /** Fetches go through `runner`, for which the store waits before its backend closes. */
-  constructor(log: RevisionLog, runner: TaskQueue, from: number, sub: number, to: number) {
+  constructor(log: RevisionLog, runner: TaskQueue, from: number, sub: number, to: number, isWanted?: KeyFilter) {
     this.#log = log
     this.#runner = runner
     this.#main = from
     this.#sub = sub
     this.#to = to
+    this.#isWanted = isWanted
   }
 
   next(limit: number): readonly StoredChange[] | Promise<void> | undefined {
@@ -83,16 +85,20 @@ export class LogReader implements HistoryReader {
     }
     if (from >= end) return 0
     // Changes outlive the turn and rows do not, so the changes of one row share a copy.
-    const first = view.start(from)
-    const copy = copyBytes(view.bytes.subarray(first, view.end(end - 1)))
+    const [first, last] = [view.start(from), view.end(end - 1)]
+    let copy: Uint8Array | undefined
     for (let i = from; i < end; i++) {
-      const [start, stop, main, sub] = [view.valueStart(i) - first, view.end(i) - first, view.main(i), view.sub(i)]
-      const kv = this.#kv.load(copy, start, stop)
-      const key = kv.key()
-      if (view.tombstone(i)) changes.push(new StoredChange(key, 'delete', main, sub, encodeDeletion(key, main), 0))
-      else changes.push(new StoredChange(key, 'put', main, sub, copy.subarray(start, stop), kv.createRevision))
+      const [start, stop, main, sub] = [view.valueStart(i), view.end(i), view.main(i), view.sub(i)]
+      const stored = this.#kv.load(view.bytes, start, stop)
+      const key = stored.key()
+      const kind = view.tombstone(i) ? 'delete' : 'put'
+      let kv: Uint8Array
+      if (this.#isWanted?.(key) === false) kv = EMPTY_BYTES
+      else if (kind === 'delete') kv = encodeDeletion(key, main)
+      else kv = (copy ??= copyBytes(view.bytes.subarray(first, last))).subarray(start - first, stop - first)
+      changes.push(new StoredChange(key, kind, main, sub, kv, kind === 'put' ? stored.createRevision : 0))
     }
-    return copy.length
+    return last - first
   }
 
   *#fetchSteps(pos: number): Steps<void> {

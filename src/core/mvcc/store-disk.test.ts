@@ -1,7 +1,8 @@
 // Compares a store on disk with one in memory over the same history, through restarts.
 import { join } from 'node:path'
+import { crc32 } from '@node-rs/crc32'
 import t from 'tap'
-import { leaseId, NO_LEASE } from '../../base/index.js'
+import { EMPTY_BYTES, leaseId, NO_LEASE } from '../../base/index.js'
 import { seededRandom } from '#support/base.js'
 import { type Backend, silentLogger } from '../../env/index.js'
 import { nodeFileSystem, systemClock } from '../../host/index.js'
@@ -13,6 +14,7 @@ import { OPEN_END } from './keys/key-index.js'
 import { hintOf } from './log/hint.js'
 import { RangeQuery } from './read/range.js'
 import type { Store } from './store.js'
+import type { Change, HistoryReader } from './watch/source.js'
 import { deleteRange, commit, key, MemoryBackend, openStore, sweep, rangeOf } from '#support/core/mvcc.js'
 
 const ROUNDS = 6
@@ -70,6 +72,30 @@ t.test('passes over many windows of rows reuse their memory, and see the same as
     await backend.close()
   }
   t.same(hashes[0], hashes[1])
+})
+
+t.test('the history has all changes, and the values of the wanted keys alone', async (t) => {
+  const backend = new MemoryBackend()
+  const store = await openStore(backend, { cacheBytes: 0 })
+  await play(store, backend, 0)
+  const isWanted = (name: string): boolean => name.endsWith('7')
+  const read = (reader: HistoryReader): Change[] => {
+    const changes: Change[] = []
+    for (let slice = reader.next(50); Array.isArray(slice); slice = reader.next(50)) changes.push(...slice)
+    return changes
+  }
+  const textOf = ({ main, sub, kind, key, kv }: Change): string => [main, sub, kind, key, crc32(kv)].join()
+  const expected = read(store.history(1, store.revision)).map((change) =>
+    textOf(isWanted(change.key) ? change : { ...change, kv: EMPTY_BYTES }),
+  )
+  t.ok(expected.length > 1500)
+  t.equal(
+    read(store.history(1, store.revision, 0, isWanted))
+      .map(textOf)
+      .join(' '),
+    expected.join(' '),
+  )
+  await store.close()
 })
 
 t.test('a store on disk is the same after every restart', async (t) => {

@@ -28,7 +28,7 @@ import { mainOf, REVISION_KEY_BYTES } from './revision-key.js'
 import { RevisionLog } from './log/revision-log.js'
 import { RevisionView } from './read/revision-view.js'
 import type { Steps } from './slices.js'
-import { type ChangedKey, COLD, type WatchSource } from './watch/index.js'
+import { type ChangedKey, COLD, type KeyFilter, type WatchSource } from './watch/index.js'
 import { WriteTxn } from './write-txn.js'
 
 export interface StoreOptions extends StoreLoadOptions {
@@ -304,8 +304,8 @@ export class Store implements WatchSource {
     return new PinnedView(parts, this.#revision, this.#compactRevision, oldest, holder)
   }
 
-  history(from: number, to: number, sub = 0): LogReader {
-    return new LogReader(this.#state.log, this.#state.runner, from, sub, to)
+  history(from: number, to: number, sub = 0, isWanted?: KeyFilter): LogReader {
+    return new LogReader(this.#state.log, this.#state.runner, from, sub, to, isWanted)
   }
 
   // Compaction and hashes

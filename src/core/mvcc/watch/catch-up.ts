@@ -23,6 +23,8 @@ import { UNITS_PER_BYTE, UNITS_PER_EVENT } from './cost.js'
 import { EventReader } from './event-reader.js'
 import type { SharedEvent } from './event.js'
 import type { Host } from './host.js'
+import type { RetainedHistory } from './retained-history.js'
+import type { Change } from './source.js'
 
 export interface CatchUpLimits {
   /** Maximum of watchers in one pass. */
@@ -98,6 +100,13 @@ class Pass {
     this.position = position
     this.end = end
     this.to = to
+  }
+
+  /** No watcher joins a pass that has begun, so a value that none wants now is never needed. */
+  open(history: RetainedHistory): EventReader {
+    const { group } = this
+    const needsPrevious = (change: Change): boolean => group.needsPrevious(change)
+    return new EventReader(history, this.position, 0, this.to, needsPrevious, (key) => group.watches(key))
   }
 
   delete(watcher: Watcher): void {
@@ -242,7 +251,7 @@ export class CatchUp {
   #read(pass: Pass): number {
     const { history } = this.#host
     if (history.floor > pass.position) return this.#endByCompaction(pass)
-    pass.reader ??= new EventReader(history, pass.position, 0, pass.to, (change) => pass.group.needsPrevious(change))
+    pass.reader ??= pass.open(history)
     const event = pass.reader.next()
     if (event === undefined) return this.#readOn(pass)
     if (!(event instanceof Promise)) return this.#offer(pass, event)

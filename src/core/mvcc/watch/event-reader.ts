@@ -2,7 +2,7 @@
 
 import { SharedEvent } from './event.js'
 import type { RetainedHistory } from './retained-history.js'
-import type { Change, HistoryReader } from './source.js'
+import type { Change, HistoryReader, KeyFilter } from './source.js'
 
 /** Changes read from the history at once. */
 const SLICE_CHANGES = 256
@@ -12,6 +12,7 @@ export class EventReader {
   readonly #history: RetainedHistory
   readonly #to: number
   readonly #needsPrevious: (change: Change) => boolean
+  readonly #isWanted: KeyFilter | undefined
   /** Position of the first change that is not in `#slice`. */
   #main: number
   #sub: number
@@ -20,19 +21,21 @@ export class EventReader {
   /** Events that were read and not returned yet, last one first. */
   #slice: SharedEvent[] = []
 
-  /** Reads from change `sub` of revision `from` to the end of revision `to`. */
+  /** Reads from change `sub` of revision `from` to the end of revision `to`. `isWanted` as in `WatchSource.history`. */
   constructor(
     history: RetainedHistory,
     from: number,
     sub: number,
     to: number,
     needsPrevious: (change: Change) => boolean,
+    isWanted?: KeyFilter,
   ) {
     this.#history = history
     this.#main = from
     this.#sub = sub
     this.#to = to
     this.#needsPrevious = needsPrevious
+    this.#isWanted = isWanted
   }
 
   /**
@@ -57,7 +60,7 @@ export class EventReader {
 
   #open(): void {
     this.#epoch = this.#history.epoch
-    this.#reader = this.#history.source.history(this.#main, this.#to, this.#sub)
+    this.#reader = this.#history.source.history(this.#main, this.#to, this.#sub, this.#isWanted)
   }
 
   async #fetch(): Promise<void> {

@@ -17,6 +17,8 @@ export interface Change {
 
 export type ChangedKey = Pick<Change, 'key' | 'main'>
 
+export type KeyFilter = (key: Key) => boolean
+
 /** Stands for a value that must be fetched from the disk. */
 export const COLD = Symbol('cold')
 
@@ -41,9 +43,10 @@ export interface WatchSource {
   fetchPrevious(changes: readonly ChangedKey[]): Promise<(Uint8Array | undefined)[]>
   /**
    * Opens a reader of all changes from (`from`, `sub`) to the end of revision `to`, in order. `to` is never above
-   * `revision`. At the compact revision itself a tombstone still counts as a change.
+   * `revision`. At the compact revision itself a tombstone still counts as a change. The changes of keys that
+   * `isWanted` refuses may have an empty `kv`.
    */
-  history(from: number, to: number, sub?: number): HistoryReader
+  history(from: number, to: number, sub?: number, isWanted?: KeyFilter): HistoryReader
   /**
    * Makes compactions above `revision`, which is valid for reads, wait until the returned function is called. `holder`
    * learns when one has waited too long.

@@ -180,6 +180,13 @@ export class WatcherGroup {
     if (this.#ranges.ranges > 0) this.#ranges.stab(key, into)
   }
 
+  /** Reports whether the range of a watcher has `key`. */
+  watches(key: Key): boolean {
+    const found: Set<Watcher>[] = []
+    this.matching(key, found)
+    return found.length > 0
+  }
+
   /** Reports whether a watcher wants the previous value of `change`. */
   needsPrevious({ key, kind, main }: Change): boolean {
     if (this.#prevKvCount === 0) return false

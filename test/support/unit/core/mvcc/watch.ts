@@ -10,6 +10,7 @@ import {
   type ChangedKey,
   COLD,
   type HistoryReader,
+  type KeyFilter,
   type WatchSource,
 } from '#src/core/mvcc/watch/source.js'
 import type { WatchSink } from '#src/core/mvcc/watch/stream.js'
@@ -137,7 +138,7 @@ export class MemorySource implements WatchSource {
     return lives[firstAfter(lives, revision) - 1]?.kv
   }
 
-  history(from: number, to: number, sub = 0): HistoryReader {
+  history(from: number, to: number, sub = 0, isWanted?: KeyFilter): HistoryReader {
     this.#mustHave(from)
     if (to > this.revision) throw new Error(`history to ${to}, newest is ${this.revision}`)
     let at = firstAfter(this.log, from - 1) + sub
@@ -153,7 +154,7 @@ export class MemorySource implements WatchSource {
         const slice = this.log.slice(at, Math.min(end, at + Math.min(limit, this.sliceMax)))
         at += slice.length
         this.visits += slice.length
-        return slice
+        return slice.map((change) => (isWanted?.(change.key) === false ? { ...change, kv: bytes('') } : change))
       },
     }
   }
