@@ -6,7 +6,7 @@
 
 import { copyBytes } from '../../base/index.js'
 import type { Clock } from '../../env/index.js'
-import { AROUND_BYTES, type ValueFile } from './value-file.js'
+import type { ValueFile } from './value-file.js'
 
 const WINDOW_MIN = 2
 /** When the disk suddenly slows down, a write of the log waits once for a quarter of this many reads. */
@@ -27,8 +27,6 @@ export class FetchQueue {
   readonly #waiting: Fetch[] = []
   /** Reads in flight. They never reject. */
   readonly #reads = new Set<Promise<void>>()
-  /** Target of reads that only fill the page cache. A new one each time would cause full collections. */
-  readonly #discarded = Buffer.allocUnsafeSlow(AROUND_BYTES)
   /** Maximum of reads in flight. */
   #window = WINDOW_MIN
   #isProbing = false
@@ -49,17 +47,6 @@ export class FetchQueue {
     // Wait for the caller's other records.
     if (this.#waiting.length === 0) this.#clock.afterCallback(this.#dispatch)
     return new Promise((resolve, reject) => this.#waiting.push({ file, record, mayShare, resolve, reject }))
-  }
-
-  /**
-   * Brings `AROUND_BYTES` from `start` on into the page cache. Returns false, and does nothing, while the disk is in
-   * use.
-   */
-  readAround(file: ValueFile, start: number): boolean {
-    if (this.#reads.size > 0 || this.#waiting.length > 0) return false
-    file.readers++
-    this.#track(file, 1, file.warm(start, this.#discarded))
-    return true
   }
 
   /** Resolves when no read is left. */

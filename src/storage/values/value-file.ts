@@ -5,14 +5,7 @@
 
 import { crc32c } from '@node-rs/crc32'
 import { EMPTY_BYTES, type Key, keyOf, keyOfRange } from '../../base/index.js'
-import {
-  type Clock,
-  type FileHandle,
-  type FileSystem,
-  type Logger,
-  StoreFileCorrupt,
-  type TakeBytes,
-} from '../../env/index.js'
+import { type FileHandle, type FileSystem, type Logger, StoreFileCorrupt, type TakeBytes } from '../../env/index.js'
 import {
   bufferOf,
   decodeFileRow,
@@ -38,23 +31,12 @@ import {
 export const PIECE_BYTES = 1024 * 1024
 /** Dead bytes between two records up to which one read covers both. */
 const GAP_BYTES_MAX = 128 * 1024
-/** A blocking read that takes longer than this, and 1 ms for each MiB, was not served from the page cache. */
-const CACHED_READ_MS = 0.04
-/**
- * Aligned part of the file that is fetched around such a read; at most once in this time, since reads are slow for
- * other reasons too.
- */
-export const AROUND_BYTES = 512 * 1024
-const AROUND_AGAIN_MS = 60_000
 
 export interface ValueFileParts {
   readonly fs: FileSystem
-  readonly clock: Clock
   readonly logger: Logger
   readonly directory: string
   readonly hintOf: HintOf
-  /** Begins to read `AROUND_BYTES` from `start` on in the background; false when that has to wait. */
-  readonly readAround: (file: ValueFile, start: number) => boolean
   /** Called before a read throws `error`. */
   readonly onCorruption: (file: ValueFile, error: StoreFileCorrupt) => void
 }
@@ -88,8 +70,6 @@ export class ValueFile {
   #deadBytes = 0
   /** Offset of each record, and the end of the last one. */
   readonly #offsets = [0]
-  /** Time at which each part of `AROUND_BYTES` was last fetched. */
-  readonly #fetchedMs = new Map<number, number>()
   #writer: Writer | undefined
 
   private constructor(parts: ValueFileParts, number: number, handle: FileHandle, extent: FileExtent, dead: number[]) {
@@ -221,12 +201,7 @@ export class ValueFile {
    */
   readAt(offset: number, target: Uint8Array): number {
     try {
-      const { clock } = this.#parts
-      const startedMs = clock.monotonicMs()
-      const count = this.#handle.readNow(target, offset)
-      const nowMs = clock.monotonicMs()
-      if (nowMs - startedMs > CACHED_READ_MS + target.length / PIECE_BYTES) this.#readAround(offset, nowMs)
-      return count
+      return this.#handle.readNow(target, offset)
     } catch (error) {
       throw this.#readError(error)
     }
@@ -253,12 +228,6 @@ export class ValueFile {
     const start = offsets[records[0]!]!
     const bytes = await this.#readBytes(start, this.spanBytes(records), take)
     return records.map((record) => this.#recordIn(bytes, start, offsets[record]!, offsets[record + 1]!))
-  }
-
-  /** Fills the page cache with as many bytes from `start` on as `scratch` has. Never fails. */
-  async warm(start: number, scratch: Uint8Array): Promise<void> {
-    // A failure is reported by the read that needs these bytes.
-    await Promise.allSettled([this.#handle.read(start, scratch.length, scratch)])
   }
 
   /** Returns the lowest record from which on the live ones take `bytesMax` at most. */
@@ -400,16 +369,6 @@ export class ValueFile {
     const { valueBytes, indexBytes } = this.#extent
     if ((await this.#shorten('val', valueBytes, 1)) && (await this.#shorten('idx', indexBytes, 1)))
       this.hasRemains = false
-  }
-
-  /**
-   * Brings the neighbours of a record into the page cache, as the kernel does for mapped files only. A list in key
-   * order would otherwise wait for the disk once for each value.
-   */
-  #readAround(offset: number, nowMs: number): void {
-    const start = offset - (offset % AROUND_BYTES)
-    if (nowMs - (this.#fetchedMs.get(start) ?? -Infinity) < AROUND_AGAIN_MS) return
-    if (this.#parts.readAround(this, start)) this.#fetchedMs.set(start, nowMs)
   }
 
   /**
