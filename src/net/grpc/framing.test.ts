@@ -45,6 +45,17 @@ t.test('memory grows with the received bytes, not with the announced length', as
   t.ok(reader.heldBytes < 20_000)
 })
 
+t.test('a stream of large messages needs one allocation for each, until one is much larger', async (t) => {
+  const reader = new MessageReader(2 ** 31)
+  const body = Buffer.alloc(0x4_0000)
+  const heldAfter = (...head: number[]): number => (reader.next(Buffer.of(0, ...head, 1), 0, 6), reader.heldBytes - 5)
+  t.ok(heldAfter(0, 4, 0, 1) < 20_000)
+  t.equal(reader.next(body, 0, body.length), true)
+  t.equal(heldAfter(0, 4, 0, 1), body.length + 1)
+  t.equal(reader.next(body, 0, body.length), true)
+  t.equal(heldAfter(0x7f, 0, 0, 0), 2 * (body.length + 1))
+})
+
 t.test('decompresses messages', async (t) => {
   const body = Buffer.from('hello')
   const open = (flag: number, encoding: string | undefined, bytes: Buffer, max = 100): string => {

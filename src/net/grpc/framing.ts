@@ -28,6 +28,8 @@ export class MessageReader {
   #body: Buffer | undefined
   #bodyBytes = 0
   #wantedBytes = 0
+  /** Size of the last message that arrived in pieces. The next is mostly like it, and then needs one allocation. */
+  #lastBytes = 0
 
   /** `bytesMax` is the maximum size of a message as transferred. */
   constructor(bytesMax: number) {
@@ -83,14 +85,14 @@ export class MessageReader {
     this.flag = this.#head[0]!
     this.bytes = this.#body ?? EMPTY_BYTES
     this.start = 0
-    this.end = this.#wantedBytes
+    this.end = this.#lastBytes = this.#wantedBytes
     this.pos = start + taken
     this.#headBytes = 0
     this.#body = undefined
     return true
   }
 
-  /** Allocates memory in proportion to the received bytes, not for the announced length. */
+  /** Allocates memory in proportion to the bytes that the stream has brought, not for the announced length. */
   #append(bytes: Uint8Array, start: number, end: number): void {
     const total = this.#bodyBytes + end - start
     if (total === 0) return
@@ -98,7 +100,10 @@ export class MessageReader {
     if (body === undefined || total > body.length) {
       // Doubling would copy half of a huge message in one turn.
       const factor = total > HUGE_BYTES ? 32 : 2
-      const capacity = Math.min(this.#wantedBytes, Math.max(total, factor * (body?.length ?? 0), PIECE_BYTES))
+      const capacity = Math.min(
+        this.#wantedBytes,
+        Math.max(total, factor * (body?.length ?? this.#lastBytes), PIECE_BYTES),
+      )
       const grown = Buffer.allocUnsafeSlow(capacity)
       if (body !== undefined) body.copy(grown, 0, 0, this.#bodyBytes)
       this.#body = body = grown
