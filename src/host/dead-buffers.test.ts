@@ -6,14 +6,15 @@ import { V8Heap } from './v8-heap.js'
 
 const MIB = 2 ** 20
 
-t.test('young buffers are collected first, and none while V8 has room for its own bound', async (t) => {
+t.test("young buffers are collected first, and only they while there is memory for V8's own bound", async (t) => {
   const mib = { live: 10, young: 0, old: 0, objects: 100 }
-  let nowMs = 0
+  let [nowMs, trims] = [0, 0]
   const collections: string[] = []
   const buffers = new DeadBuffers({
     nowMs: () => (nowMs += 10),
     bufferBytes: () => (mib.live + mib.young + mib.old) * MIB,
     objectBytes: () => mib.objects * MIB,
+    trim: () => void trims++,
     collect: (type) => {
       collections.push(type)
       Object.assign(mib, { young: 0 }, type === 'major' && { old: 0 })
@@ -28,7 +29,9 @@ t.test('young buffers are collected first, and none while V8 has room for its ow
   t.same(after({ old: 20 }), ['minor', 'major'])
   t.same([after({ live: 40 }), after({})], [['minor', 'major'], []], 'live buffers cost one collection')
   t.same([after({ old: 20, objects: 200 }), after({})], [['minor'], []], 'no full collection of a large heap')
-  t.same(after({ old: 100 }, 64), [])
+  t.equal(trims, 4)
+  t.same([after({ old: 100 }, 64), after({ young: 16 }, 64), after({ young: 17 }, 64)], [['minor'], [], ['minor']])
+  t.equal(trims, 4, 'the pages stay for the next buffers')
 })
 
 t.test("V8's dead buffers stay within the bound", async (t) => {

@@ -60,7 +60,6 @@ export class V8Heap implements Heap {
     setFlagsFromString('--no-concurrent-array-buffer-sweeping')
     this.#run(type)
     setFlagsFromString('--concurrent-array-buffer-sweeping')
-    this.trim()
   }
 
   /** After a minor collection V8 asks whether to begin a full one, and whether that should save memory. */
