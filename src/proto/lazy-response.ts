@@ -1,7 +1,7 @@
 // Responses of the KV service whose pairs are not in memory. A source of pairs is attached to the message in place of
 // `kvs`, `prevKvs` or `prevKv`, at any depth of a transaction. The generated codecs do not see it: `lazyCodec` does.
 
-import { putVarint, varintSize } from '../base/index.js'
+import { EMPTY_BYTES, putVarint, varintSize } from '../base/index.js'
 import {
   closeSource,
   type Codec,
@@ -86,15 +86,17 @@ function partsOf(response: KvResponse): MessageParts {
   if (response instanceof pb.TxnResponse) {
     const { header, succeeded, responses } = response
     const head = pb.TxnResponseCodec.encode(Object.assign(new pb.TxnResponse(), { header, succeeded }))
-    return [head, ...responses.flatMap((op) => field(FIELD_3, opParts(op)))]
+    const parts: MessageParts[number][] = [head]
+    for (const op of responses) for (const part of field(FIELD_3, opParts(op))) parts.push(part)
+    return parts
   }
-  const pairs = lazyPairsOf(response) ?? []
-  if (response instanceof pb.PutResponse) return [pb.PutResponseCodec.encode(response), pairs].flat()
-  if (response instanceof pb.DeleteRangeResponse) return [pb.DeleteRangeResponseCodec.encode(response), pairs].flat()
+  const pairs = lazyPairsOf(response) ?? EMPTY_BYTES
+  if (response instanceof pb.PutResponse) return [pb.PutResponseCodec.encode(response), pairs]
+  if (response instanceof pb.DeleteRangeResponse) return [pb.DeleteRangeResponseCodec.encode(response), pairs]
   const { header, kvs, more, count } = response
   const encode = (fields: Partial<pb.RangeResponse>): Uint8Array =>
     pb.RangeResponseCodec.encode(Object.assign(new pb.RangeResponse(), fields))
-  return [encode({ header, kvs }), pairs, encode({ more, count })].flat()
+  return [encode({ header, kvs }), pairs, encode({ more, count })]
 }
 
 function opParts(op: pb.ResponseOp): MessageParts {

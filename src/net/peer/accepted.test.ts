@@ -1,6 +1,5 @@
 // Tests the accepting side alone: the test plays the dialer on a call in memory.
 
-import { createHash } from 'node:crypto'
 import t from 'tap'
 import { crc32c } from '@node-rs/crc32'
 import { index } from '../../base/index.js'
@@ -230,17 +229,15 @@ t.test('frames in the wrong order end the stream', async (t) => {
 function transfer(hello: quoratepeer.Hello, pieces: readonly Uint8Array[]): quoratepeer.SnapshotFrame[] {
   const snapshot = new raftpb.Snapshot()
   snapshot.metadata = new raftpb.SnapshotMetadata()
-  const hash = createHash('sha256')
   let offset = 0
   const chunks = pieces.map((data) => {
     const chunk = Object.assign(new quoratepeer.SnapshotChunk(), { offset, data, crc: crc32c(data) })
     offset += data.length
-    hash.update(data)
     return Object.assign(new SnapshotFrame(), { chunk })
   })
   const begin = new quoratepeer.SnapshotBegin()
   begin.raftMessage = raftpb.MessageCodec.encode(message(MessageType.MsgSnap, OTHER, SELF, { snapshot }))
-  const end = Object.assign(new quoratepeer.SnapshotEnd(), { totalBytes: offset, sha256: hash.digest() })
+  const end = Object.assign(new quoratepeer.SnapshotEnd(), { totalBytes: offset })
   return [
     Object.assign(new SnapshotFrame(), { hello }),
     Object.assign(new SnapshotFrame(), { begin }),
@@ -260,7 +257,6 @@ t.test('refuses a snapshot that differs from the announced one', async (t) => {
     'a chunk twice': [(f) => f.splice(3, 0, f[3]!), SnapshotCode.SNAPSHOT_CHECKSUM],
     'the last chunk left out': [(f) => f.splice(4, 1), SnapshotCode.SNAPSHOT_CHECKSUM],
     'another length': [(f) => f[5]!.end!.totalBytes++, SnapshotCode.SNAPSHOT_CHECKSUM],
-    'another hash': [(f) => (f[5]!.end!.sha256[0]! ^= 1), SnapshotCode.SNAPSHOT_CHECKSUM],
     'another sender': [(f) => (f[1]!.begin!.raftMessage[5]! ^= 7), 'a message that is not a snapshot'],
     'no message': [(f) => (f[1]!.begin!.raftMessage = Uint8Array.of(255)), 'a malformed message'],
     'no begin': [(f) => f.splice(1, 1), 'no begin'],
@@ -287,6 +283,7 @@ t.test('refuses a snapshot that differs from the announced one', async (t) => {
     const isGood = want === SnapshotCode.SNAPSHOT_OK
     if (typeof want === 'string') t.match(call.end_, { message: new RegExp(want) }, name)
     else t.equal(call.sent.at(-1)?.result?.code, want, name)
+    if (isGood) t.equal(call.sent.find(({ accept }) => accept)?.accept?.needsNoSha256, true)
     t.equal(log.includes('finish'), isGood, name)
     if (log.length > 0) t.equal(log.at(-1), isGood ? 'finish' : 'abort', name)
     t.ok(log.filter((word) => word !== 'write').length <= 1, name)

@@ -1,18 +1,8 @@
 // Receives one snapshot from another member. Chunks wait in a short queue, limited by the sender's window, and are
-// written to the receipt one by one. The snapshot is valid only when its length and hash match those sent at the end.
+// written to the receipt one by one. It is valid only when each chunk has its offset and checksum, and the end has the size.
 
-import { createHash } from 'node:crypto'
 import { crc32c } from '@node-rs/crc32'
-import {
-  type MemberId,
-  NO_MEMBER,
-  RingQueue,
-  equalBytes,
-  hexId,
-  errorText,
-  formatMs,
-  humanBytes,
-} from '../../base/index.js'
+import { type MemberId, NO_MEMBER, RingQueue, hexId, errorText, formatMs, humanBytes } from '../../base/index.js'
 import { Code, type PeerReceiver, type SnapshotReceipt, type StreamCall, type StreamHandler } from '../../env/index.js'
 import { MalformedMessage, messageOf, quoratepeer, raftpb } from '../../proto/index.js'
 import type { AcceptedStream, AdmittedStreams } from './admission.js'
@@ -245,19 +235,23 @@ export class AcceptedSnapshot implements StreamHandler<quoratepeer.SnapshotFrame
   /** Writes and verifies all chunks. */
   async #copy(receipt: SnapshotReceipt, transferId: bigint): Promise<number> {
     const { snapshotWindowBytes: windowBytes, snapshotChunkBytes: maxChunkBytes } = PEER_LIMITS
-    this.#reply({ accept: messageOf(quoratepeer.SnapshotAccept, { transferId, windowBytes, maxChunkBytes }) })
-    const hash = createHash('sha256')
+    const accept = messageOf(quoratepeer.SnapshotAccept, {
+      transferId,
+      windowBytes,
+      maxChunkBytes,
+      needsNoSha256: true,
+    })
+    this.#reply({ accept })
     let takenBytes = 0
     let toldBytes = 0
     for (;;) {
       const step = await this.#next()
       if (step instanceof quoratepeer.SnapshotEnd) {
-        if (step.totalBytes === takenBytes && equalBytes(step.sha256, hash.digest())) return takenBytes
+        if (step.totalBytes === takenBytes) return takenBytes
         throw wrongHash()
       }
       const { data } = step
       if (step.offset !== takenBytes || crc32c(data) !== step.crc) throw wrongHash()
-      hash.update(data)
       await receipt.write(data)
       takenBytes += data.length
       this.#queuedBytes -= costOf(step)

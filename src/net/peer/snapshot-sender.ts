@@ -1,4 +1,4 @@
-// Sends one snapshot on a connection of its own: hello, the raft message, the data in chunks, its hash; then waits
+// Sends one snapshot on a connection of its own: hello, the raft message, the data in chunks, its size; then waits
 // until it is durable at the receiver. Holds one chunk; the next one is read only when the receiver has room.
 //
 //   -> Hello            <- HelloAck
@@ -8,7 +8,7 @@
 
 import { createHash } from 'node:crypto'
 import { crc32c } from '@node-rs/crc32'
-import { type MemberId, formatMs, hexId, errorText, humanBytes } from '../../base/index.js'
+import { EMPTY_BYTES, type MemberId, formatMs, hexId, errorText, humanBytes } from '../../base/index.js'
 import { Writer, messageOf, quoratepeer, raftpb } from '../../proto/index.js'
 import type { PeerContext, Route } from './context.js'
 import { type CallListener, DialedCall } from './dialed-call.js'
@@ -119,7 +119,8 @@ export class SnapshotSender implements CallListener<quoratepeer.SnapshotReply> {
     const windowBytes = Math.max(this.#accept?.windowBytes ?? 0, 1)
     const chunkBytes = Math.max(1, Math.min(this.#accept?.maxChunkBytes ?? 1, PEER_LIMITS.snapshotChunkBytes))
 
-    const hash = createHash('sha256')
+    // Only releases up to 0.4.0 need it. It can cost more than all the rest of the transfer.
+    const hash = this.#accept?.needsNoSha256 === true ? undefined : createHash('sha256')
     const chunk = Buffer.allocUnsafeSlow(chunkBytes)
     // Reuse one buffer for all frames: the call no longer needs it when it is writable again. New buffers would be
     // another copy of all rows in V8's external memory, beside the store's, and every 64 MiB of it cause a
@@ -129,7 +130,7 @@ export class SnapshotSender implements CallListener<quoratepeer.SnapshotReply> {
       const sizeBytes = await this.#fill(source, chunk)
       if (sizeBytes === 0) break
       const data = chunk.subarray(0, sizeBytes)
-      hash.update(data)
+      hash?.update(data)
       const next = new quoratepeer.SnapshotFrame()
       next.chunk = messageOf(quoratepeer.SnapshotChunk, { offset: this.#sentBytes, data, crc: crc32c(data) })
       await this.#until(
@@ -145,7 +146,10 @@ export class SnapshotSender implements CallListener<quoratepeer.SnapshotReply> {
       this.#progressMs = this.#context.nowMs()
     }
     await this.#until(() => call.isWritable)
-    const end = messageOf(quoratepeer.SnapshotEnd, { totalBytes: this.#sentBytes, sha256: hash.digest() })
+    const end = messageOf(quoratepeer.SnapshotEnd, {
+      totalBytes: this.#sentBytes,
+      sha256: hash?.digest() ?? EMPTY_BYTES,
+    })
     call.write(frameOf({ end }))
     await this.#until(() => this.#result !== undefined)
     return this.#result?.code === SnapshotCode.SNAPSHOT_OK

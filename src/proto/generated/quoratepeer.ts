@@ -2321,6 +2321,8 @@ export class SnapshotAccept {
   /** Bytes that may be sent beyond the confirmed ones. */
   windowBytes: number = 0
   maxChunkBytes: number = 0
+  /** The receiver relies on the offsets and checksums of the chunks. Since 0.5.0. */
+  needsNoSha256: boolean = false
 }
 
 /** Merges the fields up to `end` into `m`. */
@@ -2340,6 +2342,10 @@ export function readSnapshotAccept(r: Reader, end: number, m: SnapshotAccept): v
         m.maxChunkBytes = r.uint32(end)
         break
       }
+      case 32: {
+        m.needsNoSha256 = r.bool(end)
+        break
+      }
       default:
         r.skip(tag, end)
     }
@@ -2348,6 +2354,10 @@ export function readSnapshotAccept(r: Reader, end: number, m: SnapshotAccept): v
 
 /** Writes the fields from the last to the first: the writer runs backwards. */
 export function writeSnapshotAccept(w: Writer, m: SnapshotAccept): void {
+  if (m.needsNoSha256) {
+    w.bool(m.needsNoSha256)
+    w.varint32(32)
+  }
   if (m.maxChunkBytes !== 0) {
     w.varint32(m.maxChunkBytes)
     w.varint32(24)
@@ -2436,7 +2446,7 @@ export const SnapshotChunkCodec: WireCodec<SnapshotChunk> = {
 
 export class SnapshotEnd {
   totalBytes: number = 0
-  /** SHA-256 of all data. */
+  /** SHA-256 of all data, unless the receiver needs none. */
   sha256: Uint8Array = EMPTY_BYTES
 }
 
