@@ -2,11 +2,14 @@
 // Prints Markdown tables of the server's CPU time and memory; docs/bench.md has the method. Needs a build and Go:
 //
 //   node bench/shapes.mjs [--rounds 1] [--contender etcd,quorate] [--sizes small,large] [--only REGEXP]
-//                         [--quorate-flags=...] [--record FILE]
+//                         [--quorate-flags=...] [--cold] [--record FILE]
 //
+// A contender is etcd, quorate for this build, or the path of an executable. --cold empties the page cache of the data
+// directory before each row. That does not reach the pages that etcd has mapped.
 // --only chooses rows by name. Later rows use what earlier ones have changed: `compact` needs `update-watched`.
 // --record appends each run to FILE, and skips the runs that it has.
 import { execFile } from 'node:child_process'
+import { existsSync } from 'node:fs'
 import { parseArgs, promisify } from 'node:util'
 import { Workbench } from '../dist-test/test/support/workbench.js'
 import { missingTool } from '../scripts/tools.mjs'
@@ -27,6 +30,7 @@ const { values: options } = parseArgs({
     sizes: { type: 'string', default: sized('small,large', 'small') },
     only: { type: 'string', default: '' },
     'quorate-flags': { type: 'string', default: '' },
+    cold: { type: 'boolean', default: false },
     record: { type: 'string' },
   },
 })
@@ -36,7 +40,8 @@ const sizes = options.sizes
   .split(',')
   .map((name) => (Object.hasOwn(SIZES, name) ? SIZES[name] : refuse(`--sizes takes ${Object.keys(SIZES)}`)))
 const contenders = options.contender.split(',')
-if (contenders.some((name) => name !== 'etcd' && name !== 'quorate')) refuse('--contender takes etcd,quorate')
+const isNamed = (contender) => contender === 'etcd' || contender === 'quorate'
+if (!contenders.every((name) => isNamed(name) || existsSync(name))) refuse('--contender takes etcd, quorate or a path')
 for (const need of contenders.includes('etcd') ? ['go', 'etcd 3.7'] : ['go'])
   if (missingTool(need) !== undefined) refuse(missingTool(need))
 
@@ -54,8 +59,11 @@ console.log(rounds.markdown())
 if (rounds.hasFailures) process.exitCode = 1
 
 async function run(contender, { keys, bytes }) {
-  const ownFlags = contender === 'quorate' ? options['quorate-flags'].split(' ').filter(Boolean) : []
-  const server = new BenchServer(contender, { flags: [`--quota-backend-bytes=${8 * 2 ** 30}`, ...ownFlags] })
+  const ownFlags = contender === 'etcd' ? [] : options['quorate-flags'].split(' ').filter(Boolean)
+  const server = new BenchServer(contender === 'etcd' ? 'etcd' : 'quorate', {
+    flags: [`--quota-backend-bytes=${8 * 2 ** 30}`, ...ownFlags],
+    executable: isNamed(contender) ? undefined : contender,
+  })
   try {
     await server.start()
     const { stdout } = await promisify(execFile)(program, [
@@ -65,6 +73,7 @@ async function run(contender, { keys, bytes }) {
       `-bytes=${bytes}`,
       `-scale=${sized(1, 0.005)}`,
       `-only=${options.only}`,
+      `-evict=${options.cold ? server.dataDir : ''}`,
     ])
     const rows = stdout
       .trim()

@@ -11,6 +11,7 @@ import (
 	"log"
 	"math/rand/v2"
 	"os"
+	"os/exec"
 	"regexp"
 	"strconv"
 	"strings"
@@ -39,6 +40,7 @@ var (
 	size     = flag.Int("bytes", 300, "size of their values")
 	scale    = flag.Float64("scale", 1, "multiplies the numbers of requests that do not follow from -keys")
 	only     = flag.String("only", "", "regular expression for the names to run")
+	evict    = flag.String("evict", "", "directory whose files leave the page cache before each kind of work")
 	isLoaded = flag.Bool("loaded", false, "the server has the keys already")
 
 	ctx  = context.Background()
@@ -174,9 +176,15 @@ func coordinate(client *clientv3.Client) {
 
 // shape is like measure, unless -only leaves the name out.
 func shape(name string, count, workers int, work func(i int)) {
-	if must(regexp.MatchString(*only, name)) {
-		measure(name, count, workers, work)
+	if !must(regexp.MatchString(*only, name)) {
+		return
 	}
+	if *evict != "" {
+		// Its status is not checked: the server may remove a file meanwhile.
+		const script = `sync -f "$0"; find "$0" -type f -exec dd iflag=nocache count=0 if={} ';'`
+		_ = exec.Command("sh", "-c", script, *evict).Run()
+	}
+	measure(name, count, workers, work)
 }
 
 // measure runs work(0) to work(count-1) on so many workers, and prints the figures.
