@@ -4,7 +4,7 @@
 //
 //   node scripts/etcd-suite.mjs                       all tests, about 15 minutes
 //   node scripts/etcd-suite.mjs TestCtlV3 TestAuth    only tests whose names contain one of the words
-//   --jobs 3        tests at once, each in its own network namespace
+//   --jobs N        tests at once, each in its own network namespace; by default one for each core, up to three
 //   --etcd PATH     another server, for example real etcd
 //   --proxy         the end-to-end tests with `etcd grpc-proxy` in front of each member (etcd's tag cluster_proxy)
 //   --beside PATH   a second server, as etcd's "last release": runs the tests of mixed clusters, and of upgrades and
@@ -17,7 +17,7 @@
 // Needs Go, Linux and a build. The last line is "N passed, N failed, N skipped". Each skip is printed with its reason.
 import { spawn } from 'node:child_process'
 import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { availableParallelism, tmpdir } from 'node:os'
 import { dirname, join, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
@@ -81,7 +81,7 @@ const quorate = join(root, 'bin/quorate.js')
 const { values, positionals: words } = parseArgs({
   allowPositionals: true,
   options: {
-    jobs: { type: 'string', default: '3' },
+    jobs: { type: 'string', default: `${Math.min(availableParallelism(), 3)}` },
     etcd: { type: 'string' },
     beside: { type: 'string' },
     proxy: { type: 'boolean', default: false },
