@@ -407,6 +407,18 @@ t.test('a list takes its rows without a copy, and the cache keeps none of their 
   }
 })
 
+t.test('cold lists fetch one after another, so a get does not queue behind all their rows', async (t) => {
+  const world = await (await new World(1).open(64 * BLOCK_BYTES)).fill(2000, 1000)
+  const lists = Array.from({ length: 8 }, (_, i) => world.range(all({ key: bytes(`k${i + 1}`) })))
+  let most = 0
+  await world.until(() => {
+    most = Math.max(most, world.backend.held.length)
+    return lists.every(({ isOver }) => isOver)
+  })
+  t.same(new Set(lists.map(({ status }) => status)), new Set([undefined]))
+  t.ok(most > 1 && most <= 32, `${most} fetches at once`)
+})
+
 t.test('a canceled call stops before its response has a size', async (t) => {
   const world = await (await new World(1).open(500_000)).fill(1000, 100)
   const client = world.range(all({ sortTarget: pb.SortTarget.VALUE, limit: 1, sortOrder: 1 }))

@@ -186,10 +186,11 @@ export class ResponseReader implements ViewHolder, LargeRead {
   }
 
   #source(field: number, count: number, sizeBytes: number, lastKey: Uint8Array | undefined): PairSource {
-    const source = sourceOf(sizeBytes, this.#blocks(field, sizeBytes), () => {
+    const { blocks } = sourceOf(sizeBytes, this.#blocks(field, sizeBytes), () => {
       if (this.#open?.delete(field) === true && this.#open.size === 0) this.#end()
     })
-    return { ...source, count, lastKey, batches: (bytesMax) => this.#batches(field, count, bytesMax) }
+    const batches = (bytesMax: number): Produced<PairSource> => this.#batches(field, count, bytesMax)
+    return { sizeBytes, blocks, isInMemory: false, count, lastKey, batches }
   }
 
   *#blocks(field: number, leftBytes: number): Blocks {

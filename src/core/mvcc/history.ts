@@ -62,7 +62,7 @@ export class LogReader implements HistoryReader {
         const pos = Math.max(0, log.placeOf(this.#main, this.#sub) - 1)
         const chunk = log.chunkAt(pos)
         if (chunk === undefined) break
-        const view = log.tryView(chunk, false, log.scratchFor(chunk))
+        const view = log.rows.tryView(chunk)
         if (view === undefined) return changes.length > 0 ? changes : this.#runner.runAsync(this.#fetchSteps(pos))
         row = { view, next: log.chunkAt(pos + 1) }
       }
@@ -107,7 +107,7 @@ export class LogReader implements HistoryReader {
     for (let bytes = 0; chunk !== undefined && bytes < SLICE_BYTES && rows.length < FETCH_ROWS_MAX;) {
       if (rows.length > 0 && (chunk.view !== undefined || chunk.main > this.#to)) break
       const next = this.#log.chunkAt(pos + rows.length + 1)
-      rows.push(this.#log.fetch(chunk).then((view) => ({ view, next })))
+      rows.push(this.#log.rows.fetch(chunk).then((view) => ({ view, next })))
       bytes += chunk.rowBytes
       chunk = next
     }

@@ -145,7 +145,7 @@ export class Store implements WatchSource {
     const restore = restored ?? new Restore(backend, options)
     if (restored === undefined) await restore.scan()
     const { index, log } = restore
-    if (backend.fetch !== undefined) log.blocking = new ReadBackOff(schedulerOf(options.clock))
+    if (backend.fetch !== undefined) log.rows.blocking = new ReadBackOff(schedulerOf(options.clock))
     const runner = schedulerOf(options.clock).queue('large', { onFailure: options.onFailure })
     const finished = compactionRow(backend, FINISHED_COMPACT_KEY)
     const scheduled = compactionRow(backend, SCHEDULED_COMPACT_KEY)
@@ -418,7 +418,7 @@ export class Store implements WatchSource {
 
   /** Bytes of cached rows and of the tables of their values. */
   get cachedBytes(): number {
-    return this.#state.log.cachedBytes
+    return this.#state.log.rows.cachedBytes
   }
 
   /** Bytes of values read ahead for a list that is read page by page. */

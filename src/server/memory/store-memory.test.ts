@@ -34,7 +34,7 @@ void t.test('a store beyond its share loads, and no second index is built beside
   const memory = within({ availableBytes: 140 * MIB })
   const restored = await memory.load(backend)
   t.equal(restored.index.records.size, KEYS)
-  t.equal(restored.log.cacheBytesMax < 6 * MIB, true, 'with the cache of the budget')
+  t.equal(restored.log.rows.cacheBytesMax < 6 * MIB, true, 'with the cache of the budget')
   memory.use(restored)
   const arriving = memory.begin(backend)
   let fits = true

@@ -31,8 +31,8 @@ export class StoreMemory implements IndexBuilder {
     this.#logger = logger
     budget.meter('key_index', () => this.size().bytes)
     budget.meter('snapshots', () => sizeOf(this.#arriving?.deref()).bytes)
-    budget.meter('row_cache', () => this.#current?.log.cachedBytes ?? 0)
-    budget.meter('row_slots', () => this.#current?.log.spareBytes ?? 0)
+    budget.meter('row_cache', () => this.#current?.log.rows.cachedBytes ?? 0)
+    budget.meter('row_slots', () => this.#current?.log.rows.memory.spareBytes ?? 0)
     budget.onCachePart(() => this.#resizeCaches())
   }
 

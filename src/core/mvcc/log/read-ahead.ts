@@ -44,7 +44,7 @@ export class ReadAhead {
 
   /** Returns the row of a chunk in the directory, valid until the next `prepare` or turn; undefined when it has not been fetched. */
   view(chunk: Chunk): ChunkView | undefined {
-    return this.#isCold(chunk) ? this.#fetched(chunk) : this.#log.view(chunk, false)
+    return this.#isCold(chunk) ? this.#fetched(chunk) : this.#log.rows.view(chunk)
   }
 
   /**

@@ -1,53 +1,33 @@
 // All revisions in revision order: packed in chunks (chunk.ts) of which the backend has the rows, the newest ones still
 // in the tail. What a batch being written holds stays in memory until the backend has it, so reads never see a gap.
-//
-// A value is taken from the first of these that has it: the tail, a row in memory, the backend by the table of its chunk
-// (value-tables.ts), its whole row with a blocking call, its whole row from the thread pool.
 
 import { BlockPool, copyBytes, keyOf } from '../../../base/index.js'
-import {
-  type Backend,
-  type BackendRow,
-  type Bucket,
-  type RowSink,
-  type TakeBytes,
-  fetchRow,
-} from '../../../env/index.js'
+import type { Backend, BackendRow, Bucket, RowSink, TakeBytes } from '../../../env/index.js'
 import {
   CHUNK_BYTES,
   CHUNK_ENTRY_BYTES,
   ChunkBuilder,
-  ChunkView,
+  type ChunkView,
   deadRowKey,
   completeLoneRow,
   LONE_HEAD_BYTES,
   SMALL_CHUNK_BYTES,
 } from './chunk.js'
-import { Chunk, ChunkCache, ChunkDirectory } from './chunk-directory.js'
+import { Chunk, ChunkDirectory } from './chunk-directory.js'
+import { ChunkRows } from './chunk-rows.js'
 import { CorruptStore } from '../corrupt-store.js'
-import { FetchQueue } from './fetch-queue.js'
 import { FoundValue } from './found-value.js'
 import { PageLists } from './page-list.js'
-import type { ReadBackOff } from './read-back-off.js'
 import { compareRevisions, REVISION_KEY_BYTES, revisionKey, TOMBSTONE_KEY_BYTES } from '../revision-key.js'
-import { fitsSlot, RowMemory } from './row-memory.js'
+import { RowMemory } from './row-memory.js'
 import { awaitSteps, type Steps } from '../slices.js'
 import { Tail, TailRevision } from './tail.js'
-import { ValueTables } from './value-tables.js'
 
 /**
  * Revisions are packed whenever the tail reaches this size, not all at once for a batch: that spreads the work, and
  * packed revisions no longer live in many small objects.
  */
 const TAIL_BYTES_MAX = CHUNK_BYTES
-/**
- * Part of the cache for rows, and their largest size, where values can be read alone: a row in memory then saves only a
- * system call. The rest is for tables. What those leave takes rows that were fetched, and so saves the thread pool.
- */
-const ROWS_PART = 1 / 4
-const ROWS_BYTES_MAX = 8 * 1024 * 1024
-/** Room for the backend's framing of a row. */
-const FRAME_BYTES = 1024
 
 interface WrittenBatch {
   readonly batch: number
@@ -56,31 +36,17 @@ interface WrittenBatch {
 }
 
 export class RevisionLog {
-  readonly #backend: Backend
-  readonly #tail = new Tail()
-  readonly #directory = new ChunkDirectory()
-  readonly #memory: RowMemory
-  readonly #cache: ChunkCache
-  readonly #tables: ValueTables
-  #cacheBytes = 0
-  readonly #builder = new ChunkBuilder()
-  readonly #value = new FoundValue()
-  /** Holds the last borrowed value or row, or a row on its way into a slot. */
-  readonly #scratch = Buffer.allocUnsafeSlow(CHUNK_BYTES + FRAME_BYTES)
-  /** The same for rows of one large value. Weak, so that the next full collection frees it. */
-  #largeScratch: WeakRef<Uint8Array> | undefined
+  readonly rows: ChunkRows
   /** Page-by-page lists in progress, with values of this log. */
   readonly pageLists: PageLists
-  /** Long reads fetch their rows one after another. */
-  readonly longFetches = new FetchQueue()
   /** Memory for the responses of long lists. */
   readonly answerBlocks = new BlockPool()
-  /** Limits blocking reads; undefined when reads never wait for a disk. Set when the store opens. */
-  blocking: ReadBackOff | undefined
   /** Allocates an owned row of the given size for `setRow`. */
-  readonly takeRow = (sizeBytes: number): Uint8Array => this.#memory.take(sizeBytes)
-  /** Lends memory for a value of a chunk until the next read. */
-  readonly takeScratch: TakeBytes = (sizeBytes) => this.#scratch.subarray(0, sizeBytes)
+  readonly takeRow = (sizeBytes: number): Uint8Array => this.rows.memory.take(sizeBytes)
+  readonly #tail = new Tail()
+  readonly #directory = new ChunkDirectory()
+  readonly #builder = new ChunkBuilder()
+  readonly #value = new FoundValue()
 
   /** Row changes for the next batch, by bucket and row key: only the last change of a row counts. */
   #queued = new Map<string, BackendRow>()
@@ -94,25 +60,11 @@ export class RevisionLog {
   #loneRow: Buffer | undefined
   #rowBytes = 0
   #deadBytes = 0
-  /** Fetches in progress, which readers of the same row share. */
-  readonly #fetches = new Map<Chunk, Promise<ChunkView>>()
-  /** The last row that was read without being cached: its neighbours are often read next. */
-  #recent: Chunk | undefined
-  #recentView: ChunkView | undefined
 
-  /** `cacheBytes` limits the tables, and the rows kept in memory only because they were read or written. */
+  /** `cacheBytes` as for `ChunkRows`, `aheadBytes` as for `PageLists`. */
   constructor(backend: Backend, cacheBytes: number, memory = new RowMemory(), aheadBytes?: number) {
+    this.rows = new ChunkRows(backend, cacheBytes, memory)
     this.pageLists = new PageLists(aheadBytes)
-    this.#backend = backend
-    this.#memory = memory
-    this.#cache = new ChunkCache(0, memory)
-    this.#tables = new ValueTables(backend)
-    this.#divideCache(cacheBytes)
-  }
-
-  /** Whether a value can be read without its row. */
-  get readsValues(): boolean {
-    return this.#backend.readAt !== undefined
   }
 
   /** Size of all rows, keys and values, including those not written yet. */
@@ -150,29 +102,11 @@ export class RevisionLog {
     return this.#writingBytes
   }
 
-  /** Limit of the cached rows. */
-  get cacheBytesMax(): number {
-    return this.#cache.bytesMax
-  }
-
   /** Changes the limits of the cache, spare slots and values read ahead. Rows in use stay valid within this turn. */
   resizeCaches(cacheBytes: number, spareBytes: number, aheadBytes: number): void {
-    this.#memory.resize(spareBytes)
-    this.#divideCache(cacheBytes)
+    this.rows.memory.resize(spareBytes)
+    this.rows.resize(cacheBytes)
     this.pageLists.resize(aheadBytes)
-  }
-
-  #divideCache(cacheBytes: number): void {
-    const rowsBytes = this.readsValues ? Math.min(cacheBytes * ROWS_PART, ROWS_BYTES_MAX) : cacheBytes
-    this.#cacheBytes = cacheBytes
-    this.#tables.resize(cacheBytes - rowsBytes)
-    this.#cache.resize(cacheBytes - this.#tables.bytes, rowsBytes)
-  }
-
-  #addTable(chunk: Chunk, row: ChunkView): void {
-    const { bytes } = this.#tables
-    this.#tables.add(chunk, row)
-    if (this.#tables.bytes !== bytes) this.#divideCache(this.#cacheBytes)
   }
 
   /** Frees the cached rows and spare memory that were not used since the last call. Called in a turn of its own. */
@@ -180,20 +114,8 @@ export class RevisionLog {
     // Rare writes still extend the last row.
     const { last } = this.#directory
     if (last !== undefined) last.used = true
-    this.#cache.age()
-    this.#memory.age()
+    this.rows.age()
     this.pageLists.age()
-    this.#forgetRecent()
-  }
-
-  /** Size of the cached rows and of the tables. */
-  get cachedBytes(): number {
-    return this.#cache.bytes + this.#tables.bytes
-  }
-
-  /** Memory that waits for the next rows. */
-  get spareBytes(): number {
-    return this.#memory.spareBytes
   }
 
   get chunkCount(): number {
@@ -269,15 +191,8 @@ export class RevisionLog {
 
   /** Sets the row of a chunk in the directory and queues it for writing. `row` becomes frozen. */
   setRow(chunk: Chunk, row: Uint8Array): void {
-    this.#forgetRecent()
-    this.#fetches.delete(chunk)
-    this.#cache.remove(chunk)
     this.#rowBytes += row.length - chunk.rowBytes + (chunk.rowBytes === 0 ? REVISION_KEY_BYTES : 0)
-    chunk.rowBytes = row.length
-    chunk.view = new ChunkView(row)
-    this.#tables.remove(chunk)
-    // A small row is likely to be extended.
-    if (row.length >= SMALL_CHUNK_BYTES) this.#addTable(chunk, chunk.view)
+    this.rows.set(chunk, row)
     if (chunk.batch !== this.nextBatch) this.#queuedChunks.push(chunk)
     chunk.batch = this.nextBatch
     this.queueRow('key', revisionKey(chunk.main, chunk.sub), row)
@@ -285,12 +200,9 @@ export class RevisionLog {
 
   /** Replaces `count` chunks from `pos` on by others that already have their rows, and deletes the old rows. */
   replace(pos: number, count: number, chunks: readonly Chunk[]): void {
-    this.#forgetRecent()
     for (let i = pos; i < pos + count; i++) {
       const old = this.#directory.at(i)!
-      this.#cache.remove(old)
-      this.#tables.remove(old)
-      if (old.batch === 0 && old.view !== undefined) this.#memory.letGo(old.view)
+      this.rows.drop(old)
       this.#rowBytes -= old.rowBytes + REVISION_KEY_BYTES + old.deadRowBytes
       this.#deadBytes -= old.deadBytes + old.deadRowBytes
       if (old.deadRowBytes > 0) this.queueRow('key', deadRowKey(old.main, old.sub), undefined)
@@ -355,15 +267,14 @@ export class RevisionLog {
    * own.
    */
   flushed(batch: number): void {
-    this.#memory.reclaim()
+    this.rows.memory.reclaim()
     while (this.#writing.length > 0 && this.#writing[0]!.batch <= batch) {
       const written = this.#writing.shift()!
       this.#writingBytes -= written.bytes
       for (const chunk of written.chunks) {
         if (chunk.batch !== written.batch) continue
         chunk.batch = 0
-        if (!chunk.dropped) this.#cache.add(chunk, 'written')
-        else if (chunk.view !== undefined) this.#memory.letGo(chunk.view)
+        this.rows.written(chunk)
       }
     }
   }
@@ -390,24 +301,21 @@ export class RevisionLog {
   tryRead(main: number, sub: number): Uint8Array | undefined {
     const found = this.#value
     if (this.isResident(main, sub, found, true)) return found.keep()
-    const kv = this.tryValue(main, sub, true, ownValue)
-    if (kv !== undefined) return kv
     const chunk = this.chunkOf(main, sub)
-    // A large value is kept without a copy, so its row needs memory of its own.
-    const view =
-      chunk.rowBytes > CHUNK_BYTES ? this.tryView(chunk, this.#admits(chunk, true)) : this.tryPeek(main, sub, true)
-    if (view === undefined) return undefined
-    this.#place(view, main, sub, found)
-    return found.keep()
+    const kv = this.rows.tryValue(chunk, main, sub, true, ownValue)
+    if (kv !== undefined) return kv
+    const view = this.rows.tryPeek(chunk, true, true)
+    return view && this.#place(view, main, sub, found).keep()
   }
 
   /** Like `tryRead` for a value that is read only once: it is not cached, and is valid until the next read. */
   tryBorrow(main: number, sub: number): Uint8Array | undefined {
     const found = this.#value
     if (!this.isResident(main, sub, found, false)) {
-      const kv = this.tryValue(main, sub, false, this.takeScratch)
+      const chunk = this.chunkOf(main, sub)
+      const kv = this.rows.tryValue(chunk, main, sub, false, this.rows.takeScratch)
       if (kv !== undefined) return kv
-      const view = this.tryPeek(main, sub, false)
+      const view = this.rows.tryPeek(chunk, false)
       if (view === undefined) return undefined
       this.#place(view, main, sub, found)
     }
@@ -428,65 +336,12 @@ export class RevisionLog {
     for (const [i, kv] of kvs.entries()) {
       if (kv !== undefined) continue
       const chunk = this.chunkOf(mains[i]!, subs[i]!)
-      if (!fetches.has(chunk)) fetches.set(chunk, this.fetch(chunk, cached))
-      const keep = (view: ChunkView): void => {
-        this.#place(view, mains[i]!, subs[i]!, this.#value)
-        kvs[i] = this.#value.keep()
-      }
+      if (!fetches.has(chunk)) fetches.set(chunk, this.rows.fetch(chunk, cached))
+      const keep = (view: ChunkView): void => void (kvs[i] = this.#place(view, mains[i]!, subs[i]!, this.#value).keep())
       reads.push(fetches.get(chunk)!.then(keep))
     }
     if (reads.length > 0) yield* awaitSteps(Promise.all(reads))
     return kvs as Uint8Array[]
-  }
-
-  /**
-   * Reads the KeyValue of an existing put alone, into memory from `take`. The put is not in the tail. Undefined when its
-   * whole row has to be read, or is in memory, or should be (`cached`); that memory may have been taken all the same.
-   */
-  tryValue(main: number, sub: number, cached: boolean, take: TakeBytes): Uint8Array | undefined {
-    const chunk = this.chunkOf(main, sub)
-    if (chunk.view !== undefined || this.#admits(chunk, cached)) return undefined
-    const tables = this.#tables
-    const entry = tables.find(chunk, main, sub)
-    if (entry < 0) return undefined
-    const kv = take(tables.sizeOf(chunk, entry))
-    if (this.blocking?.begin() === false) return undefined
-    const isRead = tables.read(chunk, entry, kv)
-    this.blocking?.end(kv.length)
-    return isRead ? kv : undefined
-  }
-
-  /**
-   * Returns the row that has an existing revision, which is not in the tail; undefined when it must be fetched. The row
-   * is valid until the next read. `cached`: keep it if it had to be read.
-   * @throws CorruptStore when the revision is missing.
-   */
-  tryPeek(main: number, sub: number, cached: boolean): ChunkView | undefined {
-    const chunk = this.chunkOf(main, sub)
-    const isKept = this.#admits(chunk, cached)
-    const view = this.tryView(chunk, isKept, isKept ? undefined : this.scratchFor(chunk))
-    if (view === undefined) return undefined
-    this.#addTable(chunk, view)
-    return this.checked(view, main, sub)
-  }
-
-  /**
-   * Decides whether a row that is read enters the cache. Where values can be read alone, it never evicts another one:
-   * a whole row costs as much as six values, and scattered reads would pay that each time. Unused rows age out.
-   */
-  #admits(chunk: Chunk, cached: boolean, isFetched = false): boolean {
-    return cached && (!this.readsValues || this.#cache.hasRoomFor(chunk, isFetched))
-  }
-
-  /** Lends memory for the row of a chunk until the next read, if it needs any and the log has some that fits. */
-  scratchFor({ rowBytes, view }: Chunk): Uint8Array | undefined {
-    if (view !== undefined) return undefined
-    if (rowBytes <= CHUNK_BYTES) return this.#scratch
-    if (!this.readsValues) return undefined
-    let scratch = this.#largeScratch?.deref()
-    if (scratch === undefined || scratch.length < rowBytes + FRAME_BYTES)
-      this.#largeScratch = new WeakRef((scratch = Buffer.allocUnsafeSlow(rowBytes + FRAME_BYTES)))
-    return scratch
   }
 
   /**
@@ -530,13 +385,14 @@ export class RevisionLog {
     return true
   }
 
-  #place(view: ChunkView, main: number, sub: number, found: FoundValue): void {
+  #place(view: ChunkView, main: number, sub: number, found: FoundValue): FoundValue {
     const i = view.find(main, sub)
     if (i < 0) throw missing(main, sub)
     found.view = view
     found.bytes = view.bytes
     found.start = view.valueStart(i)
     found.end = view.end(i)
+    return found
   }
 
   /** Returns a sort key: equal for revisions of one chunk, ascending with the revision. */
@@ -544,93 +400,13 @@ export class RevisionLog {
     return this.#directory.locate(main, sub) + 1
   }
 
-  /**
-   * Returns the row of a chunk in the directory, from memory or the backend, valid within this turn. `cached`: keep it
-   * if it had to be read. Otherwise it may be read into `scratch`.
-   */
-  view(chunk: Chunk, cached: boolean, scratch?: Uint8Array): ChunkView {
-    if (cached) chunk.used = true
-    if (chunk.view !== undefined) return chunk.view
-    if (chunk === this.#recent && this.#recentView !== undefined) {
-      return cached ? this.#keep(chunk, this.#recentView.bytes) : this.#recentView
-    }
-    if (cached) return this.#keep(chunk, this.#readRow(chunk, fitsSlot(chunk.rowBytes) ? this.#scratch : undefined))
-    const row = this.#readRow(chunk, scratch)
-    if (scratch !== undefined) return new ChunkView(row)
-    this.#recent = chunk
-    this.#recentView = new ChunkView(row)
-    return this.#recentView
-  }
-
-  /** Like `view`; undefined when the row must be fetched, because a blocking read is not allowed now. */
-  tryView(chunk: Chunk, cached: boolean, scratch?: Uint8Array): ChunkView | undefined {
-    const { blocking } = this
-    if (blocking === undefined || chunk.view !== undefined || chunk === this.#recent)
-      return this.view(chunk, cached, scratch)
-    if (!blocking.begin()) return undefined
-    const view = this.view(chunk, cached, scratch)
-    blocking.end(chunk.rowBytes)
-    return view
-  }
-
-  /**
-   * Fetches the row of a chunk that is in the directory and not in memory. The result is frozen, and is the row as of
-   * the call: the chunk may have been replaced meanwhile. `cached`: keep the row. `isBrief`: the caller drops the result
-   * soon, so it need not be copied out of a larger read.
-   */
-  async fetch(chunk: Chunk, cached = false, isBrief = false): Promise<ChunkView> {
-    // Readers keep the value of a larger row without a copy.
-    const fetching = this.#fetches.get(chunk) ?? this.#fetchRow(chunk, isBrief && chunk.rowBytes <= CHUNK_BYTES)
-    this.#fetches.set(chunk, fetching)
-    const { rowBytes } = chunk
-    try {
-      const view = await fetching
-      // A row only changes by growing.
-      if (chunk.rowBytes !== rowBytes || chunk.dropped) return view
-      this.#addTable(chunk, view)
-      if (chunk.view === undefined && this.#admits(chunk, cached, true))
-        this.#keep(chunk, rowBytes > CHUNK_BYTES || fitsSlot(rowBytes) ? view.bytes : copyBytes(view.bytes))
-      return view
-    } finally {
-      if (this.#fetches.get(chunk) === fetching) this.#fetches.delete(chunk)
-    }
-  }
-
-  async #fetchRow(chunk: Chunk, mayShare: boolean): Promise<ChunkView> {
-    const { rowBytes } = chunk
-    const row = await fetchRow(this.#backend, revisionKey(chunk.main, chunk.sub), mayShare)
-    if (row?.length !== rowBytes) throw missingRow(chunk)
-    return new ChunkView(row)
-  }
-
   chunkAt(pos: number): Chunk | undefined {
     return this.#directory.at(pos)
-  }
-
-  #readRow(chunk: Chunk, scratch: Uint8Array | undefined): Uint8Array {
-    const row = this.#backend.get('key', revisionKey(chunk.main, chunk.sub), scratch)
-    if (row?.length !== chunk.rowBytes) throw missingRow(chunk)
-    return row
-  }
-
-  #keep(chunk: Chunk, row: Uint8Array): ChunkView {
-    const view = new ChunkView(this.#memory.adopt(row))
-    chunk.view = view
-    this.#cache.add(chunk, 'read')
-    this.#forgetRecent()
-    return view
-  }
-
-  #forgetRecent(): void {
-    this.#recent = undefined
-    this.#recentView = undefined
   }
 }
 
 const ownValue: TakeBytes = (sizeBytes) => Buffer.allocUnsafe(sizeBytes)
 
 const rowBytes = (row: BackendRow): number => row.key.length + (row.value?.length ?? 0)
-
-const missingRow = ({ main, sub }: Chunk): CorruptStore => new CorruptStore(`row of chunk ${main}.${sub} is missing`)
 
 const missing = (main: number, sub: number): CorruptStore => new CorruptStore(`revision ${main}.${sub} is missing`)

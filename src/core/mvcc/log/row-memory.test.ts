@@ -47,7 +47,7 @@ t.test('small rows and those larger than a chunk have memory of their own', asyn
     const row = rowOf(memory, bytes)
     t.equal(row.bytes.buffer.byteLength, row.bytes.length)
     memory.letGo(row)
-    t.equal(memory.adopt(row.bytes), row.bytes)
+    t.equal(memory.copy(row.bytes).buffer.byteLength, row.bytes.length)
   }
   memory.reclaim()
   t.equal(memory.take(SLOT).length, SLOT)
@@ -57,7 +57,7 @@ t.test('small rows and those larger than a chunk have memory of their own', asyn
 t.test('copies a row from elsewhere into a slot', async (t) => {
   const memory = new RowMemory()
   const from = Buffer.alloc(10_000, 'x')
-  const row = memory.adopt(from)
+  const row = memory.copy(from)
   t.same(Buffer.compare(row, from), 0)
   t.equal(row.buffer.byteLength, SLOT)
 })

@@ -16,7 +16,7 @@ const SPARE_BYTES_MAX = 2048 * SLOT_BYTES
 const SPOILED = 0xdb
 
 /** Reports whether a row of this size is kept in a slot, not in memory of its own. */
-export const fitsSlot = (sizeBytes: number): boolean => sizeBytes >= SHARE_BYTES_MIN && sizeBytes <= SLOT_BYTES
+const fitsSlot = (sizeBytes: number): boolean => sizeBytes >= SHARE_BYTES_MIN && sizeBytes <= SLOT_BYTES
 
 /**
  * Allocates memory for rows. A released row stays intact until the next `reclaim`; afterwards another row may take its
@@ -65,12 +65,11 @@ export class RowMemory {
     return (slot ?? Buffer.allocUnsafeSlow(SLOT_BYTES)).subarray(0, sizeBytes)
   }
 
-  /** Returns `row` itself if it has memory of its own anyway, otherwise a copy in a slot. */
-  adopt(row: Uint8Array): Uint8Array {
-    if (!fitsSlot(row.length)) return row
-    const slot = this.take(row.length)
-    slot.set(row)
-    return slot
+  /** Returns an owned copy of `row`. */
+  copy(row: Uint8Array): Uint8Array {
+    const copy = this.take(row.length)
+    copy.set(row)
+    return copy
   }
 
   /** Releases a row that will not be looked up again; readers of this turn may finish with it. */

@@ -142,8 +142,8 @@ t.test('fetched rows may take what the tables leave of the cache', async (t) => 
   const restore = new Restore(rig.backend, { logger: silentLogger, cacheBytes: 400_000 })
   await restore.scan()
   const { log } = restore
-  for (let pos = 1; pos < log.chunkCount; pos++) await log.fetch(log.chunkAt(pos)!, true)
-  t.ok(log.cachedBytes > 300_000 && log.cachedBytes <= 400_000, `${log.cachedBytes} bytes`)
+  for (let pos = 1; pos < log.chunkCount; pos++) await log.rows.fetch(log.chunkAt(pos)!, true)
+  t.ok(log.rows.cachedBytes > 300_000 && log.rows.cachedBytes <= 400_000, `${log.rows.cachedBytes} bytes`)
 })
 
 t.test('tables keep to their limit, and are made again', async (t) => {

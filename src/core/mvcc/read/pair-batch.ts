@@ -105,14 +105,18 @@ export class PairBatch {
   /** Compaction may move revisions meanwhile: the order of `missing` is then less efficient, never wrong. */
   *#missingSteps(log: RevisionLog, missing: Missing, style: ReadStyle, onPair: OnPair, placeOf?: PlaceOf): Steps<void> {
     const { pairs, places } = missing
+    const { rows } = log
     let n = 0
     let place: Uint8Array | undefined
     const take = (sizeBytes: number): Uint8Array =>
-      (place = placeOf?.(pairs[n]!, sizeBytes)) ?? log.takeScratch(sizeBytes)
+      (place = placeOf?.(pairs[n]!, sizeBytes)) ?? rows.takeScratch(sizeBytes)
     for (let pausedAt = -1; n < pairs.length;) {
       const i = pairs[n]!
       const isAlone = n + ROW_VALUES_MIN > pairs.length || places[n + ROW_VALUES_MIN - 1] !== places[n]
-      const kv = isAlone ? log.tryValue(this.mains[i]!, this.subs[i]!, style.cached, take) : undefined
+      const main = this.mains[i]!
+      const sub = this.subs[i]!
+      const chunk = log.chunkOf(main, sub)
+      const kv = isAlone ? rows.tryValue(chunk, main, sub, style.cached, take) : undefined
       if (kv !== undefined) {
         if (kv !== place) onPair(i, kv, 0, kv.length)
         n++
@@ -120,14 +124,16 @@ export class PairBatch {
         if (this.#isStepOver(VALUE_COST + kv.length)) yield
         continue
       }
-      const view = log.tryPeek(this.mains[i]!, this.subs[i]!, style.cached)
+      const view = rows.tryPeek(chunk, style.cached)
       // The next slice is nearer than the thread pool.
-      if (view === undefined && pausedAt < n && log.blocking?.isOverrun === true) {
+      if (view === undefined && pausedAt < n && rows.blocking?.isOverrun === true) {
         pausedAt = n
         yield
         continue
       }
-      for (const row of view === undefined ? yield* this.#fetchSteps(log, missing, n, style) : [view]) {
+      for (const row of view === undefined
+        ? yield* this.#fetchSteps(log, missing, n, style)
+        : [log.checked(view, main, sub)]) {
         n = this.#readRow(row, pairs, n, onPair)
         this.rowsRead++
         if (this.#isStepOver(ROW_COST + row.bytes.length)) yield
@@ -149,7 +155,7 @@ export class PairBatch {
 
   /** Fetches the next rows from `pairs[from]` on; none when the first one has come into memory meanwhile. */
   *#fetchSteps(log: RevisionLog, { pairs, places }: Missing, from: number, style: ReadStyle): Steps<ChunkView[]> {
-    const place = style.isLong || pairs.length > FETCH_ROWS ? log.longFetches.enter() : undefined
+    const place = style.isLong || pairs.length > FETCH_ROWS ? log.rows.longFetches.enter() : undefined
     try {
       if (place?.ready !== undefined) yield place.ready
       const rows: ChunkView[] = []
@@ -160,7 +166,7 @@ export class PairBatch {
         const chunk = log.chunkOf(main, sub)
         if (chunk.view !== undefined) break
         bytes += chunk.rowBytes
-        fetches.push(log.fetch(chunk, style.cached, true).then((row) => (rows[pos] = log.checked(row, main, sub))))
+        fetches.push(log.rows.fetch(chunk, style.cached, true).then((row) => (rows[pos] = log.checked(row, main, sub))))
       }
       const fetched = Promise.all(fetches)
       this.hasFetched = true

@@ -15,7 +15,7 @@ import { KeyRecord, KeyState } from '../keys/key-record.js'
 import { MatchWalk, WALK_STEP } from './match-walk.js'
 import { PageList } from '../log/page-list.js'
 import { fieldBytes, type OnPair, PairBatch, type PlaceOf, type ReadStyle, ROW_VALUES_MIN } from './pair-batch.js'
-import { type RangeQuery, tryGet } from './range.js'
+import { type RangeQuery, tryPair } from './range.js'
 import { rankingBytes, rankSteps } from './ranking.js'
 import type { RevisionLog } from '../log/revision-log.js'
 import type { Steps } from '../slices.js'
@@ -29,6 +29,8 @@ const ROW_SHARE = 1.1
 const SMALL_PAIR_BYTES = 1024
 /** Reading ahead pays off when the pages of a list read at least one row per this many keys from the backend. */
 const KEYS_PER_ROW_READ = 8
+
+type Named = Pick<KeyRecord, 'key'>
 
 export class RangeRead {
   // Set by `countSteps`.
@@ -50,6 +52,8 @@ export class RangeRead {
   readonly #query: RangeQuery
   readonly #at: number
   #matches = 0
+  /** The pair of a single key, which so needs no second search. */
+  #one: KeyState | undefined
   /** The pairs in their order, unless that is key order. */
   #ids: Uint32Array | undefined
   /** Position of the next batch: the number of pairs before it, and in key order its first key. */
@@ -112,6 +116,7 @@ export class RangeRead {
     this.count = 1
     if (query.countOnly || !query.admits(state)) return
     this.#matches = this.length = 1
+    this.#one = state
     this.#addSize(this.#sizeOf(record, state))
   }
 
@@ -133,8 +138,8 @@ export class RangeRead {
   /** Returns all KeyValues, frozen, instead of batches. Only for few bytes. */
   *pairSteps(): Steps<Uint8Array[]> {
     if (this.length === 0) return []
-    const got = tryGet(this.#index, this.#log, this.#query, this.#at)
-    if (got !== undefined) return got.kvs
+    const kv = this.#one === undefined || this.#query.keysOnly ? undefined : tryPair(this.#log, this.#one)
+    if (kv !== undefined) return [kv]
     const batch = yield* this.batchSteps(Infinity)
     const kvs = new Array<Uint8Array>(this.length)
     const all = Buffer.allocUnsafe(batch.sizeBytes)
@@ -150,13 +155,17 @@ export class RangeRead {
     invariant(this.#done < this.length, 'a pair is left')
     if (this.#done === 0 && this.#readsAhead) yield* this.#continueListSteps()
     const batch: PairBatch = this.#query.keysOnly ? new KeyBatch() : new PairBatch()
-    const add = (record: KeyRecord, state: KeyState): boolean => {
+    const add = (record: Named, state: KeyState): boolean => {
       const sizeBytes = this.#sizeOf(record, state)
       if (!hasRoom(batch, sizeBytes, bytesMax)) return false
       if (batch instanceof KeyBatch) batch.addKey(record.key, state, sizeBytes)
       else batch.add(state.mod, state.sub, sizeBytes)
       this.#done++
       return true
+    }
+    if (this.#one !== undefined) {
+      add(this.#query, this.#one)
+      return batch
     }
     if (this.#query.isInKeyOrder) {
       const walk = this.#walk(this.length - this.#done, this.#from)
@@ -183,7 +192,7 @@ export class RangeRead {
     return new MatchWalk(this.#index, this.#query, this.#at, matchesMax, from)
   }
 
-  #sizeOf(record: KeyRecord, state: KeyState): number {
+  #sizeOf(record: Named, state: KeyState): number {
     return this.#query.keysOnly ? keyOnlyBytes(record.key, state) : state.sizeBytes
   }
 
@@ -202,13 +211,13 @@ export class RangeRead {
    * list in pages counts as a whole and may take half: its rows also hold revisions that writers have replaced.
    */
   #style(isLong: boolean): ReadStyle {
-    const { rowBytes, cacheBytesMax } = this.#log
+    const { rowBytes, rows } = this.#log
     const list = this.#list
     const isSpread = this.#query.keysOnly || this.sizeBytes < this.length * SMALL_PAIR_BYTES
     const pageBytes = isSpread ? this.length * CHUNK_BYTES : this.sizeBytes * ROW_SHARE
     const isPaged = this.#query.isPage && this.length > 1 && (this.more || list !== undefined)
     const touchedBytes = isPaged ? 2 * ((pageBytes * this.count) / this.length + (list?.sizeBytes ?? 0)) : pageBytes
-    const cached = Math.min(rowBytes, touchedBytes) <= cacheBytesMax
+    const cached = Math.min(rowBytes, touchedBytes) <= rows.cacheBytesMax
     return { cached, isLong, list: list !== undefined && list.left > 0 ? list : undefined }
   }
 
@@ -238,7 +247,7 @@ export class RangeRead {
   // Lists that are read page by page
 
   get #readsAhead(): boolean {
-    return this.#query.isPage && !this.#log.readsValues
+    return this.#query.isPage && !this.#log.rows.readsValues
   }
 
   /** Takes over the list that ended before this page, and reads ahead for it when its values are used up. */
@@ -260,8 +269,8 @@ export class RangeRead {
     const { offsets } = batch
     const values = Buffer.allocUnsafeSlow(batch.sizeBytes)
     const starts = new Uint32Array(batch.length)
-    const { rowBytes, cacheBytesMax } = this.#log
-    yield* batch.readSteps(this.#log, { cached: rowBytes <= cacheBytesMax, isLong: true }, (i, bytes, start, end) =>
+    const cached = this.#log.rowBytes <= this.#log.rows.cacheBytesMax
+    yield* batch.readSteps(this.#log, { cached, isLong: true }, (i, bytes, start, end) =>
       values.set(bytes.subarray(start, end), (starts[i] = offsets[i + 1]! - (end - start))),
     )
     if (pageLists.has(list)) list.fill(batch, starts, values)

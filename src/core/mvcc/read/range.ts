@@ -86,7 +86,12 @@ export function tryGet(index: KeyIndex, log: RevisionLog, query: RangeQuery, at:
   const state = new KeyState()
   if (!index.lookup(query.key, at, state, query.subLimit)) return { count: 0, more: false, kvs: [] }
   if (query.countOnly || (query.filters && !query.admits(state))) return { count: 1, more: false, kvs: [] }
-  if (state.sizeBytes > BLOCK_BYTES && !log.isResident(state.mod, state.sub, new FoundValue(), false)) return undefined
-  const kv = log.tryRead(state.mod, state.sub)
+  const kv = tryPair(log, state)
   return kv && { count: 1, more: false, kvs: [kv] }
+}
+
+/** Returns the KeyValue of `state`, frozen; undefined when it is cold, or large and not in memory. */
+export function tryPair(log: RevisionLog, { mod, sub, sizeBytes }: KeyState): Uint8Array | undefined {
+  if (sizeBytes > BLOCK_BYTES && !log.isResident(mod, sub, new FoundValue(), false)) return undefined
+  return log.tryRead(mod, sub)
 }

@@ -1,0 +1,221 @@
+// The rows of chunks, for readers. A value is taken from the first of these that has it: a row in memory, the backend by
+// the table of its chunk (value-tables.ts), its whole row with a blocking call, its whole row from the thread pool.
+
+import { type Backend, type TakeBytes, fetchRow } from '../../../env/index.js'
+import { CHUNK_BYTES, ChunkView, SMALL_CHUNK_BYTES } from './chunk.js'
+import { type Chunk, ChunkCache } from './chunk-directory.js'
+import { CorruptStore } from '../corrupt-store.js'
+import { FetchQueue } from './fetch-queue.js'
+import type { ReadBackOff } from './read-back-off.js'
+import { revisionKey } from '../revision-key.js'
+import type { RowMemory } from './row-memory.js'
+import { ValueTables } from './value-tables.js'
+
+/**
+ * Part of the cache for rows, and their largest size, where values can be read alone: a row in memory then saves only a
+ * system call. The rest is for tables. What those leave takes rows that were fetched, and so saves the thread pool.
+ */
+const ROWS_PART = 1 / 4
+const ROWS_BYTES_MAX = 8 * 1024 * 1024
+/** Room for the backend's framing of a row. */
+const FRAME_BYTES = 1024
+
+export class ChunkRows {
+  readonly memory: RowMemory
+  /** Long reads fetch their rows one after another. */
+  readonly longFetches = new FetchQueue()
+  /** Limits blocking reads; undefined when reads never wait for a disk. Set when the store opens. */
+  blocking: ReadBackOff | undefined
+  /** Lends memory for a value of a chunk until the next read. */
+  readonly takeScratch: TakeBytes = (sizeBytes) => this.#scratch.subarray(0, sizeBytes)
+  readonly #backend: Backend
+  readonly #cache: ChunkCache
+  readonly #tables: ValueTables
+  #cacheBytes = 0
+  /** Holds the last borrowed value or row, or a row on its way into a slot. */
+  readonly #scratch = Buffer.allocUnsafeSlow(CHUNK_BYTES + FRAME_BYTES)
+  /** The same for rows of one large value. Weak, so that the next full collection frees it. */
+  #largeScratch: WeakRef<Uint8Array> | undefined
+  /** Fetches in progress, which readers of the same row share. */
+  readonly #fetches = new Map<Chunk, Promise<ChunkView>>()
+
+  /** `cacheBytes` limits the tables, and the rows kept in memory only because they were read or written. */
+  constructor(backend: Backend, cacheBytes: number, memory: RowMemory) {
+    this.memory = memory
+    this.#backend = backend
+    this.#cache = new ChunkCache(0, memory)
+    this.#tables = new ValueTables(backend)
+    this.resize(cacheBytes)
+  }
+
+  /** Whether a value can be read without its row. */
+  get readsValues(): boolean {
+    return this.#backend.readAt !== undefined
+  }
+
+  /** Size of the cached rows and of the tables. */
+  get cachedBytes(): number {
+    return this.#cache.bytes + this.#tables.bytes
+  }
+
+  /** Limit of the cached rows. */
+  get cacheBytesMax(): number {
+    return this.#cache.bytesMax
+  }
+
+  /** Divides a new limit between tables and rows. Rows in use stay valid within this turn. */
+  resize(cacheBytes: number): void {
+    const rowsBytes = this.readsValues ? Math.min(cacheBytes * ROWS_PART, ROWS_BYTES_MAX) : cacheBytes
+    this.#cacheBytes = cacheBytes
+    this.#tables.resize(cacheBytes - rowsBytes)
+    this.#cache.resize(cacheBytes - this.#tables.bytes, rowsBytes)
+  }
+
+  /** Frees the cached rows and spare memory that were not used since the last call. Called in a turn of its own. */
+  age(): void {
+    this.#cache.age()
+    this.memory.age()
+  }
+
+  /** Gives a chunk a new row, frozen, which stays in memory until `written`. */
+  set(chunk: Chunk, row: Uint8Array): void {
+    this.#fetches.delete(chunk)
+    this.#cache.remove(chunk)
+    this.#tables.remove(chunk)
+    chunk.rowBytes = row.length
+    chunk.view = new ChunkView(row)
+    // A small row is likely to be extended.
+    if (row.length >= SMALL_CHUNK_BYTES) this.#addTable(chunk, chunk.view)
+  }
+
+  /** Reports that the backend has the row of a chunk, and no longer reads it. */
+  written(chunk: Chunk): void {
+    if (!chunk.dropped) this.#cache.add(chunk, 'written')
+    else if (chunk.view !== undefined) this.memory.letGo(chunk.view)
+  }
+
+  /** Forgets a chunk that leaves the directory. */
+  drop(chunk: Chunk): void {
+    this.#cache.remove(chunk)
+    this.#tables.remove(chunk)
+    if (chunk.batch === 0 && chunk.view !== undefined) this.memory.letGo(chunk.view)
+  }
+
+  /**
+   * Reads the KeyValue of a put of `chunk` alone, into memory from `take`. Undefined when its whole row has to be read,
+   * or is in memory, or should be (`cached`); that memory may have been taken all the same.
+   */
+  tryValue(chunk: Chunk, main: number, sub: number, cached: boolean, take: TakeBytes): Uint8Array | undefined {
+    if (chunk.view !== undefined || this.#admits(chunk, cached)) return undefined
+    const tables = this.#tables
+    const entry = tables.find(chunk, main, sub)
+    if (entry < 0) return undefined
+    const kv = take(tables.sizeOf(chunk, entry))
+    if (this.blocking?.begin() === false) return undefined
+    const isRead = tables.read(chunk, entry, kv)
+    this.blocking?.end(kv.length)
+    return isRead ? kv : undefined
+  }
+
+  /**
+   * Like `tryView`, for reading some of its values: makes its table. `cached`: keep the row if it had to be read.
+   * `isKept`: the caller keeps a large value without a copy, so such a row needs memory of its own.
+   */
+  tryPeek(chunk: Chunk, cached: boolean, isKept = false): ChunkView | undefined {
+    const isAdmitted = this.#admits(chunk, cached)
+    const view = this.#tryRow(chunk, isAdmitted, chunk.rowBytes > CHUNK_BYTES && (isAdmitted || isKept))
+    if (view === undefined) return undefined
+    if (isAdmitted && chunk.view === undefined) this.#keep(chunk, view.bytes)
+    this.#addTable(chunk, view)
+    return chunk.view ?? view
+  }
+
+  /**
+   * Returns the row of a chunk in the directory, valid until the next read; undefined when it must be fetched, because a
+   * blocking read is not allowed now.
+   */
+  tryView(chunk: Chunk): ChunkView | undefined {
+    return this.#tryRow(chunk, false, false)
+  }
+
+  /** Returns the row of a chunk in the directory, valid within this turn. Blocks if it is not in memory. */
+  view(chunk: Chunk): ChunkView {
+    return chunk.view ?? this.#readRow(chunk, undefined)
+  }
+
+  /**
+   * Fetches the row of a chunk that is in the directory and not in memory. The result is frozen, and is the row as of
+   * the call: the chunk may have been replaced meanwhile. `cached`: keep the row. `isBrief`: the caller drops the result
+   * soon, so it need not be copied out of a larger read.
+   */
+  async fetch(chunk: Chunk, cached = false, isBrief = false): Promise<ChunkView> {
+    // Readers keep the value of a larger row without a copy.
+    const fetching = this.#fetches.get(chunk) ?? this.#fetchRow(chunk, isBrief && chunk.rowBytes <= CHUNK_BYTES)
+    this.#fetches.set(chunk, fetching)
+    const { rowBytes } = chunk
+    try {
+      const view = await fetching
+      // A row only changes by growing.
+      if (chunk.rowBytes !== rowBytes || chunk.dropped) return view
+      this.#addTable(chunk, view)
+      if (chunk.view === undefined && this.#admits(chunk, cached, true)) this.#keep(chunk, view.bytes)
+      return view
+    } finally {
+      if (this.#fetches.get(chunk) === fetching) this.#fetches.delete(chunk)
+    }
+  }
+
+  async #fetchRow(chunk: Chunk, mayShare: boolean): Promise<ChunkView> {
+    const { rowBytes } = chunk
+    const row = await fetchRow(this.#backend, revisionKey(chunk.main, chunk.sub), mayShare)
+    if (row?.length !== rowBytes) throw missingRow(chunk)
+    return new ChunkView(row)
+  }
+
+  #tryRow(chunk: Chunk, isUsed: boolean, isOwned: boolean): ChunkView | undefined {
+    if (isUsed) chunk.used = true
+    if (chunk.view !== undefined) return chunk.view
+    const scratch = isOwned ? undefined : this.#scratchFor(chunk)
+    if (this.blocking?.begin() === false) return undefined
+    const view = this.#readRow(chunk, scratch)
+    this.blocking?.end(chunk.rowBytes)
+    return view
+  }
+
+  #readRow(chunk: Chunk, scratch: Uint8Array | undefined): ChunkView {
+    const row = this.#backend.get('key', revisionKey(chunk.main, chunk.sub), scratch)
+    if (row?.length !== chunk.rowBytes) throw missingRow(chunk)
+    return new ChunkView(row)
+  }
+
+  #scratchFor({ rowBytes }: Chunk): Uint8Array | undefined {
+    if (rowBytes <= CHUNK_BYTES) return this.#scratch
+    if (!this.readsValues) return undefined
+    let scratch = this.#largeScratch?.deref()
+    if (scratch === undefined || scratch.length < rowBytes + FRAME_BYTES)
+      this.#largeScratch = new WeakRef((scratch = Buffer.allocUnsafeSlow(rowBytes + FRAME_BYTES)))
+    return scratch
+  }
+
+  /**
+   * Decides whether a row that is read enters the cache. Where values can be read alone, it never evicts another one:
+   * a whole row costs as much as six values, and scattered reads would pay that each time. Unused rows age out.
+   */
+  #admits(chunk: Chunk, cached: boolean, isFetched = false): boolean {
+    return cached && (!this.readsValues || this.#cache.hasRoomFor(chunk, isFetched))
+  }
+
+  /** `row` is borrowed, unless it is larger than a chunk. */
+  #keep(chunk: Chunk, row: Uint8Array): void {
+    chunk.view = new ChunkView(row.length > CHUNK_BYTES ? row : this.memory.copy(row))
+    this.#cache.add(chunk, 'read')
+  }
+
+  #addTable(chunk: Chunk, row: ChunkView): void {
+    const { bytes } = this.#tables
+    this.#tables.add(chunk, row)
+    if (this.#tables.bytes !== bytes) this.resize(this.#cacheBytes)
+  }
+}
+
+const missingRow = ({ main, sub }: Chunk): CorruptStore => new CorruptStore(`row of chunk ${main}.${sub} is missing`)
