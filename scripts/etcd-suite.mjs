@@ -2,7 +2,7 @@
 // `bin/quorate.js` instead of `etcd`, with etcd's own `etcdctl` and `etcdutl`. The robustness tests kill and partition
 // members under load, and check the order of all responses and watch events, also against the members' WALs.
 //
-//   node scripts/etcd-suite.mjs                       all tests, about 15 minutes
+//   node scripts/etcd-suite.mjs                       all tests, about 30 minutes on two cores
 //   node scripts/etcd-suite.mjs TestCtlV3 TestAuth    only tests whose names contain one of the words
 //   --jobs N        tests at once, each in its own network namespace; by default one for each core, up to three
 //   --etcd PATH     another server, for example real etcd
@@ -27,7 +27,7 @@ import { copyModule, downloadModule, run } from './go-modules.mjs'
 const VERSION = 'v3.7.3'
 const PACKAGES = ['common', 'e2e', 'robustness']
 /** Tests that check delays of tens of milliseconds, or start many processes within a deadline; they run alone. */
-const ALONE = /^Test(WatchDelay|Robustness|GracefulShutdown$|V3LearnerMetricRecover$)/
+const ALONE = /^Test(WatchDelay|Robustness|GracefulShutdown$|MemberRemove$|V3LearnerMetricRecover$)/
 /** Tests that use a second server, and their cases that do not. */
 const BESIDE =
   /^Test(MixVersions|ReleaseUpgrade|ClusterUpgrade|Downgrade|V2DeprecationSnapshot|RobustnessExploratory|VerifyHashKV|KV(Put|Delete|GetStream)|Lease|Member|RoleAdd_S|Status$|Txn|User(Add|List|Del|Ch)|WaitLeader$|Watch$)/
@@ -189,10 +189,16 @@ function runTest({ package: name, test }) {
       const [, result] = new RegExp(`^--- (PASS|SKIP): ${test} `, 'm').exec(output) ?? []
       if (result === 'PASS') resolve({ outcome: 'passed', output })
       else if (result === 'SKIP') resolve({ outcome: 'skipped', output: skipReason(output) })
-      else
-        resolve({ outcome: 'failed', output: output.split('\n').filter(isRelevant).slice(-FAILURE_LINES).join('\n') })
+      else resolve({ outcome: 'failed', output: failureOf(`${name}-${test}`, output) })
     })
   })
+}
+
+/** Returns the end of a test's output, and keeps all of it in a file: the cause may lie in an earlier case. */
+function failureOf(name, output) {
+  const path = join(directory, `failed-${name}.log`)
+  writeFileSync(path, output)
+  return [...output.split('\n').filter(isRelevant).slice(-FAILURE_LINES), `    whole output: ${path}`].join('\n')
 }
 
 /** Filters out debug and info lines, which would push the failure out of the printed tail. */
