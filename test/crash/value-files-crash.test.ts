@@ -337,41 +337,15 @@ t.test('writes the index of a large batch in pieces', async (t) => {
 /** Lets `read` replace the asynchronous reads of value files. */
 function interceptReads(
   fs: SimFileSystem,
-  read: (path: string, pass: () => Promise<Uint8Array>, scratch?: Uint8Array) => Promise<Uint8Array>,
+  read: (path: string, pass: () => Promise<Uint8Array>) => Promise<Uint8Array>,
 ): void {
   const open = fs.open.bind(fs)
   fs.open = async (path, how) => {
     const file = await open(path, how)
     if (!path.endsWith('.val')) return file
-    return { ...file, read: (position, length, scratch) => read(path, () => file.read(position, length), scratch) }
+    return { ...file, read: (position, length) => read(path, () => file.read(position, length)) }
   }
 }
-
-t.test('a slow read fetches its neighbours once, in the background, and does not fail with them', async (t) => {
-  const machine = await new Machine(6).filled()
-  const { fs, clock, model } = machine
-  const fetched: string[] = []
-  const targets = new Set<Uint8Array>()
-  interceptReads(fs, async (path, pass, scratch) => {
-    if (scratch === undefined) return pass()
-    fetched.push(path)
-    targets.add(scratch)
-    throw Object.assign(new Error('input/output error'), { code: 'EIO' })
-  })
-  const store = await machine.open()
-  const all = async (from: Backend): Promise<string> => {
-    const values: string[] = []
-    for (const key of ALL_KEYS) {
-      values.push(hex(from.get('key', key) ?? EMPTY_BYTES))
-      await clock.yieldTurn()
-    }
-    return values.join()
-  }
-  t.same([await all(store), fetched], [await all(model), []])
-  clock.lookMs = 1
-  t.same([await all(store), fetched.sort(), machine.damages], [await all(model), await machine.paths('.val'), []])
-  t.same([fetched.length > 1, targets.size], [true, 1], 'all fetches share one buffer')
-})
 
 t.test(
   'fetches from a slow disk use two threads, share reads with their neighbours, and finish before the store closes',
