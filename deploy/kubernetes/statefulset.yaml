@@ -175,7 +175,7 @@ spec:
               quorate/cluster: etcd
       containers:
         - name: etcd
-          image: registry.example/quorate:0.5.0
+          image: registry.example/quorate:0.6.0
           imagePullPolicy: IfNotPresent
           command:
             - etcd

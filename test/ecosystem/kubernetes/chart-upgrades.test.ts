@@ -204,6 +204,7 @@ t.test('the chart on an API server', { skip: missing('openssl') }, async (t) => 
     '4626e09': 'global.example',
     e527203: 'global.example',
     '21e29be': 'global.example',
+    '005eb34': 'global.example',
   }
   for (const [commit, registry] of Object.entries(registries)) {
     await t.test(`the values of ${commit} give the same image`, { skip: cannotBuild(commit) }, async (t) => {

@@ -187,4 +187,34 @@ export const RELEASES: readonly Release[] = [
       authStore: { users: ['ann', 'root'], roles: ['app'] },
     },
   },
+  {
+    commit: '005eb34',
+    dataVersion: 2,
+    hasAuth: true,
+    hasArchive: true,
+    stored: {
+      revision: 217,
+      hash: 66554346,
+      compactRevision: 100,
+      contents: {
+        180: 'be4d8643ad4112a5965dd8ce88d14a6edf7b5a388f5b2964658ab1cf51df5203',
+        217: '4afe79f6f859810a57e85f7e2930867327c7e5182d3245b7c3d88546836cca9f',
+      },
+      member: '99bca5ffd3b6b513, started, keeper, http://127.0.0.1:27380, http://127.0.0.1:29379, false',
+      lease: { id: '3513a2cb1f5b9fa8', keys: ['leased/one'] },
+      authStore: { users: ['ann', 'root'], roles: ['app'] },
+    },
+    encrypted: {
+      revision: 217,
+      hash: 3742125855,
+      compactRevision: 100,
+      contents: {
+        180: 'aa5e41b7be847848a99d905a7e63bb98682c3edf46dc533c716d18a120e9053b',
+        217: '489c4b5aec6c0edc5a1a93940e73a854f8e4557b7ea3639c9e8dbec0558ee753',
+      },
+      member: '99bca5ffd3b6b513, started, keeper, http://127.0.0.1:27380, http://127.0.0.1:29379, false',
+      lease: { id: '3513a2cb21fbadad', keys: ['leased/one'] },
+      authStore: { users: ['ann', 'root'], roles: ['app'] },
+    },
+  },
 ]
