@@ -67,6 +67,11 @@ export const DISK_USES = {
    * their part of the reserve was written.
    */
   deletion: { growth: 1, leaves: (sizes: DiskSizes) => sizes.workBytes / 2 },
+  /** Entries that a member has missed. They leave space to the deletions and compactions among them. */
+  replay: {
+    growth: 1 + KEY_COPIES.encrypted,
+    leaves: (sizes: DiskSizes) => sizes.workBytes / 2 + sizes.tombstoneBytes,
+  },
   /** An arriving snapshot. It replaces the keys for which tombstones are reserved. */
   snapshot: { growth: KEY_COPIES.encrypted, leaves: restBytesOf },
 } as const

@@ -207,6 +207,7 @@ export class Lifecycle {
     if (barrier.tick(nowMs)) metrics.readIndexesFailed.inc()
     this.#loop.termCheck.tick(nowMs)
     appliedWaits.tick(nowMs)
+    this.#loop.catchUp.tick()
     this.#loop.admission.tick()
     this.#loop.catchUpReport.tick(nowMs)
     if (this.#leaderlessSinceMs === undefined) return

@@ -31,7 +31,9 @@ import { Admission } from './admission.js'
 import { Cluster } from './cluster/cluster.js'
 import { reachPeers } from './cluster/peers.js'
 import { Applier, type ApplierListener } from './consensus/applier.js'
+import { CatchUp } from './consensus/catch-up.js'
 import { CatchUpReport } from './consensus/catch-up-report.js'
+import { FollowerPace } from './consensus/follower-pace.js'
 import { HeartbeatGaps } from './consensus/heartbeat-gaps.js'
 import { LeaderPace } from './consensus/leader-pace.js'
 import { LeaderTracker } from './consensus/leadership.js'
@@ -71,6 +73,8 @@ export interface LoopHost {
   onRemoved(): void
   /** Takes a snapshot of the log, and removes the segments before it. */
   shortenLog(): Promise<void>
+  /** Defragments the store. */
+  reclaim(): Promise<void>
 }
 
 /** Neither opens nor closes its parts: `Lifecycle` does, in its own order. */
@@ -91,12 +95,14 @@ export class MemberLoop implements StateMachineListener, RaftObserver, ApplierLi
   readonly proposer: Proposer
   readonly noSpace: NoSpaceAlarm
   readonly pace: LeaderPace
+  readonly followerPace: FollowerPace
   readonly placement: Placement
   /** Guard against a full disk; undefined without a disk. */
   readonly space: SpaceGuard | undefined
   readonly admission: Admission
   readonly appliedWaits: AppliedWaits
   readonly storedLog: StoredLog
+  readonly catchUp: CatchUp
   readonly catchUpReport: CatchUpReport
   readonly logSnapshots: LogSnapshots
   readonly peerSnapshots: PeerSnapshots
@@ -107,6 +113,8 @@ export class MemberLoop implements StateMachineListener, RaftObserver, ApplierLi
   readonly #options: MemberOptions
   readonly #observers: readonly MemberObserver[]
   readonly #retention: LogRetention
+  /** Whether memory keeps the entries for absent members. */
+  #hasLongTail = false
   #failed = false
 
   constructor(parts: MemberParts, options: MemberOptions, host: LoopHost) {
@@ -127,6 +135,7 @@ export class MemberLoop implements StateMachineListener, RaftObserver, ApplierLi
     const ids = (this.ids = new RequestIds(self, clock.wallMs()))
     const metrics = (this.metrics = memberMetrics(parts.metrics))
     const leaseClock = (this.leaseClock = new LeaseClock(clock, heartbeatMs))
+    const waivesQuota = (): boolean => this.catchUp.waivesQuota
     const machine = (this.machine = new StateMachine(
       {
         store,
@@ -137,6 +146,7 @@ export class MemberLoop implements StateMachineListener, RaftObserver, ApplierLi
         rows,
         logger,
         quotaBytes,
+        waivesQuota,
         tokens: parts.login?.tokens ?? NO_TOKENS,
         hashNow: parts.login?.hashNow ?? (() => EMPTY_BYTES),
         now: () => leaseClock.nowMs(),
@@ -170,6 +180,23 @@ export class MemberLoop implements StateMachineListener, RaftObserver, ApplierLi
     const isStoreFull = (): boolean => this.applier.isWaiting
     const bytesMax = uncommittedBytesMax(options.memory)
     this.pace = new LeaderPace({ node, electionTicks, uncommittedBytesMax: bytesMax, isStoreFull })
+    const { eventHistory = noEventHistory } = parts
+    const space = (): SpaceGuard | undefined => this.space
+    const catchUp = (this.catchUp = new CatchUp({
+      node,
+      clock,
+      logger,
+      store,
+      membership,
+      space,
+      quotaBytes,
+      awayMs: electionTicks * heartbeatMs,
+      requestBytesMax: options.maxRequestBytes,
+      reclaim: () => host.reclaim(),
+      onRoom: () => this.driver.pump(),
+    }))
+    const logBytesMax = followerLogBytes(options.memory)
+    this.followerPace = new FollowerPace({ node, logBytesMax, catchUp, space, eventHistory })
     const driver = (this.driver = new RaftDriver({
       node,
       pace: this.pace,
@@ -178,10 +205,9 @@ export class MemberLoop implements StateMachineListener, RaftObserver, ApplierLi
       clock,
       logger,
       observer: this,
-      logBytesMax: followerLogBytes(options.memory),
+      followerPace: this.followerPace,
       heartbeats: new HeartbeatGaps({ clock, heartbeatMs, late: metrics.lateHeartbeats }),
     }))
-    const { eventHistory = noEventHistory } = parts
     const { pace } = this
     const placementParts = { driver, pace, membership, network, clock, logger, eventHistory, metrics: parts.metrics }
     const placement = (this.placement = new Placement(options, placementParts))
@@ -238,6 +264,7 @@ export class MemberLoop implements StateMachineListener, RaftObserver, ApplierLi
         noSpace: () => this.noSpace,
         hasLeader: () => leadership.leader !== NO_MEMBER,
         isReceiving: () => this.peerSnapshots.isReceiving,
+        isCatchingUp: () => catchUp.isActive,
         shortenLog: () => host.shortenLog(),
       })
     const throttle = new QuotaThrottle({ store, alarms, membership, quotaBytes })
@@ -260,7 +287,7 @@ export class MemberLoop implements StateMachineListener, RaftObserver, ApplierLi
       admission,
       observers,
     }))
-    this.noSpace = new NoSpaceAlarm({ self, alarms, proposer, logger, quotaBytes })
+    this.noSpace = new NoSpaceAlarm({ self, alarms, proposer, logger, quotaBytes, waivesQuota })
     const appliedWaits = (this.appliedWaits = new AppliedWaits({ clock, driver, machine }))
     const snapshots = (this.peerSnapshots = new PeerSnapshots({
       clock,
@@ -276,7 +303,7 @@ export class MemberLoop implements StateMachineListener, RaftObserver, ApplierLi
       installing: metrics.installing,
       onInstalled: (point) => this.#installed(point),
     }))
-    this.catchUpReport = new CatchUpReport({ driver, snapshots, membership, network, eventHistory })
+    this.catchUpReport = new CatchUpReport({ driver, catchUp, snapshots, membership, network, eventHistory })
     this.#retention = startRetention(parts, options.snapshot.catchUpEntries, options.memory)
     this.logSnapshots = new LogSnapshots({
       self: started.memberId,
@@ -390,8 +417,18 @@ export class MemberLoop implements StateMachineListener, RaftObserver, ApplierLi
   }
 
   #dropEntries(): void {
-    const droppable = this.#retention.takeDue(this.#parts.membership.size <= 1, this.driver.node.sentIndex)
+    const isAlone = this.#parts.membership.size <= 1
+    const droppable = this.#retention.takeDue(isAlone, this.driver.node.sentIndex, isAlone ? 0 : this.#longTailBytes())
     if (droppable !== undefined) this.driver.node.compact(droppable)
+  }
+
+  /** The long tail begins before the disk has to drop entries, and ends when the disk has all of it. */
+  #longTailBytes(): number {
+    const { memory } = this.#options
+    if (memory === undefined || this.space === undefined) return 0
+    this.#hasLongTail =
+      !this.space.canKeep(memory.logBytes) || (this.#hasLongTail && !this.storedLog.reaches(this.#retention.after))
+    return this.#hasLongTail ? Math.min(memory.logBytes, memory.allowedLogBytes?.() ?? Infinity) : 0
   }
 
   /**
@@ -446,6 +483,7 @@ export class MemberLoop implements StateMachineListener, RaftObserver, ApplierLi
     this.#retention.note(entries)
     // Consensus ignores the report when it has accepted a snapshot meanwhile.
     if (node.applied === index) this.#dropEntries()
+    this.catchUp.tick()
     this.space?.tick()
     this.proposer.onApplied()
     this.driver.pump()

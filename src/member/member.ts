@@ -69,6 +69,7 @@ export class Member implements MemberApi {
     this.#loop = new MemberLoop(parts, options, {
       header: (revision) => this.header(revision),
       onRemoved: () => this.#lifecycle.onRemoved(),
+      reclaim: () => this.#lifecycle.reclaim(),
       shortenLog: () => this.#lifecycle.shortenLog(),
     })
     this.#lifecycle = new Lifecycle(parts, options, this.#loop)
@@ -215,7 +216,7 @@ export class Member implements MemberApi {
 
   /** Size of the log entries in memory. */
   get logBytes(): number {
-    return this.#loop.driver.node.logBytes
+    return this.#loop.driver.node.logBytes + this.#loop.followerPace.heldBytes
   }
 
   /** Memory that large reads hold, and the number of those that wait for it. */
@@ -309,8 +310,7 @@ export class Member implements MemberApi {
   }
 
   hasRoomFor(request: etcdserverpb.InternalRaftRequest): boolean {
-    const costBytes = costOf(request)
-    return costBytes === 0 || this.#parts.store.allocatedBytes + costBytes < this.#options.quotaBytes
+    return this.#loop.machine.fitsQuota(costOf(request))
   }
 
   raiseNoSpace(done: () => void): void {

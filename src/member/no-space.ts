@@ -15,6 +15,8 @@ export interface NoSpaceOptions {
   readonly proposer: Pick<Proposer, 'submitAsync'>
   readonly logger: Logger
   readonly quotaBytes: number
+  /** Reports whether the size of the store is no cause for an alarm now. */
+  readonly waivesQuota: () => boolean
 }
 
 export class NoSpaceAlarm {
@@ -38,8 +40,8 @@ export class NoSpaceAlarm {
    * low disk, if that is the cause.
    */
   raiseOwn(disk?: LogFields): Promise<unknown> {
-    const { alarms, logger, proposer, quotaBytes, self } = this.#options
-    if (alarms.has(NOSPACE, self)) return Promise.resolve()
+    const { alarms, logger, proposer, quotaBytes, self, waivesQuota } = this.#options
+    if (alarms.has(NOSPACE, self) || (disk === undefined && waivesQuota())) return Promise.resolve()
     if (this.#raising === undefined) {
       if (disk !== undefined) logger.warn('disk space is low; raising alarm', disk)
       else logger.warn('database space exceeded; raising alarm', { 'quota-bytes': quotaBytes })

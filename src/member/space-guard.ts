@@ -9,7 +9,15 @@
 
 import type { AlarmSet, Membership } from '../core/apply/index.js'
 import type { Store } from '../core/mvcc/index.js'
-import { type Clock, DISK_USES, type Logger, type Timer, marginBytesOf, writeBytesOf } from '../env/index.js'
+import {
+  type Clock,
+  DISK_USES,
+  type DiskUse,
+  type Logger,
+  type Timer,
+  marginBytesOf,
+  writeBytesOf,
+} from '../env/index.js'
 import { errors, etcdserverpb, operationsOf } from '../proto/index.js'
 import type { Throttle } from './admission.js'
 import type { Proposer } from './inflight/proposer.js'
@@ -31,6 +39,8 @@ const SHORTEN_UNITS = 1 / 8
 const RESUME_UNITS = 1 / 8
 /** Room, in units, from which the alarm may be disarmed automatically. */
 const DISARM_UNITS = 1 / 2
+/** Room, in units, from which a tight disk keeps segments for an absent member. */
+const ABSENT_UNITS = 2
 /** Lack of room, in units, at which the alarm does not wait for the log: no member can slow the clients of another. */
 const URGENT_UNITS = 1 / 4
 /**
@@ -51,10 +61,8 @@ export interface DiskRoom {
   readonly logWrittenUnits: number
   /** All writes so far to files other than those of the log. */
   readonly storeWrittenBytes: number
-  /**
-   * Returns the space for new data once the store has written `unflushedBytes`; negative when the reserve is needed.
-   */
-  roomBytes(unflushedBytes: number): number
+  /** Returns the space for `use`, by default new data, once the store has written `unflushedBytes`. May be negative. */
+  roomBytes(unflushedBytes: number, use?: DiskUse): number
   /** Keeps the space for rows of tombstones of this size from all new data. */
   reserveTombstones(rowBytes: number): void
   /** Lets the disk turn tight in time, also while the store trails the log by this many bytes. */
@@ -80,6 +88,8 @@ export interface SpaceGuardOptions {
   readonly hasLeader: () => boolean
   /** Reports whether a snapshot is arriving. It checks its own space, and frees as much as it takes. */
   readonly isReceiving: () => boolean
+  /** Reports whether the member replays entries that it has missed. It takes only those that fit. */
+  readonly isCatchingUp: () => boolean
   /** Takes a snapshot of the log, and removes the segments before it. */
   readonly shortenLog: () => Promise<void>
 }
@@ -116,8 +126,22 @@ export class SpaceGuard implements Throttle {
 
   /** The members for which there is space to keep segments of the log. */
   get keepsLogFor(): 'all' | 'catching up' | 'none' {
-    if (!this.#options.disk.isLogTight) return 'all'
+    if (!this.#options.disk.isLogTight || this.#roomUnits >= ABSENT_UNITS) return 'all'
     return this.#roomUnits < RESUME_UNITS ? 'none' : 'catching up'
+  }
+
+  get marginBytes(): number {
+    return marginBytesOf(this.#options.disk)
+  }
+
+  /** Reports whether the disk would still keep the log for an absent member after this many bytes of entries. */
+  canKeep(logBytes: number): boolean {
+    const { disk } = this.#options
+    return !disk.isLogTight && this.#roomBytes - writeBytesOf(0, logBytes) >= ABSENT_UNITS * disk.unitBytes
+  }
+
+  roomBytesFor(use: DiskUse): number {
+    return this.#options.disk.roomBytes(this.#options.committer.unflushedBytes, use)
   }
 
   get #roomBytes(): number {
@@ -153,8 +177,8 @@ export class SpaceGuard implements Throttle {
 
   /** The margin of a small disk does not hold a large request, least of all one of many long keys. */
   expect({ put, txn }: etcdserverpb.InternalRaftRequest, sizeBytes: number): void {
-    const { alarms, disk, membership } = this.#options
-    const marginBytes = marginBytesOf(disk)
+    const { alarms, membership } = this.#options
+    const { marginBytes } = this
     if (DISK_USES.data.growth * sizeBytes * membership.size <= marginBytes || alarms.has(NOSPACE)) return
     let keyBytes = put?.key.length ?? 0
     for (const { requestPut } of operationsOf(txn)) keyBytes += requestPut?.key.length ?? 0
@@ -190,6 +214,13 @@ export class SpaceGuard implements Throttle {
     if (isNewlyShort || this.#isShorteningDue) void this.#check()
   }
 
+  /** Removes the applied entries from a tight disk, and measures it. Never rejects. */
+  async shortenLog(): Promise<void> {
+    await this.#checking
+    this.#shortenedAt = -Infinity
+    await this.#check()
+  }
+
   /** Runs a defragmentation. It gets the space of the log first, and the copy that it makes raises no alarm. */
   async aroundReclaim(run: () => Promise<void>): Promise<void> {
     this.#reclaims++
@@ -207,9 +238,9 @@ export class SpaceGuard implements Throttle {
    * a running commit counts both as unflushed and as used space.
    */
   #lacks(units: number): boolean {
-    const { committer, disk, isReceiving } = this.#options
+    const { committer, disk, isReceiving, isCatchingUp } = this.#options
     const passingUnits = Math.min(1, this.#reclaims) + committer.landingBytes / disk.unitBytes
-    return !isReceiving() && this.#roomUnits + passingUnits < units
+    return !isReceiving() && !isCatchingUp() && this.#roomUnits + passingUnits < units
   }
 
   get #isShorteningDue(): boolean {
@@ -231,9 +262,9 @@ export class SpaceGuard implements Throttle {
   }
 
   async #assess(): Promise<void> {
-    const { disk, logger, proposer } = this.#options
+    const { disk, logger, proposer, isCatchingUp } = this.#options
     await disk.measure()
-    const isShort = this.#roomBytes <= 0
+    const isShort = this.#roomBytes <= 0 && !isCatchingUp()
     if (isShort && disk.isLogTight && disk.logWrittenUnits - this.#emptiedAt >= SHORTEN_UNITS) await this.#emptyLog()
     else if (this.#isShorteningDue) await this.#shorten()
     if (this.#timer === undefined) return

@@ -48,6 +48,7 @@ export function memberOptions(config: ServerConfig, env: RoomEnvironment, fileBy
     memory: {
       proposalBytes: shares.proposals,
       logBytes: shares.raft_log,
+      allowedLogBytes: () => accounts.raft_log.bytesMax,
       // Each applied batch asks, so a small log does not measure the key index.
       unlentLogBytes: (logBytes) => shares.raft_log + (logBytes <= shares.raft_log ? 0 : budget.unlentSnapshotBytes),
     },

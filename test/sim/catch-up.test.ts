@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict'
 import { etcdserverpb, messageOf } from '#src/proto/index.js'
 import { LoggedEventHistory } from '#src/server/event-history.js'
-import { MAINTENANCE, rpcsOf } from './server/client.js'
+import { KV, MAINTENANCE, rpcsOf } from './server/client.js'
 import { USUAL_WAL_DIR } from './server/disks.js'
 import type { Machine } from './server/machine.js'
 import { patch } from './server/patch.js'
@@ -91,6 +91,33 @@ const returnToDamaged = (damage: (bytes: Uint8Array) => Uint8Array) => async (st
   assert.deepEqual([snapshotsOf(stage), stage.world.counts.get(UNREADABLE), leader.exits], [1, 1, []])
 }
 
+/** The log would take five minutes on the link. */
+async function shrinkWhileReading(stage: Stage): Promise<void> {
+  const { client, world } = stage
+  const machines = await stage.bootstrap(3)
+  const leader = world.leader!
+  const absent = machines.find((each) => each !== leader)!
+  await fill(stage, leader, 3, 1_000_000)
+  await world.timeline.sleep(1000)
+  await absent.stop()
+  await fill(stage, leader, 100, 200_000)
+  world.network.narrowBytesPerMs = 62.5
+  world.network.narrow.add(`${leader.host}>${absent.host}`)
+  absent.start()
+  await stage.until('a read of the log', () => world.counts.has('entries from the disk'))
+  assert.equal(snapshotsOf(stage), 0)
+  const all = { key: Buffer.from('k/'), rangeEnd: Buffer.from('k0') }
+  const deleted = await client.call(leader, KV.deleteRange, messageOf(etcdserverpb.DeleteRangeRequest, all))
+  assert(typeof deleted === 'object')
+  await client.call(
+    leader,
+    KV.compact,
+    messageOf(etcdserverpb.CompactionRequest, { revision: deleted.header!.revision }),
+  )
+  await assertEqualHashes(stage)
+  assert.equal(snapshotsOf(stage), 1)
+}
+
 /** The link carries 62.5 kB/s. Writers take 25 of them at first, and later more than all. */
 async function joinOverNarrowLink(stage: Stage): Promise<void> {
   const { timeline, network } = stage.world
@@ -131,6 +158,10 @@ const results = new Map([
   ['a new member whose link outpaces the writers needs one snapshot', joined],
   ['a member that was away gets the log, also from a new leader', await play(returnUnderNewLeader, shortLog())],
   ['the same with encryption', await play(returnUnderNewLeader, shortLog('--quorate-encryption-keys=/etc/keys'))],
+  [
+    'a member that reads the log changes to a snapshot that has become much cheaper',
+    await play(shrinkWhileReading, { ...shortLog('--snapshot-count=10000', '--max-wals=5'), features: [] }),
+  ],
   [
     '--snapshot-catchup-entries bounds the lag',
     await play(returnBeyondFlag, shortLog('--snapshot-catchup-entries=10')),

@@ -62,6 +62,8 @@ export interface StateMachineParts {
   readonly logger: Logger
   /** Storage quota; Infinity disables it. */
   readonly quotaBytes: number
+  /** Reports whether the quota is not enforced now. This changes responses only, never the state. */
+  readonly waivesQuota?: () => boolean
   /** Returns monotonic milliseconds, for the deadlines of leases on the primary; no effect on replicated state. */
   readonly now: () => number
 }
@@ -258,8 +260,12 @@ export class StateMachine {
   }
 
   #hasRoom(body: object, kind: RequestKind): boolean {
-    const cost = kind.isWrite === true ? (kind.costBytes?.(body) ?? 0) : 0
-    return cost === 0 || this.#parts.store.allocatedBytes + cost < this.#parts.quotaBytes
+    return kind.isWrite !== true || this.fitsQuota(kind.costBytes?.(body) ?? 0)
+  }
+
+  fitsQuota(costBytes: number): boolean {
+    const { store, quotaBytes, waivesQuota } = this.#parts
+    return costBytes === 0 || store.allocatedBytes + costBytes < quotaBytes || waivesQuota?.() === true
   }
 
   /**

@@ -4,6 +4,7 @@
 import { type Index, type MemberId, NO_INDEX, formatMs, hexId, humanBytes } from '../../base/index.js'
 import type { Membership } from '../../core/apply/index.js'
 import type { EventHistory, PeerNetwork } from '../../env/index.js'
+import type { CatchUp } from './catch-up.js'
 import type { RaftDriver } from './raft-driver.js'
 
 /** Interval of the reports. A member lags when it lacks an entry that was committed this long ago. */
@@ -20,7 +21,8 @@ export interface TransferProgress {
 }
 
 export interface CatchUpReportParts {
-  readonly driver: Pick<RaftDriver, 'node' | 'leaderCommit'>
+  readonly driver: Pick<RaftDriver, 'node'>
+  readonly catchUp: Pick<CatchUp, 'leaderCommit'>
   readonly snapshots: {
     readonly outgoing: readonly TransferProgress[]
     readonly incoming: TransferProgress | undefined
@@ -72,8 +74,8 @@ export class CatchUpReport {
   }
 
   get #committed(): number {
-    const { node, leaderCommit } = this.#parts.driver
-    return Math.max(node.committed, leaderCommit)
+    const { driver, catchUp } = this.#parts
+    return Math.max(driver.node.committed, catchUp.leaderCommit)
   }
 
   #lags(): Lag[] {

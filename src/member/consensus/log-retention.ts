@@ -1,4 +1,5 @@
-// Decides which applied entries stay in memory: a short tail. Members that lag more get them from the disk.
+// Decides which applied entries stay in memory: a short tail. Members that lag more get them from the disk. While
+// the disk has no space to keep them, the tail is as long as etcd's.
 //
 // An entry keeps alive the buffer in which it arrived, which may be far larger. So more than `ENTRIES_MIN` stay only
 // until the leader has sent them, as to read replicas, whose appends it holds back.
@@ -13,12 +14,14 @@ import { isLegacyRequest } from '../../proto/index.js'
 const RUN = 100
 /** Entries that stay although all followers were sent them, for those that lose a message or their leader. */
 const ENTRIES_MIN = 100
+/** Length of the long tail, unless the operator has set one. */
+const LONG_ENTRIES = 5000
 /** Estimated memory per entry besides its data. */
 const ENTRY_OVERHEAD_BYTES = 200
 
 /**
- * Bounds: `entriesMax` plus one run, and `bytesMax` plus the newest entry. A lone member keeps less than one run: no
- * other member needs the entries, and each garbage collection would mark and move them.
+ * Bounds: `entriesMax` plus one run, and `bytesMax` or `longBytes` plus the newest entry. A lone member keeps less than
+ * one run: no other member needs the entries, and each garbage collection would mark and move them.
  */
 export class LogRetention {
   readonly #entriesMax: number
@@ -39,6 +42,11 @@ export class LogRetention {
 
   get bytes(): number {
     return this.#bytes
+  }
+
+  /** Index before the first entry in memory. */
+  get after(): Index {
+    return toIndex(this.#last - this.#sizes.length)
   }
 
   /** Index of the newest applied v2 request, which etcd 3.5 writes and etcd 3.7 cannot read; 0 without one. */
@@ -67,15 +75,17 @@ export class LogRetention {
 
   /**
    * Returns the index up to which entries should be dropped now; undefined when too few are due. At least one entry
-   * stays. `sent`: index after which a follower still waits for the entries.
+   * stays. `sent`: index after which a follower still waits for the entries. `longBytes`: memory for the long tail;
+   * 0 for the short one.
    */
-  takeDue(isAlone: boolean, sent = NO_INDEX): Index | undefined {
-    const entriesMax = isAlone ? 0 : Math.min(this.#entriesMax, Math.max(ENTRIES_MIN, this.#last - sent))
-    const bytesMax = this.#bytesMax
+  takeDue(isAlone: boolean, sent = NO_INDEX, longBytes = 0): Index | undefined {
+    const wanted = longBytes === 0 ? ENTRIES_MIN : this.#entriesMax === Infinity ? LONG_ENTRIES : Infinity
+    const entriesMax = isAlone ? 0 : Math.min(this.#entriesMax, Math.max(wanted, this.#last - sent))
+    const bytesMax = Math.max(this.#bytesMax, longBytes)
     const before = this.#sizes.length
     if (before < entriesMax + this.#run && this.#bytes <= bytesMax) return undefined
     const keepsMore = (): boolean => this.#sizes.length > entriesMax || this.#bytes > bytesMax
     while (this.#sizes.length > 1 && keepsMore()) this.#bytes -= this.#sizes.shift()!
-    return this.#sizes.length === before ? undefined : toIndex(this.#last - this.#sizes.length)
+    return this.#sizes.length === before ? undefined : this.after
   }
 }

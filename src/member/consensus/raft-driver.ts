@@ -1,7 +1,7 @@
 // Drives consensus: feeds the pure core with input and carries out its `Ready` batches. Log writes overlap with
 // everything that does not depend on them (see the write path in docs/architecture.md).
 
-import { type Index, type MemberId, type Term, asError, NO_INDEX, NO_TERM } from '../../base/index.js'
+import { type Index, type MemberId, type Term, asError, NO_TERM } from '../../base/index.js'
 import {
   type Clock,
   type LogEntry,
@@ -18,6 +18,7 @@ import {
 import { raftpb, errors } from '../../proto/index.js'
 import type { Acceptance, AppendJob, EntryRead, RawNode, Ready } from '../../core/raft/index.js'
 import { CommitTimes } from './commit-times.js'
+import type { FollowerPace } from './follower-pace.js'
 import type { HeartbeatGaps } from './heartbeat-gaps.js'
 import type { LeaderPace } from './leader-pace.js'
 
@@ -55,8 +56,6 @@ const FEED_MS = 2
 export class RaftDriver {
   readonly commitTimes: CommitTimes
   readonly node: RawNode
-  /** Commit index in the last append, which may be far beyond this log. */
-  leaderCommit = NO_INDEX
   readonly #log: LogStorage
   readonly #peers: PeerSender
   readonly #clock: Clock
@@ -65,7 +64,7 @@ export class RaftDriver {
   readonly #logger: Logger
   readonly #observer: RaftObserver
   readonly #heartbeats: HeartbeatGaps
-  readonly #logBytesMax: number
+  readonly #followerPace: FollowerPace | undefined
   readonly #pace: LeaderPace | undefined
   #feedTimer: Timer | undefined
   #pumping = false
@@ -85,8 +84,7 @@ export class RaftDriver {
     logger: Logger
     observer: RaftObserver
     heartbeats: HeartbeatGaps
-    /** Size of the entries in memory beyond which a follower takes no more until it has applied some. */
-    logBytesMax?: number
+    followerPace?: FollowerPace
     pace?: LeaderPace
   }) {
     this.node = options.node
@@ -98,7 +96,7 @@ export class RaftDriver {
     this.#logger = options.logger
     this.#observer = options.observer
     this.#heartbeats = options.heartbeats
-    this.#logBytesMax = options.logBytesMax ?? Infinity
+    this.#followerPace = options.followerPace
     this.#pace = options.pace
     this.commitTimes = new CommitTimes(options.clock)
   }
@@ -134,22 +132,17 @@ export class RaftDriver {
     if (this.#stopped) return
     try {
       for (const message of messages) {
-        if (message.type === raftpb.MessageType.MsgProp && this.#pace?.holds(message) === true) continue
-        if (message.type === raftpb.MessageType.MsgApp) this.leaderCommit = message.commit
-        if (!this.#hasNoRoomFor(message)) this.node.step(message)
+        const { type } = message
+        const isOfLeader = type === raftpb.MessageType.MsgApp || type === raftpb.MessageType.MsgHeartbeat
+        if (type === raftpb.MessageType.MsgProp && this.#pace?.holds(message) === true) continue
+        if (isOfLeader && this.#followerPace?.holds(message) === true) continue
+        this.node.step(message)
       }
     } catch (error) {
       this.fail(error)
       return
     }
     this.pump()
-  }
-
-  /** A follower that applies more slowly than its leader drops entries, which consensus treats as a lost message. */
-  #hasNoRoomFor({ type, entries }: raftpb.Message): boolean {
-    const node = this.node
-    if (type !== raftpb.MessageType.MsgApp || node.logBytes <= this.#logBytesMax) return false
-    return entries.length > 0 && node.applied < node.committed
   }
 
   /** A message to `id` was lost. */
@@ -258,6 +251,8 @@ export class RaftDriver {
 
   #hasReady(): boolean {
     if (this.#pace !== undefined) for (const message of this.#pace.release()) this.node.step(message)
+    const append = this.#followerPace?.release()
+    if (append !== undefined) this.node.step(append)
     return this.node.hasReady()
   }
 

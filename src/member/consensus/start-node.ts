@@ -11,7 +11,7 @@ import { LogRetention } from './log-retention.js'
 const APPLY_TURN_BYTES = 64 * 1024
 /** Members whose proposals a leader holds uncommitted before it drops any. */
 const PROPOSERS = 3
-/** Size of the applied entries that stay in memory at most. */
+/** Size of the applied entries that stay in memory while the disk keeps the older ones. */
 const TAIL_BYTES = 256 * 1024
 
 /** Memory for the log. */
@@ -20,6 +20,8 @@ export interface LogMemory {
   readonly proposalBytes: number
   /** Share of the log in memory. */
   readonly logBytes: number
+  /** Returns the memory that the log may hold now. */
+  readonly allowedLogBytes?: () => number
   /** Lowers the size of the log between two snapshots while the key index has borrowed that memory. */
   readonly unlentLogBytes?: (logBytes: number) => number
 }

@@ -9,6 +9,8 @@ import type { RaftDriver } from './raft-driver.js'
 
 /** Size of a log that is sent even if the store is smaller: installing a snapshot has a fixed cost. */
 const CHEAP_BYTES = 16 * 1024 * 1024
+/** Factor by which the rest of the log must exceed a snapshot before a member that reads it gets the snapshot. */
+const SWITCH_FACTOR = 2
 /** Time after its last read for which a member counts as catching up. */
 const READING_MS = 30_000
 /** Age beyond which no entry is kept for a member that does not read. */
@@ -65,7 +67,7 @@ export class StoredLog implements EntrySource {
   serves(id: MemberId, prev: Index): boolean {
     const { catchUpEntries, driver, snapshotIndex } = this.#options
     if (prev === NO_INDEX || !this.reaches(prev)) return false
-    if (prev >= snapshotIndex() || this.#isReading(id)) return true
+    if (prev >= snapshotIndex() || (this.#isReading(id) && this.#isCheap(prev, SWITCH_FACTOR))) return true
     return catchUpEntries === undefined ? this.#isCheap(prev) : driver().node.applied - prev <= catchUpEntries
   }
 
@@ -118,7 +120,7 @@ export class StoredLog implements EntrySource {
     const wanted = snapshotIndex() === Infinity ? [] : [toIndex(snapshotIndex())]
     for (const [id, { index, absence }] of this.#others) {
       // Only the leader knows that a member with a link lags.
-      const lags = absence > 0 || node.role === 'leader'
+      const lags = absence > 0 || !this.#isLinked(id) || node.role === 'leader'
       if (this.#isReading(id) || (space === 'all' && lags && index >= this.#aged && this.serves(id, index)))
         wanted.push(index)
     }
@@ -135,9 +137,9 @@ export class StoredLog implements EntrySource {
     return toIndex(Math.max(1, this.#options.startIndex))
   }
 
-  #isCheap(prev: Index): boolean {
+  #isCheap(prev: Index, factor = 1): boolean {
     const { log, store } = this.#options
-    return (log.bytesAfter(prev) ?? Infinity) <= Math.max(CHEAP_BYTES, store.storedBytes)
+    return (log.bytesAfter(prev) ?? Infinity) <= Math.max(CHEAP_BYTES, factor * store.storedBytes)
   }
 
   #isReading(id: MemberId): boolean {

@@ -12,6 +12,7 @@ import {
   RESERVE_FILE,
   isDiskFull,
   isOverQuota,
+  roomFor,
 } from '../../env/index.js'
 import type { DiskRoom, DiskShortage } from '../../member/index.js'
 import { Disk, type DiskSpaceParts } from './disk.js'
@@ -82,8 +83,8 @@ export class DiskSpace implements DiskRoom {
     return this.#log.writtenBytes / this.#log.unitBytes
   }
 
-  roomBytes(unflushedBytes: number): number {
-    return Math.min(this.data.roomBytes - unflushedBytes, this.#log.roomBytes)
+  roomBytes(unflushedBytes: number, use: DiskUse = 'data'): number {
+    return Math.min(roomFor(use, this.data) - unflushedBytes, roomFor(use, this.#log))
   }
 
   shortage(): DiskShortage {

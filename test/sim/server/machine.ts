@@ -73,6 +73,8 @@ export class Machine {
   exits: string[] = []
   /** Snapshots for which its disk had no space. */
   refusedSnapshots = 0
+  /** Whether it has reported that the entries which it has missed do not fit. */
+  lacksSpace = false
   /** Whether a write of its log may have ended halfway since it last served. */
   #mayBeTorn = false
   /** Faults that it has suffered, and that excuse an exit. */
@@ -335,6 +337,7 @@ export class Machine {
         if (message === 'the disk is full; using the reserve') this.#mayBeTorn = true
         if (message.startsWith('failed to save incoming') && /disk space/.test(textOf(fields['error'])))
           this.refusedSnapshots++
+        this.lacksSpace ||= message === 'waiting' && /not enough disk space for them/.test(textOf(fields['why']))
         if (message === 'repaired WAL' && !this.#mayBeTorn && !this.#world.isScripted)
           this.#world.violate('lost write', `${this.name} has cut its log, although no write was torn`)
       }

@@ -155,7 +155,7 @@ export class Operator {
   async #tend(): Promise<void> {
     const { world } = this
     for (const machine of [...world.machines]) {
-      if (machine.refusedSnapshots >= EXITS_MAX) await enlargeDisks(this, machine)
+      if (machine.refusedSnapshots >= EXITS_MAX || machine.lacksSpace) await enlargeDisks(this, machine)
       const cause = machine.exits.at(-1)
       if (cause === undefined || machine.exits.length < EXITS_MAX || machine === this.leaving) continue
       machine.exits = []

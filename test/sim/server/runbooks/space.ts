@@ -24,6 +24,7 @@ export async function enlargeDisks({ world }: Operator, machine: Machine): Promi
   }
   if (hasDeleted) return world.count('runbook: delete old data')
   world.note('operator', `enlarges the disks of ${machine.name}`)
+  machine.lacksSpace = false
   for (const disk of disks.all) disk.capacityBytes *= 2
 }
 

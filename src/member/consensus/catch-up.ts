@@ -1,0 +1,147 @@
+// Tells whether this member is replaying entries that the cluster committed without it, and tidies up afterwards.
+//
+// A replay passes through states that the cluster has left, so it raises no alarm. A defragmentation is not in the log,
+// so the member makes its own where the replay has left it without room, on the disk or in the quota.
+//
+// A follower that lags only for a moment is not catching up: its alarm must stop the writers in time.
+
+import type { Membership } from '../../core/apply/index.js'
+import type { Store } from '../../core/mvcc/index.js'
+import type { RawNode } from '../../core/raft/index.js'
+import type { Clock, Logger } from '../../env/index.js'
+import { raftpb } from '../../proto/index.js'
+import type { SpaceGuard } from '../space-guard.js'
+
+/** Share of the quota from which the peak of a replay is reclaimed. */
+const FULL_FROM = 0.9
+
+export interface CatchUpOptions {
+  readonly node: Pick<RawNode, 'role' | 'term' | 'lastIndex' | 'committed' | 'applied'>
+  readonly clock: Pick<Clock, 'monotonicMs'>
+  readonly logger: Logger
+  readonly store: Pick<Store, 'allocatedBytes' | 'compactRevision' | 'isCompacting'>
+  readonly membership: Pick<Membership, 'size'>
+  readonly space: () => Pick<SpaceGuard, 'hasRoom' | 'shortenLog'> | undefined
+  /** Time without a leader, or behind it, after which the member has been away. */
+  readonly awayMs: number
+  readonly quotaBytes: number
+  readonly requestBytesMax: number
+  /** Defragments the store. */
+  readonly reclaim: () => Promise<void>
+  /** Called when `makeRoom` has ended. */
+  readonly onRoom: () => void
+}
+
+export class CatchUp {
+  readonly #options: CatchUpOptions
+  /** Last index of the replay: 0 without one, and Infinity from a start until a leader tells it. */
+  #endIndex = 0
+  #leaderCommit = 0
+  /** Times of the leader's last message, and of the last that found this log complete. */
+  #heardMs = -Infinity
+  #completeMs = -Infinity
+  /** The first messages after a silence may be old ones, which make the log look complete. Nothing ends until then. */
+  #doubtsUntilMs = -Infinity
+  /** Compact revision at which a defragmentation has nothing of the replay to free. */
+  #tidyRevision: number | undefined
+  #isMakingRoom = false
+  #reclaims = 0
+
+  constructor(options: CatchUpOptions) {
+    this.#options = options
+    if (options.membership.size !== 1) this.#replayTo(Infinity)
+  }
+
+  get endIndex(): number {
+    return this.#endIndex
+  }
+
+  /** Commit index in the last append, which may be far beyond this log. */
+  get leaderCommit(): number {
+    return this.#leaderCommit
+  }
+
+  get isActive(): boolean {
+    return this.#endIndex > 0
+  }
+
+  /** Whether the size of the store may be one of the past. The other members enforce the quota meanwhile. */
+  get waivesQuota(): boolean {
+    return this.isActive || this.#reclaims > 0
+  }
+
+  get isMakingRoom(): boolean {
+    return this.#isMakingRoom
+  }
+
+  get #hasCompacted(): boolean {
+    return this.#options.store.compactRevision !== this.#tidyRevision
+  }
+
+  /** Called with each append and heartbeat, before consensus gets it. */
+  hear({ type, term, index, commit, entries }: raftpb.Message): void {
+    const { node, clock, awayMs } = this.#options
+    if (term < node.term) return
+    const nowMs = clock.monotonicMs()
+    const { lastIndex } = node
+    if (nowMs - this.#heardMs > awayMs && this.#endIndex !== Infinity) {
+      this.#doubtsUntilMs = nowMs + awayMs
+      this.#replayTo(Math.max(1, this.#endIndex))
+    }
+    this.#heardMs = nowMs
+    let reached: number = lastIndex
+    if (type === raftpb.MessageType.MsgApp) {
+      this.#leaderCommit = commit
+      const wasAway = nowMs < this.#doubtsUntilMs || nowMs - this.#completeMs > awayMs || lastIndex < this.#endIndex
+      const hasMissed = wasAway && commit > Math.min(index, lastIndex)
+      if (hasMissed || this.#endIndex === Infinity) this.#replayTo(Math.max(1, commit, node.committed))
+      if (index <= lastIndex) reached = index + entries.length
+    }
+    if (reached >= this.#leaderCommit) this.#completeMs = nowMs
+  }
+
+  /** Ends a replay that is over. Called after each applied batch, and periodically. */
+  tick(): void {
+    if (!this.isActive || this.#isMakingRoom) return
+    const { node, clock, space, store, quotaBytes, requestBytesMax } = this.#options
+    if (node.role === 'leader') this.#endIndex = Math.min(this.#endIndex, node.lastIndex)
+    else if (clock.monotonicMs() < this.#doubtsUntilMs) return
+    if (node.applied < this.#endIndex) return
+    if (this.#hasCompacted && space()?.hasRoom === false) return this.makeRoom()
+    this.#endIndex = 0
+    const isFull = store.allocatedBytes + requestBytesMax >= FULL_FROM * quotaBytes
+    if (isFull && this.#hasCompacted) void this.#reclaim()
+  }
+
+  /** Frees the disk space of the applied entries and, if that is too little, of the history that they have compacted. */
+  makeRoom(): void {
+    this.#isMakingRoom = true
+    void this.#freeDisk().then(() => {
+      this.#isMakingRoom = false
+      this.tick()
+      this.#options.onRoom()
+    })
+  }
+
+  async #freeDisk(): Promise<void> {
+    const { space } = this.#options
+    await space()?.shortenLog()
+    if (this.#hasCompacted && space()?.hasRoom === false) await this.#reclaim()
+  }
+
+  #replayTo(index: number): void {
+    const { store } = this.#options
+    if (!this.isActive) this.#tidyRevision = store.isCompacting ? undefined : store.compactRevision
+    this.#endIndex = index
+  }
+
+  /** Never rejects. */
+  async #reclaim(): Promise<void> {
+    const { logger, reclaim, store } = this.#options
+    this.#tidyRevision = store.compactRevision
+    this.#reclaims++
+    logger.info('defragmenting to free the space of replayed history', { 'db-size-bytes': store.allocatedBytes })
+    await reclaim().catch((error: unknown) => logger.warn('failed to reclaim disk space', { error }))
+    this.#reclaims--
+  }
+}

@@ -1,0 +1,163 @@
+// Keeps a follower from taking entries faster than its memory and its disk allow.
+//
+// Without memory it drops an append, which consensus treats as a lost message. Without disk space, the appends of a
+// member that catches up wait here, so the leader's window closes. They pass in pieces:
+//
+// 1. While the headroom lasts, as many entries as fit into log and store at once.
+// 2. Then one margin at a time, each after the member has applied the last and freed what it can. This may take half of
+//    the reserve, since later entries may delete data.
+// 3. Beyond that only the end of the replay, if all of it fits. Otherwise the member stays behind and says why.
+
+import { RingQueue, index as toIndex } from '../../base/index.js'
+import type { RawNode } from '../../core/raft/index.js'
+import { DISK_USES, type EventHistory } from '../../env/index.js'
+import { raftpb } from '../../proto/index.js'
+import type { SpaceGuard } from '../space-guard.js'
+import type { CatchUp } from './catch-up.js'
+
+/** Size of an entry besides its data, about. */
+const ENTRY_BYTES = 100
+/** Size of the end of a replay that passes on any disk, like the entries of a member that was never away. */
+const FEW_BYTES = 16 * 1024
+const TASK = 'store the entries that this member has missed'
+const NO_ROOM =
+  'not enough disk space for them: enlarge the disk or delete other files; if the data has shrunk since, replace the member'
+
+export interface FollowerPaceOptions {
+  readonly node: Pick<RawNode, 'term' | 'leader' | 'committed' | 'applied' | 'logBytes' | 'termAt'>
+  /** Size of the entries in memory beyond which a follower takes no more until it has applied some. */
+  readonly logBytesMax: number
+  readonly catchUp: Pick<CatchUp, 'hear' | 'isActive' | 'endIndex' | 'isMakingRoom' | 'makeRoom'>
+  readonly space: () => Pick<SpaceGuard, 'roomBytesFor' | 'marginBytes'> | undefined
+  readonly eventHistory: Pick<EventHistory, 'waits'>
+}
+
+export class FollowerPace {
+  readonly #options: FollowerPaceOptions
+  /** Copies of consecutive appends of one term. */
+  readonly #held = new RingQueue<raftpb.Message>()
+  #heldBytes = 0
+  /** Highest commit index that their leader has sent. */
+  #heldCommit = 0
+  /** Size of the entries taken since the member last had applied all. */
+  #takenBytes: number
+  /** Applied index at which the member last made room. */
+  #roomIndex = -1
+
+  constructor(options: FollowerPaceOptions) {
+    this.#options = options
+    this.#takenBytes = options.node.logBytes
+  }
+
+  get heldBytes(): number {
+    return this.#heldBytes
+  }
+
+  /** Takes an append or a heartbeat if consensus must not get it now. */
+  holds(message: raftpb.Message): boolean {
+    const { node, catchUp, logBytesMax } = this.#options
+    catchUp.hear(message)
+    if (message.type !== raftpb.MessageType.MsgApp) return false
+    const isFull = node.logBytes + this.#heldBytes > logBytesMax
+    const held = this.#held
+    if (held.length > 0) {
+      const last = held.at(held.length - 1)
+      if (message.term !== last.term) return message.entries.length > 0
+      this.#heldCommit = Math.max(this.#heldCommit, message.commit)
+      if (!isFull && message.entries.length > 0 && message.index === endOf(last)) this.#hold(message)
+      return true
+    }
+    if (message.entries.length === 0) return false
+    if (isFull && node.applied < node.committed) return true
+    if (!this.#isPaced(message)) return false
+    const sizeBytes = bytesOf(message.entries)
+    if (sizeBytes <= this.#headroomBytes()) {
+      this.#takenBytes += sizeBytes
+      return false
+    }
+    this.#heldCommit = message.commit
+    this.#hold(message)
+    return true
+  }
+
+  /** Returns the next append that need not wait any longer. Consensus must get it before the next call. */
+  release(): raftpb.Message | undefined {
+    const first = this.#held.peek()
+    if (first === undefined) return undefined
+    const { node, eventHistory } = this.#options
+    // A late append would make a lost leader look alive.
+    const isStale = first.term !== node.term || first.from !== node.leader
+    const count = isStale || !this.#isPaced(first) ? first.entries.length : this.#countFitting(first.entries)
+    if (count === 0) return undefined
+    eventHistory.waits(TASK, undefined)
+    if (!isStale) return this.#cut(first, count)
+    this.#held.clear()
+    this.#heldBytes = 0
+    return undefined
+  }
+
+  #hold(message: raftpb.Message): void {
+    this.#held.push(Object.assign(new raftpb.Message(), message))
+    this.#heldBytes += bytesOf(message.entries)
+  }
+
+  /** Takes `count` entries from the first append, as an append that its leader could have sent. */
+  #cut(first: raftpb.Message, count: number): raftpb.Message {
+    const piece = Object.assign(new raftpb.Message(), first)
+    piece.entries = first.entries.slice(0, count)
+    piece.commit = toIndex(this.#heldCommit)
+    first.entries = first.entries.slice(count)
+    first.index = toIndex(endOf(piece))
+    first.logTerm = piece.entries[count - 1]!.term
+    if (first.entries.length === 0) this.#held.shift()
+    const sizeBytes = bytesOf(piece.entries)
+    this.#heldBytes -= sizeBytes
+    this.#takenBytes += sizeBytes
+    return piece
+  }
+
+  /** An append that does not continue the log takes no space: consensus only answers it. */
+  #isPaced({ index, logTerm }: raftpb.Message): boolean {
+    const { node, catchUp, space } = this.#options
+    if (!catchUp.isActive) return false
+    return space() !== undefined && index >= node.committed && node.termAt(index) === logTerm
+  }
+
+  /** Returns the size of the entries that fit beside those under way. */
+  #headroomBytes(): number {
+    const { node, space } = this.#options
+    if (node.applied >= node.committed) this.#takenBytes = 0
+    return space()!.roomBytesFor('data') / DISK_USES.data.growth - this.#takenBytes
+  }
+
+  #countFitting(entries: readonly raftpb.Entry[]): number {
+    const { node, catchUp, eventHistory } = this.#options
+    const count = countWithin(entries, this.#headroomBytes())
+    if (count > 0 || node.applied < node.committed || catchUp.isMakingRoom) return count
+    if (this.#roomIndex !== node.applied) {
+      this.#roomIndex = node.applied
+      catchUp.makeRoom()
+      return 0
+    }
+    const space = this.#options.space()!
+    const { growth } = DISK_USES.replay
+    const hasEnd = endOf(this.#held.at(this.#held.length - 1)) >= catchUp.endIndex
+    const endFits = hasEnd && this.#heldBytes <= Math.max(FEW_BYTES, space.roomBytesFor('snapshot') / growth)
+    const fitting = endFits ? entries.length : countWithin(entries, space.roomBytesFor('replay') / growth)
+    if (fitting === 0) eventHistory.waits(TASK, NO_ROOM)
+    return Math.min(fitting, Math.max(1, countWithin(entries, space.marginBytes / growth)))
+  }
+}
+
+const endOf = ({ index, entries }: raftpb.Message): number => index + entries.length
+
+const bytesOf = (entries: readonly raftpb.Entry[]): number =>
+  entries.reduce((sum, { data }) => sum + ENTRY_BYTES + data.length, 0)
+
+function countWithin(entries: readonly raftpb.Entry[], bytesMax: number): number {
+  let count = 0
+  for (let bytes = 0; count < entries.length; count++) {
+    if ((bytes += ENTRY_BYTES + entries[count]!.data.length) > bytesMax) break
+  }
+  return count
+}
