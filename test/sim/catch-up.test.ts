@@ -80,6 +80,11 @@ async function returnBeyondFlag(stage: Stage): Promise<void> {
   absent.start()
   await assertEqualHashes(stage)
   assert.equal(snapshotsOf(stage), 1)
+  await absent.stop()
+  await fill(stage, leader, MISSED)
+  absent.start()
+  await assertEqualHashes(stage)
+  assert.equal(snapshotsOf(stage), 2, 'the last catch-up exempts the member from the flag')
 }
 
 const returnToDamaged = (damage: (bytes: Uint8Array) => Uint8Array) => async (stage: Stage) => {

@@ -179,6 +179,7 @@ const onAcknowledged = (raft: Raft, from: MemberId, peer: Progress, acked: Index
   invariant(acked <= raft.log.lastIndex, "member % acknowledged %, beyond the log's end", from, acked)
   const isNews = peer.maybeUpdate(acked)
   if (!isNews && !(peer.match === acked && peer.state === 'probe')) return
+  if (peer.isCatchingUp && peer.match + 1 >= raft.log.firstIndex) peer.isCatchingUp = false
   if (peer.state === 'probe') {
     peer.becomeReplicate()
   } else if (peer.state === 'snapshot') {

@@ -52,6 +52,8 @@ export class Progress {
   /** The read from storage that is under way, and the unsent entries of the last one. */
   reading: EntryRead | undefined = undefined
   fetched: Entry[] = []
+  /** The peer was sent a snapshot or entries from storage, and has not reached the entries in memory since. */
+  isCatchingUp = false
   /** Highest commit index sent; keeps empty appends from repeating it. */
   #sentCommit: Index = toIndex(0)
   /** A snapshot was sent, and the appends after it have not been pipelined yet. */
@@ -82,6 +84,7 @@ export class Progress {
   becomeSnapshot(snapshotIndex: Index): void {
     this.#enter('snapshot')
     this.#isBehindSnapshot = true
+    this.isCatchingUp = true
     this.pendingSnapshot = snapshotIndex
     this.next = toIndex(snapshotIndex + 1)
     this.#sentCommit = snapshotIndex

@@ -71,9 +71,10 @@ const sendHeartbeats = (raft: Raft): void => {
 const maybeSendAppend = (raft: Raft, to: MemberId, peer: Progress, evenEmpty: boolean): boolean => {
   if (peer.isPaused) return false
   const prev = toIndex(peer.next - 1)
-  const prevTerm = termBefore(raft, to, prev)
+  const prevTerm = termBefore(raft, to, prev, peer.isCatchingUp)
   const floor = prev < raft.log.applied ? (raft.config.unreadableIndex?.(to) ?? NO_INDEX) : NO_INDEX
-  if (prevTerm === undefined || prev < floor) return maybeSendSnapshot(raft, to, peer, floor)
+  if (prevTerm === undefined || prev < floor)
+    return maybeSendSnapshot(raft, to, peer, toIndex(Math.max(floor, peer.next)))
   const entries = entriesFor(raft, to, peer)
   // A probe without entries finds the match too, and costs no read for a member that is down.
   const isBareProbe = peer.state === 'probe' && peer.next < raft.log.firstIndex
@@ -94,8 +95,8 @@ const maybeSendAppend = (raft: Raft, to: MemberId, peer: Progress, evenEmpty: bo
 }
 
 /** Returns the term at `prev`, if the entries after it can be sent to `to`. */
-const termBefore = ({ log, config }: Raft, to: MemberId, prev: Index): Term | undefined =>
-  log.term(prev) ?? (config.entrySource?.serves(to, prev) === true ? log.pastTerms.at(prev) : undefined)
+const termBefore = ({ log, config }: Raft, to: MemberId, prev: Index, isCatchingUp: boolean): Term | undefined =>
+  log.term(prev) ?? (config.entrySource?.serves(to, prev, isCatchingUp) === true ? log.pastTerms.at(prev) : undefined)
 
 /**
  * Returns the next entries for a peer, none while its window is full: an empty append may still tell it the commit
@@ -114,7 +115,7 @@ const maybeSendSnapshot = (raft: Raft, to: MemberId, peer: Progress, floor: Inde
   const snapshot = raft.config.snapshotSource(floor)
   const at = snapshot?.metadata?.index
   if (snapshot === undefined || at === undefined) return false
-  if (at < floor || at > raft.log.applied || termBefore(raft, to, at) === undefined) return false
+  if (at < floor || at > raft.log.applied || termBefore(raft, to, at, true) === undefined) return false
   const message = raft.newMessage(MessageType.MsgSnap, to)
   message.snapshot = snapshot
   peer.becomeSnapshot(at)

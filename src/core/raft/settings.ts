@@ -16,8 +16,11 @@ export interface EntryRead {
 }
 
 export interface EntrySource {
-  /** Tells whether a follower should get the entries after `prev` from storage, and not a snapshot. */
-  serves(follower: MemberId, prev: Index): boolean
+  /**
+   * Tells whether a follower should get the entries after `prev` from storage, and not a snapshot. See
+   * `Progress.isCatchingUp`.
+   */
+  serves(follower: MemberId, prev: Index, isCatchingUp: boolean): boolean
   /** Starts a read, which ends with a later call of `RawNode.onEntriesRead`. */
   read(read: EntryRead): void
 }

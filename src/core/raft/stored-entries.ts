@@ -13,6 +13,7 @@ import type { EntryRead } from './settings.js'
 /** Returns the entries of the next append to `peer`. Starts a read when none are at hand. */
 export function takeStored(raft: Raft, follower: MemberId, peer: Progress): Entry[] {
   const { fetched } = peer
+  peer.isCatchingUp = true
   if (fetched[0]?.index !== peer.next) {
     if (peer.reading === undefined)
       raft.config.entrySource!.read((peer.reading = { follower, lo: peer.next, hi: raft.log.firstIndex }))

@@ -64,10 +64,11 @@ export class StoredLog implements EntrySource {
   }
 
   /** A new member gets a snapshot instead, so that it inherits no deleted values. */
-  serves(id: MemberId, prev: Index): boolean {
+  serves(id: MemberId, prev: Index, isCatchingUp: boolean): boolean {
     const { catchUpEntries, driver, snapshotIndex } = this.#options
     if (prev === NO_INDEX || !this.reaches(prev)) return false
-    if (prev >= snapshotIndex() || (this.#isReading(id) && this.#isCheap(prev, SWITCH_FACTOR))) return true
+    if (isCatchingUp && prev >= snapshotIndex()) return true
+    if (isCatchingUp && this.#isReading(id) && this.#isCheap(prev, SWITCH_FACTOR)) return true
     return catchUpEntries === undefined ? this.#isCheap(prev) : driver().node.applied - prev <= catchUpEntries
   }
 
@@ -121,7 +122,7 @@ export class StoredLog implements EntrySource {
     for (const [id, { index, absence }] of this.#others) {
       // Only the leader knows that a member with a link lags.
       const lags = absence > 0 || !this.#isLinked(id) || node.role === 'leader'
-      if (this.#isReading(id) || (space === 'all' && lags && index >= this.#aged && this.serves(id, index)))
+      if (this.#isReading(id) || (space === 'all' && lags && index >= this.#aged && this.serves(id, index, true)))
         wanted.push(index)
     }
     const kept = wanted.filter((index) => this.#isCheap(index))

@@ -118,7 +118,7 @@ await t.test('a member without room for two indexes installs a snapshot in the s
   const third = cluster.members.find((member) => member !== leader && member !== lagging)!
   for (let i = 14_000; i < 14_600; i++) {
     await leader.client.call('KV/Put', { key: keyOf(i) })
-    // While the third member receives a snapshot, the leader keeps its whole log, and the lagging one would need none.
+    // Keeps the third member from needing snapshots of its own.
     const hasKey = async (): Promise<boolean> => (await third.client.attempt('KV/Range', { key: keyOf(i) })).ok
     await waitFor('the third member', hasKey)
   }
