@@ -106,6 +106,11 @@ export interface PeerReceiver<Message> {
    */
   onGone?(id: MemberId): void
   onProbe?(from: MemberId, probe: LinkProbe): void
+  /**
+   * Called ahead of the messages of a stream: whether its sender knows this member as a voter that has served. etcd and
+   * releases before 0.6.0 do not say.
+   */
+  onHandshake?(from: MemberId, hasServed: boolean): void
   /** Called when another member of this cluster reports that this member was removed for good. */
   onRemoved(): void
   /**

@@ -38,6 +38,7 @@ export {
 export { quorumOf } from './consensus/connectivity.js'
 export type { VersionMark } from './cluster/held-version.js'
 export { DataInconsistent } from './cluster/corruption-checks.js'
+export { isServedVoter } from './cluster/served-voters.js'
 export { VersionTooLow } from './cluster/cluster-version.js'
 export { isLowerVersion } from './cluster/version-rules.js'
 export { forceNewCluster, withoutUnfinished } from './state/force-new-cluster.js'

@@ -340,6 +340,7 @@ export class MemberLoop implements StateMachineListener, RaftObserver, ApplierLi
       appliedWaits,
       clusterId,
       metrics: parts.metrics,
+      recovered: started.recovered,
       versionMark: parts.versionMark,
       clusterFacts: parts.clusterFacts,
       eventHistory,
@@ -361,6 +362,7 @@ export class MemberLoop implements StateMachineListener, RaftObserver, ApplierLi
   // --- events of consensus
 
   onAppend(entries: readonly LogEntry[], written: Promise<void>): void {
+    this.cluster.firstContact.onAppend(this.driver.node.term, entries, written)
     for (const observer of this.#observers) observer.onAppend?.(entries, written)
   }
 

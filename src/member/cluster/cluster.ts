@@ -10,6 +10,7 @@ import type {
   LabelledMetrics,
   Logger,
   PeerNetwork,
+  RecoveredLog,
   Status,
   Requester,
 } from '../../env/index.js'
@@ -32,6 +33,7 @@ import { ConfigProposals } from './config-proposals.js'
 import { CorruptionChecks, type CorruptionOptions } from './corruption-checks.js'
 import { Downgrades } from './downgrades.js'
 import { EtcdMembers } from './etcd-members.js'
+import { FirstContact } from './first-contact.js'
 import { HeldVersion, type VersionMark } from './held-version.js'
 import { Joins } from './joins.js'
 import { LeaderCalls } from './leader-calls.js'
@@ -43,6 +45,7 @@ import { PeerQueries } from './peer-queries.js'
 import { type ReleaseFeature, ReleaseSupport } from './release-support.js'
 import { Removal } from './removal.js'
 import { Replacements } from './replacements.js'
+import { ServedVoters } from './served-voters.js'
 
 export interface ClusterSettings {
   readonly name: string
@@ -65,7 +68,8 @@ export interface ClusterParts {
   readonly membership: Membership
   readonly backend: Pick<Backend, 'get'>
   readonly rows: Pick<RowBuffer, 'put'>
-  readonly store: Pick<Store, 'hashKv' | 'compactionHashes'>
+  readonly store: Pick<Store, 'hashKv' | 'compactionHashes' | 'revision'>
+  readonly recovered: RecoveredLog
   readonly network: Pick<PeerNetwork<never>, 'query' | 'activeSinceMs' | 'isEtcd'>
   readonly clock: Clock
   readonly logger: Logger
@@ -99,6 +103,8 @@ export class Cluster implements MemberClusterApi {
   readonly corruption: CorruptionChecks
   readonly downgrades: Downgrades
   readonly publisher: Publisher
+  readonly firstContact: FirstContact
+  readonly servedVoters: ServedVoters
   readonly etcdMembers: EtcdMembers
   readonly #held: HeldVersion
   readonly #releases: ReleaseSupport
@@ -216,7 +222,10 @@ export class Cluster implements MemberClusterApi {
       replacements: this.#replacements,
       corruption: settings.corruption,
     })
+    this.firstContact = new FirstContact(parts.recovered, parts.store.revision)
+    this.servedVoters = new ServedVoters(membership, driver.node, parts.recovered.entries)
     this.publisher = new Publisher({
+      firstContact: this.firstContact,
       self,
       clusterId,
       name,
@@ -327,6 +336,7 @@ export class Cluster implements MemberClusterApi {
   /** The state was replaced by that of another member's snapshot. */
   onInstalled(): void {
     this.#config.onInstalled()
+    this.firstContact.onStored()
     this.publisher.onInstalled()
     this.version.onInstalled()
   }

@@ -1,10 +1,12 @@
 // Publishes the member's name and client URLs through the log on every start (etcd server/etcdserver/server.go).
 
-import { type ClusterId, type MemberId, formatMs, hexId } from '../../base/index.js'
+import { type ClusterId, type MemberId, formatMs, hexId, untilAborted } from '../../base/index.js'
 import type { Membership } from '../../core/apply/index.js'
-import { type Clock, type Logger, pause } from '../../env/index.js'
+import { type Clock, type Logger, type Status, pause } from '../../env/index.js'
+import { errors } from '../../proto/index.js'
 import type { Proposer } from '../inflight/proposer.js'
 import { publishRequest } from '../requests.js'
+import type { FirstContact } from './first-contact.js'
 
 export interface PublisherOptions {
   readonly self: MemberId
@@ -18,6 +20,7 @@ export interface PublisherOptions {
   readonly logger: Logger
   readonly proposer: Pick<Proposer, 'submitAsync'>
   readonly membership: Pick<Membership, 'get'>
+  readonly firstContact: Pick<FirstContact, 'isBlank' | 'made'>
 }
 
 export class Publisher {
@@ -33,11 +36,20 @@ export class Publisher {
   /** Retries until it succeeds or `close` is called. */
   async publish(): Promise<void> {
     const { self, clusterId, name, clientUrls, clock, logger, proposer, heartbeatMs, requestTimeoutMs } = this.#options
+    const { firstContact } = this.#options
     const { signal } = this.#closing
     const fields = {
       'local-member-id': hexId(self),
       'local-member-attributes': `{Name:${name} ClientURLs:[${clientUrls.join(' ')}]}`,
       'publish-timeout': formatMs(requestTimeoutMs),
+    }
+    const warn = ({ message }: Status): void =>
+      logger.warn('failed to publish local member to cluster through raft', { ...fields, error: message })
+    if (firstContact.isBlank) {
+      // The others could commit the attributes before this log has anything of theirs.
+      const timer = clock.every(requestTimeoutMs, () => warn(errors.deadlineExceeded))
+      await untilAborted(signal, firstContact.made).catch(() => undefined)
+      timer.cancel()
     }
     while (!signal.aborted) {
       const succeeded = new Promise<{ readonly status: undefined }>(
@@ -50,7 +62,7 @@ export class Publisher {
         logger.info('published local member to cluster through raft', { ...fields, 'cluster-id': hexId(clusterId) })
         return
       }
-      logger.warn('failed to publish local member to cluster through raft', { ...fields, error: refusal.message })
+      warn(refusal)
       // The sleep rejects only when `close` is called, which also ends the loop.
       await pause(clock, heartbeatMs, signal)
     }

@@ -99,7 +99,8 @@ function withoutOwnRemoval(
   })
 }
 
-function membersAt(membership: Membership, entries: readonly LogEntry[]): readonly MemberRecord[] {
+/** Returns the members after `entries`. `membership` stays as it is. */
+export function membersAt(membership: Membership, entries: readonly LogEntry[]): readonly MemberRecord[] {
   const copy = new Membership(new RowBuffer(), Infinity)
   for (const id of membership.removedIds()) copy.remove(id)
   for (const member of membership.members()) copy.add(member)

@@ -6,7 +6,7 @@ import { quoratepeer } from '../../proto/index.js'
 import { PEER_LIMITS, peerFrameBytes } from './limits.js'
 import type { PeerNetworkOptions } from './options.js'
 
-export const { PeerCode, Lane } = quoratepeer
+export const { PeerCode, Lane, Past } = quoratepeer
 export type PeerCode = quoratepeer.PeerCode
 
 export const PROTOCOL_VERSION = 1
@@ -43,6 +43,7 @@ export function helloOf(
   hello.incarnationId = incarnationId
   hello.peerUrls = [...options.peerUrls]
   hello.maxFrameBytes = peerFrameBytes(options.maxRequestBytes)
+  if (options.hasServed !== undefined) hello.toPast = options.hasServed(to) ? Past.PAST_SERVED : Past.PAST_NONE
   return Object.assign(hello, failoverOf(options))
 }
 

@@ -23,7 +23,7 @@ import { type AcceptedStream, AdmittedStreams, type ListedMembers } from './admi
 import { AcceptedCallback } from './callback.js'
 import { type NetworkHooks, PeerContext } from './context.js'
 import { type ReceivedFrame, receivedFrameCodec } from './frames.js'
-import { PeerCode } from './handshake.js'
+import { Past, PeerCode } from './handshake.js'
 import { identify } from './identify.js'
 import { Inbox } from './inbox.js'
 import { PEER_LIMITS } from './limits.js'
@@ -250,6 +250,8 @@ export class GrpcPeerNetwork implements RaftNetwork, LinkSurvey, NetworkHooks, L
 
   onHeard(hello: quoratepeer.Hello): void {
     const peer = this.#peers.get(hello.fromId)
+    if (hello.toPast !== Past.PAST_UNTOLD)
+      this.#receiver?.onHandshake?.(hello.fromId, hello.toPast === Past.PAST_SERVED)
     peer?.presence.onMet(hello)
     peer?.start()
   }

@@ -72,6 +72,8 @@ export interface PeerNetworkOptions {
   readonly peerUrls: readonly string[]
   /** Returns URLs to try for a member that does not respond at its listed ones. */
   readonly otherUrlsOf?: ((id: MemberId) => readonly string[]) | undefined
+  /** Tells whether a member must not return with a blank log. Without it, handshakes do not say. */
+  readonly hasServed?: (id: MemberId) => boolean
   /** Time in which a member has to take a connection; for its response it has `readTimeoutMs`. */
   readonly dialTimeoutMs: number
   /** Time without a frame of the other member after which a link is broken; default `PEER_LIMITS.silenceMs`. */

@@ -15,6 +15,13 @@ export const QueryCode = {
 } as const
 export type QueryCode = (typeof QueryCode)[keyof typeof QueryCode]
 
+export const Past = {
+  PAST_UNTOLD: 0,
+  PAST_NONE: 1,
+  PAST_SERVED: 2,
+} as const
+export type Past = (typeof Past)[keyof typeof Past]
+
 export const Lane = {
   LANE_UNKNOWN: 0,
   LANE_CONTROL: 1,
@@ -1150,6 +1157,8 @@ export class Hello {
   /** The dialer's rank in the order of succession. Releases that order by ID alone send no election timeout. */
   leaderPriority: number = 0
   electionMs: number = 0
+  /** The dialer's knowledge of `to_id`. A member with a blank log learns from it that its disk was lost. */
+  toPast: number = 0
 }
 
 /** Merges the fields up to `end` into `m`. */
@@ -1221,6 +1230,10 @@ export function readHello(r: Reader, end: number, m: Hello): void {
         m.electionMs = r.uint32(end)
         break
       }
+      case 136: {
+        m.toPast = r.int32(end)
+        break
+      }
       default:
         r.skip(tag, end)
     }
@@ -1229,6 +1242,10 @@ export function readHello(r: Reader, end: number, m: Hello): void {
 
 /** Writes the fields from the last to the first: the writer runs backwards. */
 export function writeHello(w: Writer, m: Hello): void {
+  if (m.toPast !== 0) {
+    w.int32(m.toPast)
+    w.varint32(136)
+  }
   if (m.electionMs !== 0) {
     w.varint32(m.electionMs)
     w.varint32(128)

@@ -12,7 +12,7 @@ import {
   urlTexts,
 } from '../config/index.js'
 import { type Logger, pause, retry } from '../../env/index.js'
-import { type FirstStart, type InitialMember, initialMembers } from '../../member/index.js'
+import { type FirstStart, type InitialMember, initialMembers, isServedVoter } from '../../member/index.js'
 import { type MemberRecord, computeClusterId } from '../../proto/index.js'
 import {
   type ExistingCluster,
@@ -41,6 +41,19 @@ const KNOWN_LIMIT_MS = 1_000
 /** Time that the lookups of a minority's names get after the other members were asked. */
 const MINORITY_LIMIT_MS = 3_000
 const CLUSTER_LIMIT_MS = 10_000
+
+/** etcd's refusal of an empty member that a running member knows. */
+export class AlreadyBootstrapped extends Error {
+  readonly remedy: string
+
+  constructor(id: MemberId, members: readonly MemberRecord[]) {
+    super(`member ${hexId(id)} has already been bootstrapped`)
+    this.remedy = isServedVoter(members, id)
+      ? 'start it with --initial-cluster-state=join, and it replaces itself when the others have a quorum; beside etcd ' +
+        'members, remove it from its cluster, add it again, and start it with the settings that `member add` prints'
+      : 'start it with --initial-cluster-state=existing and the present members in --initial-cluster, and it gets its data again'
+  }
+}
 
 /** Returns the start of a member with a log. It only serves to complete a log without content. */
 export function planRestart(config: ServerConfig, logger: Logger): FirstStart {
@@ -85,7 +98,7 @@ export async function planNew(
   const twin = known?.members.find(isTwin)
   if (twin !== undefined && twin.clientUrls.length > 0) {
     await memory?.remember(hexId(known!.clusterId), undefined)
-    throw new Error(`member ${hexId(twin.id)} has already been bootstrapped`)
+    throw new AlreadyBootstrapped(twin.id, known!.members)
   }
   // A cluster that has had a leader, and knows that this member has never started, is waiting for it.
   const isAwaited = twin !== undefined && known!.members.some(({ clientUrls }) => clientUrls.length > 0)

@@ -180,8 +180,11 @@ const logText = (log: FoundLog): string =>
     ? 'corrupt'
     : `member ${hexId(log.memberId)} of cluster ${hexId(log.clusterId)}, up to index ${log.end.index} of term ${log.end.term}`
 
+const DISK_LOST =
+  'the disk of this member was lost, and it cannot be rebuilt from the others now; start it again when they have a quorum'
+
 /** Rule: a replacement that has begun continues before any data is touched (replace/record.ts has its stages). */
-function replacement(intent: Intent, { record, log }: DirectorySurvey, learnt: Learnt): StartStep | undefined {
+function replacement(intent: Intent, { record, log, wal }: DirectorySurvey, learnt: Learnt): StartStep | undefined {
   if (learnt.loss !== undefined) return refuse(learnt.loss)
   if (learnt.isBootstrapLost === true) return { kind: 'set data aside', record: undefined }
   // A forced cluster continues with the data as it is.
@@ -190,6 +193,8 @@ function replacement(intent: Intent, { record, log }: DirectorySurvey, learnt: L
   // The cluster has removed the old member, so the flags no longer matter.
   if (record?.stage === 'replaced') return { kind: 'set data aside', record }
   if (learnt.replacement === 'forbidden') {
+    // No flag lets a blank log vote.
+    if (wal?.kind === 'read' && wal.end.term <= 1) return refuse(new Error(DISK_LOST), REPLACE_BY_HAND)
     return refuse(
       new Error(
         'this member misses entries that it had acknowledged, and cannot be rebuilt from the others now; start it again ' +

@@ -16,7 +16,7 @@ import { UNREAD } from './formation/decide.js'
 import type { FirstState } from './formation/first-state.js'
 import { BootstrapLost, type Formation } from './formation/formation.js'
 import type { KnownCluster } from './formation/known-cluster.js'
-import { planJoin, planNew, planRestart } from './new-member.js'
+import { AlreadyBootstrapped, planJoin, planNew, planRestart } from './new-member.js'
 import { type OpenData, type OpenParts, openData, withRemedies } from './open-data.js'
 import { type Learnt, type StartStep, intentOf, nextStep, seals } from './plan.js'
 import { setOldDataAside } from './replace/old-data.js'
@@ -79,6 +79,7 @@ export async function bootstrap(
   } catch (cause) {
     if (hasCreatedKeyring) await removeUnusedKeyring(dataDir, env)
     if (env.signal?.aborted === true) throw cause
+    if (cause instanceof AlreadyBootstrapped) remedy = cause.remedy
     const error = await withRemedies(cause, config, env)
     env.logger.error('bootstrap failed', { error, ...(remedy && { remedy }) })
     if (error instanceof StartFailed || !isDiskFull(error)) throw error

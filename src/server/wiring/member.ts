@@ -1,8 +1,8 @@
 // Builds a member from its open data, connects it with the other members, and handles the cases in which it stops by
 // itself.
 
-import { untilAborted } from '../../base/index.js'
-import { exponentialBuckets } from '../../env/index.js'
+import { type MemberId, hexId, untilAborted } from '../../base/index.js'
+import { type PeerReceiver, exponentialBuckets } from '../../env/index.js'
 import { createPeerHandler } from '../../api/http/index.js'
 import {
   DataInconsistent,
@@ -18,6 +18,10 @@ import { HealthState, peerQueryService } from '../../api/grpc/index.js'
 import { encodeV2Store, planSnapshotFile } from '../../storage/index.js'
 import type { RaftNetwork } from '../../net/index.js'
 import { ApplyWatch } from '../../telemetry/request-log/index.js'
+import type { raftpb } from '../../proto/index.js'
+import { clusterWithId } from '../bootstrap/existing-cluster.js'
+import { DiskLost, LostDiskCheck } from '../bootstrap/lost-disk.js'
+import { MEMBERS_LIMIT_MS, urlsBeside } from '../bootstrap/replace/replace.js'
 import { snapshotLoader } from '../bootstrap/open-data.js'
 import { REPLACE_BY_HAND, findsCluster } from '../bootstrap/plan.js'
 import type { Bootstrapped } from './bootstrap.js'
@@ -32,6 +36,7 @@ import {
   createNetwork,
   createPeerServers,
   linksPage,
+  pageFetcher,
   peerListener,
   queriesOf,
   receiverOf,
@@ -105,11 +110,12 @@ export class MemberWiring {
   ): Promise<MemberWiring> {
     const { config, env, dataDir, dial, tracing, resources } = context
     const { backend, started, state } = data
-    const network = createNetwork(config, env, data, dial, tracing)
+    const network = createNetwork(config, env, data, dial, tracing, (id) => wiring.member.cluster.servedVoters.has(id))
     const versionMark = await dataDir.openVersionMark()
     const parts = { space: dataDir.space, backend, started, state, network }
     const database = resources.use(await openEtcdDatabase(config, env, parts))
-    return new MemberWiring(context, data, { login, network, versionMark, database }, owner)
+    const wiring: MemberWiring = new MemberWiring(context, data, { login, network, versionMark, database }, owner)
+    return wiring
   }
 
   get hasher(): LoginParts['hasher'] {
@@ -151,10 +157,11 @@ export class MemberWiring {
     report.serving(member.id, ports.peer)
     resources.defer(() => report.stopping())
     // The member closes before the network: should it have been elected meanwhile, it hands over while it can.
+    const receiver = this.#receiver()
     resources.use(network)
     resources.use(member)
     resources.defer(() => database?.stop())
-    network.open(receiverOf(member), servers.grpc)
+    network.open(receiver, servers.grpc)
     resources.use(keepOwnAddress(config, { clock: env.clock, eventHistory, member, network }))
     void formation?.monitor(member, env.onFatal)
     if (env.memberHooks !== undefined) await untilAborted(env.signal, env.memberHooks.beforeOpen(member))
@@ -170,6 +177,30 @@ export class MemberWiring {
     if (!member.isClosing) void this.#data.firstState?.recordOrder()
     if (!member.isClosing) await known.track(member)
     if (database !== undefined && !member.isClosing) await untilAborted(env.signal, database.firstFile())
+  }
+
+  #receiver(): PeerReceiver<raftpb.Message> {
+    const { config, env, dial, resources } = this.#context
+    const { member } = this
+    const receiver = receiverOf(member)
+    // Members of one process have neither handshakes nor peer ports.
+    if (env.peers !== undefined) return receiver
+    const fetch = pageFetcher(config, env, dial)
+    const urlsOf = (id: MemberId): readonly string[] =>
+      member.state.membership.get(id)?.peerUrls ??
+      this.#data.started.remotes.find((remote) => remote.id === id)?.urls ??
+      urlsBeside([], config)
+    const check = new LostDiskCheck({
+      self: member.id,
+      log: member.cluster.firstContact,
+      receiver,
+      logger: env.logger,
+      membersAt: async (id) =>
+        (await clusterWithId(hexId(member.clusterId), urlsOf(id), MEMBERS_LIMIT_MS, fetch))?.members,
+      onLost: (error) => this.#end(error),
+    })
+    resources.defer(() => check.close())
+    return check.guard()
   }
 
   #createMember(applyWatch: ApplyWatch): Member {
@@ -285,7 +316,7 @@ export class MemberWiring {
   #end(error: Error): void {
     const { logger, onFatal } = this.#context.env
     const { rebuild } = this.#data
-    if (!(error instanceof EntriesLost) || rebuild === undefined) return onFatal(error)
+    if (!(error instanceof EntriesLost || error instanceof DiskLost) || rebuild === undefined) return onFatal(error)
     const message = 'the log of this member misses entries that it had acknowledged'
     if (this.#context.config.selfHealing) logger.warn(message, { error })
     else logger.error(message, { error, remedy: REPLACE_BY_HAND })

@@ -44,6 +44,7 @@ export function createNetwork(
   { started, state }: { readonly started: Started; readonly state: Pick<LoadedState, 'authStore' | 'membership'> },
   tls: PeerDialTls,
   tracing: Pick<Tracing, 'onTraced'> | undefined,
+  hasServed: (id: MemberId) => boolean,
 ): RaftNetwork {
   const onTraced = tracing === undefined ? undefined : tracing.onTraced.bind(tracing)
   if (env.peers !== undefined) return env.peers.connect(started.memberId, onTraced)
@@ -54,7 +55,7 @@ export function createNetwork(
   // Members that have all moved at once find each other by their flags.
   const otherUrlsOf = (id: MemberId): readonly string[] =>
     findsCluster(config) ? urlTexts(config.initialCluster.get(membership.get(id)?.name ?? '') ?? []) : []
-  return createPeerNetwork({ ...networkOptions(config, env, started, tls), onTraced, isEnough, otherUrlsOf })
+  return createPeerNetwork({ ...networkOptions(config, env, started, tls), onTraced, isEnough, otherUrlsOf, hasServed })
 }
 
 export function networkOptions(

@@ -1,0 +1,50 @@
+// Tells which members must not return with a blank log under their ID (docs/internals/design/0018).
+
+import type { Index, MemberId } from '../../base/index.js'
+import type { Membership } from '../../core/apply/index.js'
+import type { LogEntry } from '../../env/index.js'
+import { MalformedMessage, type MemberRecord, raftpb } from '../../proto/index.js'
+import { membersAt } from '../state/force-new-cluster.js'
+
+/** Larger entries are not searched for attributes. */
+const ATTRIBUTES_BYTES_MAX = 4096
+
+/**
+ * Reports whether `id` has published its attributes, and is one of three or more voters. Of two voters the other one
+ * has every committed entry, and only it can be elected.
+ */
+export function isServedVoter(members: readonly MemberRecord[], id: MemberId): boolean {
+  const voters = members.filter(({ isLearner }) => !isLearner)
+  return voters.length >= 3 && voters.some((voter) => voter.id === id && voter.clientUrls.length > 0)
+}
+
+/** After a crash the store and the commit index trail the log, so the entries that a start has found count too. */
+export class ServedVoters {
+  readonly #membership: Membership
+  readonly #node: { readonly applied: Index }
+  readonly #loggedIndex: number
+  /** Members as of `#loggedIndex`; empty if the store knows as much. */
+  readonly #logged: readonly MemberRecord[] = []
+
+  /** `recovered` is borrowed. */
+  constructor(membership: Membership, node: { readonly applied: Index }, recovered: readonly LogEntry[]) {
+    this.#membership = membership
+    this.#node = node
+    this.#loggedIndex = recovered.at(-1)?.index ?? 0
+    const tail = recovered.filter(({ index, data }) => index > node.applied && data.length <= ATTRIBUTES_BYTES_MAX)
+    const mayHaveNews =
+      membership.members().some(({ clientUrls }) => clientUrls.length === 0) ||
+      tail.some(({ type }) => type === raftpb.EntryType.EntryConfChange)
+    try {
+      if (mayHaveNews) this.#logged = membersAt(membership, tail)
+    } catch (error) {
+      // Applying reports such an entry, should it be committed.
+      if (!(error instanceof MalformedMessage)) throw error
+    }
+  }
+
+  has(id: MemberId): boolean {
+    if (isServedVoter(this.#membership.members(), id)) return true
+    return this.#node.applied < this.#loggedIndex && isServedVoter(this.#logged, id)
+  }
+}

@@ -1,0 +1,105 @@
+// Keeps a member that has lost its disk from taking part under its old ID (docs/internals/design/0018).
+//
+// While its log is blank, consensus hears only from members that do not know this ID as a voter that has served. Without
+// messages it grants no vote, wins no election and acknowledges nothing. A member says what it knows in its handshake,
+// ahead of its messages. etcd and releases before 0.6.0 are asked for their member list at their first message.
+//
+// Differs: etcd asks only at its start, and votes if nobody has responded then.
+
+import { type MemberId, hexId } from '../../base/index.js'
+import type { Logger, PeerReceiver } from '../../env/index.js'
+import { isServedVoter } from '../../member/index.js'
+import type { MemberRecord, raftpb } from '../../proto/index.js'
+
+/** Failed requests after which a member is heard all the same: it may be able to dial, but not to be dialled. */
+const FAILURES_MAX = 3
+
+export class DiskLost extends Error {
+  override readonly name = 'DiskLost'
+
+  constructor(self: MemberId, witness: MemberId) {
+    super(`member ${hexId(self)} has no data, but member ${hexId(witness)} knows that it has served: its disk was lost`)
+  }
+}
+
+export interface LostDiskParts {
+  readonly self: MemberId
+  readonly log: { readonly isBlank: boolean }
+  readonly receiver: PeerReceiver<raftpb.Message>
+  readonly logger: Logger
+  /** Requests the member list of another member; undefined if that fails. */
+  membersAt(id: MemberId): Promise<readonly MemberRecord[] | undefined>
+  /** Called once. No message is delivered afterwards. */
+  onLost(error: DiskLost): void
+}
+
+export class LostDiskCheck {
+  readonly #parts: LostDiskParts
+  readonly #cleared = new Set<MemberId>()
+  /** Newest message of each type, from each member that is being asked. */
+  readonly #held = new Map<MemberId, Map<number, raftpb.Message>>()
+  readonly #failures = new Map<MemberId, number>()
+  #isOver = false
+
+  constructor(parts: LostDiskParts) {
+    this.#parts = parts
+  }
+
+  /** Returns the receiver for the network. */
+  guard(): PeerReceiver<raftpb.Message> {
+    const { receiver, log } = this.#parts
+    if (!log.isBlank) return receiver
+    return {
+      ...receiver,
+      onHandshake: (from, hasServed) => this.#learn(from, hasServed),
+      onMessages: (messages) => {
+        if (this.#isOver) return
+        if (!log.isBlank) return receiver.onMessages(messages)
+        for (const message of messages)
+          if (!this.#hears(message.from)) this.#ask(message.from).set(message.type, message)
+        receiver.onMessages(messages.filter(({ from }) => this.#hears(from)))
+      },
+      beginSnapshot: (message, sizeBytes) =>
+        this.#hears(message.from) ? receiver.beginSnapshot(message, sizeBytes) : Promise.resolve(undefined),
+    }
+  }
+
+  close(): void {
+    this.#isOver = true
+  }
+
+  #hears(id: MemberId): boolean {
+    return !this.#isOver && (!this.#parts.log.isBlank || this.#cleared.has(id))
+  }
+
+  #learn(from: MemberId, hasServed: boolean): void {
+    if (this.#isOver || !this.#parts.log.isBlank) return
+    if (!hasServed) return void this.#cleared.add(from)
+    this.#isOver = true
+    this.#parts.onLost(new DiskLost(this.#parts.self, from))
+  }
+
+  /** Returns the messages that wait for the response. After a failure they are dropped, and the next one asks again. */
+  #ask(id: MemberId): Map<number, raftpb.Message> {
+    if (this.#held.has(id)) return this.#held.get(id)!
+    const held = new Map<number, raftpb.Message>()
+    this.#held.set(id, held)
+    void this.#parts.membersAt(id).then((members) => {
+      this.#held.delete(id)
+      if (members === undefined) this.#onFailure(id)
+      else this.#learn(id, isServedVoter(members, this.#parts.self))
+      if (this.#hears(id)) this.#parts.receiver.onMessages([...held.values()])
+    })
+    return held
+  }
+
+  #onFailure(id: MemberId): void {
+    const failures = (this.#failures.get(id) ?? 0) + 1
+    this.#failures.set(id, failures)
+    if (failures < FAILURES_MAX || this.#isOver) return
+    this.#parts.logger.warn('failed to ask a peer whether this member has served before; assuming that it has not', {
+      'remote-peer-id': hexId(id),
+    })
+    this.#cleared.add(id)
+  }
+}
