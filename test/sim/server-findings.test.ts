@@ -25,6 +25,11 @@ const SEARCHES: readonly (SimulateOptions & { finding: RegExp })[] = [
     finding: /^lost write/,
   },
   {
+    bug: 'an empty member votes under its old ID',
+    scenario: { ...TRIAL, state: 'new', features: ['empty start'] },
+    finding: /^(lost write|exit: .*beyond the log's end)/,
+  },
+  {
     bug: 'an unfinished join is taken for a bootstrap',
     scenario: { ...SINGLE, durationMs: 15_000, state: 'new', flags: SHORT_LOG, features: ['scale', 'kill'] },
     finding: /^exit: .*never completed/,

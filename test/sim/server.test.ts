@@ -95,6 +95,7 @@ const AIMED: readonly [FixedScenario, readonly string[]][] = [
   [{ members: 1, features: ['corrupt log'] }, ['member salvaged']],
   [{ members: 1, durationMs: 10_000, features: ['archive', 'abandon'] }, ['archive restored', 'cluster abandoned']],
   [{ members: 1, durationMs: 10_000, log: 'usual', features: ['mislaid log'] }, ['log moved', 'earlier --wal-dir']],
+  [{ ...TRIAL, state: 'new', features: ['empty start'] }, ['lost disk noticed', 'refused: already bootstrapped']],
   [{ ...TRIAL, features: ['old copy'] }, ['old copy noticed']],
   [{ ...TRIAL, features: ['divergence'] }, ['diverged member rebuilt']],
   [

@@ -4,6 +4,7 @@ import { KeysInUse } from '#src/api/grpc/keys-in-use.js'
 import { REDIRECT, Redirector } from '#src/api/grpc/redirector.js'
 import { KeyRecord } from '#src/core/mvcc/keys/key-record.js'
 import { SelfReplacement } from '#src/server/bootstrap/replace/self-replacement.js'
+import { ServedVoters } from '#src/member/cluster/served-voters.js'
 import { SpaceGuard } from '#src/member/space-guard.js'
 import { DiskSpace } from '#src/server/disk/disk-space.js'
 import { SegmentReader } from '#src/storage/wal/segment-reader.js'
@@ -34,6 +35,7 @@ type WatchResponse = etcdserverpb.WatchResponse
 
 /** Faults that the product once had. */
 const PAST_FAULTS = {
+  'an empty member votes under its old ID': () => patch(ServedVoters.prototype, 'has', () => () => false),
   'a lock key is taken over without a write': () => patch(KeysInUse.prototype, 'isKept', () => () => true),
   'a removed member gives up its data without proof': () =>
     patch(

@@ -79,7 +79,15 @@ export class Machine {
   #mayBeTorn = false
   /** Faults that it has suffered, and that excuse an exit. */
   readonly suffered = new Set<
-    'corruption' | 'foreign files' | 'removal' | 'old log' | 'old copy' | 'mislaid log' | 'divergence' | 'odd peer'
+    | 'corruption'
+    | 'foreign files'
+    | 'removal'
+    | 'old log'
+    | 'old copy'
+    | 'mislaid log'
+    | 'divergence'
+    | 'odd peer'
+    | 'empty start'
   >()
   /** Whether it has served with its present data. */
   hasServed = false

@@ -22,7 +22,7 @@ import {
   treatDamage,
 } from './runbooks/damage.js'
 import { forceLate, loseMajority } from './runbooks/force.js'
-import { addReplica, loseDisk, replaceByHand, scale } from './runbooks/members.js'
+import { addReplica, loseDisk, replaceByHand, scale, startEmpty } from './runbooks/members.js'
 import { type Backup, abandon, restore, saveBackup } from './runbooks/restore.js'
 import { enlargeDisks, freeSpace } from './runbooks/space.js'
 import { RUNBOOKS, type Runbook } from './scenario.js'
@@ -64,6 +64,7 @@ export class Operator {
     const { random, scenario, timeline } = world
     const runbooks: Record<Runbook, () => Promise<void>> = {
       replace: () => loseDisk(this),
+      'empty start': () => startEmpty(this),
       scale: () => scale(this),
       replica: () => addReplica(this),
       'lost majority': () => loseMajority(this),
@@ -131,7 +132,10 @@ export class Operator {
       await world.timeline.sleep(1000)
     }
     // Earlier removals excuse no later one.
-    for (const { suffered } of world.machines) suffered.delete('removal')
+    for (const { suffered } of world.machines) {
+      suffered.delete('removal')
+      suffered.delete('empty start')
+    }
   }
 
   async #findProblem(): Promise<string | undefined> {
@@ -167,7 +171,9 @@ export class Operator {
       else if (/misses entries/.test(cause) && world.random.chance(50))
         machine.start([...machine.flags, /--quorate-self-healing=\w+/.exec(cause)![0]])
       else if (/--quorate-accept-loss=/.test(cause)) machine.start([...machine.flags, cause.split(' ').at(-1)!])
-      else if (/^removed|permanently removed/.test(cause)) await replaceByHand(this, machine)
+      else if (/bootstrapped.*state=join/.test(cause) && world.random.chance(50))
+        machine.start(this.flags('join', machine))
+      else if (/^removed|permanently removed|already been bootstrapped/.test(cause)) await replaceByHand(this, machine)
       else if (/data inconsistency/.test(cause))
         machine.start([...machine.flags, '--feature-gates=InitialCorruptCheck=false'])
       else if (cause.includes(REPLACE_BY_HAND)) return treatDamage(this, machine)

@@ -58,6 +58,7 @@ export const RUNBOOKS = [
   'corrupt store',
   'corrupt log',
   'force beside a majority',
+  'empty start',
 ] as const
 
 /** Faults that the whole cluster meets at the end, one at a time (outages.ts). */

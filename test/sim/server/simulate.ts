@@ -182,6 +182,8 @@ export const RARE_PATHS: Readonly<Record<string, RegExp>> = {
   'member salvaged': /^runbook: salvage/,
   'archive restored': /^runbook: archive/,
   'cluster abandoned': /^runbook: abandon/,
+  'lost disk noticed': /^exit: .*its disk was lost/,
+  'refused: already bootstrapped': /^exit: .*already been bootstrapped/,
   'old copy noticed': /^exit: .*entries were lost/,
   'diverged member rebuilt': /^log: a member whose data has diverged is rebuilding/,
   'alarm CORRUPT treated': /^runbook: alarm CORRUPT/,

@@ -43,6 +43,7 @@ const EXCUSED_EXITS = [
   ['removal', /removed/],
   ['old log', /two logs/],
   ['old copy', /entries were lost|misses entries/],
+  ['empty start', /disk .*was lost|already been bootstrapped/],
   ['mislaid log', /there is no log in/],
   ['divergence', /differs from that of all others|data inconsistency/],
   ['odd peer', /data inconsistency/],

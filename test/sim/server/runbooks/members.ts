@@ -3,6 +3,7 @@
 import { etcdserverpb, messageOf } from '#src/proto/index.js'
 import { CLUSTER } from '../client.js'
 import { strike } from '../faults.js'
+import { execute, put } from '../kv.js'
 import type { Machine } from '../machine.js'
 import type { Operator } from '../operator.js'
 
@@ -19,6 +20,35 @@ export async function loseDisk(op: Operator, victim?: Machine): Promise<void> {
   // With `auto`, an empty member may bootstrap only together with all others.
   if (world.scenario.state === 'new') await replaceByHand(op, machine)
   else machine.start(op.flags(world.scenario.state, machine))
+}
+
+/**
+ * One voter misses writes, all stop, and another one loses its disk. Nobody notices: they start in any order, the empty
+ * one as on its first day (docs/operating/lost-majority.md, "A lost disk").
+ */
+export async function startEmpty(op: Operator): Promise<void> {
+  const { world, voters } = op
+  const { random, scenario } = world
+  if (voters.length < 3 || op.damaged !== undefined) return
+  const machine = random.pick(voters)
+  await random.pick(voters.filter((each) => each !== machine)).stop()
+  for (let left = 3; left > 0; left--) await execute(world, world.admin, machine, { steps: [put(world, 'k/probe')] })
+  const down = [...world.machines]
+  const stopped = down.map((each) => each.stop())
+  if (random.chance(50)) for (const each of down) each.kill()
+  await Promise.all(stopped)
+  world.note('fault', `${machine.name} loses its disks`)
+  world.count('runbook: empty start')
+  machine.suffered.add('empty start').add('removal')
+  machine.wipe()
+  // With other members in the list, `new` would bootstrap another cluster.
+  const isInitial = op.flags('new').every((flag) => machine.flags.includes(flag))
+  machine.flags = op.flags(scenario.state !== 'new' || isInitial ? scenario.state : 'existing')
+  while (down.length > 0) {
+    down.splice(random.below(down.length), 1)[0]!.start()
+    await op.dawdle()
+  }
+  op.treated = machine
 }
 
 export async function replaceByHand(op: Operator, machine: Machine): Promise<void> {
