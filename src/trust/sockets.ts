@@ -13,6 +13,7 @@ import {
   createSecureContext,
 } from 'node:tls'
 import { asError } from '../base/index.js'
+import { ParsedLately } from './parsed-lately.js'
 import { serialText } from './revocation-list.js'
 import { type Purpose, UNKNOWN_CA } from './rules.js'
 import { type Chain, type Judge, SentChains } from './sent-chains.js'
@@ -30,6 +31,12 @@ export interface ServerChecks extends ConnectionOptions {
 const UNVERIFIED = 'tls: failed to verify certificate: '
 /** One for the process, since the memory that it guards is lost to the process. */
 const chains = new SentChains(32 * 1024 * 1024)
+/** Also one for the process: agents and libraries pass on nothing but the options of a connection. */
+const parsedCas = new ParsedLately<TrustedCas>()
+const contexts = new ParsedLately<SecureContext>()
+
+const casOf = (pems: readonly (string | Buffer)[]): TrustedCas =>
+  parsedCas.get(pems, () => new TrustedCas(pems.map(String)))
 
 /**
  * Adds to a cipher list the security level at which OpenSSL takes the keys that Go takes: RSA from 1024 bits. That is
@@ -125,10 +132,18 @@ export const trustingOptions = <Options extends ServerChecks>(options: Options):
  * Node.js itself walks the issuers of a server that OpenSSL has verified, and never returns from a cycle of trusted CAs.
  * So those CAs are left to Go's rules.
  */
-const forOpenssl = (pems: (string | Buffer)[]): (string | Buffer)[] => new TrustedCas(pems).withoutCycles() ?? pems
+const forOpenssl = (pems: (string | Buffer)[]): (string | Buffer)[] => casOf(pems).withoutCycles() ?? pems
 
-/** Returns the context for a library that makes the handshake itself, with `rejectUnauthorized: false`. */
-export const trustingContext = (options: ServerChecks): SecureContext => createSecureContext(trustingOptions(options))
+/**
+ * Returns the context for a handshake with `rejectUnauthorized: false`. It has only the settings named here, and
+ * connections with equal ones share it.
+ */
+export function trustingContext(options: ServerChecks): SecureContext {
+  const { ca, cert, key, ciphers, minVersion, maxVersion } = trustingOptions(options)
+  const create = (): SecureContext => createSecureContext({ ca, cert, key, ciphers, minVersion, maxVersion })
+  if (Array.isArray(cert) || Array.isArray(key)) return create()
+  return contexts.get([cert, key, ciphers, minVersion, maxVersion, ...[ca].flat()], create)
+}
 
 /** Judges a server after a handshake with `trustingOptions(options)`, before anything is sent. Never throws. */
 export function serverRefusal(socket: TLSSocket, options: ServerChecks): Error | undefined {
@@ -140,7 +155,7 @@ export function serverRefusal(socket: TLSSocket, options: ServerChecks): Error |
     const name = (servername || host || 'localhost').replace(/%.*$/, '')
     const hosts = otherName === undefined ? [name] : [name, otherName]
     if (!(socket.authorized && hosts.some((one) => checkServerIdentity(one, certificate) === undefined))) {
-      const cas = ca === undefined ? systemCas().all : new TrustedCas([ca].flat())
+      const cas = ca === undefined ? systemCas().all : casOf([ca].flat())
       const refusal = chains.refusalOf(socket, byGo(cas, { usage: 'server', hosts, nowMs: Date.now() }))
       if (refusal !== undefined) return new Error(refusal)
     }
@@ -152,8 +167,9 @@ export function serverRefusal(socket: TLSSocket, options: ServerChecks): Error |
 
 /** Like `tls.connect`. The socket of a refused server is destroyed before what was written to it is sent. */
 export function connectTrusted(options: ServerChecks): TLSSocket {
+  const secureContext = trustingContext(options)
   // `serverRefusal` checks the names, so `authorized` need only tell of the chain.
-  const socket = connect({ ...trustingOptions(options), checkServerIdentity: () => undefined })
+  const socket = connect({ ...trustingOptions(options), secureContext, checkServerIdentity: () => undefined })
   // Listeners of 'secureConnect' must not take a refused socket for a trusted one.
   const emit = socket.emit.bind(socket) as (event: string | symbol, ...args: unknown[]) => boolean
   socket.emit = (event: string | symbol, ...args: unknown[]): boolean => {

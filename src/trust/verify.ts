@@ -61,7 +61,7 @@ export class TrustedCas {
   readonly #pems: readonly (string | Buffer)[]
   /** Read on first use: most connections never need them. */
   #anchors: readonly X509Certificate[] | undefined
-  #hasCycle: boolean | undefined
+  #acyclic: { readonly pems: string[] | undefined } | undefined
   #digest: string | undefined
 
   constructor(pems: readonly (string | Buffer)[]) {
@@ -83,11 +83,15 @@ export class TrustedCas {
 
   /** Tells whether a walk from issuer to issuer among the CAs may never end. */
   get hasCycle(): boolean {
-    return (this.#hasCycle ??= this.withoutCycles() !== undefined)
+    return this.withoutCycles() !== undefined
   }
 
   /** Returns the PEM blocks from which every walk to the issuers ends; undefined if that holds for all. */
   withoutCycles(): string[] | undefined {
+    return (this.#acyclic ??= { pems: this.#removeCycles() }).pems
+  }
+
+  #removeCycles(): string[] | undefined {
     const blocks = blocksIn(this.#pems.join('\n'))
     // A walk ends at a root. Remove those whose walks all end, until only cycles and the ways into them are left.
     let open = blocks.flatMap((block) =>
