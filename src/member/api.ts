@@ -28,6 +28,8 @@ export interface Headed {
 
 /** Without `canceled`, the proposal is wanted until it times out. */
 export interface ProposalWaiter extends Partial<Requester> {
+  /** Address of the client's connection; undefined for a request of the member itself. */
+  readonly peer?: string | undefined
   onApplied(outcome: ApplyOutcome): void
   /** Called after a refusal, a timeout or shutdown. After the latter two the request may still be applied. */
   onFailed(status: Status): void

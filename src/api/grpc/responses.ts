@@ -26,6 +26,10 @@ export class ProposalResponder<Res extends Headed> implements ProposalWaiter {
     return (this.call.requester ?? this.call).canceled
   }
 
+  get peer(): string {
+    return this.call.peer
+  }
+
   onApplied(outcome: ApplyOutcome): void {
     if (outcome.status !== undefined) this.call.fail(outcome.status)
     // The member's response has the type that belongs to the request.

@@ -9,6 +9,17 @@
 // Nothing else holds. Of two pending proposals either may be applied first: one may be held, or be lost with its leader
 // and proposed again, or be delayed on its way to the leader. One that timed out may be applied at any later time. So a
 // write that the server makes on its own must be harmless whenever it is applied (design note 26).
+//
+//   held -------+
+//               +--> unsent --> sent --> applied
+//   following --+      ^         |          ^
+//                      |         v          |
+//                      +------- lost -------+
+//
+// Nobody reports the loss of a proposal: a link is reset, a leader drops it, or its result is hidden in a snapshot. But
+// proposals travel in order, so one counts as lost once another that was sent later is applied. That frees its place in
+// flight, and proves nothing: only `onTermStart` proposes a sent or lost one again.
+// Rejected: freeing a place when its caller leaves, or after some time. Under overload both happen to every proposal.
 
 import type { KindDurations } from './request-durations.js'
 import { type ApplyOutcome, refused } from '../../core/apply/index.js'
@@ -34,6 +45,13 @@ export const waiterFor = (requester: Requester | undefined, done: (outcome: Appl
   onFailed: (status) => done(refused(status)),
 })
 
+/**
+ * First stage of a proposal. `held`: it waits for `release`. `following`: it needs no place in flight and no space, and
+ * waits only for the held proposals before it.
+ */
+export type FirstStage = 'held' | 'following' | 'unsent'
+type Stage = FirstStage | 'sent' | 'lost' | 'applied' | 'none'
+
 class Pending {
   readonly id: bigint
   readonly startedMs: number
@@ -47,8 +65,10 @@ class Pending {
   taken = false
   /** Term in which consensus accepted it. NO_TERM: it must not be proposed again. */
   boundTo: Term = NO_TERM
-  /** Whether it waits for `release`. */
-  isHeld = false
+  /** `none` before it is added, and once it is completed. */
+  stage: Stage = 'none'
+  /** Its connection, if it had to wait. */
+  peer: string | undefined = undefined
 
   constructor(
     id: bigint,
@@ -87,6 +107,12 @@ export class PendingProposals {
   readonly #byAge = new RingQueue<Pending>()
   readonly #unsent = new RingQueue<Pending>()
   readonly #held = new RingQueue<Pending>()
+  readonly #following = new RingQueue<Pending>()
+  /** In the order in which consensus accepted them. */
+  readonly #sent = new RingQueue<Pending>()
+  readonly #lost = new RingQueue<Pending>()
+  /** Number of held and following proposals of each connection that has any. */
+  readonly #heldByPeer = new Map<string, number>()
   readonly #order = new QueueOrder()
   readonly #timeoutMs: number
   readonly #countMax: number
@@ -96,9 +122,11 @@ export class PendingProposals {
   #count = 0
   #bytes = 0
   #smallBytes = 0
-  /** Number and size of the held proposals. */
+  /** Number and size of the held proposals, including those that follow them. */
   #heldCount = 0
   #heldBytes = 0
+  #followingBytes = 0
+  #lostCount = 0
 
   /** `nowMs` returns the current time for measuring durations. */
   constructor(options: { timeoutMs: number; countMax: number; bytesMax: number; nowMs: () => number }) {
@@ -122,7 +150,13 @@ export class PendingProposals {
 
   /** Like `full`, without the held proposals. */
   get fullWithoutHeld(): boolean {
-    return this.releasedCount >= this.#countMax || this.releasedBytes >= this.#bytesMax
+    return this.#count - this.#heldCount >= this.#countMax || this.releasedBytes >= this.#bytesMax
+  }
+
+  /** Like `fullWithoutHeld`, but the following proposals count. */
+  get fullWithFollowing(): boolean {
+    const count = this.#count - this.#heldCount + this.#following.length
+    return count >= this.#countMax || this.releasedBytes + this.#followingBytes >= this.#bytesMax
   }
 
   /** Reports whether a proposal is large, and would take the memory that is reserved for small ones. */
@@ -135,8 +169,18 @@ export class PendingProposals {
     return this.#heldCount > 0
   }
 
-  get releasedCount(): number {
-    return this.#count - this.#heldCount
+  hasHeldOf(peer: string | undefined): boolean {
+    return peer !== undefined && this.#heldByPeer.has(peer)
+  }
+
+  /** Number of proposals that are neither held nor lost. */
+  get inFlightCount(): number {
+    return this.#count - this.#heldCount - this.#lostCount
+  }
+
+  /** Whether consensus has accepted proposals that are neither applied nor lost. */
+  get hasSent(): boolean {
+    return this.#sent.length > 0
   }
 
   /** Bytes of the proposals that are not held. */
@@ -151,7 +195,7 @@ export class PendingProposals {
 
   /**
    * `id` is higher than all earlier ones. `data` becomes frozen. `durations` records the time until the result, and
-   * whether consensus accepted the proposal. `isHeld`: it waits for `release`, and later proposals pass it.
+   * whether consensus accepted the proposal.
    */
   add(
     id: bigint,
@@ -159,35 +203,50 @@ export class PendingProposals {
     waiter: ProposalWaiter,
     nowMs: number,
     durations?: KindDurations,
-    isHeld = false,
+    stage: FirstStage = 'unsent',
   ): void {
     const pending = new Pending(id, data, waiter, nowMs, durations)
     this.#byAge.push(pending)
     this.#count++
     this.#bytes += pending.sizeBytes
     if (pending.sizeBytes <= SMALL_BYTES) this.#smallBytes += pending.sizeBytes
-    if (!isHeld) return this.#unsent.push(pending)
-    this.#held.push(pending)
-    this.#setHeld(pending, true)
+    if (stage === 'unsent') return this.#enqueue(pending)
+    pending.peer = waiter.peer
+    this.#move(pending, stage)
+    if (stage === 'held') this.#held.push(pending)
+    else this.#following.push(pending)
   }
 
   /**
    * Releases held proposals in their `QueueOrder`, while `admits` accepts the `releasedBytes` that would result, and the
-   * next batch has room for them.
+   * next batch has room for them. Returns false if `admits` has refused one.
    */
-  release(admits: (bytes: number) => boolean): void {
+  release(admits: (bytes: number) => boolean): boolean {
     const held = this.#held
-    while (held.length > 0) {
+    while (this.hasHeld) {
+      dropCompleted(held)
+      this.releaseFollowing(held.peek()?.id)
+      if (held.length === 0 || this.#unsent.length >= BATCH_PROPOSALS) break
       const { isNewestFirst } = this.#order
       const next = held.at(isNewestFirst ? held.length - 1 : 0)
-      if (next.isHeld) {
-        if (this.#unsent.length >= BATCH_PROPOSALS || !admits(this.releasedBytes + next.sizeBytes)) return
-        this.#setHeld(next, false)
-        this.#unsent.push(next)
-        this.#order.onServed(this.#heldCount)
+      if (next.stage === 'held') {
+        if (!admits(this.releasedBytes + next.sizeBytes)) return false
+        this.#enqueue(next)
+        this.#order.onServed(held.length - 1)
       }
       if (isNewestFirst) held.pop()
       else held.shift()
+    }
+    return true
+  }
+
+  /** Releases the following proposals, or those with ids below `endId`, while the next batch has room for them. */
+  releaseFollowing(endId?: bigint): void {
+    const following = this.#following
+    while (following.length > 0 && this.#unsent.length < BATCH_PROPOSALS) {
+      if (endId !== undefined && following.peek()!.id >= endId) return
+      const next = following.shift()!
+      if (next.stage === 'following') this.#enqueue(next)
     }
   }
 
@@ -195,14 +254,32 @@ export class PendingProposals {
   failHeld(endId: bigint, status: Status): void {
     for (let head = this.#held.peek(); head !== undefined && head.id < endId; head = this.#held.peek()) {
       this.#held.shift()
-      if (head.isHeld) this.fail(head.id, status)
+      if (head.stage === 'held') this.fail(head.id, status)
     }
   }
 
-  #setHeld(pending: Pending, isHeld: boolean): void {
-    pending.isHeld = isHeld
-    this.#heldCount += isHeld ? 1 : -1
-    this.#heldBytes += isHeld ? pending.sizeBytes : -pending.sizeBytes
+  #enqueue(pending: Pending): void {
+    this.#move(pending, 'unsent')
+    this.#unsent.push(pending)
+  }
+
+  #move(pending: Pending, to: Stage): void {
+    const from = pending.stage
+    pending.stage = to
+    if (from === 'lost') this.#lostCount--
+    else if (from === 'held' || from === 'following') this.#countHeld(pending, from, -1)
+    if (to === 'lost') this.#lostCount++
+    else if (to === 'held' || to === 'following') this.#countHeld(pending, to, 1)
+  }
+
+  #countHeld({ peer, sizeBytes }: Pending, stage: Stage, change: 1 | -1): void {
+    this.#heldCount += change
+    this.#heldBytes += change * sizeBytes
+    if (stage === 'following') this.#followingBytes += change * sizeBytes
+    if (peer === undefined) return
+    const count = (this.#heldByPeer.get(peer) ?? 0) + change
+    if (count === 0) this.#heldByPeer.delete(peer)
+    else this.#heldByPeer.set(peer, count)
   }
 
   /**
@@ -229,6 +306,9 @@ export class PendingProposals {
     for (const pending of batch) {
       pending.taken = true
       pending.boundTo = boundTo
+      if (pending.stage !== 'unsent') continue
+      pending.stage = 'sent'
+      this.#sent.push(pending)
     }
     return true
   }
@@ -243,15 +323,31 @@ export class PendingProposals {
       const pending = this.#byAge.at(i)
       if (pending.waiter === undefined || pending.boundTo === NO_TERM || pending.boundTo >= term) continue
       pending.boundTo = NO_TERM
+      this.#move(pending, 'unsent')
       lost.push(pending)
     }
-    if (lost.length > 0) this.#putBack(lost)
+    if (lost.length === 0) return
+    this.#putBack(lost)
+    for (const pending of this.#sent.drain()) if (pending.stage === 'sent') this.#sent.push(pending)
   }
 
   /** `id` is applied; its result follows later. */
   onApplied(id: bigint): void {
     const pending = this.#find(id)
-    if (pending !== undefined) pending.boundTo = NO_TERM
+    if (pending?.waiter === undefined) return
+    pending.boundTo = NO_TERM
+    this.#loseBefore(pending)
+    this.#move(pending, 'applied')
+  }
+
+  /** Invariant: a proposal in the stage `sent` is in that queue exactly once (proposer.test.ts). */
+  #loseBefore(applied: Pending): void {
+    if (applied.stage !== 'sent') return
+    for (let next = this.#sent.shift()!; next !== applied; next = this.#sent.shift()!) {
+      if (next.stage !== 'sent') continue
+      this.#move(next, 'lost')
+      this.#lost.push(next)
+    }
   }
 
   /** The state was replaced by a snapshot, which may contain any accepted proposal. */
@@ -276,7 +372,7 @@ export class PendingProposals {
 
   /**
    * Fails proposals that have timed out, and returns their number. `statusOf` chooses the error from the start time and
-   * from whether consensus accepted the proposal.
+   * from whether consensus accepted the proposal. A lost proposal times out once its caller has gone, to free its memory.
    */
   expire(nowMs: number, statusOf: (startedMs: number, taken: boolean) => Status): number {
     let expired = 0
@@ -285,23 +381,35 @@ export class PendingProposals {
       this.fail(head.id, statusOf(head.startedMs, head.taken))
       expired++
     }
+    for (let left = Math.min(BATCH_PROPOSALS, this.#lost.length); left > 0; left--) {
+      const next = this.#lost.shift()
+      if (next?.stage !== 'lost') continue
+      if (next.waiter?.canceled === true) {
+        this.fail(next.id, statusOf(next.startedMs, true))
+        expired++
+      } else this.#lost.push(next)
+    }
     return expired
   }
 
   failAll(status: Status): void {
-    this.#unsent.clear()
-    this.#held.clear()
+    for (const queue of [this.#held, this.#following, this.#unsent, this.#sent, this.#lost]) queue.clear()
     for (const pending of this.#byAge.drain()) this.#complete(pending, false)?.onFailed(status)
   }
 
   #take(id: bigint, isApplied = false): ProposalWaiter | undefined {
     const pending = this.#find(id)
     if (pending === undefined) return undefined
+    if (isApplied) this.#loseBefore(pending)
     const waiter = this.#complete(pending, isApplied)
     dropCompleted(this.#byAge)
+    dropCompleted(this.#sent)
+    if (isApplied) return waiter
     // Without a leader nothing else empties these.
     dropCompleted(this.#unsent)
     dropCompleted(this.#held)
+    dropCompleted(this.#following)
+    dropCompleted(this.#lost)
     return waiter
   }
 
@@ -327,8 +435,9 @@ export class PendingProposals {
     const { waiter, durations, taken, startedMs } = pending
     if (waiter === undefined) return undefined
     durations?.observe(isApplied || taken, (this.#nowMs() - startedMs) / 1000)
-    if (pending.isHeld) this.#setHeld(pending, false)
-    else if (this.hasHeld && taken && (!isApplied || waiter.canceled === true)) this.#order.onWasted()
+    const isWasted = this.hasHeld && taken && (isApplied ? waiter.canceled === true : pending.stage !== 'lost')
+    if (isWasted) this.#order.onWasted()
+    this.#move(pending, 'none')
     this.#count--
     this.#bytes -= pending.sizeBytes
     if (pending.sizeBytes <= SMALL_BYTES) this.#smallBytes -= pending.sizeBytes

@@ -10,8 +10,9 @@ import type { Admission, Reason, Throttle } from '../admission.js'
 import type { MemberObserver, ProposalWaiter } from '../api.js'
 import type { LeaderTracker } from '../consensus/leadership.js'
 import type { RaftDriver } from '../consensus/raft-driver.js'
+import { listAlarmsRequest } from '../requests.js'
 import type { BackendCommitter } from '../state/backend-committer.js'
-import { PendingProposals, waiterFor } from './pending-proposals.js'
+import { type FirstStage, PendingProposals, waiterFor } from './pending-proposals.js'
 import type { RequestDurations } from './request-durations.js'
 import type { RequestIds } from './request-ids.js'
 import type { TimeoutCauses } from './timeout-cause.js'
@@ -25,6 +26,8 @@ const PROPOSAL_BYTES_MAX = 256 * 1024 * 1024
  */
 const IN_FLIGHT_MIN = 2048
 const IN_FLIGHT_TIMEOUT_SHARE = 0.2
+/** Time without a result after which a member that lets writes wait probes whether those in flight are lost. */
+const PROBE_MS = 300
 /** Entries that wait to be applied, from which a refusal counts as caused by them. */
 const BACKLOG_ENTRIES = 5000
 /** A write that waits is in memory twice: as its call's request, and encoded. */
@@ -62,6 +65,13 @@ export class Proposer {
   /** Number of completed proposals, which decays with time. */
   #completedLately = 0
   #tickedMs = 0
+  /** Id of the proposal that has last got its result, and its value at the last tick. */
+  #resolvedId = 0n
+  #tickedId = 0n
+  /** Time since which proposals are in flight without a result or a probe. */
+  #silentSinceMs = 0
+  /** Whether a request was refused for lack of room since then. */
+  #hasRefused = false
   #flushScheduled = false
   #closed = false
 
@@ -103,10 +113,26 @@ export class Proposer {
    * are applied.
    */
   submit(request: etcdserverpb.InternalRaftRequest, caller: Caller, waiter: ProposalWaiter): void {
-    const { authStore, clock, ids, requestBytesMax } = this.#options
     const durations = this.#options.durations.of(request)
     if (this.#closed) return waiter.onFailed(errors.stopped)
+    const { clock, ids, requestBytesMax } = this.#options
     const id = ids.next()
+    const data = this.#encode(id, request, caller)
+    if (data.length > requestBytesMax) {
+      // etcd counts this as a success: only requests that consensus refuses have failed.
+      durations.observe(true, 0)
+      return waiter.onFailed(errors.requestTooLarge)
+    }
+    if (!this.#hasRoomFor(request, data.length)) return this.#refuse(waiter)
+    const stage = this.#firstStage(request, data.length, waiter)
+    if (stage === 'held') this.#options.admission?.count(this.#heldBy)
+    this.#pending.add(id, data, waiter, clock.monotonicMs(), durations, stage)
+    for (const observer of this.#options.observers) observer.onProposed?.(id)
+    this.#scheduleFlush()
+  }
+
+  #encode(id: bigint, request: etcdserverpb.InternalRaftRequest, caller: Caller): Uint8Array {
+    const { authStore } = this.#options
     request.header = new etcdserverpb.RequestHeader()
     request.header.id = id
     if (caller.kind === 'user') {
@@ -117,45 +143,38 @@ export class Proposer {
       request.header.username = ROOT
       request.header.authRevision = authStore.revision
     }
-    const data = etcdserverpb.InternalRaftRequestCodec.encode(request)
-    if (data.length > requestBytesMax) {
-      // etcd counts this as a success: only requests that consensus refuses have failed.
-      durations.observe(true, 0)
-      return waiter.onFailed(errors.requestTooLarge)
-    }
-    if (!this.#hasRoomFor(request, data.length)) return this.#refuse(waiter)
-    const isHeld = this.#mustHold(request, data.length)
-    if (isHeld) this.#options.admission?.count(this.#heldBy)
-    this.#pending.add(id, data, waiter, clock.monotonicMs(), durations, isHeld)
-    for (const observer of this.#options.observers) observer.onProposed?.(id)
-    this.#scheduleFlush()
+    return etcdserverpb.InternalRaftRequestCodec.encode(request)
   }
 
   #hasRoomFor(request: etcdserverpb.InternalRaftRequest, sizeBytes: number): boolean {
     const pending = this.#pending
     if (!pending.full && !pending.takesReserve(sizeBytes)) return true
     // Held proposals never crowd out the requests that free space.
-    if (!pending.fullWithoutHeld && costOf(request) === 0) return true
+    if (!pending.fullWithFollowing && costOf(request) === 0) return true
     return pending.count < PROPOSALS_MAX && this.#options.overflow?.fits(COPIES * sizeBytes) === true
   }
 
   get #hasEnoughInFlight(): boolean {
-    return this.#pending.fullWithoutHeld || this.#pending.releasedCount >= IN_FLIGHT_MIN + this.#completedLately
+    return this.#pending.fullWithoutHeld || this.#pending.inFlightCount >= IN_FLIGHT_MIN + this.#completedLately
   }
 
   #refuse(waiter: ProposalWaiter): void {
     const { admission, backlog } = this.#options
     admission?.count((backlog?.() ?? 0) > BACKLOG_ENTRIES ? 'apply_backlog' : 'proposals')
+    this.#hasRefused = true
     waiter.onFailed(errors.tooManyRequests)
   }
 
-  /** Reports whether a request adds data and has to wait: for those in flight, a throttle, or others that wait. */
-  #mustHold(request: etcdserverpb.InternalRaftRequest, sizeBytes: number): boolean {
+  /**
+   * A request that adds data waits for those in flight, a throttle, or others that wait. One that deletes keys follows
+   * the waiting writes of its connection.
+   */
+  #firstStage(request: etcdserverpb.InternalRaftRequest, sizeBytes: number, waiter: ProposalWaiter): FirstStage {
     const pending = this.#pending
-    if (!pending.hasHeld && !this.#hasEnoughInFlight && !this.#throttles.some(isActive)) return false
-    if (costOf(request) === 0) return false
+    if (!pending.hasHeld && !this.#hasEnoughInFlight && !this.#throttles.some(isActive)) return 'unsent'
+    if (costOf(request) === 0) return mayDelete(request) && pending.hasHeldOf(waiter.peer) ? 'following' : 'unsent'
     for (const entry of this.#throttles) entry[1].expect?.(request, sizeBytes)
-    return pending.hasHeld || !this.#admits(pending.releasedBytes + sizeBytes)
+    return pending.hasHeld || !this.#admits(pending.releasedBytes + sizeBytes) ? 'held' : 'unsent'
   }
 
   readonly #admits = (bytes: number): boolean => {
@@ -187,7 +206,8 @@ export class Proposer {
    * They also wait while the backend is far behind, and those that add data while a throttle holds them.
    */
   flush(): void {
-    this.#pending.release(this.#admits)
+    // Deletes may free the space for which the writes before them wait.
+    if (!this.#pending.release(this.#admits) && this.#heldBy !== 'in_flight') this.#pending.releaseFollowing()
     if (!this.#pending.hasUnsent || this.#closed) return
     const { committer, leadership } = this.#options
     if (leadership.leader === NO_MEMBER || committer.overloaded(this.#resume)) return
@@ -226,7 +246,9 @@ export class Proposer {
   }
 
   resolve(id: bigint, outcome: ApplyOutcome): void {
-    if (this.#pending.resolve(id, outcome)) this.#completedLately++
+    if (!this.#pending.resolve(id, outcome)) return
+    this.#completedLately++
+    this.#resolvedId = id
   }
 
   /** Fails requests that have timed out and proposes the waiting ones again. Returns the number of failed ones. */
@@ -236,8 +258,32 @@ export class Proposer {
     this.#tickedMs = nowMs
     for (const [, throttle] of this.#throttles) throttle.tick()
     const expired = this.#pending.expire(nowMs, (startedMs, taken) => causes.of(startedMs, taken))
+    this.#maybeProbe(nowMs)
     this.flush()
     return expired
+  }
+
+  /**
+   * Only the result of a later proposal shows that those in flight are lost. While they keep all others out, a request
+   * that changes nothing is sent after them.
+   */
+  #maybeProbe(nowMs: number): void {
+    const pending = this.#pending
+    if (pending.hasSent && !pending.hasUnsent && this.#resolvedId === this.#tickedId) {
+      if (nowMs - this.#silentSinceMs < PROBE_MS || !(pending.hasHeld || this.#hasRefused)) return
+      const id = this.#options.ids.next()
+      const isPassed = (): boolean => this.#resolvedId > id
+      const requester = {
+        get canceled() {
+          return isPassed()
+        },
+      }
+      const waiter = waiterFor(requester, () => undefined)
+      pending.add(id, this.#encode(id, listAlarmsRequest(), MEMBER), waiter, nowMs)
+    }
+    this.#tickedId = this.#resolvedId
+    this.#silentSinceMs = nowMs
+    this.#hasRefused = false
   }
 
   /** Accepts and proposes nothing more. Pending requests may still be resolved until `failAll`. */
@@ -265,5 +311,8 @@ export class Proposer {
     this.flush()
   }
 }
+
+const mayDelete = ({ deleteRange, txn, leaseRevoke }: etcdserverpb.InternalRaftRequest): boolean =>
+  (deleteRange ?? txn ?? leaseRevoke) !== undefined
 
 const isActive = (entry: readonly [Reason, Throttle]): boolean => entry[1].isActive

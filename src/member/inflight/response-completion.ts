@@ -24,6 +24,10 @@ export class ResponseCompletion implements ProposalWaiter, ResultWaiter<AppliedR
     return this.#waiter.canceled === true
   }
 
+  get peer(): string | undefined {
+    return this.#waiter.peer
+  }
+
   onApplied(outcome: ApplyOutcome): void {
     const { response, reads } = outcome
     if (response === undefined || reads === undefined) this.#waiter.onApplied(outcome)

@@ -141,6 +141,10 @@ class Rejoined implements ProposalWaiter {
     return this.#waiter.canceled === true
   }
 
+  get peer(): string | undefined {
+    return this.#waiter.peer
+  }
+
   onApplied(outcome: ApplyOutcome): void {
     const { response } = outcome
     const chosen = response instanceof TxnResponse ? this.#branches[response.succeeded ? 0 : 1] : undefined

@@ -128,7 +128,7 @@ const PAST_FAULTS = {
           )
           add.apply(this, args)
           restore()
-          if (args[5] !== true) queues.at(-1)!.peek = () => ({ waiter: {} })
+          if ((args[5] ?? 'unsent') === 'unsent') queues.at(-1)!.peek = () => ({ waiter: {} })
         },
     ),
 }

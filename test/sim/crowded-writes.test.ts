@@ -1,0 +1,62 @@
+// More writes at one follower than it keeps in flight: scripted runs of real servers.
+//
+// Runs: computing
+import assert from 'node:assert/strict'
+import { etcdserverpb, messageOf } from '#src/proto/index.js'
+import { KV } from './server/client.js'
+import type { Machine } from './server/machine.js'
+import { type Stage, play } from './server/stage.js'
+
+const PUTS = 2300
+
+async function leaderAndFollower(stage: Stage): Promise<[Machine, Machine]> {
+  const machines = await stage.bootstrap(3)
+  await stage.world.timeline.sleep(3000)
+  const leader = machines.find(({ process }) => process!.server.isLeader)!
+  const follower = machines.find((each) => each !== leader)!
+  await stage.put(follower, 'first')
+  return [leader, follower]
+}
+
+const burst = ({ client }: Stage, at: Machine, patienceMs: number): Promise<unknown> =>
+  Promise.all(
+    Array.from({ length: PUTS }, (_, i) =>
+      client.call(at, KV.put, messageOf(etcdserverpb.PutRequest, { key: Buffer.from(`k/${i}`) }), { patienceMs }),
+    ),
+  )
+
+async function loseBurst(stage: Stage): Promise<void> {
+  const { network, timeline } = stage.world
+  const [leader, follower] = await leaderAndFollower(stage)
+  const link = `${follower.host}>${leader.host}`
+  network.cut.add(link)
+  await burst(stage, follower, 500)
+  for (const socket of [...network.sockets]) if (socket.link === link) socket.reset()
+  await timeline.sleep(50)
+  network.heal()
+  const healedMs = timeline.nowMs
+  await stage.put(follower, 'later')
+  assert(timeline.nowMs - healedMs < 1000, `the put took ${timeline.nowMs - healedMs} ms`)
+  assert.equal(await stage.count(leader, 'k/'), 0)
+}
+
+async function deleteAfterBurst(stage: Stage): Promise<void> {
+  const [, follower] = await leaderAndFollower(stage)
+  stage.world.network.roundTripMs = 200
+  const puts = burst(stage, follower, 5000)
+  await stage.world.timeline.sleep(100)
+  const range = { key: Buffer.from('k/'), rangeEnd: Buffer.from('k0'), prevKv: true }
+  const response = await stage.client.call(follower, KV.deleteRange, messageOf(etcdserverpb.DeleteRangeRequest, range))
+  await puts
+  assert.equal(typeof response === 'string' ? response : response.deleted, PUTS)
+}
+
+const ROOMY = { flags: ['--quorate-memory-limit=1GiB'] }
+const results = new Map([
+  ['a follower serves puts within a second after a reset has lost all in flight', await play(loseBurst, ROOMY)],
+  ['a delete follows the waiting puts of its connection', await play(deleteAfterBurst, ROOMY)],
+])
+
+// Loaded last, as in server.test.ts.
+const { default: t } = await import('tap')
+for (const [name, failures] of results) t.same(failures, [], name)
