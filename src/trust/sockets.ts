@@ -138,8 +138,9 @@ const forOpenssl = (pems: (string | Buffer)[]): (string | Buffer)[] => casOf(pem
  * Returns the context for a handshake with `rejectUnauthorized: false`. It has only the settings named here, and
  * connections with equal ones share it.
  */
-export function trustingContext(options: ServerChecks): SecureContext {
-  const { ca, cert, key, ciphers, minVersion, maxVersion } = trustingOptions(options)
+export const trustingContext = (options: ServerChecks): SecureContext => contextOf(trustingOptions(options))
+
+function contextOf({ ca, cert, key, ciphers, minVersion, maxVersion }: ServerChecks): SecureContext {
   const create = (): SecureContext => createSecureContext({ ca, cert, key, ciphers, minVersion, maxVersion })
   if (Array.isArray(cert) || Array.isArray(key)) return create()
   return contexts.get([cert, key, ciphers, minVersion, maxVersion, ...[ca].flat()], create)
@@ -167,9 +168,9 @@ export function serverRefusal(socket: TLSSocket, options: ServerChecks): Error |
 
 /** Like `tls.connect`. The socket of a refused server is destroyed before what was written to it is sent. */
 export function connectTrusted(options: ServerChecks): TLSSocket {
-  const secureContext = trustingContext(options)
+  const trusting = trustingOptions(options)
   // `serverRefusal` checks the names, so `authorized` need only tell of the chain.
-  const socket = connect({ ...trustingOptions(options), secureContext, checkServerIdentity: () => undefined })
+  const socket = connect({ ...trusting, secureContext: contextOf(trusting), checkServerIdentity: () => undefined })
   // Listeners of 'secureConnect' must not take a refused socket for a trusted one.
   const emit = socket.emit.bind(socket) as (event: string | symbol, ...args: unknown[]) => boolean
   socket.emit = (event: string | symbol, ...args: unknown[]): boolean => {

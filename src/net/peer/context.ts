@@ -14,6 +14,7 @@ import { PEER_LIMITS, peerFrameBytes } from './limits.js'
 import { messageName } from './messages.js'
 import type { KnownEntries, PeerNetworkOptions, TunnelServer } from './options.js'
 import { PeerMetrics } from './peer-metrics.js'
+import { Redials } from './redials.js'
 import type { AcceptedControl } from './tunnel.js'
 
 /** One route to a member. */
@@ -33,6 +34,7 @@ export interface Route {
 export class PeerContext {
   readonly options: PeerNetworkOptions
   readonly metrics: PeerMetrics
+  readonly redials: Redials
   readonly batches = new BatchWriter()
   /** Distinguishes this process from another one with the same member id. */
   readonly incarnationId: bigint
@@ -56,6 +58,7 @@ export class PeerContext {
     this.options = options
     setMaxListeners(0, this.closed.signal)
     this.metrics = new PeerMetrics(options.metrics, options.memberId)
+    this.redials = new Redials(options.clock)
     this.incarnationId = options.random.uint64()
     this.frameBytesMax = peerFrameBytes(options.maxRequestBytes)
     this.queueBytesMax = Math.min(options.queueBytes ?? Infinity, PEER_LIMITS.appendQueueBytes)

@@ -433,7 +433,7 @@ export class Lane implements CallListener<quoratepeer.LaneReply> {
     this.#state = 'waiting'
     if (!wasOpen) this.#routePos++
     if (wasOpen || dropped > 0) this.#drop(dropped)
-    this.#redial = this.#context.options.clock.after(this.#context.jittered(delayMs), () => this.start())
+    this.#redial = this.#context.redials.after(this.#context.jittered(delayMs), this.#route!.url, () => this.start())
     if (!wasOpen) return this.#owner.onFailed(this, this.#route!, reason, this.#ack !== undefined)
     this.#context.options.logger.warn('lost TCP streaming connection with remote peer', {
       'stream-writer-type': this.#kind.name,

@@ -71,7 +71,9 @@ export class EtcdStreamReader {
   start(): void {
     if (!this.#isStopped) return
     this.#isStopped = false
-    this.#dial()
+    // A member whose protocol is not known is tried again by a new start. Before the first, the URL is empty.
+    const waiting = this.#parts.context.redials.now(this.#url, () => this.#dial())
+    if (waiting !== undefined) this.#redial = waiting
   }
 
   /** Closes the stream without a report. Idempotent. */
@@ -189,7 +191,7 @@ export class EtcdStreamReader {
       const fields = { ...this.#fields(), error: reason }
       context.options.logger.warn('lost TCP streaming connection with remote peer', fields)
     } else this.#owner.urls.leave(this.#url)
-    this.#redial = context.options.clock.after(context.jittered(PEER_LIMITS.redialMs), () => this.#dial())
+    this.#redial = context.redials.after(context.jittered(PEER_LIMITS.redialMs), this.#url, () => this.#dial())
     this.#owner.onBroken(this.#kind, reason)
   }
 
