@@ -3,8 +3,8 @@ import { index } from '../../base/index.js'
 import { raftpb } from '../../proto/index.js'
 import { LogRetention } from './log-retention.js'
 
-function retentionOf(count: number): LogRetention {
-  const retention = new LogRetention({ entriesMax: Infinity, bytesMax: 1e9, after: index(0) })
+function retentionOf(count: number, bytesMax = 1e9): LogRetention {
+  const retention = new LogRetention({ entriesMax: Infinity, bytesMax, after: index(0) })
   retention.note(Array.from({ length: count }, (_, i) => Object.assign(new raftpb.Entry(), { index: index(i + 1) })))
   return retention
 }
@@ -14,4 +14,9 @@ t.test('keeps more than a hundred entries only until they are sent', async (t) =
   t.equal(retention.takeDue(false, index(50)), undefined)
   t.equal(retention.takeDue(false, index(400)), 400)
   t.equal(retention.takeDue(false, index(1000)), 900)
+})
+
+t.test('the long tail ends at 5,000 entries, or at its memory', async (t) => {
+  t.equal(retentionOf(6000).takeDue(false, index(6000), 1e9), 1000)
+  t.equal(retentionOf(6000, 1).takeDue(false, index(6000), 200_000), 5000)
 })
