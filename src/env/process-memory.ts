@@ -16,8 +16,11 @@ export interface ProcessMemory {
   residentBytes(): number
   /** Reads `availableBytes` and `source` again: a cgroup's limit can change. */
   readonly refresh?: () => void
-  /** Collects garbage if dead buffers may exceed `bytesMax`. Cheap enough to call often. Absent in a shared process. */
-  readonly boundDeadBuffers?: ((bytesMax: () => number) => void) | undefined
+  /**
+   * Collects garbage if dead buffers may exceed `bytesMax`, or the process grows beyond `residentBytesMax`. Cheap enough
+   * to call often. Absent in a shared process.
+   */
+  readonly boundDeadBuffers?: ((bytesMax: () => number, residentBytesMax: () => number) => void) | undefined
   /**
    * Returns freed memory to the system. Called every `UNUSED_MS`, with the bytes that the server holds on purpose.
    * Absent in a shared process.

@@ -32,7 +32,7 @@ export function processMemory(share = 1): ProcessMemory {
     refresh: () => void (groupBytes = groupLimit()),
     share,
     residentBytes: () => heap.residentBytes(),
-    boundDeadBuffers: share === 1 ? (bytesMax) => deadBuffers.bound(bytesMax) : undefined,
+    boundDeadBuffers: share === 1 ? deadBuffers.bound.bind(deadBuffers) : undefined,
     giveBack: share === 1 ? (heldBytes) => slack.giveBack(heldBytes) : undefined,
   }
 }

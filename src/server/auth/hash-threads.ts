@@ -1,10 +1,11 @@
 // Runs bcrypt on as many threads as the process has processors. Node.js' pool cannot grow, and the log and the store
 // need it too, so it takes only the first hashes. While more wait, worker threads start, and end when they are idle.
+// They take only memory that nobody needs: when others need it, a worker ends after its hash.
 
 import { createRequire } from 'node:module'
 import type { Worker } from 'node:worker_threads'
 import type { Bcrypt } from '../../core/auth/index.js'
-import type { Clock, Logger, Timer, WaitingRoom } from '../../env/index.js'
+import type { Clock, Logger, Timer } from '../../env/index.js'
 
 /** Hashes on the four threads of the pool while no worker runs. Beside workers it takes one. */
 const POOL_HASHES = 2
@@ -26,8 +27,8 @@ interface HashThreadsOptions {
   readonly processors: number
   readonly clock: Clock
   readonly logger: Logger
-  /** Lends the workers' memory. */
-  readonly room: WaitingRoom
+  /** Returns the memory that nobody needs, beside `heldBytes`; negative if the workers have too much. */
+  readonly spareBytes: () => number
 }
 
 export class HashThreads implements Bcrypt {
@@ -39,16 +40,22 @@ export class HashThreads implements Bcrypt {
   #count = 0
   /** False while a worker starts, and for good when one has failed. */
   #mayStart = true
+  #heldBytes = 0
 
   constructor(pool: Bcrypt, options: HashThreadsOptions) {
     this.#pool = pool
     this.#options = options
   }
 
+  get heldBytes(): number {
+    return this.#heldBytes
+  }
+
   threadsFor(hashes: number): number {
-    const { processors, room } = this.#options
+    const { processors, spareBytes } = this.#options
     const threads = Math.min(processors, Math.max(POOL_HASHES, this.#count + 1))
-    if (this.#mayStart && hashes > threads + WAITING_HASHES && this.#count + 1 < processors && room.hasRoom())
+    const wantsWorker = hashes > threads + WAITING_HASHES && this.#count + 1 < processors
+    if (this.#mayStart && wantsWorker && spareBytes() >= WORKER_BYTES)
       this.#start().catch((error: unknown) => this.#onFailure(error))
     return threads
   }
@@ -72,12 +79,12 @@ export class HashThreads implements Bcrypt {
     worker.postMessage(call)
     const result = await answerOf<T>(worker)
     if (result === undefined) this.#count--
+    else if (this.#options.spareBytes() < 0) this.#end(worker)
     else this.#rest(worker)
     return result
   }
 
   async #start(): Promise<void> {
-    const { room } = this.#options
     this.#mayStart = false
     const require = createRequire(import.meta.url)
     const { Worker } = require('node:worker_threads') as typeof import('node:worker_threads')
@@ -86,8 +93,8 @@ export class HashThreads implements Bcrypt {
     const workerData = libraryPath === undefined ? { modulePath: require.resolve('@node-rs/bcrypt') } : { libraryPath }
     const resourceLimits = { codeRangeSizeMb: 16 }
     const worker = new Worker(PROGRAM, { eval: true, workerData, resourceLimits, execArgv: [], env: {} })
-    room.enter(WORKER_BYTES)
-    worker.on('error', (error) => this.#onFailure(error)).once('exit', () => room.leave(WORKER_BYTES))
+    this.#heldBytes += WORKER_BYTES
+    worker.on('error', (error) => this.#onFailure(error)).once('exit', () => (this.#heldBytes -= WORKER_BYTES))
     if ((await answerOf(worker)) === undefined) return
     this.#mayStart = true
     this.#count++
@@ -98,11 +105,15 @@ export class HashThreads implements Bcrypt {
     worker.unref()
     const timer = this.#options.clock.after(IDLE_MS, () => {
       this.#idle.splice(this.#idle.indexOf(idle), 1)
-      this.#count--
-      void worker.terminate()
+      this.#end(worker)
     })
     const idle = { worker, timer }
     this.#idle.push(idle)
+  }
+
+  #end(worker: Worker): void {
+    this.#count--
+    void worker.terminate()
   }
 
   #onFailure(error: unknown): void {

@@ -36,15 +36,18 @@ export async function openLogin(
   const room = waitingRoomFor(env, 'logins')
   return {
     tokens: await openTokens(config, env, authRevision, room),
-    hasher: new BcryptHasher(config.bcryptCost, env.bcrypt ?? (() => loadBcrypt(env, room)), room),
+    hasher: new BcryptHasher(config.bcryptCost, env.bcrypt ?? (() => loadBcrypt(env)), room),
     hashNow: (password) => hashNow(password, config.bcryptCost),
     certificatesNameUsers: config.tls.client.clientCertAuth,
   }
 }
 
-async function loadBcrypt({ clock, logger, machine }: LoginEnvironment, room: WaitingRoom): Promise<Bcrypt> {
+async function loadBcrypt({ clock, logger, machine, memory }: LoginEnvironment): Promise<Bcrypt> {
   const processors = Math.min(machine.processors.usable, Math.ceil(cpuLimit()))
-  return new HashThreads(await import('@node-rs/bcrypt'), { processors, clock, logger, room })
+  const spareBytes = (): number => memory.spareBytes
+  const threads = new HashThreads(await import('@node-rs/bcrypt'), { processors, clock, logger, spareBytes })
+  memory.meterThreads(() => threads.heldBytes)
+  return threads
 }
 
 async function openTokens(

@@ -111,7 +111,9 @@ export class MemoryBudget {
   #shortBalances = 0
   /** Dead buffers may fill the memory that is free, beyond the part of `runtime` for them. */
   readonly #deadBytesMax = (): number => this.garbageBytes * DEAD_PART + Math.max(0, this.freeBytes)
-  readonly #boundGarbage = (): void => this.process.boundDeadBuffers?.(this.#deadBytesMax)
+  /** Half of the free memory stays really free, since holders may take it within a turn. */
+  readonly #residentBytesMax = (): number => this.limitBytes - Math.max(0, this.freeBytes) / 2
+  readonly #boundGarbage = (): void => this.process.boundDeadBuffers?.(this.#deadBytesMax, this.#residentBytesMax)
 
   constructor(config: BudgetConfig, process: ProcessMemory) {
     this.#config = config
@@ -243,6 +245,20 @@ export class MemoryBudget {
     // An index beyond its limit keeps no client out: only a client can make it smaller.
     const excessBytes = Math.max(0, this.heldBy('key_index') - this.indexMax.bytes)
     return usedBytes + spareBytes <= this.#ledger.roomFor(clients, usedBytes + spareBytes) + excessBytes
+  }
+
+  /** Memory that would still be free if clients and their incomplete requests took all they may. Can be negative. */
+  get spareBytes(): number {
+    let spareBytes = this.freeBytes
+    for (const { terms } of [this.accounts.clients, this.accounts.partial_requests])
+      spareBytes -= Math.max(0, terms.ceilingBytes() - Math.max(terms.floorBytes, terms.heldBytes()))
+    return spareBytes
+  }
+
+  /** Counts threads that live on `spareBytes`. They are reported as `connections`, outside the ceiling of those. */
+  meterThreads(heldBytes: () => number): void {
+    this.#ledger.open({ rank: Rank.waits, floorBytes: 0, ceilingBytes: () => Infinity, heldBytes })
+    this.meter('connections', heldBytes, () => 0)
   }
 
   /** Makes room for the tombstones of a request. It frees memory, so it neither waits nor is refused. */
