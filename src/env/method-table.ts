@@ -111,6 +111,8 @@ export interface UnaryMethod<Req, Res> {
    * waiting for it.
    */
   readonly endless?: boolean
+  /** Its responses are rarely large, so a call starts even while its client is behind with reading others. */
+  readonly isMostlySmall?: boolean
   /** Serves everybody: tokens and certificates are not looked at. */
   readonly isPublic?: boolean
   readonly request: Codec<Req>

@@ -40,6 +40,9 @@ export interface ServerContext {
   openCalls: number
   /** Open calls with a stream of responses. */
   openStreams: number
+  /** Large requests that calls keep for as long as they last. They count like streams. */
+  keptBytes: number
+  readonly hasRoomToKeep: () => boolean
 }
 
 /** State shared by all calls of a connection. */
@@ -83,6 +86,7 @@ export abstract class BaseCall implements ServerCall, StreamReader, DeadlineOwne
   /** Status that follows the sources of an ended call. */
   #lastStatus: Status | undefined = undefined
   #heldBytes = 0
+  #keptBytes = 0
 
   /** Set for streams without a natural end: a stopping server does not wait for them. */
   abstract readonly isEndless: boolean
@@ -195,6 +199,18 @@ export abstract class BaseCall implements ServerCall, StreamReader, DeadlineOwne
     return false
   }
 
+  /** Counts the request of a call that may last without limit. False when there is no memory, which ends the call. */
+  protected keepRequest(sizeBytes: number): boolean {
+    if (sizeBytes <= GRPC_LIMITS.largeRequestBytes) return true
+    if (!this.server.hasRoomToKeep()) {
+      this.cut('canceled', grpcText.tooManyStreams)
+      return false
+    }
+    this.#keptBytes = sizeBytes
+    this.server.keptBytes += sizeBytes
+    return true
+  }
+
   /** Decodes a request message; undefined when it is invalid, which ends the call with the reason. */
   protected decode(
     method: Method,
@@ -294,6 +310,7 @@ export abstract class BaseCall implements ServerCall, StreamReader, DeadlineOwne
     this.#lastStatus = undefined
     const { server } = this.#context
     server.openCalls--
+    server.keptBytes -= this.#keptBytes
     if (this.#deadline !== undefined) server.deadlines.remove(this.#deadline)
     if (this.#heldBytes > 0) this.countHeld(0)
     this.reportEnd(status)

@@ -71,6 +71,11 @@ export class MessageReader {
     return this.#gather(bytes, start, end)
   }
 
+  /** Drops the current message, which an idle stream would otherwise keep in memory. */
+  forget(): void {
+    this.bytes = EMPTY_BYTES
+  }
+
   #gather(bytes: Uint8Array, start: number, end: number): boolean {
     if (this.#headBytes < MESSAGE_HEAD_BYTES) {
       while (this.#headBytes < MESSAGE_HEAD_BYTES && start < end) this.#head[this.#headBytes++] = bytes[start++]!

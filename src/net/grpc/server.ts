@@ -52,6 +52,8 @@ class OwnGrpcServer implements GrpcServer {
       partialBytes: 0,
       openCalls: 0,
       openStreams: 0,
+      keptBytes: 0,
+      hasRoomToKeep: () => options.memory?.hasRoomFor('stream') !== false,
     }
   }
 
@@ -64,7 +66,8 @@ class OwnGrpcServer implements GrpcServer {
   }
 
   get connectionBytes(): number {
-    return this.#connections.size * GRPC_LIMITS.connectionBytes + this.#context.openStreams * GRPC_LIMITS.streamBytes
+    const { openStreams, keptBytes } = this.#context
+    return this.#connections.size * GRPC_LIMITS.connectionBytes + openStreams * GRPC_LIMITS.streamBytes + keptBytes
   }
 
   get partialBytes(): number {

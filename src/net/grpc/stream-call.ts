@@ -202,10 +202,14 @@ export class StreamRpc extends BaseCall implements InvokedStream {
 
   /** Handles the reader's current message. Returns its size without compression, or an upper bound. */
   #onMessage(): void {
-    if (this.#isReceived && this.#method.kind === 'server_stream') return
     const { flag, bytes, start, end } = this.#reader
+    this.#reader.forget()
+    if (this.#isReceived && this.#method.kind === 'server_stream') return
     const decoded = this.decode(this.#method, flag, bytes, start, end, grpcText.malformedMessage)
     if (decoded === undefined) return
+    // The invoker keeps it as `onlyRequest`.
+    const isKept = this.#method.kind === 'server_stream' && !this.isEndless
+    if (isKept && !this.keepRequest(decoded.end - decoded.start)) return
     this.#isReceived = true
     this.server.invoker.received(this.#endpoint, this, decoded.message, decoded.end - decoded.start)
     this.#handler?.onMessage(decoded.message)

@@ -38,7 +38,7 @@ export class UnaryRpc extends BaseCall implements InvokedUnary, LargeRequest {
   ) {
     super(stream, request, endpoint, context, deadlineMs)
     this.#endpoint = endpoint
-    stream.isAdmitted = endpoint.method.response.source !== undefined
+    stream.isAdmitted = endpoint.method.response.source !== undefined && endpoint.method.isMostlySmall !== true
   }
 
   get isEndless(): boolean {
@@ -173,6 +173,7 @@ export class UnaryRpc extends BaseCall implements InvokedUnary, LargeRequest {
   #invoke(flag: number, bytes: Uint8Array, start: number, end: number): void {
     const received = this.decode(this.#endpoint.method, flag, bytes, start, end, grpcText.malformedRequest)
     if (received === undefined) return
+    if (this.#endpoint.method.endless === true && !this.keepRequest(received.end - received.start)) return
     this.#bytes = received.bytes
     this.#start = received.start
     this.#end = received.end
