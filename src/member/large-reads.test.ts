@@ -96,6 +96,7 @@ class World {
   readonly random: SeededRandom
   store!: Store
   reads!: Reads
+  wholeBytesMax = Infinity
 
   constructor(seed: number) {
     this.random = seededRandom(seed)
@@ -115,7 +116,16 @@ class World {
   async open(largeReadBytes: number, isSent = false): Promise<this> {
     const store = (this.store = await this.openStore(isSent))
     const permissions = { checkRead: () => undefined }
-    this.reads = new Reads({ store, permissions, metrics: noMetrics, clock: this.clock, largeReadBytes })
+    const whole = { fits: (addedBytes: number) => this.reads.budget.wholeBytes + addedBytes <= this.wholeBytesMax }
+    const largeReadAllowance = { fits: () => true, whole }
+    this.reads = new Reads({
+      store,
+      permissions,
+      metrics: noMetrics,
+      clock: this.clock,
+      largeReadBytes,
+      largeReadAllowance,
+    })
     return this
   }
 
@@ -311,6 +321,7 @@ t.test('responses have the bytes of the model, through writes, compactions, rest
     const { random, clock, backend, clients, expected } = history
     for (let round = 0; round < 3; round++) {
       const { reads, store } = await history.open(random.pick([1, 1_000_000, 50_000_000]), round === 1)
+      history.wholeBytesMax = round === 2 ? 0 : Infinity
       clock.lookMs = random.pick([0, 0.3, 0.3, 3])
       for (let i = 0; i < 70; i++) {
         await history.step()
@@ -324,7 +335,7 @@ t.test('responses have the bytes of the model, through writes, compactions, rest
         if (got.equals(wanted) && encodedSize(client.response!) === got.length) continue
         return void t.fail(`SEED=${seed}, round ${round}: ${client.status?.message ?? 'other bytes'}`)
       }
-      t.same([reads.budget.heldBytes, reads.budget.waiting], [0, 0])
+      t.same([reads.budget.heldBytes, reads.budget.wholeBytes, reads.budget.waiting], [0, 0, 0])
       clients.clear()
       expected.clear()
       // No pin is left: compactions end, although no timer runs that would revoke one.
@@ -417,6 +428,29 @@ t.test('cold lists fetch one after another, so a get does not queue behind all t
   })
   t.same(new Set(lists.map(({ status }) => status)), new Set([undefined]))
   t.ok(most > 1 && most <= 32, `${most} fetches at once`)
+})
+
+t.test('a crowd of gets or compares fetches only the values that have memory, and none is refused', async (t) => {
+  for (const kind of ['get', 'transaction', 'compare']) {
+    const world = await (await new World(1).open(500_000)).fill(40, 200_000)
+    world.wholeBytesMax = 1_000_000
+    world.clock.lookMs = 3
+    const clients = Array.from({ length: 40 }, (_, i) => {
+      const requestRange = make(pb.RangeRequest, { key: bytes(`k${i}`) })
+      if (kind === 'get') return world.range(requestRange)
+      const [client, txn] = [world.client(), new pb.TxnRequest()]
+      if (kind === 'compare')
+        txn.compare = [make(pb.Compare, { key: requestRange.key, target: pb.CompareTarget.VALUE })]
+      else txn.success = [make(pb.RequestOp, { requestRange })]
+      world.reads.txn(txn, ANONYMOUS, client)
+      return client
+    })
+    for (let i = 0; i < 100; i++) await world.turn(0)
+    const fetches = world.backend.held.length
+    t.ok(fetches > 0 && fetches <= 4, `${kind}: ${fetches} fetches at once`)
+    await world.until(() => clients.every(({ isOver }) => isOver))
+    t.same([clients.filter(({ status }) => status !== undefined).length, world.reads.budget.wholeBytes], [0, 0])
+  }
 })
 
 t.test('a canceled call stops before its response has a size', async (t) => {

@@ -31,6 +31,7 @@ import type { LongBarrier } from './inflight/read-barrier.js'
 import type { DiskRoom } from './space-guard.js'
 import type { LoadedState } from './state/load-state.js'
 import type { SnapshotPolicy } from './state/log-snapshots.js'
+import type { ReadAllowance } from './read-budget.js'
 
 export interface MemberOptions {
   readonly name: string
@@ -72,7 +73,7 @@ export interface MemberOptions {
   /** Memory of all large reads together. Default 256 MiB. */
   readonly largeReadBytes?: number | undefined
   /** Lowers `largeReadBytes` while memory is short. */
-  readonly largeReadAllowance?: Allowance | undefined
+  readonly largeReadAllowance?: ReadAllowance | undefined
   /** Memory for writes that wait beyond `memory.proposalBytes`. Without it they are refused. */
   readonly proposalOverflow?: Allowance | undefined
   readonly corruption: CorruptionOptions

@@ -3,6 +3,8 @@
 //
 // A waiting read holds no response, only its call. When there is no memory even for that, the client with the most
 // waiting reads loses one.
+//
+// Small responses pass the queue and are read whole, while they fit beside those that wait for their clients.
 
 import { type Allowance, type Clock, type Timer, WaitingRoom } from '../env/index.js'
 
@@ -17,6 +19,8 @@ export const READ_QUEUE = {
 const CLIENT_SHARE = 0.75
 /** Share of the limit up to which reads get more than they need, to go faster. */
 const SPARE_SHARE = 0.5
+/** Responses up to this size never wait: a waiting call would take about as much memory. */
+const TINY_BYTES = 8 * 1024
 const CHECK_MS = 500
 /** Reads that one check ends; the others follow at the next. */
 const DROPS_PER_CHECK = 4096
@@ -43,10 +47,17 @@ interface QueuedRead {
   readonly sinceMs: number
 }
 
+export interface ReadAllowance extends Allowance {
+  /** Memory of whole responses. It counts `wholeBytes`. */
+  readonly whole?: Allowance
+}
+
 export class ReadBudget {
+  /** Memory of the responses that are being read whole; their readers count it. */
+  wholeBytes = 0
   readonly #clock: Clock
   readonly #bytesMax: number
-  readonly #allowance: Allowance | undefined
+  readonly #allowance: ReadAllowance | undefined
   readonly #held = new Map<LargeRead, number>()
   readonly #heldByClient = new Map<string, number>()
   #heldBytes = 0
@@ -63,7 +74,7 @@ export class ReadBudget {
   /** Timer that runs while reads wait. */
   #timer: Timer | undefined
 
-  constructor(clock: Clock, bytesMax = LARGE_READ_BYTES, allowance?: Allowance) {
+  constructor(clock: Clock, bytesMax = LARGE_READ_BYTES, allowance?: ReadAllowance) {
     this.#clock = clock
     this.#bytesMax = bytesMax
     this.#allowance = allowance
@@ -77,6 +88,11 @@ export class ReadBudget {
 
   get waiting(): number {
     return this.#queue.size
+  }
+
+  /** Reports whether a small response may be in memory as a whole. Otherwise it has to go as a large one. */
+  fitsWhole(sizeBytes: number): boolean {
+    return sizeBytes <= TINY_BYTES || this.#allowance?.whole?.fits(sizeBytes) !== false
   }
 
   /** Calls `onAdmitted` or `onDropped` of `read`, possibly before it returns. It holds `callBytes` while it waits. */

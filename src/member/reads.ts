@@ -10,12 +10,12 @@ import {
   rangeQuery,
 } from '../core/apply/index.js'
 import type { Permissions } from '../core/auth/index.js'
-import type { Allowance, Caller, Clock, LabelledMetrics, Status } from '../env/index.js'
+import type { Caller, Clock, LabelledMetrics, Status } from '../env/index.js'
 import type { RangeQuery, Steps, Store } from '../core/mvcc/index.js'
 import { closeResponse, errors, etcdserverpb } from '../proto/index.js'
 import type { ResultWaiter } from './api.js'
 import { RangeDurations } from './inflight/request-durations.js'
-import { ReadBudget } from './read-budget.js'
+import { type ReadAllowance, ReadBudget } from './read-budget.js'
 import {
   type ReaderParts,
   ResponseReader,
@@ -35,7 +35,7 @@ export interface ReadsOptions {
   /** Memory of all large reads together. Default 256 MiB. */
   readonly largeReadBytes?: number | undefined
   /** Lowers `largeReadBytes` while memory is short. */
-  readonly largeReadAllowance?: Allowance | undefined
+  readonly largeReadAllowance?: ReadAllowance | undefined
 }
 
 /** Permissions are checked in the same turn in which the state to read is fixed. */
@@ -79,7 +79,8 @@ export class Reads {
     }
     const response = new RangeResponse()
     response.header = headerAt(store.revision)
-    if ((this.#tryGet(query, response) ?? Infinity) > SMALL_PAIR_BYTES) {
+    const sizeBytes = this.#tryGet(query, response) ?? Infinity
+    if (sizeBytes > SMALL_PAIR_BYTES || !this.budget.fitsWhole(sizeBytes)) {
       setPairs(response, [])
       return this.#rangeInSteps(query, response, startedMs, waiter)
     }
@@ -188,7 +189,8 @@ export class Reads {
     let sizeBytes = 0
     for (let i = 0; i < reads.length; i++) {
       sizeBytes += this.#tryGet(reads[i]!.query, reads[i]!.into) ?? Infinity
-      if (sizeBytes <= SMALL_READ_BYTES || (reads.length === 1 && sizeBytes < Infinity)) continue
+      const isSmall = sizeBytes <= SMALL_READ_BYTES || (reads.length === 1 && sizeBytes < Infinity)
+      if (isSmall && this.budget.fitsWhole(sizeBytes)) continue
       for (const { into } of reads.slice(0, i + 1)) setPairs(into, [])
       return false
     }

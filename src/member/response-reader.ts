@@ -1,5 +1,6 @@
 // Reads the pairs of one response from a pinned view. A small response gets them at once. A large one only learns their
-// size, reserves memory (read-budget.ts), and gets lazy pairs, which are read as fast as its client takes them.
+// size, reserves memory (read-budget.ts), and gets lazy pairs, which are read as fast as its client takes them. So
+// does a small one while the memory for whole responses is used up.
 //
 //   preparing   counts, ranks, waits in the queue; a failure goes to the waiter
 //   answered    the waiter has the response; a failure ends the generators of its pairs
@@ -31,9 +32,9 @@ import { attachPairs, errors, etcdserverpb, type PairSource, pairTagOf } from '.
 import type { ResultWaiter } from './api.js'
 import type { LargeRead, ReadBudget } from './read-budget.js'
 
-/** Responses with up to this many bytes of pairs never wait for memory. Nor do rankings of this size. */
+/** Responses with up to this many bytes of pairs are small. Rankings of this size never wait for memory. */
 export const SMALL_READ_BYTES = 64 * 1024
-/** The same for a range with one pair. In other responses one pair never waits. */
+/** The same for a range with one pair. In other responses one pair is always small. */
 export const SMALL_PAIR_BYTES = 256 * 1024
 /** Several ranges keep their rankings from sizing to encoding only if each is this small. */
 const KEPT_RANKING_BYTES = 4 * 1024
@@ -80,6 +81,8 @@ export class ResponseReader implements ViewHolder, LargeRead {
   /** Memory for rankings, and the total requested from the budget. */
   #rankingBytes = 0
   #reservedBytes = 0
+  /** Memory of the pairs that are being read at once. */
+  #wholeBytes = 0
   /** Ends the wait in the queue, or for a window. */
   readonly #wakeup = new Wakeup()
   #isWaiting = false
@@ -144,7 +147,11 @@ export class ResponseReader implements ViewHolder, LargeRead {
       yield* read.selectSteps(reads.length === 1 || read.rankingBytes <= KEPT_RANKING_BYTES)
       if (reads.length > 1) yield
     }
-    if (isSmall(reads, pairBytesMax)) {
+    const smallBytes = smallBytesOf(reads, pairBytesMax)
+    if (smallBytes !== undefined && this.#parts.budget.fitsWhole(smallBytes)) {
+      // The rows that are fetched take as much again.
+      this.#wholeBytes = 2 * smallBytes
+      this.#parts.budget.wholeBytes += this.#wholeBytes
       for (const { into } of parts) {
         // Taken from the list, so that its ranking is freed.
         setPairs(into, yield* reads.shift()!.pairSteps())
@@ -152,8 +159,8 @@ export class ResponseReader implements ViewHolder, LargeRead {
       }
       return
     }
-    // A get holds nothing while it waits, so it is never refused.
-    if (reads.length === 1 && reads[0]!.length === 1) this.isRefusable = false
+    // A get or a small read holds nothing while it waits, so it is never refused.
+    if (smallBytes !== undefined || (reads.length === 1 && reads[0]!.length === 1)) this.isRefusable = false
     if (this.#reservedBytes === 0) yield this.#reserve(reads)
     for (const [i, read] of reads.entries()) if (read.length > 0) this.#attach(i, parts[i]!.into, read)
   }
@@ -273,17 +280,20 @@ export class ResponseReader implements ViewHolder, LargeRead {
     this.#stage = 'ended'
     this.#open = undefined
     this.view.release()
+    this.#parts.budget.wholeBytes -= this.#wholeBytes
+    this.#wholeBytes = 0
     if (this.#reservedBytes > 0) this.#parts.budget.release(this)
     this.#wake()
   }
 }
 
-function isSmall(reads: readonly RangeRead[], pairBytesMax: number): boolean {
+/** Returns the size of the pairs; undefined if they make a large response. */
+function smallBytesOf(reads: readonly RangeRead[], pairBytesMax: number): number | undefined {
   let pairs = 0
   let bytes = 0
   for (const { length, sizeBytes } of reads) {
     pairs += length
     bytes += sizeBytes
   }
-  return bytes <= (pairs <= 1 ? pairBytesMax : SMALL_READ_BYTES)
+  return bytes <= (pairs <= 1 ? pairBytesMax : SMALL_READ_BYTES) ? bytes : undefined
 }

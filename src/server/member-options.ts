@@ -56,6 +56,7 @@ export function memberOptions(config: ServerConfig, env: RoomEnvironment, fileBy
     // Requests that are still arriving keep their share of the account.
     proposalOverflow: { fits: (addedBytes) => accounts.partial_requests.fits(addedBytes + shares.partial_requests) },
     largeReadAllowance: {
+      whole: accounts.send_queues,
       fits: (bytes) => accounts.large_reads.fits(bytes),
       waitingRoom: waitingRoomFor(env, 'reads'),
     },

@@ -30,7 +30,12 @@ export function kvService(options: KvOptions): Service {
         response: lazyCodec(methods.rangeStream.response),
         open: (call, caller) => new RangeStream(options, call, caller),
       }),
-      unaryMethod({ ...methods.put, handle: (request, call, caller) => put(member, request, call, caller) }),
+      unaryMethod({
+        ...methods.put,
+        response: lazyCodec(methods.put.response),
+        isMostlySmall: true,
+        handle: (request, call, caller) => put(member, request, call, caller),
+      }),
       unaryMethod({
         ...methods.deleteRange,
         response: lazyCodec(methods.deleteRange.response),

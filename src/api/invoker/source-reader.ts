@@ -19,6 +19,8 @@ const TOO_LONG: Status = { code: Code.internal, message: 'response is longer tha
 const TOO_SHORT: Status = { code: Code.internal, message: 'response is shorter than announced' }
 
 export class SourceReader {
+  /** Set by a sender before it queues the source: however small, it is pulled in turn with the large ones. */
+  isDeferred = false
   /** Size of the message with its prefix. */
   readonly sizeBytes: number
   readonly isInMemory: boolean

@@ -5,7 +5,8 @@ import { SourceReader } from '../../api/invoker/index.js'
 import { HTTP2_LIMITS } from './limits.js'
 
 /** A small source is pulled whatever others hold, so it counts like bytes in memory from the start. */
-export const isSmall = (source: SourceReader): boolean => source.sizeBytes <= HTTP2_LIMITS.smallBytes
+export const isSmall = (source: SourceReader): boolean =>
+  source.sizeBytes <= HTTP2_LIMITS.smallBytes && !source.isDeferred
 const isHeld = (source: SourceReader): boolean => source.isInMemory || isSmall(source)
 
 export class SendQueue {

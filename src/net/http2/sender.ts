@@ -214,6 +214,7 @@ export class Sender implements SourceWriter {
       },
       Uint8Array.from(prefix),
     )
+    reader.isDeferred = !source.isInMemory && this.#total.isShort
     queue.push(reader)
     this.#count(stream, queue)
     this.#makeReady(stream)

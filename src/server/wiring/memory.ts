@@ -67,6 +67,7 @@ export function meterMember(budget: MemoryBudget, member: Member, network: RaftN
   budget.meter('unflushed', () => store.pendingBytes + store.writingBytes)
   budget.meter('page_lists', () => store.aheadBytes)
   budget.meter('large_reads', () => member.largeReads.heldBytes)
+  budget.meter('send_queues', () => member.largeReads.wholeBytes)
   budget.meter('watch_backlogs', () => member.watches.hub.backlogBytes)
   budget.meter('watchers', () => member.watches.hub.watcherBytes)
   budget.meter('proposals', () => member.proposalBytes)

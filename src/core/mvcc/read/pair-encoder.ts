@@ -90,7 +90,9 @@ export class PairEncoder {
   }
 
   #block(sizeBytes: number): LentBytes {
-    return sizeBytes < POOLED_BYTES_MIN ? Buffer.allocUnsafe(sizeBytes) : this.#pool.lend(sizeBytes)
+    // A small response may wait among thousands, each counted by its size.
+    const isOwn = sizeBytes < POOLED_BYTES_MIN || this.#read.sizeBytes <= BLOCK_BYTES / 2
+    return isOwn ? Buffer.allocUnsafe(sizeBytes) : this.#pool.lend(sizeBytes)
   }
 
   #write(blocks: readonly Uint8Array[], offset: number, bytes: Uint8Array, start: number, end: number): void {

@@ -53,7 +53,8 @@ export class PinnedView implements PinHolder {
 
   /** Returns the state at `revision`, for compares. */
   newest(): RevisionView {
-    return new RevisionView(this.#parts.index, this.#parts.log, this.revision, this.#parts.counts)
+    const { index, log, counts } = this.#parts
+    return new RevisionView(index, log, this.revision, counts, log.rows.longFetches)
   }
 
   /** Returns the key index as of `revision`. */

@@ -3,6 +3,9 @@
 import type { Key } from '../../../base/index.js'
 import { type KeyIndex, OPEN_END } from '../keys/key-index.js'
 import { type KeyRecord, KeyState } from '../keys/key-record.js'
+import { CHUNK_BYTES } from '../log/chunk.js'
+import type { FetchQueue } from '../log/fetch-queue.js'
+import { FoundValue } from '../log/found-value.js'
 import type { RevisionLog } from '../log/revision-log.js'
 import type { Steps } from '../slices.js'
 
@@ -11,6 +14,8 @@ const WALK_STEP = 512
 /** A step reads at most this many values, and ends at this size. */
 const VALUES_STEP = 32
 const VALUES_STEP_BYTES = 256 * 1024
+/** Larger steps queue for values that are not in memory. */
+const UNQUEUED_BYTES = 2 * CHUNK_BYTES
 
 /** The revision must stay readable while the view is used: it is the newest one, or the caller has pinned it. */
 export class RevisionView {
@@ -18,9 +23,11 @@ export class RevisionView {
   readonly #index: KeyIndex
   readonly #log: RevisionLog
   readonly #counts: { ranges: number }
+  readonly #queue: FetchQueue | undefined
 
-  /** Each lookup or condition adds one to `counts.ranges`. */
-  constructor(index: KeyIndex, log: RevisionLog, revision: number, counts: { ranges: number }) {
+  /** Each lookup or condition adds one to `counts.ranges`. Views that can be many at once share a `queue`. */
+  constructor(index: KeyIndex, log: RevisionLog, revision: number, counts: { ranges: number }, queue?: FetchQueue) {
+    this.#queue = queue
     this.#counts = counts
     this.#index = index
     this.#log = log
@@ -70,10 +77,22 @@ export class RevisionView {
       skipped = undefined
       const next = this.#index.walk(from, end, VALUES_STEP, visit)
       from = skipped ?? next
-      if (mains.length > 0) verdict = (yield* this.#log.readSteps(mains, subs)).every(test)
+      if (mains.length > 0) verdict = yield* this.#testSteps(mains, subs, bytes, test)
       yield
     }
     return verdict
+  }
+
+  *#testSteps(mains: number[], subs: number[], sizeBytes: number, test: (kv: Uint8Array) => boolean): Steps<boolean> {
+    const log = this.#log
+    const isCold = (main: number, i: number): boolean => !log.isResident(main, subs[i]!, new FoundValue(), false)
+    const place = sizeBytes > UNQUEUED_BYTES && mains.some(isCold) ? this.#queue?.enter() : undefined
+    try {
+      if (place?.ready !== undefined) yield place.ready
+      return (yield* log.readSteps(mains, subs)).every(test)
+    } finally {
+      place?.leave()
+    }
   }
 }
 
