@@ -5,11 +5,12 @@ import { CallFailed, type LocalChannel } from '../invoker/index.js'
 import { type Caller, type Service, type UnaryCall, streamMethod, unaryMethod } from '../../env/index.js'
 import { errors, messageOf, v3electionpb } from '../../proto/index.js'
 import { InnerCalls, respondWith } from './inner-calls.js'
+import { leaderCodec, readLeader } from './leader-response.js'
 import { Observation } from './observe.js'
-import { createdAt, deletion, oldestIn, onlyIf, put, queueOf } from './queue-requests.js'
+import { createdAt, deletion, onlyIf, put, queueOf } from './queue-requests.js'
 import { Participant, type QueueEntry, type LockQueueOptions, openSession } from './lock-queue.js'
 
-const { CampaignResponse, ElectionService, LeaderKey, LeaderResponse } = v3electionpb
+const { CampaignResponse, ElectionService, LeaderKey } = v3electionpb
 const { ProclaimResponse, ResignResponse } = v3electionpb
 const { methods } = ElectionService
 
@@ -30,9 +31,15 @@ export function electionService(options: LockQueueOptions): Service {
       }),
       unaryMethod({
         ...methods.leader,
+        response: leaderCodec,
         handle: (request, call) => respondWith(call, (signal) => leader(channel, request, call, signal)),
       }),
-      streamMethod({ ...methods.observe, endless: true, open: (call) => new Observation(channel, call) }),
+      streamMethod({
+        ...methods.observe,
+        response: leaderCodec,
+        endless: true,
+        open: (call) => new Observation(channel, call),
+      }),
       unaryMethod({
         ...methods.resign,
         handle: (request, call) => respondWith(call, () => resign(new InnerCalls(channel, call), request)),
@@ -92,7 +99,7 @@ async function leader(
   call: UnaryCall<v3electionpb.LeaderResponse>,
   signal: AbortSignal,
 ): Promise<v3electionpb.LeaderResponse> {
-  const { header, kvs } = await new InnerCalls(channel, call).range(oldestIn(queueOf(name)), signal)
-  if (kvs[0] === undefined) throw new CallFailed(errors.electionNoLeader)
-  return messageOf(LeaderResponse, { header, kv: kvs[0] })
+  const response = await readLeader(new InnerCalls(channel, call), queueOf(name), signal)
+  if ((response.kv ?? response.lazyKv) === undefined) throw new CallFailed(errors.electionNoLeader)
+  return response
 }

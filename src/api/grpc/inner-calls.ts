@@ -28,8 +28,12 @@ export class InnerCalls {
   }
 
   /** Retries when a leader change interrupted the read, as clients of etcd do. */
-  async range(request: etcdserverpb.RangeRequest, signal: AbortSignal): Promise<etcdserverpb.RangeResponse> {
-    const options = { origin: this.#origin, caller: this.#reader, signal }
+  async range(
+    request: etcdserverpb.RangeRequest,
+    signal: AbortSignal,
+    takesAsIs?: (response: etcdserverpb.RangeResponse) => boolean,
+  ): Promise<etcdserverpb.RangeResponse> {
+    const options = { origin: this.#origin, caller: this.#reader, signal, takesAsIs }
     for (;;) {
       try {
         return await this.#channel.unary(KVService, KVService.methods.range, request, options)

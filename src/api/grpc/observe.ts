@@ -1,11 +1,13 @@
 // v3electionpb.Election.Observe: streams the announcements of leaders. The first message is that of the current leader;
 // nothing is sent while there is none. A slow reader may miss announcements, but never the newest one.
 
+import { copyBytes } from '../../base/index.js'
 import type { LocalChannel } from '../invoker/index.js'
 import type { StreamCall, StreamHandler } from '../../env/index.js'
 import { etcdserverpb, keyBytesOf, messageOf, modRevisionOf, mvccpb, v3electionpb } from '../../proto/index.js'
 import { InnerCalls } from './inner-calls.js'
-import { type Queue, oldestIn, queueOf, watchAfter } from './queue-requests.js'
+import { readLeader } from './leader-response.js'
+import { type Queue, oldestKeyIn, queueOf, watchAfter } from './queue-requests.js'
 import { isDeletion } from './lock-queue.js'
 
 const { LeaderResponse } = v3electionpb
@@ -46,12 +48,26 @@ export class Observation implements StreamHandler<v3electionpb.LeaderRequest> {
   async #observe(queue: Queue): Promise<void> {
     const { signal } = this.#gone
     while (!signal.aborted) {
-      const { header, kvs } = await this.#calls.range(oldestIn(queue), signal)
-      const first = kvs[0] === undefined ? await this.#firstPut(queue, header) : { header, kv: kvs[0] }
-      if (first === undefined) return
-      await this.#send(first.header, first.kv)
-      if (!(await this.#sendUpdates(keyBytesOf(first.kv), first.header))) return
+      const leader = await this.#sendLeader(queue)
+      if (leader === undefined || !(await this.#sendUpdates(leader.key, leader.header))) return
     }
+  }
+
+  /** Sends the announcement of the current leader, or else of the next. Returns undefined if that was missed. */
+  async #sendLeader(queue: Queue): Promise<{ key: Uint8Array; header: Header } | undefined> {
+    const { signal } = this.#gone
+    const current = await readLeader(this.#calls, queue, signal)
+    const { header, kv, lazyKv } = current
+    if (lazyKv !== undefined) {
+      const keyRequest = Object.assign(oldestKeyIn(queue), { revision: header!.revision })
+      const [{ kvs }] = await Promise.all([this.#calls.range(keyRequest, signal), this.#send(current)])
+      return { key: keyBytesOf(kvs[0]!), header }
+    }
+    const first = kv === undefined ? await this.#firstPut(queue, header) : { header, kv }
+    if (first === undefined) return undefined
+    await this.#send(messageOf(LeaderResponse, first))
+    // A view would keep the value in memory.
+    return { key: copyBytes(keyBytesOf(first.kv)), header: first.header }
   }
 
   /**
@@ -80,15 +96,15 @@ export class Observation implements StreamHandler<v3electionpb.LeaderRequest> {
       for (const event of events) {
         if (isDeletion(event)) return true
         const { kv } = mvccpb.EventCodec.decode(event)
-        if (kv !== undefined) await this.#send(header, kv)
+        if (kv !== undefined) await this.#send(messageOf(LeaderResponse, { header, kv }))
       }
     }
     return false
   }
 
   /** Sends a message, and resolves when the client accepts more. */
-  async #send(header: Header, kv: Uint8Array): Promise<void> {
-    if (this.#call.send(messageOf(LeaderResponse, { header, kv }))) return
+  async #send(response: v3electionpb.LeaderResponse): Promise<void> {
+    if (this.#call.send(response)) return
     await new Promise<void>((resolve) => (this.#onDrain = resolve))
   }
 }

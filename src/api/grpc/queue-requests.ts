@@ -27,8 +27,8 @@ export const keyIn = ({ prefix }: Queue, lease: LeaseId): Uint8Array =>
 export const entry = (queue: Queue, key: Uint8Array, value: Uint8Array, lease: LeaseId): etcdserverpb.TxnRequest =>
   messageOf(TxnRequest, {
     compare: [createdAt(key, 0)],
-    success: [put(key, value, lease), operation({ requestRange: oldestIn(queue) })],
-    failure: [operation({ requestRange: exactly(key) }), operation({ requestRange: oldestIn(queue) })],
+    success: [put(key, value, lease), operation({ requestRange: oldestKeyIn(queue) })],
+    failure: [operation({ requestRange: exactly(key) }), operation({ requestRange: oldestKeyIn(queue) })],
   })
 
 export const onlyIf = (compare: etcdserverpb.Compare, op: etcdserverpb.RequestOp): etcdserverpb.TxnRequest =>
@@ -51,8 +51,12 @@ export function oldestIn({ prefix, end }: Queue): etcdserverpb.RangeRequest {
   return request
 }
 
+/** Leaves out the value, which each waiting call would hold. */
+export const oldestKeyIn = (queue: Queue): etcdserverpb.RangeRequest =>
+  Object.assign(oldestIn(queue), { keysOnly: true })
+
 export function newestBefore(queue: Queue, createRevision: number): etcdserverpb.RangeRequest {
-  const request = oldestIn(queue)
+  const request = oldestKeyIn(queue)
   request.sortOrder = SortOrder.DESCEND
   request.maxCreateRevision = createRevision - 1
   return request

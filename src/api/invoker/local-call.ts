@@ -23,6 +23,8 @@ export interface LocalCallOptions {
   readonly signal?: AbortSignal | undefined
   /** Its end keeps a write from being proposed. Unlike `signal`, it leaves the call open for the result of one that was. */
   readonly requester?: Requester | undefined
+  /** Chooses responses that the caller takes as the service gave them. It must send or close their sources. */
+  readonly takesAsIs?: ((response: never) => boolean) | undefined
   /** Deadline on the clock's monotonic scale. */
   readonly deadlineMs?: number | undefined
 }

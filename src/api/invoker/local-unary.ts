@@ -31,6 +31,7 @@ export class LocalUnary extends LocalCall implements InvokedUnary, LargeOwner {
   readonly #invoker: Invoker
   readonly #endpoint: UnaryEndpoint
   readonly #outcome: UnaryReceiver
+  readonly #takesAsIs: LocalCallOptions['takesAsIs']
   /** The call ends only after its large response has arrived. */
   #large: LargeResponse | undefined = undefined
   #request: unknown = undefined
@@ -45,6 +46,7 @@ export class LocalUnary extends LocalCall implements InvokedUnary, LargeOwner {
   ) {
     super(clock, options)
     this.requester = options.requester
+    this.#takesAsIs = options.takesAsIs
     this.#invoker = invoker
     this.#endpoint = endpoint
     this.#outcome = outcome
@@ -104,6 +106,10 @@ export class LocalUnary extends LocalCall implements InvokedUnary, LargeOwner {
   #deliver(message: unknown): void {
     const { response } = this.#endpoint.method
     const outcome = this.#outcome
+    if (this.#takesAsIs?.(message as never) === true) {
+      this.#succeed()
+      return outcome.resolve(message)
+    }
     const encoding = encodingOf(response, message, outcome.receiveLarge !== undefined)
     this.#invoker.sent(this.#endpoint, this, sizeOfPart(encoding))
     if (encoding instanceof Uint8Array) {
