@@ -1,6 +1,4 @@
 // Members without data join a running cluster by themselves, while clients write and members are killed.
-//
-// Runs: nightly
 import t, { type Test } from 'tap'
 import type { Cluster, ClusterMember } from '../support/cluster.js'
 import { Ledger } from '../support/ledger.js'

@@ -1,7 +1,7 @@
 // A member that keeps etcd's database, on a disk that fails or loses its power at each operation in turn. etcd can
 // start after every crash, and quorate too.
 //
-// Runs: nightly, computing
+// Runs: computing
 import { seedsToRun } from '#support/base.js'
 import { DATABASE, Disk, INTERVAL_MS, KeepingMember, settled } from './kept-member.js'
 

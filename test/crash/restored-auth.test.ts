@@ -4,8 +4,6 @@
 // sets the number of restores, SEED repeats a run's random choices.
 //
 // The members run in this process: a hundred restores take minutes instead of the time of 300 starts of Node.js.
-//
-// Runs: nightly
 import { rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'

@@ -1,7 +1,7 @@
 // Flips one bit in each kind of file of one member of three while clients write, and replaces its data by an old copy:
 // each time the cluster must have three equal members again, and all acknowledged writes.
 //
-// Runs: nightly, long
+// Runs: long
 import { cpSync, existsSync, readFileSync, readdirSync, renameSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'

@@ -1,7 +1,7 @@
 // Compaction, defragmentation and key rotation with a power cut or a full disk at each write. SEEDS sets the number of
 // histories.
 //
-// Runs: nightly, computing
+// Runs: computing
 import t from 'tap'
 import { seedsToRun } from '#support/base.js'
 import { type MachineOptions, SpaceMachine } from './space-machine.js'

@@ -1,6 +1,6 @@
 // The plan of a start over the whole product of disk states, flags, and failures that a step can run into.
 //
-// Runs: nightly, long, computing
+// Runs: long, computing
 import t from 'tap'
 import { FileLocked } from '#src/env/index.js'
 import { foresee } from '#src/server/forecast.js'

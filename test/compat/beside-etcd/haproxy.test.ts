@@ -1,7 +1,5 @@
 // etcd members behind a real HAProxy in `mode http` move to quorate one by one. HAProxy accepts HTTP/2 by default, and
 // forwards it as HTTP/1.1.
-//
-// Runs: nightly
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'

@@ -1,8 +1,6 @@
 // A quorate member in live clusters of real etcd: it joins two others, and each of the three leads while clients
 // continue. The quorate leader is killed and restarted; with 3.7 an etcd leader is too. Members of 3.7 use mutual TLS
 // with allowed names.
-//
-// Runs: nightly
 import t from 'tap'
 import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.js'
 import type { Cluster, ClusterMember } from '../../support/cluster.js'

@@ -2,8 +2,6 @@
 // clients write, watch and hold leases.
 //
 //   VERSIONS=3.5,3.6 node dist-test/test/compat/beside-etcd/move.test.js      other releases of etcd; default 3.7
-//
-// Runs: nightly
 import t, { type Test } from 'tap'
 import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.js'
 import type { Cluster, ClusterMember } from '../../support/cluster.js'

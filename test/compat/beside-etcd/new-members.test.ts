@@ -2,8 +2,6 @@
 // and an old one is removed. First quorate replaces etcd, then etcd quorate.
 //
 //   VERSIONS=3.5,3.6 node dist-test/test/compat/beside-etcd/new-members.test.js   other releases of etcd; default 3.7
-//
-// Runs: nightly
 import t, { type Test } from 'tap'
 import type { Cluster, ClusterMember } from '../../support/cluster.js'
 import { Ledger } from '../../support/ledger.js'

@@ -1,8 +1,6 @@
 // Members that lag further than the log reaches back: a quorate member gets etcd's database, and an etcd member gets
 // quorate's. Each program leads once. An etcd 3.7 member also gets a snapshot instead of requests of etcd 3.5, which
 // would crash it.
-//
-// Runs: nightly
 import { connect, createServer } from 'node:net'
 import t from 'tap'
 import type { Cluster, ClusterMember } from '../../support/cluster.js'

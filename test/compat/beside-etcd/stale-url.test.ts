@@ -1,7 +1,5 @@
 // An etcd member whose listed peer URL is unreachable works, because it dials the others. It must keep working while
 // the members are replaced by quorate, in either order, and `quorate status` must show it.
-//
-// Runs: nightly
 import t from 'tap'
 import type { ClusterState } from '#src/tools/cli/common/status-text.js'
 import type { ClusterMember } from '../../support/cluster.js'

@@ -1,7 +1,5 @@
 // quorate members that can dial nobody serve as long as an etcd member dials them. The check must find that out before
 // the last etcd member is replaced.
-//
-// Runs: nightly
 import t from 'tap'
 import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.js'
 import type { ClusterMember } from '../../support/cluster.js'

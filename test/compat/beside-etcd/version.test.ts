@@ -1,7 +1,5 @@
 // An etcd cluster is replaced by quorate member by member. Meanwhile each program serves the other's peer requests. The
 // cluster keeps its version, so that a rollback to etcd is possible, until the operator raises it.
-//
-// Runs: nightly
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'

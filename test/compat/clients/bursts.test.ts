@@ -1,7 +1,5 @@
 // Bursts of large values reach clients with their default settings, live and from the history, on every way to a member.
 // npm's etcd3 and Python's accept messages of 4 MiB; Go's, here in etcdctl, accepts any.
-//
-// Runs: nightly
 import { Etcd3 } from 'etcd3'
 import { spawnSync } from 'node:child_process'
 import { readFileSync, writeFileSync } from 'node:fs'

@@ -1,7 +1,6 @@
 // quorate's etcdctl and the real one as processes among others. Each runs the same shell script, which prints what its
 // neighbours would see: output, exit codes, what is left of the input, and the state of descriptors and terminal.
 //
-// Runs: nightly
 // Needs: etcd 3.7, etcdctl 3.7, etcdutl 3.7
 import { spawnSync } from 'node:child_process'
 import { symlinkSync, writeFileSync } from 'node:fs'

@@ -1,6 +1,5 @@
 // `make-mirror`, `check`, etcdutl's `hashkv`, and the lists of commands and flags, against the real tools.
 //
-// Runs: nightly
 // Needs: etcd 3.7, etcdctl 3.7, etcdutl 3.7
 import { copyFileSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'

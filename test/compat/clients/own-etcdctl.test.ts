@@ -3,7 +3,6 @@
 // There are two real etcd servers with the same IDs. A command that changes nothing runs twice on the same one. Any
 // other runs on one each, so that the steps after it also compare its effect.
 //
-// Runs: nightly
 // Needs: etcd 3.7, etcdctl 3.7, etcdutl 3.7
 import { execFile } from 'node:child_process'
 import { join } from 'node:path'

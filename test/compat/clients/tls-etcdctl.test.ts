@@ -1,6 +1,4 @@
 // Real etcdctl over TLS: successful sessions, and the same failures as with real etcd.
-//
-// Runs: nightly
 import t from 'tap'
 import { type CommandResult, EtcdctlSession, type EtcdctlVersion, etcdctl } from '../../support/etcdctl.js'
 import { missing } from '../../support/repository.js'

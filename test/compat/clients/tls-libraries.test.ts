@@ -1,6 +1,4 @@
 // Client libraries on every kind of connection: npm etcd3, @grpc/grpc-js, and Python's etcd3 on gRPC's C core.
-//
-// Runs: nightly
 import { Etcd3 } from 'etcd3'
 import { spawnSync } from 'node:child_process'
 import { join } from 'node:path'

@@ -1,7 +1,5 @@
 // curl, nghttp and h2load on every kind of connection: HTTP/1.1, HTTP/2 by prior knowledge and by ALPN, and hand-made
 // gRPC.
-//
-// Runs: nightly
 import { X509Certificate } from 'node:crypto'
 import { copyFileSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'

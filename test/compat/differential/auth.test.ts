@@ -3,7 +3,6 @@
 //
 //   OPERATIONS=20000 SEED=1   number of operations, and first seed
 //
-// Runs: nightly
 // Needs: etcd 3.7
 import t from 'tap'
 import { runSeed, seededRandom } from '#support/base.js'

@@ -4,8 +4,6 @@
 //   LENGTH=1000                     requests of one log
 //   VERSIONS=3.5,3.6,3.7            releases of etcd
 //   SHRINK_SECONDS=60               time limit for shrinking a log with a difference
-//
-// Runs: nightly
 import t from 'tap'
 import { runSeed, seededRandom } from '#support/base.js'
 import { freePort } from '../../support/ports.js'

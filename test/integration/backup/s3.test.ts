@@ -1,7 +1,5 @@
 // An archive in an S3 bucket: its content after failed requests, the sources of credentials, and restores that equal
 // the model.
-//
-// Runs: nightly
 
 import { execFile } from 'node:child_process'
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'

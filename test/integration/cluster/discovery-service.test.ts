@@ -1,6 +1,5 @@
 // Discovery through another cluster, of real etcd and of quorate.
 //
-// Runs: nightly
 // Needs: etcd, etcdctl
 import t from 'tap'
 import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.js'

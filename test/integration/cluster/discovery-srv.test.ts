@@ -1,7 +1,6 @@
 // Discovery by SRV records, for members together with real etcd, and for clients. Everything runs in a separate network
 // namespace.
 //
-// Runs: nightly
 // Needs: etcd, etcdctl
 import { join } from 'node:path'
 import t from 'tap'

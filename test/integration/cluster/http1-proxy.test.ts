@@ -1,6 +1,4 @@
 // Members whose peer URLs lead to a reverse proxy that speaks only HTTP/1.1.
-//
-// Runs: nightly
 import { type RequestListener, createServer, request as plainRequest } from 'node:http'
 import { createServer as createSecureServer, request as secureRequest } from 'node:https'
 import t from 'tap'

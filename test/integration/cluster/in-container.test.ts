@@ -1,6 +1,4 @@
 // `quorate status` and `quorate leave` in a member's own container, where they only have its variables and die with it.
-//
-// Runs: nightly
 import { spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import { writeFileSync } from 'node:fs'

@@ -1,6 +1,4 @@
 // `quorate leave`: members leave gracefully, one after the other and at once, with TLS and authentication.
-//
-// Runs: nightly
 import { writeFileSync } from 'node:fs'
 import { createServer } from 'node:https'
 import type { AddressInfo } from 'node:net'

@@ -1,6 +1,4 @@
 // Members whose listed peer URL is stale: their links, and how they update the list with --initial-cluster-state=auto.
-//
-// Runs: nightly
 import { cpSync } from 'node:fs'
 import t from 'tap'
 import type { EventHistoryBody, LinksBody } from '#src/server/index.js'

@@ -1,7 +1,7 @@
 // Members in the states auto and join stay with their cluster: they never bootstrap a second one, never join a foreign
 // one, and come back when the cluster has removed them (docs/operating/autopilot.md, docs/operating/lost-majority.md).
 //
-// Runs: nightly, long
+// Runs: long
 import { mkdirSync, renameSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'

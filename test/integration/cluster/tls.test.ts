@@ -1,6 +1,4 @@
 // Clusters with TLS between members: with a common CA and allowed names, and with self-signed certificates.
-//
-// Runs: nightly
 import t from 'tap'
 import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.js'
 import type { ClusterMember } from '../../support/cluster.js'

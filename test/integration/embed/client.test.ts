@@ -1,7 +1,5 @@
 // The client behaves the same with real etcd, with quorate in this process, and with quorate by URL: one suite, three
 // subjects, each with three members.
-//
-// Runs: nightly
 import t from 'tap'
 import type { WatchEvent } from '#src/index.js'
 import { waitFor } from '../../support/wait.js'

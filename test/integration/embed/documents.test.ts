@@ -1,8 +1,6 @@
 // Runs every example of the pages about the client and about embedded servers, and that of the README, in a directory
 // where the package is installed, and compiles all of them as strict TypeScript. Where they name etcd's usual address,
 // they get that of a server of their own; nothing else is modified.
-//
-// Runs: nightly
 import { execFile, spawnSync } from 'node:child_process'
 import { existsSync, mkdirSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'

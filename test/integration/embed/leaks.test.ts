@@ -1,6 +1,4 @@
 // Starts and closes many servers, and everything that a client has, which must not leak.
-//
-// Runs: nightly
 import { spawnSync } from 'node:child_process'
 import { join } from 'node:path'
 import t from 'tap'

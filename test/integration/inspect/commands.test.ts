@@ -1,6 +1,4 @@
 // get, put, del, watch, history and top, as a user runs them.
-//
-// Runs: nightly
 import { join } from 'node:path'
 import t from 'tap'
 import { cleanEnvironment } from '../../support/child.js'

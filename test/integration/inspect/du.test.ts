@@ -1,6 +1,4 @@
 // `quorate du` on a member, on its snapshot and on real etcd, and what each user may see of du, history and top.
-//
-// Runs: nightly
 import { truncateSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'

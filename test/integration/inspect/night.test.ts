@@ -1,6 +1,4 @@
 // A night with Kubernetes: one client floods the events, the operator finds and limits it, and then repairs a mistake.
-//
-// Runs: nightly
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'

@@ -1,6 +1,4 @@
 // Kubernetes objects in get, watch and history, and the history of a prefix and of a snapshot file.
-//
-// Runs: nightly
 import { readFileSync, readdirSync, truncateSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'

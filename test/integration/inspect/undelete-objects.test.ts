@@ -1,6 +1,4 @@
 // `quorate undelete` on the histories that Kubernetes leaves behind. Each test has a root of its own.
-//
-// Runs: nightly
 import { join } from 'node:path'
 import t from 'tap'
 import { compressed, framed, inCbor } from '#support/kubernetes.js'

@@ -1,6 +1,4 @@
 // `quorate undelete` with leases, limits, a compaction, a snapshot file, an archive and a writer that races with it.
-//
-// Runs: nightly
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'

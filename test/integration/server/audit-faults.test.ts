@@ -1,7 +1,5 @@
 // The audit log with a full disk, a slow or absent reader, a crash, and bad input. Writes of clients continue
 // throughout.
-//
-// Runs: nightly
 import { once } from 'node:events'
 import { appendFileSync, readdirSync, rmSync, symlinkSync } from 'node:fs'
 import { type Socket, createServer } from 'node:net'

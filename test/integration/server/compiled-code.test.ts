@@ -1,6 +1,4 @@
 // The server's code cache, in a copy of the program: V8 takes it, and nothing that happens to it harms a start.
-//
-// Runs: nightly
 import { execFile } from 'node:child_process'
 import { cpSync, mkdirSync, readFileSync, readdirSync, rmSync, statSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'

@@ -2,8 +2,6 @@
 // the whole state must equal that of etcd. A snapshot then moves it back to etcd; etcd 3.7 continues in place.
 //
 //   OPERATIONS=50000 SEED=7    number of operations, and seed
-//
-// Runs: nightly
 import { cpSync } from 'node:fs'
 import { join } from 'node:path'
 import { verifySync } from '@node-rs/bcrypt'

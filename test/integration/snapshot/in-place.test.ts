@@ -1,7 +1,5 @@
 // One member repeatedly changes its program in place: etcd and quorate use the same data directory, and each continues
 // with all data, votes and acknowledged entries of the other.
-//
-// Runs: nightly
 import t, { type Test } from 'tap'
 import type { Cluster, ClusterMember, StartFlags } from '../../support/cluster.js'
 import { missing } from '../../support/repository.js'

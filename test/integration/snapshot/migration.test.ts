@@ -1,7 +1,5 @@
 // Runs the steps of docs/operating/migration.md with real etcd 3.5 and its tools: migrates a whole cluster to quorate
 // and back, and a single member.
-//
-// Runs: nightly
 import { cpSync, existsSync } from 'node:fs'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'

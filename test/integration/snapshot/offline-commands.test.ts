@@ -1,6 +1,4 @@
 // Commands on the data directory of a stopped member leave its store as it is, so that its release still opens it.
-//
-// Runs: nightly
 import { spawnSync } from 'node:child_process'
 import { readFileSync, readdirSync, renameSync } from 'node:fs'
 import { join } from 'node:path'

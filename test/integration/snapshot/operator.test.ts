@@ -1,7 +1,5 @@
 // Disaster recovery with real tools: a cluster with TLS for clients and peers loses the data of all members, is
 // restored from a snapshot by docs/operating/snapshots.md, and continues.
-//
-// Runs: nightly
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
 import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.js'

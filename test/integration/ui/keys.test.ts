@@ -1,7 +1,5 @@
 // The three views in a real browser: 100,000 keys, addresses, the search, hostile names, and a user with narrow
 // permissions. With SCREENSHOTS=DIRECTORY it saves pictures.
-//
-// Runs: nightly
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
