@@ -14,6 +14,8 @@ class Call {
   readonly via
   bufferedBytes = 0
   isCatchingUp = false
+  /** Whether the invoker would pass the call to its service. */
+  isExecuted = true
   status: Status | undefined
 
   constructor(fields: Record<string, string> = GO, via?: 'gateway' | 'process') {
@@ -42,7 +44,7 @@ function setUp() {
   })
   const unary = (method: string, request: object, call = new Call()): Call => {
     const path = method.includes('/') ? method : `etcdserverpb/${method}`
-    redirector.refuses(info(path), request, call as unknown as InvokedUnary)
+    call.isExecuted = !redirector.refuses(info(path), request, call as unknown as InvokedUnary)
     return call
   }
   const stream = (service: string, call = new Call()): Call => {
@@ -73,6 +75,7 @@ t.test('of the calls that wait, only those are redirected that may be executed t
     unary('LeaseGrant', new LeaseGrantRequest()),
     unary('Range', new RangeRequest(), new Call({})),
   ]
+  t.ok(calls.every(({ isExecuted }) => isExecuted))
   await isolate()
   t.same(areRedirected(calls), [true, true, false, false, false])
 })
@@ -83,6 +86,7 @@ t.test('a new call is refused after a pause, and none once the quorum is back', 
   const put = unary('Put', new PutRequest())
   member.isIsolated = false
   const later = unary('Put', new PutRequest())
+  t.same([put.isExecuted, later.isExecuted], [false, true], 'a write that the client will repeat is not executed')
   await clock.advance(59)
   t.notOk(put.canceled)
   await clock.advance(1000)
@@ -109,6 +113,7 @@ t.test('calls that need no quorum, and those of other clients, are left alone', 
   ]
   await clock.advance(5000)
   t.notOk(calls.some(({ canceled }) => canceled))
+  t.ok(calls.every(({ isExecuted }) => isExecuted))
 })
 
 t.test('a stream ends once it has sent the history, and later ones stay for up to a second', async (t) => {

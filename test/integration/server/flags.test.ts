@@ -83,8 +83,8 @@ t.test('logs the lines of a start and a stop in order', async (t) => {
 
 t.test('commits the store at the configured interval', async (t) => {
   const workbench = new Workbench(t)
-  const start = async (limit: number) => {
-    const flags = ['--backend-batch-interval=1h', `--backend-batch-limit=${limit}`]
+  const start = async (limit: number, interval = '1h') => {
+    const flags = [`--backend-batch-interval=${interval}`, `--backend-batch-limit=${limit}`]
     const server = await workbench.start('quorate', { flags })
     const client = workbench.own(new GrpcClient(server.endpoint))
     const name = 'etcd_disk_backend_commit_duration_seconds_count'
@@ -99,6 +99,14 @@ t.test('commits the store at the configured interval', async (t) => {
   }
   const lazy = await start(1_000_000)
   for (let i = 0; i < 20; i++) await lazy.put()
+  // Longer than the default, at which the lazy member would commit in each round too.
+  const timed = await start(1_000_000, '3s')
+  for (let round = 0; round < 3; round++) {
+    const before = await timed.commits()
+    await lazy.put()
+    await timed.put()
+    await waitFor('a commit at the end of the interval', async () => (await timed.commits()) > before)
+  }
   t.ok((await lazy.commits()) <= 1, 'hardly ever')
 })
 
