@@ -15,7 +15,7 @@ export default {
     'scripts/coverage/record.cjs',
     'scripts/executable/start.cjs',
     'scripts/mutants/trial.mjs',
-    'scripts/test/{current-tap.mjs,executable.mjs,no-async-hooks.cjs}',
+    'scripts/test/{current-tap.mjs,executable.mjs,no-async-hooks.cjs,quick-start.cjs}',
     'test/integration/embed/{rounds,client-rounds}.ts',
     'test/support/own-etcdctl-thread.ts',
     'test/stress/floods/attacker.ts',

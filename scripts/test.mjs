@@ -7,7 +7,7 @@
 //   node scripts/test.mjs --suite unit,sim   only these suites, without lint
 //   node scripts/test.mjs mvcc/key-index     only files whose path contains one of the words, without lint
 //   --without patroni,ui                     leaves these suites out; `quick` stands for the files of --quick
-//   --package                                starts the npm package on this Node.js, as --quick does, not the executable
+//   --package                                uses only this Node.js and the npm package, as --quick does, not the executable
 //   --forbid-skips                           counts each skipped test as failed, for example when a tool is missing
 //
 // The suite `unit` is every src/**/*.test.ts. The others are directories below test/, such as `sim`, `compat` or its
@@ -21,10 +21,11 @@
 // idle processor time with lint and the files that only compute, at a low priority.
 import { availableParallelism } from 'node:os'
 import { parseArgs } from 'node:util'
-import { build, buildExecutable } from './test/build.mjs'
+import { build, buildExecutable, hasExecutable } from './test/build.mjs'
 import { changedFiles, concernedTests } from './test/changes.mjs'
 import { cpuSecondsOfEnded } from './test/cpu.mjs'
 import { lint } from './test/lint.mjs'
+import { pinnedNode } from './test/pinned-node.mjs'
 import { Report } from './test/report.mjs'
 import { Runner } from './test/run-files.mjs'
 import { batchesOf, isAlone, isComputing, isInGate, isQuick, isShared, missingFor, testFiles } from './test/suites.mjs'
@@ -61,7 +62,9 @@ for (const file of wantedFiles()) {
   else missing.push(reason)
 }
 const mayStartServers = runnable.some((file) => file.suite !== 'unit' && !isComputing(file))
-const executable = mayStartServers && !values.quick && !values.package ? buildExecutable() : undefined
+const usesExecutable = !values.quick && !values.package && hasExecutable()
+const executable = usesExecutable && mayStartServers ? buildExecutable() : undefined
+const computingNode = usesExecutable && runnable.some(isComputing) ? pinnedNode() : undefined
 if (mayStartServers) console.log(`tests start ${executable ?? `the package on Node.js ${process.versions.node}`}`)
 // The builds must not count for the first file.
 cpuSecondsOfEnded()
@@ -104,6 +107,7 @@ async function runBatch(files) {
   const runner = new Runner({
     timeoutMs,
     isBackground: files.every(isBackground),
+    node: files.every(isComputing) ? computingNode : undefined,
     env: { TEST_EXECUTABLE: executable },
   })
   for (const file of files) {
@@ -113,5 +117,5 @@ async function runBatch(files) {
 }
 
 async function runLint() {
-  report.addCheck('lint', await lint(changed, { isBackground: isWhole }))
+  report.addCheck('lint', await lint(changed, { isBackground: isWhole, node: computingNode }))
 }

@@ -5,10 +5,14 @@ import { ARCHITECTURES } from '../executable/inputs.mjs'
 
 export const build = () => mustRun('build failed', 'scripts/build.mjs')
 
-/** Builds the executable from the bundle, and returns its path; undefined on a platform that has none. */
-export function buildExecutable() {
+/** Reports whether there is an executable for this platform. */
+export function hasExecutable() {
   const hasGlibc = process.platform === 'linux' && 'glibcVersionRuntime' in process.report.getReport().header
-  if (!hasGlibc || !ARCHITECTURES.includes(process.arch)) return undefined
+  return hasGlibc && ARCHITECTURES.includes(process.arch)
+}
+
+/** Builds the executable from the bundle, and returns its path. */
+export function buildExecutable() {
   const path = join(root, 'dist-test/executable/quorate')
   mustRun('the executable was not built; --package runs the tests without it', 'scripts/test/executable.mjs', path)
   return path

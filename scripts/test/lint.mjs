@@ -10,7 +10,7 @@ import { root } from './suites.mjs'
 const CACHE = join(root, 'node_modules/.cache/eslint')
 
 /** Checks `files`, by default all, and resolves with the number of failed checks and their times. Each prints its findings. */
-export async function lint(files, { isBackground }) {
+export async function lint(files, { isBackground, node: [node, ...flags] = [process.execPath] }) {
   const cache = files === undefined ? [] : ['--cache', '--cache-location', CACHE]
   const sources = files?.filter((name) => /\.(?:ts|js|mjs)$/.test(name))
   const checks = [
@@ -23,7 +23,7 @@ export async function lint(files, { isBackground }) {
   const startedMs = performance.now()
   let [failed, cpuSeconds] = [0, 0]
   for (const [program, ...args] of checks) {
-    const child = spawn(process.execPath, [join(root, 'node_modules', program), ...args], {
+    const child = spawn(node, [...flags, join(root, 'node_modules', program), ...args], {
       cwd: root,
       stdio: 'inherit',
     })

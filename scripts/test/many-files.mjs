@@ -25,12 +25,20 @@ async function runFile(path, timeoutMs) {
   // A failed import counts as a failed test.
   current = new Test({ name: path, timeout: timeoutMs, cb: () => import(pathToFileURL(path).href) })
   current.on('data', (chunk) => (output += chunk))
-  await new Promise((resolve) => current.runMain(resolve))
-  current.setTimeout(0)
-  // tap no longer listens: without a listener the process would end, and the results with it.
-  const onError = (error) => (output += `not ok - thrown after the last test: ${error?.stack ?? error}\n`)
+  let [when, hasThrown, end] = ['in a test', false, undefined]
+  // Without a listener the process would end, and the results with it. The test that threw may never end.
+  const onError = (error) => {
+    output += `\nnot ok - thrown ${when}: ${error?.stack ?? error}\n`
+    hasThrown = true
+    end()
+  }
   process.on('uncaughtException', onError)
-  const left = await leftOpen(before.open)
+  await new Promise((resolve) => current.runMain((end = resolve)))
+  current.setTimeout(0)
+  when = 'after the last test'
+  // Node.js reports an unhandled rejection only at the end of a turn.
+  await new Promise(setImmediate)
+  const left = hasThrown ? [] : await leftOpen(before.open)
   process.off('uncaughtException', onError)
   if (left.length > 0) output += `not ok - still open after the last test: ${left.join(', ')}\n`
   process.env = before.env

@@ -5,6 +5,7 @@ import { constants, getPriority, setPriority } from 'node:os'
 import { fileURLToPath } from 'node:url'
 import { readTap } from '../tap-results.mjs'
 import { cpuSecondsOf, cpuSecondsOfEnded } from './cpu.mjs'
+import { withSourcePositions } from './source-positions.mjs'
 import { root } from './suites.mjs'
 
 /** Ends a file that hangs. No test comes near it, even on a slow machine. */
@@ -16,10 +17,11 @@ const TAP_GRACE_MS = 10_000
 const EXIT_GRACE_MS = 60_000
 const OUTPUT_GRACE_MS = 1000
 
+const pathOf = (name) => fileURLToPath(new URL(name, import.meta.url))
+const PRELOADS = ['no-async-hooks.cjs', 'quick-start.cjs'].flatMap((name) => ['--require', pathOf(name)])
 /** Other files keep all processors busy, so threads that help the collector would only add work. */
-const NODE_FLAGS = ['--enable-source-maps', '--single-threaded-gc']
-const MANY_FILES = fileURLToPath(new URL('many-files.mjs', import.meta.url))
-const NO_ASYNC_HOOKS = fileURLToPath(new URL('no-async-hooks.cjs', import.meta.url))
+const NODE_FLAGS = ['--single-threaded-gc', ...PRELOADS]
+const MANY_FILES = pathOf('many-files.mjs')
 
 /** Gives a child that has just been spawned a tenth of the weight of other processes. */
 export function putInBackground(child) {
@@ -31,17 +33,25 @@ export function putInBackground(child) {
 export class Runner {
   #timeoutMs
   #isBackground
+  #node
   #options
   #shared
 
-  /** `env` is added to the environment of the tests. */
+  /** `env` is added to the environment of the tests. `node`, a program and its flags, runs unshared files. */
   constructor({
     isBackground = false,
     timeoutMs = isBackground ? BACKGROUND_TIMEOUT_MS : FILE_TIMEOUT_MS,
     env = {},
+    node = [process.execPath],
   } = {}) {
     this.#isBackground = isBackground
-    this.#options = { cwd: root, env: { TAP_TIMEOUT: String(timeoutMs / 1000), ...process.env, ...env } }
+    this.#node = node
+    // quick-start.cjs restores the name.
+    const { NODE_EXTRA_CA_CERTS: TEST_EXTRA_CA_CERTS, ...inherited } = process.env
+    this.#options = {
+      cwd: root,
+      env: { TAP_TIMEOUT: String(timeoutMs / 1000), TEST_EXTRA_CA_CERTS, ...inherited, ...env },
+    }
     this.#timeoutMs = timeoutMs
   }
 
@@ -55,7 +65,8 @@ export class Runner {
     // A failure may be caused by state that earlier files left behind.
     if (counts.failed > 0) await this.close()
     const seconds = (performance.now() - started) / 1000
-    return { file, counts, output, skipped: results.skipped, seconds, cpuSeconds }
+    const shown = counts.failed > 0 ? withSourcePositions(output) : output
+    return { file, counts, output: shown, skipped: results.skipped, seconds, cpuSeconds }
   }
 
   /** Resolves once the shared process has exited. */
@@ -71,7 +82,8 @@ export class Runner {
   }
 
   async #runAlone(path) {
-    const child = spawn(process.execPath, [...NODE_FLAGS, '--require', NO_ASYNC_HOOKS, path], {
+    const [program, ...flags] = this.#node
+    const child = spawn(program, [...flags, ...NODE_FLAGS, path], {
       ...this.#options,
       stdio: ['ignore', 'pipe', 'pipe'],
     })

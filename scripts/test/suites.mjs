@@ -72,8 +72,8 @@ function batchOf(file) {
 export function batchesOf(files) {
   const batches = new Map()
   for (const file of files) batches.set(batchOf(file), [...(batches.get(batchOf(file)) ?? []), file])
-  const rank = (batch) => (batch.some(isLong) ? Infinity : batch.length)
-  return [...batches.values()].sort((a, b) => rank(b) - rank(a) || 0)
+  const longIn = (batch) => batch.filter(isLong).length
+  return [...batches.values()].sort((a, b) => longIn(b) - longIn(a) || b.length - a.length)
 }
 
 /** Returns the reason why no test of a file can run here; undefined when they can. */

@@ -38,6 +38,30 @@ const FILES: Record<string, [lines: string, passed: number, failed: number, expe
     1,
     /not ok - thrown after the last test: Error: late/,
   ],
+  'that throws in a timer': [
+    "t.test('waits', () => new Promise(() => setTimeout(() => { throw new Error('stray') })))",
+    0,
+    1,
+    /thrown in a test: Error: stray/,
+  ],
+  'with an unhandled rejection': [
+    "t.test('waits', () => new Promise(() => void Promise.reject(new Error('stray'))))",
+    0,
+    1,
+    /thrown in a test: Error: stray/,
+  ],
+  'that fails in compiled code': [
+    `import { within } from '${new URL('wait.js', import.meta.url).href}'\nt.test('waits', () => within('it', 1, new Promise(() => {})))`,
+    0,
+    1,
+    /test.support.wait\.ts:\d+:\d+/,
+  ],
+  'that rejects in its last step': [
+    "t.test('ends', async () => void Promise.reject(new Error('stray')))",
+    1,
+    1,
+    /Error: stray/,
+  ],
   'that leaves a server open': [
     `import { createServer } from 'node:net'\nawait new Promise((resolve) => createServer().listen(0, '127.0.0.1', resolve))\n${GOOD}`,
     1,

@@ -10,6 +10,7 @@ import { Workbench } from './workbench.js'
 const workbench = new Workbench(t)
 const urlOf = (path: string): string => JSON.stringify(new URL(path, import.meta.url).href)
 const ENV = { PATH: process.env['PATH'] }
+const PINNED_NODE = "export const pinnedNode = () => [process.execPath, '--title=pinned']"
 
 /** Bodies of a test. Without tap, which takes a second to load, they print their own results. */
 const PASSES = "console.log('ok 1 - fine')"
@@ -33,6 +34,7 @@ const run = (files: Record<string, string>, env = {}, command = ['test.mjs', '.t
   const root = workbench.directory()
   cpSync(join(repositoryRoot, 'scripts'), join(root, 'scripts'), { recursive: true })
   for (const name of ['build', 'test/executable']) writeFileSync(join(root, `scripts/${name}.mjs`), '')
+  writeFileSync(join(root, 'scripts/test/pinned-node.mjs'), PINNED_NODE)
   writeFileSync(join(root, 'package.json'), '{ "type": "module" }')
   symlinkSync(join(repositoryRoot, 'node_modules'), join(root, 'node_modules'))
   const pathOf = (name: string): string =>
@@ -84,6 +86,16 @@ t.test('the gate starts the executable, and the quick tests the package', async 
     run({ 'integration/smoke/a': body }, {}, ['test.mjs', ...flags, '.js']).stdout
   if (process.platform === 'linux') t.match(outputOf('--gate'), /note: .*executable.quorate$/m)
   for (const flag of ['--quick', '--package']) t.match(outputOf(flag), /note: .*quorate\.js$/m)
+})
+
+t.test("files that only compute run on the executable's Node.js, unless the package is tested", async (t) => {
+  const body = `console.log('# note: ' + process.title); ${PASSES}`
+  const pinnedWith = (...flags: string[]) =>
+    run({ 'sim/fine': body, 'crash/b': body }, {}, ['test.mjs', ...flags, '.js']).stdout.match(
+      /\w+(?=\.test.*\n.*note: pinned)/g,
+    )
+  if (process.platform === 'linux') t.same(pinnedWith(), ['fine'])
+  t.equal(pinnedWith('--package'), null)
 })
 
 t.test('SEED chooses other seeds, and is part of the command that replays a failure', async (t) => {
