@@ -1,7 +1,8 @@
 // Machines for the examples of the documents: each has its own network, processes and files, and root can do everything
-// that a page describes. Written files are in memory and vanish with the machine.
+// that a page describes. Written files, except for caches, are in memory and vanish with the machine.
 import { spawnSync } from 'node:child_process'
 import { copyFileSync, readFileSync, rmSync, writeFileSync, readdirSync } from 'node:fs'
+import { homedir } from 'node:os'
 import { join } from 'node:path'
 import { Child, cleanEnvironment } from '../support/child.js'
 import { findTool, missing, repositoryRoot } from '../support/repository.js'
@@ -116,6 +117,8 @@ ln -sf ${repositoryRoot}/bin/quorate.js quorate`)
       env: {
         ...cleanEnvironment(),
         HOME,
+        // The host's code cache. Without one, each start of quorate compiles it.
+        XDG_CACHE_HOME: join(homedir(), '.cache'),
         PATH: `/usr/local/bin:${process.env['PATH'] ?? ''}`,
         ETCDCTL_API: '3',
         // The defaults are for a machine without other load. A login must finish within the dial timeout.

@@ -24,16 +24,27 @@ export function linkNamed(workbench: Workbench, name: string): string {
 /** Runs commands that end by themselves, one at a time. */
 export class ProgramThread {
   readonly #worker: Worker
+  /** Rejects once the thread has crashed, and so do all later commands. */
+  #last: Promise<unknown> = Promise.resolve()
 
   constructor(name: string) {
     const options = { workerData: name, env: cleanEnvironment() }
     this.#worker = new Worker(new URL('own-etcdctl-thread.js', import.meta.url), options)
+    // Only a running command keeps the process alive.
+    this.#worker.unref()
   }
 
   /** Standard input and output are Latin-1, one character for each byte. */
   async run(invocation: Invocation): Promise<CommandResult> {
-    this.#worker.postMessage(invocation)
-    return ((await once(this.#worker, 'message')) as [CommandResult])[0]
+    const result = this.#last.then(async () => {
+      this.#worker.ref()
+      this.#worker.postMessage(invocation)
+      const [answer] = (await once(this.#worker, 'message')) as [CommandResult]
+      this.#worker.unref()
+      return answer
+    })
+    this.#last = result
+    return result
   }
 
   async close(): Promise<void> {

@@ -3,7 +3,7 @@ import { join } from 'node:path'
 import { type ConnectOptions, type EtcdClient, connect } from '#src/connect.js'
 import { type Child, cleanEnvironment } from '../../support/child.js'
 import type { CommandResult } from '../../support/etcdctl.js'
-import { quorateCommand } from '../../support/quorate-command.js'
+import { frequentCommand } from '../../support/quorate-command.js'
 import { repositoryRoot } from '../../support/repository.js'
 import { onTerminal } from '../../support/terminal.js'
 import type { Workbench } from '../../support/workbench.js'
@@ -34,7 +34,7 @@ export class Operator {
   }
 
   attempt(...args: readonly string[]): Promise<CommandResult> {
-    return quorateCommand(this.#workbench, args, this.#env)
+    return frequentCommand(this.#workbench, args, this.#env)
   }
 
   /** Returns the output of a command that must succeed. */

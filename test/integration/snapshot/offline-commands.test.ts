@@ -8,7 +8,7 @@ import { EMPTY_BYTES } from '#src/base/index.js'
 import { BUCKETS } from '#src/env/index.js'
 import { LevelBackend } from '#src/storage/leveldb/index.js'
 import { keysFlag } from '../encryption/secrets.js'
-import { quorateCommand } from '../../support/quorate-command.js'
+import { frequentCommand } from '../../support/quorate-command.js'
 import { missing, repositoryRoot } from '../../support/repository.js'
 import { Workbench } from '../../support/workbench.js'
 import { buildRelease, cannotBuild } from '../upgrade/build-release.js'
@@ -52,7 +52,7 @@ const runAll = async (workbench: Workbench, dataDir: string): Promise<Record<str
     decrypt: ['decrypt', dataDir, join(out, 'plain'), '--data-dir', dataDir, keysFlag(out, 'a')],
   }
   const codes: Record<string, number | null> = {}
-  for (const [name, args] of Object.entries(commands)) codes[name] = (await quorateCommand(workbench, args)).code
+  for (const [name, args] of Object.entries(commands)) codes[name] = (await frequentCommand(workbench, args)).code
   return codes
 }
 

@@ -17,6 +17,7 @@ import {
 } from '../../support/messages.js'
 import { freePort } from '../../support/ports.js'
 import { missingReference, ReferenceEtcd } from '../../support/reference-etcd.js'
+import { cleanEnvironment } from '../../support/child.js'
 import { findTool } from '../../support/repository.js'
 import type { Server } from '../../support/server.js'
 import { HANG_MS, waitFor } from '../../support/wait.js'
@@ -32,7 +33,7 @@ const OTHER_USER = 4242
 const run = promisify(execFile)
 const skip = missingReference('3.4') || missingReference('3.5')
 
-const quorate = (...args: string[]) => run(...programWith(args), { env: { PATH: process.env.PATH } })
+const quorate = (...args: string[]) => run(...programWith(args), { env: cleanEnvironment() })
 
 /** Returns how `command` ended. */
 const failureOf = async (command: Promise<unknown>): Promise<{ code: number; stderr: string }> =>
