@@ -45,7 +45,8 @@ build() {
     export GOFLAGS=-mod=mod
     go mod init reference
     go get "go.etcd.io/etcd/server/v3@$module" "go.etcd.io/etcd/etcdctl/v3@$module" "go.etcd.io/etcd/etcdutl/v3@$module"
-    for name in etcdutl etcdctl server; do go build -o "$work/$name" "go.etcd.io/etcd/$name/v3"; done
+    # -w leaves out the tables for debuggers, which take much of the linker's time.
+    for name in etcdutl etcdctl server; do go build -ldflags=-w -o "$work/$name" "go.etcd.io/etcd/$name/v3"; done
   ) || { echo "reference-etcd: building etcd $version failed" >&2; return 1; }
   mv "$work/etcdctl" "$work/etcdutl" "$dir"
   mv "$work/server" "$dir/etcd"
