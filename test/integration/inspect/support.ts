@@ -3,7 +3,7 @@ import { join } from 'node:path'
 import { type ConnectOptions, type EtcdClient, connect } from '#src/connect.js'
 import { type Child, cleanEnvironment } from '../../support/child.js'
 import type { CommandResult } from '../../support/etcdctl.js'
-import { frequentCommand } from '../../support/quorate-command.js'
+import { frequentCommand, quorateCommand } from '../../support/quorate-command.js'
 import { repositoryRoot } from '../../support/repository.js'
 import { onTerminal } from '../../support/terminal.js'
 import type { Workbench } from '../../support/workbench.js'
@@ -34,7 +34,9 @@ export class Operator {
   }
 
   attempt(...args: readonly string[]): Promise<CommandResult> {
-    return frequentCommand(this.#workbench, args, this.#env)
+    // These two show the last seconds, and the start of the thread would delay them.
+    const run = args[0] === 'top' || args[0] === 'status' ? quorateCommand : frequentCommand
+    return run(this.#workbench, args, this.#env)
   }
 
   /** Returns the output of a command that must succeed. */
