@@ -353,6 +353,28 @@ t.test(
   },
 )
 
+t.test('a batch waits for a quorum if it has renewed any of its leases', async (t) => {
+  const kinds = { live: id(1n), expired: id(2n), unknown: id(3n) }
+  const names = ['live', 'expired', 'unknown'] as const
+  for (const batch of names.flatMap((first) => names.map((second) => [first, second]))) {
+    const { clock, host, leases, lessor, rows } = setup()
+    lessor.grant(kinds.expired, 2, 0, rows)
+    clock.skip(3000)
+    host.isConfirmed = false
+    const answers: number[][] = []
+    leases.batchHere(
+      messageOf(quoratepeer.LeaseBatchRequest, { ids: batch.map((name) => kinds[name]), renews: true }),
+      {
+        onResult: ({ grantedTtls }) => answers.push(grantedTtls),
+        onFailed: ({ message }) => t.fail(message),
+      },
+    )
+    t.equal(answers.length, batch.includes('live') ? 0 : 1, batch.join(' and '))
+    for (const waiter of host.confirmations) waiter.onReady()
+    t.same(answers, [batch.map((name) => (name === 'live' ? 10 : 0))])
+  }
+})
+
 t.test('lists beyond 64 wait, and none is made for a caller that has gone', async (t) => {
   const { clock, host, leases, timeToLive } = setup()
   host.isCurrent = false
