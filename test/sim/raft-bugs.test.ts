@@ -3,7 +3,7 @@
 // Runs: nightly, long, computing
 import t from 'tap'
 import { PLANTED_BUGS } from './raft/bugs.js'
-import { SLOW_FAILOVER } from './raft/options.js'
+import { PLAIN_RAFT } from './raft/options.js'
 import { simulate } from './raft/simulate.js'
 
 t.setTimeout(0)
@@ -13,7 +13,7 @@ const STEPS = 5000
 for (const { name, finds, seeds, hooks } of PLANTED_BUGS) {
   t.test(`finds that ${name}`, async (t) => {
     for (let seed = 1; seed <= seeds; seed++) {
-      const { world, error } = simulate(seed, STEPS, { ...hooks, options: { ...SLOW_FAILOVER, ...hooks.options } })
+      const { world, error } = simulate(seed, STEPS, { ...hooks, options: { ...PLAIN_RAFT, ...hooks.options } })
       if (error === undefined) continue
       t.comment(`note: ${name}: seed ${seed}, step ${world.steps}: ${error.name}: ${error.message}`)
       t.match(error.message, finds)

@@ -60,6 +60,22 @@ const DEPOSED_LEADERS: WorldHooks['options'] = {
 
 export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
+    name: 'the terms of stored entries outlive a snapshot',
+    finds: /catch-up/,
+    seeds: 200,
+    hooks: {
+      options: { storedReads: 30 },
+      makeNode: tampered(({ log }) => {
+        const { pastTerms } = log
+        const restore = log.restore.bind(log)
+        replace(log, 'restore', (snapshot, at) => {
+          restore(snapshot, at)
+          log.pastTerms = pastTerms
+        })
+      }),
+    },
+  },
+  {
     name: 'own append counts before it is durable',
     finds: /I11 progress/,
     seeds: 500,

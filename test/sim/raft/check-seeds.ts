@@ -2,7 +2,7 @@
 
 import t from 'tap'
 import { hasFixedSeeds, seedsToRun } from '#support/base.js'
-import { SLOW_FAILOVER } from './options.js'
+import { PLAIN_RAFT } from './options.js'
 import { REGRESSION_SEEDS } from './regression-seeds.js'
 import { replayCommand, simulate } from './simulate.js'
 import { sweep } from './sweep.js'
@@ -39,6 +39,15 @@ const MUST_HAPPEN: Readonly<Record<string, number>> = {
   'partition swizzle': 50,
   entriesReplaced: 100,
   snapshotRestored: 100,
+  'stored entries sent': 1000,
+  'stored term sent': 1000,
+  'stored log used after a snapshot or restart': 500,
+  'stored read empty': 20,
+  'stored read with a gap': 20,
+  'stored read of another term': 20,
+  'stored read overtaken': 20,
+  'stored read outlives its term': 20,
+  'snapshot that stored entries follow': 5,
   voteIgnoredInLease: 100,
   suspicionShared: 100,
   quorumLost: 50,
@@ -87,7 +96,7 @@ export const checkSeeds = (part: number): void => {
   const regressions = REGRESSION_SEEDS.filter((_, i) => i % PARTS === part % PARTS)
   t.test(`${regressions.length} seeds that failed once`, async (t) => {
     for (const { seed, steps, options: own, was } of regressions) {
-      const options = { ...SLOW_FAILOVER, ...own }
+      const options = { ...PLAIN_RAFT, ...own }
       const { error } = simulate(seed, steps, { options })
       t.equal(error, undefined, `${replayCommand(seed, steps, options)}: ${was}`)
     }

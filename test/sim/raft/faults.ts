@@ -42,6 +42,9 @@ export const faultsOf = (world: World): readonly WeightedEvent[] => {
     [1, () => faults.withSome((member) => world.act(member, () => member.forgetLeader()))],
     [options.suspicions, () => faults.suspect()],
     [options.suspicions / 10, () => faults.resign()],
+    [options.storedReads, () => faults.finishRead()],
+    [options.storedReads > 0 ? 60 : 0, () => faults.evict()],
+    [options.storedReads > 0 ? options.spurts : 0, () => faults.spurt()],
   ]
   return table.map(([weight, run]) => ({ weight, run }))
 }
@@ -101,6 +104,23 @@ class Faults {
     )
   }
 
+  finishRead(): void {
+    const { steps } = this.#world
+    this.withSome(
+      ({ catchUp }) => catchUp!.finishRead(),
+      ({ catchUp, diskStuckUntil }) => catchUp!.reads.length > 0 && diskStuckUntil <= steps,
+    )
+  }
+
+  /** Moves applied entries from memory to the stored log, and rarely removes that, even during a read. */
+  evict(): void {
+    const { random } = this.#world
+    this.withSome((member) => {
+      if (random.chance(2)) member.catchUp!.log.loseUpTo(member.disk.compacted.index)
+      member.compact(random.pick([0, 0, 1, 5]))
+    })
+  }
+
   apply(): void {
     const { random, options } = this.#world
     this.withSome(
@@ -111,6 +131,37 @@ class Faults {
 
   campaign(): void {
     this.withSome((member) => this.#world.act(member, () => member.node.campaign()))
+  }
+
+  /** Lets all members but one commit entries, often under a new leader. Random steps alone seldom open such a gap. */
+  spurt(): void {
+    const world = this.#world
+    const { random, network } = world
+    const absent = random.pick(this.#members)
+    const isPresent = (member?: SimMember): boolean =>
+      member !== undefined && member !== absent && world.isRunning(member)
+    const leader = this.#members.find((member) => isPresent(member) && member.node.role === 'leader')
+    if (leader === undefined) this.campaign()
+    // The same member often wins again, while its reads are still under way.
+    else if (random.chance(20))
+      world.act(leader, () => {
+        leader.node.resign(0)
+        leader.node.campaign()
+      })
+    else if (random.chance(50))
+      this.withSome(({ id }) => world.act(leader, () => leader.node.transferLeader(id)), isPresent)
+    for (let round = 0; round < 8; round++) {
+      for (const member of this.#members) {
+        if (isPresent(member) && member.node.role === 'leader' && round % 3 === 0) world.propose(member)
+        if (isPresent(member) && round === 0) world.tick(member)
+        while (isPresent(member) && member.jobs.length > 0) world.finishJob(member)
+        while (isPresent(member) && member.applyQueue.length > 0) world.apply(member)
+      }
+      for (const message of network.drain())
+        if (!network.isCut(message) && isPresent(world.members.get(message.to))) world.deliver(message)
+      if (random.chance(50)) this.finishRead()
+      this.evict()
+    }
   }
 
   // --- Processes and disks ---

@@ -140,7 +140,7 @@ const stopRemovedLeaders = (world: World): void => {
   }
 }
 
-/** Delivers all messages, and completes all writes and applies. */
+/** Delivers all messages, and completes all reads, writes and applies. */
 const settle = (world: World): void => {
   for (let round = 0; round < 5000; round++) {
     let moved = false
@@ -148,6 +148,7 @@ const settle = (world: World): void => {
       if (!world.isRunning(member)) continue
       for (; member.jobs.length > 0; moved = true) world.finishJob(member)
       for (; member.applyQueue.length > 0; moved = true) world.apply(member)
+      for (; member.catchUp?.reads[0] !== undefined; moved = true) member.catchUp.finishRead()
     }
     const reachable = (to: MemberId): boolean => (world.members.get(to)?.pausedUntil ?? 0) <= world.steps
     for (const message of world.network.drain()) {

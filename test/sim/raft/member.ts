@@ -9,6 +9,7 @@ import { RawNode } from '#src/core/raft/index.js'
 import { ConfState, EntryType, HardState, Snapshot, SnapshotMetadata } from '#src/core/raft/pb.js'
 import type { Entry, Message } from '#src/core/raft/pb.js'
 import { Disk } from '#support/core/raft/disk.js'
+import type { CatchUp } from './catch-up.js'
 
 /** The saved state machine: everything up to `applied`, as one hash over all entries. */
 export interface Image {
@@ -17,6 +18,9 @@ export interface Image {
   readonly confState: ConfState
   readonly removed: readonly MemberId[]
 }
+
+/** Index, in term 1, of the snapshot from which a cluster starts unless it is bootstrapped. */
+export const FOUNDED_AT = toIndex(2)
 
 export const EMPTY_IMAGE: Image = { applied: toIndex(0), hash: 0, confState: new ConfState(), removed: [] }
 
@@ -69,7 +73,7 @@ export interface Applied {
 
 export class SimMember {
   readonly id: MemberId
-  readonly config: RaftConfig & { readonly failsOverFast: boolean }
+  readonly config: RaftConfig & { readonly failsOverFast: boolean; readonly entrySource?: CatchUp }
   readonly #random: SeededRandom
   readonly #hooks: MemberHooks
   readonly disk: Disk
@@ -90,6 +94,8 @@ export class SimMember {
   applyQueue: ApplyItem[] = []
   /** Rises with every start. */
   incarnation = 0
+  /** Index of the snapshot that the node has started from, or has received since. */
+  origin = toIndex(0)
 
   constructor(
     id: MemberId,
@@ -106,7 +112,10 @@ export class SimMember {
     this.config = {
       ...config,
       id,
-      snapshotSource: () => this.#snapshot(),
+      snapshotSource: (floor) => {
+        const fresh = this.#snapshot()
+        return this.catchUp === undefined ? fresh : this.catchUp.offer(floor, fresh)
+      },
       tracer: {
         trace: (event) => {
           onEvent(this, event)
@@ -122,6 +131,11 @@ export class SimMember {
 
   // --- Storage ---
 
+  /** Undefined without a stored log. */
+  get catchUp(): CatchUp | undefined {
+    return this.config.entrySource
+  }
+
   /** Writes the oldest job to the disk. */
   writeNextJob(): AppendJob {
     const job = this.jobs.shift()!
@@ -134,6 +148,7 @@ export class SimMember {
     if (job.mustSync) this.syncedHardState = this.disk.hardState
     if (job.snapshot === undefined) return
     this.saved = decodeImage(job.snapshot)
+    this.origin = this.saved.applied
     this.applyQueue.push({ kind: 'install', image: this.saved })
   }
 
@@ -149,6 +164,7 @@ export class SimMember {
     if (this.#random.chance(50)) this.disk.hardState = this.syncedHardState
     this.jobs = []
     this.applyQueue = []
+    this.catchUp?.reads.splice(0)
     return isTorn ? 'torn' : wasLost ? 'lost' : 'none'
   }
 
@@ -192,6 +208,7 @@ export class SimMember {
   }
 
   #start(): RawNode {
+    this.origin = this.disk.compacted.index
     const state: RaftState = {
       hardState: this.disk.hardState,
       compacted: this.disk.compacted,
@@ -253,6 +270,7 @@ export class SimMember {
     const at = toIndex(Math.min(this.image.applied, this.node.applied) - keep)
     if (at <= this.disk.compacted.index) return
     this.node.compact(at)
+    this.catchUp?.log.keep(this.disk.entries.slice(0, at - this.disk.compacted.index))
     this.disk.compact(at)
   }
 

@@ -64,6 +64,14 @@ export interface SimOptions {
   readonly suspicions: number
   /** At the end only a quorum is healed, and the others stay as broken as they are. */
   readonly healQuorumOnly: boolean
+  /** Weight of a read of the stored log ending; small values make late reads. With 0, members have no stored log. */
+  readonly storedReads: number
+  /** Share of those reads that find nothing, or wrong entries. */
+  readonly failedReads: number
+  /** Number of stored entries that a follower may lack and still get, unless it is catching up already. */
+  readonly storedLagMax: number
+  /** Weight of calm periods, in which the cluster leaves one member behind. Only with a stored log. */
+  readonly spurts: number
 }
 
 /** Each kind of fault is enabled in about half of the seeds. */
@@ -110,11 +118,16 @@ export const drawOptions = (random: SeededRandom): SimOptions => {
     healQuorumOnly: random.chance(50),
     failsOverFast: random.chance(75),
     suspicions: random.pick([0, 3, 30]),
+    // New options go last, so that a seed keeps the others.
+    storedReads: random.pick([0, 5, 30, 150]),
+    failedReads: maybe(0.3),
+    storedLagMax: random.pick([3, 20, 1000, 1000]),
+    spurts: maybe(6),
   }
 }
 
-/** For runs whose seeds were chosen without fast failover. */
-export const SLOW_FAILOVER: Partial<SimOptions> = { failsOverFast: false, suspicions: 0 }
+/** For runs whose seeds were chosen without fast failover and stored logs. */
+export const PLAIN_RAFT: Partial<SimOptions> = { failsOverFast: false, suspicions: 0, storedReads: 0 }
 
 /** Values that disable each fault, to shrink a failing run. */
 export const HARMLESS: Partial<SimOptions> = {
@@ -137,6 +150,9 @@ export const HARMLESS: Partial<SimOptions> = {
   diskStalls: 0,
   repeatedMarks: 0,
   suspicions: 0,
+  failedReads: 0,
+  spurts: 0,
+  storedReads: 0,
   learners: 0,
   healQuorumOnly: false,
 }

@@ -87,6 +87,11 @@ export class Oracle {
     this.#frontier = committed
   }
 
+  /** Returns the entry at `index`, once any member has applied it. */
+  appliedAt(index: Index): Entry | undefined {
+    return this.#applied[index]
+  }
+
   // --- Events ---
 
   /** Called when a node has handed out a write: its log must agree with the others. */

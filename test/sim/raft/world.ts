@@ -1,6 +1,6 @@
 // A cluster in one thread: random events from one seed, one at a time, with all checks after each.
 
-import { index as toIndex, memberId, NO_TERM } from '#src/base/index.js'
+import { memberId, NO_TERM } from '#src/base/index.js'
 import type { Index, MemberId, Term } from '#src/base/index.js'
 import { mix32, seededRandom, type SeededRandom } from '#support/base.js'
 import type { AppendJob, RaftEvent } from '#src/core/raft/index.js'
@@ -9,10 +9,11 @@ import type { Message } from '#src/core/raft/pb.js'
 import { describeEvent, describeMessage } from '#support/core/raft/describe.js'
 import { Disk } from '#support/core/raft/disk.js'
 import { BoundProposals } from './bound-proposals.js'
+import { CatchUp } from './catch-up.js'
 import { bootstrapEntries } from './changes.js'
 import { faultsOf } from './faults.js'
 import { heal } from './healing.js'
-import { allOf, EMPTY_IMAGE, SimMember } from './member.js'
+import { allOf, EMPTY_IMAGE, FOUNDED_AT, SimMember } from './member.js'
 import type { Applied, Image, MemberHooks } from './member.js'
 import { Network } from './network.js'
 import { drawOptions } from './options.js'
@@ -100,7 +101,7 @@ export class World {
     const confState = new ConfState()
     confState.voters = voters
     confState.learners = learners
-    const at = toIndex(2)
+    const at = FOUNDED_AT
     const image: Image = options.bootstrapped ? EMPTY_IMAGE : { applied: at, hash: 7, confState, removed: [] }
     const entries = options.bootstrapped ? bootstrapEntries(voters, learners) : []
     this.oracle.start(image.applied, image.hash, entries.at(-1)?.index ?? at)
@@ -138,6 +139,7 @@ export class World {
         stepDownOnRemoval: options.stepDownOnRemoval,
         isReadReplica: options.learners > 1,
         random: this.random.fork(Number(id)),
+        ...(options.storedReads > 0 && { entrySource: new CatchUp(this, id) }),
       },
       disk,
       image,
@@ -287,6 +289,7 @@ export class World {
         this.count('transfer succeeded')
       this.oracle.onLeader(member, event.term)
     }
+    if (event.kind === 'snapshotSent') member.catchUp?.onSnapshotSent(event.index)
     if (event.kind === 'entriesReplaced') this.oracle.onReplaced(member, event.from)
   }
 
@@ -299,6 +302,7 @@ export class World {
       describeMessage(message),
     )
     this.oracle.onSent(member, message, this.members)
+    member.catchUp?.onSent(message)
     if (this.healed) {
       this.network.send(member.id, message)
       return
@@ -322,7 +326,7 @@ export class World {
     // A transport refuses members that are known to be removed.
     if (this.healed && member.image.removed.includes(original.from)) return
     const message = this.#hooks.incoming?.(original, member) ?? original
-    this.act(member, () => member.node.step(message))
+    this.act(member, () => (member.catchUp ?? member.node).step(message))
   }
 
   // --- Trace ---
