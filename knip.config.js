@@ -14,7 +14,7 @@ export default {
     'bench/support/{load-keys,counted-member}.mjs',
     'scripts/coverage/record.cjs',
     'scripts/executable/start.cjs',
-    'scripts/mutants/trial.mjs',
+    'scripts/mutants/{switch,trial}.mjs',
     'scripts/test/{current-tap.mjs,executable.mjs,no-async-hooks.cjs,quick-start.cjs}',
     'test/integration/embed/{rounds,client-rounds}.ts',
     'test/support/own-etcdctl-thread.ts',

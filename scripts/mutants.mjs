@@ -1,4 +1,4 @@
-// Measures the simulated cluster by the one-line bugs that it finds (docs/internals/simulation.md#mutants).
+// Measures the simulated cluster, or the tests, by the one-line bugs found (docs/internals/simulation.md#mutants).
 //
 //   npm run mutants -- --seed 1 --count 50    draws mutants of core/, member/ and storage/wal/, and tries each
 //   --scenarios 40                            number of scenarios that each mutant meets
@@ -9,40 +9,61 @@
 // The seed is also that of the first scenario. The exit code is 1 if a scenario fails without its mutant.
 //
 // Most runs find nothing, so mutants share them. A group that fails is halved, and only a run alone gives `found`.
+//
+//   npm run mutants -- --changed BASE [src/core ...]   draws in the lines changed since BASE, and tries the nearest tests
+//   --seconds 75                                       CPU time for each mutant
+//   --mutant NAME --test WORD                          tries the test files whose path contains WORD; may be repeated
+import { existsSync } from 'node:fs'
+import { availableParallelism } from 'node:os'
+import { join } from 'node:path'
 import { parseArgs } from 'node:util'
-import { copyBuild, plant } from './mutants/plant.mjs'
+import { changedMutants } from './mutants/changed.mjs'
+import { allTests } from './mutants/nearness.mjs'
+import { copyBuild, plant, plantForTests } from './mutants/plant.mjs'
 import { Simulator } from './mutants/simulator.mjs'
 import { findMutant, mutantsOf, sources } from './mutants/sites.mjs'
+import { TestSearch } from './mutants/test-search.mjs'
 import { build } from './test/build.mjs'
+import { root } from './test/suites.mjs'
 
-const { values } = parseArgs({
+const { values, positionals } = parseArgs({
+  allowPositionals: true,
   options: {
     seed: { type: 'string', default: '1' },
     count: { type: 'string', default: '10' },
     scenarios: { type: 'string', default: '40' },
     together: { type: 'string', default: '16' },
     mutant: { type: 'string', multiple: true },
+    changed: { type: 'string' },
+    seconds: { type: 'string', default: '75' },
+    test: { type: 'string', multiple: true },
     list: { type: 'boolean' },
   },
 })
-const numbers = [values.seed, values.count, values.scenarios, values.together].map(Number)
+const numbers = [values.seed, values.count, values.scenarios, values.together, values.seconds].map(Number)
 if (!numbers.every((value) => Number.isSafeInteger(value) && value > 0))
-  refuse('--seed, --count, --scenarios and --together take positive whole numbers')
-const [first, count, scenarios, together] = numbers
+  refuse('--seed, --count, --scenarios, --together and --seconds take positive whole numbers')
+const [first, count, scenarios, together, seconds] = numbers
+if (positionals.length > 0 && values.changed === undefined) refuse('directories need --changed')
+// Runs the handlers that end the tests and remove the copy.
+for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.on(signal, () => process.exit(1))
 
 build()
 const { seededRandom } = await import('../dist-test/test/support/unit/base.js')
 const random = seededRandom(first)
 const mutants =
-  values.mutant?.map((name) => findMutant(name) ?? refuse(`no such mutant: ${name}`)) ??
-  take(sources().flatMap(mutantsOf), count)
+  values.mutant?.map((name) => findMutant(name) ?? refuse(`no such mutant: ${name}`)) ?? take(candidates(), count)
 if (values.list) {
   for (const mutant of mutants) console.log(describe(mutant))
   process.exit(0)
 }
+const verdicts = new Map()
+if (values.changed !== undefined || values.test !== undefined) {
+  await tryTests()
+  finish(0)
+}
 const copy = copyBuild()
 plant(mutants, copy)
-const verdicts = new Map()
 /** For each mutant, the seeds that ran its line and passed. */
 const passed = mutants.map(() => new Set())
 const badSeeds = new Set()
@@ -59,9 +80,42 @@ shared.close()
 for (const [id, { size }] of passed.entries())
   if (!verdicts.has(id))
     judge(id, size > 0 || early.includes(id) ? 'survived' : 'never run', `ran in ${size} scenarios`)
-const all = [...verdicts.values()]
-console.log([...new Set(all)].map((name) => `${all.filter((each) => each === name).length} ${name}`).join(', '))
-process.exit(badSeeds.size > 0 ? 1 : 0)
+finish(badSeeds.size > 0 ? 1 : 0)
+
+function finish(code) {
+  const all = [...verdicts.values()]
+  console.log([...new Set(all)].map((name) => `${all.filter((each) => each === name).length} ${name}`).join(', '))
+  process.exit(code)
+}
+
+function candidates() {
+  if (values.changed === undefined) return sources().flatMap(mutantsOf)
+  const paths = positionals.length > 0 ? positionals : ['src']
+  const unknown = paths.find((path) => !path.startsWith('src') || !existsSync(join(root, path)))
+  if (unknown !== undefined) refuse(`not a path such as src/core: ${unknown}`)
+  try {
+    const all = changedMutants(values.changed, paths)
+    console.log(`# the changed lines have ${all.length} mutants`)
+    return all
+  } catch (error) {
+    return refuse(error.stderr ?? error)
+  }
+}
+
+async function tryTests() {
+  const files = allTests()
+  const chosen = values.test && files.filter(({ name }) => values.test.some((word) => name.includes(word)))
+  if (chosen?.length === 0) refuse(`no such test file: ${values.test.join(', ')}`)
+  const tests = new TestSearch(plantForTests(mutants), files, seconds)
+  const queue = mutants.entries()
+  const drain = async () => {
+    for (const [id, mutant] of queue) {
+      const { verdict, detail } = await tests.judge(mutant, id, chosen)
+      judge(id, verdict, detail)
+    }
+  }
+  await Promise.all(Array.from({ length: Math.min(4, availableParallelism()) }, drain))
+}
 
 async function search(simulator, ids) {
   const open = () => ids.filter((id) => !verdicts.has(id))

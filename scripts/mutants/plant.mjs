@@ -1,6 +1,6 @@
 // Plants mutants in a copy of the build. A loader hook would do without the copy, but then every `import()` of a server
 // waits for the hook's thread, in real time, and a seed no longer repeats its run.
-import { cpSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import { appendFileSync, cpSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join, relative } from 'node:path'
 import { root } from '../test/suites.mjs'
@@ -10,7 +10,7 @@ import { mutatedText } from './sites.mjs'
 export function copyBuild() {
   const copy = mkdtempSync(join(tmpdir(), 'quorate-mutant-'))
   process.on('exit', () => rmSync(copy, { recursive: true, force: true }))
-  const filter = (path) => !/\.(?:map|d\.ts|test\.js)$/.test(path)
+  const filter = (path) => !/\.(?:map|d\.ts)$/.test(path)
   for (const name of ['package.json', 'dist', 'dist-test/test'])
     cpSync(join(root, name), join(copy, name), { recursive: true, filter })
   symlinkSync(join(root, 'node_modules'), join(copy, 'node_modules'), 'junction')
@@ -23,6 +23,19 @@ export function plant(mutants, copy) {
     const own = mutants.flatMap((mutant, id) => (mutant.path === path ? { ...mutant, id } : []))
     writeFileSync(join(copy, relative(root, path)), mutatedText(path, own))
   }
+}
+
+/** Returns a copy in which test files run, with the mutants and switch.mjs. Its program is not bundled. */
+export function plantForTests(mutants) {
+  const copy = copyBuild()
+  for (const name of ['bin', 'deploy', 'docs', 'proto', 'scripts', 'src', 'test'])
+    cpSync(join(root, name), join(copy, name), { recursive: true })
+  mkdirSync(join(copy, 'bundle'))
+  writeFileSync(join(copy, 'bundle/main.js'), "import '../dist/main.js'\n")
+  plant(mutants, copy)
+  const line = `\nimport ${JSON.stringify(new URL('switch.mjs', import.meta.url))}\n`
+  for (const path of new Set(mutants.map(({ path }) => path))) appendFileSync(join(copy, relative(root, path)), line)
+  return copy
 }
 
 const switches = { on: new Set(), reached: new Set() }

@@ -14,12 +14,14 @@ const WITH_CONDITION = ['IfStatement', 'ConditionalExpression', 'WhileStatement'
 
 export const compiledPath = (source) => join(root, source.replace(/^src/, 'dist').replace(/ts$/, 'js'))
 
-/** Returns the files that are mutated, sorted. */
+export const isMutable = (source) => source.endsWith('.ts') && !/\.test\.ts$|metrics|\/generated\//.test(source)
+
+/** Returns the files that are mutated for the simulated cluster, sorted. */
 export const sources = () =>
   FOLDERS.flatMap((folder) =>
     readdirSync(join(root, folder), { recursive: true }).map((name) => folder + name.replaceAll(sep, '/')),
   )
-    .filter((source) => source.endsWith('.ts') && !/\.test\.ts$|metrics/.test(source))
+    .filter(isMutable)
     .sort()
 
 /** Returns the mutants of a file, each with its name and its range in the compiled text. */
@@ -31,8 +33,9 @@ export function mutantsOf(source) {
   const add = (kind, { start, end, loc }) => {
     const segment = lines[loc.start.line - 1]?.findLast(([column]) => column <= loc.start.column)
     if (segment === undefined) return
-    const name = `${kind}:${source}:${segment[2] + 1}:${segment[3] + 1}`
-    if (!found.has(name)) found.set(name, { name, kind, path, start, end, code: text.slice(start, end) })
+    const line = segment[2] + 1
+    const name = `${kind}:${source}:${line}:${segment[3] + 1}`
+    if (!found.has(name)) found.set(name, { name, kind, source, line, path, start, end, code: text.slice(start, end) })
   }
   const onlyReports = (node) =>
     node.type === 'BlockStatement'
