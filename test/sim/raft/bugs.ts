@@ -62,7 +62,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   {
     name: 'the terms of stored entries outlive a snapshot',
     finds: /catch-up/,
-    seeds: 200,
+    seeds: 500,
     hooks: {
       options: { storedReads: 30 },
       makeNode: tampered(({ log }) => {
