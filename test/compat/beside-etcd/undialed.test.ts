@@ -2,7 +2,7 @@
 // the last etcd member is replaced.
 import t from 'tap'
 import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.js'
-import type { ClusterMember } from '../../support/cluster.js'
+import { type ClusterMember, STEADY_LEADER } from '../../support/cluster.js'
 import { quorateCommand } from '../../support/quorate-command.js'
 import { missingReference } from '../../support/reference-etcd.js'
 import { waitFor } from '../../support/wait.js'
@@ -29,6 +29,8 @@ t.test('the check fails while members have a client certificate that the others 
     size: 3,
     peerScheme: 'https',
     flags: [
+      // Only m3 reaches both others, so it must stay the leader.
+      ...STEADY_LEADER,
       ...['--peer-cert-file', lab.path('peer.crt'), '--peer-key-file', lab.path('peer.key')],
       ...['--peer-trusted-ca-file', lab.path('ca.crt'), '--peer-client-cert-auth'],
     ],
