@@ -94,13 +94,21 @@ export interface SpaceGuardOptions {
   readonly shortenLog: () => Promise<void>
 }
 
+/** Returns the most space that a request of `sizeBytes` takes. */
+export function diskBytesOf({ put, txn }: etcdserverpb.InternalRaftRequest, sizeBytes: number): number {
+  let keyBytes = put?.key.length ?? 0
+  for (const { requestPut } of operationsOf(txn)) keyBytes += requestPut?.key.length ?? 0
+  return writeBytesOf(keyBytes, sizeBytes - keyBytes)
+}
+
 export class SpaceGuard implements Throttle {
   readonly isActive = true
   readonly #options: SpaceGuardOptions
   #timer: Timer | undefined
-  /** The check in progress, and the refill. They never reject. */
+  /** The check in progress, the refill, and the last `shortenLog`. They never reject. */
   #checking: Promise<void> | undefined
   #refilling: Promise<void> | undefined
+  #shortening: Promise<void> | undefined
   /** `logWrittenUnits` at the last shortening, and at the last one that freed all it could. */
   #shortenedAt = -Infinity
   #emptiedAt = -Infinity
@@ -173,16 +181,15 @@ export class SpaceGuard implements Throttle {
     this.#timer = undefined
     await this.#checking
     await this.#refilling
+    await this.#shortening
   }
 
   /** The margin of a small disk does not hold a large request, least of all one of many long keys. */
-  expect({ put, txn }: etcdserverpb.InternalRaftRequest, sizeBytes: number): void {
+  expect(request: etcdserverpb.InternalRaftRequest, sizeBytes: number): void {
     const { alarms, membership } = this.#options
     const { marginBytes } = this
     if (DISK_USES.data.growth * sizeBytes * membership.size <= marginBytes || alarms.has(NOSPACE)) return
-    let keyBytes = put?.key.length ?? 0
-    for (const { requestPut } of operationsOf(txn)) keyBytes += requestPut?.key.length ?? 0
-    const neededBytes = writeBytesOf(keyBytes, sizeBytes - keyBytes) * membership.size
+    const neededBytes = diskBytesOf(request, sizeBytes) * membership.size
     this.#excessBytes = Math.max(this.#excessBytes, neededBytes - marginBytes)
   }
 
@@ -214,12 +221,16 @@ export class SpaceGuard implements Throttle {
     if (isNewlyShort || this.#isShorteningDue) void this.#check()
   }
 
-  /** Removes the applied entries from a tight disk, and measures it. Never rejects. */
-  async shortenLog(): Promise<void> {
-    await this.#checking
-    this.#shortenedAt = -Infinity
-    await this.#check()
+  /**
+   * Removes the applied entries from the disk, and measures it. It runs beside a check, whose proposals may wait for this
+   * space. Never rejects.
+   */
+  shortenLog(): Promise<void> {
+    return (this.#shortening = this.#shorten().catch(this.#onFailure))
   }
+
+  readonly #onFailure = (error: unknown): void =>
+    this.#options.logger.warn('failed to make room on the disk', { error })
 
   /** Runs a defragmentation. It gets the space of the log first, and the copy that it makes raises no alarm. */
   async aroundReclaim(run: () => Promise<void>): Promise<void> {
@@ -256,7 +267,7 @@ export class SpaceGuard implements Throttle {
   #check(): Promise<void> {
     if (this.#timer === undefined) return Promise.resolve()
     this.#checking ??= this.#assess()
-      .catch((error: unknown) => this.#options.logger.warn('failed to make room on the disk', { error }))
+      .catch(this.#onFailure)
       .finally(() => (this.#checking = undefined))
     return this.#checking
   }

@@ -75,3 +75,13 @@ t.test('defragments only where a replayed compaction has left no room', async (t
     t.same([steps, catchUp.waivesQuota], [expected, false])
   }
 })
+
+t.test('compactions after the replay do not prolong it', async (t) => {
+  const { catchUp, store, space, steps, hear, apply } = setUp()
+  hear(0, 20)
+  Object.defineProperty(store, 'compactRevision', { get: () => 2 + Math.min(9, steps.length) })
+  space.hasRoom = false
+  apply(20)
+  await setImmediate()
+  t.same([steps, catchUp.isActive], [['shorten', 'reclaim', 'go on'], false])
+})

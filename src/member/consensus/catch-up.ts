@@ -44,6 +44,8 @@ export class CatchUp {
   #doubtsUntilMs = -Infinity
   /** Compact revision at which a defragmentation has nothing of the replay to free. */
   #tidyRevision: number | undefined
+  /** End of the last replay for which the disk was freed. Later compactions do not prolong it. */
+  #tidiedIndex = 0
   #isMakingRoom = false
   #reclaims = 0
 
@@ -86,7 +88,7 @@ export class CatchUp {
     const { lastIndex } = node
     if (nowMs - this.#heardMs > awayMs && this.#endIndex !== Infinity) {
       this.#doubtsUntilMs = nowMs + awayMs
-      this.#replayTo(Math.max(1, this.#endIndex))
+      this.#replayTo(Math.max(1, node.committed, this.#endIndex))
     }
     this.#heardMs = nowMs
     let reached: number = lastIndex
@@ -107,7 +109,10 @@ export class CatchUp {
     if (node.role === 'leader') this.#endIndex = Math.min(this.#endIndex, node.lastIndex)
     else if (clock.monotonicMs() < this.#doubtsUntilMs) return
     if (node.applied < this.#endIndex) return
-    if (this.#hasCompacted && space()?.hasRoom === false) return this.makeRoom()
+    if (this.#hasCompacted && space()?.hasRoom === false && this.#tidiedIndex !== this.#endIndex) {
+      this.#tidiedIndex = this.#endIndex
+      return this.makeRoom()
+    }
     this.#endIndex = 0
     const isFull = store.allocatedBytes + requestBytesMax >= FULL_FROM * quotaBytes
     if (isFull && this.#hasCompacted) void this.#reclaim()

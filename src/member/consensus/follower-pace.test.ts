@@ -1,5 +1,5 @@
 import t from 'tap'
-import { raftpb } from '../../proto/index.js'
+import { etcdserverpb, messageOf, raftpb } from '../../proto/index.js'
 import { FollowerPace, type FollowerPaceOptions } from './follower-pace.js'
 
 /** An entry with its overhead. It counts seven times against the headroom, and four times against the reserve. */
@@ -62,6 +62,20 @@ t.test('without headroom takes a margin at a time, and then says why it waits', 
   t.same(take(), [], 'the end of the replay does not fit')
   room.snapshot++
   t.same([take(), report.why], [[3, 4], undefined])
+})
+
+t.test('one large entry needs the space of its keys and values', async (t) => {
+  for (const [field, passed] of Object.entries({ value: [1], key: [] })) {
+    const { pace, room, takeAfterRoom } = setUp()
+    const put = messageOf(etcdserverpb.PutRequest, { [field]: new Uint8Array(1_000_000) })
+    const message = append(0, 1)
+    message.entries[0]!.data = etcdserverpb.InternalRaftRequestCodec.encode(
+      messageOf(etcdserverpb.InternalRaftRequest, { put }),
+    )
+    pace.holds(message)
+    room.replay = 2_010_000
+    t.same(takeAfterRoom(), passed)
+  }
 })
 
 t.test('a few missed entries pass on a full disk', async (t) => {

@@ -10,9 +10,9 @@
 
 import { RingQueue, index as toIndex } from '../../base/index.js'
 import type { RawNode } from '../../core/raft/index.js'
-import { DISK_USES, type EventHistory } from '../../env/index.js'
-import { raftpb } from '../../proto/index.js'
-import type { SpaceGuard } from '../space-guard.js'
+import { DISK_USES, type DiskUse, type EventHistory } from '../../env/index.js'
+import { MalformedMessage, decodeLogged, raftpb } from '../../proto/index.js'
+import { type SpaceGuard, diskBytesOf } from '../space-guard.js'
 import type { CatchUp } from './catch-up.js'
 
 /** Size of an entry besides its data, about. */
@@ -142,8 +142,10 @@ export class FollowerPace {
     const space = this.#options.space()!
     const { growth } = DISK_USES.replay
     const hasEnd = endOf(this.#held.at(this.#held.length - 1)) >= catchUp.endIndex
-    const endFits = hasEnd && this.#heldBytes <= Math.max(FEW_BYTES, space.roomBytesFor('snapshot') / growth)
-    const fitting = endFits ? entries.length : countWithin(entries, space.roomBytesFor('replay') / growth)
+    const sparedBytes = sparedBytesOf(entries[0]!)
+    const bytesFor = (use: DiskUse): number => (space.roomBytesFor(use) + sparedBytes) / growth
+    const endFits = hasEnd && this.#heldBytes <= Math.max(FEW_BYTES, bytesFor('snapshot'))
+    const fitting = endFits ? entries.length : countWithin(entries, bytesFor('replay'))
     if (fitting === 0) eventHistory.waits(TASK, NO_ROOM)
     return Math.min(fitting, Math.max(1, countWithin(entries, space.marginBytes / growth)))
   }
@@ -153,6 +155,17 @@ const endOf = ({ index, entries }: raftpb.Message): number => index + entries.le
 
 const bytesOf = (entries: readonly raftpb.Entry[]): number =>
   entries.reduce((sum, { data }) => sum + ENTRY_BYTES + data.length, 0)
+
+/** Returns the space that a large entry takes less than its size suggests: the estimate takes all its bytes for keys. */
+function sparedBytesOf({ data }: raftpb.Entry): number {
+  if (data.length <= FEW_BYTES) return 0
+  try {
+    return Math.max(0, DISK_USES.replay.growth * data.length - diskBytesOf(decodeLogged(data), data.length))
+  } catch (error) {
+    if (error instanceof MalformedMessage) return 0
+    throw error
+  }
+}
 
 function countWithin(entries: readonly raftpb.Entry[], bytesMax: number): number {
   let count = 0
