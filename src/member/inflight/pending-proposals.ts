@@ -52,6 +52,9 @@ export const waiterFor = (requester: Requester | undefined, done: (outcome: Appl
 export type FirstStage = 'held' | 'following' | 'unsent'
 type Stage = FirstStage | 'sent' | 'lost' | 'applied' | 'none'
 
+/** A connection with more waiting proposals is part of the overload, and its deletes share the wait. */
+const HURRIED_MAX = 64
+
 class Pending {
   readonly id: bigint
   readonly startedMs: number
@@ -111,8 +114,10 @@ export class PendingProposals {
   /** In the order in which consensus accepted them. */
   readonly #sent = new RingQueue<Pending>()
   readonly #lost = new RingQueue<Pending>()
-  /** Number of held and following proposals of each connection that has any. */
-  readonly #heldByPeer = new Map<string, number>()
+  /** The held and following proposals of each connection that has any, oldest first. */
+  readonly #heldByPeer = new Map<string, Set<Pending>>()
+  /** Those that go before all others, in this order: a following proposal, after the few that it waits for. */
+  readonly #hurried = new Set<Pending>()
   readonly #order = new QueueOrder()
   readonly #timeoutMs: number
   readonly #countMax: number
@@ -213,8 +218,10 @@ export class PendingProposals {
     if (stage === 'unsent') return this.#enqueue(pending)
     pending.peer = waiter.peer
     this.#move(pending, stage)
-    if (stage === 'held') this.#held.push(pending)
-    else this.#following.push(pending)
+    if (stage === 'held') return this.#held.push(pending)
+    this.#following.push(pending)
+    const ofPeer = this.#heldByPeer.get(pending.peer ?? '')
+    if (ofPeer !== undefined && ofPeer.size <= HURRIED_MAX) for (const each of ofPeer) this.#hurried.add(each)
   }
 
   /**
@@ -223,8 +230,9 @@ export class PendingProposals {
    */
   release(admits: (bytes: number) => boolean): boolean {
     const held = this.#held
+    if (this.#hurried.size > 0 && !this.#releaseHurried(admits)) return false
     while (this.hasHeld) {
-      dropCompleted(held)
+      while (held.length > 0 && held.peek()!.stage !== 'held') held.shift()
       this.releaseFollowing(held.peek()?.id)
       if (held.length === 0 || this.#unsent.length >= BATCH_PROPOSALS) break
       const { isNewestFirst } = this.#order
@@ -237,6 +245,19 @@ export class PendingProposals {
       if (isNewestFirst) held.pop()
       else held.shift()
     }
+    return true
+  }
+
+  #releaseHurried(admits: (bytes: number) => boolean): boolean {
+    for (const next of this.#hurried) {
+      if (this.#unsent.length >= BATCH_PROPOSALS) break
+      if (next.stage === 'held' && !admits(this.releasedBytes + next.sizeBytes)) return false
+      this.#enqueue(next)
+    }
+    if (this.hasHeld) return true
+    this.#held.clear()
+    this.#following.clear()
+    this.#order.onServed(0)
     return true
   }
 
@@ -272,14 +293,17 @@ export class PendingProposals {
     else if (to === 'held' || to === 'following') this.#countHeld(pending, to, 1)
   }
 
-  #countHeld({ peer, sizeBytes }: Pending, stage: Stage, change: 1 | -1): void {
+  #countHeld(pending: Pending, stage: Stage, change: 1 | -1): void {
+    const { peer, sizeBytes } = pending
     this.#heldCount += change
     this.#heldBytes += change * sizeBytes
     if (stage === 'following') this.#followingBytes += change * sizeBytes
     if (peer === undefined) return
-    const count = (this.#heldByPeer.get(peer) ?? 0) + change
-    if (count === 0) this.#heldByPeer.delete(peer)
-    else this.#heldByPeer.set(peer, count)
+    const ofPeer = this.#heldByPeer.get(peer) ?? new Set()
+    if (change === 1) return void this.#heldByPeer.set(peer, ofPeer.add(pending))
+    this.#hurried.delete(pending)
+    ofPeer.delete(pending)
+    if (ofPeer.size === 0) this.#heldByPeer.delete(peer)
   }
 
   /**

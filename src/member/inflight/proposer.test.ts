@@ -175,6 +175,19 @@ t.test('a delete passes no earlier put while the newest go first', async (t) => 
   )
 })
 
+t.test('a delete after a few puts does not wait for the overload of other connections', async (t) => {
+  const follower = new Follower()
+  cancel(await follower.send(put(), WINDOW, 'b'))
+  await follower.send(put(), 1000, 'b')
+  await follower.send(put(2), 3)
+  await follower.send(deletion())
+  await follower.send(put(), 1000, 'b')
+  t.equal(follower.onTheWay.length, WINDOW)
+  await follower.run(3000, 200)
+  const sizes = follower.log.slice(WINDOW).map((one) => one.put?.value.length)
+  t.same([sizes.slice(0, 5), sizes.length], [[2, 2, 2, undefined, 1], 2004])
+})
+
 t.test('a delete passes the puts before it once they wait for space, and is not refused with them', async (t) => {
   const follower = new Follower()
   const puts = await follower.send(put(), WINDOW + 1)
