@@ -153,3 +153,16 @@ t.test('a crowd of clients that all hold memory takes turns', async (t) => {
   for (const { client } of admitted) turns.set(client, (turns.get(client) ?? 0) + 1)
   t.same([turns.size, ...new Set(turns.values())], [100, 20])
 })
+
+t.test('a few small responses pass each second while others hold all memory', async (t) => {
+  const clock = new HandClock()
+  const none = { fits: () => false }
+  const budget = new ReadBudget(clock, 1, { ...none, whole: none, passingBytes: 100_000 })
+  for (let second = 0; second < 2; second++) {
+    t.same(
+      [70_000, 50_000, 50_000, 10_000].map((bytes) => budget.fitsWhole(bytes)),
+      [false, true, true, false],
+    )
+    await clock.advance(1000)
+  }
+})

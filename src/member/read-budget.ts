@@ -22,6 +22,8 @@ const SPARE_SHARE = 0.5
 /** Responses up to this size never wait: a waiting call would take about as much memory. */
 const TINY_BYTES = 8 * 1024
 const CHECK_MS = 500
+/** Largest response that may use `ReadAllowance.passingBytes`. */
+const PASSING_BYTES_MAX = 64 * 1024
 /** Reads that one check ends; the others follow at the next. */
 const DROPS_PER_CHECK = 4096
 /** Clients that are compared for the next read, so that a crowd does not make each read dearer. They take turns. */
@@ -50,6 +52,8 @@ interface QueuedRead {
 export interface ReadAllowance extends Allowance {
   /** Memory of whole responses. It counts `wholeBytes`. */
   readonly whole?: Allowance
+  /** Size of the responses that pass each second without that memory, so that slow readers stop no modest client. */
+  readonly passingBytes?: number
 }
 
 export class ReadBudget {
@@ -61,6 +65,8 @@ export class ReadBudget {
   readonly #held = new Map<LargeRead, number>()
   readonly #heldByClient = new Map<string, number>()
   #heldBytes = 0
+  /** Use of `passingBytes` in the latest second. */
+  #passed = { second: 0, bytes: 0 }
   /** Last time at which the client of an admitted read was seen to take a block. */
   #movedMs = -Infinity
   readonly #room: WaitingRoom
@@ -92,7 +98,12 @@ export class ReadBudget {
 
   /** Reports whether a small response may be in memory as a whole. Otherwise it has to go as a large one. */
   fitsWhole(sizeBytes: number): boolean {
-    return sizeBytes <= TINY_BYTES || this.#allowance?.whole?.fits(sizeBytes) !== false
+    if (sizeBytes <= TINY_BYTES || this.#allowance?.whole?.fits(sizeBytes) !== false) return true
+    if (sizeBytes > PASSING_BYTES_MAX) return false
+    const second = Math.floor(this.#clock.monotonicMs() / 1000)
+    if (second !== this.#passed.second) this.#passed = { second, bytes: 0 }
+    this.#passed.bytes += sizeBytes
+    return this.#passed.bytes <= (this.#allowance.passingBytes ?? 0)
   }
 
   /** Calls `onAdmitted` or `onDropped` of `read`, possibly before it returns. It holds `callBytes` while it waits. */

@@ -8,6 +8,9 @@ const BATCH_BYTES = 8 * 1024 * 1024
 /** Approximate limit of the log bytes that a restart has to read. */
 const SNAPSHOT_BYTES = 128 * 1024 * 1024
 
+/** Small responses in a second that do not wait for memory. Their connections still bound what stays unread. */
+const PASSING_BYTES = 2 * 1024 * 1024
+
 /** `fileBytes`: size of the store's files, which a batch should not exceed by much. */
 export function memberOptions(config: ServerConfig, env: RoomEnvironment, fileBytes = Infinity): MemberOptions {
   const { flags } = config
@@ -57,6 +60,7 @@ export function memberOptions(config: ServerConfig, env: RoomEnvironment, fileBy
     proposalOverflow: { fits: (addedBytes) => accounts.partial_requests.fits(addedBytes + shares.partial_requests) },
     largeReadAllowance: {
       whole: accounts.send_queues,
+      passingBytes: PASSING_BYTES,
       fits: (bytes) => accounts.large_reads.fits(bytes),
       waitingRoom: waitingRoomFor(env, 'reads'),
     },
