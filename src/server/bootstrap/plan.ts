@@ -181,7 +181,8 @@ const logText = (log: FoundLog): string =>
     : `member ${hexId(log.memberId)} of cluster ${hexId(log.clusterId)}, up to index ${log.end.index} of term ${log.end.term}`
 
 const DISK_LOST =
-  'the disk of this member was lost, and it cannot be rebuilt from the others now; start it again when they have a quorum'
+  'the disk of this member was lost, and it cannot be rebuilt from the others now; start it again when they have a quorum, ' +
+  'or, if most voters have lost their data, force a new cluster from a member that has it (docs/operating/lost-majority.md)'
 
 /** Rule: a replacement that has begun continues before any data is touched (replace/record.ts has its stages). */
 function replacement(intent: Intent, { record, log, wal }: DirectorySurvey, learnt: Learnt): StartStep | undefined {
