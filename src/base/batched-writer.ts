@@ -1,6 +1,8 @@
 // Writes a stream of small pieces to a file in large writes. Awaiting a write for each piece costs an event-loop
 // iteration each, which on a busy machine takes milliseconds.
 
+import { poison } from './poison.js'
+
 /** Size of one write. A writer holds two batches: one is written while the other is filled. */
 export const WRITE_BATCH_BYTES = 1024 * 1024
 
@@ -56,9 +58,13 @@ export class BatchedWriter {
 
   async #startWrite(): Promise<void> {
     await this.#writing
-    this.#writing = this.#file.write(this.#batch!.subarray(0, this.#filled), this.#position)
+    const bytes = this.#batch!.subarray(0, this.#filled)
+    this.#writing = this.#file.write(bytes, this.#position)
     // The next call reports a failure.
-    void this.idle()
+    void this.#writing.then(
+      () => poison?.(bytes),
+      () => undefined,
+    )
     this.#position += this.#filled
     this.#filled = 0
     ;[this.#batch, this.#spare] = [this.#spare, this.#batch]

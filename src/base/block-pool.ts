@@ -1,6 +1,8 @@
 // Reusable memory for long responses. V8 runs a full collection for each 64 MiB of buffers that live long enough to be
 // sent, and each one visits the whole key index: a third of the processor time of a list in a large store.
 
+import { poison } from './poison.js'
+
 export const BLOCK_BYTES = 128 * 1024
 /** Sent blocks that are kept for the next response: 16 MiB, outside the memory budget. Further ones are freed. */
 const SPARE_BLOCKS_MAX = 128
@@ -21,6 +23,7 @@ export class BlockPool {
     const bytes: LentBytes = block.subarray(0, sizeBytes)
     bytes.release = (): void => {
       bytes.release = undefined
+      poison?.(bytes)
       let spare = this.#spare?.deref()
       if (spare === undefined) this.#spare = new WeakRef((spare = []))
       if (spare.length < SPARE_BLOCKS_MAX) spare.push(block)

@@ -2,7 +2,7 @@
 // length is known, so one pass is enough and no size is computed twice. Encoders therefore write the fields of a
 // message from the last to the first, and each value before its tag.
 
-import { EMPTY_BYTES } from '../base/index.js'
+import { EMPTY_BYTES, poison } from '../base/index.js'
 import { bytesOfText } from './any-text.js'
 import { highWord, lowWord, splitInt64 } from './int64.js'
 
@@ -166,6 +166,7 @@ export class Writer {
     const result = isGiven ? bytes.subarray(this.#pos) : Buffer.allocUnsafe(size)
     // The buffer has memory of its own, so positions in both are the same; cheaper than `subarray` of a Buffer.
     if (!isGiven) result.set(new Uint8Array(bytes.buffer, this.#pos, size))
+    if (!isGiven) poison?.(bytes, this.#pos)
     if (bytes.length > KEEP_BYTES) this.#bytes = Buffer.allocUnsafeSlow(INITIAL_BYTES)
     this.#pos = this.#bytes.length
     return result
@@ -178,6 +179,7 @@ export class Writer {
 
   /** Drops the content, for instance after an encoder threw. */
   clear(): void {
+    poison?.(this.#bytes, this.#pos)
     this.#pos = this.#bytes.length
   }
 }

@@ -43,7 +43,7 @@ function countCalls(): () => number {
   return () => {
     let calls = 0
     session.post('Profiler.takePreciseCoverage', (_, { result }) => {
-      for (const { functions } of result.filter(({ url }) => url.startsWith(PRODUCT)))
+      for (const { functions } of result.filter(({ url }) => url.startsWith(PRODUCT) && !url.endsWith('/poison.js')))
         for (const { ranges } of functions) calls += ranges[0]!.count
     })
     return calls

@@ -109,7 +109,7 @@ class Run {
 
   /** Restores rows like a received store: in reused memory, in slices of any length. */
   async restore(backend: Backend): Promise<Restore> {
-    const rowMemory = new RowMemory(true)
+    const rowMemory = new RowMemory()
     const restore = new Restore(backend, {
       logger: silentLogger,
       cacheBytes: this.random.below(3) * 30_000,

@@ -26,6 +26,7 @@ import {
   index,
   putVarint,
   term,
+  poison,
 } from '../../base/index.js'
 import { type BackendView, type Bucket, BUCKETS } from '../../env/index.js'
 
@@ -68,7 +69,9 @@ export async function* encodeRows(
         chunk.row(bucket, key, value)
         rows++
         if (chunk.length < CHUNK_BYTES) continue
-        yield chunk.take()
+        const bytes = chunk.take()
+        yield bytes
+        poison?.(bytes)
       }
     }
   }
@@ -187,6 +190,7 @@ export class RowStreamReader {
     this.#crc = crc32c(this.#bytes.subarray(0, at), this.#crc)
     if (this.#ended) this.#checkEnd(at)
     this.#bytes.copyWithin(0, at, this.#length)
+    poison?.(this.#bytes, this.#length - at, this.#length)
     this.#length -= at
   }
 

@@ -5,6 +5,7 @@
 // The key index is built at the same time. Reading all rows again at the end would occupy all cores, which other
 // members may share. If it does not fit beside the member's own index, it is left to the server, which reopens.
 
+import { poison } from '../../base/index.js'
 import { type AppliedPoint, CONSISTENT_INDEX } from '../../core/apply/index.js'
 import type { ClusterId } from '../../base/index.js'
 import type {
@@ -149,6 +150,7 @@ export class StoreBuild {
       await this.#store.backend.write(this.#batch.slice(at, at + BATCH_ROWS))
     }
     this.#batch = []
+    poison?.(this.#arena, 0, this.#arenaBytes)
     this.#arenaBytes = 0
   }
 }

@@ -4,6 +4,7 @@
 // fields by hand.
 
 import type { Socket } from 'node:net'
+import { poison } from '../../base/index.js'
 import { HTTP2_LIMITS } from './limits.js'
 
 /** Maximum size of one read. */
@@ -43,6 +44,7 @@ export class Arrivals {
   #keep(buffer: Buffer, sizeBytes: number): Buffer {
     const chunk = this.#take(sizeBytes)
     buffer.copy(chunk, 0, 0, sizeBytes)
+    poison?.(buffer, 0, sizeBytes)
     return chunk
   }
 

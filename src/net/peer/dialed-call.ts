@@ -1,5 +1,6 @@
 // One gRPC call of this member to another: messages in both directions, and the status at its end.
 
+import { poison } from '../../base/index.js'
 import { Code, type Codec, type Status } from '../../env/index.js'
 import { MESSAGE_HEAD_BYTES, MessageReader } from '../grpc/framing.js'
 import { grpcText } from '../grpc/grpc-text.js'
@@ -70,6 +71,7 @@ export class DialedCall<Reply> implements QueuedCall, ResponseReceiver {
     if (this.#stream === undefined) return
     writeUint32(this.#head, 1, bytes.length)
     this.#stream.write(this.#head, bytes)
+    poison?.(this.#head, 1)
     if (isLast) this.#stream.end()
   }
 

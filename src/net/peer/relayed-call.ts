@@ -1,6 +1,7 @@
 // One gRPC call that the proxy passes on. Unlike a `DialedCall` it leaves messages encoded, can hand them over in
 // pieces, and lets its owner steer the flow-control window.
 
+import { poison } from '../../base/index.js'
 import { Code, type MemberCall, type ResponseListener, type Status } from '../../env/index.js'
 import { MESSAGE_HEAD_BYTES } from '../grpc/framing.js'
 import { grpcText } from '../grpc/grpc-text.js'
@@ -48,6 +49,7 @@ export class RelayedCall implements MemberCall, QueuedCall, ResponseReceiver {
     if (this.#stream === undefined) return void (this.#unsent ??= []).push([bytes, isLast])
     writeUint32(HEAD, 1, bytes.length)
     this.#stream.write(HEAD, bytes)
+    poison?.(HEAD, 1)
     if (isLast) this.#stream.end()
   }
 

@@ -8,7 +8,7 @@
 
 import { createHash } from 'node:crypto'
 import { crc32c } from '@node-rs/crc32'
-import { EMPTY_BYTES, type MemberId, formatMs, hexId, errorText, humanBytes } from '../../base/index.js'
+import { EMPTY_BYTES, type MemberId, formatMs, hexId, errorText, humanBytes, poison } from '../../base/index.js'
 import { Writer, messageOf, quoratepeer, raftpb } from '../../proto/index.js'
 import type { PeerContext, Route } from './context.js'
 import { type CallListener, DialedCall } from './dialed-call.js'
@@ -140,6 +140,7 @@ export class SnapshotSender implements CallListener<quoratepeer.SnapshotReply> {
       )
       frames.clear()
       quoratepeer.writeSnapshotFrame(frames, next)
+      poison?.(data)
       call.write(frames.view())
       this.#sentBytes += sizeBytes
       this.#context.metrics.of(this.#to).sentBytes.inc(sizeBytes)

@@ -1,5 +1,6 @@
 // Extracts consecutive JSON values from a body while it arrives.
 
+import { poison } from '../../base/index.js'
 import { JsonScanner } from './scanner.js'
 import { JsonRefused, JsonValue } from './types.js'
 
@@ -72,6 +73,7 @@ export class JsonReader {
     }
     if (found < 0) return undefined
     const value = new JsonValue(Buffer.from(this.#buffer.subarray(this.#start, found)))
+    poison?.(this.#buffer, this.#start, found)
     this.#start = this.#pos = found
     return value
   }

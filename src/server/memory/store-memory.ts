@@ -123,7 +123,7 @@ export class StoreMemory implements IndexBuilder {
 
   #restore(backend: Backend, indexesAtOnce: boolean): Restore {
     const { shares } = this.#budget
-    const rowMemory = new RowMemory(false, shares.row_slots)
+    const rowMemory = new RowMemory(shares.row_slots)
     return new Restore(backend, {
       logger: this.#logger,
       cacheBytes: shares.row_cache,

@@ -9,7 +9,7 @@
 
 import { open, readdir, readFile, rename } from 'node:fs/promises'
 import { join } from 'node:path'
-import { concatBytes } from '../../base/index.js'
+import { concatBytes, poison } from '../../base/index.js'
 import { StoreFileCorrupt } from '../../env/index.js'
 import { MalformedFile } from './byte-reader.js'
 import { readManifest, type StoreFiles } from './manifest.js'
@@ -104,6 +104,7 @@ class TableBuffer {
 
   /** Reads a table; the result is valid until the next call. */
   async read(path: string): Promise<Uint8Array> {
+    poison?.(this.#bytes)
     const file = await open(path, 'r')
     try {
       const { size } = await file.stat()

@@ -1,7 +1,7 @@
 // Builds frames in one reused buffer and computes the running CRC of the log.
 
 import { crc32c } from '@node-rs/crc32'
-import { EMPTY_BYTES, putVarint, varintSize } from '../../base/index.js'
+import { EMPTY_BYTES, putVarint, varintSize, poison } from '../../base/index.js'
 import type { LogEntry, LogHardState } from '../../env/index.js'
 import { LENGTH_WORD_SIZE, paddingOf, putLengthWord, RecordType } from './frame.js'
 import { entrySize, hardStateSize, putEntry, putEntryHead, putHardState } from '../format/messages.js'
@@ -38,6 +38,7 @@ export class RecordBuffer {
 
   /** Removes the bytes; the CRC continues. */
   clear(): void {
+    poison?.(this.#bytes, 0, this.#length)
     this.#length = 0
     if (this.#bytes.length > KEEP_SIZE_MAX) this.#bytes = new Uint8Array(START_SIZE)
   }

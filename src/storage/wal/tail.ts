@@ -8,6 +8,7 @@
 // hard state which commits an entry behind the bad record.
 
 import { crc32c } from '@node-rs/crc32'
+import { poison } from '../../base/index.js'
 import type { FileHandle } from '../../env/index.js'
 import { MalformedRecord } from '../format/errors.js'
 import { decodeEntry, decodeHardState } from '../format/messages.js'
@@ -29,6 +30,7 @@ export async function readRemains(file: FileHandle, offset: number, fileSize: nu
   const [scratch, zeros] = [new Uint8Array(blockBytes), Buffer.alloc(blockBytes)]
   let end = offset
   for (let at = offset; at < fileSize; at += blockBytes) {
+    poison?.(scratch)
     const block = await file.read(at, blockBytes, scratch)
     if (zeros.compare(block, 0, block.length, 0, block.length) !== 0) end = at + block.length
   }

@@ -1,6 +1,6 @@
 // Builds lines as bytes in reused buffers, without a string for each number and key.
 
-import { type Key, escapeKey } from '../../base/index.js'
+import { type Key, escapeKey, poison } from '../../base/index.js'
 import { KEY_BYTES_MAX, keyText } from './key-text.js'
 
 /** Size from which the written bytes should be taken. */
@@ -74,6 +74,7 @@ export class LineWriter {
 
   /** Reuses the memory of a result of `take`: new buffers would cause more full collections. */
   giveBack({ buffer }: Uint8Array): void {
+    poison?.(new Uint8Array(buffer))
     if (buffer.byteLength === START_BYTES && this.#spare.length < SPARE_MAX) this.#spare.push(new Uint8Array(buffer))
   }
 

@@ -1,6 +1,7 @@
 // The rows of chunks, for readers. A value is taken from the first of these that has it: a row in memory, the backend by
 // the table of its chunk (value-tables.ts), its whole row with a blocking call, its whole row from the thread pool.
 
+import { poison } from '../../../base/index.js'
 import { type Backend, type TakeBytes, fetchRow } from '../../../env/index.js'
 import { CHUNK_BYTES, ChunkView, SMALL_CHUNK_BYTES } from './chunk.js'
 import { type Chunk, ChunkCache } from './chunk-directory.js'
@@ -27,7 +28,11 @@ export class ChunkRows {
   /** Limits blocking reads; undefined when reads never wait for a disk. Set when the store opens. */
   blocking: ReadBackOff | undefined
   /** Lends memory for a value of a chunk until the next read. */
-  readonly takeScratch: TakeBytes = (sizeBytes) => this.#scratch.subarray(0, sizeBytes)
+  readonly takeScratch: TakeBytes = (sizeBytes) => {
+    const bytes = this.#scratch.subarray(0, sizeBytes)
+    if (poison !== undefined) this.#nextLoan(bytes)
+    return bytes
+  }
   readonly #backend: Backend
   readonly #cache: ChunkCache
   readonly #tables: ValueTables
@@ -36,6 +41,8 @@ export class ChunkRows {
   readonly #scratch = Buffer.allocUnsafeSlow(CHUNK_BYTES + FRAME_BYTES)
   /** The same for rows of one large value. Weak, so that the next full collection frees it. */
   #largeScratch: WeakRef<Uint8Array> | undefined
+  /** The scratch memory of the last read; only in tests. */
+  #lent: Uint8Array | undefined
   /** Fetches in progress, which readers of the same row share. */
   readonly #fetches = new Map<Chunk, Promise<ChunkView>>()
 
@@ -106,6 +113,7 @@ export class ChunkRows {
    * or is in memory, or should be (`cached`); that memory may have been taken all the same.
    */
   tryValue(chunk: Chunk, main: number, sub: number, cached: boolean, take: TakeBytes): Uint8Array | undefined {
+    if (poison !== undefined) this.#nextLoan(undefined)
     if (chunk.view !== undefined || this.#admits(chunk, cached)) return undefined
     const tables = this.#tables
     const entry = tables.find(chunk, main, sub)
@@ -173,9 +181,11 @@ export class ChunkRows {
   }
 
   #tryRow(chunk: Chunk, isUsed: boolean, isOwned: boolean): ChunkView | undefined {
+    if (poison !== undefined) this.#nextLoan(undefined)
     if (isUsed) chunk.used = true
     if (chunk.view !== undefined) return chunk.view
     const scratch = isOwned ? undefined : this.#scratchFor(chunk)
+    if (poison !== undefined) this.#nextLoan(scratch)
     if (this.blocking?.begin() === false) return undefined
     const view = this.#readRow(chunk, scratch)
     this.blocking?.end(chunk.rowBytes)
@@ -186,6 +196,11 @@ export class ChunkRows {
     const row = this.#backend.get('key', revisionKey(chunk.main, chunk.sub), scratch)
     if (row?.length !== chunk.rowBytes) throw missingRow(chunk)
     return new ChunkView(row)
+  }
+
+  #nextLoan(bytes: Uint8Array | undefined): void {
+    if (this.#lent !== undefined) poison?.(this.#lent)
+    this.#lent = bytes
   }
 
   #scratchFor({ rowBytes }: Chunk): Uint8Array | undefined {

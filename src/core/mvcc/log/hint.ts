@@ -6,7 +6,7 @@
 //                      bytes of the key, key, create revision, version, and with LEASED the lease in 8 bytes
 //   a list of dead   2, main and sub of its chunk, the row's value
 
-import { EMPTY_BYTES, type Key, keyOfRange, type LeaseId, NO_LEASE, putVarint } from '../../../base/index.js'
+import { EMPTY_BYTES, type Key, keyOfRange, type LeaseId, NO_LEASE, putVarint, poison } from '../../../base/index.js'
 import type { BackendSlice, RowSource } from '../../../env/index.js'
 import { KeyValueView, MalformedMessage, Reader } from '../../../proto/index.js'
 import { ChunkView, isDead, isDeadRowKey } from './chunk.js'
@@ -72,7 +72,9 @@ function hintOfChunk(view: ChunkView): Uint8Array {
     if (flags >= LEASED) pos = target.writeBigInt64BE(lease, pos)
     before = main
   }
-  return Buffer.from(target.subarray(0, pos))
+  const hint = Buffer.from(target.subarray(0, pos))
+  poison?.(target, 0, pos)
+  return hint
 }
 
 /** Yields the hints of all rows in order: the stored ones, or else those of the rows. */

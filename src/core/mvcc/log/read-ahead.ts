@@ -5,7 +5,7 @@
 // The scans of a pass reuse their memory. New memory for each would cost a page fault for every 4 KiB, and a full
 // collection for every 64 MiB.
 
-import { EMPTY_BYTES, keyOf } from '../../../base/index.js'
+import { EMPTY_BYTES, keyOf, poison } from '../../../base/index.js'
 import type { Backend } from '../../../env/index.js'
 import { ChunkView } from './chunk.js'
 import type { Chunk } from './chunk-directory.js'
@@ -95,7 +95,11 @@ export class ReadAhead {
 
   #freeUnneededSlabs(): void {
     const needed = new Set([...this.#rows.values()].map(({ bytes }) => bytes.buffer))
-    this.#freeSlabs.push(...this.#usedSlabs.filter(({ buffer }) => !needed.has(buffer)))
+    for (const slab of this.#usedSlabs) {
+      if (needed.has(slab.buffer)) continue
+      poison?.(slab)
+      this.#freeSlabs.push(slab)
+    }
     this.#usedSlabs = this.#usedSlabs.filter(({ buffer }) => needed.has(buffer))
     this.#slabRest = EMPTY_BYTES
   }

@@ -16,7 +16,7 @@ const rowOf = (memory: RowMemory, bytes: number): ChunkView => {
 }
 
 t.test('reuses the memory of a row after the next reclaim, not before', async (t) => {
-  const memory = new RowMemory(true)
+  const memory = new RowMemory()
   const first = rowOf(memory, 12_000)
   memory.letGo(first)
   t.not(rowOf(memory, 12_000).bytes.buffer, first.bytes.buffer)
@@ -73,7 +73,7 @@ t.test('keeps free slots only up to the limit', async (t) => {
 
 t.test('steady writes allocate no new rows once the cache is full', async (t) => {
   const backend = new MemoryBackend()
-  const rowMemory = new RowMemory(true)
+  const rowMemory = new RowMemory()
   const cacheBytes = 40 * SLOT
   const store = await openStore(backend, { cacheBytes, rowMemory })
   let taken = 0
@@ -101,7 +101,7 @@ t.test('steady writes allocate no new rows once the cache is full', async (t) =>
 t.test('the cache grows only by rows that are likely to be read again', async (t) => {
   const backend = new MemoryBackend()
   const cacheBytes = 200 * SLOT
-  const store = await openStore(backend, { cacheBytes, rowMemory: new RowMemory(true) })
+  const store = await openStore(backend, { cacheBytes })
   const names = Array.from({ length: 500 }, (_, i) => key(`k${1000 + i}`))
   for (const name of [...names, ...names]) {
     const txn = store.beginWrite()

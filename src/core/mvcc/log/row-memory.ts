@@ -4,6 +4,7 @@
 // Heap::ReportExternalMemoryPressure). With a new row for every 16 KiB written there was a collection every two
 // seconds, with delays of the event loop of up to 100 ms.
 
+import { poison } from '../../../base/index.js'
 import { CHUNK_BYTES, type ChunkView } from './chunk.js'
 
 /** Maximum size of a full chunk's row. */
@@ -12,8 +13,6 @@ const SLOT_BYTES = CHUNK_BYTES
 const SHARE_BYTES_MIN = SLOT_BYTES / 2
 /** Default limit of unused slots: about as many as one commit frees. */
 const SPARE_BYTES_MAX = 2048 * SLOT_BYTES
-/** Byte written over reclaimed rows in tests, to reveal late readers. */
-const SPOILED = 0xdb
 
 /** Reports whether a row of this size is kept in a slot, not in memory of its own. */
 const fitsSlot = (sizeBytes: number): boolean => sizeBytes >= SHARE_BYTES_MIN && sizeBytes <= SLOT_BYTES
@@ -23,7 +22,6 @@ const fitsSlot = (sizeBytes: number): boolean => sizeBytes >= SHARE_BYTES_MIN &&
  * place. To keep a part of a row for longer than a turn, copy it.
  */
 export class RowMemory {
-  readonly #spoils: boolean
   #spareBytesMax: number
   readonly #free: Uint8Array[] = []
   #left: ChunkView[] = []
@@ -32,9 +30,7 @@ export class RowMemory {
   /** Counts slots that were reused. */
   reused = 0
 
-  /** `spoils`: overwrites reclaimed memory at once, so that tests reveal late readers. */
-  constructor(spoils = false, spareBytesMax = SPARE_BYTES_MAX) {
-    this.#spoils = spoils
+  constructor(spareBytesMax = SPARE_BYTES_MAX) {
     this.#spareBytesMax = spareBytesMax
   }
 
@@ -83,7 +79,7 @@ export class RowMemory {
   reclaim(): void {
     for (const { bytes } of this.#left) {
       const slot = Buffer.from(bytes.buffer)
-      if (this.#spoils) slot.fill(SPOILED)
+      poison?.(slot)
       this.#free.push(slot)
     }
     this.#left = []

@@ -18,7 +18,6 @@ import { fieldBytes } from '#src/core/mvcc/read/pair-batch.js'
 import type { PinnedView } from '#src/core/mvcc/read/pinned-view.js'
 import type { RangeQuery, RangeResult } from '#src/core/mvcc/read/range.js'
 import type { Restore } from '#src/core/mvcc/restore.js'
-import { RowMemory } from '#src/core/mvcc/log/row-memory.js'
 import { finish, type Steps } from '#src/core/mvcc/slices.js'
 import { Store, type StoreOptions } from '#src/core/mvcc/store.js'
 import type { WriteTxn } from '#src/core/mvcc/write-txn.js'
@@ -129,7 +128,6 @@ export const openStore = (
     onFailure: (error) => {
       throw error
     },
-    rowMemory: new RowMemory(true),
   }
   return Store.open(backend, { ...defaults, ...options }, restored)
 }
