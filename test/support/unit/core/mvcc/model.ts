@@ -2,7 +2,7 @@
 
 import { crc32c } from '@node-rs/crc32'
 import { compareBytes, type Key, type LeaseId } from '#src/base/index.js'
-import { encodeKeyValue, encodeTombstone, valueOf } from '#src/proto/index.js'
+import { encodeKeyValue, encodeTombstone } from '#src/proto/index.js'
 import { type RangeQuery, SortOrder, SortTarget } from '#src/core/mvcc/read/range.js'
 import { writeRevisionKey } from '#src/core/mvcc/revision-key.js'
 import type { RangeOutcome } from '../mvcc.js'
@@ -47,11 +47,11 @@ export class Model {
   }
 
   put(main: number, sub: number, key: Key, value: Uint8Array, lease: LeaseId): void {
-    const before = this.latest(main).get(key)
+    const before = this.changes.findLast((change) => change.key === key)
     const alive = before?.value !== undefined
     const create = alive ? before.create : main
     const version = alive ? before.version + 1 : 1
-    const isReborn = this.changes.some((one) => one.key === key && one.main === main && one.value === undefined)
+    const isReborn = before?.main === main && (!alive || before.isReborn)
     this.changes.push({ key, main, sub, create, version, lease, value, isReborn })
   }
 
@@ -149,7 +149,14 @@ const storedKey = ({ main, sub, value }: ModelChange): Uint8Array => {
   return bytes
 }
 
-export const storedValue = ({ key, create, main, version, value, lease }: ModelChange): Uint8Array =>
+const storedValues = new WeakMap<ModelChange, Uint8Array>()
+
+export function storedValue(change: ModelChange): Uint8Array {
+  if (!storedValues.has(change)) storedValues.set(change, encode(change))
+  return storedValues.get(change)!
+}
+
+const encode = ({ key, create, main, version, value, lease }: ModelChange): Uint8Array =>
   value === undefined ? encodeTombstone(key) : encodeKeyValue(key, create, main, version, value, lease)
 
 const compareBy = ({ target }: RangeQuery, a: ModelChange, b: ModelChange): number => {
@@ -163,7 +170,7 @@ const compareBy = ({ target }: RangeQuery, a: ModelChange, b: ModelChange): numb
     case SortTarget.mod:
       return a.main - b.main
     case SortTarget.value:
-      return compareBytes(valueOf(storedValue(a)), valueOf(storedValue(b)))
+      return compareBytes(a.value!, b.value!)
   }
 }
 

@@ -1,0 +1,102 @@
+// Keys, values and queries of one run. Each run has its own mix of sizes, which lie around the store's thresholds.
+
+import { BLOCK_BYTES, type Key, type LeaseId, leaseId, NO_LEASE } from '#src/base/index.js'
+import { OPEN_END } from '#src/core/mvcc/keys/key-index.js'
+import { CHUNK_BYTES, SMALL_CHUNK_BYTES } from '#src/core/mvcc/log/chunk.js'
+import { SHARING_PAIR_BYTES_MAX } from '#src/core/mvcc/log/page-list.js'
+import { RangeQuery, type SortOrder, type SortTarget } from '#src/core/mvcc/read/range.js'
+import { SMALL_BYTES } from '#src/core/mvcc/watch/backlog.js'
+import { PIECE_BYTES } from '#src/storage/values/value-file.js'
+import { type SeededRandom, seededRandom } from '../../../base.js'
+import { key } from '../../mvcc.js'
+import type { Model } from '../model.js'
+
+/** Values are cut from it, so that bytes from a wrong place differ. */
+const NOISE = Buffer.alloc(2 * PIECE_BYTES, seededRandom(1).bytes(65_537))
+/** A threshold counts up to this much beside the value: its key, its revisions, the head of its row. */
+const FRAMING_BYTES = 64
+
+export class Draws {
+  readonly #random: SeededRandom
+  readonly #keysPerLetter: number
+  readonly #sizes: (readonly [number, () => number])[]
+  /** What is left for values above a block, and for transactions of many keys. They make all later steps slow. */
+  #hugeBytes: number
+  #bulkKeys: number
+
+  /** `isLarge`: the run may have values of a MiB, or thousands of keys. */
+  constructor(random: SeededRandom, isLarge: boolean) {
+    const { below, pick, chance } = random
+    const near =
+      (...thresholds: number[]) =>
+      (): number =>
+        pick(thresholds) + 4 - below(FRAMING_BYTES)
+    this.#random = random
+    this.#keysPerLetter = pick([1, 4, 4, 30])
+    this.#hugeBytes = isLarge && chance(8) ? 6 * PIECE_BYTES : pick([0, 0, 2 * BLOCK_BYTES])
+    this.#bulkKeys = isLarge && chance(12) ? 1500 : 0
+    this.#sizes = [
+      [pick([10, 60]), () => below(20)],
+      [pick([0, 20]), () => below(1500)],
+      [pick([2, 10]), () => below(9000)],
+      [pick([0, 10]), near(128, SHARING_PAIR_BYTES_MAX, SMALL_CHUNK_BYTES, CHUNK_BYTES / 2)],
+      [pick([0, 2, 10]), near(CHUNK_BYTES, CHUNK_BYTES, SMALL_BYTES)],
+      [pick([0, 2]), () => below(40_000)],
+    ]
+  }
+
+  name(): Key {
+    const { below, chance } = this.#random
+    return key(String.fromCharCode(97 + below(5)) + (chance(70) ? String(below(this.#keysPerLetter)) : ''))
+  }
+
+  /** Returns the keys of a transaction with many puts. Walks, steps and bit sets end at powers of two. */
+  bulk(): Key[] {
+    const { below, pick } = this.#random
+    const length = this.#bulkKeys > 0 ? pick([128, 512, 1024, 1024]) - 2 + below(8) : below(12)
+    const prefix = this.name()
+    this.#bulkKeys -= length
+    return Array.from({ length }, (_, i) => key(`${prefix}/${i}`))
+  }
+
+  value(): Uint8Array {
+    const { below, chance, pick, weighted } = this.#random
+    let size = weighted(this.#sizes)()
+    if (this.#hugeBytes > 0 && chance(10)) {
+      size = Math.min(this.#hugeBytes, pick([BLOCK_BYTES, 2 * BLOCK_BYTES, PIECE_BYTES]) + 4 - below(FRAMING_BYTES))
+      this.#hugeBytes -= size
+    }
+    // Some values begin alike, for sorting.
+    const start = below(chance(30) ? 2 : 65_536)
+    return NOISE.subarray(start, start + size)
+  }
+
+  cacheBytes(): number {
+    return this.#random.pick([0, 0, 300, 3000, CHUNK_BYTES, 30_000, 4 * CHUNK_BYTES, 200_000, 2 ** 24])
+  }
+
+  end(): Key | undefined {
+    return this.#random.chance(40) ? undefined : this.#random.chance(40) ? OPEN_END : this.name()
+  }
+
+  lease(): LeaseId {
+    return this.#random.chance(70) ? NO_LEASE : leaseId(this.#random.uint64())
+  }
+
+  query({ revision, compactRevision }: Model): RangeQuery {
+    const query = new RangeQuery(this.#random.chance(20) ? key('\0') : this.name(), this.end())
+    if (this.#random.chance(60))
+      query.revision = Math.max(compactRevision, 0) + this.#random.below(revision - compactRevision + 2)
+    if (this.#random.chance(5)) query.revision = this.#random.below(revision + 3) - 1
+    if (this.#random.chance(40)) query.limit = this.#random.below(5) - 1
+    query.countOnly = this.#random.chance(10)
+    query.keysOnly = this.#random.chance(25)
+    query.order = this.#random.below(3) as SortOrder
+    query.target = this.#random.below(5) as SortTarget
+    if (this.#random.chance(10)) query.minMod = this.#random.below(revision + 1)
+    if (this.#random.chance(10)) query.maxMod = this.#random.below(revision + 1)
+    if (this.#random.chance(10)) query.minCreate = this.#random.below(revision + 1)
+    if (this.#random.chance(10)) query.maxCreate = this.#random.below(revision + 1)
+    return query
+  }
+}

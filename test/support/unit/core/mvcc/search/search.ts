@@ -1,0 +1,168 @@
+// Compares the store with a plain model (../model.ts) over a seeded history. A step only begins its work, which goes on
+// in later turns, among the next steps. Each run draws its own weights of the steps, so that rare meetings are frequent
+// in some.
+
+import { isDeadRowKey } from '#src/core/mvcc/log/chunk.js'
+import { NoRoom } from '#src/storage/values/disk-room.js'
+import { type SeededRandom, seededRandom } from '../../../base.js'
+import { MemoryBackend, openStore, rangeOf } from '../../mvcc.js'
+import { check } from './check.js'
+import { allKeys, compare, gets, hash, history, list, range, sameRange } from './reads.js'
+import { revisionId } from './rows.js'
+import { Run, type SearchOptions } from './run.js'
+import { compact, txn } from './writes.js'
+
+const STEPS_PER_RUN = 300
+
+/** The steps, with their usual weights. */
+const STEPS: Record<string, readonly [number, (run: Run) => Promise<void> | void]> = {
+  txn: [70, txn],
+  range: [20, range],
+  gets: [10, gets],
+  compare: [3, compare],
+  list: [2, (run) => run.await(list(run))],
+  hash: [7, hash],
+  history: [4, history],
+  watch: [7, (run) => run.watchers.request(run.draws)],
+  compact: [10, compact],
+  hurry: [1, (run) => run.store.hurryCompaction()],
+  defragment: [5, (run) => beginUpkeep(run, run.store.defragment())],
+  reclaim: [2, (run) => beginUpkeep(run, run.backend.reclaim())],
+  collect: [8, (run) => run.collect()],
+  write: [10, (run) => run.write()],
+  commit: [4, (run) => run.commit()],
+  turn: [20, (run) => run.turn()],
+  work: [10, work],
+  wait: [4, (run) => run.pass(run.random.pick([1000, 5000, 60_000, 300_000]))],
+  speed: [3, (run) => run.drawSpeed()],
+  space: [2, (run) => void (run.freeBytes = run.random.pick([0, 40_000, 100_000, 400_000, Infinity]))],
+  resize: [2, ({ log, draws }) => log.resizeCaches(draws.cacheBytes(), draws.cacheBytes(), draws.cacheBytes())],
+  age: [3, (run) => run.log.ageCaches()],
+  send: [2, (run) => run.sendSnapshot()],
+  install: [1, install],
+  settle: [2, settle],
+  restart: [1, (run) => run.close().then(() => reopen(run))],
+  crash: [2, (run) => run.crash().then(() => reopen(run))],
+}
+
+/** Steps that meet in one part of the store. Most runs take those of one part far more often than the others. */
+const PARTS = [
+  ['compact', 'defragment', 'work'],
+  ['compact', 'defragment', 'collect', 'write', 'turn'],
+  ['compact', 'reclaim', 'wait', 'space', 'send', 'work', 'crash'],
+  ['watch', 'install', 'commit', 'turn'],
+  ['gets', 'list', 'compare', 'watch', 'commit', 'age', 'resize'],
+]
+
+function drawWeights({ chance, pick }: SeededRandom): [number, string][] {
+  const part = chance(80) ? pick(PARTS) : undefined
+  const factorOf = (name: string): number => {
+    if (name === 'txn') return 4
+    if (part === undefined) return pick([0, 4, 4, 8])
+    return part.includes(name) ? pick([8, 16]) : pick([0, 1, 2])
+  }
+  return Object.entries(STEPS).map(([name, [weight]]) => [weight * factorOf(name), name])
+}
+
+/**
+ * Returns how often each step was taken, and under `lost` the hashes that met a put which etcd loses.
+ * @throws Error with the seed that has failed
+ */
+export async function searchStore(seeds: readonly number[], options: SearchOptions): Promise<Record<string, number>> {
+  const counts = Object.fromEntries([...Object.keys(STEPS), 'lost'].map((name) => [name, 0]))
+  for (const seed of seeds) {
+    const random = seededRandom(seed)
+    const run = new Run(random, options, (what) => counts[what]!++)
+    const weights = drawWeights(random)
+    let step = 0
+    try {
+      await run.open()
+      for (; step < STEPS_PER_RUN; step++) {
+        const name = random.weighted(weights)
+        run.count(name)
+        await STEPS[name]![1](run)
+      }
+      await end(run)
+    } catch (cause) {
+      throw new Error(`SEED=${seed}, step ${step}: ${String(cause)}`, { cause })
+    }
+  }
+  return counts
+}
+
+/** Some turns with commits, as in a member without requests. */
+async function work(run: Run): Promise<void> {
+  for (let turns = run.random.below(20); turns > 0; turns--) {
+    run.commitIfIdle()
+    await run.turn()
+  }
+}
+
+/** Such work may fail for lack of room, or when its store goes. */
+function beginUpkeep(run: Run, done: Promise<void>): void {
+  const { store, backend } = run
+  run.await(
+    done.catch((error: unknown) => {
+      if (!(error instanceof NoRoom) && !store.isClosed && backend === run.backend) throw error
+    }),
+  )
+}
+
+async function reopen(run: Run): Promise<void> {
+  await run.open()
+  if (run.random.chance(50)) range(run, allKeys())
+  if (run.random.chance(50)) await run.sendSnapshot()
+}
+
+function install(run: Run): Promise<void> {
+  return run.installSnapshot(async () => {
+    for (let count = run.random.below(4); count > 0; count--) await txn(run)
+    if (run.random.chance(30)) compact(run)
+  })
+}
+
+/** Waits for all background work, then checks the rows left on disk. */
+async function settle(run: Run): Promise<void> {
+  await run.settle()
+  const { model, store } = run
+  const rows = model.rows()
+  const [stored, expected] = [run.rows.revisions, rows.map(({ main, sub }) => revisionId(main, sub))]
+  check(
+    stored.size === expected.length && expected.every((id) => stored.has(id)),
+    'the disk has exactly the revisions that compaction keeps',
+  )
+  // The index forgets a key whose last row is a tombstone of the compact revision.
+  const lastRows = [...new Map(rows.map((row) => [row.key, row])).values()]
+  const keys = lastRows.filter((row) => row.value !== undefined || row.main > store.compactRevision).length
+  check(store.indexedKeys === keys, `${store.indexedKeys} keys indexed, not ${keys}`)
+  const live = model.live(model.revision).length
+  check(store.liveKeys === live, `${store.liveKeys} live keys, not ${live}`)
+  const rowBytes = run.rows.keyRowSizes.reduce((sum, size) => sum + size, 0)
+  check(run.log.rowBytes === rowBytes, `${run.log.rowBytes} bytes of rows are counted, not ${rowBytes}`)
+  check(store.storedBytes - 16_384 === Math.ceil(rowBytes / 4096) * 4096, 'the size is in whole pages')
+  const copy = new MemoryBackend()
+  await copy.write(run.rows.all)
+  const restarted = await openStore(copy)
+  check(restarted.inUseBytes === store.inUseBytes, 'a start counts the same live bytes')
+  sameRange(run, rangeOf(restarted, allKeys()), model.range(allKeys()), 'after a start')
+}
+
+/** Checks that a defragmentation leaves no dead revision, and frees the bytes that were not in use. */
+async function end(run: Run): Promise<void> {
+  const { store } = run
+  run.freeBytes = Infinity
+  await settle(run)
+  const { inUseBytes } = store
+  run.await(store.defragment())
+  await settle(run)
+  const { storedBytes } = store
+  check(storedBytes === store.inUseBytes, 'all stored bytes are in use')
+  check(Math.abs(storedBytes - inUseBytes) <= 4096, `${inUseBytes} bytes were in use, ${storedBytes} are left`)
+  check(!run.rows.of('key').some((row) => isDeadRowKey(row.key)), 'no chunk has a dead revision')
+  await run.finish(run.backend.reclaim())
+  await run.sendSnapshot()
+  await run.settle()
+  await run.finish(run.backend.reclaim())
+  await run.close()
+  await run.disk.checkReclaimed?.(run.rows.keyRowSizes)
+}
