@@ -15,7 +15,7 @@ import { openSealedStore } from '#src/storage/values/sealed-store.js'
 import { hasFixedSeeds, type SeededRandom, seedsToRun } from '#support/base.js'
 import type { MemoryBackend } from '#support/core/mvcc.js'
 import { check } from '#support/core/mvcc/search/check.js'
-import type { Disk } from '#support/core/mvcc/search/disk.js'
+import { type Disk, MemoryDisk } from '#support/core/mvcc/search/disk.js'
 import { searchStore } from '#support/core/mvcc/search/search.js'
 import { testKey } from '#support/storage/encryption.js'
 import { simCatalogues } from '../support/sim-catalogues.js'
@@ -111,8 +111,11 @@ class FileDisk implements Disk {
 }
 
 t.test('the store on its files agrees with a list of all changes', async (t) => {
-  const counts = await searchStore(seedsToRun(30), { newDisk: (random) => new FileDisk(random), isLarge: true })
+  // Rows in memory also lose acknowledged batches, as after a repair, and have no `fetch` in some runs.
+  const newDisk = (random: SeededRandom): Disk => (random.chance(80) ? new FileDisk(random) : new MemoryDisk(random))
+  const counts = await searchStore(seedsToRun(40), { newDisk, isLarge: true })
   t.comment(`note: ${JSON.stringify(counts)}`)
-  if (hasFixedSeeds()) t.notOk(Object.values(counts).includes(0), 'every kind of step was taken')
+  if (hasFixedSeeds())
+    t.notOk(Object.values(counts).includes(0), 'every kind of step was taken, and some puts were lost')
   else t.pass('no seed has failed')
 })

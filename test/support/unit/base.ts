@@ -3,10 +3,7 @@
 //   SEED=n     first seed; default 1, so that the verdict depends on the commit alone. `npm run search` draws others.
 //   SEEDS=n    number of seeds in tests that try many (`seedsToRun`)
 import { setTimeout as delay } from 'node:timers/promises'
-import { startPoisoning } from '#src/base/poison.js'
-
-// Here, so that every simulator and search has it, however it is started.
-startPoisoning()
+import './poison.js'
 
 /** Repeatable random numbers. Implements `Random` of env/. Its functions may be destructured. */
 export interface SeededRandom {

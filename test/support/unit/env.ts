@@ -3,6 +3,7 @@
 // on any machine.
 
 import type { Clock, Timer } from '#src/env/clock.js'
+import './poison.js'
 
 interface Scheduled {
   dueMs: number

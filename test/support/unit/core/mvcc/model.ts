@@ -41,9 +41,9 @@ export class Model {
   }
 
   inRange(at: number, key: Key, end: Key | undefined): ModelChange[] {
-    return this.live(at).filter((change) =>
-      end === undefined ? change.key === key : change.key >= key && change.key < end,
-    )
+    if (end !== undefined) return this.live(at).filter((change) => change.key >= key && change.key < end)
+    const last = this.changes.findLast((change) => change.main <= at && change.key === key)
+    return last?.value === undefined ? [] : [last]
   }
 
   put(main: number, sub: number, key: Key, value: Uint8Array, lease: LeaseId): void {

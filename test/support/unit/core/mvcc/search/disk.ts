@@ -32,7 +32,6 @@ export class MemoryDisk implements Disk {
     })
     if (chance(50)) delete backend.fetch
     if (chance(50)) Object.assign(backend, movingAddresses(this.#rows))
-    if (chance(50)) backend.spareBytes = async () => below(3) * 10_000
     return backend
   }
 

@@ -19,6 +19,8 @@ const FRAMING_BYTES = 64
 export class Draws {
   readonly #random: SeededRandom
   readonly #keysPerLetter: number
+  /** Without wide deletions keys live long, so that rows lose their revisions one by one. */
+  readonly #widePercent: number
   readonly #sizes: (readonly [number, () => number])[]
   /** What is left for values above a block, and for transactions of many keys. They make all later steps slow. */
   #hugeBytes: number
@@ -32,12 +34,13 @@ export class Draws {
       (): number =>
         pick(thresholds) + 4 - below(FRAMING_BYTES)
     this.#random = random
-    this.#keysPerLetter = pick([1, 4, 4, 30])
-    this.#hugeBytes = isLarge && chance(8) ? 6 * PIECE_BYTES : pick([0, 0, 2 * BLOCK_BYTES])
-    this.#bulkKeys = isLarge && chance(12) ? 1500 : 0
+    this.#keysPerLetter = pick([1, 4, 12, 30])
+    this.#widePercent = pick([0, 5, 100])
+    this.#hugeBytes = isLarge && chance(5) ? 6 * PIECE_BYTES : pick([0, 0, 2 * BLOCK_BYTES])
+    this.#bulkKeys = isLarge && chance(10) ? 1500 : 0
     this.#sizes = [
       [pick([10, 60]), () => below(20)],
-      [pick([0, 20]), () => below(1500)],
+      [pick([0, 40, 80]), () => below(3000)],
       [pick([2, 10]), () => below(9000)],
       [pick([0, 10]), near(128, SHARING_PAIR_BYTES_MAX, SMALL_CHUNK_BYTES, CHUNK_BYTES / 2)],
       [pick([0, 2, 10]), near(CHUNK_BYTES, CHUNK_BYTES, SMALL_BYTES)],
@@ -77,6 +80,11 @@ export class Draws {
 
   end(): Key | undefined {
     return this.#random.chance(40) ? undefined : this.#random.chance(40) ? OPEN_END : this.name()
+  }
+
+  deletionEnd(from: Key): Key | undefined {
+    const { chance, pick } = this.#random
+    return chance(this.#widePercent) ? this.end() : pick([undefined, key(`${from}1`)])
   }
 
   lease(): LeaseId {

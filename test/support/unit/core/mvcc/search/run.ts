@@ -279,6 +279,8 @@ export class Run {
     const { random, clock } = this
     const backend = await this.finish(this.disk.open(this.clock, this.#fail, () => this.freeBytes))
     this.backend = backend
+    // On a low disk a compaction only marks revisions, and leaves the rest to a defragmentation.
+    if (random.chance(30)) backend.spareBytes = async () => random.pick([0, 0, 10_000])
     if (random.chance(15)) return
     // A defragmentation then has many passes, as that of a large store.
     const makeRoom = backend.makeRoom?.bind(backend)

@@ -10,9 +10,9 @@ import { check } from './check.js'
 import { allKeys, compare, gets, hash, history, list, range, sameRange } from './reads.js'
 import { revisionId } from './rows.js'
 import { Run, type SearchOptions } from './run.js'
-import { compact, txn } from './writes.js'
+import { compact, fill, txn } from './writes.js'
 
-const STEPS_PER_RUN = 300
+const STEPS_PER_RUN = 200
 
 /** The steps, with their usual weights. */
 const STEPS: Record<string, readonly [number, (run: Run) => Promise<void> | void]> = {
@@ -33,6 +33,7 @@ const STEPS: Record<string, readonly [number, (run: Run) => Promise<void> | void
   commit: [4, (run) => run.commit()],
   turn: [20, (run) => run.turn()],
   work: [10, work],
+  overlap: [6, overlap],
   wait: [4, (run) => run.pass(run.random.pick([1000, 5000, 60_000, 300_000]))],
   speed: [3, (run) => run.drawSpeed()],
   space: [2, (run) => void (run.freeBytes = run.random.pick([0, 40_000, 100_000, 400_000, Infinity]))],
@@ -47,8 +48,8 @@ const STEPS: Record<string, readonly [number, (run: Run) => Promise<void> | void
 
 /** Steps that meet in one part of the store. Most runs take those of one part far more often than the others. */
 const PARTS = [
-  ['compact', 'defragment', 'work'],
-  ['compact', 'defragment', 'collect', 'write', 'turn'],
+  ['compact', 'defragment', 'work', 'overlap'],
+  ['compact', 'defragment', 'collect', 'write', 'overlap', 'crash'],
   ['compact', 'reclaim', 'wait', 'space', 'send', 'work', 'crash'],
   ['watch', 'install', 'commit', 'turn'],
   ['gets', 'list', 'compare', 'watch', 'commit', 'age', 'resize'],
@@ -77,6 +78,7 @@ export async function searchStore(seeds: readonly number[], options: SearchOptio
     let step = 0
     try {
       await run.open()
+      fill(run)
       for (; step < STEPS_PER_RUN; step++) {
         const name = random.weighted(weights)
         run.count(name)
@@ -95,6 +97,20 @@ async function work(run: Run): Promise<void> {
   for (let turns = run.random.below(20); turns > 0; turns--) {
     run.commitIfIdle()
     await run.turn()
+  }
+}
+
+/** Begins a long job, and another one when the first has had time to change some rows. */
+async function overlap(run: Run): Promise<void> {
+  const { below, pick } = run.random
+  const jobs = ['compact', 'compact', 'compact', 'defragment', 'defragment', 'defragment', 'reclaim', 'hash']
+  for (let count = 2; count > 0; count--) {
+    await STEPS[pick(jobs)]![1](run)
+    const { deadBytes } = run.log
+    for (let turns = below(60); turns > 0 && (run.store.isCompacting || run.log.deadBytes === deadBytes); turns--) {
+      run.commitIfIdle()
+      await run.turn()
+    }
   }
 }
 

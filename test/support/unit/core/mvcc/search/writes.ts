@@ -28,14 +28,14 @@ export async function txn(run: Run): Promise<void> {
       model.put(main, sub++, name, bytes, lease)
     } else {
       const name = run.draws.name()
-      const end = run.draws.end()
+      const end = run.draws.deletionEnd(name)
       const expected = model.inRange(main, name, end).map((change) => change.key)
       const deleted: Key[] = []
       await run.complete(txn.deleteSteps(name, end, (gone) => deleted.push(gone)))
       check(deleted.join() === expected.join(), `deleted ${deleted.join()}, not ${expected.join()}`)
       for (const gone of deleted) model.delete(main, sub++, gone)
     }
-    if (run.random.chance(15)) range(run)
+    if (run.random.chance(5)) range(run)
     if (run.random.chance(20)) await run.turn()
     const name = run.draws.name()
     const live = model.inRange(main, name, undefined)[0]
@@ -52,6 +52,16 @@ export async function txn(run: Run): Promise<void> {
   check(changes.length === sub, 'all changes are published')
   const made = model.changes.slice(model.changes.length - sub)
   for (const [i, change] of changes.entries()) checkChange(run, change, made[i]!)
+}
+
+/** Puts many keys, with nothing in between. */
+export function fill({ store, model, draws, random }: Run): void {
+  for (let count = random.pick([0, 40, 80]); count > 0; count--) {
+    const [txn, name, bytes] = [store.beginWrite(), draws.name(), draws.value()]
+    txn.put(name, bytes, NO_LEASE)
+    model.put(++model.revision, 0, name, bytes, NO_LEASE)
+    txn.end()
+  }
 }
 
 export function compact(run: Run): void {

@@ -1,0 +1,22 @@
+import t from 'tap'
+import '#support/poison.js'
+import { BatchedWriter, BlockPool } from './index.js'
+
+t.test('a block is overwritten when it is released', async (t) => {
+  const block = new BlockPool().lend(100).fill(1)
+  block.release?.()
+  t.notOk(block.includes(1))
+})
+
+t.test('a batch is overwritten when it is written, not before', async (t) => {
+  let kept: Uint8Array = Uint8Array.of(1)
+  const writer = new BatchedWriter({
+    write: async (bytes) => {
+      kept = await Promise.resolve(bytes)
+      t.same([...kept], [1, 1])
+    },
+  })
+  await writer.add(Uint8Array.of(1, 1))
+  await writer.flush()
+  t.notOk(kept.includes(1))
+})
