@@ -1,5 +1,5 @@
-// Has reused memory overwritten when its loan ends, in this process. The support of seeds and of the clock imports it, so
-// that every simulator and search has it, however it is started.
+// Has reused memory overwritten when its loan ends, in this process. The common support imports it, so that a test
+// has it, however it is started.
 import { startPoisoning } from '#src/base/poison.js'
 
 startPoisoning()
