@@ -3,6 +3,7 @@
 import { register } from 'node:module'
 import { pathToFileURL } from 'node:url'
 import processTap, { Test } from 'tap'
+import '../../dist-test/test/support/unit/poison.js'
 
 /** Time limit for a file to close its resources. */
 const CLOSING_MS = 10_000

@@ -36,6 +36,8 @@ const run = (files: Record<string, string>, env = {}, command = ['test.mjs', '.t
   for (const name of ['build', 'test/executable']) writeFileSync(join(root, `scripts/${name}.mjs`), '')
   writeFileSync(join(root, 'scripts/test/pinned-node.mjs'), PINNED_NODE)
   writeFileSync(join(root, 'package.json'), '{ "type": "module" }')
+  mkdirSync(join(root, 'dist-test/test/support/unit'), { recursive: true })
+  writeFileSync(join(root, 'dist-test/test/support/unit/poison.js'), '')
   symlinkSync(join(repositoryRoot, 'node_modules'), join(root, 'node_modules'))
   const pathOf = (name: string): string =>
     join(root, `${name.startsWith('dist/') ? '' : 'dist-test/test/'}${name}.test.js`)
