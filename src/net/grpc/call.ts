@@ -3,6 +3,7 @@
 // A call ends for its service first. It stays open for deadline, shutdown and metrics until its sources are sent.
 
 import { type Endpoint, type Invoker, NOT_STARTED } from '../../api/invoker/index.js'
+import { poison } from '../../base/index.js'
 import {
   type Allowance,
   ANONYMOUS,
@@ -253,6 +254,7 @@ export abstract class BaseCall implements ServerCall, StreamReader, DeadlineOwne
       this.#writeHead(source.sizeBytes)
       this.#stream.writeSource(HEAD, source)
     }
+    poison?.(HEAD, 1)
   }
 
   #writeHead(sizeBytes: number): void {
