@@ -1,5 +1,6 @@
 // Flips one bit in each kind of file of one member of three while clients write, and replaces its data by an old copy:
 // each time the cluster must have three equal members again, and all acknowledged writes.
+// test/sim/self-healing.test.ts has the scenarios that need neither exit codes nor LevelDB's files.
 //
 // Runs: long
 import { cpSync, existsSync, readFileSync, readdirSync, renameSync, writeFileSync } from 'node:fs'
@@ -8,7 +9,7 @@ import t from 'tap'
 import type { ClusterMember } from '../support/cluster.js'
 import { openStoreIn } from '../support/disk-store.js'
 import { Ledger } from '../support/ledger.js'
-import type { MemberListResponse, RangeResponse } from '../support/messages.js'
+import type { MemberListResponse } from '../support/messages.js'
 import { delay, waitFor } from '../support/wait.js'
 import { Workbench } from '../support/workbench.js'
 import { EMPTY_BYTES } from '#src/base/index.js'
@@ -105,16 +106,6 @@ const comeBackWithOldCopy = async (member: ClusterMember, pass: () => Promise<vo
   member.launch()
 }
 
-const putThrough = async ({ client }: ClusterMember, keys: readonly string[]): Promise<void> => {
-  for (const key of keys) await client.call('KV/Put', { key: Buffer.from(key), value: Buffer.from(key) })
-}
-
-/** Resolves once the member has started with an old copy, detected it, and ended. */
-const loseEntries = async (member: ClusterMember, by: ClusterMember): Promise<void> => {
-  await comeBackWithOldCopy(member, () => putThrough(by, ['b', 'c', 'd']))
-  await member.exited
-}
-
 t.test('heals a flipped bit in each kind of file of a member, and an old copy of its disk', async (t) => {
   const workbench = new Workbench(t)
   const cluster = await workbench.startCluster({ kind: 'quorate', size: 3, flags: FLAGS })
@@ -147,121 +138,6 @@ t.test('heals a flipped bit in each kind of file of a member, and an old copy of
   const hashes = await cluster.hashes()
   t.equal(new Set(hashes.map(({ hash }) => hash)).size, 1)
   t.same(await ledger.lostOn(third), [])
-})
-
-t.test('rebuilding a member continues after an interruption at any point', async (t) => {
-  const workbench = new Workbench(t)
-  const cluster = await workbench.startCluster({ kind: 'quorate', size: 3, flags: FLAGS })
-  const [first, , third] = cluster.members as [ClusterMember, ClusterMember, ClusterMember]
-  await first.client.call('KV/Put', { key: Buffer.from('a'), value: Buffer.from('b') })
-  await third.kill()
-  DAMAGE['the log, in the middle']!(third)
-  for (const line of ['rebuilding this member', 'set old data aside', 'starting local member']) {
-    third.launch()
-    await waitFor(line, () => third.log.includes(line) || !third.running, { timeoutMs: 60_000 })
-    t.ok(third.running, line)
-    await third.kill()
-  }
-  await third.start()
-  t.equal((await healed(first)).length, 3)
-  const { members } = await first.client.call<MemberListResponse>('Cluster/MemberList')
-  t.same(members.map(({ name }) => name).sort(), ['m1', 'm2', 'm3'])
-  t.equal(new Set((await cluster.hashes()).map(({ hash }) => hash)).size, 1)
-
-  await waitFor('the end of the rebuilding', () => isOver(third))
-  await third.kill()
-  DAMAGE['the log, in the middle']!(third)
-  await t.rejects(third.start(), /failed to read WAL, cannot be repaired/, 'not twice within a day')
-  t.match(third.log, /this member was rebuilt not long ago/)
-  t.equal((await votersOf(first)).length, 3)
-})
-
-t.test('without a quorum of others, or with --quorate-self-healing=false, a corrupt member stays down', async (t) => {
-  const workbench = new Workbench(t)
-  const cluster = await workbench.startCluster({ kind: 'quorate', size: 3, flags: FLAGS })
-  const [first, second, third] = cluster.members as [ClusterMember, ClusterMember, ClusterMember]
-  await first.client.call('KV/Put', { key: Buffer.from('a'), value: Buffer.from('b') })
-  const voters = await votersOf(first)
-  await third.kill()
-  const damage = DAMAGE['the log, in the middle']!
-  damage(third)
-  const refused = /failed to read WAL, cannot be repaired/
-  await t.rejects(third.start({ extra: ['--quorate-self-healing=false'] }), refused)
-  t.notMatch(third.log, /rebuil/)
-
-  await second.kill()
-  damage(second)
-  const stayDown = [second, third].map((member) => t.rejects(member.start({ extra: [] }), refused))
-  await Promise.all(stayDown)
-  t.match(third.log, /this member cannot be rebuilt from the others now/)
-  // Flip the same bits again, which restores the data.
-  for (const member of [second, third]) damage(member)
-  await Promise.all([second, third].map((member) => member.start()))
-  t.same(await votersOf(first), voters)
-  t.equal(new Set((await cluster.hashes()).map(({ hash }) => hash)).size, 1)
-})
-
-t.test('a member that lost entries does not vote before it is rebuilt', async (t) => {
-  const workbench = new Workbench(t)
-  const cluster = await workbench.startCluster({ kind: 'quorate', size: 3, flags: FLAGS })
-  const [first, second, third] = cluster.members as [ClusterMember, ClusterMember, ClusterMember]
-  await putThrough(first, ['a'])
-  const before = `${third.dataDir}.before`
-  await third.terminate()
-  cpSync(third.dataDir, before, { recursive: true })
-  await third.start()
-  await loseEntries(third, first)
-
-  await second.kill()
-  await t.rejects(third.start(), /misses entries that it had acknowledged, and cannot be rebuilt/)
-  t.notOk(first.running && (await first.client.attempt('KV/Put', { key: Buffer.from('e') }, { timeoutMs: 1000 })).ok)
-  await second.start()
-  await third.start()
-  await healed(first)
-  await waitFor('the end of the rebuilding', () => isOver(third))
-  t.equal(new Set((await cluster.hashes()).map(({ hash }) => hash)).size, 1)
-
-  await third.kill()
-  third.wipe()
-  renameSync(before, third.dataDir)
-  third.launch()
-  await third.exited
-  t.match(third.log, /permanently removed from the cluster/, 'a copy from before it was rebuilt is of another member')
-  third.wipe()
-  await t.rejects(third.start(), /has already been bootstrapped/, 'and it does not bootstrap again')
-})
-
-t.test('one of two members that lost entries gets them from the other', async (t) => {
-  const workbench = new Workbench(t)
-  const cluster = await workbench.startCluster({ kind: 'quorate', size: 2, flags: FLAGS })
-  const [first, second] = cluster.members as [ClusterMember, ClusterMember]
-  await putThrough(first, ['a'])
-  const voters = await votersOf(first)
-  await comeBackWithOldCopy(second, () => putThrough(first, ['b', 'c', 'd']))
-  await waitFor(
-    'the second member',
-    () => {
-      if (!second.running) second.launch()
-      return second.isReady
-    },
-    { timeoutMs: 60_000 },
-  )
-  t.same(await votersOf(first), voters)
-  const { count } = await second.client.call<RangeResponse>('KV/Range', { key: Buffer.of(0), range_end: Buffer.of(0) })
-  t.equal(Number(count), 4)
-})
-
-t.test('the data of a member that lost entries can become a cluster of its own', async (t) => {
-  const workbench = new Workbench(t)
-  const cluster = await workbench.startCluster({ kind: 'quorate', size: 3, flags: FLAGS })
-  const [first, second, third] = cluster.members as [ClusterMember, ClusterMember, ClusterMember]
-  await putThrough(first, ['a'])
-  await loseEntries(third, first)
-  await Promise.all([first.kill(), second.kill()])
-  await third.start({ extra: ['--force-new-cluster'] })
-  await third.terminate()
-  await third.start({ extra: [] })
-  t.equal((await votersOf(third)).length, 1)
 })
 
 /** Replaces a value that every member has by another one, with correct checksums. */

@@ -53,7 +53,8 @@ interface Process {
 
 export class Machine {
   readonly name: string
-  readonly host: string
+  /** May change while it is stopped. */
+  host: string
   readonly isOld: boolean
   disks: Disks
   /** Flags of the next start, besides those of the scenario. */
@@ -71,6 +72,8 @@ export class Machine {
   powerLosses = 0
   /** Causes of the exits since it last served, with the remedies that it logged, and all exits for a full disk. */
   exits: string[] = []
+  /** Log of its newest process, with the cause of its exit. Only scripted runs keep it. */
+  log = ''
   /** Snapshots for which its disk had no space. */
   refusedSnapshots = 0
   /** Whether it has reported that the entries which it has missed do not fit. */
@@ -136,6 +139,15 @@ export class Machine {
     this.#isWanted = true
     this.exits = []
     this.#launchAfter(0)
+  }
+
+  /** Starts a stopped member without the supervisor: it stays down after an exit or a kill. */
+  startOnce(flags = this.flags): void {
+    if (this.process !== undefined) throw new Error(`${this.name} is running`)
+    this.flags = flags
+    this.#isWanted = false
+    this.exits = []
+    this.#launch()
   }
 
   /** Stops the member for good, by SIGTERM and after half a minute by SIGKILL. */
@@ -226,6 +238,7 @@ export class Machine {
     if (loaded.kind !== 'run')
       throw new Error(`wrong flags ${words.join(' ')}: ${loaded.stderr} ${JSON.stringify(loaded.lines)}`)
     this.incarnation++
+    this.log = ''
     world.note(this.name, `starts ${this.flags.join(' ')}`)
     const clock = Object.assign(new ProcessClock(world.timeline), { skewMs: this.#skewMs, lookMs: scenario.lookMs })
     let remedy = ''
@@ -340,6 +353,7 @@ export class Machine {
       (message: string, fields: LogFields = {}): void => {
         if (clock.isEnded) return
         if (level === 'error' && typeof fields['remedy'] === 'string') onRemedy(fields['remedy'])
+        if (this.#world.isScripted) this.log += `${[message, ...Object.values(fields)].map(textOf).join(' ')}\n`
         this.#world.onLog(this.name, level, message, fields)
         this.#world.onMessage?.(this, message)
         if (message === 'the disk is full; using the reserve') this.#mayBeTorn = true
@@ -361,6 +375,7 @@ export class Machine {
     for (const disk of this.disks.all) disk.endProcess()
     if (cause !== undefined) {
       this.exits.push(cause)
+      if (this.#world.isScripted) this.log += cause
       this.#mayBeTorn ||= cause.includes('ENOSPC')
       this.#world.onExit(this, cause)
     }

@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { etcdserverpb, messageOf } from '#src/proto/index.js'
 import { ProcessClock } from '../client/clock.js'
-import { Client, KV } from './client.js'
+import { CLUSTER, Client, KV, MAINTENANCE, type Rpc } from './client.js'
 import { Machine } from './machine.js'
 import { BASE_FLAGS, type FixedScenario } from './scenario.js'
 import { simulate } from './simulate.js'
@@ -22,6 +22,9 @@ const PLAIN: FixedScenario = {
   features: [],
 }
 
+export type Script = (stage: Stage) => Promise<void>
+export type Three = [Machine, Machine, Machine]
+
 export class Stage {
   readonly world: World
   readonly client: Client
@@ -38,9 +41,9 @@ export class Stage {
     return machines.at(-1)!
   }
 
-  /** Returns the flags that list all machines. */
-  flags(state: string): string[] {
-    const list = this.world.machines.map(({ name, peerUrl }) => `${name}=${peerUrl}`)
+  /** Returns the flags that list the machines. */
+  flags(state: string, machines = this.world.machines): string[] {
+    const list = machines.map(({ name, peerUrl }) => `${name}=${peerUrl}`)
     return [`--initial-cluster=${list.join()}`, `--initial-cluster-state=${state}`]
   }
 
@@ -52,9 +55,30 @@ export class Stage {
     return machines
   }
 
-  async until(what: string, isDone: () => boolean | Promise<boolean>): Promise<void> {
+  /** Like `bootstrap`, without supervisors. */
+  async bootstrapOnce(count: number, state = 'new', ...flags: string[]): Promise<Machine[]> {
+    const machines = Array.from({ length: count }, () => this.newMachine())
+    await Promise.all(machines.map((machine) => this.serve(machine, [...this.flags(state), ...flags])))
+    return machines
+  }
+
+  /** Starts a member once, and resolves when it serves. */
+  serve(machine: Machine, flags = machine.flags): Promise<void> {
+    machine.startOnce(flags)
+    return this.serving(machine)
+  }
+
+  /** Starts a member once, and kills it within a millisecond of a line in its log. */
+  async killAt(machine: Machine, line: string): Promise<void> {
+    machine.startOnce()
+    await this.until(`${machine.name} to log "${line}"`, () => machine.log.includes(line), 1)
+    assert(machine.process !== undefined, `${machine.name} has exited after "${line}"`)
+    machine.kill()
+  }
+
+  async until(what: string, isDone: () => boolean | Promise<boolean>, intervalMs = 50): Promise<void> {
     const { timeline, machines } = this.world
-    for (const endMs = timeline.nowMs + PATIENCE_MS; !(await isDone()); await timeline.sleep(50))
+    for (const endMs = timeline.nowMs + PATIENCE_MS; !(await isDone()); await timeline.sleep(intervalMs))
       assert(
         timeline.nowMs < endMs,
         `still waiting for ${what}; ${machines.flatMap(({ exits }) => exits.slice(-1)).join('; ')}`,
@@ -72,38 +96,81 @@ export class Stage {
     return machine.exits.at(-1)!
   }
 
+  /** Makes a call that must succeed. */
+  async call<Req, Res>(to: Machine, rpc: Rpc<Req, Res>, request: Req): Promise<Res> {
+    const outcome = await this.client.call(to, rpc, request)
+    if (typeof outcome === 'string') assert.fail(`${rpc.path} at ${to.name}: ${outcome}`)
+    return outcome
+  }
+
+  /** Repeats a call until it succeeds. */
+  async retry<Req, Res>(to: Machine, rpc: Rpc<Req, Res>, request: Req): Promise<Res> {
+    let response: Res | undefined
+    await this.until(`${rpc.path} at ${to.name}`, async () => {
+      const outcome = await this.client.call(to, rpc, request)
+      if (typeof outcome !== 'string') response = outcome
+      return response !== undefined
+    })
+    return response!
+  }
+
   /** Repeats a put until it is acknowledged. */
-  put(to: Machine, key: string, value: string | Uint8Array = 'v'): Promise<void> {
-    const request = messageOf(etcdserverpb.PutRequest, { key: Buffer.from(key), value: Buffer.from(value) })
-    return this.until(
-      `a put at ${to.name}`,
-      async () => typeof (await this.client.call(to, KV.put, request)) !== 'string',
-    )
+  async put(to: Machine, key: string, value: string | Uint8Array = 'v'): Promise<void> {
+    await this.retry(to, KV.put, putOf(key, value))
   }
 
   /** Counts the keys with a prefix, by a linearizable read. */
   async count(at: Machine, prefix: string): Promise<number> {
     const range = { key: Buffer.from(prefix), rangeEnd: Buffer.from(`${prefix}~`), countOnly: true }
-    let count = -1
-    await this.until(`a read at ${at.name}`, async () => {
-      const response = await this.client.call(at, KV.range, messageOf(etcdserverpb.RangeRequest, range))
-      if (typeof response !== 'string') count = response.count
-      return count >= 0
+    return (await this.retry(at, KV.range, messageOf(etcdserverpb.RangeRequest, range))).count
+  }
+
+  /** Resolves with their IDs once `at` lists exactly these members, all as voters. */
+  async voters(at: Machine, machines = this.world.machines): Promise<bigint[]> {
+    const names = machines
+      .map(({ name }) => name)
+      .sort()
+      .join()
+    let ids: bigint[] = []
+    await this.until(`the voters ${names}`, async () => {
+      const { members } = await this.retry(at, CLUSTER.memberList, new etcdserverpb.MemberListRequest())
+      ids = members.map(({ id }) => id).sort()
+      const listed = members.map(({ name, isLearner }) => (isLearner ? '' : name))
+      return listed.sort().join() === names
     })
-    return count
+    return ids
+  }
+
+  /** Asserts that all members have the same hash, once they have the same revision. */
+  async checkHashes(): Promise<void> {
+    const hashOf = (machine: Machine) => this.retry(machine, MAINTENANCE.hashKv, new etcdserverpb.HashKVRequest())
+    let hashes: etcdserverpb.HashKVResponse[] = []
+    await this.until('the same revision on all members', async () => {
+      hashes = await Promise.all(this.world.machines.map(hashOf))
+      return new Set(hashes.map(({ header }) => header!.revision)).size === 1
+    })
+    assert.equal(new Set(hashes.map(({ hash }) => hash)).size, 1, 'the hashes differ')
   }
 }
 
+export const putOf = (key: string, value: string | Uint8Array = 'v'): etcdserverpb.PutRequest =>
+  messageOf(etcdserverpb.PutRequest, { key: Buffer.from(key), value: Buffer.from(value) })
+
 /** Runs a script, and resolves with its failures. Members may exit. `VERBOSE=1` prints the timeline. */
-export async function play(
-  script: (stage: Stage) => Promise<void>,
-  scenario: FixedScenario = {},
-  seed = 1,
-): Promise<readonly string[]> {
+export async function play(script: Script, scenario: FixedScenario = {}, seed = 1): Promise<readonly string[]> {
   const { violations } = await simulate(seed, {
     scenario: { ...PLAIN, ...scenario },
     script: (world) => script(new Stage(world)),
     ...(process.env['VERBOSE'] === '1' && { print: (line) => console.log(line) }),
   })
   return violations
+}
+
+/** Runs all scripts of a test file, with `flags` for every member. Then loads tap, and reports them. */
+export async function playAll(scripts: Readonly<Record<string, Script>>, ...flags: string[]): Promise<void> {
+  const results = new Map<string, readonly string[]>()
+  for (const [name, script] of Object.entries(scripts))
+    results.set(name, await play(script, { flags: [...BASE_FLAGS, ...flags] }))
+  const { default: t } = await import('tap')
+  for (const [name, failures] of results) t.same(failures, [], name)
 }
