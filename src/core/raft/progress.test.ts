@@ -1,5 +1,6 @@
 import t from 'tap'
 import { index } from '../../base/index.js'
+import { raftpb } from '../../proto/index.js'
 import { Progress } from './progress.js'
 import type { ProgressState } from './progress.js'
 
@@ -118,4 +119,13 @@ t.test('an empty append is sent only when it raises the commit index', async (t)
   t.notOk(p.canRaiseCommit(index(9)), 'the peer could not follow: it was told all it has')
   p.sent(4, 4)
   t.ok(p.canRaiseCommit(index(9)))
+})
+
+t.test('frees the entries read from storage when it stops replicating', async (t) => {
+  for (const leave of [(p: Progress) => p.becomeProbe(), (p: Progress) => p.becomeSnapshot(index(9))]) {
+    const p = progress('replicate', 3, 5)
+    p.fetched = [new raftpb.Entry()]
+    leave(p)
+    t.same(p.fetched, [])
+  }
 })

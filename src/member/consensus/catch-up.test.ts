@@ -31,7 +31,7 @@ function setUp(size = 3) {
     catchUp.tick()
     return catchUp.isActive
   }
-  return { catchUp, node, store, space, steps, hear, apply }
+  return { catchUp, node, store, space, steps, hear, apply, wait: (ms: number) => (nowMs += ms) }
 }
 
 t.test('a start catches up until it has applied what its leader has committed', async (t) => {
@@ -84,4 +84,16 @@ t.test('compactions after the replay do not prolong it', async (t) => {
   apply(20)
   await setImmediate()
   t.same([steps, catchUp.isActive], [['shorten', 'reclaim', 'go on'], false])
+})
+
+t.test('a follower does not lag while each append brings all that is committed', async (t) => {
+  const { catchUp, hear, apply, wait } = setUp()
+  hear(0, 10)
+  for (let index = 10; index < 14; index++) {
+    const append = { type: MsgApp, term: 2, index, commit: index + 1, entries: [new raftpb.Entry()] }
+    wait(600)
+    catchUp.hear(Object.assign(new raftpb.Message(), append))
+    t.notOk(catchUp.isActive)
+    apply(index + 1)
+  }
 })

@@ -121,3 +121,21 @@ t.test('lets pass what takes no space, and all of a member that was not away', a
   node.applied = 5
   t.notOk(pace.holds(append(5, 1)), 'of entries that it can apply')
 })
+
+t.test('a held append does not inherit the commit index of an earlier leader', async (t) => {
+  const { node, room, pace } = setUp()
+  pace.holds(append(0, 1))
+  pace.holds(append(1, 0, { commit: 95 }))
+  node.term = 3
+  t.equal(pace.release(), undefined)
+  pace.holds(append(0, 1, { term: 3, commit: 80 }))
+  room.data = Infinity
+  t.has(pace.release(), { term: 3, commit: 80 })
+})
+
+t.test('held appends pass one after another, and later ones do not wait', async (t) => {
+  const { room, pace, take } = setUp()
+  for (const at of [0, 2]) pace.holds(append(at, 2))
+  room.data = Infinity
+  t.same([take(), take(), pace.holds(append(4, 1))], [[1, 2], [3, 4], false])
+})

@@ -1,0 +1,18 @@
+import t from 'tap'
+import { HandClock } from '#support/env.js'
+import { Lifecycle } from './lifecycle.js'
+import type { MemberLoop } from './member-loop.js'
+import type { MemberOptions, MemberParts } from './member-parts.js'
+
+t.test('decides anew which entries other members need before it removes segments', async (t) => {
+  const steps: string[] = []
+  const step = (name: string) => async () => void steps.push(name)
+  const log = { release: step('release'), purge: step('purge') }
+  const lifecycle = new Lifecycle(
+    { clock: new HandClock(), started: { log } } as unknown as MemberParts,
+    { heartbeatMs: 100, segmentsMax: 5 } as unknown as MemberOptions,
+    { logSnapshots: { take: step('snapshot') }, storedLog: { keep: step('keep') } } as unknown as MemberLoop,
+  )
+  await lifecycle.shortenLog()
+  t.same(steps, ['snapshot', 'release', 'keep', 'purge'])
+})
