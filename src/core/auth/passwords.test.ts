@@ -87,6 +87,18 @@ t.test('logins wait while there is memory, and those that give up free it at onc
   t.same([hashed, room.heldBytes], [['0', '1', '2999'], 0])
 })
 
+t.test('the oldest login goes first, and the newest once a hash was wasted', async (t) => {
+  for (const isWasted of [false, true]) {
+    const { clock, hashed, logIn } = slowHasher()
+    const caller = new AbortController()
+    for (const password of 'abcde') void logIn(password, password === 'a' ? caller.signal : undefined)
+    await clock.advance(1)
+    if (isWasted) caller.abort()
+    await clock.advance(300)
+    t.equal(hashed.join(''), isWasted ? 'abedc' : 'abcde')
+  }
+})
+
 t.test('overloaded twofold by callers with a deadline, most hashes still serve a caller', async (t) => {
   const { clock, hashed, logIn } = slowHasher()
   let served = 0

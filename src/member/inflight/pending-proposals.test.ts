@@ -275,3 +275,27 @@ t.test('proposals that fail before consensus takes them leave nothing queued', a
   pending.expire(149, cause)
   t.same([pending.count, pending.hasUnsent], [0, false])
 })
+
+t.test('a result that follows its entry later leaves the other proposals in flight', async (t) => {
+  const pending = open()
+  const told = [new Told(), new Told()] as const
+  for (const [i, one] of told.entries()) pending.add(BigInt(i), data('x'), one, 0)
+  give(pending)
+  pending.onApplied(0n)
+  pending.resolve(0n, OUTCOME)
+  t.same([told[0].answers, pending.inFlightCount, pending.hasSent], [['ok'], 1, true])
+})
+
+t.test('the newest held proposals go first once one was applied for a caller that had gone', async (t) => {
+  for (const canceled of [false, true]) {
+    const pending = open()
+    const first = new Told()
+    pending.add(0n, data('a'), first, 0)
+    give(pending)
+    for (const id of [1n, 2n, 3n]) pending.add(id, data(String(id)), new Told(), 0, undefined, 'held')
+    Object.assign(first, { canceled })
+    pending.resolve(0n, OUTCOME)
+    pending.release(() => true)
+    t.equal(give(pending), canceled ? '3,2,1' : '1,2,3')
+  }
+})

@@ -103,3 +103,16 @@ t.test('calls wait while the leader answers nothing, and are not sent after thei
   await clock.settle()
   t.same([late.answers, batches.length, state.delayed], [[errors.timeout.message], 64, 1])
 })
+
+t.test('a batch without results is handed to single calls in slices', async (t) => {
+  const { clock, batches, state, forward } = setup()
+  for (let i = 0; i < 100; i++) forward(i)
+  await clock.settle()
+  clock.lookMs = 1
+  batches[0]!.end(answered([]))
+  await Promise.resolve()
+  await clock.turn()
+  t.ok(state.delayed < 50, `${state.delayed} in one turn`)
+  await clock.settle()
+  t.equal(state.delayed, 98)
+})
