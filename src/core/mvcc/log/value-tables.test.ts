@@ -7,6 +7,8 @@ import { type Backend, type FileSystem, silentLogger, StoreFileCorrupt } from '.
 import { nodeFileSystem } from '../../../host/index.js'
 import { openDiskStore } from '../../../storage/index.js'
 import { hintOf } from './hint.js'
+import { ReadAhead } from './read-ahead.js'
+import type { RevisionLog } from './revision-log.js'
 import { RangeQuery, SortOrder, SortTarget } from '../read/range.js'
 import { Restore } from '../restore.js'
 import { finish } from '../slices.js'
@@ -71,6 +73,13 @@ class Rig {
   async close(): Promise<void> {
     await this.store.close()
     await this.backend.close()
+  }
+
+  /** Returns a second log on the same files, which has read no row. */
+  async coldLog(cacheBytes: number): Promise<RevisionLog> {
+    const restore = new Restore(this.backend, { logger: silentLogger, cacheBytes })
+    await restore.scan()
+    return restore.log
   }
 
   put(name: Key, sizeBytes?: number): void {
@@ -139,11 +148,40 @@ t.test('a row that is read stays in memory only while the cache has room', async
 
 t.test('fetched rows may take what the tables leave of the cache', async (t) => {
   const rig = await Rig.create(t)
-  const restore = new Restore(rig.backend, { logger: silentLogger, cacheBytes: 400_000 })
-  await restore.scan()
-  const { log } = restore
+  const log = await rig.coldLog(400_000)
   for (let pos = 1; pos < log.chunkCount; pos++) await log.rows.fetch(log.chunkAt(pos)!, true)
   t.ok(log.rows.cachedBytes > 300_000 && log.rows.cachedBytes <= 400_000, `${log.rows.cachedBytes} bytes`)
+})
+
+t.test('a new table takes its memory from the limit of the rows at once', async (t) => {
+  const log = await (await Rig.create(t)).coldLog(400_000)
+  await log.rows.fetch(log.chunkAt(1)!)
+  t.ok(log.rows.cachedBytes > 0)
+  t.equal(log.rows.cacheBytesMax, 400_000 - log.rows.cachedBytes)
+})
+
+t.test('borrowed rows share their memory, also those of a large value', async (t) => {
+  const rig = await Rig.create(t)
+  const log = await rig.coldLog(0)
+  for (const chunk of [log.chunkAt(0)!, log.chunkAt(1)!]) {
+    const memory = () => log.rows.tryView(chunk)!.bytes.buffer
+    t.ok(memory() === memory(), `a row of ${chunk.rowBytes} bytes`)
+  }
+})
+
+t.test('a pass over all rows reuses the memory of its scans', async (t) => {
+  const rig = await Rig.create(t)
+  for (let i = 0; i < 80; i++) rig.put(LARGE, 200_000)
+  await commit(rig.store, rig.backend)
+  const log = await rig.coldLog(0)
+  const ahead = new ReadAhead(log, rig.backend, Infinity)
+  const buffers = new Set<ArrayBufferLike>()
+  for (let pos = 0; pos < log.chunkCount; pos++) {
+    for (let scan = ahead.prepare(pos); scan !== undefined; scan = ahead.prepare(pos)) await scan
+    buffers.add(ahead.view(log.chunkAt(pos)!)!.bytes.buffer)
+  }
+  const sizeBytes = [...buffers].reduce((sum, { byteLength }) => sum + byteLength, 0)
+  t.ok(sizeBytes < 10_000_000, `${sizeBytes} bytes`)
 })
 
 t.test('tables keep to their limit, and are made again', async (t) => {
