@@ -32,3 +32,17 @@ t.test('an installed snapshot replaces all entries, also later ones, and survive
   await again.append(undefined, [entry(11, 2)])
   t.same((await logs.open()).recovered.entries, [entry(10, 2), entry(11, 2)])
 })
+
+t.test('frees released entries unless they are kept, and tells the size of the rest', async (t) => {
+  const logs = new MemoryLogs(new MemoryDisk(new HandClock()))
+  const log = await logs.create({ memberId: memberId(1n), clusterId: clusterId(2n) })
+  for (const at of [1, 2, 3, 4]) await log.append(undefined, [entry(at, 1)])
+  const sizes = () => [0, 1, 2, 3, 4].map((at) => log.bytesAfter(index(at)))
+  t.strictSame(sizes(), [804, 603, 402, 201, 0])
+  log.keepAfter(index(1))
+  await log.release(index(3))
+  t.strictSame(sizes(), [undefined, 603, 402, 201, 0])
+  log.keepAfter(undefined)
+  await log.release(index(3))
+  t.same([await log.read(index(3)), await log.read(index(4))], [[], [entry(4, 1)]])
+})

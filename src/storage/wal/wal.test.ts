@@ -241,6 +241,7 @@ t.test('a batch larger than one piece takes one sync, and may exceed the end of 
   await wal.append(undefined, entries(1, 30, 1, 300_000))
   t.equal(syncs.length, 1)
   await wal.append(undefined, [entry(31, 1, 'y'.repeat(9_000_000))])
+  t.equal(syncs.filter(({ bytes }) => bytes > 9_000_000 && bytes < 9_010_000).length, 2, 'a sync reports all pieces')
   t.ok(statSync(join(dir, '0000000000000000-0000000000000000.wal')).size > 9_000_000)
   await wal.close()
   const { wal: again, recovered } = await open()
