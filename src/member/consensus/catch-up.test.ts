@@ -12,7 +12,13 @@ function setUp(size = 3) {
   const steps: string[] = []
   const space = { hasRoom: true, shortenLog: async () => steps.push('shorten') }
   const catchUp = new CatchUp({
-    ...{ node, store, membership: { size }, space: () => space, awayMs: 1000, quotaBytes: 100, requestBytesMax: 10 },
+    node,
+    store,
+    membership: { size },
+    space: () => space,
+    awayMs: 1000,
+    quotaBytes: 100,
+    requestBytesMax: 10,
     clock: { monotonicMs: () => nowMs },
     logger: { info: () => undefined },
     reclaim: async () => steps.push('reclaim'),

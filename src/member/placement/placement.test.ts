@@ -14,14 +14,24 @@ function setUp() {
   const probes: { from: MemberId; to: MemberId; probe: LinkProbe }[] = []
   const members = records.map(({ id }) => {
     const node = {
-      ...{ id, role: 'follower', term: 0, transferee: NO_MEMBER, lastIndex: 0, stable: 0, committed: 0, applied: 0 },
+      id,
+      role: 'follower',
+      term: 0,
+      transferee: NO_MEMBER,
+      lastIndex: 0,
+      stable: 0,
+      committed: 0,
+      applied: 0,
       failOverFast: () => undefined,
       silenceOf: () => 0,
       status: () => ({ progress: [] }),
     }
     const sendProbe = (to: MemberId, probe: LinkProbe) => probes.push({ from: id, to, probe })
     const parts = {
-      ...{ clock, logger: silentLogger, eventHistory: noEventHistory, metrics: noMetrics },
+      clock,
+      logger: silentLogger,
+      eventHistory: noEventHistory,
+      metrics: noMetrics,
       driver: { node, transferLeader: elect },
       pace: { tick: () => undefined },
       membership: { members: () => records, get: (of: MemberId) => records.find((record) => record.id === of) },
