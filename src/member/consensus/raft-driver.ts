@@ -18,7 +18,6 @@ import {
 import { raftpb, errors } from '../../proto/index.js'
 import type { Acceptance, AppendJob, EntryRead, RawNode, Ready } from '../../core/raft/index.js'
 import { CommitTimes } from './commit-times.js'
-import type { FollowerPace } from './follower-pace.js'
 import type { HeartbeatGaps } from './heartbeat-gaps.js'
 import type { LeaderPace } from './leader-pace.js'
 
@@ -38,6 +37,12 @@ export interface RaftObserver {
   installSnapshot(snapshot: raftpb.Snapshot): Promise<void>
   /** The log failed. Nothing may be acknowledged any more, and the process has to exit. */
   onFatal(error: Error): void
+}
+
+/** Delays the leader's appends (follower-pace.ts). */
+interface FollowerPace {
+  holds(message: raftpb.Message): boolean
+  release(): raftpb.Message | undefined
 }
 
 type PeerSender = Pick<PeerNetwork<raftpb.Message>, 'send'>
