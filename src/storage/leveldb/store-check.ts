@@ -88,7 +88,6 @@ const checkTables = async (directory: string, names: readonly string[], { tables
       const file = await readable(path, next!)
       const following = paths[i + 1]
       next = following && buffers[i % 2 === 0 ? 1 : 0].read(following.path)
-      next?.catch(() => undefined)
       if (file.length !== sizeBytes) throw new StoreFileCorrupt(path, `${file.length} bytes instead of ${sizeBytes}`)
       naming(path, () => checkTable(file))
     }
