@@ -4,7 +4,7 @@
 //
 // Runs: long
 import { cpSync, existsSync, readFileSync, readdirSync, renameSync, writeFileSync } from 'node:fs'
-import { join } from 'node:path'
+import { dirname, join } from 'node:path'
 import t from 'tap'
 import type { ClusterMember } from '../support/cluster.js'
 import { openStoreIn } from '../support/disk-store.js'
@@ -54,11 +54,15 @@ const middle = (bytes: Buffer): number => {
   return half + bytes.subarray(half).findIndex((byte) => byte !== 0)
 }
 
-const DAMAGE: Readonly<Record<string, (member: ClusterMember) => void>> = {
+const DAMAGE: Readonly<Record<string, (member: ClusterMember) => void | Promise<void>>> = {
   'the log, in the middle': (member) => flip(filesOf(member, 'wal', /\.wal$/).at(-1), middle),
   'the log of the store': (member) => flip(storeFiles(member, /\.log$/).at(-1), (bytes) => endOf(bytes) - 9),
-  // Written from the log of the store at the last start.
-  'a table of the store': (member) => flip(storeFiles(member, /\.ldb$/).at(-1), middle),
+  'a table of the store': async (member) => {
+    // A store that came with a snapshot has no table until it is opened again.
+    if (storeFiles(member, /\.ldb$/).length === 0)
+      await (await openStoreIn(dirname(storeFiles(member, /^CURRENT$/)[0]!), { syncWrites: true })).close()
+    flip(storeFiles(member, /\.ldb$/).at(-1), middle)
+  },
   'an index of the store': (member) => flip(storeFiles(member, /\.idx$/).at(-1), middle),
   'a snapshot': (member) => flip(filesOf(member, 'snap', /\.snap$/).at(-1), middle),
   'the MANIFEST of the store': (member) => flip(storeFiles(member, /^MANIFEST/).at(-1), middle),
@@ -116,7 +120,7 @@ t.test('heals a flipped bit in each kind of file of a member, and an old copy of
     const startedMs = Date.now()
     await ledger.progress(300)
     await third.kill()
-    damage(third)
+    await damage(third)
     await third.start()
     await healed(first)
     await waitFor('the end of the rebuilding', () => isOver(third))
