@@ -28,7 +28,7 @@ export function plant(mutants, copy) {
 /** Returns a copy in which test files run, with the mutants and switch.mjs. Its program is not bundled. */
 export function plantForTests(mutants) {
   const copy = copyBuild()
-  for (const name of ['bin', 'deploy', 'docs', 'proto', 'scripts', 'src', 'test'])
+  for (const name of ['README.md', 'bin', 'deploy', 'docs', 'proto', 'scripts', 'src', 'test'])
     cpSync(join(root, name), join(copy, name), { recursive: true })
   mkdirSync(join(copy, 'bundle'))
   writeFileSync(join(copy, 'bundle/main.js'), "import '../dist/main.js'\n")
