@@ -127,7 +127,7 @@ metadata:
   annotations:
     quorate/chart: quorate
     quorate/members: "3"
-    quorate/pod-template: "67ef7d4d8f28cbb05140890fa9c21cc614650f79ef79cd8850594abb1a534cb7"
+    quorate/pod-template: "563000c5278cfcb8647aa64e68be69f8ea779af4aa30b205b76e625cc49b3e73"
 spec:
   serviceName: etcd
   replicas: 3
