@@ -33,6 +33,7 @@ const UNUSED_FILES = new Map([
     'exports.mapProxyName = (target) => ({ target, extraOptions: {} }); exports.getProxiedConnection = async () => null',
   ],
   ['./admin', ''],
+  ['./make-client', ''],
   ['./single-subchannel-channel', ''],
 ])
 
