@@ -113,9 +113,10 @@ class FileDisk implements Disk {
 t.test('the store on its files agrees with a list of all changes', async (t) => {
   // Rows in memory also lose acknowledged batches, as after a repair, and have no `fetch` in some runs.
   const newDisk = (random: SeededRandom): Disk => (random.chance(80) ? new FileDisk(random) : new MemoryDisk(random))
-  const counts = await searchStore(seedsToRun(40), { newDisk, isLarge: true })
+  const counts = await searchStore(seedsToRun(120), { newDisk, isLarge: true })
   t.comment(`note: ${JSON.stringify(counts)}`)
-  if (hasFixedSeeds())
-    t.notOk(Object.values(counts).includes(0), 'every kind of step was taken, and some puts were lost')
+  const { lost = 0, ...steps } = counts
+  const rare = Object.entries(steps).filter(([, count]) => count <= 24)
+  if (hasFixedSeeds()) t.same([rare, lost > 0], [[], true], 'every kind of step was taken often, and puts were lost')
   else t.pass('no seed has failed')
 })
