@@ -139,6 +139,11 @@ export class Lessor {
     return this.#leases.has(id)
   }
 
+  /** Returns the granted TTL in seconds; 0 when the lease is unknown. */
+  grantedTtlOf(id: LeaseId): number {
+    return this.#leases.get(id)?.ttlSeconds ?? 0
+  }
+
   // Changes from the log
 
   /** Grants a lease, with the checks in etcd's order. A `ttlSeconds` below the minimum is raised without error. */

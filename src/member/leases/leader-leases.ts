@@ -1,10 +1,17 @@
 // The lease calls of a member that does not lead, as queries to the leader.
+//
+// A leader whose disk stalls applies no grant and no revocation. It answers batches from its old state, and this member
+// completes them from its own. A lease that the leader does not have yet counts as renewed: a quorum has confirmed that
+// leader after the call began, so it, or a later one, starts the full TTL after that too.
 
 import type { LeaseId } from '../../base/index.js'
+import type { Lessor } from '../../core/lease/index.js'
+import type { RawNode } from '../../core/raft/index.js'
 import type { Status } from '../../env/index.js'
 import { errors, messageOf, quoratepeer } from '../../proto/index.js'
 import type { LeaseApi, LeaseTimeToLive, ResultWaiter } from '../api.js'
 import { type LeaderCalls, type LeaderResult, answered, readResult, refusedWith } from '../cluster/leader-calls.js'
+import type { ReadBarrier } from '../inflight/read-barrier.js'
 import { type BatchResults, LeaseForwarder, type LeaseForwarderOptions } from './lease-forwarder.js'
 
 const { methods } = quoratepeer.QueryService
@@ -12,6 +19,15 @@ const { methods } = quoratepeer.QueryService
 /** Calls for single leases that are under way. With the batches they stay below the queries of a link. */
 const SINGLE_RENEWALS_MAX = 512
 const SINGLE_TIMES_MAX = 256
+
+export const NO_SUCH_LEASE: LeaseTimeToLive = { ttl: -1, grantedTtl: 0, keys: [] }
+
+interface Follower {
+  readonly leaderCalls: Pick<LeaderCalls, 'ask'>
+  readonly lessor: Pick<Lessor, 'grantedTtlOf'>
+  readonly driver: { readonly node: Pick<RawNode, 'applied'> }
+  readonly barrier: Pick<ReadBarrier, 'passed'>
+}
 
 export interface LeaderLeases {
   readonly renewals: LeaseForwarder<number>
@@ -21,7 +37,7 @@ export interface LeaderLeases {
 
 /** `here` answers if this member is elected meanwhile. */
 export function leaderLeases(
-  leaderCalls: Pick<LeaderCalls, 'ask'>,
+  { leaderCalls, lessor, driver, barrier }: Follower,
   here: Pick<LeaseApi, 'renewHere' | 'timeToLiveHere' | 'batchHere'>,
   options: Pick<LeaseForwarderOptions<unknown>, 'clock' | 'timeoutMs' | 'term' | 'delayed'>,
 ): LeaderLeases {
@@ -30,7 +46,7 @@ export function leaderLeases(
     renews: boolean,
     resultOf: (ttl: number, grantedTtl: number) => T,
   ): Promise<LeaderResult<BatchResults<T>>> {
-    const request = messageOf(quoratepeer.LeaseBatchRequest, { ids, renews })
+    const request = messageOf(quoratepeer.LeaseBatchRequest, { ids, renews, completes: true })
     const result = await leaderCalls.ask({
       method: methods.leaseBatch,
       request,
@@ -40,15 +56,34 @@ export function leaderLeases(
       read: (response) => readResult(response.status, errors.leaseNotFound, response),
     })
     if (result.kind === 'refused') return result
-    const { ttls, grantedTtls } = result.value
-    return answered(ttls.map((ttl, i) => (grantedTtls[i] ? resultOf(ttl, grantedTtls[i]) : undefined)))
+    const { ttls, grantedTtls, behindAt } = result.value
+    const told = (i: number): T | undefined => (grantedTtls[i] ? resultOf(ttls[i]!, grantedTtls[i]) : undefined)
+    if (behindAt === 0) return answered(ttls.map((_, i) => told(i)))
+    // This member is even further behind, and knows no better.
+    if (driver.node.applied < behindAt) return answered(ttls.map((_, i) => (renews ? told(i) : undefined)))
+    const complete = (i: number): T | undefined => {
+      const ttl = lessor.grantedTtlOf(ids[i]!)
+      if (ttl === 0) return resultOf(NO_SUCH_LEASE.ttl, 0)
+      if (ttl === grantedTtls[i]) return told(i)
+      return grantedTtls[i] === 0 && ttls[i] === NO_SUCH_LEASE.ttl ? resultOf(ttl, ttl) : undefined
+    }
+    let current: Promise<Status | undefined> | undefined
+    const whenCurrent = async (i: number): Promise<T | undefined> =>
+      (await (current ??= barrier.passed())) === undefined ? complete(i) : undefined
+    // The renewal of a living lease waits for no disk, not even this member's.
+    return answered(ttls.map((_, i) => (renews && lessor.grantedTtlOf(ids[i]!) > 0 ? complete(i) : whenCurrent(i))))
   }
+
+  const isGone = async (id: LeaseId): Promise<boolean> =>
+    lessor.grantedTtlOf(id) === 0 && (await barrier.passed()) === undefined && lessor.grantedTtlOf(id) === 0
 
   return {
     renewals: new LeaseForwarder<number>({
       ...options,
       singlesMax: SINGLE_RENEWALS_MAX,
-      askBatch: (ids) => askBatch(ids, true, (ttl) => ttl),
+      // A stream's responses keep their order, so the renewal of a dead lease would hold up those of living ones.
+      ifGone: async (id) => ((await isGone(id)) ? 0 : undefined),
+      askBatch: (ids) => askBatch(ids, true, (_, grantedTtl) => grantedTtl),
       askSingle: (id) =>
         leaderCalls.ask({
           method: methods.leaseRenew,

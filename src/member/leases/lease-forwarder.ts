@@ -20,9 +20,14 @@ export const BATCH_LEASES_MAX = 1024
 const BATCHES_MAX = 64
 /** Wait of a batch while others are under way. It spreads them over the round trip. */
 const GATHER_MS = 20
+/** Interval at which a lease that the leader is slow to answer alone is looked up here. */
+const LOOK_MS = 400
 
-/** A result for each lease, or undefined where it must be asked for alone. Empty if the leader knows no batches. */
-export type BatchResults<T> = readonly (T | undefined)[]
+/**
+ * A result for each lease, now or later, or undefined where it must be asked for alone. Empty if the leader knows no
+ * batches.
+ */
+export type BatchResults<T> = readonly (T | undefined | Promise<T | undefined>)[]
 
 export interface LeaseForwarderOptions<T> {
   readonly clock: Clock
@@ -35,6 +40,8 @@ export interface LeaseForwarderOptions<T> {
   term(): Term
   askBatch(ids: LeaseId[]): Promise<LeaderResult<BatchResults<T>>>
   askSingle(id: LeaseId): Promise<LeaderResult<T>>
+  /** Resolves with the result if this member can tell that the lease does not exist. */
+  ifGone?(id: LeaseId): Promise<T | undefined>
 }
 
 interface Call<T> {
@@ -121,12 +128,17 @@ export class LeaseForwarder<T> {
     this.#sendBatch()
     for (const [i, call] of calls.entries()) {
       if (result.kind === 'refused') yield* deliver(call, result)
-      else if (result.value[i] !== undefined) yield* deliver(call, answered(result.value[i]))
-      else {
-        for (const waiter of call.waiters) this.#addAlone(call.id, call.startedMs, waiter)
-        this.#sendSingle()
-        yield
-      }
+      else yield* this.#endCall(call, result.value[i])
+    }
+  }
+
+  *#endCall(call: Call<T>, result: BatchResults<T>[number]): Steps<void> {
+    if (result instanceof Promise) void result.then((later) => this.#tasks.add(this.#endCall(call, later)))
+    else if (result !== undefined) yield* deliver(call, answered(result))
+    else {
+      for (const waiter of call.waiters) this.#addAlone(call.id, call.startedMs, waiter)
+      this.#sendSingle()
+      yield
     }
   }
 
@@ -140,7 +152,16 @@ export class LeaseForwarder<T> {
     const call = this.#alone.shift()
     this.#singles++
     const asked = this.#isLate(call) ? LATE : this.#options.askSingle(call.id)
-    void asked.then((result) => this.#tasks.add(this.#endSingle(call, result)))
+    const look = async (): Promise<void> => {
+      timer = this.#options.clock.after(LOOK_MS, () => void look())
+      const gone = await this.#options.ifGone?.(call.id)
+      if (gone !== undefined) this.#tasks.add(deliver(call, answered(gone)))
+    }
+    let timer = this.#options.clock.after(LOOK_MS, () => void look())
+    void asked.then((result) => {
+      timer.cancel()
+      this.#tasks.add(this.#endSingle(call, result))
+    })
   }
 
   *#endSingle(call: Call<T>, result: LeaderResult<T>): Steps<void> {
@@ -157,7 +178,7 @@ export class LeaseForwarder<T> {
 const LATE = Promise.resolve(refusedWith(errors.timeout))
 
 function* deliver<T>({ waiters }: Call<T>, result: LeaderResult<T>): Steps<void> {
-  for (const waiter of waiters) {
+  for (const waiter of waiters.splice(0)) {
     if (result.kind === 'ok') waiter.onResult(result.value)
     else waiter.onFailed(result.status)
     yield

@@ -1,5 +1,5 @@
 import t from 'tap'
-import { type LeaseId, type MemberId, NO_MEMBER, type Term } from '../../base/index.js'
+import { type LeaseId, type MemberId, NO_MEMBER, type Term, index } from '../../base/index.js'
 import { ANONYMOUS, type Caller, Code, PeerUnavailable, type Status, noMetrics } from '../../env/index.js'
 import { Lessor } from '../../core/lease/index.js'
 import { RowBuffer } from '../../core/apply/index.js'
@@ -57,6 +57,7 @@ const setup = (checkpoints = false) => {
     leadership: { isLeader: true },
     term: 1,
     driver: {
+      node: { stable: index(5), committed: index(5), applied: index(5) },
       tenure: () => {
         const term: number = host.term
         return {
@@ -81,6 +82,8 @@ const setup = (checkpoints = false) => {
     isProven: true,
     barriers: [] as ReadWaiter[],
     barrier: {
+      passed: (): Promise<Status | undefined> =>
+        new Promise((resolve) => host.barrier.wait({ onReady: () => resolve(undefined), onFailed: resolve })),
       wait: (waiter: ReadWaiter) => {
         if (host.isProven) waiter.onReady()
         else host.barriers.push(waiter)
@@ -461,3 +464,27 @@ t.test('a new leader is asked at once, while the old one is silent', async (t) =
   await clock.settle()
   t.same([told.answers, network.asked], [['ok 9'], ['2 LeaseBatch', '3 LeaseBatch']])
 })
+
+t.test(
+  'a leader whose disk is behind answers a batch from its old state, once a quorum has confirmed it',
+  async (t) => {
+    for (const renews of [true, false]) {
+      const { host, leases } = setup()
+      Object.assign(host, { isCurrent: false, isConfirmed: false })
+      Object.assign(host.driver.node, { applied: 4, committed: 9 })
+      const ask = (lease: bigint, completes: boolean): unknown[] => {
+        const found: unknown[] = []
+        leases.batchHere(messageOf(quoratepeer.LeaseBatchRequest, { ids: [id(lease)], renews, completes }), {
+          onResult: ({ ttls, grantedTtls, behindAt }) => found.push(...ttls, ...grantedTtls, behindAt),
+          onFailed: (status) => found.push(status),
+        })
+        return found
+      }
+      const [known, unknown] = [ask(1n, true), ask(5n, true)]
+      t.same([known, unknown], [[], []])
+      for (const waiter of host.confirmations) waiter.onReady()
+      t.same([...known, ...unknown], [10, 10, 5, -1, 0, 5])
+      t.same(ask(5n, false), renews ? [0, 0, 0] : [], 'a follower of 0.5.0 gets no such result')
+    }
+  },
+)

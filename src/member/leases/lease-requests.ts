@@ -13,6 +13,7 @@ import {
   schedulerOf,
 } from '../../env/index.js'
 import type { Lessor } from '../../core/lease/index.js'
+import type { RawNode } from '../../core/raft/index.js'
 import { errors, etcdserverpb, quoratepeer } from '../../proto/index.js'
 import type { LeaseApi, LeaseTimeToLive, MemberApi, ReadWaiter, ResultWaiter } from '../api.js'
 import type { LeaderCalls } from '../cluster/leader-calls.js'
@@ -22,7 +23,7 @@ import type { AppliedWaits } from '../inflight/applied-waits.js'
 import type { ReadBarrier } from '../inflight/read-barrier.js'
 import type { RequestIds } from '../inflight/request-ids.js'
 import { leaseCheckpointRequest } from '../requests.js'
-import { type LeaderLeases, leaderLeases } from './leader-leases.js'
+import { type LeaderLeases, NO_SUCH_LEASE, leaderLeases } from './leader-leases.js'
 import type { LeaseClock } from './lease-clock.js'
 import { BATCH_LEASES_MAX } from './lease-forwarder.js'
 import { RenewalBacklog } from './renewal-backlog.js'
@@ -40,19 +41,17 @@ export interface LeaseHost {
   readonly delayed: Counter
   readonly member: Pick<MemberApi, 'propose'> & { readonly isClosing: boolean; readonly term: Term }
   readonly leadership: Pick<LeaderTracker, 'isLeader'>
-  readonly driver: Pick<RaftDriver, 'tenure'>
+  readonly driver: Pick<RaftDriver, 'tenure'> & { readonly node: Pick<RawNode, 'stable' | 'committed' | 'applied'> }
   readonly leaderCalls: Pick<LeaderCalls, 'ask'>
   readonly ids: Pick<RequestIds, 'next'>
   readonly appliedWaits: Pick<AppliedWaits, 'wait'>
-  readonly barrier: Pick<ReadBarrier, 'wait'>
+  readonly barrier: Pick<ReadBarrier, 'wait' | 'passed'>
   /** A barrier that does not wait for applying. */
   readonly termCheck: Pick<ReadBarrier, 'wait'>
 }
 
 /** Lists of leases or their keys that are being made; more wait. */
 const LISTS_MAX = 64
-
-const NO_SUCH_LEASE: LeaseTimeToLive = { ttl: -1, grantedTtl: 0, keys: [] }
 
 export class LeaseRequests implements LeaseApi {
   readonly backlog: RenewalBacklog
@@ -67,7 +66,7 @@ export class LeaseRequests implements LeaseApi {
     const { clock, requestTimeoutMs: timeoutMs, delayed } = host
     this.#host = host
     this.backlog = new RenewalBacklog(host.backlogBytes)
-    this.#leader = leaderLeases(host.leaderCalls, this, { clock, timeoutMs, delayed, term: () => host.member.term })
+    this.#leader = leaderLeases(host, this, { clock, timeoutMs, delayed, term: () => host.member.term })
     this.#runner = schedulerOf(host.clock).queue('large', {
       onFailure: (cause) => host.onFatal(new Error('a lease call failed', { cause })),
     })
@@ -180,11 +179,13 @@ export class LeaseRequests implements LeaseApi {
   }
 
   batchHere(
-    { ids, renews }: quoratepeer.LeaseBatchRequest,
+    { ids, renews, completes }: quoratepeer.LeaseBatchRequest,
     waiter: ResultWaiter<quoratepeer.LeaseBatchResponse>,
   ): void {
     const { member, lessor, leaseClock, appliedWaits } = this.#host
     if (member.isClosing) return waiter.onFailed(errors.stopped)
+    const { node } = this.#host.driver
+    const isBehind = completes && node.stable < node.committed
     const onDeposed = (): void => waiter.onFailed(errors.notPrimaryLessor)
     const onReady = (): void => {
       if (!lessor.primary) return onDeposed()
@@ -192,13 +193,14 @@ export class LeaseRequests implements LeaseApi {
       const nowMs = leaseClock.nowMs()
       for (const id of ids.slice(0, BATCH_LEASES_MAX)) {
         const [ttl, grantedTtl] = renews ? renewAtOnce(lessor, id, nowMs) : timeAtOnce(lessor, id, nowMs)
-        response.ttls.push(ttl)
+        response.ttls.push(isBehind && !lessor.has(id) ? NO_SUCH_LEASE.ttl : ttl)
         response.grantedTtls.push(grantedTtl)
       }
-      if (renews && response.grantedTtls.some(Boolean)) this.#confirm(response, waiter, onDeposed)
+      if (isBehind) response.behindAt = node.stable
+      if (isBehind || (renews && response.grantedTtls.some(Boolean))) this.#confirm(response, waiter, onDeposed)
       else waiter.onResult(response)
     }
-    if (renews) onReady()
+    if (renews || isBehind) onReady()
     else appliedWaits.wait({ onReady, onFailed: (status) => waiter.onFailed(status) })
   }
 

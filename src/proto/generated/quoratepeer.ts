@@ -332,6 +332,8 @@ export const LeaseTimeToLiveResponseCodec: WireCodec<LeaseTimeToLiveResponse> = 
 export class LeaseBatchRequest {
   ids: LeaseId[] = []
   renews: boolean = false
+  /** The sender can complete the response of a leader that is behind. */
+  completes: boolean = false
 }
 
 /** Merges the fields up to `end` into `m`. */
@@ -352,6 +354,10 @@ export function readLeaseBatchRequest(r: Reader, end: number, m: LeaseBatchReque
         m.renews = r.bool(end)
         break
       }
+      case 24: {
+        m.completes = r.bool(end)
+        break
+      }
       default:
         r.skip(tag, end)
     }
@@ -360,6 +366,10 @@ export function readLeaseBatchRequest(r: Reader, end: number, m: LeaseBatchReque
 
 /** Writes the fields from the last to the first: the writer runs backwards. */
 export function writeLeaseBatchRequest(w: Writer, m: LeaseBatchRequest): void {
+  if (m.completes) {
+    w.bool(m.completes)
+    w.varint32(24)
+  }
   if (m.renews) {
     w.bool(m.renews)
     w.varint32(16)
@@ -394,6 +404,11 @@ export class LeaseBatchResponse {
   /** Remaining seconds. */
   ttls: number[] = []
   grantedTtls: number[] = []
+  /**
+   * Only for `completes`: the last stored index of a leader whose disk lacks committed entries. Its results know no
+   * later entry, and a lease that it does not have has a TTL of -1 and a granted TTL of 0.
+   */
+  behindAt: number = 0
 }
 
 /** Merges the fields up to `end` into `m`. */
@@ -425,6 +440,10 @@ export function readLeaseBatchResponse(r: Reader, end: number, m: LeaseBatchResp
         while (r.pos < stop) m.grantedTtls.push(r.int53(stop))
         break
       }
+      case 32: {
+        m.behindAt = r.uint53(end)
+        break
+      }
       default:
         r.skip(tag, end)
     }
@@ -433,6 +452,10 @@ export function readLeaseBatchResponse(r: Reader, end: number, m: LeaseBatchResp
 
 /** Writes the fields from the last to the first: the writer runs backwards. */
 export function writeLeaseBatchResponse(w: Writer, m: LeaseBatchResponse): void {
+  if (m.behindAt !== 0) {
+    w.int53(m.behindAt)
+    w.varint32(32)
+  }
   if (m.grantedTtls.length > 0) {
     const size = w.size()
     for (let i = m.grantedTtls.length - 1; i >= 0; i--) w.int53(m.grantedTtls[i]!)

@@ -294,7 +294,9 @@ export class Machine {
     lessor.renew = (id, nowMs) => {
       const outcome = renew(id, nowMs)
       const term = Math.max(this.term, renewals.get(Number(id))?.term ?? 0)
-      if (outcome.kind === 'ok') renewals.set(Number(id), { term, atMs: timeline.nowMs })
+      // A leader that has yet to apply the grant starts the full TTL later.
+      if (outcome.kind === 'ok' || outcome.kind === 'not-found')
+        renewals.set(Number(id), { term, atMs: timeline.nowMs })
       return outcome
     }
     return parts
