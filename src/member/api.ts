@@ -56,8 +56,13 @@ export interface MemberApi {
   readonly leader: MemberId
   /** Whether no leader is known, and none is about to be. */
   readonly lacksLeader: boolean
-  /** Whether this member has reached no quorum for longer than an election takes. */
-  readonly isIsolated: boolean
+  /**
+   * Cause for which this member cannot serve: it has reached no quorum for longer than an election takes, or its disk
+   * keeps it behind a cluster that commits.
+   */
+  readonly isolation: 'links' | 'disk' | undefined
+  /** Text for operators while a write to the disk does not end. */
+  readonly diskStall: string | undefined
   readonly isLearner: boolean
   /** Whether this member is a learner that serves reads. */
   readonly isReadReplica: boolean

@@ -6,13 +6,14 @@ import { errors } from '../proto/index.js'
 import { startCompactor } from './auto-compactor.js'
 import { startAutoDisarm } from './auto-disarm.js'
 import { advanceTicks, reachPeers } from './cluster/peers.js'
+import { DISK_TICK_MS } from './consensus/disk-watch.js'
 import { TickSource } from './consensus/tick-source.js'
 import { PROBE_MS } from './inflight/replica-lag.js'
 import { LeaseKeeper } from './leases/lease-keeper.js'
 import type { MemberLoop } from './member-loop.js'
 import type { MemberOptions, MemberParts } from './member-parts.js'
 
-const HOUSEKEEPING_MS = 100
+const HOUSEKEEPING_MS = DISK_TICK_MS
 const PURGE_PERIOD_MS = 30_000
 
 export class Lifecycle {
@@ -207,6 +208,7 @@ export class Lifecycle {
     if (barrier.tick(nowMs)) metrics.readIndexesFailed.inc()
     this.#loop.termCheck.tick(nowMs)
     appliedWaits.tick(nowMs)
+    this.#loop.diskWatch.tick()
     this.#loop.catchUp.tick()
     this.#loop.admission.tick()
     this.#loop.catchUpReport.tick(nowMs)

@@ -33,6 +33,7 @@ import { reachPeers } from './cluster/peers.js'
 import { Applier, type ApplierListener } from './consensus/applier.js'
 import { CatchUp } from './consensus/catch-up.js'
 import { CatchUpReport } from './consensus/catch-up-report.js'
+import { DiskWatch } from './consensus/disk-watch.js'
 import { FollowerPace } from './consensus/follower-pace.js'
 import { HeartbeatGaps } from './consensus/heartbeat-gaps.js'
 import { LeaderPace } from './consensus/leader-pace.js'
@@ -96,6 +97,7 @@ export class MemberLoop implements StateMachineListener, RaftObserver, ApplierLi
   readonly noSpace: NoSpaceAlarm
   readonly pace: LeaderPace
   readonly followerPace: FollowerPace
+  readonly diskWatch: DiskWatch
   readonly placement: Placement
   /** Guard against a full disk; undefined without a disk. */
   readonly space: SpaceGuard | undefined
@@ -179,7 +181,7 @@ export class MemberLoop implements StateMachineListener, RaftObserver, ApplierLi
     })
     const isStoreFull = (): boolean => this.applier.isWaiting
     const bytesMax = uncommittedBytesMax(options.memory)
-    this.pace = new LeaderPace({ node, electionTicks, uncommittedBytesMax: bytesMax, isStoreFull })
+    this.pace = new LeaderPace({ node, heartbeatMs, electionTicks, uncommittedBytesMax: bytesMax, isStoreFull })
     const { eventHistory = noEventHistory } = parts
     const space = (): SpaceGuard | undefined => this.space
     const catchUp = (this.catchUp = new CatchUp({
@@ -197,9 +199,17 @@ export class MemberLoop implements StateMachineListener, RaftObserver, ApplierLi
     }))
     const logBytesMax = followerLogBytes(options.memory)
     this.followerPace = new FollowerPace({ node, logBytesMax, catchUp, space, eventHistory })
+    this.diskWatch = new DiskWatch({
+      node,
+      logger,
+      metrics: parts.metrics,
+      committer: () => this.committer,
+      leaderCommit: () => catchUp.leaderCommit,
+    })
     const driver = (this.driver = new RaftDriver({
       node,
       pace: this.pace,
+      disk: this.diskWatch,
       log: started.log,
       peers: network,
       clock,

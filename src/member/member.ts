@@ -150,8 +150,13 @@ export class Member implements MemberApi {
     return this.leader === NO_MEMBER && !this.#loop.placement.isElecting
   }
 
-  get isIsolated(): boolean {
-    return this.#loop.placement.isIsolated
+  get isolation(): MemberApi['isolation'] {
+    const { placement, diskWatch } = this.#loop
+    return placement.isIsolated ? 'links' : diskWatch.isBehind ? 'disk' : undefined
+  }
+
+  get diskStall(): string | undefined {
+    return this.#loop.diskWatch.stall
   }
 
   get isLearner(): boolean {

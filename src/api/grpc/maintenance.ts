@@ -80,6 +80,7 @@ function statusResponse(member: MemberApi): etcdserverpb.StatusResponse {
 function statusErrors(member: MemberApi, { alarms }: OwnStatus): string[] {
   const found = member.leader === NO_MEMBER ? [errors.noLeader.message] : []
   for (const { memberId, alarm } of alarms) found.push(`memberID:${memberId} alarm:${alarmName(alarm)}`)
+  if (member.diskStall !== undefined) found.push(member.diskStall)
   return found
 }
 

@@ -59,6 +59,7 @@ export class RangeStream implements StreamHandler<etcdserverpb.RangeRequest> {
   #chunks: RangeChunks | undefined
   #sorted: SortedRange | undefined
   #waitsForDrain = false
+  #isReading = false
   #over = false
 
   constructor(options: RangeStreamOptions, call: StreamCall<etcdserverpb.RangeStreamResponse>, caller: Caller) {
@@ -84,9 +85,17 @@ export class RangeStream implements StreamHandler<etcdserverpb.RangeRequest> {
     }
     const isInKeyOrder = request.sortTarget === etcdserverpb.SortTarget.KEY
     if (isInKeyOrder) this.#chunks = new RangeChunks(request, this.#options.requestBytesMax)
-    const start = (): void => (isInKeyOrder ? this.#next() : this.#readAll(request))
+    const start = (): void => {
+      this.#isReading = true
+      if (isInKeyOrder) this.#next()
+      else this.#readAll(request)
+    }
     if (request.serializable) start()
     else this.#options.member.readBarrier({ onReady: start, onFailed: (status) => this.#fail(status) })
+  }
+
+  isCatchingUp(): boolean {
+    return this.#isReading
   }
 
   onHalfClose(): void {

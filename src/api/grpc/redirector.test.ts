@@ -32,11 +32,11 @@ class Call {
   }
 }
 
-function setUp() {
-  const [member, clock] = [{ isIsolated: false }, new HandClock()]
+function setUp(redirectsGoClients = true) {
+  const [member, clock] = [{ isolation: undefined as 'links' | 'disk' | undefined }, new HandClock()]
   const logger = { info: () => undefined, warn: () => undefined } as never
   const redirected = { inc: () => undefined }
-  const redirector = new Redirector({ member, clock, logger, heartbeatMs: 100, redirected }).open()
+  const redirector = new Redirector({ member, clock, logger, heartbeatMs: 500, redirected, redirectsGoClients }).open()
   const info = (path: string): MethodInfo => ({
     service: path.split('/')[0]!,
     method: path.split('/')[1]!,
@@ -57,8 +57,8 @@ function setUp() {
     redirector.onOpened(info(`etcdserverpb.${service}/`), invoked, handler)
     return call
   }
-  const isolate = (): Promise<void> => {
-    member.isIsolated = true
+  const isolate = (cause: 'links' | 'disk' = 'links'): Promise<void> => {
+    member.isolation = cause
     return clock.advance(100)
   }
   return { member, clock, unary, stream, isolate }
@@ -84,7 +84,7 @@ t.test('a new call is refused after a pause, and none once the quorum is back', 
   const { member, clock, unary, isolate } = setUp()
   await isolate()
   const put = unary('Put', new PutRequest())
-  member.isIsolated = false
+  member.isolation = undefined
   const later = unary('Put', new PutRequest())
   t.same([put.isExecuted, later.isExecuted], [false, true], 'a write that the client will repeat is not executed')
   await clock.advance(59)
@@ -137,3 +137,33 @@ t.test('a stream ends once it has sent the history, and later ones stay for up t
   await clock.advance(100)
   t.equal(late.status, REDIRECT)
 })
+
+t.test('behind a stalled disk, a watch that requires a leader moves too', async (t) => {
+  const { stream, isolate } = setUp()
+  const watch = stream('Watch', new Call({ ...GO, hasleader: 'true' }))
+  await isolate('disk')
+  t.equal(watch.status, REDIRECT)
+})
+
+t.test('a RangeStream is refused quickly however long the isolation lasts, unless it reads', async (t) => {
+  const { clock, stream, isolate } = setUp()
+  await isolate('disk')
+  await clock.advance(60_000)
+  const calls = [stream('Watch'), stream('KV'), Object.assign(stream('KV'), { isCatchingUp: true })]
+  await clock.advance(100)
+  t.same(areRedirected(calls), [false, true, false])
+})
+
+for (const hasFlag of [false, true]) {
+  for (const cause of ['links', 'disk'] as const) {
+    t.test(`our client is redirected only from a disk: flag ${hasFlag}, ${cause}`, async (t) => {
+      const { clock, unary, stream, isolate } = setUp(hasFlag)
+      const clients = () => [new Call({ 'quorate-has-choice': '1' }), new Call(), new Call({ hasleader: 'true' })]
+      const streams = clients().map((call) => stream('Lease', call))
+      await isolate(cause)
+      const puts = clients().map((call) => unary('Put', new PutRequest(), call))
+      await clock.advance(100)
+      for (const calls of [streams, puts]) t.same(areRedirected(calls), [cause === 'disk', hasFlag, false])
+    })
+  }
+}

@@ -1,9 +1,11 @@
-// Sends the Go clients of an isolated member to their other endpoints (`--quorate-redirect-clients`, design note 28).
+// Sends the clients of a member that cannot serve to their other endpoints (design note 28): Go clients with
+// `--quorate-redirect-clients`, and our own client if the cause is the disk, which that client is slow to see by itself.
 //
 // etcd's Go client takes its endpoints in turn, and repeats any call that fails with `REDIRECT`, even a write. So:
 // - A new call that needs a quorum gets that status, before anything could propose it.
 // - A read or login that already waits gets it too. A write that waits never does, since it may be in the log.
 // - Streams of watchers and of renewals end with it, once they have sent the history that this member has.
+// - A `RangeStream` that has not begun to read ends with it. The client passes that on, and its caller repeats it.
 //
 // The client repeats a call 100 times at most, and reopens streams without a pause. Each refusal therefore waits first,
 // which keeps a client that finds no better member from spinning or giving up at once.
@@ -36,13 +38,18 @@ const PAUSE_MS = 60
 const STREAM_PAUSE_SHARE = 0.1
 const STREAM_PAUSE_MS_MAX = 1000
 
-const { LeaseService, WatchService } = etcdserverpb
+/** Longest interval at which the member is checked. */
+const CHECK_MS_MAX = 100
+/** Metadata with which our client says that it has other endpoints. */
+const HAS_CHOICE = 'quorate-has-choice'
+
+const { KVService, LeaseService, WatchService } = etcdserverpb
 
 export interface RedirectorOptions {
-  readonly member: Pick<MemberApi, 'isIsolated'>
+  readonly member: Pick<MemberApi, 'isolation'>
+  readonly redirectsGoClients: boolean
   readonly clock: Clock
   readonly logger: Logger
-  /** Interval at which the member is checked. */
   readonly heartbeatMs: number
   readonly redirected: Counter
 }
@@ -50,6 +57,7 @@ export interface RedirectorOptions {
 interface OpenStream {
   readonly handler: StreamHandler<unknown>
   readonly openedMs: number
+  readonly service: string
 }
 
 /** Bound: the open calls of the transport. */
@@ -61,6 +69,7 @@ export class Redirector implements CallRedirector {
   readonly #streams = new Map<InvokedStream, OpenStream>()
   #timer: Timer | undefined
   #isolatedSinceMs: number | undefined
+  #cause: MemberApi['isolation']
   #isSweeping = false
 
   constructor(options: RedirectorOptions) {
@@ -69,7 +78,8 @@ export class Redirector implements CallRedirector {
   }
 
   open(): this {
-    this.#timer = this.#options.clock.every(this.#options.heartbeatMs, () => this.#check())
+    const { clock, heartbeatMs } = this.#options
+    this.#timer = clock.every(Math.min(heartbeatMs, CHECK_MS_MAX), () => this.#check())
     return this
   }
 
@@ -78,9 +88,10 @@ export class Redirector implements CallRedirector {
   }
 
   refuses({ service, method }: MethodInfo, request: unknown, call: InvokedUnary): boolean {
+    if (!this.#options.redirectsGoClients && this.#isolatedSinceMs === undefined) return false
     const { isLocal = false, isRead = false } = methodKindOf(service, method, request)
     if (isLocal) return false
-    if (this.#isIsolated && isGoClient(call)) {
+    if (this.#isIsolated && this.#follows(call)) {
       this.#options.clock.after(PAUSE_MS, () => this.#refuse(call))
       return true
     }
@@ -93,10 +104,9 @@ export class Redirector implements CallRedirector {
   }
 
   onOpened({ service }: MethodInfo, call: InvokedStream, handler: StreamHandler<unknown>): void {
-    // Kubernetes relies on the error "no leader", with which the gate ends a watch that requires one.
-    const isWatch = service === WatchService.name && call.metadata.get(REQUIRE_LEADER) !== 'true'
-    if ((isWatch || service === LeaseService.name) && isGoClient(call))
-      this.#streams.set(call, { handler, openedMs: this.#options.clock.monotonicMs() })
+    const mayMove = service === WatchService.name || service === LeaseService.name || service === KVService.name
+    if (mayMove && this.#follows(call, 'disk'))
+      this.#streams.set(call, { handler, service, openedMs: this.#options.clock.monotonicMs() })
   }
 
   onClosed(call: InvokedStream): void {
@@ -105,30 +115,51 @@ export class Redirector implements CallRedirector {
 
   /** An isolation begins with the next check, and ends at once. */
   get #isIsolated(): boolean {
-    return this.#isolatedSinceMs !== undefined && this.#options.member.isIsolated
+    return this.#isolatedSinceMs !== undefined && this.#options.member.isolation !== undefined
+  }
+
+  /** Reports whether a client is redirected from a member that is isolated for `cause`. */
+  #follows(call: ServerCall, cause = this.#options.member.isolation): boolean {
+    if (this.#options.redirectsGoClients && isGoClient(call)) return true
+    return cause === 'disk' && call.metadata.get(HAS_CHOICE) !== undefined
   }
 
   #check(): void {
-    const { member, clock, logger } = this.#options
-    const wasIsolated = this.#isolatedSinceMs !== undefined
-    if (!member.isIsolated) {
+    const { member, clock, redirectsGoClients } = this.#options
+    const cause = redirectsGoClients || member.isolation === 'disk' ? member.isolation : undefined
+    if (cause !== this.#cause) this.#log(cause)
+    this.#cause = cause
+    if (cause === undefined) {
       this.#isolatedSinceMs = undefined
-      if (wasIsolated) logger.info('reached a quorum again; no longer redirecting clients')
       return
     }
-    if (!wasIsolated) logger.warn('cannot reach a quorum; redirecting clients to their other endpoints')
     this.#isolatedSinceMs ??= clock.monotonicMs()
     if (this.#isSweeping) return
     this.#isSweeping = true
     this.#tasks.run(this.#sweep(this.#isolatedSinceMs), () => (this.#isSweeping = false))
   }
 
+  #log(cause: MemberApi['isolation']): void {
+    const { logger } = this.#options
+    if (cause === 'links') logger.warn('cannot reach a quorum; redirecting clients to their other endpoints')
+    else if (cause === 'disk') logger.warn('the disk keeps this member behind the cluster; it cannot serve')
+    else if (this.#cause === 'links') logger.info('reached a quorum again; no longer redirecting clients')
+    else logger.info('the disk has caught up with the cluster')
+  }
+
+  /** Kubernetes relies on the error "no leader", with which the gate ends a watch that requires one. */
+  #isForGate(call: ServerCall, service: string): boolean {
+    return this.#cause === 'links' && service === WatchService.name && call.metadata.get(REQUIRE_LEADER) === 'true'
+  }
+
   *#sweep(sinceMs: number): Steps<void> {
     const nowMs = this.#options.clock.monotonicMs()
     const pauseMs = Math.min(Math.max(PAUSE_MS, STREAM_PAUSE_SHARE * (nowMs - sinceMs)), STREAM_PAUSE_MS_MAX)
-    for (const [call, { handler, openedMs }] of this.#streams) {
-      if (!this.#isIsolated || nowMs - openedMs < pauseMs) break
-      if (handler.isCatchingUp?.() !== true && call.bufferedBytes === 0) {
+    for (const [call, { handler, service, openedMs }] of this.#streams) {
+      if (!this.#isIsolated) return
+      const isDue = nowMs - openedMs >= (service === KVService.name ? PAUSE_MS : pauseMs)
+      const moves = isDue && this.#follows(call) && !this.#isForGate(call, service)
+      if (moves && handler.isCatchingUp?.() !== true && call.bufferedBytes === 0) {
         this.#options.redirected.inc()
         call.abort(REDIRECT)
       }
@@ -137,7 +168,7 @@ export class Redirector implements CallRedirector {
     for (const call of this.#reads) {
       if (!this.#isIsolated) return
       this.#reads.delete(call)
-      if (isGoClient(call)) this.#refuse(call)
+      if (this.#follows(call)) this.#refuse(call)
       yield
     }
   }

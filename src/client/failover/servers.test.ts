@@ -1,5 +1,6 @@
 import t from 'tap'
 import { etcdserverpb } from '../../proto/index.js'
+import { EtcdError } from '../api.js'
 import { type FakeCluster, fakeCluster } from '#support/client/links.js'
 
 const { WatchService, WatchRequest } = etcdserverpb
@@ -174,3 +175,16 @@ t.test('a write that finds no member in time is not sent, and leaves no probe be
   await clock.settle()
   t.strictSame([members.map((member) => member.count('Put')), clock.timers], [[0, 0, 0], 0])
 })
+
+t.test(
+  'a write that a member redirects is repeated at the next, and only a client with a choice asks for that',
+  async (t) => {
+    const { members, client, timed } = fakeCluster()
+    members[0].unary = () => Promise.reject(new EtcdError('UNAVAILABLE', 'there is no connection available'))
+    await timed(client.put('a', 'b'))
+    t.match(members[1].options.get('Put')?.headers, { 'quorate-has-choice': '1' })
+    const alone = fakeCluster(1)
+    await alone.timed(alone.client.put('a', 'b'))
+    t.same(alone.members[0].options.get('Put')?.headers, { hasleader: 'true' })
+  },
+)

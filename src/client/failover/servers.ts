@@ -16,7 +16,7 @@ import { type ClientEvent, EtcdError } from '../api.js'
 import { type Link, type MethodOf, NotSent, type ServiceName } from '../link/link.js'
 import { ATTEMPT_MS, AdaptiveTimeout, Probes } from './probes.js'
 import { Search } from './search.js'
-import { LEARNER, NO_LEADER, REQUIRE_LEADER, backOffMs } from '../link/retry.js'
+import { HAS_CHOICE, LEARNER, NO_LEADER, REDIRECT, REQUIRE_LEADER, backOffMs } from '../link/retry.js'
 import { type Waiting, pause, shared } from '../link/signals.js'
 
 /** Time for which a server that did not respond is used only when all others are lost. */
@@ -108,6 +108,10 @@ export class Servers {
     return this.#inUse
   }
 
+  get #demands(): Readonly<Record<string, string>> {
+    return this.#links.length > 1 ? HAS_CHOICE : REQUIRE_LEADER
+  }
+
   /** Uses other links. Those that are left out are closed: their calls still end, and their streams move. */
   replace(sources: { readonly given: readonly Link[] } | { readonly found: readonly Link[] }): void {
     const old = this.#links
@@ -138,7 +142,7 @@ export class Servers {
     const { clock } = this.#options
     const untilMs = clock.monotonicMs() + timeoutMs
     shared(signal)
-    const headers = { ...given, ...(local ? ANY_MEMBER : REQUIRE_LEADER) }
+    const headers = { ...given, ...(local ? ANY_MEMBER : this.#demands) }
     const isLarge = repeatable && mayBeLarge(request)
     /** Attempts without an outcome, with the means to cancel those that may get a rival. */
     const open = new Map<Promise<AttemptOutcome<Res>>, AbortController | undefined>()
@@ -183,7 +187,8 @@ export class Servers {
         if ('response' in outcome) return outcome.response
         const { error } = outcome
         const reason = this.#lost(outcome.link, error)
-        const isRefused = reason?.message === LEARNER || (reason?.message === NO_LEADER && !local)
+        const said = reason?.message
+        const isRefused = said === LEARNER || said === REDIRECT || (said === NO_LEADER && !local)
         const mayRepeat = repeatable || error instanceof NotSent || isRefused
         const pauseMs = pauseAfter(attempt, this.#links.length)
         if (error instanceof NotSent && error.isLasting) useless = [...useless, outcome.link]
@@ -349,7 +354,7 @@ export class Servers {
     { signal, headers, onOpen, onBytes, isBackground }: StreamOptions<Req>,
   ): AsyncGenerator<Res, void, void> {
     try {
-      const options = { signal, headers: { ...headers, ...REQUIRE_LEADER }, onBytes, isBackground }
+      const options = { signal, headers: { ...headers, ...this.#demands }, onBytes, isBackground }
       yield* link.stream(service, method, request, options, onOpen)
     } catch (error) {
       signal.throwIfAborted()

@@ -1,7 +1,7 @@
 // The errors after which the client and the commands try again.
 //
 //   error                                     a write      a read       a stream or task that has started
-//   not sent, `NO_LEADER`, `LEARNER`          repeated     repeated     continues
+//   not sent, NO_LEADER, LEARNER, REDIRECT    repeated     repeated     continues
 //   other UNAVAILABLE, DEADLINE_EXCEEDED      fails (1)    repeated     continues
 //   `REFUSALS`                                fails        fails        fails; see `isRecoverable`
 //   any other code                            fails        fails        continues
@@ -19,6 +19,9 @@ const PAUSE_MS = 50
 const PAUSE_MS_MAX = 2000
 /** Makes a member without a leader refuse the call, so that another one can be used. */
 export const REQUIRE_LEADER = { hasleader: 'true' }
+/** Also makes a member refuse the call with `REDIRECT` while its disk keeps it behind the others. */
+export const HAS_CHOICE = { ...REQUIRE_LEADER, 'quorate-has-choice': '1' }
+export const REDIRECT = 'there is no connection available'
 /** The server returns this error before it executes a request that demands a leader. */
 export const NO_LEADER = 'etcdserver: no leader'
 /**

@@ -8,6 +8,7 @@ t.test('held proposals and unapplied entries share one limit', async (t) => {
   let isFull = true
   const pace = new LeaderPace({
     node: node as LeaderPaceOptions['node'],
+    heartbeatMs: 100,
     electionTicks: 10,
     uncommittedBytesMax: 100_000,
     isStoreFull: () => isFull,

@@ -1,8 +1,9 @@
-// Keeps a leader from falling behind its own disk. Followers can commit without it, but it applies only what it has
-// written, so its reads would wait longer and longer.
+// Decides when a leader's disk slows the writers, and when it is at fault. Followers can commit without that disk, but
+// the leader applies only what it has written.
 //
-// While the leader's log or store is behind, proposals wait: its own in the proposer, forwarded ones here. To consensus
-// that is a slow network. A leader that stays behind transfers its leadership (placement/policy.ts).
+// Proposals wait, its own in the proposer and forwarded ones here, while memory for the log or the store is used up, and
+// while the log is steadily too slow, since the leader's reads would wait longer and longer. To consensus that is a slow
+// network. A log that stalls holds nobody back. A leader at fault transfers its leadership (placement/policy.ts).
 //
 // The log is probed with one entry at a time. Each tick of a probe is spent waiting either for the quorum, or for this
 // disk alone. Only the second kind counts against the leader, so disks that are all slow move no leadership.
@@ -10,6 +11,7 @@
 import { type Index, NO_INDEX } from '../../base/index.js'
 import type { RawNode } from '../../core/raft/index.js'
 import type { raftpb } from '../../proto/index.js'
+import { BEHIND_MS, STALLED_MS } from './disk-watch.js'
 
 /** Bytes of log writes in flight beyond which proposals wait as soon as the followers are ahead. */
 const WRITING_BYTES_MAX = 2 * 1024 * 1024
@@ -17,32 +19,29 @@ const WRITING_BYTES_MAX = 2 * 1024 * 1024
 const ENTRY_BYTES = 200
 /** Factor by which the wait for this disk must exceed the wait for the quorum. */
 const SLOWER_FACTOR = 4
-/** Election timeouts after which one write counts as hung. Waiting requests still end within their timeout. */
+/** After a wait of this many ticks, the next probe holds proposals. If it takes several times as long, it is a stall. */
+const SLOW_TICKS = 2
+const PACED_FACTOR = 3
+/** Election timeouts after which one write counts as hung, if `STALLED_MS` is longer. */
 const HUNG_ELECTIONS = 5
 /** Election timeouts of a period. A disk is slow if the leader waits for it during half of one. */
 const PERIOD_ELECTIONS = 60
 const STRAINED_ELECTIONS = 2
 
 export type DiskFault =
-  'a write of the log hangs' | 'a write of the store hangs' | 'the log is far slower than that of the followers'
+  | 'a write of the log hangs'
+  | 'writers wait for the log'
+  | 'a write of the store hangs'
+  | 'the log is far slower than that of the followers'
 
 export interface LeaderPaceOptions {
   readonly node: Pick<RawNode, 'role' | 'lastIndex' | 'stable' | 'committed' | 'applied' | 'uncommittedBytes'>
+  readonly heartbeatMs: number
   readonly electionTicks: number
   /** Limit of consensus for entries that are not applied. Held proposals count against it, and are dropped beyond. */
   readonly uncommittedBytesMax: number
   /** Reports whether applying waits for the store. */
   readonly isStoreFull: () => boolean
-}
-
-/** Ticks spent waiting for the quorum, and for this disk alone. */
-class Waits {
-  quorum = 0
-  own = 0
-
-  exceed(ticks: number): boolean {
-    return this.own >= ticks && this.own >= SLOWER_FACTOR * this.quorum
-  }
 }
 
 const NO_MESSAGES: readonly raftpb.Message[] = []
@@ -51,11 +50,19 @@ export class LeaderPace {
   /** Bytes of entries whose write is in flight. The driver counts them. */
   writingBytes = 0
   readonly #options: LeaderPaceOptions
+  readonly #hungTicks: number
+  readonly #behindTicks: number
   #held: raftpb.Message[] = []
   #heldBytes = 0
   #probed: Index = NO_INDEX
-  #probe = new Waits()
-  #period = new Waits()
+  /** Ticks for which the probe has waited for this disk alone, and how many of them hold proposals. */
+  #ownTicks = 0
+  #pacedTicks = 0
+  /** The entry that probes the quorum, its wait for the commit, and that of the one before. */
+  #proposed: Index = NO_INDEX
+  #commitTicks = 0
+  #lastCommitTicks = 0
+  #period = { own: 0, quorum: 0 }
   #periodTicks = 0
   /** Stays true from a wait for the store until all committed entries are applied. */
   #isStoreBehind = false
@@ -64,7 +71,11 @@ export class LeaderPace {
   #storeIndex: Index = NO_INDEX
 
   constructor(options: LeaderPaceOptions) {
+    const { heartbeatMs, electionTicks } = options
     this.#options = options
+    // A write may begin a tick before its probe, and the transfer takes a moment.
+    this.#hungTicks = Math.max(1, Math.min(HUNG_ELECTIONS * electionTicks, Math.floor(STALLED_MS / heartbeatMs) - 2))
+    this.#behindTicks = Math.min(Math.ceil(BEHIND_MS / heartbeatMs), STRAINED_ELECTIONS * electionTicks)
   }
 
   /** Memory of the forwarded proposals that wait. */
@@ -79,7 +90,8 @@ export class LeaderPace {
     if (node.role !== 'leader') return false
     if (this.#isStoreBehind) return true
     if (node.committed <= node.stable) return false
-    return this.writingBytes > WRITING_BYTES_MAX || (this.#probe.own > 0 && node.stable < this.#probed)
+    if (this.writingBytes > WRITING_BYTES_MAX) return true
+    return node.stable < this.#probed && this.#ownTicks > 0 && this.#ownTicks <= this.#pacedTicks
   }
 
   /** Takes a forwarded proposal if it must wait. */
@@ -101,43 +113,66 @@ export class LeaderPace {
 
   /** Whether this leader has waited so long for its disk that `tick` may soon find it at fault. */
   get isStrained(): boolean {
-    const ticks = Math.max(this.#probe.own, this.#period.own, this.#storeTicks)
-    return ticks >= STRAINED_ELECTIONS * this.#options.electionTicks
+    if (this.#period.own >= STRAINED_ELECTIONS * this.#options.electionTicks) return true
+    return Math.max(this.#ownTicks, this.#storeTicks) >= this.#behindTicks
   }
 
-  /** Returns the fault of a leader's disk, once for each time that it is found. */
+  /** Returns the fault of a leader's disk: at each tick while writers wait for it, and the others once. */
   tick(): DiskFault | undefined {
     const isLeader = this.#options.node.role === 'leader'
     const fault = isLeader ? this.#observe() : undefined
-    if (!isLeader || fault !== undefined) this.#forget()
+    if (!isLeader || (fault !== undefined && fault !== 'writers wait for the log')) this.#forget()
     return fault
   }
 
   #observe(): DiskFault | undefined {
     const { node, electionTicks, isStoreFull } = this.#options
-    if (node.stable >= this.#probed) {
-      this.#probed = node.lastIndex
-      this.#probe = new Waits()
-    } else {
-      const kind = node.committed >= this.#probed ? 'own' : 'quorum'
-      this.#probe[kind]++
-      this.#period[kind]++
-    }
+    this.#probeQuorum()
+    this.#probeLog()
     this.#storeTicks = isStoreFull() && node.applied === this.#storeIndex ? this.#storeTicks + 1 : 0
     this.#storeIndex = node.applied
-    const hungTicks = HUNG_ELECTIONS * electionTicks
-    if (this.#probe.exceed(hungTicks)) return 'a write of the log hangs'
-    if (this.#storeTicks >= hungTicks) return 'a write of the store hangs'
-    if (++this.#periodTicks < PERIOD_ELECTIONS * electionTicks) return undefined
-    const isSlow = this.#period.exceed(this.#periodTicks / 2)
-    this.#period = new Waits()
-    this.#periodTicks = 0
-    return isSlow ? 'the log is far slower than that of the followers' : undefined
+    const isSlower = this.#ownTicks >= SLOWER_FACTOR * Math.max(this.#commitTicks, this.#lastCommitTicks)
+    if (isSlower && this.#ownTicks >= this.#hungTicks) return 'a write of the log hangs'
+    if (this.#storeTicks >= this.#hungTicks) return 'a write of the store hangs'
+    if (++this.#periodTicks >= PERIOD_ELECTIONS * electionTicks) {
+      const { own, quorum } = this.#period
+      const isSlow = own >= Math.max(this.#periodTicks / 2, SLOWER_FACTOR * quorum)
+      this.#period = { own: 0, quorum: 0 }
+      this.#periodTicks = 0
+      if (isSlow) return 'the log is far slower than that of the followers'
+    }
+    const isFull = this.writingBytes > WRITING_BYTES_MAX
+    return isSlower && isFull && this.#ownTicks >= this.#behindTicks ? 'writers wait for the log' : undefined
+  }
+
+  #probeQuorum(): void {
+    const { committed, lastIndex } = this.#options.node
+    if (committed < this.#proposed) this.#commitTicks++
+    else if (lastIndex !== this.#proposed) {
+      this.#lastCommitTicks = this.#commitTicks
+      this.#commitTicks = 0
+      this.#proposed = lastIndex
+    }
+  }
+
+  #probeLog(): void {
+    const { stable, committed, lastIndex } = this.#options.node
+    if (stable >= this.#probed) {
+      const isSlow = this.#ownTicks >= SLOW_TICKS && this.#ownTicks <= this.#behindTicks
+      this.#pacedTicks = isSlow ? PACED_FACTOR * this.#ownTicks : 0
+      this.#probed = lastIndex
+      this.#ownTicks = 0
+    } else if (committed < this.#probed || (committed < this.#proposed && this.#commitTicks >= this.#behindTicks)) {
+      this.#period.quorum++
+    } else {
+      this.#ownTicks++
+      this.#period.own++
+    }
   }
 
   #forget(): void {
-    this.#probed = NO_INDEX
-    this.#period = new Waits()
-    this.#periodTicks = this.#storeTicks = 0
+    this.#probed = this.#proposed = NO_INDEX
+    this.#period = { own: 0, quorum: 0 }
+    this.#periodTicks = this.#storeTicks = this.#ownTicks = this.#commitTicks = 0
   }
 }

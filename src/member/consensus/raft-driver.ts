@@ -18,6 +18,7 @@ import {
 import { raftpb, errors } from '../../proto/index.js'
 import type { Acceptance, AppendJob, EntryRead, RawNode, Ready } from '../../core/raft/index.js'
 import { CommitTimes } from './commit-times.js'
+import type { DiskWatch } from './disk-watch.js'
 import type { HeartbeatGaps } from './heartbeat-gaps.js'
 import type { LeaderPace } from './leader-pace.js'
 
@@ -57,6 +58,8 @@ const CATCHING_UP_MS = 2000
 const REST_MS_MAX = 50
 /** Pause between feeding one read replica and the next. */
 const FEED_MS = 2
+/** Unfinished writes from which a follower drops appends. Each heartbeat adds one while its disk is stalled. */
+const WRITES_MAX = 4096
 
 export class RaftDriver {
   readonly commitTimes: CommitTimes
@@ -71,6 +74,7 @@ export class RaftDriver {
   readonly #heartbeats: HeartbeatGaps
   readonly #followerPace: FollowerPace | undefined
   readonly #pace: LeaderPace | undefined
+  readonly #disk: DiskWatch | undefined
   #feedTimer: Timer | undefined
   #pumping = false
   #continueScheduled = false
@@ -91,6 +95,7 @@ export class RaftDriver {
     heartbeats: HeartbeatGaps
     followerPace?: FollowerPace
     pace?: LeaderPace
+    disk?: DiskWatch
   }) {
     this.node = options.node
     this.#log = options.log
@@ -103,6 +108,7 @@ export class RaftDriver {
     this.#heartbeats = options.heartbeats
     this.#followerPace = options.followerPace
     this.#pace = options.pace
+    this.#disk = options.disk
     this.commitTimes = new CommitTimes(options.clock)
   }
 
@@ -141,6 +147,7 @@ export class RaftDriver {
         const isOfLeader = type === raftpb.MessageType.MsgApp || type === raftpb.MessageType.MsgHeartbeat
         if (type === raftpb.MessageType.MsgProp && this.#pace?.holds(message) === true) continue
         if (isOfLeader && this.#followerPace?.holds(message) === true) continue
+        if (type === raftpb.MessageType.MsgApp && this.#appendsInFlight >= WRITES_MAX) continue
         this.node.step(message)
       }
     } catch (error) {
@@ -313,9 +320,13 @@ export class RaftDriver {
     for (const { data } of job.entries) bytes += data.length
     if (this.#pace !== undefined) this.#pace.writingBytes += bytes
     this.#appendsInFlight++
+    // The time in which the state machine takes a snapshot is not that of a write.
+    const disk = job.snapshot === undefined && this.#installing === undefined ? this.#disk : undefined
+    disk?.onLogWrite()
     this.#store(job).then(
       () => {
         this.#appendDone(bytes)
+        disk?.onLogWritten()
         if (this.#stopped) return
         this.#send(this.node.onAppended(job))
         this.pump()

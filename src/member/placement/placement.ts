@@ -215,7 +215,9 @@ export class Placement {
     if (transfer === undefined || (!isForDisk(transfer) && this.#betterTicks < this.#limits.stall)) return
     this.#betterTicks = 0
     this.#running = transfer
-    if (this.#isOn && transfer.cause !== 'priority') this.#cooldown.begin(driver.node.term, nowMs)
+    // Without probes the cooldown is this member's own.
+    if (this.#isOn ? transfer.cause !== 'priority' : transfer.cause === 'writers wait for the log')
+      this.#cooldown.begin(driver.node.term, nowMs)
     this.#report.onTransfer(transfer, badLinksOf(voters, hasPaused))
     driver.transferLeader(transfer.target)
   }

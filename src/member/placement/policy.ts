@@ -53,6 +53,7 @@ export function decide(situation: Situation): Transfer | undefined {
   const isHung = disk === 'a write of the log hangs' || (disk === 'a write of the store hangs' && !wasSlow)
   if (isHung) return forHungDisk(situation, disk)
   if (isInCooldown) return undefined
+  if (disk === 'writers wait for the log') return forHungDisk(situation, disk)
   const forDisk = disk === undefined || wasSlow ? undefined : forSlowDisk(situation, disk)
   return forDisk ?? forLinks(situation) ?? forPriority(situation)
 }

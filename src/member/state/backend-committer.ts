@@ -108,6 +108,11 @@ export class BackendCommitter {
     return this.#committed
   }
 
+  /** Number of the batch that is being written; 0 without one. */
+  get runningBatch(): number {
+    return this.#begun > this.#done ? this.#begun : 0
+  }
+
   /** Bytes of changes that are not in the backend yet. */
   get unflushedBytes(): number {
     const { rows, store } = this.#options
@@ -125,7 +130,7 @@ export class BackendCommitter {
    * after a batch, and should check again. One listener at a time.
    */
   overloaded(listener: () => void): boolean {
-    if (!this.#isOverloaded) return false
+    if (!this.isOverloaded) return false
     this.#onRelief = listener
     void this.#start()
     return true
@@ -134,10 +139,10 @@ export class BackendCommitter {
   /** Returns the end of the running or the next batch while too much is unflushed. It never rejects. */
   relief(): Promise<void> | undefined {
     if (this.#closed || this.#failure !== undefined) return undefined
-    return this.#isOverloaded ? this.#start() : undefined
+    return this.isOverloaded ? this.#start() : undefined
   }
 
-  get #isOverloaded(): boolean {
+  get isOverloaded(): boolean {
     const { unflushedBytesMax, allowance } = this.#options.pacing
     return this.unflushedBytes > unflushedBytesMax || allowance?.fits(0) === false
   }

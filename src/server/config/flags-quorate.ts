@@ -62,7 +62,7 @@ export const quorateFlags = {
     'bool',
     'false',
     WORKS,
-    'While this member reaches no quorum, make Go clients repeat their calls and reopen their streams at other endpoints.',
+    'While this member reaches no quorum or its disk keeps it behind, make Go clients repeat their calls and reopen their streams at other endpoints.',
   ),
   'quorate-remove-after': row(
     'duration',

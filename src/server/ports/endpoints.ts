@@ -64,7 +64,9 @@ export function memberHealth(member: Member, isServing: () => boolean): HealthSo
       !isServing() ? NOT_SERVING : member.isCapable ? member.lagRefusal?.message : errors.notCapable.message,
     serializableRead: read,
     linearizableRead: async () => {
-      const { lagRefusal } = member
+      const { diskStall, lagRefusal } = member
+      // Differs: a read needs no disk here, so it would pass while every write fails.
+      if (diskStall !== undefined) throw new Error(diskStall)
       if (lagRefusal !== undefined) throw statusError(lagRefusal)
       await barrierOf(member, true)
       await read()

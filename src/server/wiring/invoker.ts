@@ -57,11 +57,10 @@ export function createInvoker(context: StartContext, wiring: MemberWiring): Invo
   const services = [...basic, ...traced([...coordinationServices({ member, clock, channel }), inspect])]
   const clients = openGate((kind, version) => requests(kind, version).inc())
   const gate = env.outerGate?.(clients) ?? clients
-  const help = 'Calls and streams that this member has sent to other endpoints, since it reached no quorum.'
+  const help = 'Calls and streams that this member has sent to other endpoints, since it could not serve.'
   const redirected = metrics.counter('quorate_redirected_calls_total', help)
-  const redirector = config.flags['quorate-redirect-clients']
-    ? resources.use(new Redirector({ member, clock, logger, heartbeatMs: config.heartbeatMs, redirected }).open())
-    : undefined
+  const redirection = { heartbeatMs: config.heartbeatMs, redirectsGoClients: config.flags['quorate-redirect-clients'] }
+  const redirector = resources.use(new Redirector({ member, clock, logger, redirected, ...redirection }).open())
   const options = {
     gate: tracing?.gate(gate) ?? gate,
     redirector,

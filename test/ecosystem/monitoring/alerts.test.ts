@@ -104,6 +104,10 @@ const CASES: Readonly<Record<string, Case>> = {
     series: takes('etcd_disk_wal_fsync_duration', 2),
     fire: ['etcdHighFsyncDurations warning', 'etcdHighFsyncDurations critical'],
   },
+  'a stalled disk': {
+    series: { [member('quorate_disk_oldest_write_seconds')]: '0+60x40' },
+    fire: ['etcdDiskStalled critical'],
+  },
   'a full store': {
     series: { [SIZE]: constant(9.6e8), [IN_USE]: constant(9e8) },
     fire: ['etcdDatabaseQuotaLowSpace critical'],

@@ -4,6 +4,7 @@
 import t from 'tap'
 import { MEMBER, sleep } from '#src/env/index.js'
 import { etcdserverpb } from '#src/proto/index.js'
+import { memberHealth } from '#src/server/ports/endpoints.js'
 import { type ClusterNode, SimCluster } from './cluster.js'
 
 const MIB = 2 ** 20
@@ -100,6 +101,82 @@ for (const part of ['log', 'store'] as const) {
   })
 }
 
+for (const flags of [[], ['--election-timeout=5000', '--heartbeat-interval=500']]) {
+  t.test(`a log that stalls holds nobody back, and its leader hands over within 5 s: [${flags}]`, async (t) => {
+    const { cluster, clock, leader, follower, answers, seen, slowLog, write } = await booted(flags)
+    slowLog(leader, () => 1e8)
+    write(follower, 25, 5000)
+    await clock.advance(1300)
+    t.same([leader.member.isolation, follower.member.isolation], ['disk', undefined])
+    await clock.advance(2500)
+    t.ok(cluster.leader === leader)
+    await clock.advance(1200)
+    t.same([cluster.leader === leader, leader.member.isolation, [...answers]], [false, 'disk', ['ok']])
+    t.ok(seen.puts >= 198, `${seen.puts} puts`)
+  })
+}
+
+t.test(
+  'a leader whose unwritten entries reach their bound hands over early, but not during the cooldown',
+  async (t) => {
+    const { cluster, clock, leader, slowLog, write } = await booted()
+    let ms = 3000
+    slowLog(leader, () => ms)
+    for (const node of cluster.followers) write(node, 100, 150_000)
+    await clock.advance(1400)
+    t.ok(cluster.leader !== leader)
+    ms = 0
+    await clock.advance(2000)
+    await cluster.drive(cluster.leader!.member.cluster.moveLeader(leader.member.id, new AbortController().signal))
+    ms = 3000
+    await clock.advance(2900)
+    t.ok(cluster.leader === leader)
+  },
+)
+
+t.test('disks that stall together move no leadership, even if the followers have stored one more entry', async (t) => {
+  const { cluster, clock, leader, follower, slowLog, write } = await booted()
+  const { term } = leader.member
+  slowLog(leader, () => 1e8)
+  write(follower, 200, 10)
+  await clock.advance(350)
+  for (const node of cluster.followers) slowLog(node, () => 1e8)
+  await clock.advance(15_000)
+  for (const { member } of cluster.followers) t.same([member.term, member.isolation], [term, undefined])
+  const health = memberHealth(follower.member, () => true)
+  await t.rejects(
+    cluster.drive(health.linearizableRead()),
+    /disk stalled: a write to the log has been unfinished for 14 s/,
+  )
+  await t.resolves(cluster.drive(health.serializableRead()), 'it is alive')
+})
+
+t.test('a follower whose store hangs cannot serve', async (t) => {
+  const { clock, leader, follower, slowStore, write } = await booted(['--quorate-memory-limit=192MiB'])
+  slowStore(follower, 1e8)
+  write(leader, 200, 200_000)
+  await clock.advance(8000)
+  t.match(follower.member, { isolation: 'disk', diskStall: /a write to the store/ })
+})
+
+t.test('a follower whose log stalls for long queues a bounded number of writes, and catches up', async (t) => {
+  const { clock, leader, follower, slowLog, write } = await booted([
+    '--election-timeout=100',
+    '--heartbeat-interval=10',
+  ])
+  let [ms, writes] = [60_000, 0]
+  slowLog(follower, () => ms)
+  const log = follower.disk.log.log!
+  const append = log.append.bind(log)
+  log.append = (...args) => (writes++, append(...args))
+  write(leader, 1000, 10)
+  await clock.advance(59_000)
+  t.equal(writes, 4096)
+  ms = 0
+  await clock.advance(3500)
+  t.same([follower.member.revision, follower.member.isolation], [leader.member.revision, undefined])
+})
+
 t.test('a leader whose log stays slow hands over, and not again if it is made leader anew', async (t) => {
   const { cluster, clock, leader, follower, answers, slowLog, write } = await booted()
   const { term } = leader.member
@@ -147,8 +224,8 @@ for (const role of ['follower', 'leader'] as const) {
 t.test('proposals that wait for the disk of a leader count against its budget', async (t) => {
   const { clock, leader, follower, slowLog, write } = await booted(['--quorate-memory-limit=192MiB'])
   slowLog(leader, () => 3000)
-  for (let i = 0; i < 3; i++) write(follower, 200, 100_000)
-  await clock.advance(2000)
+  for (let i = 0; i < 3; i++) write(follower, 50, 100_000)
+  await clock.advance(900)
   t.equal(leader.member.pendingProposals, 0)
   t.ok(leader.member.proposalBytes >= 300_000, `${leader.member.proposalBytes} bytes`)
 })

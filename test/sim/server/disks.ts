@@ -31,6 +31,8 @@ export class Disks {
   onLongWrite: (() => void) | undefined
   /** Called for each blocking read. */
   onReadNow: (() => void) | undefined
+  /** Ends of the operations that a stall holds up. */
+  #stalled: (() => void)[] | undefined
   readonly #random: SeededRandom
   readonly #catalogues: MemoryBackend[] = []
   readonly #openCatalogue: (directory: string) => Promise<Backend>
@@ -51,6 +53,15 @@ export class Disks {
     return path.startsWith('/log') ? this.log : this.data
   }
 
+  /** Lets no operation end until the returned function is called. Blocking reads still find the page cache. */
+  stall(): () => void {
+    const stalled: (() => void)[] = (this.#stalled = [])
+    return () => {
+      this.#stalled = undefined
+      for (const end of stalled) end()
+    }
+  }
+
   /** Returns the parts of a server's environment for the process with this clock. */
   mount(clock: ProcessClock): {
     fs: FileSystem
@@ -67,7 +78,8 @@ export class Disks {
         delays.open += delayed
         clock.after(waitMs, () => {
           delays.open -= delayed
-          resolve()
+          if (this.#stalled === undefined) resolve()
+          else this.#stalled.push(() => clock.after(0, resolve))
         })
       })
     const slow = <T>(work: () => Promise<T>, share = 0.1): Promise<T> => wait(share).then(work)

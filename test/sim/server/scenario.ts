@@ -81,6 +81,10 @@ export const OUTAGES = [
   'operator moves the leader',
   'a member is cut off from Go clients',
   'the preferred member keeps crashing',
+  'disk of the leader stalls',
+  'disk of a follower stalls',
+  'disk stalls again and again',
+  'disks all stall',
 ] as const
 
 /** Limits that a bulk load reaches. */

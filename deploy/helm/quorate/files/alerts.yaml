@@ -65,6 +65,10 @@
   for: 10m
   labels: { severity: critical }
   annotations: { summary: 'A sync of the log takes {{ $value }} s on {{ $labels.instance }}.' }
+- alert: etcdDiskStalled
+  expr: quorate_disk_oldest_write_seconds{$MEMBERS} > 10
+  labels: { severity: critical }
+  annotations: { summary: 'A write to the disk of {{ $labels.instance }} has been unfinished for {{ $value }} s.' }
 - alert: etcdHighCommitDurations
   expr: histogram_quantile(0.99, rate(etcd_disk_backend_commit_duration_seconds_bucket{$MEMBERS}[5m])) > 0.25
   for: 10m

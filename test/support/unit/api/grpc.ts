@@ -137,7 +137,8 @@ export class FakeMember implements MemberApi {
   get lacksLeader(): boolean {
     return this.leader === 0n
   }
-  isIsolated = false
+  isolation: undefined
+  diskStall: string | undefined
   isLearner = false
   isReadReplica = false
   lagRefusal: Status | undefined

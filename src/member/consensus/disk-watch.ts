@@ -1,0 +1,130 @@
+// Notices a disk that has stalled, which no histogram of finished writes shows.
+//
+// A member is _behind its disk_ when the cluster has gone on without it. A quorum has stored each committed entry, so a
+// single member is never behind, and neither are members whose disks stall together. The disk is _stalled_ when a write
+// has been unfinished for long, whatever the others do.
+//
+// Time is counted in ticks, so a pause of the process is not blamed on the disk.
+
+import { RingQueue } from '../../base/index.js'
+import type { RawNode } from '../../core/raft/index.js'
+import type { Gauge, Logger, Metrics } from '../../env/index.js'
+import type { BackendCommitter } from '../state/backend-committer.js'
+
+export const DISK_TICK_MS = 100
+/** Time behind the cluster after which a member cannot serve. */
+export const BEHIND_MS = 1000
+/** Age of an unfinished write from which the member is not healthy. */
+export const STALLED_MS = 5000
+const REPORT_MS = 60_000
+
+export interface DiskWatchOptions {
+  readonly node: Pick<RawNode, 'role' | 'stable' | 'committed'>
+  readonly committer: () => Pick<BackendCommitter, 'runningBatch' | 'isOverloaded'>
+  /** Returns the leader's commit index, which may be far beyond this log. */
+  readonly leaderCommit: () => number
+  readonly logger: Pick<Logger, 'info' | 'warn'>
+  readonly metrics: Pick<Metrics, 'gauge'>
+}
+
+export class DiskWatch {
+  readonly #options: DiskWatchOptions
+  readonly #oldestWrite: Gauge
+  #ticks = 0
+  /** First tick of each unfinished write to the log, oldest first. The driver bounds their number. */
+  readonly #logWrites = new RingQueue<number>()
+  /** The store's running batch, and its first tick. */
+  #batch = 0
+  #batchTick = 0
+  /** A committed index that the log must reach, and the tick at which it was taken. */
+  #awaited = 0
+  #awaitedTick = 0
+  /** Time for which the store has been full, and the leader's commit index at `BEHIND_MS` of it. */
+  #fullMs = 0
+  #commitWhenFull = 0
+  #isLogBehind = false
+  #isStoreBehind = false
+  #stall: string | undefined
+  #reportedTick = -Infinity
+
+  constructor(options: DiskWatchOptions) {
+    this.#options = options
+    const help = 'Age of the oldest unfinished write to the log or the store; 0 without one.'
+    this.#oldestWrite = options.metrics.gauge('quorate_disk_oldest_write_seconds', help)
+  }
+
+  get isBehind(): boolean {
+    return this.#isLogBehind || this.#isStoreBehind
+  }
+
+  /** Text for operators while the disk is stalled. */
+  get stall(): string | undefined {
+    return this.#stall
+  }
+
+  onLogWrite(): void {
+    this.#logWrites.push(this.#ticks + 1)
+  }
+
+  /** Writes end in the order in which they began. */
+  onLogWritten(): void {
+    this.#logWrites.shift()
+  }
+
+  /** Called every `DISK_TICK_MS`. */
+  tick(): void {
+    this.#ticks++
+    const { runningBatch, isOverloaded } = this.#options.committer()
+    if (runningBatch === 0 || runningBatch !== this.#batch) this.#batchTick = this.#ticks
+    this.#batch = runningBatch
+    const logMs = this.#msSince(this.#logWrites.peek() ?? this.#ticks)
+    const storeMs = this.#msSince(this.#batchTick)
+    this.#oldestWrite.set(Math.max(logMs, storeMs) / 1000)
+    this.#followLog()
+    this.#followStore(isOverloaded && storeMs > 0)
+    // Nobody waits for the store until its share of the memory is full.
+    if (logMs >= STALLED_MS || !isOverloaded) this.#report('log', logMs)
+    else this.#report('store', storeMs)
+  }
+
+  #msSince(tick: number): number {
+    return (this.#ticks - tick) * DISK_TICK_MS
+  }
+
+  /** A member that was behind stays so until it has all entries, or has stored some in time. */
+  #followLog(): void {
+    const { stable, committed } = this.#options.node
+    const isWaiting = stable < committed && this.#logWrites.length > 0
+    const isLate = this.#msSince(this.#awaitedTick) >= BEHIND_MS
+    if (isWaiting && stable < this.#awaited) {
+      this.#isLogBehind ||= isLate
+      return
+    }
+    this.#isLogBehind &&= isWaiting && isLate
+    this.#awaited = committed
+    this.#awaitedTick = this.#ticks
+  }
+
+  /** A leader with a full store takes no proposals, so a commit index that still rises shows that it can serve. */
+  #followStore(isFull: boolean): void {
+    const { node, leaderCommit } = this.#options
+    this.#fullMs = isFull ? this.#fullMs + DISK_TICK_MS : 0
+    if (this.#fullMs <= BEHIND_MS) this.#commitWhenFull = leaderCommit()
+    this.#isStoreBehind = node.role !== 'leader' && leaderCommit() > this.#commitWhenFull
+  }
+
+  #report(file: 'log' | 'store', ageMs: number): void {
+    const { logger } = this.#options
+    if (ageMs < STALLED_MS) {
+      if (this.#stall !== undefined) logger.info('the disk completes writes again')
+      this.#stall = undefined
+      return
+    }
+    const isDue = this.#stall === undefined || this.#msSince(this.#reportedTick) >= REPORT_MS
+    const seconds = Math.floor(ageMs / 1000)
+    this.#stall = `disk stalled: a write to the ${file} has been unfinished for ${seconds} s`
+    if (!isDue) return
+    this.#reportedTick = this.#ticks
+    logger.warn('the disk has stalled', { file, 'oldest-write-seconds': seconds })
+  }
+}
