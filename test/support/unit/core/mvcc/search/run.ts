@@ -272,7 +272,7 @@ export class Run {
     await advance()
     this.await(store.adopt(this.store).then(() => backend.close()))
     this.store = store
-    this.watchers.hub.restored(store)
+    this.watchers.restored(store)
   }
 
   async #openBackend(): Promise<void> {

@@ -3,6 +3,7 @@
 import { equalBytes } from '#src/base/index.js'
 import type { Store } from '#src/core/mvcc/store.js'
 import { WatchHub } from '#src/core/mvcc/watch/hub.js'
+import type { WatchSource } from '#src/core/mvcc/watch/source.js'
 import type { HubStream } from '#src/core/mvcc/watch/stream.js'
 import { type Clock, schedulerOf } from '#src/env/index.js'
 import { encodeDeletion, type etcdserverpb } from '#src/proto/index.js'
@@ -11,6 +12,7 @@ import { type Model, type ModelChange, storedValue } from '../model.js'
 import { createRequest, eventText, headerFor, readEvent, TestSink } from '../watch.js'
 import { check } from './check.js'
 import type { Draws } from './draws.js'
+import { UnevenSource } from './uneven-source.js'
 
 const CLIENTS_MAX = 3
 const WATCHERS_MAX = 3
@@ -33,10 +35,13 @@ interface Client {
 }
 
 export class Watchers {
-  readonly hub: WatchHub
+  readonly #hub: WatchHub
   readonly #model: Model
   readonly #random: SeededRandom
   readonly #clients = new Set<Client>()
+  /** Fetches of the hub that have not ended, and the chance that they do in a turn. */
+  readonly #fetches: (() => void)[] = []
+  readonly #fetchPercent: number
   #lastId = 0n
   /** The hub's time is slow, so that no client counts as stalled. */
   #nowMs = 0
@@ -53,10 +58,12 @@ export class Watchers {
       revisionEvents: count(),
       batchBytes: bytes(),
       revisionBytes: bytes(),
+      backlogBytes: pick([bytes(), 2 ** 28]),
     }
     this.#model = model
     this.#random = random
-    this.hub = new WatchHub(store, {
+    this.#fetchPercent = pick([3, 20, 100])
+    this.#hub = new WatchHub(this.#sourceOf(store), {
       random,
       header: headerFor,
       scheduler: schedulerOf(clock),
@@ -64,7 +71,7 @@ export class Watchers {
       progressIntervalMs: 100,
       limits: chance(80) ? limits : {},
     })
-    store.onCommit({ onTxn: (revision, changes) => this.hub.publish(revision, changes) })
+    store.onCommit({ onTxn: (revision, changes) => this.#hub.publish(revision, changes) })
   }
 
   /** Whether each watcher has all its events. */
@@ -100,10 +107,11 @@ export class Watchers {
     )
   }
 
-  /** `isEager`: every client reads all that it has. */
+  /** `isEager`: every client reads all that it has, and no fetch is late. */
   onTurn(isEager: boolean): void {
     const { below, chance } = this.#random
-    if (this.#clients.size > 0 && chance(10)) this.hub.tick((this.#nowMs += 10))
+    if (isEager || chance(this.#fetchPercent)) for (const end of this.#fetches.splice(0)) end()
+    if (this.#clients.size > 0 && chance(10)) this.#hub.tick((this.#nowMs += 10))
     for (const client of this.#clients) {
       if (!isEager && !chance(client.readPercent)) continue
       const { sink, stream } = client
@@ -116,9 +124,18 @@ export class Watchers {
     }
   }
 
+  restored(store: Store): void {
+    this.#hub.restored(this.#sourceOf(store))
+  }
+
   close(): void {
     for (const client of this.#clients) this.#disconnect(client)
-    this.hub.close()
+    this.#hub.close()
+  }
+
+  #sourceOf(store: Store): WatchSource {
+    if (this.#random.chance(30)) return store
+    return new UnevenSource(store, this.#random, () => new Promise((resolve) => this.#fetches.push(resolve)))
   }
 
   #connect(): Client {
@@ -126,7 +143,7 @@ export class Watchers {
     const sink = new TestSink(pick([0, 500, 50_000, 2 ** 30]))
     const client: Client = {
       sink,
-      stream: this.hub.openStream(sink, this.#nowMs),
+      stream: this.#hub.openStream(sink, this.#nowMs),
       readPercent: pick([2, 30, 100]),
       watchers: new Map(),
     }
