@@ -1,29 +1,19 @@
 // Commands on the data directory of a stopped member leave its store as it is, so that its release still opens it.
-import { spawnSync } from 'node:child_process'
 import { readFileSync, readdirSync, renameSync } from 'node:fs'
 import { join } from 'node:path'
-import { brotliDecompressSync } from 'node:zlib'
 import t from 'tap'
 import { EMPTY_BYTES } from '#src/base/index.js'
 import { BUCKETS } from '#src/env/index.js'
 import { LevelBackend } from '#src/storage/leveldb/index.js'
 import { keysFlag } from '../encryption/secrets.js'
 import { frequentCommand } from '../../support/quorate-command.js'
-import { missing, repositoryRoot } from '../../support/repository.js'
+import { missing } from '../../support/repository.js'
 import { Workbench } from '../../support/workbench.js'
 import { buildRelease, cannotBuild } from '../upgrade/build-release.js'
 import { RELEASES } from '../upgrade/releases.js'
+import { SAMPLES_DIRECTORY, unpack } from '../upgrade/samples.js'
 
 t.setTimeout(5 * 60_000)
-
-const SAMPLES = join(repositoryRoot, 'test/integration/upgrade/testdata')
-
-const unpack = (sample: string, directory: string): string => {
-  const input = brotliDecompressSync(readFileSync(join(SAMPLES, sample)))
-  const { status, stderr } = spawnSync('tar', ['-x', '-f', '-', '-C', directory], { input })
-  if (status !== 0) throw new Error(`tar: ${stderr}`)
-  return join(directory, 'data')
-}
 
 /** Returns all rows of the store's LevelDB, whose files change when it is opened, and the store's other files. */
 const contentOf = async (dataDir: string): Promise<string[]> => {
@@ -56,7 +46,7 @@ const runAll = async (workbench: Workbench, dataDir: string): Promise<Record<str
   return codes
 }
 
-for (const sample of readdirSync(SAMPLES).filter((name) => name.endsWith('.tar.br'))) {
+for (const sample of readdirSync(SAMPLES_DIRECTORY).filter((name) => name.endsWith('.tar.br'))) {
   t.test(`the store of ${sample} stays unchanged`, { skip: missing('tar') }, async (t) => {
     const workbench = new Workbench(t)
     const dataDir = unpack(sample, workbench.directory())

@@ -1,6 +1,6 @@
 // Released commits that the current build must be able to replace. Add a row for each new release, and a data directory
 // in testdata/ when its format has changed. Fill its `member/reserve`, which is never read, with zeros: random bytes do
-// not compress.
+// not compress. Copy it with `cp -a --sparse=always`, and pack the copy with `tar --sparse` and brotli.
 
 /** Responses of the release to a client, recorded with its data directory. */
 export interface StoredValues {

@@ -1,15 +1,11 @@
 // Opens a data directory of each release with the current build, and compares every recorded value.
 //
 // Runs: long
-import { spawnSync } from 'node:child_process'
 import { createHash } from 'node:crypto'
-import { readFileSync } from 'node:fs'
+import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { brotliDecompressSync } from 'node:zlib'
+import { SignJWT } from 'jose'
 import t, { type Test } from 'tap'
-import { Keyring, readKeyFile, sealedFileSystem } from '#src/storage/encryption/index.js'
-import { nodeFileSystem } from '#src/host/index.js'
-import { openStoreIn } from '../../support/disk-store.js'
 import { keysFlag } from '../encryption/secrets.js'
 import { GrpcClient } from '../../support/grpc-client.js'
 import type {
@@ -20,30 +16,38 @@ import type {
   PutResponse,
   RangeResponse,
 } from '../../support/messages.js'
-import { quorateCommand } from '../../support/quorate-command.js'
-import { missing, repositoryRoot } from '../../support/repository.js'
+import { frequentCommand } from '../../support/quorate-command.js'
+import { missing } from '../../support/repository.js'
 import { Workbench } from '../../support/workbench.js'
 import { RELEASES, type StoredValues } from './releases.js'
-
-t.setTimeout(RELEASES.length * 60_000)
+import { unpack } from './samples.js'
 
 const WRITES = 300
+const WRITES_AT_ONCE = 50
 /** All keys, as requested by `etcdctl get "" --prefix`. */
 const EVERYTHING = { key: Buffer.of(0), range_end: Buffer.of(0) }
 /** The release's member has this name and these URLs; the current process listens on other ports. */
 const flagsOf = ({ member }: StoredValues): string[] => [
   ...['--name', 'keeper', '--initial-cluster', 'keeper=http://127.0.0.1:27380'],
   ...['--initial-advertise-peer-urls', 'http://127.0.0.1:27380', '--advertise-client-urls', member.split(', ')[4]!],
+  `--auth-token=jwt,sign-method=HS256,priv-key=${tokenKeyFile}`,
 ]
 
-const unpack = (sample: string, directory: string): string => {
-  const archive = readFileSync(join(repositoryRoot, `test/integration/upgrade/testdata/data-${sample}.tar.br`))
-  const { status, stderr } = spawnSync('tar', ['-x', '-f', '-', '-C', directory], {
-    // One buffer holds it all: a sample has a preallocated log of 64 MB.
-    input: brotliDecompressSync(archive, { chunkSize: 2 ** 28 }),
-  })
-  if (status !== 0) throw new Error(`tar: ${stderr}`)
-  return join(directory, 'data')
+// The samples' passwords were not recorded, so the servers get a key with which this test signs root's token.
+const TOKEN_KEY = Buffer.alloc(32, 'k')
+const tokenKeyFile = join(new Workbench(t).directory(), 'token-key')
+writeFileSync(tokenKeyFile, TOKEN_KEY)
+
+type Client = Pick<GrpcClient, 'call'>
+
+const asRoot = async (client: Client, { authStore }: StoredValues): Promise<Client> => {
+  if (authStore === undefined) return client
+  const { authRevision } = await client.call<{ authRevision: string }>('Auth/AuthStatus')
+  const token = await new SignJWT({ username: 'root', revision: Number(authRevision) })
+    .setProtectedHeader({ alg: 'HS256' })
+    .setExpirationTime('1d')
+    .sign(TOKEN_KEY)
+  return { call: (name, request) => client.call(name, request, { metadata: { token } }) }
 }
 
 /** Formats a key like `etcdctl -w json | jq -cS`: sorted names, no zero values, numbers of double precision. */
@@ -56,20 +60,20 @@ const printedKey = ({ create_revision, key, lease, mod_revision, value, version 
   version: Number(version),
 })
 
-const contentsAt = async (client: GrpcClient, revision: number): Promise<string> => {
+const contentsAt = async (client: Client, revision: number): Promise<string> => {
   const { count, kvs } = await client.call<RangeResponse>('KV/Range', { ...EVERYTHING, revision: String(revision) })
   const printed = JSON.stringify({ count: Number(count), kvs: kvs.map(printedKey) })
   return createHash('sha256').update(`${printed}\n`).digest('hex')
 }
 
-const memberList = async (client: GrpcClient): Promise<string[]> => {
+const memberList = async (client: Client): Promise<string[]> => {
   const { members } = await client.call<MemberListResponse>('Cluster/MemberList')
   return members.map(({ ID, name, peerURLs, clientURLs, isLearner }) =>
     [BigInt(ID).toString(16), 'started', name, peerURLs.join(','), clientURLs.join(','), isLearner].join(', '),
   )
 }
 
-const checkValues = async (t: Test, client: GrpcClient, stored: StoredValues): Promise<void> => {
+const checkValues = async (t: Test, client: Client, stored: StoredValues): Promise<void> => {
   const { revision, hash, compactRevision, contents, member, lease } = stored
   const found = await client.call<HashKVResponse>('Maintenance/HashKV', { revision: String(revision) })
   t.equal(found.hash, hash, `hash at revision ${revision}`)
@@ -84,25 +88,13 @@ const checkValues = async (t: Test, client: GrpcClient, stored: StoredValues): P
   t.ok(Number(TTL) > 0, 'the lease runs')
 }
 
-/** Switches authentication off in the copy, since the passwords were not recorded. */
-const switchAuthOff = async (dataDir: string, keyFile?: string): Promise<void> => {
-  const disk = nodeFileSystem()
-  const keys = keyFile === undefined ? [] : await readKeyFile(disk, keyFile)
-  const keyring = await Keyring.read(disk, join(dataDir, 'member'), keys)
-  const fs = keyring === undefined ? disk : sealedFileSystem(disk, keyring)
-  const store = await openStoreIn(join(dataDir, 'member/store'), { fs })
-  await store.write([{ bucket: 'auth', key: Buffer.from('authEnabled'), value: Buffer.of(0) }])
-  await store.close()
-}
-
 for (const { commit, stored } of RELEASES) {
   t.test(`encrypts the data directory of ${commit}`, { skip: missing('tar') }, async (t) => {
     const workbench = new Workbench(t)
     const flags = [...flagsOf(stored), keysFlag(workbench.directory(), 'a')]
-    const dataDir = unpack(commit, workbench.directory())
-    if (stored.authStore !== undefined) await switchAuthOff(dataDir)
+    const dataDir = unpack(`data-${commit}.tar.br`, workbench.directory())
     const server = await workbench.start('quorate', { dataDir, flags })
-    await checkValues(t, workbench.own(new GrpcClient(server.endpoint)), stored)
+    await checkValues(t, await asRoot(workbench.own(new GrpcClient(server.endpoint)), stored), stored)
   })
 }
 
@@ -114,15 +106,16 @@ const SAMPLES = RELEASES.flatMap(({ commit, encrypted, ...release }) => [
 ])
 
 for (const { name, dataVersion, stored, isEncrypted, hasArchive } of SAMPLES) {
-  const keyFileOf = (dataDir: string): string | undefined => (isEncrypted ? join(dataDir, '../keys') : undefined)
-  const keysOf = (dataDir: string): string[] => (isEncrypted ? [`--quorate-encryption-keys=${keyFileOf(dataDir)}`] : [])
+  const keysOf = (dataDir: string): string[] =>
+    isEncrypted ? [`--quorate-encryption-keys=${join(dataDir, '../keys')}`] : []
 
   t.test(`opens the data directory of ${name} (version ${dataVersion})`, { skip: missing('tar') }, async (t) => {
     const workbench = new Workbench(t)
-    const dataDir = unpack(name, workbench.directory())
-    t.match(await quorateCommand(workbench, ['verify', '--data-dir', dataDir, ...keysOf(dataDir)]), { code: 0 })
+    const dataDir = unpack(`data-${name}.tar.br`, workbench.directory())
+    t.match(await frequentCommand(workbench, ['verify', '--data-dir', dataDir, ...keysOf(dataDir)]), { code: 0 })
     const server = await workbench.start('quorate', { dataDir, flags: [...flagsOf(stored), ...keysOf(dataDir)] })
-    const client = workbench.own(new GrpcClient(server.endpoint))
+    const anonymous = workbench.own(new GrpcClient(server.endpoint))
+    const client = await asRoot(anonymous, stored)
     const newestRevision = async (): Promise<number> =>
       Number(
         (await client.call<RangeResponse>('KV/Range', { key: Buffer.from('k'), count_only: true })).header.revision,
@@ -130,10 +123,7 @@ for (const { name, dataVersion, stored, isEncrypted, hasArchive } of SAMPLES) {
 
     t.equal(server.log.includes('upgraded the store'), dataVersion === 1, 'the start upgrades format 1, not verify')
     if (stored.authStore !== undefined) {
-      await t.rejects(newestRevision(), /user name is empty/)
-      await server.terminate()
-      await switchAuthOff(dataDir, keyFileOf(dataDir))
-      await server.restart()
+      await t.rejects(anonymous.call('KV/Range', { key: Buffer.from('k') }), /user name is empty/)
       const { users } = await client.call<{ users: string[] }>('Auth/UserList')
       const { roles } = await client.call<{ roles: string[] }>('Auth/RoleList')
       t.same({ users, roles }, stored.authStore)
@@ -141,10 +131,16 @@ for (const { name, dataVersion, stored, isEncrypted, hasArchive } of SAMPLES) {
     t.equal(await newestRevision(), stored.revision, 'newest revision')
     await checkValues(t, client, stored)
 
-    for (let i = 1; i <= WRITES; i++) {
-      const put = { key: Buffer.from(`new/${i % 50}`), value: Buffer.from(`value ${i}`) }
-      const { header } = await client.call<PutResponse>('KV/Put', put)
-      if (Number(header.revision) !== stored.revision + i) t.fail(`write ${i} got revision ${header.revision}`)
+    for (let done = 0; done < WRITES; done += WRITES_AT_ONCE) {
+      const puts = Array.from({ length: WRITES_AT_ONCE }, (_, i) =>
+        client.call<PutResponse>('KV/Put', { key: Buffer.from(`new/${i}`), value: Buffer.from(`value ${done + i}`) }),
+      )
+      const revisions = (await Promise.all(puts)).map(({ header }) => Number(header.revision)).sort((a, b) => a - b)
+      t.same(
+        revisions,
+        puts.map((_, i) => stored.revision + done + i + 1),
+        'each write gets one of the next revisions',
+      )
     }
     const after = stored.revision + WRITES
     const contentsAfter = await contentsAt(client, after)
@@ -162,12 +158,12 @@ for (const { name, dataVersion, stored, isEncrypted, hasArchive } of SAMPLES) {
   if (!hasArchive) continue
   t.test(`restores the archive of ${name}`, { skip: missing('tar') }, async (t) => {
     const workbench = new Workbench(t)
-    const sample = unpack(name, workbench.directory())
+    const sample = unpack(`data-${name}.tar.br`, workbench.directory())
     const from = ['--from', join(sample, '../archive'), ...keysOf(sample)]
     const output = join(workbench.directory(), 'restored.db')
-    t.match(await quorateCommand(workbench, ['backup', 'verify', ...from]), { code: 0 })
-    t.match(await quorateCommand(workbench, ['backup', 'restore', ...from, '--output', output]), { code: 0 })
-    const { stdout } = await quorateCommand(workbench, ['snapshot', 'status', output, '-w', 'json'])
+    t.match(await frequentCommand(workbench, ['backup', 'verify', ...from]), { code: 0 })
+    t.match(await frequentCommand(workbench, ['backup', 'restore', ...from, '--output', output]), { code: 0 })
+    const { stdout } = await frequentCommand(workbench, ['snapshot', 'status', output, '-w', 'json'])
     t.match(JSON.parse(stdout), { revision: stored.revision })
   })
 }
