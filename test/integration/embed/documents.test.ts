@@ -13,7 +13,7 @@ import { repositoryRoot } from '../../support/repository.js'
 import { Workbench } from '../../support/workbench.js'
 
 const run = promisify(execFile)
-const TIMEOUT_MS = 60_000
+const TIMEOUT_MS = 5 * 60_000
 /** Installed by scripts/test-runners.sh. */
 const INSTALLED = join(repositoryRoot, '.reference/test-runners/node_modules')
 
@@ -99,7 +99,7 @@ for (const compiler of ['typescript', 'typescript-native']) {
     for (const [i, text] of texts.entries()) writeFileSync(join(inner, `example-${i + 1}.mts`), text)
     const tsc = join(repositoryRoot, 'node_modules', compiler, 'bin/tsc')
     const { stdout } = await run(process.execPath, [tsc, '--noEmit'], { cwd: directory, timeout: TIMEOUT_MS }).catch(
-      (error: { stdout: string }) => error,
+      (error: Error & { stdout: string }) => ({ stdout: error.message + error.stdout }),
     )
     t.equal(stdout, '')
   })

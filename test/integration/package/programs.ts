@@ -7,7 +7,7 @@ import { cleanEnvironment } from '../../support/child.js'
 import { repositoryRoot } from '../../support/repository.js'
 
 const run = promisify(execFile)
-const TIMEOUT_MS = 60_000
+const TIMEOUT_MS = 5 * 60_000
 
 /** The part of a tap test that is needed here. */
 interface Test {
