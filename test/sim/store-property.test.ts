@@ -1,17 +1,28 @@
-// The search of the store, on its value files, plain and encrypted. The disk and the catalogue are simulated, so that a
-// seed decides when each call ends and what a crash keeps.
+// The search of the store, on its value files, plain and encrypted. Most disks and catalogues are simulated, so that a
+// seed decides what a power failure keeps. Some are the real file system and LevelDB, where a crash ends the process.
 //
 // Runs: computing
+import { mkdtempSync, readFileSync, readdirSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
 import t from 'tap'
 import { poison } from '#src/base/index.js'
 import { hintOf } from '#src/core/mvcc/index.js'
-import { type Backend, type Clock, type FileHandle, type Logger, type Sealer, silentLogger } from '#src/env/index.js'
+import {
+  type Backend,
+  type Clock,
+  type FileHandle,
+  type FileSystem,
+  type Logger,
+  type Sealer,
+  silentLogger,
+} from '#src/env/index.js'
 import { Cipher, keyIdOf, type SecretKey } from '#src/storage/encryption/cipher.js'
 import { sealedFileSystem } from '#src/storage/encryption/sealed-file-system.js'
 import { openDiskStore } from '#src/storage/index.js'
 import { NoRoom } from '#src/storage/values/disk-room.js'
 import { HEAD_BYTES } from '#src/storage/values/file-format.js'
-import { openSealedStore } from '#src/storage/values/sealed-store.js'
+import { type OpenCatalogue, openSealedStore } from '#src/storage/values/sealed-store.js'
 import { hasFixedSeeds, type SeededRandom, seedsToRun } from '#support/base.js'
 import type { MemoryBackend } from '#support/core/mvcc.js'
 import { check } from '#support/core/mvcc/search/check.js'
@@ -20,8 +31,8 @@ import { searchStore } from '#support/core/mvcc/search/search.js'
 import { testKey } from '#support/storage/encryption.js'
 import { simCatalogues } from '../support/sim-catalogues.js'
 import { SimFileSystem } from '../support/sim-file-system.js'
+import { SteppedDisk } from '../support/stepped-disk.js'
 
-const DIRECTORY = '/member/store'
 const BLOCKING_CALLS = new Set<string | symbol>(['readNow', 'touchNow', 'content', 'replace'])
 
 /** Has each call of a file system, and of its files, wait before and after its effect. */
@@ -46,26 +57,32 @@ const slow = <T extends object>(target: T, wait: () => Promise<void> | undefined
     },
   })
 
-class FileDisk implements Disk {
+const isValueFile = (name: string): boolean => name.endsWith('.val')
+
+abstract class FileDisk implements Disk {
   readonly lostBatchesMax = 0
-  readonly #random: SeededRandom
-  readonly #fs: SimFileSystem
-  readonly #catalogues: MemoryBackend[] = []
+  protected readonly random: SeededRandom
+  protected abstract readonly directory: string
+  protected abstract readonly fs: FileSystem
   /** Newest first. Any start may add one, and so encrypt the store or change its key. */
   readonly #keys: SecretKey[] = []
 
   constructor(random: SeededRandom) {
-    this.#random = random
-    this.#fs = new SimFileSystem({ random })
+    this.random = random
   }
 
+  abstract crash(): void
+  /** `fs` is the slowed file system. */
+  protected abstract catalogues(fs: FileSystem): OpenCatalogue
+  protected abstract inspect(): Promise<{ openHandles: number; valueFiles: Uint8Array[] }>
+
   async open(clock: Clock, onFailure: (error: unknown) => void, freeBytes: () => number): Promise<Backend> {
-    const { below, chance, pick } = this.#random
+    const { below, chance, pick } = this.random
     const latePercent = pick([2, 10, 30])
     const late = async (): Promise<void> => {
       for (let turns = chance(5) ? below(20) : 1; turns > 0; turns--) await clock.yieldTurn()
     }
-    const fs = slow(this.#fs, () => (chance(latePercent) ? late() : undefined))
+    const fs = slow(this.fs, () => (chance(latePercent) ? late() : undefined))
     const warn: Logger['warn'] = (_, { error } = {}) => {
       if (error !== undefined && !(error instanceof NoRoom)) onFailure(error)
     }
@@ -75,28 +92,25 @@ class FileDisk implements Disk {
       hintOf,
       logger: { ...silentLogger, warn },
       onCorruption: onFailure,
-      openCatalogue: simCatalogues(fs, this.#catalogues),
+      openCatalogue: this.catalogues(fs),
       fileBytes: pick([1, 5000, 40_000, 200_000, 2 ** 22]),
       freeBytes: async () => freeBytes(),
       needsFullSync: false,
     }
-    await fs.makeDirectory(DIRECTORY)
+    await fs.makeDirectory(this.directory)
     if (chance(20)) this.#keys.unshift(testKey(`the-data-key-${this.#keys.length}`))
-    if (this.#keys.length === 0) return openDiskStore(DIRECTORY, options)
+    if (this.#keys.length === 0) return openDiskStore(this.directory, options)
     // `openDiskStore` would import a module, which takes real time.
-    return openSealedStore(options.openCatalogue, DIRECTORY, { ...options, fs: sealedFileSystem(fs, this.#sealer()) })
-  }
-
-  crash(): void {
-    if (this.#random.chance(30)) this.#fs.endProcess()
-    else this.#fs.crash({ random: this.#random })
+    return openSealedStore(options.openCatalogue, this.directory, {
+      ...options,
+      fs: sealedFileSystem(fs, this.#sealer()),
+    })
   }
 
   async checkReclaimed(rowSizes: readonly number[]): Promise<void> {
-    const fs = this.#fs
-    check(fs.openHandles === 0, 'all files are closed')
-    const names = (await fs.list(DIRECTORY)).filter((name) => name.endsWith('.val'))
-    const stored = Buffer.concat(names.map((name) => fs.content(`${DIRECTORY}/${name}`)))
+    const { openHandles, valueFiles } = await this.inspect()
+    check(openHandles === 0, 'all files are closed')
+    const stored = Buffer.concat(valueFiles)
     const liveBytes = rowSizes.reduce((sum, size) => sum + HEAD_BYTES + size, 0)
     if (this.#keys.length === 0)
       check(stored.length === liveBytes, `files have ${stored.length} bytes, not ${liveBytes}`)
@@ -106,17 +120,76 @@ class FileDisk implements Disk {
   #sealer(): Sealer {
     const keys = [...this.#keys]
     const isStale = (sealed: Uint8Array): boolean => keyIdOf(sealed) !== keys[0]!.id
-    return Object.assign(new Cipher(keys, this.#random.pick([50_000, 2 ** 32])), { isStale })
+    return Object.assign(new Cipher(keys, this.random.pick([50_000, 2 ** 32])), { isStale })
+  }
+}
+
+class SimulatedDisk extends FileDisk {
+  protected readonly directory = '/member/store'
+  protected readonly fs = new SimFileSystem({ random: this.random })
+  readonly #catalogues: MemoryBackend[] = []
+
+  crash(): void {
+    if (this.random.chance(30)) this.fs.endProcess()
+    else this.fs.crash({ random: this.random })
+  }
+
+  protected catalogues(fs: SimFileSystem): OpenCatalogue {
+    return simCatalogues(fs, this.#catalogues)
+  }
+
+  protected async inspect() {
+    const { fs, directory } = this
+    const names = (await fs.list(directory)).filter(isValueFile)
+    return { openHandles: fs.openHandles, valueFiles: names.map((name) => fs.content(`${directory}/${name}`)) }
+  }
+}
+
+class RealDisk extends FileDisk {
+  readonly #disk = new SteppedDisk()
+  readonly #root = mkdtempSync(join(tmpdir(), 'quorate-test-'))
+  protected readonly directory = join(this.#root, 'store')
+  protected readonly fs = this.#disk.fs
+
+  work(): Promise<void> {
+    return this.#disk.work()
+  }
+
+  crash(): void {
+    this.#disk.endProcess()
+  }
+
+  async remove(): Promise<void> {
+    this.crash()
+    await this.work()
+    rmSync(this.#root, { recursive: true })
+  }
+
+  protected catalogues(): OpenCatalogue {
+    return this.#disk.openCatalogue
+  }
+
+  protected async inspect() {
+    const names = readdirSync(this.directory).filter(isValueFile)
+    const valueFiles = names.map((name) => readFileSync(join(this.directory, name)))
+    return { openHandles: this.#disk.openHandles, valueFiles }
   }
 }
 
 t.test('the store on its files agrees with a list of all changes', async (t) => {
   // Rows in memory also lose acknowledged batches, as after a repair, and have no `fetch` in some runs.
-  const newDisk = (random: SeededRandom): Disk => (random.chance(80) ? new FileDisk(random) : new MemoryDisk(random))
+  let realDisks = 0
+  const newDisk = (random: SeededRandom): Disk => {
+    if (random.chance(20)) return new MemoryDisk(random)
+    if (random.chance(95)) return new SimulatedDisk(random)
+    realDisks++
+    return new RealDisk(random)
+  }
   const counts = await searchStore(seedsToRun(120), { newDisk, isLarge: true })
-  t.comment(`note: ${JSON.stringify(counts)}`)
+  t.comment(`note: ${JSON.stringify({ ...counts, realDisks })}`)
   const { lost = 0, ...steps } = counts
   const rare = Object.entries(steps).filter(([, count]) => count <= 24)
+  if (hasFixedSeeds()) t.ok(realDisks > 0, 'some disks were real')
   if (hasFixedSeeds()) t.same([rare, lost > 0], [[], true], 'every kind of step was taken often, and puts were lost')
   else t.pass('no seed has failed')
 })

@@ -12,6 +12,10 @@ export interface Disk {
   open(clock: Clock, onFailure: (error: unknown) => void, freeBytes: () => number): Promise<Backend>
   /** The clock of the last `open` never turns again. */
   crash(): void
+  /** Does work that takes real time, before each turn. */
+  work?(): Promise<void>
+  /** Called when the run is over. */
+  remove?(): Promise<void>
   /** Checks the disk after its backend was reclaimed and closed. `rowSizes`: of the keys and values of the bucket `key`. */
   checkReclaimed?(rowSizes: readonly number[]): Promise<void>
 }

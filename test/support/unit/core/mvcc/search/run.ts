@@ -44,7 +44,8 @@ export class Run {
   /** Expected hashes of compactions: revision to hash and previous compact revision. */
   readonly compactionHashes = new Map<number, { hash: number; whole: number; previous: number }>()
   clock = new HandClock()
-  disk: Disk
+  /** The last one is the store's. Reads may go on on the others. */
+  readonly disks: Disk[]
   backend!: Backend
   store!: Store
   log!: RevisionLog
@@ -73,7 +74,11 @@ export class Run {
     this.#options = options
     this.draws = new Draws(random, options.isLarge)
     this.putPercent = random.pick([65, 80, 95])
-    this.disk = options.newDisk(random.fork())
+    this.disks = [options.newDisk(random.fork())]
+  }
+
+  get disk(): Disk {
+    return this.disks.at(-1)!
   }
 
   /** The rows of all acknowledged batches. */
@@ -98,6 +103,7 @@ export class Run {
   }
 
   async turn(isEager = false): Promise<void> {
+    for (const disk of this.disks) await disk.work?.()
     this.pass((await this.clock.turn()) ? 5 : 200)
     ;(this.watchers as Watchers | undefined)?.onTurn(isEager)
     if (this.#failures.length > 0) throw this.#failures[0]
@@ -265,7 +271,7 @@ export class Run {
   async installSnapshot(advance: () => Promise<void>): Promise<void> {
     await this.commit()
     const { store, backend } = this
-    this.disk = this.#options.newDisk(this.random.fork())
+    this.disks.push(this.#options.newDisk(this.random.fork()))
     await this.#openBackend()
     await this.finish(this.backend.write(this.rows.all))
     await this.#openStore()

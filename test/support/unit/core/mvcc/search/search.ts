@@ -87,6 +87,8 @@ export async function searchStore(seeds: readonly number[], options: SearchOptio
       await end(run)
     } catch (cause) {
       throw new Error(`SEED=${seed}, step ${step}: ${String(cause)}`, { cause })
+    } finally {
+      for (const disk of run.disks) await disk.remove?.()
     }
   }
   return counts
@@ -130,7 +132,14 @@ async function reopen(run: Run): Promise<void> {
   if (run.random.chance(50)) await run.sendSnapshot()
 }
 
-function install(run: Run): Promise<void> {
+/** Begins some reads first. A disk that receives a snapshot may serve none of the hub's until it is installed. */
+async function install(run: Run): Promise<void> {
+  const { below, chance, pick } = run.random
+  for (let count = below(6); count > 0; count--) {
+    await STEPS[pick(['watch', 'watch', 'watch', 'range', 'list'])]![1](run)
+    await run.turn()
+  }
+  if (chance(70)) run.watchers.stall()
   return run.installSnapshot(async () => {
     for (let count = run.random.below(4); count > 0; count--) await txn(run)
     if (run.random.chance(30)) compact(run)

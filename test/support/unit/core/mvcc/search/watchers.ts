@@ -16,6 +16,7 @@ import { UnevenSource } from './uneven-source.js'
 
 const CLIENTS_MAX = 3
 const WATCHERS_MAX = 3
+const FETCH_PERCENTS = [3, 20, 100]
 
 interface Watcher {
   readonly wants: (change: ModelChange) => boolean
@@ -41,7 +42,7 @@ export class Watchers {
   readonly #clients = new Set<Client>()
   /** Fetches of the hub that have not ended, and the chance that they do in a turn. */
   readonly #fetches: (() => void)[] = []
-  readonly #fetchPercent: number
+  #fetchPercent: number
   #lastId = 0n
   /** The hub's time is slow, so that no client counts as stalled. */
   #nowMs = 0
@@ -62,7 +63,7 @@ export class Watchers {
     }
     this.#model = model
     this.#random = random
-    this.#fetchPercent = pick([3, 20, 100])
+    this.#fetchPercent = pick(FETCH_PERCENTS)
     this.#hub = new WatchHub(this.#sourceOf(store), {
       random,
       header: headerFor,
@@ -124,7 +125,13 @@ export class Watchers {
     }
   }
 
+  /** Ends no fetch until `restored`. */
+  stall(): void {
+    this.#fetchPercent = 0
+  }
+
   restored(store: Store): void {
+    this.#fetchPercent = this.#random.pick(FETCH_PERCENTS)
     this.#hub.restored(this.#sourceOf(store))
   }
 
