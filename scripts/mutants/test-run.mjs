@@ -9,7 +9,9 @@ import { readTap } from '../tap-results.mjs'
 import { cpuSecondsOf } from '../test/cpu.mjs'
 
 const SAMPLE_MS = 200
-const FLAGS = ['--single-threaded-gc', '--max-old-space-size=1500', '--require', './scripts/test/no-async-hooks.cjs']
+const ERRORS_MAX = 100_000
+const PRELOADS = ['no-async-hooks', 'quick-start'].flatMap((name) => ['--require', `./scripts/test/${name}.cjs`])
+const FLAGS = ['--single-threaded-gc', '--max-old-space-size=1500', ...PRELOADS]
 
 /**
  * Runs `file` with the mutant `id`, or with none. The run ends at its first `failure`, and `isCut` after `secondsMax`
@@ -23,7 +25,7 @@ export async function runTest(copy, file, { id, secondsMax, passedMax = Infinity
   const child = spawn(process.execPath, [...FLAGS, file.name], {
     cwd: copy,
     env: { ...env, TAP_BAIL: '1', TAP_TIMEOUT: '86400', TEST_EXECUTABLE: undefined, NODE_EXTRA_CA_CERTS: undefined },
-    stdio: ['ignore', 'pipe', 'ignore'],
+    stdio: ['ignore', 'pipe', 'pipe'],
     detached: true,
   })
   const kill = () => killGroup(child)
@@ -31,6 +33,8 @@ export async function runTest(copy, file, { id, secondsMax, passedMax = Infinity
   child.once('exit', kill)
   let [output, cpuSeconds, idleSeconds, isCut] = ['', 0, 0, false]
   child.stdout.on('data', (data) => (output += data))
+  let errors = ''
+  child.stderr.on('data', (data) => (errors = (errors + data).slice(-ERRORS_MAX)))
   const failedTest = () => /^ *not ok\b(?: \d+)?(?: - )?(?!.* # TODO)(.*)/m.exec(output)?.[1]
   const sampler = setInterval(() => {
     const { seconds, isBusy } = usageOf(child.pid)
@@ -43,8 +47,9 @@ export async function runTest(copy, file, { id, secondsMax, passedMax = Infinity
   clearInterval(sampler)
   process.off('exit', kill)
   rmSync(directory, { recursive: true, force: true, maxRetries: 5 })
+  const cause = /^(?:not ok|\w*Error\b).*/m.exec(errors)?.[0] ?? errors.trim().split('\n').at(-1)
   return {
-    failure: failedTest() ?? (code === 0 || isCut ? undefined : `the process ends with ${signal ?? code}`),
+    failure: failedTest() ?? (code === 0 || isCut ? undefined : `the process ends with ${signal ?? code} ${cause}`),
     isCut,
     passed: readTap(output).passed,
     seconds: cpuSeconds + idleSeconds,

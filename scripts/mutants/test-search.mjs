@@ -31,7 +31,7 @@ export class TestSearch {
   /** Resolves with the `verdict` and its `detail`. `chosen` files replace the nearest ones, and each gets the budget. */
   async judge({ name, source }, id, chosen) {
     const trial = { id, seconds: 0, tried: new Set() }
-    const passed = []
+    const [passed, failed] = [[], []]
     for (const file of chosen ?? this.#nearest(source, trial)) {
       const secondsMax = this.#seconds * (chosen === undefined ? SHARE : 1)
       const run = await this.#run(file, trial, { id, secondsMax })
@@ -40,14 +40,19 @@ export class TestSearch {
         const replay = `npm run mutants -- --mutant ${name} --test ${file.inSuite}`
         return { verdict: 'found', detail: `${finding.slice(0, 200)} (${effortOf(trial)})\n  ${replay}` }
       }
-      if (run.failure !== undefined) continue
       const isReached = run.reached.includes(id)
+      if (run.failure !== undefined) {
+        if (isReached) failed.push(file.inSuite)
+        continue
+      }
       // A mutant that acts may keep the test from the lines of others.
       if (!isReached || !this.#known.has(file)) this.#known.set(file, { ...run, isExact: !isReached })
       if (isReached) passed.push(run.isCut ? `${file.inSuite} (in part)` : file.inSuite)
     }
     const ending = chosen === undefined && trial.seconds >= this.#seconds ? ', out of time' : ''
     const detail = `ran in ${passed.join(', ') || 'no test'} (${effortOf(trial)}${ending})`
+    if (failed.length > 0)
+      return { verdict: 'undecided', detail: `failed without proof in ${failed.join(', ')}; otherwise ${detail}` }
     return { verdict: passed.length > 0 ? 'survived' : 'never run', detail }
   }
 

@@ -63,7 +63,10 @@ async function restoreUnderClients(t: Test, rounds: number, tokens: (directory: 
   const root = clientOf('root', 0, 'root')
   const clients = Array.from({ length: CLIENTS }, (_, i) => clientOf(`c${i}`, i, 'app'))
   for (const client of clients) client.run()
-  await waitFor('all clients to work', () => clients.every(({ rounds }) => rounds > 0), { timeoutMs: 60_000 })
+  await waitFor('all clients to work', () => clients.every(({ rounds }) => rounds > 0), {
+    timeoutMs: 60_000,
+    detail: () => clients.map(({ name, doing, faults }) => `${name} ${faults.at(-1) ?? doing}`).join(', '),
+  })
 
   const backMs: number[] = []
   for (let round = 0; round < rounds; round++) {
