@@ -120,6 +120,7 @@ export class CatchUp implements EntrySource {
   step(message: Message): void {
     const { node, origin } = this.#member
     const { type, reject, term, index, logTerm, rejectHint } = message
+    if (type === MessageType.MsgAppResp && !reject) return this.#acknowledge(message)
     const isRejection = type === MessageType.MsgAppResp && reject && node.role === 'leader' && term === node.term
     const peer = isRejection && logTerm !== NO_TERM ? this.#peer(message.from) : undefined
     const isOfProbe = peer?.state === 'probe' && peer.next === index + 1
@@ -129,6 +130,16 @@ export class CatchUp implements EntrySource {
     while (agreed >= origin && this.#termAt(toIndex(agreed))! > logTerm) agreed--
     if (agreed >= origin && peer.next - 1 !== Math.max(agreed, peer.match))
       this.#violate(`probes ${message.from} at ${peer.next - 1}, but the logs may agree up to ${agreed}`)
+  }
+
+  /** A peer that has reached the entries in memory is no longer served from storage at any lag. */
+  #acknowledge(message: Message): void {
+    const { node } = this.#member
+    const peer = this.#peer(message.from)
+    const before = peer?.match ?? 0
+    node.step(message)
+    if (peer?.isCatchingUp === true && peer.match > before && node.termAt(peer.match) !== undefined)
+      this.#violate(`takes ${message.from} to be catching up at ${peer.match}, which is in memory`)
   }
 
   get #member(): SimMember {
