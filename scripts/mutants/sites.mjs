@@ -9,7 +9,7 @@ import { root } from '../test/suites.mjs'
 const FOLDERS = ['src/core/', 'src/member/', 'src/storage/wal/']
 /** Statements that only report or assert. No guarantee depends on them. */
 const REPORTS =
-  /^(?:[\w#.?]*(?:logger|metrics|eventHistory|durations|observer)\b|[\w#.?]*\.(?:inc|observe)\(|invariant\(|super\()/i
+  /^(?:[\w#.?]*(?:logger|metrics|eventHistory|durations|observer)\b|[\w#.?]*\.(?:inc|observe)\(|invariant\(|poison\?|super\()/i
 const WITH_CONDITION = ['IfStatement', 'ConditionalExpression', 'WhileStatement', 'DoWhileStatement']
 
 export const compiledPath = (source) => join(root, source.replace(/^src/, 'dist').replace(/ts$/, 'js'))
