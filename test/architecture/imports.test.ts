@@ -50,7 +50,8 @@ const MAY_IMPORT: Record<string, readonly string[]> = {
   'api/grpc': [...basics, 'api/invoker', 'member'],
   'api/json': [...basics, 'api/invoker'],
   'api/http': [...basics, 'member', 'telemetry/metrics', 'kubernetes'],
-  'api/ui': ['kubernetes'],
+  'api/progress': [],
+  'api/ui': ['kubernetes', 'api/progress'],
   net: [...basics, 'api/invoker', 'files', 'host', 'trust'],
   'telemetry/metrics': [...basics, 'member'],
   'telemetry/tracing': [...basics, 'member', 'client'],
@@ -86,7 +87,16 @@ const MAY_IMPORT: Record<string, readonly string[]> = {
   ],
   'tools/launch': ['base'],
   'tools/grpc-proxy': [...basics, 'client'],
-  'tools/cli': [...shell, 'server', 'client', 'backup/snapshot', 'backup/archive', 'tools/launch', 'tools/grpc-proxy'],
+  'tools/cli': [
+    ...shell,
+    'api/progress',
+    'server',
+    'client',
+    'backup/snapshot',
+    'backup/archive',
+    'tools/launch',
+    'tools/grpc-proxy',
+  ],
 }
 
 /** Entry points beside `index.ts`: code that a plain start does not load, and types that ship alone. */

@@ -3,7 +3,7 @@
 import { type DomRow, DomRows, element, part, setText } from './dom.js'
 import type { MemberView } from './members.js'
 import type { Picture } from './picture.js'
-import { behindOf, isDown, leaderOf, nameOf } from './problems.js'
+import { behindOf, isDown, leaderOf, nameOf, whyBehind } from './problems.js'
 import { NOTHING, bytesText, countText, versionText } from './words.js'
 
 interface Shown {
@@ -47,7 +47,7 @@ function makeRow(): DomRow<Shown> {
     setText(note, member.isSelf ? 'serves this page' : member.name === '' ? '' : member.id)
     const isLeader = member.id === leaderOf(picture) && !isDown(member)
     setText(role, isLeader ? 'leader' : member.isLearner ? 'learner' : 'voter')
-    const word = healthOf(member)
+    const word = whyBehind(member, picture) === undefined ? healthOf(member) : 'unhealthy'
     health.dataset['kind'] = isLeader && word === 'ok' ? 'leader' : word
     setText(health, word)
     const entries = behindOf(member, picture)

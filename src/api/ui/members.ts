@@ -1,6 +1,7 @@
 // The members of the cluster, combined from this member's list, the status of each member that the browser reaches, and
 // this member's metrics about the others.
 
+import { stallIn } from '../progress/index.js'
 import {
   type GatewayClient,
   GatewayRefused,
@@ -20,6 +21,8 @@ export interface ShownStatus {
   readonly committed: number
   readonly applied: number
   readonly storeBytes: number
+  /** Its report of a stalled disk. */
+  readonly stall?: string | undefined
 }
 
 export interface MemberView {
@@ -104,6 +107,7 @@ export async function askStatus(
     committed: numberField(body, 'raftIndex'),
     applied: numberField(body, 'raftAppliedIndex'),
     storeBytes: numberField(body, 'dbSize'),
+    stall: stallIn(listField(body, 'errors').map(String)),
   }
 }
 

@@ -1,5 +1,6 @@
 // A snapshot of the cluster's state, taken every two seconds.
 
+import { CATCH_UP_MS, markOf } from '../progress/index.js'
 import { type ClientLoads, ClientsReader } from './clients.js'
 import { type Figures, Readings } from './figures.js'
 import { type GatewayClient, type Obstacle, GatewayRefused, fetchText } from './gateway.js'
@@ -37,6 +38,8 @@ export interface Picture {
   /** Id of the member that served the page. */
   readonly self: string
   readonly members: readonly MemberView[]
+  /** Index that each member should have stored by now; 0 in the first seconds. */
+  readonly mark: number
   /** Event history of each member that was asked; the first is that of the member that served the page. */
   readonly eventHistories: readonly ShownHistory[]
   /** Metrics of this member; undefined before its first response. */
@@ -57,6 +60,8 @@ export class Observer {
   #figures: Figures | undefined
   /** The last list from the gateway. */
   #listed: readonly Listed[] = []
+  /** The newest mark that is due, and all later ones. */
+  readonly #marks = [{ dueMs: 0, index: 0 }]
   readonly #clients: ClientsReader
   /** Whether the last list was refused. */
   #isRefused = true
@@ -69,6 +74,8 @@ export class Observer {
 
   async observe(): Promise<Picture> {
     const { session } = this.#gateway
+    while ((this.#marks[1]?.dueMs ?? Infinity) <= performance.now()) this.#marks.shift()
+    const mark = this.#marks[0]!.index
     const others = this.#otherQuorateMembers()
     const [lost, refused, statuses, eventHistories, loads] = await Promise.all([
       troubleOf(this.#readMetrics()),
@@ -94,6 +101,7 @@ export class Observer {
       const own = isSelf ? statusOfMetrics(metrics, self) : undefined
       return { ...known, status: statuses.get(id) ?? own, ...seenBySelf(metrics, id) }
     })
+    this.#marks.push({ dueMs: performance.now() + CATCH_UP_MS, index: markOf(members) })
     return {
       atMs: Date.now(),
       heardMs: newest?.atMs ?? 0,
@@ -101,6 +109,7 @@ export class Observer {
       refused: lost === undefined ? refused : undefined,
       self,
       members,
+      mark,
       eventHistories,
       metrics,
       figures: this.#figures,

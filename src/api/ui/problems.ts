@@ -1,5 +1,6 @@
 // Detects problems, the worst first. Thresholds are those of etcd's alert rules where they exist.
 
+import { lackOf, lackText } from '../progress/index.js'
 import type { MemberView } from './members.js'
 import type { Picture } from './picture.js'
 import { dbSizeOf, isFull, isShortOfSpace, quotaOf, spaceAdvice } from './space-advice.js'
@@ -30,8 +31,6 @@ type ManualLink = (typeof MANUAL)[keyof typeof MANUAL]
 
 const SLOW_SYNC_SECONDS = 0.5
 const FAILED_SHARE = 0.01
-/** Lag in entries that counts as a problem. */
-const FAR_BEHIND = 5000
 
 /** Reports whether the member does not respond, and this member is not connected to it. */
 export const isDown = (member: MemberView): boolean => member.status === undefined && member.isLinked === false
@@ -57,8 +56,21 @@ export function behindOf(member: MemberView, { members, figures }: Picture): num
   return behind <= Math.max(10, figures?.commitsPerSecond ?? 0) ? 0 : behind
 }
 
+/** Returns why a running member has not caught up; undefined if it has, or if nobody tells. */
+export function whyBehind(member: MemberView, { members, mark }: Picture): string | undefined {
+  const lack = isDown(member) ? undefined : lackOf(member, mark, members)
+  return member.status?.stall ?? (lack ? lackText(lack) : undefined)
+}
+
+/** Returns the number of further voters that the cluster can lose; negative without a majority that stores writes. */
+function spareOf(picture: Picture): number {
+  const voters = picture.members.filter(({ isLearner }) => !isLearner)
+  const failed = voters.filter((voter) => isDown(voter) || whyBehind(voter, picture) !== undefined)
+  return Math.ceil(voters.length / 2) - 1 - failed.length
+}
+
 export function problemsOf(picture: Picture): readonly Problem[] {
-  const all = [...contact(picture), ...leadership(picture), ...alarms(picture), ...absent(picture)]
+  const all = [...contact(picture), ...leadership(picture), ...alarms(picture), ...absent(picture), ...lagging(picture)]
   if (picture.lost === undefined)
     all.push(...refusals(picture), ...links(picture), ...capacity(picture), ...limits(picture), ...pace(picture))
   return [...all.filter(({ isCritical }) => isCritical), ...all.filter(({ isCritical }) => !isCritical)]
@@ -145,8 +157,7 @@ function absent(picture: Picture): Problem[] {
   const { members, lost } = picture
   const down = members.filter(isDown)
   if (down.length === 0 || lost !== undefined) return []
-  const voters = members.filter(({ isLearner }) => !isLearner)
-  const spare = Math.ceil(voters.length / 2) - 1 - down.filter(({ isLearner }) => !isLearner).length
+  const spare = spareOf(picture)
   const title = `${listText(down.map(nameOf))} ${down.length === 1 ? 'is' : 'are'} down`
   const start = `Start ${down.length === 1 ? 'it' : 'them'} again`
   if (spare < 0)
@@ -160,6 +171,21 @@ function absent(picture: Picture): Problem[] {
       ? ' Losing one more voting member stops all writes.'
       : ` The cluster tolerates the loss of ${spare} more.`
   return [warning(title, `${start}, or replace ${down.length === 1 ? 'it' : 'them'}.${left}`, MANUAL.replace)]
+}
+
+function lagging(picture: Picture): Problem[] {
+  const spare = spareOf(picture)
+  return picture.members.flatMap((member) => {
+    const why = whyBehind(member, picture)
+    if (why === undefined) return []
+    const name = nameOf(member)
+    const title = member.status?.stall === undefined ? `${name} is behind` : `The disk of ${name} has stalled`
+    const advice = `${name}: ${why}.`
+    if (member.isLearner || spare > 0) return warning(title, advice, MANUAL.troubleshooting)
+    if (spare === 0)
+      return warning(title, `${advice} Losing another voting member stops all writes.`, MANUAL.troubleshooting)
+    return critical(title, `${advice} Nothing can be written without a majority.`, MANUAL.troubleshooting)
+  })
 }
 
 /** Links to a member that is down are left to `absent`. */
@@ -209,19 +235,8 @@ function limits({ metrics }: Picture): Problem[] {
 }
 
 function pace(picture: Picture): Problem[] {
-  const { members, figures } = picture
+  const { figures } = picture
   const found: Problem[] = []
-  for (const member of members) {
-    const behind = behindOf(member, picture) ?? 0
-    if (behind >= FAR_BEHIND && !isDown(member))
-      found.push(
-        warning(
-          `${nameOf(member)} is far behind`,
-          `${countText(behind)} committed entries are not applied there yet.`,
-          MANUAL.troubleshooting,
-        ),
-      )
-  }
   if (figures === undefined) return found
   const { logSync, failedShare, leaderChanges } = figures
   if ((logSync.p99?.seconds ?? 0) > SLOW_SYNC_SECONDS)

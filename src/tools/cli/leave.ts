@@ -1,17 +1,21 @@
 // `quorate leave`: removes one member gracefully through etcd's API. The member's process then exits.
 
+import { setTimeout as delay } from 'node:timers/promises'
 import { hexId } from '../../base/index.js'
 import { type Endpoint, type Endpoints, LEARNER, messageIn } from '../../client/index.js'
 import { etcdserverpb } from '../../proto/index.js'
 import type { Command } from './command.js'
+import { type FollowedMember, type Standing, standingsOf } from './common/caught-up.js'
 import { CONNECTION_FLAGS, connectionOf, reach, timeoutOf } from './common/connection.js'
 import { type FlagValues, boolFlag, durationFlag, textFlag } from './common/flags.js'
 import { plainText } from './common/format.js'
-import { eventHistoryAt } from './common/journal-page.js'
-import { type MemberResponse, askAt, membersOf, reasonOf, statusOf } from './common/members.js'
+import { eventHistoryAt, matchedAt } from './common/journal-page.js'
+import { clientUrlsOf, isLinkedIn } from './common/member-urls.js'
+import { type MemberResponse, askAt, membersOf, reasonOf, statusOf, statusOfMember } from './common/members.js'
 import { type OwnServer, ownServer } from './common/own-server.js'
 import { CommandFailed, type Subcommand, badArguments, exitWith, refuseArguments, runSubcommand } from './common/run.js'
 import { SERVICE_ACCOUNT, reasonToStay } from './common/stateful-set.js'
+import { quorumOf } from './common/status-links.js'
 
 const { ClusterService, MaintenanceService } = etcdserverpb
 
@@ -27,7 +31,10 @@ const LOGIN_MS = 10_000
 const PAUSE_MS = 250
 /** Connections count as healthy after five seconds. */
 const UNSETTLED_MS = 7_000
+/** Interval of the checks of the others' progress. A member that returns is checked before its connection counts. */
+const RECHECK_MS = 2_000
 
+const NO_QUORUM = 'the cluster could lose its quorum without this member'
 const LEARNER_OF_ETCD = 'etcd removes a learner only at another member: etcdctl member remove ID'
 
 /** `serviceAccount`: directory with the credentials for Kubernetes. */
@@ -92,8 +99,9 @@ class Departure {
   readonly #unsettledMs: number
   readonly #own: Endpoints
   #self = new etcdserverpb.Member()
-  /** The other members that vote. */
+  /** The other members that vote, with the client URLs that this command uses; the best successor first. */
   #others: readonly etcdserverpb.Member[] = []
+  #checkedMs = 0
 
   /** `endMs` is the deadline, as a `performance.now`. `unsettledMs` limits the retries in an unhealthy cluster. */
   constructor(servers: OwnServer, endMs: number, unsettledMs: number) {
@@ -114,7 +122,8 @@ class Departure {
     if (this.#others.length === 0) {
       throw new CommandFailed('this is the only voting member: without it there is no cluster, and its data is lost')
     }
-    if (found.leader === id) await this.#ask((own) => this.#transferLeadership(own))
+    const leader = found.isLearner ? undefined : await this.#awaitOthers()
+    if ((leader ?? found.leader) === id) await this.#ask((own) => this.#transferLeadership(own))
     await this.#remove()
     return `${nameOf(this.#self)} has left the cluster`
   }
@@ -131,14 +140,63 @@ class Departure {
     return this.#own.follow(ask, { onLost, pauseMaxMs: PAUSE_MS })
   }
 
-  /** Prefers members that respond, the most up-to-date one first. Removing a leader would cost an election. */
+  /**
+   * Waits until the voters that stay need none that is behind, and returns the leader. The server checks only their
+   * connections, which a member with a stalled disk keeps.
+   * @throws CommandFailed
+   */
+  async #awaitOthers(): Promise<bigint | undefined> {
+    const endMs = Math.min(this.#endMs, performance.now() + this.#unsettledMs)
+    for (;;) {
+      const { leader, behind } = await this.#checkOthers()
+      this.#checkedMs = performance.now()
+      if (behind.length === 0) return leader
+      if (this.#checkedMs + RECHECK_MS >= endMs) throw new CommandFailed(`${NO_QUORUM}: ${behind.join('; ')}`)
+      await delay(RECHECK_MS)
+    }
+  }
+
+  /** Updates `#others`. `behind` describes the members that stand in the way. */
+  async #checkOthers(): Promise<{ leader: bigint | undefined; behind: string[] }> {
+    const { own, others } = this.#servers
+    const { id } = this.#self
+    const timeoutMs = Math.min(ATTEMPT_MS, this.#leftMs())
+    const askOwn = () => this.#ask((at) => statusOf(at, timeoutMs)).catch(() => undefined)
+    const [status, page, listed] = await Promise.all([
+      askOwn(),
+      eventHistoryAt(own.endpoint, own.tls, timeoutMs),
+      // Others may be leaving too.
+      this.#ask((at) => membersOf(at, false, timeoutMs)).catch(() => this.#others),
+    ])
+    const voters = listed.filter((member) => member.id !== id && !member.isLearner)
+    const follow = async (voter: etcdserverpb.Member): Promise<FollowedMember> => {
+      const isLinked = isLinkedIn([page], voter)
+      if (isLinked) voter.clientUrls = [...(await clientUrlsOf(voter, [own.endpoint], others.tls, timeoutMs))]
+      const askStatus = () => this.#statusOf(voter).then((answer) => (answer.kind === 'ok' ? answer.value : undefined))
+      const askMatched = () => matchedAt(voter.clientUrls, voter.id, others.tls, timeoutMs)
+      return { id: voter.id, status: await askStatus(), isLinked, askStatus, askMatched }
+    }
+    const followed = await Promise.all(voters.map(follow))
+    const askMatched = () => matchedAt([own.endpoint], id, own.tls, timeoutMs)
+    const haveQuorum = (all: readonly Standing[]): boolean =>
+      voters.filter((_, i) => all[i]!.hasCaughtUp === true).length >= quorumOf(voters)
+    const standings = await standingsOf(
+      [...followed, { id, status, isLinked: true, askStatus: askOwn, askMatched }],
+      (all) => haveQuorum(all) || this.#leftMs() <= PAUSE_MS,
+    )
+    const rankOf = (i: number): number =>
+      standings[i]!.hasCaughtUp === true ? (followed[i]!.status?.raftAppliedIndex ?? 0) : -1
+    this.#others = [...voters.keys()].sort((a, b) => rankOf(b) - rankOf(a)).map((i) => voters[i]!)
+    const behind = voters.flatMap((voter, i) =>
+      standings[i]!.hasCaughtUp === false ? [`${nameOf(voter)} must catch up first: ${standings[i]!.problem}`] : [],
+    )
+    return { leader: status?.leader, behind: haveQuorum(standings) ? [] : behind }
+  }
+
+  /** Removing a leader would cost an election. */
   async #transferLeadership(own: Endpoint): Promise<void> {
     const { moveLeader } = MaintenanceService.methods
-    const answers = await Promise.all(this.#others.map((other) => this.#statusOf(other)))
-    const targets = this.#others
-      .map(({ id }, i) => ({ id, index: answers[i]?.kind === 'ok' ? answers[i].value.raftAppliedIndex : -1 }))
-      .sort((a, b) => b.index - a.index)
-    for (const { id: targetId } of targets) {
+    for (const { id: targetId } of this.#others) {
       const request = Object.assign(new etcdserverpb.MoveLeaderRequest(), { targetId })
       const timeoutMs = Math.min(ATTEMPT_MS, this.#leftMs())
       try {
@@ -166,6 +224,7 @@ class Departure {
         refusedMs = Math.min(refusedMs, performance.now())
         const isOver = performance.now() - refusedMs > this.#unsettledMs || this.#leftMs() <= 2 * PAUSE_MS
         if (isOver) throw await this.#unhealthy()
+        if (performance.now() - this.#checkedMs > RECHECK_MS) await this.#awaitOthers()
       }
       // The response may have been lost, and the server may have exited since.
       else if (await this.#isGone()) return gone.abort()
@@ -185,7 +244,7 @@ class Departure {
       return answer?.kind === 'failed' && answer.isSilent ? [nameOf(other)] : []
     })
     const who = silent.length === 0 ? 'not all members are connected' : `no answer from ${silent.join(', ')}`
-    return new CommandFailed(`the cluster could lose its quorum without this member: ${who}`)
+    return new CommandFailed(`${NO_QUORUM}: ${who}`)
   }
 
   /** Asks the other members, as this one may have exited. Some of them may be leaving too. */
@@ -207,10 +266,10 @@ class Departure {
     )
   }
 
-  #statusOf({ clientUrls }: etcdserverpb.Member): Promise<MemberResponse<etcdserverpb.StatusResponse>> {
+  #statusOf({ id, clientUrls }: etcdserverpb.Member): Promise<MemberResponse<etcdserverpb.StatusResponse>> {
     const options = { ...this.#servers.others, dialTimeoutMs: PROBE_MS, redials: false }
     // The call may include a login.
-    return askAt(clientUrls, options, 2 * PROBE_MS, statusOf)
+    return askAt(clientUrls, options, 2 * PROBE_MS, statusOfMember(id))
   }
 
   #leftMs(): number {

@@ -1,19 +1,23 @@
 // `quorate status`: the members of a cluster, their health and their automatic actions.
 
+import { stallIn } from '../../api/progress/index.js'
 import { hexId } from '../../base/index.js'
 import type { etcdserverpb } from '../../proto/index.js'
 import type { Command } from './command.js'
+import { type FollowedMember, type Standing, standingsOf } from './common/caught-up.js'
 import { CLUSTER_FLAGS, type Connection, connectionOf, timeoutOf } from './common/connection.js'
 import { type FlagValues, textFlag } from './common/flags.js'
 import { JSON_FLAG, plainText, wantsJson } from './common/format.js'
-import { type MemberPage, isHealthyAt, eventHistoryAt, membersIn } from './common/journal-page.js'
-import { askAt, membersOf, statusOf } from './common/members.js'
+import { type MemberPage, eventHistoryAt, healthAt, matchedAt, membersIn } from './common/journal-page.js'
+import { clientUrlsOf, isLinkedIn } from './common/member-urls.js'
+import { ANOTHER_MEMBER, askAt, membersOf, statusOf, statusOfMember } from './common/members.js'
 import { type ChosenServers, chosenServers } from './common/own-server.js'
 import { CommandFailed, type Subcommand, exitWith, refuseArguments, runSubcommand } from './common/run.js'
 import { LinkMap, type LinkedMember } from './common/status-links.js'
 import { replacingObstacles } from './common/status-replacing.js'
-import { type ClusterState, type MemberState, statusText } from './common/status-text.js'
-import { blamesCertificate } from './common/tls-mistakes.js'
+import { type ClusterState, type MemberState, UNCHECKED, statusText } from './common/status-text.js'
+import { tlsAdvice } from './common/status-tls.js'
+import { blamesCertificate, suspectsTls } from './common/tls-mistakes.js'
 
 const command: Subcommand = {
   usage: '[flags]',
@@ -59,6 +63,9 @@ type ListedMember = Pick<etcdserverpb.Member, 'id' | 'name' | 'isLearner'> & {
 
 /** Result of querying one member. */
 interface Probe {
+  /** URLs that were tried, and the settings for them. */
+  readonly urls: readonly string[]
+  readonly options: Connection
   readonly status: etcdserverpb.StatusResponse | undefined
   /** Endpoint that responded; undefined if none did. */
   readonly endpoint: string | undefined
@@ -69,6 +76,8 @@ interface Probe {
   readonly eventHistory: MemberPage | undefined
   /** Result of /health, for a member that was sent no password and therefore gives no status. */
   readonly isHealthy?: boolean
+  /** Whether the port has refused a connection without TLS. */
+  readonly wantsTls?: boolean
 }
 
 class Survey {
@@ -93,12 +102,14 @@ class Survey {
         const known =
           given.find(({ status }) => status?.header?.memberId === member.id) ??
           given.find((probe) => listed.length === 0 && isStranded(probe) && probe.eventHistory?.id === hexId(member.id))
-        return known ?? this.#probe(member.clientUrls, member.id)
+        return known ?? this.#probe(await this.#urlsOf(member, given), member.id)
       }),
     )
-    const states = members.map((member, i) => stateOf(member, probes[i]!, probes))
+    const followed = await standingsOf(members.map((member, i) => this.#followed(member, probes[i]!, probes)))
+    const standings = probes.map((probe, i) => standingByHealth(probe) ?? followed[i]!)
+    const states = members.map((member, i) => withStanding(stateOf(member, probes[i]!, probes), standings[i]!))
     const linked = await Promise.all(
-      members.map((member, i) => this.#linked(member, states[i]!, probes[i]!, given.includes(probes[i]!))),
+      members.map((member, i) => this.#linked(member, states[i]!, probes[i]!, standings[i]!)),
     )
     const map = new LinkMap(linked)
     const known = states.map((state, i) => ({ ...state, ...map.verdictOf(linked[i]!) }))
@@ -116,11 +127,30 @@ class Survey {
     return { state: clusterOf([...known, ...others], probes, map), linked }
   }
 
-  async #linked(member: ListedMember, state: MemberState, probe: Probe, isGiven: boolean): Promise<LinkedMember> {
-    const { endpoint, eventHistory, isSilent } = probe
+  async #urlsOf(member: ListedMember, given: readonly Probe[]): Promise<readonly string[]> {
+    const { endpoints, others } = this.#servers
+    return isLinked(member, given) ? clientUrlsOf(member, endpoints, others.tls, this.#timeoutMs) : member.clientUrls
+  }
+
+  #followed(member: ListedMember, probe: Probe, all: readonly Probe[]): FollowedMember {
+    const { status, endpoint, eventHistory, options } = probe
+    const urls = endpoint === undefined ? probe.urls : [endpoint]
+    return {
+      id: member.id,
+      status,
+      isLinked: isLinked(member, all),
+      askStatus: async () => {
+        const answer = await askAt(urls, options, this.#timeoutMs, statusOfMember(member.id))
+        return answer.kind === 'ok' ? answer.value : undefined
+      },
+      askMatched: () => matchedAt(eventHistory === undefined ? [] : urls, member.id, options.tls, this.#timeoutMs),
+    }
+  }
+
+  async #linked(member: ListedMember, state: MemberState, probe: Probe, standing: Standing): Promise<LinkedMember> {
+    const { endpoint, eventHistory, isSilent, options } = probe
     const links = eventHistory?.id === state.id ? eventHistory.links : undefined
-    const { options, others } = this.#servers
-    const read = () => askAt([endpoint!], isGiven ? options : others, this.#timeoutMs, (at) => membersOf(at, true))
+    const read = () => askAt([endpoint!], options, this.#timeoutMs, (at) => membersOf(at, true))
     const isAsked = links === undefined && state.role === 'voter' && state.health === 'ok' && endpoint !== undefined
     return {
       id: state.id,
@@ -129,7 +159,7 @@ class Survey {
       links,
       isVoter: !member.isLearner,
       isLeader: state.role === 'leader',
-      lag: state.lag ?? 0,
+      hasCaughtUp: standing.hasCaughtUp,
       answers:
         links !== undefined || (!isSilent && state.health !== 'new' && !probe.reason.startsWith('another member')),
       reachesLeader: isAsked && (await read()).kind === 'ok',
@@ -150,30 +180,57 @@ class Survey {
   async #probe(endpoints: readonly string[], id?: bigint): Promise<Probe> {
     const options = id === undefined ? this.#servers.options : this.#servers.others
     const [answer, eventHistories] = await Promise.all([
-      askAt(endpoints, options, this.#timeoutMs, async (at) => {
-        const found = await statusOf(at)
-        if (id === undefined || found.header?.memberId === id) return found
-        throw new Error('another member answers at its client URL')
-      }),
+      askAt(endpoints, options, this.#timeoutMs, id === undefined ? statusOf : statusOfMember(id)),
       Promise.all(endpoints.map((endpoint) => eventHistoryAt(endpoint, options.tls, this.#timeoutMs))),
     ])
     const eventHistory = eventHistories.find((page) => page !== undefined)
+    const tried = { urls: endpoints, options }
     if (answer.kind === 'ok')
-      return { status: answer.value, endpoint: answer.endpoint, reason: '', isSilent: false, eventHistory }
+      return { ...tried, status: answer.value, endpoint: answer.endpoint, reason: '', isSilent: false, eventHistory }
     const isOther = answer.reason.startsWith('another member')
     const failed = {
+      ...tried,
       status: undefined,
       endpoint: undefined,
       ...answer,
       isSilent: answer.isSilent && !blamesCertificate(answer.reason),
       eventHistory: isOther ? undefined : eventHistory,
     }
-    if (id === undefined || !this.#servers.isAnonymous || !answer.reason.includes('user name is empty')) return failed
-    if (eventHistory !== undefined && eventHistory.id !== hexId(id))
-      return { ...failed, reason: 'another member answers at its client URL', eventHistory: undefined }
-    const checks = await Promise.all(endpoints.map((endpoint) => isHealthyAt(endpoint, options.tls, this.#timeoutMs)))
-    return { ...failed, reason: 'its health check fails', isHealthy: checks.includes(true) }
+    if (id === undefined && eventHistory === undefined && suspectsTls(answer.reason)) {
+      const advice = await tlsAdvice(endpoints[0]!, options.tls !== undefined, this.#timeoutMs)
+      if (advice !== undefined) return { ...failed, reason: advice, wantsTls: true }
+    }
+    const isAnonymous = id !== undefined && this.#servers.isAnonymous && answer.reason.includes('user name is empty')
+    // A login is a write, so a stalled disk hides the status that would name it.
+    const mayBeStalled = options.user !== undefined && failed.isSilent && failed.eventHistory?.hasLeader === true
+    if (!isAnonymous && !mayBeStalled) return failed
+    if (id !== undefined && eventHistory !== undefined && eventHistory.id !== hexId(id))
+      return { ...failed, reason: ANOTHER_MEMBER, eventHistory: undefined }
+    const checks = await Promise.all(endpoints.map((endpoint) => healthAt(endpoint, options.tls, this.#timeoutMs)))
+    const stall = stallIn(checks.map(({ reason }) => reason))
+    if (stall !== undefined) return { ...failed, reason: stall }
+    if (!isAnonymous) return failed
+    return { ...failed, reason: 'its health check fails', isHealthy: checks.some(({ isHealthy }) => isHealthy) }
   }
+}
+
+const isLinked = (member: ListedMember, probes: readonly Probe[]): boolean =>
+  isLinkedIn(
+    probes.map(({ eventHistory }) => eventHistory),
+    member,
+  )
+
+/** /health makes a linearizable read, which passes only on a member that has caught up. */
+function standingByHealth({ isHealthy, reason }: Probe): Standing | undefined {
+  const stall = stallIn([reason])
+  if (stall !== undefined) return { hasCaughtUp: false, problem: stall }
+  return isHealthy === true ? { hasCaughtUp: true, problem: '' } : undefined
+}
+
+/** A problem that the member already has is the likelier cause, and stays. */
+function withStanding(state: MemberState, { problem }: Standing): MemberState {
+  if (problem === '' || (state.health !== 'ok' && state.health !== 'unknown')) return state
+  return { ...state, health: 'ill', problem: state.problem === '' ? problem : `${state.problem}; ${problem}` }
 }
 
 /** Reports whether a member runs, but has no leader. For older releases, a request without a response suggests that. */
@@ -188,7 +245,8 @@ const membersWithoutLogin = (probes: readonly Probe[]): ListedMember[] => {
 }
 
 /** Returns the health of a member that gave no status. One that serves its event history is running. */
-const failureOf = ({ eventHistory, isSilent, reason }: Probe): Pick<MemberState, 'health' | 'problem'> => {
+const failureOf = ({ eventHistory, isSilent, reason, wantsTls }: Probe): Pick<MemberState, 'health' | 'problem'> => {
+  if (wantsTls === true) return { health: 'unknown', problem: reason }
   if (eventHistory === undefined) return { health: isSilent ? 'down' : 'ill', problem: reason }
   if (eventHistory.hasLeader === false) return { health: 'ill', problem: 'it runs, but has no leader' }
   return { health: 'ill', problem: isSilent ? `it runs, but gives no status: ${reason}` : reason }
@@ -213,7 +271,7 @@ const eventHistoryOf = ({
 })
 
 const stateOf = (member: ListedMember, probe: Probe, all: readonly Probe[]): MemberState => {
-  const { status, endpoint = member.clientUrls[0] ?? '' } = probe
+  const { status, endpoint = probe.urls[0] ?? '' } = probe
   const id = hexId(member.id)
   const isEtcd = all.some(({ eventHistory }) => eventHistory?.links?.some((link) => link.id === id && link.isEtcd))
   const base = {
@@ -224,18 +282,19 @@ const stateOf = (member: ListedMember, probe: Probe, all: readonly Probe[]): Mem
     ...eventHistoryOf(probe),
   }
   const role = member.isLearner ? 'learner' : 'voter'
-  if (probe.isHealthy === true) {
-    const isLeader = all.some((other) => other.status?.leader === member.id)
-    return { ...base, role: isLeader ? 'leader' : role, health: 'ok', problem: '' }
-  }
+  const reportedRole = all.some((other) => other.status?.leader === member.id) ? 'leader' : role
+  if (probe.isHealthy === true) return { ...base, role: reportedRole, health: 'ok', problem: '' }
   if (status === undefined) {
     if (member.name === '') return { ...base, role, health: 'new', problem: 'it has not started yet' }
     const isOwn = probe.eventHistory?.id === id
-    return { ...base, role, ...failureOf(isOwn ? probe : { ...probe, eventHistory: undefined }) }
+    const failure = failureOf(isOwn ? probe : { ...probe, eventHistory: undefined })
+    if (failure.health !== 'down' || !isLinked(member, all)) return { ...base, role, ...failure }
+    const problem = `its peers reach it, but this command does not (${probe.reason}); give an address that works with --endpoints`
+    return { ...base, role: reportedRole, health: 'unknown', problem }
   }
   const committed = Math.max(...all.map((other) => other.status?.raftIndex ?? 0))
   const errors = status.errors.filter((text) => !ALARM.test(text)).map(plainText)
-  const problem = status.leader === 0n ? 'no leader' : errors.join(', ')
+  const problem = (status.leader === 0n ? ['no leader', stallIn(errors) ?? []].flat() : errors).join(', ')
   return {
     ...base,
     role: status.leader === member.id ? 'leader' : role,
@@ -281,6 +340,13 @@ function expiryNote(members: readonly MemberState[]): string {
   return members.some(hasExpired) ? '; a certificate has expired' : ''
 }
 
+/** Repeats the first reason, which the table's text may break across lines. */
+function uncheckedText(members: readonly MemberState[]): string {
+  const [first, ...more] = members.filter(({ health }) => health === 'unknown')
+  if (first === undefined) return ''
+  return `${UNCHECKED} ${first.name || first.endpoint}${more.length > 0 ? ` and ${more.length} more` : ''}: ${first.problem}`
+}
+
 const ALARM = /^memberID:(\d+) alarm:(\w+)/
 
 const clusterOf = (members: readonly MemberState[], probes: readonly Probe[], map: LinkMap): ClusterState => {
@@ -292,7 +358,7 @@ const clusterOf = (members: readonly MemberState[], probes: readonly Probe[], ma
     const member = hexId(BigInt(id))
     return [{ alarm, member: members.find((one) => one.id === member)?.name || member }]
   })
-  const unhealthy = members.filter(({ health }) => health !== 'ok')
+  const unhealthy = members.filter(({ health }) => health !== 'ok' && health !== 'unknown')
   const leaders = new Set(probes.flatMap(({ status }) => (status === undefined ? [] : [status.leader])))
   const links = map.broken
   const cut = links.find(({ works }) => !works)
@@ -318,7 +384,7 @@ const clusterOf = (members: readonly MemberState[], probes: readonly Probe[], ma
             ? `no messages travel between ${cut.from} and ${cut.to}`
             : refusing.length > 0
               ? `writes are refused by ${refusing.map(({ name, id }) => name || id).join(', ')}`
-              : (limited ?? '')
+              : (limited ?? uncheckedText(members))
   const problem =
     lostQuorum === undefined
       ? trouble

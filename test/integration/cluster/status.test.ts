@@ -5,6 +5,7 @@ import type { AddressInfo } from 'node:net'
 import t, { type Test } from 'tap'
 import { CertificateLab, missingOpenssl } from '#support/net/tls/certificates.js'
 import { STEADY_LEADER, type Cluster } from '../../support/cluster.js'
+import { freePort } from '../../support/ports.js'
 import { quorateCommand } from '../../support/quorate-command.js'
 import { missing } from '../../support/repository.js'
 import { startSecureCluster } from '../../support/secure-cluster.js'
@@ -53,6 +54,20 @@ t.test('a cluster with a member down', async (t) => {
   await looksAt(t, workbench, await workbench.startCluster({ size: 3, flags: STEADY_LEADER }), / of 2 GiB \(0 %\)/)
 })
 
+t.test('a member that only its peers reach is not down', async (t) => {
+  const workbench = new Workbench(t)
+  const cluster = await workbench.startCluster({ kind: 'quorate', size: 2, flags: STEADY_LEADER })
+  const [m1, m2] = cluster.members
+  await m2!.terminate()
+  await m2!.start({ extra: [`--advertise-client-urls=http://127.0.0.1:${await freePort()}`] })
+  await cluster.lead(m1!)
+  await m1!.client.call('Cluster/MemberList', { linearizable: true })
+  const alone = await quorateCommand(workbench, [...STATUS, `--endpoints=${m1!.endpoint}`])
+  t.match(alone, { code: 1, stdout: /: health unknown\n/, stderr: /^Error: cannot check m2: its peers reach it/ })
+  t.match(alone.stdout, row('m2', 'voter', 'unknown'))
+  t.match(await quorateCommand(workbench, [...STATUS, `--endpoints=${m1!.endpoint},${m2!.endpoint}`]), { code: 0 })
+})
+
 t.test('a priority stands beside the role', async (t) => {
   const workbench = new Workbench(t)
   const cluster = await workbench.startCluster({ kind: 'quorate', size: 1, flags: ['--quorate-leader-priority=2'] })
@@ -93,6 +108,10 @@ t.test('with TLS and authentication', { skip: missingOpenssl }, async (t) => {
   t.match(wrong, { code: 1, stdout: / unhealthy .*^Problems\n.*: etcdserver: authentication failed/ms })
   const known = await quorateCommand(workbench, args, { ETCDCTL_USER: 'root:pass' })
   t.match(known, { code: 0, stdout: row('m1', 'leader', 'ok') })
+  const plain = await quorateCommand(workbench, [...STATUS, `--endpoints=${m1!.endpoint}`])
+  t.match(plain, { code: 1, stdout: / unknown .*the port wants TLS/s })
+  const [, advice = ''] = /run: quorate status (\S+) --cacert=\S+ --cert=\S+ --key=\S+$/m.exec(plain.stderr) ?? []
+  t.match(await quorateCommand(workbench, [...STATUS, advice, ...tls], { ETCDCTL_USER: 'root:pass' }), { code: 0 })
   // The variables that the server's container would have.
   const env = {
     ETCD_LISTEN_CLIENT_URLS: m1!.clientUrl,

@@ -1,6 +1,8 @@
-// Broken links on the status page, from the members' /quorate/journal.
+// Broken links on the status page, from the members' /quorate/journal, and stalled disks, from their status.
 import t from 'tap'
+import type { GatewayClient } from '#src/api/ui/gateway.js'
 import { eventHistoryOf } from '#src/api/ui/journal.js'
+import { askStatus } from '#src/api/ui/members.js'
 import type { Picture } from '#src/api/ui/picture.js'
 import { problemsOf } from '#src/api/ui/problems.js'
 
@@ -24,6 +26,7 @@ t.test('names broken links, but not those to a member that does not respond', as
     heardMs: 0,
     self: 'a',
     members,
+    mark: 0,
     eventHistories: [eventHistory],
     lost: undefined,
     refused: undefined,
@@ -41,4 +44,15 @@ t.test('names broken links, but not those to a member that does not respond', as
     ],
   )
   t.equal(eventHistory.heldVersion, '3.5.0')
+})
+
+t.test('the stalled disk of a single member is critical', async (t) => {
+  const stall = 'disk stalled: a write to the log has been unfinished for 6 s'
+  const gateway = { call: async () => ({ header: { member_id: '10' }, leader: '10', errors: [stall] }) }
+  const status = await askStatus(gateway as unknown as GatewayClient, [''], 'a')
+  const picture = { members: [{ name: 'm1', status }], mark: 0, eventHistories: [] } as unknown as Picture
+  t.match(
+    problemsOf(picture).find(({ title }) => title === 'The disk of m1 has stalled'),
+    { isCritical: true, advice: stall },
+  )
 })

@@ -1,4 +1,5 @@
 // Reads a member's /quorate/journal: its automatic actions, what it waits for, the state of its links, and its build.
+// Also reads the other pages that need no login: /health and /metrics.
 
 import type { Build } from '../../../base/index.js'
 import type { ClientTls } from '../../../client/index.js'
@@ -19,27 +20,55 @@ export const eventHistoryAt = async (
   tls: ClientTls | undefined,
   timeoutMs: number,
 ): Promise<MemberPage | undefined> => {
-  const value = await jsonAt(endpoint, '/quorate/journal', tls, timeoutMs)
+  const response = await getAt(endpoint, '/quorate/journal', tls, timeoutMs)
+  const value = response?.status === 200 ? jsonOf(response.body) : undefined
   return value === undefined ? undefined : pageOf(value)
 }
 
 /** Reports whether the member has a leader and serves reads. Needs no user, ignores alarms, and never rejects. */
-export const isHealthyAt = async (endpoint: string, tls: ClientTls | undefined, timeoutMs: number): Promise<boolean> =>
-  recordOf(await jsonAt(endpoint, '/health?exclude=NOSPACE&exclude=CORRUPT', tls, timeoutMs))['health'] === 'true'
+export async function healthAt(
+  endpoint: string,
+  tls: ClientTls | undefined,
+  timeoutMs: number,
+): Promise<{ readonly isHealthy: boolean; readonly reason: string }> {
+  const response = await getAt(endpoint, '/health?exclude=NOSPACE&exclude=CORRUPT', tls, timeoutMs)
+  const { health, reason } = recordOf(jsonOf(response?.body ?? ''))
+  return { isHealthy: health === 'true', reason: stringIn(reason) }
+}
 
-const jsonAt = async (
+/** Returns the match index of each member, if the leader with this ID reports them at one of `urls`. Never rejects. */
+export async function matchedAt(
+  urls: readonly string[],
+  id: bigint,
+  tls: ClientTls | undefined,
+  timeoutMs: number,
+): Promise<Map<bigint, number>> {
+  const responses = await Promise.all(urls.map((url) => getAt(url, '/metrics', tls, timeoutMs)))
+  const text =
+    responses.find((response) => response?.body.includes(`etcd_server_id{server_id="${id.toString(16)}"} 1`))?.body ??
+    ''
+  const samples = [...text.matchAll(/^quorate_raft_match_index\{To="([0-9a-f]+)"\} (\S+)$/gm)]
+  const matched = samples.map(([, to, index]) => [BigInt(`0x${to}`), Number(index)] as const)
+  // A former leader reports only zeros.
+  return new Map(matched.some(([, index]) => index > 0) ? matched : [])
+}
+
+const getAt = async (
   endpoint: string,
   path: string,
   tls: ClientTls | undefined,
   timeoutMs: number,
-): Promise<unknown> => {
+): Promise<{ readonly status: number; readonly body: string } | undefined> => {
   const base = /^https?:\/\//.test(endpoint) ? endpoint : `${tls === undefined ? 'http' : 'https'}://${endpoint}`
   if (/^unixs?:/i.test(endpoint) || !URL.canParse(base)) return undefined
   const { ca, cert, key, skipVerify } = tls ?? {}
   const options = { ca, cert, key, rejectUnauthorized: skipVerify !== true }
+  return getFromMember(base, path, timeoutMs, options).catch(() => undefined)
+}
+
+const jsonOf = (text: string): unknown => {
   try {
-    const { status, body } = await getFromMember(base, path, timeoutMs, options)
-    return status === 200 ? JSON.parse(body) : undefined
+    return JSON.parse(text)
   } catch {
     return undefined
   }

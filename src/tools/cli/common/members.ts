@@ -41,6 +41,17 @@ export const reasonOf = (error: unknown): string => plainText(errorText(error))
 export const statusOf = (endpoint: Endpoint, timeoutMs?: number): Promise<etcdserverpb.StatusResponse> =>
   endpoint.unary(MaintenanceService, MaintenanceService.methods.status, new StatusRequest(), { timeoutMs })
 
+export const ANOTHER_MEMBER = 'another member answers at its client URL'
+
+/** Like `statusOf`, but fails unless the member with this ID responds. */
+export const statusOfMember =
+  (id: bigint) =>
+  async (endpoint: Endpoint): Promise<etcdserverpb.StatusResponse> => {
+    const found = await statusOf(endpoint)
+    if (found.header?.memberId === id) return found
+    throw new Error(ANOTHER_MEMBER)
+  }
+
 /** Lists the members. A `linearizable` list is up to date, but needs a quorum. */
 export const membersOf = async (
   endpoint: Endpoint,

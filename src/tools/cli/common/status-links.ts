@@ -14,8 +14,8 @@ export interface LinkedMember {
   readonly isLeader: boolean
   /** Whether the member has responded to this command. */
   readonly answers: boolean
-  /** Committed entries that it has not applied; 0 when unknown. */
-  readonly lag: number
+  /** Whether it stores new entries in time; undefined when nobody tells. */
+  readonly hasCaughtUp: boolean | undefined
   /** Links to the other members; undefined if the member does not report them. */
   readonly links: readonly ReportedLink[] | undefined
   /** Whether a member without `links` has served a linearizable read. */
@@ -53,8 +53,6 @@ export interface LostQuorum {
 
 type LinkState = 'works' | 'broken' | 'unknown'
 
-/** Lag in entries beyond which a member needs a snapshot before it counts toward a quorum. */
-const FAR_BEHIND = 5000
 const RUNBOOK = 'docs/operating/lost-majority.md'
 const NOT_REPORTED = 'it does not report why; see its log'
 
@@ -111,16 +109,20 @@ export class LinkMap {
     if (!rest.some((leader) => leads(leader, rest, 'works', 'unknown'))) {
       return { canStop: 'no', canStopReason: `no messages travel between ${linksText('broken')}` }
     }
+    const behind = rest.filter(({ hasCaughtUp }) => hasCaughtUp === false)
+    const behindText = behind.length > 0 ? `${namesOf(behind)} must catch up first` : ''
+    if (rest.length - behind.length < quorum) return { canStop: 'no', canStopReason: behindText }
     // A leader needs links only to its followers. An election is certain only among members that all reach each other,
     // because the one with the links may have too short a log.
-    const current = rest.filter(({ lag }) => lag < FAR_BEHIND)
+    const current = rest.filter(({ hasCaughtUp }) => hasCaughtUp === true)
     const isKept = current.some((leader) => leader.isLeader && leads(leader, current, 'works'))
     if (isKept || this.#hasClique(current, quorum)) return { canStop: 'yes', canStopReason: '' }
-    const behind = rest.filter((voter) => !current.includes(voter))
+    const unseen = rest.filter(({ hasCaughtUp }) => hasCaughtUp === undefined)
     const reasons = [
       linksText('unknown') && `nobody reports the link between ${linksText('unknown')}`,
       linksText('broken') && `no messages travel between ${linksText('broken')}`,
-      behind.length > 0 ? `${namesOf(behind)} must catch up first` : '',
+      behindText,
+      unseen.length > 0 ? `nobody reports the progress of ${namesOf(unseen)}` : '',
     ]
     return { canStop: 'unknown', canStopReason: reasons.filter((reason) => reason !== '').join('; ') }
   }
@@ -150,7 +152,7 @@ export class LinkMap {
   }
 }
 
-const quorumOf = (voters: readonly LinkedMember[]): number => Math.floor(voters.length / 2) + 1
+export const quorumOf = (voters: readonly unknown[]): number => Math.floor(voters.length / 2) + 1
 
 const reportOf = (from: LinkedMember, to: LinkedMember): ReportedLink | undefined =>
   from.links?.find(({ id }) => id === to.id)

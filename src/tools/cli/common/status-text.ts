@@ -14,8 +14,11 @@ export interface MemberState extends Partial<StopVerdict> {
   readonly role: 'leader' | 'voter' | 'learner' | ''
   /** Left out if it is 0. */
   readonly leaderPriority?: number
-  /** Health: `waiting` has yet to bootstrap or join a cluster; `new` was added, but has not started yet. */
-  readonly health: 'ok' | 'down' | 'waiting' | 'new' | 'ill'
+  /**
+   * Health: `waiting` has yet to bootstrap or join a cluster; `new` was added, but has not started yet; `unknown` runs,
+   * but this command cannot ask it.
+   */
+  readonly health: 'ok' | 'down' | 'waiting' | 'new' | 'ill' | 'unknown'
   /** Reason why the member is not healthy; empty if it is. */
   readonly problem: string
   /** Version of etcd that the member reports to clients. */
@@ -62,12 +65,16 @@ const DAY_MS = 86_400_000
 const EXPIRY_WARNING_MS = 14 * DAY_MS
 const GAP = '  '
 const [RED, YELLOW, GREEN, BOLD] = ['31', '33', '32', '1']
-const COLOURS = { ok: GREEN, down: RED, waiting: YELLOW, new: YELLOW, ill: RED }
+const COLOURS = { ok: GREEN, down: RED, waiting: YELLOW, new: YELLOW, ill: RED, unknown: YELLOW }
+
+/** Beginning of the cluster's problem when nothing is known to be wrong. */
+export const UNCHECKED = 'cannot check'
 
 export const statusText = (state: ClusterState, terminal: Terminal): string => {
   const paint = (code: string, text: string): string => (terminal.colours ? `\x1b[${code}m${text}\x1b[0m` : text)
   const { members, alarms } = state
-  const title = state.healthy ? paint(GREEN, 'healthy') : paint(RED, 'not healthy')
+  const verdict = state.problem.startsWith(UNCHECKED) ? paint(YELLOW, 'health unknown') : paint(RED, 'not healthy')
+  const title = state.healthy ? paint(GREEN, 'healthy') : verdict
   const parts = [`Cluster${state.clusterId === '' ? '' : ` ${state.clusterId}`}: ${title}\n`]
   if (members.length > 0) parts.push(membersText(members, terminal, paint))
   const section = (heading: string, lines: readonly string[]): void => {

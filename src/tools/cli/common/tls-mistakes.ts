@@ -21,6 +21,9 @@ const ANSWERED =
 /** Reports whether a text of `explainDial` blames a certificate, so that the server runs. */
 export const blamesCertificate = (text: string): boolean => ANSWERED.test(text)
 
+/** Reports whether a text of `explainDial` suspects that the server expects TLS. */
+export const suspectsTls = (text: string): boolean => text.includes('if it expects TLS')
+
 /** Returns `reason` itself if it has nothing to do with TLS. */
 export function explainDial(reason: string, url: string, tls: ClientTls | undefined): string {
   const { target, fileName, secure } = parseEndpoint(url)

@@ -1,0 +1,78 @@
+// A follower that answers heartbeats and stores nothing, as seen by everything that lets another member stop:
+// `quorate status`, `quorate leave`, the status page, and the readiness on which the chart's checks rest.
+import { execFileSync } from 'node:child_process'
+import { closeSync, existsSync, openSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import t from 'tap'
+import { GatewayClient } from '#src/api/ui/gateway.js'
+import { Observer } from '#src/api/ui/picture.js'
+import { problemsOf } from '#src/api/ui/problems.js'
+import { type ClusterMember, STEADY_LEADER } from '../../support/cluster.js'
+import { quorateCommand } from '../../support/quorate-command.js'
+import { repositoryRoot } from '../../support/repository.js'
+import { waitFor } from '../../support/wait.js'
+import { Workbench } from '../../support/workbench.js'
+
+t.setTimeout(5 * 60_000)
+
+const PATIENT = ['--dial-timeout=10s', '--command-timeout=60s']
+/** The member may or may not have noticed the stall by then. */
+const CAUSE = '(it lacks \\d+ entr|disk stalled: )'
+
+/** On a signal, every thread that does file I/O blocks until the pipe has a writer. */
+const stallScript = (pipe: string): string => `process.on('SIGWINCH', () => {
+  for (let i = 0; i < 64; i++) require('node:fs').open(${JSON.stringify(pipe)}, 'r', () => {})
+  require('node:fs').writeFileSync(${JSON.stringify(`${pipe}.held`)}, '')
+})`
+
+t.test('a follower that lacks one entry lets no other voter go until it has stored it', async (t) => {
+  const workbench = new Workbench(t)
+  const directory = workbench.directory()
+  const [pipe, script] = [join(directory, 'pipe'), join(directory, 'stall.cjs')]
+  execFileSync('mkfifo', [pipe])
+  writeFileSync(script, stallScript(pipe))
+  const cluster = await workbench.startCluster({ kind: 'quorate', size: 3, flags: STEADY_LEADER })
+  const [m1, m2, m3] = cluster.members as [ClusterMember, ClusterMember, ClusterMember]
+  await m3.terminate()
+  await m3.start({ command: [process.execPath, '--require', script, join(repositoryRoot, 'bin/quorate.js')] })
+  await cluster.lead(m1)
+  const run = (command: string) => quorateCommand(workbench, [command, ...PATIENT, `--endpoints=${m2.endpoint}`])
+
+  const { fetch } = globalThis
+  const location = new URL(`${m2.clientUrl}/ui`)
+  Object.assign(globalThis, {
+    location,
+    fetch: (url: string, init?: RequestInit) => fetch(new URL(url, location), init),
+  })
+  const observer = new Observer(new GatewayClient())
+  /** Returns the page's problems that name m3; undefined if a request of the page has timed out. */
+  const page = async (): Promise<string | undefined> => {
+    const picture = await observer.observe()
+    if (picture.lost !== undefined || picture.members.some(({ status }) => status === undefined)) return undefined
+    return problemsOf(picture)
+      .flatMap(({ title, advice }) => (title.includes('m3') ? advice : []))
+      .join()
+  }
+  const polling = { intervalMs: 1000, timeoutMs: 60_000 }
+
+  m3.signal('SIGWINCH')
+  await waitFor('the stall', () => existsSync(`${pipe}.held`))
+  await m1.client.call('KV/Put', { key: Buffer.from('k'), value: Buffer.alloc(200_000) })
+  const warning = new RegExp(`m3: ${CAUSE}.* Losing another voting member stops all writes`)
+  const [status, leave, readiness] = await Promise.all([
+    run('status'),
+    run('leave'),
+    fetch(`${m3.clientUrl}/readyz`),
+    t.resolves(waitFor('a warning on the page', async () => warning.test((await page()) ?? ''), polling)),
+  ])
+  t.match(status, { code: 1, stdout: new RegExp(`^  m3 +voter +unhealthy .*^  m3: ${CAUSE}`, 'ms') })
+  t.match(status.stdout, '  m1, m2: no, m3 must catch up first\n  m3: yes\n')
+  t.match(leave, { code: 1, stderr: new RegExp(`without this member: m3 must catch up first: ${CAUSE}`) })
+  t.equal(readiness.status, 503)
+
+  const writer = openSync(pipe, 'r+')
+  t.teardown(() => closeSync(writer))
+  await waitFor('a page without the warning', async () => (await page()) === '', polling)
+  t.match(await run('status'), { code: 0, stdout: '  m1, m2, m3: yes\n' })
+  t.match(await run('leave'), { code: 0 })
+})
