@@ -1,12 +1,12 @@
 # Three members on this machine, for a look and for tests (docs/operating/containers.md):
 #
 #   docker compose up --detach --wait
+#   docker compose exec etcd1 quorate status
 #   etcdctl --endpoints 127.0.0.1:2379,127.0.0.1:22379,127.0.0.1:32379 endpoint health
+#   docker compose --profile tls down
 #
-# The same with TLS, on the ports 2479, 22479 and 32479:
-#
-#   quorate cert create --dir deploy/certificates tls1 tls2 tls3 && chmod go+r deploy/certificates/tls?/*.key
-#   docker compose up --detach --wait tls1 tls2 tls3
+# tls1 to tls3 are the same with TLS, on the ports 2479, 22479 and 32479. That page has the commands for their
+# certificates, for a lost volume, and for an upgrade: with a new image, a plain `up` restarts all members at once.
 
 x-member: &member
   build: .

@@ -1,5 +1,5 @@
 // Runs docker-compose.yml as a separate project: other ports, faster health checks, complete removal at the end.
-import { writeFileSync } from 'node:fs'
+import { readFileSync, writeFileSync } from 'node:fs'
 import { delimiter, dirname, join } from 'node:path'
 import { Child } from '../../support/child.js'
 import { freePort } from '../../support/ports.js'
@@ -38,7 +38,7 @@ export class Project {
     for (const service of [...PLAIN, ...TLS]) ports.set(service, await freePort())
     const service = {
       healthcheck: { interval: '1s', timeout: '3s', retries: 2, start_period: '30s' },
-      ...(engine.isOwn ? { build: { context: repositoryRoot, network: 'host' } } : {}),
+      build: { context: repositoryRoot, labels: { release: 'first' }, ...(engine.isOwn && { network: 'host' }) },
     }
     const override = join(workbench.directory(), 'override.json')
     writeFileSync(
@@ -74,12 +74,14 @@ export class Project {
     const starting = `docker ps --quiet --filter label=com.docker.compose.project=${this.#name} --filter health=starting`
     const waiting = `while [ -n "$$(${starting})" ]; do sleep 0.3; done`
     const script = `set -eu
-quorate() { '${process.execPath}' '${repositoryRoot}/bin/quorate.js' "$@"; }
 docker() {
   local command=$1
   shift
   case $command in
-    compose) command ${this.#engine.composeCommand} --project-name ${this.#name} ${files} "$@" ;;
+    compose)
+      # Compose 1 demands a terminal.
+      case $1 in exec | run) set -- "$1" -T "\${@:2}" ;; esac
+      command ${this.#engine.composeCommand} --project-name ${this.#name} ${files} "$@" ;;
     run) command docker run ${run} "$@" ;;
     build) command docker build ${build} "\${@:1:$#-1}" '${repositoryRoot}' ;;
     *) command docker "$command" "$@" ;;
@@ -93,6 +95,12 @@ ${this.#engine.composeCommand === 'docker compose' ? own : own.replace(/^(.*) --
     const { code } = await child.exited
     if (code !== 0) throw new Error(`code ${code} of\n${script}\n${child.stdout}${child.stderr}`)
     return child.stdout + child.stderr
+  }
+
+  /** Makes the next build give other images, as a new release does. */
+  changeImages(): void {
+    const override = this.#files.at(-1)!
+    writeFileSync(override, readFileSync(override, 'utf8').replaceAll('"release":"', '$&after '))
   }
 
   /** Removes everything that exists of it. */

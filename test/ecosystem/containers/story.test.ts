@@ -2,22 +2,27 @@
 //
 // Runs: nightly, long
 // Needs: container engine, etcdctl
-import { chownSync, mkdirSync } from 'node:fs'
+import { chownSync, mkdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
 import { example } from '../../docs/examples.js'
 import { HEALTHY } from '../../docs/machine.js'
 import { type CommandResult, etcdctl } from '../../support/etcdctl.js'
+import { repositoryRoot } from '../../support/repository.js'
 import { delay, waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 import { Engine } from './engine.js'
 import { PLAIN, Project, type Service, TLS } from './project.js'
+import { underWrites } from './writes.js'
 
 t.setTimeout(20 * 60_000)
 
 const one = example('docs/operating/containers.md', 'docker build')
 const three = example('docs/operating/containers.md', 'docker compose up')
-const tls = example('docs/operating/containers.md', 'quorate cert create')
+const tls = example('docs/operating/containers.md', 'docker compose run')
+const stop = example('docs/operating/containers.md', 'docker compose stop')
+const down = example('docs/operating/containers.md', 'docker compose --profile')
+const upgrade = example('docs/operating/containers.md', 'docker compose build')
 const replace = example('docs/operating/containers.md', 'docker compose rm')
 
 /** Any other user than the image's own, which is 1000. */
@@ -102,11 +107,44 @@ async function story(engine: Engine): Promise<void> {
     t.match(await inside('etcdutl', 'snapshot', 'status', '/tmp/snapshot.db', '-w', 'json'), '"totalKey"')
   })
 
+  const isRightInside = async (t: Test, services: readonly Service[]): Promise<void> => {
+    for (const service of services) {
+      const text = await engine.docker('exec', await project.container(service), 'quorate', 'status')
+      t.match(text, `${services.join(', ')}: yes`, `quorate status in ${service}`)
+    }
+  }
+  const upgrades = async (t: Test, services: readonly Service[], script: string): Promise<void> => {
+    const images = () => Promise.all(services.map((service) => project.inspect(service, '.Image')))
+    const before = await images()
+    project.changeImages()
+    const output = await project.example(script, directory)
+    for (const [i, image] of (await images()).entries())
+      t.not(image, before[i], `${services[i]}: a new image`, { output })
+  }
+
+  await step('the status is right in each container, and on this machine', async (t) => {
+    await isRightInside(t, PLAIN)
+    const { stdout } = await must(etcdctl(project.endpoint('etcd1'), ['endpoint', 'status', '--cluster']))
+    t.equal(stdout.trim().split('\n').length, 3)
+  })
+
+  await step('a member stops and returns without a failed write', (t) =>
+    underWrites(t, project.endpoints(PLAIN), [], () => project.example(stop, directory)),
+  )
+
+  await step('an upgrade fails no write', (t) =>
+    underWrites(t, project.endpoints(PLAIN), [], () => upgrades(t, PLAIN, upgrade)),
+  )
+
   await step('a killed member comes back with what it missed', async (t) => {
     const id = await project.container('etcd2')
     await engine.docker('kill', id)
     t.equal(await stateOf('etcd2'), 'exited 137')
     await put('etcd1', 'missed')
+    const first = await project.container('etcd1')
+    project.changeImages()
+    t.match(await project.example(upgrade, directory), '1 of 3 members is not healthy')
+    t.equal(await project.container('etcd1'), first, 'an upgrade stops no other member meanwhile')
     await engine.docker('start', id)
     await project.becomes('healthy', 'etcd2')
     t.ok(await has('etcd2', 'missed'))
@@ -116,8 +154,7 @@ async function story(engine: Engine): Promise<void> {
     const old = (await members('etcd1')).find(([, , name]) => name === 'etcd3')?.[0] ?? ''
     // Changes are refused until the members have been connected for 5 s, and etcd2 has just returned.
     await delay(6_000)
-    const endpoints = `export ETCDCTL_ENDPOINTS=${project.endpoints(['etcd1', 'etcd2'])}\n`
-    await project.example(endpoints + replace, directory)
+    await underWrites(t, project.endpoints(PLAIN), [], () => project.example(replace, directory))
     await project.becomes('healthy', 'etcd3')
     t.ok(await has('etcd3', 'missed'))
     const now = await members('etcd3')
@@ -159,8 +196,20 @@ async function story(engine: Engine): Promise<void> {
     const refused = ['--dial-timeout=1s', '--command-timeout=2s', 'get', 'k']
     t.not((await etcdctl(secure, [...authority, ...refused])).code, 0, 'without a certificate')
     t.not((await etcdctl(project.endpoints(TLS), refused)).code, 0, 'without TLS')
+    await isRightInside(t, TLS)
+    const page = readFileSync(join(repositoryRoot, 'docs/operating/containers.md'), 'utf8')
+    const script = upgrade.replace(/etcd(?=\d)/g, 'tls').replace('status', `$& ${/`(--cacert .*?)`/s.exec(page)![1]}`)
+    await underWrites(t, secure, [...authority, ...pair], () => upgrades(t, TLS, script))
     await project.compose('stop', ...TLS)
     t.same(await Promise.all(TLS.map(stateOf)), ['exited 0', 'exited 0', 'exited 0'])
+  })
+
+  await step('down ends the members of both clusters, and keeps their data', async (t) => {
+    await project.compose('start', 'etcd1', 'tls1')
+    await project.example(down, directory)
+    for (const service of [...PLAIN, ...TLS]) t.equal(await project.container(service), '', service)
+    await project.example(three, directory)
+    t.ok(await has('etcd3', 'missed'))
   })
 
   await step('another user with a directory of this machine, on a read-only system', async (t) => {
