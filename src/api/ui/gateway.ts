@@ -39,6 +39,12 @@ export async function fetchText(path: string): Promise<string> {
   return response.text
 }
 
+/** Returns why this member's /health fails, alarms aside; empty if it passes or does not respond. */
+export const fetchIllness = (): Promise<string> =>
+  ask('health?exclude=NOSPACE&exclude=CORRUPT', {})
+    .then(({ text }) => textField(JSON.parse(text), 'reason'))
+    .catch(() => '')
+
 export class GatewayClient {
   /** Rises with each sign-in and sign-out. */
   session = 0

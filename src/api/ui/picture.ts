@@ -1,9 +1,9 @@
 // A snapshot of the cluster's state, taken every two seconds.
 
-import { CATCH_UP_MS, markOf } from '../progress/index.js'
+import { CATCH_UP_MS, markOf, stallIn } from '../progress/index.js'
 import { type ClientLoads, ClientsReader } from './clients.js'
 import { type Figures, Readings } from './figures.js'
-import { type GatewayClient, type Obstacle, GatewayRefused, fetchText } from './gateway.js'
+import { type GatewayClient, type Obstacle, GatewayRefused, fetchIllness, fetchText } from './gateway.js'
 import { type ShownHistory, readEventHistory } from './journal.js'
 import {
   type Listed,
@@ -92,13 +92,16 @@ export class Observer {
     // The status of newly listed members was not requested yet.
     const missing = listed.filter(({ id }) => !statuses.has(id))
     for (const [id, status] of refused === undefined ? await this.#askAll(missing) : []) statuses.set(id, status)
+    // The status may need a login, which is a write, and so fails on a stalled disk.
+    const isWriteOld = lost === undefined && (metrics?.total('quorate_disk_oldest_write_seconds') ?? 0) >= 1
+    const stall = isWriteOld && statuses.get(self) === undefined ? stallIn([await fetchIllness()]) : undefined
     const members = listed.map((member): MemberView => {
       const { id, name, isLearner } = member
       const isSelf = id === self
       const known = { id, name, isLearner, isSelf }
       if (lost !== undefined || metrics === undefined)
         return { ...known, status: statuses.get(id), isLinked: undefined, isEtcd: false, matched: undefined }
-      const own = isSelf ? statusOfMetrics(metrics, self) : undefined
+      const own = isSelf ? { ...statusOfMetrics(metrics, self), stall } : undefined
       return { ...known, status: statuses.get(id) ?? own, ...seenBySelf(metrics, id) }
     })
     this.#marks.push({ dueMs: performance.now() + CATCH_UP_MS, index: markOf(members) })

@@ -160,19 +160,25 @@ class Departure {
   async #checkOthers(): Promise<{ leader: bigint | undefined; behind: string[] }> {
     const { own, others } = this.#servers
     const { id } = this.#self
-    const timeoutMs = Math.min(ATTEMPT_MS, this.#leftMs())
+    // Requests that hang must leave time for the removal.
+    const timeoutMs = Math.ceil(Math.min(Math.max(ATTEMPT_MS, own.dialTimeoutMs ?? 0), this.#leftMs() / 5))
     const askOwn = () => this.#ask((at) => statusOf(at, timeoutMs)).catch(() => undefined)
-    const [status, page, listed] = await Promise.all([
+    const askVoters = async () => {
+      const listed = await this.#ask((at) => membersOf(at, false, timeoutMs)).catch(() => this.#others)
+      return listed.filter((member) => member.id !== id && !member.isLearner)
+    }
+    const [status, page, voters] = await Promise.all([
       askOwn(),
       eventHistoryAt(own.endpoint, own.tls, timeoutMs),
-      // Others may be leaving too.
-      this.#ask((at) => membersOf(at, false, timeoutMs)).catch(() => this.#others),
+      askVoters(),
     ])
-    const voters = listed.filter((member) => member.id !== id && !member.isLearner)
     const follow = async (voter: etcdserverpb.Member): Promise<FollowedMember> => {
       const isLinked = isLinkedIn([page], voter)
       if (isLinked) voter.clientUrls = [...(await clientUrlsOf(voter, [own.endpoint], others.tls, timeoutMs))]
-      const askStatus = () => this.#statusOf(voter).then((answer) => (answer.kind === 'ok' ? answer.value : undefined))
+      const askStatus = () =>
+        this.#statusOf(voter, isLinked ? timeoutMs : undefined).then((answer) =>
+          answer.kind === 'ok' ? answer.value : undefined,
+        )
       const askMatched = () => matchedAt(voter.clientUrls, voter.id, others.tls, timeoutMs)
       return { id: voter.id, status: await askStatus(), isLinked, askStatus, askMatched }
     }
@@ -190,7 +196,9 @@ class Departure {
     const behind = voters.flatMap((voter, i) =>
       standings[i]!.hasCaughtUp === false ? [`${nameOf(voter)} must catch up first: ${standings[i]!.problem}`] : [],
     )
-    return { leader: status?.leader, behind: haveQuorum(standings) ? [] : behind }
+    if (behind.length === 0 || haveQuorum(standings)) return { leader: status?.leader, behind: [] }
+    // A member that has left meanwhile gets no more entries.
+    return (await askVoters()).length < voters.length ? this.#checkOthers() : { leader: status?.leader, behind }
   }
 
   /** Removing a leader would cost an election. */
@@ -266,10 +274,14 @@ class Departure {
     )
   }
 
-  #statusOf({ id, clientUrls }: etcdserverpb.Member): Promise<MemberResponse<etcdserverpb.StatusResponse>> {
-    const options = { ...this.#servers.others, dialTimeoutMs: PROBE_MS, redials: false }
+  /** `timeoutMs` is for a member that is known to run. */
+  #statusOf(
+    { id, clientUrls }: etcdserverpb.Member,
+    timeoutMs?: number,
+  ): Promise<MemberResponse<etcdserverpb.StatusResponse>> {
+    const options = { ...this.#servers.others, dialTimeoutMs: timeoutMs ?? PROBE_MS, redials: false }
     // The call may include a login.
-    return askAt(clientUrls, options, 2 * PROBE_MS, statusOfMember(id))
+    return askAt(clientUrls, options, timeoutMs ?? 2 * PROBE_MS, statusOfMember(id))
   }
 
   #leftMs(): number {

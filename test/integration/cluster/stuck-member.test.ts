@@ -3,7 +3,7 @@
 import { execFileSync } from 'node:child_process'
 import { closeSync, existsSync, openSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import t from 'tap'
+import t, { type Test } from 'tap'
 import { GatewayClient } from '#src/api/ui/gateway.js'
 import { Observer } from '#src/api/ui/picture.js'
 import { problemsOf } from '#src/api/ui/problems.js'
@@ -25,26 +25,50 @@ const stallScript = (pipe: string): string => `process.on('SIGWINCH', () => {
   require('node:fs').writeFileSync(${JSON.stringify(`${pipe}.held`)}, '')
 })`
 
-t.test('a follower that lacks one entry lets no other voter go until it has stored it', async (t) => {
-  const workbench = new Workbench(t)
+/** Restarts the member with a disk that can be held. */
+async function diskOf(t: Test, workbench: Workbench, member: ClusterMember) {
   const directory = workbench.directory()
   const [pipe, script] = [join(directory, 'pipe'), join(directory, 'stall.cjs')]
   execFileSync('mkfifo', [pipe])
   writeFileSync(script, stallScript(pipe))
-  const cluster = await workbench.startCluster({ kind: 'quorate', size: 3, flags: STEADY_LEADER })
-  const [m1, m2, m3] = cluster.members as [ClusterMember, ClusterMember, ClusterMember]
-  await m3.terminate()
-  await m3.start({ command: [process.execPath, '--require', script, join(repositoryRoot, 'bin/quorate.js')] })
-  await cluster.lead(m1)
-  const run = (command: string) => quorateCommand(workbench, [command, ...PATIENT, `--endpoints=${m2.endpoint}`])
+  await member.terminate()
+  await member.start({ command: [process.execPath, '--require', script, join(repositoryRoot, 'bin/quorate.js')] })
+  return {
+    hold: async (): Promise<void> => {
+      member.signal('SIGWINCH')
+      await waitFor('the stall', () => existsSync(`${pipe}.held`))
+    },
+    release: (): void => {
+      const writer = openSync(pipe, 'r+')
+      t.teardown(() => closeSync(writer))
+    },
+  }
+}
 
-  const { fetch } = globalThis
-  const location = new URL(`${m2.clientUrl}/ui`)
+const { fetch } = globalThis
+const polling = { intervalMs: 1000, timeoutMs: 60_000 }
+
+/** Runs the page's observer as in a browser that has opened it at this member. */
+function observerAt({ clientUrl }: ClusterMember): Observer {
+  // Compressing the metrics needs one of the threads that this test holds.
+  const headers = { 'Accept-Encoding': 'identity' }
+  const location = new URL(`${clientUrl}/ui`)
+  if (!('navigator' in globalThis)) Object.assign(globalThis, { navigator: { onLine: true } })
   Object.assign(globalThis, {
     location,
-    fetch: (url: string, init?: RequestInit) => fetch(new URL(url, location), init),
+    fetch: (url: string, init?: RequestInit) => fetch(new URL(url, location), { headers, ...init }),
   })
-  const observer = new Observer(new GatewayClient())
+  return new Observer(new GatewayClient())
+}
+
+t.test('a follower that lacks one entry lets no other voter go until it has stored it', async (t) => {
+  const workbench = new Workbench(t)
+  const cluster = await workbench.startCluster({ kind: 'quorate', size: 3, flags: STEADY_LEADER })
+  const [m1, m2, m3] = cluster.members as [ClusterMember, ClusterMember, ClusterMember]
+  const disk = await diskOf(t, workbench, m3)
+  await cluster.lead(m1)
+  const run = (command: string) => quorateCommand(workbench, [command, ...PATIENT, `--endpoints=${m2.endpoint}`])
+  const observer = observerAt(m2)
   /** Returns the page's problems that name m3; undefined if a request of the page has timed out. */
   const page = async (): Promise<string | undefined> => {
     const picture = await observer.observe()
@@ -53,10 +77,8 @@ t.test('a follower that lacks one entry lets no other voter go until it has stor
       .flatMap(({ title, advice }) => (title.includes('m3') ? advice : []))
       .join()
   }
-  const polling = { intervalMs: 1000, timeoutMs: 60_000 }
 
-  m3.signal('SIGWINCH')
-  await waitFor('the stall', () => existsSync(`${pipe}.held`))
+  await disk.hold()
   await m1.client.call('KV/Put', { key: Buffer.from('k'), value: Buffer.alloc(200_000) })
   const warning = new RegExp(`m3: ${CAUSE}.* Losing another voting member stops all writes`)
   const [status, leave, readiness] = await Promise.all([
@@ -70,9 +92,35 @@ t.test('a follower that lacks one entry lets no other voter go until it has stor
   t.match(leave, { code: 1, stderr: new RegExp(`without this member: m3 must catch up first: ${CAUSE}`) })
   t.equal(readiness.status, 503)
 
-  const writer = openSync(pipe, 'r+')
-  t.teardown(() => closeSync(writer))
+  disk.release()
   await waitFor('a page without the warning', async () => (await page()) === '', polling)
   t.match(await run('status'), { code: 0, stdout: '  m1, m2, m3: yes\n' })
   t.match(await run('leave'), { code: 0 })
+})
+
+t.test('the stalled disk of a single member is named, although nobody can log in', async (t) => {
+  const workbench = new Workbench(t)
+  const cluster = await workbench.startCluster({ kind: 'quorate', size: 1, flags: ['--bcrypt-cost=4'] })
+  const [m1] = cluster.members as [ClusterMember]
+  const disk = await diskOf(t, workbench, m1)
+  const root = { name: 'root', password: 'pass' }
+  await m1.client.call('Auth/UserAdd', root)
+  await m1.client.call('Auth/UserGrantRole', { user: 'root', role: 'root' })
+  await m1.client.call('Auth/AuthEnable')
+  const { token } = await m1.client.call<{ token: string }>('Auth/Authenticate', root)
+  await disk.hold()
+  t.notOk((await m1.client.attempt('KV/Put', { key: Buffer.from('k') }, { metadata: { token } })).ok)
+  const stall = /disk stalled: a write to the log has been unfinished for \d+ s/
+  const observer = observerAt(m1)
+  const isShown = async () =>
+    problemsOf(await observer.observe()).some(({ isCritical, advice }) => isCritical && stall.test(advice))
+  await t.resolves(waitFor('the stall on the page', isShown, polling))
+  const status = await quorateCommand(workbench, [
+    'status',
+    '--dial-timeout=10s',
+    '--command-timeout=15s',
+    '--user=root:pass',
+    `--endpoints=${m1.endpoint}`,
+  ])
+  t.match(status, { code: 1, stdout: stall })
 })

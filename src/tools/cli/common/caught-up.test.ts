@@ -12,7 +12,7 @@ interface Scene {
   readonly applied?: Course
   readonly leaderLog?: Course
   readonly isEtcd?: boolean
-  readonly third?: 'unreachable' | 'down'
+  readonly third?: 'unreachable' | 'down' | 'falls silent'
   readonly leaderErrors?: string[]
   readonly responseMs?: number
   readonly isEnough?: (standings: readonly Standing[]) => boolean
@@ -26,7 +26,7 @@ async function play(scene: Scene): Promise<{ verdicts: string; tookMs: number }>
     return value
   }
   const statusOf = (id: bigint) => {
-    if (id === 3n && scene.third !== undefined) return undefined
+    if (id === 3n && (scene.third === 'falls silent' ? nowMs > 0 : scene.third !== undefined)) return undefined
     const errors = id === 1n ? (scene.leaderErrors ?? []) : []
     return {
       leader: 1n,
@@ -70,6 +70,7 @@ t.test('judges by time, whether or not the leader reports match indexes', async 
     ['stuck by one entry', stuck, 'ok ok behind', CATCH_UP_MS],
     ['moving, but late', { committed: busy(0), stored: busy(6000) }, 'ok ok behind', CATCH_UP_MS],
     ['the others suffice', { ...stuck, isEnough: () => true }, 'ok ok behind', 0],
+    ['stuck, and then silent', { ...stuck, third: 'falls silent' }, 'ok ok behind', CATCH_UP_MS],
     ['down', { ...stuck, third: 'down' }, 'ok ok ?', 0],
     ['a stalled leader', { committed: idle, leaderErrors: ['other', STALL] }, 'behind ok ok', 0],
   ]

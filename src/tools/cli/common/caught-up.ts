@@ -53,7 +53,9 @@ export async function standingsOf(
       if (stalls[i] !== undefined) return { hasCaughtUp: false, problem: plainText(stalls[i]) }
       if (standings[i]?.hasCaughtUp === true) return standings[i]
       const lack = isLinked || statuses[i] !== undefined ? lackOf(readings[i]!, mark, readings) : undefined
-      return { hasCaughtUp: lack === undefined ? undefined : lack === 0, problem: lack ? lackText(lack) : '' }
+      // A lost response does not excuse a member that has been seen to lag.
+      if (lack === undefined) return standings[i] ?? { hasCaughtUp: undefined, problem: '' }
+      return { hasCaughtUp: lack === 0, problem: lack === 0 ? '' : lackText(lack) }
     })
     const awaited = [...members.keys()].filter((i) => standings[i]!.hasCaughtUp === false && stalls[i] === undefined)
     if (isLast || awaited.length === 0 || isEnough(standings)) return standings
@@ -62,7 +64,7 @@ export async function standingsOf(
     isLast = leftMs <= pauseMs
     await pause(Math.min(pauseMs, leftMs))
     const asked = awaited.filter((i) => statuses[i] !== undefined)
-    await Promise.all(asked.map(async (i) => (statuses[i] = await members[i]!.askStatus())))
+    await Promise.all(asked.map(async (i) => (statuses[i] = (await members[i]!.askStatus()) ?? statuses[i])))
     readings = await readingsOf(members, statuses)
   }
 }
