@@ -1,8 +1,9 @@
 // Archive in a directory.
 
 import { writeBatched } from '../../base/index.js'
-import { FileLocked, type FileSystem, isDiskFull } from '../../env/index.js'
+import { FileLocked, type FileSystem, type Logger, isDiskFull, silentLogger } from '../../env/index.js'
 import { type ByteSource, fileSource } from '../../storage/index.js'
+import { JoinedFiles } from './joined-files.js'
 import { isArchiveName } from './names.js'
 import type { ArchiveFile, ArchiveReader, ArchiveStore, ArchiveWriter } from './store.js'
 
@@ -30,6 +31,7 @@ export class DirectoryStore implements ArchiveStore {
   readonly aheadBytesMax = 0
   readonly #fs: FileSystem
   readonly #writer: string
+  readonly #files: JoinedFiles
   #parts = 0
 
   constructor({ fs, path, writer = 'reader', logBytesMax = LOG_BYTES_MAX }: DirectoryOptions) {
@@ -37,13 +39,20 @@ export class DirectoryStore implements ArchiveStore {
     this.#writer = writer
     this.location = path
     this.logBytesMax = logBytesMax
+    this.#files = new JoinedFiles({
+      location: path,
+      list: () => this.#list(),
+      open: (name) => this.#open(name),
+      remove: (name) => fs.remove(this.#pathOf(name)),
+      isMissing,
+    })
   }
 
   /**
    * Prepares the directory for writing: creates it and removes unfinished snapshots of archivers that no longer run.
    * @throws when the directory can never be written to. A full disk is tolerated.
    */
-  async prepare(): Promise<void> {
+  async prepare(logger: Logger = silentLogger): Promise<void> {
     await this.#fs.makeDirectory(this.location)
     await this.#tryToWrite()
     for (const name of await this.#fs.list(this.location)) {
@@ -55,7 +64,8 @@ export class DirectoryStore implements ArchiveStore {
         await lock.release()
       } catch (error) {
         // Another archiver is writing it.
-        if (!(error instanceof FileLocked) && !isMissing(error)) throw error
+        if (error instanceof FileLocked || isMissing(error)) continue
+        logger.warn('backup: cannot tidy up', { place: this.location, error })
       }
     }
   }
@@ -71,7 +81,11 @@ export class DirectoryStore implements ArchiveStore {
     }
   }
 
-  async list(): Promise<ArchiveFile[]> {
+  list(): Promise<ArchiveFile[]> {
+    return this.#files.list()
+  }
+
+  async #list(): Promise<ArchiveFile[]> {
     const names = (await this.#fs.list(this.location)).filter(isArchiveName)
     const files: ArchiveFile[] = []
     for (const name of names) {
@@ -98,7 +112,11 @@ export class DirectoryStore implements ArchiveStore {
     return found.length > 0 ? names : names.filter((name) => name !== LOST_AND_FOUND)
   }
 
-  async open(name: string): Promise<ArchiveReader> {
+  open(name: string): Promise<ArchiveReader> {
+    return this.#files.open(name)
+  }
+
+  async #open(name: string): Promise<ArchiveReader> {
     const path = this.#pathOf(name)
     const file = await this.#fs.open(path, 'read')
     return { ...(await fileSource(path, file)), close: () => file.close() }
@@ -148,8 +166,8 @@ export class DirectoryStore implements ArchiveStore {
     }
   }
 
-  async remove(name: string): Promise<void> {
-    await this.#fs.remove(this.#pathOf(name))
+  remove(name: string): Promise<void> {
+    return this.#files.remove(name)
   }
 
   #pathOf(name: string): string {

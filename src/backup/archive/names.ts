@@ -2,6 +2,7 @@
 //
 //   full-<revision>-<unix time>-<timeline>.db                     as `snapshot save` writes it; time of completion
 //   log-<first revision>-<unix time>-<timeline>-<writer>.events   records.ts; time of creation
+//   appended-<name of a log>.<end>-<start>                        s3/log.ts; a part: these bytes of an unfinished log
 //   order.restore.<ID>                                            tools/cli/backup/newest.ts; no part of a timeline
 //
 // A timeline is a part of one history without a gap: its snapshots and all events after the first of them. The command
@@ -35,12 +36,22 @@ export interface Timeline {
 
 const FULL = /^full-(\d{1,16})-(\d{1,12})-([0-9a-f]{8})\.db$/
 const LOG = /^log-(\d{1,16})-(\d{1,12})-([0-9a-f]{8})-([0-9a-f]{8})\.events$/
+const PART = /^appended-(.+)\.\d{12}-(\d{1,12})$/
 
-export const isArchiveName = (name: string): boolean => FULL.test(name) || LOG.test(name)
+export const isArchiveName = (name: string): boolean => FULL.test(name) || LOG.test(name) || partOf(name) !== undefined
+
+/** A part sorts before every file that replaces it, so a listing of several pages cannot miss both. */
+export const partName = (log: string, start: number, end: number): string =>
+  `appended-${log}.${String(end).padStart(12, '0')}-${start}`
+
+export const partOf = (name: string): { readonly log: string; readonly start: number } | undefined => {
+  const [, log = '', start] = PART.exec(name) ?? []
+  return LOG.test(log) ? { log, start: Number(start) } : undefined
+}
 
 /** Returns the name of an archive's file within another name, such as the temporary one of rsync or rclone. */
 export const archiveNameIn = (name: string): string | undefined =>
-  /full-\d+-\d+-\w{8}\.db|log-\d+-\d+-\w{8}-\w{8}\.events/.exec(name)?.[0]
+  /full-\d+-\d+-\w{8}\.db|appended-[\w-]+\.events\.\d+-\d+|log-\d+-\d+-\w{8}-\w{8}\.events/.exec(name)?.[0]
 
 /** Names a snapshot from which every point in time from `timeMs` on can be restored. */
 export const fullName = (revision: number, timeMs: number, timeline: string): string =>

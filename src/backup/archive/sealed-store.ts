@@ -78,9 +78,9 @@ export class SealedStore implements ArchiveStore {
     // A failed append is repeated with the same bytes.
     let unwritten: Uint8Array | undefined
     return {
-      append: async (bytes) => {
+      append: async (bytes, isLast) => {
         unwritten ??= await this.#sealRecords(name, bytes)
-        await writer.append(unwritten)
+        await writer.append(unwritten, isLast)
         unwritten = undefined
       },
       close: () => writer.close(),
@@ -100,6 +100,10 @@ export class SealedStore implements ArchiveStore {
 
   remove(name: string): Promise<void> {
     return this.#store.remove(name)
+  }
+
+  async idle(): Promise<void> {
+    await this.#store.idle?.()
   }
 
   close(): void {

@@ -16,10 +16,10 @@ export interface ArchiveReader extends LogSource {
 export interface ArchiveWriter {
   /**
    * Resolves when the bytes are durable. A failed append leaves nothing that counts, and the caller repeats it with the
-   * same bytes.
+   * same arguments, or closes the log. `isLast` promises that no other follows, which saves a bucket one upload.
    */
-  append(bytes: Uint8Array): Promise<void>
-  /** Releases resources. It never fails because of a full disk, since no bytes are left to write. */
+  append(bytes: Uint8Array, isLast?: boolean): Promise<void>
+  /** Finishes the log. It never fails because of a full disk, since all bytes are durable. */
   close(): Promise<void>
 }
 
@@ -33,7 +33,7 @@ export interface ArchiveSource {
   readonly aheadBytesMax: number
   /** Lists complete files, and logs with their current sizes. */
   list(): Promise<readonly ArchiveFile[]>
-  /** Opens a file; a log that still grows keeps the size that it has now. It may seem to end after `bytesMax`. */
+  /** Opens a file; a log that still grows has at least its listed size. It may seem to end after `bytesMax`. */
   open(name: string, bytesMax?: number): Promise<ArchiveReader>
 }
 
@@ -55,6 +55,8 @@ export interface ArchiveStore extends ArchiveSource {
   ): Promise<string>
   /** Succeeds if the file does not exist. */
   remove(name: string): Promise<void>
+  /** Resolves when the store has tidied up after the closed logs. */
+  idle?(): Promise<void>
   /** Ends the connections to a remote store. */
   close?(): void
 }

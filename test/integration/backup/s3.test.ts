@@ -123,6 +123,7 @@ t.test('archives to a bucket', { skip: missingObjectStorage() }, async (t) => {
     t.equal(String(await readAll(store, LOG)), 'onetwo')
     await log.append(Buffer.from('three'))
     await log.close()
+    await store.idle()
     t.equal(String(await readAll(store, LOG)), 'onetwothree')
     await t.rejects(store.create(LOG), /exists already/)
     t.same(await store.list(), [{ name: LOG, sizeBytes: 11 }])

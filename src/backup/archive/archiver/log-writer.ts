@@ -56,6 +56,8 @@ interface OpenLog {
   readonly writer: ArchiveWriter
   readonly sinceMs: number
   sizeBytes: number
+  /** The log has had its last append. */
+  isOver: boolean
 }
 
 export class LogWriter {
@@ -128,6 +130,7 @@ export class LogWriter {
     await this.#running
     await this.#log?.writer.close()
     this.#log = undefined
+    await this.#options.store.idle?.()
   }
 
   #startRecord({ cluster, after }: WatchStart): Uint8Array {
@@ -163,8 +166,10 @@ export class LogWriter {
       const batch = this.#nextBatch()
       const bytes = concatBytes(batch.map((record) => record.bytes))
       const last = batch.at(-1)!
-      if (last.complete > this.#written && batch[0]!.start === undefined) await this.#renewLog()
-      const isWritten = await this.#append(bytes, batch[0]!.start)
+      const { start } = batch[0]!
+      const hasEvents = last.complete > this.#written && start === undefined
+      const fillsLog = hasEvents && last.isWhole && bytes.length >= store.logBytesMax
+      const isWritten = (await this.#maybeRenewLog(hasEvents, start)) && (await this.#append(bytes, start, fillsLog))
       this.#pendingBytes -= bytes.length
       this.#wake()
       if (!isWritten) {
@@ -192,13 +197,14 @@ export class LogWriter {
   }
 
   /** Retries until the bytes are durable. Returns false if the archiver stops before that. */
-  async #append(bytes: Uint8Array, start: WatchStart | undefined): Promise<boolean> {
+  async #append(bytes: Uint8Array, start: WatchStart | undefined, endsLog = false): Promise<boolean> {
     const { clock, logger, metrics, store, signal } = this.#options
     for (;;) {
       const isLast = signal.aborted
       try {
         const log = await this.#logFor(start)
-        await log.writer.append(bytes)
+        await log.writer.append(bytes, endsLog)
+        log.isOver = endsLog
         log.sizeBytes += bytes.length
         this.#storedTimeline = log.start.timeline
         if (this.#complainedMs > -Infinity) logger.info('backup: writing again', { place: store.location })
@@ -234,21 +240,23 @@ export class LogWriter {
     const { store, clock, writer } = this.#options
     const sinceMs = clock.wallMs()
     const file = await store.create(logName(start.after, sinceMs, start.timeline, writer))
-    this.#log = { start, writer: file, sinceMs, sizeBytes: 0 }
+    this.#log = { start, writer: file, sinceMs, sizeBytes: 0, isOver: false }
     return this.#log
   }
 
   /**
    * Starts a new log when the current one is large or old enough. This happens before events are written, not after, so
-   * that no log holds events much younger than the time in its name, by which readers look for them.
+   * that no log holds events much younger than the time in its name, by which readers look for them. Returns false
+   * if the archiver stops before the new log is durable.
    */
-  async #renewLog(): Promise<void> {
+  async #maybeRenewLog(hasEvents: boolean, next: WatchStart | undefined): Promise<boolean> {
     const { store, clock } = this.#options
     const log = this.#log
-    if (log === undefined || !this.#isWhole) return
+    if (log === undefined || !this.#isWhole || !(hasEvents || log.isOver)) return true
+    if (next !== undefined && next.timeline !== log.start.timeline) return true
     const ageMs = clock.wallMs() - log.sinceMs
     // A negative age means that the clock was set back, and the name would be from the future.
-    if (log.sizeBytes < store.logBytesMax && ageMs >= 0 && ageMs < store.logAgeMaxMs) return
+    if (log.sizeBytes < store.logBytesMax && ageMs >= 0 && ageMs < store.logAgeMaxMs) return true
     const start = { ...log.start, after: this.#written }
     const first = [this.#startRecord(start)]
     if (this.#leases !== undefined) {
@@ -256,6 +264,6 @@ export class LogWriter {
     }
     await log.writer.close()
     this.#log = undefined
-    await this.#append(concatBytes(first), start)
+    return this.#append(concatBytes(first), start)
   }
 }

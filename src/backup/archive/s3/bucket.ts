@@ -171,8 +171,8 @@ export class S3Bucket {
         from = { KeyMarker: NextKeyMarker, UploadIdMarker: NextUploadIdMarker }
       }
     } catch (error) {
-      // Not every store implements this, and not every user is allowed to do it.
-      if (hasStatus(error, 400, 403, 405, 501)) return []
+      // Not every store implements this, and not every user is allowed to do it. rclone says 404 for no uploads.
+      if (hasStatus(error, 400, 403, 404, 405, 501)) return []
       throw plainError(this.url, 'list uploads', error)
     }
   }

@@ -1,13 +1,16 @@
-// Archive in a bucket. Objects cannot be appended to, so each append stores the whole log again, and logs are short.
+// Archive in a bucket. Objects cannot be appended to, so logs are written in parts (log.ts), and are short.
 
-import { concatBytes, EMPTY_BYTES, writeBatched } from '../../../base/index.js'
-import { type FileHandle, type FileSystem, isDiskFull } from '../../../env/index.js'
+import { concatBytes, writeBatched } from '../../../base/index.js'
+import { type FileHandle, type FileSystem, type Logger, isDiskFull, silentLogger } from '../../../env/index.js'
 import { type ByteSource, fileSource, memorySource } from '../../../storage/index.js'
+import { JoinedFiles } from '../joined-files.js'
 import { isArchiveName } from '../names.js'
 import type { ArchiveFile, ArchiveReader, ArchiveStore, ArchiveWriter } from '../store.js'
 import type { S3Bucket } from './bucket.js'
+import { hasStatus } from './errors.js'
+import { BucketLog, Sweeper } from './log.js'
 
-/** Size and age at which the next log starts. Each append uploads the whole log, which is in memory twice. */
+/** Size and age at which the next log starts. A log is in memory until then. */
 const LOG_BYTES_MAX = 1024 * 1024
 const LOG_AGE_MAX_MS = 300_000
 /** Log age limit of directories, whose archives may have been copied into the bucket. */
@@ -28,6 +31,7 @@ export interface S3Options {
   /** Id of this process. */
   readonly id: string
   readonly isWriter: boolean
+  readonly logger?: Logger | undefined
   /** Larger files are read through a temporary file. */
   readonly memoryBytesMax?: number
 }
@@ -42,24 +46,38 @@ export class S3Store implements ArchiveStore {
   readonly #fs: FileSystem
   readonly #temporary: string
   readonly #memoryBytesMax: number
+  readonly #joined: JoinedFiles
+  readonly #sweeper: Sweeper
+  /** Name of the newest log, which may exist only in parts. */
+  #created = ''
   #files = 0
 
-  constructor({ bucket, fs, temporaryDirectory, id, isWriter, memoryBytesMax = MEMORY_BYTES_MAX }: S3Options) {
+  constructor(options: S3Options) {
+    const { bucket, fs, temporaryDirectory, id, isWriter } = options
+    const { logger = silentLogger, memoryBytesMax = MEMORY_BYTES_MAX } = options
     this.#bucket = bucket
     this.#fs = fs
     this.#temporary = `${temporaryDirectory}/quorate-backup-${id}`
     this.location = bucket.url
     this.#memoryBytesMax = memoryBytesMax
     this.logAgeMaxMs = isWriter ? LOG_AGE_MAX_MS : ANY_LOG_AGE_MAX_MS
+    this.#sweeper = new Sweeper(bucket, (error) => logger.warn('backup: cannot tidy up', { place: bucket.url, error }))
+    this.#joined = new JoinedFiles({
+      location: bucket.url,
+      list: async () => (await bucket.list()).filter(({ name }) => isArchiveName(name)),
+      open: (name, bytesMax) => this.#open(name, bytesMax),
+      remove: (name) => bucket.remove(name),
+      isMissing: (error) => hasStatus((error as Error).cause ?? error, 404),
+    })
   }
 
-  /** Prepares the bucket for writing: aborts unfinished uploads of archivers that no longer run. */
+  /** Aborts unfinished uploads of archivers that no longer run. Never rejects. */
   prepare(nowMs: number): Promise<void> {
-    return this.#bucket.endUploads(nowMs - UPLOAD_MAX_MS, isArchiveName)
+    return this.#bucket.endUploads(nowMs - UPLOAD_MAX_MS, isArchiveName).catch(this.#sweeper.onFailure)
   }
 
-  async list(): Promise<ArchiveFile[]> {
-    return (await this.#bucket.list()).filter(({ name }) => isArchiveName(name))
+  list(): Promise<ArchiveFile[]> {
+    return this.#joined.list()
   }
 
   /**
@@ -74,7 +92,11 @@ export class S3Store implements ArchiveStore {
     return (await this.#bucket.listUploads()).map((name) => `${name} (unfinished upload)`)
   }
 
-  async open(name: string, bytesMax = Infinity): Promise<ArchiveReader> {
+  open(name: string, bytesMax?: number): Promise<ArchiveReader> {
+    return this.#joined.open(name, bytesMax)
+  }
+
+  async #open(name: string, bytesMax = Infinity): Promise<ArchiveReader> {
     const path = `${this.location}/${name}`
     const blocks: Uint8Array[] = []
     let sizeBytes = 0
@@ -103,18 +125,10 @@ export class S3Store implements ArchiveStore {
   }
 
   async create(name: string): Promise<ArchiveWriter> {
-    if (await this.#bucket.has(name)) throw new Error(`${this.location}/${name}: exists already`)
-    let stored: Uint8Array = EMPTY_BYTES
-    return {
-      append: async (bytes) => {
-        const content = concatBytes([stored, bytes])
-        await this.#bucket.put(name, content)
-        stored = content
-      },
-      close: async () => {
-        stored = EMPTY_BYTES
-      },
-    }
+    if (name === this.#created || (await this.#bucket.has(name)))
+      throw new Error(`${this.location}/${name}: exists already`)
+    this.#created = name
+    return new BucketLog(this.#bucket, name, this.#sweeper)
   }
 
   async save(
@@ -135,7 +149,11 @@ export class S3Store implements ArchiveStore {
   }
 
   remove(name: string): Promise<void> {
-    return this.#bucket.remove(name)
+    return this.#joined.remove(name)
+  }
+
+  idle(): Promise<void> {
+    return this.#sweeper.idle()
   }
 
   close(): void {

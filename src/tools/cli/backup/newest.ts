@@ -77,7 +77,7 @@ export const newestStates: Archives = {
     withStore(from, async (store) => {
       try {
         const file = await store.create(ORDER + id)
-        await file.append(Buffer.from(`${id}\n`)).finally(() => file.close())
+        await file.append(Buffer.from(`${id}\n`), true).finally(() => file.close())
       } catch (error) {
         // Each initial member tries, and the first one succeeds.
         if (!(await hasOrder(store, id))) throw error

@@ -5,6 +5,7 @@ import { access, constants } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { type ArchiveStore, DirectoryStore, SealedStore } from '../../../backup/archive/index.js'
 import type { S3Store } from '../../../backup/archive/s3/index.js'
+import type { Logger } from '../../../env/index.js'
 import { nodeFileSystem, systemClock } from '../../../host/index.js'
 import { keysOf } from '../common/encryption-keys.js'
 import { fileError, isDirectory } from '../common/file-error.js'
@@ -19,22 +20,22 @@ export const TO_FLAG: Flag = textFlag('to', '', HELP)
 const S3 = 's3://'
 
 /** Opens the archive for writing. Creates a missing directory, but not a missing bucket. */
-export const openTarget = async (flags: FlagValues, writer: string): Promise<SealedStore> => {
+export const openTarget = async (flags: FlagValues, writer: string, logger: Logger): Promise<SealedStore> => {
   const keys = await keysOf(flags)
-  return new SealedStore(await prepareTarget(flags, writer), keys)
+  return new SealedStore(await prepareTarget(flags, writer, logger), keys)
 }
 
-const prepareTarget = async (flags: FlagValues, writer: string): Promise<ArchiveStore> => {
+const prepareTarget = async (flags: FlagValues, writer: string, logger: Logger): Promise<ArchiveStore> => {
   const path = pathOf(flags, TO_FLAG.name)
   if (path.startsWith(S3)) {
-    const store = await openS3(TO_FLAG.name, path, writer)
+    const store = await openS3(TO_FLAG.name, path, writer, logger)
     await store.prepare(systemClock.wallMs())
     return store
   }
   await checkDirectory(TO_FLAG.name, path)
   const store = new DirectoryStore({ fs: nodeFileSystem(), path, writer })
   try {
-    await store.prepare()
+    await store.prepare(logger)
   } catch (error) {
     throw fileError(error, path)
   }
@@ -68,7 +69,7 @@ const pathOf = (flags: FlagValues, name: string): string => {
 
 export const withoutSlash = (path: string): string => (path.length > 1 && path !== S3 ? path.replace(/\/+$/, '') : path)
 
-const openS3 = async (flag: string, url: string, writer: string | undefined): Promise<S3Store> => {
+const openS3 = async (flag: string, url: string, writer: string | undefined, logger?: Logger): Promise<S3Store> => {
   const [bucket = '', ...prefix] = url.slice(S3.length).split('/')
   if (!/^[\w.-]+$/.test(bucket) || prefix.includes('')) {
     throw badArguments(`--${flag}: ${url} is not of the form s3://bucket/prefix`)
@@ -93,6 +94,7 @@ const openS3 = async (flag: string, url: string, writer: string | undefined): Pr
     temporaryDirectory: await temporaryDirectory(),
     id: writer ?? randomBytes(4).toString('hex'),
     isWriter: writer !== undefined,
+    logger,
   })
 }
 

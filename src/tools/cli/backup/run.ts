@@ -53,7 +53,7 @@ export const run: Subcommand = {
     const endpoints = { watch: open(), fulls: open() }
     const metrics = new MetricsRegistry(new Map())
     const writer = randomId()
-    const store = await openTarget(flags, writer)
+    const store = await openTarget(flags, writer, logger)
     const keyFile = flags.text(KEYS_FLAG.name)
     const archiver = new Archiver({
       store,

@@ -1,0 +1,100 @@
+// Writes a log to a bucket, whose objects cannot be appended to.
+//
+// A store may carry out a request after its error, or twice, as when a load balancer has sent it to a second server.
+// The client cannot always know, and many stores ignore conditions. Two rules make the order of requests irrelevant:
+//
+//   1. A name only ever gets one content. Each append is a part of its own, and the log's name gets the finished log.
+//   2. A part is removed only after a longer file with its bytes is stored, and its name is not used again.
+//
+// So a late request can at most bring back a part, which is removed with its log.
+
+import { concatBytes, invariant } from '../../../base/index.js'
+import { PARTS_AT_ONCE } from '../joined-files.js'
+import { partName } from '../names.js'
+import type { ArchiveWriter } from '../store.js'
+import type { S3Bucket } from './bucket.js'
+
+/** Most parts that a reader has to fetch. The next one starts at the first byte again, and replaces them. */
+const PARTS_MAX = 64
+/** Parts that wait for their removal. Further ones stay as long as their log. */
+const QUEUED_MAX = 4096
+
+export class BucketLog implements ArchiveWriter {
+  readonly #bucket: S3Bucket
+  readonly #name: string
+  readonly #sweeper: Sweeper
+  #parts: { readonly name: string; readonly bytes: Uint8Array }[] = []
+  #sizeBytes = 0
+  #isOver = false
+
+  constructor(bucket: S3Bucket, name: string, sweeper: Sweeper) {
+    this.#bucket = bucket
+    this.#name = name
+    this.#sweeper = sweeper
+  }
+
+  async append(bytes: Uint8Array, isLast = false): Promise<void> {
+    invariant(isLast || !this.#isOver, 'nothing follows the last append')
+    const end = this.#sizeBytes + bytes.length
+    if (isLast) {
+      this.#isOver = true
+      await this.#replaceParts(this.#name, [bytes])
+    } else if (this.#parts.length < PARTS_MAX) {
+      const name = partName(this.#name, this.#sizeBytes, end)
+      await this.#bucket.put(name, bytes)
+      this.#parts.push({ name, bytes })
+    } else {
+      const name = partName(this.#name, 0, end)
+      this.#parts = [{ name, bytes: await this.#replaceParts(name, [bytes]) }]
+    }
+    this.#sizeBytes = end
+  }
+
+  /** A log that cannot be finished keeps its parts, as after a crash. */
+  async close(): Promise<void> {
+    // A last append that has failed may still arrive under the log's name.
+    if (this.#isOver || this.#parts.length === 0) return
+    this.#isOver = true
+    await this.#replaceParts(this.#name, []).catch(this.#sweeper.onFailure)
+  }
+
+  async #replaceParts(name: string, more: readonly Uint8Array[]): Promise<Uint8Array> {
+    const content = concatBytes([...this.#parts.map(({ bytes }) => bytes), ...more])
+    await this.#bucket.put(name, content)
+    this.#sweeper.add(this.#parts.splice(0).map((part) => part.name))
+    return content
+  }
+}
+
+/** Removes replaced parts beside the appends, which never wait for it. */
+export class Sweeper {
+  readonly onFailure: (error: unknown) => void
+  readonly #bucket: S3Bucket
+  readonly #queue: string[] = []
+  #running: Promise<void> | undefined
+
+  constructor(bucket: S3Bucket, onFailure: (error: unknown) => void) {
+    this.#bucket = bucket
+    this.onFailure = onFailure
+  }
+
+  add(names: readonly string[]): void {
+    if (names.length === 0 || this.#queue.length >= QUEUED_MAX) return
+    this.#queue.push(...names)
+    this.#running ??= this.#run()
+  }
+
+  async idle(): Promise<void> {
+    await this.#running
+  }
+
+  async #run(): Promise<void> {
+    let failure: unknown
+    while (this.#queue.length > 0) {
+      const names = this.#queue.splice(-PARTS_AT_ONCE)
+      await Promise.all(names.map((name) => this.#bucket.remove(name).catch((error: unknown) => (failure = error))))
+    }
+    this.#running = undefined
+    if (failure !== undefined) this.onFailure(failure)
+  }
+}
