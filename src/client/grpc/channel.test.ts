@@ -1,7 +1,9 @@
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { once } from 'node:events'
+import { type ServerHttp2Stream, createServer as createHttp2Server } from 'node:http2'
 import { type AddressInfo, type Socket, createServer } from 'node:net'
 import t, { type Test } from 'tap'
+import { textCodec } from '#support/net.js'
 import { parseEndpoint } from '../../base/index.js'
 import { GrpcChannel } from './channel.js'
 
@@ -41,3 +43,32 @@ t.test('stays closed when it is asked for a connection', { timeout: 60_000 }, as
   t.equal(channel.connect(), false)
   t.equal(await channel.waitForDial(100), 'closed')
 })
+
+for (const kind of ['unary', 'server_stream'] as const) {
+  t.test(`a replaced connection pings until its ${kind} call has ended, and then closes`, async (t) => {
+    const server = createHttp2Server()
+    await once(server.listen(0, '127.0.0.1'), 'listening')
+    t.teardown(() => void server.close())
+    const endpoint = parseEndpoint(`http://127.0.0.1:${(server.address() as AddressInfo).port}`)
+    const settings = { 'grpc.keepalive_time_ms': 5 }
+    const channel = new GrpcChannel({ clock: { wallMs: Date.now }, endpoint, isDirect: true, settings })
+    t.teardown(() => channel.close())
+    const method = { name: 'Wait', request: textCodec, response: textCodec }
+    const call =
+      kind === 'unary'
+        ? channel.unary('test', { ...method, kind }, '', {})
+        : channel
+            .open('test', { ...method, kind }, '', {}, '')
+            .responses[Symbol.asyncIterator]()
+            .next()
+    const outcome = call.catch(({ code }: { code: number }) => code)
+    const [stream] = (await once(server, 'stream')) as [ServerHttp2Stream]
+    const session = stream.on('error', () => undefined).resume().session!
+    const closed = new Promise((resolve) => session.once('close', resolve))
+    t.ok(channel.redial())
+    for (let i = 0; i < 3; i++) await Promise.race([once(session, 'ping'), outcome])
+    if (!stream.destroyed) stream.respond({ 'grpc-status': '5' }, { endStream: true })
+    t.equal(await outcome, 5)
+    await closed
+  })
+}

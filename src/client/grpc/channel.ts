@@ -86,6 +86,8 @@ export class GrpcChannel {
   #socket: Socket | undefined
   /** Sockets that `redial` has left. They are closed when no call waits. */
   readonly #retired = new Set<Socket>()
+  /** Number of open calls of each client that could not continue on another connection. */
+  readonly #pinned = new WeakMap<Client, number>()
   readonly #clock: Pick<Clock, 'wallMs'>
   /** Number of open calls that keep the process alive. */
   #foreground = 0
@@ -149,14 +151,21 @@ export class GrpcChannel {
     if (socket === undefined || !this.connect()) return false
     this.#retired.add(socket.once('close', () => this.#retired.delete(socket)))
     this.#client = this.#newClient()
-    silent.close()
+    this.#pin(silent, 0)
     this.#closeRetired()
     return true
   }
 
-  /** Closes the newest connection at once. */
-  cut(): void {
-    this.#socket?.destroy()
+  /** Connections on which calls may be open. */
+  get sockets(): Socket[] {
+    return [...this.#retired].concat(this.#socket ?? [])
+  }
+
+  /** Closes a replaced client after its last call. A closed one cannot ping, and grpc-js then fails its calls. */
+  #pin(client: Client, change: number): void {
+    const calls = (this.#pinned.get(client) ?? 0) + change
+    this.#pinned.set(client, calls)
+    if (calls === 0 && client !== this.#client) client.close()
   }
 
   #closeRetired(): void {
@@ -229,16 +238,17 @@ export class GrpcChannel {
       // A call that was canceled during the login has sent nothing.
       signal?.throwIfAborted()
       const [bytes, metadata] = [encode(method.request, request), metadataOf(call, token)]
-      const sent = this.#client
-        .getChannel()
-        .createCall(`/${service}/${method.name}`, this.#deadline(call), null, null, null)
+      const client = this.#client
+      const sent = client.getChannel().createCall(`/${service}/${method.name}`, this.#deadline(call), null, null, null)
       const cancel = (): void => sent.cancelWithStatus(status.CANCELLED, 'Cancelled on client')
       let received: Buffer | undefined
       this.#hold(1)
+      this.#pin(client, 1)
       sent.start(metadata, {
         onReceiveMetadata: () => undefined,
         onReceiveMessage: (message: Buffer) => void (received = message),
         onReceiveStatus: ({ code, details, metadata: trailers }) => {
+          this.#pin(client, -1)
           this.#hold(-1)
           signal?.removeEventListener('abort', cancel)
           if (code !== status.OK) return reject(failureOf(code, details, trailers))
@@ -278,6 +288,11 @@ export class GrpcChannel {
     // Keep the request side open, since etcd's proxy ends a watch when it closes.
     duplex?.write(request)
     const responses = duplex ?? this.#client.makeServerStreamRequest(path, encoder, decoder, request, metadata, options)
+    if (duplex === undefined) {
+      const client = this.#client
+      this.#pin(client, 1)
+      responses.once('status', () => this.#pin(client, -1))
+    }
     this.#count(responses, call)
     const { onBytes } = call
     if (onBytes !== undefined) responses.once('metadata', () => onChunk(responses, onBytes))

@@ -3,32 +3,37 @@
 
 import type { Clock, Timer } from '../../env/index.js'
 
-export interface GuardedConnection {
-  /** Number of bytes so far. */
-  readonly received: number
+interface GuardedSocket {
+  readonly bytesRead: number
   /** Closes the connection, and so fails its calls. */
-  cut(): void
+  destroy(): void
 }
+
+export interface GuardedChannel {
+  readonly sockets: readonly GuardedSocket[]
+}
+
+type Silences = ReadonlyMap<GuardedSocket, readonly [bytesRead: number, silentMs: number]>
 
 const CHECK_MS = 500
 
 export class SilenceGuard {
-  readonly #connection: GuardedConnection
+  readonly #channel: GuardedChannel
   readonly #clock: Pick<Clock, 'after'>
   readonly #limitMs: number
   #calls = 0
   #timer: Timer | undefined
 
   /** `limitMs` must be longer than the interval of the pings. */
-  constructor(connection: GuardedConnection, clock: Pick<Clock, 'after'>, limitMs: number) {
-    this.#connection = connection
+  constructor(channel: GuardedChannel, clock: Pick<Clock, 'after'>, limitMs: number) {
+    this.#channel = channel
     this.#clock = clock
     this.#limitMs = limitMs
   }
 
   /** Called when a call begins; pings are sent only while there are some. */
   enter(): void {
-    if (this.#calls++ === 0) this.#checkLater(this.#connection.received, 0)
+    if (this.#calls++ === 0) this.#check()
   }
 
   leave(): void {
@@ -41,12 +46,15 @@ export class SilenceGuard {
   }
 
   /** Counts checks instead of time, so that a stall of this process is no silence. */
-  #checkLater(before: number, silentMs: number): void {
-    this.#timer = this.#clock.after(CHECK_MS, () => {
-      const { received } = this.#connection
-      const totalMs = received === before ? silentMs + CHECK_MS : 0
-      if (totalMs >= this.#limitMs) this.#connection.cut()
-      this.#checkLater(received, totalMs >= this.#limitMs ? 0 : totalMs)
-    })
+  #check(before?: Silences): void {
+    const silences: Silences = new Map(
+      this.#channel.sockets.map((socket) => {
+        const [bytesRead, earlierMs = 0] = before?.get(socket) ?? []
+        const silentMs = socket.bytesRead === bytesRead ? earlierMs + CHECK_MS : 0
+        if (silentMs >= this.#limitMs) socket.destroy()
+        return [socket, [socket.bytesRead, silentMs]]
+      }),
+    )
+    this.#timer = this.#clock.after(CHECK_MS, () => this.#check(silences))
   }
 }

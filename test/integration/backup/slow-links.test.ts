@@ -42,6 +42,28 @@ t.test("a command's connection lasts while bytes arrive, and ends after the keep
   t.equal(outcome, 'UNAVAILABLE')
 })
 
+t.test('a replaced connection ends after its own silence, while the new one carries bytes', async (t) => {
+  const served = await serve()
+  const clock = new HandClock({ turns: 'process' })
+  const clientClock = { wallMs: Date.now, monotonicMs: () => clock.monotonicMs(), after: clock.after.bind(clock) }
+  const endpoint = `127.0.0.1:${served.tcpPort}`
+  // No real ping falls into the test.
+  const client = new GrpcLink({ clock: clientClock, endpoint, keepaliveTimeMs: 100_000, keepaliveTimeoutMs: 6000 })
+  t.teardown(() => served.close())
+  t.teardown(() => client.close())
+  const call = async (name: string): Promise<string> => {
+    await client.dial(FAR_MS, true)
+    const method = { name, kind: 'unary', request: textCodec, response: textCodec } as const
+    return client.unary({ name: 'test.Echo' }, method, 'x', { headers: {} })
+  }
+  let [outcome, seconds]: [unknown, number] = [undefined, 0]
+  call('Hang').catch(({ code }: EtcdError) => (outcome = code))
+  await call('Say')
+  client.redial()
+  for (; outcome === undefined && seconds < 200; seconds++, clock.tick(500), clock.tick(500)) await call('Say')
+  t.same([outcome, seconds >= 106], ['UNAVAILABLE', true])
+})
+
 t.test('the archiver stays with a member while the bytes of its watch arrive', async (t) => {
   const clock = new HandClock()
   const link = { isFlowing: true, delaysCalls: false, revision: 1 }
