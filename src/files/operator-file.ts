@@ -1,7 +1,7 @@
 // Reads the files that an operator supplies: configuration, certificates, keys, passwords and limits. `fileText` of
 // base/ decodes them. test/architecture/readers.test.ts keeps other readers out.
 
-import { type Stats, closeSync, openSync, readSync, statSync } from 'node:fs'
+import { type Stats, closeSync, fstatSync, openSync, readSync, statSync } from 'node:fs'
 import { open, stat } from 'node:fs/promises'
 
 /** Limit for files without one of their own. The bundle of all public CAs has a twentieth of it. */
@@ -19,17 +19,16 @@ const drained = new Map<string, Buffer>()
  */
 export async function readOperatorFile(path: string, bytesMax = FILE_BYTES_MAX): Promise<Buffer> {
   try {
-    const found = await stat(path)
-    const known = drained.get(pipeKey(path, found))
+    const known = drained.get(pipeKey(path, await stat(path)))
     if (known) return known
-    const [buffer, file] = [bufferFor(found, bytesMax), await open(path)]
-    let size = 0
+    const file = await open(path)
     try {
-      for (let count = 1; count > 0; size += count) count = (await file.read(buffer.subarray(size))).bytesRead
+      const content = new Content(await file.stat(), bytesMax)
+      for (let count = 1; count > 0; content.add(count)) count = (await file.read(content.room)).bytesRead
+      return content.end(path)
     } finally {
       await file.close()
     }
-    return kept(path, found, buffer.subarray(0, checked(size, bytesMax)))
   } catch (error) {
     throw inGoWords(error, path)
   }
@@ -38,17 +37,16 @@ export async function readOperatorFile(path: string, bytesMax = FILE_BYTES_MAX):
 /** Like `readOperatorFile`, and blocks meanwhile. */
 export function readOperatorFileNow(path: string, bytesMax = FILE_BYTES_MAX): Buffer {
   try {
-    const found = statSync(path)
-    const known = drained.get(pipeKey(path, found))
+    const known = drained.get(pipeKey(path, statSync(path)))
     if (known) return known
-    const [buffer, fd] = [bufferFor(found, bytesMax), openSync(path, 'r')]
-    let size = 0
+    const fd = openSync(path, 'r')
     try {
-      for (let count = 1; count > 0; size += count) count = readSync(fd, buffer.subarray(size))
+      const content = new Content(fstatSync(fd), bytesMax)
+      for (let count = 1; count > 0; content.add(count)) count = readSync(fd, content.room)
+      return content.end(path)
     } finally {
       closeSync(fd)
     }
-    return kept(path, found, buffer.subarray(0, checked(size, bytesMax)))
   } catch (error) {
     throw inGoWords(error, path)
   }
@@ -69,19 +67,40 @@ export function fileStamp(path: string): string {
 
 const pipeKey = (path: string, found: Stats): string => (found.isFile() ? '' : `${found.ino} ${path}`)
 
-/** Pipes and devices have no size. One more byte shows that they exceed the limit. */
-const bufferFor = (found: Stats, bytesMax: number): Buffer =>
-  Buffer.allocUnsafe(checked((found.isFile() && found.size) || bytesMax, bytesMax) + 1)
+/** Collects an open file up to its end. Its size is only a guess: pipes and devices have none, and a file may grow. */
+class Content {
+  readonly #found: Stats
+  readonly #bytesMax: number
+  #buffer: Buffer
+  #sizeBytes = 0
+
+  /** `found` must come from the descriptor, since a rename may give the path to another file. */
+  constructor(found: Stats, bytesMax: number) {
+    this.#found = found
+    this.#bytesMax = bytesMax
+    this.#buffer = Buffer.allocUnsafe(checked((found.isFile() && found.size) || bytesMax, bytesMax) + 1)
+  }
+
+  /** Target of the next read; never empty. */
+  get room(): Buffer {
+    return this.#buffer.subarray(this.#sizeBytes)
+  }
+
+  add(count: number): void {
+    this.#sizeBytes = checked(this.#sizeBytes + count, this.#bytesMax)
+    if (this.room.length === 0) this.#buffer = Buffer.concat([this.#buffer], this.#bytesMax + 1)
+  }
+
+  end(path: string): Buffer {
+    const bytes = Buffer.from(this.#buffer.subarray(0, this.#sizeBytes))
+    if (!this.#found.isFile()) drained.set(pipeKey(path, this.#found), bytes)
+    return bytes
+  }
+}
 
 function checked(sizeBytes: number, bytesMax: number): number {
   if (sizeBytes <= bytesMax) return sizeBytes
   throw Object.assign(new Error(`the file is larger than ${bytesMax} bytes`), { code: 'EFBIG' })
-}
-
-function kept(path: string, found: Stats, read: Buffer): Buffer {
-  const bytes = Buffer.from(read)
-  if (!found.isFile()) drained.set(pipeKey(path, found), bytes)
-  return bytes
 }
 
 /** Node.js writes `ENOENT: no such file or directory, stat '/a'`. */
