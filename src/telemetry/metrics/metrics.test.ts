@@ -4,7 +4,7 @@ import { Code, type LoopDelay, type MethodInfo, exponentialBuckets } from '../..
 import { GrpcMetrics, STANDARD_METHODS } from './grpc-metrics.js'
 import { MetricsRegistry } from './metrics-registry.js'
 import { memoryUsage } from 'node:process'
-import { addProcessMetrics, addThreadMetrics } from './process-metrics.js'
+import { addProcessMetrics, addThreadMetrics, virtualBytes } from './process-metrics.js'
 import { addServerFacts } from './server-facts.js'
 import { STANDARD_METRICS } from './standard-metrics.js'
 import { lacks } from '#support/host/platform.js'
@@ -369,4 +369,12 @@ t.test('the busy time of the thread is split by priority, and never falls', asyn
   t.ok(request! > 0 && request! <= process.uptime())
   Object.assign(spentMs, { large: 3e9, background: 2e9 })
   t.same(read(), [2e6, 3e6, request])
+})
+
+t.test('the address space is right with pages of 64 KiB', async (t) => {
+  const files: Record<string, string> = { statm: '10 5 1', status: 'VmPeak:\t    704 kB\nVmSize:\t    640 kB\n' }
+  t.equal(
+    virtualBytes((name) => files[name]!),
+    10 * 65_536,
+  )
 })

@@ -29,7 +29,7 @@ export const addProcessMetrics = (
   const startSeconds = Date.now() / 1000 - process.uptime()
   registry.counterFrom('process_cpu_seconds_total', 'CPU time of the process in seconds.', () => cpuSeconds())
   registry.gaugeFrom('process_resident_memory_bytes', 'Memory of the process.', () => memoryUsage().rss)
-  registry.gaugeFrom('process_virtual_memory_bytes', 'Address space of the process.', virtualBytes)
+  registry.gaugeFrom('process_virtual_memory_bytes', 'Address space of the process.', () => virtualBytes())
   registry.gaugeFrom('process_virtual_memory_max_bytes', 'Most address space the process may have.', virtualBytesMax)
   const network = (name: string, help: string, field: string): void =>
     registry.counterFrom(`process_network_${name}_bytes_total`, help, () => networkBytes(field))
@@ -116,10 +116,9 @@ const cpuSeconds = (): number => {
   return (user + system) / 1e6
 }
 
-/** Unit of the kernel's memory counts; 4 KiB on all supported systems. */
-const PAGE_BYTES = 4096
-
-const virtualBytes = (): number => Number(procFile('statm').split(' ')[0]) * PAGE_BYTES
+/** `statm` has the same number in pages, whose size differs between kernels for arm64. */
+export const virtualBytes = (read = procFile): number =>
+  Number(/^VmSize:\s+(\d+) kB/m.exec(read('status'))?.[1] ?? 0) * 1024
 
 /** The kernel's value for no limit. */
 const UNLIMITED = 2 ** 64
