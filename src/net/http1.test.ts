@@ -1,3 +1,4 @@
+import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
 import { type Socket, connect, createServer } from 'node:net'
 import { join } from 'node:path'
@@ -14,7 +15,7 @@ const CASES = readFileSync(join(import.meta.dirname, '../../src/net/testdata/go-
   .map((line) => JSON.parse(line) as [sent: string, responses: string[]])
 
 /** Responds with `METHOD URL host body|` when the whole request is there. */
-async function serve(t: Test, clock = realClock): Promise<number> {
+async function serve(t: Test, clock = realClock, sockets = new Set<Socket>()): Promise<number> {
   const http = new HttpServer({
     clock,
     headerTimeoutMs: FAR_MS,
@@ -30,7 +31,6 @@ async function serve(t: Test, clock = realClock): Promise<number> {
       })
     },
   })
-  const sockets = new Set<Socket>()
   const server = createServer({ allowHalfOpen: true }, (socket) => {
     sockets.add(socket)
     socket.on('error', () => undefined) // as the listener does
@@ -123,6 +123,20 @@ t.test('a head that never ends is given up after the header timeout, on a used c
   const last = heard(/408 Request Timeout$/)
   clock.tick(FAR_MS)
   await last
+})
+
+t.test('an idle connection stays', async (t) => {
+  const [clock, accepted] = [new HandClock({ turns: 'process' }), new Set<Socket>()]
+  const socket = connect(await serve(t, clock, accepted), '127.0.0.1')
+  t.teardown(() => socket.destroy())
+  for (let i = 0; i < 2; i++) {
+    socket.write('GET /a HTTP/1.1\nHost: h\n\n')
+    const response = String(await once(socket, 'data'))
+    t.match(response, /^HTTP\/1.1 200 /)
+    t.notMatch(response, /timeout=/)
+    t.notOk([...accepted][0]!.timeout, 'Node.js has set no timer')
+    clock.tick(2 * FAR_MS)
+  }
 })
 
 t.test('a head has a bound', async (t) => {

@@ -131,7 +131,8 @@ const openServer = ({ listener, headerTimeoutMs }: HttpServerOptions): Server =>
       // Line ends may have grown on the way.
       maxHeaderSize: 2 * HEADER_BYTES_MAX,
       headersTimeout: headerTimeoutMs,
-      keepAliveTimeout: headerTimeoutMs,
+      // As in etcd, an idle connection stays. TCP's probes find those whose other end is gone.
+      keepAliveTimeout: 0,
       connectionsCheckingInterval: Math.min(headerTimeoutMs, 30_000),
       // Bodies may take any time (a watch over JSON stays open).
       requestTimeout: 0,
