@@ -155,7 +155,7 @@ export async function seenBefore(
   if (seen === undefined) return undefined
   return (
     `this member has already been bootstrapped: it has seen cluster ${seen} running, and has no data. Add it to that ` +
-    `cluster again; to start an empty one, delete ${dataDir} or choose another --initial-cluster-token`
+    `cluster again; to start an empty one, move ${dataDir} away or choose another --initial-cluster-token`
   )
 }
 

@@ -45,11 +45,11 @@ t.test('creates a CA, the client root, and certificates and settings for each me
   t.has(made.settings('m3'), { ETCD_LISTEN_PEER_URLS: 'https://0.0.0.0:2380' })
 })
 
-t.test('a later run only adds, and its members join the cluster of the others', async (t) => {
+t.test('a later run replaces no key, and its members join the cluster of the others', async (t) => {
   const pki = made.copy()
   rmSync(pki.at('m3'), { recursive: true })
   const changed = await pki.changedBy('create m1=10.0.0.1 m4=10.0.0.4 --client root,app --days 20')
-  t.strictSame(changed, ['app.crt', 'app.key', 'm4', ...filesOf('m4', ...MEMBER_FILES)])
+  t.strictSame(changed, ['app.crt', 'app.key', 'm1/etcd.env', 'm2/etcd.env', 'm4', ...filesOf('m4', ...MEMBER_FILES)])
   t.has(pki.settings('m4'), {
     ETCD_INITIAL_CLUSTER: 'm1=https://10.0.0.1:2380,m2=https://[fd00::2]:2380,m4=https://10.0.0.4:2380',
     ETCD_INITIAL_CLUSTER_STATE: 'join',
@@ -62,6 +62,36 @@ const TOKEN = 'ETCD_INITIAL_CLUSTER_TOKEN'
 const ALL = 'm1=10.0.0.1 m2=fd00::2 m3=m3.example,10.0.0.3'
 const removeMembers = (pki: Pki, ...names: string[]): void =>
   names.forEach((name) => rmSync(pki.at(name), { recursive: true }))
+
+t.test('every list names the current members, and a bootstrap needs only the initial ones', async (t) => {
+  const pki = made.copy()
+  const plans = (...names: string[]): string[] => {
+    const texts = names.map((name) => {
+      const {
+        ETCD_INITIAL_CLUSTER: list,
+        ETCD_INITIAL_CLUSTER_STATE: state,
+        ETCD_QUORATE_EXPECT: count,
+      } = pki.settings(name)
+      return `${list!.replace(/=[^,]*/g, '')} ${count ?? 0} ${state}`
+    })
+    return [...new Set(texts)]
+  }
+  t.match(await pki.must('create a4=10.0.0.4'), 'Copy the files of m1, m2, m3 to')
+  removeMembers(pki, 'm2', 'a4')
+  await pki.must('create m2=fd00::2 a4=10.0.0.4')
+  t.same([plans('m1', 'm2', 'm3'), plans('a4')], [['m1,m2,m3,a4 3 auto'], ['m1,m2,m3,a4 3 join']])
+  removeMembers(pki, 'm3')
+  t.notMatch(await pki.must('create m5=m3.example'), /remove|delete/i)
+  removeMembers(pki, 'm2')
+  t.match(await pki.must('create m6=10.0.0.6'), 'Copy the files of a4, m1, m5 to')
+  t.same(plans('m1', 'a4', 'm5', 'm6'), ['a4,m1,m5,m6 0 join'])
+  // As release 0.5.0 left it.
+  writeFileSync(pki.at('m1/etcd.env'), made.read('m1/etcd.env'))
+  t.same(await pki.changedBy('create m1=10.0.0.1'), ['m1/etcd.env'])
+  t.same(plans('m1'), plans('m6'))
+  await pki.must('create a0=10.0.0.7')
+  t.same(await pki.changedBy('create a0=10.0.0.7'), [])
+})
 
 t.test('a further host changes only certificates, and an earlier command line does not take it away', async (t) => {
   const pki = made.copy()
@@ -127,6 +157,7 @@ t.test('each round of a rotation can be repeated, and other commands work betwee
   await pki.must('rotate 2')
   t.strictSame(await pki.changedBy('rotate 2'), [])
   await pki.must('create m5')
+  const settings = pki.settings('m1')
   await pki.must('renew m1')
   for (const name of ['m1', 'm4', 'm5']) {
     t.equal(signerOf(`${name}/peer`), next, name)
@@ -139,7 +170,7 @@ t.test('each round of a rotation can be repeated, and other commands work betwee
   t.notOk('ca.new' in pki.contents())
   for (const name of ['root.key', 'm1/peer.key', 'm1/server.key']) t.not(pki.read(name), made.read(name), name)
   t.equal(statSync(pki.at('m1/peer.key')).mode & 0o777, 0o644)
-  t.strictSame(pki.settings('m1'), made.settings('m1'))
+  t.strictSame(pki.settings('m1'), settings)
 })
 
 t.test('certificates of an own CA verify, or none is written', { skip: missingOpenssl }, async (t) => {

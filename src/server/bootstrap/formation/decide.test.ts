@@ -121,3 +121,14 @@ t.test('without proof, the flags of most members give the token', async (t) => {
   t.equal(other('a', 'etcd-cluster', 'etcd-cluster', undefined), undefined)
   t.equal(other('a', 'b', 'b', undefined), 'b')
 })
+
+t.test('a member that reaches nobody names its list as a cause', async (t) => {
+  const why = /No listed member responds \(http:..b http:..c\): if they were replaced/
+  const seen = new Map<SlotUrls, ProbeResult>([
+    [SLOTS[2]!, { silent: 'i/o timeout' }],
+    [SLOTS[1]!, { absent: 'refused' }],
+  ])
+  for (const more of [{}, { onlyJoins: true }, { remembers: '1' }])
+    t.match(decide({ ...empty(SLOTS[0]!, ''), ...more }, seen), { kind: 'wait', why })
+  t.notMatch(decided('', '', { absent: 'refused' }), { why: /No listed/ })
+})

@@ -133,8 +133,14 @@ export function decide(own: ProbeResponse, seen: ReadonlyMap<SlotUrls, ProbeResu
   }
   if (stage.kind !== 'empty') return whenAgreed(own, stage.bootstrap, seen)
   const why = whyNoBootstrap(own) ?? whyOthersRefuse(stage.plan, seen)
-  return why === undefined ? whenEmpty(own, stage, seen) : wait(why)
+  const decision = why === undefined ? whenEmpty(own, stage, seen) : wait(why)
+  const isAlone = seen.size > 0 && [...seen.values()].every((result) => !('stage' in result))
+  return decision.kind === 'wait' && isAlone ? wait(`${decision.why}. ${outdatedList([...seen.keys()])}`) : decision
 }
+
+const outdatedList = (slots: readonly SlotUrls[]): string =>
+  `No listed member responds (${[...slots].sort().join(' ')}): if they were replaced, restart this member with the ` +
+  'current ones in --initial-cluster (docs/operating/cluster.md#replace-a-machine)'
 
 /** Returns cause and remedy for a member that waits instead of bootstrapping; undefined if it may bootstrap. */
 export function whyNoBootstrap(
@@ -144,8 +150,8 @@ export function whyNoBootstrap(
   if (remembers !== undefined) {
     return (
       `${who} has seen cluster ${remembers}, and never bootstraps another by itself; start a member that has the data ` +
-      '(docs/operating/lost-majority.md). To start anew, empty or with --quorate-restore-from, stop all members, then delete ' +
-      `their data directories or give them another --initial-cluster-token${onlyJoins === true ? ', in the state auto' : ''}`
+      '(docs/operating/lost-majority.md). To start anew, empty or with --quorate-restore-from, stop all members, then move ' +
+      `their data directories away or give them another --initial-cluster-token${onlyJoins === true ? ', in the state auto' : ''}`
     )
   }
   if (onlyJoins !== true) return undefined

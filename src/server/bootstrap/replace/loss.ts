@@ -36,6 +36,6 @@ const endText = ({ index, term }: LogEnd): string => `index ${index} of term ${t
 export const lossRefusal = (id: MemberId, why: string): Error =>
   new Error(
     `member ${hexId(id)} was removed, but keeps its data, because the cluster may lack acknowledged writes: ${why}. ` +
-      'To continue with this data, stop the members of that cluster and empty their data directories. ' +
+      'To continue with this data, stop the members of that cluster and move their data directories away. ' +
       `To give it up and join them, start this member with --quorate-accept-loss=${hexId(id)}`,
   )

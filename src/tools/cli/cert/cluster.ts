@@ -3,6 +3,9 @@
 // The directory cannot tell whether its cluster has started, so the settings must be right in both cases. The first
 // members bootstrap, which needs the same list in all of them, and a running member ignores its list. So a new address
 // goes into every list, and an initial member that is created again is an initial member again. Any other member joins.
+//
+// A member that has lost its disk finds the cluster by its list, so every list names all members. Later ones come last,
+// and `--quorate-expect` keeps them out of the bootstrap. Once an initial member is replaced, all members only join.
 
 import { randomBytes } from 'node:crypto'
 import { join } from 'node:path'
@@ -16,7 +19,13 @@ import { SETTINGS_FILE, Settings, peerUrlOf, peersText, settingsText, urlVariabl
 
 const TOKEN_FILE = 'cluster.env'
 const TOKEN = 'INITIAL_CLUSTER_TOKEN'
+const LIST = 'INITIAL_CLUSTER'
+const STATE = 'INITIAL_CLUSTER_STATE'
+const EXPECT = 'QUORATE_EXPECT'
 const PEER_URL = 'INITIAL_ADVERTISE_PEER_URLS'
+
+/** Peer URLs by the name of their member. */
+type Peers = ReadonlyMap<string, string>
 
 export class Cluster {
   readonly #path: string
@@ -61,36 +70,63 @@ export class Cluster {
    * @throws CommandFailed if the settings cannot agree
    */
   settle(added: readonly MemberArgument[], isNewCa: boolean): string[] {
+    const known = [...this.#known.values()]
+    const first = known.find((settings) => settings.get(STATE) === 'auto')
+    const initialNames = first?.peers.slice(0, Number(first.get(EXPECT)) || undefined).map(([name]) => name) ?? []
+    const initial = (): Map<string, string> => new Map(first?.peers.filter(([name]) => initialNames.includes(name)))
     if (added.length + this.#moved.length === 0) {
-      const [token, ...others] = new Set([...this.#known.values()].map((settings) => settings.get(TOKEN)))
-      if (token !== undefined && others.length === 0) this.#record(token)
-      return []
+      const [token, ...others] = new Set(known.map((settings) => settings.get(TOKEN)))
+      if (token === undefined || others.length > 0) return []
+      this.#record(token)
+      // Earlier releases left the lists as they were.
+      const urls = new Set(known.flatMap((settings) => settings.get(PEER_URL)?.match(/^[^,]+$/) ?? []))
+      if (urls.size === known.length) this.#completeLists(known, this.#peers([]), initial())
+      return this.#replaceEdited()
     }
     const token = this.#token(isNewCa)
     this.#record(token)
     const peers = this.#peers(added)
     const changed = new Set([...this.#moved, ...added.map(({ name }) => name)])
-    for (const settings of this.#known.values()) relist(settings, peers, changed)
-    const initial = [...this.#known.values()].find((settings) => settings.get('INITIAL_CLUSTER_STATE') === 'auto')
-    const listed = this.hasSettings ? new Map(initial?.peers) : peers
-    for (const member of added) {
+    for (const settings of known) relist(settings, peers, changed)
+    const listed = this.hasSettings ? initial() : peers
+    const created = added.map((member) => {
       const cluster = listed.has(member.name)
         ? { peers: listed, state: 'auto' as const }
         : { peers, state: 'join' as const }
       this.#changes.directory(join(this.#path, member.name), 0o755)
-      this.#changes.file(
-        'create',
-        join(this.#path, member.name, SETTINGS_FILE),
-        settingsText(member, { ...cluster, token }),
-      )
+      return new Settings(join(this.#path, member.name, SETTINGS_FILE), settingsText(member, { ...cluster, token }))
+    })
+    this.#completeLists([...known, ...created], peers, listed)
+    for (const { path, text } of created) this.#changes.file('create', path, text)
+    return this.#replaceEdited()
+  }
+
+  /** Gives all members the same list, unless `peers` are only `initial` members. */
+  #completeLists(all: readonly Settings[], peers: Peers, initial: Peers): void {
+    const hasLater = [...peers.keys()].some((name) => !initial.has(name))
+    if (!hasLater && all.every((settings) => settings.get(EXPECT) === undefined)) return
+    const gone = hasLater ? [...initial.keys()].filter((name) => !peers.has(name)) : []
+    const kept = gone.length === 0 ? [...initial] : []
+    for (const settings of all) {
+      // In etcd's states, the list must be the cluster's at the member's first start.
+      if (!['auto', 'join'].includes(settings.get(STATE) ?? '')) continue
+      if (settings.get(LIST) === undefined) {
+        this.#report.warn(`${settings.path} keeps its edited ETCD_${LIST}. Check that it names all members`)
+        continue
+      }
+      settings.set(LIST, peersText(new Map([...kept, ...[...peers].sort(([a], [b]) => (a < b ? -1 : 1))])))
+      if (kept.length > 0 || settings.get(EXPECT) !== undefined) settings.set(EXPECT, String(kept.length))
+      if (gone.length > 0) settings.set(STATE, 'join')
     }
-    const gone = [...listed.keys()].filter((name) => !peers.has(name))
-    if (gone.length > 0 && added.some(({ name }) => !listed.has(name))) {
-      this.#report.line(
-        `A new member joins the running cluster. A cluster that has never started still waits for ${gone.join(', ')}: ` +
-          'in that case, remove the directories of all members, and create them in one run',
-      )
-    }
+    if (gone.length === 0) return
+    this.#report.line(
+      `Without ${gone.join(', ')}, the members only join the running cluster. ` +
+        `If it has never started, set ETCD_${STATE}=auto in ${join(this.#path, '*', SETTINGS_FILE)}`,
+    )
+  }
+
+  /** Returns the names of the members. */
+  #replaceEdited(): string[] {
     const edited = [...this.#known].filter(([, { path, text }]) => text !== readText(path))
     for (const [, { path, text }] of edited) this.#changes.file('replace', path, text)
     return edited.map(([name]) => name)
@@ -135,7 +171,8 @@ export class Cluster {
       const [owner] = all.slice(0, i).find(([, taken]) => taken === url) ?? []
       if (owner === undefined) continue
       const other = [owner, name].find((each) => this.#known.has(each) && !this.#moved.includes(each))
-      const remedy = other === undefined ? '' : `. If ${other} is gone, remove ${join(this.#path, other)}`
+      const remedy =
+        other === undefined ? '' : `. If ${other} is gone, remove its certificates, ${join(this.#path, other)}`
       throw badArguments(`${owner} and ${name} would both have the peer URL ${url}${remedy}`)
     }
     return new Map(all)
@@ -158,12 +195,12 @@ function readSettings(path: string): Settings | undefined {
 }
 
 /** Puts the URLs of the `changed` members into a list that names them. A member that is gone loses its URL to them. */
-function relist(settings: Settings, peers: ReadonlyMap<string, string>, changed: ReadonlySet<string>): void {
+function relist(settings: Settings, peers: Peers, changed: ReadonlySet<string>): void {
   const urls = settings.peers.flatMap(([name]) => (changed.has(name) ? peers.get(name)! : []))
   if (urls.length === 0) return
   const entries = settings.peers.flatMap(([name, url]): [string, string][] => {
     if (changed.has(name)) return [[name, peers.get(name)!]]
     return urls.includes(url) ? [] : [[name, url]]
   })
-  settings.set('INITIAL_CLUSTER', peersText(entries))
+  settings.set(LIST, peersText(entries))
 }

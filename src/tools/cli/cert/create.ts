@@ -90,7 +90,9 @@ correct a host, name the member again with all its hosts. Keys and the cluster t
     const copied = [...new Set([...stale, ...resettled])].sort()
     if (copied.length > 0) report.line(`Copy the files of ${copied.join(', ')} to their machines again`)
     if (resettled.length > 0) {
-      report.line('The settings have changed. Restart a member if it has another address, or still waits to bootstrap')
+      report.line(
+        'The settings have changed. Restart a member only if it has another address, or still waits for the others',
+      )
     }
     report.warn(...authority.warnings)
     if (added.length > 0 && hasMembers && !hasSettings) {

@@ -38,7 +38,7 @@ export const rotate: Subcommand = {
   usage: '1|2|3 [flags]',
   summary: 'Replaces the CA and all keys in three rounds, while the cluster runs',
   details: `Round 1 makes a new CA, and adds it to ca.crt. Round 2 replaces all keys and certificates. Round 3 removes the
-old CA from ca.crt. Give all members and clients the files of a round before you begin the next.
+old CA from ca.crt. Give all members, clients and archivers the files of a round before you begin the next.
 To change to a CA of your own, put its ca.crt and ca.key into pki/${NEXT} before round 1.`,
   flags: [DIRECTORY_FLAG, DAYS_FLAG],
   run: async (flags, args) => {
@@ -75,7 +75,7 @@ async function trustBoth(run: Run): Promise<void> {
   changes.certificate('replace', both)
   report.pair(`${next === undefined ? 'Created' : 'Kept'} the new CA in ${last.stem}.crt`, last)
   report.line(`${ca.stem}.crt now trusts both CAs`)
-  report.line(`Give each member its files, and each client ${ca.stem}.crt. Once all use them, run round 2`)
+  report.line(`Give each member its files, and each client and archiver ${ca.stem}.crt. Once all use them, run round 2`)
   report.warn(...authority.warnings)
 }
 
@@ -92,7 +92,9 @@ async function replacePairs(run: Run): Promise<void> {
     for (const pair of replaced) changes.pair('replace', pair)
     report.pair(`${old.length > 0 ? 'Replaced' : 'Kept'} ${kind} ${name}`, replaced[0] ?? pairs[0])
   }
-  report.line('Give each member its files, and each client its certificate and key. Once all use them, run round 3')
+  report.line(
+    'Give each member its files, and each client and archiver its certificate and key. Once all use them, run round 3',
+  )
   report.warn(...authority.warnings)
 }
 
@@ -106,7 +108,7 @@ function dropOld(run: Run): void {
   changes.pair('replace', { ...next, stem: ca.stem })
   changes.remove(dirname(next.stem))
   report.pair(`${ca.stem}.crt now has the new CA without the old one`, next)
-  report.line(`Give each member its files, and each client ${ca.stem}.crt. That ends the rotation`)
+  report.line(`Give each member its files, and each client and archiver ${ca.stem}.crt. That ends the rotation`)
 }
 
 const ROUNDS = new Map<string, (run: Run) => Promise<void> | void>([

@@ -96,12 +96,16 @@ export class Settings {
     throw new CommandFailed(`${this.path} needs a line ETCD_${variable}=VALUE, with one plain value`)
   }
 
-  /** Changes a variable that `get` has found, and keeps all other lines. */
+  /** Changes or adds a variable, and keeps all other lines. */
   set(variable: string, value: string): void {
-    if (this.get(variable) !== value) this.#parts[this.#lineOf(variable)] = `ETCD_${variable}=${value}`
+    if (this.get(variable) === value) return
+    const [pos, line, end] = [this.#lineOf(variable), `ETCD_${variable}=${value}`, this.#parts[1] ?? '\n']
+    if (pos >= 0) this.#parts[pos] = line
+    else if (this.#parts.at(-1) === '') this.#parts.splice(-1, 0, line, end)
+    else this.#parts.push(end, line, end, '')
   }
 
-  /** Names and URLs of the initial members. */
+  /** Names and URLs of the listed members. */
   get peers(): [name: string, url: string][] {
     const entries = this.get('INITIAL_CLUSTER')?.split(',') ?? []
     return entries.map((entry) => entry.split(/=(.*)/)).map(([name = '', url = '']) => [name, url])
