@@ -4,7 +4,7 @@ import type { Command } from './command.js'
 import { questionOf, splitQuestion } from './common/candidates.js'
 import { ETCDCTL_FLAGS } from './common/etcdctl.js'
 import { TOOL, asTyped } from './common/program.js'
-import { expandHelp, splitCommand } from './common/split-command.js'
+import { commandNamed, expandHelp, splitCommand } from './common/split-command.js'
 import { ETCDCTL, runTool } from './etcdctl/root.js'
 import { endEarlyAsProcessOne, ignoreSignals } from './signals.js'
 
@@ -28,6 +28,12 @@ export const SUBCOMMANDS: Readonly<Record<string, () => Promise<Command>>> = {
   version: async () => (await import('./version.js')).version,
 }
 
+/** Expands the short forms that etcdctl takes. Our own commands have none, so that a new one breaks no script. */
+const fullName = (word: string): string =>
+  Object.hasOwn(SUBCOMMANDS, word) ? word : (commandNamed(word, [...Object.keys(ETCDCTL), 'help', 'version']) ?? word)
+
+const withFullName = (words: readonly string[]): string[] => words.map((word, i) => (i === 0 ? fullName(word) : word))
+
 const server: Command = async (args) => {
   const undo = endEarlyAsProcessOne()
   const { serve } = await import('./serve.js')
@@ -45,7 +51,7 @@ export const runCommand = async (args: readonly string[]): Promise<number | unde
   const words = question === undefined ? args : [question, ...args.slice(1)]
   if (TOOL !== undefined) return runTool(TOOL, words)
   if (question !== undefined) return complete(words)
-  const [name, ...rest] = expandHelp(await withCommandFirst(args))
+  const [name, ...rest] = withFullName(expandHelp(withFullName(await withCommandFirst(args))))
   const load = name !== undefined && Object.hasOwn(SUBCOMMANDS, name) ? SUBCOMMANDS[name] : undefined
   if (load !== undefined) return (await load())(rest)
   if (name === undefined) return server([])
@@ -60,7 +66,8 @@ export const runCommand = async (args: readonly string[]): Promise<number | unde
 
 /** Answers the question of a shell, or passes it to the command that it is about. */
 async function complete(words: readonly string[]): Promise<number | undefined> {
-  const { name = '', rest } = splitQuestion(words)
+  const { name: word = '', rest } = splitQuestion(words)
+  const name = fullName(word)
   if (Object.hasOwn(SUBCOMMANDS, name)) return (await SUBCOMMANDS[name]!())(rest)
   return (await import('./overview.js')).completeServer(words)
 }
@@ -71,8 +78,9 @@ async function complete(words: readonly string[]): Promise<number | undefined> {
  */
 async function withCommandFirst(args: readonly string[]): Promise<readonly string[]> {
   const [, flag] = /^--?([^=]+)/.exec(args[0] ?? '') ?? []
-  const { name, rest } = splitCommand(args)
-  if (flag === undefined || name === undefined) return args
+  const { name: typed, rest } = splitCommand(args)
+  if (flag === undefined || typed === undefined) return args
+  const name = fullName(typed)
   const isCommand = Object.hasOwn(SUBCOMMANDS, name) || name === 'help'
   if (!isCommand && !ETCDCTL_FLAGS.has(flag)) return args
   const { isFlagName } = await import('../../server/config/index.js')

@@ -4,6 +4,7 @@ import { keepIgnoredSignals } from '../../host/index.js'
 import type { Command } from './command.js'
 import { TOOL } from './common/program.js'
 import { exitWith, runGroup } from './common/run.js'
+import { expandHelp, splitCommand } from './common/split-command.js'
 import { GLOBAL_FLAGS } from './etcdctl/global-flags.js'
 import { restore } from './snapshot-restore.js'
 import { save } from './snapshot-save.js'
@@ -19,5 +20,13 @@ const COMMANDS =
 
 export const snapshot: Command = (words) => {
   keepIgnoredSignals(TOOL !== undefined)
-  return runGroup('quorate snapshot', COMMANDS, words).then(exitWith)
+  // etcdctl 3.7 has only `save`, so `s` is short for it.
+  const { name, rest } = splitCommand(expandHelp(words))
+  return runGroup(
+    'quorate snapshot',
+    COMMANDS,
+    name === 's' && 'save' in COMMANDS ? ['save', ...rest] : words,
+    undefined,
+    { hasShortForms: true },
+  ).then(exitWith)
 }

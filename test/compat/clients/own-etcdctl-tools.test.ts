@@ -68,14 +68,15 @@ async function hashes(): Promise<unknown[]> {
   return Promise.all([ours, theirs].map(async (one) => (await call<{ hash: number }>(one, 'Maintenance/HashKV')).hash))
 }
 
+const commandsIn = (help: string): string[] =>
+  [...help.matchAll(/^[\w -]* [cC]ommands:?\n((?: {2}.*\n)+)/gm)].flatMap(([, rows]) => rows!.match(/(?<=^ {2})\S+/gm)!)
+
 await t.test('each command and flag of the real tools exists', async (t) => {
   const visit = async (tool: Tool, path: readonly string[]): Promise<void> => {
     const args = [...path, '--help']
     const { stdout: help } = await real(tool, args)
     const flags = help.match(/(?<=^ {2}(?:-\w,| {3}) )--[\w-]+/gm) ?? []
-    const commands = [...help.matchAll(/^[\w -]* [cC]ommands:?\n((?: {2}.*\n)+)/gm)].flatMap(([, rows]) =>
-      rows!.match(/(?<=^ {2})\S+/gm)!,
-    )
+    const commands = commandsIn(help)
     const offered = async (last: string) =>
       (await threads[tool].run({ args: ['__completeNoDesc', ...path, last] })).stdout.split('\n')
     const found = [...(await offered('')), ...(await offered('-'))]
@@ -89,6 +90,32 @@ await t.test('each command and flag of the real tools exists', async (t) => {
   }
   await visit('etcdctl', [])
   await visit('etcdutl', [])
+})
+
+await t.test('quorate takes the shortest form of each command of etcdctl', async (t) => {
+  const quorate = workbench.own(new ProgramThread('quorate'))
+  const visit = async (path: readonly string[], short: readonly string[]): Promise<void> => {
+    const { stdout: help } = await real('etcdctl', [...short, '--help'])
+    t.notMatch(help, /^Aliases/m)
+    if (path.length > 0) {
+      t.match(help, `  etcdctl ${path.join(' ')}`)
+      const { stdout } = await quorate.run({ args: [...path, '--help'] })
+      for (const args of [
+        [...short, '--help'],
+        ['--endpoints=127.0.0.1:1', 'h', ...short],
+      ])
+        t.has(await quorate.run({ args }), { code: 0, stdout }, args.join(' '))
+    }
+    const commands = commandsIn(help)
+    for (const command of commands.filter((name) => name !== 'help')) {
+      const starts = Array.from(command, (_, i) => command.slice(0, i + 1))
+      const shortest = starts.find((start) => commands.filter((name) => name.startsWith(start)).length === 1)
+      await visit([...path, command], [...short, shortest ?? command])
+    }
+  }
+  await visit([], [])
+  const args = [...PATIENT, `--endpoints=${source.endpoint}`, 'compact', '1']
+  t.match(await quorate.run({ args }), { code: 0, stdout: 'compacted revision 1\n' })
 })
 
 await t.test('make-mirror writes the same history, also across restarts of both clusters', async (t) => {
@@ -132,14 +159,28 @@ await t.test('make-mirror --rev, with a revision that exceeds a request', async 
 
 await t.test('make-mirror fails alike', async (t) => {
   await call(source, 'KV/Compact', { revision: await revisionOf(source) })
-  for (const [words, code, error] of [
-    [['--rev=2'], 1, 'etcdserver: mvcc: required revision has been compacted'],
-    [['--prefix=a0', '--no-dest-prefix'], 1, 'etcdserver: key is not provided'],
-    [['--dest-prefix=a', '--no-dest-prefix'], 128, '`--dest-prefix` and `--no-dest-prefix` cannot be set'],
+  for (const key of ['g1', 'h', 'g']) await put(source, key)
+  const refused = await revisionOf(source)
+  for (const [words, code, error, advice] of [
+    [
+      ['--rev=2'],
+      1,
+      'etcdserver: mvcc: required revision has been compacted',
+      'at the source. It cannot resume from revision 2',
+    ],
+    [['--prefix=a0', '--no-dest-prefix'], 1, 'etcdserver: key is not provided', 'at the destination. Not all keys'],
+    [
+      ['--prefix=g', '--no-dest-prefix', `--rev=${refused - 2}`],
+      1,
+      'etcdserver: key is not provided',
+      `provided\nThe mirror failed at the destination. Resume with --rev=${refused}\n`,
+    ],
+    [['--dest-prefix=a', '--no-dest-prefix'], 128, '`--dest-prefix` and `--no-dest-prefix` cannot be set', ''],
   ] as const) {
     const children = mirrors(...words)
     t.match(await endsOf(children), [{ code }, { code }], words.join(' '))
     for (const { stderr } of children) t.match(stderr, `Error: ${error}`)
+    t.match(children[1]!.stderr, advice)
   }
   const args = [`--endpoints=${source.endpoint}`, 'make-mirror', '']
   t.match(await quorateCommand(workbench, args), { code: 128, stderr: /destination is empty/ })

@@ -60,7 +60,6 @@ t.test('only the name etcdctl gives up the ways of the released commands', async
     ['put a b c', { code: 128 }, { code: 0, stdout: 'OK\n' }],
     ['get a --count-only', { code: 0, stdout: /^1\n$/ }, { code: 128 }],
     ['get a --command-timeout=59s', { code: 0 }, { code: 1, stderr: /conflicting .* ETCDCTL_COMMAND_TIMEOUT/ }],
-    ['compact 1', { code: 1, stderr: /Did you mean "quorate compaction"/ }, { stdout: 'compacted revision 1\n' }],
     ['member remvoe 1', { code: 1 }, { code: 0, stderr: /Did you mean "etcdctl member remove"/ }],
   ] as const) {
     t.match(await quorate(line), own, `quorate ${line}`)

@@ -32,7 +32,7 @@ t.test('the table of a group has one line for each command', async (t) => {
 t.test("a typo gets a suggestion after etcd's error", async (t) => {
   for (const [line, code, start] of [
     ['stauts', 1, 'Error: unknown command "stauts" for "quorate". Did you mean "quorate status"?\n'],
-    ['help snap', 1, 'Error: unknown command "snap" for "quorate". Did you mean "quorate snapshot"?\n'],
+    ['help snapshto', 1, 'Error: unknown command "snapshto" for "quorate". Did you mean "quorate snapshot"?\n'],
     ['--nmae=a', 2, 'flag provided but not defined: -nmae\nDid you mean --name? '],
     ['--audit-output=a', 2, 'flag provided but not defined: -audit-output\nDid you mean --quorate-audit-output? '],
     ['--nothing-like-it', 2, 'flag provided but not defined: -nothing-like-it\nUsage:\n'],

@@ -201,8 +201,8 @@ t.test('a wrong command suggests the right one, and the help lists all of them',
       cwd: workbench.directory(),
     })
   for (const [words, near] of [
-    ['snapsho', 'quorate snapshot'],
-    ['snapshot sav', 'quorate snapshot save'],
+    ['snapshto', 'quorate snapshot'],
+    ['snapshot svae', 'quorate snapshot save'],
     ['backup rn', 'quorate backup run'],
     ['gateway strt', 'etcd gateway start'],
   ] as const) {

@@ -134,16 +134,17 @@ export const exitWith = async (code: number): Promise<never> => {
   process.exit(code)
 }
 
-/** Runs the subcommand that `words` name, or lists `commands` if they name none. */
+/** Runs the subcommand that `words` name, or lists `commands` if they name none. etcd's tools have short forms. */
 export const runGroup = async (
   name: string,
   commands: Readonly<Record<string, Subcommand>>,
   words: readonly string[],
   output: CommandOutput = standard,
+  { hasShortForms = false } = {},
 ): Promise<number> => {
   const { name: word = '', rest } = isQuestion(words) ? splitQuestion(words) : splitCommand(expandHelp(words))
   const names = Object.keys(commands)
-  const first = TOOL === undefined ? names.find((one) => one === word) : commandNamed(word, names)
+  const first = hasShortForms ? commandNamed(word, names) : names.find((one) => one === word)
   if (first !== undefined) return runSubcommand(`${name} ${first}`, commands[first]!, rest, output)
   if (isQuestion(words)) {
     const rows = names.map((one) => [one, commands[one]!.summary] as const)

@@ -145,5 +145,7 @@ export const group =
     const commands = Object.entries(definitions).map(
       ([word, one]) => [word, subcommandOf(`${name} ${word}`, one)] as const,
     )
-    return runGroup(`quorate ${name}`, Object.fromEntries(commands), words).then(exitWith)
+    return runGroup(`quorate ${name}`, Object.fromEntries(commands), words, undefined, { hasShortForms: true }).then(
+      exitWith,
+    )
   }

@@ -23,6 +23,7 @@ import { rangeOf } from './requests.js'
 const { KVService, WatchService } = pb
 type Event = ReturnType<typeof eventsOf>[number]
 
+const COMPACTED = 'etcdserver: mvcc: required revision has been compacted'
 const REPORT_MS = 30_000
 /** Changes that wait for the destination. Beyond this they wait at the source, where a compaction can remove them. */
 const BACKLOG_BYTES = 64 * 1024 * 1024
@@ -56,16 +57,19 @@ export const makeMirror = single('make-mirror', {
   run: async (context, [url = '']) => {
     endEarlyAsProcessOne()
     const prefixes = prefixesOf(context.flags)
-    const destination = new Cluster(await destinationOf(context, url), (text) =>
+    const destination = new Cluster('destination', await destinationOf(context, url), (text) =>
       text.replace(new RegExp(`--(?=(?:${TLS_FLAGS.join('|')})\\b)`, 'g'), '--dest-'),
     )
-    const source = new Cluster(context)
+    const source = new Cluster('source', context)
     await destination.logIn()
     await source.logIn()
     const mirror = new Mirror(source, destination, prefixes, context.flags.count('max-txn-ops'))
     const report = setInterval(() => void context.say([String(mirror.copied)]), REPORT_MS)
     try {
       await mirror.copyChanges(startOf(context.flags) ?? (await mirror.copyKeys()) + 1)
+    } catch (error) {
+      if (!(error instanceof CommandFailed)) throw error
+      throw new CommandFailed(`${error.message}. ${adviceAfter(error, mirror.nextRevision, prefixes)}`, error.exitCode)
     } finally {
       clearInterval(report)
     }
@@ -79,6 +83,14 @@ const startOf = (flags: FlagValues): number | undefined =>
 interface Prefixes {
   readonly from: string
   readonly to: string
+}
+
+function adviceAfter({ message }: Error, nextRevision: number | undefined, { from, to }: Prefixes): string {
+  if (nextRevision === undefined) return 'Not all keys are copied: start it again'
+  if (message.includes(COMPACTED))
+    return `It cannot resume from revision ${nextRevision}. Without --rev it copies all keys again, but no missed deletion`
+  const keepsPrefix = IS_ETCDCTL && from !== '' && from === to
+  return `Resume with --rev=${nextRevision}${keepsPrefix ? ` --dest-prefix=${to}` : ''}`
 }
 
 function prefixesOf(flags: FlagValues): Prefixes {
@@ -112,13 +124,15 @@ async function destinationOf({ flags, input }: Context, url: string): Promise<Co
 
 /** One of the two clusters. Calls wait for it without end once it has been reached. */
 class Cluster {
+  readonly #side: 'source' | 'destination'
   readonly #context: Context
   /** Rewrites an error, so that it names the flags of this cluster. */
   readonly #reword: (text: string) => string
   #isPatient: boolean
   #isLost = false
 
-  constructor(context: Context, reword = (text: string) => text) {
+  constructor(side: 'source' | 'destination', context: Context, reword = (text: string) => text) {
+    this.#side = side
     this.#context = context
     this.#reword = reword
     this.#isPatient = IS_ETCDCTL && context.flags.text('user') === ''
@@ -132,10 +146,7 @@ class Cluster {
     } catch (error) {
       if (hasCode(error, 'PERMISSION_DENIED')) return
       const own = error instanceof CommandFailed ? error.exitCode : Exit.failed
-      throw new CommandFailed(
-        this.#reword(reasonOf(error)),
-        this.#context.isFailedLogin(error) ? Exit.noConnection : own,
-      )
+      throw new CommandFailed(this.#textOf(error), this.#context.isFailedLogin(error) ? Exit.noConnection : own)
     }
   }
 
@@ -145,7 +156,11 @@ class Cluster {
 
   /** Runs `task` at a member, and again at the next when that one is lost. */
   follow(task: (endpoint: Endpoint) => Promise<void>, signal: AbortSignal): Promise<void> {
-    return this.#follow(task, signal).catch(this.#fail)
+    return this.#follow(task, signal).catch((error: unknown) => {
+      // The reason of the signal is a failure of the other side.
+      signal.throwIfAborted()
+      this.#fail(error)
+    })
   }
 
   async #call<Req, Res>(method: MethodOf<Req, Res, 'unary'>, request: Req): Promise<Res> {
@@ -162,20 +177,29 @@ class Cluster {
     }
     const onLost = (error: unknown): void => {
       endAtLimit(error)
-      if (!this.#isLost) process.stderr.write(`Warning: ${this.#reword(reasonOf(error))}; reconnecting\n`)
+      if (!this.#isLost)
+        process.stderr.write(`Warning: ${this.#reword(reasonOf(error))}; reconnecting to the ${this.#side}\n`)
       this.#isLost = true
     }
     await (await this.#context.endpoints()).follow(reached, { signal, isPatient: this.#isPatient, onLost })
   }
 
   readonly #fail = (error: unknown): never => {
-    throw error instanceof EtcdError ? new CommandFailed(this.#reword(reasonOf(error))) : error
+    if (error instanceof CommandFailed) throw new CommandFailed(this.#textOf(error), error.exitCode)
+    throw error instanceof EtcdError ? new CommandFailed(this.#textOf(error)) : error
+  }
+
+  /** The first line is etcdctl's. */
+  #textOf(error: unknown): string {
+    return `${this.#reword(reasonOf(error))}\nThe mirror failed at the ${this.#side}`
   }
 }
 
 class Mirror {
   /** Number of keys and changes that the destination has. */
   copied = 0
+  /** First revision that the destination may lack; undefined until it has the existing keys. */
+  nextRevision: number | undefined
   readonly #source: Cluster
   readonly #destination: Cluster
   readonly #range: ReturnType<typeof rangeOf>
@@ -214,6 +238,7 @@ class Mirror {
     const fields = { ...this.#range, startRevision, progressNotify: true, fragment: true }
     const create = messageOf(pb.WatchCreateRequest, fields)
     const backlog = new Backlog(BACKLOG_BYTES)
+    this.nextRevision = startRevision
     await this.#source
       .follow((endpoint) => this.#watch(endpoint, create, backlog), backlog.failed)
       .finally(() => backlog.drain())
@@ -234,24 +259,28 @@ class Mirror {
     }
     for await (const response of endpoint.stream(WatchService, WatchService.methods.watch, request, call)) {
       const { header, created, canceled, cancelReason, compactRevision, fragment, events } = response
-      if (compactRevision > 0) throw new CommandFailed('etcdserver: mvcc: required revision has been compacted')
+      if (compactRevision > 0) throw new CommandFailed(COMPACTED)
       if (canceled) throw new CommandFailed(`watch was canceled (${reasonOf(cancelReason)})`)
       for (const event of eventsOf(response)) {
         if (changes.length > 0 && modRevisionOf(event.kv!) !== modRevisionOf(changes[0]!.kv!)) await endRevision()
         changes.push(event)
       }
       if (changes.length > 0 && !fragment) await endRevision()
-      if (events.length === 0 && !created) create.startRevision = Math.max(create.startRevision, header!.revision + 1)
+      if (events.length > 0 || created) continue
+      const next = (create.startRevision = Math.max(create.startRevision, header!.revision + 1))
+      await backlog.add(EVENT_BYTES, async () => void (this.nextRevision = next))
     }
     throw new EtcdError('UNAVAILABLE', 'the server ended the watch')
   }
 
   async #write(events: readonly Event[]): Promise<void> {
+    this.nextRevision = modRevisionOf(events[0]!.kv!)
     for (let pos = 0; pos < events.length; pos += this.#operationsMax) {
       const success = events.slice(pos, pos + this.#operationsMax).map((event) => this.#operationOf(event))
       await this.#destination.call(KVService.methods.txn, { success })
       this.copied += success.length
     }
+    this.nextRevision++
   }
 
   #operationOf(event: Event): pb.RequestOp {
