@@ -25,7 +25,6 @@ import { clientPackage } from './bundle/client.mjs'
 import { grpcClient } from './bundle/grpc.mjs'
 import { commonJsTypes, library } from './bundle/library.mjs'
 import { LATE_PACKAGES, otherLatePackages, packages } from './bundle/packages.mjs'
-import { plainMembers } from './bundle/plain-members.mjs'
 import { positionsOf } from './bundle/positions.mjs'
 import { PARTS, SCRIPTS, fromScripts, script } from './bundle/script.mjs'
 import { bundledInputs, thirdPartyFiles } from './bundle/third-party.mjs'
@@ -61,7 +60,7 @@ async function bundle() {
     define: buildDefines(stamp),
   }
   const [server, etcdctl, forPrograms, ...results] = await Promise.all([
-    script(root, { ...options, plugins: [plainMembers] }, outside, SCRIPTS.server, 'server'),
+    script(root, options, outside, SCRIPTS.server, 'server'),
     script(root, { ...options, isLate: true, plugins: [grpcClient] }, outside, SCRIPTS.etcdctl, 'etcdctl'),
     library(root, options, outside),
     build({
