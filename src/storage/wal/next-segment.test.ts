@@ -38,7 +38,7 @@ const setUp = (t: Test) => {
 
 const sum = (pieces: readonly number[]): number => pieces.reduce((total, piece) => total + piece, 0)
 
-t.test('writes zeros in small pieces while the log grows slowly, a megabyte ahead of it', async (t) => {
+t.test('writes zeros in whole pieces while the log grows slowly, a megabyte ahead of it', async (t) => {
   const { next, pieces } = setUp(t)
   next.fillAhead(0)
   await until(() => sum(pieces) === 1024 * KIB)
@@ -50,13 +50,13 @@ t.test('writes zeros in small pieces while the log grows slowly, a megabyte ahea
     })
   }
   t.ok(
-    pieces.every((piece) => piece === 64 * KIB),
+    pieces.every((piece) => piece === 256 * KIB),
     `pieces of ${[...new Set(pieces)].join()}`,
   )
   await next.discard()
 })
 
-t.test('writes larger pieces while the log grows fast, none past the end of the segment', async (t) => {
+t.test('writes the same pieces while the log grows fast, none past the end of the segment', async (t) => {
   const { next, pieces, path } = setUp(t)
   next.fillAhead(SEGMENT / 2 - 1024 * KIB)
   await until(() => sum(pieces) === SEGMENT / 2)
@@ -97,5 +97,5 @@ t.test('writes no zeros for large appends', async (t) => {
     return sum(pieces) > 1024 * KIB
   })
   await next.discard()
-  t.equal(sum(pieces), (1024 + 64) * KIB, 'but for the small one behind them')
+  t.equal(sum(pieces), (1024 + 256) * KIB, 'but for the small one behind them')
 })

@@ -1,7 +1,7 @@
 // Prepares the file of the next segment while the current one fills, so that a rotation does not wait.
 //
 // The file gets its full size at once (without blocks), then is filled with real zeros in step with the log. The pieces
-// are small while the log grows slowly, since an append waits for a piece being written. Writes into blocks that exist
+// are small, since an append waits for a piece being written. Writes into blocks that exist
 // need no allocation and no journal commit. Measured on ext4 with durable writes of 11 KB: p50 0.15 ms and 75 us of CPU
 // into zeros, 0.23 ms and 120 us into a file without blocks; filling in step costs 0.01 ms of that, filling all at once
 // delays other syncs by up to 30 ms. A part that is not filled at the rotation stays without blocks, which is slower
@@ -10,17 +10,16 @@
 import type { FileHandle, FileSystem } from '../../env/index.js'
 
 /**
- * Sizes of a piece of zeros: a durable write takes 0.3 ms for the smallest and 1.2 ms for the largest (three members on
- * one disk).
+ * Size of a piece of zeros: its durable write takes 1.2 ms (three members on one disk). On ext4 each piece also costs two
+ * writes and 24 KB for the journal, so smaller ones use up a cheap disk.
  */
-const PIECE_BYTES_MIN = 64 * 1024
-const PIECE_BYTES_MAX = 256 * 1024
+const PIECE_BYTES = 256 * 1024
 /** Filling stays this far ahead of the log's own progress. */
 const LEAD = 1024 * 1024
 /** Appends of this size gain nothing from zeros, which would only double the bytes written. */
 const LARGE_APPEND_BYTES = 512 * 1024
 
-const ZEROS = new Uint8Array(PIECE_BYTES_MAX)
+const ZEROS = new Uint8Array(PIECE_BYTES)
 
 export class NextSegment {
   readonly path: string
@@ -109,8 +108,7 @@ export class NextSegment {
 
   async #fill(target: number): Promise<void> {
     while (this.#filled < target && !this.#taken && !this.#isDropping && this.#file !== undefined) {
-      const wanted = Math.min(Math.max(target - this.#filled, PIECE_BYTES_MIN), PIECE_BYTES_MAX)
-      const length = Math.min(wanted, this.#segmentBytes - this.#filled)
+      const length = Math.min(PIECE_BYTES, this.#segmentBytes - this.#filled)
       this.#filled += length
       await this.#file.writeDurably(ZEROS.subarray(0, length), this.#filled - length)
     }
