@@ -308,6 +308,67 @@ t.test('values beyond a piece are durable between small ones', async (t) => {
   await again.close()
 })
 
+/** Lets each sync of a value file take `msOf` its bytes. Returns the list of those bytes. */
+function timeSyncs({ fs, clock }: Machine, msOf: (bytes: number) => number): number[] {
+  const syncs: number[] = []
+  const open = fs.open.bind(fs)
+  fs.open = async (path, how) => {
+    const file = await open(path, how)
+    if (!path.endsWith('.val')) return file
+    let unsyncedBytes = 0
+    const write: typeof file.write = (bytes, position) => {
+      unsyncedBytes += bytes.length
+      return file.write(bytes, position)
+    }
+    const syncData = (): Promise<void> => {
+      syncs.push(unsyncedBytes)
+      clock.tick(msOf(unsyncedBytes))
+      unsyncedBytes = 0
+      return file.syncData()
+    }
+    return { ...file, write, syncData }
+  }
+  return syncs
+}
+
+const largeRows = (count: number): BackendRow[] =>
+  ALL_KEYS.slice(0, count).map((key) => ({ bucket: 'key', key, value: Buffer.alloc(500_000, key) }))
+
+t.test('syncs batches and moves in parts on a slow disk, and whole on a fast one', async (t) => {
+  const syncsAt = async (bytesPerMs: number): Promise<number[]> => {
+    const machine = new Machine(1)
+    const syncs = timeSyncs(machine, (bytes) => bytes / bytesPerMs)
+    const store = await machine.open({ fileBytes: 64 * PIECE_BYTES })
+    for (const _ of ['dead', 'live']) await store.write(largeRows(12))
+    await store.reclaim()
+    await store.close()
+    return syncs.map((bytes) => Math.round(bytes / 1e6))
+  }
+  t.same(await syncsAt(25_000), Array(9).fill(2))
+  t.same(await syncsAt(500_000), [2, 4, 6, 2, 4], 'the first part of a file measures the disk')
+})
+
+t.test(
+  'a batch that is synced in parts is kept whole or not at all, after a crash or an error at any step',
+  async (t) => {
+    const rows = largeRows(5)
+    for (let steps = 0, isDone = false; !isDone; steps++) {
+      const machine = new Machine(steps)
+      const { fs, random } = machine
+      const syncs = timeSyncs(machine, () => 100)
+      await fs.makeDirectory(DIRECTORY)
+      fs.crash({ random, [steps % 2 === 0 ? 'crashAt' : 'failAt']: 1 + (steps >> 1) })
+      const written = machine.open().then((store) => store.write(rows))
+      isDone = (await written.then(() => true, mustBeDisk)) === true
+      fs.crash({ random })
+      const again = await machine.open()
+      const kept = rows.filter(({ key, value }) => Buffer.compare(value!, again.get('key', key) ?? EMPTY_BYTES) === 0)
+      if (kept.length < rows.length && (isDone || kept.length > 0)) t.fail(`step ${steps}`)
+      if (isDone) t.equal(syncs.length, 2)
+    }
+  },
+)
+
 t.test('writes the index of a large batch in pieces', async (t) => {
   const machine = new Machine(5)
   const { fs } = machine

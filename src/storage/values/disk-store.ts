@@ -86,7 +86,7 @@ export class DiskStore implements Backend {
     this.#directory = directory
     this.#room = new UpkeepRoom(directory, fileBytes, freeBytes)
     this.#fetches = new FetchQueue(clock, () => this.#upkeep.noteReleased())
-    this.#log = new ValueLog(catalogue, { fs, logger, hintOf, directory, onCorruption }, fileBytes)
+    this.#log = new ValueLog(catalogue, { fs, clock, logger, hintOf, directory, onCorruption }, fileBytes)
     this.#upkeep = new Upkeep(this.#log, { clock, logger, renewal, room: this.#room, deadBytesMin: fileBytes / 16 })
   }
 
