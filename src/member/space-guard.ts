@@ -81,7 +81,7 @@ export interface SpaceGuardOptions {
   readonly alarms: Pick<AlarmSet, 'has'>
   readonly membership: Pick<Membership, 'size' | 'release'>
   readonly store: Pick<Store, 'allocatedBytes' | 'tombstoneBytes' | 'bytesAddedWhileCompacting'>
-  readonly committer: Pick<BackendCommitter, 'unflushedBytes' | 'landingBytes'>
+  readonly committer: Pick<BackendCommitter, 'unflushedBytes' | 'landingBytes' | 'noteRows'>
   readonly barrier: Pick<ReadBarrier, 'wait'>
   readonly proposer: () => Pick<Proposer, 'flush' | 'isIdle' | 'pending' | 'markHeld' | 'submitAsync'>
   readonly noSpace: () => Pick<NoSpaceAlarm, 'raiseOwn'>
@@ -204,9 +204,10 @@ export class SpaceGuard implements Throttle {
     // The other members may have as much in flight.
     const roomBytes = this.#roomBytes
     if (DISK_USES.data.growth * bytes * membership.size < roomBytes) return true
-    // The copies of keys count only once they are written.
-    if (roomBytes > 0) return proposer().isIdle && (this.#excessBytes === 0 || committer.unflushedBytes === 0)
-    void this.#check()
+    if (roomBytes <= 0) void this.#check()
+    else if (this.#excessBytes === 0 || committer.unflushedBytes === 0) return proposer().isIdle
+    // The copies of keys count only once they are written, and the next regular commit may come after the timeout.
+    else committer.noteRows()
     return false
   }
 
