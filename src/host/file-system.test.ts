@@ -1,5 +1,5 @@
 import { spawn, spawnSync } from 'node:child_process'
-import { existsSync, readdirSync, writeFileSync } from 'node:fs'
+import { existsSync, readdirSync, statSync, utimesSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import t from 'tap'
@@ -167,3 +167,23 @@ t.test('a copy is whole, private, and replaces a longer file; a failed one leave
   await t.rejects(fs.copy(dir, to), { code: 'EISDIR' })
   t.notOk(existsSync(to))
 })
+
+if (process.platform === 'linux') {
+  t.test('a read leaves the access time alone, whose update could wait for the disk', async (t) => {
+    const path = join(temporaryDirectory(t), 'f')
+    writeFileSync(path, 'text')
+    utimesSync(path, 1, 2)
+    const file = await fs.open(path, 'read')
+    t.equal(file.readNow(Buffer.alloc(4), 0), 4)
+    await file.close()
+    t.equal(statSync(path).atimeMs, 1000)
+  })
+
+  t.test('opens the file of another user, for which O_NOATIME is refused', async (t) => {
+    if (process.geteuid!() === 0) {
+      process.seteuid!(65534)
+      t.teardown(() => process.seteuid!(0))
+    }
+    await t.resolves(fs.open('/dev/null', 'read').then((file) => file.close()))
+  })
+}

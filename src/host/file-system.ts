@@ -54,16 +54,26 @@ export const nodeFileSystem = (): FileSystem => ({
 const DSYNC = process.platform === 'linux' ? fs.constants.O_DSYNC : undefined
 
 const openFile = async (path: string, how: 'create' | 'edit' | 'read'): Promise<FileHandle> => {
-  const { O_RDONLY, O_RDWR, O_CREAT, O_EXCL } = fs.constants
-  const flags = how === 'read' ? O_RDONLY : how === 'edit' ? O_RDWR : O_RDWR | O_CREAT | O_EXCL
-  const fd = await openDescriptor(path, flags)
-  if (DSYNC === undefined || how === 'read') return new NodeFile(path, fd, undefined)
+  const { O_RDWR, O_CREAT, O_EXCL } = fs.constants
+  if (how === 'read') return new NodeFile(path, await openForReads(path), undefined)
+  const fd = await openDescriptor(path, how === 'edit' ? O_RDWR : O_RDWR | O_CREAT | O_EXCL)
+  if (DSYNC === undefined) return new NodeFile(path, fd, undefined)
   try {
     return new NodeFile(path, fd, await openDescriptor(path, O_RDWR | DSYNC))
   } catch (error) {
     await close(fd)
     throw error
   }
+}
+
+/**
+ * A read that updates the file's access time can wait for the journal, and so for a stalled disk, although its bytes are
+ * in the page cache. Linux lets the owner of a file turn that off.
+ */
+const openForReads = (path: string): Promise<number> => {
+  const { O_RDONLY, O_NOATIME } = fs.constants
+  const openPlainly = (): Promise<number> => openDescriptor(path, O_RDONLY)
+  return process.platform === 'linux' ? openDescriptor(path, O_RDONLY | O_NOATIME).catch(openPlainly) : openPlainly()
 }
 
 /** A longer read asks for the file's size first: its length may come from a corrupt file. */
