@@ -2,7 +2,7 @@
 
 import { statSync } from 'node:fs'
 import t, { type Test } from 'tap'
-import { type FileSystem, RESERVE_FILE, silentLogger } from '../../env/index.js'
+import { type Backend, type FileSystem, RESERVE_FILE, silentLogger } from '../../env/index.js'
 import { nodeFileSystem, unsyncedFileSystem } from '../../host/index.js'
 import { temporaryDirectory } from '#support/host.js'
 import { DiskSpace } from './disk-space.js'
@@ -82,4 +82,39 @@ t.test('a store that meets a quota while it opens gets the reserve', async (t) =
     const open = () => Promise.reject(new Error(reserveBytes() === MIB ? `IO error: 1.log: ${words}` : 'got further'))
     await t.rejects(space.openCatalogue(open), { message: 'got further' })
   }
+})
+
+t.test('a stalled disk holds three threads at most, and the log gets the first free one', async (t) => {
+  const started: string[] = []
+  const ends = new Map<string, (outcome?: Promise<void>) => void>()
+  const hang = (name: string) => () =>
+    new Promise<void>((resolve) => {
+      started.push(name)
+      ends.set(name, resolve)
+    })
+  const done = async (): Promise<void> => undefined
+  const open = async (path: string) => ({ writeDurably: hang(path), syncData: hang(path), close: done })
+  const fs = { open, exists: async () => true, syncDirectory: done } as unknown as FileSystem
+  const disk = async () => ({ totalBytes: 64 * MIB, freeBytes: 40 * MIB, device: 1, fileBytes: 0 })
+  const space = new DiskSpace(
+    { memberDir: '', walDir: '/wal', encryptionKeys: '' },
+    { fs, directories: { disk }, logger: silentLogger },
+  )
+  await space.open()
+  const catalogue = await space.openCatalogue(async () => ({ sync: hang('catalogue') }) as unknown as Backend)
+  const files = await Promise.all(['/values', '/wal/zeros', '/wal/log'].map((path) => space.fs.open(path, 'edit')))
+  const startedBy = async (_: unknown): Promise<string[]> => {
+    await new Promise(setImmediate)
+    return started.splice(0)
+  }
+  const failure = catalogue.sync().catch((error: unknown) => error)
+  t.same(await startedBy(failure), ['catalogue'])
+  t.same(await startedBy(space.refill(0)), [`/${RESERVE_FILE}`])
+  t.same(await startedBy(files.map((file) => file.syncData())), ['/wal/zeros'])
+  await t.resolves(space.fs.open('/values', 'read'))
+  ends.get('catalogue')!(Promise.reject(new Error('EIO')))
+  t.same(await startedBy(failure), ['/wal/log'])
+  t.match(await failure, { message: 'EIO' })
+  ends.get('/wal/log')!()
+  t.same(await startedBy(undefined), ['/values'])
 })

@@ -16,6 +16,7 @@ import {
 } from '../../env/index.js'
 import type { DiskRoom, DiskShortage } from '../../member/index.js'
 import { Disk, type DiskSpaceParts } from './disk.js'
+import { WriteSlots } from './write-slots.js'
 
 /** Space of a new name in a directory. */
 const NAME_BYTES = 16 * 1024
@@ -35,14 +36,15 @@ export class DiskSpace implements DiskRoom {
   storeWrittenBytes = 0
   readonly #config: DiskConfig
   readonly #parts: DiskSpaceParts
+  readonly #slots = new WriteSlots()
   #log: Disk
   #isOpen = false
 
-  constructor(config: DiskConfig, parts: DiskSpaceParts) {
+  constructor(config: DiskConfig, { fs, directories, logger }: DiskSpaceParts) {
     this.#config = config
-    this.#parts = parts
-    this.data = this.#log = new Disk(`${config.memberDir}/${RESERVE_FILE}`, parts)
-    this.fs = this.#guardFiles(parts.fs)
+    this.#parts = { directories, logger, fs: this.#slots.limit(fs, (path) => (this.#isOfLog(path) ? 'log' : 'other')) }
+    this.data = this.#log = new Disk(`${config.memberDir}/${RESERVE_FILE}`, this.#parts)
+    this.fs = this.#guardFiles(this.#parts.fs)
   }
 
   /** Measures the disks, and frees the space that a start needs. No reserve changes before this call. */
@@ -147,16 +149,16 @@ export class DiskSpace implements DiskRoom {
         const bytes = rows.reduce((sum, { key, value }) => sum + key.length + (value?.length ?? 0), 0)
         loggedBytes = Math.min(tableBytesMax, loggedBytes + bytes)
         await ensureFree(bytes + loggedBytes)
-        await catalogue.write(rows)
+        await this.#slots.run('other', () => catalogue.write(rows))
       },
       sync: async () => {
         await ensureFree(loggedBytes)
         loggedBytes = 0
-        await catalogue.sync()
+        await this.#slots.run('other', () => catalogue.sync())
       },
       reclaim: async () => {
         await ensureFree(tableBytesMax)
-        await catalogue.reclaim()
+        await this.#slots.run('other', () => catalogue.reclaim())
       },
       close: () => catalogue.close(),
     }
