@@ -26,7 +26,10 @@ export class KubernetesTraffic {
     return [`--cert-file=${path}.crt`, `--key-file=${path}.key`, '--quota-backend-bytes=8589934592']
   }
 
-  /** Runs the generator. Once it is ready, `around` gets the servers, the leader first, and a function that starts it. */
+  /**
+   * Runs the generator. Once it is ready, `around` gets the servers, the leader first, and a function that starts it.
+   * With -duration=0 that function takes the work for which the load lasts.
+   */
   async send(cluster, flags, around = (_, load) => load()) {
     const servers = await cluster.leaderFirst()
     const args = [
@@ -53,8 +56,10 @@ export class KubernetesTraffic {
     }
     try {
       if ((await nextLine()) === undefined) return undefined
-      return await around(servers, async () => {
-        child.stdin.end('\n')
+      return await around(servers, async (meanwhile) => {
+        child.stdin.write('\n')
+        await meanwhile?.()
+        child.stdin.end()
         return JSON.parse(await nextLine())
       })
     } finally {

@@ -13,6 +13,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"io"
 	"log"
 	"math/rand/v2"
 	"os"
@@ -43,6 +44,8 @@ const (
 	// Time of traffic before the leader is killed, and the pause before a failed request is repeated.
 	killAfter  = 2 * time.Second
 	retryAfter = 50 * time.Millisecond
+	// Updates that take longer are counted.
+	slowUpdate = 1500 * time.Millisecond
 )
 
 var (
@@ -50,16 +53,22 @@ var (
 	caFile    = flag.String("ca", "", "file with the CA of the members")
 	create    = flag.Bool("create", false, "store the objects, and exit")
 	rate      = flag.Int("rate", 0, "updates per second; 0 is as many as possible")
-	duration  = flag.Duration("duration", 10*time.Second, "time for which updates are sent")
+	duration  = flag.Duration("duration", 10*time.Second, "time for which updates are sent; 0 is until the input ends")
 	alone     = flag.Int("alone", 0, "send only this many updates, one at a time, to the leader")
 	readers   = flag.Bool("readers", false, "with -alone: send to all members, and add the watchers and one list")
 	quiet     = flag.Bool("quiet", false, "leave out the lists and the compactions")
 	listers   = flag.Int("listers", 0, "send no updates; this many clients list all pods at once, again and again")
 	scale     = flag.Float64("scale", 1, "factor for the number of objects")
 	leaderPid = flag.Int("kill", 0, "process of the leader; kill it, and measure from then on")
+	faults    = flag.Bool("faults", false, "count and repeat failed requests")
+	balanced  = flag.Bool("balanced", false, "give each client all endpoints")
 
-	// Requests may fail while the objects are stored, and once the leader is killed.
-	mayFail atomic.Bool
+	// Requests may fail with -faults, while the objects are stored, and once the leader is killed.
+	mayFail  atomic.Bool
+	failures atomic.Int64
+	// With -duration=0, closed at the end of the input, whose time is then in endedAt.
+	ended   = make(chan struct{})
+	endedAt time.Time
 
 	started = time.Now()
 	noise   = make([]byte, 1<<16)
@@ -122,6 +131,15 @@ func (s *samples) quantileMs(share float64, from time.Time) any {
 	return times[int(share*float64(len(times)-1))].Seconds() * 1000
 }
 
+func (s *samples) longerThan(limit time.Duration) (count int) {
+	for _, each := range s.all {
+		if each.took > limit {
+			count++
+		}
+	}
+	return count
+}
+
 // within returns the number of samples that ended between two times, and the longest time in which none did.
 func (s *samples) within(from, to time.Time) (count int, gap time.Duration) {
 	last := from
@@ -141,6 +159,7 @@ func failed(err error) bool {
 	if !mayFail.Load() {
 		log.Fatal(err)
 	}
+	failures.Add(1)
 	time.Sleep(retryAfter)
 	return true
 }
@@ -160,8 +179,12 @@ func url(server int) string {
 func connect(server int) *clientv3.Client {
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM(must(os.ReadFile(*caFile)))
+	urls := []string{url(server)}
+	if *balanced {
+		urls = strings.Split(*endpoints, ",")
+	}
 	return must(clientv3.New(clientv3.Config{
-		Endpoints: []string{url(server)},
+		Endpoints: urls,
 		TLS:       &tls.Config{RootCAs: roots},
 		Logger:    zap.NewNop(),
 	}))
@@ -169,6 +192,7 @@ func connect(server int) *clientv3.Client {
 
 func main() {
 	flag.Parse()
+	mayFail.Store(*faults)
 	for _, r := range resources {
 		r.count = max(1, int(*scale*float64(r.count))/writers) * writers
 	}
@@ -248,15 +272,29 @@ func main() {
 		time.AfterFunc(killAfter, func() { killLeader(ofLeader) })
 	}
 	to := from.Add(*duration)
+	if *duration == 0 {
+		to = from.Add(24 * time.Hour)
+		go func() {
+			must(io.ReadAll(os.Stdin))
+			endedAt = time.Now()
+			close(ended)
+		}()
+	}
 	eachWriter(func(writer int) { write(clients[writer%apiServers], writer, begin, to, &updates) })
 	awaitEvents(&events, apiServers*len(updates.all))
+	if *duration == 0 {
+		to = endedAt
+	}
 	inTime, gap := updates.within(from, to)
 	report(map[string]any{
 		"updates":     len(updates.all),
 		"inTime":      inTime,
-		"rate":        float64(inTime) / duration.Seconds(),
+		"rate":        float64(inTime) / to.Sub(from).Seconds(),
 		"gapMs":       gap.Seconds() * 1000,
 		"updateP99Ms": updates.quantileMs(0.99, from),
+		"updateMaxMs": updates.quantileMs(1, from),
+		"slowUpdates": updates.longerThan(slowUpdate),
+		"failures":    failures.Load(),
 		"eventP99Ms":  events.quantileMs(0.99, from),
 		"eventMaxMs":  events.quantileMs(1, from),
 		"pageP99Ms":   pages.quantileMs(0.99, from),
@@ -313,10 +351,26 @@ func write(client *clientv3.Client, writer int, from, to time.Time, latencies *s
 		if !due.Before(to) {
 			return
 		}
-		time.Sleep(time.Until(due))
+		if !awaitDue(due) {
+			return
+		}
 		r := resources[random.IntN(len(resources))]
 		r.update(client, random.IntN(r.count/writers)*writers+writer)
 		latencies.add(time.Since(due))
+	}
+}
+
+// awaitDue returns false if the input ends before `due`.
+func awaitDue(due time.Time) bool {
+	if *duration > 0 {
+		time.Sleep(time.Until(due))
+		return true
+	}
+	select {
+	case <-time.After(time.Until(due)):
+		return true
+	case <-ended:
+		return due.Before(endedAt)
 	}
 }
 
