@@ -335,23 +335,25 @@ const largeRows = (count: number): BackendRow[] =>
   ALL_KEYS.slice(0, count).map((key) => ({ bucket: 'key', key, value: Buffer.alloc(500_000, key) }))
 
 t.test('syncs batches and moves in parts on a slow disk, and whole on a fast one', async (t) => {
-  const syncsAt = async (bytesPerMs: number): Promise<number[]> => {
+  const syncsAt = async (bytesPerMs: number, flushMs = 0): Promise<number[]> => {
     const machine = new Machine(1)
-    const syncs = timeSyncs(machine, (bytes) => bytes / bytesPerMs)
+    const syncs = timeSyncs(machine, (bytes) => flushMs + bytes / bytesPerMs)
     const store = await machine.open({ fileBytes: 64 * PIECE_BYTES })
+    await store.write([{ bucket: 'key', key: ALL_KEYS[0]!, value: Buffer.of(1) }])
     for (const _ of ['dead', 'live']) await store.write(largeRows(12))
     await store.reclaim()
     await store.close()
-    return syncs.map((bytes) => Math.round(bytes / 1e6))
+    return syncs.slice(1).map((bytes) => Math.round(bytes / 1e6))
   }
-  t.same(await syncsAt(25_000), Array(9).fill(2))
-  t.same(await syncsAt(500_000), [2, 4, 6, 2, 4], 'the first part of a file measures the disk')
+  t.same(await syncsAt(25_000), Array(18).fill(1))
+  t.same(await syncsAt(500_000, 1), [1, 5, 6, 6], 'the first part measures the disk')
+  t.same(await syncsAt(500_000, 50), [1, 3, 2, 6, 6], 'parts grow where each sync is slow')
 })
 
 t.test(
   'a batch that is synced in parts is kept whole or not at all, after a crash or an error at any step',
   async (t) => {
-    const rows = largeRows(5)
+    const rows = largeRows(3)
     for (let steps = 0, isDone = false; !isDone; steps++) {
       const machine = new Machine(steps)
       const { fs, random } = machine

@@ -23,6 +23,7 @@ import { formatOf, readFormat1, removeOldRows, upgrade } from './format-1.js'
 import { withFullSync } from './full-sync.js'
 import { ValueView } from './locators.js'
 import type { KeyRenewal } from './renewal.js'
+import { SyncPace } from './sync-pace.js'
 import { Upkeep } from './upkeep.js'
 import type { ValueFile } from './value-file.js'
 import { FORMAT_VERSION, ValueLog } from './value-log.js'
@@ -86,7 +87,8 @@ export class DiskStore implements Backend {
     this.#directory = directory
     this.#room = new UpkeepRoom(directory, fileBytes, freeBytes)
     this.#fetches = new FetchQueue(clock, () => this.#upkeep.noteReleased())
-    this.#log = new ValueLog(catalogue, { fs, clock, logger, hintOf, directory, onCorruption }, fileBytes)
+    const pace = new SyncPace(clock)
+    this.#log = new ValueLog(catalogue, { fs, pace, logger, hintOf, directory, onCorruption }, fileBytes)
     this.#upkeep = new Upkeep(this.#log, { clock, logger, renewal, room: this.#room, deadBytesMin: fileBytes / 16 })
   }
 

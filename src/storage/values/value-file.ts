@@ -5,14 +5,7 @@
 
 import { crc32c } from '@node-rs/crc32'
 import { EMPTY_BYTES, type Key, keyOf, keyOfRange } from '../../base/index.js'
-import {
-  type Clock,
-  type FileHandle,
-  type FileSystem,
-  type Logger,
-  StoreFileCorrupt,
-  type TakeBytes,
-} from '../../env/index.js'
+import { type FileHandle, type FileSystem, type Logger, StoreFileCorrupt, type TakeBytes } from '../../env/index.js'
 import {
   bufferOf,
   decodeFileRow,
@@ -33,23 +26,16 @@ import {
   type Row,
   seedOf,
 } from './file-format.js'
+import type { SyncPace } from './sync-pace.js'
 
 /** Bytes that are read, written or freed in one call: less than a millisecond of work. */
 export const PIECE_BYTES = 1024 * 1024
 /** Dead bytes between two records up to which one read covers both. */
 const GAP_BYTES_MAX = 128 * 1024
-/**
- * A write of the log waits for all bytes of a sync that is under way. So a batch is synced in parts, each of which
- * takes this long at the speed of the last one. A fast disk takes a whole batch in that time.
- */
-const SYNC_MS = 60
-/** Limits of the parts, for a disk on which any sync is slow: smaller ones would only lower its throughput. */
-const SYNC_BYTES_MIN = 1.5 * PIECE_BYTES
-const SYNCS_MAX = 16
 
 export interface ValueFileParts {
   readonly fs: FileSystem
-  readonly clock: Pick<Clock, 'monotonicMs'>
+  readonly pace: SyncPace
   readonly logger: Logger
   readonly directory: string
   readonly hintOf: HintOf
@@ -87,8 +73,6 @@ export class ValueFile {
   /** Offset of each record, and the end of the last one. */
   readonly #offsets = [0]
   #writer: Writer | undefined
-  /** Bytes that the disk syncs in `SYNC_MS`. */
-  #syncBytes = 0
 
   private constructor(parts: ValueFileParts, number: number, handle: FileHandle, extent: FileExtent, dead: number[]) {
     this.number = number
@@ -307,10 +291,11 @@ export class ValueFile {
     let entryBytes = 0
     let offset = this.sizeBytes
     let syncedTo = offset
-    const partBytesMin = Math.max(SYNC_BYTES_MIN, rows.reduce((sum, row) => sum + recordBytesOf(row), 0) / SYNCS_MAX)
+    const { pace } = this.#parts
+    const batchBytes = rows.reduce((sum, row) => sum + recordBytesOf(row), 0)
     for (let i = 0; i < rows.length;) {
-      if (offset - syncedTo >= Math.max(partBytesMin, this.#syncBytes)) {
-        await this.#sync(values, offset - syncedTo)
+      if (pace.isDue(offset - syncedTo, batchBytes)) {
+        await pace.sync(values, offset - syncedTo)
         syncedTo = offset
       }
       // A value beyond a piece is written from where it is: a copy would hold up the event loop.
@@ -335,17 +320,10 @@ export class ValueFile {
       indexCrc = crc32c(joined, indexCrc)
       entryBytes = 0
     }
-    await this.#sync(values, offset - syncedTo)
+    await pace.sync(values, offset - syncedTo)
     this.#extent = { valueBytes: offset, indexBytes, indexCrc }
     for (const row of rows) this.#addRecord(recordBytesOf(row))
     return rows.map(({ key }) => keyOf(key))
-  }
-
-  async #sync(values: FileHandle, bytes: number): Promise<void> {
-    const { clock } = this.#parts
-    const startedMs = clock.monotonicMs()
-    await values.syncData()
-    this.#syncBytes = (bytes * SYNC_MS) / (clock.monotonicMs() - startedMs)
   }
 
   /** Ends appending for now, and syncs the index. */
