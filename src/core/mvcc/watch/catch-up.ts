@@ -17,13 +17,13 @@
 //
 // New watchers reach the queue through resuming.ts.
 
-import { EventBatch, type Watcher, WatcherGroup, WatcherState } from './watcher.js'
+import type { Steps } from '../../../env/index.js'
+import { EventBatch, receives, type Watcher, WatcherGroup, WatcherState } from './watcher.js'
 import { ResumingWatchers } from './resuming.js'
 import { UNITS_PER_BYTE, UNITS_PER_EVENT } from './cost.js'
-import { EventReader } from './event-reader.js'
 import type { SharedEvent } from './event.js'
+import { HistoryScan } from './history-scan.js'
 import type { Host } from './host.js'
-import type { RetainedHistory } from './retained-history.js'
 import type { Change } from './source.js'
 
 export interface CatchUpLimits {
@@ -70,7 +70,7 @@ export interface CatchUpHost extends Host {
   park(watcher: Watcher): void
   cancelCompacted(watcher: Watcher): void
   /** Calls `resume` when `fetch` has ended, and then continues the catch-up. */
-  after(fetch: Promise<void>, resume: () => void): void
+  after(fetch: Promise<unknown>, resume: () => void): void
 }
 
 /** A pass starts up to this many revisions before its first watcher, to include others. */
@@ -82,71 +82,170 @@ const BATCH_EVENTS = 4096
 
 class Pass {
   readonly members = new Set<Watcher>()
-  readonly group = new WatcherGroup()
-  /** All revisions below it were offered completely. */
-  position: number
-  /** Last revision that the pass may include. */
-  readonly end: number
-  /** Last revision that `reader` yields. */
-  to: number
-  reader: EventReader | undefined = undefined
-  /** Whether the reader fetches rows. */
-  isWaiting = false
-  /** Whether it is the first pass of one of its watchers. */
-  hasArrivals = false
-  batchBytes = 0
-
-  constructor(position: number, end: number, to: number) {
-    this.position = position
-    this.end = end
-    this.to = to
-  }
-
   /** No watcher joins a pass that has begun, so a value that none wants now is never needed. */
-  open(history: RetainedHistory): EventReader {
-    const { group } = this
-    const needsPrevious = (change: Change): boolean => group.needsPrevious(change)
-    return new EventReader(history, this.position, 0, this.to, needsPrevious, (key) => group.watches(key))
+  readonly skipsUnwatched = true
+  /** Set when it is the first pass of one of its watchers: its reading then counts against their allowance. */
+  arrivals: ResumingWatchers | undefined = undefined
+  readonly steps: Steps<void>
+  readonly #host: CatchUpHost
+  /** Members that still collect events. The others are in `#outbox`, with a complete batch. */
+  readonly #group = new WatcherGroup()
+  readonly #outbox = new Set<Watcher>()
+  readonly #scan: HistoryScan<Watcher>
+  readonly #batchBytes: number
+
+  /** `end` is the last revision that the pass may include. */
+  constructor(host: CatchUpHost, watchers: readonly Watcher[], end: number, resuming: ResumingWatchers) {
+    const { batchBytes, batchBytesMin, passBytes } = host.limits
+    let from = end
+    for (const watcher of watchers) {
+      from = Math.min(from, watcher.nextRevision)
+      watcher.state = WatcherState.passing
+      if (watcher.isNew) this.arrivals = resuming
+      watcher.isNew = false
+      this.members.add(watcher)
+      this.#group.add(watcher)
+    }
+    this.#host = host
+    this.#scan = new HistoryScan(host, this.#group, from, from - 1)
+    this.#batchBytes = Math.min(batchBytes, Math.max(batchBytesMin, Math.floor(passBytes / watchers.length)))
+    this.steps = this.#run(end)
   }
 
+  *#run(end: number): Steps<void> {
+    const scan = this.#scan
+    while (this.members.size > 0) {
+      if (scan.position > scan.to) scan.to = Math.min(end, this.#host.revision)
+      if (scan.position > scan.to || !(yield* scan.run(this))) {
+        const units = this.members.size * UNITS_PER_EVENT
+        this.arrivals?.spend(units)
+        this.arrivals = undefined
+        // Without a pause, in which a new revision would leave those without events behind again.
+        for (const watcher of this.members) this.#leave(watcher)
+        if (this.#host.cost.add(units)) yield
+      }
+      for (const watcher of this.#outbox) if (this.#host.cost.add(this.#deliver(watcher))) yield
+    }
+  }
+
+  hasEnough(): boolean {
+    return this.#outbox.size > 0
+  }
+
+  onOffered(_change: Change, units: number): void {
+    this.arrivals?.spend(units)
+  }
+
+  takeRange(watchers: Set<Watcher>, event: SharedEvent): number {
+    const units = watchers.size * UNITS_PER_EVENT
+    let sizeBytes = 0
+    for (const watcher of watchers) {
+      if (!receives(watcher, event.change)) continue
+      if (watcher.stream.full) this.#leave(watcher)
+      else {
+        const encoded = event.bytes(watcher.prevKv)
+        sizeBytes += encoded.length
+        this.#add(watcher, encoded, event.change.main)
+      }
+    }
+    return units + sizeBytes * UNITS_PER_BYTE
+  }
+
+  /** Adds an event to the watcher's batch, or makes the watcher leave before its revision. */
+  #add(watcher: Watcher, event: Uint8Array, main: number): void {
+    const { backlog, limits } = this.#host
+    const { stream } = watcher
+    const { length } = event
+    if (watcher.batch === undefined && !stream.claim(length)) {
+      this.delete(watcher)
+      return this.#host.park(watcher)
+    }
+    const batch = (watcher.batch ??= new EventBatch(main))
+    const sizeBytes = batch.sizeBytes + length
+    if (batch.lastRevision !== main) {
+      const hasRoom = batch.events.length < BATCH_EVENTS && sizeBytes <= backlog.allow(this.#batchBytes)
+      if (!hasRoom || batch.revisions >= limits.batchRevisions || !stream.claim(length)) return this.#leave(watcher)
+      batch.revisions++
+      batch.lastRevision = main
+      batch.lastRevisionAt = batch.events.length
+      batch.earlierBytes = batch.sizeBytes
+    }
+    const count = batch.events.push(event) - batch.lastRevisionAt
+    batch.sizeBytes = sizeBytes
+    backlog.bytes += length
+    if (count === 1) return
+    const isLarge =
+      count > limits.revisionEvents || sizeBytes - batch.earlierBytes > backlog.allow(limits.revisionBytes)
+    if (!isLarge && (batch.revisions === 1 || sizeBytes <= this.#batchBytes)) return
+    // Earlier revisions are delivered first; the watcher's next pass then begins with this one.
+    if (batch.revisions > 1) return this.#leave(watcher)
+    this.delete(watcher)
+    this.#host.large.add(watcher)
+  }
+
+  /** Removes a watcher, moves it to the position of the pass, and drops its batch. */
   delete(watcher: Watcher): void {
-    if (this.members.delete(watcher)) this.group.delete(watcher)
+    if (!this.members.delete(watcher)) return
+    if (!this.#outbox.delete(watcher)) this.#group.delete(watcher)
+    this.#host.backlog.bytes -= watcher.batch?.sizeBytes ?? 0
+    watcher.batch = undefined
+    watcher.nextRevision = Math.max(watcher.nextRevision, this.#scan.position)
+  }
+
+  /** Ends a watcher's batch before the revision at the position, of which it may have only a part. */
+  #leave(watcher: Watcher): void {
+    const { batch } = watcher
+    if (batch?.lastRevision === this.#scan.position) {
+      this.#host.backlog.bytes -= batch.sizeBytes - batch.earlierBytes
+      batch.sizeBytes = batch.earlierBytes
+      batch.events.length = batch.lastRevisionAt
+      if (batch.revisions === 1) watcher.batch = undefined
+    }
+    if (watcher.batch === undefined || watcher.stream.full) return void this.#deliver(watcher)
+    this.#group.delete(watcher)
+    this.#outbox.add(watcher)
+  }
+
+  /** Sends a watcher's batch, and gives the watcher back. With a full stream it is read again later. Returns the cost. */
+  #deliver(watcher: Watcher): number {
+    const { batch, stream } = watcher
+    this.delete(watcher)
+    if (batch !== undefined) {
+      if (stream.full) watcher.nextRevision = batch.firstRevision
+      else stream.sendEvents(watcher, this.#host.headerAt(this.#host.revision), batch.events)
+    }
+    // Sending an event may have closed the watcher.
+    if (watcher.state === WatcherState.passing) this.#host.place(watcher)
+    return batch === undefined ? 0 : 1 + batch.events.length * UNITS_PER_EVENT + batch.sizeBytes * UNITS_PER_BYTE
   }
 }
 
 export class CatchUp {
   readonly #host: CatchUpHost
-  readonly #limits: CatchUpLimits
   /** Waiting watchers, oldest first. */
   readonly #queue = new Set<Watcher>()
-  /**
-   * Watchers that left the pass with a complete batch, which is not delivered yet; the next pass waits for them. Their
-   * `nextRevision` is the one after the batch.
-   */
-  readonly #outbox = new Set<Watcher>()
   readonly #resuming: ResumingWatchers
-  readonly #scratch: Set<Watcher>[] = []
   #pass: Pass | undefined = undefined
+  /** Whether the pass fetches rows. */
+  #isWaiting = false
 
   constructor(host: CatchUpHost) {
     this.#host = host
-    this.#limits = host.limits
     this.#resuming = new ResumingWatchers(host.limits.passWatchers, host.limits.arrivalUnits)
   }
 
   /** Number of watchers queued or passing. */
   get size(): number {
-    return this.#resuming.waiting.size + this.#queue.size + this.#outbox.size + (this.#pass?.members.size ?? 0)
+    return this.#resuming.waiting.size + this.#queue.size + (this.#pass?.members.size ?? 0)
   }
 
   get hasWork(): boolean {
-    if (this.#outbox.size > 0) return true
-    return this.#pass === undefined ? this.#queue.size > 0 || this.#resuming.isDue : !this.#pass.isWaiting
+    return this.#pass === undefined ? this.#queue.size > 0 || this.#resuming.isDue : !this.#isWaiting
   }
 
   /** Whether a watcher that arrives now may have to wait for a tick. */
   get isGathering(): boolean {
-    return this.#resuming.isSpent || this.#pass?.hasArrivals === true
+    return this.#resuming.isSpent || this.#pass?.arrivals !== undefined
   }
 
   /** Like `add`, for a watcher that was just created. */
@@ -159,7 +258,7 @@ export class CatchUp {
 
   /** A pass that outlasts a tick does not renew the allowance, or such passes would follow each other without a gap. */
   tick(): void {
-    if (this.#pass?.hasArrivals !== true) this.#resuming.renew()
+    if (this.#pass?.arrivals === undefined) this.#resuming.renew()
   }
 
   /** Queues a watcher that needs `nextRevision` and later; parks it when its stream is full. */
@@ -173,27 +272,21 @@ export class CatchUp {
   delete(watcher: Watcher): void {
     this.#resuming.waiting.delete(watcher)
     this.#queue.delete(watcher)
-    this.#outbox.delete(watcher)
     this.#pass?.delete(watcher)
-    this.#takeBatch(watcher)
   }
 
-  /** Works for about `budget` units (cost.ts). Any positive budget makes progress. */
-  step(budget: number): void {
-    let left = budget
-    while (left > 0 && this.hasWork) {
-      for (const watcher of this.#outbox) {
-        left -= this.#deliver(watcher)
-        if (left <= 0) return
+  /** Works for one step (cost.ts). */
+  step(): void {
+    while (this.hasWork) {
+      if (this.#pass === undefined && this.#host.cost.add(this.#begin())) return
+      const step = this.#pass?.steps.next()
+      if (step?.value !== undefined) {
+        this.#isWaiting = true
+        this.#pass!.arrivals?.spend(1)
+        this.#host.after(step.value, () => (this.#isWaiting = false))
       }
-      const pass = this.#pass
-      if (pass === undefined) left -= this.#begin()
-      else if (pass.members.size === 0) this.#pass = undefined
-      else if (!pass.isWaiting) {
-        const cost = this.#read(pass)
-        if (pass.hasArrivals) this.#resuming.spend(cost)
-        left -= cost
-      }
+      if (step?.done === false) return
+      this.#pass = undefined
     }
   }
 
@@ -203,7 +296,7 @@ export class CatchUp {
    */
   #begin(): number {
     const { history } = this.#host
-    const { passWatchers, passRevisions, batchBytes, batchBytesMin, passBytes } = this.#limits
+    const { passWatchers, passRevisions } = this.#host.limits
     const arrived = this.#resuming.moveTo(this.#queue)
     const candidates: Watcher[] = []
     let seen = 0
@@ -224,187 +317,12 @@ export class CatchUp {
     if (first === undefined) return cost
 
     const lowest = first.nextRevision - PASS_SLACK_REVISIONS
-    const chosen: Watcher[] = []
-    let from = first.nextRevision
-    for (const watcher of queued) {
-      if (watcher.nextRevision < lowest || watcher.nextRevision >= first.nextRevision + passRevisions) continue
-      chosen.push(watcher)
-      from = Math.min(from, watcher.nextRevision)
-      if (chosen.length === passWatchers) break
-    }
     const end = first.nextRevision + passRevisions - 1
-    const to = Math.min(end, this.#host.revision)
-    const pass = (this.#pass = new Pass(from, end, to))
-    for (const watcher of chosen) {
-      this.#queue.delete(watcher)
-      watcher.state = WatcherState.passing
-      pass.hasArrivals ||= watcher.isNew
-      watcher.isNew = false
-      pass.members.add(watcher)
-      pass.group.add(watcher)
-    }
-    pass.batchBytes = Math.min(batchBytes, Math.max(batchBytesMin, Math.floor(passBytes / chosen.length)))
+    const chosen = queued
+      .filter(({ nextRevision }) => nextRevision >= lowest && nextRevision <= end)
+      .slice(0, passWatchers)
+    for (const watcher of chosen) this.#queue.delete(watcher)
+    this.#pass = new Pass(this.#host, chosen, end, this.#resuming)
     return cost + chosen.length * UNITS_PER_EVENT
-  }
-
-  /** Continues a pass by one change; returns the cost. */
-  #read(pass: Pass): number {
-    const { history } = this.#host
-    if (history.floor > pass.position) return this.#endByCompaction(pass)
-    pass.reader ??= pass.open(history)
-    const event = pass.reader.next()
-    if (event === undefined) return this.#readOn(pass)
-    if (!(event instanceof Promise)) return this.#offer(pass, event)
-    pass.isWaiting = true
-    this.#host.after(event, () => (pass.isWaiting = false))
-    return 1
-  }
-
-  /** Offers one change to the watchers of the pass; returns the cost. */
-  #offer(pass: Pass, event: SharedEvent): number {
-    const { change } = event
-    if (change.main > pass.position) pass.position = change.main
-    const found = this.#scratch
-    found.length = 0
-    pass.group.matching(change.key, found)
-    const { backlog } = this.#host
-    const { revisionEvents, revisionBytes } = this.#limits
-    let cost = 1 + change.kv.length * UNITS_PER_BYTE
-    for (const watchers of found) {
-      for (const watcher of watchers) {
-        cost += UNITS_PER_EVENT
-        if (change.main < watcher.nextRevision || !watcher.wants(change.kind)) continue
-        const batch = this.#batchFor(pass, watcher, event)
-        if (batch === undefined) continue
-        const encoded = event.bytes(watcher.prevKv)
-        batch.events.push(encoded)
-        batch.sizeBytes += encoded.length
-        backlog.bytes += encoded.length
-        cost += encoded.length * UNITS_PER_BYTE
-        const count = batch.events.length - batch.lastRevisionAt
-        if (
-          count > revisionEvents ||
-          (count > 1 && batch.sizeBytes - batch.earlierBytes > backlog.allow(revisionBytes))
-        )
-          this.#leaveBeforeLarge(pass, watcher)
-        // The first event of this revision had room, but a later one has none.
-        else if (batch.lastRevisionAt > 0 && batch.sizeBytes > pass.batchBytes) this.#leaveBeforeLarge(pass, watcher)
-      }
-    }
-    return cost
-  }
-
-  /** Returns the batch for an event; undefined when the watcher had to leave the pass. */
-  #batchFor(pass: Pass, watcher: Watcher, event: SharedEvent): EventBatch | undefined {
-    const revision = event.change.main
-    if (watcher.stream.full) {
-      this.#leave(pass, watcher)
-      return undefined
-    }
-    const batch = watcher.batch
-    if (batch === undefined) {
-      if (watcher.stream.claim(event.bytes(watcher.prevKv).length)) return (watcher.batch = new EventBatch(revision))
-      pass.delete(watcher)
-      watcher.nextRevision = revision
-      this.#host.park(watcher)
-      return undefined
-    }
-    if (batch.lastRevision === revision) return batch
-    const { length } = event.bytes(watcher.prevKv)
-    const hasRoom =
-      batch.events.length < BATCH_EVENTS && batch.sizeBytes + length <= this.#host.backlog.allow(pass.batchBytes)
-    if (hasRoom && batch.revisions < this.#limits.batchRevisions && watcher.stream.claim(length)) {
-      batch.revisions++
-      batch.lastRevision = revision
-      batch.lastRevisionAt = batch.events.length
-      batch.earlierBytes = batch.sizeBytes
-      return batch
-    }
-    this.#complete(pass, watcher, revision)
-    return undefined
-  }
-
-  /** Earlier revisions are delivered first; the watcher's next pass then begins with the large one. */
-  #leaveBeforeLarge(pass: Pass, watcher: Watcher): void {
-    this.#dropLastRevision(watcher)
-    if (watcher.batch !== undefined) return this.#complete(pass, watcher, pass.position)
-    pass.delete(watcher)
-    watcher.nextRevision = pass.position
-    this.#host.large.add(watcher)
-  }
-
-  /** Continues with changes published meanwhile at the end of the reader, or finishes the pass. Returns the cost. */
-  #readOn(pass: Pass): number {
-    pass.position = pass.to + 1
-    const to = Math.min(pass.end, this.#host.revision)
-    if (to > pass.to) {
-      pass.to = to
-      pass.reader = undefined
-      return 1
-    }
-    this.#pass = undefined
-    const members = [...pass.members]
-    for (const watcher of members) this.#complete(pass, watcher, Math.max(watcher.nextRevision, pass.position))
-    return members.length * UNITS_PER_EVENT
-  }
-
-  /** Removes a watcher from the pass that has received, or has in its batch, everything below `nextRevision`. */
-  #complete(pass: Pass, watcher: Watcher, nextRevision: number): void {
-    if (watcher.batch === undefined || watcher.stream.full) this.#leave(pass, watcher)
-    else {
-      pass.delete(watcher)
-      watcher.nextRevision = nextRevision
-      this.#outbox.add(watcher)
-    }
-  }
-
-  /** Removes a watcher from the pass. It will read undelivered events from history later, unless it misses none. */
-  #leave(pass: Pass, watcher: Watcher): void {
-    pass.delete(watcher)
-    watcher.nextRevision = this.#takeBatch(watcher)?.firstRevision ?? Math.max(watcher.nextRevision, pass.position)
-    this.#place(watcher)
-  }
-
-  /** Sends a batch to its stream, or drops it if the stream is full. Returns the cost. */
-  #deliver(watcher: Watcher): number {
-    const batch = this.#takeBatch(watcher)!
-    this.#outbox.delete(watcher)
-    if (watcher.stream.full) watcher.nextRevision = batch.firstRevision
-    else watcher.stream.sendEvents(watcher, this.#host.headerAt(this.#host.revision), batch.events)
-    this.#place(watcher)
-    return 1 + batch.events.length * UNITS_PER_EVENT + batch.sizeBytes * UNITS_PER_BYTE
-  }
-
-  #place(watcher: Watcher): void {
-    // Sending an event may have closed the watcher.
-    if (watcher.state === WatcherState.passing) this.#host.place(watcher)
-  }
-
-  /** Ends the pass when a compaction removed history that it has not read yet. Returns the cost. */
-  #endByCompaction(pass: Pass): number {
-    this.#pass = undefined
-    const members = [...pass.members]
-    for (const watcher of members) {
-      // The last revision may be incomplete, and its rest is compacted: drop its events.
-      if (watcher.batch?.lastRevision === pass.position) this.#dropLastRevision(watcher)
-      this.#complete(pass, watcher, Math.max(watcher.nextRevision, pass.position))
-    }
-    return members.length * UNITS_PER_EVENT
-  }
-
-  #dropLastRevision(watcher: Watcher): void {
-    const batch = this.#takeBatch(watcher)!
-    if (batch.lastRevisionAt === 0) return
-    batch.events.length = batch.lastRevisionAt
-    batch.sizeBytes = batch.earlierBytes
-    watcher.batch = batch
-    this.#host.backlog.bytes += batch.sizeBytes
-  }
-
-  #takeBatch(watcher: Watcher): EventBatch | undefined {
-    const { batch } = watcher
-    watcher.batch = undefined
-    this.#host.backlog.bytes -= batch?.sizeBytes ?? 0
-    return batch
   }
 }

@@ -14,13 +14,13 @@
 
 import type { Steps, Scheduler, TaskQueue } from '../../../env/index.js'
 import { UNITS_PER_BYTE, UNITS_PER_EVENT } from './cost.js'
-import { EventReader } from './event-reader.js'
 import { SharedEvent } from './event.js'
+import { HistoryScan } from './history-scan.js'
 import type { RegistryOptions, WatcherRegistry } from './registry.js'
 import type { Hold } from './retained-history.js'
 import { SharedResponses } from './shared-responses.js'
 import type { Change } from './source.js'
-import { type Watcher, WatcherState } from './watcher.js'
+import { receives, type Watcher, WatcherState } from './watcher.js'
 
 /** Estimated memory of a collected event besides its bytes, and of its entry in a list. */
 const EVENT_BYTES = 256
@@ -28,17 +28,53 @@ const ENTRY_BYTES = 8
 /** A round takes no further revision when it has collected this much. */
 const ROUND_BYTES = 256 * 1024
 
+/** Collects the events of some revisions for each range, and may end before `to`. */
 class Round {
+  readonly skipsPrevious = true
   readonly from: number
-  to: number
+  readonly scan: HistoryScan<Watcher>
   /** Events by the watchers of one range; null when they are too many. */
   readonly events = new Map<Set<Watcher>, SharedEvent[] | null>()
   /** Counted in the backlog. */
   sizeBytes = 0
+  readonly #registry: WatcherRegistry
+  /** Number of lists that have taken the current event. */
+  #entries = 0
 
-  constructor(from: number, to: number) {
+  constructor(registry: WatcherRegistry, from: number, to: number) {
+    this.#registry = registry
     this.from = from
-    this.to = to
+    this.scan = new HistoryScan(registry, registry.synced, from, to)
+  }
+
+  /** Previous values are looked up only after the scan. */
+  isOvertaken(): boolean {
+    return this.#registry.history.floor > this.from
+  }
+
+  takeRange(watchers: Set<Watcher>, event: SharedEvent): number {
+    const { backlog, limits } = this.#registry
+    const events = this.events.get(watchers)
+    if (events === null) return UNITS_PER_EVENT
+    if (events === undefined) this.events.set(watchers, [event])
+    else if (events.length < limits.revisionEvents && (this.sizeBytes < ROUND_BYTES || !backlog.isFull))
+      events.push(event)
+    else {
+      // A large revision gets a round of its own.
+      this.scan.to = Math.max(this.from, event.change.main - 1)
+      if (event.change.main === this.from) this.events.set(watchers, null)
+      return UNITS_PER_EVENT
+    }
+    this.#entries++
+    return UNITS_PER_EVENT
+  }
+
+  onOffered({ main, kv }: Change): void {
+    const sizeBytes = this.#entries === 0 ? 0 : EVENT_BYTES + kv.length + this.#entries * ENTRY_BYTES
+    this.#entries = 0
+    this.sizeBytes += sizeBytes
+    this.#registry.backlog.bytes += sizeBytes
+    if (this.sizeBytes >= ROUND_BYTES) this.scan.to = Math.min(this.scan.to, main)
   }
 }
 
@@ -49,8 +85,6 @@ interface Selection {
   /** Encoded events; undefined when a previous value is cold, or the response too large. */
   readonly events: Uint8Array[] | undefined
 }
-
-const needsNoPrevious = (): boolean => false
 
 export class FanOut {
   readonly #scheduler: Scheduler
@@ -89,7 +123,7 @@ export class FanOut {
 
   /** The fast path. False when the deadline came before the last watcher. */
   #sendOne(change: Change): boolean {
-    const found = this.#find(change)
+    const found = this.#registry.synced.matching(change.key, this.#found)
     if (found.length === 0) return true
     const registry = this.#registry
     const revision = change.main
@@ -106,7 +140,7 @@ export class FanOut {
           cost = 0
         }
         cost++
-        if (revision < watcher.nextRevision || !watcher.wants(change.kind)) continue
+        if (!receives(watcher, change)) continue
         if (watcher.stream.full) registry.fallBehind(watcher, revision)
         else if (watcher.prevKv && !event.loadPrevious(registry.history)) registry.delay(watcher, revision)
         else if (!watcher.stream.claim(event.bytes(watcher.prevKv).length)) registry.delay(watcher, revision)
@@ -128,11 +162,11 @@ export class FanOut {
       const from = registry.sentRevision + 1
       const given = from === revision ? changes : undefined
       const to = given === undefined ? Math.min(registry.revision, from + registry.limits.batchRevisions - 1) : from
-      const round = new Round(from, to)
-      if (yield* this.#collect(round, given)) yield* this.#send(round)
+      const round = new Round(registry, from, to)
+      if (yield* round.scan.run(round, given)) yield* this.#send(round)
       else yield* this.#abandon(round)
       registry.backlog.bytes -= round.sizeBytes
-      registry.sentRevision = round.to
+      registry.sentRevision = round.scan.to
       if (this.#hold !== undefined) this.#moveHold()
       registry.large.resume()
       for (const stream of registry.awaitingProgress) yield* stream.answerProgress()
@@ -150,67 +184,16 @@ export class FanOut {
     history.release(before)
   }
 
-  /** Collects the events of a round, and may shorten it. False when they are compacted. */
-  *#collect(round: Round, changes: readonly Change[] | undefined): Steps<boolean> {
-    if (changes !== undefined) {
-      for (const change of changes) yield* this.#add(round, new SharedEvent(change))
-      return true
-    }
-    const { history, synced } = this.#registry
-    const reader = new EventReader(history, round.from, 0, round.to, needsNoPrevious)
-    for (let revision = round.from; synced.size > 0;) {
-      if (history.floor > round.from) return false
-      const event = reader.next()
-      if (event === undefined) break
-      if (event instanceof Promise) {
-        yield event
-        continue
-      }
-      const { main } = event.change
-      if (main > revision && round.sizeBytes >= ROUND_BYTES) round.to = Math.min(round.to, main - 1)
-      if (main > round.to) break
-      revision = main
-      yield* this.#add(round, event)
-    }
-    return true
-  }
-
-  /** Adds an event to the ranges that contain it. */
-  *#add(round: Round, event: SharedEvent): Steps<void> {
-    const { backlog, limits } = this.#registry
-    const { main, kv } = event.change
-    let entries = 0
-    for (const watchers of this.#find(event.change)) {
-      if (this.#registry.cost.add(UNITS_PER_EVENT)) yield
-      const events = round.events.get(watchers)
-      if (events === null) continue
-      if (events === undefined) round.events.set(watchers, [event])
-      else if (events.length < limits.revisionEvents && (round.sizeBytes < ROUND_BYTES || !backlog.isFull))
-        events.push(event)
-      else {
-        // A large revision gets a round of its own.
-        round.to = Math.max(round.from, main - 1)
-        if (main === round.from) round.events.set(watchers, null)
-        continue
-      }
-      entries++
-    }
-    const sizeBytes = entries === 0 ? 0 : EVENT_BYTES + kv.length + entries * ENTRY_BYTES
-    round.sizeBytes += sizeBytes
-    backlog.bytes += sizeBytes
-    if (this.#registry.cost.add(1 + kv.length * UNITS_PER_BYTE)) yield
-  }
-
   *#send(round: Round): Steps<void> {
     if (round.events.size === 0) return
     const registry = this.#registry
-    const header = registry.headerAt(round.to)
+    const header = registry.headerAt(round.scan.to)
     const responses = new SharedResponses(header)
     const selections = new Map<number, Selection | undefined>()
     for (const [watchers, collected] of round.events) {
       selections.clear()
       for (const watcher of watchers) {
-        if (watcher.nextRevision > round.to) {
+        if (watcher.nextRevision > round.scan.to) {
           if (this.#registry.cost.add(UNITS_PER_EVENT)) yield
           continue
         }
@@ -237,7 +220,7 @@ export class FanOut {
           if (this.#registry.cost.add(1)) yield
           continue
         }
-        watcher.nextRevision = round.to + 1
+        watcher.nextRevision = round.scan.to + 1
         const shared = watcher.fragment ? undefined : responses.get(watcher, events)
         const encodes = shared?.encoded === undefined ? events.length : 0
         if (shared === undefined) watcher.stream.sendEvents(watcher, header, events)
@@ -253,9 +236,9 @@ export class FanOut {
     let firstRevision = 0
     let sizeBytes = 0
     for (const event of collected) {
-      const { main, kind } = event.change
+      const { main } = event.change
       if (this.#registry.cost.add(UNITS_PER_EVENT)) yield
-      if (main < watcher.nextRevision || main > round.to || !watcher.wants(kind)) continue
+      if (main > round.scan.to || !receives(watcher, event.change)) continue
       firstRevision ||= main
       if (watcher.prevKv && !event.loadPrevious(this.#registry.history))
         return { firstRevision, sizeBytes, events: undefined }
@@ -276,20 +259,14 @@ export class FanOut {
   /** Leaves a round whose revisions are compacted, and all later ones, to the catch-up. */
   *#abandon(round: Round): Steps<void> {
     const registry = this.#registry
-    round.to = registry.revision
+    round.scan.to = registry.revision
     for (const stream of registry.streams) {
       for (const watcher of stream.watchers) {
-        if (watcher.state === WatcherState.synced && watcher.nextRevision <= round.to)
+        if (watcher.state === WatcherState.synced && watcher.nextRevision <= round.scan.to)
           registry.delay(watcher, round.from)
         if (this.#registry.cost.add(1)) yield
       }
       if (this.#registry.cost.add(UNITS_PER_EVENT)) yield
     }
-  }
-
-  #find(change: Change): Set<Watcher>[] {
-    this.#found.length = 0
-    this.#registry.synced.matching(change.key, this.#found)
-    return this.#found
   }
 }

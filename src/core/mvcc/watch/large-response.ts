@@ -2,13 +2,11 @@
 
 import { type Blocks, Code, type MessageSource, sourceOf, type Status, type Steps, Wakeup } from '../../../env/index.js'
 import { etcdserverpb } from '../../../proto/index.js'
-import { UNITS_PER_BYTE } from './cost.js'
-import { EventReader } from './event-reader.js'
 import { FRAGMENT_FLAG_BYTES, eventSize, frameEvents } from './fragments.js'
+import { HistoryScan } from './history-scan.js'
 import type { Host } from './host.js'
 import type { Hold } from './retained-history.js'
-import type { Change } from './source.js'
-import type { Watcher } from './watcher.js'
+import { type Receiver, type Watcher, WatcherGroup } from './watcher.js'
 
 /** Size of the events of one block. */
 const BLOCK_BYTES = 128 * 1024
@@ -41,10 +39,10 @@ export class Part {
   }
 }
 
-/** The events of one revision for watchers like `model`. Freed when its creator and all responses have released it. */
+/** The events of `model` in its next revision. Freed when its creator and all responses have released it. */
 export class LargeEvents {
   readonly host: Host
-  readonly model: Watcher
+  readonly model: Receiver
   readonly revision: number
   readonly parts: Part[] = []
   readonly #partBytes: number
@@ -58,12 +56,12 @@ export class LargeEvents {
   #users = 1
 
   /** The events of a part stay below `partBytes`, unless it has only one. */
-  constructor(host: Host, model: Watcher, revision: number, partBytes: number) {
+  constructor(host: Host, model: Receiver, partBytes: number) {
     this.host = host
     this.model = model
-    this.revision = revision
+    this.revision = model.nextRevision
     this.#partBytes = partBytes
-    this.#hadPrevious = host.history.floor < revision
+    this.#hadPrevious = host.history.floor < this.revision
   }
 
   get isKept(): boolean {
@@ -147,7 +145,7 @@ class PartReader {
   readonly #events: LargeEvents
   readonly #part: Part
   #leftBytes = 0
-  #reader: EventReader | undefined
+  #scan: HistoryScan<Receiver> | undefined
   #closed = false
 
   constructor(watcher: Watcher, events: LargeEvents, part: Part) {
@@ -167,8 +165,8 @@ class PartReader {
       this.#closed = true
       stream.largeCount--
       stream.unpulledBytes -= this.#leftBytes
-      if (this.#reader !== undefined) this.#events.host.backlog.bytes -= READER_BYTES
-      this.#reader = undefined
+      if (this.#scan !== undefined) this.#events.host.backlog.bytes -= READER_BYTES
+      this.#scan = undefined
       this.#events.release()
     })
   }
@@ -201,38 +199,26 @@ class PartReader {
 
   /** Reads the next block from the history. */
   *#read(done: (result: Uint8Array | Status) => void): Steps<void> {
-    const { model } = this.#events
-    const wantedBytes = this.#leftBytes
     const events: Uint8Array[] = []
     let sizeBytes = 0
-    while (!this.#closed && sizeBytes < Math.min(wantedBytes, BLOCK_BYTES)) {
-      const event = this.#events.isOvertaken ? undefined : (this.#reader ??= this.#open()).next()
-      if (event instanceof Promise) {
-        yield event
-        continue
-      }
-      if (event === undefined) return done(OVERTAKEN)
-      let cost = 1 + event.change.kv.length * UNITS_PER_BYTE
-      if (this.#wants(event.change)) {
-        const encoded = event.bytes(model.prevKv)
-        events.push(encoded)
-        sizeBytes += eventSize(encoded)
-        cost += (model.prevKv ? 1 : 0) + encoded.length * UNITS_PER_BYTE
-      }
-      if (this.#events.host.cost.add(cost)) yield
-    }
-    if (!this.#closed) done(sizeBytes > wantedBytes ? OVERTAKEN : frameEvents(events))
+    const hasEnough = (): boolean => this.#closed || sizeBytes >= Math.min(this.#leftBytes, BLOCK_BYTES)
+    yield* (this.#scan ??= this.#open()).run({
+      hasEnough,
+      isOvertaken: () => this.#events.isOvertaken,
+      take: ({ prevKv }, event) => {
+        events.push(event)
+        sizeBytes += eventSize(event)
+        return prevKv ? 1 : 0
+      },
+    })
+    if (!this.#closed) done(hasEnough() && sizeBytes <= this.#leftBytes ? frameEvents(events) : OVERTAKEN)
   }
 
-  #open(): EventReader {
+  #open(): HistoryScan<Receiver> {
     const { host, model, revision } = this.#events
     host.backlog.bytes += READER_BYTES
-    const needsPrevious = (change: Change): boolean => model.prevKv && this.#wants(change)
-    return new EventReader(host.history, revision, this.#part.sub, revision, needsPrevious)
-  }
-
-  #wants({ key, kind }: Change): boolean {
-    const { lo, hi, single } = this.#watcher.range
-    return this.#watcher.wants(kind) && (single ? key === lo : key >= lo && (hi === undefined || key < hi))
+    const group = new WatcherGroup<Receiver>()
+    group.add(model)
+    return new HistoryScan(host, group, revision, revision, this.#part.sub)
   }
 }

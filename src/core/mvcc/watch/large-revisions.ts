@@ -9,18 +9,24 @@ import { TextMap } from '../../../base/index.js'
 import type { Steps } from '../../../env/index.js'
 import type { etcdserverpb } from '../../../proto/index.js'
 import { UNITS_PER_BYTE, UNITS_PER_EVENT } from './cost.js'
-import { EventReader } from './event-reader.js'
 import { frameSize } from './fragments.js'
+import { HistoryScan } from './history-scan.js'
 import { LargeEvents, largeResponse } from './large-response.js'
 import type { Host } from './host.js'
-import { type Watcher, WatcherGroup, WatcherState } from './watcher.js'
+import type { Change } from './source.js'
+import { type Receiver, type Watcher, WatcherGroup, WatcherState } from './watcher.js'
 
 /** Large responses of a full stream beyond which its other watchers wait. */
 const QUEUED_RESPONSES_MAX = 4096
 
-interface Cohort {
+interface Cohort extends Receiver {
   readonly watchers: Watcher[]
   readonly events: LargeEvents
+}
+
+function measure({ events, prevKv }: Cohort, event: Uint8Array, { sub }: Change): number {
+  events.add(sub, event)
+  return prevKv ? 1 : 2 * UNITS_PER_EVENT
 }
 
 export class LargeRevisions {
@@ -66,12 +72,12 @@ export class LargeRevisions {
   *#run(): Steps<void> {
     const { history } = this.#host
     for (let revision = this.#nextDue(); revision !== undefined; revision = this.#nextDue()) {
-      const watchers = this.#waiting.get(revision)!
       const hold = history.hold(revision - 1)
       const header = this.#host.headerAt(this.#host.revision)
-      const cohorts = yield* this.#group(revision, watchers, header)
-      const isWhole = yield* this.#measure(revision, cohorts)
-      for (const cohort of cohorts.values()) yield* this.#send(cohort, isWhole ? header : undefined)
+      const group = new WatcherGroup<Cohort>()
+      const cohorts = yield* this.#group(revision, header, group)
+      const isWhole = yield* new HistoryScan(this.#host, group, revision, revision).run({ take: measure })
+      for (const cohort of cohorts) yield* this.#send(cohort, isWhole ? header : undefined)
       history.release(hold)
     }
     this.#isRunning = false
@@ -83,59 +89,29 @@ export class LargeRevisions {
     return undefined
   }
 
-  /** Returns the cohorts by their first watcher. */
-  *#group(revision: number, watchers: Set<Watcher>, header: etcdserverpb.ResponseHeader): Steps<Map<Watcher, Cohort>> {
-    const cohorts = new Map<Watcher, Cohort>()
+  /** Returns the cohorts of a revision, and adds them to `group`. */
+  *#group(revision: number, header: etcdserverpb.ResponseHeader, group: WatcherGroup<Cohort>): Steps<Cohort[]> {
+    const cohorts: Cohort[] = []
     const byName = new TextMap<string, Cohort>()
-    for (const watcher of watchers) {
-      const { lo, hi, single } = watcher.range
+    for (const watcher of this.#waiting.get(revision)!) {
+      const { range, prevKv, noPut, noDelete } = watcher
+      const { lo, hi, single } = range
       const partBytes = watcher.fragment ? this.#host.fragmentBytes - frameSize(header, watcher.id) : Infinity
       const name = `${watcher.eventOptions} ${partBytes} ${single} ${lo.length} ${lo}${hi ?? ''}`
       let cohort = byName.get(name)
       if (cohort === undefined) {
-        cohort = { watchers: [], events: new LargeEvents(this.#host, watcher, revision, partBytes) }
+        // A copy: the watcher's next revision moves on while responses still read this one.
+        const model = { range, prevKv, noPut, noDelete, nextRevision: revision }
+        cohort = { watchers: [], events: new LargeEvents(this.#host, model, partBytes), ...model }
         byName.set(name, cohort)
-        cohorts.set(watcher, cohort)
+        cohorts.push(cohort)
+        group.add(cohort)
       }
       cohort.watchers.push(watcher)
-      if (this.#host.cost.add(1 + name.length * UNITS_PER_BYTE)) yield
+      if (this.#host.cost.add((cohort.watchers.length === 1 ? 2 : 1) + name.length * UNITS_PER_BYTE)) yield
     }
     this.#waiting.delete(revision)
     return cohorts
-  }
-
-  /** Offers every change of the revision to the cohorts. False when it is compacted. */
-  *#measure(revision: number, cohorts: ReadonlyMap<Watcher, Cohort>): Steps<boolean> {
-    const { history } = this.#host
-    const group = new WatcherGroup()
-    for (const watcher of cohorts.keys()) {
-      group.add(watcher)
-      if (this.#host.cost.add(1)) yield
-    }
-    const reader = new EventReader(history, revision, 0, revision, (change) => group.needsPrevious(change))
-    const found: Set<Watcher>[] = []
-    while (group.size > 0) {
-      if (history.floor > revision) return false
-      const event = reader.next()
-      if (event === undefined) break
-      if (event instanceof Promise) {
-        yield event
-        continue
-      }
-      const { key, kind, sub, kv } = event.change
-      found.length = 0
-      group.matching(key, found)
-      for (const watchers of found) {
-        for (const watcher of watchers) {
-          if (!watcher.wants(kind)) continue
-          const encoded = event.bytes(watcher.prevKv)
-          cohorts.get(watcher)!.events.add(sub, encoded)
-          if (this.#host.cost.add((watcher.prevKv ? 1 : 2 * UNITS_PER_EVENT) + encoded.length * UNITS_PER_BYTE)) yield
-        }
-      }
-      if (this.#host.cost.add(1 + found.length * UNITS_PER_EVENT + kv.length * UNITS_PER_BYTE)) yield
-    }
-    return true
   }
 
   /** Sends the responses of a cohort, unless `header` is undefined, and gives its watchers back. */

@@ -203,7 +203,7 @@ export class WatcherRegistry implements StreamHost, CatchUpHost {
     if (stream.parked.size > 0) this.tasks.run(this.#unpark(stream))
   }
 
-  after(fetch: Promise<void>, resume: () => void): void {
+  after(fetch: Promise<unknown>, resume: () => void): void {
     const goOn = (): void => {
       resume()
       this.#continueCatchUp()
@@ -227,7 +227,7 @@ export class WatcherRegistry implements StreamHost, CatchUpHost {
 
   *#catchUpSteps(): Steps<void> {
     while (this.catchUp.hasWork) {
-      this.catchUp.step(this.limits.stepUnits)
+      this.catchUp.step()
       yield
     }
     this.#isCatchingUp = false

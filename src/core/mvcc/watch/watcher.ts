@@ -129,18 +129,21 @@ export class Watcher {
   get eventOptions(): number {
     return (this.prevKv ? 1 : 0) + (this.noPut ? 2 : 0) + (this.noDelete ? 4 : 0)
   }
-
-  wants(kind: 'put' | 'delete'): boolean {
-    return kind === 'put' ? !this.noPut : !this.noDelete
-  }
 }
+
+/** A watcher, or several with equal events. */
+export type Receiver = Pick<Watcher, 'range' | 'prevKv' | 'noPut' | 'noDelete' | 'nextRevision'>
+
+/** Reports whether a change within the range of `receiver` is an event for it. */
+export const receives = (receiver: Receiver, { main, kind }: Change): boolean =>
+  main >= receiver.nextRevision && !(kind === 'put' ? receiver.noPut : receiver.noDelete)
 
 /**
  * Watchers by key and range: finding those of a key costs a map lookup, and O(log ranges) per range that contains it.
  */
-export class WatcherGroup {
-  readonly #keys = new TextMap<Key, Set<Watcher>>()
-  readonly #ranges = new IntervalSets<Watcher>()
+export class WatcherGroup<R extends Receiver = Watcher> {
+  readonly #keys = new TextMap<Key, Set<R>>()
+  readonly #ranges = new IntervalSets<R>()
   #size = 0
   #prevKvCount = 0
 
@@ -149,7 +152,7 @@ export class WatcherGroup {
   }
 
   /** Adds a watcher, which must not be in the group. */
-  add(watcher: Watcher): void {
+  add(watcher: R): void {
     const { lo, hi, single } = watcher.range
     this.#size++
     if (watcher.prevKv) this.#prevKvCount++
@@ -162,7 +165,7 @@ export class WatcherGroup {
     else watchers.add(watcher)
   }
 
-  delete(watcher: Watcher): boolean {
+  delete(watcher: R): boolean {
     const { lo, hi, single } = watcher.range
     const deleted = single ? this.#deleteSingle(lo, watcher) : this.#ranges.delete(lo, hi, watcher)
     if (deleted) this.#size--
@@ -170,36 +173,24 @@ export class WatcherGroup {
     return deleted
   }
 
-  /**
-   * Appends the sets of watchers of `key` to `into`. The sets are live, so watchers may be deleted during the
-   * iteration.
-   */
-  matching(key: Key, into: Set<Watcher>[]): void {
+  /** Returns the sets of watchers of `key`, in `into`. They are live: watchers may be deleted during the iteration. */
+  matching(key: Key, into: Set<R>[] = []): Set<R>[] {
+    while (into.length > 0) into.pop()
     const watchers = this.#keys.get(key)
     if (watchers !== undefined) into.push(watchers)
     if (this.#ranges.ranges > 0) this.#ranges.stab(key, into)
-  }
-
-  /** Reports whether the range of a watcher has `key`. */
-  watches(key: Key): boolean {
-    const found: Set<Watcher>[] = []
-    this.matching(key, found)
-    return found.length > 0
+    return into
   }
 
   /** Reports whether a watcher wants the previous value of `change`. */
-  needsPrevious({ key, kind, main }: Change): boolean {
+  needsPrevious(change: Change): boolean {
     if (this.#prevKvCount === 0) return false
-    const found: Set<Watcher>[] = []
-    this.matching(key, found)
-    for (const watchers of found) {
-      for (const watcher of watchers)
-        if (watcher.prevKv && main >= watcher.nextRevision && watcher.wants(kind)) return true
-    }
+    for (const watchers of this.matching(change.key))
+      for (const watcher of watchers) if (watcher.prevKv && receives(watcher, change)) return true
     return false
   }
 
-  #deleteSingle(key: Key, watcher: Watcher): boolean {
+  #deleteSingle(key: Key, watcher: R): boolean {
     const watchers = this.#keys.get(key)
     if (watchers?.delete(watcher) !== true) return false
     if (watchers.size === 0) this.#keys.delete(key)

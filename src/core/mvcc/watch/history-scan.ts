@@ -1,0 +1,136 @@
+// The one loop over the history: it reads changes, waits for cold rows and previous values, notices a compaction, finds
+// the receivers of each change, and counts its work. It reads on when a snapshot replaces the store.
+
+import type { Key } from '../../../base/index.js'
+import type { Steps } from '../../../env/index.js'
+import { UNITS_PER_BYTE, UNITS_PER_EVENT } from './cost.js'
+import { SharedEvent } from './event.js'
+import type { Host } from './host.js'
+import type { Change, HistoryReader } from './source.js'
+import { type Receiver, receives, type WatcherGroup } from './watcher.js'
+
+/** Changes read from the history at once. */
+const SLICE_CHANGES = 256
+
+/** Has either `take` or `takeRange`. Both return their cost (cost.ts), and the scan may pause after each call. */
+interface Collector<R> {
+  /** Takes an encoded event for one receiver. */
+  take?(receiver: R, event: Uint8Array, change: Change): number
+  /** Takes an event for all receivers of one range, whatever their filters. */
+  takeRange?(receivers: Set<R>, event: SharedEvent): number
+  /** Called after each change, with the cost of reading it and of `takeRange`. */
+  onOffered?(change: Change, units: number): void
+  /** Ends the run between two changes; the next run continues there. */
+  hasEnough?(): boolean
+  /** For a collector that needs other history than that from `position` on. */
+  isOvertaken?(): boolean
+  /** Leaves previous values to the collector, so that a cold one delays nobody else. */
+  readonly skipsPrevious?: boolean
+  /** Leaves the values of other keys unread. Only for a small group that nobody joins. */
+  readonly skipsUnwatched?: boolean
+}
+
+export class HistoryScan<R extends Receiver> {
+  /** All revisions below it were offered completely. */
+  position: number
+  /** Last revision to offer. It may fall during a run, or rise after one that has reached it. */
+  to: number
+  readonly #host: Host
+  readonly #group: WatcherGroup<R>
+  /** Position of the first change that is not in `#slice`. */
+  #main: number
+  #sub: number
+  #reader: HistoryReader | undefined
+  #epoch = -1
+  /** Events that were read and not offered yet, last one first. */
+  #slice: SharedEvent[] = []
+
+  /** Begins at change `sub` of revision `from`. */
+  constructor(host: Host, group: WatcherGroup<R>, from: number, to: number, sub = 0) {
+    this.#host = host
+    this.#group = group
+    this.position = this.#main = from
+    this.to = to
+    this.#sub = sub
+  }
+
+  /**
+   * Offers the changes until the group is empty. False when a compaction has removed some. `given` are all changes of
+   * the scan, if the caller has them.
+   */
+  *run(collector: Collector<R>, given?: readonly Change[]): Steps<boolean> {
+    const { history, cost } = this.#host
+    const found: Set<R>[] = []
+    if (given !== undefined) this.#slice = sliceOf(given)
+    while (this.#group.size > 0 && collector.hasEnough?.() !== true) {
+      if (given === undefined && (collector.isOvertaken?.() ?? history.floor > this.position)) return false
+      const event = given === undefined ? this.#next(collector) : this.#slice.pop()
+      if (event instanceof Promise) {
+        yield event
+        continue
+      }
+      if (event === undefined || event.change.main > this.to) {
+        this.position = this.#main = this.to + 1
+        this.#sub = 0
+        this.#epoch = -1
+        this.#slice = []
+        break
+      }
+      const { change } = event
+      this.position = change.main
+      const readUnits = 1 + change.kv.length * UNITS_PER_BYTE
+      let units = readUnits
+      for (const receivers of this.#group.matching(change.key, found)) {
+        const rangeUnits = collector.takeRange?.(receivers, event) ?? UNITS_PER_EVENT
+        units += rangeUnits
+        if (cost.add(rangeUnits)) yield
+        if (collector.take === undefined) continue
+        for (const receiver of receivers) {
+          if (!receives(receiver, change)) continue
+          const encoded = event.bytes(receiver.prevKv)
+          if (cost.add(collector.take(receiver, encoded, change) + encoded.length * UNITS_PER_BYTE)) yield
+        }
+      }
+      collector.onOffered?.(change, units)
+      if (cost.add(readUnits)) yield
+    }
+    return true
+  }
+
+  /** Returns undefined after the last event. A promise: call again when it has resolved. */
+  #next(collector: Collector<R>): SharedEvent | Promise<void> | undefined {
+    const { history } = this.#host
+    while (this.#slice.length === 0) {
+      if (this.#main > this.to) return undefined
+      if (this.#epoch !== history.epoch) this.#open(collector)
+      const changes = this.#reader!.next(SLICE_CHANGES)
+      if (changes === undefined || changes instanceof Promise) return changes
+      const last = changes.at(-1)
+      if (last === undefined) continue
+      this.#main = last.main
+      this.#sub = last.sub + 1
+      this.#slice = sliceOf(changes)
+    }
+    const event = this.#slice.at(-1)!
+    const needsPrevious = collector.skipsPrevious !== true && this.#group.needsPrevious(event.change)
+    return needsPrevious && !event.loadPrevious(history) ? this.#fetch() : this.#slice.pop()
+  }
+
+  #open({ skipsUnwatched }: Collector<R>): void {
+    const { epoch, source } = this.#host.history
+    const isWanted = skipsUnwatched === true ? (key: Key) => this.#group.matching(key).length > 0 : undefined
+    this.#epoch = epoch
+    this.#reader = source.history(this.#main, this.to, this.#sub, isWanted)
+  }
+
+  async #fetch(): Promise<void> {
+    const events = this.#slice
+      .filter((event) => event.lacksPrevious && this.#group.needsPrevious(event.change))
+      .reverse()
+    const kvs = await this.#host.history.source.fetchPrevious(events.map(({ change }) => change))
+    kvs.forEach((kv, i) => events[i]!.setPrevious(kv))
+  }
+}
+
+const sliceOf = (changes: readonly Change[]): SharedEvent[] =>
+  changes.map((change) => new SharedEvent(change)).reverse()
