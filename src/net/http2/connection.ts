@@ -18,7 +18,7 @@ import type { Http2Request } from './request.js'
 import { Sender, type SenderOwner } from './sender.js'
 import { settingsFrame } from './settings.js'
 import { StreamTable } from './stream-table.js'
-import { Http2Stream, type SourceWriter, type StreamOwner } from './stream.js'
+import { type Body, Http2Stream, type SourceWriter, type StreamOwner } from './stream.js'
 
 export interface ConnectionOwner {
   /** Called for a new request; the owner sets the stream's reader unless it ends the stream at once. */
@@ -224,7 +224,7 @@ export class Http2Connection implements StreamOwner, SenderOwner, ReceiverHost, 
     this.#onSent()
   }
 
-  writeBody(stream: Http2Stream, prefix: Uint8Array, bytes: Uint8Array): void {
+  writeBody(stream: Http2Stream, prefix: Uint8Array, bytes: Body): void {
     this.sender.writeBody(stream, prefix, bytes)
     this.#onSent()
   }

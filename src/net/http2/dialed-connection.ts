@@ -23,7 +23,7 @@ import {
 } from './protocol.js'
 import { Sender, type SenderOwner } from './sender.js'
 import { applySettings, clientSettingsFrame } from './settings.js'
-import { Http2Stream, type StreamOwner } from './stream.js'
+import { type Body, Http2Stream, type StreamOwner } from './stream.js'
 
 /** Receives the server's side of a stream. Nothing follows `onEnd`, `onReset` or a reset by the client. */
 export interface ResponseReceiver {
@@ -181,7 +181,7 @@ export class DialedConnection implements StreamOwner, SenderOwner, FrameSink {
     this.onQueued()
   }
 
-  writeBody(stream: Http2Stream, prefix: Uint8Array, bytes: Uint8Array): void {
+  writeBody(stream: Http2Stream, prefix: Uint8Array, bytes: Body): void {
     this.#sender.writeBody(stream, prefix, bytes)
     const exchange = this.#exchanges.get(stream.id)
     if (exchange?.reader.onDrained !== undefined) this.#undrained.add(exchange)

@@ -83,7 +83,7 @@ export class SendQueue {
         return
       }
       const taken = Math.min(end - pos, item.length - this.#offset)
-      out.set(item.subarray(this.#offset, this.#offset + taken), pos)
+      out.set(taken === item.length ? item : item.subarray(this.#offset, this.#offset + taken), pos)
       pos += taken
       this.heldBytes -= taken
       this.#offset += taken

@@ -17,7 +17,7 @@ import {
 } from './protocol.js'
 import { SendOrder } from './send-order.js'
 import { SendQueue, isSmall } from './send-queue.js'
-import type { Http2Stream, SourceWriter } from './stream.js'
+import { type Body, type Http2Stream, sizeOfBody, type SourceWriter } from './stream.js'
 
 /**
  * Maximum size of frames sent, whatever the peer accepts: a frame has to fit into a buffer, and others wait behind it.
@@ -164,8 +164,8 @@ export class Sender implements SourceWriter {
   }
 
   /** Writes body bytes to the output where windows and fairness allow, otherwise to the stream's queue. */
-  writeBody(stream: Http2Stream, prefix: Uint8Array, bytes: Uint8Array): void {
-    const sizeBytes = prefix.length + bytes.length
+  writeBody(stream: Http2Stream, prefix: Uint8Array, bytes: Body): void {
+    const sizeBytes = prefix.length + sizeOfBody(bytes)
     if (
       stream.queuedBytes === 0 &&
       !this.#order.hasSmall &&
@@ -179,9 +179,10 @@ export class Sender implements SourceWriter {
       const pos = this.#output.reserve(FRAME_HEAD_BYTES + sizeBytes)
       const { chunk } = this.#output
       writeFrameHead(chunk, pos, sizeBytes, FrameType.data, 0, stream.id)
-      const start = pos + FRAME_HEAD_BYTES
-      for (let i = 0; i < prefix.length; i++) chunk[start + i] = prefix[i]!
-      chunk.set(bytes, start + prefix.length)
+      let at = pos + FRAME_HEAD_BYTES
+      for (let i = 0; i < prefix.length; i++) chunk[at++] = prefix[i]!
+      if (bytes instanceof Uint8Array) chunk.set(bytes, at)
+      else for (let i = 0; i < bytes.length; at += bytes[i++]!.length) chunk.set(bytes[i]!, at)
       stream.sendWindow -= sizeBytes
       this.#window -= sizeBytes
       this.#directBytes += sizeBytes
@@ -189,7 +190,7 @@ export class Sender implements SourceWriter {
     }
     const queue = (stream.queue ??= new SendQueue())
     if (prefix.length > 0) queue.push(Uint8Array.from(prefix))
-    if (bytes.length > 0) queue.push(bytes)
+    for (const piece of bytes instanceof Uint8Array ? [bytes] : bytes) if (piece.length > 0) queue.push(piece)
     this.#count(stream, queue)
     this.#makeReady(stream)
   }

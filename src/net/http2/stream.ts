@@ -1,7 +1,7 @@
 // One request and its response on a connection.
 
 import type { LentBytes } from '../../base/index.js'
-import { closeSource, type MessageSource, type Status } from '../../env/index.js'
+import { closeSource, type MessageSource, type Status, sizeOfParts } from '../../env/index.js'
 import type { PreparedField } from '../hpack/index.js'
 import { HTTP2_LIMITS } from './limits.js'
 import type { Http2Error } from './protocol.js'
@@ -31,13 +31,18 @@ export interface StreamOwner {
   /** Common name of the client's verified certificate; undefined without one. */
   readonly commonName: string | undefined
   writeHeaders(stream: Http2Stream, fields: readonly PreparedField[], end: boolean): void
-  writeBody(stream: Http2Stream, prefix: Uint8Array, bytes: Uint8Array): void
+  writeBody(stream: Http2Stream, prefix: Uint8Array, bytes: Body): void
   /** Writer of sources; undefined where none are sent. */
   readonly sources?: SourceWriter
   endStream(stream: Http2Stream, trailers: readonly PreparedField[] | undefined): void
   resetStream(stream: Http2Stream, code: Http2Error): void
   giveCredit(stream: Http2Stream): void
 }
+
+/** Bytes in one piece or in several, which are framed alike. */
+export type Body = LentBytes | readonly Uint8Array[]
+
+export const sizeOfBody = (body: Body): number => (body instanceof Uint8Array ? body.length : sizeOfParts(body))
 
 export interface SourceWriter {
   writeSource(stream: Http2Stream, prefix: Uint8Array, source: MessageSource): void
@@ -104,7 +109,7 @@ export class Http2Stream {
   }
 
   /** Sends body bytes, in order: `prefix` (borrowed, may be empty), then `bytes` (frozen until they are released). */
-  write(prefix: Uint8Array, bytes: LentBytes): void {
+  write(prefix: Uint8Array, bytes: Body): void {
     if (!this.isClosed && !this.isEnding) this.owner.writeBody(this, prefix, bytes)
   }
 
