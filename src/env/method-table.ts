@@ -14,6 +14,8 @@ export interface Codec<T> {
   decode(bytes: Uint8Array, start: number, end: number): T
   /** Owned result. */
   encode(message: T): Uint8Array
+  /** Returns the bytes of `encode` as frozen pieces, if that saves a copy. A transport need not call it. */
+  pieces?(message: T): readonly Uint8Array[] | undefined
   /**
    * Returns the encoding of a large message as a source, which the caller owns; undefined when `encode` is to be used.
    * A transport calls it once for every message passed to `respond` or `send`, also after the end of the call, and does

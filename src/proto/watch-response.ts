@@ -1,4 +1,4 @@
-// Encodes watch responses. One that several streams share is encoded once, by the first stream that sends it.
+// Encodes watch responses. One that several streams share is encoded once for all.
 
 import { putVarint, varintSize } from '../base/index.js'
 import { WatchResponse, WatchResponseCodec } from './generated/etcdserverpb.js'
@@ -12,6 +12,7 @@ const DIRECT_BYTES_MIN = 2048
 /** Frozen from its first encoding on. */
 export class SharedWatchResponse extends WatchResponse {
   encoded: Uint8Array | undefined = undefined
+  wasSent = false
 }
 
 /** `encode` returns frozen bytes: those of a shared response go to many streams. */
@@ -30,9 +31,10 @@ export function eventFieldBytes(events: readonly Uint8Array[]): number {
 
 /** Returns the encoding of a response as pieces, among which the events are not copied. */
 export function watchPieces(message: WatchResponse): Uint8Array[] {
-  const pieces = [encodeHead(message)]
+  // Heads have memory of their own: while they wait, each would keep a whole slab of `Buffer` alive.
+  const pieces: Uint8Array[] = [new Uint8Array(encodeHead(message))]
   for (const event of message.events) {
-    const head = Buffer.allocUnsafe(1 + varintSize(event.length))
+    const head = new Uint8Array(1 + varintSize(event.length))
     putEventHead(head, 0, event)
     pieces.push(head, event)
   }

@@ -1,7 +1,7 @@
 import t from 'tap'
 import { seededRandom, seedsToRun } from '#support/base.js'
 import { Puller } from '#support/api/invoker.js'
-import { etcdserverpb as pb } from '../../proto/index.js'
+import { etcdserverpb as pb, messageOf, SharedWatchResponse } from '../../proto/index.js'
 import { watchCodec } from './watch.js'
 
 t.test('watch responses of any size have the bytes of the generated codec', async (t) => {
@@ -25,11 +25,23 @@ t.test('watch responses of any size have the bytes of the generated codec', asyn
     })
     const expected = Buffer.from(pb.WatchResponseCodec.encode(response))
     const source = watchCodec.source!(response)
-    const pulls = source === undefined ? [watchCodec.encode(response)] : new Puller(source).pullAll()
+    const pulls =
+      source === undefined
+        ? (watchCodec.pieces!(response) ?? [watchCodec.encode(response)])
+        : new Puller(source).pullAll()
+    t.ok(expected.equals(watchCodec.encode(response)))
     t.ok(expected.equals(Buffer.concat(pulls)), `seed ${seed}`)
     t.ok(
       pulls.every(({ length }) => length < 512 * 1024),
       'no call handles a large response whole',
     )
   }
+})
+
+t.test('a large event is not copied for its first stream, and once for all others', async (t) => {
+  const event = Buffer.alloc(2000)
+  const response = messageOf(SharedWatchResponse, { events: [event] })
+  t.equal(watchCodec.pieces!(response)?.at(-1), event)
+  t.equal(watchCodec.pieces!(response), undefined)
+  t.equal(watchCodec.encode(response), watchCodec.encode(response))
 })

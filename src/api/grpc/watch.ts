@@ -19,9 +19,20 @@ const { WatchService } = etcdserverpb
 
 /** A response with more bytes of events is sent in pieces: a copy of it would take too long for one turn. */
 const COPIED_BYTES_MAX = 256 * 1024
+/** Average size from which events are not joined before they are copied into frames. */
+const PIECE_BYTES_MIN = 1024
 
 export const watchCodec: Codec<etcdserverpb.WatchResponse & { source?: MessageSource }> = {
   ...DirectWatchCodec,
+  pieces(response) {
+    if (response instanceof SharedWatchResponse) {
+      // Further streams share one encoding.
+      if (response.wasSent) return undefined
+      response.wasSent = true
+    }
+    const { events } = response
+    return eventFieldBytes(events) > events.length * PIECE_BYTES_MIN ? watchPieces(response) : undefined
+  },
   source(response) {
     // The responses of large revisions bring their source (core/mvcc/watch/large-response.ts).
     if (response.source !== undefined) return response.source

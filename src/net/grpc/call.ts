@@ -19,7 +19,7 @@ import {
   type TaskQueue,
 } from '../../env/index.js'
 import { grpcText } from './grpc-text.js'
-import { Http2Error, type Http2Stream, type Http2Request, type StreamReader } from '../http2/index.js'
+import { Http2Error, type Http2Stream, type Http2Request, type StreamReader, sizeOfBody } from '../http2/index.js'
 import { RESPONSE_FIELDS, failureFields, trailersOf } from './response-fields.js'
 import { Deadline, type DeadlineOwner, type Deadlines } from './deadlines.js'
 import { MESSAGE_HEAD_BYTES, isStatus, unpack } from './framing.js'
@@ -244,8 +244,8 @@ export abstract class BaseCall implements ServerCall, StreamReader, DeadlineOwne
     const source = codec.source?.(message)
     if (this.#isEnded) closeSource(source)
     else if (source === undefined) {
-      const bytes = codec.encode(message)
-      this.#writeHead(bytes.length)
+      const bytes = codec.pieces?.(message) ?? codec.encode(message)
+      this.#writeHead(sizeOfBody(bytes))
       this.#stream.write(HEAD, bytes)
     } else if (source.sizeBytes > GRPC_LIMITS.sendBytes) {
       closeSource(source)
