@@ -62,7 +62,7 @@ t.test(`survives mutated streams, SEED=${SEED}`, async (t) => {
         entries: entries(1, random.below(4), random.below(3000)),
       }),
     )
-    return batches.write(list, random.below(9))
+    return Buffer.concat(batches.write(list, random.below(9)))
   }
   const snapshotFrame = (i: number): Uint8Array => {
     const frame = new quoratepeer.SnapshotFrame()

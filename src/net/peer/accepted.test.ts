@@ -86,7 +86,9 @@ const turns = async (n: number): Promise<void> => {
   for (let i = 0; i < n; i++) await turn()
 }
 const append = (bytes: number): Uint8Array =>
-  new BatchWriter().write([message(MessageType.MsgApp, OTHER, SELF, { entries: entries(1, 1, bytes) })], 1)
+  Buffer.concat(
+    new BatchWriter().write([message(MessageType.MsgApp, OTHER, SELF, { entries: entries(1, 1, bytes) })], 1),
+  )
 
 t.test('returns credit for decoded batches, a quarter at a time', async (t) => {
   const { network, lane } = setup()
@@ -121,7 +123,7 @@ t.test('disconnects a sender that exceeds its credit by more than a frame', asyn
 t.test('empty frames cost credit too', async (t) => {
   const { network, lane } = setup()
   const { call, send } = lane('Control')
-  const frame = new BatchWriter().write([], 1)
+  const frame = Buffer.concat(new BatchWriter().write([], 1))
   let sent = 0
   for (; call.end_ === 'open' && sent < 1_000_000; sent++) send(frame)
   t.ok(sent < 500_000, `${sent} frames`)
@@ -144,8 +146,8 @@ t.test('decoding yields to the loop, reads control first, and stops for streams 
   const list = Array.from({ length: 10 }, (_, i) =>
     message(MessageType.MsgApp, OTHER, SELF, { index: index(i), entries }),
   )
-  appends.send(new BatchWriter().write(list, 1))
-  control.send(new BatchWriter().write([message(MessageType.MsgHeartbeat, OTHER, SELF)], 1))
+  appends.send(Buffer.concat(new BatchWriter().write(list, 1)))
+  control.send(Buffer.concat(new BatchWriter().write([message(MessageType.MsgHeartbeat, OTHER, SELF)], 1)))
   await turn()
   t.equal(receiver.batches.length, 1)
   t.ok(receiver.messages.length < 5, `${receiver.messages.length} in the first turn`)
@@ -155,7 +157,7 @@ t.test('decoding yields to the loop, reads control first, and stops for streams 
     receiver.messages.slice(1).map((m) => m.index),
     list.map((m) => m.index),
   )
-  appends.send(new BatchWriter().write(list, 2))
+  appends.send(Buffer.concat(new BatchWriter().write(list, 2)))
   await turn()
   const before = receiver.messages.length
   appends.handler.onCancel('transport')
@@ -169,8 +171,8 @@ t.test('drops proposals beyond the limit', async (t) => {
   const { metrics, network, receiver, lane } = setup()
   const { send } = lane('Append')
   const list = Array.from({ length: 3000 }, () => message(MessageType.MsgProp, OTHER, SELF))
-  send(new BatchWriter().write(list, 1))
-  send(new BatchWriter().write(list, 2))
+  send(Buffer.concat(new BatchWriter().write(list, 1)))
+  send(Buffer.concat(new BatchWriter().write(list, 2)))
   await turn()
   t.equal(receiver.messages.length, PEER_LIMITS.proposalsPerTurn)
   await turns(10)

@@ -5,7 +5,14 @@ import { Code, type Codec, type Status } from '../../env/index.js'
 import { MESSAGE_HEAD_BYTES, MessageReader } from '../grpc/framing.js'
 import { grpcText } from '../grpc/grpc-text.js'
 import type { HeaderField } from '../hpack/index.js'
-import { type DialedConnection, Http2Error, type Http2Stream, type ResponseReceiver } from '../http2/index.js'
+import {
+  type Body,
+  type DialedConnection,
+  Http2Error,
+  type Http2Stream,
+  type ResponseReceiver,
+  sizeOfBody,
+} from '../http2/index.js'
 import { writeUint32 } from '../http2/protocol.js'
 import type { QueuedCall, DialedChannel } from './dialed-channel.js'
 import { NO_STATUS, grpcStatusIn, httpFailureIn, resetStatus } from './response-status.js'
@@ -30,7 +37,7 @@ export class DialedCall<Reply> implements QueuedCall, ResponseReceiver {
   readonly #head = new Uint8Array(MESSAGE_HEAD_BYTES)
   #stream: Http2Stream | undefined
   /** The message being written. */
-  #unsent: Uint8Array | undefined
+  #unsent: Body | undefined
   #isLast = false
   #status: Status | undefined
   #hasReply = false
@@ -65,21 +72,14 @@ export class DialedCall<Reply> implements QueuedCall, ResponseReceiver {
   }
 
   /** Allowed only while `isWritable`; `bytes` must stay unchanged until then again. `isLast` ends the request. */
-  write(bytes: Uint8Array, isLast = false): void {
+  write(bytes: Body, isLast = false): void {
     this.#unsent = bytes
     this.#isLast = isLast
     if (this.#stream === undefined) return
-    writeUint32(this.#head, 1, bytes.length)
+    writeUint32(this.#head, 1, sizeOfBody(bytes))
     this.#stream.write(this.#head, bytes)
     poison?.(this.#head, 1)
     if (isLast) this.#stream.end()
-  }
-
-  /** Like `write`, for a message in two parts. Allowed only after a reply. */
-  writeParts(head: Uint8Array, rest: Uint8Array): void {
-    this.#unsent = rest
-    writeUint32(this.#head, 1, head.length + rest.length)
-    this.#stream!.write(Buffer.concat([this.#head, head]), rest)
   }
 
   /** Cancels the call; the listener gets no further events. Idempotent. */

@@ -2,15 +2,7 @@ import t from 'tap'
 import { index } from '../../base/index.js'
 import { hasFixedSeeds, seededRandom, seedsToRun } from '#support/base.js'
 import { MalformedMessage, quoratepeer, raftpb } from '../../proto/index.js'
-import {
-  BatchWriter,
-  ReceivedBatch,
-  helloFrame,
-  isHuge,
-  messageBytes,
-  pingFrame,
-  receivedFrameCodec,
-} from './frames.js'
+import { BatchWriter, ReceivedBatch, helloFrame, messageBytes, pingFrame, receivedFrameCodec } from './frames.js'
 import { entries, message } from '#support/net/peer.js'
 
 const { MessageType } = raftpb
@@ -46,8 +38,7 @@ t.test('batches are compatible with the generated codec', (t) => {
   const writer = new BatchWriter()
   for (const seed of seedsToRun(240)) {
     const sent = messages(seed)
-    const bytes = writer.write(sent, seed)
-    if (seed % 7 === 0) writer.endTurn()
+    const bytes = Buffer.concat(writer.write(sent, seed))
     const plain = quoratepeer.LaneFrameCodec.decode(bytes)
     const want = sent.map((m) => raftpb.MessageCodec.encode(m))
     const got = plain.batch!.messages.map((m) => raftpb.MessageCodec.encode(raftpb.MessageCodec.decode(m)))
@@ -85,7 +76,7 @@ t.test('round-trips other frames', (t) => {
 })
 
 t.test('refuses anything but a single frame', (t) => {
-  const batch = new BatchWriter().write([message(MessageType.MsgHeartbeat, 1n as never, 2n as never)], 1)
+  const batch = Buffer.concat(new BatchWriter().write([message(MessageType.MsgHeartbeat, 1n as never, 2n as never)], 1))
   const hello = helloFrame(new quoratepeer.Hello())
   const cases: Record<string, Uint8Array> = {
     'two batches': Buffer.concat([batch, batch]),
@@ -107,7 +98,7 @@ t.test('mutated batches decode or throw MalformedMessage', (t) => {
   const random = seededRandom()
   let malformed = 0
   for (let i = 0; i < 4000; i++) {
-    const bytes = Buffer.from(writer.write(messages(i % 50), i))
+    const bytes = Buffer.concat(writer.write(messages(i % 50), i))
     for (let k = 1 + random.below(4); k > 0; k--) bytes[random.below(bytes.length)] = random.below(256)
     const end = random.below(4) === 0 ? random.below(bytes.length + 1) : bytes.length
     try {
@@ -122,10 +113,13 @@ t.test('mutated batches decode or throw MalformedMessage', (t) => {
   t.end()
 })
 
-t.test('the frame of a huge entry ends with its data, which is not copied', async (t) => {
-  const writer = new BatchWriter()
-  const huge = message(MessageType.MsgApp, 1n as never, 2n as never, { entries: entries(7, 1, 5 << 20) })
-  const head = writer.writeUpToData(huge, 300)
-  t.same([isHuge([huge]), isHuge([huge, huge]), head.length < 100], [true, false, true])
-  t.ok(Buffer.concat([head, huge.entries[0]!.data]).equals(writer.write([huge], 300)))
+t.test('the data of large entries is not copied, wherever they are in a batch', async (t) => {
+  const list = [5 << 20, 10, 2000, 0].flatMap((sizeBytes, i) => entries(7 + i, 1, sizeBytes))
+  list[2]!.type = raftpb.EntryType.EntryConfChange
+  const sent = message(MessageType.MsgApp, 1n as never, 2n as never, { entries: list })
+  const pieces = new BatchWriter().write([sent, sent], 300)
+  t.ok(Buffer.concat(pieces.filter((piece) => list.every(({ data }) => data !== piece))).length < 300)
+  const bytes = Buffer.concat(pieces)
+  const encode = (m: raftpb.Message): Uint8Array => raftpb.MessageCodec.encode(m)
+  t.ok(same(all(new ReceivedBatch(bytes, 0, bytes.length)).map(encode), [sent, sent].map(encode)))
 })

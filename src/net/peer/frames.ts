@@ -5,8 +5,7 @@
 //   RaftBatch  08 seq     {12 length message}*
 //   message    raftpb.Message, its entries (field 7) behind all other fields
 //
-// A protobuf message may have its fields in any order. With the entries last they are one run of bytes, which is
-// encoded once for all members that get the same entries.
+// A protobuf message may have its fields in any order.
 
 import type { LinkProbe, Codec } from '../../env/index.js'
 import {
@@ -26,17 +25,7 @@ const MESSAGE_TAG = 18
 const ENTRY_TAG = 58
 const DATA_TAG = 34
 /** Size above which the data of an entry is sent from where it is. */
-const COPIED_BYTES_MAX = 2 * 1024 * 1024
-
-/** A run of entries encoded in this turn. */
-interface EntryRun {
-  readonly first: raftpb.Entry
-  readonly last: raftpb.Entry
-  readonly count: number
-  readonly bytes: Uint8Array
-}
-/** Number of recent runs that are searched before entries are encoded again. */
-const RUNS_MAX = 16
+const COPIED_BYTES_MAX = 1024
 
 /** Estimates the encoded size of a message; never far too low. */
 export function messageBytes(message: raftpb.Message): number {
@@ -49,59 +38,62 @@ export function messageBytes(message: raftpb.Message): number {
 /** Returns the credit that a frame costs, with an overhead that also limits the number of small frames. */
 export const creditOf = (frameBytes: number): number => frameBytes + 64
 
-/** Reports whether a batch consists of one entry that is too large to be copied for each member in one turn. */
-export const isHuge = (messages: readonly raftpb.Message[]): boolean =>
-  messages.length === 1 && messages[0]!.entries.length === 1 && messages[0]!.entries[0]!.data.length > COPIED_BYTES_MAX
-
 /** Encodes the batches of all lanes of a server. */
 export class BatchWriter {
   readonly #writer = new Writer()
-  readonly #runWriter = new Writer()
   /** Reused for a message without its entries. */
   readonly #head = new raftpb.Message()
-  readonly #runs: EntryRun[] = []
+  /** Reused for an entry without its data. */
+  readonly #entry = new raftpb.Entry()
 
-  /** Encodes one frame, owned. `messages` are borrowed. */
-  write(messages: readonly raftpb.Message[], seq: number): Uint8Array {
+  /** Encodes one frame as frozen pieces. `messages` are borrowed. */
+  write(messages: readonly raftpb.Message[], seq: number): Uint8Array[] {
     const writer = this.#writer
+    // Data that is not copied, last one first, with the number of written bytes behind it. Each length counts it.
+    const gaps: { readonly data: Uint8Array; readonly behindBytes: number }[] = []
+    let frameBefore = 0
     writer.clear()
     for (let i = messages.length - 1; i >= 0; i--) {
-      const size = writer.size()
-      const message = messages[i]!
-      if (message.entries.length > 0) this.#entries(message.entries)
-      this.#headOf(message, size)
+      const { entries } = messages[i]!
+      let messageBefore = writer.size()
+      for (let k = entries.length - 1; k >= 0; k--) {
+        const entry = entries[k]!
+        const gapBytes = entry.data.length > COPIED_BYTES_MAX ? entry.data.length : 0
+        const behindBytes = writer.size()
+        if (gapBytes === 0) raftpb.writeEntry(writer, entry)
+        else {
+          gaps.push({ data: entry.data, behindBytes })
+          this.#upToData(entry)
+        }
+        writer.length(behindBytes - gapBytes)
+        writer.varint32(ENTRY_TAG)
+        messageBefore -= gapBytes
+        frameBefore -= gapBytes
+      }
+      this.#headOf(messages[i]!, messageBefore)
     }
-    return this.#frame(seq, 0)
-  }
-
-  /** Encodes the frame of a huge batch up to the data of its entry, which completes it. */
-  writeUpToData(message: raftpb.Message, seq: number): Uint8Array {
-    const writer = this.#writer
-    const { type, term, index, data } = message.entries[0]!
-    // Each length counts the data as if it had been written first.
-    const sizeBefore = -data.length
-    writer.clear()
-    writer.length(sizeBefore)
-    writer.varint32(DATA_TAG)
-    raftpb.writeEntry(writer, messageOf(raftpb.Entry, { type, term, index }))
-    writer.length(sizeBefore)
-    writer.varint32(ENTRY_TAG)
-    this.#headOf(message, sizeBefore)
-    return this.#frame(seq, sizeBefore)
-  }
-
-  /** Drops the encoded entries, which are only shared within a turn. */
-  endTurn(): void {
-    if (this.#runs.length > 0) this.#runs.length = 0
-  }
-
-  #frame(seq: number, sizeBefore: number): Uint8Array {
-    const writer = this.#writer
     writer.int53(seq)
     writer.varint32(SEQ_TAG)
-    writer.length(sizeBefore)
+    writer.length(frameBefore)
     writer.varint32(BATCH_TAG)
-    return writer.take()
+    const bytes = writer.take()
+    if (gaps.length === 0) return [bytes]
+    const pieces: Uint8Array[] = []
+    let pos = 0
+    for (const { data, behindBytes } of gaps.reverse())
+      pieces.push(bytes.subarray(pos, (pos = bytes.length - behindBytes)), data)
+    if (pos < bytes.length) pieces.push(bytes.subarray(pos))
+    return pieces
+  }
+
+  #upToData({ type, term, index, data }: raftpb.Entry): void {
+    const entry = this.#entry
+    entry.type = type
+    entry.term = term
+    entry.index = index
+    this.#writer.varint32(data.length)
+    this.#writer.varint32(DATA_TAG)
+    raftpb.writeEntry(this.#writer, entry)
   }
 
   /** Completes a message whose entries are written. */
@@ -120,37 +112,6 @@ export class BatchWriter {
     raftpb.writeMessage(this.#writer, head)
     this.#writer.length(sizeBefore)
     this.#writer.varint32(MESSAGE_TAG)
-  }
-
-  #entries(entries: readonly raftpb.Entry[]): void {
-    const first = entries[0]!
-    const last = entries[entries.length - 1]!
-    for (const run of this.#runs) {
-      // Entries are frozen and all runs are slices of one log: the same first entry, last entry and count mean the same
-      // run.
-      if (run.first !== first || run.last !== last || run.count !== entries.length) continue
-      this.#writer.raw(run.bytes)
-      return
-    }
-    if (this.#runs.length >= RUNS_MAX) {
-      writeEntries(this.#writer, entries)
-      return
-    }
-    const writer = this.#runWriter
-    writer.clear()
-    writeEntries(writer, entries)
-    const bytes = writer.take()
-    this.#runs.push({ first, last, count: entries.length, bytes })
-    this.#writer.raw(bytes)
-  }
-}
-
-function writeEntries(writer: Writer, entries: readonly raftpb.Entry[]): void {
-  for (let i = entries.length - 1; i >= 0; i--) {
-    const size = writer.size()
-    raftpb.writeEntry(writer, entries[i]!)
-    writer.length(size)
-    writer.varint32(ENTRY_TAG)
   }
 }
 

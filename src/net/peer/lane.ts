@@ -18,7 +18,8 @@ import { COMPLAIN_AGAIN_MS } from './complaints.js'
 import type { NetworkHooks, PeerContext, Route } from './context.js'
 import { type CallListener, DialedCall } from './dialed-call.js'
 import type { DialedChannel } from './dialed-channel.js'
-import { probeFrame, creditOf, helloFrame, isHuge, pingFrame, tracesFrame } from './frames.js'
+import { sizeOfBody } from '../http2/index.js'
+import { probeFrame, creditOf, helloFrame, pingFrame, tracesFrame } from './frames.js'
 import { PeerCode, codeText } from './handshake.js'
 import { LaneQueue } from './lane-queue.js'
 import { silentTunnel } from './http-tunnel.js'
@@ -469,19 +470,15 @@ export class Lane implements CallListener<quoratepeer.LaneReply> {
 
   #write(call: DialedCall<quoratepeer.LaneReply>, queue: LaneQueue): void {
     queue.take(this.#batch)
-    const { batches } = this.#context
-    const huge = isHuge(this.#batch) ? this.#batch[0] : undefined
-    const head = huge === undefined ? undefined : batches.writeUpToData(huge, ++this.#seq)
-    const rest = huge === undefined ? batches.write(this.#batch, ++this.#seq) : huge.entries[0]!.data
-    const frameBytes = (head?.length ?? 0) + rest.length
+    const frame = this.#context.batches.write(this.#batch, ++this.#seq)
+    const frameBytes = sizeOfBody(frame)
     this.#batch.length = 0
     this.#creditBytes -= creditOf(frameBytes)
     this.#instruments.sentBytes.inc(frameBytes)
     // The queue is empty again, so the next drop is reported anew.
     if (this.#isReported && queue.length === 0) this.#isReported = false
     this.#writtenMs = this.#context.nowMs()
-    if (head === undefined) call.write(rest)
-    else call.writeParts(head, rest)
+    call.write(frame)
   }
 
   #writeProbe(call: DialedCall<quoratepeer.LaneReply>, probe: LinkProbe): void {

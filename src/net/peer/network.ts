@@ -308,7 +308,6 @@ export class GrpcPeerNetwork implements RaftNetwork, LinkSurvey, NetworkHooks, L
 
   flush(): void {
     for (const peer of this.#peers.values()) peer.flush()
-    this.#context.batches.endTurn()
   }
 
   reportUnreachable(id: MemberId): void {
@@ -318,7 +317,6 @@ export class GrpcPeerNetwork implements RaftNetwork, LinkSurvey, NetworkHooks, L
   check(nowMs: number, pausedMs: number): void {
     for (const peer of this.#peers.values()) peer.check(nowMs, pausedMs)
     this.#admitted.check(nowMs, pausedMs)
-    this.#context.batches.endTurn()
   }
 
   close(): Promise<void> {
