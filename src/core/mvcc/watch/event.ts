@@ -14,10 +14,19 @@ const TYPE_DELETE = 1
 const TAG_KV = 0x12
 const TAG_PREV_KV = 0x1a
 
-/** Encodes an mvccpb.Event from encoded KeyValues; owned. */
-export const encodeEvent = (kind: 'put' | 'delete', kv: Uint8Array, prevKv: Uint8Array | undefined): Uint8Array => {
+/**
+ * Encodes an mvccpb.Event from encoded KeyValues; owned. A small one shares a slab of `Buffer`, unless it `isKept` much
+ * longer than its neighbours, whose memory nothing would count.
+ */
+export const encodeEvent = (
+  kind: 'put' | 'delete',
+  kv: Uint8Array,
+  prevKv: Uint8Array | undefined,
+  isKept = false,
+): Uint8Array => {
   const prevSize = prevKv === undefined ? 0 : 1 + varintSize(prevKv.length) + prevKv.length
-  const bytes = new Uint8Array((kind === 'delete' ? 2 : 0) + 1 + varintSize(kv.length) + kv.length + prevSize)
+  const sizeBytes = (kind === 'delete' ? 2 : 0) + 1 + varintSize(kv.length) + kv.length + prevSize
+  const bytes = isKept ? new Uint8Array(sizeBytes) : Buffer.allocUnsafe(sizeBytes)
   let at = 0
   if (kind === 'delete') {
     bytes[at++] = TAG_TYPE
@@ -38,12 +47,14 @@ export const encodeEvent = (kind: 'put' | 'delete', kv: Uint8Array, prevKv: Uint
 /** One change with its encoded forms, which are created on demand. */
 export class SharedEvent {
   readonly change: Change
+  readonly #isKept: boolean
   #plain: Uint8Array | undefined = undefined
   #withPrev: Uint8Array | undefined = undefined
   #plainList: Uint8Array[] | undefined = undefined
   #withPrevList: Uint8Array[] | undefined = undefined
 
-  constructor(change: Change) {
+  constructor(change: Change, isKept = false) {
+    this.#isKept = isKept
     this.change = change
   }
 
@@ -63,7 +74,8 @@ export class SharedEvent {
 
   setPrevious(previous: Uint8Array | undefined): void {
     const { kind, kv } = this.change
-    this.#withPrev = previous === undefined || this.#isCreation ? this.#encodePlain() : encodeEvent(kind, kv, previous)
+    this.#withPrev =
+      previous === undefined || this.#isCreation ? this.#encodePlain() : encodeEvent(kind, kv, previous, this.#isKept)
   }
 
   /** Returns the encoded event; frozen. With `prevKv`, the previous value must be loaded or set. */
@@ -80,7 +92,7 @@ export class SharedEvent {
   }
 
   #encodePlain(): Uint8Array {
-    return (this.#plain ??= encodeEvent(this.change.kind, this.change.kv, undefined))
+    return (this.#plain ??= encodeEvent(this.change.kind, this.change.kv, undefined, this.#isKept))
   }
 
   /** A key created in this revision has no previous state, even if an earlier generation ended in the same revision. */

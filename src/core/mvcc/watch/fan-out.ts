@@ -30,7 +30,7 @@ const ROUND_BYTES = 256 * 1024
 
 /** Collects the events of some revisions for each range, and may end before `to`. */
 class Round {
-  readonly skipsPrevious = true
+  readonly encodesLater = true
   readonly from: number
   readonly scan: HistoryScan<Watcher>
   /** Events by the watchers of one range; null when they are too many. */

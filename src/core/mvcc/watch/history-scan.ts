@@ -24,8 +24,8 @@ interface Collector<R> {
   hasEnough?(): boolean
   /** For a collector that needs other history than that from `position` on. */
   isOvertaken?(): boolean
-  /** Leaves previous values to the collector, so that a cold one delays nobody else. */
-  readonly skipsPrevious?: boolean
+  /** Encodes events only when it sends them, and loads previous values then, so that a cold one delays nobody else. */
+  readonly encodesLater?: boolean
   /** Leaves the values of other keys unread. Only for a small group that nobody joins. */
   readonly skipsUnwatched?: boolean
 }
@@ -61,7 +61,7 @@ export class HistoryScan<R extends Receiver> {
   *run(collector: Collector<R>, given?: readonly Change[]): Steps<boolean> {
     const { history, cost } = this.#host
     const found: Set<R>[] = []
-    if (given !== undefined) this.#slice = sliceOf(given)
+    if (given !== undefined) this.#slice = sliceOf(given, collector)
     while (this.#group.size > 0 && collector.hasEnough?.() !== true) {
       if (given === undefined && (collector.isOvertaken?.() ?? history.floor > this.position)) return false
       const event = given === undefined ? this.#next(collector) : this.#slice.pop()
@@ -109,10 +109,10 @@ export class HistoryScan<R extends Receiver> {
       if (last === undefined) continue
       this.#main = last.main
       this.#sub = last.sub + 1
-      this.#slice = sliceOf(changes)
+      this.#slice = sliceOf(changes, collector)
     }
     const event = this.#slice.at(-1)!
-    const needsPrevious = collector.skipsPrevious !== true && this.#group.needsPrevious(event.change)
+    const needsPrevious = collector.encodesLater !== true && this.#group.needsPrevious(event.change)
     return needsPrevious && !event.loadPrevious(history) ? this.#fetch() : this.#slice.pop()
   }
 
@@ -132,5 +132,5 @@ export class HistoryScan<R extends Receiver> {
   }
 }
 
-const sliceOf = (changes: readonly Change[]): SharedEvent[] =>
-  changes.map((change) => new SharedEvent(change)).reverse()
+const sliceOf = <R>(changes: readonly Change[], { encodesLater }: Collector<R>): SharedEvent[] =>
+  changes.map((change) => new SharedEvent(change, encodesLater !== true)).reverse()

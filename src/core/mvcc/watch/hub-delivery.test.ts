@@ -380,3 +380,12 @@ t.test('watchers with equal events share one response; others do not', async (t)
     'id=8 rev=3, put a@3<2',
   ])
 })
+
+t.test('an event that waits in a batch keeps no other memory alive', async (t) => {
+  const bench = new Bench()
+  bench.commit(put('a'))
+  const { sink } = bench.open().watch({ on: 'a', startRevision: 2 })
+  bench.catchUp()
+  const event = sink.read()[1]!.events[0]!
+  t.equal(event.buffer.byteLength, event.length)
+})
