@@ -1,6 +1,6 @@
 // Encodes watch responses. One that several streams share is encoded once for all.
 
-import { putVarint, varintSize } from '../base/index.js'
+import { EMPTY_BYTES, putVarint, varintSize } from '../base/index.js'
 import { WatchResponse, WatchResponseCodec } from './generated/etcdserverpb.js'
 import type { WireCodec } from './wire.js'
 
@@ -61,11 +61,13 @@ function putEventHead(bytes: Uint8Array, pos: number, event: Uint8Array): number
 }
 
 function encode(message: WatchResponse): Uint8Array {
-  const { events } = message
-  const eventBytes = eventFieldBytes(events)
-  if (eventBytes < DIRECT_BYTES_MIN) return WatchResponseCodec.encode(message)
-  const head = encodeHead(message)
-  const bytes = Buffer.allocUnsafe(head.length + eventBytes)
+  const isSmall = eventFieldBytes(message.events) < DIRECT_BYTES_MIN
+  return isSmall ? WatchResponseCodec.encode(message) : frameEvents(message.events, encodeHead(message))
+}
+
+/** Encodes the field `events` behind `head`. */
+export function frameEvents(events: readonly Uint8Array[], head: Uint8Array = EMPTY_BYTES): Uint8Array {
+  const bytes = Buffer.allocUnsafe(head.length + eventFieldBytes(events))
   bytes.set(head)
   for (let i = 0, pos = head.length; i < events.length; i++) {
     const event = events[i]!

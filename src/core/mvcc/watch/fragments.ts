@@ -3,13 +3,11 @@
 //   WatchResponse   0a len header, 10 watch_id, 18 created, 20 canceled, 28 compact_revision, 32 len cancel_reason,
 //                   38 01 fragment, then per event: 5a len Event
 
-import { putVarint, varintSize } from '../../../base/index.js'
+import { varintSize } from '../../../base/index.js'
 import type { etcdserverpb } from '../../../proto/index.js'
 
 /** Size of `fragment = true`. */
 export const FRAGMENT_FLAG_BYTES = 2
-
-const TAG_EVENTS = 0x5a
 
 const varint64Size = (value: bigint): number => {
   let size = 1
@@ -29,19 +27,6 @@ export const frameSize = (header: etcdserverpb.ResponseHeader, watchId: bigint):
 
 /** Returns the encoded size of an event within a response. */
 export const eventSize = (event: Uint8Array): number => 1 + varintSize(event.length) + event.length
-
-/** Encodes the field `events`, which is the last of a response. */
-export const frameEvents = (events: readonly Uint8Array[]): Uint8Array => {
-  const bytes = Buffer.allocUnsafe(events.reduce((size, event) => size + eventSize(event), 0))
-  let at = 0
-  for (const event of events) {
-    bytes[at] = TAG_EVENTS
-    at = putVarint(bytes, at + 1, event.length)
-    bytes.set(event, at)
-    at += event.length
-  }
-  return bytes
-}
 
 /**
  * Cuts `events` into fragments, in order: one while the whole stays below `thresholdBytes` or holds a single event;

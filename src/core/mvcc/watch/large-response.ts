@@ -1,8 +1,8 @@
 // The responses of a large revision (large-revisions.ts), produced as fast as their clients read them.
 
 import { type Blocks, Code, type MessageSource, sourceOf, type Status, type Steps, Wakeup } from '../../../env/index.js'
-import { etcdserverpb } from '../../../proto/index.js'
-import { FRAGMENT_FLAG_BYTES, eventSize, frameEvents } from './fragments.js'
+import { etcdserverpb, frameEvents } from '../../../proto/index.js'
+import { FRAGMENT_FLAG_BYTES, eventSize } from './fragments.js'
 import { HistoryScan } from './history-scan.js'
 import type { Host } from './host.js'
 import type { Hold } from './retained-history.js'
