@@ -175,7 +175,7 @@ await t.test('make-mirror fails alike', async (t) => {
       'etcdserver: key is not provided',
       `provided\nThe mirror failed at the destination. Resume with --rev=${refused}\n`,
     ],
-    [['--dest-prefix=a', '--no-dest-prefix'], 128, '`--dest-prefix` and `--no-dest-prefix` cannot be set', ''],
+    [['--dest-prefix=a', '--no-dest-prefix'], 128, '`--dest-prefix` and `--no-dest-prefix` cannot be set', 'one'],
   ] as const) {
     const children = mirrors(...words)
     t.match(await endsOf(children), [{ code }, { code }], words.join(' '))
