@@ -21,6 +21,8 @@ const commitsOf = ({ metrics }: Machine): number =>
 
 await run('a large write on a tight disk does not wait for the interval', 8, async (stage) => {
   const [member] = (await stage.bootstrap(1)) as [Machine]
+  // The start requests commits of its own.
+  await stage.world.timeline.sleep(5000)
   await stage.put(member, 'small')
   await stage.call(member, KV.put, putOf('large', Buffer.alloc(MIB)))
 })
