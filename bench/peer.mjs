@@ -6,7 +6,6 @@
 // CPU is that of all three members together, per append and its acknowledgement.
 import { setTimeout as delay } from 'node:timers/promises'
 import { connected, entries, join, message, startMember } from '#support/net/peer.js'
-import { BatchWriter } from '../dist/net/peer/frames.js'
 import { raftpb } from '../dist/proto/index.js'
 import { sized } from './support/brief.mjs'
 
@@ -66,30 +65,6 @@ async function round(entriesPerAppend, inFlight) {
   await Promise.all([leader, ...followers].map((member) => member.close()))
 }
 
-/** Measures the saving from encoding entries once for two followers. */
-function encoding(entriesPerAppend) {
-  const log = entries(1, entriesPerAppend, VALUE_BYTES)
-  const pair = [2n, 3n].map((to) => [message(MessageType.MsgApp, 1n, to, { entries: log })])
-  const rounds = Math.ceil(sized(200_000, 500) / entriesPerAppend)
-  const time = (shared) => {
-    const writer = new BatchWriter()
-    const start = performance.now()
-    for (let i = 0; i < rounds; i++) {
-      writer.write(pair[0], i)
-      if (!shared) writer.endTurn()
-      writer.write(pair[1], i)
-      writer.endTurn()
-    }
-    return ((performance.now() - start) * 1000) / rounds / entriesPerAppend
-  }
-  time(true)
-  time(false)
-  console.log(
-    `encode for two, ${String(entriesPerAppend).padStart(5)} entries: shared ${time(true).toFixed(2)} us per entry, each alone ${time(false).toFixed(2)}`,
-  )
-}
-
-for (const count of [1, 10, 100, 500]) encoding(count)
 await round(1, 1)
 await round(1, 64)
 await round(10, 4)
