@@ -39,7 +39,8 @@ export class Lifecycle {
     this.#options = options
     this.#loop = loop
     this.#ticks = new TickSource(clock, options.heartbeatMs, () => this.#tick())
-    this.#leaseKeeper = new LeaseKeeper({ driver: loop.driver, lessor, leadership, proposer, clock, leaseClock })
+    const { driver, revocations } = loop
+    this.#leaseKeeper = new LeaseKeeper({ driver, revocations, lessor, leadership, proposer, clock, leaseClock })
   }
 
   /**

@@ -53,6 +53,7 @@ import { RequestDurations } from './inflight/request-durations.js'
 import { RequestIds } from './inflight/request-ids.js'
 import { TimeoutCauses } from './inflight/timeout-cause.js'
 import { LeaseClock } from './leases/lease-clock.js'
+import { Revocations } from './leases/revocations.js'
 import { type MemberMetrics, memberMetrics } from './member-metrics.js'
 import type { MemberOptions, MemberParts } from './member-parts.js'
 import { NoSpaceAlarm } from './no-space.js'
@@ -85,6 +86,7 @@ export class MemberLoop implements StateMachineListener, RaftObserver, ApplierLi
   readonly machine: StateMachine
   readonly applier: Applier
   readonly leaseClock: LeaseClock
+  readonly revocations: Revocations
   readonly driver: RaftDriver
   readonly barrier: ReadBarrier
   /** Confirms renewals of leases. It never waits for applying, and so not for a disk that hangs. */
@@ -179,6 +181,7 @@ export class MemberLoop implements StateMachineListener, RaftObserver, ApplierLi
       isSlow: () => this.placement.isSlow,
       tracer: { trace: (event) => this.placement.onEvent(event) },
     })
+    this.revocations = new Revocations(node)
     const isStoreFull = (): boolean => this.applier.isWaiting
     const bytesMax = uncommittedBytesMax(options.memory)
     this.pace = new LeaderPace({ node, heartbeatMs, electionTicks, uncommittedBytesMax: bytesMax, isStoreFull })
@@ -372,6 +375,7 @@ export class MemberLoop implements StateMachineListener, RaftObserver, ApplierLi
   // --- events of consensus
 
   onAppend(entries: readonly LogEntry[], written: Promise<void>): void {
+    this.revocations.onAppend(entries)
     this.cluster.firstContact.onAppend(this.driver.node.term, entries, written)
     for (const observer of this.#observers) observer.onAppend?.(entries, written)
   }

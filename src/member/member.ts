@@ -98,6 +98,7 @@ export class Member implements MemberApi {
       barrier,
       backlogBytes: options.memory?.proposalBytes ?? Infinity,
       delayed: this.#loop.metrics.delayedLeaseCalls,
+      revocations: this.#loop.revocations,
       termCheck: this.#loop.termCheck,
       driver: this.#loop.driver,
       member: this,

@@ -28,6 +28,7 @@ const setup = (options: { checkpoints?: boolean; grants?: number; ttl?: number }
   const tenure = { canceled: false }
   const waiters: ProposalWaiter[] = []
   const keeper = new LeaseKeeper({
+    revocations: new Set(),
     lessor,
     clock,
     leaseClock: { nowMs: () => clock.monotonicMs() },

@@ -10,6 +10,7 @@ import { waiterFor } from '../inflight/pending-proposals.js'
 import type { Proposer } from '../inflight/proposer.js'
 import { leaseCheckpointRequest, leaseRevokeRequest } from '../requests.js'
 import type { LeaseClock } from './lease-clock.js'
+import type { Revocations } from './revocations.js'
 
 const REVOKES_IN_PARALLEL = 16
 /** Entries per scan: 10,000 leases, each of which is due once in five minutes. */
@@ -20,6 +21,7 @@ export interface LeaseKeeperOptions {
   readonly leadership: Pick<LeaderTracker, 'confirm'>
   readonly driver: Pick<RaftDriver, 'tenure'>
   readonly proposer: Pick<Proposer, 'submit'>
+  readonly revocations: Pick<Revocations, 'has'>
   readonly clock: Clock
   readonly leaseClock: Pick<LeaseClock, 'nowMs'>
 }
@@ -87,7 +89,7 @@ export class LeaseKeeper {
       if (this.#inFlight.size >= REVOKES_IN_PARALLEL) break
       this.#waiting.delete(id)
       // A new term may have restarted the lease while it waited, or a client has revoked it and granted its id again.
-      if (!lessor.isExpired(id, leaseClock.nowMs())) continue
+      if (!lessor.isExpired(id, leaseClock.nowMs()) || this.#options.revocations.has(id)) continue
       this.#inFlight.add(id)
       // The lessor reports a lease again when its revocation failed.
       const done = (): void => {

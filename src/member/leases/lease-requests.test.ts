@@ -39,6 +39,7 @@ const setup = (checkpoints = false) => {
     clock,
     requestTimeoutMs: 7000,
     leaderCalls,
+    revocations: new Set<LeaseId>(),
     backlogBytes: Infinity,
     delayed: { inc: () => undefined },
     isConfirmed: true,

@@ -27,10 +27,12 @@ import { type LeaderLeases, NO_SUCH_LEASE, leaderLeases } from './leader-leases.
 import type { LeaseClock } from './lease-clock.js'
 import { BATCH_LEASES_MAX } from './lease-forwarder.js'
 import { RenewalBacklog } from './renewal-backlog.js'
+import type { Revocations } from './revocations.js'
 
 export interface LeaseHost {
   readonly permissions: Pick<Permissions, 'beginCheck' | 'beginKeyCheck'>
   readonly lessor: Lessor
+  readonly revocations: Pick<Revocations, 'has'>
   readonly clock: Clock
   readonly leaseClock: Pick<LeaseClock, 'nowMs'>
   readonly onFatal: (error: Error) => void
@@ -52,6 +54,7 @@ export interface LeaseHost {
 
 /** Lists of leases or their keys that are being made; more wait. */
 const LISTS_MAX = 64
+const NOT_FOUND = { kind: 'not-found' } as const
 
 export class LeaseRequests implements LeaseApi {
   readonly backlog: RenewalBacklog
@@ -105,7 +108,7 @@ export class LeaseRequests implements LeaseApi {
    */
   #renew(id: LeaseId, waiter: ResultWaiter<number>, mayForward: boolean, isCurrent: boolean): void {
     const { lessor, leaseClock } = this.#host
-    const outcome = lessor.renew(id, leaseClock.nowMs())
+    const outcome = !isCurrent && this.#mayBeRevoked(id) ? NOT_FOUND : lessor.renew(id, leaseClock.nowMs())
     switch (outcome.kind) {
       case 'ok':
         return this.#confirm(outcome.ttlSeconds, waiter, () =>
@@ -129,6 +132,12 @@ export class LeaseRequests implements LeaseApi {
           onFailed: (status) => waiter.onFailed(status),
         })
     }
+  }
+
+  /** Reports whether the others may have acknowledged a revocation that this leader's disk still lacks. */
+  #mayBeRevoked(id: LeaseId): boolean {
+    const { driver, revocations } = this.#host
+    return driver.node.stable < driver.node.committed && revocations.has(id)
   }
 
   /**
@@ -191,8 +200,9 @@ export class LeaseRequests implements LeaseApi {
       if (!lessor.primary) return onDeposed()
       const response = new quoratepeer.LeaseBatchResponse()
       const nowMs = leaseClock.nowMs()
+      const atOnce = renews ? renewAtOnce : timeAtOnce
       for (const id of ids.slice(0, BATCH_LEASES_MAX)) {
-        const [ttl, grantedTtl] = renews ? renewAtOnce(lessor, id, nowMs) : timeAtOnce(lessor, id, nowMs)
+        const [ttl, grantedTtl] = this.#mayBeRevoked(id) ? NO_RESULT : atOnce(lessor, id, nowMs)
         response.ttls.push(isBehind && !lessor.has(id) ? NO_SUCH_LEASE.ttl : ttl)
         response.grantedTtls.push(grantedTtl)
       }

@@ -2,8 +2,9 @@
 //
 // Runs: quick, long, computing
 import t from 'tap'
+import { leaseId } from '#src/base/index.js'
 import { MEMBER, sleep } from '#src/env/index.js'
-import { etcdserverpb } from '#src/proto/index.js'
+import { etcdserverpb, messageOf } from '#src/proto/index.js'
 import { memberHealth } from '#src/server/ports/endpoints.js'
 import { type ClusterNode, SimCluster } from './cluster.js'
 
@@ -149,6 +150,28 @@ t.test('disks that stall together move no leadership, even if the followers have
     /disk stalled: a write to the log has been unfinished for 14 s/,
   )
   await t.resolves(cluster.drive(health.serializableRead()), 'it is alive')
+})
+
+t.test('a stalled leader neither renews a revoked lease, nor lets it end a new one with its ID', async (t) => {
+  const { cluster, clock, leader, follower, slowLog } = await booted()
+  const id = leaseId(7n)
+  const propose = (body: Partial<etcdserverpb.InternalRaftRequest>) =>
+    cluster.drive(
+      new Promise((onApplied, onFailed) =>
+        follower.member.propose(messageOf(etcdserverpb.InternalRaftRequest, body), MEMBER, { onApplied, onFailed }),
+      ),
+    )
+  const grant = (ttl: number) => propose({ leaseGrant: messageOf(etcdserverpb.LeaseGrantRequest, { id, ttl }) })
+  await grant(2)
+  slowLog(leader, () => 4000)
+  await propose({ leaseRevoke: messageOf(etcdserverpb.LeaseRevokeRequest, { id }) })
+  const ttls: number[] = []
+  leader.member.leases.renew(id, MEMBER, { onResult: (ttl) => ttls.push(ttl), onFailed: () => undefined })
+  await clock.advance(200)
+  t.same(ttls, [])
+  await grant(60)
+  await clock.advance(10_000)
+  t.same([...follower.member.state.lessor.ids()], [id])
 })
 
 t.test('a follower whose store hangs cannot serve', async (t) => {
