@@ -442,6 +442,19 @@ t.test(
   },
 )
 
+t.test('the check after a start leaves most of a slow disk to the log', async (t) => {
+  const machine = await new Machine(7).filled()
+  const { fs, clock } = machine
+  const startsMs: number[] = []
+  interceptReads(fs, (_, pass) => {
+    startsMs.push(clock.monotonicMs())
+    return new Promise<void>((resolve) => clock.after(40, resolve)).then(pass)
+  })
+  await machine.open()
+  for (let i = 0; i < 200; i++) await clock.advance(10).then(() => clock.yieldTurn())
+  t.ok(startsMs[1]! - startsMs[0]! >= 200, startsMs.join())
+})
+
 t.test('a fetch reports a corrupt value as a blocking read does', async (t) => {
   const machine = await new Machine(7).filled()
   const store = await machine.open()

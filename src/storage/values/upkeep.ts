@@ -30,7 +30,9 @@ const RETRY_MS = 60_000
 const READERS_WAIT_MS = 10_000
 /** The check leaves the first second to clients, then reads 50 MiB a second at most. */
 const CHECK_DELAY_MS = 1000
-const CHECK_PAUSE_MS = 20
+const CHECK_PAUSE_MS = { min: 20, max: 1000 }
+/** Pause as a multiple of the last read's time: on a slow disk the log's writes wait for each read. */
+const CHECK_PAUSE_FACTOR = 4
 /** Two rows of revisions: the caller's step may overshoot by one, and cleaning afterwards needs room to move one. */
 const STEP_SLACK_BYTES = 32 * 1024
 
@@ -76,8 +78,10 @@ export class Upkeep {
       if (done === true) return this.#parts.logger.info('checked all values of the store')
       const { file } = value
       const records = value.records.filter((record) => !file.isDead(record))
+      const startedMs = this.#parts.clock.monotonicMs()
       if (files.has(file.number) && records.length > 0) await this.#reading(file, () => file.read(records))
-      later(CHECK_PAUSE_MS)
+      const pauseMs = CHECK_PAUSE_FACTOR * (this.#parts.clock.monotonicMs() - startedMs)
+      later(Math.min(Math.max(pauseMs, CHECK_PAUSE_MS.min), CHECK_PAUSE_MS.max))
     }
     const later = (delayMs: number): void => {
       if (!this.#isClosed)
