@@ -1,4 +1,4 @@
-// Builds one executable for each architecture, with Node.js inside (docs/internals/design/0027-one-executable.md).
+// Builds one executable for each architecture, with Node.js inside (docs/internals/runtime.md).
 //
 //   node scripts/dist.mjs [DIRECTORY]     writes quorate-VERSION-linux-ARCH.tar.gz and SHA256SUMS; default: release/
 //

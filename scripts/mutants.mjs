@@ -1,4 +1,4 @@
-// Measures the simulated cluster, or the tests, by the one-line bugs found (docs/internals/simulation.md#mutants).
+// Measures the simulated cluster, or the tests, by the one-line bugs found (docs/internals/testing.md#mutants).
 //
 //   npm run mutants -- --seed 1 --count 50    draws mutants of core/, member/ and storage/wal/, and tries each
 //   --scenarios 40                            number of scenarios that each mutant meets

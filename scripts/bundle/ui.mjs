@@ -38,7 +38,14 @@ const withoutNode = (standIns) => ({
 })
 
 /** Released names of pages that have moved since: old name -> path below docs/. */
-const FORMER_NAMES = { operating: 'operating/cluster.md' }
+const FORMER_NAMES = {
+  operating: 'operating/cluster.md',
+  chaos: 'internals/testing.md',
+  simulation: 'internals/testing.md',
+  raft: 'internals/consensus.md',
+  'data-directory': 'internals/storage.md',
+  design: 'README.md',
+}
 
 /** Returns the name under which a page is served. Names are flat, and a README has that of its directory. */
 function pageName(path) {

@@ -91,7 +91,7 @@ export interface Backend extends RowSource {
   view(): BackendView
   /**
    * Writes one atomic batch; calls may overlap and are written in call order, later rows win over earlier ones of the
-   * same batch. When it resolves, the batch is durable (docs/internals/design/0003) and its rows are no longer read, so
+   * same batch. When it resolves, the batch is durable (docs/internals/storage.md) and its rows are no longer read, so
    * their memory may be reused. After a failed write every later one fails.
    */
   write(rows: readonly BackendRow[]): Promise<void>

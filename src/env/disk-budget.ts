@@ -1,4 +1,4 @@
-// Divides a member's disk between the work that writes to it (docs/internals/design/0025-full-disk.md).
+// Divides a member's disk between the work that writes to it (docs/internals/storage.md).
 //
 // Each use may take the available space, which is the free space and the reserve file, except for what it leaves to
 // more urgent uses. Applying an entry has no row: it is never refused, and takes what the others have left.

@@ -1,4 +1,4 @@
-// Divides each turn of the event loop among all work that can be interrupted (design note 22).
+// Divides each turn of the event loop among all work that can be interrupted (docs/internals/runtime.md).
 //
 //   |<------------------------------------ TURN_MS at most ------------------------------------>|
 //   | requests, in the callbacks | requests that | large responses: as long | background: a third |

@@ -1,4 +1,4 @@
-// Keeps a member from filling its disks (docs/internals/design/0025-full-disk.md). As the room shrinks:
+// Keeps a member from filling its disks (docs/internals/storage.md). As the room shrinks:
 //
 //   tight   the log is shortened to what the store does not hold yet
 //   short   proposals that add data wait, so that those under way fit

@@ -14,7 +14,7 @@ const PICTURES = [
   example('docs/architecture.md', 'programs '),
   example('docs/architecture.md', 'flags -> keys'),
   example('docs/architecture.md', 'socket -> net'),
-  example('docs/internals/design/0023-start-up.md', '            +---'),
+  example('docs/internals/membership.md', '            +---'),
 ]
 
 const read = (path: string): string => readFileSync(join(repositoryRoot, path), 'utf8')
@@ -57,8 +57,8 @@ t.test('no command of a page has a flag whose variable the page exports: etcdctl
   )
 })
 
-t.test('docs/internals/chaos.md has valid flags and faults in each command; the suite chaos runs them', async (t) => {
-  const lines = example('docs/internals/chaos.md', 'npm run chaos').trim().split('\n')
+t.test('docs/internals/testing.md has valid flags and faults in each command; the suite chaos runs them', async (t) => {
+  const lines = example('docs/internals/testing.md', 'npm run chaos').trim().split('\n')
   const options = lines.map((line) => {
     const [command = '', flags = ''] = line.replace(/ *#.*/, '').split(' -- ')
     t.equal(command, 'npm run chaos')

@@ -58,17 +58,15 @@ t.test('every relative link leads to a file, and to its heading', async (t) => {
   )
 })
 
-t.test('every page is at most two clicks from the README, and a design note three', async (t) => {
+t.test('every page is at most two clicks from the README', async (t) => {
   const click = (from: readonly string[]): string[] => [
     ...new Set(
       from.flatMap((path) => [path, ...(pages.get(path)?.links ?? []).map((href) => resolveLink(path, href).path)]),
     ),
   ]
-  const index = 'docs/internals/design/README.md'
   const reached = click(click(['README.md']))
-  const notes = click([index]).filter((path) => path.startsWith(posix.dirname(index)) && path !== index)
   t.same(
-    [...pages.keys()].filter((path) => ![...reached, ...notes].includes(path) && !path.startsWith('.github/')),
+    [...pages.keys()].filter((path) => !reached.includes(path) && !path.startsWith('.github/')),
     [],
   )
 })

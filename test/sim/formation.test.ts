@@ -1,4 +1,4 @@
-// Cluster formation never makes two clusters, whatever fails in between (docs/internals/design/0020).
+// Cluster formation never makes two clusters, whatever fails in between (docs/internals/membership.md).
 //
 // Runs: long, computing
 import t from 'tap'

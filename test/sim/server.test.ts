@@ -1,4 +1,4 @@
-// Clusters of real servers under faults (docs/internals/simulation.md).
+// Clusters of real servers under faults (docs/internals/testing.md).
 //
 // Runs: long, computing
 import { hasFixedSeeds, seedsToRun } from '#support/base.js'

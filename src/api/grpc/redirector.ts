@@ -1,5 +1,6 @@
-// Sends the clients of a member that cannot serve to their other endpoints (design note 28): Go clients with
-// `--quorate-redirect-clients`, and our own client if the cause is the disk, which that client is slow to see by itself.
+// Sends the clients of a member that cannot serve to their other endpoints (docs/internals/consensus.md): Go clients
+// with `--quorate-redirect-clients`, and our own client if the cause is the disk, which that client is slow to see by
+// itself.
 //
 // etcd's Go client takes its endpoints in turn, and repeats any call that fails with `REDIRECT`, even a write. So:
 // - A new call that needs a quorum gets that status, before anything could propose it.

@@ -1,5 +1,5 @@
 // Values that quorate adds to etcd's Raft messages. Each travels in a field that etcd leaves unused in that type of
-// message, so the bytes stay etcd's. docs/internals/raft.md gives the argument and the test of each.
+// message, so the bytes stay etcd's. docs/internals/consensus.md gives the argument and the test of each.
 //
 //   message                            field        value
 //   MsgApp, MsgHeartbeat               rejectHint   1 + the ticks for which the leader has missed a quorum

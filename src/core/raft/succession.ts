@@ -1,4 +1,4 @@
-// Replaces a leader that is gone or silent without a random wait (design note 28).
+// Replaces a leader that is gone or silent without a random wait (docs/internals/consensus.md).
 //
 // A follower that suspects its leader grants votes, and asks for pre-votes when its turn has come. It stays a follower
 // of that leader until a quorum agrees, so a wrong suspicion changes nothing. The rules of votes are those of

@@ -1,5 +1,5 @@
 // The cluster version that this member holds. A cluster that has or had etcd members keeps their version, so that
-// they can come back, until an operator raises it (docs/internals/design/0019-mixed-cluster-version.md).
+// they can come back, until an operator raises it (docs/internals/snapshots-and-import.md).
 //
 // Invariant: the mark names a version, and has no effect once the cluster has a higher one. So raising the cluster
 // ends the hold on every member, also on those that were down or take their state from a snapshot

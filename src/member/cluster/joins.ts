@@ -1,4 +1,4 @@
-// Members that start without data and ask to join this cluster (docs/internals/design/0018). The leader removes the
+// Members that start without data and ask to join this cluster (docs/internals/membership.md). The leader removes the
 // previous member with that name or peer URL, adds the new one as a learner, and promotes it when it asks again.
 //
 // Invariant: a member asks under one id until it is a voter, and a removed id is never used again. A repeated request,

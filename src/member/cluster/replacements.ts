@@ -1,5 +1,5 @@
 // A member that lost its data returns under a new id, since its votes and acknowledgements are lost too. The leader
-// removes the old id and adds the new one as a learner with the same peer URLs (docs/internals/design/0018).
+// removes the old id and adds the new one as a learner with the same peer URLs (docs/internals/membership.md).
 //
 // Invariant: the new id is derived from the old one, and a removed id is never used again. A repeated request, here or
 // on the next leader, therefore finds the new member or adds the same one, never a second (replacements.test.ts).

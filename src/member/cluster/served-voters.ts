@@ -1,4 +1,4 @@
-// Tells which members must not return with a blank log under their ID (docs/internals/design/0018).
+// Tells which members must not return with a blank log under their ID (docs/internals/membership.md).
 
 import type { Index, MemberId } from '../../base/index.js'
 import type { Membership } from '../../core/apply/index.js'

@@ -1,5 +1,5 @@
-// The log on the disk as a source for members that lag (design note 10). Decides who gets entries instead of a snapshot,
-// reads them, and keeps the segments that a member may still need.
+// The log on the disk as a source for members that lag (docs/internals/snapshots-and-import.md). Decides who gets
+// entries instead of a snapshot, reads them, and keeps the segments that a member may still need.
 
 import { type Index, type MemberId, NO_INDEX, RingQueue, hexId, index as toIndex } from '../../base/index.js'
 import type { Membership } from '../../core/apply/index.js'

@@ -8,7 +8,7 @@
 //
 // Nothing else holds. Of two pending proposals either may be applied first: one may be held, or be lost with its leader
 // and proposed again, or be delayed on its way to the leader. One that timed out may be applied at any later time. So a
-// write that the server makes on its own must be harmless whenever it is applied (design note 26).
+// write that the server makes on its own must be harmless whenever it is applied (docs/internals/consensus.md).
 //
 //   held -------+
 //               +--> unsent --> sent --> applied

@@ -1,5 +1,5 @@
 // Decides whether a leader transfers its leadership, and to whom: because of its disk, its links, or the priority of another voter
-// (design note 28).
+// (docs/internals/consensus.md).
 //
 // The comparison of links leans towards staying. Of the leader's own, only those count against it that are clearly bad.
 // Of a successor's, all count that are not clearly good. A member that is simply down counts against both.

@@ -6,7 +6,7 @@
 //   complete  RECEIVED_INDEX becomes CONSISTENT_INDEX, in one batch; then the store replaces the old one, which is
 //             removed
 //
-// A store that was corrupt and lost its end (docs/internals/design/0006) is brought up to date by the log, if that
+// A store that was corrupt and lost its end (docs/internals/storage.md) is brought up to date by the log, if that
 // still holds what follows. A store that cannot be opened is replaced by a new one if the log holds everything.
 //
 // Invariants: of the stores with an applied index, the one with the highest is the member's. When the log begins with a

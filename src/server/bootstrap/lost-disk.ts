@@ -1,4 +1,4 @@
-// Keeps a member that has lost its disk from taking part under its old ID (docs/internals/design/0018).
+// Keeps a member that has lost its disk from taking part under its old ID (docs/internals/membership.md).
 //
 // While its log is blank, consensus hears only from members that do not know this ID as a voter that has served. Without
 // messages it grants no vote, wins no election and acknowledges nothing. A member says what it knows in its handshake,

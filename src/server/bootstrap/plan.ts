@@ -1,5 +1,5 @@
-// Chooses the next step of a start (docs/internals/design/0023). Pure: flags, a survey and what earlier steps learnt go
-// in, one step comes out. The rules are tried in the order of `RULES`, and the first that applies wins.
+// Chooses the next step of a start (docs/internals/membership.md). Pure: flags, a survey and what earlier steps learnt
+// go in, one step comes out. The rules are tried in the order of `RULES`, and the first that applies wins.
 
 import type { ServerConfig } from '../config/index.js'
 import { KeyRefused, StoreFileCorrupt } from '../../env/index.js'

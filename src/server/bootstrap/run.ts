@@ -1,5 +1,5 @@
 // Gets a member's data ready and opens it: survey, plan, run, and again until the data is open or the start is refused
-// (docs/internals/design/0023).
+// (docs/internals/membership.md).
 
 import { untilAborted } from '../../base/index.js'
 import { type ServerConfig, humanBytes } from '../config/index.js'

@@ -1,4 +1,4 @@
-// Describes a data directory for the plan of a start (docs/internals/design/0023). Changes no data, and decides
+// Describes a data directory for the plan of a start (docs/internals/membership.md). Changes no data, and decides
 // nothing.
 
 import { type AppliedPoint, readAppliedPoint } from '../../core/apply/index.js'

@@ -1,5 +1,5 @@
 // One file system that holds files of a member, and the member's reserve on it
-// (docs/internals/design/0025-full-disk.md).
+// (docs/internals/storage.md).
 //
 // The reserve is a file without data. Other programs cannot take its space, and the member shortens it whenever one of
 // its own writes needs that space. So the reserve counts as available; env/disk-budget.ts divides that space.

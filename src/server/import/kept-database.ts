@@ -1,5 +1,5 @@
 // Keeps etcd's database, member/snap/db, current or absent, and the log such that etcd can start with it
-// (docs/internals/design/0024-etcd-database-file.md).
+// (docs/internals/snapshots-and-import.md).
 //
 // etcd starts from the last snapshot record of the log. It needs a database that contains that snapshot, as `db` or as
 // `INDEX.snap.db`, and all later entries (etcd's server/storage/backend.go, RecoverSnapshotBackend).

@@ -1,5 +1,5 @@
 // Converts a database of etcd to the rows of a store. Most buckets are the same; revisions are packed
-// (docs/internals/design/0006), the membership is passed in, and `meta` has the position where the log continues.
+// (docs/internals/storage.md), the membership is passed in, and `meta` has the position where the log continues.
 
 import { type AppliedPoint, type Membership, confStateOf } from '../../core/apply/index.js'
 import type { BackendSlice, BackendView, Bucket } from '../../env/index.js'

@@ -1,4 +1,4 @@
-// Finds corruption in the files of a store before LevelDB opens it (docs/internals/design/0006). LevelDB skips corrupt
+// Finds corruption in the files of a store before LevelDB opens it (docs/internals/storage.md). LevelDB skips corrupt
 // parts of its log and continues after them, reads corrupt tables as they are, and removes files that a corrupt
 // MANIFEST does not name.
 //

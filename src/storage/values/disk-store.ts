@@ -1,5 +1,5 @@
 // A member's store on disk: the bucket `key` in value files, everything else in the catalogue, which is a LevelDB in
-// the same directory (docs/internals/design/0006).
+// the same directory (docs/internals/storage.md).
 
 import { formatMs, keyOf } from '../../base/index.js'
 import {

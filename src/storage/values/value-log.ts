@@ -1,4 +1,4 @@
-// The rows of the bucket `key` in append-only value files (docs/internals/design/0006). A batch has three stages:
+// The rows of the bucket `key` in append-only value files (docs/internals/storage.md). A batch has three stages:
 //
 //   append   new records go to the newest file, which is synced. After a crash here they are beyond its stored extent.
 //   commit   one atomic batch of the catalogue holds the rows of all files that changed, and those of other buckets.

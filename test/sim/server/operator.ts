@@ -1,6 +1,6 @@
 // The operator: follows the runbooks of the manual, and applies the remedy that an error names. It destroys data only
 // while the cluster is whole, as the guarantees demand, and otherwise knows nothing of the faults. After each
-// remedy the treated member meets one more fault. docs/internals/simulation.md lists the remedies.
+// remedy the treated member meets one more fault. docs/internals/testing.md lists the remedies left out.
 
 import type { MemberId } from '#src/base/index.js'
 import { etcdserverpb, messageOf } from '#src/proto/index.js'

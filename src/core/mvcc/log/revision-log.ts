@@ -174,7 +174,7 @@ export class RevisionLog {
   /**
    * Returns the newest chunk to be extended while it is small and in memory, so that slow writes do not leave a row
    * each. Not when more arrives than fits into it: then its row, once handed out, need not be written again among newer
-   * ones (docs/internals/design/0006).
+   * ones (docs/internals/storage.md).
    */
   #reopenLast(): Chunk | undefined {
     const last = this.#directory.last

@@ -1,5 +1,5 @@
 // Decides which --initial-cluster-token a running cluster has. The token is not in the replicated state, so each member
-// reports what it knows (docs/internals/design/0020-automatic-bootstrap.md).
+// reports what it knows (docs/internals/membership.md).
 
 const DEFAULT_TOKEN = 'etcd-cluster'
 

@@ -1,4 +1,4 @@
-// Asks a running cluster to add a member without data, or to give it its old slot (docs/internals/design/0018).
+// Asks a running cluster to add a member without data, or to give it its old slot (docs/internals/membership.md).
 // record.ts describes the stages.
 
 import { type MemberId, NO_MEMBER, hexId } from '../../../base/index.js'

@@ -1,4 +1,4 @@
-// Decides whether a removed member may give up its data by itself (docs/internals/design/0018).
+// Decides whether a removed member may give up its data by itself (docs/internals/membership.md).
 
 import { type MemberId, hexId } from '../../../base/index.js'
 import { type KeptLog, type LogEnd, covers } from '../../../member/index.js'

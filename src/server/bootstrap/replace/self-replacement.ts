@@ -1,5 +1,5 @@
 // Replaces a member whose data is corrupt or differs from that of the others by a new, empty one
-// (docs/internals/design/0018). record.ts describes the stages, and ../plan.ts chooses among the steps of a start.
+// (docs/internals/membership.md). record.ts describes the stages, and ../plan.ts chooses among the steps of a start.
 
 import { NO_MEMBER, hexId, untilAborted } from '../../../base/index.js'
 import { pause } from '../../../env/index.js'
