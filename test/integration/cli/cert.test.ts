@@ -87,6 +87,7 @@ t.test('every list names the current members, and a bootstrap needs only the ini
   t.same(plans('m1', 'a4', 'm5', 'm6'), ['a4,m1,m5,m6 0 join'])
   // As release 0.5.0 left it.
   writeFileSync(pki.at('m1/etcd.env'), made.read('m1/etcd.env'))
+  t.same(await pki.changedBy('create --client reader'), ['reader.crt', 'reader.key'])
   t.same(await pki.changedBy('create m1=10.0.0.1'), ['m1/etcd.env'])
   t.same(plans('m1'), plans('m6'))
   await pki.must('create a0=10.0.0.7')

@@ -69,7 +69,7 @@ export class Cluster {
    * Returns the names of earlier members whose settings have changed.
    * @throws CommandFailed if the settings cannot agree
    */
-  settle(added: readonly MemberArgument[], isNewCa: boolean): string[] {
+  settle(added: readonly MemberArgument[], isNewCa: boolean, namesMembers: boolean): string[] {
     const known = [...this.#known.values()]
     const first = known.find((settings) => settings.get(STATE) === 'auto')
     const initialNames = first?.peers.slice(0, Number(first.get(EXPECT)) || undefined).map(([name]) => name) ?? []
@@ -78,9 +78,9 @@ export class Cluster {
       const [token, ...others] = new Set(known.map((settings) => settings.get(TOKEN)))
       if (token === undefined || others.length > 0) return []
       this.#record(token)
-      // Earlier releases left the lists as they were.
+      // Earlier releases left the lists as they were. A run for clients alone changes no member's file.
       const urls = new Set(known.flatMap((settings) => settings.get(PEER_URL)?.match(/^[^,]+$/) ?? []))
-      if (urls.size === known.length) this.#completeLists(known, this.#peers([]), initial())
+      if (namesMembers && urls.size === known.length) this.#completeLists(known, this.#peers([]), initial())
       return this.#replaceEdited()
     }
     const token = this.#token(isNewCa)

@@ -82,7 +82,7 @@ correct a host, name the member again with all its hosts. Keys and the cluster t
     const hasMembers = holders.some(({ kind }) => kind === 'member')
     const hasSettings = hasMembers ? cluster.hasSettings : !flags.isOn('no-settings')
     // The settings come first: a member that has keys but no settings is then never one that was cut short.
-    const resettled = hasSettings ? cluster.settle(added, directory === undefined) : []
+    const resettled = hasSettings ? cluster.settle(added, directory === undefined, members.length > 0) : []
     for (const member of added) await addMember(run, member, directory?.ca ?? authority.ca, hasSettings)
     for (const client of clients) await maybeAddClient(run, client, holderOf(client.name))
     await changes.write()
