@@ -12,7 +12,8 @@ const DIRECTORIES = ['.github', 'bench', 'bin', 'deploy', 'docs', 'examples', 'p
 const CREATED = /^deploy\/certificates(\/|$)/
 /** Names below /ui/manual/ that releases have served. */
 const RELEASED_NAMES = `architecture audit autopilot backup bench chaos client compatibility containers embedding
-encryption from-etcd3 kubernetes limits lost-majority migration monitoring operating proxy replicas snapshots`
+encryption from-etcd3 kubernetes limits lost-majority migration monitoring operating proxy replicas snapshots
+0002-generated-codecs 0029-cost-follows-work`
 
 const read = (path: string): string => readFileSync(join(repositoryRoot, path), 'utf8')
 const exists = (path: string): boolean => existsSync(join(repositoryRoot, path))
