@@ -256,3 +256,13 @@ t.test('another order than by key is read at once, and sent as the client accept
   await left.clock.settle()
   t.equal(left.call.sent.length, 1)
 })
+
+t.test('may be redirected while it waits for its barrier, and not once it reads', async (t) => {
+  const member = filled(25)
+  let pass = (): void => undefined
+  member.readBarrier = ({ onReady }) => void (pass = onReady)
+  const { stream } = start(member, all({ serializable: false }))
+  t.notOk(stream.isCatchingUp())
+  pass()
+  t.ok(stream.isCatchingUp())
+})

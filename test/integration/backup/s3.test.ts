@@ -115,6 +115,7 @@ t.test('archives to a bucket', { skip: missingObjectStorage() }, async (t) => {
     const store = await open('log', { isWriter: true })
     const log = await store.create(LOG)
     await log.append(Buffer.from('one'))
+    await t.rejects(store.create(LOG), /exists already/, 'also while it has only parts')
     failFirst(2, /^PUT/, SLOW_DOWN)
     await log.append(Buffer.from('two'))
     failFirst(100, /^PUT/, SLOW_DOWN)
