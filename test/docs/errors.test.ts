@@ -20,6 +20,7 @@ const catalogue = Object.values(errors).map(({ code, message }) => [bare(message
 /** Errors of the server that are not in the catalogue, with the directory that builds them and its words. */
 const OTHERS: Readonly<Record<string, readonly [directory: string, words: string]>> = {
   'read replica lags too far behind': ['src/member', 'etcdserver: read replica lags too far behind'],
+  'there is no connection available': ['src/api', 'there is no connection available'],
   'no disk space to delete': ['src/server', '`no disk space ${what}'],
   'no memory to delete': ['src/server', '`no memory ${what}'],
   'no memory for new keys': ['src/server', 'etcdserver: no memory for '],
