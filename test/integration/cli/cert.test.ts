@@ -295,7 +295,7 @@ t.test('a refusal names its cause, and changes nothing', async (t) => {
     ['create m4 m5=10.0.0.5:2380', /invalid host "10.0.0.5:2380" of m5/],
     ['create m4 --days 0', /--days must be between/],
     ['create m4 --client M1', /the client M1 has the name of the member m1/],
-    ['create m4=10.0.0.1', /m1 and m4 would both have the peer URL .* remove pki.m1/],
+    ['create m4=10.0.0.1', /m1 and m4 would both have the peer URL .* remove its certificates, pki.m1/],
     ['create m2=10.0.0.1', /m1 and m2 would both have the peer URL/],
     ['create m4 m1', /member m1 exists, with the hosts 10.0.0.1. Give it as m1=HOST/],
     ['create m4 --nameless-client root', /root.crt exists, and has a common name/],
