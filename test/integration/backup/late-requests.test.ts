@@ -124,15 +124,13 @@ for (const seed of seedsToRun(2)) {
       }
       await insist(() => prune({ store, logger, nowMs: clock.wallMs(), keepMs: DAY_MS, currentTimeline: timeline }))
       const log = new LogWriter({
-        ...{
-          store,
-          clock,
-          logger,
-          writer,
-          metrics: archiverMetrics(noMetrics),
-          syncIntervalMs: 0,
-          signal: stopped.signal,
-        },
+        store,
+        clock,
+        logger,
+        writer,
+        metrics: archiverMetrics(noMetrics),
+        syncIntervalMs: 0,
+        signal: stopped.signal,
         onDurable: (revision) => (durable = Math.max(durable, revision)),
       })
       await log.begin({ timeline, cluster, after: revisions.complete })
