@@ -38,6 +38,8 @@ export default {
   ],
   // System programs; scripts/tools.mjs and the tests check for them.
   ignoreBinaries: [
+    'pkg-config',
+    'setpriv',
     'cc',
     'go',
     'ip',
