@@ -11,7 +11,7 @@ export default {
     '{src,test}/**/*.test.ts',
     '{scripts,bench}/*.mjs',
     // Programs that tests and benchmarks start by their path.
-    'bench/support/{load-keys,counted-member}.mjs',
+    'bench/support/counted-member.mjs',
     'scripts/coverage/record.cjs',
     'scripts/executable/start.cjs',
     'scripts/mutants/{switch,trial}.mjs',

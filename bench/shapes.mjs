@@ -6,6 +6,7 @@
 //
 // A contender is etcd, quorate for this build, or the path of an executable. --cold empties the page cache of the data
 // directory before each row. That does not reach the pages that etcd has mapped.
+// --sizes also takes million, and gigabytes: 4 GB, too much for `list-at-once`, which --only must leave out.
 // --only chooses rows by name. Later rows use what earlier ones have changed: `compact` needs `update-watched`.
 // --record appends each run to FILE, and skips the runs that it has.
 import { execFile } from 'node:child_process'
@@ -21,7 +22,11 @@ import { Rounds } from './support/rounds.mjs'
 const SIZES = {
   small: { keys: sized(500_000, 1000), bytes: 300 },
   large: { keys: sized(50_000, 1000), bytes: 5000 },
+  million: { keys: sized(1_000_000, 1000), bytes: 256 },
+  gigabytes: { keys: sized(400_000, 1000), bytes: 10_240 },
 }
+/** Each lasts until the first linearizable read. */
+const RESTARTS = { 'restart-after-kill': 'SIGKILL', restart: 'SIGTERM' }
 
 const { values: options } = parseArgs({
   options: {
@@ -79,7 +84,14 @@ async function run(contender, { keys, bytes }) {
       .trim()
       .split('\n')
       .map((line) => line.split(' '))
-    return Object.fromEntries(rows.map(([name, ms, cpuMs, mib]) => [name, [cpuMs, ms, mib].map(Number)]))
+    const figures = Object.fromEntries(rows.map(([name, ms, cpuMs, mib]) => [name, [cpuMs, ms, mib].map(Number)]))
+    for (const [name, signal] of Object.entries(RESTARTS).filter(([name]) => name.match(options.only))) {
+      await server.stop(signal)
+      const ms = await server.start()
+      figures[name] = [1000 * server.cpuSeconds(), ms, server.memory().ownMib]
+    }
+    await server.stop()
+    return { ...figures, 'data directory, MiB': server.diskMib() }
   } finally {
     await server.close()
   }

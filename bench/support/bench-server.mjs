@@ -1,7 +1,6 @@
 // One server under measurement: real etcd or quorate, with its memory, CPU time and restarts. Needs a build.
 //
 // Linux only: memory and CPU time come from /proc.
-import { spawn } from 'node:child_process'
 import { mkdtempSync, readFileSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -9,7 +8,6 @@ import { ClusterMember, freeAddress } from '../../dist-test/test/support/cluster
 import { freePort } from '../../dist-test/test/support/ports.js'
 import { PACKAGE, PROGRAM } from '../../dist-test/test/support/program.js'
 import { Child } from '../../dist-test/test/support/child.js'
-import { repositoryRoot } from '../../dist-test/test/support/repository.js'
 import { LONG_REQUEST_TIMEOUT } from '../../dist-test/test/support/server.js'
 import { waitFor, within } from '../../dist-test/test/support/wait.js'
 import { findTool } from '../../scripts/tools.mjs'
@@ -17,7 +15,7 @@ import { sized } from './brief.mjs'
 import { targetOf } from './load-connection.mjs'
 import { cpuSecondsOf, directoryBytes } from './measured-child.mjs'
 import { RawClient, RawMethod } from './raw-client.mjs'
-import { rangeRequest, readRange } from './requests.mjs'
+import { rangeRequest } from './requests.mjs'
 
 const PROBE_MS = 10
 const START_TIMEOUT_MS = 300_000
@@ -261,36 +259,6 @@ export class BenchServer {
     return Math.round(directoryBytes(this.dataDir) / 2 ** 20)
   }
 
-  /**
-   * Lists all keys in pages; 0 is one page. The client does the same for each key, whatever the size of the responses.
-   */
-  async list(expectedKeys, pageKeys) {
-    const client = await RawClient.open(this.port)
-    const cpuSeconds = this.cpuSeconds()
-    const startedMs = performance.now()
-    const end = Buffer.of(0)
-    let from = Buffer.of(0)
-    let keys = 0
-    let longestMs = 0
-    for (;;) {
-      const pageMs = performance.now()
-      const page = readRange(await client.call(rangeMethod, rangeRequest(from, end, pageKeys)))
-      longestMs = Math.max(longestMs, performance.now() - pageMs)
-      keys += page.keys
-      if (!page.more) break
-      from = Buffer.concat([page.last, Buffer.of(0)])
-    }
-    client.close()
-    if (keys !== expectedKeys) throw new Error(`${this.kind} lists ${keys} keys`)
-    const cpu = Number((this.cpuSeconds() - cpuSeconds).toFixed(2))
-    return { seconds: Math.round((performance.now() - startedMs) / 10) / 100, cpu, longestMs: Math.round(longestMs) }
-  }
-
-  /** Runs the load process against this server and returns what it reports. */
-  load(options) {
-    return runNode(join(repositoryRoot, 'bench/support/load-keys.mjs'), { port: this.port, ...options })
-  }
-
   #remove = () => rmSync(this.#directory, { recursive: true, force: true })
 }
 
@@ -310,13 +278,3 @@ const lastWords = (log) => {
     return line.slice(-1000)
   }
 }
-
-const runNode = (script, options) =>
-  new Promise((resolve, reject) => {
-    const child = spawn(process.execPath, [script, JSON.stringify(options)], { stdio: ['ignore', 'pipe', 'inherit'] })
-    let output = ''
-    child.stdout.on('data', (data) => (output += data))
-    child.on('close', (code) =>
-      code === 0 ? resolve(JSON.parse(output)) : reject(new Error(`${script}: exit code ${code}`)),
-    )
-  })

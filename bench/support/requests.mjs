@@ -1,4 +1,4 @@
-// Encodes requests as bytes, and decodes the few response fields that a load generator needs.
+// Encodes requests as bytes.
 
 const varint = (value) => {
   const bytes = []
@@ -37,8 +37,7 @@ export const txnOfRanges = (ranges) => Buffer.concat(ranges.map((range) => bytes
 
 export const leasedPutRequest = (key, value, lease) => Buffer.concat([putRequest(key, value), intField(3, lease)])
 
-export const rangeRequest = (key, end, limit = 0) =>
-  Buffer.concat([bytesField(1, key), bytesField(2, end), ...(limit > 0 ? [intField(3, limit)] : [])])
+export const rangeRequest = (key, end) => Buffer.concat([bytesField(1, key), bytesField(2, end)])
 
 /** A range of one key: without range_end, which etcd 3.5 takes for an open end when it is there and empty. */
 export const singleRangeRequest = (key, serializable) =>
@@ -60,51 +59,4 @@ export const guardedPut = (key, value) => {
     bytesField(2, bytesField(2, putRequest(key, value))),
     bytesField(3, bytesField(1, singleRangeRequest(key, false))),
   ])
-}
-
-export const compactionRequest = (revision) => Buffer.concat([intField(1, revision), intField(2, 1)])
-
-const readVarint = (bytes, at) => {
-  let value = 0
-  for (let scale = 1; ; scale *= 128) {
-    const byte = bytes[at++]
-    value += (byte & 0x7f) * scale
-    if (byte < 128) return [value, at]
-  }
-}
-
-/** Number of keys, the last key and `more` of a RangeResponse. */
-export const readRange = (bytes) => {
-  let keys = 0
-  let last
-  let more = false
-  for (let at = 0; at < bytes.length;) {
-    const tag = bytes[at++]
-    const [value, next] = readVarint(bytes, at)
-    at = next
-    if ((tag & 7) === 0) {
-      if (tag >> 3 === 3) more = value !== 0
-      continue
-    }
-    if (tag >> 3 === 2) {
-      keys++
-      const [keyBytes, start] = readVarint(bytes, at + 1)
-      last = bytes.subarray(start, start + keyBytes)
-    }
-    at += value
-  }
-  return { keys, last, more }
-}
-
-/** Returns `header.revision` of any response. */
-export const readRevision = (bytes) => {
-  const [size, start] = readVarint(bytes, 1)
-  for (let at = start; at < start + size;) {
-    const tag = bytes[at]
-    if (tag === 0x18) return readVarint(bytes, at + 1)[0]
-    // Ids may need more than 53 bits: skipped byte by byte.
-    at++
-    while (bytes[at++] >= 128);
-  }
-  return 0
 }
