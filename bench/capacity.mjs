@@ -17,8 +17,8 @@ import { LONG_REQUEST_TIMEOUT } from '../dist-test/test/support/server.js'
 import { waitFor, within } from '../dist-test/test/support/wait.js'
 import { findTool } from '../scripts/tools.mjs'
 import { sized } from './support/brief.mjs'
-import { targetOf } from './support/load-connection.mjs'
-import { RawClient, RawMethod } from './support/raw-client.mjs'
+import { RawClient } from './support/raw-client.mjs'
+import { TXN, putRequest, txnOfPuts } from './support/requests.mjs'
 
 const { values: options } = parseArgs({
   options: {
@@ -30,19 +30,12 @@ const { values: options } = parseArgs({
 })
 const PER_TXN = 1000
 const REVISED_KEYS = 10_000
+const VALUE = Buffer.alloc(16, 'v')
 const PATIENCE_MS = 30_000
-const TXN = new RawMethod('/etcdserverpb.KV/Txn')
 
 const keyOf = (i) => `/registry/items/ns-0000/item-${String(i).padStart(11, '0')}`
-/** A TxnRequest's `success` with one PutRequest; the key starts at `KEY_AT`. */
-const PUT = Buffer.from(`\x12\x3e\x12\x3c\x0a\x28${keyOf(0)}\x12\x10${'v'.repeat(16)}`, 'latin1')
-const KEY_AT = 6
-
-function putsFrom(first) {
-  const request = Buffer.alloc(PER_TXN * PUT.length, PUT)
-  for (let i = 0; i < PER_TXN; i++) request.write(keyOf(first + i), i * PUT.length + KEY_AT, 'latin1')
-  return request
-}
+const putsFrom = (first) =>
+  txnOfPuts(Array.from({ length: PER_TXN }, (_, i) => putRequest(Buffer.from(keyOf(first + i)), VALUE)))
 
 function commandOf(server, directory) {
   if (server === 'etcd') return [findTool('etcd', '3.7')]
@@ -92,7 +85,7 @@ async function restartOf(member) {
 }
 
 async function fill(member, load) {
-  const client = await RawClient.open(targetOf(member.address.client))
+  const client = await RawClient.open(member.address.client)
   let [count, residentMib] = [0, 0]
   try {
     for (; count < Number(options.max); count += PER_TXN) {
@@ -105,7 +98,7 @@ async function fill(member, load) {
     }
     return { count, residentMib, end: 'not full' }
   } catch (error) {
-    // The raw client does not decode the status.
+    // The raw client does not report the error's text.
     const isFull = /key index (has reached|is far beyond)/.test(member.log)
     return { count, residentMib, end: isFull ? 'no memory' : error.message.slice(0, 70) }
   } finally {

@@ -21,9 +21,9 @@ import { Workbench } from '../dist-test/test/support/workbench.js'
 import { memoryOf } from './support/bench-server.mjs'
 import { sized } from './support/brief.mjs'
 import { cpuSecondsOf } from './support/measured-child.mjs'
-import { RawClient, RawMethod } from './support/raw-client.mjs'
-import { putRequest, txnOfPuts } from './support/requests.mjs'
-import { SteadyWriter, bytesAt } from './support/steady-writer.mjs'
+import { RawClient } from './support/raw-client.mjs'
+import { TXN, bytesAt, putRequest, txnOfPuts } from './support/requests.mjs'
+import { SteadyWriter } from './support/steady-writer.mjs'
 
 const { values: options } = parseArgs({
   options: {
@@ -47,8 +47,6 @@ const BEFORE_MS = sized(10_000, 100)
 const SETTLE_MS = sized(5000, 0)
 const PATIENCE = { timeoutMs: 1_800_000, intervalMs: 200 }
 
-const TXN = new RawMethod('/etcdserverpb.KV/Txn')
-
 async function fill(member) {
   const client = await RawClient.open(member.address.client)
   const putAt = (i) => putRequest(Buffer.from(`/bulk/${(i * KEY_STEP) % KEYS}`), bytesAt(i, VALUE_BYTES))
@@ -56,7 +54,7 @@ async function fill(member) {
   const lane = async () => {
     while (next < KEYS) {
       const puts = Array.from({ length: Math.min(KEYS_PER_TXN, KEYS - next) }, () => putAt(next++))
-      await waitFor('successful write', () => client.call(TXN, txnOfPuts(puts), true).catch(() => false))
+      await waitFor('successful write', () => client.call(TXN, txnOfPuts(puts)).catch(() => false))
     }
   }
   await Promise.all(Array.from({ length: LOAD_IN_FLIGHT }, lane)).finally(() => client.close())

@@ -22,9 +22,10 @@ import { missingTool } from '../scripts/tools.mjs'
 import { APPLICATIONS } from './support/applications.mjs'
 import { BenchCluster } from './support/bench-cluster.mjs'
 import { sized } from './support/brief.mjs'
-import { payloadOf, runLoad } from './support/grpc-load.mjs'
+import { runLoad } from './support/grpc-load.mjs'
 import { OutageProbe } from './support/outage-probe.mjs'
 import { PacketFilter, enterOwnNetwork, missingPacketFilter } from './support/packet-filter.mjs'
+import { PUT, smallPut } from './support/requests.mjs'
 import { Rounds } from './support/rounds.mjs'
 
 const { values: options } = parseArgs({
@@ -47,7 +48,6 @@ const MEMBERS = Number(options.members)
 const WATCH_MS = 1000 * Number(options.seconds)
 const WARMUP_SECONDS = Number(options['warmup-seconds'])
 const LOAD_CONNECTIONS = 10
-const LOAD_PAYLOAD = 'put:16:256'
 /** Keeps the store small under a long load. */
 const FLAGS = ['--auto-compaction-retention=30s', '--quota-backend-bytes=8000000000']
 
@@ -119,8 +119,7 @@ const clusterOf = (kind, hasGroups = false) => {
 const startLoad = ({ port }) =>
   new Child(process.execPath, [
     join(import.meta.dirname, 'support/grpc-load.mjs'),
-    ...[`--port=${port}`, `--connections=${LOAD_CONNECTIONS}`, `--calls=${options['load-calls'] ?? 100}`],
-    ...[`--payload=${LOAD_PAYLOAD}`, '--seconds=86400'],
+    ...[port, LOAD_CONNECTIONS, options['load-calls'] ?? 100].map(String),
   ])
 
 async function measureFault(kind, { isKill, isLoaded, needsFilter, cause }) {
@@ -186,8 +185,8 @@ async function countElections(kind, minutes) {
       targets: await cluster.targets('all'),
       connections: LOAD_CONNECTIONS * MEMBERS,
       calls: Number(options['load-calls'] ?? 1000),
-      path: '/etcdserverpb.KV/Put',
-      payload: payloadOf(LOAD_PAYLOAD),
+      path: PUT,
+      payload: smallPut,
       seconds: 60 * minutes,
       warmupSeconds: 0,
     })

@@ -2,15 +2,18 @@
 // call.
 //
 //   node bench/transport.mjs [--seconds 4] [--rounds 2] [--calls 200] [--connections 20]
-import { fork, spawn } from 'node:child_process'
+import { fork } from 'node:child_process'
 import { once } from 'node:events'
-import { setTimeout as delay } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
 import { sized } from './support/brief.mjs'
+import { runLoad } from './support/grpc-load.mjs'
+import { targetOf } from './support/load-connection.mjs'
+import { Rounds } from './support/rounds.mjs'
 
+const REQUEST = Buffer.alloc(84, 'q')
+const ANSWER = Buffer.alloc(24, 'r')
 const self = fileURLToPath(import.meta.url)
-const load = fileURLToPath(new URL('support/grpc-load.mjs', import.meta.url))
 
 const { values } = parseArgs({
   options: {
@@ -29,10 +32,9 @@ else await compare()
 async function serve(kind) {
   const port = kind === 'ours' ? await serveOurs() : await serveGrpcJs()
   process.on('message', () => process.send(process.cpuUsage()))
+  process.on('disconnect', () => process.exit())
   process.send(port)
 }
-
-const ANSWER = Buffer.alloc(24, 'r')
 
 async function serveOurs() {
   const { ServicePort, createGrpcServer, listenSpecs } = await import('../dist/net/index.js')
@@ -82,42 +84,30 @@ async function serveGrpcJs() {
 }
 
 async function compare() {
-  for (let round = 0; round < Number(values.rounds); round++) {
-    for (const kind of ['grpc-js', 'ours']) {
-      const server = fork(self, ['--serve', kind])
-      const port = await new Promise((resolve) => server.once('message', resolve))
-      const { result, cpuUs } = await measure(server, port)
-      const perCall = (cpuUs / result.calls).toFixed(1)
-      console.log(
-        `${kind.padEnd(8)} ${String(result.rate).padStart(7)} calls/s  server ${perCall} us/call  ` +
-          `p50 ${result.p50Ms} ms  p99 ${result.p99Ms} ms  errors ${result.errors}  (load ${result.cpuUsPerCall} us/call)`,
-      )
-      server.kill()
-    }
-  }
+  const rounds = new Rounds(['grpc-js', 'ours'])
+  for (let round = 0; round < Number(values.rounds); round++)
+    for (const kind of rounds.orderOf(round)) await rounds.run('Empty calls', round, kind, () => measure(kind))
+  console.log(rounds.markdown())
 }
 
-async function measure(server, port) {
-  const usage = () =>
-    new Promise((resolve) => {
-      server.once('message', ({ user, system }) => resolve(user + system))
-      server.send('cpu')
-    })
-  const args = ['--port', String(port), '--path', '/bench.Nothing/Do', '--payload', 'put:16:64']
-  for (const name of ['seconds', 'calls', 'connections']) args.push(`--${name}`, values[name])
-  const child = spawn(process.execPath, [load, ...args, '--warmup-seconds', sized('1', '0')], {
-    stdio: ['ignore', 'pipe', 'inherit'],
-  })
-  let output = ''
-  child.stdout.on('data', (data) => (output += data))
-  const closed = once(child, 'close')
-  await delay(sized(1300, 0)) // the load generator starts and warms up
-  const before = await usage()
-  const startedMs = performance.now()
-  await closed
-  const after = await usage()
-  const result = JSON.parse(output)
-  // The generator measures a little less than we do; scale to its seconds.
-  const share = (Number(values.seconds) * 1000) / (performance.now() - startedMs)
-  return { result, cpuUs: (after - before) * Math.min(share, 1) }
+async function measure(kind) {
+  const server = fork(self, ['--serve', kind])
+  const cpuUs = async () => {
+    server.send('cpu')
+    const [{ user, system }] = await once(server, 'message')
+    return user + system
+  }
+  const [port] = await once(server, 'message')
+  let beforeUs
+  const { rate, usedUs, calls, p99Ms, errors } = await runLoad({
+    targets: [targetOf(port)],
+    connections: Number(values.connections),
+    calls: Number(values.calls),
+    path: '/bench.Nothing/Do',
+    payload: () => REQUEST,
+    seconds: Number(values.seconds),
+    warmupSeconds: sized(1, 0),
+    probe: { begin: async () => (beforeUs = await cpuUs()), end: async () => ({ usedUs: (await cpuUs()) - beforeUs }) },
+  }).finally(() => server.kill())
+  return { 'calls/s': rate, 'CPU per call, µs': usedUs / calls, 'p99, ms': p99Ms, errors }
 }

@@ -14,13 +14,11 @@ import { findTool } from '../../scripts/tools.mjs'
 import { sized } from './brief.mjs'
 import { targetOf } from './load-connection.mjs'
 import { cpuSecondsOf, directoryBytes } from './measured-child.mjs'
-import { RawClient, RawMethod } from './raw-client.mjs'
-import { rangeRequest } from './requests.mjs'
+import { RawClient } from './raw-client.mjs'
+import { RANGE, rangeRequest } from './requests.mjs'
 
 const PROBE_MS = 10
 const START_TIMEOUT_MS = 300_000
-
-export const rangeMethod = new RawMethod('/etcdserverpb.KV/Range')
 
 export class BenchServer {
   #kind
@@ -194,7 +192,7 @@ export class BenchServer {
     let client
     try {
       client = await RawClient.open(this.target)
-      await within('first read', 60_000, client.call(rangeMethod, rangeRequest(Buffer.from('a'), Buffer.from('b'))))
+      await within('first read', 60_000, client.call(RANGE, rangeRequest(Buffer.from('a'), Buffer.from('b'))))
       return true
     } catch {
       return false

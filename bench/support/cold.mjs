@@ -3,10 +3,9 @@
 import { setTimeout as delay } from 'node:timers/promises'
 import { BenchCluster } from './bench-cluster.mjs'
 import { sized } from './brief.mjs'
-import { RawClient, RawMethod } from './raw-client.mjs'
-import { putRequest } from './requests.mjs'
+import { RawClient } from './raw-client.mjs'
+import { PUT, putRequest } from './requests.mjs'
 
-const PUT = new RawMethod('/etcdserverpb.KV/Put')
 const CLIENTS = 8
 const MANY_CLIENTS = sized(1000, 10)
 const VALUE = Buffer.alloc(256, 'v')
@@ -42,7 +41,7 @@ export async function runCold(kind, options) {
       const beganMs = performance.now()
       const last = written + sized(part.puts, 10)
       const write = async (i) => {
-        while (written < last) await clients[i % CLIENTS].call(PUT, putRequest(keyOf(written++), VALUE), true)
+        while (written < last) await clients[i % CLIENTS].call(PUT, putRequest(keyOf(written++), VALUE))
       }
       await Promise.all(Array.from({ length: part.clients }, (_, i) => write(i)))
       const ms = performance.now() - beganMs

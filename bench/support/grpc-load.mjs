@@ -1,17 +1,10 @@
 // Load generator for unary calls with a fixed number of open calls, cheap enough to measure fast servers.
 //
-//   node bench/support/grpc-load.mjs --port 2379 --connections 10 --calls 100 \
-//     --path /etcdserverpb.KV/Put --payload put:16:256 --seconds 5
-//
-// Prints one line of JSON: { calls, errors, rate, p50Ms, p99Ms, maxMs, cpuUsPerCall }. As a module: `runLoad(options)`.
-// Payloads: `empty`, `hex:0a0161`, `put:KEYBYTES:VALUEBYTES` (a PutRequest, keys counted up), `range:KEYBYTES` (a
-// RangeRequest of one of the keys that `put` made).
+// As a program, it makes puts until it is killed: node bench/support/grpc-load.mjs PORT CONNECTIONS CALLS
 import { pathToFileURL } from 'node:url'
-import { parseArgs } from 'node:util'
 import { LoadConnection, targetOf } from './load-connection.mjs'
 import { Measurement } from './measurement.mjs'
-
-const KEYS = 100_000
+import { PUT, smallPut } from './requests.mjs'
 
 /**
  * Keeps `calls` calls open over `connections` connections, which go to the `targets` in turn. `payload(i)` is the
@@ -67,47 +60,7 @@ class UnaryClient {
   }
 }
 
-const keyOf = (i, bytes) => Buffer.from(String(i % KEYS).padStart(bytes, 'k'))
-
-/** Returns the payload generator that `--payload` names. */
-export function payloadOf(text) {
-  const [kind, first = '0', second = '0'] = text.split(':')
-  if (kind === 'empty') return () => Buffer.alloc(0)
-  if (kind === 'hex') return () => Buffer.from(first, 'hex')
-  const keyBytes = Number(first)
-  if (kind === 'range') return (i) => Buffer.concat([Buffer.of(0x0a, keyBytes), keyOf(i, keyBytes)])
-  if (kind !== 'put') throw new Error(`unknown payload ${text}`)
-  const value = Buffer.alloc(Number(second), 'v')
-  const length = []
-  let rest = value.length
-  for (; rest >= 128; rest >>>= 7) length.push((rest & 0x7f) | 0x80)
-  length.push(rest)
-  const tail = Buffer.concat([Buffer.of(0x12, ...length), value])
-  return (i) => Buffer.concat([Buffer.of(0x0a, keyBytes), keyOf(i, keyBytes), tail])
-}
-
 if (import.meta.url === pathToFileURL(process.argv[1] ?? '').href) {
-  const { values } = parseArgs({
-    options: {
-      port: { type: 'string', default: '2379' },
-      connections: { type: 'string', default: '10' },
-      calls: { type: 'string', default: '100' },
-      path: { type: 'string', default: '/etcdserverpb.KV/Put' },
-      payload: { type: 'string', default: 'put:16:256' },
-      seconds: { type: 'string', default: '5' },
-      'warmup-seconds': { type: 'string', default: '1' },
-    },
-  })
-  const { loadCpuSeconds, ...result } = await runLoad({
-    targets: [targetOf(Number(values.port))],
-    connections: Number(values.connections),
-    calls: Number(values.calls),
-    path: values.path,
-    payload: payloadOf(values.payload),
-    seconds: Number(values.seconds),
-    warmupSeconds: Number(values['warmup-seconds']),
-  })
-  const cpuUsPerCall = Math.round((loadCpuSeconds * 1e9) / Math.max(result.calls, 1)) / 1000
-  console.log(JSON.stringify({ ...result, rate: Math.round(result.rate), cpuUsPerCall }))
-  process.exit(0)
+  const [port, connections, calls] = process.argv.slice(2).map(Number)
+  await runLoad({ targets: [targetOf(port)], connections, calls, path: PUT, payload: smallPut, seconds: 86_400 })
 }

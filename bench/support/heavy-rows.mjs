@@ -5,13 +5,10 @@
 //   verify    throws unless the request had its effect
 import { fileURLToPath } from 'node:url'
 import { waitFor } from '../../dist-test/test/support/wait.js'
-import { rangeMethod } from './bench-server.mjs'
 import { sized } from './brief.mjs'
-import { RawClient, RawMethod } from './raw-client.mjs'
-import { leasedPutRequest, putRequest, rangeRequest, txnOfPuts, txnOfRanges } from './requests.mjs'
-import { bytesAt } from './steady-writer.mjs'
+import { RawClient } from './raw-client.mjs'
+import { RANGE, TXN, bytesAt, leasedPutRequest, putRequest, rangeRequest, txnOfPuts, txnOfRanges } from './requests.mjs'
 
-const TXN = new RawMethod('/etcdserverpb.KV/Txn')
 const KEYS = { key: Buffer.from('/registry/'), range_end: Buffer.from('/registry0') }
 const LIST = rangeRequest(KEYS.key, KEYS.range_end)
 const LEASE = 9
@@ -123,7 +120,7 @@ function lists(keys) {
     title: `${LISTS} concurrent lists of ${text((keys * valueBytes) / 1e6)} MB`,
     quorateFlags: ['--quorate-memory-limit=512MiB'],
     load: (site) => fill(site, keys, (i) => putRequest(keyOf(i), bytesAt(i, valueBytes))),
-    prepare: (site) => largeReads(site, LISTS, rangeMethod, LIST, keys * valueBytes),
+    prepare: (site) => largeReads(site, LISTS, RANGE, LIST, keys * valueBytes),
   }
 }
 
@@ -131,7 +128,7 @@ function lists(keys) {
 async function largeReads({ port, own }, calls, method, request, bytesMin) {
   const clients = await Promise.all(Array.from({ length: calls }, () => RawClient.open(port).then(own)))
   return async () => {
-    const sizes = await Promise.all(clients.map((client) => client.call(method, request, true).catch(() => 0)))
+    const sizes = await Promise.all(clients.map((client) => client.call(method, request).catch(() => 0)))
     return sizes.filter((bytes) => bytes < bytesMin).length
   }
 }
@@ -149,7 +146,7 @@ async function fill({ port, own }, count, putOf) {
         bytes += puts.at(-1).length
       )
         puts.push(putOf(next++))
-      const attempt = () => client.call(TXN, txnOfPuts(puts), true).catch(() => false)
+      const attempt = () => client.call(TXN, txnOfPuts(puts)).catch(() => false)
       await waitFor('successful transaction of the load', attempt, LOAD_WAIT)
     }
   }

@@ -7,6 +7,9 @@ import { HpackDecoder } from '../../dist/net/hpack/index.js'
 const PREFACE = Buffer.from('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n', 'latin1')
 const FRAME_HEAD = 9
 const MESSAGE_HEAD = 5
+const FRAME_BYTES_MAX = 16_384
+const FIRST_WINDOW = 65_535
+const INITIAL_WINDOW_SETTING = 4
 const WINDOW = 2 ** 31 - 1
 /** Received bytes after which the connection's window is filled up again. */
 const REFILL_BYTES = 1 << 20
@@ -40,11 +43,17 @@ export class LoadConnection {
   /** Incomplete messages by stream. */
   #partial = new Map()
   #closing = false
+  #sendWindow = FIRST_WINDOW
+  #streamWindow = FIRST_WINDOW
+  /** Used part of the window, by stream. Calls that were sent at once have no entry. */
+  #used = new Map()
+  /** Frames that wait for a window, oldest first: { id, size, bytes }. */
+  #waiting = []
 
   /**
    * `listener.onEnd(id, status)` is called at the end of every stream; `status` is undefined when the last header block
-   * has none. Optional: `listener.onReset(id, code)` for every RST_STREAM, which otherwise throws, and
-   * `listener.onMessage(id, bytes, start, end)` for every message.
+   * has none. Optional: `onReset(id, code)` for every RST_STREAM and `onLost(reason)` for the end of the connection,
+   * which otherwise throw; `onMessage(id, bytes, start, end)` for every message, or else `onSkipped(id, size)`.
    */
   constructor(target, listener) {
     this.#target = target
@@ -56,8 +65,8 @@ export class LoadConnection {
     return new Promise((resolve, reject) => {
       const onConnect = () => {
         this.#send(PREFACE)
-        this.#send(frame(TYPE.settings, 0, 0, Buffer.concat([Buffer.of(0, 4), uint32(WINDOW)])))
-        this.#send(frame(TYPE.windowUpdate, 0, 0, uint32(WINDOW - 65_535)))
+        this.#send(frame(TYPE.settings, 0, 0, Buffer.concat([Buffer.of(0, INITIAL_WINDOW_SETTING), uint32(WINDOW)])))
+        this.#send(frame(TYPE.windowUpdate, 0, 0, uint32(WINDOW - FIRST_WINDOW)))
         resolve()
       }
       this.#socket =
@@ -66,9 +75,7 @@ export class LoadConnection {
           : connectTls({ host, port, ca, ALPNProtocols: ['h2'], servername: 'localhost' }, onConnect)
       if (ca !== undefined) this.#socket.setNoDelay(true)
       this.#socket.on('error', (error) => (this.#closing ? undefined : reject(error)))
-      this.#socket.on('close', () => {
-        if (!this.#closing) throw new Error('the server closed a connection')
-      })
+      this.#socket.on('close', () => this.#lose('the server closed a connection'))
       this.#socket.on('data', (chunk) => this.#read(chunk))
     })
   }
@@ -91,22 +98,64 @@ export class LoadConnection {
 
   /** Sends another request on an open stream. */
   send(id, message) {
-    const bytes = Buffer.allocUnsafe(FRAME_HEAD + MESSAGE_HEAD + message.length)
-    writeMessage(bytes, 0, id, message, 0)
-    this.#send(bytes)
+    this.#queueMessage(id, message, 0)
   }
 
   #request(path, message, flags) {
     const block = this.#blocks.get(path) ?? this.#firstBlock(path)
     const id = this.#nextId
     this.#nextId += 2
+    const size = MESSAGE_HEAD + message.length
+    const room = Math.min(FRAME_BYTES_MAX, this.#sendWindow, this.#streamWindow)
+    if (flags !== END_STREAM || size > room || this.#waiting.length > 0) {
+      this.#used.set(id, 0)
+      this.#waiting.push({ id, size: 0, bytes: frame(TYPE.headers, END_HEADERS, id, block) })
+      this.#queueMessage(id, message, flags)
+      return id
+    }
+    // The usual call takes one allocation.
+    this.#sendWindow -= size
     const data = FRAME_HEAD + block.length
-    const bytes = Buffer.allocUnsafe(data + FRAME_HEAD + MESSAGE_HEAD + message.length)
+    const bytes = Buffer.allocUnsafe(data + FRAME_HEAD + size)
     writeHead(bytes, 0, block.length, TYPE.headers, END_HEADERS, id)
     bytes.set(block, FRAME_HEAD)
     writeMessage(bytes, data, id, message, flags)
     this.#send(bytes)
     return id
+  }
+
+  #queueMessage(id, message, flags) {
+    const size = MESSAGE_HEAD + message.length
+    const bytes = Buffer.allocUnsafe(FRAME_HEAD + size)
+    writeMessage(bytes, 0, id, message, flags)
+    if (size <= FRAME_BYTES_MAX) this.#waiting.push({ id, size, bytes })
+    else {
+      for (let at = FRAME_HEAD; at < bytes.length; at += FRAME_BYTES_MAX) {
+        const piece = bytes.subarray(at, at + FRAME_BYTES_MAX)
+        const isLast = at + piece.length === bytes.length
+        this.#waiting.push({ id, size: piece.length, bytes: frame(TYPE.data, isLast ? flags : 0, id, piece) })
+      }
+    }
+    this.#sendWaiting()
+  }
+
+  #sendWaiting() {
+    for (; this.#waiting.length > 0; this.#waiting.shift()) {
+      const { id, size, bytes } = this.#waiting[0]
+      const used = this.#used.get(id)
+      // The server has ended the stream.
+      if (used === undefined) continue
+      if (size > Math.min(this.#sendWindow, this.#streamWindow - used)) return
+      this.#sendWindow -= size
+      this.#used.set(id, used + size)
+      this.#send(bytes)
+    }
+  }
+
+  #lose(reason) {
+    if (this.#closing) return
+    if (this.#listener.onLost === undefined) throw new Error(reason)
+    this.#listener.onLost(reason)
   }
 
   /** Adds new fields for `path` to the header table, which invalidates earlier blocks. */
@@ -166,6 +215,7 @@ export class LoadConnection {
       const start = pos + FRAME_HEAD
       if (type === TYPE.data) this.#owed += size
       if (type === TYPE.data && size > 0 && this.#listener.onMessage === undefined) {
+        this.#listener.onSkipped?.(bytes.readUInt32BE(pos + 5), size)
         this.#skip = size
         this.#skipEnds = (bytes[pos + 4] & END_STREAM) !== 0 ? bytes.readUInt32BE(pos + 5) : 0
         pos = start
@@ -179,6 +229,7 @@ export class LoadConnection {
       pos = start + size
     }
     this.#rest = pos === length ? undefined : bytes.subarray(pos)
+    this.#sendWaiting()
     if (this.#owed < REFILL_BYTES) return
     this.#send(frame(TYPE.windowUpdate, 0, 0, uint32(this.#owed)))
     this.#owed = 0
@@ -192,24 +243,33 @@ export class LoadConnection {
         break
       case TYPE.headers: {
         const status = this.#statusOf(bytes, start, end)
-        if ((flags & END_STREAM) !== 0) this.#listener.onEnd(id, status)
+        if ((flags & END_STREAM) === 0) break
+        this.#used.delete(id)
+        this.#listener.onEnd(id, status)
         break
       }
       case TYPE.settings:
         if ((flags & 1) === 0) this.#send(frame(TYPE.settings, 1, 0, Buffer.alloc(0)))
+        for (let at = start; at < end; at += 6)
+          if (bytes.readUInt16BE(at) === INITIAL_WINDOW_SETTING) this.#streamWindow = bytes.readUInt32BE(at + 2)
+        break
+      case TYPE.windowUpdate:
+        if (id === 0) this.#sendWindow += bytes.readUInt32BE(start)
+        else if (this.#used.has(id)) this.#used.set(id, this.#used.get(id) - bytes.readUInt32BE(start))
         break
       case TYPE.ping:
         if ((flags & 1) === 0) this.#send(frame(TYPE.ping, 1, 0, Buffer.from(bytes.subarray(start, end))))
         break
       case TYPE.rstStream: {
         if (this.#closing) break
+        this.#used.delete(id)
         const code = bytes.readUInt32BE(start)
         if (this.#listener.onReset === undefined) throw new Error(`RST_STREAM with code ${code} on stream ${id}`)
         this.#listener.onReset(id, code)
         break
       }
       case TYPE.goAway:
-        if (!this.#closing) throw new Error(`GOAWAY ${bytes.latin1Slice(start + 8, end)}`)
+        this.#lose(`GOAWAY ${bytes.latin1Slice(start + 8, end)}`)
         break
       default:
     }
@@ -264,7 +324,7 @@ function writeHead(out, pos, size, type, flags, id) {
 }
 
 function frame(type, flags, id, payload) {
-  const bytes = Buffer.alloc(FRAME_HEAD + payload.length)
+  const bytes = Buffer.allocUnsafe(FRAME_HEAD + payload.length)
   writeHead(bytes, 0, payload.length, type, flags, id)
   bytes.set(payload, FRAME_HEAD)
   return bytes

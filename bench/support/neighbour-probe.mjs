@@ -2,8 +2,8 @@
 // rate. It answers the messages `{ open: port }`, 'begin' and 'end', the last one with the figures since 'begin'.
 import { setTimeout as delay } from 'node:timers/promises'
 import { sized } from './brief.mjs'
-import { RawClient, RawMethod } from './raw-client.mjs'
-import { keepAliveRequest, leaseGrantRequest } from './requests.mjs'
+import { RawClient } from './raw-client.mjs'
+import { GRANT, KEEP_ALIVE, keepAliveRequest, leaseGrantRequest } from './requests.mjs'
 import { SteadyWriter } from './steady-writer.mjs'
 
 const LEASE = 7
@@ -12,9 +12,6 @@ const RENEWAL_MS = sized(10, 100)
 const PUTS_PER_SECOND = sized(200, 10)
 /** Calls that are still unanswered this long after the end count as failed. */
 const LAST_RESPONSES_MS = 15_000
-
-const GRANT = new RawMethod('/etcdserverpb.Lease/LeaseGrant')
-const KEEP_ALIVE = new RawMethod('/etcdserverpb.Lease/LeaseKeepAlive')
 
 /** Renews without waiting for earlier responses, so that no silence of the server is missed. */
 class Renewer {
@@ -51,7 +48,7 @@ class Renewer {
     this.lateMs = Math.max(this.lateMs, renewal.sentMs - this.#lastMs - RENEWAL_MS)
     this.#lastMs = renewal.sentMs
     this.#waiting.add(renewal)
-    await this.#client.call(KEEP_ALIVE, keepAliveRequest(LEASE), true).catch(() => this.#figures.failed++)
+    await this.#client.call(KEEP_ALIVE, keepAliveRequest(LEASE)).catch(() => this.#figures.failed++)
     this.#waiting.delete(renewal)
     this.#waited(renewal.sentMs)
   }

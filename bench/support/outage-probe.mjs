@@ -6,8 +6,17 @@
 //   normal after    the time from which no request was late: failed, or 100 ms slower than the p99 before the fault.
 //                   A member that does not recover counts with the whole watch.
 import { setTimeout as delay } from 'node:timers/promises'
-import { RawClient, RawMethod } from './raw-client.mjs'
-import { keepAliveRequest, leaseGrantRequest, putRequest, singleRangeRequest } from './requests.mjs'
+import { RawClient } from './raw-client.mjs'
+import {
+  GRANT,
+  KEEP_ALIVE,
+  PUT,
+  RANGE,
+  keepAliveRequest,
+  leaseGrantRequest,
+  putRequest,
+  singleRangeRequest,
+} from './requests.mjs'
 
 const PERIOD_MS = 25
 const TIMEOUT_MS = 3000
@@ -19,12 +28,11 @@ const LEASE = 1
 const TTL_SECONDS = 120
 const KEY = Buffer.from('outage')
 
-const GRANT = new RawMethod('/etcdserverpb.Lease/LeaseGrant')
 const REQUESTS = {
-  puts: { method: new RawMethod('/etcdserverpb.KV/Put'), message: putRequest(KEY, KEY) },
-  reads: { method: new RawMethod('/etcdserverpb.KV/Range'), message: singleRangeRequest(KEY, false) },
+  puts: { method: PUT, message: putRequest(KEY, KEY) },
+  reads: { method: RANGE, message: singleRangeRequest(KEY, false) },
   renewals: {
-    method: new RawMethod('/etcdserverpb.Lease/LeaseKeepAlive'),
+    method: KEEP_ALIVE,
     message: keepAliveRequest(LEASE),
     // The renewal of an unknown lease has a response too, without a TTL.
     isSuccess: (response) => response.at(-1) === TTL_SECONDS,
@@ -39,7 +47,7 @@ export class OutageProbe {
 
   /** Resolves when every member has served each kind of request once. */
   async open(targets) {
-    for (const target of targets) this.#clients.push(await RawClient.open(target))
+    for (const target of targets) this.#clients.push(await RawClient.open(target, { readsResponses: true }))
     await this.#clients[0].call(GRANT, leaseGrantRequest(LEASE, TTL_SECONDS))
     this.#series = this.#clients.flatMap((client) => Object.keys(REQUESTS).map((kind) => new Series(client, kind)))
     for (const series of this.#series) await series.send()

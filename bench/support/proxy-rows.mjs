@@ -12,15 +12,14 @@ import { Child } from '../../dist-test/test/support/child.js'
 import { freePort } from '../../dist-test/test/support/ports.js'
 import { waitFor } from '../../dist-test/test/support/wait.js'
 import { findTool, missingTool } from '../../scripts/tools.mjs'
-import { BenchServer, rangeMethod } from './bench-server.mjs'
+import { BenchServer } from './bench-server.mjs'
 import { sized } from './brief.mjs'
-import { payloadOf, runLoad } from './grpc-load.mjs'
+import { runLoad } from './grpc-load.mjs'
 import { LoadConnection, targetOf } from './load-connection.mjs'
 import { cpuSecondsOf } from './measured-child.mjs'
-import { RawClient, RawMethod } from './raw-client.mjs'
-import { putRequest, rangeRequest, watchCreateRequest } from './requests.mjs'
+import { RawClient } from './raw-client.mjs'
+import { PUT, RANGE, WATCH, putRequest, rangeRequest, smallGet, smallPut, watchCreateRequest } from './requests.mjs'
 
-const PUT = new RawMethod('/etcdserverpb.KV/Put')
 const QUORATE = fileURLToPath(new URL('../../bin/quorate.js', import.meta.url))
 const PATIENCE = { timeoutMs: 200_000, intervalMs: 5 }
 /** Warm-up is counted in calls, since V8 compiles by the number of calls. */
@@ -34,8 +33,8 @@ const ROWS = [
   { name: 'member restarts under 50,000 watchers of one key', target: 1, run: restart },
   { name: '2,000 watchers of distinct keys', target: 1, run: distinctKeys },
   { name: '6 MB at a round trip of 20 ms', target: 1, run: farList },
-  { name: 'put, 100 clients', target: 0.5, run: (scene) => calls(scene, 'Put', 'put:16:256') },
-  { name: 'get, 100 clients', target: 0.5, run: (scene) => calls(scene, 'Range', 'range:16') },
+  { name: 'put, 100 clients', target: 0.5, run: (scene) => calls(scene, PUT, smallPut) },
+  { name: 'get, 100 clients', target: 0.5, run: (scene) => calls(scene, RANGE, smallGet) },
   { name: 'new watch, 100 clients', target: 0.5, run: newWatches },
 ]
 
@@ -102,7 +101,7 @@ class Scene {
     ]
     this.#proxy = new Child(command, [...first, 'grpc-proxy', 'start', ...flags])
     const client = await waitFor('proxy', () => this.client(this.port).catch(() => undefined), PATIENCE)
-    await client.call(rangeMethod, rangeRequest(Buffer.from('a'), Buffer.from('b')))
+    await client.call(RANGE, rangeRequest(Buffer.from('a'), Buffer.from('b')))
     return client
   }
 
@@ -121,7 +120,7 @@ class Scene {
     let [id, created, events] = [undefined, 0, 0]
     const send = (key, startRevision) => {
       const request = watchCreateRequest(Buffer.from(key), NO_END, startRevision)
-      if (id === undefined) id = connection.openStream('/etcdserverpb.Watch/Watch', request)
+      if (id === undefined) id = connection.openStream(WATCH, request)
       else connection.send(id, request)
     }
     const connection = new LoadConnection(targetOf(this.port), {
@@ -217,24 +216,23 @@ async function farList(scene) {
   const times = []
   for (let i = 0; i < sized(30, 3); i++) {
     const startedMs = performance.now()
-    await client.call(rangeMethod, rangeRequest(Buffer.from('big/'), Buffer.from('big0')), true)
+    await client.call(RANGE, rangeRequest(Buffer.from('big/'), Buffer.from('big0')))
     times.push(performance.now() - startedMs)
   }
   return { 'ms, first': times[0], 'ms, later': times.slice(1).sort((a, b) => a - b)[(times.length >> 1) - 1] }
 }
 
-async function calls(scene, method, payload) {
+async function calls(scene, path, payload) {
   const client = await scene.startProxy()
-  const [put, load] = [payloadOf('put:16:256'), payloadOf(payload)]
-  await Promise.all(Array.from({ length: sized(1000, 10) }, (_, i) => client.call(PUT, put(i))))
+  await Promise.all(Array.from({ length: sized(1000, 10) }, (_, i) => client.call(PUT, smallPut(i))))
   let cpuSeconds = 0
   let started = 0
   const run = await runLoad({
     targets: [targetOf(scene.port)],
     connections: CLIENTS,
     calls: CLIENTS,
-    path: `/etcdserverpb.KV/${method}`,
-    payload: (i) => load((started = i) % 1000),
+    path,
+    payload: (i) => payload((started = i) % 1000),
     seconds: scene.seconds,
     warmupSeconds: 0,
     probe: {

@@ -1,4 +1,22 @@
-// Encodes requests as bytes.
+// The methods that the load generators call, and their requests as bytes.
+import { randomBytes } from 'node:crypto'
+
+export const PUT = '/etcdserverpb.KV/Put'
+export const TXN = '/etcdserverpb.KV/Txn'
+export const RANGE = '/etcdserverpb.KV/Range'
+export const RANGE_STREAM = '/etcdserverpb.KV/RangeStream'
+export const GRANT = '/etcdserverpb.Lease/LeaseGrant'
+export const KEEP_ALIVE = '/etcdserverpb.Lease/LeaseKeepAlive'
+export const WATCH = '/etcdserverpb.Watch/Watch'
+
+/** Longer than the window of any compression, so that values do not shrink. */
+const noise = randomBytes(4 * 1024 * 1024)
+
+/** Returns a value, another one for each `i`. */
+export const bytesAt = (i, size = 256) => {
+  const at = (i * 257) % (noise.length - size)
+  return noise.subarray(at, at + size)
+}
 
 const varint = (value) => {
   const bytes = []
@@ -60,3 +78,7 @@ export const guardedPut = (key, value) => {
     bytesField(3, bytesField(1, singleRangeRequest(key, false))),
   ])
 }
+
+const smallKey = (i) => Buffer.from(String(i % 100_000).padStart(16, 'k'))
+export const smallPut = (i) => putRequest(smallKey(i), bytesAt(i))
+export const smallGet = (i) => singleRangeRequest(smallKey(i), false)

@@ -2,34 +2,31 @@
 //
 // `target` is the least ratio to etcd that we want.
 // `warmedBy` names the row whose load a group's server gets first; without it that is the first one.
-import { randomBytes } from 'node:crypto'
 import { GrpcClient } from '../../dist-test/test/support/grpc-client.js'
 import { sized } from './brief.mjs'
 import { runLoad } from './grpc-load.mjs'
-import { RawClient, RawMethod } from './raw-client.mjs'
-import { guardedPut, leaseGrantRequest, putRequest, rangeRequest, singleRangeRequest } from './requests.mjs'
+import { RawClient } from './raw-client.mjs'
+import {
+  GRANT,
+  PUT,
+  RANGE,
+  RANGE_STREAM,
+  TXN,
+  bytesAt,
+  guardedPut,
+  leaseGrantRequest,
+  putRequest,
+  rangeRequest,
+  singleRangeRequest,
+} from './requests.mjs'
 import { runKeepAlives, runWatchLoad } from './stream-load.mjs'
 
-const PUT = '/etcdserverpb.KV/Put'
-const TXN = '/etcdserverpb.KV/Txn'
-const RANGE = '/etcdserverpb.KV/Range'
-const RANGE_STREAM = '/etcdserverpb.KV/RangeStream'
-const LEASE_GRANT = '/etcdserverpb.Lease/LeaseGrant'
-
-const VALUE_BYTES = 256
 const KEYS_READ = sized(10_000, 1001)
 const OBJECTS = sized(10_000, 10)
 const OBJECT_BYTES = 7500
 const LEASES = sized(10_000, 10)
 const LEASE_SECONDS = 3600
 const FILL_IN_FLIGHT = 32
-/** Longer than the window of any compression, so that values do not shrink. */
-const noise = randomBytes(4 * 1024 * 1024)
-
-const valueAt = (i, bytes = VALUE_BYTES) => {
-  const at = (i * 257) % (noise.length - bytes)
-  return noise.subarray(at, at + bytes)
-}
 
 const hex8 = (number) => Buffer.from((number >>> 0).toString(16).padStart(8, '0'), 'latin1')
 /** Returns 8 bytes, different for every `i`, in no particular order. */
@@ -45,9 +42,9 @@ const THOUSANDS = Array.from({ length: KEYS_READ }, (_, i) => scattered(i))
   .sort(Buffer.compare)
   .filter((_, i) => i % 1000 === 0)
 
-const putScattered = (i) => putRequest(scattered(i), valueAt(i))
-const putAscending = (i) => putRequest(ascending(i), valueAt(i))
-const putGuarded = (i) => guardedPut(scattered(i), valueAt(i))
+const putScattered = (i) => putRequest(scattered(i), bytesAt(i))
+const putAscending = (i) => putRequest(ascending(i), bytesAt(i))
+const putGuarded = (i) => guardedPut(scattered(i), bytesAt(i))
 const linearizable = (i) => singleRangeRequest(scattered(i % KEYS_READ), false)
 const serializable = (i) => singleRangeRequest(scattered(i % KEYS_READ), true)
 const thousandKeys = (i) => {
@@ -56,7 +53,7 @@ const thousandKeys = (i) => {
 }
 /** One write, then three reads. */
 const mixedPath = (i) => (i % 4 === 0 ? PUT : RANGE)
-const mixed = (i) => (i % 4 === 0 ? putRequest(scattered(i % KEYS_READ), valueAt(i)) : linearizable(i))
+const mixed = (i) => (i % 4 === 0 ? putRequest(scattered(i % KEYS_READ), bytesAt(i)) : linearizable(i))
 const listObjects = () => rangeRequest(OBJECTS_FROM, OBJECTS_TO)
 
 /** A single client makes few calls in a second, and code is compiled by their number. */
@@ -85,7 +82,7 @@ const watchRow = (watchers, outstanding) => ({
   name: `watch fan-out, ${watchers} watcher${watchers > 1 ? 's' : ''} (events)`,
   target: 1,
   run: ({ targets, ...context }) =>
-    runWatchLoad({ ...context, target: targets[0], watchers: clients(watchers), outstanding, value: valueAt(0) }),
+    runWatchLoad({ ...context, target: targets[0], watchers: clients(watchers), outstanding, value: bytesAt(0) }),
 })
 
 /** Groups of one server. `tls`: { flags, ca }, or { missing }. */
@@ -246,20 +243,19 @@ function fillKeys(target) {
 }
 
 function fillObjects(target) {
-  return fill(target, PUT, OBJECTS, (i) => putRequest(objectKey(i), valueAt(i, OBJECT_BYTES)))
+  return fill(target, PUT, OBJECTS, (i) => putRequest(objectKey(i), bytesAt(i, OBJECT_BYTES)))
 }
 
 function grantLeases(target) {
-  return fill(target, LEASE_GRANT, LEASES, (i) => leaseGrantRequest(i + 1, LEASE_SECONDS))
+  return fill(target, GRANT, LEASES, (i) => leaseGrantRequest(i + 1, LEASE_SECONDS))
 }
 
 /** Makes `count` calls, a few at a time. */
 async function fill(target, path, count, request) {
-  const method = new RawMethod(path)
   const client = await RawClient.open(target)
   let next = 0
   const lane = async () => {
-    while (next < count) await client.call(method, request(next++), true)
+    while (next < count) await client.call(path, request(next++))
   }
   await Promise.all(Array.from({ length: FILL_IN_FLIGHT }, lane))
   client.close()

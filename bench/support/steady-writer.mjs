@@ -1,7 +1,5 @@
 // Writes at a steady rate. Latencies count from the time at which a write was due.
-import { randomBytes } from 'node:crypto'
-import { RawMethod } from './raw-client.mjs'
-import { putRequest } from './requests.mjs'
+import { PUT, bytesAt, putRequest } from './requests.mjs'
 
 const WRITE_KEYS = 10_000
 const TURN_MS = 5
@@ -11,13 +9,6 @@ const TURN_MS = 5
  */
 const WAITING_MAX = 20_000
 
-const PUT = new RawMethod('/etcdserverpb.KV/Put')
-const noise = randomBytes(4 * 1024 * 1024)
-/** Bytes that compress badly, other ones for each `i`. */
-export const bytesAt = (i, size) => {
-  const at = (i * 257) % (noise.length - size)
-  return noise.subarray(at, at + size)
-}
 const percentile = (samples, share) => samples[Math.min(samples.length - 1, Math.floor(samples.length * share))] ?? 0
 
 /**
@@ -81,7 +72,7 @@ export class SteadyWriter {
     const client = this.#clients[i % this.#clients.length]
     this.#waiting++
     try {
-      await client.call(PUT, putRequest(Buffer.from(`/steady/${i % WRITE_KEYS}`), bytesAt(i, this.#valueBytes)), true)
+      await client.call(PUT, putRequest(Buffer.from(`/steady/${i % WRITE_KEYS}`), bytesAt(i, this.#valueBytes)))
       this.#samples.push(performance.now() - dueMs)
     } catch {
       this.#failed++

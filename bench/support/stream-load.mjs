@@ -1,11 +1,8 @@
 // Load on the streams: events of watchers, and renewals of leases.
 import { LoadConnection } from './load-connection.mjs'
 import { Measurement } from './measurement.mjs'
-import { keepAliveRequest, putRequest, watchCreateRequest } from './requests.mjs'
+import { KEEP_ALIVE, PUT, WATCH, keepAliveRequest, putRequest, watchCreateRequest } from './requests.mjs'
 
-const WATCH = '/etcdserverpb.Watch/Watch'
-const PUT = '/etcdserverpb.KV/Put'
-const KEEP_ALIVE = '/etcdserverpb.Lease/LeaseKeepAlive'
 const WATCH_CONNECTIONS_MAX = 100
 const PREFIX_BYTES = 7
 /** Each run has its own prefix: writes of the previous run may still be in flight. */
