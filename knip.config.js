@@ -10,8 +10,7 @@ export default {
     // Programs that people run.
     '{src,test}/**/*.test.ts',
     '{scripts,bench}/*.mjs',
-    // Programs that tests and benchmarks start by their path.
-    'bench/support/counted-member.mjs',
+    // Programs that tests start by their path.
     'scripts/coverage/record.cjs',
     'scripts/executable/start.cjs',
     'scripts/mutants/{switch,trial}.mjs',
@@ -49,7 +48,6 @@ export default {
     'gpgv',
     'nsenter',
     'openssl',
-    'perf',
     'prlimit',
     'readelf',
     'strip',

@@ -1,53 +1,48 @@
 // Cost of a continuous backup. Measures an archiver and its server for a minute at a rate of a million events per day.
 // Then restores a million keys (32 bytes, values of 256) and the events of that day to a snapshot file and to a data
-// directory, starts etcd 3.7 and this server on both, and checks that every key is there. Run after a build, on a quiet
+// directory, starts etcd 3.7 and this server on both, and checks that every key is there. Run on a quiet
 // machine:
 //
-//   node bench/backup.mjs [--keys 1000000] [--events 1000000] [--day-sample 60] [--archive DIR]
-//                         [--node-flags FLAGS] [--json FILE]
+//   npm run bench -- backup [--keys 1000000] [--events 1000000] [--day-sample 60] [--archive DIR]
+//                           [--node-flags FLAGS] [--record FILE]
 //
 // `--archive` restores from an existing archive; `--node-flags` are for the restores; `--day-sample 0` leaves the
 // archiver out.
-import { mkdtempSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs'
-import { cpus, tmpdir } from 'node:os'
-import { dirname, join } from 'node:path'
+import { readdirSync, statSync } from 'node:fs'
+import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
-import { fileURLToPath } from 'node:url'
-import { parseArgs } from 'node:util'
 import { Child } from '../dist-test/test/support/child.js'
+import { PACKAGE } from '../dist-test/test/support/program.js'
 import { waitFor } from '../dist-test/test/support/wait.js'
+import { Workbench } from '../dist-test/test/support/workbench.js'
 import { findTool } from '../scripts/tools.mjs'
 import { BenchServer } from './support/bench-server.mjs'
 import { sized } from './support/brief.mjs'
 import { makeArchive } from './support/made-archive.mjs'
 import { cpuSecondsOf, measured } from './support/measured-child.mjs'
+import { readOptions, wordsOf } from './support/options.mjs'
 import { RawClient } from './support/raw-client.mjs'
+import { compare } from './support/rounds.mjs'
 import { SteadyWriter } from './support/steady-writer.mjs'
 
-const { values: options } = parseArgs({
-  options: {
-    keys: { type: 'string', default: sized('1000000', '1000') },
-    events: { type: 'string', default: sized('1000000', '1000') },
-    'day-sample': { type: 'string', default: sized('60', '0.1') },
-    archive: { type: 'string' },
-    'node-flags': { type: 'string', default: '' },
-    json: { type: 'string' },
-  },
+const options = readOptions({
+  keys: sized(1000000, 1000),
+  events: sized(1000000, 1000),
+  'day-sample': sized(60, 0.1),
+  archive: undefined,
+  'node-flags': '',
 })
-const KEYS = Number(options.keys)
-const EVENTS = Number(options.events)
+const KEYS = options.keys
+const EVENTS = options.events
 const DAY_SECONDS = 86_400
-const DAY_SAMPLE_SECONDS = Number(options['day-sample'])
+const DAY_SAMPLE_SECONDS = options['day-sample']
 /** Warm-up, and time for the first full snapshot. */
 const SETTLE_MS = sized(15_000, 0)
 const QUOTA = '--quota-backend-bytes=8000000000'
 
-const program = join(dirname(fileURLToPath(import.meta.url)), '../bin/quorate.js')
-const nodeFlags = options['node-flags'].split(' ').filter((flag) => flag !== '')
-const directory = mkdtempSync(join(tmpdir(), 'quorate-bench-backup-'))
-process.once('exit', () => rmSync(directory, { recursive: true, force: true }))
-
-const perItem = (bytes, items) => Math.round(bytes / items)
+const program = PACKAGE[1]
+const nodeFlags = wordsOf(options['node-flags'])
+const directory = new Workbench().directory()
 
 /** Resolves when the archiver has written its first full snapshot. */
 const startArchiver = async (server, archive) => {
@@ -60,10 +55,6 @@ const startArchiver = async (server, archive) => {
   return archiver
 }
 
-/**
- * CPU seconds of a day with a million events: of the server without an archiver, of the server with one, and of the
- * archiver.
- */
 const dayOfEvents = async () => {
   const server = new BenchServer('quorate')
   let archiver
@@ -80,7 +71,7 @@ const dayOfEvents = async () => {
     const [alone] = await spent(() => [server.cpuSeconds()])
     archiver = await startArchiver(server, join(directory, 'day'))
     const [archived, archiverCpu] = await spent(() => [server.cpuSeconds(), cpuSecondsOf(archiver.pid)])
-    return { server: alone, archivedServer: archived, archiver: archiverCpu }
+    return { 'the server alone': alone, 'the server with an archiver': archived, 'the archiver': archiverCpu }
   } finally {
     writer?.close()
     await archiver?.kill()
@@ -105,53 +96,35 @@ const serve = async (kind, restore) => {
   }
 }
 
-const told = (name, value) => {
-  console.error(name, value)
-  return value
+async function restores() {
+  const archive = options.archive ?? join(directory, 'archive')
+  if (options.archive === undefined) await makeArchive(archive, KEYS, EVENTS)
+  const sizeOf = (ending) => {
+    const names = readdirSync(archive).filter((name) => name.endsWith(ending))
+    return names.reduce((sum, name) => sum + statSync(join(archive, name)).size, 0)
+  }
+  const restore = (...flags) =>
+    measured(process.execPath, [...nodeFlags, program, 'backup', 'restore', '--from', archive, ...flags])
+  const file = join(directory, 'restored.db')
+  const toFile = await restore(`--output=${file}`)
+  const status = await measured(process.execPath, [program, 'snapshot', 'status', file, '-w', 'json'])
+  const theirs = await measured(findTool('etcdutl', '3.7'), ['snapshot', 'status', file, '-w', 'json'])
+  if (JSON.parse(theirs.stdout).revision !== JSON.parse(status.stdout).revision) throw new Error('etcdutl disagrees')
+  const toDirectory = await serve('quorate', (flags) => restore(...flags))
+  const byEtcd = await serve('etcd', (flags) =>
+    measured(findTool('etcdutl', '3.7'), ['snapshot', 'restore', file, ...flags]),
+  )
+  const took = ({ seconds, cpuSeconds, peakMib }) => [seconds, cpuSeconds, peakMib]
+  return {
+    'bytes of a key in the full snapshot / of an event': [sizeOf('.db') / KEYS, sizeOf('.events') / EVENTS],
+    'restore to a snapshot file, s / CPU s / peak MiB': took(toFile),
+    '... to a data directory': took(toDirectory),
+    '... `snapshot status` of the file': took(status),
+    'quorate starts from the data directory, s': toDirectory.startSeconds,
+    'etcd 3.7 starts from the file, after its own restore, s': byEtcd.startSeconds,
+  }
 }
-const day = DAY_SAMPLE_SECONDS > 0 ? told('a day', await dayOfEvents()) : undefined
-const archive = options.archive ?? join(directory, 'archive')
-if (options.archive === undefined) await makeArchive(archive, KEYS, EVENTS)
-const sizeOf = (ending) => {
-  const names = readdirSync(archive).filter((name) => name.endsWith(ending))
-  return names.reduce((sum, name) => sum + statSync(join(archive, name)).size, 0)
-}
-const sizes = { full: sizeOf('.db'), logs: sizeOf('.events') }
 
-const restore = (...flags) =>
-  measured(process.execPath, [...nodeFlags, program, 'backup', 'restore', '--from', archive, ...flags])
-const file = join(directory, 'restored.db')
-const toFile = told('to a file', await restore(`--output=${file}`))
-const status = told('status', await measured(process.execPath, [program, 'snapshot', 'status', file, '-w', 'json']))
-const theirs = await measured(findTool('etcdutl', '3.7'), ['snapshot', 'status', file, '-w', 'json'])
-if (JSON.parse(theirs.stdout).revision !== JSON.parse(status.stdout).revision) throw new Error('etcdutl disagrees')
-const toDirectory = told('to a directory', await serve('quorate', (flags) => restore(...flags)))
-const byEtcd = told(
-  'by etcd',
-  await serve('etcd', (flags) => measured(findTool('etcdutl', '3.7'), ['snapshot', 'restore', file, ...flags])),
-)
-
-const took = ({ seconds, cpuSeconds, peakMib }) => `${seconds} s, ${cpuSeconds} s of CPU, ${peakMib} MiB at most`
-const rows = [
-  ...(day === undefined
-    ? []
-    : [
-        ['a million events in a day: CPU of the archiver', `${day.archiver} s`],
-        ['... of the server, and without an archiver', `${day.archivedServer} s, ${day.server} s`],
-      ]),
-  ['bytes of a key in the full snapshot, of an event', `${perItem(sizes.full, KEYS)}, ${perItem(sizes.logs, EVENTS)}`],
-  ['restore to a snapshot file', took(toFile)],
-  ['restore to a data directory', took(toDirectory)],
-  ['`snapshot status` of the file', took(status)],
-  ['quorate starts from the data directory', `${toDirectory.startSeconds} s`],
-  ['etcd 3.7 starts from the file, after its own restore', `${byEtcd.startSeconds} s`],
-]
-console.log(
-  `${KEYS} keys, ${EVENTS} events, Node.js ${process.version}, ${cpus().length} x ${cpus()[0].model.trim()}\n`,
-)
-console.log('| | |\n| --- | --- |')
-for (const row of rows) console.log(`| ${row.join(' | ')} |`)
-if (options.json !== undefined) {
-  const result = { keys: KEYS, events: EVENTS, day, sizes, toFile, toDirectory, status, byEtcd }
-  writeFileSync(options.json, `${JSON.stringify(result, null, 2)}\n`)
-}
+const setups = [{ title: `${KEYS} keys, ${EVENTS} events`, run: restores }]
+if (DAY_SAMPLE_SECONDS > 0) setups.unshift({ title: 'CPU seconds for a million events in a day', run: dayOfEvents })
+await compare({ ...options, contenders: ['quorate'], setups, measure: ({ run }) => run() })

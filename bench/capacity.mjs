@@ -1,14 +1,13 @@
-// Counts the keys, or the revisions of 10,000 keys, that one member takes in a memory cgroup before it refuses them,
-// stops responding or is killed. Keys have 40 bytes and values 16. Needs a build, Linux and the right to make a cgroup:
+// Counts the keys, or the revisions of 10,000 keys, that one member takes in a memory cgroup: until it refuses them,
+// stops responding or is killed. Keys have 40 bytes and values 16. Needs Linux and the right to make a cgroup:
 //
-//   node bench/capacity.mjs [--mib 256,1024] [--servers etcd,235b9f2,quorate] [--loads keys,revisions] [--max N]
+//   npm run bench -- capacity [--mib 256,1024] [--contender etcd,235b9f2,quorate] [--loads keys,revisions] [--max N]
 //
 // A server is `etcd`, `quorate` or a released commit. `--max` ends a load early. A member that lives is then killed
-// and restarted. If quorate refused, the run also deletes all keys, compacts, and reports whether a new key is accepted.
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
+// and restarted. If quorate refused, the run also deletes all keys, compacts, and reports whether it takes a new key.
+import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { parseArgs } from 'node:util'
 import { buildRelease } from '../dist-test/test/integration/upgrade/build-release.js'
 import { ClusterMember, freeAddress } from '../dist-test/test/support/cluster.js'
 import { MemoryGroup } from '../dist-test/test/support/memory-group.js'
@@ -16,17 +15,18 @@ import { repositoryRoot } from '../dist-test/test/support/repository.js'
 import { LONG_REQUEST_TIMEOUT } from '../dist-test/test/support/server.js'
 import { waitFor, within } from '../dist-test/test/support/wait.js'
 import { findTool } from '../scripts/tools.mjs'
+import { memoryOf } from './support/bench-server.mjs'
 import { sized } from './support/brief.mjs'
+import { choices, readOptions } from './support/options.mjs'
 import { RawClient } from './support/raw-client.mjs'
 import { TXN, putRequest, txnOfPuts } from './support/requests.mjs'
+import { compare } from './support/rounds.mjs'
 
-const { values: options } = parseArgs({
-  options: {
-    mib: { type: 'string', default: sized('256,1024', '256') },
-    servers: { type: 'string', default: sized('etcd,235b9f2,quorate', 'quorate') },
-    loads: { type: 'string', default: sized('keys,revisions', 'keys') },
-    max: { type: 'string', default: sized('Infinity', '2000') },
-  },
+const options = readOptions({
+  mib: sized('256,1024', '256'),
+  contender: sized('etcd,235b9f2,quorate', 'quorate'),
+  loads: sized('keys,revisions', 'keys'),
+  max: sized(Infinity, 2000),
 })
 const PER_TXN = 1000
 const REVISED_KEYS = 10_000
@@ -42,8 +42,6 @@ function commandOf(server, directory) {
   if (server === 'quorate') return [process.execPath, join(repositoryRoot, 'bin/quorate.js')]
   return [process.execPath, buildRelease(server, mkdtempSync(join(directory, 'release-')))]
 }
-
-const anonymousMib = (pid) => /RssAnon:\s+(\d+)/.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))[1] >> 10
 
 async function freeAll(member, count) {
   const client = member.dial()
@@ -81,20 +79,20 @@ async function restartOf(member) {
   const isUp = async () => !member.running || (await member.client.attempt('KV/Range', { key: Buffer.from('new') })).ok
   await waitFor('the restart', isUp, { timeoutMs: 20 * PATIENCE_MS }).catch(() => member.kill())
   if (!member.running) console.error(member.log.slice(-500))
-  return member.running ? `serves with ${anonymousMib(member.pid)} MiB` : 'FAILS'
+  return member.running ? `serves with ${memoryOf(member.pid).ownMib} MiB` : 'FAILS'
 }
 
 async function fill(member, load) {
   const client = await RawClient.open(member.address.client)
   let [count, residentMib] = [0, 0]
   try {
-    for (; count < Number(options.max); count += PER_TXN) {
+    for (; count < options.max; count += PER_TXN) {
       await within(
         'a response',
         PATIENCE_MS,
         client.call(TXN, putsFrom(load === 'keys' ? count : count % REVISED_KEYS)),
       )
-      residentMib = anonymousMib(member.pid)
+      residentMib = memoryOf(member.pid).ownMib
     }
     return { count, residentMib, end: 'not full' }
   } catch (error) {
@@ -106,7 +104,7 @@ async function fill(member, load) {
   }
 }
 
-async function measure(server, mib, load) {
+async function measure({ mib, load }, server) {
   const directory = mkdtempSync(join(tmpdir(), 'quorate-bench-'))
   const group = new MemoryGroup(mib * 2 ** 20)
   let member
@@ -125,7 +123,7 @@ async function measure(server, mib, load) {
       ...result,
       restart,
       ...(result.end === 'no memory' && {
-        then: await freeAll(member, Math.min(result.count, load === 'keys' ? Infinity : REVISED_KEYS)),
+        afterwards: await freeAll(member, Math.min(result.count, load === 'keys' ? Infinity : REVISED_KEYS)),
       }),
     }
   } finally {
@@ -135,7 +133,7 @@ async function measure(server, mib, load) {
   }
 }
 
-for (const mib of options.mib.split(',').map(Number))
-  for (const load of options.loads.split(','))
-    for (const server of options.servers.split(','))
-      console.log(JSON.stringify({ mib, load, server, ...(await measure(server, mib, load)) }))
+const loads = choices(options, 'loads', ['keys', 'revisions'])
+const setupsOf = (mib) => loads.map((load) => ({ title: `${load} in ${mib} MiB`, mib: Number(mib), load }))
+const setups = options.mib.split(',').flatMap(setupsOf)
+await compare({ ...options, contenders: options.contender.split(','), setups, measure })

@@ -1,43 +1,42 @@
 // A member of three is replaced, restarts, and returns after an absence, all under steady writes. Runs real etcd and
-// quorate in turn. Run after a build, on a quiet machine with free disk space of five times the store:
+// quorate in turn. Run on a quiet machine with free disk space of five times the store:
 //
-//   node bench/catch-up.mjs [--servers etcd,quorate] [--gb 1] [--memory-mib N] [--rate 300] [--away 60] [--json FILE]
+//   npm run bench -- catch-up [--contender etcd,quorate] [--gb 1] [--memory-mib N] [--rate 300] [--away 60]
 //
 // One member is filled with values of 10 kB, and a second joins it: that is the state after a lost member's removal.
 // From then on, the leader gets `--rate` updates of 5 kB a second; latencies count from the time at which one was due.
 // A member has caught up when its applied index reaches the leader's commit index of the same check.
+// At last, the leader sends a snapshot to etcdctl, compacts and defragments, under the same writes.
 //
 // `--memory-mib` puts each member of quorate into a cgroup of that size, which also limits its page cache, and needs
 // root. etcd has no limit. `--away` is in seconds.
-import { readFileSync, statSync, writeFileSync } from 'node:fs'
-import { cpus } from 'node:os'
+import { readFileSync, rmSync, statSync } from 'node:fs'
 import { setTimeout as delay } from 'node:timers/promises'
-import { parseArgs } from 'node:util'
 import { STEADY_LEADER } from '../dist-test/test/support/cluster.js'
 import { MemoryGroup } from '../dist-test/test/support/memory-group.js'
 import { serverCommand } from '../dist-test/test/support/server.js'
 import { waitFor } from '../dist-test/test/support/wait.js'
 import { Workbench } from '../dist-test/test/support/workbench.js'
+import { findTool } from '../scripts/tools.mjs'
 import { memoryOf } from './support/bench-server.mjs'
 import { sized } from './support/brief.mjs'
-import { cpuSecondsOf } from './support/measured-child.mjs'
+import { cpuSecondsOf, measured } from './support/measured-child.mjs'
+import { choices, needTools, readOptions } from './support/options.mjs'
 import { RawClient } from './support/raw-client.mjs'
 import { TXN, bytesAt, putRequest, txnOfPuts } from './support/requests.mjs'
+import { compare } from './support/rounds.mjs'
 import { SteadyWriter } from './support/steady-writer.mjs'
 
-const { values: options } = parseArgs({
-  options: {
-    servers: { type: 'string', default: sized('etcd,quorate', 'quorate') },
-    gb: { type: 'string', default: sized('1', '0.001') },
-    'memory-mib': { type: 'string' },
-    rate: { type: 'string', default: sized('300', '1') },
-    away: { type: 'string', default: sized('60', '0') },
-    json: { type: 'string' },
-  },
+const options = readOptions({
+  contender: sized('etcd,quorate', 'quorate'),
+  gb: sized(1, 0.001),
+  'memory-mib': undefined,
+  rate: sized(300, 1),
+  away: sized(60, 0),
 })
 const VALUE_BYTES = 10_000
 const UPDATE_BYTES = 5000
-const KEYS = Math.round((Number(options.gb) * 1e9) / VALUE_BYTES)
+const KEYS = Math.round((options.gb * 1e9) / VALUE_BYTES)
 /** etcd keeps thousands of entries in memory, so larger ones would cost it gigabytes. */
 const KEYS_PER_TXN = 10
 const LOAD_IN_FLIGHT = 32
@@ -65,7 +64,6 @@ async function catchUp(leader, member) {
   const logPath = `${member.dataDir}.log`
   const logBytes = statSync(logPath, { throwIfNoEntry: false })?.size ?? 0
   const leaderCpuSeconds = cpuSecondsOf(leader.pid)
-  const startedMs = performance.now()
   const peakMib = { own: 0, resident: 0 }
   const hasCaughtUp = async () => {
     for (const each of [leader, member]) {
@@ -80,11 +78,16 @@ async function catchUp(leader, member) {
   member.launch()
   await waitFor(`catch-up of ${member.name}`, hasCaughtUp, { ...PATIENCE, detail: () => member.log.slice(-3000) })
   return {
-    seconds: (performance.now() - startedMs) / 1000,
-    cpuSeconds: { member: cpuSecondsOf(member.pid), leader: cpuSecondsOf(leader.pid) - leaderCpuSeconds },
+    'CPU of the member / the leader, s': [cpuSecondsOf(member.pid), cpuSecondsOf(leader.pid) - leaderCpuSeconds],
     snapshots: `${readFileSync(logPath).subarray(logBytes)}`.split('"receiving database snapshot"').length - 1,
-    peakMib,
+    'peak of either, anonymous / resident MiB': [peakMib.own, peakMib.resident],
   }
+}
+
+async function timed(work) {
+  const startedMs = performance.now()
+  const figures = await work()
+  return { seconds: (performance.now() - startedMs) / 1000, ...figures }
 }
 
 async function mustAgree(members) {
@@ -117,19 +120,20 @@ async function measure(name, workbench, groups) {
   await fill(leader)
   console.error(`${name}: filled with ${cpuSecondsOf(leader.pid)} s of CPU`)
   const second = await addLearner()
-  console.error(`${name}: second member: ${JSON.stringify(await catchUp(leader, second))}`)
+  const result = { 'join without writes: seconds': (await timed(() => catchUp(leader, second))).seconds }
   await promote(second)
 
   const client = await RawClient.open(leader.address.client)
-  const writer = workbench.own(new SteadyWriter([client], Number(options.rate), UPDATE_BYTES))
-  const result = {}
+  const writer = workbench.own(new SteadyWriter([client], options.rate, UPDATE_BYTES))
   const phase = async (title, work) => {
     writer.take()
-    const figures = await work()
+    const figures = await timed(work)
     // Writes that the work has delayed count too.
     await delay(sized(1000, 0))
-    result[title] = { ...figures, ...writer.take() }
-    console.error(`${name}: ${title}: ${JSON.stringify(result[title])}`)
+    const { p99Ms, maxMs, failed, leftOut } = writer.take()
+    figures['p99 / longest write, ms / failed'] = [p99Ms, maxMs, failed + leftOut]
+    for (const [row, figure] of Object.entries(figures)) result[`${title}: ${row}`] = figure
+    console.error(`${name}: ${title}: ${JSON.stringify(figures)}`)
     await delay(SETTLE_MS)
   }
   await delay(SETTLE_MS)
@@ -140,41 +144,32 @@ async function measure(name, workbench, groups) {
   await third.kill()
   await phase('restart', () => catchUp(leader, third))
   await third.kill()
-  await delay(Number(options.away) * 1000)
+  await delay(options.away * 1000)
   await phase('return', () => catchUp(leader, third))
+  const etcdctl = async (...args) => {
+    await measured(findTool('etcdctl', '3.7'), [`--endpoints=${leader.clientUrl}`, '--command-timeout=30m', ...args])
+  }
+  const file = `${leader.dataDir}.db`
+  await phase('snapshot', () => etcdctl('snapshot', 'save', file))
+  rmSync(file)
+  await phase('compaction', async () => etcdctl('compact', '--physical', `${(await leader.status()).header.revision}`))
+  await phase('defragmentation', () => etcdctl('defrag'))
   writer.stop()
   await mustAgree([leader, third])
   return result
 }
 
-const results = {}
-for (const name of options.servers.split(',')) {
+async function run(_, name) {
   const [workbench, groups] = [new Workbench(), []]
   try {
-    results[name] = await measure(name, workbench, groups)
+    return await measure(name, workbench, groups)
   } finally {
     await workbench.close()
     for (const group of groups) group.close()
   }
 }
 
-const writes = ({ p99Ms, maxMs, failed, leftOut }) => `${p99Ms} / ${maxMs}; ${failed + leftOut}`
-const rows = [
-  ['before: p99 / longest write, ms; failed', ({ before }) => writes(before)],
-  ...['replacement', 'restart', 'return'].flatMap((phase) =>
-    [
-      ['caught up after, s', ({ seconds }) => seconds.toFixed(1)],
-      ['snapshots', ({ snapshots }) => snapshots],
-      ['p99 / longest write, ms; failed', writes],
-      ['CPU of the member / the leader, s', ({ cpuSeconds: s }) => `${s.member.toFixed(1)} / ${s.leader.toFixed(1)}`],
-      ['peak of either, anonymous / resident MiB', ({ peakMib }) => `${peakMib.own} / ${peakMib.resident}`],
-    ].map(([title, read]) => [`${phase}: ${title}`, (result) => read(result[phase])]),
-  ),
-]
-const line = (cells) => `| ${cells.join(' | ')} |`
-console.log(`${options.gb} GB, ${options.rate} updates/s, ${options.away} s away, Node.js ${process.version},`)
-console.log(`${cpus().length} x ${cpus()[0].model.trim()}\n`)
-console.log(line(['', ...Object.keys(results)]))
-console.log(line(['---', ...Object.keys(results).map(() => '---:')]))
-for (const [title, read] of rows) console.log(line([title, ...Object.values(results).map(read)]))
-if (options.json !== undefined) writeFileSync(options.json, `${JSON.stringify(results, null, 2)}\n`)
+const contenders = choices(options, 'contender', ['etcd', 'quorate'])
+needTools('etcdctl 3.7', contenders.includes('etcd') && 'etcd 3.7')
+const title = `${options.gb} GB, ${options.rate} updates/s, ${options.away} s away`
+await compare({ ...options, contenders, setups: [{ title }], measure: run })

@@ -1,27 +1,25 @@
-// CPU of the client process for each get, put and lease renewal, beside npm `etcd3`. Run after a build:
+// CPU of the client process for each get, put and lease renewal, beside npm `etcd3`:
 //
-//   node bench/client.mjs [--calls 20000] [--runs 3] [--concurrency 1,64] [--endpoints 1]
+//   npm run bench -- client [--calls 20000] [--rounds 3] [--concurrency 1,64] [--endpoints 1]
 //
 // Each run is a process of its own against one member, and the clients take turns. With --endpoints 3 this client gets
 // the member's address three times, so that it arms its timers for hung members.
 import { execFile } from 'node:child_process'
-import { cpus } from 'node:os'
 import { fileURLToPath } from 'node:url'
-import { parseArgs, promisify } from 'node:util'
+import { promisify } from 'node:util'
 import { sized } from './support/brief.mjs'
+import { needPositive, readOptions, refuse } from './support/options.mjs'
+import { compare } from './support/rounds.mjs'
 
-const { values: options } = parseArgs({
-  options: {
-    calls: { type: 'string', default: sized('20000', '20') },
-    runs: { type: 'string', default: sized('3', '1') },
-    concurrency: { type: 'string', default: sized('1,64', '2') },
-    endpoints: { type: 'string', default: '1' },
-    child: { type: 'string' },
-  },
+const options = readOptions({
+  calls: sized(20000, 20),
+  rounds: sized(3, 1),
+  concurrency: sized('1,64', '2'),
+  endpoints: 1,
+  child: undefined,
 })
-for (const name of ['calls', 'runs', 'concurrency', 'endpoints']) {
-  if (!/^[1-9]\d*(,[1-9]\d*)*$/.test(options[name])) throw new RangeError(`--${name} takes positive whole numbers`)
-}
+needPositive(options, 'calls', 'endpoints')
+if (!/^[1-9]\d*(,[1-9]\d*)*$/.test(options.concurrency)) refuse('--concurrency takes positive integers')
 
 const VALUE = 'x'.repeat(100)
 const TTL_S = 600
@@ -48,7 +46,7 @@ const CLIENTS = {
   },
   quorate: async (target) => {
     const { connect } = await import('../bundle/client/index.js')
-    const client = await connect({ endpoints: Array(Number(options.endpoints)).fill(target) })
+    const client = await connect({ endpoints: Array(options.endpoints).fill(target) })
     return async (key) => {
       const lease = await client.lease(TTL_S)
       // `check` is what the timer of a lease calls.
@@ -57,7 +55,7 @@ const CLIENTS = {
   },
 }
 
-if (options.child === undefined) await compare()
+if (options.child === undefined) await compareClients()
 else await measure(JSON.parse(options.child))
 
 async function measure({ name, target, concurrency }) {
@@ -72,7 +70,7 @@ async function measure({ name, target, concurrency }) {
         while (calls-- > 0) await worker[operation]()
       }),
     )
-  const calls = Number(options.calls)
+  const calls = options.calls
   const micros = {}
   for (const operation of OPERATIONS) {
     await repeat(operation, calls / 2)
@@ -84,30 +82,19 @@ async function measure({ name, target, concurrency }) {
   process.stdout.write(JSON.stringify(micros), () => process.exit(0))
 }
 
-async function compare() {
+async function compareClients() {
   const { BenchServer } = await import('./support/bench-server.mjs')
   const server = new BenchServer('quorate', { flags: ['--unsafe-no-fsync'] })
-  const median = (values) => values.toSorted((a, b) => a - b)[values.length >> 1]
-  console.log(`Node ${process.version}, ${cpus()[0]?.model}; us of client CPU per call, median of ${options.runs} runs`)
-  console.log(['call', 'concurrent', 'etcd3', 'quorate', 'ratio'].map((text) => text.padStart(11)).join(''))
   const sizes = [`--calls=${options.calls}`, `--endpoints=${options.endpoints}`]
+  const setups = options.concurrency.split(',').map((n) => ({ title: `CPU per call, µs, ${n} at a time`, n }))
+  const run = async ({ n }, name) => {
+    const child = JSON.stringify({ name, target: `127.0.0.1:${server.port}`, concurrency: Number(n) })
+    const args = [fileURLToPath(import.meta.url), ...sizes, '--child', child]
+    return JSON.parse((await promisify(execFile)(process.execPath, args)).stdout)
+  }
   try {
     await server.start()
-    for (const concurrency of options.concurrency.split(',').map(Number)) {
-      const results = { etcd3: [], quorate: [] }
-      for (let run = 0; run < Number(options.runs); run++) {
-        for (const name of Object.keys(CLIENTS)) {
-          const child = JSON.stringify({ name, target: `127.0.0.1:${server.target.port}`, concurrency })
-          const args = [fileURLToPath(import.meta.url), ...sizes, '--child', child]
-          results[name].push(JSON.parse((await promisify(execFile)(process.execPath, args)).stdout))
-        }
-      }
-      for (const operation of OPERATIONS) {
-        const [theirs, ours] = Object.values(results).map((runs) => median(runs.map((micros) => micros[operation])))
-        const cells = [operation, String(concurrency), theirs.toFixed(1), ours.toFixed(1), (ours / theirs).toFixed(2)]
-        console.log(cells.map((text) => text.padStart(11)).join(''))
-      }
-    }
+    await compare({ ...options, contenders: Object.keys(CLIENTS), setups, measure: run })
   } finally {
     await server.close()
   }

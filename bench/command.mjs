@@ -1,25 +1,22 @@
-// Time of `get` as a whole process, beside etcdctl's and an empty Node.js program. Run after a build, on Linux:
+// Time of `get` as a whole process, beside etcdctl's and an empty Node.js program. Run on Linux:
 //
-//   node bench/command.mjs [--runs 50] [--executable PATH]
+//   npm run bench -- command [--rounds 50] [--executable PATH]
 //
-// `--executable` adds the file of an unpacked archive. The programs take turns against one member. The time is the
-// median, the CPU time the mean. "no cache" is a user without a cache directory for compiled code.
+// `--executable` adds the file of an unpacked archive. The programs take turns against one member. CPU time comes in
+// steps of 10 ms. "no cache" is a user without a cache directory for compiled code.
 import { spawnSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { resolve } from 'node:path'
-import { parseArgs } from 'node:util'
 import { cleanEnvironment } from '../dist-test/test/support/child.js'
-import { serverCommand } from '../dist-test/test/support/server.js'
+import { PACKAGE } from '../dist-test/test/support/program.js'
 import { Workbench } from '../dist-test/test/support/workbench.js'
 import { findTool } from '../scripts/tools.mjs'
 import { sized } from './support/brief.mjs'
-import { median } from './support/report.mjs'
+import { readOptions } from './support/options.mjs'
+import { compare } from './support/rounds.mjs'
 
 const TICK_MS = 10
-const { values } = parseArgs({
-  options: { runs: { type: 'string', default: sized('50', '1') }, executable: { type: 'string' } },
-})
-const runs = Number(values.runs)
+const options = readOptions({ rounds: sized(50, 1), executable: process.env.TEST_EXECUTABLE })
 
 /** CPU time of the children that have ended. */
 function childrenMs() {
@@ -32,15 +29,15 @@ try {
   const { endpoint } = await workbench.start('quorate')
   const cached = { ...cleanEnvironment(), ETCDCTL_ENDPOINTS: endpoint, XDG_CACHE_HOME: workbench.directory() }
   const uncached = { ...cached, XDG_CACHE_HOME: '', HOME: '' }
-  const own = serverCommand('quorate').flat()
+  const own = PACKAGE
   const programs = [
     ['etcdctl', [findTool('etcdctl')], cached],
     ['Node.js, empty', [process.execPath, '-e', 'console.log("key\\nvalue")'], cached],
     ['npm package', own, cached],
     ['npm package, no cache', own, uncached],
-    ['executable', [values.executable && resolve(values.executable)], cached],
-    ['executable, no cache', [values.executable && resolve(values.executable)], uncached],
-  ].flatMap(([name, command, env]) => (command[0] === undefined ? [] : { name, command, env, times: [], cpuMs: 0 }))
+    ['executable', [options.executable && resolve(options.executable)], cached],
+    ['executable, no cache', [options.executable && resolve(options.executable)], uncached],
+  ].flatMap(([name, command, env]) => (command[0] === undefined ? [] : { name, command, env }))
 
   const run = ({ command: [path, ...first], env }, args, expected) => {
     const { stdout, stderr } = spawnSync(path, [...first, ...args], { env, encoding: 'utf8' })
@@ -50,25 +47,12 @@ try {
   const get = (program) => run(program, ['get', 'key'], 'key\nvalue\n')
   // Fills the caches.
   programs.forEach(get)
-  for (let i = 0; i < runs; i++) {
-    for (const program of programs) {
-      const [fromCpuMs, fromMs] = [childrenMs(), performance.now()]
-      get(program)
-      program.times.push(performance.now() - fromMs)
-      program.cpuMs += (childrenMs() - fromCpuMs) / runs
-    }
+  const measure = (_, contender) => {
+    const [fromCpuMs, fromMs] = [childrenMs(), performance.now()]
+    get(programs.find(({ name }) => name === contender))
+    return { ms: performance.now() - fromMs, 'CPU ms': childrenMs() - fromCpuMs }
   }
-  const [first] = programs
-  const withRatio = (ms, firstMs) => [ms.toFixed(0), (ms / firstMs).toFixed(1)]
-  const lines = [
-    ['get', 'ms', 'ratio', 'CPU ms', 'ratio'],
-    ...programs.map(({ name, times, cpuMs }) => [
-      name,
-      ...withRatio(median(times), median(first.times)),
-      ...withRatio(cpuMs, first.cpuMs),
-    ]),
-  ]
-  for (const [name, ...cells] of lines) console.log(name.padEnd(22) + cells.map((cell) => cell.padStart(8)).join(''))
+  await compare({ ...options, contenders: programs.map(({ name }) => name), setups: [{ title: 'get' }], measure })
 } finally {
   await workbench.close()
 }

@@ -1,24 +1,21 @@
-// Cost of embedding a server in a program, as medians. Run after a build:
+// Cost of embedding a server in a program, as medians:
 //
-//   node bench/embedded.mjs [--runs 20] [--package DIRECTORY]
+//   npm run bench -- embedded [--rounds 20] [--package DIRECTORY]
 //
 // Each run starts a process and measures the time until the first put after `startEtcd()` succeeds, once without a
 // compile cache and once with it. It then measures a second start in the same process, a cluster of three, and a second
 // each of puts and gets.
 import { spawnSync } from 'node:child_process'
-import { mkdirSync, mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { parseArgs } from 'node:util'
+import { Workbench } from '../dist-test/test/support/workbench.js'
 import { sized } from './support/brief.mjs'
+import { readOptions } from './support/options.mjs'
+import { compare } from './support/rounds.mjs'
 
-const { values: options } = parseArgs({
-  options: {
-    runs: { type: 'string', default: sized('20', '1') },
-    package: { type: 'string', default: join(import.meta.dirname, '..') },
-  },
+const options = readOptions({
+  rounds: sized(20, 1),
+  package: join(import.meta.dirname, '..'),
 })
-const RUNS = Number(options.runs)
 const USED = `
 const used = () => {
   const { user, system } = process.cpuUsage()
@@ -60,10 +57,9 @@ import('./bundle/index.js').then(async ({ startEtcd, startCluster }) => {
   console.log(JSON.stringify(results))
 })`
 
-const home = mkdtempSync(join(tmpdir(), 'quorate-bench-'))
+const workbench = new Workbench()
 
 const run = (script, cache) => {
-  mkdirSync(cache, { recursive: true })
   const { stdout, stderr, status } = spawnSync(process.execPath, ['-e', script], {
     cwd: options.package,
     env: { ...process.env, XDG_CACHE_HOME: cache },
@@ -73,24 +69,18 @@ const run = (script, cache) => {
   return JSON.parse(stdout)
 }
 
-/** Alternate, so that other work on the machine affects all of them. */
-const results = { nothing: [], first: [], later: [] }
-run(PROGRAM, join(home, 'later'))
-for (let i = 0; i < RUNS; i++) {
-  results.nothing.push(run(NOTHING, home))
-  results.first.push(run(PROGRAM, join(home, `first-${i}`)))
-  results.later.push(run(PROGRAM, join(home, 'later')))
+const cache = workbench.directory()
+run(PROGRAM, cache)
+const measure = () => {
+  const [nothing, first, later] = [run(NOTHING, cache), run(PROGRAM, workbench.directory()), run(PROGRAM, cache)]
+  return {
+    'a process that does nothing, ms / CPU ms': [nothing.wall, nothing.cpu],
+    'start of the process to the first put, nothing kept': [first.wall, first.cpu],
+    '... any later process': [later.wall, later.cpu],
+    '`startEtcd()` to the first put, in the same process again, ms': later.again,
+    '`startCluster(3)` to the first put, ms': later.cluster,
+    'resident memory with one idle member, MiB': later.idleMib,
+    'puts of 256 bytes / gets per second, 100 callers': [later.puts, later.gets],
+  }
 }
-rmSync(home, { recursive: true })
-
-const median = (of, name) => Math.round(results[of].map((result) => result[name]).sort((a, b) => a - b)[RUNS >> 1])
-const times = (of) => `${median(of, 'wall')} ms, ${median(of, 'cpu')} ms of CPU`
-console.log(`| | Node.js ${process.version} |
-| --- | --- |
-| a process that does nothing | ${times('nothing')} |
-| start of the process to the first put, nothing kept | ${times('first')} |
-| ... any later process | ${times('later')} |
-| \`startEtcd()\` to the first put, in the same process again | ${median('later', 'again')} ms |
-| \`startCluster(3)\` to the first put | ${median('later', 'cluster')} ms |
-| resident memory with one idle member | ${median('later', 'idleMib')} MiB |
-| puts of 256 bytes, gets per second, 100 callers | ${median('later', 'puts')}, ${median('later', 'gets')} |`)
+await compare({ ...options, contenders: ['quorate'], setups: [{ title: 'Embedded' }], measure })

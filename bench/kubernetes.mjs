@@ -1,30 +1,23 @@
-// Kubernetes' traffic on etcd 3.7, on releases of quorate and on this build, each on a fresh cluster, in alternating
-// rounds. Prints Markdown tables of medians, also when it is interrupted; docs/bench.md has the method. Needs a build,
-// Go, and a quiet machine:
+// Kubernetes' traffic on etcd 3.7, on releases of quorate and on this build. Each run has a fresh cluster;
+// docs/bench.md has the method. Needs Go and a quiet machine:
 //
-//   node bench/kubernetes.mjs [--rounds 5] [--contender etcd,COMMIT,quorate] [--scale 1]
-//                             [--only three,lists,one,slow-disk,api-server] [--record FILE]
-//   node bench/kubernetes.mjs --only counts,paced-counts [--rounds 1]
+//   npm run bench -- kubernetes [--rounds 5] [--contender etcd,COMMIT,quorate] [--scale 1]
+//                               [--only three,lists,one,slow-disk,api-server] [--record FILE]
 //
 // --scale multiplies the number of objects and the length of each phase.
-// --record appends each run to FILE, and skips the runs that it has.
-import { parseArgs } from 'node:util'
 import { ApiServer } from '../dist-test/test/ecosystem/kubernetes/api-server.js'
 import { buildRelease, cannotBuild } from '../dist-test/test/integration/upgrade/build-release.js'
 import { RELEASES } from '../dist-test/test/integration/upgrade/releases.js'
 import { waitFor } from '../dist-test/test/support/wait.js'
 import { Workbench } from '../dist-test/test/support/workbench.js'
-import { missingTool } from '../scripts/tools.mjs'
 import { BenchCluster } from './support/bench-cluster.mjs'
 import { sized } from './support/brief.mjs'
 import { KubernetesTraffic, measure, urlOf } from './support/kubernetes-traffic.mjs'
-import { COUNTING_FLAGS, cannotCount, startCounting } from './support/member-counts.mjs'
-import { Rounds } from './support/rounds.mjs'
+import { choices, needPositive, needTools, readOptions, refuse } from './support/options.mjs'
+import { compare } from './support/rounds.mjs'
 
 const CONFIG_MAPS = '/api/v1/namespaces/default/configmaps'
 const API_WRITERS = 32
-/** The timeout keeps the leader through the stalls of a busy machine. */
-const COUNTED = { members: 3, nodeFlags: COUNTING_FLAGS, flags: ['--election-timeout=8000'] }
 
 /** `run` measures a started cluster, and returns its figures by row. */
 const SETUPS = {
@@ -33,64 +26,38 @@ const SETUPS = {
   one: { title: 'One member', members: 1, run: oneMember },
   'slow-disk': { title: 'One member, syncs 2 ms slower', members: 1, run: oneMember, syncDelayMs: 2, needs: 'strace' },
   'api-server': { title: 'One member under kube-apiserver', members: 1, run: underApiServer, needs: 'kube-apiserver' },
-  counts: { title: 'Per update, one at a time: leader / followers', run: counts, ...COUNTED },
-  'paced-counts': { title: 'Per update: leader / followers', run: pacedCounts, ...COUNTED },
 }
 
-const { values: options } = parseArgs({
-  options: {
-    rounds: { type: 'string', default: sized('5', '1') },
-    scale: { type: 'string', default: sized('1', '0.01') },
-    only: { type: 'string', default: sized('three', 'one') },
-    contender: { type: 'string', default: sized(`etcd,${RELEASES.at(-1).commit},quorate`, 'quorate') },
-    record: { type: 'string' },
-  },
+const options = readOptions({
+  rounds: sized(5, 1),
+  scale: sized(1, 0.01),
+  only: sized('three', 'one'),
+  contender: sized(`etcd,${RELEASES.at(-1).commit},quorate`, 'quorate'),
 })
-const [roundCount, scale] = [Number(options.rounds), Number(options.scale)]
-if (!Number.isInteger(roundCount) || roundCount < 1) refuse('--rounds takes a positive integer')
-if (!(scale > 0 && scale < Infinity)) refuse('--scale takes a positive number')
-const setups = options.only
-  .split(',')
-  .map((name) => (Object.hasOwn(SETUPS, name) ? SETUPS[name] : refuse(`--only takes ${Object.keys(SETUPS)}`)))
+needPositive(options, 'scale')
+const { scale } = options
+const setups = choices(options, 'only', Object.keys(SETUPS)).map((name) => SETUPS[name])
 const contenders = options.contender.split(',')
 const commits = contenders.filter((name) => name !== 'etcd' && name !== 'quorate')
 for (const commit of commits)
   if (cannotBuild(commit)) refuse(`--contender takes etcd, quorate or a commit: ${cannotBuild(commit)}`)
-for (const need of ['go', 'openssl', contenders.includes('etcd') && 'etcd 3.7', ...setups.map(({ needs }) => needs)]) {
-  if (need && missingTool(need) !== undefined) refuse(missingTool(need))
-}
-if (setups.some(({ nodeFlags }) => nodeFlags === COUNTING_FLAGS) && cannotCount()) refuse(cannotCount())
+needTools('go', contenders.includes('etcd') && 'etcd 3.7', ...setups.map(({ needs }) => needs))
 
-const rounds = new Rounds(contenders, options.record)
 const workbench = new Workbench()
 const traffic = new KubernetesTraffic(workbench, scale)
 const { lab } = traffic
 const programs = new Map(commits.map((commit) => [commit, buildRelease(commit, workbench.directory())]))
 
-for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) {
-  process.once(signal, () => {
-    console.log(rounds.markdown())
-    lab.close()
-    process.exit(1)
-  })
-}
-for (let round = 0; round < roundCount; round++) {
-  for (const setup of setups)
-    for (const contender of rounds.orderOf(round))
-      await rounds.run(setup.title, round, contender, () => runSetup(setup, contender))
-}
+await compare({ ...options, contenders, setups, measure: runSetup })
 await workbench.close()
-console.log(rounds.markdown())
-if (rounds.hasFailures) process.exitCode = 1
 
-async function runSetup({ members, run, syncDelayMs, nodeFlags, flags = [] }, contender) {
+async function runSetup({ members, run, syncDelayMs }, contender) {
   const cluster = new BenchCluster(contender === 'etcd' ? 'etcd' : 'quorate', {
     members,
-    flags: [...traffic.serverFlags, ...flags],
+    flags: traffic.serverFlags,
     ca: lab.text('ca.crt'),
     program: programs.get(contender),
     syncDelayMs,
-    nodeFlags,
   })
   try {
     await cluster.start()
@@ -159,37 +126,6 @@ function rowsOf(load, figures) {
   }
 }
 
-/** One update at a time makes the batches independent of the machine's speed. */
-async function counts(cluster) {
-  const alone = `-alone=${Math.ceil(2000 * scale)}`
-  await traffic.send(cluster, ['-create'])
-  // Lets V8 compile the path, and the stores write what was loaded.
-  await traffic.send(cluster, [alone])
-  return {
-    ...(await count(cluster, 'no readers', [alone])),
-    ...(await count(cluster, 'watchers and a list', [alone, '-readers'])),
-  }
-}
-
-async function pacedCounts(cluster) {
-  await traffic.send(cluster, ['-create'])
-  await traffic.send(cluster, [lasting(6)])
-  return count(cluster, '300 updates/s', [lasting(14), '-rate=300'])
-}
-
-/** Each figure is a list: the leader, the follower that serves the lists, and the other one. */
-function count(cluster, title, flags) {
-  return traffic.send(cluster, flags, async (servers, load) => {
-    const stops = await Promise.all(servers.map(startCounting))
-    const { updates } = await load()
-    const members = await Promise.all(stops.map((stop) => stop()))
-    if ((await cluster.leaderFirst())[0] !== servers[0]) throw new Error('the leader has changed')
-    return Object.fromEntries(
-      Object.keys(members[0]).map((name) => [`${title}: ${name}`, members.map((member) => member[name] / updates)]),
-    )
-  })
-}
-
 function lasting(fullSeconds) {
   return `-duration=${(fullSeconds * scale).toFixed(3)}s`
 }
@@ -239,9 +175,4 @@ async function underApiServer(cluster) {
 
 function p99(numbers) {
   return numbers.sort((a, b) => a - b)[Math.floor(numbers.length * 0.99)]
-}
-
-function refuse(text) {
-  console.error(text)
-  process.exit(1)
 }

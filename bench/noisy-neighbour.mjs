@@ -1,21 +1,22 @@
 // Measures the effect on other clients while one sends a huge request: three members of real etcd and of quorate in
-// turn, a fresh cluster for each row. Prints a Markdown table; docs/bench.md has the method. Run after a build, on a
+// turn, a fresh cluster for each row. docs/bench.md has the method. Run on a
 // quiet machine:
 //
-//   node bench/noisy-neighbour.mjs [--only txn,read-txn,delete,lease,cold,lists] [--contender etcd|quorate]
-//                                  [--quorate-flags='--a=1 --b'] [--scale 0.1]
+//   npm run bench -- noisy-neighbour [--only txn,read-txn,delete,lease,cold,lists] [--contender etcd|quorate]
+//                                    [--quorate-flags='--a=1 --b'] [--scale 0.1]
 //
 // This process is the heavy client. The clients that are measured run in another one (support/neighbour-probe.mjs).
 import { fork } from 'node:child_process'
 import { once } from 'node:events'
 import { setTimeout as delay } from 'node:timers/promises'
-import { parseArgs } from 'node:util'
 import { GrpcClient } from '../dist-test/test/support/grpc-client.js'
 import { waitFor, within } from '../dist-test/test/support/wait.js'
-import { findTool } from '../scripts/tools.mjs'
+import { Workbench } from '../dist-test/test/support/workbench.js'
 import { BenchCluster } from './support/bench-cluster.mjs'
 import { sized } from './support/brief.mjs'
 import { heavyRows } from './support/heavy-rows.mjs'
+import { choices, needPositive, needTools, readOptions, wordsOf } from './support/options.mjs'
+import { compare } from './support/rounds.mjs'
 
 const MEMBERS = sized(3, 1)
 /** Time between the load and the measurement, in which the probe warms up. */
@@ -26,66 +27,34 @@ const AFTER_MS = sized(500, 50)
 const ELECTION_MS = sized(2000, 0)
 const REQUEST_TIMEOUT_MS = 120_000
 
-const { values: options } = parseArgs({
-  options: {
-    only: { type: 'string' },
-    contender: { type: 'string', default: sized('etcd,quorate', 'quorate') },
-    'quorate-flags': { type: 'string', default: '' },
-    scale: { type: 'string', default: sized('1', '0.002') },
-  },
+const options = readOptions({
+  only: undefined,
+  contender: sized('etcd,quorate', 'quorate'),
+  'quorate-flags': '',
+  scale: sized(1, 0.002),
 })
-const scale = Number(options.scale)
-if (!(scale > 0)) refuse('--scale takes a positive number')
-const allRows = heavyRows(scale)
-const rows = chosen('only', Object.keys(allRows)).map((name) => allRows[name])
-const kinds = chosen('contender', ['etcd', 'quorate'])
-const etcd = findTool('etcd', '3.7')
-if (kinds.includes('etcd') && etcd === undefined) refuse('no etcd 3.7: run scripts/reference-etcd.sh')
+needPositive(options, 'scale')
+const rows = heavyRows(options.scale)
+const setups = choices(options, 'only', Object.keys(rows)).map((name) => rows[name])
+const contenders = choices(options, 'contender', ['etcd', 'quorate'])
+needTools(contenders.includes('etcd') && 'etcd 3.7')
+await compare({ ...options, contenders, setups, measure: runRow })
 
-const COLUMNS = {
-  'longest renewal, ms': ({ renewals }) => withFailures(renewals.maxMs.toFixed(0), renewals.failed),
-  'p99 of puts, ms': ({ puts }) => withFailures(puts.writes === 0 ? '-' : puts.p99Ms.toFixed(0), puts.failed),
-  elections: ({ elections }) => elections,
-  'peak MiB': ({ peakMib }) => peakMib,
-  'request, s': ({ seconds, failed }) => withFailures(seconds.toFixed(1), failed),
-  'probe late, ms': ({ lateMs }) => lateMs.toFixed(0),
-}
-
-const versions = new Map()
-const notes = []
-printLine(['request', ...Object.keys(COLUMNS)])
-printLine(['---', ...Object.keys(COLUMNS).map(() => '---')])
-for (const row of rows) {
-  const results = []
-  for (const kind of kinds) results.push(await resultOf(row, kind))
-  const cells = Object.values(COLUMNS).map((cell) => results.map((result) => (result ? cell(result) : '-')).join(' / '))
-  printLine([row.title, ...cells])
-}
-const names = kinds.map((kind) => (kind === 'etcd' ? `etcd ${versions.get(kind) ?? ''}`.trim() : kind))
-console.log(`\nFigures: ${names.join(' / ')}.`)
-for (const note of notes) console.log(`\n${note}`)
-
-/** Returns undefined, and leaves a note, when the row has no figures. */
-async function resultOf(row, kind) {
-  if (kind === 'etcd' && row.notForEtcd !== undefined) return void notes.push(row.notForEtcd)
-  const flags = [...(row.quorateFlags ?? []), ...options['quorate-flags'].split(' ').filter(Boolean)]
-  const own = kind === 'quorate' ? { flags, nodeFlags: row.nodeFlags } : { etcd }
-  const cluster = new BenchCluster(kind, { members: MEMBERS, ...own })
-  /** Clients and the like, closed at the end of the row. */
-  const owned = []
+async function runRow(row, kind) {
+  if (kind === 'etcd' && row.isOnlyForQuorate) return {}
+  const flags = [...(row.quorateFlags ?? []), ...wordsOf(options['quorate-flags'])]
+  const own = kind === 'quorate' ? { flags, nodeFlags: row.nodeFlags } : {}
+  const workbench = new Workbench()
+  const cluster = workbench.own(new BenchCluster(kind, { members: MEMBERS, ...own }))
   try {
     await cluster.start()
-    return await measure(row, kind, cluster, (resource) => (owned.push(resource), resource))
-  } catch (error) {
-    process.exitCode = 1
-    return void notes.push(`No figures of ${kind} for "${row.title}": ${error.message}`)
+    return await measure(row, cluster, (resource) => workbench.own(resource))
   } finally {
-    for (const resource of owned) resource.close()
-    await cluster.close()
+    await workbench.close()
   }
 }
 
-async function measure(row, kind, cluster, own) {
+async function measure(row, cluster, own) {
   const { servers } = cluster
   const clients = servers.map(({ port }) => own(new GrpcClient(`127.0.0.1:${port}`)))
   const statuses = () => Promise.all(clients.map((client) => client.call('Maintenance/Status', {})))
@@ -110,7 +79,6 @@ async function measure(row, kind, cluster, own) {
   const ask = startProbe(own)
   await ask({ open: leader.port })
   await delay(REST_MS)
-  versions.set(kind, (await statuses())[0].version)
   const termBefore = await term()
   if ((await site()).port !== leader.port) throw new Error('the leader changed before the request')
   for (const server of servers) server.resetPeak()
@@ -121,13 +89,20 @@ async function measure(row, kind, cluster, own) {
   const seconds = (performance.now() - startedMs) / 1000
   await applied()
   await delay(AFTER_MS)
-  const probed = await ask('end')
+  const { renewals, puts, lateMs } = await ask('end')
 
   await delay(ELECTION_MS)
   const peakMib = Math.max(...servers.map((server) => server.memory().peakMib))
   const elections = (await term()) - termBefore
   await row.verify?.(leader)
-  return { ...probed, elections, peakMib, seconds, failed }
+  return {
+    'longest renewal, ms / failed': [renewals.maxMs, renewals.failed],
+    'p99 of puts, ms / failed': [puts.writes === 0 ? undefined : puts.p99Ms, puts.failed],
+    elections,
+    'peak MiB': peakMib,
+    'request, s / failed': [seconds, failed],
+    'probe late, ms': lateMs,
+  }
 }
 
 /** Starts the probe's process. Returns a function that sends it a message and resolves with the response. */
@@ -140,23 +115,4 @@ function startProbe(own) {
     child.send(message)
     return (await Promise.race([once(child, 'message'), ended]))[0]
   }
-}
-
-function chosen(option, known) {
-  const names = options[option]?.split(',') ?? known
-  if (!names.every((name) => known.includes(name))) refuse(`--${option} takes some of ${known.join(',')}`)
-  return names
-}
-
-function refuse(message) {
-  console.error(message)
-  process.exit(2)
-}
-
-function withFailures(figure, failed) {
-  return failed === 0 ? figure : `${figure} (${failed} failed)`
-}
-
-function printLine(cells) {
-  console.log(`| ${cells.join(' | ')} |`)
 }

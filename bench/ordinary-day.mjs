@@ -1,39 +1,35 @@
-// What three members with a small store cost at rest, at a low rate and in a burst, and how they serve within a CPU
+// What three members with a small store cost at rest, at a low rate and in a burst. Also how they serve within a CPU
 // limit, within a memory limit and beside busy processes. All contenders run at the same time, so that a noisy host
-// slows them alike. docs/bench.md has the method. Needs a build and Go, and root for the cgroups:
+// slows them alike. docs/bench.md has the method. Needs Go, and root for the cgroups:
 //
-//   node bench/ordinary-day.mjs [--contender etcd,quorate] [--only day,first,limit,memory,busy,busy-groups]
-//                               [--rounds 3] [--members 3] [--record FILE] [--cores 0.25] [--limited-rate 100]
+//   npm run bench -- ordinary-day [--contender etcd,quorate] [--only day,first,limit,memory,busy,busy-groups]
+//                                 [--rounds 3] [--members 3] [--record FILE] [--cores 0.25] [--limited-rate 100]
 //
 // A contender is etcd, quorate for this build on this Node.js, or the path of an executable from a release archive.
 import { spawn } from 'node:child_process'
 import { cpus } from 'node:os'
 import { resolve } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
-import { parseArgs } from 'node:util'
 import { Workbench } from '../dist-test/test/support/workbench.js'
-import { missingTool } from '../scripts/tools.mjs'
 import { BenchCluster } from './support/bench-cluster.mjs'
 import { sized } from './support/brief.mjs'
 import { CpuGroup, missingCpuGroup } from './support/cpu-group.mjs'
 import { KubernetesTraffic, measure } from './support/kubernetes-traffic.mjs'
-import { Rounds } from './support/rounds.mjs'
+import { choices, needPositive, needTools, readOptions, refuse } from './support/options.mjs'
+import { compare } from './support/rounds.mjs'
 
 /** 2,400 pods and 600 leases of nodes: a store of 12 MB. */
 const STORE_SCALE = sized(0.12, 0.01)
 const TIME_SCALE = sized(1, 0.003)
 const HALVES = ['the first 30 s', 'the next 30 s']
 
-const { values: options } = parseArgs({
-  options: {
-    contender: { type: 'string', default: sized('etcd,quorate', 'quorate') },
-    only: { type: 'string', default: sized('day,first,limit,memory,busy,busy-groups', 'day,first') },
-    rounds: { type: 'string', default: sized('3', '1') },
-    members: { type: 'string', default: '3' },
-    cores: { type: 'string', default: '0.25' },
-    'limited-rate': { type: 'string', default: '100' },
-    record: { type: 'string' },
-  },
+const options = readOptions({
+  contender: sized('etcd,quorate', 'quorate'),
+  only: sized('day,first,limit,memory,busy,busy-groups', 'day,first'),
+  rounds: sized(3, 1),
+  members: 3,
+  cores: 0.25,
+  'limited-rate': 100,
 })
 const SETUPS = {
   day: { title: 'All members', run: day },
@@ -41,37 +37,22 @@ const SETUPS = {
   limit: {
     title: `${options['limited-rate']} updates/s, ${options.cores} cores for each`,
     run: limited,
-    cores: +options.cores,
+    cores: options.cores,
   },
   memory: { title: 'Full load with lists, 256 MiB for each', run: squeezed, memoryMib: 256 },
   busy: { title: '40 updates/s beside eight busy processes', run: crowded },
   'busy-groups': { title: 'The same, with a cgroup for each member', run: crowded, cores: cpus().length },
 }
 const contenders = options.contender.split(',')
-const setups = options.only
-  .split(',')
-  .map((name) => (Object.hasOwn(SETUPS, name) ? SETUPS[name] : refuse(`--only takes ${Object.keys(SETUPS)}`)))
-for (const name of ['rounds', 'members', 'cores', 'limited-rate'])
-  if (!(options[name] > 0)) refuse(`--${name} takes a positive number`)
-const missing = [
-  ...['go', 'openssl', ...(contenders.includes('etcd') ? ['etcd 3.7'] : [])].map(missingTool),
-  setups.some(({ cores }) => cores) ? missingCpuGroup() : undefined,
-].find(Boolean)
-if (missing !== undefined) refuse(missing)
+const setups = choices(options, 'only', Object.keys(SETUPS)).map((name) => SETUPS[name])
+needPositive(options, 'members', 'cores', 'limited-rate')
+needTools('go', contenders.includes('etcd') && 'etcd 3.7')
+if (setups.some(({ cores }) => cores) && missingCpuGroup()) refuse(missingCpuGroup())
 
-const rounds = new Rounds(contenders, options.record)
 const workbench = new Workbench()
 const traffic = new KubernetesTraffic(workbench, STORE_SCALE)
-for (let round = 0; round < Number(options.rounds); round++) {
-  for (const setup of setups) {
-    let together
-    const run = async (i) => (await (together ??= runTogether(setup)))[i]
-    await Promise.all(contenders.map((contender, i) => rounds.run(setup.title, round, contender, () => run(i))))
-  }
-}
+await compare({ ...options, contenders, setups, measure: runTogether, together: true })
 await workbench.close()
-console.log(rounds.markdown())
-if (rounds.hasFailures) process.exitCode = 1
 
 /** Returns the figures of each contender, by row. */
 async function runTogether({ run, ...setup }) {
@@ -98,7 +79,7 @@ function sideOf(contender, { cores, memoryMib, isFirst }) {
   ]
   const peerTls = [`--peer-cert-file=${lab.path('server')}.crt`, `--peer-key-file=${lab.path('server')}.key`]
   const cluster = new BenchCluster(contender === 'etcd' ? 'etcd' : 'quorate', {
-    members: Number(options.members),
+    members: options.members,
     flags: [...traffic.serverFlags, ...peerTls, `--peer-trusted-ca-file=${lab.path('ca')}.crt`],
     ca: lab.text('ca.crt'),
     peerScheme: 'https',
@@ -208,9 +189,4 @@ function rest(seconds) {
 
 function lasting(seconds) {
   return `-duration=${(seconds * TIME_SCALE).toFixed(3)}s`
-}
-
-function refuse(text) {
-  console.error(text)
-  process.exit(1)
 }

@@ -1,21 +1,19 @@
 // What clients see when something happens to a member, with real etcd and with quorate in turn.
-// Each run has a fresh cluster on this machine, with default timeouts. Run after a build, on a quiet machine:
+// Each run has a fresh cluster on this machine, with default timeouts. Run on a quiet machine:
 //
-//   node bench/outages.mjs [--servers etcd,quorate] [--members 3] [--only kill,kill-loaded,freeze,deaf,link,loss]
-//     [--kills 50] [--rounds 5] [--seconds 15] [--warmup-seconds 3] [--load-calls 100] [--json FILE]
+//   npm run bench -- outages [--contender etcd,quorate] [--members 3] [--only kill,kill-loaded,freeze,deaf,link,loss]
+//     [--kills 50] [--rounds 5] [--seconds 15] [--warmup-seconds 3] [--load-calls 100] [--record FILE]
 //     [--server-flags='...']
-//   node bench/outages.mjs --application go|node|kubernetes [--only cut-leader,cut-follower,kill,rolling]
-//     [--servers etcd,quorate] [--rounds 5] [--seconds 15] [--server-flags=--quorate-redirect-clients]
-//   node bench/outages.mjs --load-minutes 10 [--load-calls 1000]
+//   npm run bench -- outages --application go|node|kubernetes [--only cut-leader,cut-follower,kill,rolling]
+//     [--contender etcd,quorate] [--rounds 5] [--seconds 15] [--server-flags=--quorate-redirect-clients]
+//   npm run bench -- outages --load-minutes 10 [--load-calls 1000]
 //
 // The rows with a kill run `--kills` times, the others `--rounds` times, and each fault is watched for `--seconds`.
-// support/outage-probe.mjs defines the figures. `--json` keeps every run, and a later call continues from it.
+// support/outage-probe.mjs defines the figures. `--record` keeps every run, and a later call continues from it.
 // `--server-flags` go to quorate alone. The first form calls the followers. The second runs an application that holds
 // all endpoints (support/applications.mjs). The third has no fault: it counts the elections under full load.
-import { cpus } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
-import { parseArgs } from 'node:util'
 import { Child } from '../dist-test/test/support/child.js'
 import { Workbench } from '../dist-test/test/support/workbench.js'
 import { missingTool } from '../scripts/tools.mjs'
@@ -23,30 +21,28 @@ import { APPLICATIONS } from './support/applications.mjs'
 import { BenchCluster } from './support/bench-cluster.mjs'
 import { sized } from './support/brief.mjs'
 import { runLoad } from './support/grpc-load.mjs'
+import { choices, needTools, readOptions, refuse, wordsOf } from './support/options.mjs'
 import { OutageProbe } from './support/outage-probe.mjs'
 import { PacketFilter, enterOwnNetwork, missingPacketFilter } from './support/packet-filter.mjs'
 import { PUT, smallPut } from './support/requests.mjs'
-import { Rounds } from './support/rounds.mjs'
+import { compare } from './support/rounds.mjs'
 
-const { values: options } = parseArgs({
-  options: {
-    servers: { type: 'string', default: sized('etcd,quorate', 'quorate') },
-    members: { type: 'string', default: '3' },
-    only: { type: 'string' },
-    application: { type: 'string' },
-    kills: { type: 'string', default: sized('50', '1') },
-    rounds: { type: 'string', default: '5' },
-    seconds: { type: 'string', default: sized('15', '0.2') },
-    'warmup-seconds': { type: 'string', default: sized('3', '0.2') },
-    'load-calls': { type: 'string' },
-    'load-minutes': { type: 'string' },
-    'server-flags': { type: 'string', default: '' },
-    json: { type: 'string' },
-  },
+const options = readOptions({
+  contender: sized('etcd,quorate', 'quorate'),
+  members: 3,
+  only: sized(undefined, 'kill'),
+  application: undefined,
+  kills: sized(50, 1),
+  rounds: sized(5, 1),
+  seconds: sized(15, 0.2),
+  'warmup-seconds': sized(3, 0.2),
+  'load-calls': undefined,
+  'load-minutes': undefined,
+  'server-flags': '',
 })
-const MEMBERS = Number(options.members)
-const WATCH_MS = 1000 * Number(options.seconds)
-const WARMUP_SECONDS = Number(options['warmup-seconds'])
+const MEMBERS = options.members
+const WATCH_MS = 1000 * options.seconds
+const WARMUP_SECONDS = options['warmup-seconds']
 const LOAD_CONNECTIONS = 10
 /** Keeps the store small under a long load. */
 const FLAGS = ['--auto-compaction-retention=30s', '--quota-backend-bytes=8000000000']
@@ -107,11 +103,11 @@ const APPLICATION_FAULTS = {
 
 const application = options.application && APPLICATIONS[options.application]
 if (options.application !== undefined && !Object.hasOwn(APPLICATIONS, options.application))
-  throw new Error(`--application takes ${Object.keys(APPLICATIONS).join(', ')}`)
+  refuse(`--application takes ${Object.keys(APPLICATIONS).join(', ')}`)
 const FAULTS = application ? APPLICATION_FAULTS : LEADER_FAULTS
 
 const clusterOf = (kind, hasGroups = false) => {
-  const own = kind === 'quorate' ? options['server-flags'].split(' ').filter(Boolean) : []
+  const own = kind === 'quorate' ? wordsOf(options['server-flags']) : []
   return new BenchCluster(kind, { members: MEMBERS, flags: [...FLAGS, ...own], hasGroups })
 }
 
@@ -122,7 +118,7 @@ const startLoad = ({ port }) =>
     ...[port, LOAD_CONNECTIONS, options['load-calls'] ?? 100].map(String),
   ])
 
-async function measureFault(kind, { isKill, isLoaded, needsFilter, cause }) {
+async function measureFault({ isKill, isLoaded, needsFilter, cause }, kind) {
   const cluster = clusterOf(kind, needsFilter)
   const probe = new OutageProbe()
   let filter, load
@@ -146,7 +142,7 @@ async function measureFault(kind, { isKill, isLoaded, needsFilter, cause }) {
   }
 }
 
-async function measureApplication(kind, { needsFilter, cause }) {
+async function measureApplication({ needsFilter, cause }, kind) {
   const cluster = clusterOf(kind, needsFilter)
   const workbench = new Workbench()
   let filter
@@ -174,7 +170,7 @@ async function measureApplication(kind, { needsFilter, cause }) {
   }
 }
 
-async function countElections(kind, minutes) {
+async function countElections(_, kind) {
   const cluster = clusterOf(kind)
   const term = async () =>
     Math.max(...(await Promise.all(cluster.servers.map(async (server) => Number((await server.status()).raftTerm)))))
@@ -187,7 +183,7 @@ async function countElections(kind, minutes) {
       calls: Number(options['load-calls'] ?? 1000),
       path: PUT,
       payload: smallPut,
-      seconds: 60 * minutes,
+      seconds: 60 * Number(options['load-minutes']),
       warmupSeconds: 0,
     })
     const elections = (await term()) - firstTerm
@@ -206,32 +202,21 @@ const available = (names, missing) =>
   })
 
 const isLoadOnly = options['load-minutes'] !== undefined
-const wanted = isLoadOnly ? [] : (options.only?.split(',') ?? sized(Object.keys(FAULTS), ['kill']))
-const unknown = wanted.find((name) => !Object.hasOwn(FAULTS, name))
-if (unknown !== undefined) throw new Error(`unknown row ${unknown}; there are ${Object.keys(FAULTS).join(', ')}`)
+const wanted = isLoadOnly ? [] : choices(options, 'only', Object.keys(FAULTS))
 const faults = available(wanted, (name) => {
   const missing = application?.need && missingTool(application.need)
   return missing ?? (FAULTS[name].needsFilter ? missingPacketFilter() : undefined)
 })
 if (faults.some((name) => FAULTS[name].needsFilter)) enterOwnNetwork()
-const kinds = available(options.servers.split(','), (kind) => (kind === 'etcd' ? missingTool('etcd') : undefined))
-const rounds = new Rounds(kinds, options.json)
+const contenders = choices(options, 'contender', ['etcd', 'quorate'])
+needTools(contenders.includes('etcd') && 'etcd 3.7')
 
-async function repeat(title, count, measure) {
-  for (let round = 0; round < count; round++) {
-    for (const kind of rounds.orderOf(round))
-      await rounds.run(`${title}, ${MEMBERS} members`, round, kind, () => measure(kind))
-  }
-}
-
-if (isLoadOnly) {
-  const minutes = Number(options['load-minutes'])
-  await repeat(`full load for ${minutes} min`, 1, (kind) => countElections(kind, minutes))
-}
-for (const fault of faults.map((name) => FAULTS[name])) {
-  const count = Number(fault.isKill ? options.kills : options.rounds)
-  const title = [options.application, fault.title, `watched for ${options.seconds} s`].filter(Boolean).join(', ')
-  await repeat(title, count, (kind) => (application ? measureApplication : measureFault)(kind, fault))
-}
-console.log(`Node.js ${process.version}, ${cpus().length} x ${cpus()[0].model.trim()}\n\n${rounds.markdown()}`)
-process.exit(rounds.hasFailures ? 1 : 0)
+const setups = faults.map((name) => ({
+  ...FAULTS[name],
+  title: `${FAULTS[name].title}, ${MEMBERS} members, ${options.seconds} s of ${options.application ?? 'probes'}`,
+  rounds: FAULTS[name].isKill ? options.kills : options.rounds,
+}))
+if (isLoadOnly) setups.push({ title: `full load for ${options['load-minutes']} min, ${MEMBERS} members`, rounds: 1 })
+const measure = isLoadOnly ? countElections : application ? measureApplication : measureFault
+await compare({ ...options, contenders, setups, measure })
+process.exit()

@@ -1,12 +1,13 @@
-// Decode and encode of the hot messages, ours against protobufjs: node bench/proto.mjs [rounds]
-// Runs alternate; each figure is the fastest of all rounds, in nanoseconds per message.
+// Decode and encode of the hot messages, ours against protobufjs: npm run bench -- proto [--rounds 5]
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import protobuf from 'protobufjs'
 import { encodeKeyValue, etcdserverpb, KeyValueView, mvccpb, raftpb } from '../dist/proto/index.js'
 import { sized } from './support/brief.mjs'
+import { readOptions } from './support/options.mjs'
+import { column, compare } from './support/rounds.mjs'
 
-const rounds = Number(process.argv[2] ?? sized(5, 1))
+const options = readOptions({ rounds: sized(5, 1) })
 const directory = join(dirname(fileURLToPath(import.meta.url)), '../proto')
 const root = new protobuf.Root()
 root.resolvePath = (_origin, target) => (target.startsWith(directory) ? target : join(directory, target))
@@ -77,7 +78,7 @@ cases.push(['KeyValue by hand', 'encode', () => pair(0), undefined])
 
 const BATCH = sized(2000, 10)
 let sink
-const measure = (run) => {
+const nanosecondsOf = (run) => {
   let count = 0
   const started = process.hrtime.bigint()
   let now = started
@@ -86,19 +87,10 @@ const measure = (run) => {
     count += BATCH
     now = process.hrtime.bigint()
   }
+  if (sink === undefined) throw new Error('nothing ran')
   return Number(now - started) / count
 }
 
-const best = cases.map(() => [Infinity, Infinity])
-for (let round = 0; round < rounds; round++) {
-  cases.forEach(([, , ours, theirs], i) => {
-    best[i][0] = Math.min(best[i][0], measure(ours))
-    if (theirs !== undefined) best[i][1] = Math.min(best[i][1], measure(theirs))
-  })
-}
-console.log(`node ${process.version}, ns per message: ours / protobufjs`)
-cases.forEach(([name, what, , theirs], i) => {
-  const [ours, other] = best[i].map((ns) => ns.toFixed(0).padStart(6))
-  console.log(`${what.padEnd(7)} ${name.padEnd(42)} ${ours} ${theirs === undefined ? '' : `/ ${other}`}`)
-})
-if (sink === undefined) throw new Error('nothing ran')
+const setups = cases.map(([name, what, ours, protobufjs]) => ({ title: `${what} ${name}`, ours, protobufjs }))
+const measure = (setup, contender) => ({ ns: setup[contender] && nanosecondsOf(setup[contender]) })
+await compare({ ...options, contenders: ['protobufjs', 'ours'], setups, measure, columns: { ns: column('ns') } })

@@ -1,12 +1,14 @@
-// Cost of read replicas for a client that writes one key after the other, on the simulated network of
-// test/sim/replica-world.ts. Times are simulated, so every machine prints the same. Run after a build:
+// Cost of read replicas for a client that writes one key after the other. Uses the simulated network of
+// test/sim/replica-world.ts. Times are simulated, so every machine prints the same:
 //
-//   node bench/replicas.mjs [COUNT...]
+//   npm run bench -- replicas [--counts 0,1,5,20]
 import { measure, put, read, startWorld } from '../dist-test/test/sim/replica-world.js'
 import { sized } from './support/brief.mjs'
+import { readOptions } from './support/options.mjs'
+import { compare } from './support/rounds.mjs'
 
 const WRITES = sized(1000, 10)
-const counts = process.argv.length > 2 ? process.argv.slice(2).map(Number) : sized([0, 1, 5, 20], [1])
+const options = readOptions({ counts: sized('0,1,5,20', '1') })
 
 /** Returns the mean costs of a write, and the longest time from a write's response to the last replica. */
 async function writes(world) {
@@ -23,15 +25,17 @@ async function writes(world) {
   return { ...means, behindMs }
 }
 
-const both = ({ ms, messages }) => `${ms.toFixed(2)} / ${messages.toFixed(1)}`
-console.log(
-  '| replicas | write, ms / messages | the same with plain learners | longest delay of an event, ms | linearizable read, ms / messages |',
-)
-console.log('| --- | --- | --- | --- | --- |')
-for (const count of counts) {
-  const world = await startWorld(count)
+async function run(_, count) {
+  const both = ({ ms, messages }) => [ms, messages]
+  const world = await startWorld(Number(count))
   const written = await writes(world)
-  const reads = count === 0 ? '-' : both(await measure(world, sized(200, 10), () => read(world.replicas[0])))
-  const plain = await writes(await startWorld(count, true))
-  console.log(`| ${count} | ${both(written)} | ${both(plain)} | ${written.behindMs.toFixed(0)} | ${reads} |`)
+  const [replica] = world.replicas
+  return {
+    'write, ms / messages': both(written),
+    'the same with plain learners': both(await writes(await startWorld(Number(count), true))),
+    'longest delay of an event, ms': written.behindMs,
+    'linearizable read, ms / messages': replica && both(await measure(world, sized(200, 10), () => read(replica))),
+  }
 }
+
+await compare({ ...options, contenders: options.counts.split(','), setups: [{ title: 'Replicas' }], measure: run })

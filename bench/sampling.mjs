@@ -1,9 +1,11 @@
-// CPU time that the sample of `quorate top` adds to a put, by the rate of calls. Run after a build:
-//   node bench/sampling.mjs
+// CPU time that the sample of `quorate top` adds to a put, by the rate of calls:
+//   npm run bench -- sampling
 import { systemClock } from '#src/host/index.js'
 import { etcdserverpb } from '#src/proto/index.js'
 import { CallSamples } from '#src/telemetry/activity/index.js'
 import { sized } from './support/brief.mjs'
+import { readOptions } from './support/options.mjs'
+import { column, compare } from './support/rounds.mjs'
 
 const CALLS = sized(2_000_000, 1000)
 const PUT = { service: 'etcdserverpb.KV', method: 'Put', kind: 'unary' }
@@ -17,7 +19,7 @@ const call = {
   decodeRequest: () => PutRequestCodec.decode(bytes),
 }
 
-for (const rate of [200, 2000, 15_000, 50_000]) {
+function measure({ rate }) {
   let nextSecond
   const clock = { monotonicMs: () => systemClock.monotonicMs(), every: (_ms, callback) => (nextSecond = callback) }
   const samples = new CallSamples(clock, { below: () => 1 })
@@ -28,5 +30,8 @@ for (const rate of [200, 2000, 15_000, 50_000]) {
     if (i % rate === 0) nextSecond()
   }
   const { user, system } = process.cpuUsage(before)
-  console.log(`${String(rate).padStart(6)} calls/s: ${((user + system) / CALLS).toFixed(2)} µs a call`)
+  return { us: (user + system) / CALLS }
 }
+
+const setups = [200, 2000, 15_000, 50_000].map((rate) => ({ title: `${rate} calls/s`, rate }))
+await compare({ ...readOptions({}), contenders: ['quorate'], setups, measure, columns: { 'µs a call': column('us') } })

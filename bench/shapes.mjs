@@ -1,23 +1,22 @@
 // Many kinds of work on one member whose keys were written in no order, at two sizes: etcd 3.7 and this build in turn.
-// Prints Markdown tables of the server's CPU time and memory; docs/bench.md has the method. Needs a build and Go:
+// Prints Markdown tables of the server's CPU time and memory; docs/bench.md has the method. Needs Go:
 //
-//   node bench/shapes.mjs [--rounds 1] [--contender etcd,quorate] [--sizes small,large] [--only REGEXP]
-//                         [--quorate-flags=...] [--cold] [--record FILE]
+//   npm run bench -- shapes [--rounds 1] [--contender etcd,quorate] [--sizes small,large] [--only REGEXP]
+//                           [--quorate-flags=...] [--cold] [--record FILE]
 //
 // A contender is etcd, quorate for this build, or the path of an executable. --cold empties the page cache of the data
 // directory before each row. That does not reach the pages that etcd has mapped.
 // --sizes also takes million, and gigabytes: 4 GB, too much for `list-at-once`, which --only must leave out.
 // --only chooses rows by name. Later rows use what earlier ones have changed: `compact` needs `update-watched`.
-// --record appends each run to FILE, and skips the runs that it has.
 import { execFile } from 'node:child_process'
 import { existsSync } from 'node:fs'
-import { parseArgs, promisify } from 'node:util'
+import { promisify } from 'node:util'
 import { Workbench } from '../dist-test/test/support/workbench.js'
-import { missingTool } from '../scripts/tools.mjs'
 import { BenchServer } from './support/bench-server.mjs'
 import { sized } from './support/brief.mjs'
 import { buildGoProgram } from './support/go-program.mjs'
-import { Rounds } from './support/rounds.mjs'
+import { choices, needTools, readOptions, refuse, wordsOf } from './support/options.mjs'
+import { compare, textOf } from './support/rounds.mjs'
 
 const SIZES = {
   small: { keys: sized(500_000, 1000), bytes: 300 },
@@ -28,43 +27,26 @@ const SIZES = {
 /** Each lasts until the first linearizable read. */
 const RESTARTS = { 'restart-after-kill': 'SIGKILL', restart: 'SIGTERM' }
 
-const { values: options } = parseArgs({
-  options: {
-    rounds: { type: 'string', default: '1' },
-    contender: { type: 'string', default: sized('etcd,quorate', 'quorate') },
-    sizes: { type: 'string', default: sized('small,large', 'small') },
-    only: { type: 'string', default: '' },
-    'quorate-flags': { type: 'string', default: '' },
-    cold: { type: 'boolean', default: false },
-    record: { type: 'string' },
-  },
+const options = readOptions({
+  rounds: 1,
+  contender: sized('etcd,quorate', 'quorate'),
+  sizes: sized('small,large', 'small'),
+  only: '',
+  'quorate-flags': '',
+  cold: false,
 })
-const roundCount = Number(options.rounds)
-if (!Number.isInteger(roundCount) || roundCount < 1) refuse('--rounds takes a positive integer')
-const sizes = options.sizes
-  .split(',')
-  .map((name) => (Object.hasOwn(SIZES, name) ? SIZES[name] : refuse(`--sizes takes ${Object.keys(SIZES)}`)))
+const sizes = choices(options, 'sizes', Object.keys(SIZES)).map((name) => SIZES[name])
 const contenders = options.contender.split(',')
 const isNamed = (contender) => contender === 'etcd' || contender === 'quorate'
 if (!contenders.every((name) => isNamed(name) || existsSync(name))) refuse('--contender takes etcd, quorate or a path')
-for (const need of contenders.includes('etcd') ? ['go', 'etcd 3.7'] : ['go'])
-  if (missingTool(need) !== undefined) refuse(missingTool(need))
+needTools('go', contenders.includes('etcd') && 'etcd 3.7')
 
-const rounds = new Rounds(contenders, options.record)
-const workbench = new Workbench()
-const program = buildGoProgram(workbench, 'shapes')
-for (let round = 0; round < roundCount; round++) {
-  for (const size of sizes) {
-    const title = `${size.keys.toLocaleString('en-US')} keys of ${size.bytes} bytes: CPU ms / ms / peak MiB`
-    for (const contender of rounds.orderOf(round)) await rounds.run(title, round, contender, () => run(contender, size))
-  }
-}
-await workbench.close()
-console.log(rounds.markdown())
-if (rounds.hasFailures) process.exitCode = 1
+const program = buildGoProgram(new Workbench(), 'shapes')
+const titleOf = ({ keys, bytes }) => `${textOf(keys)} keys of ${bytes} bytes: CPU ms / ms / peak MiB`
+await compare({ ...options, contenders, setups: sizes.map((size) => ({ ...size, title: titleOf(size) })), measure })
 
-async function run(contender, { keys, bytes }) {
-  const ownFlags = contender === 'etcd' ? [] : options['quorate-flags'].split(' ').filter(Boolean)
+async function measure({ keys, bytes }, contender) {
+  const ownFlags = contender === 'etcd' ? [] : wordsOf(options['quorate-flags'])
   const server = new BenchServer(contender === 'etcd' ? 'etcd' : 'quorate', {
     flags: [`--quota-backend-bytes=${8 * 2 ** 30}`, ...ownFlags],
     executable: isNamed(contender) ? undefined : contender,
@@ -95,9 +77,4 @@ async function run(contender, { keys, bytes }) {
   } finally {
     await server.close()
   }
-}
-
-function refuse(text) {
-  console.error(text)
-  process.exit(1)
 }

@@ -1,32 +1,30 @@
 // Unary calls that do nothing, on our server and on one of grpc-js: calls per second and CPU time of the server per
 // call.
 //
-//   node bench/transport.mjs [--seconds 4] [--rounds 2] [--calls 200] [--connections 20]
+//   npm run bench -- transport [--seconds 4] [--rounds 2] [--calls 200] [--connections 20]
 import { fork } from 'node:child_process'
 import { once } from 'node:events'
 import { fileURLToPath } from 'node:url'
-import { parseArgs } from 'node:util'
 import { sized } from './support/brief.mjs'
 import { runLoad } from './support/grpc-load.mjs'
 import { targetOf } from './support/load-connection.mjs'
-import { Rounds } from './support/rounds.mjs'
+import { readOptions } from './support/options.mjs'
+import { compare } from './support/rounds.mjs'
 
 const REQUEST = Buffer.alloc(84, 'q')
 const ANSWER = Buffer.alloc(24, 'r')
 const self = fileURLToPath(import.meta.url)
 
-const { values } = parseArgs({
-  options: {
-    serve: { type: 'string' },
-    seconds: { type: 'string', default: sized('4', '0.05') },
-    rounds: { type: 'string', default: sized('2', '1') },
-    calls: { type: 'string', default: '200' },
-    connections: { type: 'string', default: '20' },
-  },
+const options = readOptions({
+  serve: undefined,
+  seconds: sized(4, 0.05),
+  rounds: sized(2, 1),
+  calls: 200,
+  connections: 20,
 })
 
-if (values.serve !== undefined) await serve(values.serve)
-else await compare()
+if (options.serve !== undefined) await serve(options.serve)
+else await compare({ ...options, contenders: ['grpc-js', 'ours'], setups: [{ title: 'Empty calls' }], measure })
 
 /** Runs a server process, which reports its port, and then its CPU time on request. */
 async function serve(kind) {
@@ -83,14 +81,7 @@ async function serveGrpcJs() {
   })
 }
 
-async function compare() {
-  const rounds = new Rounds(['grpc-js', 'ours'])
-  for (let round = 0; round < Number(values.rounds); round++)
-    for (const kind of rounds.orderOf(round)) await rounds.run('Empty calls', round, kind, () => measure(kind))
-  console.log(rounds.markdown())
-}
-
-async function measure(kind) {
+async function measure(_, kind) {
   const server = fork(self, ['--serve', kind])
   const cpuUs = async () => {
     server.send('cpu')
@@ -101,11 +92,11 @@ async function measure(kind) {
   let beforeUs
   const { rate, usedUs, calls, p99Ms, errors } = await runLoad({
     targets: [targetOf(port)],
-    connections: Number(values.connections),
-    calls: Number(values.calls),
+    connections: options.connections,
+    calls: options.calls,
     path: '/bench.Nothing/Do',
     payload: () => REQUEST,
-    seconds: Number(values.seconds),
+    seconds: options.seconds,
     warmupSeconds: sized(1, 0),
     probe: { begin: async () => (beforeUs = await cpuUs()), end: async () => ({ usedUs: (await cpuUs()) - beforeUs }) },
   }).finally(() => server.kill())

@@ -93,19 +93,13 @@ export class BenchCluster {
     }
   }
 
-  /**
-   * Returns event-loop delays since the last call: the highest of any member, and the distribution over all of them
-   * (report.mjs).
-   */
+  /** Returns the event-loop delays since the last call: the highest of any member. */
   async #loopDelays() {
     const pages = await Promise.all(this.#servers.map((server) => server.metrics()))
-    const spreads = pages.map((page) => ({
-      samples: Number(/^nodejs_eventloop_lag_samples (.*)$/m.exec(page)?.[1] ?? 0),
-      quantiles: [...page.matchAll(QUANTILES)].map(([, share, seconds]) => [Number(share), Number(seconds) * 1000]),
-    }))
-    const worst = (share) => Math.max(...spreads.map(({ quantiles }) => new Map(quantiles).get(share) ?? Number.NaN))
-    return { loopP999Ms: worst(0.999), loopMaxMs: worst(1), loopSpreads: spreads }
+    const worstMs = (share) => {
+      const line = new RegExp(`^quorate_event_loop_delay_seconds\\{quantile="${share}"\\} (.*)$`, 'm')
+      return 1000 * Math.max(...pages.map((page) => Number(line.exec(page)?.[1])))
+    }
+    return { loopP999Ms: worstMs(0.999), loopMaxMs: worstMs(1) }
   }
 }
-
-const QUANTILES = /^quorate_event_loop_delay_seconds\{quantile="([^"]*)"\} (.*)$/gm

@@ -20,10 +20,7 @@ const PARTS = [
   { name: '100,000 puts, 1000 clients', puts: 100_000, clients: MANY_CLIENTS },
 ]
 
-/**
- * One fresh cluster: { startMs, startCpuMs, idleMib, parts: [{ ms, cpuUs, mib }] }. CPU time and resident memory are
- * sums over the members, of a part per write.
- */
+/** Measures one fresh cluster. CPU time and resident memory are sums over the members. */
 export async function runCold(kind, options) {
   const cluster = new BenchCluster(kind, options)
   try {
@@ -33,7 +30,7 @@ export async function runCold(kind, options) {
     const startCpuMs = cluster.cpuSeconds() * 1000
     const [leader] = await cluster.targets()
     await delay(IDLE_MS)
-    const result = { startMs, startCpuMs, idleMib: cluster.rssMib(), parts: [] }
+    const result = { 'first responses of all: ms / CPU ms': [startMs, startCpuMs], 'idle, MiB': cluster.rssMib() }
     const clients = await Promise.all(Array.from({ length: CLIENTS }, () => RawClient.open(leader)))
     let written = 0
     for (const part of PARTS) {
@@ -46,7 +43,7 @@ export async function runCold(kind, options) {
       await Promise.all(Array.from({ length: part.clients }, (_, i) => write(i)))
       const ms = performance.now() - beganMs
       const cpuUs = ((cluster.cpuSeconds() - cpuSeconds) * 1e6) / part.puts
-      result.parts.push({ ms, cpuUs, mib: cluster.rssMib() })
+      result[`${part.name}: ms / CPU µs for each / MiB after`] = [ms, cpuUs, cluster.rssMib()]
     }
     for (const client of clients) client.close()
     return result
@@ -56,24 +53,3 @@ export async function runCold(kind, options) {
 }
 
 const keyOf = (i) => Buffer.from(`cold/${String((i * 7919) % 1_000_003).padStart(9, '0')}`)
-
-/** One line a figure, medians of the results of each contender: etcd / quorate. */
-export function printCold(members, results) {
-  const line = (name, digits, figure) => {
-    const sides = ['etcd', 'quorate'].map((kind) => median(results[kind]?.map(figure) ?? [])?.toFixed(digits) ?? '-')
-    console.log(`${name.padEnd(44)}${sides.join(' / ')}`)
-  }
-  console.log(`\n${members} ${members === 1 ? 'member' : 'members'}`)
-  line('first answers of all after, ms', 0, ({ startMs }) => startMs)
-  line('... CPU, ms', 0, ({ startCpuMs }) => startCpuMs)
-  line('idle, MiB', 0, ({ idleMib }) => idleMib)
-  for (const [i, { name }] of PARTS.entries()) {
-    line(`${name}, ms`, 0, ({ parts }) => parts[i].ms)
-    line('... CPU of one, us', 0, ({ parts }) => parts[i].cpuUs)
-    line('... memory after, MiB', 0, ({ parts }) => parts[i].mib)
-  }
-}
-
-function median(numbers) {
-  return numbers.sort((a, b) => a - b)[Math.floor(numbers.length / 2)]
-}

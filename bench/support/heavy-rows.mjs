@@ -73,8 +73,8 @@ function coldRevocation(keys) {
   const logged = (server, pattern) => waitFor(`line ${pattern}`, () => pattern.exec(server.log) ?? false, LOAD_WAIT)
   return {
     title: `end of a lease with ${text(keys)} keys, a \`prev_kv\` watcher, cold disk`,
-    notForEtcd:
-      'The cold disk is not played for etcd: it reads through a memory map, which this benchmark cannot slow down.',
+    // etcd reads through a memory map, which this benchmark cannot slow down.
+    isOnlyForQuorate: true,
     // Frequent snapshots during the load keep the values out of the log that a restart applies again.
     quorateFlags: ['--snapshot-count=20'],
     nodeFlags: ['--require', fileURLToPath(new URL('slow-disk.cjs', import.meta.url))],

@@ -16,6 +16,7 @@ export class KubernetesTraffic {
   constructor(workbench, scale) {
     this.#scale = scale
     this.lab = workbench.own(new CertificateLab())
+    process.once('exit', () => this.lab.close())
     this.lab.createCa('ca')
     for (const name of ['server', 'client']) this.lab.certificate('ca', name)
     this.#generator = buildGoProgram(workbench, 'kubernetes-load')

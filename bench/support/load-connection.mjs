@@ -154,8 +154,11 @@ export class LoadConnection {
 
   #lose(reason) {
     if (this.#closing) return
-    if (this.#listener.onLost === undefined) throw new Error(reason)
-    this.#listener.onLost(reason)
+    if (this.#listener.onLost !== undefined) return this.#listener.onLost(reason)
+    // Ctrl-C also stops the servers; its handler goes first.
+    setImmediate(() => {
+      throw new Error(reason)
+    })
   }
 
   /** Adds new fields for `path` to the header table, which invalidates earlier blocks. */

@@ -2,6 +2,7 @@
 // for that, which has only the loopback interface: the rules of the machine are not touched.
 import { execFileSync, spawnSync } from 'node:child_process'
 import { missingTool } from '../../scripts/tools.mjs'
+import { sized } from './brief.mjs'
 
 const TABLE = 'ip outages'
 /** Set for the process inside the namespace. */
@@ -21,7 +22,8 @@ export function missingPacketFilter() {
 export function enterOwnNetwork() {
   if (process.env[INSIDE] !== undefined) return void execFileSync('ip', ['link', 'set', 'lo', 'up'])
   const env = { ...process.env, [INSIDE]: '1' }
-  process.exit(spawnSync('unshare', ['--net', ...process.argv], { stdio: 'inherit', env }).status ?? 1)
+  const args = ['--net', 'setpriv', '--pdeathsig=TERM', ...process.argv, ...sized([], ['--brief'])]
+  process.exit(spawnSync('unshare', args, { stdio: 'inherit', env }).status ?? 1)
 }
 
 export class PacketFilter {

@@ -2,17 +2,13 @@
 // 3.7.
 //
 // Every row of every round gets a fresh member and proxy. Figures are medians; CPU and memory are those of the proxy.
-// Memory is the part that is not backed by files. A "!" marks figures that miss their target.
+// Memory is the part that is not backed by files.
 import { once } from 'node:events'
-import { readFileSync } from 'node:fs'
 import { connect, createServer } from 'node:net'
-import { cpus } from 'node:os'
-import { fileURLToPath } from 'node:url'
 import { Child } from '../../dist-test/test/support/child.js'
 import { freePort } from '../../dist-test/test/support/ports.js'
 import { waitFor } from '../../dist-test/test/support/wait.js'
-import { findTool, missingTool } from '../../scripts/tools.mjs'
-import { BenchServer } from './bench-server.mjs'
+import { BenchServer, memoryOf } from './bench-server.mjs'
 import { sized } from './brief.mjs'
 import { runLoad } from './grpc-load.mjs'
 import { LoadConnection, targetOf } from './load-connection.mjs'
@@ -20,7 +16,6 @@ import { cpuSecondsOf } from './measured-child.mjs'
 import { RawClient } from './raw-client.mjs'
 import { PUT, RANGE, WATCH, putRequest, rangeRequest, smallGet, smallPut, watchCreateRequest } from './requests.mjs'
 
-const QUORATE = fileURLToPath(new URL('../../bin/quorate.js', import.meta.url))
 const PATIENCE = { timeoutMs: 200_000, intervalMs: 5 }
 /** Warm-up is counted in calls, since V8 compiles by the number of calls. */
 const WARMUP_CALLS = sized(30_000, 10)
@@ -29,52 +24,27 @@ const VALUE = Buffer.from('changed value')
 const NO_END = Buffer.alloc(0)
 
 /** `target` is the highest ratio of quorate's figures to etcd's. */
-const ROWS = [
-  { name: 'member restarts under 50,000 watchers of one key', target: 1, run: restart },
-  { name: '2,000 watchers of distinct keys', target: 1, run: distinctKeys },
-  { name: '6 MB at a round trip of 20 ms', target: 1, run: farList },
-  { name: 'put, 100 clients', target: 0.5, run: (scene) => calls(scene, PUT, smallPut) },
-  { name: 'get, 100 clients', target: 0.5, run: (scene) => calls(scene, RANGE, smallGet) },
-  { name: 'new watch, 100 clients', target: 0.5, run: newWatches },
+export const PROXY_ROWS = [
+  { title: 'member restarts under 50,000 watchers of one key', target: 1, run: restart },
+  { title: '2,000 watchers of distinct keys', target: 1, run: distinctKeys },
+  { title: '6 MB at a round trip of 20 ms', target: 1, run: farList },
+  { title: 'put, 100 clients', target: 0.5, run: (scene) => calls(scene, PUT, smallPut) },
+  { title: 'get, 100 clients', target: 0.5, run: (scene) => calls(scene, RANGE, smallGet) },
+  { title: 'new watch, 100 clients', target: 0.5, run: newWatches },
 ]
 
-/** Prints the table, and returns the exit code. */
-export async function compareProxies({ contenders, rounds, seconds, words }) {
-  const missing = missingTool('etcd 3.7')
-  const rows = ROWS.filter(({ name }) => words.some((word) => name.includes(word)))
-  if (missing !== undefined || rows.length === 0) {
-    console.error(missing ?? `no row is called so: ${ROWS.map(({ name }) => name).join('; ')}`)
-    return 1
+export async function runProxyRow({ run }, kind, seconds) {
+  const scene = new Scene(kind, seconds)
+  try {
+    await scene.member.start()
+    return await run(scene)
+  } finally {
+    await scene.close()
   }
-  console.log(`${rounds} rounds, ${cpus().length} x ${cpus()[0]?.model}, Node.js ${process.version}\n`)
-  console.log(`| row | figure | ${contenders.join(' | ')} | ratio |\n|${' --- |'.repeat(contenders.length + 3)}`)
-  for (const { name, target, run } of rows) {
-    const results = contenders.map(() => [])
-    for (let round = 0; round < rounds; round++) {
-      for (const [i, kind] of contenders.entries()) {
-        const scene = new Scene(kind, seconds)
-        try {
-          await scene.member.start()
-          results[i].push(await run(scene))
-        } finally {
-          await scene.close()
-        }
-      }
-    }
-    for (const figure of Object.keys(results[0][0])) {
-      const medians = results.map((all) => all.map((one) => one[figure]).sort((a, b) => a - b)[rounds >> 1])
-      const ratio = medians[1] / medians[0]
-      const verdict = medians.length < 2 ? '' : `${ratio.toFixed(2)}${ratio > target ? ' !' : ''}`
-      console.log(
-        `| ${name} | ${figure} | ${medians.map((value) => Number(value.toPrecision(3))).join(' | ')} | ${verdict} |`,
-      )
-    }
-  }
-  return 0
 }
 
 class Scene {
-  member = new BenchServer('etcd', { etcd: findTool('etcd', '3.7') })
+  member = new BenchServer('etcd')
   /** Everything else that has to be closed. */
   opened = []
   /** Watchers of all clients that are confirmed, and their events. */
@@ -93,13 +63,7 @@ class Scene {
   /** Resolves with a client of the proxy when that has passed a read on. */
   async startProxy(memberPort = this.member.port) {
     this.port = await freePort()
-    const [command, ...first] = this.#kind === 'etcd' ? [findTool('etcd', '3.7')] : [process.execPath, QUORATE]
-    const flags = [
-      `--listen-addr=127.0.0.1:${this.port}`,
-      '--advertise-client-url=',
-      `--endpoints=127.0.0.1:${memberPort}`,
-    ]
-    this.#proxy = new Child(command, [...first, 'grpc-proxy', 'start', ...flags])
+    this.#proxy = new Child(...new BenchServer(this.#kind).proxyCommand(this.port, `127.0.0.1:${memberPort}`))
     const client = await waitFor('proxy', () => this.client(this.port).catch(() => undefined), PATIENCE)
     await client.call(RANGE, rangeRequest(Buffer.from('a'), Buffer.from('b')))
     return client
@@ -148,7 +112,7 @@ class Scene {
   }
 
   ownMib() {
-    return Number(/^RssAnon:\s+(\d+)/m.exec(readFileSync(`/proc/${this.#proxy.pid}/status`, 'utf8'))[1]) / 1024
+    return memoryOf(this.#proxy.pid).ownMib
   }
 
   /** Returns the number of Watch streams that the member has got since its start. */

@@ -61,8 +61,8 @@ const LEAD_SECONDS_ALONE = 4
 
 const clients = (count) => sized(count, Math.min(count, 2))
 
-const unary = (name, target, load) => ({
-  name,
+const unary = (title, target, load) => ({
+  title,
   target,
   ...(load.calls === 1 && { leadSeconds: LEAD_SECONDS_ALONE }),
   run: (context) => {
@@ -79,16 +79,15 @@ const putRows = (suffix, targets) => [
 ]
 
 const watchRow = (watchers, outstanding) => ({
-  name: `watch fan-out, ${watchers} watcher${watchers > 1 ? 's' : ''} (events)`,
+  title: `watch fan-out, ${watchers} watcher${watchers > 1 ? 's' : ''} (events)`,
   target: 1,
   run: ({ targets, ...context }) =>
     runWatchLoad({ ...context, target: targets[0], watchers: clients(watchers), outstanding, value: bytesAt(0) }),
 })
 
-/** Groups of one server. `tls`: { flags, ca }, or { missing }. */
-export const singleGroups = (tls) => [
+/** Groups of one server. */
+export const singleGroups = () => [
   {
-    name: 'puts',
     warmedBy: 'put, 100 clients',
     rows: [
       ...putRows('', [1, 1.3, 1.5]),
@@ -102,7 +101,6 @@ export const singleGroups = (tls) => [
     ],
   },
   {
-    name: 'reads',
     warmedBy: 'range, linearizable, 1000 clients',
     prepare: fillKeys,
     rows: [
@@ -130,7 +128,6 @@ export const singleGroups = (tls) => [
     ],
   },
   {
-    name: 'list',
     prepare: fillObjects,
     restart: true,
     rows: [
@@ -139,17 +136,15 @@ export const singleGroups = (tls) => [
     ],
   },
   {
-    name: 'accounts',
     prepare: addUser,
     rows: [withToken(putRows(', with a token', [1, 1, 1.5])[2])],
   },
-  { name: 'watch', rows: [watchRow(1, 100), watchRow(100, 20), watchRow(1000, 4)] },
+  { rows: [watchRow(1, 100), watchRow(100, 20), watchRow(1000, 4)] },
   {
-    name: 'lease',
     prepare: grantLeases,
     rows: [
       {
-        name: 'lease keep-alive, 10000 leases',
+        title: 'lease keep-alive, 10000 leases',
         target: 1,
         run: ({ targets, ...context }) =>
           runKeepAlives({
@@ -162,7 +157,7 @@ export const singleGroups = (tls) => [
       },
     ],
   },
-  { name: 'tls', warmedBy: 'put, 100 clients, TLS', tls, rows: putRows(', TLS', [1.2, 1.2, 1.2]) },
+  { warmedBy: 'put, 100 clients, TLS', hasTls: true, rows: putRows(', TLS', [1.2, 1.2, 1.2]) },
 ]
 
 const PLACES = ['leader', 'all']
@@ -170,7 +165,6 @@ const PLACES = ['leader', 'all']
 /** Groups of a cluster; each row runs against the leader, then against all members in turn. */
 export const clusterGroups = () => [
   {
-    name: 'cluster puts',
     warmedBy: 'put, 100 clients, to all members',
     rows: [
       ['put, 1 client', 1, 1],
@@ -189,7 +183,6 @@ export const clusterGroups = () => [
     ),
   },
   {
-    name: 'cluster reads',
     warmedBy: 'range, linearizable, 1000 clients, to all members',
     prepare: fillKeys,
     rows: [

@@ -11,18 +11,21 @@ import { Workbench } from '../support/workbench.js'
 const BENCH = join(repositoryRoot, 'bench')
 /** Flags that make a program run other code. */
 const MODES = [
-  ['run.mjs', '--cold', '--members=1'],
-  ['run.mjs', '--proxy'],
-  ['outages.mjs', '--application=node', '--rounds=1'],
+  ['loads', '--cold', '--members=1'],
+  ['loads', '--proxy'],
+  ['outages', '--application=node', '--rounds=1'],
 ]
 
-const programs = readdirSync(BENCH).filter((name) => name.endsWith('.mjs'))
+// `run` and `all` only start the others.
+const programs = readdirSync(BENCH).flatMap((file) => /^(?!run\.|all\.)(.*)\.mjs$/.exec(file)?.[1] ?? [])
 for (const [name = '', ...flags] of [...programs.map((name) => [name]), ...MODES]) {
   t.test([name, ...flags].join(' '), async (t) => {
-    const path = join(BENCH, name)
+    const path = join(BENCH, `${name}.mjs`)
     // A program that ignores the flag would run at full length.
     if (!t.ok(readFileSync(path, 'utf8').includes('/brief.mjs'), 'imports support/brief.mjs')) return
-    const child = new Workbench(t).spawn(process.execPath, [path, '--brief', ...flags], { cwd: repositoryRoot })
+    const child = new Workbench(t).spawn(process.execPath, [join(BENCH, 'run.mjs'), name, '--brief', ...flags], {
+      cwd: repositoryRoot,
+    })
     const { code } = await child.exited
     t.equal(code, 0, 'exits with 0', { output: (child.stdout + child.stderr).slice(-4000) })
     t.match(child.stdout, /\d/, 'prints figures')

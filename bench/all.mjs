@@ -1,0 +1,68 @@
+// All tables of docs/bench.md. Needs Go, root and a quiet machine:
+//
+//   npm run bench -- all [--record DIRECTORY] [--only outages,shapes] [--list]
+//
+// The directory, by default a new one, keeps every run. With the same directory, the command measures only the runs
+// that are missing or have failed, and prints all tables. --list prints the commands and their durations.
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { mkdirSync, mkdtempSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { sized } from './support/brief.mjs'
+import { choices, readOptions, refuse, wordsOf } from './support/options.mjs'
+
+const REDIRECT = '--contender quorate --server-flags=--quorate-redirect-clients'
+const WATCHED = '--rounds 1 --seconds 20'
+
+/** Estimated minutes on two cores, the command, and further flags that a brief run leaves out. */
+const STEPS = [
+  [9, 'ordinary-day', '--rounds 1 --only day,limit,memory,busy,busy-groups'],
+  [5, 'kubernetes', '--rounds 2 --contender etcd,quorate'],
+  [7, 'loads', '--rounds 1'],
+  [6, 'loads --members 3', '--rounds 1 --warmup 10'],
+  [4, 'outages', '--kills 3 --rounds 1 --seconds 10 --only kill,freeze,deaf,link,loss'],
+  [4, 'outages --application go', WATCHED],
+  [2, `outages --application go ${REDIRECT}`, WATCHED],
+  [2, 'outages --application node --contender quorate', WATCHED],
+  [
+    3,
+    'outages --application kubernetes --server-flags=--quorate-redirect-clients',
+    `${WATCHED} --only cut-leader,cut-follower`,
+  ],
+  [8, 'catch-up', '--gb 1 --memory-mib 1024'],
+  [14, 'cliffs', '--at follower --rtt 200 --when steady'],
+  [5, 'noisy-neighbour', '--only txn,delete,lease,lists'],
+  [8, 'shapes'],
+  [1, 'replicas'],
+  [1, 'command', '--rounds 10'],
+].map(([minutes, command, flags = '']) => ({ minutes, words: wordsOf(`${command} ${sized(flags, '--brief')}`) }))
+
+const options = readOptions({ only: undefined, list: false })
+const names = choices(options, 'only', [...new Set(STEPS.map(({ words }) => words[0]))])
+const steps = STEPS.filter(({ words }) => names.includes(words[0]))
+if (options.list) {
+  for (const { minutes, words } of steps) console.log(`${minutes} min\t${words.join(' ')}`)
+  console.log(`${steps.reduce((sum, { minutes }) => sum + minutes, 0)} min\tin all`)
+  process.exit(0)
+}
+
+const directory = options.record ?? mkdtempSync(join(tmpdir(), 'quorate-tables-'))
+mkdirSync(directory, { recursive: true })
+const advice = `To resume, repeat the command with --record ${directory}`
+console.error(advice)
+const interruption = new AbortController()
+for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.on(signal, () => interruption.abort())
+const failed = []
+for (const { words } of steps) {
+  console.log(`## ${words.join(' ')}\n`)
+  // Named after all flags, so that a brief run is never taken for a full one.
+  const record = join(directory, `${words.join(' ').replace(/\W+/g, '-')}.jsonl`)
+  const args = [join(import.meta.dirname, 'run.mjs'), ...words, `--record=${record}`]
+  const child = spawn(process.execPath, args, { stdio: 'inherit' })
+  interruption.signal.onabort = () => child.kill()
+  const [code] = await once(child, 'exit')
+  if (interruption.signal.aborted) refuse(`Interrupted. ${advice}`)
+  if (code !== 0) failed.push(words.join(' '))
+}
+if (failed.length > 0) refuse(`Failed: ${failed.join('; ')}\n${advice}`)

@@ -1,0 +1,43 @@
+// `npm run bench` finds its programs by name, and continues from a record.
+import { readFileSync, readdirSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import t from 'tap'
+import { repositoryRoot } from '../support/repository.js'
+import { Workbench } from '../support/workbench.js'
+
+const workbench = new Workbench(t)
+
+async function bench(...args: string[]): Promise<{ code: number | null; stdout: string; stderr: string }> {
+  const child = workbench.spawn(process.execPath, [join(repositoryRoot, 'bench/run.mjs'), ...args])
+  return { ...(await child.exited), stdout: child.stdout, stderr: child.stderr }
+}
+
+await t.test('lists every benchmark that the manual names', async (t) => {
+  const { stdout } = await bench('list')
+  const page = readFileSync(join(repositoryRoot, 'docs/bench.md'), 'utf8')
+  for (const name of new Set(page.match(/(?<=npm run bench -- )(?!list)[a-z][a-z-]*/g))) t.match(stdout, `  ${name} `)
+  t.match(await bench('none'), { code: 1, stderr: 'there is no benchmark "none"' })
+})
+
+await t.test('flags without a name go to the simple loads', async (t) => {
+  t.match(await bench('--list', '--only', 'txn-put'), { code: 0, stdout: /^txn-put, 1000 clients.*\n$/ })
+})
+
+await t.test('repeats only the runs that failed or are missing', async (t) => {
+  const record = join(workbench.directory(), 'runs')
+  const line = (rate: number, outcome: object): string =>
+    `${JSON.stringify({ title: `${rate} calls/s`, round: 0, contender: 'quorate', ...outcome })}\n`
+  writeFileSync(record, line(200, { figures: { us: 777 } }) + line(2000, { error: 'killed' }))
+  const result = await bench('sampling', '--brief', '--record', record)
+  t.match(result, { code: 0, stdout: /200 calls\/s +\| 777 / })
+  t.same(result.stderr.match(/\d+(?= calls)/g), ['2000', '15000', '50000'])
+})
+
+await t.test('all prints the runs that its directory has', async (t) => {
+  const directory = workbench.directory()
+  const args = ['all', '--brief', '--only=replicas', '--record', directory]
+  t.match(await bench(...args), { code: 0 })
+  const record = join(directory, readdirSync(directory)[0]!)
+  writeFileSync(record, readFileSync(record, 'utf8').replace('plain learners', 'a recorded row'))
+  t.match(await bench(...args), { code: 0, stdout: 'a recorded row' })
+})
