@@ -26,6 +26,8 @@ interface Collector<R> {
   isOvertaken?(): boolean
   /** Encodes events only when it sends them, and loads previous values then, so that a cold one delays nobody else. */
   readonly encodesLater?: boolean
+  /** Keeps no event beyond the run, so that none needs memory of its own. */
+  readonly copiesEvents?: boolean
   /** Leaves the values of other keys unread. Only for a small group that nobody joins. */
   readonly skipsUnwatched?: boolean
 }
@@ -132,5 +134,5 @@ export class HistoryScan<R extends Receiver> {
   }
 }
 
-const sliceOf = <R>(changes: readonly Change[], { encodesLater }: Collector<R>): SharedEvent[] =>
-  changes.map((change) => new SharedEvent(change, encodesLater !== true)).reverse()
+const sliceOf = <R>(changes: readonly Change[], { encodesLater, copiesEvents }: Collector<R>): SharedEvent[] =>
+  changes.map((change) => new SharedEvent(change, encodesLater !== true && copiesEvents !== true)).reverse()

@@ -203,6 +203,7 @@ class PartReader {
     let sizeBytes = 0
     const hasEnough = (): boolean => this.#closed || sizeBytes >= Math.min(this.#leftBytes, BLOCK_BYTES)
     yield* (this.#scan ??= this.#open()).run({
+      copiesEvents: true,
       hasEnough,
       isOvertaken: () => this.#events.isOvertaken,
       take: ({ prevKv }, event) => {
