@@ -12,31 +12,29 @@ import { join } from 'node:path'
 import { sized } from './support/brief.mjs'
 import { choices, readOptions, refuse, wordsOf } from './support/options.mjs'
 
-const REDIRECT = '--contender quorate --server-flags=--quorate-redirect-clients'
-const WATCHED = '--rounds 1 --seconds 20'
+const ONE = 'put, 1 client|put, 1000 clients|range, linearizable|range of|100 watchers|keep-alive'
+const THREE = 'put, 1 client, to the|put, 1000 clients, to all|linearizable, 1000 clients, to all'
+const REDIRECT = '--server-flags=--quorate-redirect-clients'
 
-/** Estimated minutes on two cores, the command, and further flags that a brief run leaves out. */
+/** Minutes on two cores, the command, further flags that a brief run leaves out, and the rows. */
 const STEPS = [
-  [9, 'ordinary-day', '--rounds 1 --only day,limit,memory,busy,busy-groups'],
-  [5, 'kubernetes', '--rounds 2 --contender etcd,quorate'],
-  [7, 'loads', '--rounds 1'],
-  [6, 'loads --members 3', '--rounds 1 --warmup 10'],
-  [4, 'outages', '--kills 3 --rounds 1 --seconds 10 --only kill,freeze,deaf,link,loss'],
-  [4, 'outages --application go', WATCHED],
-  [2, `outages --application go ${REDIRECT}`, WATCHED],
-  [2, 'outages --application node --contender quorate', WATCHED],
-  [
-    3,
-    'outages --application kubernetes --server-flags=--quorate-redirect-clients',
-    `${WATCHED} --only cut-leader,cut-follower`,
-  ],
-  [8, 'catch-up', '--gb 1 --memory-mib 1024'],
-  [14, 'cliffs', '--at follower --rtt 200 --when steady'],
-  [5, 'noisy-neighbour', '--only txn,delete,lease,lists'],
-  [8, 'shapes'],
+  [7, 'ordinary-day', '--rounds 1', 'day,limit,busy'],
+  [6, 'kubernetes', '--rounds 3 --contender etcd,quorate'],
+  [3, 'loads', '--rounds 1', ONE],
+  [2, 'loads --members 3', '--rounds 1 --warmup 10', THREE],
+  [2, 'outages', '--kills 3 --rounds 1 --seconds 10', 'kill,freeze,link'],
+  [2, `outages --application go ${REDIRECT}`, '--rounds 1 --seconds 20', 'cut-leader,cut-follower'],
+  [15, 'disks', '', 'leader,follower,cheap,maintenance'],
+  [7, 'catch-up', '--gb 1 --memory-mib 1024'],
+  [3, 'shapes', '--sizes large'],
+  [5, 'capacity', '--loads keys'],
+  [1, 'embedded', '--rounds 5'],
   [1, 'replicas'],
   [1, 'command', '--rounds 10'],
-].map(([minutes, command, flags = '']) => ({ minutes, words: wordsOf(`${command} ${sized(flags, '--brief')}`) }))
+].map(([minutes, command, flags = '', rows]) => ({
+  minutes,
+  words: [...wordsOf(command), ...sized([...wordsOf(flags), ...(rows ? ['--only', rows] : [])], ['--brief'])],
+}))
 
 const options = readOptions({ only: undefined, list: false })
 const names = choices(options, 'only', [...new Set(STEPS.map(({ words }) => words[0]))])

@@ -3,7 +3,7 @@
 //
 //   npm run bench -- capacity [--mib 256,1024] [--contender etcd,235b9f2,quorate] [--loads keys,revisions] [--max N]
 //
-// A server is `etcd`, `quorate` or a released commit. `--max` ends a load early. A member that lives is then killed
+// A contender is `etcd`, `quorate` or a released commit. `--max` ends a load early. A member that lives is then killed
 // and restarted. If quorate refused, the run also deletes all keys, compacts, and reports whether it takes a new key.
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -11,7 +11,7 @@ import { join } from 'node:path'
 import { buildRelease } from '../dist-test/test/integration/upgrade/build-release.js'
 import { ClusterMember, freeAddress } from '../dist-test/test/support/cluster.js'
 import { MemoryGroup } from '../dist-test/test/support/memory-group.js'
-import { repositoryRoot } from '../dist-test/test/support/repository.js'
+import { PROGRAM } from '../dist-test/test/support/program.js'
 import { LONG_REQUEST_TIMEOUT } from '../dist-test/test/support/server.js'
 import { waitFor, within } from '../dist-test/test/support/wait.js'
 import { findTool } from '../scripts/tools.mjs'
@@ -24,7 +24,7 @@ import { compare } from './support/rounds.mjs'
 
 const options = readOptions({
   mib: sized('256,1024', '256'),
-  contender: sized('etcd,235b9f2,quorate', 'quorate'),
+  contender: sized('etcd,quorate', 'quorate'),
   loads: sized('keys,revisions', 'keys'),
   max: sized(Infinity, 2000),
 })
@@ -39,7 +39,7 @@ const putsFrom = (first) =>
 
 function commandOf(server, directory) {
   if (server === 'etcd') return [findTool('etcd', '3.7')]
-  if (server === 'quorate') return [process.execPath, join(repositoryRoot, 'bin/quorate.js')]
+  if (server === 'quorate') return PROGRAM
   return [process.execPath, buildRelease(server, mkdtempSync(join(directory, 'release-')))]
 }
 

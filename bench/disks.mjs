@@ -1,20 +1,21 @@
 // Kubernetes' traffic on disks that are slow or stall, on etcd 3.7 and on this build. Each member has ext4 on a block
 // device of its own. docs/bench.md has the method. Needs a build, Go, libfuse 3 and root:
 //
-//   node bench/disks.mjs [--rounds 1] [--contender etcd,quorate,EXECUTABLE] [--record FILE]
-//                        [--only leader,leader-5s,follower,cheap,rare-commits,chores,chores-flush]
+//   npm run bench -- disks [--rounds 1] [--contender etcd,quorate,EXECUTABLE] [--record FILE]
+//                          [--only leader,leader-5s,follower,cheap,rare-commits,maintenance,slow-flush]
 import { execFile } from 'node:child_process'
 import { rmSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
-import { parseArgs, promisify } from 'node:util'
+import { promisify } from 'node:util'
 import { Workbench } from '../dist-test/test/support/workbench.js'
-import { findTool, missingTool } from '../scripts/tools.mjs'
+import { findTool } from '../scripts/tools.mjs'
 import { BenchCluster } from './support/bench-cluster.mjs'
 import { sized } from './support/brief.mjs'
 import { KubernetesTraffic, urlOf } from './support/kubernetes-traffic.mjs'
+import { choices, needTools, readOptions } from './support/options.mjs'
 import { PacedDisk, cannotPace } from './support/paced-disk.mjs'
-import { Rounds } from './support/rounds.mjs'
+import { compare } from './support/rounds.mjs'
 
 /** Length of a second of each phase. */
 const SECOND_MS = sized(1000, 20)
@@ -22,7 +23,7 @@ const CHEAP = { iops: 120, megabytes: 25 }
 const STALL = { members: 3, pace: {}, scale: 0.12 }
 /** The updates end the segments of the bulk load, which have no zeros. */
 const ONE = { members: 1, pace: CHEAP, history: [['-quiet', '-rate=2000', lasting(20)]], run: oneMember }
-const CHORES = { members: 3, history: [['-create'], ['-create']], run: chores }
+const THREE = { members: 3, history: [['-create'], ['-create']], run: maintenance }
 
 /** `run` measures a loaded cluster, and returns its figures by row. `ownFlags` are for quorate only. */
 const SETUPS = {
@@ -45,45 +46,26 @@ const SETUPS = {
     ...ONE,
     flags: ['--backend-batch-interval=30s'],
   },
-  chores: { title: 'Three members, 120 IOPS and 25 MB/s', ...CHORES, pace: CHEAP },
-  'chores-flush': { title: 'Three members, 10 ms for a flush', ...CHORES, pace: { flushMs: 10 } },
+  maintenance: { title: 'Three members, 120 IOPS and 25 MB/s', ...THREE, pace: CHEAP },
+  'slow-flush': { title: 'Three members, 10 ms for a flush', ...THREE, pace: { flushMs: 10 } },
 }
 
-const { values: options } = parseArgs({
-  options: {
-    rounds: { type: 'string', default: '1' },
-    only: { type: 'string', default: sized(Object.keys(SETUPS).join(), 'leader,cheap') },
-    contender: { type: 'string', default: sized('etcd,quorate', 'quorate') },
-    record: { type: 'string' },
-  },
+const options = readOptions({
+  rounds: 1,
+  only: sized(undefined, 'leader,cheap'),
+  contender: sized('etcd,quorate', 'quorate'),
 })
-if (!/^[1-9]\d*$/.test(options.rounds)) refuse('--rounds takes a positive integer')
-const setups = options.only
-  .split(',')
-  .map((name) => (Object.hasOwn(SETUPS, name) ? SETUPS[name] : refuse(`--only takes ${Object.keys(SETUPS)}`)))
+const setups = choices(options, 'only', Object.keys(SETUPS)).map((name) => SETUPS[name])
 if (cannotPace()) {
   console.log(`skipped: ${cannotPace()}`)
   process.exit(0)
 }
-for (const need of ['go', 'openssl', 'etcd 3.7', 'etcdctl 3.7']) if (missingTool(need)) refuse(missingTool(need))
+needTools('go', 'openssl', 'etcd 3.7', 'etcdctl 3.7')
 
-const rounds = new Rounds(options.contender.split(','), options.record)
 const workbench = new Workbench()
 const traffic = new KubernetesTraffic(workbench, 1)
-for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) {
-  process.once(signal, () => {
-    traffic.lab.close()
-    process.exit(1)
-  })
-}
-for (let round = 0; round < Number(options.rounds); round++) {
-  for (const setup of setups)
-    for (const contender of rounds.orderOf(round))
-      await rounds.run(setup.title, round, contender, () => runSetup(setup, contender))
-}
+await compare({ ...options, contenders: options.contender.split(','), setups, measure: runSetup })
 await workbench.close()
-console.log(rounds.markdown())
-if (rounds.hasFailures) process.exitCode = 1
 
 async function runSetup({ members, pace, run, scale = 1, history = [], flags = [], ownFlags = [] }, contender) {
   const kind = contender === 'etcd' ? 'etcd' : 'quorate'
@@ -148,7 +130,7 @@ async function oneMember(site) {
   return { ...rows, ...rowOf('defragmentation', await during(site, () => etcdctl(server, 'defrag'))) }
 }
 
-async function chores(site) {
+async function maintenance(site) {
   const { cluster, disks, pace } = site
   const [leader, other, last] = await cluster.leaderFirst()
   const term = async () => Number((await leader.status()).raftTerm)
@@ -220,9 +202,4 @@ function lasting(count) {
 
 function seconds(count) {
   return delay(count * SECOND_MS)
-}
-
-function refuse(text) {
-  console.error(text)
-  process.exit(1)
 }

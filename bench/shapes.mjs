@@ -1,4 +1,4 @@
-// Many kinds of work on one member whose keys were written in no order, at two sizes: etcd 3.7 and this build in turn.
+// Many kinds of work on one member whose keys were written in random order, at two sizes: etcd 3.7 and this build in turn.
 // Prints Markdown tables of the server's CPU time and memory; docs/bench.md has the method. Needs Go:
 //
 //   npm run bench -- shapes [--rounds 1] [--contender etcd,quorate] [--sizes small,large] [--only REGEXP]

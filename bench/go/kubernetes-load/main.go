@@ -54,8 +54,6 @@ var (
 	create    = flag.Bool("create", false, "store the objects, and exit")
 	rate      = flag.Int("rate", 0, "updates per second; 0 is as many as possible")
 	duration  = flag.Duration("duration", 10*time.Second, "time for which updates are sent; 0 is until the input ends")
-	alone     = flag.Int("alone", 0, "send only this many updates, one at a time, to the leader")
-	readers   = flag.Bool("readers", false, "with -alone: send to all members, and add the watchers and one list")
 	quiet     = flag.Bool("quiet", false, "leave out the lists and the compactions")
 	listers   = flag.Int("listers", 0, "send no updates; this many clients list all pods at once, again and again")
 	scale     = flag.Float64("scale", 1, "factor for the number of objects")
@@ -229,7 +227,7 @@ func main() {
 	var updates, events, pages samples
 	ofLeader := []*clientv3.Client{clients[0]}
 	for _, r := range resources {
-		for server := 0; server < apiServers && (*alone == 0 || *readers); server++ {
+		for server := 0; server < apiServers; server++ {
 			// If the leader is to be killed, it has all watchers, so that all must resume.
 			at := server
 			if *leaderPid != 0 {
@@ -241,22 +239,6 @@ func main() {
 		}
 	}
 	awaitStart()
-	if *alone > 0 {
-		served := clients[:1]
-		if *readers {
-			served = clients[:]
-		}
-		for n := range *alone {
-			r := resources[n%len(resources)]
-			r.update(served[n%len(served)], n/len(resources)*stride%r.count)
-		}
-		if *readers {
-			awaitEvents(&events, apiServers**alone)
-			list(clients[1], &pages)
-		}
-		report(map[string]any{"updates": *alone})
-		return
-	}
 	if !*quiet {
 		go func() {
 			for ; ; time.Sleep(listEvery) {
