@@ -17,8 +17,11 @@ const listed = new Map(
 )
 const catalogue = Object.values(errors).map(({ code, message }) => [bare(message), status[code]] as const)
 
-/** Errors of the server that are not in the catalogue, with the directory that builds them and its words. */
-const OTHERS: Readonly<Record<string, readonly [directory: string, words: string]>> = {
+type Origins = Readonly<Record<string, readonly [directory: string, words: string]>>
+const verbatim = (directory: string, text: string): Origins => ({ [text]: [directory, text] })
+
+/** Errors that are not in the catalogue, with the directory that builds them and its words. */
+const OTHERS: Origins = {
   'read replica lags too far behind': ['src/member', 'etcdserver: read replica lags too far behind'],
   'there is no connection available': ['src/api', 'there is no connection available'],
   'no disk space to delete': ['src/server', '`no disk space ${what}'],
@@ -29,6 +32,17 @@ const OTHERS: Readonly<Record<string, readonly [directory: string, words: string
   'limit "RULE" exceeded': ['src/server', 'etcdserver: limit "'],
   'depth is above': ['src/api', 'etcdserver: depth is above'],
   'grpc: received message larger than max': ['src/net', '`grpc: received message larger than max ('],
+  ...verbatim('src/net', 'grpc: received message after decompression larger than max'),
+  ...verbatim('src/net', 'trying to send message larger than max'),
+  ...verbatim('src/net', 'grpc: too many incomplete requests'),
+  ...verbatim('src/api', 'too many requests wait for the token of their stream'),
+  ...verbatim('src/core', 'quorate: revision was compacted while it was sent'),
+  ...verbatim('src/tools/grpc-proxy', 'grpc-proxy: the response was not read in time'),
+  ...verbatim('src/tools/grpc-proxy', 'grpc-proxy: cannot resume a watch'),
+  ...verbatim(
+    'src/tools/grpc-proxy',
+    'etcdclient: no cluster members have a revision higher than the previously received revision',
+  ),
 }
 
 const sourceOf = (directory: string): string =>
@@ -51,8 +65,12 @@ t.test('every other row is an error that the source builds', async (t) => {
 })
 
 t.test('the source builds no error for clients that the page lacks', async (t) => {
-  const source = ['api', 'core', 'member', 'net', 'server'].map((name) => sourceOf(`src/${name}`)).join('\n')
-  const beginnings = [...source.matchAll(/['`]etcdserver: ([a-z][^'`$;]*)/g)].map(([, text = '']) => text.trim())
+  const source = ['api', 'core', 'member', 'net', 'server', 'tools/grpc-proxy']
+    .map((name) => sourceOf(`src/${name}`))
+    .join('\n')
+  const beginnings = [...source.matchAll(/['`]((?:etcdserver|etcdclient|quorate|grpc-proxy): [a-z][^'`$;]*)/g)].map(
+    ([, text = '']) => bare(text).replace(/[: ]+$/, ''),
+  )
   t.ok(beginnings.length > 5, 'found them')
   t.same(
     beginnings.filter((beginning) => ![...listed.keys()].some((text) => text.startsWith(beginning))),
