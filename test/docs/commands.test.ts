@@ -1,4 +1,4 @@
-// Checks that docs/reference/commands.md has the same commands and flags as the program's own help.
+// Checks docs/reference/commands.md against the program's help. The page leaves etcd's own flags to that help.
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
@@ -31,38 +31,39 @@ function flagsInHelp(help: string): Flags {
   return Object.fromEntries(flags.filter(([flag]) => flag !== '-h, --help'))
 }
 
-function flagsInSection(section = ''): Flags {
-  const rows = section.replace(/[`\\]/g, '').matchAll(/^\| (--?\w[^|]*?) +\| *([^|]*?) +\| (.*?) +\|$/gm)
-  const own = Object.fromEntries(
-    [...rows].map(([, flag = '', initial = '', text = '']) => [flag, [initial, text] as const]),
-  )
-  return section.includes('(#connection-flags)') ? { ...flagsInSection(sections.get('Connection flags')), ...own } : own
+/** Returns the rows of the command's section, and those of the shared table whose last column names it. */
+function flagsOnPage(command: string): Flags {
+  const shared = sections
+    .get('Shared flags')!
+    .split('\n')
+    .filter((row) => row.split('|')[4]?.includes(`\`${command}\``) === true)
+  const text = [...shared, sections.get(`\`quorate ${command}\``)].join('\n').replaceAll('`', '')
+  const rows = text.matchAll(/^\| (--?\w[^|]*?) +\| *([^|]*?) +\| (.*?) +\|/gm)
+  return Object.fromEntries([...rows].map(([, flag = '', initial = '', help = '']) => [flag, [initial, help] as const]))
 }
 
-t.test('the page has every command with its flags, their defaults and descriptions, and no others', async (t) => {
-  const helps = []
-  for (const command of Object.keys(SUBCOMMANDS)) helps.push(...(await helpsOf(command)))
-  // etcdctl's commands have one row each.
-  const rows = [...sections.get("etcdctl's commands")!.matchAll(/^\| `([a-z -]+)` +\|.*\| (.*?) *\| (.*?) +\|$/gm)]
-  for (const [, command = '', flags = '', summary] of rows) {
-    const [[, help] = ['', '']] = helps.splice(
-      helps.findIndex(([name]) => name === command),
-      1,
-    )
-    const listed = [...flags.matchAll(/`(.*?)`/g)].map(([, flag]) => flag)
-    t.strictSame([summary, listed], [help.split('\n')[0], Object.keys(flagsInHelp(help))], command)
-  }
-  t.same(
-    [...sections.keys()].filter((title) => title.startsWith('`')).sort(),
-    helps.map(([command]) => `\`quorate ${command}\``).sort(),
-  )
+const namesIn = (text: string, pattern: RegExp): string[] => [...text.matchAll(pattern)].map(([, name = '']) => name)
+
+const helps = new Map<string, string>()
+for (const name of Object.keys(SUBCOMMANDS)) for (const [command, help] of await helpsOf(name)) helps.set(command, help)
+const described = namesIn(page, /^## `quorate (.*)`$/gm)
+const etcdCommands = namesIn(sections.get("etcd's commands")!, /^\|.*\|(.*)\|$/gm).flatMap((cell) =>
+  namesIn(cell, /`(.*?)`/g),
+)
+
+t.test('the page has every command and no other, and its index links to each section', async (t) => {
+  t.strictSame([...new Set([...described, ...etcdCommands])].sort(), [...helps.keys()].sort())
+  t.strictSame(namesIn(sections.get('# Commands')!, /\[`(.*?)`\]\(#quorate-/g).sort(), [...described].sort())
+})
+
+t.test("each row agrees with the help, and only etcd's flags with their usual defaults lack one", async (t) => {
   for (const [command, help] of helps) {
-    const flags = flagsInHelp(help)
-    t.equal(
-      Object.keys(flags).length + 1,
-      help.match(/^ {2}(?:-\w,| {3}) --/gm)?.length,
-      `${command}: all flags were read`,
-    )
-    t.strictSame(flagsInSection(sections.get(`\`quorate ${command}\``)), flags, command)
+    const flags = Object.entries(flagsInHelp(help))
+    t.equal(flags.length + 1, help.match(/^ {2}(?:-\w,| {3}) --/gm)?.length, `${command}: all flags were read`)
+    const rows = flagsOnPage(command)
+    const model = command === 'backup restore' ? 'snapshot restore' : 'options'
+    const etcdFlags = flagsInHelp(etcdCommands.includes(command) ? help : helps.get(model)!)
+    const expected = flags.filter(([flag, [initial]]) => flag in rows || etcdFlags[flag]?.[0] !== initial)
+    t.strictSame(rows, Object.fromEntries(expected), command)
   }
 })

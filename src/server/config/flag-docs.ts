@@ -6,29 +6,52 @@ import { FLAG_GROUPS } from './flag-table.js'
 
 export const FLAGS_MARKER = '<!-- flags -->'
 
-/** Markdown between the two markers, ending with a line break. */
-export const flagDocs = (): string => {
-  let text =
-    'Every flag of etcd 3.7, old ones that deployment tools still pass, and ours. *Works*: the server acts on it. *No effect*:\n' +
-    'accepted and checked.\n'
-  for (const { title, flags } of FLAG_GROUPS) {
-    text += `\n### ${title}\n\n| Flag | Default | State | Meaning |\n| --- | --- | --- | --- |\n`
-    for (const [name, row] of Object.entries(flags)) {
-      text += `| \`--${name}\` | ${initialOf(row)} | ${stateOf(row.effect)} | ${cell(row.help)} |\n`
-    }
-  }
-  text += '\n### Feature gates\n\n| Gate | Default | State |\n| --- | --- | --- |\n'
-  for (const [name, { initial, effect }] of Object.entries(GATE_SPECS)) {
-    text += `| \`${name}\` | \`${initial}\` | ${stateOf(effect)} |\n`
-  }
-  return text
+type Flag = readonly [name: string, row: FlagRow]
+
+/** Markdown between the two markers. */
+export function flagDocs(): string {
+  const groups = Object.fromEntries(FLAG_GROUPS.map(({ title, flags }) => [title, Object.entries(flags)]))
+  const { Deprecated: renamed = [], Removed: removed = [], Ignored: ignored = [], ...current } = groups
+  const gates = Object.entries(GATE_SPECS).map(([name, { initial, effect }]) => [`${name}=${initial}`, effect] as const)
+  const workingGates = gates.filter(([, { state }]) => state === 'works').map(([gate]) => gate)
+  return [
+    ...Object.entries(current).map(([title, flags]) => `## ${title}\n\n${table(flags)}`),
+    '## Feature gates',
+    `The defaults are ${codeList(workingGates)}. These gates have no effect:`,
+    inertByReason(gates),
+    '## Flags without effect',
+    inertByReason([...Object.values(current).flat(), ...ignored].map(([name, { effect }]) => [`--${name}`, effect])),
+    '## Deprecated',
+    'Each of these stands for the flag without `experimental-`, or for the feature gate in parentheses:',
+    renamed.map(oldName).join(', '),
+    '## Removed',
+    'Deployment tools still pass these flags. Only the values shown are supported.',
+    inertByReason(removed.map(([name, { initial, effect }]) => [`--${name}=${initial}`, effect])),
+  ].join('\n\n')
 }
 
-const initialOf = (row: FlagRow): string => (row.initial === '' ? '' : `\`${row.initial}\``)
-
-const stateOf = (effect: Effect): string => {
-  if (effect.state === 'inert') return `no effect: ${cell(effect.reason)}`
-  return effect.limit === '' ? 'works' : `works: ${cell(effect.limit)}`
+/** Returns a table of the flags that have an effect. */
+function table(flags: readonly Flag[]): string {
+  const rows = flags.flatMap(([name, { initial, help, effect }]) => {
+    if (effect.state === 'inert') return []
+    const meaning = effect.limit === '' ? help : `${help.slice(0, -1)} (${effect.limit}).`
+    return `| \`--${name}\` | ${initial === '' ? '' : `\`${initial}\``} | ${escaped(meaning)} |`
+  })
+  return ['| Flag | Default | Meaning |', '| --- | --- | --- |', ...rows].join('\n')
 }
 
-const cell = (text: string): string => text.replaceAll('|', '\\|').replaceAll('<', '&lt;')
+/** Lists the settings that have no effect, with one item for each reason. */
+function inertByReason(settings: readonly (readonly [name: string, effect: Effect])[]): string {
+  const names = new Map<string, string[]>()
+  for (const [name, effect] of settings) {
+    if (effect.state === 'inert') names.set(effect.reason, [...(names.get(effect.reason) ?? []), name])
+  }
+  return [...names].map(([reason, group]) => `- ${codeList(group)}: ${escaped(reason)}.`).join('\n')
+}
+
+const oldName = ([name, { successor }]: Flag): string =>
+  successor !== undefined && 'gate' in successor ? `\`--${name}\` (\`${successor.gate}\`)` : `\`--${name}\``
+
+const codeList = (names: readonly string[]): string => names.map((name) => `\`${name}\``).join(', ')
+
+const escaped = (text: string): string => text.replaceAll('|', '\\|').replaceAll('<', '&lt;')

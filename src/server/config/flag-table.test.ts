@@ -63,7 +63,7 @@ t.test('rows are complete', async (t) => {
     if (kind !== 'ignored') t.not(settings.get(name), undefined, `the default of --${name} parses: ${initial}`)
     if (successor !== undefined && 'flag' in successor) {
       t.ok(
-        FLAG_NAMES.some((known) => known === successor.flag),
+        FLAG_NAMES.some((known) => known === successor.flag && name === `experimental-${known}`),
         `successor of --${name}`,
       )
     }
@@ -75,8 +75,9 @@ t.test('docs/reference/flags.md describes every flag', async (t) => {
   const text = readFileSync(path, 'utf8')
   const parts = text.split(FLAGS_MARKER)
   t.equal(parts.length, 3, 'two markers')
-  const generated = [parts[0], `\n\n${flagDocs()}\n`, parts[2]].join(FLAGS_MARKER)
+  const generated = [parts[0], `\n\n${flagDocs()}\n\n`, parts[2]].join(FLAGS_MARKER)
   const expected = await format(generated, { ...(await resolveConfig(path)), filepath: path })
   if (process.env['GENERATE'] === '1') writeFileSync(path, expected)
   else t.equal(text, expected, 'npm run generate rewrites it')
+  for (const name of FLAG_NAMES) t.match(expected, new RegExp(`\`--${name}[=\`]`), name)
 })

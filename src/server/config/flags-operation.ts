@@ -52,7 +52,7 @@ export const featureFlags = {
   'feature-gates': row(
     'gates',
     '',
-    limited('see the table of feature gates'),
+    limited('see [feature gates](#feature-gates)'),
     'Features to enable or disable: Name=true,Name=false.',
   ),
   'corrupt-check-time': row(

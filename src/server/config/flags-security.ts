@@ -25,7 +25,7 @@ export const securityFlags = {
   'client-cert-auth': row(
     'bool',
     'false',
-    limited('the common name becomes the user with authentication'),
+    limited('if authentication is on'),
     'Require certificates from clients; the common name is the user.',
     client('client-cert-auth'),
   ),

@@ -6,10 +6,11 @@ import { STANDARD_METRICS } from './standard-metrics.js'
 import { METRICS_MARKER, metricsDocs, unfedReason } from './unfed-metrics.js'
 
 t.test('every reason belongs to an existing metric', async (t) => {
-  const documented = metricsDocs()
+  const listed = metricsDocs()
+    .split('\n')
+    .flatMap((item) => item.replace(/.*: |`/g, '').split(', '))
   const unfed = [...STANDARD_METRICS.keys()].filter((name) => unfedReason(name) !== undefined)
-  for (const name of unfed) t.ok(documented.includes(`| \`${name}\``), name)
-  t.equal(documented.split('\n| `').length - 1, unfed.length)
+  t.strictSame(listed.sort(), unfed.sort())
   t.equal(unfedReason('etcd_mvcc_put_total'), undefined)
   t.match(unfedReason('etcd_grpc_proxy_cache_hits_total'), /another program/)
   t.equal(unfedReason('etcd_network_peer_sent_bytes_total'), undefined)
@@ -20,7 +21,7 @@ t.test('docs/reference/metrics.md lists the metrics that stay at zero', async (t
   const text = readFileSync(path, 'utf8')
   const parts = text.split(METRICS_MARKER)
   t.equal(parts.length, 3, 'two markers')
-  const generated = [parts[0], `\n\n${metricsDocs()}\n`, parts[2]].join(METRICS_MARKER)
+  const generated = [parts[0], `\n\n${metricsDocs()}\n\n`, parts[2]].join(METRICS_MARKER)
   const expected = await format(generated, { ...(await resolveConfig(path)), filepath: path })
   if (process.env['GENERATE'] === '1') writeFileSync(path, expected)
   else t.equal(text, expected, 'npm run generate rewrites it')
