@@ -1,4 +1,4 @@
-// All tables of docs/bench.md. Needs Go, root and a quiet machine:
+// All tables of docs/bench.md. Needs Go, nft, libfuse 3, root and a quiet machine:
 //
 //   npm run bench -- all [--record DIRECTORY] [--only outages,shapes] [--list]
 //

@@ -4,7 +4,7 @@
 //   npm run bench -- catch-up [--contender etcd,quorate] [--gb 1] [--memory-mib N] [--rate 300] [--away 60]
 //
 // One member is filled with values of 10 kB, and a second joins it: that is the state after a lost member's removal.
-// From then on, the leader gets `--rate` updates of 5 kB a second; latencies count from the time at which one was due.
+// Throughout, the leader gets `--rate` updates of 5 kB a second; latencies count from the time at which one was due.
 // A member has caught up when its applied index reaches the leader's commit index of the same check.
 // At last, the leader sends a snapshot to etcdctl, compacts and defragments, under the same writes.
 //
@@ -119,12 +119,14 @@ async function measure(name, workbench, groups) {
   await leader.start()
   await fill(leader)
   console.error(`${name}: filled with ${cpuSecondsOf(leader.pid)} s of CPU`)
-  const second = await addLearner()
-  const result = { 'join without writes: seconds': (await timed(() => catchUp(leader, second))).seconds }
-  await promote(second)
-
   const client = await RawClient.open(leader.address.client)
   const writer = workbench.own(new SteadyWriter([client], options.rate, UPDATE_BYTES))
+  // Not before the writes: etcd 3.7.5 can refuse its own first proposal until an entry follows its snapshot.
+  const second = await addLearner()
+  await catchUp(leader, second)
+  await promote(second)
+
+  const result = {}
   const phase = async (title, work) => {
     writer.take()
     const figures = await timed(work)
