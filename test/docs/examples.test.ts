@@ -12,6 +12,7 @@ t.setTimeout(10 * 60_000)
 
 const clone = example('README.md', 'npm ci && npm start')
 const putAndGet = example('README.md', 'node bin/quorate.js put')
+const backup = example('README.md', 'node bin/quorate.js backup')
 const firstMinutes = example('docs/getting-started.md', 'quorate() {')
 const cluster = example('docs/getting-started.md', 'members=')
 const javascript = example('docs/getting-started.md', 'import { Etcd3 }')
@@ -56,6 +57,22 @@ t.test('the quick start works', { skip }, async (t) => {
   machine.write(`${repositoryRoot}/example.mjs`, javascript)
   t.equal(await machine.run(`node ${repositoryRoot}/example.mjs`), 'hello\n')
 })
+
+t.test(
+  'the README backs etcd up, and writes nothing to it',
+  { skip: missingMachines('etcd', 'etcdctl') },
+  async (t) => {
+    const machine = await Machine.start(new Workbench(t))
+    await machine.begin('etcd --data-dir /var/lib/old.etcd')
+    await machine.run(`${HEALTHY}\netcdctl put a b`)
+    const index = 'etcdctl endpoint status -w fields | grep RaftIndex'
+    const before = await machine.run(index)
+    await machine.begin(`cd ${repositoryRoot}\n${backup}`)
+    await machine.run(`until quorate backup restore --from ${repositoryRoot}/backups --output a.db; do sleep 0.5; done`)
+    t.match(await machine.run('quorate snapshot status a.db -w json'), '"revision":2')
+    t.equal(await machine.run(index), before)
+  },
+)
 
 t.test("runs three members, with an operator's tasks on them", { skip }, async (t) => {
   const machine = await start(t)

@@ -24,6 +24,8 @@ const stop = example('docs/operating/containers.md', 'docker compose stop')
 const down = example('docs/operating/containers.md', 'docker compose --profile')
 const upgrade = example('docs/operating/containers.md', 'docker compose build')
 const replace = example('docs/operating/containers.md', 'docker compose rm')
+const restore = example('docs/operating/containers.md', 'for member in')
+const firstCluster = example('README.md', 'docker compose up')
 
 /** Any other user than the image's own, which is 1000. */
 const OTHER_USER = process.getuid?.() === 0 ? 4242 : (process.getuid?.() ?? 0)
@@ -55,6 +57,7 @@ async function story(engine: Engine): Promise<void> {
     await project.compose('build', 'etcd1')
     // Not earlier: the second build reuses everything from the first.
     await project.removeLone()
+    t.match(await project.example(firstCluster, directory), 'OK\ngreeting\nhello\n')
     const status = await project.example(three, directory)
     for (const service of PLAIN) t.match(status, project.endpoint(service))
     const image = await project.inspect('etcd1', '.Image')
@@ -163,6 +166,13 @@ async function story(engine: Engine): Promise<void> {
       now.some(([id]) => id === old),
       'another member id',
     )
+  })
+
+  await step('a backup is restored', async (t) => {
+    await must(etcdctl(project.endpoint('etcd1'), ['snapshot', 'save', join(directory, 'restored.db')]))
+    await put('etcd1', 'later')
+    await project.example(restore + three, directory)
+    for (const service of PLAIN) t.same([await has(service, 'missed'), await has(service, 'later')], [true, false])
   })
 
   await step('the health check tells a stuck member, and its recovery', async (t) => {
