@@ -153,7 +153,9 @@ async function measure(name, workbench, groups) {
   }
   const file = `${leader.dataDir}.db`
   await phase('snapshot', () => etcdctl('snapshot', 'save', file))
+  // This blocks the writer, which must not count for the compaction.
   rmSync(file)
+  await delay(SETTLE_MS)
   await phase('compaction', async () => etcdctl('compact', '--physical', `${(await leader.status()).header.revision}`))
   await phase('defragmentation', () => etcdctl('defrag'))
   writer.stop()
