@@ -59,18 +59,19 @@ t.test('the quick start works', { skip }, async (t) => {
 })
 
 t.test(
-  'the README backs etcd up, and writes nothing to it',
+  'the README backs etcd up, and changes none of its data',
   { skip: missingMachines('etcd', 'etcdctl') },
   async (t) => {
     const machine = await Machine.start(new Workbench(t))
     await machine.begin('etcd --data-dir /var/lib/old.etcd')
     await machine.run(`${HEALTHY}\netcdctl put a b`)
-    const index = 'etcdctl endpoint status -w fields | grep RaftIndex'
-    const before = await machine.run(index)
+    // Not the Raft index: etcd sends AuthStatus through its log.
+  const data = 'etcdctl endpoint hashkv; etcdctl lease list; etcdctl auth status; etcdctl alarm list'
+    const before = await machine.run(data)
     await machine.begin(`cd ${repositoryRoot}\n${backup}`)
     await machine.run(`until quorate backup restore --from ${repositoryRoot}/backups --output a.db; do sleep 0.5; done`)
     t.match(await machine.run('quorate snapshot status a.db -w json'), '"revision":2')
-    t.equal(await machine.run(index), before)
+    t.equal(await machine.run(data), before)
   },
 )
 
