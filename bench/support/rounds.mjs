@@ -44,7 +44,7 @@ export async function compare({ contenders, setups, measure, rounds: count = 1, 
   return rounds
 }
 
-export class Rounds {
+class Rounds {
   #contenders
   #path
   /** { title, round, contender }, with `figures` by row or with an `error`. A figure is a number or a list of them. */

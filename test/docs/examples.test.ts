@@ -66,7 +66,7 @@ t.test(
     await machine.begin('etcd --data-dir /var/lib/old.etcd')
     await machine.run(`${HEALTHY}\netcdctl put a b`)
     // Not the Raft index: etcd sends AuthStatus through its log.
-  const data = 'etcdctl endpoint hashkv; etcdctl lease list; etcdctl auth status; etcdctl alarm list'
+    const data = 'etcdctl endpoint hashkv; etcdctl lease list; etcdctl auth status; etcdctl alarm list'
     const before = await machine.run(data)
     await machine.begin(`cd ${repositoryRoot}\n${backup}`)
     await machine.run(`until quorate backup restore --from ${repositoryRoot}/backups --output a.db; do sleep 0.5; done`)
