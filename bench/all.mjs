@@ -27,7 +27,7 @@ const STEPS = [
   [14, 'disks', '', 'leader,follower,cheap,maintenance'],
   [9, 'catch-up', '--gb 1 --memory-mib 1024'],
   [4, 'shapes', '--sizes large'],
-  [5, 'capacity', '--loads keys'],
+  [10, 'capacity', '--loads keys'],
   [1, 'embedded', '--rounds 5'],
   [1, 'replicas'],
   [1, 'command', '--rounds 10'],
