@@ -1,4 +1,6 @@
 // A member whose key index outgrows its memory: it refuses new keys, restarts, and lets an operator free memory.
+//
+// Runs: alone
 import { join } from 'node:path'
 import t from 'tap'
 import { eventHistoryOf } from '#src/api/ui/journal.js'
