@@ -111,7 +111,7 @@ const catchUp = async (t: Test, leading: string | undefined, lagging: string | u
 }
 
 /** Follows docs/operating/upgrade.md. */
-const goBack = async (t: Test, released: string, dataVersion: number): Promise<void> => {
+const goBack = async (t: Test, released: string, { commit, dataVersion }: Release): Promise<void> => {
   const workbench = new Workbench(t)
   const cluster = await workbench.startCluster({ kind: 'quorate', size: 1, flags: SHORT_LOG })
   const member = cluster.member('m1')
@@ -123,11 +123,17 @@ const goBack = async (t: Test, released: string, dataVersion: number): Promise<v
     t.match(await quorateCommand(workbench, ['snapshot', 'save', '--data-dir', member.dataDir]), { code: 0 })
     renameSync(join(member.dataDir, 'member/store'), join(workbench.directory(), 'store'))
   }
+  if (commit === '6d803db') {
+    await t.rejects(member.start({ mainPath: released }), /the state is in a bbolt database/)
+    await member.start({ mainPath: buildRelease('aa2450f', workbench.directory()) })
+    await member.terminate()
+  }
   await member.start({ mainPath: released })
   t.equal((await cluster.hashes())[0]!.hash, hash)
 }
 
-export function testBeside(t: Test, { commit, dataVersion }: Release): void {
+export function testBeside(t: Test, release: Release): void {
+  const { commit } = release
   t.test(`clusters with members of ${commit} and the current build`, { skip: cannotBuild(commit) }, async (t) => {
     const released = buildRelease(commit, new Workbench(t).directory())
     // A new member is refused for five seconds after a start, so these mostly wait.
@@ -135,6 +141,6 @@ export function testBeside(t: Test, { commit, dataVersion }: Release): void {
     t.test('replaces three members one by one', (t) => replaceOneByOne(t, released))
     t.test('released members get a snapshot from a current leader', (t) => catchUp(t, TODAY, released))
     t.test('current members get a snapshot from a released leader', (t) => catchUp(t, released, TODAY))
-    t.test('a member rolls back to the release', (t) => goBack(t, released, dataVersion))
+    t.test('a member rolls back to the release', (t) => goBack(t, released, release))
   })
 }
