@@ -5,7 +5,8 @@
 // Needs: debian machine, etcd 3.7, etcdctl 3.7
 import { X509Certificate } from 'node:crypto'
 import { join } from 'node:path'
-import { connect } from 'node:tls'
+import { text } from 'node:stream/consumers'
+import { type TLSSocket, connect } from 'node:tls'
 import t, { type Test } from 'tap'
 import { example } from '../../docs/examples.js'
 import { waitFor } from '../../support/wait.js'
@@ -91,11 +92,15 @@ const asShop = (command: string): Promise<string> =>
 const processes = (): Promise<object[]> =>
   Promise.all(members.map((machine) => unitState(machine, 'etcd', 'ActiveState', 'MainPID', 'NRestarts')))
 
-/** Returns the serial number of the certificate that a port presents. */
-async function presentedSerial(machine: Machine, port: number): Promise<string> {
+async function dialWithoutCertificate(machine: Machine, port: number): Promise<TLSSocket> {
   const target = await network.reach(addresses[machines.indexOf(machine)]!, port)
   const ca = await admin.run('cat pki/ca.crt')
-  const socket = connect({ path: target.replace('unix:', ''), servername: 'localhost', ca })
+  return connect({ path: target.replace('unix:', ''), servername: 'localhost', ca })
+}
+
+/** Returns the serial number of the certificate that a port presents. */
+async function presentedSerial(machine: Machine, port: number): Promise<string> {
+  const socket = await dialWithoutCertificate(machine, port)
   await new Promise((resolve, reject) => socket.on('secureConnect', resolve).on('error', reject))
   const { serialNumber } = socket.getPeerCertificate()
   socket.destroy()
@@ -120,7 +125,7 @@ await step('the archive is all that the machines get', async (t) => {
   )
 })
 
-await step('three members get mutual TLS with one command, one copy each and a start', async (t) => {
+await step('three members get mutual TLS from the files of one command', async (t) => {
   await onAdmin(MANUAL.certificates)
   await onEach(members, MANUAL.start)
   t.equal((await onAdmin(`exec 2>&1\n${MANUAL.connect}`)).match(/is healthy/g)?.length, 3)
@@ -129,10 +134,9 @@ await step('three members get mutual TLS with one command, one copy each and a s
     await m1.run("cd /etc/quorate; stat --format='%n %U %a' . *.key etcd.env"),
     '. root 755\npeer.key etcd 600\nserver.key etcd 600\netcd.env root 600',
   )
-  const { stderr } = await admin.attempt(
-    `curl --cacert pki/ca.crt --silent --show-error https://${addresses[0]}:2379/version`,
-  )
-  t.match(stderr, /alert (certificate required|bad certificate)/, 'a client without a certificate')
+  // It only reads: in TLS 1.3 the refusal follows the handshake, so a request may meet a reset before the alert is read.
+  const response = text(await dialWithoutCertificate(m1, 2379))
+  await t.rejects(response, /alert certificate required/, 'a client without a certificate')
 })
 
 await step('a user has only the permissions of its role', async (t) => {
