@@ -51,20 +51,25 @@ async function freeAll(member, count) {
         timeoutMs: 4 * PATIENCE_MS,
       })
     const read = (i) => client.attempt('KV/Range', { key: Buffer.from(keyOf(i)) })
-    const deleteUpTo = (end) =>
-      client.attempt('KV/DeleteRange', { key: Buffer.from('/'), range_end: Buffer.from(keyOf(end)) })
-    const advice = /at most (\d+) keys/.exec((await deleteUpTo(count)).failure?.details)
+    const deleteUpTo = async (end) => {
+      const range = { key: Buffer.from('/'), range_end: Buffer.from(keyOf(end)) }
+      return (await client.attempt('KV/DeleteRange', range, { timeoutMs: 4 * PATIENCE_MS })).failure?.details
+    }
+    const advice = /at most (\d+) keys/.exec(await deleteUpTo(count))
     // The advice is half of what fits, and the largest steps are the hardest.
     const step = advice === null ? count : Math.floor(1.9 * advice[1])
     for (let end = step; end < count + step; end += step) {
       // A request for a million keys can outlast the server's timeout, and is applied all the same.
-      await deleteUpTo(end)
-      await until('the deletion', async () => (await read(Math.min(end, count) - 1)).value?.kvs.length === 0)
+      const response = (await deleteUpTo(end)) ?? 'success'
+      await until(
+        `deletion up to key ${end} (${response})`,
+        async () => (await read(Math.min(end, count) - 1)).value?.kvs.length === 0,
+      )
     }
     if ((await restartOf(member)) === 'FAILS') throw new Error('no restart after the deletions')
-    await until('a read', async () => (await read(0)).ok)
+    await until('read', async () => (await read(0)).ok)
     await client.call('KV/Compact', { revision: (await read(0)).value.header.revision })
-    await until('a new key', async () => (await client.attempt('KV/Put', { key: Buffer.from('new') })).ok)
+    await until('new key', async () => (await client.attempt('KV/Put', { key: Buffer.from('new') })).ok)
     return `takes new keys after deletions of ${step} keys and a compaction`
   } catch (error) {
     return `NO WAY OUT: ${error.message}`
