@@ -101,11 +101,11 @@ export class Stream<T> {
    * @throws CallFailure, or Error after `timeoutMs`.
    */
   async next(timeoutMs = CALL_TIMEOUT_MS): Promise<T | undefined> {
-    const deadline = Date.now() + timeoutMs
+    const deadline = performance.now() + timeoutMs
     while (this.#arrived.length === 0) {
       if (this.#end === 'ended') return undefined
       if (this.#end !== undefined) throw this.#end
-      const left = deadline - Date.now()
+      const left = deadline - performance.now()
       if (left <= 0) throw new Error(`no message within ${timeoutMs} ms`)
       await new Promise<void>((resolve) => {
         const timer = setTimeout(resolve, left)

@@ -16,7 +16,7 @@ export const firstFailing = async <T>(
 
 /**
  * `fails` runs a shorter list and reports whether it still fails. Drops halves, then quarters and so on down to single
- * items (delta debugging), until `deadline` (ms since the epoch).
+ * items (delta debugging), until `deadline` (a value of `performance.now`).
  */
 export const shrink = async <T>(
   list: readonly T[],
@@ -27,7 +27,7 @@ export const shrink = async <T>(
   let size = Math.ceil(short.length / 2)
   while (size >= 1 && short.length > 0) {
     let removed = false
-    for (let start = 0; start < short.length && Date.now() < deadline;) {
+    for (let start = 0; start < short.length && performance.now() < deadline;) {
       const rest = [...short.slice(0, start), ...short.slice(start + size)]
       if (await fails(rest)) {
         short = rest
@@ -36,7 +36,7 @@ export const shrink = async <T>(
         start += size
       }
     }
-    if (Date.now() >= deadline || (size === 1 && !removed)) break
+    if (performance.now() >= deadline || (size === 1 && !removed)) break
     if (!removed || size > short.length) size = Math.min(Math.ceil(size / 2), size - 1 || 1)
   }
   return short

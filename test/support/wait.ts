@@ -27,12 +27,12 @@ export const waitFor = async <T>(
   probe: () => T | undefined | false | Promise<T | undefined | false>,
   { timeoutMs = HANG_MS, intervalMs, detail = () => '' }: WaitOptions = {},
 ): Promise<T> => {
-  const deadline = Date.now() + timeoutMs
+  const deadline = performance.now() + timeoutMs
   for (let attempt = 1; ; attempt++) {
     const result = probe()
     const found = await result
     if (found !== undefined && found !== false) return found
-    if (Date.now() >= deadline) throw new Error(`no ${what} within ${timeoutMs} ms ${detail()}`)
+    if (performance.now() >= deadline) throw new Error(`no ${what} within ${timeoutMs} ms ${detail()}`)
     await delay(intervalMs ?? (result instanceof Promise ? Math.min(attempt * PAUSE_MS, PAUSE_MS_MAX) : PAUSE_MS))
   }
 }

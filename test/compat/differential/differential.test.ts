@@ -79,7 +79,7 @@ const replay = async (
 const report = async ({ operations, difference }: Divergence): Promise<string[]> => {
   const divergesLast = async (list: readonly Operation[]): Promise<boolean> =>
     (await replay(list))?.operations.length === list.length
-  const short = await shrink(operations, divergesLast, Date.now() + shrinkMs)
+  const short = await shrink(operations, divergesLast, performance.now() + shrinkMs)
   return [
     ...difference.split('\n'),
     `asked:     ${showOperation(operations.at(-1)!)}`,

@@ -91,9 +91,9 @@ type Answers = readonly [Outcome<object>, Outcome<object>]
 
 const askBoth = async (operation: Operation, reference: Side, subject: Side): Promise<Answers> => {
   const ask = () => Promise.all([reference.answer(operation), subject.answer(operation)])
-  const deadline = Date.now() + COMPACTION_MS
+  const deadline = performance.now() + COMPACTION_MS
   let answers: Answers = await ask()
-  while (operation.method === 'Maintenance/HashKV' && countsApart(answers) && Date.now() < deadline) {
+  while (operation.method === 'Maintenance/HashKV' && countsApart(answers) && performance.now() < deadline) {
     await delay(COMPACTION_LOOK_MS)
     answers = await ask()
   }

@@ -4,7 +4,7 @@ import type { Operation } from './operation.js'
 
 /**
  * `diverges` runs a list on fresh servers and reports whether its last call (and no earlier one) has different
- * responses. First without the reads, then by halves, until `deadline` (ms since the epoch).
+ * responses. First without the reads, then by halves, until `deadline` (a value of `performance.now`).
  */
 export const shrink = async (
   operations: readonly Operation[],
@@ -16,6 +16,6 @@ export const shrink = async (
   const fails = (earlier: readonly Operation[]): Promise<boolean> => diverges([...earlier, last])
   const earlier = operations.slice(0, -1)
   const writes = earlier.filter(({ reads }) => !reads)
-  const isWithoutReads = Date.now() < deadline && (await fails(writes))
+  const isWithoutReads = performance.now() < deadline && (await fails(writes))
   return [...(await shrinkList(isWithoutReads ? writes : earlier, fails, deadline)), last]
 }

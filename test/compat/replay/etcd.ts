@@ -82,9 +82,10 @@ async function* noRows(): AsyncGenerator<never> {}
 
 /** Resolves when the database has the effects of the whole log; false when the server has ended. */
 const isApplied = async (path: string, last: number, etcd: Child): Promise<boolean> => {
-  const deadline = Date.now() + REPLAY_TIMEOUT_MS
+  const deadline = performance.now() + REPLAY_TIMEOUT_MS
   while (etcd.running) {
-    if (Date.now() > deadline) throw new Error(`the log is not applied after ${REPLAY_TIMEOUT_MS} ms:\n${etcd.stderr}`)
+    if (performance.now() > deadline)
+      throw new Error(`the log is not applied after ${REPLAY_TIMEOUT_MS} ms:\n${etcd.stderr}`)
     await delay(LOOK_MS)
     const { consistentIndex = 0, scheduledCompactRevision, finishedCompactRevision } = await readMeta(path)
     if (consistentIndex >= last && scheduledCompactRevision === finishedCompactRevision) return true

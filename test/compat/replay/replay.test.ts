@@ -73,7 +73,7 @@ const shorten = async (
   let short = await firstFailing(entries, differs)
   for (const kind of new Set(short.map(kindOf))) {
     const others = short.filter((entry) => kindOf(entry) !== kind)
-    if (Date.now() < deadline && (await differs(others))) short = others
+    if (performance.now() < deadline && (await differs(others))) short = others
   }
   return shrink(short, differs, deadline)
 }
@@ -93,7 +93,7 @@ for (const version of versions) {
       for (const line of found.lines) t.comment(line)
       const differs = async (list: readonly Entry[]): Promise<boolean> =>
         (await replay(list, version))?.isEnd === found.isEnd
-      const short = await shorten(entries, differs, Date.now() + shrinkMs)
+      const short = await shorten(entries, differs, performance.now() + shrinkMs)
       t.comment(`the same after ${short.length} requests:`)
       for (const entry of short) t.comment(`  ${showEntry(entry)}`)
       t.comment(`etcd ${version}, then quorate:`)

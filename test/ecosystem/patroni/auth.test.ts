@@ -65,8 +65,8 @@ t.test('a primary stays primary when its token and its leases are gone', { skip:
   for (const { ID } of leases) await client.call('Lease/LeaseRevoke', { ID }, asRoot)
 
   // Patroni checks its keys every second.
-  const end = Date.now() + WATCHED_MS
-  while (Date.now() < end) {
+  const end = performance.now() + WATCHED_MS
+  while (performance.now() < end) {
     t.equal(await node.sql('SELECT pg_is_in_recovery()'), 'f', 'PostgreSQL takes writes')
     await delay(500)
   }

@@ -67,10 +67,10 @@ t.test(
       async () => (await replica.sql('SELECT count(*) FROM kept')) === `${writes + 1}`,
     )
 
-    const lost = Date.now()
+    const lost = performance.now()
     await primary.kill()
     await wait('another primary', () => replica.isPrimary())
-    t.comment(`note: another primary after ${((Date.now() - lost) / 1000).toFixed(1)} s, TTL ${TTL_S} s`)
+    t.comment(`note: another primary after ${((performance.now() - lost) / 1000).toFixed(1)} s, TTL ${TTL_S} s`)
     t.equal(await replica.sql('SELECT count(*) FROM kept'), `${writes + 1}`, 'no row is lost')
     t.equal(await replica.sql('INSERT INTO kept VALUES (0)'), '', 'the new primary takes writes')
   },

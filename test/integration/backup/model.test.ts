@@ -82,14 +82,14 @@ const setUp = async (t: Test, kind: ServerKind): Promise<Scene> => {
 
 /** Writes while archivers are started and killed. */
 const writeFor = async ({ random, traffic, archivers, shake }: Scene, ms: number): Promise<void> => {
-  const endMs = Date.now() + ms
+  const endMs = performance.now() + ms
   let shaking: Promise<void> | undefined
-  let nextMs = Date.now() + 300
-  while (Date.now() < endMs) {
+  let nextMs = performance.now() + 300
+  while (performance.now() < endMs) {
     await traffic.step()
     if (random.chance(2)) await traffic.compact(1 + random.below(60))
-    if (Date.now() < nextMs) continue
-    nextMs = Date.now() + 300 + random.below(900)
+    if (performance.now() < nextMs) continue
+    nextMs = performance.now() + 300 + random.below(900)
     // Never without an archiver for long: a compaction would leave a gap, which has a test of its own.
     if (archivers.count === 2) await archivers.kill()
     else {

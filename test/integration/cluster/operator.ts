@@ -65,11 +65,11 @@ export class Operator {
     const { at = 'm1', save = {}, anyOrder = false, whileShown } = options
     const words = this.#words(line)
     if (line.includes('lease grant')) this.#firstGrantMs ??= performance.now()
-    const deadline = Date.now() + HANG_MS
+    const deadline = performance.now() + HANG_MS
     let result: CommandResult
     for (;;) {
       result = await etcdctl(this.#endpoints(at), words, { version: this.#version })
-      if (whileShown?.test(result.stdout + result.stderr) !== true || Date.now() > deadline) break
+      if (whileShown?.test(result.stdout + result.stderr) !== true || performance.now() > deadline) break
       await delay(RETRY_PAUSE_MS)
     }
     for (const [name, pattern] of Object.entries(save)) {
@@ -88,14 +88,14 @@ export class Operator {
   /** Makes one call without etcdctl, and records its gRPC code and text. */
   async call(method: string, request: object, options: RawCallOptions = {}): Promise<Observation> {
     const { at = 'm1', whileShown, ...callOptions } = options
-    const deadline = Date.now() + HANG_MS
+    const deadline = performance.now() + HANG_MS
     for (;;) {
       const { timeoutMs = HANG_MS } = callOptions
       const startedMs = performance.now()
       const found = await this.member(at).client.attempt(method, request, { ...callOptions, timeoutMs })
       const outcome = performance.now() - startedMs >= timeoutMs - DEADLINE_SLACK_MS ? endedByDeadline(found) : found
       const shown = outcome.ok ? 'answered' : `${status[outcome.failure.code]}: ${outcome.failure.details}`
-      if (whileShown?.test(shown) === true && Date.now() < deadline) {
+      if (whileShown?.test(shown) === true && performance.now() < deadline) {
         await delay(RETRY_PAUSE_MS)
         continue
       }
