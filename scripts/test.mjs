@@ -32,8 +32,8 @@ import { batchesOf, isAlone, isComputing, isInGate, isQuick, isShared, missingFo
 
 /** More processes than processors, because tests spend much time waiting. */
 const MORE_WORKERS = 2
-/** One file of this suite runs all of `npm test` under Wine. */
-const WINDOWS_TIMEOUT_MS = 60 * 60_000
+/** Nightly files build images, boot machines, or run all of `npm test` under Wine. */
+const NIGHTLY_TIMEOUT_MS = 60 * 60_000
 const PROCESSORS = Math.min(4, availableParallelism())
 
 const { values, positionals } = parseArgs({
@@ -103,7 +103,7 @@ async function drain(jobs) {
 }
 
 async function runBatch(files) {
-  const timeoutMs = files[0].suite === 'windows' ? WINDOWS_TIMEOUT_MS : undefined
+  const timeoutMs = files.every(isInGate) ? undefined : NIGHTLY_TIMEOUT_MS
   const runner = new Runner({
     timeoutMs,
     isBackground: files.every(isBackground),
