@@ -27,6 +27,7 @@ const SCRIPTS = {
   pnpm: 'scripts/runtimes.sh',
   prometheus: 'scripts/operator-tools.sh',
   promtool: 'scripts/operator-tools.sh',
+  pwsh: 'scripts/powershell.sh',
   moto_server: 'scripts/moto.sh',
   weed: 'scripts/kubernetes.sh',
 }
