@@ -5,7 +5,7 @@ set -euo pipefail
 directory=$(cd "$(dirname "$0")/.." && pwd)/.reference/pwsh
 [ ! -e "$directory/pwsh" ] || exit 0
 
-# The environment has its own path in its files, so it cannot be moved there afterwards.
+# An interrupted installation has no link yet.
 rm -rf "$directory"
 micromamba create --yes --quiet --prefix "$directory" --override-channels --channel conda-forge powershell=7.6.6
 "$directory/powershell/pwsh" -Version

@@ -4,7 +4,7 @@ import { delimiter, dirname, join } from 'node:path'
 import t from 'tap'
 import { cleanEnvironment } from '../../support/child.js'
 import { ProgramThread, linkNamed } from '../../support/own-etcdctl.js'
-import { findTool, missing } from '../../support/repository.js'
+import { missing, mustFindTool } from '../../support/repository.js'
 import { Workbench } from '../../support/workbench.js'
 
 t.setTimeout(10 * 60_000)
@@ -75,7 +75,7 @@ for (const [shell, [program = '', ...args]] of Object.entries(SHELLS)) {
     const PATH = [dirname(linkNamed(workbench, 'etcdctl')), dirname(process.execPath), process.env['PATH']].join(
       delimiter,
     )
-    const child = workbench.spawn(findTool(program)!, args, { cwd, env: { ...cleanEnvironment(), PATH, HOME: cwd } })
+    const child = workbench.spawn(mustFindTool(program), args, { cwd, env: { ...cleanEnvironment(), PATH, HOME: cwd } })
     child.endInput()
     await child.exited
     t.match(child.stdout, /^member\n(?:--write-out=)?json\nadd\n$/, child.stderr)
