@@ -207,10 +207,11 @@ await t.test('members and maintenance', async (t) => {
     const { members } = (await post(server, 'cluster/member/list', {})) as { members: { ID: string; name?: string }[] }
     return BigInt(members.find(({ name }) => name === undefined)?.ID ?? 1).toString(16)
   }
-  const [first, second] = [await freePort(), await freePort()].map((port) => `http://127.0.0.1:${port}`)
   for (const format of ['', '-w json', '-w json --hex', '-w fields']) {
     // So does its place in the list.
     const unordered = new RegExp(` *${mask.source}|(?<=CLUSTER=|"members":).*`, 'g')
+    // Within one second, the same URLs would give the ID of the removed member, which etcd refuses.
+    const [first, second] = [await freePort(), await freePort()].map((port) => `http://127.0.0.1:${port}`)
     await write(t, `member add b --learner --peer-urls=${first},${second}`, [format], { mask: unordered })
     await read(t, 'member list; member list -w table')
     await write(t, 'member promote $; member remove $', [format], { mask: unordered, fill })
