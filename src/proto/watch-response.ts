@@ -32,8 +32,12 @@ export function eventFieldBytes(events: readonly Uint8Array[]): number {
 /** Returns the encoding of a response as pieces, among which the events are not copied. */
 export function watchPieces(message: WatchResponse): Uint8Array[] {
   // Heads have memory of their own: while they wait, each would keep a whole slab of `Buffer` alive.
-  const pieces: Uint8Array[] = [new Uint8Array(encodeHead(message))]
-  for (const event of message.events) {
+  return eventPieces(message.events, [new Uint8Array(encodeHead(message))])
+}
+
+/** Appends the field `events` to `pieces`, without copying the events. */
+export function eventPieces(events: readonly Uint8Array[], pieces: Uint8Array[] = []): Uint8Array[] {
+  for (const event of events) {
     const head = new Uint8Array(1 + varintSize(event.length))
     putEventHead(head, 0, event)
     pieces.push(head, event)

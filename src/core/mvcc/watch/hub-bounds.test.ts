@@ -112,6 +112,30 @@ for (const [title, backlogBytes] of [
   })
 }
 
+t.test('events that are read again are joined only if they are small', async (t) => {
+  for (const [valueBytes, isJoined] of [
+    [1000, true],
+    [20_000, false],
+  ] as const) {
+    const meter = new Meter({ backlogBytes: 1 << 16 })
+    const { sink } = meter.watchers(1, () => ALL)
+    meter.write(few.map(put), bytes('v'.repeat(valueBytes)))
+    await meter.finish([])
+    const { blocks } = (sink.responses[0] as LargeWatchResponse).source
+    const next = blocks.next.bind(blocks)
+    let mostBytes = 0
+    blocks.next = () => {
+      const result = next()
+      if (result.value instanceof Uint8Array) mostBytes = Math.max(mostBytes, result.value.length)
+      return result
+    }
+    const [responses] = await meter.finish()
+    const keys = responses![0]!.events.map((event) => readEvent(event).key)
+    t.same(keys, few)
+    t.equal(mostBytes > 2 * valueBytes, isJoined, `values of ${valueBytes} bytes in pieces of up to ${mostBytes}`)
+  }
+})
+
 t.test('watchers with equal events share the reading of a huge revision', async (t) => {
   const meter = new Meter()
   const client = meter.watchers(300, () => ALL, 1000)

@@ -1,7 +1,7 @@
 // The responses of a large revision (large-revisions.ts), produced as fast as their clients read them.
 
 import { type Blocks, Code, type MessageSource, sourceOf, type Status, type Steps, Wakeup } from '../../../env/index.js'
-import { etcdserverpb, frameEvents } from '../../../proto/index.js'
+import { etcdserverpb, eventPieces, frameEvents } from '../../../proto/index.js'
 import { FRAGMENT_FLAG_BYTES, eventSize } from './fragments.js'
 import { HistoryScan } from './history-scan.js'
 import type { Host } from './host.js'
@@ -10,6 +10,8 @@ import { type Receiver, type Watcher, WatcherGroup } from './watcher.js'
 
 /** Size of the events of one block. */
 const BLOCK_BYTES = 128 * 1024
+/** Average size from which events are sent without being joined. Every copy brings the next full collection closer. */
+const PIECE_BYTES_MIN = 4096
 /** Estimated memory of a reader: its changes, rows and previous values. */
 const READER_BYTES = 1024 * 1024
 /** Clients watch again after this code, and then learn of the compaction. */
@@ -176,7 +178,7 @@ class PartReader {
     for (const block of this.#part.blocks) yield this.#counted(block)
     const wakeup = new Wakeup()
     while (this.#leftBytes > 0) {
-      const results: (Uint8Array | Status)[] = []
+      const results: (Uint8Array[] | Status)[] = []
       this.#events.host.tasks.run(
         this.#read((result) => {
           results.push(result)
@@ -185,8 +187,8 @@ class PartReader {
       )
       while (results.length === 0) yield wakeup.wait()
       const result = results.pop()!
-      if (!(result instanceof Uint8Array)) return result
-      yield this.#counted(result)
+      if (!Array.isArray(result)) return result
+      for (const piece of result) yield this.#counted(piece)
     }
     return undefined
   }
@@ -197,8 +199,8 @@ class PartReader {
     return block
   }
 
-  /** Reads the next block from the history. */
-  *#read(done: (result: Uint8Array | Status) => void): Steps<void> {
+  /** Reads the pieces of the next block from the history. */
+  *#read(done: (result: Uint8Array[] | Status) => void): Steps<void> {
     const events: Uint8Array[] = []
     let sizeBytes = 0
     const hasEnough = (): boolean => this.#closed || sizeBytes >= Math.min(this.#leftBytes, BLOCK_BYTES)
@@ -212,7 +214,9 @@ class PartReader {
         return prevKv ? 1 : 0
       },
     })
-    if (!this.#closed) done(hasEnough() && sizeBytes <= this.#leftBytes ? frameEvents(events) : OVERTAKEN)
+    if (this.#closed) return
+    if (!hasEnough() || sizeBytes > this.#leftBytes) return done(OVERTAKEN)
+    done(sizeBytes > events.length * PIECE_BYTES_MIN ? eventPieces(events) : [frameEvents(events)])
   }
 
   #open(): HistoryScan<Receiver> {
