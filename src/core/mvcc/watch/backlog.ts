@@ -40,6 +40,11 @@ export class Backlog {
     return this.bytes >= (this.#memory?.outputFloorBytes ?? Infinity) && this.#roomBytes <= 0
   }
 
+  /** Reading ahead only saves time, so it leaves half of all that the backlog may borrow to responses. */
+  get allowsReadAhead(): boolean {
+    return this.bytes < this.#roomBytes
+  }
+
   get hasWaiting(): boolean {
     return this.#waiting.size > 0
   }

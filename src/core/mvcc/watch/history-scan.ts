@@ -26,8 +26,10 @@ interface Collector<R> {
   isOvertaken?(): boolean
   /** Encodes events only when it sends them, and loads previous values then, so that a cold one delays nobody else. */
   readonly encodesLater?: boolean
-  /** Keeps no event beyond the run, so that none needs memory of its own. */
+  /** Keeps events only until they are copied, so that none needs memory of its own. */
   readonly copiesEvents?: boolean
+  /** Limits the changes that are read at once, with their previous values. */
+  readonly sliceChanges?: number
   /** Leaves the values of other keys unread. Only for a small group that nobody joins. */
   readonly skipsUnwatched?: boolean
 }
@@ -105,7 +107,7 @@ export class HistoryScan<R extends Receiver> {
     while (this.#slice.length === 0) {
       if (this.#main > this.to) return undefined
       if (this.#epoch !== history.epoch) this.#open(collector)
-      const changes = this.#reader!.next(SLICE_CHANGES)
+      const changes = this.#reader!.next(Math.min(collector.sliceChanges ?? Infinity, SLICE_CHANGES))
       if (changes === undefined || changes instanceof Promise) return changes
       const last = changes.at(-1)
       if (last === undefined) continue

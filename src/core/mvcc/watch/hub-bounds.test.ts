@@ -112,12 +112,13 @@ for (const [title, backlogBytes] of [
   })
 }
 
-t.test('events that are read again are joined only if they are small', async (t) => {
-  for (const [valueBytes, isJoined] of [
-    [1000, true],
-    [20_000, false],
+t.test('events that are read again are joined only if they are small, or if memory is short', async (t) => {
+  for (const [valueBytes, limitBytes, isJoined] of [
+    [1000, Infinity, true],
+    [20_000, Infinity, false],
+    [20_000, 0, true],
   ] as const) {
-    const meter = new Meter({ backlogBytes: 1 << 16 })
+    const meter = new Meter({ backlogBytes: 1 << 16 }, { outputBytesMax: () => limitBytes, hasRoomFor: () => true })
     const { sink } = meter.watchers(1, () => ALL)
     meter.write(few.map(put), bytes('v'.repeat(valueBytes)))
     await meter.finish([])
@@ -134,6 +135,29 @@ t.test('events that are read again are joined only if they are small', async (t)
     t.same(keys, few)
     t.equal(mostBytes > 2 * valueBytes, isJoined, `values of ${valueBytes} bytes in pieces of up to ${mostBytes}`)
   }
+})
+
+t.test('responses that are read again share one limit for reading ahead, and none is lost', async (t) => {
+  const limitBytes = 8 << 20
+  const meter = new Meter({ backlogBytes: 1 << 16 }, { outputBytesMax: () => limitBytes, hasRoomFor: () => true })
+  meter.write(few.map(put), bytes('v'.repeat(5000)))
+  const clients = Array.from({ length: 40 }, () => meter.watchers(1, () => ({ ...ALL, prevKv: true })))
+  meter.source.isCold = () => true
+  meter.write(few.map(del))
+  await meter.finish([])
+  const visitsOfOne = meter.source.visits
+  // Each client asks for one block, and stalls.
+  for (const { sink } of clients) {
+    sink.read()
+    await meter.finish([])
+  }
+  const { backlogBytes } = meter.hub
+  t.ok(backlogBytes > limitBytes / 4 && backlogBytes < limitBytes * 0.75, `${backlogBytes} bytes are held`)
+  const taken = (await meter.finish()).map(([response]) => response!.events.map((event) => readEvent(event).key).join())
+  t.same(new Set(taken), new Set([few.join()]))
+  t.ok(meter.source.visits < 1.2 * clients.length * visitsOfOne, `${meter.source.visits} reads, ${visitsOfOne} for one`)
+  meter.hub.tick(0)
+  t.equal(meter.hub.backlogBytes, 0)
 })
 
 t.test('watchers with equal events share the reading of a huge revision', async (t) => {

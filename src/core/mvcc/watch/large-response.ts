@@ -147,6 +147,8 @@ class PartReader {
   readonly #events: LargeEvents
   readonly #part: Part
   #leftBytes = 0
+  /** Sub revision at which the next block begins. */
+  #sub: number
   #scan: HistoryScan<Receiver> | undefined
   #closed = false
 
@@ -154,6 +156,7 @@ class PartReader {
     this.#watcher = watcher
     this.#events = events
     this.#part = part
+    this.#sub = part.sub
   }
 
   /** `head` has the fields before the events. */
@@ -167,8 +170,7 @@ class PartReader {
       this.#closed = true
       stream.largeCount--
       stream.unpulledBytes -= this.#leftBytes
-      if (this.#scan !== undefined) this.#events.host.backlog.bytes -= READER_BYTES
-      this.#scan = undefined
+      this.#endScan()
       this.#events.release()
     })
   }
@@ -199,24 +201,29 @@ class PartReader {
     return block
   }
 
-  /** Reads the pieces of the next block from the history. */
+  /** Reads the pieces of the next block from the history. While memory is short, each block has a scan of its own. */
   *#read(done: (result: Uint8Array[] | Status) => void): Steps<void> {
+    const readsAhead = this.#scan !== undefined || this.#events.host.backlog.allowsReadAhead
     const events: Uint8Array[] = []
     let sizeBytes = 0
     const hasEnough = (): boolean => this.#closed || sizeBytes >= Math.min(this.#leftBytes, BLOCK_BYTES)
     yield* (this.#scan ??= this.#open()).run({
       copiesEvents: true,
+      sliceChanges: readsAhead ? Infinity : Math.ceil((BLOCK_BYTES * this.#part.count) / this.#part.sizeBytes),
       hasEnough,
       isOvertaken: () => this.#events.isOvertaken,
-      take: ({ prevKv }, event) => {
+      take: ({ prevKv }, event, { sub }) => {
+        this.#sub = sub + 1
         events.push(event)
         sizeBytes += eventSize(event)
         return prevKv ? 1 : 0
       },
     })
+    if (!readsAhead) this.#endScan()
     if (this.#closed) return
     if (!hasEnough() || sizeBytes > this.#leftBytes) return done(OVERTAKEN)
-    done(sizeBytes > events.length * PIECE_BYTES_MIN ? eventPieces(events) : [frameEvents(events)])
+    // Pieces that wait here count as part of `READER_BYTES`. A joined block goes to the transport at once.
+    done(readsAhead && sizeBytes > events.length * PIECE_BYTES_MIN ? eventPieces(events) : [frameEvents(events)])
   }
 
   #open(): HistoryScan<Receiver> {
@@ -224,6 +231,11 @@ class PartReader {
     host.backlog.bytes += READER_BYTES
     const group = new WatcherGroup<Receiver>()
     group.add(model)
-    return new HistoryScan(host, group, revision, revision, this.#part.sub)
+    return new HistoryScan(host, group, revision, revision, this.#sub)
+  }
+
+  #endScan(): void {
+    if (this.#scan !== undefined) this.#events.host.backlog.bytes -= READER_BYTES
+    this.#scan = undefined
   }
 }
