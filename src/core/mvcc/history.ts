@@ -63,7 +63,8 @@ export class LogReader implements HistoryReader {
         const chunk = log.chunkAt(pos)
         if (chunk === undefined) break
         const view = log.rows.tryView(chunk)
-        if (view === undefined) return changes.length > 0 ? changes : this.#runner.runAsync(this.#fetchSteps(pos))
+        if (view === undefined)
+          return changes.length > 0 ? changes : this.#runner.runAsync(this.#fetchSteps(pos, limit))
         row = { view, next: log.chunkAt(pos + 1) }
       }
       bytes += this.#read(row, changes, limit)
@@ -101,10 +102,10 @@ export class LogReader implements HistoryReader {
     return last - first
   }
 
-  *#fetchSteps(pos: number): Steps<void> {
+  *#fetchSteps(pos: number, limit: number): Steps<void> {
     const rows: Promise<Row>[] = []
     let chunk = this.#log.chunkAt(pos)
-    for (let bytes = 0; chunk !== undefined && bytes < SLICE_BYTES && rows.length < FETCH_ROWS_MAX;) {
+    for (let bytes = 0; chunk !== undefined && bytes < SLICE_BYTES && rows.length < Math.min(limit, FETCH_ROWS_MAX);) {
       if (rows.length > 0 && (chunk.view !== undefined || chunk.main > this.#to)) break
       const next = this.#log.chunkAt(pos + rows.length + 1)
       rows.push(this.#log.rows.fetch(chunk).then((view) => ({ view, next })))

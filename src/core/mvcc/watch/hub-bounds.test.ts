@@ -1,4 +1,7 @@
 // No call of the hub does work that grows with a revision or with the number of watchers, and backlogs stay bounded.
+import { setImmediate } from 'node:timers/promises'
+import { setFlagsFromString } from 'node:v8'
+import { runInNewContext } from 'node:vm'
 import t from 'tap'
 import type { etcdserverpb } from '../../../proto/index.js'
 import type { WatchMemory } from './backlog.js'
@@ -158,6 +161,25 @@ t.test('responses that are read again share one limit for reading ahead, and non
   t.ok(meter.source.visits < 1.2 * clients.length * visitsOfOne, `${meter.source.visits} reads, ${visitsOfOne} for one`)
   meter.hub.tick(0)
   t.equal(meter.hub.backlogBytes, 0)
+})
+
+t.test('a response that waits for its next pull does not keep the last block', async (t) => {
+  const meter = new Meter({ backlogBytes: 1 << 16 })
+  const { sink } = meter.watchers(1, () => ALL)
+  meter.write(few.map(put), bytes('v'.repeat(2000)))
+  await meter.finish([])
+  const { blocks } = (sink.responses[0] as LargeWatchResponse).source
+  const pull = (): WeakRef<Uint8Array> => {
+    const { value } = blocks.next()
+    while (meter.turns.run(UNITS));
+    return value instanceof Uint8Array && value.length > 2000 ? new WeakRef(value) : pull()
+  }
+  const block = pull()
+  await setImmediate()
+  setFlagsFromString('--expose-gc')
+  runInNewContext('gc()')
+  t.equal(block.deref()?.length, undefined)
+  t.ok(pull().deref(), 'the response goes on')
 })
 
 t.test('watchers with equal events share the reading of a huge revision', async (t) => {

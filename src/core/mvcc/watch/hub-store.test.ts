@@ -214,3 +214,13 @@ t.test('large previous values are fetched a few at a time', async (t) => {
   t.equal((await store.fetchPrevious(changes)).length, 2)
   await store.close()
 })
+
+t.test('a reader that asks for few changes fetches few rows', async (t) => {
+  const store = await rewrittenOnSlowDisk(100, 20_000)
+  const reader = store.history(2, 101)
+  let slice = reader.next(3)
+  while (Array.isArray(slice)) slice = reader.next(3)
+  await slice
+  t.equal((reader.next(100) as readonly Change[]).length, 3)
+  await store.close()
+})

@@ -190,7 +190,8 @@ class PartReader {
       while (results.length === 0) yield wakeup.wait()
       const result = results.pop()!
       if (!Array.isArray(result)) return result
-      for (const piece of result) yield this.#counted(piece)
+      // No variable holds a piece: it would stay in memory, uncounted, from its sending until the next pull.
+      while (result.length > 0) yield this.#counted(result.shift()!)
     }
     return undefined
   }
