@@ -11,6 +11,8 @@ const SPARE_BLOCKS_MAX = 128
 export interface LentBytes extends Uint8Array {
   /** Gives the memory back. Only the last reader may call it, and none has to. Idempotent. */
   release?: (() => void) | undefined
+  /** Set if the producer has reserved no memory for them: the transport counts all of them until the last is sent. */
+  countsWhole?: boolean
 }
 
 export class BlockPool {

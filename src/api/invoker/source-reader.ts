@@ -52,6 +52,11 @@ export class SourceReader {
     if (prefix.length > 0) this.#pieces.push(prefix)
   }
 
+  /** Memory that the transport has to count for the bytes that are ready. */
+  get countedBytes(): number {
+    return this.readyBytes + (this.#pieces.peek()?.countsWhole === true ? this.#offset : 0)
+  }
+
   /**
    * Allowed while no pull is unanswered and `readyBytes < leftBytes`. False if the source needs another turn.
    */
@@ -93,7 +98,10 @@ export class SourceReader {
     const missingBytes = this.leftBytes - this.readyBytes - this.#prefixBytes
     for (let i = 0; i < PULL_BLOCKS && this.#pulledBytes < Math.min(PULL_BYTES, missingBytes); i++) {
       this.#isRunning = true
-      const { done, value } = source.blocks.next()
+      const step = source.blocks.next()
+      const { done, value } = step
+      // A `yield*` keeps its last result, and with it a block that is long sent, until the next pull.
+      step.value = undefined
       this.#isRunning = false
       if (this.#source === undefined) return closeSource(source)
       if (done === true) return this.#fail(value ?? TOO_SHORT)

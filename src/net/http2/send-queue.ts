@@ -36,7 +36,7 @@ export class SendQueue {
   /** Bytes that were produced by a pull and are not sent yet. */
   get pulledBytes(): number {
     const { source } = this
-    return source === undefined || isHeld(source) ? 0 : source.readyBytes
+    return source === undefined || isHeld(source) ? 0 : source.countedBytes
   }
 
   /** Tells whether a part of a source's message was taken, but not all of it. */

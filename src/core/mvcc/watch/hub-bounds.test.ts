@@ -3,6 +3,7 @@ import { setImmediate } from 'node:timers/promises'
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import t from 'tap'
+import type { LentBytes } from '../../../base/index.js'
 import type { etcdserverpb } from '../../../proto/index.js'
 import type { WatchMemory } from './backlog.js'
 import { LargeWatchResponse } from './large-response.js'
@@ -127,16 +128,17 @@ t.test('events that are read again are joined only if they are small, or if memo
     await meter.finish([])
     const { blocks } = (sink.responses[0] as LargeWatchResponse).source
     const next = blocks.next.bind(blocks)
-    let mostBytes = 0
+    let largest: LentBytes = new Uint8Array()
     blocks.next = () => {
       const result = next()
-      if (result.value instanceof Uint8Array) mostBytes = Math.max(mostBytes, result.value.length)
+      if (result.value instanceof Uint8Array && result.value.length > largest.length) largest = result.value
       return result
     }
     const [responses] = await meter.finish()
     const keys = responses![0]!.events.map((event) => readEvent(event).key)
     t.same(keys, few)
-    t.equal(mostBytes > 2 * valueBytes, isJoined, `values of ${valueBytes} bytes in pieces of up to ${mostBytes}`)
+    t.equal(largest.length > 2 * valueBytes, isJoined, `values of ${valueBytes} bytes in pieces of ${largest.length}`)
+    t.equal(largest.countsWhole === true, limitBytes === 0)
   }
 })
 
@@ -170,7 +172,10 @@ t.test('a response that waits for its next pull does not keep the last block', a
   await meter.finish([])
   const { blocks } = (sink.responses[0] as LargeWatchResponse).source
   const pull = (): WeakRef<Uint8Array> => {
-    const { value } = blocks.next()
+    const step = blocks.next()
+    const { value } = step
+    // As `SourceReader` does.
+    step.value = undefined
     while (meter.turns.run(UNITS));
     return value instanceof Uint8Array && value.length > 2000 ? new WeakRef(value) : pull()
   }

@@ -1,5 +1,6 @@
 // The responses of a large revision (large-revisions.ts), produced as fast as their clients read them.
 
+import type { LentBytes } from '../../../base/index.js'
 import { type Blocks, Code, type MessageSource, sourceOf, type Status, type Steps, Wakeup } from '../../../env/index.js'
 import { etcdserverpb, eventPieces, frameEvents } from '../../../proto/index.js'
 import { FRAGMENT_FLAG_BYTES, eventSize } from './fragments.js'
@@ -224,7 +225,10 @@ class PartReader {
     if (this.#closed) return
     if (!hasEnough() || sizeBytes > this.#leftBytes) return done(OVERTAKEN)
     // Pieces that wait here count as part of `READER_BYTES`. A joined block goes to the transport at once.
-    done(readsAhead && sizeBytes > events.length * PIECE_BYTES_MIN ? eventPieces(events) : [frameEvents(events)])
+    if (readsAhead && sizeBytes > events.length * PIECE_BYTES_MIN) return done(eventPieces(events))
+    const block: LentBytes = frameEvents(events)
+    if (!readsAhead) block.countsWhole = true
+    done([block])
   }
 
   #open(): HistoryScan<Receiver> {
