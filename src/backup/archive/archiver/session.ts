@@ -20,8 +20,8 @@ const MEMBERS_EVERY_MS = 5_000
 /** Interval at which the log confirms that it is complete while there are no events. */
 const SEEN_EVERY_MS = 10_000
 /** A watch that lags behind the cluster and delivers no byte for this long is abandoned. */
-const SILENT_MAX_MS = 15_000
-/** Shortest pause between two listings of leases. */
+export const SILENT_MAX_MS = 15_000
+/** Shortest pause between two rounds of requests for leases. */
 const LEASES_PAUSE_MS = 200
 
 /** Point in a history that the archive has reached. */
@@ -85,6 +85,8 @@ export class ArchiverSession {
   #lastMs: number
   #heardMs = -Infinity
   #isWriting = false
+  /** The last response was a fragment, which the next one continues. */
+  #isInResponse = false
   /** Aborts the pause between two listings of leases. */
   #leasePause = new AbortController()
   /** Settles when the log has started or the session has ended. */
@@ -172,21 +174,9 @@ export class ArchiverSession {
   async #watch(position: ArchivePosition): Promise<void> {
     const { member, log, onPosition } = this.#options
     const { revisions, cluster, timeline } = position
-    const create = new etcdserverpb.WatchCreateRequest()
-    create.key = Buffer.from([0])
-    create.rangeEnd = Buffer.from([0])
+    const onBytes = (): void => void (this.#heardMs = this.#options.clock.monotonicMs())
     // The newest revision is sent again, which shows whether the history is still the same.
-    create.startRevision = revisions.complete
-    create.progressNotify = true
-    create.fragment = true
-    const request = new etcdserverpb.WatchRequest()
-    request.createRequest = create
-    // Without it, a member that has lost the leader would stay silent.
-    const responses = member.stream(WatchService, RAW_WATCH, request, {
-      signal: this.#ended.signal,
-      needsLeader: true,
-      onBytes: () => (this.#heardMs = this.#options.clock.monotonicMs()),
-    })
+    const responses = watchAll(member, revisions.complete, this.#ended.signal, onBytes)
     for await (const { bytes, response } of responses) {
       this.#lastMs = this.#options.clock.monotonicMs()
       if (response.canceled) throw refusal(response)
@@ -206,8 +196,9 @@ export class ArchiverSession {
     if (joined === 'gap') throw new Gap(`events after revision ${this.#revisions.complete} are missing`)
     if (joined === 'other-history') throw new Gap(`revision ${before} of the cluster is not that of the archive`)
     const { complete } = this.#revisions
-    // The response only repeated events that are already archived.
-    if (complete === before && !fragment) return
+    // A response that only repeats archived events is left out, unless the log has its earlier fragments.
+    if (complete === before && !fragment && !this.#isInResponse) return
+    this.#isInResponse = fragment
     this.#isWriting = true
     await log.events(bytes, clock.wallMs(), complete, !fragment)
     this.#isWriting = false
@@ -218,7 +209,7 @@ export class ArchiverSession {
   #look(changes: readonly KeyChange[]): void {
     for (const { keyValue } of changes) {
       const lease = leaseOf(keyValue)
-      if (lease !== NO_LEASE && !this.#options.leases.has(lease)) this.#leasePause.abort()
+      if (lease !== NO_LEASE && this.#options.leases.want(lease)) this.#leasePause.abort()
     }
   }
 
@@ -275,13 +266,36 @@ export class ArchiverSession {
   async #listLeases(): Promise<void> {
     const { member, clock, leases, leaseIntervalMs } = this.#options
     await this.#begun
+    const call = { timeoutMs: CALL_TIMEOUT_MS, signal: this.#ended.signal }
+    let dueMs = -Infinity
     while (!this.#ended.signal.aborted) {
+      const isEarly = this.#leasePause.signal.aborted && clock.monotonicMs() < dueMs
       this.#leasePause = new AbortController()
-      await this.#behindEvents(() => leases.list(member, CALL_TIMEOUT_MS, this.#ended.signal))
+      await this.#behindEvents(() => (isEarly ? leases.askNew(member, call) : leases.list(member, call)))
+      if (!isEarly) dueMs = clock.monotonicMs() + leaseIntervalMs
       await pause(clock, LEASES_PAUSE_MS, this.#ended.signal)
-      await pause(clock, Math.max(0, leaseIntervalMs - LEASES_PAUSE_MS), this.#leasePause.signal)
+      await pause(clock, Math.max(0, dueMs - clock.monotonicMs()), this.#leasePause.signal)
     }
   }
+}
+
+/** Watches all keys from `startRevision` on. */
+export function watchAll(
+  member: Endpoint,
+  startRevision: number,
+  signal: AbortSignal,
+  onBytes: () => void,
+): AsyncIterable<RawWatchResponse> {
+  const create = new etcdserverpb.WatchCreateRequest()
+  create.key = Buffer.from([0])
+  create.rangeEnd = Buffer.from([0])
+  create.startRevision = startRevision
+  create.progressNotify = true
+  create.fragment = true
+  const request = new etcdserverpb.WatchRequest()
+  request.createRequest = create
+  // Without `needsLeader`, a member that has lost the leader would stay silent.
+  return member.stream(WatchService, RAW_WATCH, request, { signal, needsLeader: true, onBytes })
 }
 
 /** Asks for the id and the revision of the cluster, with a linearizable read. */

@@ -1,0 +1,114 @@
+import t, { type Test } from 'tap'
+import { putEvent, ScriptedMember } from '#support/backup/archive/member.js'
+import { HandClock } from '#support/env.js'
+import { concatBytes, leaseId } from '../../../base/index.js'
+import { noMetrics, silentLogger } from '../../../env/index.js'
+import { memorySource } from '../../../storage/index.js'
+import { leasesAt, ttlOf } from '../lease-log.js'
+import { scanLog } from '../log-scan.js'
+import type { ArchiveStore } from '../store.js'
+import { Lag } from './lag.js'
+import { LeasePoll } from './lease-poll.js'
+import { LogWriter } from './log-writer.js'
+import { archiverMetrics } from './metrics.js'
+import { ArchiverSession } from './session.js'
+
+const LEASE_INTERVAL_MS = 20_000
+const nothing = (): undefined => undefined
+
+/** Starts a session at a member that has the lease 1. */
+const scene = async (t: Test) => {
+  const [clock, stopping, member] = [new HandClock(), new AbortController(), new ScriptedMember()]
+  t.teardown(() => stopping.abort())
+  member.leases.set(1n, 100)
+  const written: Uint8Array[] = []
+  const create = () => ({ append: (bytes: Uint8Array) => written.push(bytes) })
+  const store = { create, appendPauseMs: 0, logBytesMax: Infinity, logAgeMaxMs: Infinity } as unknown as ArchiveStore
+  const parts = { clock, metrics: archiverMetrics(noMetrics), signal: stopping.signal }
+  const log = new LogWriter({
+    ...parts,
+    store,
+    logger: silentLogger,
+    writer: 'w',
+    syncIntervalMs: 1,
+    onDurable: nothing,
+  })
+  void new ArchiverSession({
+    ...parts,
+    member: member.endpoint(true),
+    log,
+    leases: new LeasePoll(clock, log, new Map()),
+    lag: new Lag(0),
+    leaseIntervalMs: LEASE_INTERVAL_MS,
+    position: undefined,
+    newTimeline: () => 't',
+    onPosition: nothing,
+    onMembers: nothing,
+    onAuthRevision: nothing,
+  }).run()
+  /** Returns the calls about leases within the next `ms`. */
+  const callsIn = async (ms: number): Promise<string[]> => {
+    await clock.advance(0)
+    await clock.advance(ms)
+    return member.calls.splice(0).filter((name) => name.startsWith('Lease'))
+  }
+  const put = (...leases: bigint[]): void =>
+    member.send({ events: leases.map((lease) => putEvent('k', ++member.revision, lease)) })
+  t.same(await callsIn(1000), ['LeaseLeases', 'LeaseTimeToLive 1'])
+  return { clock, member, callsIn, put, scan: () => scanLog(memorySource('log', concatBytes(written))) }
+}
+
+t.test('asks for a new lease alone and once, also if it has ended', async (t) => {
+  const { member, callsIn, put, scan } = await scene(t)
+  member.leases.set(2n, 7)
+  put(0n, 1n, 2n, 2n, 3n)
+  t.same((await callsIn(1000)).sort(), ['LeaseTimeToLive 2', 'LeaseTimeToLive 3'])
+  t.equal(ttlOf((await scan()).listings, leaseId(2n), Infinity), 7)
+  put(2n, 3n, 4n)
+  t.same(await callsIn(1000), ['LeaseTimeToLive 4'])
+  t.same(await callsIn(LEASE_INTERVAL_MS), ['LeaseLeases'])
+  put(2n)
+  t.same(await callsIn(1000), [])
+})
+
+t.test('new leases neither hasten nor delay the listings', async (t) => {
+  const { callsIn, put } = await scene(t)
+  const calls: string[] = []
+  for (let id = 2n; id < 500n; id++) {
+    put(id)
+    calls.push(...(await callsIn(100)))
+  }
+  t.equal(calls.filter((name) => name === 'LeaseLeases').length, 2, 'in 50 s')
+})
+
+t.test('a request for one lease says nothing about the others', async (t) => {
+  const { clock, member, callsIn, put, scan } = await scene(t)
+  member.leases.delete(1n)
+  const endedMs = clock.wallMs()
+  await callsIn(1000)
+  member.leases.set(2n, 7).set(3n, 8)
+  put(2n, 3n)
+  await callsIn(1000)
+  member.leases.delete(2n)
+  await callsIn(LEASE_INTERVAL_MS)
+  const { listings } = await scan()
+  t.same([...leasesAt(listings, endedMs)!], [])
+  t.same([...leasesAt(listings, Infinity)!], [[3n, 8]])
+})
+
+t.test('one listing replaces the requests for a backlog of ended leases', async (t) => {
+  const { member, callsIn, put } = await scene(t)
+  member.leases.set(900n, 7)
+  put(...Array.from({ length: 1000 }, (_, i) => BigInt(i)))
+  t.same(await callsIn(1000), ['LeaseLeases', 'LeaseTimeToLive 900'])
+  put(2000n)
+  t.same(await callsIn(1000), ['LeaseTimeToLive 2000'])
+})
+
+t.test('writes all fragments of a repeated revision, or none', async (t) => {
+  const { member, callsIn, scan } = await scene(t)
+  const [a, b] = [putEvent('a', 1), putEvent('b', 1)]
+  member.send({ events: [a], fragment: true }, { events: [b] }, { events: [a, b] })
+  await callsIn(1000)
+  t.equal((await scan()).events, 2)
+})
