@@ -56,6 +56,10 @@ interface EndpointStream<Req> extends EndpointCall {
 export interface Endpoint {
   /** As the caller gave it. */
   readonly url: string
+  /** False for a URL that only `learn` has supplied. */
+  readonly isGiven: boolean
+  /** Returns an object that stays the same until another connection to the member is opened. */
+  connection(): object
   unary<Req, Res>(
     service: ServiceName,
     method: MethodOf<Req, Res, 'unary'>,
@@ -266,6 +270,8 @@ export class Endpoints {
     }
     return {
       url: link.endpoint,
+      isGiven: this.#servers.given.includes(link),
+      connection: () => link.connection?.() ?? link,
       async unary(service, method, request, call = {}) {
         try {
           const options = await optionsOf({ ...call, timeoutMs: call.timeoutMs ?? defaultMs })

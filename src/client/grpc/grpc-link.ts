@@ -145,6 +145,10 @@ export class GrpcLink implements Link {
     throw failure?.code === Code.unavailable ? this.#notConnected(failure.details) : this.#noAnswer()
   }
 
+  connection(): object | undefined {
+    return this.#channel.sockets.at(-1)
+  }
+
   received(): number {
     return this.#channel.received
   }

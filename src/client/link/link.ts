@@ -55,6 +55,8 @@ export interface Link {
    * @throws NotSent
    */
   dial?(timeoutMs: number, redials: boolean): Promise<void>
+  /** Returns an object that stands for the connection that was opened last. */
+  connection?(): object | undefined
   /** Returns a number that changes whenever bytes arrive. */
   received?(): number
   /** Returns the number of calls that the server takes at a time. */

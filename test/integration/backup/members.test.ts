@@ -44,4 +44,10 @@ t.test('learns the current members from the previous ones', async (t) => {
   )
   t.equal(spans.length, 1, 'without a gap')
   t.match(archivers.log, /lost the cluster, trying the next member/)
+  const snapshots = (): number => archivers.log.split('saved a full snapshot').length
+  const before = snapshots()
+  await waitFor('a snapshot of the new member', () => snapshots() > before, {
+    timeoutMs: 30_000,
+    detail: () => archivers.log,
+  })
 })

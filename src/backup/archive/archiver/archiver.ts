@@ -13,6 +13,7 @@ import { type Clock, type LabelledMetrics, type Logger, pause } from '../../../e
 import type { ArchiveStore } from '../store.js'
 import { ClockJump } from './clock-jump.js'
 import { takeFulls } from './fulls.js'
+import { HistoryProof, Unproven } from './history-proof.js'
 import { ArchiveKeyCheck } from './key-check.js'
 import { Lag } from './lag.js'
 import { LeasePoll } from './lease-poll.js'
@@ -58,6 +59,7 @@ export class Archiver {
   readonly #lag: Lag
   readonly #log: LogWriter
   readonly #clockJump: ClockJump
+  readonly #proof: HistoryProof
   readonly #keyCheck: ArchiveKeyCheck | undefined
   /** Timeline that must not be continued, and the reason. */
   #locked: { readonly timeline: string; readonly reason: string } | undefined
@@ -82,6 +84,7 @@ export class Archiver {
       this.#metrics.revision.set(revision)
     }
     const { signal } = this.#stopping
+    this.#proof = new HistoryProof(clock, signal)
     this.#log = new LogWriter({
       store,
       clock,
@@ -195,6 +198,7 @@ export class Archiver {
           logger.info('backup: following', { endpoint: member.url, span, revision: revisions.complete })
           position = this.#position = reached
           isFollowing = true
+          this.#metrics.health.set('unproven_member', undefined)
           if (isLocked()) this.#session.abort()
         },
         onMembers: (urls) => this.#learn(urls),
@@ -203,7 +207,8 @@ export class Archiver {
       if (isLocked()) throw new Gap(this.#locked!.reason)
     }
     /** A gap is no fault of the member, so the new timeline begins there. */
-    const followAt = async (member: Endpoint): Promise<void> => {
+    const followAt = async (endpoint: Endpoint): Promise<void> => {
+      const member = await this.#proof.admit(endpoint, position)
       while (!signal.aborted) {
         try {
           await runSession(member)
@@ -211,6 +216,7 @@ export class Archiver {
           if (signal.aborted || !(error instanceof Gap || isLocked())) throw error
           this.#reportGap(error instanceof Gap ? error.message : this.#locked!.reason)
           position = this.#position = undefined
+          if (member.isGiven) this.#proof.restart()
           await pause(clock, GAP_PAUSE_MS, signal)
         }
       }
@@ -220,6 +226,7 @@ export class Archiver {
         ? 'backup: lost the cluster, trying the next member'
         : 'backup: cannot follow the cluster, trying again'
       logger.warn(message, { endpoint, error })
+      if (error instanceof Unproven) this.#metrics.health.set('unproven_member', error.message)
       isFollowing = false
     }
     try {
@@ -252,6 +259,7 @@ export class Archiver {
       metrics: this.#metrics,
       everyMs: fullEveryMs,
       endpoints: endpoints.fulls,
+      proof: this.#proof,
       position: () => this.#position,
       storedTimeline: () => this.#log.storedTimeline,
       authRevision: () => this.#authRevision,

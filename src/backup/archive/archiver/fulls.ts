@@ -11,6 +11,7 @@ import { type FullFile, fullName, timelinesOf } from '../names.js'
 import { stoppableSource } from '../stoppable-source.js'
 import type { ArchiveReader, ArchiveStore } from '../store.js'
 import { NO_SNAPSHOT } from './health.js'
+import { type HistoryProof, Unproven } from './history-proof.js'
 import type { ArchiverMetrics } from './metrics.js'
 import { type ArchivePosition, readHead } from './session.js'
 
@@ -38,6 +39,7 @@ export interface FullsOptions {
   readonly everyMs: number
   /** Has its own connections, so that a snapshot and the watch do not disturb each other. */
   readonly endpoints: Endpoints
+  readonly proof: HistoryProof
   /** Position of the watch; undefined before it runs. */
   readonly position: () => ArchivePosition | undefined
   /** Timeline of the newest log in the store. */
@@ -90,9 +92,10 @@ export const takeFulls = async (options: FullsOptions): Promise<void> => {
         continue
       }
       await prune()
+      let unproven = 0
       const name = await endpoints.follow((member) => takeFull(options, member, current), {
         signal,
-        retries: () => false,
+        retries: (error) => error instanceof Unproven && ++unproven < endpoints.urls.length,
       })
       authRevision = newAuthRevision
       takenMs = clock.monotonicMs()
@@ -151,8 +154,9 @@ const fullsOf = async (store: ArchiveStore, timelineId: string): Promise<readonl
 const newestMsOf = (fulls: readonly FullFile[], nowMs: number): number =>
   Math.max(0, ...fulls.map(({ timeMs }) => timeMs).filter((ms) => ms <= nowMs + NAME_STEP_MS))
 
-const takeFull = async (options: FullsOptions, member: Endpoint, current: ArchivePosition): Promise<string> => {
-  const { store, clock, signal } = options
+const takeFull = async (options: FullsOptions, endpoint: Endpoint, current: ArchivePosition): Promise<string> => {
+  const { store, clock, proof, position, signal } = options
+  const member = await proof.admit(endpoint, position())
   const known = current.revisions.complete
   // After this linearizable read the member has applied everything that the archive holds.
   const { cluster } = await readHead(member, signal)

@@ -4,7 +4,7 @@ import type { Gauge, LabelledMetrics } from '../../../env/index.js'
 
 export const NO_SNAPSHOT = 'the archive has no full snapshot from which its newest changes can be restored'
 
-type Reason = 'no_snapshot' | 'snapshot_failed' | 'log_failed'
+type Reason = 'no_snapshot' | 'snapshot_failed' | 'log_failed' | 'unproven_member'
 
 export class ArchiverHealth {
   readonly #gauge: (reason: Reason) => Gauge
@@ -15,6 +15,7 @@ export class ArchiverHealth {
     this.set('no_snapshot', NO_SNAPSHOT)
     this.set('snapshot_failed', undefined)
     this.set('log_failed', undefined)
+    this.set('unproven_member', undefined)
   }
 
   get problems(): string[] {
