@@ -127,7 +127,7 @@ metadata:
   annotations:
     quorate/chart: quorate
     quorate/members: "3"
-    quorate/pod-template: "563000c5278cfcb8647aa64e68be69f8ea779af4aa30b205b76e625cc49b3e73"
+    quorate/pod-template: "5c3c26cec203bedb6322f295242802080731e8efd7aa06d2cb8514c0b0ed059a"
 spec:
   serviceName: etcd
   replicas: 3
@@ -175,7 +175,7 @@ spec:
               quorate/cluster: etcd
       containers:
         - name: etcd
-          image: registry.example/quorate:0.6.0
+          image: registry.example/quorate:0.7.0
           imagePullPolicy: IfNotPresent
           command:
             - etcd

@@ -205,6 +205,7 @@ t.test('the chart on an API server', { skip: missing('openssl') }, async (t) => 
     e527203: 'global.example',
     '21e29be': 'global.example',
     '005eb34': 'global.example',
+    '548f22e': 'global.example',
   }
   for (const [commit, registry] of Object.entries(registries)) {
     await t.test(`the values of ${commit} give the same image`, { skip: cannotBuild(commit) }, async (t) => {

@@ -217,4 +217,34 @@ export const RELEASES: readonly Release[] = [
       authStore: { users: ['ann', 'root'], roles: ['app'] },
     },
   },
+  {
+    commit: '548f22e',
+    dataVersion: 2,
+    hasAuth: true,
+    hasArchive: true,
+    stored: {
+      revision: 217,
+      hash: 223977266,
+      compactRevision: 100,
+      contents: {
+        180: '93e6ae005fca639d4ebfc5bf785e0a08363e9e063c160bc75b58c1999b09ef1e',
+        217: '3bf94654db64e72129317e52f54c5cc0d96bbad81d8d1e3c61762f96d62533fe',
+      },
+      member: '99bca5ffd3b6b513, started, keeper, http://127.0.0.1:27380, http://127.0.0.1:29379, false',
+      lease: { id: '3513a2cf9576f7b0', keys: ['leased/one'] },
+      authStore: { users: ['ann', 'root'], roles: ['app'] },
+    },
+    encrypted: {
+      revision: 217,
+      hash: 2813352828,
+      compactRevision: 100,
+      contents: {
+        180: 'de5b6d6b29483088e58570ce1dd6d8b6b4f2fff8a04efd787ba349d80407acf6',
+        217: '213bb4e00bb715bd26ebe0a74f9f0aa232c352ba9c7f7e4e83297fdc9b68f122',
+      },
+      member: '99bca5ffd3b6b513, started, keeper, http://127.0.0.1:27380, http://127.0.0.1:29379, false',
+      lease: { id: '3513a2cf961646b0', keys: ['leased/one'] },
+      authStore: { users: ['ann', 'root'], roles: ['app'] },
+    },
+  },
 ]
