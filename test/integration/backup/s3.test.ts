@@ -334,6 +334,16 @@ t.test('archives to a bucket', { skip: missingObjectStorage() }, async (t) => {
     t.match(archivers.log, /its checksum is wrong/)
   })
 
+  t.test('deleting succeeds if the object is missing, but not if the bucket is', async (t) => {
+    const store = await open('missing')
+    failFirst(1, /^DELETE/, { status: 404, code: 'NoSuchKey' })
+    await t.resolves(store.remove(FULL))
+    failFirst(1, /^DELETE/, { status: 404, code: 'NoSuchBucket' })
+    await t.rejects(store.remove(FULL), { message: /: no such bucket$/ })
+    failFirst(1, /^DELETE/, { status: 404, code: 'NotFound' })
+    await t.rejects(store.remove(FULL), { message: /: NotFound/ }, 'a 404 that does not say what is missing')
+  })
+
   t.test('explains a problem in one line', async (t) => {
     await t.rejects((await open('x', { bucket: 'none' })).list(), { message: 's3://none/x: no such bucket' })
     const store = await open('x')

@@ -179,7 +179,12 @@ export class S3Bucket {
 
   /** Succeeds if the object does not exist. */
   async remove(name: string): Promise<void> {
-    await this.#send('delete objects', () => this.#client.send(new DeleteObjectCommand(this.#keyOf(name))))
+    try {
+      await this.#client.send(new DeleteObjectCommand(this.#keyOf(name)))
+    } catch (error) {
+      // Google Cloud Storage reports a missing object, unlike Amazon S3. A missing bucket has the same status, 404.
+      if ((error as Error).name !== 'NoSuchKey') throw plainError(this.url, 'delete objects', error)
+    }
   }
 
   close(): void {
