@@ -30,6 +30,7 @@ export {
   type MemberAddress,
   authorityOf,
   endpointHost,
+  losesTls,
   memberAddress,
   parseEndpoint,
   parseSocketUrl,

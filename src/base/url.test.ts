@@ -1,7 +1,7 @@
 import t from 'tap'
 import { joinHostPort } from './host-port.js'
 import { seededRandom } from '#support/base.js'
-import { authorityOf, memberAddress, parseEndpoint } from './url.js'
+import { authorityOf, losesTls, memberAddress, parseEndpoint } from './url.js'
 
 t.test('converts URLs of members to addresses', async (t) => {
   for (const [url, target, name, secure] of [
@@ -68,4 +68,23 @@ t.test('any text gives a target', async (t) => {
       t.fail(JSON.stringify(text))
     if (/^https:\/\//.test(text) && !text.includes('\n') && secure !== true) t.fail(JSON.stringify(text))
   }
+})
+
+t.test('a learned URL loses TLS if a given endpoint has it, unless it is given too', async (t) => {
+  for (const [url, given, prefersTls, loses] of [
+    ['http://b:1', 'https://a:1', false, true],
+    ['HTTP://a:1', 'https://a:1', true, true],
+    ['https://b:1', 'https://a:1', false, false],
+    ['http://b:1', 'http://a:1', true, false],
+    ['http://b:1', 'a:1', true, true],
+    ['http://b:1', 'a:1', false, false],
+    ['http://b:1', 'unixs://a:1', false, true],
+    ['http://b:1', 'unix://a:1', false, false],
+    ['unix://b:1', 'https://a:1', false, true],
+    ['unix://b:1', 'https://a:1', true, false],
+    ['http://b:1', 'https://a:1,http://c:1', true, true],
+    ['http://b:1/', 'https://a:1,b:1', false, false],
+    ['http://b:1', 'https://a:1,b:1', true, true],
+  ] as const)
+    t.equal(losesTls(url, given.split(','), prefersTls), loses, `${url} from ${given}, TLS flags: ${prefersTls}`)
 })

@@ -101,6 +101,17 @@ export const parseEndpoint = (text: string): ClientEndpoint => {
   return { target: dialed(unescaped(splitUrl(text).host)), secure: kind === 'https' }
 }
 
+/**
+ * Reports whether a learned URL must get no password or token: it lacks the TLS that a given endpoint has, and is not
+ * given itself. `prefersTls` decides where the scheme does not. Differs: etcd's clients have no such rule.
+ */
+export function losesTls(url: string, given: readonly string[], prefersTls: boolean): boolean {
+  const isPlain = ({ secure = prefersTls }: ClientEndpoint): boolean => !secure
+  const learned = parseEndpoint(url)
+  const plain = given.map(parseEndpoint).filter(isPlain)
+  return isPlain(learned) && plain.length < given.length && !plain.some(({ target }) => target === learned.target)
+}
+
 /** Reads an address as Go's dialer does: an empty host is this machine, and any host may stand in brackets. */
 function dialed(text: string): string {
   const address = splitHostPort(text)

@@ -41,7 +41,7 @@ export async function connectWith(env: ClientEnvironment, options: ConnectOption
   }
   const tls = options.tls && (await tlsOf(options.tls, env))
   const linkTo = (endpoint: string, address?: string): Link =>
-    new GrpcLink({ clock: env.clock, endpoint, address, tls, user, onEvent })
+    new GrpcLink({ clock: env.clock, endpoint, given: endpoints, address, tls, user, onEvent })
   const channel = new ServerChannel({
     ...env,
     links: endpoints.map((each) => linkTo(each)),

@@ -1,7 +1,7 @@
 export { parseEndpoint } from '../base/index.js'
 export { type CallFailure, GrpcChannel, callFailure, failureOf } from './grpc/channel.js'
 export { type Endpoint, Endpoints, type EndpointsOptions } from './failover/endpoints.js'
-export { GrpcLink, type GrpcLinkOptions } from './grpc/grpc-link.js'
+export { GrpcLink, type GrpcLinkOptions, WITHHELD, hasPassword } from './grpc/grpc-link.js'
 export { LEARNER, NO_LEADER, hasCode, messageIn } from './link/retry.js'
 export type { ClientTls, TlsHandshake } from './grpc/credentials.js'
 export { openTunnel, proxyFor } from './grpc/proxy.js'

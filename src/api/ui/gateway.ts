@@ -56,7 +56,9 @@ export class GatewayClient {
 
   /** `base` is the URL of a member, or empty for the one that served the page. */
   async call(base: string, path: string, request: object = {}, timeoutMs = TIMEOUT_MS): Promise<unknown> {
-    const headers = { 'Content-Type': 'application/json', ...(this.#token && { Authorization: this.#token }) }
+    // Browsers let a page with TLS call the loopback without it.
+    const token = base.startsWith('http:') && location.href.startsWith('https:') ? undefined : this.#token
+    const headers = { 'Content-Type': 'application/json', ...(token && { Authorization: token }) }
     const url = `${base === '' || base.endsWith('/') ? base : `${base}/`}v3/${path}`
     const response = await ask(url, { method: 'POST', headers, body: JSON.stringify(request) }, timeoutMs)
     if (response.ok) return JSON.parse(response.text)

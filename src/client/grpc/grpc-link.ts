@@ -1,6 +1,6 @@
 // Link to an etcd server over gRPC.
 
-import { parseEndpoint } from '../../base/index.js'
+import { losesTls, parseEndpoint } from '../../base/index.js'
 import { type Clock, Code } from '../../env/index.js'
 import { etcdserverpb } from '../../proto/index.js'
 import type { ClientEvent } from '../api.js'
@@ -20,6 +20,8 @@ import { type LoginClock, type User, UserChannel } from './user-channel.js'
 export interface GrpcLinkOptions {
   readonly clock: Pick<Clock, 'wallMs'> & LoginClock
   readonly endpoint: string
+  /** Endpoints that the user gave, if `endpoint` may be a learned one. If it `losesTls`, no secret is sent. */
+  readonly given?: readonly string[] | undefined
   /** IP address to dial in place of the endpoint's host. */
   readonly address?: string | undefined
   /** Finds the addresses of a host. Default: the C library. */
@@ -66,12 +68,21 @@ const NOT_CONNECTED = /No connection established/
 const BROKEN_OFF =
   /^(?:Received RST_STREAM|Call cancelled$|Bandwidth exhausted or memory limit exceeded$|No status information in HTTP trailers)/
 
+/** Cause and remedy for a call that was not sent because of `losesTls`. */
+export const WITHHELD =
+  'it has no TLS, so it gets no password or token; advertise an https URL, or add this one to the endpoints'
+
+/** Reports whether a request logs in or sets a password. */
+export const hasPassword = (request: unknown): boolean => request instanceof Object && 'password' in request
+
 export class GrpcLink implements Link {
   readonly endpoint: string
   readonly #channel: GrpcChannel
   readonly #calls: UserChannel
   readonly #guard: SilenceGuard | undefined
   readonly #explain: GrpcLinkOptions['explain']
+  readonly #losesTls: boolean
+  readonly #hasUser: boolean
 
   /** @throws Error for bad PEM */
   constructor(options: GrpcLinkOptions) {
@@ -80,6 +91,8 @@ export class GrpcLink implements Link {
     const pingMs = keepaliveTimeMs > 0 ? Math.max(KEEPALIVE_MS, keepaliveTimeMs) : -1
     this.#explain = options.explain
     this.endpoint = endpoint
+    this.#losesTls = losesTls(endpoint, options.given ?? [], tls !== undefined)
+    this.#hasUser = user !== undefined
     const parsed = parseEndpoint(endpoint)
     const credentials = handshake ? handshakeCredentials(handshake) : credentialsOf(parsed, tls, defaultCas)
     const settings = {
@@ -103,6 +116,7 @@ export class GrpcLink implements Link {
     request: Req,
     options: LinkOptions,
   ): Promise<Res> {
+    this.#withholdSecrets(request, options)
     if (!this.#channel.connect()) await this.#connected(options)
     this.#guard?.enter()
     try {
@@ -121,6 +135,7 @@ export class GrpcLink implements Link {
     options: LinkOptions,
     onOpen?: (send: (request: Req) => void) => void,
   ): AsyncGenerator<Res, void, void> {
+    this.#withholdSecrets(request, options)
     await this.#connected(options)
     this.#guard?.enter()
     try {
@@ -133,6 +148,7 @@ export class GrpcLink implements Link {
   }
 
   async dial(timeoutMs: number, redials: boolean): Promise<void> {
+    this.#withholdSecrets()
     const outcome = await this.#channel.waitForDial(timeoutMs, redials)
     if (outcome === 'closed') throw new NotSent(`${this.endpoint} is no longer in use`)
     if (this.#channel.connect()) return
@@ -164,6 +180,12 @@ export class GrpcLink implements Link {
   close(): void {
     this.#guard?.close()
     this.#channel.close()
+  }
+
+  /** @throws NotSent, so that the call goes to another endpoint if there is one */
+  #withholdSecrets(request?: unknown, options?: LinkOptions): void {
+    if (this.#losesTls && (this.#hasUser || options?.headers.token !== undefined || hasPassword(request)))
+      throw new NotSent(`no connection to ${this.endpoint}: ${WITHHELD}`)
   }
 
   /** @throws NotSent */

@@ -6,7 +6,7 @@ import { type Endpoint, type Endpoints, LEARNER, messageIn } from '../../client/
 import { etcdserverpb } from '../../proto/index.js'
 import type { Command } from './command.js'
 import { type FollowedMember, type Standing, standingsOf } from './common/caught-up.js'
-import { CONNECTION_FLAGS, connectionOf, reach, timeoutOf } from './common/connection.js'
+import { CONNECTION_FLAGS, connectionOf, isWithheld, reach, timeoutOf } from './common/connection.js'
 import { type FlagValues, boolFlag, durationFlag, textFlag } from './common/flags.js'
 import { plainText } from './common/format.js'
 import { eventHistoryAt, matchedAt } from './common/journal-page.js'
@@ -89,7 +89,7 @@ const serversOf = async (flags: FlagValues): Promise<OwnServer> => {
   const connection = await connectionOf(flags)
   const endpoint = flags.text('endpoints')
   if (endpoint === '') return ownServer(connection, flags)
-  if (!endpoint.includes(',')) return { own: { ...connection, endpoint }, others: connection }
+  if (!endpoint.includes(',')) return { own: { ...connection, endpoint }, others: { ...connection, given: [endpoint] } }
   throw badArguments(`one member leaves at a time: name it with --endpoints, not ${endpoint}`)
 }
 
@@ -249,7 +249,8 @@ class Departure {
     const answers = await Promise.all(this.#others.map((other) => this.#statusOf(other)))
     const silent = this.#others.flatMap((other, i) => {
       const answer = answers[i]
-      return answer?.kind === 'failed' && answer.isSilent ? [nameOf(other)] : []
+      const isAsked = !isWithheld(other.clientUrls, this.#servers.others)
+      return isAsked && answer?.kind === 'failed' && answer.isSilent ? [nameOf(other)] : []
     })
     const who = silent.length === 0 ? 'not all members are connected' : `no answer from ${silent.join(', ')}`
     return new CommandFailed(`${NO_QUORUM}: ${who}`)
@@ -260,7 +261,7 @@ class Departure {
     const timeoutMs = Math.min(LOGIN_MS, this.#leftMs())
     const asked = this.#others.map(async ({ clientUrls }) => {
       const options = { ...this.#servers.others, dialTimeoutMs: timeoutMs, redials: false }
-      if (this.#servers.isAnonymous === true) {
+      if (this.#servers.isAnonymous === true || isWithheld(clientUrls, options)) {
         // The member list needs a user. The event history has a link to each other member.
         const pages = await Promise.all(clientUrls.map((url) => eventHistoryAt(url, options.tls, timeoutMs)))
         if (pages.some((page) => page?.links?.every(({ id }) => id !== hexId(this.#self.id)))) return

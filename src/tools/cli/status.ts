@@ -5,7 +5,7 @@ import { hexId } from '../../base/index.js'
 import type { etcdserverpb } from '../../proto/index.js'
 import type { Command } from './command.js'
 import { type FollowedMember, type Standing, standingsOf } from './common/caught-up.js'
-import { CLUSTER_FLAGS, type Connection, connectionOf, timeoutOf } from './common/connection.js'
+import { CLUSTER_FLAGS, type Connection, connectionOf, isWithheld, timeoutOf } from './common/connection.js'
 import { type FlagValues, textFlag } from './common/flags.js'
 import { JSON_FLAG, plainText, wantsJson } from './common/format.js'
 import { type MemberPage, eventHistoryAt, healthAt, matchedAt, membersIn } from './common/journal-page.js'
@@ -286,6 +286,9 @@ const stateOf = (member: ListedMember, probe: Probe, all: readonly Probe[]): Mem
   if (probe.isHealthy === true) return { ...base, role: reportedRole, health: 'ok', problem: '' }
   if (status === undefined) {
     if (member.name === '') return { ...base, role, health: 'new', problem: 'it has not started yet' }
+    const mayRun = isLinked(member, all) || all.every(({ eventHistory }) => eventHistory?.links === undefined)
+    if (isWithheld(probe.urls, probe.options) && mayRun && probe.eventHistory?.hasLeader !== false)
+      return { ...base, role: reportedRole, health: 'unknown', problem: probe.reason }
     const isOwn = probe.eventHistory?.id === id
     const failure = failureOf(isOwn ? probe : { ...probe, eventHistory: undefined })
     if (failure.health !== 'down' || !isLinked(member, all)) return { ...base, role, ...failure }

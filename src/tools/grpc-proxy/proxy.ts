@@ -1,7 +1,15 @@
 // The gRPC proxy: etcd's services, served from a cluster. A method without a part of its own is passed on.
 
-import { type MethodOf, type ServiceName, shared } from '../../client/index.js'
-import { type Method, type Metrics, type Service, streamMethod, unaryMethod, pause } from '../../env/index.js'
+import { type MethodOf, type ServiceName, WITHHELD, hasPassword, shared } from '../../client/index.js'
+import {
+  type CallGate,
+  type Method,
+  type Metrics,
+  type Service,
+  streamMethod,
+  unaryMethod,
+  pause,
+} from '../../env/index.js'
 import { DirectWatchCodec, etcdserverpb, v3electionpb, v3lockpb } from '../../proto/index.js'
 import { Admission } from './admission.js'
 import { loggedService } from './call-log.js'
@@ -11,7 +19,7 @@ import { Leasing } from './leasing.js'
 import { type OwnParts, ownCall } from './own-lease.js'
 import { RangeCache } from './range-cache.js'
 import { type ProxyRegistration, ProxyRegistry } from './registry.js'
-import { relayStream, relayUnary, tokenGate } from './relay.js'
+import { relayStream, relayUnary, tokenGate, tokenOf } from './relay.js'
 import { type Origin, Upstream, type UpstreamOptions } from './upstream.js'
 import { ProxyWatchCall } from './watch-call.js'
 import { WatchFeeds } from './watch-feeds.js'
@@ -27,6 +35,8 @@ const ENDLESS: ReadonlySet<string> = new Set(['Lock', 'Campaign', 'Observe'])
 export interface ProxyOptions extends UpstreamOptions {
   readonly metrics: Metrics
   readonly endpoints: readonly string[]
+  /** Reports whether a client URL of a member must get no password or token. */
+  readonly losesTls: (url: string) => boolean
   /** Interval at which the members' client URLs replace the endpoints; 0 for never. */
   readonly syncMs: number
   /** Registration of this proxy. Without it, clients see the cluster's members instead of proxies. */
@@ -42,7 +52,17 @@ interface ServiceDescriptor extends ServiceName {
 }
 
 export class GrpcProxy {
-  readonly gate = tokenGate
+  readonly gate: CallGate = {
+    ...tokenGate,
+    unary: (method, request, metadata) => {
+      if (!this.#hasSecrets && (tokenOf(metadata) !== undefined || hasPassword(request))) this.#onFirstSecret()
+      return tokenGate.unary(method, request, metadata)
+    },
+    openStream: (method, metadata, stream) => {
+      if (!this.#hasSecrets && tokenOf(metadata) !== undefined) this.#onFirstSecret()
+      return tokenGate.openStream(method, metadata, stream)
+    },
+  }
   readonly upstream: Upstream
   /** Connections for watches alone, so that their events and their many cancellations delay no other call. */
   readonly #watchUpstream: Upstream
@@ -54,6 +74,10 @@ export class GrpcProxy {
   readonly #registry: ProxyRegistry | undefined
   readonly #leasing: Leasing | undefined
   #running: Promise<unknown> | undefined
+  /** The given endpoints, or the URLs of the last sync, with those that are left out. */
+  #listed: readonly string[] = []
+  /** Whether any client has sent a password or token. All clients share the connections to the members. */
+  #hasSecrets = false
 
   constructor(options: ProxyOptions) {
     const { clock, logger, registration, leasingPrefix } = options
@@ -148,12 +172,22 @@ export class GrpcProxy {
     })
   }
 
-  #use(endpoints: readonly string[]): void {
+  #onFirstSecret(): void {
+    this.#hasSecrets = true
+    if (this.#listed.some(this.#options.losesTls)) this.#use(this.#listed)
+  }
+
+  #use(listed: readonly string[]): void {
+    const { logger, losesTls, endpoints: given } = this.#options
+    this.#listed = listed
+    const unsafe = this.#hasSecrets ? listed.filter(losesTls) : []
+    for (const endpoint of unsafe) logger.warn('leaving out endpoint', { endpoint, error: WITHHELD })
+    const endpoints = unsafe.length < listed.length ? listed.filter((url) => !unsafe.includes(url)) : given
     for (const { links } of [this.upstream, this.#watchUpstream]) {
       links.use(endpoints)
       links.connect()
     }
-    this.#options.logger.info('using endpoints', { endpoints })
+    logger.info('using endpoints', { endpoints })
   }
 
   async #sync(): Promise<void> {
@@ -166,7 +200,7 @@ export class GrpcProxy {
       try {
         const { members } = await ownCall(this.#own, list)
         const found = [...new Set(members.flatMap(({ isLearner, clientUrls }) => (isLearner ? [] : clientUrls)))].sort()
-        if (found.length > 0 && found.join() !== this.upstream.links.endpoints.join()) this.#use(found)
+        if (found.length > 0 && found.join() !== this.#listed.join()) this.#use(found)
       } catch (error) {
         if (!closed.aborted) logger.warn('failed to sync endpoints', { error })
       }

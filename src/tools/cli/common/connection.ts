@@ -1,6 +1,6 @@
 // Connects commands to a server by etcdctl's flags.
 
-import { errorText } from '../../../base/index.js'
+import { errorText, losesTls } from '../../../base/index.js'
 import { Endpoints, type EndpointsOptions, GrpcLink, type GrpcLinkOptions, resolverOf } from '../../../client/index.js'
 import { stayAwake, systemClock, systemResolver } from '../../../host/index.js'
 import { CONNECTION_FLAGS, tlsOf } from './connection-flags.js'
@@ -15,7 +15,7 @@ export interface Connection
   extends
     Pick<
       GrpcLinkOptions,
-      'clock' | 'tls' | 'user' | 'keepaliveTimeMs' | 'keepaliveTimeoutMs' | 'sendBytesMax' | 'receiveBytesMax'
+      'clock' | 'given' | 'tls' | 'user' | 'keepaliveTimeMs' | 'keepaliveTimeoutMs' | 'sendBytesMax' | 'receiveBytesMax'
     >,
     Pick<EndpointsOptions, 'dialTimeoutMs' | 'redials' | 'headers'> {}
 
@@ -45,6 +45,7 @@ export const connectionOf = async (
 
 /**
  * Returns the endpoints `urls`, which are dialed at the first call. `timeoutMs` is the default of unary calls.
+ * For learned `urls`, the connection must have `given`.
  * @throws Error without a URL, and for TLS files that cannot be used
  */
 export const reach = (urls: readonly string[], connection: Connection, timeoutMs: number): Endpoints =>
@@ -53,8 +54,14 @@ export const reach = (urls: readonly string[], connection: Connection, timeoutMs
     stayAwake,
     timeoutMs,
     dialTimeoutMs: connection.dialTimeoutMs || timeoutMs,
-    linkTo: (endpoint) => linkTo(endpoint, connection),
+    linkTo: (endpoint) => linkTo(endpoint, { given: urls, ...connection }),
   })
+
+/** Reports whether the connection has a password or token that none of a member's `urls` may get. */
+export const isWithheld = (urls: readonly string[], { given = [], tls, user, headers }: Connection): boolean =>
+  (user ?? headers?.token) !== undefined &&
+  urls.length > 0 &&
+  urls.every((url) => losesTls(url, given, tls !== undefined))
 
 export function linkTo(endpoint: string, connection: Connection): GrpcLink {
   const explain = (reason: string): string => explainDial(reason, endpoint, connection.tls)

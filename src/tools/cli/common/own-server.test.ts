@@ -31,6 +31,7 @@ const given = {
   clock: new HandClock(),
   tls: undefined,
   user,
+  headers: { token: 'secret' },
   dialTimeoutMs: 1,
   keepaliveTimeMs: 1,
   keepaliveTimeoutMs: 1,
@@ -48,13 +49,14 @@ t.test("presents the server's certificate, and verifies the other members with i
   t.same([others.tls, others.user, isAnonymous], [{ ...pair, ca: FILES.ca }, user, false])
 })
 
-t.test('sends no password to members that no CA can verify', async (t) => {
+t.test('sends no password or token to members that no CA can verify', async (t) => {
   const { own, others, isAnonymous } = serverOf(ENV)
   t.same([own.user, others.user, others.tls, isAnonymous], [user, undefined, { ...pair, skipVerify: true }, true])
+  t.same([own.headers, others.headers], [given.headers, undefined])
 })
 
 t.test("a TLS flag turns the server's files off", async (t) => {
   const { own, others } = serverOf(ENV, '--cacert=other')
   t.equal(own.tls, given.tls)
-  t.equal(others, given)
+  t.same(others, { ...given, given: [own.endpoint] })
 })

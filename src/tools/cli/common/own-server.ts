@@ -9,10 +9,12 @@ import { readCas } from './tls-files.js'
 const LISTENERS = ['ETCD_LISTEN_CLIENT_URLS']
 const TLS_FLAGS = ['cacert', 'cert', 'insecure-skip-tls-verify']
 
+type LearnedConnection = Connection & { readonly given: readonly string[] }
+
 export interface OwnServer {
   readonly own: Connection & { readonly endpoint: string }
   /** Connection to the other members. */
-  readonly others: Connection
+  readonly others: LearnedConnection
   /** Whether `others` lacks the user because no CA can verify them. They then serve only their HTTP endpoints. */
   readonly isAnonymous?: boolean
 }
@@ -20,7 +22,7 @@ export interface OwnServer {
 /**
  * Like `quorate health`, presents the server's own certificate if the flags name none. The server's certificate is not
  * verified, since it need not name the loopback address. Other members are verified with the server's CA; without a
- * CA, they get no password.
+ * CA, they get no password or token.
  */
 export const ownServer = (
   connection: Connection,
@@ -28,9 +30,10 @@ export const ownServer = (
   env: NodeJS.ProcessEnv = process.env,
 ): OwnServer => {
   const endpoint = ownUrl(env, LISTENERS)
+  const others = { ...connection, given: [endpoint] }
   const isSecure = /^(?:http|unix)s:/.test(endpoint)
   if (!isSecure || TLS_FLAGS.some((name) => flags.isGiven(name))) {
-    return { own: { ...connection, endpoint }, others: connection }
+    return { own: { ...connection, endpoint }, others }
   }
   const pair = ownPair(env)
   const unchecked = { ...pair, skipVerify: true }
@@ -38,8 +41,8 @@ export const ownServer = (
   return {
     own: { ...connection, endpoint, tls: unchecked },
     others: caFile
-      ? { ...connection, tls: { ...pair, ca: readCas(caFile) } }
-      : { ...connection, tls: unchecked, user: undefined },
+      ? { ...others, tls: { ...pair, ca: readCas(caFile) } }
+      : { ...others, tls: unchecked, user: undefined, headers: undefined },
     isAnonymous: !caFile && connection.user !== undefined,
   }
 }
@@ -49,15 +52,22 @@ export interface ChosenServers {
   /** Connection to the endpoints. */
   readonly options: Connection
   /** Connection to the members that are not among the endpoints. */
-  readonly others: Connection
+  readonly others: LearnedConnection
   /** See `OwnServer`. */
   readonly isAnonymous: boolean
 }
 
+export const givenServers = (endpoints: readonly string[], options: Connection): ChosenServers => ({
+  endpoints,
+  options,
+  others: { ...options, given: endpoints },
+  isAnonymous: false,
+})
+
 /** Returns the servers of `--endpoints`, and without that flag the own one. */
 export function chosenServers(connection: Connection, flags: FlagValues): ChosenServers {
   const endpoints = [...new Set(flags.list('endpoints'))]
-  if (endpoints.length > 0) return { endpoints, options: connection, others: connection, isAnonymous: false }
+  if (endpoints.length > 0) return givenServers(endpoints, connection)
   const { own, others, isAnonymous = false } = ownServer(connection, flags)
   return { endpoints: [own.endpoint], options: own, others, isAnonymous }
 }

@@ -1,11 +1,11 @@
 // The frame of etcdctl's commands: global flags, calls, output and exit codes.
 
 import { EMPTY_BYTES } from '../../../base/index.js'
-import { type Endpoints, EtcdError, type MethodOf, type ServiceName, hasCode } from '../../../client/index.js'
+import { type Endpoints, EtcdError, type MethodOf, type ServiceName, WITHHELD, hasCode } from '../../../client/index.js'
 import { keepIgnoredSignals } from '../../../host/index.js'
 import { etcdserverpb as pb } from '../../../proto/index.js'
 import type { Command } from '../command.js'
-import { reach, timeoutOf } from '../common/connection.js'
+import { isWithheld, reach, timeoutOf } from '../common/connection.js'
 import { type Flag, type FlagValues, TIMER_MAX_MS } from '../common/flags.js'
 import { Input } from '../common/input.js'
 import { reasonOf } from '../common/members.js'
@@ -80,8 +80,12 @@ export class Context {
     const { response } = await this.call(pb.ClusterService, pb.ClusterService.methods.memberList, {
       linearizable: true,
     })
-    const urls = response.members.flatMap(({ clientUrls }) => clientUrls)
-    return reach(urls, (await this.servers()).others, timeoutOf(this.flags))
+    const { others } = await this.servers()
+    // A member without a usable URL stays in the list, and fails with the reason.
+    const urls = response.members.flatMap(({ clientUrls }) =>
+      isWithheld(clientUrls, others) ? clientUrls : clientUrls.filter((url) => !isWithheld([url], others)),
+    )
+    return reach(urls, others, timeoutOf(this.flags))
   }
 
   /** Makes one call at any member. */
@@ -107,6 +111,7 @@ export class Context {
   /** etcdctl logs in before its first call, and has an exit code for that. */
   isFailedLogin(error: unknown): boolean {
     if (!IS_ETCDCTL || this.flags.text('user') === '' || !(error instanceof EtcdError)) return false
+    if (error.message.endsWith(WITHHELD)) return false
     if (error.message.startsWith('etcdserver: ')) return error.message.includes('authentication failed')
     return error.code === 'UNAVAILABLE' || error.code === 'DEADLINE_EXCEEDED'
   }

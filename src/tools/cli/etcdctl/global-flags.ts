@@ -8,7 +8,7 @@ import { csvFields } from '../common/csv.js'
 import { type Flag, type FlagValues, boolFlag, intFlag, textFlag } from '../common/flags.js'
 import { FORMAT_FLAG } from '../common/format.js'
 import type { Input } from '../common/input.js'
-import { type ChosenServers, chosenServers } from '../common/own-server.js'
+import { type ChosenServers, chosenServers, givenServers } from '../common/own-server.js'
 import { IS_ETCDCTL } from '../common/program.js'
 import { CommandFailed, Exit, badArguments } from '../common/run.js'
 
@@ -63,7 +63,7 @@ export async function serversOf(flags: FlagValues, input?: Input): Promise<Chose
   }
   const found = flags.text('discovery-srv') === '' ? [] : await discovered(flags)
   const endpoints = found.length > 0 ? found : givenEndpoints(flags)
-  if (endpoints.length > 0) return { endpoints, options, others: options, isAnonymous: false }
+  if (endpoints.length > 0) return givenServers(endpoints, options)
   // The default must not stand in for an unset variable: it may be another cluster.
   if (IS_ETCDCTL) throw new CommandFailed('etcdclient: no available endpoints', Exit.noConnection)
   return chosenServers(options, flags)

@@ -2,6 +2,7 @@
 
 import { hostname } from 'node:os'
 import { Invoker } from '../../../api/invoker/index.js'
+import { losesTls } from '../../../base/index.js'
 import { quote } from '../../../server/config/index.js'
 import type { Logger } from '../../../env/index.js'
 import {
@@ -69,12 +70,14 @@ async function run(flags: FlagValues): Promise<void> {
   const metrics = new MetricsRegistry(new Map())
   const linkTo = memberLinks(clock, PROXY_LIMITS.windowBytes)
   const keepalive = keepaliveOf(flags)
+  const endpoints = await endpointsOf(flags, logger)
   const proxy = new GrpcProxy({
     ...behaviourOf(flags),
     clock,
     logger,
     metrics,
-    endpoints: await endpointsOf(flags, logger),
+    endpoints,
+    losesTls: (url) => losesTls(url, endpoints, toMembers.isWanted),
     linkTo(endpoint) {
       const url = urlOf(endpoint, toMembers.isWanted)
       return linkTo({ endpoint, url, tls: toMembers.settings, tunnel: tunnelTo(url), keepalive })
@@ -120,7 +123,9 @@ async function run(flags: FlagValues): Promise<void> {
   await notifyReady(logger)
 }
 
-function behaviourOf(flags: FlagValues): Omit<ProxyOptions, 'clock' | 'logger' | 'metrics' | 'endpoints' | 'linkTo'> {
+function behaviourOf(
+  flags: FlagValues,
+): Omit<ProxyOptions, 'clock' | 'logger' | 'metrics' | 'endpoints' | 'losesTls' | 'linkTo'> {
   const address = flags.text('advertise-client-url')
   const [prefix, ttlSeconds] = [flags.text('resolver-prefix'), flags.count('resolver-ttl')]
   return {
