@@ -10,10 +10,10 @@ import {
 } from './point-in-time.js'
 import type { Archive } from './archive.js'
 import { readRun } from './log-scan.js'
-import { HISTORY_BYTES_MAX, type MergedState, mergeState } from './merge.js'
+import { HISTORY_BYTES_MAX, type MergedState, type MergeSource, mergeState } from './merge.js'
 import type { FullFile } from './names.js'
 import type { KeyChange } from './revisions.js'
-import type { ArchiveReader } from './store.js'
+import type { ArchiveReader, ArchiveSource } from './store.js'
 import { openAhead } from './open-ahead.js'
 import { BboltCorrupt, EtcdDatabase, openSnapshot } from '../../storage/index.js'
 
@@ -43,21 +43,37 @@ export const openPointInTime = async (options: OpenPointInTimeOptions): Promise<
   const { archive, target, timeline, onCorruption, bumpRevision, historyBytesMax = HISTORY_BYTES_MAX } = options
   const point = await findPointInTime(archive, target, timeline)
   const { revision, leases, ttlOf } = point
+  const wanted = { revision, leases, ttlOf, historyBytesMax, bumpRevision }
   for (const [i, base] of point.bases.entries()) {
     const pieces = await cover(archive, point.timeline, base, revision)
-    const file = await archive.store.open(base.name)
     try {
-      const database = await openFull(base, file)
-      const changes = (): AsyncIterable<readonly KeyChange[]> => changesOf(archive, pieces)
-      const state = await mergeState({ database, changes, revision, leases, ttlOf, historyBytesMax, bumpRevision })
-      return { ...point, base, state, close: () => file.close() }
+      return { ...point, base, ...(await openState(archive.store, base, pieces, wanted)) }
     } catch (error) {
-      await file.close()
       if (!(error instanceof BboltCorrupt) || i === point.bases.length - 1) throw error
       onCorruption(error)
     }
   }
   throw new NotInArchive(`${archive.store.location}: no full snapshot`)
+}
+
+export type StateOptions = Omit<MergeSource, 'database' | 'changes'>
+
+/** Opens the state that a snapshot and these pieces of the logs give. It reads their files until it is closed. */
+export const openState = async (
+  store: ArchiveSource,
+  base: FullFile,
+  pieces: readonly LogPiece[],
+  options: StateOptions,
+): Promise<Pick<OpenPointInTime, 'state' | 'close'>> => {
+  const file = await store.open(base.name)
+  try {
+    const database = await openFull(base, file)
+    const state = await mergeState({ ...options, database, changes: () => changesOf(store, pieces) })
+    return { state, close: () => file.close() }
+  } catch (error) {
+    await file.close()
+    throw error
+  }
 }
 
 /**
@@ -75,7 +91,7 @@ export const openFull = async (full: FullFile, file: ArchiveReader): Promise<Etc
 }
 
 async function* changesOf(
-  { store }: Archive,
+  store: ArchiveSource,
   pieces: readonly LogPiece[],
 ): AsyncGenerator<readonly KeyChange[], void, undefined> {
   const files = pieces.map((piece) => ({ ...piece.log, piece }))

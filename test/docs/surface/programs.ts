@@ -122,7 +122,7 @@ class Programs {
     const outputs = await Promise.all([
       this.#json('snapshot status', file('snapshot')),
       this.#json('backup list', `--from=${file('archive')}`),
-      this.#json('backup verify', `--from=${file('archive')}`),
+      this.#json('backup verify', `--from=${file('archive')}`, '--replay'),
       this.#json('verify', `--data-dir=${file('data')}`, keys),
       this.#json('audit show', file('audit')),
     ])

@@ -20,7 +20,7 @@ import { example } from '../../docs/examples.js'
 import { GrpcClient } from '../../support/grpc-client.js'
 import { BUCKET, missingObjectStorage, ObjectStorage } from '../../support/object-storage.js'
 import { freePort } from '../../support/ports.js'
-import { delay, waitFor } from '../../support/wait.js'
+import { delay, waitFor, waitForLog } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 import { Archivers, PROGRAM } from './archivers.js'
 import { checkMoment } from './check.js'
@@ -523,6 +523,7 @@ t.test('archives to a bucket', { skip: missingObjectStorage() }, async (t) => {
     const archivers = new Archivers(workbench, server.endpoint, random, [], { place, env })
     const first = archivers.start()
     await archivers.following(first)
+    await waitForLog(archivers, 'saved a full snapshot')
     for (let i = 0; i < 100; i++) await traffic.step()
     await archivers.following(archivers.start())
     for (let i = 0; i < 50; i++) await traffic.step()
@@ -538,6 +539,9 @@ t.test('archives to a bucket', { skip: missingObjectStorage() }, async (t) => {
       },
       { intervalMs: 200, detail: () => archivers.log.slice(-4000) },
     )
+    const hasLaterFull = async (): Promise<boolean> =>
+      (await Archive.open(store)).timelines[0]!.fulls.at(-1)!.revision > spans[0]!.firstRevision
+    await waitFor('a later snapshot', hasLaterFull, { intervalMs: 200 })
     await archivers.stop()
     t.equal(spans.length, 1, archivers.log)
     const archive = await Archive.open(store)
@@ -552,7 +556,8 @@ t.test('archives to a bucket', { skip: missingObjectStorage() }, async (t) => {
       env,
     })
     t.match(restored.stdout, new RegExp(`^Restored revision ${model.revision}, `))
-    for await (const { part, problem } of verifyArchive(archive)) t.equal(problem, undefined, part)
+    const verified = await run(process.execPath, [PROGRAM, 'backup', 'verify', '--from', place, '--replay'], { env })
+    t.match(verified.stdout, /ok \(from (\d+), to (?!\1,)\d+, compared \d+\)/, 'a log was replayed')
 
     // Stops a restore while the store hangs.
     storage.hold = (line) => (line.includes('.events') ? new Promise(() => undefined) : undefined)

@@ -2,7 +2,7 @@
 //
 // Runs: long
 import { createHash } from 'node:crypto'
-import { writeFileSync } from 'node:fs'
+import { readdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { SignJWT } from 'jose'
 import t, { type Test } from 'tap'
@@ -38,7 +38,7 @@ const TOKEN_KEY = Buffer.alloc(32, 'k')
 const tokenKeyFile = join(new Workbench(t).directory(), 'token-key')
 writeFileSync(tokenKeyFile, TOKEN_KEY)
 
-type Client = Pick<GrpcClient, 'call'>
+type Client = Pick<GrpcClient, 'call' | 'collect'>
 
 const asRoot = async (client: Client, { authStore }: StoredValues): Promise<Client> => {
   if (authStore === undefined) return client
@@ -47,7 +47,10 @@ const asRoot = async (client: Client, { authStore }: StoredValues): Promise<Clie
     .setProtectedHeader({ alg: 'HS256' })
     .setExpirationTime('1d')
     .sign(TOKEN_KEY)
-  return { call: (name, request) => client.call(name, request, { metadata: { token } }) }
+  return {
+    call: (name, request) => client.call(name, request, { metadata: { token } }),
+    collect: (name, request) => client.collect(name, request, { metadata: { token } }),
+  }
 }
 
 /** Formats a key like `etcdctl -w json | jq -cS`: sorted names, no zero values, numbers of double precision. */
@@ -130,6 +133,18 @@ for (const { name, dataVersion, stored, isEncrypted, hasArchive } of SAMPLES) {
     }
     t.equal(await newestRevision(), stored.revision, 'newest revision')
     await checkValues(t, client, stored)
+
+    if (hasArchive) {
+      // A sample's archive has one snapshot. The member that it was taken from supplies the next one.
+      const archive = join(dataDir, '../archive')
+      const full = readdirSync(archive).find((file) => file.startsWith('full-'))!
+      const chunks = await client.collect<{ blob: Buffer }>('Maintenance/Snapshot', {})
+      const next = join(archive, full.replace(/\d+/, String(stored.revision)))
+      writeFileSync(next, Buffer.concat(chunks.map(({ blob }) => blob)))
+      const args = ['backup', 'verify', '--replay', '--from', archive, ...keysOf(dataDir)]
+      const stdout = new RegExp(`: ok \\(from \\d+, to ${stored.revision}, compared [1-9]`)
+      t.match(await frequentCommand(workbench, args), { code: 0, stdout }, 'the archive gives the keys of the member')
+    }
 
     for (let done = 0; done < WRITES; done += WRITES_AT_ONCE) {
       const puts = Array.from({ length: WRITES_AT_ONCE }, (_, i) =>

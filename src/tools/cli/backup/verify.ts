@@ -1,27 +1,44 @@
-import { Archive, type ArchiveFinding, type SealedStore, verifyArchive } from '../../../backup/archive/index.js'
+import {
+  Archive,
+  type ArchiveFinding,
+  replayArchive,
+  type ReplayOptions,
+  type SealedStore,
+  verifyArchive,
+} from '../../../backup/archive/index.js'
+import { processMemory } from '../../../host/index.js'
 import { KEYS_FLAG } from '../common/encryption-keys.js'
 import { findingJson, findingLine } from '../common/findings.js'
+import { boolFlag } from '../common/flags.js'
 import { JSON_FLAG, wantsJson } from '../common/format.js'
 import { ProgressLine } from '../common/progress.js'
 import { ReadProgress } from '../common/read-progress.js'
 import { CommandFailed, type Subcommand, refuseArguments } from '../common/run.js'
 import { FROM_FLAG, openSource } from './place.js'
 
+/** A replay builds one table of keys after the other. V8 alone would keep the dead ones beside the next. */
+const DEAD_BYTES_MAX = 16 * 1024 * 1024
+
 export const verify: Subcommand = {
   usage: '--from {archive} [flags]',
   summary: 'Reads every byte of an archive and reports corrupt or missing parts',
-  flags: [FROM_FLAG, KEYS_FLAG, JSON_FLAG],
+  flags: [
+    FROM_FLAG,
+    boolFlag('replay', 'also check that each snapshot with the log after it gives the keys of the next snapshot'),
+    KEYS_FLAG,
+    JSON_FLAG,
+  ],
   run: async (flags, args) => {
     refuseArguments('backup verify', args)
     const isJson = wantsJson(flags)
     const findings: ArchiveFinding[] = []
     const progress = new ProgressLine()
     try {
-      for await (const finding of findingsOf(await openSource(flags), progress)) {
+      for await (const finding of findingsOf(await openSource(flags), flags.isOn('replay'), progress)) {
         findings.push(finding)
         if (isJson) continue
         progress.end()
-        process.stdout.write(findingLine(finding))
+        process.stdout.write(lineOf(finding))
       }
     } finally {
       progress.end()
@@ -33,16 +50,44 @@ export const verify: Subcommand = {
   },
 }
 
+const lineOf = (finding: ArchiveFinding): string => {
+  const { skipped } = finding.facts
+  return skipped === undefined ? findingLine(finding) : `${finding.part}: not compared: ${skipped}\n`
+}
+
 /** For an intact encrypted archive, the last finding lists the keys that it needs. */
-async function* findingsOf(store: SealedStore, progress: ProgressLine): AsyncGenerator<ArchiveFinding> {
+async function* findingsOf(
+  store: SealedStore,
+  replays: boolean,
+  progress: ProgressLine,
+): AsyncGenerator<ArchiveFinding> {
   const reads = new ReadProgress(await store.list(), (share) => progress.show(`verifying ${store.location}`, share))
-  let isIntact = true
-  for await (const finding of verifyArchive(await Archive.open(reads.trackArchive(store)))) {
-    isIntact &&= finding.problem === undefined
+  const archive = await Archive.open(reads.trackArchive(store))
+  const unreadable = new Set<string>()
+  for await (const finding of verifyArchive(archive)) {
+    if (finding.problem !== undefined) unreadable.add(finding.part)
     yield finding
   }
+  if (replays) yield* replayArchive({ archive, unreadable, sourceFor: replaySources(store, progress) })
   const ids = [...store.keysMet].filter((id) => id !== undefined)
-  if (!isIntact || ids.length === 0) return
+  if (unreadable.size > 0 || ids.length === 0) return
   const facts = { keys: ids.sort().join(' '), plain: store.keysMet.has(undefined) ? 'some' : 'none' }
   yield { part: 'encryption', facts, problem: undefined }
+}
+
+const replaySources = (store: SealedStore, progress: ProgressLine): ReplayOptions['sourceFor'] => {
+  const memory = processMemory()
+  return (fulls, logs) => {
+    // A restore reads its logs twice.
+    const files = [...fulls, ...logs.map(({ name, sizeBytes }) => ({ name, sizeBytes: 2 * sizeBytes }))]
+    const what = `replaying from ${fulls[0]!.name}`
+    const onProgress = (share: number): void => {
+      progress.show(what, share)
+      memory.boundDeadBuffers?.(
+        () => DEAD_BYTES_MAX,
+        () => Infinity,
+      )
+    }
+    return new ReadProgress(files, onProgress).trackArchive(store)
+  }
 }

@@ -1,0 +1,150 @@
+// Tries the restore: a snapshot with the log after it must give the next snapshot of its timeline. This finds faults of
+// the writer, which checksums cannot see.
+//
+// Only existing keys are compared, since compactions and the TTLs of leases differ harmlessly. Both sides are compacted
+// by the code that restores, and then yield their keys in the order of their revisions.
+
+import { equalBytes, errorText, keyText } from '../../base/index.js'
+import { KeyValueView } from '../../proto/index.js'
+import { decodeRevisionRow } from '../../storage/index.js'
+import type { Finding, StoredState } from '../snapshot/index.js'
+import type { Archive } from './archive.js'
+import type { FullFile, Timeline } from './names.js'
+import { cover } from './point-in-time.js'
+import { openState, type StateOptions } from './restore.js'
+import type { ArchiveFile, ArchiveSource } from './store.js'
+
+/** Longer keys are cut in messages. */
+const SHOWN_KEY_BYTES_MAX = 512
+
+export interface ReplayOptions {
+  readonly archive: Archive
+  /** Names of the files that `verifyArchive` has rejected. */
+  readonly unreadable: ReadonlySet<string>
+  /** Returns the source from which one replay reads these files. The first snapshot is its base. */
+  sourceFor(fulls: readonly FullFile[], logs: readonly ArchiveFile[]): ArchiveSource
+}
+
+/**
+ * Yields a finding for each snapshot. Its fact `skipped` says why there is nothing to compare. Like a restore, a replay
+ * passes over an unreadable snapshot.
+ */
+export async function* replayArchive(options: ReplayOptions): AsyncGenerator<Finding, void, undefined> {
+  const { archive, unreadable } = options
+  for (const timeline of archive.timelines) {
+    const { id, fulls } = timeline
+    if (fulls.length === 0) yield skipped(`replay of span ${id}`, 'it has no snapshot')
+    for (const [i, base] of fulls.entries()) {
+      const part = `replay from ${base.name}`
+      const next = fulls.find(({ name }, at) => at > i && !unreadable.has(name))
+      if (unreadable.has(base.name)) yield skipped(part, 'the snapshot cannot be read')
+      else if (next === undefined)
+        yield skipped(part, `no readable snapshot follows the log after revision ${base.revision}`)
+      else yield { part, ...(await replay(options, timeline, base, next).catch(failed)) }
+    }
+  }
+}
+
+type Outcome = Omit<Finding, 'part'>
+
+const skipped = (part: string, reason: string): Finding => ({ part, facts: { skipped: reason }, problem: undefined })
+
+const failed = (error: unknown): Outcome => ({ facts: {}, problem: `not compared: ${errorText(error)}` })
+
+const replay = async (options: ReplayOptions, timeline: Timeline, base: FullFile, next: FullFile): Promise<Outcome> => {
+  const { revision } = next
+  const pieces = await cover(options.archive, timeline, base, revision)
+  const logs = pieces.map(({ log }) => log)
+  const source = options.sourceFor([base, next], logs)
+  const live: StateOptions = {
+    revision,
+    leases: undefined,
+    ttlOf: () => undefined,
+    historyBytesMax: 0,
+    bumpRevision: 0,
+  }
+  const restored = await openState(source, base, pieces, live)
+  try {
+    const saved = await openState(source, next, [], live)
+    try {
+      const difference = await firstDifference(restored.state, saved.state)
+      return difference === undefined
+        ? { facts: { from: base.revision, to: revision, compared: saved.state.keys }, problem: undefined }
+        : { facts: {}, problem: `does not give ${next.name}: ${difference}. ${adviceFor(base, next)}` }
+    } finally {
+      await saved.close()
+    }
+  } finally {
+    await restored.close()
+  }
+}
+
+const adviceFor = ({ revision: from }: FullFile, { revision: to }: FullFile): string =>
+  (from === to
+    ? 'One of these snapshots is wrong, and a restore uses the later one. '
+    : `Revisions up to ${from} and from ${to} on are restored without this part of the log; avoid any in between. `) +
+  'Save a new snapshot of the cluster, and check the version and the endpoints of the archiver'
+
+const firstDifference = async (restored: StoredState, saved: StoredState): Promise<string | undefined> => {
+  const suspects = await firstUnequal(restored, saved)
+  if (suspects.length === 0) return undefined
+  // One of two unequal rows may be right, and only have moved up into the place of a missing one.
+  for (const suspect of suspects) {
+    const key = suspect.keyBytes()
+    const difference = differenceOf(await find(restored, key), await find(saved, key))
+    if (difference === undefined) continue
+    const cut = key.length > SHOWN_KEY_BYTES_MAX ? '...' : ''
+    return `key ${keyText(key.subarray(0, SHOWN_KEY_BYTES_MAX))}${cut} ${difference}`
+  }
+  return `the changes of revision ${suspects[0]!.modRevision} are in another order`
+}
+
+/** Returns the first keys that differ at the same position, the older one first. */
+const firstUnequal = async (restored: StoredState, saved: StoredState): Promise<KeyValueView[]> => {
+  const [ours, theirs] = [liveKeys(restored), liveKeys(saved)]
+  try {
+    for (;;) {
+      const [{ value: a }, { value: b }] = [await ours.next(), await theirs.next()]
+      if (a !== undefined && b !== undefined && isSame(a, b)) continue
+      return [a, b].filter((view) => view !== undefined).sort((x, y) => x.modRevision - y.modRevision)
+    }
+  } finally {
+    await Promise.all([ours.return(undefined), theirs.return(undefined)])
+  }
+}
+
+const isSame = (a: KeyValueView, b: KeyValueView): boolean =>
+  equalBytes(a.bytes, b.bytes) || (equalBytes(a.keyBytes(), b.keyBytes()) && differenceOf(a, b) === undefined)
+
+/** Describes how one key differs. It never shows a value, which may be a secret. */
+const differenceOf = (restored: KeyValueView | undefined, saved: KeyValueView | undefined): string | undefined => {
+  if (restored === undefined) return 'is in the snapshot, but is not restored'
+  if (saved === undefined) return 'is restored, but is not in the snapshot'
+  for (const [name, read] of FIELDS) {
+    if (read(restored) !== read(saved)) return `is restored with ${name} ${read(restored)} instead of ${read(saved)}`
+  }
+  return equalBytes(restored.valueBytes(), saved.valueBytes()) ? undefined : 'is restored with another value'
+}
+
+const FIELDS: readonly (readonly [string, (view: KeyValueView) => number | string])[] = [
+  ['mod revision', (view) => view.modRevision],
+  ['create revision', (view) => view.createRevision],
+  ['version', (view) => view.version],
+  ['lease', (view) => view.lease.toString(16)],
+]
+
+const find = async (state: StoredState, key: Uint8Array): Promise<KeyValueView | undefined> => {
+  for await (const view of liveKeys(state)) if (equalBytes(view.keyBytes(), key)) return view
+  return undefined
+}
+
+/** Yields the keys of a compacted state. The view is borrowed until the next one is requested. */
+async function* liveKeys({ buckets }: StoredState): AsyncGenerator<KeyValueView, undefined, undefined> {
+  const view = new KeyValueView()
+  for await (const rows of buckets.find(({ name }) => name === 'key')!.rows()) {
+    for (const row of rows) {
+      const { tombstone, keyValue } = decodeRevisionRow(row)
+      if (!tombstone && keyValue.length > 0) yield view.load(keyValue)
+    }
+  }
+}
