@@ -68,8 +68,9 @@ export class LogWriter {
   #complete = 0
   #leases: ReadonlyMap<LeaseId, number> | undefined
   #leasesMs = 0
-  /** The log may end after the last written record. */
-  #isWhole = true
+  /** The log may end after the last added record, and after the last written one. */
+  #isAddedWhole = true
+  #isWrittenWhole = true
   #written = 0
   #storedTimeline: string | undefined
   /** Start of the latest watch that began with nothing left to write. */
@@ -105,7 +106,7 @@ export class LogWriter {
 
   /** Adds a record of another kind. */
   note(record: Uint8Array): Promise<void> {
-    return this.#add(record, { isWhole: undefined })
+    return this.#add(record, { isWhole: this.#isAddedWhole })
   }
 
   /** Sets the leases with which each further log starts; frozen. */
@@ -137,10 +138,10 @@ export class LogWriter {
     return encodeRecord(RecordKind.start, this.#options.clock.wallMs(), encodeStart({ format: 1, cluster, after }))
   }
 
-  async #add(bytes: Uint8Array, how: { start?: WatchStart; isWhole: boolean | undefined }): Promise<void> {
+  async #add(bytes: Uint8Array, { start, isWhole }: { start?: WatchStart; isWhole: boolean }): Promise<void> {
     if (this.#isGivenUp) return
-    const isWhole = how.isWhole ?? this.#pending.at(-1)?.isWhole ?? this.#isWhole
-    this.#pending.push({ bytes, start: how.start, complete: this.#complete, isWhole })
+    this.#isAddedWhole = isWhole
+    this.#pending.push({ bytes, start, complete: this.#complete, isWhole })
     this.#pendingBytes += bytes.length
     this.#running ??= this.#run()
     while (this.#pendingBytes > PENDING_BYTES_MAX && !this.#options.signal.aborted) {
@@ -179,7 +180,7 @@ export class LogWriter {
         return
       }
       metrics.bytes.inc(bytes.length)
-      this.#isWhole = last.isWhole
+      this.#isWrittenWhole = last.isWhole
       this.#written = last.complete
       onDurable(last.complete)
     }
@@ -252,7 +253,7 @@ export class LogWriter {
   async #maybeRenewLog(hasEvents: boolean, next: WatchStart | undefined): Promise<boolean> {
     const { store, clock } = this.#options
     const log = this.#log
-    if (log === undefined || !this.#isWhole || !(hasEvents || log.isOver)) return true
+    if (log === undefined || !this.#isWrittenWhole || !(hasEvents || log.isOver)) return true
     if (next !== undefined && next.timeline !== log.start.timeline) return true
     const ageMs = clock.wallMs() - log.sinceMs
     // A negative age means that the clock was set back, and the name would be from the future.
