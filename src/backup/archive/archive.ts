@@ -122,6 +122,24 @@ export class Archive {
     return logsByWriter(logs.filter(({ timeMs }) => timeMs >= sinceMs))
   }
 
+  /**
+   * Earlier logs of the same archiver in which the first revision of `log` begins, oldest first; empty unless that
+   * revision is split (log-scan.ts). A log that is gone, or whose key is, cannot show a split.
+   */
+  async splitBefore({ logs }: Timeline, log: ArchiveLog): Promise<readonly ArchiveLog[]> {
+    let earlier: ArchiveLog[] = []
+    for (const other of neighboursOf(logs, log)) {
+      try {
+        const { runs, ending } = await this.scan(other)
+        if (ending === undefined || (runs.at(-1)?.to ?? 0) < log.after) continue
+        earlier = ending === 'whole' ? [] : [...earlier, other]
+      } catch (error) {
+        if (!(error instanceof KeyRefused)) throw error
+      }
+    }
+    return earlier
+  }
+
   /** Age at which no log gets events any more: twice the store's limit, since archivers may have different clocks. */
   get #openMs(): number {
     return 2 * this.store.logAgeMaxMs
@@ -145,6 +163,23 @@ export const logsByWriter = (logs: readonly ArchiveLog[]): readonly (readonly Ar
     else known.push(log)
   }
   return [...writers.values()]
+}
+
+/**
+ * Other logs of the same archiver that begin at the same revision as `log`, or at the closest one before. Times cannot
+ * tell which of them came last, since the clock may have been set back.
+ */
+const neighboursOf = (logs: readonly ArchiveLog[], log: ArchiveLog): ArchiveLog[] => {
+  const found: ArchiveLog[] = []
+  let i = logs.indexOf(log)
+  while (logs[i + 1]?.after === log.after) i++
+  for (let lowest = 0; i >= 0 && logs[i]!.after >= lowest; i--) {
+    const other = logs[i]!
+    if (other === log || other.writer !== log.writer) continue
+    if (other.after < log.after) lowest = other.after
+    found.unshift(other)
+  }
+  return found
 }
 
 const earliestMs = (logs: readonly ArchiveLog[]): number =>

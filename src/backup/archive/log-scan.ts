@@ -1,4 +1,7 @@
 // Scans a log for its runs of revisions, the times at which they arrived, and corruption.
+//
+// Releases up to 0.6.0 could begin a new log between two fragments of a revision. Only the end of the earlier log shows
+// such a split revision, and `readRun` joins its parts.
 
 import { EMPTY_BYTES } from '../../base/index.js'
 import { etcdserverpb, MalformedMessage, modRevisionOf, mvccpb } from '../../proto/index.js'
@@ -40,8 +43,13 @@ export interface Stretch {
   last: Mark
 }
 
+/** A log ends between two revisions, inside one, or inside one of which a fragment is corrupt. */
+type LogEnding = 'whole' | 'open' | 'broken'
+
 export interface LogScan {
   readonly runs: readonly RevisionRun[]
+  /** Undefined if neither new events nor another watch follow the first record. */
+  readonly ending: LogEnding | undefined
   /** First and last mark. There may be one for each event; `readMarks` returns those in between. */
   readonly firstMark: Mark | undefined
   readonly lastMark: Mark | undefined
@@ -74,14 +82,21 @@ export async function* readMarks(source: LogSource): AsyncGenerator<readonly Mar
   }
 }
 
-/** Changes of the revisions `(after, to]` of a run, in slices, oldest first. */
+/**
+ * Changes of the revisions `(after, to]` of a run, in slices, oldest first. `earlier` are the logs in which the first
+ * of these revisions begins, if it is split.
+ */
 export async function* readRun(
   source: LogSource,
   { position }: RevisionRun,
   after: number,
   to: number,
+  earlier: AsyncIterable<{ readonly reader: LogSource }>,
 ): AsyncGenerator<readonly KeyChange[], void, undefined> {
   const scanner = new LogScanner()
+  for await (const { reader } of earlier) {
+    for await (const items of readRecords(reader)) for (const item of items) scanner.take(item)
+  }
   let reached = after
   for await (const items of readRecords(source, position)) {
     const slice: KeyChange[] = []
@@ -97,8 +112,11 @@ export async function* readRun(
   throw new Error(`${source.path}: ends at revision ${reached}, and had more when it was read before`)
 }
 
+const revisionOf = (event: Uint8Array): number => modRevisionOf(mvccpb.EventCodec.decode(event).kv ?? EMPTY_BYTES)
+
 class LogScanner implements LogScan {
   readonly runs: RevisionRun[] = []
+  ending: LogEnding | undefined
   firstMark: Mark | undefined
   lastMark: Mark | undefined
   readonly stretches: Stretch[] = []
@@ -124,7 +142,7 @@ class LogScanner implements LogScan {
       this.corruptions.push(item)
       // The lost record may have held events, even the first part of the revision that continues after it.
       if (item.kind === undefined || item.kind === RecordKind.events || item.kind === RecordKind.start) {
-        this.#revisions = undefined
+        this.#lose(item.kind)
       }
       return
     }
@@ -152,17 +170,25 @@ class LogScanner implements LogScan {
     } catch (error) {
       if (!(error instanceof MalformedMessage)) throw error
       this.corruptions.push({ position, sizeBytes: payload.length, kind, isCut: false })
-      this.#revisions = undefined
+      this.#lose(kind)
     }
+  }
+
+  #lose(kind: number | undefined): void {
+    this.#revisions = undefined
+    if (kind === RecordKind.events || this.ending === 'open') this.ending = 'broken'
   }
 
   #start(payload: Uint8Array, position: number, timeMs: number): void {
     const start = decodeStart(payload)
     if (start === undefined) throw new MalformedMessage('invalid start record')
     this.cluster = start.cluster
-    const { complete } = this.#revisions ?? {}
-    if (complete === start.after) this.#revisions!.restart()
-    else {
+    // The first record of a log continues the watch of the archiver's previous log.
+    if (position > 0) {
+      this.#revisions?.restart()
+      this.ending = 'whole'
+    }
+    if (this.#revisions?.complete !== start.after) {
       this.#revisions = new RevisionJoiner(start.after)
       this.runs.push({ after: start.after, to: start.after, position })
     }
@@ -176,11 +202,22 @@ class LogScanner implements LogScan {
     if (first === undefined) return
     if (this.#revisions === undefined) {
       // After corruption this revision may lack its beginning; later ones are complete.
-      const after = modRevisionOf(mvccpb.EventCodec.decode(first).kv ?? EMPTY_BYTES)
+      const after = revisionOf(first)
       this.#revisions = new RevisionJoiner(after)
       this.runs.push({ after, to: after, position })
+      this.ending = 'broken'
+    } else if (this.ending === undefined && revisionOf(first) === this.#revisions.complete + 2) {
+      // All events of a split revision may be in the previous log.
+      const after = this.#revisions.complete + 1
+      this.#revisions = new RevisionJoiner(after)
+      this.runs.push({ ...this.runs.pop()!, after })
     }
-    const joined = this.#revisions.take(events, fragment, done)
+    // The archiver has compared the events that a watch repeats. The log may hold only some of them.
+    const { complete } = this.#revisions
+    const firstNew = events.findIndex((event) => revisionOf(event) > complete)
+    const joined = this.#revisions.take(firstNew < 0 ? [] : events.slice(firstNew), fragment, done)
+    if (!fragment) this.ending = 'whole'
+    else if (firstNew >= 0) this.ending = 'open'
     this.runs.at(-1)!.to = this.#revisions.complete
     const mark = this.#mark(timeMs, this.#revisions.complete)
     // The first fragments of a revision leave the mark at the one before.

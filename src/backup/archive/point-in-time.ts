@@ -17,6 +17,8 @@ export interface LogPiece {
   readonly run: RevisionRun
   readonly after: number
   readonly to: number
+  /** Logs in which the first revision begins, if it is split. */
+  readonly earlier: readonly ArchiveLog[]
 }
 
 export interface PointInTime {
@@ -74,9 +76,19 @@ export const findPointInTime = async (
 export const cover = async (archive: Archive, timeline: Timeline, full: FullFile, to: number): Promise<LogPiece[]> => {
   const after = full.revision
   const logs = archive.logsAfter(timeline, full).flatMap((files) => logsBetween(files, after, to))
-  const runs: { readonly log: ArchiveLog; readonly run: RevisionRun }[] = []
+  const runs: Pick<LogPiece, 'log' | 'run' | 'earlier'>[] = []
+  /** Corrupt logs with the beginning of a split revision, by that revision. */
+  const broken = new Map<number, ArchiveLog>()
   for (const [i, scan] of (await archive.scanAll(logs)).entries()) {
-    for (const run of scan.runs) runs.push({ log: logs[i]!, run })
+    const log = logs[i]!
+    for (const run of scan.runs) {
+      const needsFirst = run.position === 0 && log.after >= after && run.to > log.after
+      const earlier = needsFirst ? await archive.splitBefore(timeline, log) : []
+      const corrupt = earlier[(await archive.scanAll(earlier)).findIndex(({ ending }) => ending === 'broken')]
+      if (corrupt !== undefined) broken.set(log.after + 1, corrupt)
+      const joined = { ...run, after: corrupt === undefined ? log.after : log.after + 1 }
+      runs.push({ log, run: earlier.length === 0 ? run : joined, earlier })
+    }
   }
   const pieces: LogPiece[] = []
   for (let at = after; at < to; at = pieces.at(-1)!.to) {
@@ -85,10 +97,20 @@ export const cover = async (archive: Archive, timeline: Timeline, full: FullFile
       const { run } = found
       if (run.after <= at && run.to > at && run.to > (best?.run.to ?? 0)) best = found
     }
-    if (best === undefined) throw new NotInArchive(await missing(archive, logs, runs, at, to))
-    pieces.push({ ...best, after: at, to: Math.min(to, best.run.to) })
+    if (best === undefined) {
+      const log = broken.get(at + 1)
+      throw new NotInArchive(log ? brokenSplit(archive, timeline, log, at) : await missing(archive, logs, runs, at, to))
+    }
+    const earlier = at === best.log.after ? best.earlier : []
+    pieces.push({ ...best, earlier, after: at, to: Math.min(to, best.run.to) })
   }
   return pieces
+}
+
+const brokenSplit = ({ store }: Archive, { fulls }: Timeline, log: ArchiveLog, at: number): string => {
+  const next = fulls.find(({ revision }) => revision > at)
+  const later = next === undefined ? '' : `, and so can the snapshot of revision ${next.revision}`
+  return `${store.location}: revision ${at + 1} begins in ${log.name}, which is corrupt; revision ${at} can be restored${later}`
 }
 
 const missing = async (

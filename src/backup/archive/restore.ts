@@ -96,7 +96,7 @@ async function* changesOf(
 ): AsyncGenerator<readonly KeyChange[], void, undefined> {
   const files = pieces.map((piece) => ({ ...piece.log, piece }))
   for await (const { file, reader } of openAhead(store, files)) {
-    const { run, after, to } = file.piece
-    yield* readRun(reader, run, after, to)
+    const { run, after, to, earlier } = file.piece
+    yield* readRun(reader, run, after, to, openAhead(store, earlier))
   }
 }

@@ -45,6 +45,7 @@ const outdated = async (
     for (const [i, log] of logs.entries()) {
       const next = logs[i + 1]
       if (log.after >= first.revision) break
+      if (next?.after === first.revision && (await endsInsideRevision(archive, log))) continue
       // The last log of an archiver may still grow.
       if (next !== undefined && next.after <= first.revision) names.push(log.name)
       else if (
@@ -60,6 +61,17 @@ const outdated = async (
 }
 
 const newestNameMs = ({ fulls, logs }: Timeline): number => Math.max(...[...fulls, ...logs].map(({ timeMs }) => timeMs))
+
+/** Such a log holds the beginning of a split revision (log-scan.ts). */
+const endsInsideRevision = async (archive: Archive, log: Timeline['logs'][number]): Promise<boolean> => {
+  try {
+    const { ending = 'whole' } = await archive.scan(log)
+    return ending !== 'whole'
+  } catch (error) {
+    if (error instanceof KeyRefused) return false
+    throw error
+  }
+}
 
 const isBefore = async (
   archive: Archive,
