@@ -43,7 +43,10 @@ const outdated = async (
   const names = timeline.fulls.slice(0, timeline.fulls.indexOf(first)).map(({ name }) => name)
   for (const logs of logsByWriter(timeline.logs)) {
     for (const [i, log] of logs.entries()) {
-      const next = logs[i + 1]
+      // Logs that begin at one revision are in the wrong order if the clock was set back.
+      let later = i + 1
+      while (logs[later]?.after === log.after) later++
+      const next = logs[later]
       if (log.after >= first.revision) break
       if (next?.after === first.revision && (await endsInsideRevision(archive, log))) continue
       // The last log of an archiver may still grow.
