@@ -54,6 +54,11 @@ export class TestingArchive implements ArchiveStore {
     this.#files.set(logName(after, at(words[0]!), timeline, writer), concatBytes(records))
   }
 
+  /** Adds bytes to a file, which need not exist. */
+  append(name: string, bytes: Uint8Array): void {
+    this.#files.set(name, concatBytes([this.#files.get(name) ?? EMPTY_BYTES, bytes]))
+  }
+
   /** Replaces the content of the newest log of a writer. */
   change(writer: string, change: (bytes: Buffer) => Uint8Array): void {
     const name = [...this.#files.keys()].findLast((name) => name.endsWith(`${writer}.events`))!
