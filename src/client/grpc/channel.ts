@@ -17,6 +17,7 @@ import { type ClientTls, connectingBy, credentialsOf } from './credentials.js'
 import { type Http2Session, onChunk, onHalfEnd, sessionOf, writerOf } from './internals.js'
 import type { TargetResolver } from './resolver.js'
 import { type ChannelRoute, routeTo } from './route.js'
+import type { ReplacedConnection } from './silence-guard.js'
 
 export interface ChannelOptions {
   readonly clock: Pick<Clock, 'wallMs'>
@@ -86,8 +87,9 @@ export class GrpcChannel {
   #socket: Socket | undefined
   /** Sockets that `redial` has left. They are closed when no call waits. */
   readonly #retired = new Set<Socket>()
-  /** Number of open calls of each client that could not continue on another connection. */
-  readonly #pinned = new WeakMap<Client, number>()
+  /** Open calls of `#client` that could not continue on another connection, with the bytes of their requests. */
+  #pinned = new Map<object, number>()
+  #checkConnectivity: (() => void) | undefined
   readonly #clock: Pick<Clock, 'wallMs'>
   /** Number of open calls that keep the process alive. */
   #foreground = 0
@@ -145,15 +147,21 @@ export class GrpcChannel {
     return session?.remoteSettings.maxConcurrentStreams ?? Infinity
   }
 
-  /** Replaces the connection; its calls may still get their responses. Returns false if there is none. */
-  redial(): boolean {
-    const [silent, socket] = [this.#client, this.#socket]
-    if (socket === undefined || !this.connect()) return false
+  /** Replaces the connection; its calls may still get their responses. Returns undefined if there is none. */
+  redial(): ReplacedConnection | undefined {
+    const [silent, socket, calls] = [this.#client, this.#socket, this.#pinned]
+    if (socket === undefined || !this.connect()) return undefined
     this.#retired.add(socket.once('close', () => this.#retired.delete(socket)))
     this.#client = this.#newClient()
-    this.#pin(silent, 0)
+    this.#pinned = new Map()
+    if (calls.size === 0) silent.close()
+    else this.#checkConnectivity?.()
     this.#closeRetired()
-    return true
+    const ping = (): void => {
+      const session = [...calls.keys()].map(sessionOf).findLast((each) => each?.destroyed === false)
+      session?.ping(() => undefined)
+    }
+    return { socket, ping, requestBytes: [...calls.values()].reduce((sum, bytes) => sum + bytes, 0) }
   }
 
   /** Connections on which calls may be open. */
@@ -162,10 +170,9 @@ export class GrpcChannel {
   }
 
   /** Closes a replaced client after its last call. A closed one cannot ping, and grpc-js then fails its calls. */
-  #pin(client: Client, change: number): void {
-    const calls = (this.#pinned.get(client) ?? 0) + change
-    this.#pinned.set(client, calls)
-    if (calls === 0 && client !== this.#client) client.close()
+  #unpin(client: Client, calls: Map<object, number>, call: object): void {
+    calls.delete(call)
+    if (calls.size === 0 && client !== this.#client) client.close()
   }
 
   #closeRetired(): void {
@@ -209,19 +216,24 @@ export class GrpcChannel {
     this.#dial = { sinceMs: nowMs, limitMs: Math.min(2 * limitMs, DIAL_MS_MAX) }
     const stuck = this.#client
     this.#client = this.#newClient()
+    this.#pinned = new Map()
     stuck.close()
     for (const socket of this.#dialed) socket.destroy()
   }
 
-  /** Reports each connection and its end, until the channel is closed. */
+  /** Reports each connection and its end or replacement, until the channel is closed. */
   onConnectivity(listener: (isConnected: boolean) => void): void {
     let isConnected = false
+    let watched: object | undefined
     const check = (): void => {
-      const channel = this.#client.getChannel()
+      const channel = (watched = this.#client.getChannel())
       const state = channel.getConnectivityState(false)
       if ((state === connectivityState.READY) !== isConnected) listener((isConnected = !isConnected))
-      if (state !== connectivityState.SHUTDOWN) channel.watchConnectivityState(state, Infinity, check)
+      if (state === connectivityState.SHUTDOWN) return
+      channel.watchConnectivityState(state, Infinity, () => channel === watched && check())
     }
+    // The listener runs in a task of its own, as for gRPC's events, so that it cannot disturb `redial`.
+    this.#checkConnectivity = () => queueMicrotask(check)
     check()
   }
 
@@ -243,12 +255,12 @@ export class GrpcChannel {
       const cancel = (): void => sent.cancelWithStatus(status.CANCELLED, 'Cancelled on client')
       let received: Buffer | undefined
       this.#hold(1)
-      this.#pin(client, 1)
+      const calls = this.#pinned.set(sent, bytes.length)
       sent.start(metadata, {
         onReceiveMetadata: () => undefined,
         onReceiveMessage: (message: Buffer) => void (received = message),
         onReceiveStatus: ({ code, details, metadata: trailers }) => {
-          this.#pin(client, -1)
+          this.#unpin(client, calls, sent)
           this.#hold(-1)
           signal?.removeEventListener('abort', cancel)
           if (code !== status.OK) return reject(failureOf(code, details, trailers))
@@ -289,9 +301,8 @@ export class GrpcChannel {
     duplex?.write(request)
     const responses = duplex ?? this.#client.makeServerStreamRequest(path, encoder, decoder, request, metadata, options)
     if (duplex === undefined) {
-      const client = this.#client
-      this.#pin(client, 1)
-      responses.once('status', () => this.#pin(client, -1))
+      const [client, calls] = [this.#client, this.#pinned.set(responses, 0)]
+      responses.once('status', () => this.#unpin(client, calls, responses))
     }
     this.#count(responses, call)
     const { onBytes } = call

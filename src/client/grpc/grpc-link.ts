@@ -14,7 +14,7 @@ import {
 } from './credentials.js'
 import { type Link, type LinkOptions, type MethodOf, NotSent, type ServiceName, errorOf } from '../link/link.js'
 import type { TargetResolver } from './resolver.js'
-import { SilenceGuard } from './silence-guard.js'
+import { SilenceGuard, closeIfDead } from './silence-guard.js'
 import { type LoginClock, type User, UserChannel } from './user-channel.js'
 
 export interface GrpcLinkOptions {
@@ -77,6 +77,7 @@ export const hasPassword = (request: unknown): boolean => request instanceof Obj
 
 export class GrpcLink implements Link {
   readonly endpoint: string
+  readonly #clock: LoginClock
   readonly #channel: GrpcChannel
   readonly #calls: UserChannel
   readonly #guard: SilenceGuard | undefined
@@ -89,6 +90,7 @@ export class GrpcLink implements Link {
     const { clock, endpoint, address, resolver, tls, defaultCas = 'runtime', handshake, user, onEvent } = options
     const { keepaliveTimeMs = KEEPALIVE_MS, keepaliveTimeoutMs } = options
     const pingMs = keepaliveTimeMs > 0 ? Math.max(KEEPALIVE_MS, keepaliveTimeMs) : -1
+    this.#clock = clock
     this.#explain = options.explain
     this.endpoint = endpoint
     this.#losesTls = losesTls(endpoint, options.given ?? [], tls !== undefined)
@@ -174,7 +176,10 @@ export class GrpcLink implements Link {
   }
 
   redial(): void {
-    if (this.#channel.redial()) this.#calls.abandonLogin()
+    const replaced = this.#channel.redial()
+    if (replaced === undefined) return
+    this.#calls.abandonLogin()
+    closeIfDead(replaced, () => this.#channel.connect(), this.#clock)
   }
 
   close(): void {

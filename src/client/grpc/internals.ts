@@ -11,6 +11,8 @@ import type { Writable } from 'node:stream'
 /** The part of Node's session that is used. */
 export interface Http2Session {
   readonly remoteSettings: { readonly maxConcurrentStreams?: number | undefined }
+  readonly destroyed: boolean
+  ping(onEnd: () => void): boolean
   ref(): void
   unref(): void
 }
@@ -42,7 +44,7 @@ export const onHalfEnd = (call: object, onEnd: () => void): boolean => {
 export const onChunk = (call: object, listener: () => void): void =>
   void innermostOf(call, DEPTH_MAX)?.http2Stream.on('data', listener)
 
-/** Returns the connection of a call that has received its metadata. grpc-js has no option to `unref` a call. */
+/** Returns the connection of a call that has been sent. grpc-js has no option to `unref` a call, or to ping at once. */
 export const sessionOf = (call: object): Http2Session | undefined => innermostOf(call, DEPTH_MAX)?.http2Stream.session
 
 /**

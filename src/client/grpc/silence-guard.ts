@@ -5,6 +5,7 @@ import type { Clock, Timer } from '../../env/index.js'
 
 interface GuardedSocket {
   readonly bytesRead: number
+  readonly destroyed: boolean
   /** Closes the connection, and so fails its calls. */
   destroy(): void
 }
@@ -13,9 +14,40 @@ export interface GuardedChannel {
   readonly sockets: readonly GuardedSocket[]
 }
 
+/** Connection that a new one has replaced, and that stays open for its calls. */
+export interface ReplacedConnection {
+  readonly socket: GuardedSocket
+  /** Size of the requests of its calls. They may still be on their way, and a ping waits behind them. */
+  readonly requestBytes: number
+  ping(): void
+}
+
 type Silences = ReadonlyMap<GuardedSocket, readonly [bytesRead: number, silentMs: number]>
 
 const CHECK_MS = 500
+/** Time for the response to a ping on a replaced connection, besides the time for its requests on the slowest link. */
+const REPLACED_PING_MS = 6_000
+const SLOWEST_BYTES_PER_MS = 4
+
+/**
+ * Closes a replaced connection if the server answers on the new one, but sends no byte on the old one despite a ping.
+ * After a pause of the server both answer. `connect` dials the new one, and tells whether the server has answered.
+ */
+export function closeIfDead(old: ReplacedConnection, connect: () => boolean, clock: Pick<Clock, 'after'>): void {
+  const { socket, requestBytes } = old
+  const awaitNew = (): void => {
+    if (socket.destroyed) return
+    if (!connect()) return void clock.after(CHECK_MS, awaitNew)
+    old.ping()
+    awaitByte(socket.bytesRead, REPLACED_PING_MS + requestBytes / SLOWEST_BYTES_PER_MS)
+  }
+  const awaitByte = (bytesRead: number, leftMs: number): void => {
+    if (socket.destroyed || socket.bytesRead !== bytesRead) return
+    if (leftMs < CHECK_MS) socket.destroy()
+    else clock.after(CHECK_MS, () => awaitByte(bytesRead, leftMs - CHECK_MS))
+  }
+  awaitNew()
+}
 
 export class SilenceGuard {
   readonly #channel: GuardedChannel

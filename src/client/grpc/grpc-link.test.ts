@@ -1,0 +1,85 @@
+import { once } from 'node:events'
+import { type ServerHttp2Stream, createServer as createHttp2Server } from 'node:http2'
+import { type AddressInfo, type Socket, connect, createServer } from 'node:net'
+import t, { type Test } from 'tap'
+import { until } from '#support/base.js'
+import { FAR_MS, HandClock } from '#support/env.js'
+import { textCodec } from '#support/net.js'
+import type { EtcdError } from '../api.js'
+import { GrpcLink } from './grpc-link.js'
+
+const METHOD = { name: 'Wait', kind: 'unary', request: textCodec, response: textCodec } as const
+const ignore = (): void => undefined
+
+/** Opens a call through a relay, which then holds back the server's bytes on that connection and on later ones. */
+async function heldCall(t: Test, request = '') {
+  const server = createHttp2Server()
+  await once(server.listen(0, '127.0.0.1'), 'listening')
+  const relayed: { near: Socket; far: Socket }[] = []
+  const pass = (i: number): unknown => relayed[i]!.far.pipe(relayed[i]!.near)
+  const relay = createServer((near) => {
+    const far = connect((server.address() as AddressInfo).port, '127.0.0.1')
+    near.on('error', ignore).pipe(far.on('error', ignore))
+    if (relayed.push({ near, far }) === 1) pass(0)
+  })
+  await once(relay.listen(0, '127.0.0.1'), 'listening')
+  const clock = new HandClock({ turns: 'process' })
+  const events: string[] = []
+  const link = new GrpcLink({
+    // gRPC compares deadlines with the real time.
+    clock: { wallMs: Date.now, monotonicMs: () => clock.monotonicMs(), after: clock.after.bind(clock) },
+    endpoint: `127.0.0.1:${(relay.address() as AddressInfo).port}`,
+    keepaliveTimeMs: 0,
+    onEvent: ({ type }) => events.push(type),
+  })
+  t.teardown(() => {
+    for (const { near, far } of relayed) for (const socket of [near, far]) socket.destroy()
+    for (const each of [link, relay, server]) each.close()
+  })
+  await link.dial(FAR_MS, true)
+  const outcome = link.unary({ name: 'test' }, METHOD, request, { headers: {} }).catch(({ code }: EtcdError) => code)
+  const [stream] = (await once(server, 'stream')) as [ServerHttp2Stream]
+  await once(stream.on('error', ignore).resume(), 'end')
+  const [old, { near, far }] = [link.connection() as Socket, relayed[0]!]
+  far.unpipe(near)
+  await until(() => old.bytesRead === near.bytesWritten)
+  link.redial()
+  await until(() => relayed.length === 2)
+  const isOpenAfter = (ms: number): boolean => {
+    for (let i = 0; i < ms; i += 100) clock.tick(100)
+    return !old.destroyed
+  }
+  const answerNew = async (): Promise<void> => {
+    pass(1)
+    await until(() => events.length === 3)
+  }
+  return { old, stream, outcome, events, isOpenAfter, answerNew, answerOld: () => pass(0) }
+}
+
+t.test('closes a silent connection once the new one answers, and reports both', async (t) => {
+  const { outcome, events, isOpenAfter, answerNew } = await heldCall(t)
+  await answerNew()
+  t.same([isOpenAfter(5000), isOpenAfter(2000)], [true, false])
+  t.equal(await outcome, 'UNAVAILABLE')
+  t.same(events, ['connected', 'disconnected', 'connected'])
+})
+
+t.test('keeps it through a pause of the server, after which it answers a ping', async (t) => {
+  const { old, stream, outcome, isOpenAfter, answerNew, answerOld } = await heldCall(t)
+  t.ok(isOpenAfter(60_000))
+  await answerNew()
+  const [pinged, { bytesRead }] = [once(stream.session!, 'ping'), old]
+  t.ok(isOpenAfter(1000))
+  await pinged
+  answerOld()
+  await until(() => old.bytesRead > bytesRead)
+  t.ok(isOpenAfter(60_000))
+  stream.respond({ 'grpc-status': '5' }, { endStream: true })
+  t.equal(await outcome, 'NOT_FOUND')
+})
+
+t.test('gives a large request the time to cross a slow link', async (t) => {
+  const { isOpenAfter, answerNew } = await heldCall(t, 'x'.repeat(200_000))
+  await answerNew()
+  t.same([isOpenAfter(55_000), isOpenAfter(2000)], [true, false])
+})
