@@ -94,6 +94,20 @@ t.test('every list names the current members, and a bootstrap needs only the ini
   t.same(await pki.changedBy('create a0=10.0.0.7'), [])
 })
 
+t.test("a read replica's list follows the voters, and names no replica", async (t) => {
+  const pki = made.copy()
+  const listOf = (name: string): string => pki.settings(name)['ETCD_INITIAL_CLUSTER']!.replace(/=[^,]*/g, '')
+  await pki.must('create r1=10.0.1.1 r2=10.0.1.2')
+  writeFileSync(pki.at('r1/etcd.env'), pki.read('r1/etcd.env').replace(/,r1=.*/, ''))
+  appendFileSync(pki.at('r2/etcd.env'), 'ETCD_QUORATE_LEARNER_READS=true\n')
+  t.same(await pki.changedBy('create m1=10.0.0.1'), ['r2/etcd.env'])
+  removeMembers(pki, 'm3')
+  await pki.must('create m4=10.0.0.4')
+  t.same(['r1', 'r2', 'm1'].map(listOf), ['m1,m2,m4', 'm1,m2,m4', 'm1,m2,m4,r1,r2'])
+  removeMembers(pki, 'm1', 'm2', 'm4')
+  t.same(await pki.changedBy('create r1=10.0.1.1'), [], 'no list becomes empty')
+})
+
 t.test('a further host changes only certificates, and an earlier command line does not take it away', async (t) => {
   const pki = made.copy()
   t.strictSame(await pki.changedBy('create m1=10.0.0.1,db.test,*.db.test'), ['m1/peer.crt', 'm1/server.crt'])

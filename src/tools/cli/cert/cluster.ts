@@ -6,6 +6,7 @@
 //
 // A member that has lost its disk finds the cluster by its list, so every list names all members. Later ones come last,
 // and `--quorate-expect` keeps them out of the bootstrap. Once an initial member is replaced, all members only join.
+// A read replica does not start if its list could make it a voter, so its list names no replica.
 
 import { randomBytes } from 'node:crypto'
 import { join } from 'node:path'
@@ -107,6 +108,8 @@ export class Cluster {
     if (!hasLater && all.every((settings) => settings.get(EXPECT) === undefined)) return
     const gone = hasLater ? [...initial.keys()].filter((name) => !peers.has(name)) : []
     const kept = gone.length === 0 ? [...initial] : []
+    const list = [...new Map([...kept, ...[...peers].sort(([a], [b]) => (a < b ? -1 : 1))])]
+    const replicas = new Set<Settings | undefined>([...this.#known].filter(isReplica).map(([, settings]) => settings))
     for (const settings of all) {
       // In etcd's states, the list must be the cluster's at the member's first start.
       if (!['auto', 'join'].includes(settings.get(STATE) ?? '')) continue
@@ -114,8 +117,12 @@ export class Cluster {
         this.#report.warn(`${settings.path} keeps its edited ETCD_${LIST}. Check that it names all members`)
         continue
       }
-      settings.set(LIST, peersText(new Map([...kept, ...[...peers].sort(([a], [b]) => (a < b ? -1 : 1))])))
-      if (kept.length > 0 || settings.get(EXPECT) !== undefined) settings.set(EXPECT, String(kept.length))
+      const isListed = ([name]: [string, string]): boolean =>
+        !(replicas.has(settings) && replicas.has(this.#known.get(name)))
+      if (!list.some(isListed)) continue
+      settings.set(LIST, peersText(list.filter(isListed)))
+      const expected = kept.filter(isListed).length
+      if (expected > 0 || settings.get(EXPECT) !== undefined) settings.set(EXPECT, String(expected))
       if (gone.length > 0) settings.set(STATE, 'join')
     }
     if (gone.length === 0) return
@@ -188,6 +195,11 @@ export class Cluster {
     )
   }
 }
+
+/** The flag may be set outside this file, so a list that omits its own member counts too. */
+const isReplica = ([name, settings]: readonly [string, Settings]): boolean =>
+  /^(?:1|t|true)$/i.test(settings.get('QUORATE_LEARNER_READS') ?? '') ||
+  (settings.get(LIST) !== undefined && settings.peers.every(([listed]) => listed !== name))
 
 function readSettings(path: string): Settings | undefined {
   const text = readText(path)
