@@ -38,6 +38,19 @@ const ttl = (lessor: Lessor, of: number, nowMs: number): number | string => {
   return outcome.kind === 'ok' ? outcome.ttlSeconds : outcome.kind
 }
 
+t.test('a delay of expiry revives no lease, and gives each at most 5 s', async (t) => {
+  const { lessor, rows } = primary()
+  for (const seconds of [2, 3, 4, 7]) lessor.grant(id(seconds), seconds, 0, rows)
+  for (let nowMs = 2500; nowMs <= 7500; nowMs += 500) {
+    lessor.delayExpiry(nowMs, 1000)
+    t.equal(lessor.renew(id(2), nowMs).kind, 'expired-pending')
+  }
+  t.same([ttl(lessor, 2, 7500), ttl(lessor, 3, 7500), lessor.isExpired(id(3), 7500)], [-5, 0, false])
+  t.equal(lessor.renew(id(4), 7500).kind, 'ok')
+  const ends = [7999, 8000, 8499, 8500, 11_499, 11_500].map((nowMs) => lessor.expired(nowMs))
+  t.same(ends, [[2n], [3n], [], [7n], [], [4n]])
+})
+
 t.test("grant checks in etcd's order, and raises TTLs below the minimum", async (t) => {
   const cases: { lease: bigint; ttl: number; want: object; rule: string }[] = [
     { lease: 1n, ttl: 60, want: { kind: 'ok', ttlSeconds: 60 }, rule: 'as asked' },

@@ -36,6 +36,9 @@ export const EXPIRED_SCAN_MS = 500
 export const CHECKPOINTS_PER_ENTRY = 1000
 export const CHECKPOINT_INTERVAL_MS = 5 * 60_000
 
+/** Longest delay of an expiry: the time after which a stalled leader transfers its leadership. */
+const EXPIRY_DELAY_MS_MAX = 5000
+
 /** Leases per step of a promotion or a list. */
 const LEASES_STEP = 1024
 
@@ -103,6 +106,9 @@ export class Lessor {
   #restartMs = 0
   #promoting: Generator<undefined, void, undefined> | undefined
   #nextOrder = 0
+  /** Period in which expiry is delayed. */
+  #delayFromMs = 0
+  #delayUntilMs = 0
 
   constructor(options: LessorOptions) {
     const { metrics } = options
@@ -247,13 +253,27 @@ export class Lessor {
 
   // Time, on the primary
 
-  /** Restarts the full TTL. A lease past its deadline cannot be renewed: it waits for its revocation. */
+  /**
+   * For `forMs`, leases that have not expired yet can be renewed up to `EXPIRY_DELAY_MS_MAX` past their deadline. No
+   * deadline moves, so delays do not add up.
+   */
+  delayExpiry(nowMs: number, forMs: number): void {
+    if (nowMs >= this.#delayUntilMs) this.#delayFromMs = nowMs
+    this.#delayUntilMs = nowMs + forMs
+  }
+
+  /** Returns the latest deadline that counts as passed. It never decreases, so an expired lease stays expired. */
+  #passedMs(nowMs: number): number {
+    return nowMs < this.#delayUntilMs ? Math.max(this.#delayFromMs, nowMs - EXPIRY_DELAY_MS_MAX) : nowMs
+  }
+
+  /** Restarts the full TTL. An expired lease cannot be renewed: it waits for its revocation. */
   renew(id: LeaseId, nowMs: number): RenewOutcome {
     if (!this.#primary) return { kind: 'not-primary' }
     const lease = this.#leases.get(id)
     if (lease === undefined) return { kind: 'not-found' }
     if (!this.#hasDeadline(lease)) this.#start(lease, Math.max(this.#deadlineOf(lease), nowMs + 1), nowMs)
-    if (nowMs >= lease.deadlineMs) return { kind: 'expired-pending' }
+    if (this.#passedMs(nowMs) >= lease.deadlineMs) return { kind: 'expired-pending' }
     // The next leader would restart the lease with the checkpoint's TTL. No new one may be due while it is reset.
     if (lease.remainingSeconds > 0 || lease.isCheckpointing) {
       this.#scheduleCheckpoint(lease, nowMs)
@@ -284,15 +304,18 @@ export class Lessor {
     if (!this.#primary) return { kind: 'not-primary' }
     const lease = this.#leases.get(id)
     if (lease === undefined) return { kind: 'not-found' }
+    const deadlineMs = this.#deadlineOf(lease)
+    // Clients take a negative TTL for the end of the lease.
+    const isDelayed = deadlineMs < nowMs && deadlineMs > this.#passedMs(nowMs)
     // Adding 0 turns -0 into 0.
-    const ttlSeconds = Math.trunc((this.#deadlineOf(lease) - nowMs) / 1000) + 0
+    const ttlSeconds = isDelayed ? 0 : Math.trunc((deadlineMs - nowMs) / 1000) + 0
     return { kind: 'ok', ttlSeconds, grantedTtlSeconds: lease.ttlSeconds }
   }
 
   /** Reports whether a lease exists and is past its deadline; false on a secondary. */
   isExpired(id: LeaseId, nowMs: number): boolean {
     const lease = this.#leases.get(id)
-    return lease !== undefined && this.#hasDeadline(lease) && nowMs >= lease.deadlineMs
+    return lease !== undefined && this.#hasDeadline(lease) && this.#passedMs(nowMs) >= lease.deadlineMs
   }
 
   /**
@@ -303,7 +326,7 @@ export class Lessor {
     const ids: LeaseId[] = []
     while (ids.length < limit) {
       const alarm = this.#expiries.peek()
-      if (alarm === undefined || alarm.timeMs > nowMs) break
+      if (alarm === undefined || alarm.timeMs > this.#passedMs(nowMs)) break
       alarm.owner.reported = true
       ids.push(alarm.owner.id)
       this.#expiries.set(alarm, nowMs + this.#options.expiredRetryMs)

@@ -54,6 +54,10 @@ export interface LeaseHost {
 
 /** Lists of leases or their keys that are being made; more wait. */
 const LISTS_MAX = 64
+/** Interval at which a forwarded renewal checks whether it waits for this member's disk. */
+const DISK_CHECK_MS = 200
+/** Time that the renewals behind such a one get to arrive. */
+const UNBLOCK_MS = 1000
 const NOT_FOUND = { kind: 'not-found' } as const
 
 export class LeaseRequests implements LeaseApi {
@@ -99,7 +103,30 @@ export class LeaseRequests implements LeaseApi {
 
   renewHere(id: LeaseId, waiter: ResultWaiter<number>): void {
     if (this.#host.member.isClosing) return waiter.onFailed(errors.stopped)
-    this.#renew(id, waiter, false, false)
+    this.#renew(id, this.#delayingExpiry(waiter), false, false)
+  }
+
+  /**
+   * Delays expiry while a forwarded renewal waits for this member's disk. etcd forwards the renewals of a stream one by
+   * one, so the client's other leases cannot be renewed meanwhile.
+   */
+  #delayingExpiry(waiter: ResultWaiter<number>): ResultWaiter<number> {
+    const { clock, driver, leaseClock, lessor } = this.#host
+    let committed = driver.node.committed
+    const timer = clock.every(DISK_CHECK_MS, () => {
+      if (driver.node.stable < committed) lessor.delayExpiry(leaseClock.nowMs(), UNBLOCK_MS)
+      committed = driver.node.committed
+    })
+    return {
+      onResult: (ttl) => {
+        timer.cancel()
+        waiter.onResult(ttl)
+      },
+      onFailed: (status) => {
+        timer.cancel()
+        waiter.onFailed(status)
+      },
+    }
   }
 
   /**
