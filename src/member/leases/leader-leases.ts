@@ -21,6 +21,8 @@ const SINGLE_RENEWALS_MAX = 512
 const SINGLE_TIMES_MAX = 256
 
 export const NO_SUCH_LEASE: LeaseTimeToLive = { ttl: -1, grantedTtl: 0, keys: [] }
+/** TTL in a batch for a lease that the leader does not have yet, and whose revocation is in its log. */
+export const REVOKED_TTL = -2
 
 interface Follower {
   readonly leaderCalls: Pick<LeaderCalls, 'ask'>
@@ -65,13 +67,14 @@ export function leaderLeases(
       const ttl = lessor.grantedTtlOf(ids[i]!)
       if (ttl === 0) return resultOf(NO_SUCH_LEASE.ttl, 0)
       if (ttl === grantedTtls[i]) return told(i)
-      return grantedTtls[i] === 0 && ttls[i] === NO_SUCH_LEASE.ttl ? resultOf(ttl, ttl) : undefined
+      return grantedTtls[i] === 0 && ttls[i]! < 0 ? resultOf(ttl, ttl) : undefined
     }
     let current: Promise<Status | undefined> | undefined
     const whenCurrent = async (i: number): Promise<T | undefined> =>
       (await (current ??= barrier.passed())) === undefined ? complete(i) : undefined
+    const isLiving = (i: number): boolean => ttls[i] !== REVOKED_TTL && lessor.grantedTtlOf(ids[i]!) > 0
     // The renewal of a living lease waits for no disk, not even this member's.
-    return answered(ttls.map((_, i) => (renews && lessor.grantedTtlOf(ids[i]!) > 0 ? complete(i) : whenCurrent(i))))
+    return answered(ttls.map((_, i) => (renews && isLiving(i) ? complete(i) : whenCurrent(i))))
   }
 
   const isGone = async (id: LeaseId): Promise<boolean> =>

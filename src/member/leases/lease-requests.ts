@@ -23,7 +23,7 @@ import type { AppliedWaits } from '../inflight/applied-waits.js'
 import type { ReadBarrier } from '../inflight/read-barrier.js'
 import type { RequestIds } from '../inflight/request-ids.js'
 import { leaseCheckpointRequest } from '../requests.js'
-import { type LeaderLeases, NO_SUCH_LEASE, leaderLeases } from './leader-leases.js'
+import { type LeaderLeases, NO_SUCH_LEASE, REVOKED_TTL, leaderLeases } from './leader-leases.js'
 import type { LeaseClock } from './lease-clock.js'
 import { BATCH_LEASES_MAX } from './lease-forwarder.js'
 import { RenewalBacklog } from './renewal-backlog.js'
@@ -229,8 +229,10 @@ export class LeaseRequests implements LeaseApi {
       const nowMs = leaseClock.nowMs()
       const atOnce = renews ? renewAtOnce : timeAtOnce
       for (const id of ids.slice(0, BATCH_LEASES_MAX)) {
-        const [ttl, grantedTtl] = this.#mayBeRevoked(id) ? NO_RESULT : atOnce(lessor, id, nowMs)
-        response.ttls.push(isBehind && !lessor.has(id) ? NO_SUCH_LEASE.ttl : ttl)
+        const mayBeRevoked = this.#mayBeRevoked(id)
+        const missingTtl = mayBeRevoked ? REVOKED_TTL : NO_SUCH_LEASE.ttl
+        const [ttl, grantedTtl] = mayBeRevoked ? NO_RESULT : atOnce(lessor, id, nowMs)
+        response.ttls.push(isBehind && !lessor.has(id) ? missingTtl : ttl)
         response.grantedTtls.push(grantedTtl)
       }
       if (isBehind) response.behindAt = node.stable

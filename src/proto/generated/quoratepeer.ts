@@ -406,7 +406,8 @@ export class LeaseBatchResponse {
   grantedTtls: number[] = []
   /**
    * Only for `completes`: the last stored index of a leader whose disk lacks committed entries. Its results know no
-   * later entry, and a lease that it does not have has a TTL of -1 and a granted TTL of 0.
+   * later entry, and a lease that it does not have has a granted TTL of 0 and a TTL of -1, or of -2 if a revocation of
+   * it is in the log.
    */
   behindAt: number = 0
 }
