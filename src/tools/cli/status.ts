@@ -1,5 +1,6 @@
 // `quorate status`: the members of a cluster, their health and their automatic actions.
 
+import { setTimeout as delay } from 'node:timers/promises'
 import { stallIn } from '../../api/progress/index.js'
 import { hexId } from '../../base/index.js'
 import type { etcdserverpb } from '../../proto/index.js'
@@ -80,6 +81,9 @@ interface Probe {
   readonly wantsTls?: boolean
 }
 
+/** Time after which members report the link to a frozen peer as broken: their default of 5 s, and a margin. */
+const LINK_TIMEOUT_MS = 6000
+
 class Survey {
   readonly #servers: ChosenServers
   readonly #timeoutMs: number
@@ -92,12 +96,13 @@ class Survey {
   }
 
   async run(): Promise<{ state: ClusterState; linked: readonly LinkedMember[] }> {
+    const beganMs = performance.now()
     const given = await Promise.all(this.#servers.endpoints.map((endpoint) => this.#probe([endpoint])))
     const listed = await this.#members(given)
     const members = (listed.length > 0 ? [...listed] : membersWithoutLogin(given)).sort((a, b) =>
       a.name.localeCompare(b.name, 'en', { numeric: true }),
     )
-    const probes = await Promise.all(
+    let probes = await Promise.all(
       members.map(async (member) => {
         const known =
           given.find(({ status }) => status?.header?.memberId === member.id) ??
@@ -105,6 +110,11 @@ class Survey {
         return known ?? this.#probe(await this.#urlsOf(member, given), member.id)
       }),
     )
+    // A silent member counts as running on the word of its peers, so they must have had the time to miss it.
+    if (probes.some(({ isSilent, eventHistory }, i) => isSilent && !eventHistory && isLinked(members[i]!, probes))) {
+      await delay(Math.max(0, beganMs + LINK_TIMEOUT_MS - performance.now()))
+      probes = await Promise.all(probes.map((probe) => this.#withNewLinks(probe)))
+    }
     const followed = await standingsOf(members.map((member, i) => this.#followed(member, probes[i]!, probes)))
     const standings = probes.map((probe, i) => standingByHealth(probe) ?? followed[i]!)
     const states = members.map((member, i) => withStanding(stateOf(member, probes[i]!, probes), standings[i]!))
@@ -125,6 +135,15 @@ class Survey {
       return isListed ? [] : [unlistedState(endpoint, probe)]
     })
     return { state: clusterOf([...known, ...others], probes, map), linked }
+  }
+
+  async #withNewLinks(probe: Probe): Promise<Probe> {
+    const { endpoint, eventHistory, options } = probe
+    if (eventHistory?.links === undefined) return probe
+    const urls = endpoint === undefined ? probe.urls : [endpoint]
+    const pages = await Promise.all(urls.map((url) => eventHistoryAt(url, options.tls, this.#timeoutMs)))
+    const { links = eventHistory.links } = pages.find((page) => page?.id === eventHistory.id) ?? {}
+    return { ...probe, eventHistory: { ...eventHistory, links } }
   }
 
   async #urlsOf(member: ListedMember, given: readonly Probe[]): Promise<readonly string[]> {

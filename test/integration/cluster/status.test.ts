@@ -34,6 +34,11 @@ const looksAt = async (t: Test, workbench: Workbench, cluster: Cluster, version:
       ? /^ {2}m1: unknown, .* m2 and m3\n {2}m2, m3: yes$/m
       : /^ {2}m1, m2, m3: yes$/m
   t.match(well.stdout, stops)
+  if (cluster.options.kind !== 'reference') {
+    m3!.pause()
+    const frozen = await quorateCommand(workbench, [...STATUS, '--command-timeout=15s', `--endpoints=${m1!.endpoint}`])
+    t.match(frozen.stdout, /^ {2}m2: no, a quorum needs 2 of 3, and only m1 would run$/m, 'm3 has just frozen')
+  }
   await m3!.kill()
   const endpoints = cluster.members.map(({ endpoint }) => endpoint).join()
   const [ill, json] = await Promise.all([
