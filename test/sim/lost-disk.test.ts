@@ -3,7 +3,8 @@
 // Runs: computing
 import assert from 'node:assert/strict'
 import { PeerContext } from '#src/net/peer/context.js'
-import { quoratepeer } from '#src/proto/index.js'
+import { etcdserverpb, messageOf, quoratepeer } from '#src/proto/index.js'
+import { CLUSTER } from './server/client.js'
 import type { Machine } from './server/machine.js'
 import { patch } from './server/patch.js'
 import { BASE_FLAGS } from './server/scenario.js'
@@ -70,6 +71,26 @@ const startsLate: Script = async (stage) => {
   assert.equal(await stage.count(late, 'k'), 30)
   assert.equal(stage.world.countOf(/^exit/), 0)
 }
+
+const besideLearner =
+  (remedy: 'promote' | 'remove'): Script =>
+  async (stage) => {
+    const [first, second, empty] = (await stage.bootstrap(3)) as Three
+    const learner = stage.newMachine()
+    const added = messageOf(etcdserverpb.MemberAddRequest, { peerUrls: [learner.peerUrl], isLearner: true })
+    const { id } = (await stage.retry(first, CLUSTER.memberAdd, added)).member!
+    await stage.serve(learner, stage.flags('existing'))
+    await stage.put(first, 'k')
+    empty.wipe()
+    empty.start(stage.flags('existing'))
+    await exitWith(stage, empty, /--max-learners learners; promote or remove one/)
+    assert.doesNotMatch(empty.exits.at(-1)!, /force/)
+    if (remedy === 'promote')
+      await stage.call(first, CLUSTER.memberPromote, messageOf(etcdserverpb.MemberPromoteRequest, { id }))
+    else await stage.call(first, CLUSTER.memberRemove, messageOf(etcdserverpb.MemberRemoveRequest, { id }))
+    assert.equal(await stage.count(empty, 'k'), 1)
+    await stage.voters(first, [first, second, empty, ...(remedy === 'promote' ? [learner] : [])])
+  }
 
 const SCRIPTS: Record<string, Script> = {
   'the empty member starts first, and meets the one that is behind': EMPTY_FIRST,
@@ -154,6 +175,8 @@ const run = async (name: string, script: Script, ...flags: string[]): Promise<vo
 for (const [name, script] of Object.entries(SCRIPTS)) await run(name, script)
 await run('it has raised its term alone', startsInOrder(['empty', 'empty', 'behind', 'full']), '--pre-vote=false')
 await run('it has taken a snapshot alone', startsInOrder(['empty', 'empty', 'behind', 'full']), '--snapshot-count=2')
+await run('a learner is in its way, and is promoted', besideLearner('promote'), '--max-learners=1')
+await run('a learner is in its way, and is removed', besideLearner('remove'), '--max-learners=1')
 await run('without self-healing it stays down', staysDown, '--quorate-self-healing=false')
 await run('a late member begins with a snapshot', startsLate, '--snapshot-count=10', '--snapshot-catchup-entries=2')
 

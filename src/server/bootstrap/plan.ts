@@ -50,8 +50,11 @@ export function intentOf(config: ServerConfig, canBeReplaced: boolean, nowMs: nu
 export interface Learnt {
   /** Corruption that a step has run into. */
   readonly corruption?: Error | undefined
-  /** `not begun`: the cluster still has the old member. `forbidden`: refused, and the old log must not vote. */
-  readonly replacement?: 'not begun' | 'refused' | 'forbidden' | undefined
+  /**
+   * `not begun`: the cluster still has the old member. `forbidden`: refused, and the old log must not vote.
+   * `no learner slot`: the same, because of `--max-learners`.
+   */
+  readonly replacement?: 'not begun' | 'refused' | 'forbidden' | 'no learner slot' | undefined
   /** The member was removed from a cluster that may lack some of its data. */
   readonly loss?: Error | undefined
   /** The cluster was asked whether it still has this member. */
@@ -184,6 +187,10 @@ const DISK_LOST =
   'the disk of this member was lost, and it cannot be rebuilt from the others now; start it again when they have a quorum, ' +
   'or, if most voters have lost their data, force a new cluster from a member that has it (docs/operating/lost-majority.md)'
 
+const NO_LEARNER_SLOT =
+  'this member has lost data and must join again as a learner, but the cluster already has --max-learners learners; ' +
+  'promote or remove one, and start this member again'
+
 /** Rule: a replacement that has begun continues before any data is touched (replace/record.ts has its stages). */
 function replacement(intent: Intent, { record, log, wal }: DirectorySurvey, learnt: Learnt): StartStep | undefined {
   if (learnt.loss !== undefined) return refuse(learnt.loss)
@@ -193,6 +200,7 @@ function replacement(intent: Intent, { record, log, wal }: DirectorySurvey, lear
   if (!intent.canBeReplaced) return undefined
   // The cluster has removed the old member, so the flags no longer matter.
   if (record?.stage === 'replaced') return { kind: 'set data aside', record }
+  if (learnt.replacement === 'no learner slot') return refuse(new Error(NO_LEARNER_SLOT))
   if (learnt.replacement === 'forbidden') {
     // No flag lets a blank log vote.
     if (wal?.kind === 'read' && wal.end.term <= 1) return refuse(new Error(DISK_LOST), REPLACE_BY_HAND)

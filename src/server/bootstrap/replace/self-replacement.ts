@@ -89,7 +89,7 @@ export class SelfReplacement {
   async begin(corruption: Error): Promise<Learnt['replacement']> {
     this.#env.logger.warn('the data of this member is corrupt', { error: corruption })
     const record = await this.#plan('damaged')
-    return record !== undefined && (await this.#replace(record)) ? undefined : 'refused'
+    return record !== undefined && (await this.#replace(record)) === undefined ? undefined : 'refused'
   }
 
   /** Continues a replacement that an earlier process has planned. */
@@ -104,10 +104,12 @@ export class SelfReplacement {
       // An operator may have replaced the corrupt data.
       return 'not begun'
     }
-    if (await this.#replace(record)) return undefined
+    const refusal = await this.#replace(record)
+    if (refusal === undefined) return undefined
     if (record.reason !== 'lost') return 'refused'
     const isOldLog = (await ownMembership(undefined, this.#config, fs))?.id === record.oldId
-    return isOldLog ? 'forbidden' : 'refused'
+    if (!isOldLog) return 'refused'
+    return refusal.message === errors.tooManyLearners.message ? 'no learner slot' : 'forbidden'
   }
 
   /** Sets aside the data of a member that the cluster has replaced or removed. */
@@ -184,7 +186,8 @@ export class SelfReplacement {
     }
   }
 
-  async #replace(record: ReplacementRecord): Promise<boolean> {
+  /** Returns undefined once the member is replaced. */
+  async #replace(record: ReplacementRecord): Promise<NotReplaced | undefined> {
     const { logger, signal } = this.#env
     logger.warn('rebuilding this member from the others', {
       'removed-member-id': hexId(record.oldId),
@@ -193,17 +196,17 @@ export class SelfReplacement {
     try {
       await untilAborted(signal, replaceMember(record, this.#parts, this.#config.requestTimeoutMs))
     } catch (error) {
-      this.#giveUp(error)
-      return false
+      return this.#giveUp(error)
     }
     await this.#write({ ...record, stage: 'replaced' })
-    return true
+    return undefined
   }
 
   /** @throws `error` unless it is NotReplaced */
-  #giveUp(error: unknown): void {
+  #giveUp(error: unknown): NotReplaced {
     if (!(error instanceof NotReplaced)) throw error
     this.#env.logger.error('this member cannot be rebuilt from the others now', { error })
+    return error
   }
 
   /** A learner that an unfinished replacement should have promoted still becomes a voter. */
