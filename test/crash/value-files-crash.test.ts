@@ -357,16 +357,19 @@ t.test(
     for (let steps = 0, isDone = false; !isDone; steps++) {
       const machine = new Machine(steps)
       const { fs, random } = machine
-      const syncs = timeSyncs(machine, () => 100)
+      const syncs: number[] = timeSyncs(machine, () => (syncs.length === 1 ? 100 : 3000))
       await fs.makeDirectory(DIRECTORY)
       fs.crash({ random, [steps % 2 === 0 ? 'crashAt' : 'failAt']: 1 + (steps >> 1) })
-      const written = machine.open().then((store) => store.write(rows))
+      const written = machine.open().then(async (store) => {
+        await store.write([{ bucket: 'key', key: ALL_KEYS[5]!, value: Buffer.of(1) }])
+        await store.write(rows)
+      })
       isDone = (await written.then(() => true, mustBeDisk)) === true
       fs.crash({ random })
       const again = await machine.open()
       const kept = rows.filter(({ key, value }) => Buffer.compare(value!, again.get('key', key) ?? EMPTY_BYTES) === 0)
       if (kept.length < rows.length && (isDone || kept.length > 0)) t.fail(`step ${steps}`)
-      if (isDone) t.equal(syncs.length, 2)
+      if (isDone) t.same([syncs.length, syncs[2], syncs[3]], [5, 1, 1], 'two probes lie between the parts')
     }
   },
 )

@@ -1,5 +1,8 @@
 // Chooses the parts in which the values of a large batch are synced, because a write of the log waits for all bytes of
 // a sync that is under way. Batches keep their size, so cleaning still outruns the writers (upkeep.ts).
+//
+// Slow parts may mean little bandwidth, which calls for small parts, or slow flushes, which call for large ones. A sync
+// of one byte tells which. Rejected: the shortest of the recent parts. On a saturated disk they would grow without end.
 
 import type { Clock, FileHandle } from '../../env/index.js'
 
@@ -9,14 +12,22 @@ const PART_MS = 30
 const SHORTEST_FACTOR = 3
 const PART_BYTES_MIN = 768 * 1024
 const PARTS_MAX = 40
+/** Age from which the shortest sync is checked, and the factor by which it must be off to be replaced. */
+const CHECK_MS = 2000
+const OUTDATED_FACTOR = 2
+/** One probe alone may have waited for the log. */
+const PROBES_MAX = 2
 
 export class SyncPace {
   readonly #clock: Pick<Clock, 'monotonicMs'>
   #partBytes = 0
   #shortestMs = Infinity
+  #lastMs = 0
+  #checkedMs: number
 
   constructor(clock: Pick<Clock, 'monotonicMs'>) {
     this.#clock = clock
+    this.#checkedMs = clock.monotonicMs()
   }
 
   isDue(unsyncedBytes: number, batchBytes: number): boolean {
@@ -24,10 +35,29 @@ export class SyncPace {
   }
 
   async sync(file: FileHandle, unsyncedBytes: number): Promise<void> {
+    this.#lastMs = await this.#timeSync(file)
+    this.#partBytes = (unsyncedBytes * Math.max(PART_MS, SHORTEST_FACTOR * this.#shortestMs)) / this.#lastMs
+  }
+
+  /** Checks the shortest sync before a part is written at `offset`. The part overwrites the byte of the probe. */
+  async maybeProbe(file: FileHandle, offset: number, batchBytes: number): Promise<void> {
+    if (batchBytes <= PART_BYTES_MIN || this.#lastMs <= PART_MS / SHORTEST_FACTOR) return
+    if (this.#clock.monotonicMs() - this.#checkedMs < CHECK_MS) return
+    let leastMs = Infinity
+    const isOutdated = (): boolean => leastMs > OUTDATED_FACTOR * this.#shortestMs
+    for (let probes = 0; probes < PROBES_MAX && isOutdated(); probes++) {
+      await file.write(new Uint8Array(1), offset)
+      leastMs = Math.min(leastMs, await this.#timeSync(file))
+    }
+    if (isOutdated()) this.#shortestMs = leastMs
+    this.#checkedMs = this.#clock.monotonicMs()
+  }
+
+  async #timeSync(file: FileHandle): Promise<number> {
     const startedMs = this.#clock.monotonicMs()
     await file.syncData()
     const tookMs = this.#clock.monotonicMs() - startedMs
     this.#shortestMs = Math.min(this.#shortestMs, tookMs)
-    this.#partBytes = (unsyncedBytes * Math.max(PART_MS, SHORTEST_FACTOR * this.#shortestMs)) / tookMs
+    return tookMs
   }
 }

@@ -298,6 +298,7 @@ export class ValueFile {
         await pace.sync(values, offset - syncedTo)
         syncedTo = offset
       }
+      if (offset === syncedTo) await pace.maybeProbe(values, offset, batchBytes)
       // A value beyond a piece is written from where it is: a copy would hold up the event loop.
       const large = recordBytesOf(rows[i]!) > piece.length ? rows[i]!.value : undefined
       let end = 0
