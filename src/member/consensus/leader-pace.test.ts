@@ -21,3 +21,25 @@ t.test('held proposals and unapplied entries share one limit', async (t) => {
   t.same([pace.release(), pace.heldBytes], [proposals.slice(0, 4), 0])
   t.notOk(pace.holds(proposals[0]!))
 })
+
+/** Returns a function that writes an entry at a leader with a full log, and returns the tick of the first fault. */
+function fullLeader() {
+  const node = { role: 'leader', lastIndex: 1, stable: 1, committed: 1 }
+  const options = { heartbeatMs: 100, electionTicks: 10, uncommittedBytesMax: 0, isStoreFull: () => false }
+  const pace = Object.assign(new LeaderPace({ node: node as never, ...options }), { writingBytes: 3e6 })
+  return (writeTicks: number, commitTicks = 0): number | undefined => {
+    node.lastIndex++
+    for (let tick = 0; tick <= writeTicks; tick++) {
+      if (pace.tick() !== undefined) return tick
+      if (tick === commitTicks) node.committed++
+    }
+    node.stable++
+    return undefined
+  }
+}
+
+t.test('a slow commit excuses a write for four times as long, but for less than 5 s', async (t) => {
+  t.equal(fullLeader()(1000), 10)
+  t.equal(fullLeader()(1000, 5), 5 + 20)
+  t.equal(fullLeader()(1000, 100), 100 + 48)
+})

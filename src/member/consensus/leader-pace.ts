@@ -50,6 +50,7 @@ export class LeaderPace {
   /** Bytes of entries whose write is in flight. The driver counts them. */
   writingBytes = 0
   readonly #options: LeaderPaceOptions
+  readonly #stalledTicks: number
   readonly #hungTicks: number
   readonly #behindTicks: number
   #held: raftpb.Message[] = []
@@ -74,7 +75,8 @@ export class LeaderPace {
     const { heartbeatMs, electionTicks } = options
     this.#options = options
     // A write may begin a tick before its probe, and the transfer takes a moment.
-    this.#hungTicks = Math.max(1, Math.min(HUNG_ELECTIONS * electionTicks, Math.floor(STALLED_MS / heartbeatMs) - 2))
+    this.#stalledTicks = Math.max(1, Math.floor(STALLED_MS / heartbeatMs) - 2)
+    this.#hungTicks = Math.min(HUNG_ELECTIONS * electionTicks, this.#stalledTicks)
     this.#behindTicks = Math.min(Math.ceil(BEHIND_MS / heartbeatMs), STRAINED_ELECTIONS * electionTicks)
   }
 
@@ -131,7 +133,9 @@ export class LeaderPace {
     this.#probeLog()
     this.#storeTicks = isStoreFull() && node.applied === this.#storeIndex ? this.#storeTicks + 1 : 0
     this.#storeIndex = node.applied
-    const isSlower = this.#ownTicks >= SLOWER_FACTOR * Math.max(this.#commitTicks, this.#lastCommitTicks)
+    // A slow commit excuses no stall: while proposals are held, no newer commit replaces it.
+    const excusedTicks = SLOWER_FACTOR * Math.max(this.#commitTicks, this.#lastCommitTicks)
+    const isSlower = this.#ownTicks >= Math.min(excusedTicks, this.#stalledTicks)
     if (isSlower && this.#ownTicks >= this.#hungTicks) return 'a write of the log hangs'
     if (this.#storeTicks >= this.#hungTicks) return 'a write of the store hangs'
     if (++this.#periodTicks >= PERIOD_ELECTIONS * electionTicks) {

@@ -152,6 +152,35 @@ t.test('disks that stall together move no leadership, even if the followers have
   await t.resolves(cluster.drive(health.serializableRead()), 'it is alive')
 })
 
+t.test('a leader that stays stalled hands over within 5 s of the return of its quorum', async (t) => {
+  const { cluster, clock, leader, follower, answers, slowLog, write } = await booted()
+  const stalls = [10_000]
+  slowLog(leader, () => 1e8)
+  slowLog(cluster.followers[1]!, () => stalls.pop() ?? 0)
+  for (let i = 0; i < 3; i++) write(follower, 200, 400_000)
+  await clock.advance(10_200)
+  t.ok(cluster.leader === leader)
+  await clock.advance(5000)
+  t.ok(cluster.leader !== leader)
+  answers.clear()
+  await clock.advance(400)
+  t.same([...answers], ['ok'])
+})
+
+for (const ms of [1500, 4000, 6000]) {
+  t.test(`disks that all take ${ms} ms, out of step, move no leadership`, async (t) => {
+    const { cluster, clock, leader, follower, slowLog, write } = await booted()
+    const { term } = leader.member
+    for (const node of cluster.nodes.values()) {
+      const first = node === leader ? [1.9 * ms] : []
+      slowLog(node, () => first.pop() ?? ms)
+    }
+    for (const everyMs of [300, 700, 1100]) write(follower, everyMs, 10)
+    await clock.advance(40_000)
+    t.equal(follower.member.term, term)
+  })
+}
+
 t.test('a stalled leader neither renews a revoked lease, nor lets it end a new one with its ID', async (t) => {
   const { cluster, clock, leader, follower, slowLog } = await booted()
   const id = leaseId(7n)
