@@ -43,3 +43,17 @@ t.test('a slow commit excuses a write for four times as long, but for less than 
   t.equal(fullLeader()(1000, 5), 5 + 20)
   t.equal(fullLeader()(1000, 100), 100 + 48)
 })
+
+const quick = (count: number): number[] => Array<number>(count).fill(0)
+for (const [name, writes, faultTick] of [
+  ['quick writes', quick(50), 10],
+  ['ever slower writes', [2, 12, 0, 0, 25, 25], 30],
+  ['slow writes and 2 s of quick ones', [9, 25, 25, ...quick(20)], 10],
+  ['a short delay and a few quick writes', [2, ...quick(5)], 10],
+] as const) {
+  t.test(`after ${name}, writers wait for a stalled log for ${faultTick} ticks`, async (t) => {
+    const write = fullLeader()
+    t.ok(writes.every((ticks) => write(ticks) === undefined))
+    t.equal(write(1000), faultTick)
+  })
+}

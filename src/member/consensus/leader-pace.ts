@@ -59,6 +59,11 @@ export class LeaderPace {
   /** Ticks for which the probe has waited for this disk alone, and how many of them hold proposals. */
   #ownTicks = 0
   #pacedTicks = 0
+  /** Those of its ticks since the log last advanced, to `#stable`. */
+  #stuckTicks = 0
+  #stable: Index = NO_INDEX
+  /** Further ticks for which a log may be stuck because it has just finished slow writes. Quick writes use them up. */
+  #graceTicks = 0
   /** The entry that probes the quorum, its wait for the commit, and that of the one before. */
   #proposed: Index = NO_INDEX
   #commitTicks = 0
@@ -130,6 +135,7 @@ export class LeaderPace {
   #observe(): DiskFault | undefined {
     const { node, electionTicks, isStoreFull } = this.#options
     this.#probeQuorum()
+    this.#followProgress()
     this.#probeLog()
     this.#storeTicks = isStoreFull() && node.applied === this.#storeIndex ? this.#storeTicks + 1 : 0
     this.#storeIndex = node.applied
@@ -146,7 +152,21 @@ export class LeaderPace {
       if (isSlow) return 'the log is far slower than that of the followers'
     }
     const isFull = this.writingBytes > WRITING_BYTES_MAX
-    return isSlower && isFull && this.#ownTicks >= this.#behindTicks ? 'writers wait for the log' : undefined
+    return isSlower && isFull && this.#isStuck ? 'writers wait for the log' : undefined
+  }
+
+  get #isStuck(): boolean {
+    return this.#stuckTicks >= this.#behindTicks + this.#graceTicks
+  }
+
+  /** Tells a slow log from a stalled one. As a follower, a slow member could not pace the writers, and would lag. */
+  #followProgress(): void {
+    const { stable } = this.#options.node
+    if (stable === this.#stable && stable < this.#probed) return
+    const graceTicks = this.#graceTicks + PACED_FACTOR * this.#stuckTicks - 1
+    this.#graceTicks = this.#isStuck ? 0 : Math.max(0, Math.min(graceTicks, (PACED_FACTOR - 1) * this.#behindTicks))
+    this.#stuckTicks = 0
+    this.#stable = stable
   }
 
   #probeQuorum(): void {
@@ -170,6 +190,7 @@ export class LeaderPace {
       this.#period.quorum++
     } else {
       this.#ownTicks++
+      this.#stuckTicks++
       this.#period.own++
     }
   }
@@ -177,6 +198,6 @@ export class LeaderPace {
   #forget(): void {
     this.#probed = this.#proposed = NO_INDEX
     this.#period = { own: 0, quorum: 0 }
-    this.#periodTicks = this.#storeTicks = this.#ownTicks = this.#commitTicks = 0
+    this.#periodTicks = this.#storeTicks = this.#ownTicks = this.#commitTicks = this.#stuckTicks = this.#graceTicks = 0
   }
 }

@@ -87,6 +87,30 @@ t.test("the clients of a follower are slowed to the pace of the leader's log", a
   t.ok(cluster.leader === leader)
 })
 
+for (const [quickMs, transferMs] of [
+  [0, 3500],
+  [4000, 1400],
+] as const) {
+  t.test(`a leader with a saturated log answers reads, and hands over at a stall ${quickMs} ms later`, async (t) => {
+    const { cluster, clock, leader, follower, answers, seen, slowLog, write, read } = await booted()
+    // 2 MB/s, against 4 that are offered. Some writes also wait for a sync of the store.
+    let writes = 0
+    let msOf = (bytes: number): number => bytes / 2000 + (++writes % 6 === 0 ? 1500 : 0)
+    slowLog(leader, (bytes) => msOf(bytes))
+    for (let i = 0; i < 4; i++) write(follower, 100, 100_000)
+    read(leader)
+    await clock.advance(8000)
+    t.same([cluster.leader === leader, [...answers]], [true, ['ok']])
+    t.ok(seen.readMsMax < 3000, `reads wait ${seen.readMsMax} ms`)
+    msOf = () => 0
+    await clock.advance(quickMs)
+    const stalled = new Promise<void>((resolve) => (msOf = () => (resolve(), 1e8)))
+    await cluster.drive(stalled)
+    await clock.advance(transferMs)
+    t.ok(cluster.leader !== leader)
+  })
+}
+
 for (const part of ['log', 'store'] as const) {
   t.test(`a leader whose ${part} hangs hands over, and no write fails`, async (t) => {
     const scene = await booted(['--quorate-memory-limit=192MiB'])
