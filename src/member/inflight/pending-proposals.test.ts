@@ -295,7 +295,7 @@ t.test('the newest held proposals go first once one was applied for a caller tha
     for (const id of [1n, 2n, 3n]) pending.add(id, data(String(id)), new Told(), 0, undefined, 'held')
     Object.assign(first, { canceled })
     pending.resolve(0n, OUTCOME)
-    pending.release(() => true)
+    pending.waiting.release(() => true)
     t.equal(give(pending), canceled ? '3,2,1' : '1,2,3')
   }
 })

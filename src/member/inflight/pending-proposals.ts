@@ -1,5 +1,5 @@
 // Proposals on their way through the log: the waiter and deadline of each request id, and the proposals not yet
-// accepted by consensus.
+// accepted by consensus. waiting-writes.ts decides when the held and following ones go on.
 //
 // The order of a member's proposals:
 // 1. A proposal is applied at most once.
@@ -23,10 +23,12 @@
 
 import type { KindDurations } from './request-durations.js'
 import { type ApplyOutcome, refused } from '../../core/apply/index.js'
-import { NO_TERM, RingQueue, type Term } from '../../base/index.js'
-import { QueueOrder, type Status, type Requester } from '../../env/index.js'
+import { NO_TERM, RingQueue, type Term, invariant } from '../../base/index.js'
+import type { Status, Requester } from '../../env/index.js'
 import { errors } from '../../proto/index.js'
 import type { ProposalWaiter } from '../api.js'
+import { type FirstStage, NEXT, Pending, type Stage, dropCompleted } from './pending.js'
+import { type Tally, WaitingWrites } from './waiting-writes.js'
 
 /** Largest size of a small proposal, and the part of `bytesMax` that large ones leave to small ones. */
 const SMALL_BYTES = 64 * 1024
@@ -46,55 +48,6 @@ export const waiterFor = (requester: Requester | undefined, done: (outcome: Appl
 })
 
 /**
- * First stage of a proposal. `held`: it waits for `release`. `following`: it needs no place in flight and no space, and
- * waits only for the held proposals before it.
- */
-export type FirstStage = 'held' | 'following' | 'unsent'
-type Stage = FirstStage | 'sent' | 'lost' | 'applied' | 'none'
-
-/** A connection with more waiting proposals is part of the overload, and its deletes share the wait. */
-const HURRIED_MAX = 64
-
-class Pending {
-  readonly id: bigint
-  readonly startedMs: number
-  readonly sizeBytes: number
-  readonly durations: KindDurations | undefined
-  /** Receiver of the result; undefined once it has been called. */
-  waiter: ProposalWaiter | undefined
-  /** Encoded request, kept until the waiter is called because it may have to be proposed again. */
-  data: Uint8Array | undefined
-  /** Whether consensus has accepted it. */
-  taken = false
-  /** Term in which consensus accepted it. NO_TERM: it must not be proposed again. */
-  boundTo: Term = NO_TERM
-  /** `none` before it is added, and once it is completed. */
-  stage: Stage = 'none'
-  /** Its connection, if it had to wait. */
-  peer: string | undefined = undefined
-
-  constructor(
-    id: bigint,
-    data: Uint8Array,
-    waiter: ProposalWaiter,
-    startedMs: number,
-    durations: KindDurations | undefined,
-  ) {
-    this.id = id
-    this.startedMs = startedMs
-    this.sizeBytes = data.length
-    this.durations = durations
-    this.waiter = waiter
-    this.data = data
-  }
-}
-
-/** Drops the completed proposals at the head of a queue. Those behind it follow within one timeout. */
-function dropCompleted(queue: RingQueue<Pending>): void {
-  while (queue.length > 0 && queue.peek()!.waiter === undefined) queue.shift()
-}
-
-/**
  * Ids ascend and all proposals have the same timeout, so order of arrival, order of ids and order of expiry are the
  * same. One queue therefore serves as the table of ids, and one periodic check of its head replaces a timer per
  * proposal. Results mostly arrive in order too, so a lookup tries the head first. (A Map would be rebuilt every
@@ -106,19 +59,17 @@ function dropCompleted(queue: RingQueue<Pending>): void {
  * and for those that `takesReserve` names.
  */
 export class PendingProposals {
+  readonly waiting: WaitingWrites = new WaitingWrites({
+    hasRoom: () => this.#unsent.length < BATCH_PROPOSALS,
+    release: (pending) => this.#enqueue(pending),
+    fail: ({ id }, status) => this.fail(id, status),
+  })
   /** In order of arrival. Completed proposals stay until they reach the head; the head itself is never completed. */
   readonly #byAge = new RingQueue<Pending>()
   readonly #unsent = new RingQueue<Pending>()
-  readonly #held = new RingQueue<Pending>()
-  readonly #following = new RingQueue<Pending>()
   /** In the order in which consensus accepted them. */
   readonly #sent = new RingQueue<Pending>()
   readonly #lost = new RingQueue<Pending>()
-  /** The held and following proposals of each connection that has any, oldest first. */
-  readonly #heldByPeer = new Map<string, Set<Pending>>()
-  /** Those that go before all others, in this order: a following proposal, after the few that it waits for. */
-  readonly #hurried = new Set<Pending>()
-  readonly #order = new QueueOrder()
   readonly #timeoutMs: number
   readonly #countMax: number
   readonly #bytesMax: number
@@ -127,10 +78,6 @@ export class PendingProposals {
   #count = 0
   #bytes = 0
   #smallBytes = 0
-  /** Number and size of the held proposals, including those that follow them. */
-  #heldCount = 0
-  #heldBytes = 0
-  #followingBytes = 0
   #lostCount = 0
 
   /** `nowMs` returns the current time for measuring durations. */
@@ -153,15 +100,9 @@ export class PendingProposals {
     return this.#count >= this.#countMax || this.#bytes >= this.#bytesMax
   }
 
-  /** Like `full`, without the held proposals. */
-  get fullWithoutHeld(): boolean {
-    return this.#count - this.#heldCount >= this.#countMax || this.releasedBytes >= this.#bytesMax
-  }
-
-  /** Like `fullWithoutHeld`, but the following proposals count. */
-  get fullWithFollowing(): boolean {
-    const count = this.#count - this.#heldCount + this.#following.length
-    return count >= this.#countMax || this.releasedBytes + this.#followingBytes >= this.#bytesMax
+  /** Like `full`, if some of the waiting writes did not count. */
+  isFullWithout({ count, bytes }: Readonly<Tally>): boolean {
+    return this.#count - count >= this.#countMax || this.#bytes - bytes >= this.#bytesMax
   }
 
   /** Reports whether a proposal is large, and would take the memory that is reserved for small ones. */
@@ -170,17 +111,9 @@ export class PendingProposals {
     return sizeBytes > SMALL_BYTES && largeBytes > 0 && largeBytes + sizeBytes > this.#bytesMax * (1 - SMALL_PART)
   }
 
-  get hasHeld(): boolean {
-    return this.#heldCount > 0
-  }
-
-  hasHeldOf(peer: string | undefined): boolean {
-    return peer !== undefined && this.#heldByPeer.has(peer)
-  }
-
   /** Number of proposals that are neither held nor lost. */
   get inFlightCount(): number {
-    return this.#count - this.#heldCount - this.#lostCount
+    return this.#count - this.waiting.all.count - this.#lostCount
   }
 
   /** Whether consensus has accepted proposals that are neither applied nor lost. */
@@ -190,7 +123,7 @@ export class PendingProposals {
 
   /** Bytes of the proposals that are not held. */
   get releasedBytes(): number {
-    return this.#bytes - this.#heldBytes
+    return this.#bytes - this.waiting.all.bytes
   }
 
   /** Whether proposals wait for consensus. */
@@ -216,67 +149,8 @@ export class PendingProposals {
     this.#bytes += pending.sizeBytes
     if (pending.sizeBytes <= SMALL_BYTES) this.#smallBytes += pending.sizeBytes
     if (stage === 'unsent') return this.#enqueue(pending)
-    pending.peer = waiter.peer
     this.#move(pending, stage)
-    if (stage === 'held') return this.#held.push(pending)
-    this.#following.push(pending)
-    const ofPeer = this.#heldByPeer.get(pending.peer ?? '')
-    if (ofPeer !== undefined && ofPeer.size <= HURRIED_MAX) for (const each of ofPeer) this.#hurried.add(each)
-  }
-
-  /**
-   * Releases held proposals in their `QueueOrder`, while `admits` accepts the `releasedBytes` that would result, and the
-   * next batch has room for them. Returns false if `admits` has refused one.
-   */
-  release(admits: (bytes: number) => boolean): boolean {
-    const held = this.#held
-    if (this.#hurried.size > 0 && !this.#releaseHurried(admits)) return false
-    while (this.hasHeld) {
-      while (held.length > 0 && held.peek()!.stage !== 'held') held.shift()
-      this.releaseFollowing(held.peek()?.id)
-      if (held.length === 0 || this.#unsent.length >= BATCH_PROPOSALS) break
-      const { isNewestFirst } = this.#order
-      const next = held.at(isNewestFirst ? held.length - 1 : 0)
-      if (next.stage === 'held') {
-        if (!admits(this.releasedBytes + next.sizeBytes)) return false
-        this.#enqueue(next)
-        this.#order.onServed(held.length - 1)
-      }
-      if (isNewestFirst) held.pop()
-      else held.shift()
-    }
-    return true
-  }
-
-  #releaseHurried(admits: (bytes: number) => boolean): boolean {
-    for (const next of this.#hurried) {
-      if (this.#unsent.length >= BATCH_PROPOSALS) break
-      if (next.stage === 'held' && !admits(this.releasedBytes + next.sizeBytes)) return false
-      this.#enqueue(next)
-    }
-    if (this.hasHeld) return true
-    this.#held.clear()
-    this.#following.clear()
-    this.#order.onServed(0)
-    return true
-  }
-
-  /** Releases the following proposals, or those with ids below `endId`, while the next batch has room for them. */
-  releaseFollowing(endId?: bigint): void {
-    const following = this.#following
-    while (following.length > 0 && this.#unsent.length < BATCH_PROPOSALS) {
-      if (endId !== undefined && following.peek()!.id >= endId) return
-      const next = following.shift()!
-      if (next.stage === 'following') this.#enqueue(next)
-    }
-  }
-
-  /** Fails the held proposals with ids below `endId`. */
-  failHeld(endId: bigint, status: Status): void {
-    for (let head = this.#held.peek(); head !== undefined && head.id < endId; head = this.#held.peek()) {
-      this.#held.shift()
-      if (head.stage === 'held') this.fail(head.id, status)
-    }
+    this.waiting.add(pending)
   }
 
   #enqueue(pending: Pending): void {
@@ -286,24 +160,11 @@ export class PendingProposals {
 
   #move(pending: Pending, to: Stage): void {
     const from = pending.stage
+    invariant(NEXT[from].includes(to), 'a proposal goes from % to %', from, to)
     pending.stage = to
     if (from === 'lost') this.#lostCount--
-    else if (from === 'held' || from === 'following') this.#countHeld(pending, from, -1)
+    else if (from === 'held' || from === 'following') this.waiting.remove(pending, from)
     if (to === 'lost') this.#lostCount++
-    else if (to === 'held' || to === 'following') this.#countHeld(pending, to, 1)
-  }
-
-  #countHeld(pending: Pending, stage: Stage, change: 1 | -1): void {
-    const { peer, sizeBytes } = pending
-    this.#heldCount += change
-    this.#heldBytes += change * sizeBytes
-    if (stage === 'following') this.#followingBytes += change * sizeBytes
-    if (peer === undefined) return
-    const ofPeer = this.#heldByPeer.get(peer) ?? new Set()
-    if (change === 1) return void this.#heldByPeer.set(peer, ofPeer.add(pending))
-    this.#hurried.delete(pending)
-    ofPeer.delete(pending)
-    if (ofPeer.size === 0) this.#heldByPeer.delete(peer)
   }
 
   /**
@@ -329,9 +190,9 @@ export class PendingProposals {
     }
     for (const pending of batch) {
       pending.taken = true
-      pending.boundTo = boundTo
       if (pending.stage !== 'unsent') continue
-      pending.stage = 'sent'
+      pending.boundTo = boundTo
+      this.#move(pending, 'sent')
       this.#sent.push(pending)
     }
     return true
@@ -417,7 +278,8 @@ export class PendingProposals {
   }
 
   failAll(status: Status): void {
-    for (const queue of [this.#held, this.#following, this.#unsent, this.#sent, this.#lost]) queue.clear()
+    this.waiting.clear()
+    for (const queue of [this.#unsent, this.#sent, this.#lost]) queue.clear()
     for (const pending of this.#byAge.drain()) this.#complete(pending, false)?.onFailed(status)
   }
 
@@ -431,8 +293,7 @@ export class PendingProposals {
     if (isApplied) return waiter
     // Without a leader nothing else empties these.
     dropCompleted(this.#unsent)
-    dropCompleted(this.#held)
-    dropCompleted(this.#following)
+    this.waiting.dropCompleted()
     dropCompleted(this.#lost)
     return waiter
   }
@@ -459,8 +320,9 @@ export class PendingProposals {
     const { waiter, durations, taken, startedMs } = pending
     if (waiter === undefined) return undefined
     durations?.observe(isApplied || taken, (this.#nowMs() - startedMs) / 1000)
-    const isWasted = this.hasHeld && taken && (isApplied ? waiter.canceled === true : pending.stage !== 'lost')
-    if (isWasted) this.#order.onWasted()
+    const isWasted =
+      this.waiting.all.count > 0 && taken && (isApplied ? waiter.canceled === true : pending.stage !== 'lost')
+    if (isWasted) this.waiting.onWasted()
     this.#move(pending, 'none')
     this.#count--
     this.#bytes -= pending.sizeBytes

@@ -213,7 +213,10 @@ class Run {
       [table.count, table.bytes, table.releasedBytes, table.inFlightCount],
       [all.length, bytesOf(all), bytesOf(released), released.length - at('lost').length],
     )
-    assert.equal(table.hasHeld, all.some(isWaiting))
+    assert.deepEqual(
+      [table.waiting.all, table.waiting.held],
+      [all.filter(isWaiting), at('held')].map((some) => ({ count: some.length, bytes: bytesOf(some) })),
+    )
     assert(table.hasSent || at('sent').length === 0)
     assert(table.hasUnsent || at('unsent').length === 0)
     assert(all.length > 0 || !(table.hasSent || table.hasUnsent))

@@ -12,10 +12,12 @@ import type { LeaderTracker } from '../consensus/leadership.js'
 import type { RaftDriver } from '../consensus/raft-driver.js'
 import { listAlarmsRequest } from '../requests.js'
 import type { BackendCommitter } from '../state/backend-committer.js'
-import { type FirstStage, PendingProposals, waiterFor } from './pending-proposals.js'
+import type { FirstStage } from './pending.js'
+import { PendingProposals, waiterFor } from './pending-proposals.js'
 import type { RequestDurations } from './request-durations.js'
 import type { RequestIds } from './request-ids.js'
 import type { TimeoutCauses } from './timeout-cause.js'
+import type { WaitingWrites } from './waiting-writes.js'
 
 /** Maximum of pending proposals; beyond it callers get "too many requests". */
 const PROPOSALS_MAX = 100_000
@@ -58,6 +60,7 @@ export interface ProposerOptions {
 export class Proposer {
   readonly #options: ProposerOptions
   readonly #pending: PendingProposals
+  readonly #waiting: WaitingWrites
   readonly #bytesMax: number
   readonly #throttles: Admission['throttles']
   /** Guard that has last made a proposal wait. */
@@ -85,6 +88,7 @@ export class Proposer {
       bytesMax: this.#bytesMax,
       nowMs: () => options.clock.monotonicMs(),
     })
+    this.#waiting = this.#pending.waiting
   }
 
   /** Number of proposals without a result. */
@@ -150,12 +154,13 @@ export class Proposer {
     const pending = this.#pending
     if (!pending.full && !pending.takesReserve(sizeBytes)) return true
     // Held proposals never crowd out the requests that free space.
-    if (!pending.fullWithFollowing && costOf(request) === 0) return true
+    if (!pending.isFullWithout(this.#waiting.held) && costOf(request) === 0) return true
     return pending.count < PROPOSALS_MAX && this.#options.overflow?.fits(COPIES * sizeBytes) === true
   }
 
   get #hasEnoughInFlight(): boolean {
-    return this.#pending.fullWithoutHeld || this.#pending.inFlightCount >= IN_FLIGHT_MIN + this.#completedLately
+    const pending = this.#pending
+    return pending.isFullWithout(this.#waiting.all) || pending.inFlightCount >= IN_FLIGHT_MIN + this.#completedLately
   }
 
   #refuse(waiter: ProposalWaiter): void {
@@ -170,20 +175,21 @@ export class Proposer {
    * the waiting writes of its connection.
    */
   #firstStage(request: etcdserverpb.InternalRaftRequest, sizeBytes: number, waiter: ProposalWaiter): FirstStage {
-    const pending = this.#pending
-    if (!pending.hasHeld && !this.#hasEnoughInFlight && !this.#throttles.some(isActive)) return 'unsent'
-    if (costOf(request) === 0) return mayDelete(request) && pending.hasHeldOf(waiter.peer) ? 'following' : 'unsent'
+    const hasWaiting = this.#waiting.all.count > 0
+    if (!hasWaiting && !this.#hasEnoughInFlight && !this.#throttles.some(isActive)) return 'unsent'
+    if (costOf(request) === 0)
+      return mayDelete(request) && this.#waiting.hasHeldOf(waiter.peer) ? 'following' : 'unsent'
     for (const entry of this.#throttles) entry[1].expect?.(request, sizeBytes)
-    return pending.hasHeld || !this.#admits(pending.releasedBytes + sizeBytes) ? 'held' : 'unsent'
+    return hasWaiting || !this.#admits(sizeBytes) ? 'held' : 'unsent'
   }
 
-  readonly #admits = (bytes: number): boolean => {
+  readonly #admits = (sizeBytes: number): boolean => {
     if (this.#hasEnoughInFlight) {
       this.#heldBy = 'in_flight'
       return false
     }
     for (const entry of this.#throttles) {
-      if (entry[1].admits(bytes)) continue
+      if (entry[1].admits(this.#pending.releasedBytes + sizeBytes)) continue
       this.#heldBy = entry[0]
       return false
     }
@@ -193,7 +199,7 @@ export class Proposer {
   /** Returns a function that fails the proposals which are held now, unless they were released since. */
   markHeld(): (status: Status) => void {
     const endId = this.#options.ids.next()
-    return (status) => this.#pending.failHeld(endId, status)
+    return (status) => this.#waiting.failHeld(endId, status)
   }
 
   /** Like `submit`, for requests of the member itself. Never rejects. */
@@ -207,7 +213,7 @@ export class Proposer {
    */
   flush(): void {
     // Deletes may free the space for which the writes before them wait.
-    if (!this.#pending.release(this.#admits) && this.#heldBy !== 'in_flight') this.#pending.releaseFollowing()
+    if (!this.#waiting.release(this.#admits) && this.#heldBy !== 'in_flight') this.#waiting.releaseFollowing()
     if (!this.#pending.hasUnsent || this.#closed) return
     const { committer, leadership } = this.#options
     if (leadership.leader === NO_MEMBER || committer.overloaded(this.#resume)) return
@@ -223,7 +229,7 @@ export class Proposer {
   }
 
   #flushRest(): void {
-    if (this.#pending.hasUnsent || this.#pending.hasHeld) this.#scheduleFlush()
+    if (this.#pending.hasUnsent || this.#waiting.all.count > 0) this.#scheduleFlush()
   }
 
   /**
@@ -270,7 +276,7 @@ export class Proposer {
   #maybeProbe(nowMs: number): void {
     const pending = this.#pending
     if (pending.hasSent && !pending.hasUnsent && this.#resolvedId === this.#tickedId) {
-      if (nowMs - this.#silentSinceMs < PROBE_MS || !(pending.hasHeld || this.#hasRefused)) return
+      if (nowMs - this.#silentSinceMs < PROBE_MS || !(this.#waiting.all.count > 0 || this.#hasRefused)) return
       const id = this.#options.ids.next()
       const isPassed = (): boolean => this.#resolvedId > id
       const requester = {

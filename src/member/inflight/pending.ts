@@ -1,0 +1,65 @@
+// The record of a proposal without a result, and its stages. pending-proposals.ts explains them.
+
+import { NO_TERM, type RingQueue, type Term } from '../../base/index.js'
+import type { ProposalWaiter } from '../api.js'
+import type { KindDurations } from './request-durations.js'
+
+/**
+ * First stage of a proposal. `held`: it waits for `release`. `following`: it needs no place in flight and no space, and
+ * waits only for the held proposals before it.
+ */
+export type FirstStage = 'held' | 'following' | 'unsent'
+export type Stage = FirstStage | 'sent' | 'lost' | 'applied' | 'none'
+
+/**
+ * Allowed transitions. `applied` can follow any pending stage, since the log decides it: an entry from before a restart
+ * may have the same id.
+ */
+export const NEXT: Readonly<Record<Stage, readonly Stage[]>> = {
+  none: ['unsent', 'held', 'following'],
+  held: ['unsent', 'none', 'applied'],
+  following: ['unsent', 'none', 'applied'],
+  unsent: ['sent', 'none', 'applied'],
+  sent: ['none', 'applied', 'lost', 'unsent'],
+  lost: ['none', 'applied', 'unsent'],
+  applied: ['none', 'applied'],
+}
+
+export class Pending {
+  readonly id: bigint
+  readonly startedMs: number
+  readonly sizeBytes: number
+  readonly durations: KindDurations | undefined
+  /** Receiver of the result; undefined once it has been called. */
+  waiter: ProposalWaiter | undefined
+  /** Encoded request, kept until the waiter is called because it may have to be proposed again. */
+  data: Uint8Array | undefined
+  /** Whether consensus has accepted it. */
+  taken = false
+  /** Term in which consensus accepted it. NO_TERM: it must not be proposed again. */
+  boundTo: Term = NO_TERM
+  /** `none` before it is added, and once it is completed. */
+  stage: Stage = 'none'
+  /** Its connection, if it had to wait. */
+  peer: string | undefined = undefined
+
+  constructor(
+    id: bigint,
+    data: Uint8Array,
+    waiter: ProposalWaiter,
+    startedMs: number,
+    durations: KindDurations | undefined,
+  ) {
+    this.id = id
+    this.startedMs = startedMs
+    this.sizeBytes = data.length
+    this.durations = durations
+    this.waiter = waiter
+    this.data = data
+  }
+}
+
+/** Drops the completed proposals at the head of a queue. Those behind it follow within one timeout. */
+export function dropCompleted(queue: RingQueue<Pending>): void {
+  while (queue.length > 0 && queue.peek()!.waiter === undefined) queue.shift()
+}
