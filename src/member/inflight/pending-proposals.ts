@@ -27,7 +27,8 @@ import { NO_TERM, RingQueue, type Term, invariant } from '../../base/index.js'
 import type { Status, Requester } from '../../env/index.js'
 import { errors } from '../../proto/index.js'
 import type { ProposalWaiter } from '../api.js'
-import { type FirstStage, NEXT, Pending, type Stage, dropCompleted } from './pending.js'
+import type { Footprint } from './footprint.js'
+import { type FirstStage, NEXT, Pending, type Stage, isWaiting } from './pending.js'
 import { type Tally, WaitingWrites } from './waiting-writes.js'
 
 /** Largest size of a small proposal, and the part of `bytesMax` that large ones leave to small ones. */
@@ -47,6 +48,11 @@ export const waiterFor = (requester: Requester | undefined, done: (outcome: Appl
   onFailed: (status) => done(refused(status)),
 })
 
+/** Drops the completed proposals at the head of a queue. Those behind it follow within one timeout. */
+function dropCompleted(queue: RingQueue<Pending>): void {
+  while (queue.length > 0 && queue.peek()!.waiter === undefined) queue.shift()
+}
+
 /**
  * Ids ascend and all proposals have the same timeout, so order of arrival, order of ids and order of expiry are the
  * same. One queue therefore serves as the table of ids, and one periodic check of its head replaces a timer per
@@ -63,6 +69,7 @@ export class PendingProposals {
     hasRoom: () => this.#unsent.length < BATCH_PROPOSALS,
     release: (pending) => this.#enqueue(pending),
     fail: ({ id }, status) => this.fail(id, status),
+    nowMs: () => this.#nowMs(),
   })
   /** In order of arrival. Completed proposals stay until they reach the head; the head itself is never completed. */
   readonly #byAge = new RingQueue<Pending>()
@@ -142,6 +149,7 @@ export class PendingProposals {
     nowMs: number,
     durations?: KindDurations,
     stage: FirstStage = 'unsent',
+    footprint?: Footprint,
   ): void {
     const pending = new Pending(id, data, waiter, nowMs, durations)
     this.#byAge.push(pending)
@@ -150,7 +158,7 @@ export class PendingProposals {
     if (pending.sizeBytes <= SMALL_BYTES) this.#smallBytes += pending.sizeBytes
     if (stage === 'unsent') return this.#enqueue(pending)
     this.#move(pending, stage)
-    this.waiting.add(pending)
+    this.waiting.add(pending, footprint)
   }
 
   #enqueue(pending: Pending): void {
@@ -163,7 +171,7 @@ export class PendingProposals {
     invariant(NEXT[from].includes(to), 'a proposal goes from % to %', from, to)
     pending.stage = to
     if (from === 'lost') this.#lostCount--
-    else if (from === 'held' || from === 'following') this.waiting.remove(pending, from)
+    else if (isWaiting(from)) this.waiting.remove(pending, from)
     if (to === 'lost') this.#lostCount++
   }
 
@@ -274,11 +282,11 @@ export class PendingProposals {
         expired++
       } else this.#lost.push(next)
     }
+    this.waiting.trim()
     return expired
   }
 
   failAll(status: Status): void {
-    this.waiting.clear()
     for (const queue of [this.#unsent, this.#sent, this.#lost]) queue.clear()
     for (const pending of this.#byAge.drain()) this.#complete(pending, false)?.onFailed(status)
   }
@@ -293,7 +301,6 @@ export class PendingProposals {
     if (isApplied) return waiter
     // Without a leader nothing else empties these.
     dropCompleted(this.#unsent)
-    this.waiting.dropCompleted()
     dropCompleted(this.#lost)
     return waiter
   }

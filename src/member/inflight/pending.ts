@@ -1,12 +1,13 @@
 // The record of a proposal without a result, and its stages. pending-proposals.ts explains them.
 
-import { NO_TERM, type RingQueue, type Term } from '../../base/index.js'
+import { NO_TERM, type Term } from '../../base/index.js'
 import type { ProposalWaiter } from '../api.js'
+import type { Footprint } from './footprint.js'
 import type { KindDurations } from './request-durations.js'
 
 /**
  * First stage of a proposal. `held`: it waits for `release`. `following`: it needs no place in flight and no space, and
- * waits only for the held proposals before it.
+ * waits only for earlier writes of the same keys or lease.
  */
 export type FirstStage = 'held' | 'following' | 'unsent'
 export type Stage = FirstStage | 'sent' | 'lost' | 'applied' | 'none'
@@ -25,6 +26,8 @@ export const NEXT: Readonly<Record<Stage, readonly Stage[]>> = {
   applied: ['none', 'applied'],
 }
 
+export const isWaiting = (stage: Stage): boolean => stage === 'held' || stage === 'following'
+
 export class Pending {
   readonly id: bigint
   readonly startedMs: number
@@ -40,8 +43,8 @@ export class Pending {
   boundTo: Term = NO_TERM
   /** `none` before it is added, and once it is completed. */
   stage: Stage = 'none'
-  /** Its connection, if it had to wait. */
-  peer: string | undefined = undefined
+  /** Its keys and leases, while it waits. */
+  footprint: Footprint | undefined = undefined
 
   constructor(
     id: bigint,
@@ -57,9 +60,4 @@ export class Pending {
     this.waiter = waiter
     this.data = data
   }
-}
-
-/** Drops the completed proposals at the head of a queue. Those behind it follow within one timeout. */
-export function dropCompleted(queue: RingQueue<Pending>): void {
-  while (queue.length > 0 && queue.peek()!.waiter === undefined) queue.shift()
 }

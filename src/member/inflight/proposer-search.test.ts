@@ -57,7 +57,8 @@ interface Recorded {
 const isWaiting = ({ stage }: Recorded): boolean => stage === 'held' || stage === 'following'
 const bytesOf = (records: readonly Recorded[]): number => records.reduce((sum, one) => sum + one.sizeBytes, 0)
 const mustFollow = (later: Call, earlier: Call): boolean =>
-  later.peer === earlier.peer && later.orders.some((name) => earlier.uses.includes(name))
+  later.peer === earlier.peer &&
+  (later.orders.some((name) => earlier.uses.includes(name)) || earlier.orders.some((name) => later.uses.includes(name)))
 
 class Run {
   readonly records = new Set<Recorded>()
@@ -141,7 +142,10 @@ class Run {
   #submit(): void {
     const call = Object.assign(new Told(), drawWrite(this.#random), { peer: this.#random.pick(['a', 'a', 'a', 'b']) })
     const request = Object.assign(new InternalRaftRequest(), call.fields)
+    const conflicts = [...this.records].some((one) => isWaiting(one) && mustFollow(call, this.#calls.get(one.id)!))
     this.#proposer.submit(request, MEMBER, call)
+    if (call.orders.length > 0 && call.answers.length === 0)
+      assert.equal([...this.records].at(-1)!.stage, conflicts ? 'following' : 'unsent')
     this.#calls.set(request.header!.id, call)
   }
 
@@ -244,7 +248,7 @@ t.test('counters and the stated order hold in all stages', async (t) => {
       run = new Run(seed)
       for (let i = 0; i < 300; i++) {
         await run.step()
-        for (const { stage } of run.records) stages.add(stage)
+        for (const { stage } of run.records) if (stage !== 'none') stages.add(stage)
       }
       await run.finish()
     }

@@ -1,5 +1,5 @@
 import t from 'tap'
-import type { MemberId, Term } from '../../base/index.js'
+import { type LeaseId, type MemberId, NO_LEASE, type Term } from '../../base/index.js'
 import { MEMBER, noMetrics } from '../../env/index.js'
 import { HandClock } from '#support/env.js'
 import { errors, etcdserverpb, messageOf } from '../../proto/index.js'
@@ -10,12 +10,31 @@ import { RequestIds } from './request-ids.js'
 const { InternalRaftRequest, InternalRaftRequestCodec } = etcdserverpb
 type Request = etcdserverpb.InternalRaftRequest
 const WINDOW = 2048
+const LEASE = 7n as LeaseId
 
 const put = (bytes = 1): Partial<Request> => ({
-  put: messageOf(etcdserverpb.PutRequest, { value: new Uint8Array(bytes) }),
+  put: messageOf(etcdserverpb.PutRequest, { key: new Uint8Array(1), lease: LEASE, value: new Uint8Array(bytes) }),
 })
 const deletion = (bytes = 1): Partial<Request> => ({
-  deleteRange: messageOf(etcdserverpb.DeleteRangeRequest, { key: new Uint8Array(bytes) }),
+  deleteRange: messageOf(etcdserverpb.DeleteRangeRequest, { key: new Uint8Array(1), rangeEnd: new Uint8Array(bytes) }),
+})
+
+const revocation = (id = LEASE): Partial<Request> => ({
+  leaseRevoke: messageOf(etcdserverpb.LeaseRevokeRequest, { id }),
+})
+const grant = (id = LEASE): Partial<Request> => ({ leaseGrant: messageOf(etcdserverpb.LeaseGrantRequest, { id }) })
+const putOf = (key: string, fields?: Partial<etcdserverpb.PutRequest>): Partial<Request> => ({
+  put: messageOf(etcdserverpb.PutRequest, { key: Buffer.from(key), ...fields }),
+})
+const deleteOf = (key: string, end = ''): Partial<Request> => ({
+  deleteRange: messageOf(etcdserverpb.DeleteRangeRequest, { key: Buffer.from(key), rangeEnd: Buffer.from(end) }),
+})
+const txnOf = (...writes: Partial<Request>[]): Partial<Request> => ({
+  txn: messageOf(etcdserverpb.TxnRequest, {
+    success: writes.map((one) =>
+      messageOf(etcdserverpb.RequestOp, { requestPut: one.put, requestDeleteRange: one.deleteRange }),
+    ),
+  }),
 })
 
 class Call {
@@ -54,6 +73,7 @@ class Follower {
       timeoutMs: 7000,
       requestBytesMax: 100_000,
       bytesMax,
+      leaseOf: (key) => (key === 'leased' ? LEASE : NO_LEASE),
       admission: { throttles: [['disk', disk]], count: () => undefined },
       driver: { propose },
       leadership: { leader: 2n as MemberId },
@@ -64,9 +84,14 @@ class Follower {
     })
   }
 
+  submit(fields: Partial<Request>, peer = 'a'): Call {
+    const call = Object.assign(new Call(), { peer })
+    this.proposer.submit(Object.assign(new InternalRaftRequest(), fields), MEMBER, call)
+    return call
+  }
+
   async send(fields: Partial<Request>, count = 1, peer = 'a'): Promise<Call[]> {
-    const calls = Array.from({ length: count }, () => Object.assign(new Call(), { peer }))
-    for (const call of calls) this.proposer.submit(Object.assign(new InternalRaftRequest(), fields), MEMBER, call)
+    const calls = Array.from({ length: count }, () => this.submit(fields, peer))
     await this.#clock.settle()
     return calls
   }
@@ -142,12 +167,12 @@ t.test('sends no probe while nobody waits', async (t) => {
   t.equal(follower.onTheWay.length, 1)
 })
 
-const requestDeleteRange = new etcdserverpb.DeleteRangeRequest()
+const requestDeleteRange = deletion().deleteRange
 const success = [messageOf(etcdserverpb.RequestOp, { requestDeleteRange })]
 for (const [name, fields] of Object.entries({
   delete: deletion(),
   transaction: { txn: messageOf(etcdserverpb.TxnRequest, { success }) },
-  revocation: { leaseRevoke: new etcdserverpb.LeaseRevokeRequest() },
+  revocation: revocation(),
 })) {
   t.test(`a ${name} keeps its place among the puts of its connection, and passes those of others`, async (t) => {
     const follower = new Follower()
@@ -185,7 +210,7 @@ t.test('a delete after a few puts does not wait for the overload of other connec
   t.equal(follower.onTheWay.length, WINDOW)
   await follower.run(3000, 200)
   const sizes = follower.log.slice(WINDOW).map((one) => one.put?.value.length)
-  t.same([sizes.slice(0, 5), sizes.length], [[2, 2, 2, undefined, 1], 2004])
+  t.same([sizes.slice(0, 7), sizes.length], [[2, 1, 2, 1, 2, undefined, 1], 2004])
 })
 
 t.test('a delete passes the puts before it once they wait for space, and is not refused with them', async (t) => {
@@ -207,3 +232,106 @@ t.test('deletes that wait count against the memory', async (t) => {
   await follower.run(300)
   t.same(resultsOf(deletes), ['applied', errors.tooManyRequests.message])
 })
+
+const LONG = 'k'.repeat(300)
+const manyPuts = txnOf(...Array.from({ length: 30 }, (_, i) => putOf(`k${i}`)))
+for (const [name, earlier, later, waits] of [
+  ['a put of another key', putOf('ab'), deleteOf('a'), false],
+  ['a put at the end of its range', putOf('b'), deleteOf('a', 'b'), false],
+  ['a put in its open range', putOf('z'), deleteOf('a', '\0'), true],
+  ['a grant, with an open range', grant(), deleteOf('\0', '\0'), false],
+  ['a put of its long key', putOf(LONG), deleteOf(LONG), true],
+  ['a put in its range of long keys', putOf(`${LONG}b`), deleteOf(`${LONG}a`, `${LONG}c`), true],
+  ['a large transaction with its key', manyPuts, deleteOf('k3'), true],
+  ['a large transaction elsewhere', manyPuts, deleteOf('l'), false],
+  ['a put of another key of the same lease', put(), deleteOf('leased'), false],
+  ['a put that takes a key off its lease', putOf('leased'), revocation(), true],
+  ['a put that keeps an unknown lease', putOf('a', { ignoreLease: true }), revocation(), true],
+  ['a transaction that keeps a value', txnOf(putOf('a', { ignoreValue: true })), revocation(), true],
+  ['a put with another lease', put(), revocation(77n as LeaseId), false],
+] as const) {
+  t.test(`a ${later.leaseRevoke ? 'revocation' : 'delete'} ${waits ? 'follows' : 'passes'} ${name}`, async (t) => {
+    const follower = new Follower()
+    await follower.send(put(), WINDOW, 'b')
+    await follower.send(earlier)
+    await follower.send(later)
+    t.equal(follower.onTheWay.length, WINDOW + (waits ? 0 : 1))
+  })
+}
+
+t.test('an expiry follows no write', async (t) => {
+  const follower = new Follower()
+  await follower.send(put(), WINDOW + 1)
+  void follower.proposer.submitAsync(Object.assign(new InternalRaftRequest(), revocation()))
+  await follower.run(100, 0)
+  t.equal(follower.onTheWay[WINDOW]?.leaseRevoke?.id, LEASE)
+})
+
+for (const [name, gone, count, stallMs] of [
+  ['a long burst whose callers wait', 0, 6000, 0],
+  ['a put that waits for a stalled cluster', WINDOW, 1, 2000],
+] as const) {
+  t.test(`a delete does not end ${name}`, async (t) => {
+    const follower = new Follower()
+    cancel((await follower.send(put(), WINDOW, 'b')).slice(0, gone))
+    await follower.send(put(), 1000, 'b')
+    await follower.run(100, 200)
+    const calls = [...(await follower.send(put(), count)), ...(await follower.send(deletion()))]
+    await follower.run(stallMs, 0)
+    await follower.run(4800, 200)
+    t.same(resultsOf(calls), ['applied'])
+  })
+}
+
+/** The write that a busy connection sends in its step `i`. */
+const CROWDS: Record<string, (i: number) => Partial<Request>> = {
+  'only puts': (i) => putOf(`k${i}`),
+  'puts and deletes one key': (i) => (i % 20 === 0 ? deleteOf('k') : putOf('k')),
+  'deletes the prefix of its puts': (i) => (i % 1000 === 0 ? deleteOf('k', 'l') : putOf(`k${i}`)),
+  'revokes the lease of its puts': (i) => (i % 300 === 0 ? revocation() : put()),
+  'deletes keys right after their puts': (i) => (i % 4 === 0 ? deleteOf(`k${i - 1}`) : putOf(`k${i}`)),
+}
+for (const [name, crowd] of Object.entries(CROWDS)) {
+  t.test(`under overload each kind of write succeeds beside a connection that ${name}`, async (t) => {
+    const follower = new Follower()
+    const sent: (readonly [kind: string, call: Call])[][] = []
+    const outcomes = new Map<string, boolean[]>()
+    // 2,400 writes a second arrive, 1,300 are applied, and callers wait for 5 s. The first ones give up after 10 s.
+    // Results count from 10 s later: until then, the deletes that had queued up may take all places.
+    for (let tick = 0; tick < 250; tick++) {
+      const id = BigInt(100 + tick) as LeaseId
+      const light = [
+        putOf(`a${tick}`),
+        deleteOf(`a${tick}`),
+        deleteOf('b'),
+        grant(id),
+        revocation(id),
+        txnOf(putOf(`c${tick}`)),
+        txnOf(deleteOf(`c${tick}`)),
+        putOf('d'),
+      ]
+      const calls: (typeof sent)[number] = []
+      for (let i = 0; i < 240; i++) {
+        const write = crowd(240 * tick + i)
+        calls.push([write.put ? 'put' : 'delete', follower.submit(write)])
+        if (i !== (tick * 97) % 240) continue
+        for (const peer of ['a', 'b'])
+          for (const [n, one] of light.entries()) calls.push([`write ${n} of ${peer}`, follower.submit(one, peer)])
+      }
+      sent.push(calls)
+      await follower.run(100, 130)
+      for (const [kind, call] of sent[tick - 50] ?? []) {
+        call.canceled = true
+        if (!outcomes.has(kind)) outcomes.set(kind, [])
+        if (tick >= 200) outcomes.get(kind)!.push(call.result === 'applied')
+      }
+    }
+    const share = (kind: string): number => outcomes.get(kind)!.filter(Boolean).length / outcomes.get(kind)!.length
+    const shares = [...outcomes.keys()].map((kind) => [kind, share(kind)] as const)
+    t.ok(share('put') > 0.25 && share('put') < 0.6, `the member serves at its capacity: ${share('put')}`)
+    t.same(
+      shares.filter(([, each]) => each < share('put') / 2),
+      [],
+    )
+  })
+}

@@ -3,7 +3,7 @@
 
 import type { ApplyOutcome } from '../../core/apply/index.js'
 import { type AuthStore, ROOT } from '../../core/auth/index.js'
-import { NO_MEMBER, type Term } from '../../base/index.js'
+import { type Key, type LeaseId, NO_MEMBER, type Term } from '../../base/index.js'
 import { type Allowance, type Caller, type Clock, MEMBER, type Status, type Requester } from '../../env/index.js'
 import { costOf, errors, etcdserverpb } from '../../proto/index.js'
 import type { Admission, Reason, Throttle } from '../admission.js'
@@ -12,6 +12,7 @@ import type { LeaderTracker } from '../consensus/leadership.js'
 import type { RaftDriver } from '../consensus/raft-driver.js'
 import { listAlarmsRequest } from '../requests.js'
 import type { BackendCommitter } from '../state/backend-committer.js'
+import { type Footprint, footprintOf } from './footprint.js'
 import type { FirstStage } from './pending.js'
 import { PendingProposals, waiterFor } from './pending-proposals.js'
 import type { RequestDurations } from './request-durations.js'
@@ -47,6 +48,8 @@ export interface ProposerOptions {
   readonly overflow?: Allowance | undefined
   /** Returns the number of committed entries that are not applied. */
   readonly backlog?: () => number
+  /** Returns the lease to which a key is attached. */
+  readonly leaseOf?: (key: Key) => LeaseId
   readonly admission?: Pick<Admission, 'throttles' | 'count'>
   readonly driver: Pick<RaftDriver, 'propose'>
   readonly leadership: Pick<LeaderTracker, 'leader'>
@@ -128,9 +131,11 @@ export class Proposer {
       return waiter.onFailed(errors.requestTooLarge)
     }
     if (!this.#hasRoomFor(request, data.length)) return this.#refuse(waiter)
-    const stage = this.#firstStage(request, data.length, waiter)
+    let stage = this.#firstStage(request, data.length)
+    const footprint = stage === 'unsent' ? undefined : this.#footprintOf(request, waiter)
+    if (stage === 'following' && !this.#waiting.conflicts(footprint)) stage = 'unsent'
     if (stage === 'held') this.#options.admission?.count(this.#heldBy)
-    this.#pending.add(id, data, waiter, clock.monotonicMs(), durations, stage)
+    this.#pending.add(id, data, waiter, clock.monotonicMs(), durations, stage, footprint)
     for (const observer of this.#options.observers) observer.onProposed?.(id)
     this.#scheduleFlush()
   }
@@ -171,16 +176,19 @@ export class Proposer {
   }
 
   /**
-   * A request that adds data waits for those in flight, a throttle, or others that wait. One that deletes keys follows
-   * the waiting writes of its connection.
+   * A request that adds data waits for those in flight, a throttle, or others that wait. Any other may have to
+   * follow waiting writes, which its footprint decides.
    */
-  #firstStage(request: etcdserverpb.InternalRaftRequest, sizeBytes: number, waiter: ProposalWaiter): FirstStage {
+  #firstStage(request: etcdserverpb.InternalRaftRequest, sizeBytes: number): FirstStage {
     const hasWaiting = this.#waiting.all.count > 0
     if (!hasWaiting && !this.#hasEnoughInFlight && !this.#throttles.some(isActive)) return 'unsent'
-    if (costOf(request) === 0)
-      return mayDelete(request) && this.#waiting.hasHeldOf(waiter.peer) ? 'following' : 'unsent'
+    if (costOf(request) === 0) return hasWaiting ? 'following' : 'unsent'
     for (const entry of this.#throttles) entry[1].expect?.(request, sizeBytes)
     return hasWaiting || !this.#admits(sizeBytes) ? 'held' : 'unsent'
+  }
+
+  #footprintOf(request: etcdserverpb.InternalRaftRequest, { peer }: ProposalWaiter): Footprint | undefined {
+    return peer === undefined ? undefined : footprintOf(request, peer, this.#options.leaseOf)
   }
 
   readonly #admits = (sizeBytes: number): boolean => {
@@ -212,12 +220,18 @@ export class Proposer {
    * They also wait while the backend is far behind, and those that add data while a throttle holds them.
    */
   flush(): void {
-    // Deletes may free the space for which the writes before them wait.
-    if (!this.#waiting.release(this.#admits) && this.#heldBy !== 'in_flight') this.#waiting.releaseFollowing()
+    if (!this.#waiting.release(this.#admits)) this.#unblockDeletes()
     if (!this.#pending.hasUnsent || this.#closed) return
     const { committer, leadership } = this.#options
     if (leadership.leader === NO_MEMBER || committer.overloaded(this.#resume)) return
     if (this.#pending.handOver(this.#send)) this.#flushRest()
+  }
+
+  #unblockDeletes(): void {
+    // Deletes may free the space for which the writes before them wait.
+    if (this.#heldBy !== 'in_flight') return this.#waiting.releaseFollowing()
+    const refused = this.#waiting.shortenLines(errors.tooManyRequests)
+    for (let i = 0; i < refused; i++) this.#options.admission?.count('proposals')
   }
 
   readonly #send = (batch: readonly Uint8Array[]): Term | undefined => this.#options.driver.propose(batch)
@@ -317,8 +331,5 @@ export class Proposer {
     this.flush()
   }
 }
-
-const mayDelete = ({ deleteRange, txn, leaseRevoke }: etcdserverpb.InternalRaftRequest): boolean =>
-  (deleteRange ?? txn ?? leaseRevoke) !== undefined
 
 const isActive = (entry: readonly [Reason, Throttle]): boolean => entry[1].isActive

@@ -1,0 +1,74 @@
+// The keys and leases of a write, as spans of one order in which leases come after all keys. A footprint may cover
+// more than the write names, which keeps it small and only makes more writes keep their order.
+
+import { type Key, type LeaseId, NO_LEASE, OPEN_END, keyOf, keyOfRange } from '../../base/index.js'
+import { bodyOf, costOf, type etcdserverpb, operationsOf, requestKindOf } from '../../proto/index.js'
+import type { Span } from './span-tree.js'
+
+/** Spans of keys, and of leases, beyond which one span covers them all. */
+const SPANS_MAX = 8
+/** A longer key stands for all keys that begin with the same bytes. */
+const KEY_BYTES_MAX = 256
+const ALL_LEASES: Span = { lo: OPEN_END, hi: OPEN_END + OPEN_END }
+const NOTHING: readonly Span[] = []
+
+/** Two writes of one connection conflict if one `uses` something that the other `removes`. */
+export interface Footprint {
+  readonly peer: string
+  /** Keys that it reads, compares or writes in any branch, their leases, and the leases that it names. */
+  readonly uses: readonly Span[]
+  /** The lease of a revocation, or all keys of another write that adds no data. */
+  readonly removes: readonly Span[]
+}
+
+/** Returns undefined for a request without keys and leases. `leaseOf` returns the lease that a key has now. */
+export function footprintOf(
+  request: etcdserverpb.InternalRaftRequest,
+  peer: string,
+  leaseOf?: (key: Key) => LeaseId,
+): Footprint | undefined {
+  const keys: Span[] = []
+  const leases: Span[] = []
+  const addLease = (id = NO_LEASE): true => {
+    if (id !== NO_LEASE) cover(leases, single(`${OPEN_END}${id}`))
+    return true
+  }
+  const body = bodyOf(request) ?? request
+  requestKindOf(body).visitKeys?.(body, {
+    range: (_right, key, rangeEnd) => {
+      cover(keys, spanOf(key, rangeEnd))
+      return addLease(leaseOf?.(keyOf(key)))
+    },
+    lease: (_right, id) => addLease(id),
+    leases: () => true,
+  })
+  addLease(request.leaseGrant?.id)
+  // These fail without their key, to which a write that is not yet applied may give any lease.
+  if (needsKey(request.put) || operationsOf(request.txn).some((op) => needsKey(op.requestPut)))
+    cover(leases, ALL_LEASES)
+  const uses = keys.concat(leases)
+  if (uses.length === 0) return undefined
+  return { peer, uses, removes: costOf(request) > 0 ? NOTHING : request.leaseRevoke === undefined ? keys : leases }
+}
+
+const needsKey = (put: etcdserverpb.PutRequest | undefined): boolean =>
+  put !== undefined && (put.ignoreLease || put.ignoreValue)
+
+const single = (lo: string): Span => ({ lo, hi: `${lo}\0` })
+
+function spanOf(key: Uint8Array, rangeEnd: Uint8Array): Span {
+  const lo = keyOfRange(key, 0, Math.min(key.length, KEY_BYTES_MAX))
+  if (rangeEnd.length === 0) return single(lo)
+  if (rangeEnd.length === 1 && rangeEnd[0] === 0) return { lo, hi: OPEN_END }
+  // One more byte puts the end after the shortened keys that the range may contain.
+  return { lo, hi: keyOfRange(rangeEnd, 0, Math.min(rangeEnd.length, KEY_BYTES_MAX + 1)) }
+}
+
+const hull = (a: Span, b: Span): Span => ({ lo: a.lo < b.lo ? a.lo : b.lo, hi: a.hi > b.hi ? a.hi : b.hi })
+
+/** Extends `spans` to cover `span`. No two of them start at the same string. */
+function cover(spans: Span[], span: Span): void {
+  const pos = spans.findIndex(({ lo }) => lo === span.lo)
+  if (pos >= 0) spans[pos] = hull(spans[pos]!, span)
+  else spans.push(spans.length < SPANS_MAX ? span : spans.splice(0).reduce(hull, span))
+}
