@@ -144,6 +144,7 @@ export class GrpcConnection implements ConnectionOwner, ConnectionContext {
     } else {
       const call = new StreamRpc(stream, request, endpoint, this, deadlineMs)
       stream.reader = call
+      stream.isWatch = call.isEndless
       call.open()
     }
   }

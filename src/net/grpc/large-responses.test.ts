@@ -415,6 +415,43 @@ t.test('large responses of all connections stop at one limit, and clients that r
   t.same([exchange.end, stalled[0]!.exchange.end], ['status 0', `reset ${Http2Error.internalError}`])
 })
 
+/** Returns a server whose memory for responses is taken by watches that read nothing. */
+async function besideStalledWatches() {
+  const memory = { outputFloorBytes: 2 * PULL_BYTES, outputBytesMax: () => 4 * PULL_BYTES, hasRoomFor: () => true }
+  const bench = new Bench({ sendQueueBytes: 2 * PULL_BYTES, memory })
+  const clients = Array.from({ length: 30 }, () => bench.connect(101_000))
+  const watches = clients.map((client, i) => {
+    client.call('Watch')
+    const source = sourceOf(MIB)
+    bench.watches[i]!.send(source)
+    return { source }
+  })
+  await bench.clock.settle()
+  return { bench, clients, watches }
+}
+
+t.test('reads pass stalled watches, also those of their own connection', async (t) => {
+  const { bench, clients, watches } = await besideStalledWatches()
+  const pulledBytes = pulledOf(watches)
+  const reads = clients.flatMap((client) => [list(bench, client, 20_000), list(bench, client, 100_000)])
+  reads.push(list(bench, bench.connect(), 10 * MIB))
+  await bench.clock.settle()
+  t.same([...new Set(reads.map(({ exchange }) => exchange.end))], ['status 0'])
+  t.equal(pulledOf(watches), pulledBytes)
+})
+
+t.test('beside stalled watches, reads on many connections share the floor, and go on when it is free', async (t) => {
+  const { bench } = await besideStalledWatches()
+  const clients = Array.from({ length: 50 }, () => bench.connect(1))
+  const stalled = clients.map((client) => list(bench, client, 240_000))
+  const { exchange } = list(bench, bench.connect(), 240_000)
+  await bench.clock.settle()
+  t.same([pulledOf(stalled), exchange.end], [2 * PULL_BYTES, undefined])
+  for (const [i, client] of clients.entries()) client.cancel(stalled[i]!.exchange)
+  await bench.clock.settle()
+  t.equal(exchange.end, 'status 0')
+})
+
 t.test('streams and connections count, and are refused without memory', async (t) => {
   const full = new Set<string>()
   const bench = new Bench({ memory: { outputBytesMax: () => Infinity, hasRoomFor: (kind) => !full.has(kind) } })

@@ -1,12 +1,13 @@
 // Decides which stream of a connection sends the next frame, and which source is pulled next.
 //
-// A stream with queued bytes and an open window waits in one of five queues, each served round-robin:
+// A stream with queued bytes and an open window waits in one of these queues, each served round-robin:
 //
 //   small    at most `smallBytes` are queued   goes first
 //   urgent   its source is that small          is pulled at once, then joins `small`
 //   large    more are queued, in memory        shares the rest with `pulled`
 //   pulled   its source has delivered bytes
-//   starved  its source has to be pulled       is pulled once `pulled` is empty
+//   starved  its source has to be pulled       is pulled once `pulled` is empty; reads and watches queue apart, and
+//                                              take turns
 //
 // Invariant: while windows are open, the results of at most `pulls` large pulls are in memory, however many streams
 // there are (large-responses.test.ts). Pulling each stream at its place in one common queue would keep one result for
@@ -22,10 +23,12 @@ export class SendOrder {
   readonly #urgent = new RingQueue<Http2Stream>(4)
   readonly #large = new RingQueue<Http2Stream>(4)
   readonly #pulled = new RingQueue<Http2Stream>(4)
-  readonly #starved = new RingQueue<Http2Stream>(4)
+  readonly #starvedReads = new RingQueue<Http2Stream>(4)
+  readonly #starvedWatches = new RingQueue<Http2Stream>(4)
   /** Bytes that small messages have sent while large ones waited. */
   #overtakenBytes = 0
   #prefersPulled = false
+  #prefersReads = false
 
   /** Whether no stream has bytes to send, as after most writes: they go to the output directly. */
   get isEmpty(): boolean {
@@ -45,7 +48,11 @@ export class SendOrder {
   }
 
   get wantsPull(): boolean {
-    return this.#starved.length > 0 && this.#pulled.length === 0
+    return this.#starvedReads.length + this.#starvedWatches.length > 0 && this.#pulled.length === 0
+  }
+
+  get hasStarvedRead(): boolean {
+    return this.#starvedReads.length > 0
   }
 
   /** Tells whether large messages have waited long enough to get one frame ahead of small ones. */
@@ -62,7 +69,8 @@ export class SendOrder {
     stream.isReady = true
     if (source === undefined) (queue.sizeBytes <= HTTP2_LIMITS.smallBytes ? this.#small : this.#large).push(stream)
     else if (isSmall(source)) (source.readyBytes > 0 ? this.#small : this.#urgent).push(stream)
-    else (source.readyBytes > 0 ? this.#pulled : this.#starved).push(stream)
+    else if (source.readyBytes > 0) this.#pulled.push(stream)
+    else (stream.isWatch ? this.#starvedWatches : this.#starvedReads).push(stream)
     return true
   }
 
@@ -87,8 +95,12 @@ export class SendOrder {
       : (leave(this.#large) ?? leave(this.#pulled))
   }
 
-  nextStarved(): Http2Stream | undefined {
-    return leave(this.#starved)
+  nextStarved(withWatches: boolean): Http2Stream | undefined {
+    if (!withWatches) return leave(this.#starvedReads)
+    this.#prefersReads = !this.#prefersReads
+    return this.#prefersReads
+      ? (leave(this.#starvedReads) ?? leave(this.#starvedWatches))
+      : (leave(this.#starvedWatches) ?? leave(this.#starvedReads))
   }
 }
 

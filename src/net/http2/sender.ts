@@ -53,6 +53,8 @@ export class Sender implements SourceWriter {
   #admittedBytes = 0
   #pulledBytes = 0
   #sourceCount = 0
+  /** Part of `#pulledBytes` that does not belong to watches. */
+  #readBytes = 0
   /** Unanswered pulls of large sources. */
   #pulls = 0
   /**
@@ -287,6 +289,16 @@ export class Sender implements SourceWriter {
 
   get canPull(): boolean {
     if (!this.#order.wantsPull || this.#pulls >= HTTP2_LIMITS.pulls) return false
+    return this.#mayPullAny || this.#mayPullRead
+  }
+
+  /** A read waits for no watch, whether of this connection or of another. */
+  get #mayPullRead(): boolean {
+    if (!this.#order.hasStarvedRead || this.#readBytes > 0) return false
+    return this.#total.areReadsBelowFloor || (this.#pulls === 0 && !this.#total.stopsPulls)
+  }
+
+  get #mayPullAny(): boolean {
     // Clients that do not read must not stop the others.
     if (this.#total.isShareUsed) return this.#pulledBytes === 0 && this.#pulls === 0 && !this.#total.stopsPulls
     return this.#pulledBytes < HTTP2_LIMITS.pulledBytes
@@ -299,7 +311,7 @@ export class Sender implements SourceWriter {
 
   /** Pulls the next large source, if one may be pulled. False if it needs another turn. */
   pull(): boolean {
-    return this.canPull && this.#pull(this.#order.nextStarved()!)
+    return this.canPull && this.#pull(this.#order.nextStarved(this.#mayPullAny)!)
   }
 
   /** Pulls a bounded number of small sources. */
@@ -364,9 +376,10 @@ export class Sender implements SourceWriter {
     this.#heldBytes += heldBytes - queue.countedHeldBytes
     if (stream.isAdmitted) this.#admittedBytes += heldBytes - queue.countedHeldBytes
     this.#pulledBytes += pulledBytes - queue.countedPulledBytes
+    if (!stream.isWatch) this.#readBytes += pulledBytes - queue.countedPulledBytes
     this.#sourceCount += sourceCount - queue.countedSources
     queue.countedSources = sourceCount
-    this.#total.add(pulledBytes - queue.countedPulledBytes, heldBytes - queue.countedHeldBytes)
+    this.#total.add(pulledBytes - queue.countedPulledBytes, heldBytes - queue.countedHeldBytes, !stream.isWatch)
     queue.countedHeldBytes = heldBytes
     queue.countedPulledBytes = pulledBytes
     this.#noteHeld(stream)

@@ -55,6 +55,8 @@ export class Http2Stream {
   reader: StreamReader | undefined = undefined
   /** Set when the call waited for room on the connection, or would have: its bytes make no other stream be refused. */
   isAdmitted = false
+  /** Set before the first response of a stream that lasts until its client leaves (output-total.ts). */
+  isWatch = false
 
   // The fields below are used by the connection.
   /** Arrival of the request; a whole number, which needs no allocation. */

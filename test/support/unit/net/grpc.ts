@@ -64,6 +64,7 @@ export class Bench {
       streamMethod<Message, Message>({
         name: 'Watch',
         kind: 'bidi_stream',
+        endless: true,
         request: BYTES,
         response: LARGE,
         open: (call) => {
