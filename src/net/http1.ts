@@ -1,11 +1,12 @@
 // Serves HTTP/1.1 on a port: passes accepted sockets to Node's server.
 
-import type { Server } from 'node:http'
+import type { Server, ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
 import { invariant } from '../base/index.js'
 import type { Clock, Timer } from '../env/index.js'
 import { createAnyMethodServer } from './any-method.js'
 import type { RequestListener } from './grpc-server.js'
+import type { IdleConnections } from './idle-connections.js'
 import { PacedReader } from './paced-reader.js'
 import { HEADER_BYTES_MAX, RefusedRequest, RequestText } from './request-text.js'
 
@@ -16,6 +17,9 @@ interface HttpServerOptions {
   readonly listener: RequestListener
   readonly clock: Clock
   readonly headerTimeoutMs: number
+  readonly idle?: IdleConnections | undefined
+  /** Time after which an idle connection is closed. Default: never. */
+  readonly idleTimeoutMs?: number | undefined
 }
 
 export class HttpServer {
@@ -23,7 +27,7 @@ export class HttpServer {
   readonly #reader: PacedReader
   /** Created with the first connection: many members never get an HTTP/1 request. */
   #server: Server | undefined
-  readonly #sockets = new Set<Socket>()
+  readonly #sockets = new Map<Socket, Activity>()
   #onIdle: (() => void) | undefined
   #closing: Promise<void> | undefined
 
@@ -42,27 +46,32 @@ export class HttpServer {
       socket.destroy()
       return
     }
-    this.#sockets.add(socket)
+    const text = new RequestText()
+    const activity = new Activity(socket, text, this.#options)
+    this.#sockets.set(socket, activity)
     socket.once('close', () => {
+      activity.endIdle()
       this.#sockets.delete(socket)
       if (this.#sockets.size === 0) this.#onIdle?.()
     })
-    this.#server ??= openServer(this.#options)
+    this.#server ??= openServer(this.#options.headerTimeoutMs, (request, response) => {
+      this.#sockets.get(request.socket)?.onRequest(response)
+      this.#options.listener(request, response)
+    })
     this.#server.emit('connection', socket)
-    this.#readThrough(socket, this.#server)
+    this.#readThrough(socket, this.#server, text, activity)
   }
 
   /** Puts our reader between the socket and node's parser, which listens for data like any user of a socket. */
-  #readThrough(socket: Socket, server: Server): void {
+  #readThrough(socket: Socket, server: Server, text: RequestText, activity: Activity): void {
     const [parse] = socket.listeners('data')
     invariant(parse !== undefined, 'the HTTP server listens for data')
-    const text = new RequestText()
     let timer: Timer | undefined
     const refuse = (error: Error): void => {
       stop()
       server.emit('clientError', error, socket)
     }
-    const take = this.#reader.listener(socket, (chunk) => {
+    const read = this.#reader.listener(socket, (chunk) => {
       const bytes = text.push(chunk)
       if (text.isOver) stop()
       if (bytes.length > 0) parse.call(socket, bytes)
@@ -73,6 +82,11 @@ export class HttpServer {
       } else
         timer ??= this.#options.clock.after(this.#options.headerTimeoutMs, () => refuse(new RefusedRequest(TIMEOUT)))
     })
+    const take = (chunk: Buffer): void => {
+      activity.endIdle()
+      read(chunk)
+      activity.update()
+    }
     const onEnd = (): void => {
       text.end()
       if (text.refusal !== undefined) refuse(text.refusal)
@@ -107,7 +121,7 @@ export class HttpServer {
     const check = this.#options.clock.every(IDLE_CHECK_MS, () => server.closeIdleConnections())
     await this.#idleWithin(graceMs)
     check.cancel()
-    for (const socket of [...this.#sockets]) socket.destroy()
+    for (const socket of [...this.#sockets.keys()]) socket.destroy()
     await this.#idleWithin(graceMs)
   }
 
@@ -125,13 +139,54 @@ export class HttpServer {
   }
 }
 
-const openServer = ({ listener, headerTimeoutMs }: HttpServerOptions): Server => {
+/** Tracks whether a connection is idle: all its requests are read to their end, and all its responses are sent. */
+class Activity {
+  readonly #socket: Socket
+  readonly #text: RequestText
+  readonly #options: HttpServerOptions
+  #openResponses = 0
+  #timer: Timer | undefined
+
+  constructor(socket: Socket, text: RequestText, options: HttpServerOptions) {
+    this.#socket = socket
+    this.#text = text
+    this.#options = options
+  }
+
+  onRequest(response: ServerResponse): void {
+    this.#openResponses++
+    response.on('close', this.#onResponseClosed)
+  }
+
+  readonly #onResponseClosed = (): void => {
+    this.#openResponses--
+    this.update()
+  }
+
+  update(): void {
+    const socket = this.#socket
+    const { idle, idleTimeoutMs, clock } = this.#options
+    this.endIdle()
+    if (this.#openResponses > 0 || !this.#text.isBetweenRequests || socket.readableLength > 0 || socket.destroyed)
+      return
+    if (idleTimeoutMs !== undefined) this.#timer = clock.after(idleTimeoutMs, () => socket.destroy())
+    idle?.add(socket)
+  }
+
+  endIdle(): void {
+    this.#timer?.cancel()
+    this.#timer = undefined
+    this.#options.idle?.delete(this.#socket)
+  }
+}
+
+const openServer = (headerTimeoutMs: number, listener: RequestListener): Server => {
   const server = createAnyMethodServer(
     {
       // Line ends may have grown on the way.
       maxHeaderSize: 2 * HEADER_BYTES_MAX,
       headersTimeout: headerTimeoutMs,
-      // As in etcd, an idle connection stays. TCP's probes find those whose other end is gone.
+      // `Activity` decides about idle connections. TCP's probes find those whose other end is gone.
       keepAliveTimeout: 0,
       connectionsCheckingInterval: Math.min(headerTimeoutMs, 30_000),
       // Bodies may take any time (a watch over JSON stays open).

@@ -1,4 +1,5 @@
 export { type ListenSpec, listenSpecOf, listenSpecs } from './address.js'
+export { IdleConnections } from './idle-connections.js'
 export { ServicePort } from './service-port.js'
 export { LISTEN_BACKLOG, type Sockets } from './sockets.js'
 export { PacedReader } from './paced-reader.js'

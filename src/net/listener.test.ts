@@ -1,3 +1,4 @@
+import { once } from 'node:events'
 import { existsSync, readdirSync, renameSync, writeFileSync } from 'node:fs'
 import http from 'node:http'
 import { type Socket, connect, createServer } from 'node:net'
@@ -5,10 +6,11 @@ import { join } from 'node:path'
 import { Client, credentials } from '@grpc/grpc-js'
 import t from 'tap'
 import { seededRandom, until } from '#support/base.js'
-import { type Clock, silentLogger } from '../env/index.js'
+import { silentLogger } from '../env/index.js'
 import { temporaryDirectory } from '#support/host.js'
 import { listenSpecs } from './address.js'
-import { ServicePort } from './service-port.js'
+import { ServicePort, type ServicePortOptions } from './service-port.js'
+import { IdleConnections } from './idle-connections.js'
 import { ListenFailed } from './listener.js'
 import { createGrpcServer } from './grpc/index.js'
 import { HandClock } from '#support/env.js'
@@ -42,10 +44,7 @@ const closed = (socket: Socket): Promise<void> =>
     else socket.once('end', done).once('close', done)
   })
 
-const bare = (
-  urls: string[],
-  { connectionsMax = 100, ...options }: { connectionsMax?: number; clock?: Clock; headerTimeoutMs?: number } = {},
-): ServicePort =>
+const bare = (urls: string[], { connectionsMax = 100, ...options }: Partial<ServicePortOptions> = {}): ServicePort =>
   new ServicePort({
     specs: listenSpecs(urls),
     tls: undefined,
@@ -55,6 +54,31 @@ const bare = (
     connectionsMax,
     ...options,
   })
+
+t.test('only the peer port closes an idle connection, and none with an open response', async (t) => {
+  for (const endpoint of ['client', 'metrics', 'peer'] as const) {
+    const [clock, idle] = [new HandClock({ turns: 'process' }), new IdleConnections(() => undefined)]
+    const port = bare(['http://127.0.0.1:0'], { endpoint, clock, idle })
+    await port.open()
+    const responses: http.ServerResponse[] = []
+    port.serve({ http: (_request, response) => responses.push(response) })
+    const socket = await opened(port.listeners[0]!.port)
+    for (const [i, idleMs] of [299_000, 300_000].entries()) {
+      socket.write('GET / HTTP/1.1\r\nHost: h\r\n\r\n')
+      await until(() => responses.length > i)
+      const accepted = responses[i]!.socket!
+      clock.tick(600_000)
+      t.same([accepted.destroyed, idle.bytes], [false, 0])
+      await once(responses[i]!.end(), 'close')
+      t.ok(idle.bytes > 0)
+      clock.tick(idleMs)
+      t.equal(accepted.destroyed, endpoint === 'peer' && i === 1, `${endpoint} after ${idleMs} ms`)
+    }
+    socket.destroy()
+    await port.close(0)
+    t.equal(idle.bytes, 0)
+  }
+})
 
 t.test('gRPC and HTTP/1.1 share a port', async (t) => {
   const served = await serve()

@@ -85,6 +85,10 @@ export class RequestText {
     return this.#state === 'head' && this.#headBytes > 0
   }
 
+  get isBetweenRequests(): boolean {
+    return this.#state === 'head' && this.#headBytes === 0
+  }
+
   /** Set by the `push` that found a refused request. The bytes that it returned precede that request. */
   get refusal(): RefusedRequest | undefined {
     return this.#refusal
@@ -117,7 +121,7 @@ export class RequestText {
 
   /** Ends the input. An incomplete request is refused. */
   end(): void {
-    if (this.isOver || (this.#state === 'head' && this.#headBytes === 0)) return
+    if (this.isOver || this.isBetweenRequests) return
     this.#refuse(new RefusedRequest())
   }
 

@@ -4,6 +4,7 @@ import type { Clock, Logger } from '../env/index.js'
 import type { ListenSpec } from './address.js'
 import type { GrpcServer, RequestListener } from './grpc-server.js'
 import { HttpServer } from './http1.js'
+import type { IdleConnections } from './idle-connections.js'
 import { Listener } from './listener.js'
 import type { Sockets } from './sockets.js'
 import type { TlsSettings } from './tls/tls-settings.js'
@@ -17,6 +18,7 @@ export interface ServicePortOptions {
   readonly endpoint: 'client' | 'peer' | 'metrics'
   readonly connectionsMax: number
   readonly onDropped?: (() => void) | undefined
+  readonly idle?: IdleConnections
   /** SO_REUSEPORT on TCP listeners. */
   readonly reusePort?: boolean
   /** Time within which a connection must send its headers. Default: 5 minutes. */
@@ -28,7 +30,7 @@ const HEADER_TIMEOUT_MS = 5 * 60_000
 const REPLACED_GRACE_MS = 1_000
 
 export class ServicePort {
-  readonly #clock: Clock
+  readonly #options: ServicePortOptions
   readonly #headerTimeoutMs: number
   readonly listeners: readonly Listener[]
   #grpc: GrpcServer | undefined
@@ -36,7 +38,7 @@ export class ServicePort {
   #closing: Promise<void> | undefined
 
   constructor(options: ServicePortOptions) {
-    this.#clock = options.clock
+    this.#options = options
     this.#headerTimeoutMs = options.headerTimeoutMs ?? HEADER_TIMEOUT_MS
     this.listeners = options.specs.map(
       (spec) =>
@@ -77,8 +79,11 @@ export class ServicePort {
     for (const before of [this.#grpc, this.#http]) void before?.close(REPLACED_GRACE_MS)
     this.#grpc = handlers.grpc === 'later' ? undefined : handlers.grpc
     const { http } = handlers
-    const [clock, headerTimeoutMs] = [this.#clock, this.#headerTimeoutMs]
-    this.#http = http === undefined ? undefined : new HttpServer({ listener: http, clock, headerTimeoutMs })
+    const { clock, idle, endpoint } = this.#options
+    const headerTimeoutMs = this.#headerTimeoutMs
+    // As in etcd, only the peer port closes connections for being idle.
+    const idleTimeoutMs = endpoint === 'peer' ? headerTimeoutMs : undefined
+    this.#http = http && new HttpServer({ listener: http, clock, headerTimeoutMs, idle, idleTimeoutMs })
     for (const listener of this.listeners)
       listener.serve({ grpc: handlers.grpc === 'later' ? 'later' : this.#grpc, http: this.#http })
   }

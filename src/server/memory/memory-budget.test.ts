@@ -1,5 +1,7 @@
+import { Socket } from 'node:net'
 import t from 'tap'
 import type { ProcessMemory } from '../../env/index.js'
+import { IdleConnections } from '../../net/index.js'
 import { MetricsRegistry } from '../../telemetry/metrics/index.js'
 import { type BudgetConfig, MemoryBudget } from './memory-budget.js'
 import { seededRandom, seedsToRun } from '#support/base.js'
@@ -26,6 +28,26 @@ void t.test('the shares fill the limit and never exceed it', async (t) => {
       t.ok(left >= 0 && left < 2, `${left} bytes are left of ${limit}`)
     }
   }
+})
+
+void t.test('idle connections give way to clients and to the key index, except the newest', async (t) => {
+  const budget = budgetOf({ memoryLimitBytes: 192 * MIB })
+  const idle = new IdleConnections(() => budget.closeIdleFor('watcher'))
+  let [watcherBytes, indexBytes] = [0, 0]
+  budget.meterIdle(idle)
+  budget.meter('watchers', () => watcherBytes)
+  budget.meter('key_index', () => indexBytes)
+  const sockets = Array.from({ length: 3000 }, () => new Socket())
+  for (const socket of sockets) idle.add(socket)
+  watcherBytes += MIB
+  t.ok(budget.hasRoomFor('watcher'))
+  for (; indexBytes + MIB < budget.indexLimit.bytes; indexBytes += MIB) budget.balance()
+  t.equal(budget.indexLimit.bytes, budget.indexMax.bytes)
+  while (budget.hasRoomFor('watcher')) watcherBytes += MIB
+  t.equal(
+    sockets.findIndex(({ destroyed }) => !destroyed),
+    3000 - 256,
+  )
 })
 
 void t.test('with plenty of memory every buffer has its full size', async (t) => {

@@ -7,6 +7,7 @@
 import { MEMORY_BYTES_MIN, type ServerConfig } from '../config/index.js'
 import type { IndexSize } from '../../core/mvcc/index.js'
 import type { ProcessMemory } from '../../env/index.js'
+import type { IdleConnections } from '../../net/index.js'
 import type { MetricsRegistry } from '../../telemetry/metrics/index.js'
 import { type Account, Ledger, Rank } from './ledger.js'
 
@@ -51,6 +52,8 @@ const AHEAD_PARTS = { key_index: 1 / 16, partial_requests: 1 / 32, clients: 1 / 
 const DELETION_BALANCES = 5
 /** Calls of `balance` for which the index grows without memory, before loans that do not return lower its limit. */
 const SHORT_BALANCES = 10
+/** Idle connections that are closed at once; the others follow at the next `balance`. */
+const IDLE_CLOSES_MAX = 256
 
 /** For each buffer its percentage of the memory that Node.js leaves, and its largest size in MiB. */
 const BUFFERS = {
@@ -107,6 +110,7 @@ export class MemoryBudget {
   readonly #ledger: Ledger
   readonly #meters = new Map<Holder | Borrower, Meter[]>()
   #resizeCaches: (() => void) | undefined
+  #idle: IdleConnections | undefined
   #deletionBalances = 0
   #shortBalances = 0
   /** Dead buffers may fill the memory that is free, beyond the part of `runtime` for them. */
@@ -235,8 +239,30 @@ export class MemoryBudget {
     return Math.max(0, Math.min(this.shares.snapshots, this.twoIndexesMax.bytes - indexBytes))
   }
 
-  /** Reports whether there is memory for another watcher, streaming call or connection. */
+  /** Reports whether there is memory for another watcher, streaming call or connection. Idle connections give way. */
   hasRoomFor(kind: keyof typeof CLIENT_KINDS): boolean {
+    this.closeIdleFor(kind)
+    return this.#fits(kind)
+  }
+
+  /** Counts idle HTTP/1.1 connections. Those that always stay are not charged, so that they keep no client out. */
+  meterIdle(idle: IdleConnections): void {
+    this.#idle = idle
+    this.meter(
+      'connections',
+      () => idle.bytes,
+      () => idle.closableBytes,
+    )
+  }
+
+  /** Closes idle connections until there is memory for one more of `kind`. */
+  closeIdleFor(kind: keyof typeof CLIENT_KINDS): void {
+    const idle = this.#idle
+    if (idle === undefined) return
+    for (let i = 0; i < IDLE_CLOSES_MAX && idle.closableBytes > 0 && !this.#fits(kind); i++) idle.closeOldest()
+  }
+
+  #fits(kind: keyof typeof CLIENT_KINDS): boolean {
     const { clients } = this.accounts
     const { part, spareBytes } = CLIENT_KINDS[kind]
     const usedBytes = clients.terms.heldBytes()
@@ -272,6 +298,8 @@ export class MemoryBudget {
   /** Renews the claims, and resizes the caches. Called before each check of the key index. */
   balance(): void {
     const { accounts } = this
+    // The key index may have grown into their memory.
+    this.closeIdleFor('watcher')
     for (const name of ['key_index', 'partial_requests', 'clients'] as const)
       accounts[name].claim(accounts[name].terms.heldBytes() + this.limitBytes * AHEAD_PARTS[name])
     if (this.#deletionBalances > 0 && --this.#deletionBalances === 0) accounts.deletions.release()

@@ -6,6 +6,7 @@ import { type ListenUrl, type ServerConfig, parseListenUrl } from '../config/ind
 import { errors } from '../../proto/index.js'
 import {
   type GrpcServerOptions,
+  IdleConnections,
   type PeerDialTls,
   type RequestListener,
   ServicePort,
@@ -43,7 +44,14 @@ export async function openPorts(
   expiry: CertificateExpiry,
 ): Promise<Ports> {
   const { clock, logger, openFilesMax, sockets } = env
-  const onDropped = refusalCounter(env, 'open_files', 'connections')
+  const idle = new IdleConnections(() => env.memory.closeIdleFor('watcher'))
+  env.memory.meterIdle(idle)
+  const countDropped = refusalCounter(env, 'open_files', 'connections')
+  const onDropped = (): void => {
+    countDropped()
+    // The client's next attempt gets its place.
+    idle.closeOldest()
+  }
   const bind = async (
     endpoint: 'client' | 'peer' | 'metrics',
     urls: readonly ListenUrl[],
@@ -58,6 +66,7 @@ export async function openPorts(
       endpoint,
       connectionsMax: connectionsMaxOf(openFilesMax, config.quotaBytes ?? UNLIMITED_STORE_BYTES),
       onDropped,
+      idle,
       reusePort: config.flags['socket-reuse-port'],
     })
     try {
