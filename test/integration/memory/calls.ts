@@ -8,6 +8,7 @@ export interface Shape {
   /** Fields of the request, or of that of call `i`. */
   readonly request?: object | ((i: number) => object)
   readonly calls?: number
+  readonly connections?: number
   /** Least size of each response. Without it, the request is made large. */
   readonly responseBytes?: number
   readonly isCompressed?: boolean
@@ -53,6 +54,29 @@ const WAITING = { calls: LEASES, doneWith: 'request', fails: NO_MEMORY } as cons
 const leader = { name: key, key, rev: 1, lease: 1 }
 
 type Method = ClientMethod | `Health${'Check' | 'List' | 'Watch'}`
+
+export interface StalledShape {
+  readonly protocol: 'gRPC' | 'JSON'
+  readonly watchers: number
+  /** Number and size of the values that one revision deletes. */
+  readonly values: readonly [number, number]
+  /** A crowd of ranges that arrives while they are stalled. */
+  readonly ranges?: Shape
+}
+
+const medium = (i: number): object => ({ key: keyOf('medium', i) })
+
+/** Watchers that stop reading within a huge revision. Each crowd wants more than the memory for responses. */
+export const STALLED_WATCHERS: readonly StalledShape[] = [
+  {
+    protocol: 'gRPC',
+    watchers: 42,
+    values: [5, LARGE.length],
+    ranges: { title: 'one on each connection', request: medium, calls: 800, connections: 800, responseBytes: 240_000 },
+  },
+  { protocol: 'gRPC', watchers: 1000, values: [512, 15_000] },
+  { protocol: 'JSON', watchers: 150, values: [512, 15_000] },
+]
 
 /** Calls that meet an empty store: stored values would make some of them slow, and none larger. */
 export const ON_EMPTY_STORE = {
@@ -112,7 +136,7 @@ export const ON_FILLED_STORE: Record<Exclude<Method, keyof typeof ON_EMPTY_STORE
     { request: { key } },
     { title: 'compressed', request: { key }, calls: 300, isCompressed: true },
     { title: 'large values', request: large, ...ONE_LARGE },
-    { title: 'medium values', request: (i) => ({ key: keyOf('medium', i) }), calls: 1500, responseBytes: 240_000 },
+    { title: 'medium values', request: medium, calls: 1500, responseBytes: 240_000 },
     { title: 'short lists', request: list('small', 4), calls: 3000, responseBytes: 60_000 },
     { title: 'long lists', request: list('small', 70), ...ONE_LARGE },
   ],

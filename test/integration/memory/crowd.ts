@@ -3,6 +3,7 @@ import { once } from 'node:events'
 import { type ClientHttp2Session, type ClientHttp2Stream, connect, type IncomingHttpHeaders } from 'node:http2'
 import { gzipSync } from 'node:zlib'
 import { putVarint } from '#src/base/index.js'
+import { HANG_MS, within } from '../../support/wait.js'
 
 const CONNECTIONS = 16
 const WINDOW_BYTES = 512 * 1024
@@ -36,23 +37,24 @@ export class Crowd {
   readonly #sessions: ClientHttp2Session[]
   readonly #streams: ClientHttp2Stream[] = []
 
-  constructor(url: string) {
+  constructor(url: string, connections = CONNECTIONS) {
     const options = {
       maxSessionMemory: 4000,
       peerMaxConcurrentStreams: 100_000,
       settings: { initialWindowSize: WINDOW_BYTES },
     }
-    this.#sessions = Array.from({ length: CONNECTIONS }, () => connect(url, options).on('error', ignore))
+    this.#sessions = Array.from({ length: connections }, () => connect(url, options).on('error', ignore))
   }
 
   async open(): Promise<void> {
-    await Promise.all(this.#sessions.map((session) => once(session, 'remoteSettings')))
+    await within('connections', HANG_MS, Promise.all(this.#sessions.map((session) => once(session, 'remoteSettings'))))
     for (const session of this.#sessions) session.setLocalWindowSize(WINDOW_BYTES)
   }
 
   call(path: string, frame: readonly Uint8Array[], doneWith: DoneWith, timeout = '1H'): Promise<void> {
     const headers = { ':method': 'POST', ':path': path, 'content-type': 'application/grpc', 'grpc-encoding': 'gzip' }
-    const stream = this.#sessions[this.#streams.length % CONNECTIONS]!.request({ ...headers, 'grpc-timeout': timeout })
+    const session = this.#sessions[this.#streams.length % this.#sessions.length]!
+    const stream = session.request({ ...headers, 'grpc-timeout': timeout })
     this.#streams.push(stream)
     return new Promise((resolve) => {
       const onHeaders = ({ 'grpc-status': code, 'grpc-message': text }: IncomingHttpHeaders): void => {

@@ -1,5 +1,5 @@
 // Each kind of call arrives as a crowd, with large messages, at a member in a cgroup of 256 MiB. The member survives,
-// and its process holds no memory that the ledger does not know.
+// its process holds no memory that the ledger does not know, and it serves a bystander.
 // Runs: long
 import t, { type Test } from 'tap'
 import { quoratepb } from '#src/proto/index.js'
@@ -9,8 +9,19 @@ import { programWith } from '../../support/program.js'
 import { LONG_REQUEST_TIMEOUT, Server } from '../../support/server.js'
 import { delay, waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
-import { LEASES, ON_EMPTY_STORE, ON_FILLED_STORE, STORED, type Shape, keyOf } from './calls.js'
+import { Bystander } from './bystander.js'
+import {
+  LEASES,
+  ON_EMPTY_STORE,
+  ON_FILLED_STORE,
+  STALLED_WATCHERS,
+  STORED,
+  type Shape,
+  type StalledShape,
+  keyOf,
+} from './calls.js'
 import { Crowd, LARGE, framed, padded } from './crowd.js'
+import { Stalled } from './stalled.js'
 
 const MIB = 1024 * 1024
 /** Memory outside the ledger: the share `runtime`, garbage in half of the rest, and its growth until a collection. */
@@ -37,25 +48,83 @@ for (const [store, table] of Object.entries({ filled: ON_FILLED_STORE, empty: ON
     const dataDir = workbench.directory()
     const server = await Server.start({ kind: 'quorate', command: [path, ...args], dataDir, flags })
     workbench.own({ close: async () => void (await server.kill()) })
-    if (store === 'filled') await fill(workbench.own(new GrpcClient(server.endpoint, { timeoutMs: timeout })))
+    const bystander = workbench.own(new Bystander(server.endpoint))
+    await bystander.prepare()
+    const scene = { t, server, bystander }
+    if (store === 'filled') {
+      const client = workbench.own(new GrpcClient(server.endpoint, { timeoutMs: timeout }))
+      await fill(client)
+      for (const shape of STALLED_WATCHERS) await checkStalled(scene, client, shape)
+    }
     for (const [method, shapes] of Object.entries<readonly Shape[]>(table))
-      for (const shape of shapes) await check(t, server, method, shape)
+      for (const shape of shapes) {
+        await check(scene, method, shape)
+        await drained(server, TRANSIENT)
+      }
   })
 }
 
-async function check(t: Test, server: Server, method: string, shape: Shape): Promise<void> {
-  const { title, calls = CALLS_DEFAULT, responseBytes = 0, doneWith, fails } = shape
-  const name = title === undefined ? method : `${method}, ${title}`
-  const crowd = new Crowd(server.url)
-  const sent = send(crowd, method, shape).then(() => drained(server, ['proposals', 'partial_requests', 'large_reads']))
-  const uncountedBytes = await peakUncounted(server, sent).finally(() => crowd.close())
+interface Scene {
+  readonly t: Test
+  readonly server: Server
+  readonly bystander: Bystander
+}
+
+/** Checks the member's memory and the bystander's calls, until just after `work`. */
+async function observe({ t, server, bystander }: Scene, name: string, work: Promise<unknown>): Promise<void> {
+  const failures = bystander.beside(work)
+  const uncountedBytes = await peakUncounted(server, Promise.all([work, failures]))
   if (!server.running) throw new Error(`${name}: the member has ended: ${server.log.slice(-500)}`)
   t.ok(uncountedBytes < UNCOUNTED_BYTES_MAX, `${name}: ${Math.ceil(uncountedBytes / MIB)} MiB beside the ledger`)
+  t.same(await failures, [], `${name}: the bystander is served`)
+}
+
+async function checkStalled(scene: Scene, client: GrpcClient, shape: StalledShape): Promise<void> {
+  const { t, server } = scene
+  const { protocol, watchers, values, ranges } = shape
+  const name = `${watchers} stalled watchers over ${protocol}`
+  const range = { key: btoa('huge/'), range_end: btoa('huge0') }
+  const value = LARGE.subarray(0, values[1])
+  await Promise.all(
+    Array.from({ length: values[0] }, (_, i) => client.call('KV/Put', { key: btoa(`huge/${i}`), value })),
+  )
+  const stalled = new Stalled(server.url)
+  try {
+    await Promise.all(Array.from({ length: watchers }, () => stalled.watch(protocol, range)))
+    await client.call('KV/DeleteRange', range)
+    await backedUp(server)
+    await observe(scene, name, Promise.resolve())
+    if (ranges !== undefined) await check(scene, 'Range', ranges)
+    const left = Number(/^etcd_debugging_mvcc_watcher_total (\d+)$/m.exec(await metricsOf(server))?.[1])
+    t.ok(left >= watchers, `${name}: ${left} are still there`)
+  } finally {
+    stalled.close()
+  }
+  await drained(server, TRANSIENT)
+}
+
+/** Waits until the unsent responses of watchers have stopped growing. */
+async function backedUp(server: Server): Promise<void> {
+  let lastBytes = 0
+  const hasStopped = async (): Promise<boolean> => {
+    const [beforeBytes, bytes] = [lastBytes, await held(server)]
+    lastBytes = bytes.get('watch_backlogs')! + bytes.get('send_queues')!
+    return lastBytes > 16 * MIB && lastBytes <= beforeBytes && beforeBytes - lastBytes < 8192
+  }
+  await waitFor('backlog of watchers', hasStopped, { intervalMs: 500 })
+}
+
+async function check(scene: Scene, method: string, shape: Shape): Promise<void> {
+  const { t, server } = scene
+  const { title, calls = CALLS_DEFAULT, responseBytes = 0, doneWith, fails } = shape
+  const name = title === undefined ? method : `${method}, ${title}`
+  const crowd = new Crowd(server.url, shape.connections)
+  const sent = send(crowd, method, shape).then(() => drained(server, ['proposals', 'partial_requests', 'large_reads']))
+  await observe(scene, name, sent).finally(() => crowd.close())
   const failures = Object.keys(crowd.outcomes).filter((text) => text !== 'ok' && fails?.test(text) !== true)
   const unanswered = doneWith === undefined ? Object.values(crowd.outcomes).reduce((left, n) => left - n, calls) : 0
   const missingBytes = Math.max(0, calls * responseBytes - crowd.receivedBytes)
   t.same({ failures, unanswered, missingBytes }, { failures: [], unanswered: 0, missingBytes: 0 }, `${name}: served`)
-  await drained(server, TRANSIENT)
 }
 
 async function fill(client: GrpcClient): Promise<void> {
@@ -90,7 +159,7 @@ async function send(crowd: Crowd, method: string, shape: Shape): Promise<void> {
 }
 
 /** Returns the most memory that the process had beyond the ledger's, until just after `work`. */
-async function peakUncounted(server: Server, work: Promise<void>): Promise<number> {
+async function peakUncounted(server: Server, work: Promise<unknown>): Promise<number> {
   const ended = work.then(() => true)
   ended.catch(() => undefined)
   let peakBytes = 0
@@ -110,9 +179,13 @@ async function peakUncounted(server: Server, work: Promise<void>): Promise<numbe
   return peakBytes
 }
 
+async function metricsOf({ url }: Server): Promise<string> {
+  return (await fetch(`${url}/metrics`)).text()
+}
+
 /** Returns the ledger's bytes by holder. */
-async function held({ url }: Server): Promise<Map<string, number>> {
-  const text = await (await fetch(`${url}/metrics`)).text()
+async function held(server: Server): Promise<Map<string, number>> {
+  const text = await metricsOf(server)
   const lines = text.matchAll(/^quorate_memory_used_bytes\{holder="(?!runtime)(\w+)"\} (\S+)$/gm)
   return new Map([...lines].map(([, holder, bytes]) => [holder!, Number(bytes)]))
 }
