@@ -1,6 +1,6 @@
 // A light client that makes each kind of call, while others load the member.
 import { GrpcClient } from '../../support/grpc-client.js'
-import { HANG_MS, delay } from '../../support/wait.js'
+import { HANG_MS, delay, waitFor } from '../../support/wait.js'
 
 const PAUSE_MS = 500
 const VALUE = Buffer.alloc(100_000, 'b')
@@ -27,16 +27,16 @@ export class Bystander {
   }
 
   /** Makes rounds of calls until `work` ends, and one more. Returns the failures. */
-  async beside(work: Promise<unknown>): Promise<string[]> {
+  async beside(work: Promise<unknown>, retries: boolean): Promise<string[]> {
     const ended = Promise.allSettled([work]).then(() => true)
     const failures: string[] = []
-    do failures.push(...(await this.round()))
+    do failures.push(...(await this.round(retries)))
     while (!(await Promise.race([ended, delay(PAUSE_MS, false)])))
-    return [...new Set([...failures, ...(await this.round())])]
+    return [...new Set([...failures, ...(await this.round(retries))])]
   }
 
-  /** Makes each call once, and returns the failures. */
-  async round(): Promise<string[]> {
+  /** Makes each call and returns the failures. With `retries` it repeats one that gets `too many requests`. */
+  async round(retries = false): Promise<string[]> {
     const key = keyOf('small')
     const call = (method: string, request: object): Promise<Response> => this.#client.call(method, request)
     const get = async (key: Buffer, value: Buffer): Promise<void> => {
@@ -65,8 +65,17 @@ export class Bystander {
       revocation: () => call('Lease/LeaseRevoke', { ID }),
     }
     const failures: string[] = []
-    for (const [name, step] of Object.entries(steps))
-      await step().catch((error: unknown) => failures.push(`${name}: ${String(error)}`))
+    for (const [name, step] of Object.entries(steps)) {
+      await waitFor(`admission of the ${name}`, async () => {
+        try {
+          await step()
+        } catch (error) {
+          if (retries && String(error).includes('too many requests')) return false
+          failures.push(`${name}: ${String(error)}`)
+        }
+        return true
+      })
+    }
     return failures
   }
 

@@ -71,13 +71,14 @@ interface Scene {
 }
 
 /** Checks the member's memory and the bystander's calls, until just after `work`. */
-async function observe(scene: Scene, name: string, work: Promise<unknown>, allowed?: RegExp): Promise<void> {
+async function observe(scene: Scene, name: string, work: Promise<unknown>, shape: Shape = {}): Promise<void> {
   const { t, server, bystander } = scene
-  const failures = bystander.beside(work)
+  // A crowd that overflows the queue of writes does so for all clients.
+  const failures = bystander.beside(work, shape.fails?.test('too many requests') === true)
   const uncountedBytes = await peakUncounted(server, Promise.all([work, failures]))
   if (!server.running) throw new Error(`${name}: the member has ended: ${server.log.slice(-500)}`)
   t.ok(uncountedBytes < UNCOUNTED_BYTES_MAX, `${name}: ${Math.ceil(uncountedBytes / MIB)} MiB beside the ledger`)
-  const unexpected = (await failures).filter((text) => allowed?.test(text) !== true)
+  const unexpected = (await failures).filter((text) => shape.bystanderFails?.test(text) !== true)
   t.same(unexpected, [], `${name}: the bystander is served`)
 }
 
@@ -122,7 +123,7 @@ async function check(scene: Scene, method: string, shape: Shape): Promise<void> 
   const name = title === undefined ? method : `${method}, ${title}`
   const crowd = new Crowd(server.url, shape.connections)
   const sent = send(crowd, method, shape).then(() => drained(server, ['proposals', 'partial_requests', 'large_reads']))
-  await observe(scene, name, sent, shape.bystanderFails).finally(() => crowd.close())
+  await observe(scene, name, sent, shape).finally(() => crowd.close())
   const failures = Object.keys(crowd.outcomes).filter((text) => text !== 'ok' && fails?.test(text) !== true)
   const unanswered = doneWith === undefined ? Object.values(crowd.outcomes).reduce((left, n) => left - n, calls) : 0
   const missingBytes = Math.max(0, calls * responseBytes - crowd.receivedBytes)
