@@ -1,6 +1,7 @@
 export { LoopBusyPoll } from './busy-poll.js'
 export { nodeFileSystem } from './file-system.js'
 export { type Directories, giveToOwner, nodeDirectories } from './directories.js'
+export { ownerAdvice } from './owner-advice.js'
 
 export { defaultHost, cpuLimit, goArch, goOs, openFileCount, openFileLimit, processorCounts } from './machine.js'
 export { runChildProgram } from './child-program.js'

@@ -25,6 +25,7 @@ import {
   openFileLimit,
   openLogger,
   optimiseLater,
+  ownerAdvice,
   processMemory,
   processorCounts,
   setUpProcess,
@@ -91,10 +92,10 @@ async function run({ config, lines }: RunOutcome): Promise<void> {
       budget = host.memory
       return { ...host, logger, metrics, onFatal, onRemoved }
     },
-    onReopen: (opened) => void mustOpen(opened, runner, logger).catch(onFatal),
+    onReopen: (opened) => void mustOpen(opened, runner, config, logger).catch(onFatal),
   })
   onStopSignal(logger, () => runner.close())
-  await mustOpen(runner.open(), runner, logger)
+  await mustOpen(runner.open(), runner, config, logger)
 }
 
 function hostOf(
@@ -120,12 +121,18 @@ function hostOf(
 }
 
 /** Exits when the start fails. */
-async function mustOpen(opened: Promise<void>, runner: ServerRunner, logger: ProcessLogger): Promise<void> {
+async function mustOpen(
+  opened: Promise<void>,
+  runner: ServerRunner,
+  { dataDir, walDir }: RunOutcome['config'],
+  logger: ProcessLogger,
+): Promise<void> {
   try {
     await opened
   } catch (error) {
     const failure = startFailure(error)
-    logger.log(failure.level, failure.message, failure.fields)
+    const remedy = await ownerAdvice(failure.fields['error'], [dataDir, walDir])
+    logger.log(failure.level, failure.message, { ...failure.fields, ...(remedy !== undefined && { remedy }) })
     if (failure.advice !== undefined) logger.log(failure.level, failure.advice)
     process.exit(failure.exitCode)
   }
