@@ -263,9 +263,19 @@ const membersWithoutLogin = (probes: readonly Probe[]): ListedMember[] => {
   return found.map((member) => ({ ...member, id: BigInt(`0x${member.id}`) as ListedMember['id'] }))
 }
 
+/** Errors that say nothing about the health of a member, with their remedies. */
+const LOGIN_REFUSALS = [
+  ['user name is empty', 'authentication is on, so this command needs --user'],
+  ['authentication failed', 'check the name and password of --user'],
+  ['etcdserver: permission denied', 'this command needs a --user with the role root'],
+] as const
+
 /** Returns the health of a member that gave no status. One that serves its event history is running. */
 const failureOf = ({ eventHistory, isSilent, reason, wantsTls }: Probe): Pick<MemberState, 'health' | 'problem'> => {
   if (wantsTls === true) return { health: 'unknown', problem: reason }
+  const refusal = LOGIN_REFUSALS.find(([text]) => reason.includes(text))
+  if (refusal !== undefined && eventHistory?.hasLeader !== false)
+    return { health: 'unknown', problem: `${refusal[1]} (${reason})` }
   if (eventHistory === undefined) return { health: isSilent ? 'down' : 'ill', problem: reason }
   if (eventHistory.hasLeader === false) return { health: 'ill', problem: 'it runs, but has no leader' }
   return { health: 'ill', problem: isSilent ? `it runs, but gives no status: ${reason}` : reason }

@@ -43,6 +43,16 @@ t.test('with TLS and authentication, whether or not a variable names the CA', { 
     t.equal(code, 0, stdout)
     t.same(stdout.match(/\b(?:leader|voter)(?= +ok )/g)?.sort(), ['leader', 'voter', 'voter', 'voter'])
   }
+  const all = [...PATIENT, `--cacert=${lab.path('ca.crt')}`, `--endpoints=${m1.clientUrl},${m2.clientUrl}`]
+  all.push(`--cert=${lab.path('server.crt')}`, `--key=${lab.path('server.key')}`)
+  for (const [user, remedy] of [
+    ['', /^Error: cannot check m1 and 1 more: .* needs --user/],
+    ['root:wrong', /^Error: cannot check m1 and 1 more: .* password of --user/],
+  ] as const) {
+    const { code, stdout, stderr } = await inside(m1, 'status', { ETCDCTL_USER: user }, all)
+    t.same([code, stdout.split('\n')[0]], [1, 'Cluster: health unknown'])
+    t.match(stderr, remedy)
+  }
   t.match(await inside(m3, 'leave'), { code: 0, stdout: 'm3 has left the cluster\n' })
   await m2.kill()
   // A login fails during an election.

@@ -110,7 +110,7 @@ t.test('with TLS and authentication', { skip: missingOpenssl }, async (t) => {
   })
   const args = [...STATUS, `--endpoints=${m1!.endpoint}`, ...tls]
   const wrong = await quorateCommand(workbench, args, { ETCDCTL_USER: 'root:wrong' })
-  t.match(wrong, { code: 1, stdout: / unhealthy .*^Problems\n.*: etcdserver: authentication failed/ms })
+  t.match(wrong, { code: 1, stdout: / unknown .*^Problems\n.*--user \(etcdserver: authentication failed/ms })
   const known = await quorateCommand(workbench, args, { ETCDCTL_USER: 'root:pass' })
   t.match(known, { code: 0, stdout: row('m1', 'leader', 'ok') })
   const plain = await quorateCommand(workbench, [...STATUS, `--endpoints=${m1!.endpoint}`])
