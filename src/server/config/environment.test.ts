@@ -43,6 +43,16 @@ t.test('an empty or unknown variable only causes a warning', async (t) => {
   )
 })
 
+t.test('names an unknown variable that may be a secret without its value', async (t) => {
+  const names = ['ROOT_PASSWORD', 'PWD', 'USER', 'API_TOKEN', 'TLS_KEY', 'CREDENTIALS', 'DISCOVERY_PASWORD', 'secret']
+  const rows = [...names.map((name) => [name, 'hidden']), ['URL', 'http://a:hidden@b'], ['ARGS', '--password=hidden']]
+  for (const [name, value] of rows) {
+    const { earlyLines, lines } = mustRun({ env: { [`ETCD_${name}`]: value } })
+    t.same(earlyLines[0]!.fields, { 'environment-variable': `ETCD_${name}=<redacted>` })
+    t.notMatch(JSON.stringify([earlyLines, lines]), /hidden/)
+  }
+})
+
 t.test('giving both flag and variable ends the process, even if they are equal or empty', async (t) => {
   for (const value of ['x', 'y', '']) {
     const outcome = mustExit({ argv: ['--name', 'x'], env: { ETCD_NAME: value } })

@@ -18,6 +18,8 @@ const NAMES_BY_TEXT = [...FLAG_NAMES].sort()
 
 /** Differs: etcd also prints the values of these variables. */
 const SECRET: ReadonlySet<FlagName> = new Set<FlagName>(['discovery-password', 'discovery-user'])
+/** Matches the name or value of an unknown variable that may be a secret. `@` ends the password in a URL. */
+const MAY_BE_SECRET = /pass|pasw|pw|secret|token|jwt|key|cred|auth|user|login|root|admin|private|@/i
 
 /** Applies `env` to the settings that the command line left unset. An empty variable counts as missing. */
 export const applyEnvironment = (env: NodeJS.ProcessEnv, settings: Settings): EnvironmentResult => {
@@ -57,7 +59,8 @@ export const applyEnvironment = (env: NodeJS.ProcessEnv, settings: Settings): En
       break
     }
     if (variable.startsWith('ETCD_')) {
-      lines.push(line('warn', 'unrecognized environment variable', { 'environment-variable': `${variable}=${value}` }))
+      const shown = value !== '' && MAY_BE_SECRET.test(`${variable}=${value}`) ? '<redacted>' : value
+      lines.push(line('warn', 'unrecognized environment variable', { 'environment-variable': `${variable}=${shown}` }))
     }
   }
   return { lines, error, conflict }

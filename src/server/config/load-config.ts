@@ -13,6 +13,7 @@ import { applySuccessors, deprecationLines, removedFlagsProblem } from './succes
 import { FLAG_NAMES, isOwnText } from './flag-table.js'
 import { quote } from './go-text.js'
 import { type RuntimeNames, versionText } from './help.js'
+import { besideFileLines, bitnamiLines } from './ignored-settings.js'
 import { loggingConfig } from './logging-config.js'
 import { type ConfigOutcome, type ExitOutcome, type DeferredLine, exit, line } from './outcome.js'
 import type { LoggingConfig } from './server-config.js'
@@ -62,7 +63,7 @@ export const loadConfig = (
 
   const fromCommandLine = settings.get('config-file')
   const path = fromCommandLine === '' ? (env['ETCD_CONFIG_FILE'] ?? '') : fromCommandLine
-  if (path === '') return loading.readFlags(env) ?? loading.finish(platform)
+  if (path === '') return loading.readFlags(env) ?? loading.finish(platform, env)
   let bytes: Uint8Array
   try {
     bytes = readFile(path, FILE_BYTES_MAX)
@@ -71,8 +72,8 @@ export const loadConfig = (
   }
   const outcomeIn = (dialect: Dialect): ConfigOutcome => {
     // With a file, only the syntax of the command line is checked.
-    const fromFile = new Loading(argv, new Settings())
-    return fromFile.applyFile(path, bytes, dialect) ?? fromFile.finish(platform)
+    const fromFile = new Loading(argv, new Settings(), besideFileLines(settings, env))
+    return fromFile.applyFile(path, bytes, dialect) ?? fromFile.finish(platform, env)
   }
   // A member must not change its data directory, or any other value, with an upgrade.
   const released = outcomeIn('released')
@@ -85,9 +86,10 @@ class Loading {
   #logging: LoggingConfig | undefined
   readonly #argv: readonly string[]
   readonly #early: DeferredLine[] = []
-  readonly #lines: DeferredLine[] = []
+  readonly #lines: DeferredLine[]
 
-  constructor(argv: readonly string[], settings: Settings) {
+  constructor(argv: readonly string[], settings: Settings, lines: DeferredLine[] = []) {
+    this.#lines = lines
     this.#argv = argv
     this.#settings = settings
   }
@@ -115,7 +117,7 @@ class Loading {
   }
 
   /** Derives the remaining configuration from valid flags. */
-  finish(platform: Platform): ConfigOutcome {
+  finish(platform: Platform, env: NodeJS.ProcessEnv): ConfigOutcome {
     const settings = this.#settings
     const lines = this.#lines
     const logging = this.#logging!
@@ -133,7 +135,7 @@ class Loading {
       )
     }
     const config = buildConfig({ settings, logging, ...start }, lines)
-    lines.push(...quotaLines(config.quotaConfiguredBytes))
+    lines.push(...quotaLines(config.quotaConfiguredBytes), ...bitnamiLines(settings, env, config.dataDir))
     return { kind: 'run', config, earlyLines: this.#early, lines }
   }
 

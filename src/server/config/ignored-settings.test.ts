@@ -1,0 +1,42 @@
+import t from 'tap'
+import { type Given, load, mustExit, mustRun } from '#support/server/config.js'
+import { FLAG_NAMES, variableOf } from './flag-table.js'
+
+const warningsOf = (given: Given, subject: RegExp): string[] =>
+  load(given).lines.flatMap(({ level, message }) => (level === 'warn' && subject.test(message) ? message : []))
+
+const ignored = (setting: string, key: string): string =>
+  `${setting} is ignored because of the configuration file; set the key ${key} in that file`
+
+t.test('names each quorate flag and variable that a configuration file makes void', async (t) => {
+  const argv = ['--quorate-encryption-keys=keys', '--name=y']
+  const warning = ignored('--quorate-encryption-keys', 'quorate-encryption-keys')
+  const env = { ETCD_WAL_DIR: 'w', ETCD_QUORATE_EXPECT: '' }
+  t.same(warningsOf({ file: 'name: x', argv, env }, /is ignored/), [warning])
+  t.same(warningsOf({ argv }, /is ignored/), [], 'not without a file')
+  t.ok(
+    mustExit({ file: 'quorate-learner-max-lag: 1s', argv }).lines.some(({ message }) => message === warning),
+    'a refusal may be its consequence',
+  )
+  for (const name of FLAG_NAMES.filter((each) => each.startsWith('quorate-'))) {
+    const given = { file: `${name}: null`, env: { [variableOf(name)]: 'x' } }
+    t.same(warningsOf(given, /is ignored/), [ignored(variableOf(name), name)], `the file knows ${name}`)
+  }
+})
+
+t.test("says what a set-up for Bitnami's image lacks, until it has it", async (t) => {
+  const [AUTH, DATA] = ['authentication is off', 'the data goes to']
+  const mended = { ETCD_DATA_DIR: '/bitnami/etcd/data', ETCD_QUORATE_ROOT_PASSWORD_FILE: 'file' }
+  for (const [env, expected] of [
+    [{ ETCD_ROOT_PASSWORD: 'x' }, [AUTH, DATA]],
+    [{ ETCD_ROOT_PASSWORD_FILE: 'x', ETCD_DATA_DIR: 'd' }, [AUTH]],
+    [{ ALLOW_NONE_AUTHENTICATION: 'yes', ETCD_ROOT_PASSWORD: '' }, [DATA]],
+    [{ ETCD_ROOT_PASSWORD: 'x', ...mended }, []],
+    [{}, []],
+  ] as const) {
+    const found = warningsOf({ env }, /Bitnami/).map((text) => [AUTH, DATA].find((part) => text.includes(part)))
+    t.same(found, expected, Object.keys(env).join())
+  }
+  const { lines } = mustRun({ env: { ETCD_ROOT_PASSWORD: 'x' } })
+  t.equal(lines.find(({ message }) => message.startsWith(DATA))!.fields['data-dir'], 'default.etcd')
+})

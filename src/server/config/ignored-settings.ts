@@ -1,0 +1,34 @@
+// Warns of settings that have no effect, although their author relies on them to protect or keep the data.
+
+import { FLAG_NAMES, fileKeyOf, variableOf } from './flag-table.js'
+import { type DeferredLine, line } from './outcome.js'
+import type { Settings } from './settings.js'
+
+/** Variables that only the start script of Bitnami's image reads. */
+const BITNAMI_PASSWORDS = ['ETCD_ROOT_PASSWORD', 'ETCD_ROOT_PASSWORD_FILE']
+const BITNAMI_VARIABLES = [...BITNAMI_PASSWORDS, 'ALLOW_NONE_AUTHENTICATION']
+
+/** Names each `--quorate-` flag of the command line, and each such variable, beside a configuration file. */
+export const besideFileLines = (commandLine: Settings, env: NodeJS.ProcessEnv): DeferredLine[] =>
+  FLAG_NAMES.filter((name) => name.startsWith('quorate-')).flatMap((name) => {
+    const given = [commandLine.isSet(name) ? `--${name}` : [], env[variableOf(name)] ? variableOf(name) : []].flat()
+    const remedy = `set the key ${fileKeyOf(name)} in that file`
+    return given.map((setting) => line('warn', `${setting} is ignored because of the configuration file; ${remedy}`))
+  })
+
+/** Says what a set-up for Bitnami's image lacks. Each warning ends when its remedy is applied. */
+export function bitnamiLines(settings: Settings, env: NodeJS.ProcessEnv, dataDir: string): DeferredLine[] {
+  const lines: DeferredLine[] = []
+  const password = BITNAMI_PASSWORDS.find((variable) => env[variable])
+  if (password !== undefined && settings.get('quorate-root-password-file') === '') {
+    const text = `${password} of Bitnami's image is ignored: authentication is off, unless it was enabled earlier`
+    const remedy = 'set --quorate-root-password-file, as docs/operating/migration.md describes'
+    lines.push(line('warn', text, { 'data-dir': dataDir, remedy }))
+  }
+  if (BITNAMI_VARIABLES.some((variable) => env[variable]) && settings.get('data-dir') === '') {
+    const text = "the data goes to the working directory, not to the volume of Bitnami's image at /bitnami/etcd"
+    const remedy = 'set --data-dir to /bitnami/etcd/data, as docs/operating/migration.md describes'
+    lines.push(line('warn', text, { 'data-dir': dataDir, remedy }))
+  }
+  return lines
+}
