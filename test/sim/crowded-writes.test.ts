@@ -3,6 +3,7 @@
 // Runs: computing
 import assert from 'node:assert/strict'
 import { etcdserverpb, messageOf } from '#src/proto/index.js'
+import { Bystander } from './server/bystander.js'
 import { KV } from './server/client.js'
 import type { Machine } from './server/machine.js'
 import { type Stage, play } from './server/stage.js'
@@ -29,6 +30,7 @@ async function loseBurst(stage: Stage): Promise<void> {
   const { network, timeline } = stage.world
   const [leader, follower] = await leaderAndFollower(stage)
   const link = `${follower.host}>${leader.host}`
+  const bystander = await stage.bystander(leader, 100)
   network.cut.add(link)
   await burst(stage, follower, 500)
   for (const socket of [...network.sockets]) if (socket.link === link) socket.reset()
@@ -38,10 +40,15 @@ async function loseBurst(stage: Stage): Promise<void> {
   await stage.put(follower, 'later')
   assert(timeline.nowMs - healedMs < 1000, `the put took ${timeline.nowMs - healedMs} ms`)
   assert.equal(await stage.count(leader, 'k/'), 0)
+  assert.ifError(await bystander.stop())
 }
 
 async function deleteAfterBurst(stage: Stage): Promise<void> {
   const [, follower] = await leaderAndFollower(stage)
+  const bystanders = [
+    await stage.bystander(follower, 100),
+    await new Bystander(stage.world, stage.client, follower).start(100),
+  ]
   stage.world.network.roundTripMs = 200
   const puts = burst(stage, follower, 5000)
   await stage.world.timeline.sleep(100)
@@ -49,6 +56,7 @@ async function deleteAfterBurst(stage: Stage): Promise<void> {
   const response = await stage.client.call(follower, KV.deleteRange, messageOf(etcdserverpb.DeleteRangeRequest, range))
   await puts
   assert.equal(typeof response === 'string' ? response : response.deleted, PUTS)
+  for (const bystander of bystanders) assert.ifError(await bystander.stop())
 }
 
 const ROOMY = { flags: ['--quorate-memory-limit=1GiB'] }

@@ -3,6 +3,7 @@
 // Runs: long, computing
 import assert from 'node:assert/strict'
 import { etcdserverpb, messageOf } from '#src/proto/index.js'
+import { CHANGE_MS } from './server/bystander.js'
 import { MAINTENANCE } from './server/client.js'
 import { bothWays, markLinks, starve } from './server/faults.js'
 import type { Machine } from './server/machine.js'
@@ -45,6 +46,7 @@ const succession = (
       const { world } = stage
       const [a, b, last] = (await stage.bootstrap(3)) as [Machine, Machine, Machine]
       await prepare(stage, last)
+      const bystander = await stage.bystander(last)
       for (const [leader, next] of [
         [a, b],
         [b, a],
@@ -52,6 +54,8 @@ const succession = (
         await moveLeader(stage, leader)
         await world.timeline.sleep(1000)
         const { clock } = leader.process!
+        // The leader must change, and `last` votes only after its own election timeout.
+        if (freezes) bystander.excuse(CHANGE_MS)
         if (freezes) clock.hang()
         else await leader[priorities.length > 0 && leader === b ? 'stop' : 'kill']()
         await stage.put(next, 'k')
@@ -62,6 +66,7 @@ const succession = (
         await stage.put(leader, 'k')
         await world.timeline.sleep(2000)
       }
+      assert.ifError(await bystander.stop())
     },
     { priorities },
   )
@@ -95,6 +100,7 @@ const results = {
     async (stage) => {
       const { world } = stage
       const [a, b, preferred] = (await stage.bootstrap(3)) as [Machine, Machine, Machine]
+      const bystander = await stage.bystander(b)
       await moveLeader(stage, a)
       await world.timeline.sleep(25_000)
       assert.equal(world.leader, a)
@@ -109,6 +115,7 @@ const results = {
       mend()
       await stage.until('the higher priority', () => world.leader === preferred)
       assert.equal(world.counts.get('log: handing over to a member of higher priority'), 1)
+      assert.ifError(await bystander.stop())
     },
     { priorities: [0, 0, 1] },
   ),
@@ -132,8 +139,10 @@ const results = {
   'good links do not hand back to a slow disk': await play(async (stage) => {
     const { world } = stage
     const [slow, ...others] = await cluster(stage, 3)
+    const bystander = await stage.bystander(others[0])
     slow.disks.syncMs = 20_000
     await stage.until('another leader', () => stage.put(others[0], 'k').then(() => world.leader !== slow))
+    assert.ifError(await bystander.stop())
     slow.disks.syncMs = 2
     await world.timeline.sleep(60_000)
     const { leader } = world
@@ -155,11 +164,13 @@ const results = {
   }),
   'a leader that lacks CPU stays, and blames no link': await play(async (stage) => {
     const { world } = stage
-    const [leader] = await cluster(stage, 3)
+    const [leader, follower] = await cluster(stage, 3)
+    const bystander = await stage.bystander(follower)
     const starved = starve(world, [leader], 60_000)
     await world.timeline.sleep(30_000)
     assert.doesNotMatch(leader.metrics, /^quorate_leader_link_bad\{.*\} 1$/m)
     await starved
+    assert.ifError(await bystander.stop())
     assert(!world.counts.has(BY_LINKS))
     assert.equal(world.leader, leader)
   }),

@@ -17,6 +17,8 @@ import type { World } from './world.js'
 const MESSAGE_BYTES_MAX = 4 * 1024 * 1024
 const GO_FIELDS = [new PreparedField('user-agent', 'grpc-go/1'), new PreparedField('client-api-version', '3.7')]
 export const GAVE_UP: Status = { code: Code.canceled, message: 'the client gave up' }
+/** Refusals that only a member in service gives. */
+export const SERVED = /space exceeded|no memory|limit "/
 
 /** A method with its service. */
 export interface Rpc<Req, Res> {
@@ -47,6 +49,8 @@ export interface CallOptions {
   readonly patienceMs?: number
   /** Time for which it reads nothing. */
   readonly stallMs?: number
+  /** It reads only for an instant, at this interval. */
+  readonly sipMs?: number
   /** Ends its patience early. */
   readonly until?: Promise<void>
 }
@@ -135,7 +139,7 @@ export class Client {
     to: Machine,
     { path, method }: Rpc<Req, Res>,
     request: Req,
-    { patienceMs = 10_000, stallMs, until }: CallOptions,
+    { patienceMs = 10_000, stallMs, sipMs, until }: CallOptions,
     onMessage: (message: Res, send: (request: Req) => void) => boolean,
   ): Promise<Status> {
     const channel = this.#channelTo(to)
@@ -180,6 +184,13 @@ export class Client {
         },
       )
       send(request)
+      const sip = (): void => {
+        if (isOver) return
+        call.release()
+        call.hold()
+        this.#clock.after(sipMs!, sip)
+      }
+      if (sipMs !== undefined) sip()
       if (stallMs === undefined) return
       call.hold()
       this.#clock.after(stallMs, () => call.release())

@@ -25,6 +25,10 @@ export class Disks {
   syncMs = SYNC_MS
   /** Added to each drawn time. */
   syncMsMin = 0
+  /** Added to each sync, and to no other operation. */
+  flushMs = 0
+  /** Bandwidth for the data of files. A sync waits for its own bytes, and for those of all syncs before it. */
+  bytesPerMs = Infinity
   /** Operations that a slow disk holds up: those that have begun, and those that last. */
   readonly delays = { begun: 0, open: 0 }
   /** Called while a write of several sectors is in the cache and not durable yet. */
@@ -70,9 +74,17 @@ export class Disks {
   } {
     const { delays } = this
     delays.open = 0
-    const wait = (share: number): Promise<void> =>
+    let busyUntilMs = 0
+    const transferMs = (sizeBytes: number): number => {
+      if (this.bytesPerMs === Infinity) return 0
+      const nowMs = clock.monotonicMs()
+      busyUntilMs = Math.max(busyUntilMs, nowMs) + sizeBytes / this.bytesPerMs
+      return busyUntilMs - nowMs
+    }
+    const wait = (share: number, sizeBytes: number): Promise<void> =>
       new Promise((resolve) => {
-        const waitMs = (this.syncMsMin + this.#random.fraction() * this.syncMs) * share
+        const addedMs = share === 1 ? this.flushMs + transferMs(sizeBytes) : 0
+        const waitMs = (this.syncMsMin + this.#random.fraction() * this.syncMs) * share + addedMs
         const delayed = waitMs > SYNC_MS ? 1 : 0
         delays.begun += delayed
         delays.open += delayed
@@ -82,14 +94,18 @@ export class Disks {
           else this.#stalled.push(() => clock.after(0, resolve))
         })
       })
-    const slow = <T>(work: () => Promise<T>, share = 0.1): Promise<T> => wait(share).then(work)
-    const handleOf = (file: FileHandle): FileHandle => ({
-      write: (bytes, position) => slow(() => file.write(bytes, position)),
+    const slow = <T>(work: () => Promise<T>, share = 0.1, sizeBytes = 0): Promise<T> =>
+      wait(share, sizeBytes).then(work)
+    const handleOf = (file: FileHandle, unsyncedBytes = 0): FileHandle => ({
+      write: (bytes, position) => {
+        unsyncedBytes += bytes.length
+        return slow(() => file.write(bytes, position))
+      },
       // The bytes are in the cache before they are durable, so a power loss can tear them.
       writeDurably: (bytes, position) =>
         slow(() => file.write(bytes, position)).then(() => {
           if (bytes.length > 1024) this.onLongWrite?.()
-          return slow(() => file.writeDurably(bytes, position), 1)
+          return slow(() => file.writeDurably(bytes, position), 1, bytes.length)
         }),
       read: (position, length) => slow(() => file.read(position, length)),
       readNow: (target, position) => {
@@ -97,7 +113,11 @@ export class Disks {
         this.onReadNow?.()
         return file.readNow(target, position)
       },
-      syncData: () => slow(() => file.syncData(), 1),
+      syncData: () => {
+        const synced = slow(() => file.syncData(), 1, unsyncedBytes)
+        unsyncedBytes = 0
+        return synced
+      },
       truncate: (sizeBytes) => slow(() => file.truncate(sizeBytes)),
       preallocate: (sizeBytes) => slow(() => file.preallocate(sizeBytes)),
       sizeBytes: () => slow(() => file.sizeBytes()),

@@ -4,10 +4,12 @@
 //                    and no read or renewal fails on the way
 //   leader changes   a harmless fault moves no leadership, and flapping links move it ever more rarely
 //   renewed lease    no lease that is renewed in time ends, however far away its member is from the leader
+//   bystander        see bystander.ts
 
 import { REDIRECT } from '#src/api/grpc/redirector.js'
 import { leaseId } from '#src/base/index.js'
 import { etcdserverpb, messageOf } from '#src/proto/index.js'
+import { CHANGE_MS } from './bystander.js'
 import { Client, GAVE_UP, LEASE, MAINTENANCE } from './client.js'
 import { type Link, bothWays, markLinks, starve } from './faults.js'
 import { execute, put } from './kv.js'
@@ -65,6 +67,9 @@ const TRIALS: Readonly<Record<Outage, (trial: Trial, op: Operator) => Promise<vo
     const more = others.flatMap((a, i) => others.slice(i + 1).map((b): Link => [a, b])).slice(1)
     const links = [[leader, first] as const, ...more.filter(() => random.chance(40))]
     const directions = links.flatMap((link) => random.pick([bothWays([link]), [link], bothWays([link]).slice(1)]))
+    trial.bystander.move(followers[0]!)
+    // The leader may lose its quorum, and must change then.
+    if (links.length > 1) trial.bystander.excuse(CHANGE_MS)
     const end = markLinks(world, world.network.cut, directions)
     const fromMs = links.length === 1 ? 3000 : 16_000
     const calls = await trial.during(end, trial.probe(trial.voters, fromMs + random.pick([2000, 2000, 15_000]), 500))
@@ -73,6 +78,8 @@ const TRIALS: Readonly<Record<Outage, (trial: Trial, op: Operator) => Promise<vo
   },
   'leader loses packets': async (trial) => {
     const { world, leader, followers } = trial
+    // The leader must change.
+    trial.bystander.excuse(CHANGE_MS)
     const end = markLinks(world, world.network.lossy, bothWays(trial.linksOf(leader)))
     trial.expectService(await trial.during(end, trial.probe(followers, 13_000)), 10_000, NORMAL_MS)
     trial.expectElections(2)
@@ -85,11 +92,9 @@ const TRIALS: Readonly<Record<Outage, (trial: Trial, op: Operator) => Promise<vo
     await world.admin.call(trial.leader, LEASE.leaseGrant, messageOf(etcdserverpb.LeaseGrantRequest, { id, ttl: 25 }))
     for (let flaps = 0; flaps < 7; flaps++) {
       const leader = world.leader ?? trial.leader
-      const end = markLinks(
-        world,
-        world.network.cut,
-        bothWays([[leader, random.pick(voters.filter((each) => each !== leader))]]),
-      )
+      const victim = random.pick(voters.filter((each) => each !== leader))
+      trial.spareBystander(victim)
+      const end = markLinks(world, world.network.cut, bothWays([[leader, victim]]))
       await trial.during(end, timeline.sleep(3000))
       await timeline.sleep(11_000)
     }
@@ -156,6 +161,8 @@ const TRIALS: Readonly<Record<Outage, (trial: Trial, op: Operator) => Promise<vo
   'bandwidth is low': async (trial) => {
     const { world, leader } = trial
     const end = markLinks(world, world.network.narrow, bothWays(trial.linksOf(leader)))
+    // The links have no capacity left while the large value goes over them.
+    trial.bystander.excuse(CHANGE_MS)
     const large = execute(world, world.admin, leader, { steps: [put(world, 'k/probe', 1_400_000)] })
     const calls = await trial.during(end, trial.probe(trial.followers, 18_000, 500))
     await large
@@ -176,6 +183,7 @@ const TRIALS: Readonly<Record<Outage, (trial: Trial, op: Operator) => Promise<vo
   'operator moves the leader': async (trial) => {
     const { world, leader, followers } = trial
     const [target, down] = followers as [Machine, Machine]
+    trial.spareBystander(down)
     const { clock } = down.process!
     if (world.random.chance(50)) clock.hang()
     const calls = trial.during(() => clock.resume(), trial.probe([leader, target], 8000))
@@ -189,6 +197,7 @@ const TRIALS: Readonly<Record<Outage, (trial: Trial, op: Operator) => Promise<vo
     const { world, voters } = trial
     const { timeline, random } = world
     const victim = random.pick(voters)
+    trial.spareBystander(victim)
     const others = voters.filter((each) => each !== victim)
     const client = Object.assign(new Client(world, world.ledger.clock, 'follower of events'), { isGo: true })
     const createRequest = messageOf(etcdserverpb.WatchCreateRequest, { key: bytes('k/probe') })
@@ -229,6 +238,7 @@ const TRIALS: Readonly<Record<Outage, (trial: Trial, op: Operator) => Promise<vo
     const preferred = world.machines[world.scenario.priorities.indexOf(1)]!
     for (const endMs = world.timeline.nowMs + 15_000; world.leader !== preferred; await world.timeline.sleep(100))
       if (world.timeline.nowMs > endMs) return trial.fail('outage', `${preferred.name} does not get the leadership`)
+    trial.spareBystander(preferred)
     const handOvers = world.countOf(BY_PRIORITY)
     for (let crashes = 0; crashes < 3; crashes++) {
       preferred.kill()
@@ -301,6 +311,7 @@ async function prepare(op: Operator, name: Outage): Promise<LeaseRecord> {
 async function runTrial(op: Operator, name: Outage, lease: LeaseRecord): Promise<void> {
   const { world } = op
   const trial = new Trial(world, name, world.leader!, lease)
+  await trial.bystander.start()
   await trial.connect()
   world.note('trial', name)
   const isSlow = world.scenario.flags.includes('--pre-vote=false') || trial.voters.some(({ isOld }) => isOld)
@@ -309,6 +320,8 @@ async function runTrial(op: Operator, name: Outage, lease: LeaseRecord): Promise
   const [steps, settle] = [world.countOf(NEW_STEPS), world.disturb()]
   world.count(`effective: ${name}`)
   await TRIALS[name](trial, op)
+  const harm = await trial.bystander.stop()
+  if (harm !== undefined) trial.fail('bystander', harm)
   settle()
   if (isSlow && world.countOf(NEW_STEPS) > steps) world.violate('leader changes', `${name}: not all voters take part`)
   world.count(`trial: ${trial.excuse ?? name}`)

@@ -4,6 +4,7 @@
 import assert from 'node:assert/strict'
 import { etcdserverpb, messageOf } from '#src/proto/index.js'
 import { ProcessClock } from '../client/clock.js'
+import { Bystander } from './bystander.js'
 import { CLUSTER, Client, KV, MAINTENANCE, type Rpc } from './client.js'
 import { Machine } from './machine.js'
 import { BASE_FLAGS, type FixedScenario } from './scenario.js'
@@ -31,7 +32,16 @@ export class Stage {
 
   constructor(world: World) {
     this.world = world
-    this.client = new Client(world, new ProcessClock(world.timeline), 'script')
+    this.client = this.newClient('script')
+  }
+
+  newClient(name: string): Client {
+    return new Client(this.world, new ProcessClock(this.world.timeline), name)
+  }
+
+  /** Starts a bystander on a connection of its own. */
+  bystander(at: Machine, gapMs?: number): Promise<Bystander> {
+    return new Bystander(this.world, this.newClient('bystander'), at).start(gapMs)
   }
 
   /** Adds a machine that is not started. */

@@ -3,13 +3,14 @@
 import { REDIRECT } from '#src/api/grpc/redirector.js'
 import { leaseId } from '#src/base/index.js'
 import { etcdserverpb, messageOf } from '#src/proto/index.js'
-import { Client, GAVE_UP, KV, LEASE, MAINTENANCE } from './client.js'
+import { WRITES } from './bystander.js'
+import { Client, GAVE_UP, KV, LEASE, MAINTENANCE, SERVED } from './client.js'
 import { execute, put } from './kv.js'
 import { LONG_SECONDS, grant } from './leases.js'
 import { WATCH, bytes } from './ledger.js'
 import type { Machine } from './machine.js'
 import { Sessions } from './sessions.js'
-import { SERVED, type Trial } from './trial.js'
+import type { Trial } from './trial.js'
 
 /** Longest call at a healthy member. */
 const HEALTHY_MS = 300
@@ -144,6 +145,8 @@ export async function stallAll(trial: Trial): Promise<void> {
   const { timeline, random } = world
   const watches = voters.map((to) => watchAt(trial, to, 9000))
   await timeline.sleep(200)
+  // No quorum can write. Reads and renewals go on (failover.md, "A slow disk").
+  trial.bystander.excuse(8300 + HEALTHY_MS, WRITES)
   for (const { disks } of voters) timeline.after(8000 + random.below(300), disks.stall())
   const calls = await trial.probe(voters, 7000, 1900)
   trial.expectService(

@@ -2,7 +2,8 @@
 
 import { leaseId } from '#src/base/index.js'
 import { etcdserverpb, messageOf } from '#src/proto/index.js'
-import { Client, LEASE } from './client.js'
+import { Bystander } from './bystander.js'
+import { Client, LEASE, SERVED } from './client.js'
 import type { Link } from './faults.js'
 import { execute, get, put } from './kv.js'
 import { beginRenewal, judgeRenewal } from './leases.js'
@@ -16,8 +17,6 @@ import type { World } from './world.js'
 export const ELECTION_MS = 1000
 /** Latency of a call that meets no outage. */
 export const NORMAL_MS = 100
-/** Refusals that only a member in service gives. */
-export const SERVED = /space exceeded|no memory|limit "/
 
 interface Call {
   readonly to: Machine
@@ -32,6 +31,8 @@ export class Trial {
   readonly world: World
   readonly leader: Machine
   readonly followers: readonly Machine[]
+  /** Begins at the last follower, which most trials leave alone. */
+  readonly bystander: Bystander
   /** Reason for which the promises do not hold of this trial. */
   excuse: string | undefined
   readonly #name: Outage
@@ -44,6 +45,7 @@ export class Trial {
     this.leader = leader
     const followers = world.machines.filter((each) => each !== leader && !each.isReplica)
     this.followers = [...followers.splice(world.random.below(followers.length)), ...followers]
+    this.bystander = new Bystander(world, new Client(world, world.ledger.clock, 'bystander'), this.followers.at(-1)!)
     this.#name = name
     this.#term = leader.ledTerm
     this.#lease = lease
@@ -105,10 +107,16 @@ export class Trial {
     return { calls }
   }
 
+  /** Moves the bystander away from a member that is about to suffer. */
+  spareBystander(victim: Machine): void {
+    if (this.bystander.to === victim) this.bystander.move(this.followers.find((each) => each !== victim)!)
+  }
+
   /** Kills a leader. */
   async crash(leader: Machine): Promise<void> {
     const { timeline, random } = this.world
     const others = this.voters.filter((each) => each !== leader)
+    this.spareBystander(leader)
     const calls = this.probe(others, 600)
     await timeline.sleep(100 + random.below(100))
     const burst = await this.burst(others)

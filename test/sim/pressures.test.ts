@@ -1,0 +1,21 @@
+// Bystanders beside slow disks, crowds and slow clients (server/under-pressure.ts).
+//
+// Runs: long, computing
+import { hasFixedSeeds, seedsToRun } from '#support/base.js'
+import { playPressures } from './server/under-pressure.js'
+
+/** These fail on 0.6.0. A seed keeps its plan for as long as server/pressures.ts draws the same. */
+const FAILED = [
+  437, // All syncs become slow under 6 MB/s.
+  191, // A connection with too many puts also deletes.
+  74, // Slow watchers fill the memory for responses.
+  347, // All disks stall, and the leader's stays stalled.
+  14_097, // The leader's disk is slower than the writers.
+]
+
+const results = new Map<number, readonly string[]>()
+for (const seed of seedsToRun(hasFixedSeeds() ? 0 : 3, FAILED)) results.set(seed, await playPressures(seed))
+
+// Loaded last, as in server.test.ts.
+const { default: t } = await import('tap')
+for (const [seed, failures] of results) t.same(failures, [], `seed ${seed}`)
