@@ -43,6 +43,12 @@ export interface Stretch {
   last: Mark
 }
 
+/**
+ * Corrupt bytes from this size on count as a fragment, since a corrupt head or encryption hides their kind. Servers cut
+ * fragments at 512 KiB or more. A smaller loss, such as a change of leases, must not prevent a restore.
+ */
+const FRAGMENT_BYTES_MIN = 256 * 1024
+
 /** A log ends between two revisions, inside one, or inside one of which a fragment is corrupt. */
 type LogEnding = 'whole' | 'open' | 'broken'
 
@@ -142,7 +148,7 @@ class LogScanner implements LogScan {
       this.corruptions.push(item)
       // The lost record may have held events, even the first part of the revision that continues after it.
       if (item.kind === undefined || item.kind === RecordKind.events || item.kind === RecordKind.start) {
-        this.#lose(item.kind)
+        this.#lose(item.kind === RecordKind.events || item.isCut || item.sizeBytes >= FRAGMENT_BYTES_MIN)
       }
       return
     }
@@ -170,13 +176,13 @@ class LogScanner implements LogScan {
     } catch (error) {
       if (!(error instanceof MalformedMessage)) throw error
       this.corruptions.push({ position, sizeBytes: payload.length, kind, isCut: false })
-      this.#lose(kind)
+      this.#lose(kind === RecordKind.events)
     }
   }
 
-  #lose(kind: number | undefined): void {
+  #lose(mayBeFragment: boolean): void {
     this.#revisions = undefined
-    if (kind === RecordKind.events || this.ending === 'open') this.ending = 'broken'
+    if (mayBeFragment || this.ending === 'open') this.ending = 'broken'
   }
 
   #start(payload: Uint8Array, position: number, timeMs: number): void {

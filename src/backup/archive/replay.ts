@@ -40,7 +40,11 @@ export async function* replayArchive(options: ReplayOptions): AsyncGenerator<Fin
       if (unreadable.has(base.name)) yield skipped(part, 'the snapshot cannot be read')
       else if (next === undefined)
         yield skipped(part, `no readable snapshot follows the log after revision ${base.revision}`)
-      else yield { part, ...(await replay(options, timeline, base, next).catch(failed)) }
+      else
+        yield {
+          part,
+          ...(await replay(options, timeline, base, next).catch((error: unknown) => failed(archive, base, error))),
+        }
     }
   }
 }
@@ -49,7 +53,13 @@ type Outcome = Omit<Finding, 'part'>
 
 const skipped = (part: string, reason: string): Finding => ({ part, facts: { skipped: reason }, problem: undefined })
 
-const failed = (error: unknown): Outcome => ({ facts: {}, problem: `not compared: ${errorText(error)}` })
+/** A running archiver may have removed the oldest snapshot since it was verified, and then its logs. */
+const failed = async ({ store }: Archive, base: FullFile, error: unknown): Promise<Outcome> => {
+  const files = await store.list().catch(() => [base])
+  return files.length === 0 || files.some(({ name }) => name === base.name)
+    ? { facts: {}, problem: `not compared: ${errorText(error)}` }
+    : { facts: { skipped: 'the snapshot was removed meanwhile' }, problem: undefined }
+}
 
 const replay = async (options: ReplayOptions, timeline: Timeline, base: FullFile, next: FullFile): Promise<Outcome> => {
   const { revision } = next

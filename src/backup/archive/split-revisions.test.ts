@@ -16,7 +16,8 @@ while (history.revision < 5) history.toggle(KEYS)
 
 /**
  * Builds an archive from one script for each archiver. `|` separates logs, `>3` starts a watch after revision 3, and
- * `4ab` is a response with these keys of revision 4. `+` makes it a fragment, and `!` corrupts it.
+ * `4ab` is a response with these keys of revision 4. `+` makes it a fragment, `!` corrupts it, and `/` cuts it off.
+ * `?100` is that many unreadable bytes.
  */
 const archiveOf = async (snapshot: number, scripts: string[], stepMs = 1000): Promise<TestingArchive> => {
   const files = new TestingArchive()
@@ -32,13 +33,14 @@ const archiveOf = async (snapshot: number, scripts: string[], stepMs = 1000): Pr
 }
 
 const recordOf = (word: string, timeMs: number): Uint8Array => {
+  if (word.startsWith('?')) return new Uint8Array(Number(word.slice(1)))
   if (word.startsWith('>')) {
     return encodeRecord(RecordKind.start, timeMs, encodeStart({ format: 1, cluster: 'c', after: Number(word[1]) }))
   }
   const events = history.events(Number(word[0])).filter((_, i) => word.includes(KEYS[i]!))
   const record = encodeRecord(RecordKind.events, timeMs, watchResponse(events, word.includes('+')))
   if (word.includes('!')) record[record.length - 1]! ^= 1
-  return record
+  return word.includes('/') ? record.subarray(0, -1) : record
 }
 
 const newestOf = async (files: TestingArchive): Promise<number> =>
@@ -55,6 +57,8 @@ for (const [title, ...scripts] of [
   ['a watch that restarts in the next log', '>2 3abc 4a+ | >3 >3 4abc 5abc'],
   ['a watch that restarts at the end of a log', '>2 3abc 4a+ >3 | >3 4abc 5abc'],
   ['the last fragment of a killed archiver', '>2 3abc 4a+', '>3 4abc 5abc'],
+  ['a cut fragment of a killed archiver', '>2 3abc 4a+/', '>3 4abc 5abc'],
+  ['a small unreadable record at the end of a log', '>2 3abc ?100 | >3 4abc 5abc'],
   ['a part of a repeated revision', '>2 3abc >3 3a+ 4abc 5abc'],
   ['a corrupt fragment that another archiver has', '>2 3abc 4a+! | >3 4bc 5abc', '>3 4abc'],
 ]) {
@@ -76,7 +80,7 @@ t.test('finds the first fragment in a log that is much older than the snapshot',
 
 t.test('refuses a split revision with a corrupt fragment, and the archiver begins anew', async (t) => {
   const message = /revision 4 begins in log-3-\S+, which is corrupt; revision 3 can be restored$/
-  for (const fragments of ['4ab+!', '4a+! 4b+', '4a+ 4b+!']) {
+  for (const fragments of ['4ab+!', '4a+! 4b+', '4a+ 4b+!', '4ab+/', '?300000']) {
     const files = await archiveOf(3, [`>2 3abc ${fragments} | >3 4c 5abc`])
     await pruneAll(files)
     await t.rejects(newestOf(files), { message })

@@ -1,7 +1,8 @@
 // `backup verify --replay` on archives with right checksums and wrong contents, and on those of real archivers.
-import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
+import { Archive, DirectoryStore, replayArchive } from '#src/backup/archive/index.js'
 import { fullName, logName } from '#src/backup/archive/names.js'
 import { encodeRecord, encodeStart, RecordKind } from '#src/backup/archive/records.js'
 import { bucketOf, partsOfFile, saveSnapshot } from '#src/backup/snapshot/index.js'
@@ -189,6 +190,18 @@ t.test('passes over a corrupt snapshot, and names what it cannot compare', async
   const lines = replaysIn((await verify(from, '--replay')).stdout)
   t.match(lines[0], /^not compared: .*revisions 3 to 5 are missing/)
   t.equal(lines[3], 'not compared: it has no snapshot')
+})
+
+t.test('skips a snapshot that is pruned during the run, but not an archive that has vanished', async (t) => {
+  const path = await archiveOf(LOGGED)
+  const archive = await Archive.open(new DirectoryStore({ fs: nodeFileSystem(), path }))
+  const first = async () =>
+    (await replayArchive({ archive, unreadable: new Set(), sourceFor: () => archive.store }).next()).value!
+  rmSync(join(path, fullName(2, 0, SPAN)))
+  const { facts, problem } = await first()
+  t.same([facts, problem], [{ skipped: 'the snapshot was removed meanwhile' }, undefined])
+  for (const name of readdirSync(path)) rmSync(join(path, name))
+  t.match((await first()).problem, /^not compared: /)
 })
 
 for (const kind of ['reference', 'quorate'] as const) {
