@@ -182,7 +182,9 @@ export class GrpcProxy {
     this.#listed = listed
     const unsafe = this.#hasSecrets ? listed.filter(losesTls) : []
     for (const endpoint of unsafe) logger.warn('leaving out endpoint', { endpoint, error: WITHHELD })
-    const endpoints = unsafe.length < listed.length ? listed.filter((url) => !unsafe.includes(url)) : given
+    // The given endpoints may reach the members that are left out.
+    const endpoints =
+      unsafe.length === 0 ? listed : [...new Set([...listed.filter((url) => !unsafe.includes(url)), ...given])]
     for (const { links } of [this.upstream, this.#watchUpstream]) {
       links.use(endpoints)
       links.connect()

@@ -118,6 +118,7 @@ t.test('m1 and m2 advertise only http, m3 also https', { skip: missingOpenssl },
         else await (secret === 'token' ? client.put('k', 'v', as) : client.watch('k', {}, as))
       }
       if (leaks.length === 0) await logged(child, WITHHELD)
+      if (leaks.length === 0) await logged(child, JSON.stringify([m3.clientUrl, m1.endpoint]))
       await child.kill()
     })
   }
