@@ -1,6 +1,6 @@
 // Errors of a failed start, with the log lines that report them.
 
-import { errorText } from '../base/index.js'
+import { type MemberId, errorText, hexId } from '../base/index.js'
 import { FileLocked, KeyRefused, type LogFields } from '../env/index.js'
 import { VersionTooLow } from '../member/index.js'
 import { ImportRefused } from './import/index.js'
@@ -38,6 +38,16 @@ export class DiscoveryFailed extends Error {
   }
 }
 
+/** etcd's refusal of an empty member that a running member knows. */
+export class AlreadyBootstrapped extends Error {
+  readonly remedy: string
+
+  constructor(id: MemberId, remedy: string) {
+    super(`member ${hexId(id)} has already been bootstrapped`)
+    this.remedy = remedy
+  }
+}
+
 /** Converts any error of a start to the form in which etcd reports it. Most causes share one message. */
 export function startFailure(error: unknown): StartFailed {
   if (error instanceof StartFailed) return error
@@ -52,6 +62,7 @@ export function startFailure(error: unknown): StartFailed {
     const text = 'failed to bootstrap; discovery token was already used'
     return new StartFailed(text, { ...error.fields, error }, 'warn', advice)
   }
+  if (error instanceof AlreadyBootstrapped) return new StartFailed('discovery failed', { error, remedy: error.remedy })
   // The message of this error is the whole line.
   if (error instanceof VersionTooLow) return new StartFailed(error.message, {}, 'panic')
   return new StartFailed('discovery failed', { error })

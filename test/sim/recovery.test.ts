@@ -105,9 +105,9 @@ const SCRIPTS: Record<string, (stage: Stage) => Promise<void>> = {
     await stage.put(survivor, 'old')
     for (const machine of lost) machine.wipe()
     for (const machine of lost) machine.start()
-    for (const machine of lost) await exitWith(stage, machine, /already been bootstrapped/)
+    for (const machine of lost) await exitWith(stage, machine, /already been bootstrapped.*lost-majority\.md/)
     await survivor.stop()
-    for (const machine of lost) await exitWith(stage, machine, /has seen cluster .* running/)
+    for (const machine of lost) await exitWith(stage, machine, /has seen cluster .* running.*=join.*lost-majority/)
     for (const machine of lost) machine.start([...machine.flags, '--initial-cluster-token=anew'])
     assert.equal(await stage.count(lost[0], 'old'), 0)
   },

@@ -22,6 +22,7 @@ import {
   downgradeFrom,
 } from './existing-cluster.js'
 import type { ServerEnvironment } from '../environment.js'
+import { AlreadyBootstrapped } from '../start-failed.js'
 import type { KnownCluster } from './formation/known-cluster.js'
 import { registeredMembers } from './found-members.js'
 
@@ -42,18 +43,14 @@ const KNOWN_LIMIT_MS = 1_000
 const MINORITY_LIMIT_MS = 3_000
 const CLUSTER_LIMIT_MS = 10_000
 
-/** etcd's refusal of an empty member that a running member knows. */
-export class AlreadyBootstrapped extends Error {
-  readonly remedy: string
+const WITHOUT_MAJORITY = 'if most members have lost their data, follow docs/operating/lost-majority.md'
 
-  constructor(id: MemberId, members: readonly MemberRecord[]) {
-    super(`member ${hexId(id)} has already been bootstrapped`)
-    this.remedy = isServedVoter(members, id)
-      ? 'start it with --initial-cluster-state=join, and it replaces itself when the others have a quorum; beside etcd ' +
-        'members, remove it from its cluster, add it again, and start it with the settings that `member add` prints'
-      : 'start it with --initial-cluster-state=existing and the present members in --initial-cluster, and it gets its data again'
-  }
-}
+const remedyForEmpty = (id: MemberId, members: readonly MemberRecord[]): string =>
+  isServedVoter(members, id)
+    ? 'start it with --initial-cluster-state=join, and it replaces itself when the others have a quorum; beside etcd ' +
+      'members, remove it from its cluster, add it again, and start it with the settings that `member add` prints; ' +
+      WITHOUT_MAJORITY
+    : 'start it with --initial-cluster-state=existing and the present members in --initial-cluster, and it gets its data again'
 
 /** Returns the start of a member with a log. It only serves to complete a log without content. */
 export function planRestart(config: ServerConfig, logger: Logger): FirstStart {
@@ -98,7 +95,7 @@ export async function planNew(
   const twin = known?.members.find(isTwin)
   if (twin !== undefined && twin.clientUrls.length > 0) {
     await memory?.remember(hexId(known!.clusterId), undefined)
-    throw new AlreadyBootstrapped(twin.id, known!.members)
+    throw new AlreadyBootstrapped(twin.id, remedyForEmpty(twin.id, known!.members))
   }
   // A cluster that has had a leader, and knows that this member has never started, is waiting for it.
   const isAwaited = twin !== undefined && known!.members.some(({ clientUrls }) => clientUrls.length > 0)
@@ -154,8 +151,9 @@ export async function seenBefore(
   const seen = await memory.recallFor(hexId(planned))
   if (seen === undefined) return undefined
   return (
-    `this member has already been bootstrapped: it has seen cluster ${seen} running, and has no data. Add it to that ` +
-    `cluster again; to start an empty one, move ${dataDir} away or choose another --initial-cluster-token`
+    `this member has already been bootstrapped: it has seen cluster ${seen} running, and has no data. Start it with ` +
+    `--initial-cluster-state=join, or add it to that cluster again; ${WITHOUT_MAJORITY}; ` +
+    `to start an empty one, move ${dataDir} away or choose another --initial-cluster-token`
   )
 }
 
