@@ -124,7 +124,7 @@ t.test(
       await t.rejects(release.sh('helm rollback etcd'), /conflict .*etcd-root-password/)
       t.same(await release.secrets(), before)
       const chart = unpackChart(SECRETS_RELEASE, workbench.directory())
-      await release.sh(`CHART=${chart}\n${example('docs/operating/kubernetes.md', 'helm upgrade etcd "$CHART"')}`)
+      await release.sh(`CHART=${chart}\n${example('docs/reference/earlier-releases.md', 'helm upgrade etcd "$CHART"')}`)
       await writing.done()
       t.same(await release.secrets(), before)
       t.match(await release.sh('helm list'), /deployed\s+quorate-0\.2\.0/)
