@@ -38,11 +38,13 @@ RUN XDG_CACHE_HOME=/tmp etcd --version \
   && install -m 0644 /tmp/quorate/*.code /usr/local/lib/node_modules/quorate/bundle \
   && rm -r /tmp/quorate
 # Subcommands keep compiled code in the user's home.
-# A new named volume gets the owner and mode of the directory that it covers.
+# A new named volume gets the owner and mode of the directory that it covers. The last line has the paths at which
+# files for other images of etcd mount one. The group root serves those that name another user, such as Bitnami's 1001.
 RUN groupadd --gid 1000 etcd \
   && useradd --uid 1000 --gid etcd --create-home --shell /usr/sbin/nologin etcd \
   && install --directory --owner=etcd --group=etcd --mode=0700 /home/etcd/.cache \
-  && install --directory --owner=etcd --group=etcd --mode=0700 /var/lib/etcd
+  && install --directory --owner=etcd --group=etcd --mode=0700 /var/lib/etcd \
+  && install --directory --owner=etcd --group=root --mode=0775 /bitnami/etcd /data /data.etcd /etcd /etcd-data
 USER 1000:1000
 WORKDIR /var/lib/etcd
 VOLUME /var/lib/etcd
