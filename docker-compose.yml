@@ -19,9 +19,13 @@ x-environment: &environment
   ETCD_LISTEN_CLIENT_URLS: http://0.0.0.0:2379
   ETCD_LISTEN_PEER_URLS: http://0.0.0.0:2380
   ETCD_INITIAL_CLUSTER: etcd1=http://etcd1:2380,etcd2=http://etcd2:2380,etcd3=http://etcd3:2380
-  ETCD_INITIAL_CLUSTER_TOKEN: compose
+  # A restore writes a new token into the file .env.
+  ETCD_INITIAL_CLUSTER_TOKEN: ${CLUSTER_TOKEN:-compose}
   # "join" for a member that joins with an empty volume. Members with data do not look at it.
   ETCD_INITIAL_CLUSTER_STATE: ${CLUSTER_STATE:-new}
+  # Taken from the shell, for one member's start (docs/operating/lost-majority.md). Never export them or put them in .env.
+  ETCD_QUORATE_FORCE_ONCE:
+  ETCD_QUORATE_ACCEPT_LOSS:
 
 x-tls-member: &tls-member
   <<: *member
@@ -34,7 +38,7 @@ x-tls-environment: &tls-environment
   # The health check needs no certificate here.
   ETCD_LISTEN_METRICS_URLS: http://127.0.0.1:2381
   ETCD_INITIAL_CLUSTER: tls1=https://tls1:2380,tls2=https://tls2:2380,tls3=https://tls3:2380
-  ETCD_INITIAL_CLUSTER_TOKEN: compose-tls
+  ETCD_INITIAL_CLUSTER_TOKEN: ${TLS_CLUSTER_TOKEN:-compose-tls}
   ETCD_CERT_FILE: /etc/etcd/pki/server.crt
   ETCD_KEY_FILE: /etc/etcd/pki/server.key
   ETCD_TRUSTED_CA_FILE: /etc/etcd/pki/ca.crt

@@ -21,7 +21,7 @@ cp -R "$npm" "$root/usr/local/lib/node_modules/npm"
 ln -s ../lib/node_modules/npm/bin/npm-cli.js "$root/usr/local/bin/npm"
 
 set -- "$node"
-for program in sh env cat chmod chown cp dirname id install ln ls mkdir mv readlink rm rmdir sleep tail tar gzip \
+for program in sh env cat chmod chown cp date dirname id install ln ls mkdir mv readlink rm rmdir sleep tail tar gzip \
   groupadd nologin useradd; do
   path=$(PATH="$PATH:/usr/sbin:/sbin" command -v "$program")
   cp -L "$path" "$root$path"

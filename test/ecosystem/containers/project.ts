@@ -23,17 +23,19 @@ export class Project {
   readonly #ports: ReadonlyMap<Service, number>
   readonly #variables: Readonly<Record<string, string>>
 
-  private constructor(engine: Engine, override: string, ports: ReadonlyMap<Service, number>, certificates: string) {
+  private constructor(engine: Engine, override: string, ports: ReadonlyMap<Service, number>, directory: string) {
     this.#engine = engine
-    this.#files = ['--file', join(repositoryRoot, 'docker-compose.yml'), '--file', override]
+    const certificates = join(directory, 'deploy/certificates')
+    const file = join(repositoryRoot, 'docker-compose.yml')
+    this.#files = ['--project-directory', directory, '--file', file, '--file', override]
     this.#ports = ports
     const names = [...PLAIN, ...TLS].map((service) => service.replace('etcd', 'PORT').replace('tls', 'TLS_PORT'))
     const values = [...PLAIN, ...TLS].map((service) => String(ports.get(service)))
     this.#variables = { CERTIFICATES: certificates, ...Object.fromEntries(names.map((name, i) => [name, values[i]!])) }
   }
 
-  /** `certificates` is the directory for the profile tls. */
-  static async make(workbench: Workbench, engine: Engine, certificates: string): Promise<Project> {
+  /** `directory` stands for the clone: it gets `.env` and the certificates. */
+  static async make(workbench: Workbench, engine: Engine, directory: string): Promise<Project> {
     const ports = new Map<Service, number>()
     for (const service of [...PLAIN, ...TLS]) ports.set(service, await freePort())
     const service = {
@@ -45,7 +47,7 @@ export class Project {
       override,
       JSON.stringify({ services: Object.fromEntries([...ports.keys()].map((name) => [name, service])) }),
     )
-    const project = new Project(engine, override, ports, certificates)
+    const project = new Project(engine, override, ports, directory)
     workbench.own({ close: () => project.compose('--profile', 'tls', 'down', '--volumes', '--rmi', 'local') })
     workbench.own({ close: () => project.removeLone() })
     return project
@@ -80,7 +82,7 @@ docker() {
   case $command in
     compose)
       # Compose 1 demands a terminal.
-      case $1 in exec | run) set -- "$1" -T "\${@:2}" ;; esac
+      case $1 in exec | run) [ "$2" = -T ] || set -- "$1" -T "\${@:2}" ;; esac
       command ${this.#engine.composeCommand} --project-name ${this.#name} ${files} "$@" ;;
     run) command docker run ${run} "$@" ;;
     build) command docker build ${build} "\${@:1:$#-1}" '${repositoryRoot}' ;;

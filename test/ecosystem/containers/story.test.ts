@@ -5,17 +5,19 @@
 import { chownSync, mkdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
-import { example } from '../../docs/examples.js'
+import { example, examplesOf } from '../../docs/examples.js'
 import { HEALTHY } from '../../docs/machine.js'
+import { type Site, drill } from '../../docs/recovery-drill.js'
 import { type CommandResult, etcdctl } from '../../support/etcdctl.js'
 import { repositoryRoot } from '../../support/repository.js'
 import { delay, waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 import { Engine } from './engine.js'
 import { PLAIN, Project, type Service, TLS } from './project.js'
+import { trySetUps } from './set-ups.js'
 import { underWrites } from './writes.js'
 
-t.setTimeout(20 * 60_000)
+t.setTimeout(40 * 60_000)
 
 const one = example('docs/operating/containers.md', 'docker build')
 const three = example('docs/operating/containers.md', 'docker compose up')
@@ -24,7 +26,8 @@ const stop = example('docs/operating/containers.md', 'docker compose stop')
 const down = example('docs/operating/containers.md', 'docker compose --profile')
 const upgrade = example('docs/operating/containers.md', 'docker compose build')
 const replace = example('docs/operating/containers.md', 'docker compose rm')
-const restore = example('docs/operating/containers.md', 'for member in')
+const restore = example('docs/operating/containers.md', 'printf')
+const onAll = example('docs/operating/containers.md', 'all=')
 const firstCluster = example('README.md', 'docker compose up')
 
 /** Any other user than the image's own, which is 1000. */
@@ -39,7 +42,7 @@ async function story(engine: Engine): Promise<void> {
   const directory = workbench.directory()
   mkdirSync(join(directory, 'deploy'))
   const certificates = join(directory, 'deploy/certificates')
-  const project = await Project.make(workbench, engine, certificates)
+  const project = await Project.make(workbench, engine, directory)
   const stateOf = async (service: Service): Promise<string> =>
     project.inspect(service, 'print .State.Status " " .State.ExitCode')
 
@@ -131,6 +134,16 @@ async function story(engine: Engine): Promise<void> {
     t.equal(stdout.trim().split('\n').length, 3)
   })
 
+  await step('defrag, hashkv and top reach all members from a container', async (t) => {
+    const [all, ...commands] = onAll.trim().split('\n')
+    const [defrag, hashes, top] = await Promise.all(
+      commands.map((line) => project.example(`${all}\n${line}`, directory)),
+    )
+    t.same(defrag!.match(/(?<=^Finished defragmenting etcd member\[)\w+/gm), PLAIN)
+    t.same(hashes!.match(/^\w+(?=:2379, \d+)/gm), PLAIN)
+    t.match(top, /^3 of 3 members/m)
+  })
+
   await step('a member stops and returns without a failed write', (t) =>
     underWrites(t, project.endpoints(PLAIN), [], () => project.example(stop, directory)),
   )
@@ -171,7 +184,13 @@ async function story(engine: Engine): Promise<void> {
   await step('a backup is restored', async (t) => {
     await must(etcdctl(project.endpoint('etcd1'), ['snapshot', 'save', join(directory, 'restored.db')]))
     await put('etcd1', 'later')
+    const clusterId = async (): Promise<string> => {
+      const { stdout } = await must(etcdctl(project.endpoint('etcd1'), ['member', 'list', '-w', 'json']))
+      return /"cluster_id":(\d+)/.exec(stdout)![1]!
+    }
+    const before = await clusterId()
     await project.example(restore + three, directory)
+    t.not(await clusterId(), before, 'another cluster ID')
     for (const service of PLAIN) t.same([await has(service, 'missed'), await has(service, 'later')], [true, false])
   })
 
@@ -221,6 +240,29 @@ async function story(engine: Engine): Promise<void> {
     await project.example(three, directory)
     t.ok(await has('etcd3', 'missed'))
   })
+
+  await step('docs/operating/lost-majority.md', async (t) => {
+    const bumped = restore.replace('--data-dir new', '$& --bump-revision=1000000000 --mark-compacted')
+    const site: Site = {
+      setUp: 'Compose',
+      paste: (i, lines) => project.example(`member=${PLAIN[i]}\n${lines}`, directory),
+      quorate: async (i, args) =>
+        engine.docker('exec', await project.container(PLAIN[i]!), 'quorate', ...args.split(' ')),
+      inData: (i, script) => project.compose('run', '-T', '--rm', PLAIN[i]!, 'sh', '-ec', script),
+      log: async (i) => (await engine.run('docker', 'logs', await project.container(PLAIN[i]!))).stderr,
+      restore: () => project.example(bumped + three, directory),
+    }
+    t.same(await drill(t, site, examplesOf('docs/operating/lost-majority.md', 'sh')), [], 'every block has run')
+    await project.compose('stop', ...PLAIN)
+  })
+
+  await step("other projects' files", async (t) =>
+    trySetUps(t, engine, await project.inspect('etcd1', '.Image'), {
+      root: example('docs/operating/migration.md', 'user: root'),
+      bitnami: example('docs/operating/migration.md', 'user: 1001'),
+      password: example('docs/operating/migration.md', 'environment:'),
+    }),
+  )
 
   await step('another user with a directory of this machine, on a read-only system', async (t) => {
     const data = workbench.directory()

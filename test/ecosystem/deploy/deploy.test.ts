@@ -26,8 +26,8 @@ interface ComposeService {
   readonly profiles?: readonly string[]
 }
 
-/** Expands `${NAME:-default}` like Compose when the variables are not set. */
-const withDefaults = (text: string): string => text.replace(/\$\{\w+:-([^}]*)\}/g, '$1')
+/** Expands `${NAME:-default}`, and drops variables without a value, like Compose when the shell sets none. */
+const withDefaults = (text: string): string => text.replace(/\$\{\w+:-([^}]*)\}/g, '$1').replace(/^ +ETCD_\w+:$/gm, '')
 
 t.test('docker-compose.yml has two clusters of three, reachable from this machine', (t) => {
   const file = parse(withDefaults(read('docker-compose.yml')), { merge: true }) as {

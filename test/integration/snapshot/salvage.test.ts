@@ -3,7 +3,7 @@ import { execFileSync } from 'node:child_process'
 import { existsSync, readFileSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import { example } from '../../docs/examples.js'
+import { blocksUnder } from '../../docs/recovery-page.js'
 import { keysFlag, stampOf } from '../encryption/secrets.js'
 import type { ClusterMember } from '../../support/cluster.js'
 import type { RangeResponse } from '../../support/messages.js'
@@ -72,16 +72,16 @@ t.test('the member names the command, which lists the lost key', async (t) => {
 })
 
 t.test('the commands of the manual recover the rest', async (t) => {
-  const script = (
-    example('docs/operating/lost-majority.md', 'quorate snapshot save salvaged.db') +
-    example('docs/operating/lost-majority.md', 'mv /var/lib/etcd')
-  )
-    .replaceAll('/var/lib/etcd', dataDir)
+  const script = blocksUnder('A corrupt member without others', 'systemd')
+    .join('')
+    .replaceAll('/var/lib/etcd/default', dataDir)
     .replaceAll('https://10.0.0.1:2380', peerUrl)
     .replaceAll('m1', name)
   const quorate = `quorate() { "${process.execPath}" "${join(repositoryRoot, 'bin/quorate.js')}" "$@"; }`
   rmSync(snapshot)
-  execFileSync('sh', ['-c', `${quorate}\n${script}`], { cwd: directory, stdio: 'pipe' })
+  // The suite hosts runs these two as well.
+  const withoutUnit = 'systemctl() { :; }; chown() { :; }'
+  execFileSync('sh', ['-c', `${quorate}\n${withoutUnit}\n${script}`], { cwd: directory, stdio: 'pipe' })
   t.teardown(() => rmSync(`${dataDir}.corrupt`, { recursive: true }))
   await member.start({ extra: [keysFlag(directory, 'a')] })
   t.same(await stateOf(member), REST)
