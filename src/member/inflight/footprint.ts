@@ -2,7 +2,7 @@
 // more than the write names, which keeps it small and only makes more writes keep their order.
 
 import { type Key, type LeaseId, NO_LEASE, OPEN_END, keyOf, keyOfRange } from '../../base/index.js'
-import { bodyOf, costOf, type etcdserverpb, operationsOf, requestKindOf } from '../../proto/index.js'
+import { bodyOf, type etcdserverpb, operationsOf, requestKindOf } from '../../proto/index.js'
 import type { Span } from './span-tree.js'
 
 /** Spans of keys, and of leases, beyond which one span covers them all. */
@@ -10,23 +10,17 @@ const SPANS_MAX = 8
 /** A longer key stands for all keys that begin with the same bytes. */
 const KEY_BYTES_MAX = 256
 const ALL_LEASES: Span = { lo: OPEN_END, hi: OPEN_END + OPEN_END }
-const NOTHING: readonly Span[] = []
 
-/** Two writes of one connection conflict if one `uses` something that the other `removes`. */
+/** A delete follows the earlier writes of its connection that use something which it removes. */
 export interface Footprint {
-  readonly peer: string
   /** Keys that it reads, compares or writes in any branch, their leases, and the leases that it names. */
   readonly uses: readonly Span[]
-  /** The lease of a revocation, or all keys of another write that adds no data. */
+  /** The lease of a revocation, or all keys of any other write. */
   readonly removes: readonly Span[]
 }
 
-/** Returns undefined for a request without keys and leases. `leaseOf` returns the lease that a key has now. */
-export function footprintOf(
-  request: etcdserverpb.InternalRaftRequest,
-  peer: string,
-  leaseOf?: (key: Key) => LeaseId,
-): Footprint | undefined {
+/** `leaseOf` returns the lease that a key has now. */
+export function footprintOf(request: etcdserverpb.InternalRaftRequest, leaseOf?: (key: Key) => LeaseId): Footprint {
   const keys: Span[] = []
   const leases: Span[] = []
   const addLease = (id = NO_LEASE): true => {
@@ -46,9 +40,7 @@ export function footprintOf(
   // These fail without their key, to which a write that is not yet applied may give any lease.
   if (needsKey(request.put) || operationsOf(request.txn).some((op) => needsKey(op.requestPut)))
     cover(leases, ALL_LEASES)
-  const uses = keys.concat(leases)
-  if (uses.length === 0) return undefined
-  return { peer, uses, removes: costOf(request) > 0 ? NOTHING : request.leaseRevoke === undefined ? keys : leases }
+  return { uses: keys.concat(leases), removes: request.leaseRevoke === undefined ? keys : leases }
 }
 
 const needsKey = (put: etcdserverpb.PutRequest | undefined): boolean =>

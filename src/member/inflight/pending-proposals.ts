@@ -27,10 +27,12 @@ import { NO_TERM, RingQueue, type Term, invariant } from '../../base/index.js'
 import type { Status, Requester } from '../../env/index.js'
 import { errors } from '../../proto/index.js'
 import type { ProposalWaiter } from '../api.js'
-import type { Footprint } from './footprint.js'
-import { type FirstStage, NEXT, Pending, type Stage, isWaiting } from './pending.js'
+import { Conflicts, type ConflictsOptions } from './conflicts.js'
+import { type FirstStage, NEXT, Pending, type Stage, dropCompleted } from './pending.js'
 import { type Tally, WaitingWrites } from './waiting-writes.js'
 
+/** Bytes of `bytesMax` for which conflicts.ts may index one key or lease. */
+const BYTES_PER_SPAN = 128
 /** Largest size of a small proposal, and the part of `bytesMax` that large ones leave to small ones. */
 const SMALL_BYTES = 64 * 1024
 const SMALL_PART = 1 / 8
@@ -48,11 +50,6 @@ export const waiterFor = (requester: Requester | undefined, done: (outcome: Appl
   onFailed: (status) => done(refused(status)),
 })
 
-/** Drops the completed proposals at the head of a queue. Those behind it follow within one timeout. */
-function dropCompleted(queue: RingQueue<Pending>): void {
-  while (queue.length > 0 && queue.peek()!.waiter === undefined) queue.shift()
-}
-
 /**
  * Ids ascend and all proposals have the same timeout, so order of arrival, order of ids and order of expiry are the
  * same. One queue therefore serves as the table of ids, and one periodic check of its head replaces a timer per
@@ -65,12 +62,7 @@ function dropCompleted(queue: RingQueue<Pending>): void {
  * and for those that `takesReserve` names.
  */
 export class PendingProposals {
-  readonly waiting: WaitingWrites = new WaitingWrites({
-    hasRoom: () => this.#unsent.length < BATCH_PROPOSALS,
-    release: (pending) => this.#enqueue(pending),
-    fail: ({ id }, status) => this.fail(id, status),
-    nowMs: () => this.#nowMs(),
-  })
+  readonly waiting: WaitingWrites
   /** In order of arrival. Completed proposals stay until they reach the head; the head itself is never completed. */
   readonly #byAge = new RingQueue<Pending>()
   readonly #unsent = new RingQueue<Pending>()
@@ -88,11 +80,25 @@ export class PendingProposals {
   #lostCount = 0
 
   /** `nowMs` returns the current time for measuring durations. */
-  constructor(options: { timeoutMs: number; countMax: number; bytesMax: number; nowMs: () => number }) {
+  constructor(options: {
+    timeoutMs: number
+    countMax: number
+    bytesMax: number
+    nowMs: () => number
+    leaseOf?: ConflictsOptions['leaseOf']
+  }) {
     this.#timeoutMs = options.timeoutMs
     this.#countMax = options.countMax
     this.#bytesMax = options.bytesMax
     this.#nowMs = options.nowMs
+    this.waiting = new WaitingWrites(
+      {
+        hasRoom: () => this.#unsent.length < BATCH_PROPOSALS,
+        release: (pending) => this.#enqueue(pending),
+        fail: ({ id }, status) => this.fail(id, status),
+      },
+      new Conflicts({ spansMax: options.bytesMax / BYTES_PER_SPAN, leaseOf: options.leaseOf, nowMs: options.nowMs }),
+    )
   }
 
   get count(): number {
@@ -149,7 +155,6 @@ export class PendingProposals {
     nowMs: number,
     durations?: KindDurations,
     stage: FirstStage = 'unsent',
-    footprint?: Footprint,
   ): void {
     const pending = new Pending(id, data, waiter, nowMs, durations)
     this.#byAge.push(pending)
@@ -158,7 +163,7 @@ export class PendingProposals {
     if (pending.sizeBytes <= SMALL_BYTES) this.#smallBytes += pending.sizeBytes
     if (stage === 'unsent') return this.#enqueue(pending)
     this.#move(pending, stage)
-    this.waiting.add(pending, footprint)
+    this.waiting.add(pending)
   }
 
   #enqueue(pending: Pending): void {
@@ -171,7 +176,7 @@ export class PendingProposals {
     invariant(NEXT[from].includes(to), 'a proposal goes from % to %', from, to)
     pending.stage = to
     if (from === 'lost') this.#lostCount--
-    else if (isWaiting(from)) this.waiting.remove(pending, from)
+    else if (from === 'held' || from === 'following') this.waiting.remove(pending, from)
     if (to === 'lost') this.#lostCount++
   }
 
@@ -282,11 +287,11 @@ export class PendingProposals {
         expired++
       } else this.#lost.push(next)
     }
-    this.waiting.trim()
     return expired
   }
 
   failAll(status: Status): void {
+    this.waiting.clear()
     for (const queue of [this.#unsent, this.#sent, this.#lost]) queue.clear()
     for (const pending of this.#byAge.drain()) this.#complete(pending, false)?.onFailed(status)
   }
@@ -301,6 +306,7 @@ export class PendingProposals {
     if (isApplied) return waiter
     // Without a leader nothing else empties these.
     dropCompleted(this.#unsent)
+    this.waiting.dropCompleted()
     dropCompleted(this.#lost)
     return waiter
   }

@@ -1,13 +1,13 @@
 // The record of a proposal without a result, and its stages. pending-proposals.ts explains them.
 
-import { NO_TERM, type Term } from '../../base/index.js'
+import { NO_TERM, type RingQueue, type Term } from '../../base/index.js'
 import type { ProposalWaiter } from '../api.js'
-import type { Footprint } from './footprint.js'
 import type { KindDurations } from './request-durations.js'
+import type { Span } from './span-tree.js'
 
 /**
  * First stage of a proposal. `held`: it waits for `release`. `following`: it needs no place in flight and no space, and
- * waits only for earlier writes of the same keys or lease.
+ * waits only for the held proposals before it.
  */
 export type FirstStage = 'held' | 'following' | 'unsent'
 export type Stage = FirstStage | 'sent' | 'lost' | 'applied' | 'none'
@@ -26,8 +26,6 @@ export const NEXT: Readonly<Record<Stage, readonly Stage[]>> = {
   applied: ['none', 'applied'],
 }
 
-export const isWaiting = (stage: Stage): boolean => stage === 'held' || stage === 'following'
-
 export class Pending {
   readonly id: bigint
   readonly startedMs: number
@@ -43,8 +41,10 @@ export class Pending {
   boundTo: Term = NO_TERM
   /** `none` before it is added, and once it is completed. */
   stage: Stage = 'none'
-  /** Its keys and leases, while it waits. */
-  footprint: Footprint | undefined = undefined
+  /** Its connection, if it had to wait. */
+  peer: string | undefined = undefined
+  /** Its keys and leases, while it is in an index of conflicts.ts. */
+  spans: readonly Span[] | undefined = undefined
 
   constructor(
     id: bigint,
@@ -60,4 +60,9 @@ export class Pending {
     this.waiter = waiter
     this.data = data
   }
+}
+
+/** Drops the completed proposals at the head of a queue. Those behind it follow within one timeout. */
+export function dropCompleted(queue: RingQueue<Pending>): void {
+  while (queue.length > 0 && queue.peek()!.waiter === undefined) queue.shift()
 }

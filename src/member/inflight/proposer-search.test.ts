@@ -18,7 +18,7 @@ const LEADER = 2n as MemberId
 
 interface Write {
   readonly fields: Partial<etcdserverpb.InternalRaftRequest>
-  /** Keys and leases that it names, and those for which it keeps its place among all writes. */
+  /** Keys and leases that it names, and those for which it follows earlier writes that add data. */
   readonly uses: readonly string[]
   readonly orders: readonly string[]
 }
@@ -57,8 +57,7 @@ interface Recorded {
 const isWaiting = ({ stage }: Recorded): boolean => stage === 'held' || stage === 'following'
 const bytesOf = (records: readonly Recorded[]): number => records.reduce((sum, one) => sum + one.sizeBytes, 0)
 const mustFollow = (later: Call, earlier: Call): boolean =>
-  later.peer === earlier.peer &&
-  (later.orders.some((name) => earlier.uses.includes(name)) || earlier.orders.some((name) => later.uses.includes(name)))
+  later.peer === earlier.peer && earlier.orders.length === 0 && later.orders.some((name) => earlier.uses.includes(name))
 
 class Run {
   readonly records = new Set<Recorded>()
@@ -142,10 +141,7 @@ class Run {
   #submit(): void {
     const call = Object.assign(new Told(), drawWrite(this.#random), { peer: this.#random.pick(['a', 'a', 'a', 'b']) })
     const request = Object.assign(new InternalRaftRequest(), call.fields)
-    const conflicts = [...this.records].some((one) => isWaiting(one) && mustFollow(call, this.#calls.get(one.id)!))
     this.#proposer.submit(request, MEMBER, call)
-    if (call.orders.length > 0 && call.answers.length === 0)
-      assert.equal([...this.records].at(-1)!.stage, conflicts ? 'following' : 'unsent')
     this.#calls.set(request.header!.id, call)
   }
 

@@ -90,6 +90,18 @@ class Follower {
     return call
   }
 
+  /** Fills the places in flight with puts whose callers leave, so that the newest writes will go first. */
+  async overload(): Promise<void> {
+    this.log.length = 0
+    cancel(await this.send(put(), WINDOW, 'b'))
+  }
+
+  /** Returns the number of writes after `overload` that are applied before the first delete or revocation. */
+  async placeOfDelete(): Promise<number> {
+    await this.run(500)
+    return this.log.findIndex((one) => one.deleteRange ?? one.leaseRevoke) - WINDOW
+  }
+
   async send(fields: Partial<Request>, count = 1, peer = 'a'): Promise<Call[]> {
     const calls = Array.from({ length: count }, () => this.submit(fields, peer))
     await this.#clock.settle()
@@ -210,7 +222,7 @@ t.test('a delete after a few puts does not wait for the overload of other connec
   t.equal(follower.onTheWay.length, WINDOW)
   await follower.run(3000, 200)
   const sizes = follower.log.slice(WINDOW).map((one) => one.put?.value.length)
-  t.same([sizes.slice(0, 7), sizes.length], [[2, 1, 2, 1, 2, undefined, 1], 2004])
+  t.same([sizes.slice(0, 5), sizes.length], [[2, 2, 2, undefined, 1], 2004])
 })
 
 t.test('a delete passes the puts before it once they wait for space, and is not refused with them', async (t) => {
@@ -233,6 +245,7 @@ t.test('deletes that wait count against the memory', async (t) => {
   t.same(resultsOf(deletes), ['applied', errors.tooManyRequests.message])
 })
 
+const UNRELATED = grant(99n as LeaseId)
 const LONG = 'k'.repeat(300)
 const manyPuts = txnOf(...Array.from({ length: 30 }, (_, i) => putOf(`k${i}`)))
 for (const [name, earlier, later, waits] of [
@@ -250,14 +263,42 @@ for (const [name, earlier, later, waits] of [
   ['a transaction that keeps a value', txnOf(putOf('a', { ignoreValue: true })), revocation(), true],
   ['a put with another lease', put(), revocation(77n as LeaseId), false],
 ] as const) {
-  t.test(`a ${later.leaseRevoke ? 'revocation' : 'delete'} ${waits ? 'follows' : 'passes'} ${name}`, async (t) => {
-    const follower = new Follower()
-    await follower.send(put(), WINDOW, 'b')
-    await follower.send(earlier)
-    await follower.send(later)
-    t.equal(follower.onTheWay.length, WINDOW + (waits ? 0 : 1))
-  })
+  t.test(
+    `under overload a ${later.leaseRevoke ? 'revocation' : 'delete'} ${waits ? 'follows' : 'passes'} ${name}`,
+    async (t) => {
+      const follower = new Follower()
+      await follower.overload()
+      await follower.send(earlier)
+      await follower.send(UNRELATED, 100)
+      await follower.send(later)
+      t.equal(await follower.placeOfDelete(), waits ? 1 : 0)
+    },
+  )
 }
+
+t.test('under overload a delete brings along a few writes of its key, but waits for many', async (t) => {
+  for (const count of [64, 65, 1000]) {
+    const follower = new Follower()
+    await follower.overload()
+    await follower.send(putOf('a'), count)
+    await follower.send(UNRELATED, 100)
+    await follower.send(deleteOf('a'))
+    t.equal(await follower.placeOfDelete(), count === 64 ? 64 : count + 100)
+  }
+})
+
+t.test('beyond the memory of the index a delete waits, and the memory returns', async (t) => {
+  const follower = new Follower(256 * 1024)
+  const eightKeys = txnOf(...[...'bcdefghi'].map((key) => putOf(key)))
+  for (const count of [300, 200]) {
+    await follower.overload()
+    await follower.send(eightKeys, count)
+    await follower.send(deleteOf('a'))
+    t.equal((await follower.placeOfDelete()) === 0, count === 200, `${8 * count} keys`)
+    // The places in flight shrink back to `WINDOW`.
+    await follower.run(200_000)
+  }
+})
 
 t.test('an expiry follows no write', async (t) => {
   const follower = new Follower()
@@ -269,6 +310,7 @@ t.test('an expiry follows no write', async (t) => {
 
 for (const [name, gone, count, stallMs] of [
   ['a long burst whose callers wait', 0, 6000, 0],
+  ['a long burst while other callers leave', 500, 6000, 0],
   ['a put that waits for a stalled cluster', WINDOW, 1, 2000],
 ] as const) {
   t.test(`a delete does not end ${name}`, async (t) => {
@@ -286,11 +328,15 @@ for (const [name, gone, count, stallMs] of [
 /** The write that a busy connection sends in its step `i`. */
 const CROWDS: Record<string, (i: number) => Partial<Request>> = {
   'only puts': (i) => putOf(`k${i}`),
+  'deletes as much as it puts': (i) => (i % 2 === 0 ? deleteOf(`j${i}`) : putOf(`k${i}`)),
+  'deletes ranges between its puts': (i) => (i % 9 === 0 ? deleteOf(`k${i}/`, `k${i}0`) : putOf(`k${i}`)),
   'puts and deletes one key': (i) => (i % 20 === 0 ? deleteOf('k') : putOf('k')),
   'deletes the prefix of its puts': (i) => (i % 1000 === 0 ? deleteOf('k', 'l') : putOf(`k${i}`)),
   'revokes the lease of its puts': (i) => (i % 300 === 0 ? revocation() : put()),
   'deletes keys right after their puts': (i) => (i % 4 === 0 ? deleteOf(`k${i - 1}`) : putOf(`k${i}`)),
 }
+/** These deletes follow thousands of writes, and time out with them (docs/reference/limits.md). */
+const SHARES_THE_WAIT = /one key|prefix|lease/
 for (const [name, crowd] of Object.entries(CROWDS)) {
   t.test(`under overload each kind of write succeeds beside a connection that ${name}`, async (t) => {
     const follower = new Follower()
@@ -330,8 +376,9 @@ for (const [name, crowd] of Object.entries(CROWDS)) {
     const shares = [...outcomes.keys()].map((kind) => [kind, share(kind)] as const)
     t.ok(share('put') > 0.25 && share('put') < 0.6, `the member serves at its capacity: ${share('put')}`)
     t.same(
-      shares.filter(([, each]) => each < share('put') / 2),
-      [],
+      shares.filter(([, each]) => each < share('put') / 2).map(([kind]) => kind),
+      SHARES_THE_WAIT.test(name) ? ['delete'] : [],
+      shares.map(([, each]) => each.toFixed(2)).join(' '),
     )
   })
 }

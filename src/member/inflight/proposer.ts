@@ -12,7 +12,6 @@ import type { LeaderTracker } from '../consensus/leadership.js'
 import type { RaftDriver } from '../consensus/raft-driver.js'
 import { listAlarmsRequest } from '../requests.js'
 import type { BackendCommitter } from '../state/backend-committer.js'
-import { type Footprint, footprintOf } from './footprint.js'
 import type { FirstStage } from './pending.js'
 import { PendingProposals, waiterFor } from './pending-proposals.js'
 import type { RequestDurations } from './request-durations.js'
@@ -89,6 +88,7 @@ export class Proposer {
       timeoutMs: options.timeoutMs,
       countMax: PROPOSALS_MAX,
       bytesMax: this.#bytesMax,
+      leaseOf: options.leaseOf,
       nowMs: () => options.clock.monotonicMs(),
     })
     this.#waiting = this.#pending.waiting
@@ -131,11 +131,9 @@ export class Proposer {
       return waiter.onFailed(errors.requestTooLarge)
     }
     if (!this.#hasRoomFor(request, data.length)) return this.#refuse(waiter)
-    let stage = this.#firstStage(request, data.length)
-    const footprint = stage === 'unsent' ? undefined : this.#footprintOf(request, waiter)
-    if (stage === 'following' && !this.#waiting.conflicts(footprint)) stage = 'unsent'
+    const stage = this.#firstStage(request, data.length, waiter)
     if (stage === 'held') this.#options.admission?.count(this.#heldBy)
-    this.#pending.add(id, data, waiter, clock.monotonicMs(), durations, stage, footprint)
+    this.#pending.add(id, data, waiter, clock.monotonicMs(), durations, stage)
     for (const observer of this.#options.observers) observer.onProposed?.(id)
     this.#scheduleFlush()
   }
@@ -176,19 +174,16 @@ export class Proposer {
   }
 
   /**
-   * A request that adds data waits for those in flight, a throttle, or others that wait. Any other may have to
-   * follow waiting writes, which its footprint decides.
+   * A request that adds data waits for those in flight, a throttle, or others that wait. One that deletes keys follows
+   * the waiting writes of its connection.
    */
-  #firstStage(request: etcdserverpb.InternalRaftRequest, sizeBytes: number): FirstStage {
+  #firstStage(request: etcdserverpb.InternalRaftRequest, sizeBytes: number, waiter: ProposalWaiter): FirstStage {
     const hasWaiting = this.#waiting.all.count > 0
     if (!hasWaiting && !this.#hasEnoughInFlight && !this.#throttles.some(isActive)) return 'unsent'
-    if (costOf(request) === 0) return hasWaiting ? 'following' : 'unsent'
+    if (costOf(request) === 0)
+      return mayDelete(request) && this.#waiting.hasHeldOf(waiter.peer) ? 'following' : 'unsent'
     for (const entry of this.#throttles) entry[1].expect?.(request, sizeBytes)
     return hasWaiting || !this.#admits(sizeBytes) ? 'held' : 'unsent'
-  }
-
-  #footprintOf(request: etcdserverpb.InternalRaftRequest, { peer }: ProposalWaiter): Footprint | undefined {
-    return peer === undefined ? undefined : footprintOf(request, peer, this.#options.leaseOf)
   }
 
   readonly #admits = (sizeBytes: number): boolean => {
@@ -220,18 +215,12 @@ export class Proposer {
    * They also wait while the backend is far behind, and those that add data while a throttle holds them.
    */
   flush(): void {
-    if (!this.#waiting.release(this.#admits)) this.#unblockDeletes()
+    // Deletes may free the space for which the writes before them wait.
+    if (!this.#waiting.release(this.#admits) && this.#heldBy !== 'in_flight') this.#waiting.releaseFollowing()
     if (!this.#pending.hasUnsent || this.#closed) return
     const { committer, leadership } = this.#options
     if (leadership.leader === NO_MEMBER || committer.overloaded(this.#resume)) return
     if (this.#pending.handOver(this.#send)) this.#flushRest()
-  }
-
-  #unblockDeletes(): void {
-    // Deletes may free the space for which the writes before them wait.
-    if (this.#heldBy !== 'in_flight') return this.#waiting.releaseFollowing()
-    const refused = this.#waiting.shortenLines(errors.tooManyRequests)
-    for (let i = 0; i < refused; i++) this.#options.admission?.count('proposals')
   }
 
   readonly #send = (batch: readonly Uint8Array[]): Term | undefined => this.#options.driver.propose(batch)
@@ -331,5 +320,8 @@ export class Proposer {
     this.flush()
   }
 }
+
+const mayDelete = ({ deleteRange, txn, leaseRevoke }: etcdserverpb.InternalRaftRequest): boolean =>
+  (deleteRange ?? txn ?? leaseRevoke) !== undefined
 
 const isActive = (entry: readonly [Reason, Throttle]): boolean => entry[1].isActive

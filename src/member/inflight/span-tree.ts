@@ -1,5 +1,5 @@
-// Finds the oldest item whose span overlaps a given one. It is a treap, ordered by the start of the span and then by
-// age, in which each node knows the highest end and the oldest item below it.
+// Finds the items whose spans overlap a given one. It is a treap, ordered by the start of the span and then by age, in
+// which each node knows the highest end below it.
 
 /** The strings from `lo` up to, but without, `hi`. */
 export interface Span {
@@ -19,23 +19,20 @@ interface Node<T> {
   left: Tree<T>
   right: Tree<T>
   highest: Span
-  oldest: T
 }
 type Tree<T> = Node<T> | undefined
 
-/** Nodes that one search visits. Only a mix of many long and short spans needs more. */
+/** Nodes that the search for one span visits. */
 const VISITS_MAX = 256
-
-export const olderOf = <T extends Aged>(a: T | undefined, b: T | undefined): T | undefined =>
-  a === undefined || (b !== undefined && b.id < a.id) ? b : a
 
 export class SpanTree<T extends Aged> {
   #root: Tree<T>
   /** State of the xorshift generator of priorities. */
-  #priority = 1
+  #priority: number
 
-  get oldest(): T | undefined {
-    return this.#root?.oldest
+  /** `seed` must be unknown to clients, who could otherwise choose keys that make the tree a list. */
+  constructor(seed: number) {
+    this.#priority = seed | 1
   }
 
   /** `item` is newer than all others, and its spans start at different strings. */
@@ -44,7 +41,7 @@ export class SpanTree<T extends Aged> {
       this.#priority ^= this.#priority << 13
       this.#priority ^= this.#priority >>> 17
       const priority = (this.#priority ^= this.#priority << 5)
-      const node = { span, item, priority, left: undefined, right: undefined, highest: span, oldest: item }
+      const node = { span, item, priority, left: undefined, right: undefined, highest: span }
       this.#root = insert(this.#root, node)
     }
   }
@@ -54,29 +51,24 @@ export class SpanTree<T extends Aged> {
     for (const span of spans) this.#root = remove(this.#root!, span, item)
   }
 
-  /** Returns the oldest item that overlaps one of `spans`. After `VISITS_MAX` nodes, all others count as overlapping. */
-  find(spans: readonly Span[]): T | undefined {
-    let found: T | undefined
-    let visits: number
-    const visit = (node: Tree<T>, span: Span): void => {
-      if (node === undefined || node.highest.hi <= span.lo || olderOf(found, node.oldest) === found) return
-      if (++visits > VISITS_MAX) return void (found = node.oldest)
-      if (node.span.lo >= span.hi) return visit(node.left, span)
-      if (node.span.hi > span.lo) found = olderOf(found, node.item)
-      const isLeftOlder = olderOf(node.left?.oldest, node.right?.oldest) === node.left?.oldest
-      visit(isLeftOlder ? node.left : node.right, span)
-      visit(isLeftOlder ? node.right : node.left, span)
-    }
+  /** Returns the items that overlap one of `spans`; undefined if that takes more than `VISITS_MAX` nodes. */
+  find(spans: readonly Span[]): T[] | undefined {
+    const found = new Set<T>()
     for (const span of spans) {
-      visits = 0
-      visit(this.#root, span)
+      let visits = 0
+      const visit = (node: Tree<T>): void => {
+        if (node === undefined || node.highest.hi <= span.lo || ++visits > VISITS_MAX) return
+        visit(node.left)
+        if (node.span.lo >= span.hi) return
+        if (node.span.hi > span.lo) found.add(node.item)
+        visit(node.right)
+      }
+      visit(this.#root)
+      if (visits > VISITS_MAX) return undefined
     }
-    return found
+    return [...found]
   }
 }
-
-const oldestOf = <T extends Aged>({ item, left, right }: Node<T>): T =>
-  olderOf(item, olderOf(left?.oldest, right?.oldest))!
 
 const higherOf = (a: Span, b: Span | undefined): Span => (b !== undefined && b.hi > a.hi ? b : a)
 
@@ -85,7 +77,6 @@ function link<T extends Aged>(node: Node<T>, left: Tree<T>, right: Tree<T>): Nod
   node.left = left
   node.right = right
   node.highest = higherOf(higherOf(node.span, left?.highest), right?.highest)
-  node.oldest = oldestOf(node)
   return node
 }
 
@@ -108,7 +99,6 @@ function remove<T extends Aged>(root: Node<T>, span: Span, item: T): Tree<T> {
   if (isLeft) root.left = remove(root.left!, span, item)
   else root.right = remove(root.right!, span, item)
   if (root.highest === span) return link(root, root.left, root.right)
-  if (root.oldest === item) root.oldest = oldestOf(root)
   return root
 }
 

@@ -1,25 +1,19 @@
 // Writes that wait for a place in flight or for space, and the order in which they go on.
 //
-// A write that adds data is `held`, and leaves in its `QueueOrder`. A delete or a revocation needs neither a place nor
-// space. It waits, as `following`, only for the earlier writes of its connection with which it conflicts (footprint.ts).
-// Later writes that conflict with it wait for it in turn. Both kinds form the line of their connection.
+// A write that adds data is `held`, and leaves in its `QueueOrder`. A delete or a revocation is `following` while its
+// connection has earlier writes that wait. As long as the oldest go first, it leaves right after them.
 //
-// While the newest go first, the writes for which a line waits would never leave. So the lines take turns at every
-// second place. If that is too little, those writes are refused: most would time out, and none may follow the delete.
-// Rejected: sending them with the delete, without places. One connection could then keep all others out.
-//
-// Invariant: conflicting writes leave in their order of arrival, except in `releaseFollowing` (proposer-search.test.ts).
+// While the newest go first, those writes may never leave. The newest delete then takes turns with the held writes, and
+// brings along the few of its connection that use the same keys or lease (conflicts.ts). Rejected: sending it at once.
+// A connection with many deletes would take all places, and every write would time out.
 
 import { RingQueue } from '../../base/index.js'
 import { QueueOrder, type Status } from '../../env/index.js'
-import type { Footprint } from './footprint.js'
-import { type Pending, type Stage, isWaiting } from './pending.js'
-import { SpanTree, olderOf } from './span-tree.js'
+import type { Conflicts } from './conflicts.js'
+import { type Pending, type Stage, dropCompleted } from './pending.js'
 
-/** Time for which a write stays in a line while the newest go first. */
-const LINE_WAIT_MS = 500
-/** Writes that one call of `shortenLines` refuses; the others wait for the next. */
-const REFUSALS_MAX = 2048
+/** A delete that must follow more writes is part of the overload, and shares their wait. */
+const HURRIED_MAX = 64
 
 export interface Tally {
   count: number
@@ -32,25 +26,6 @@ interface Outlet {
   hasRoom(): boolean
   release(pending: Pending): void
   fail(pending: Pending, status: Status): void
-  nowMs(): number
-}
-
-/** The waiting writes of one connection. */
-class Connection {
-  readonly uses = new SpanTree<Pending>()
-  readonly removes = new SpanTree<Pending>()
-  /** Writes that conflict with an earlier one, oldest first. */
-  line: RingQueue<Pending> | undefined
-
-  oldestConflict({ uses, removes }: Footprint): Pending | undefined {
-    return olderOf(this.uses.find(removes), this.removes.find(uses))
-  }
-}
-
-/** Returns the oldest write of a queue that still waits, and drops those before it. */
-function headOf(queue: RingQueue<Pending>): Pending | undefined {
-  while (queue.length > 0 && !isWaiting(queue.peek()!.stage)) queue.shift()
-  return queue.peek()
 }
 
 export class WaitingWrites {
@@ -58,59 +33,53 @@ export class WaitingWrites {
   readonly all: Tally = { count: 0, bytes: 0 }
   readonly held: Tally = { count: 0, bytes: 0 }
   readonly #outlet: Outlet
-  /** Each waiting write is in one of these three, oldest first. */
   readonly #held = new RingQueue<Pending>()
-  readonly #heldInLine = new RingQueue<Pending>()
   readonly #following = new RingQueue<Pending>()
-  readonly #connections = new Map<string, Connection>()
-  /** Connections that have a line, in the order of their turns. */
-  readonly #turns = new RingQueue<Connection>()
+  /** The held and following proposals of each connection that has any, oldest first. */
+  readonly #heldByPeer = new Map<string, Set<Pending>>()
+  /** Those that go before all others, in this order: a following proposal, after the few that it waits for. */
+  readonly #hurried = new Set<Pending>()
   readonly #order = new QueueOrder()
-  #isTurnOfLines = true
-  /** Time at which a line has last got a place. Waiting since then does not count: a stall refuses nobody. */
-  #lineServedMs = 0
+  readonly #conflicts: Conflicts
+  /** Following proposals whose conflicts were not looked up yet, oldest first. */
+  readonly #untried = new RingQueue<Pending>()
+  /** Held proposals that leave before the next delete is tried: one for each write that has gone out of turn. */
+  #owed = 0
 
-  constructor(outlet: Outlet) {
+  constructor(outlet: Outlet, conflicts: Conflicts) {
+    this.#conflicts = conflicts
     this.#outlet = outlet
   }
 
-  /** Reports whether a new write conflicts with one that waits. */
-  conflicts(footprint: Footprint | undefined): boolean {
-    return footprint !== undefined && this.#connections.get(footprint.peer)?.oldestConflict(footprint) !== undefined
+  hasHeldOf(peer: string | undefined): boolean {
+    return peer !== undefined && this.#heldByPeer.has(peer)
   }
 
-  add(pending: Pending, footprint: Footprint | undefined): void {
+  add(pending: Pending): void {
+    const peer = (pending.peer = pending.waiter!.peer)
     this.#count(pending, pending.stage, 1)
-    if (footprint === undefined) return this.#held.push(pending)
-    const queue = pending.stage !== 'held' ? this.#following : this.conflicts(footprint) ? this.#heldInLine : this.#held
-    queue.push(pending)
-    pending.footprint = footprint
-    const connection = this.#connections.get(footprint.peer) ?? new Connection()
-    this.#connections.set(footprint.peer, connection)
-    connection.uses.add(pending, footprint.uses)
-    connection.removes.add(pending, footprint.removes)
-    if (queue === this.#held) return
-    if (connection.line === undefined) this.#turns.push(connection)
-    connection.line ??= new RingQueue()
-    connection.line.push(pending)
+    if (peer !== undefined) this.#heldByPeer.set(peer, (this.#heldByPeer.get(peer) ?? new Set<Pending>()).add(pending))
+    if (pending.stage === 'held') return this.#held.push(pending)
+    this.#following.push(pending)
+    const ofPeer = this.#heldByPeer.get(peer ?? '')
+    if (ofPeer !== undefined && ofPeer.size <= HURRIED_MAX) for (const each of ofPeer) this.#hurried.add(each)
+    else this.#untried.push(pending)
   }
 
   remove(pending: Pending, from: Stage): void {
-    const { footprint } = pending
     this.#count(pending, from, -1)
-    if (footprint === undefined) return
-    pending.footprint = undefined
-    const { uses, removes, line } = this.#connections.get(footprint.peer)!
-    uses.delete(pending, footprint.uses)
-    removes.delete(pending, footprint.removes)
-    if (line !== undefined) headOf(line)
-    if (uses.oldest === undefined) this.#connections.delete(footprint.peer)
+    if (pending.peer === undefined) return
+    const ofPeer = this.#heldByPeer.get(pending.peer)!
+    while (this.#untried.length > 0 && this.#untried.peek()!.stage !== 'following') this.#untried.shift()
+    this.#hurried.delete(pending)
+    this.#conflicts.remove(pending, ofPeer)
+    ofPeer.delete(pending)
+    if (ofPeer.size === 0) this.#heldByPeer.delete(pending.peer)
   }
 
   #count({ sizeBytes }: Pending, stage: Stage, change: 1 | -1): void {
     this.all.count += change
     this.all.bytes += change * sizeBytes
-    if (this.all.count === 0) this.#order.onServed(0)
     if (stage !== 'held') return
     this.held.count += change
     this.held.bytes += change * sizeBytes
@@ -122,101 +91,87 @@ export class WaitingWrites {
   }
 
   /**
-   * Releases writes while `admits` accepts the size of each held one, and the next batch has room. Returns false if
-   * `admits` has refused one.
+   * Releases held proposals in their `QueueOrder`, while `admits` accepts their size, and the
+   * next batch has room for them. Returns false if `admits` has refused one.
    */
-  release(admits: (sizeBytes: number) => boolean): boolean {
-    while (this.all.count > 0 && this.#outlet.hasRoom()) {
-      const ofQueue = this.#nextOfQueue()
-      const ofLine = this.#nextOfLine()
-      const isOfLine = ofLine !== undefined && (this.#isTurnOfLines || ofQueue === undefined || ofLine.stage !== 'held')
-      const next = isOfLine ? ofLine : ofQueue!
+  release(admits: (bytes: number) => boolean): boolean {
+    const held = this.#held
+    this.#conflicts.refill()
+    while (this.all.count > 0) {
+      if (this.#hurried.size > 0 && !this.#releaseHurried(admits)) return false
+      while (held.length > 0 && held.peek()!.stage !== 'held') held.shift()
+      this.releaseFollowing(held.peek()?.id)
+      if (held.length === 0 || !this.#outlet.hasRoom()) break
+      const { isNewestFirst } = this.#order
+      const next = held.at(isNewestFirst ? held.length - 1 : 0)
       if (next.stage === 'held') {
         if (!admits(next.sizeBytes)) return false
-        this.#order.onServed(this.all.count - 1)
-        this.#isTurnOfLines = !isOfLine
-        if (isOfLine) this.#lineServedMs = this.#outlet.nowMs()
+        if (isNewestFirst && this.#owed === 0 && this.#hurryDelete(next)) continue
+        this.#owed = Math.max(0, this.#owed - 1)
+        this.#outlet.release(next)
+        this.#order.onServed(held.length - 1)
       }
-      this.#outlet.release(next)
-      // A delete that has become free goes in the same turn of its line.
-      if (isOfLine && this.#nextOf(this.#turns.peek()!)?.stage === 'held') this.#turns.push(this.#turns.shift()!)
+      if (isNewestFirst) held.pop()
+      else held.shift()
     }
     return true
   }
 
-  get #oldestInLine(): Pending | undefined {
-    return olderOf(headOf(this.#following), headOf(this.#heldInLine))
-  }
-
-  #nextOfQueue(): Pending | undefined {
-    const held = this.#held
-    const oldest = olderOf(headOf(held), this.#oldestInLine)
-    if (!this.#order.isNewestFirst) return oldest
-    while (held.length > 0 && held.at(held.length - 1).stage !== 'held') held.pop()
-    return held.length > 0 ? held.at(held.length - 1) : undefined
-  }
-
-  /** Returns the next write of the connection whose turn it is, and drops the empty lines before it. */
-  #nextOfLine(): Pending | undefined {
-    const turns = this.#turns
-    while (turns.peek()?.line!.length === 0) turns.shift()!.line = undefined
-    return turns.length > 0 ? this.#nextOf(turns.peek()!) : undefined
-  }
-
-  #nextOf({ line, uses }: Connection): Pending | undefined {
-    const first = line!.peek()
-    if (first === undefined) return undefined
-    const next = this.#firstNeededBy(first)
-    // While the oldest go first, the held writes of a connection all keep their order.
-    return next.stage === 'held' && !this.#order.isNewestFirst ? uses.oldest : next
-  }
-
-  /** Returns the oldest write for which the first of a line waits, or that one itself. */
-  #firstNeededBy(first: Pending): Pending {
-    const footprint = first.footprint!
-    return olderOf(first, this.#connections.get(footprint.peer)!.oldestConflict(footprint))!
-  }
-
-  /**
-   * Ends the wait of writes that have been in a line for `LINE_WAIT_MS`, if the newest go first: fails the held ones and
-   * those for which they wait, and releases the following ones. Returns the number of failed writes.
-   */
-  shortenLines(status: Status): number {
-    let failed = 0
-    while (this.#order.isNewestFirst && failed < REFUSALS_MAX && this.#outlet.hasRoom()) {
-      const first = this.#oldestInLine
-      if (first === undefined || this.#lineServedMs - first.startedMs < LINE_WAIT_MS) break
-      const next = this.#firstNeededBy(first)
-      if (next.stage === 'held') {
-        // Counting it keeps one impatient caller from ending a whole burst.
-        this.#order.onServed(this.all.count - 1)
-        this.#outlet.fail(next, status)
-        failed++
-      } else this.#outlet.release(next)
+  /** Hurries the newest delete that has few conflicts, if there is one. `newest` is the newest held proposal. */
+  #hurryDelete(newest: Pending): boolean {
+    const untried = this.#untried
+    for (; untried.length > 0; untried.pop()) {
+      const deletion = untried.at(untried.length - 1)
+      if (deletion.stage !== 'following') continue
+      const ofPeer = this.#heldByPeer.get(deletion.peer!)!
+      if (!this.#conflicts.prepare(deletion, ofPeer)) break
+      const earlier = this.#conflicts.find(deletion, ofPeer)
+      if (earlier === undefined || earlier.length > HURRIED_MAX) continue
+      for (const each of [...earlier, deletion]) this.#hurried.add(each)
+      this.#owed = earlier.length + (deletion.id < newest.id ? 1 : 0)
+      return true
     }
-    return failed
+    return false
   }
 
-  /** Lets the following writes pass the held ones, while the next batch has room. */
-  releaseFollowing(): void {
-    while (headOf(this.#following) !== undefined && this.#outlet.hasRoom())
-      this.#outlet.release(this.#following.shift()!)
+  #releaseHurried(admits: (bytes: number) => boolean): boolean {
+    for (const next of this.#hurried) {
+      if (!this.#outlet.hasRoom()) break
+      if (next.stage === 'held' && !admits(next.sizeBytes)) return false
+      this.#outlet.release(next)
+    }
+    if (this.all.count > 0) return true
+    this.clear()
+    this.#order.onServed(0)
+    return true
   }
 
-  /** Fails the held writes with ids below `endId`. */
+  /** Releases the following proposals, or those with ids below `endId`, while the next batch has room for them. */
+  releaseFollowing(endId?: bigint): void {
+    const following = this.#following
+    while (following.length > 0 && this.#outlet.hasRoom()) {
+      if (endId !== undefined && following.peek()!.id >= endId) return
+      const next = following.shift()!
+      if (next.stage === 'following') this.#outlet.release(next)
+    }
+  }
+
+  /** Fails the held proposals with ids below `endId`. */
   failHeld(endId: bigint, status: Status): void {
-    for (const queue of [this.#held, this.#heldInLine])
-      while ((headOf(queue)?.id ?? endId) < endId) this.#outlet.fail(queue.shift()!, status)
+    for (let head = this.#held.peek(); head !== undefined && head.id < endId; head = this.#held.peek()) {
+      this.#held.shift()
+      if (head.stage === 'held') this.#outlet.fail(head, status)
+    }
   }
 
-  /** Drops the writes at the heads of the queues that no longer wait. The others follow within one timeout. */
-  trim(): void {
-    for (const queue of [this.#held, this.#heldInLine, this.#following]) headOf(queue)
-    const turns = this.#turns
-    // Without free places the turns do not go round, and a busy line would keep the empty ones behind it.
-    if (turns.length <= 2 * this.#connections.size) return
-    for (const connection of turns.drain())
-      if (connection.line!.length > 0) turns.push(connection)
-      else connection.line = undefined
+  dropCompleted(): void {
+    dropCompleted(this.#held)
+    dropCompleted(this.#following)
+  }
+
+  clear(): void {
+    this.#held.clear()
+    this.#following.clear()
+    this.#untried.clear()
   }
 }

@@ -1,0 +1,81 @@
+// Finds the held writes of a connection that a delete must follow, because they use the same keys or lease.
+//
+// The index is built from the encoded requests, and only for a connection whose delete waits under overload. Rejected:
+// indexing each write as it arrives. That makes a burst of plain puts a third dearer.
+
+import type { Key, LeaseId } from '../../base/index.js'
+import { etcdserverpb } from '../../proto/index.js'
+import { type Footprint, footprintOf } from './footprint.js'
+import type { Pending } from './pending.js'
+import { SpanTree } from './span-tree.js'
+
+/** Requests that are decoded between two calls of `refill`. A large one counts once for each `STEP_BYTES`. */
+const STEPS_MAX = 1024
+const STEP_BYTES = 1024
+
+/** The waiting writes of one connection, oldest first. */
+type Writes = ReadonlySet<Pending>
+
+interface WriteIndex {
+  readonly tree: SpanTree<Pending>
+  /** Yields the writes after `lastId`, also those that arrive later. */
+  readonly rest: Iterator<Pending, undefined>
+  lastId: bigint
+}
+
+export interface ConflictsOptions {
+  /** Spans of all indexes, at about 300 bytes each. Beyond it, deletes wait for all earlier writes. */
+  readonly spansMax: number
+  readonly leaseOf: ((key: Key) => LeaseId) | undefined
+  readonly nowMs: () => number
+}
+
+export class Conflicts {
+  readonly #options: ConflictsOptions
+  readonly #indexes = new WeakMap<Writes, WriteIndex>()
+  #spans = 0
+  #steps = STEPS_MAX
+
+  constructor(options: ConflictsOptions) {
+    this.#options = options
+  }
+
+  refill(): void {
+    this.#steps = STEPS_MAX
+  }
+
+  /** Indexes the writes before `deletion`, which is among them. Returns false if steps or memory do not suffice now. */
+  prepare(deletion: Pending, writes: Writes): boolean {
+    const { nowMs, spansMax } = this.#options
+    const index = this.#indexes.get(writes) ?? { tree: new SpanTree(nowMs() * 1000), rest: writes.values(), lastId: 0n }
+    this.#indexes.set(writes, index)
+    while (index.lastId < deletion.id) {
+      if (this.#steps <= 0 || this.#spans >= spansMax) return false
+      const next = index.rest.next().value!
+      index.lastId = next.id
+      if (next.stage !== 'held') continue
+      next.spans = this.#footprintOf(next).uses
+      this.#spans += next.spans.length
+      index.tree.add(next, next.spans)
+    }
+    return this.#steps > 0
+  }
+
+  /** Returns the writes that a prepared `deletion` must follow, oldest first; undefined if there are hundreds. */
+  find(deletion: Pending, writes: Writes): Pending[] | undefined {
+    const found = this.#indexes.get(writes)!.tree.find(this.#footprintOf(deletion).removes)
+    return found?.filter(({ id }) => id < deletion.id).sort((a, b) => (a.id < b.id ? -1 : 1))
+  }
+
+  remove(pending: Pending, writes: Writes): void {
+    if (pending.spans === undefined) return
+    this.#indexes.get(writes)!.tree.delete(pending, pending.spans)
+    this.#spans -= pending.spans.length
+    pending.spans = undefined
+  }
+
+  #footprintOf({ data, sizeBytes }: Pending): Footprint {
+    this.#steps -= Math.ceil(sizeBytes / STEP_BYTES)
+    return footprintOf(etcdserverpb.InternalRaftRequestCodec.decode(data!), this.#options.leaseOf)
+  }
+}
