@@ -11,6 +11,8 @@ import { PacedReader } from './paced-reader.js'
 import { HEADER_BYTES_MAX, RefusedRequest, RequestText } from './request-text.js'
 
 const IDLE_CHECK_MS = 50
+/** A connection is in use for this time after a response: closing it could fail a request that is on its way. */
+const IN_USE_MS = 5000
 const TIMEOUT = '408 Request Timeout'
 
 interface HttpServerOptions {
@@ -169,8 +171,11 @@ class Activity {
     this.endIdle()
     if (this.#openResponses > 0 || !this.#text.isBetweenRequests || socket.readableLength > 0 || socket.destroyed)
       return
-    if (idleTimeoutMs !== undefined) this.#timer = clock.after(idleTimeoutMs, () => socket.destroy())
-    idle?.add(socket)
+    this.#timer = clock.after(IN_USE_MS, () => {
+      if (idleTimeoutMs !== undefined)
+        this.#timer = clock.after(Math.max(0, idleTimeoutMs - IN_USE_MS), () => socket.destroy())
+      idle?.add(socket)
+    })
   }
 
   endIdle(): void {

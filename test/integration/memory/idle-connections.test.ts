@@ -43,11 +43,13 @@ t.test('at the memory limit the longest idle connections are closed, and no othe
     idle.push(...(await batch))
     await ask(VERSION, reused)
   }
+  // A connection counts as idle only some seconds after its response.
+  await waitFor('end of the oldest connections', () => idle.slice(0, 2 * BATCH).every(({ closed }) => closed))
+  t.same(await workbench.own(new Bystander(server.endpoint)).round(), [], 'a new client at the limit')
   const metrics = await (await fetch(`${server.url}/metrics`)).text()
   const mib = Number(/^quorate_memory_used_bytes\{holder="connections"\} (\S+)$/m.exec(metrics)?.[1]) / 2 ** 20
   t.ok(mib > 24 && mib < 40, `the ledger counts ${mib} MiB`)
   t.notMatch(metrics, /^quorate_limit_refused_total/m)
-  await waitFor('end of the oldest connections', () => idle.slice(0, 2 * BATCH).every(({ closed }) => closed))
   t.equal(idle.slice(CONNECTIONS / 2).filter(({ closed }) => closed).length, 0, 'the newer half stays')
   t.same(
     Object.keys(BUSY).filter((_, i) => busy[i]!.closed),

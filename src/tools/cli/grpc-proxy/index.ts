@@ -27,6 +27,7 @@ import { errors } from '../../../proto/index.js'
 import { GrpcProxy, PROXY_LIMITS, type ProxyOptions, Upstream } from '../../grpc-proxy/index.js'
 import {
   type GrpcServer,
+  IdleConnections,
   type ListenSpec,
   ServicePort,
   type TlsSettings,
@@ -46,6 +47,8 @@ import { listenTls, memberTls, ownTls } from './tls.js'
 const GRACE_MS = 5000
 /** Share of the open files that clients may take. */
 const CLIENT_SHARE = 0.9
+/** Memory of idle HTTP/1.1 connections beyond which the longest idle one is closed. */
+const IDLE_BYTES_MAX = 32 * 1024 * 1024
 const OPEN_FILES_DEFAULT = 20_000
 /** Value of Go's client for a flag that is 0. */
 const SEND_BYTES_DEFAULT = 2 * 1024 * 1024
@@ -84,7 +87,8 @@ async function run(flags: FlagValues): Promise<void> {
     },
   })
   const connectionsMax = Math.floor((openFileLimit() ?? OPEN_FILES_DEFAULT) * CLIENT_SHARE)
-  const common = { tls, clock, logger, connectionsMax }
+  const idle: IdleConnections = new IdleConnections(() => idle.bytes > IDLE_BYTES_MAX && idle.closeOldest())
+  const common = { tls, clock, logger, connectionsMax, idle }
   const spec: ListenSpec = { address: { kind: 'tcp', ...address }, plain: tls === undefined, secure: tls !== undefined }
   const port = new ServicePort({ ...common, specs: [spec], endpoint: 'client' })
   const metricsPort = new ServicePort({
