@@ -166,3 +166,12 @@ t.test('a few small responses pass each second while others hold all memory', as
     await clock.advance(1000)
   }
 })
+
+t.test('without memory, medium responses pass at half the rate, and leave the rest to small ones', async (t) => {
+  const allowance = { whole: { fits: () => false }, passingBytes: 1_000_000 } as unknown as Allowance
+  const { clock, budget } = setUp(100, allowance)
+  const passing = (sizeBytes: number): number => [...Array(50).keys()].filter(() => budget.fitsWhole(sizeBytes)).length
+  t.same([300_000, 100_000, 50_000].map(passing), [0, 5, 10])
+  clock.tick(1000)
+  t.equal(passing(50_000), 20)
+})

@@ -22,8 +22,9 @@ const SPARE_SHARE = 0.5
 /** Responses up to this size never wait: a waiting call would take about as much memory. */
 const TINY_BYTES = 8 * 1024
 const CHECK_MS = 500
-/** Largest response that may use `ReadAllowance.passingBytes`. */
+/** Largest responses that may use all of `ReadAllowance.passingBytes`, and its first half. */
 const PASSING_BYTES_MAX = 64 * 1024
+const HALF_PASSING_BYTES_MAX = 256 * 1024
 /** Reads that one check ends; the others follow at the next. */
 const DROPS_PER_CHECK = 4096
 /** Clients that are compared for the next read, so that a crowd does not make each read dearer. They take turns. */
@@ -99,11 +100,13 @@ export class ReadBudget {
   /** Reports whether a small response may be in memory as a whole. Otherwise it has to go as a large one. */
   fitsWhole(sizeBytes: number): boolean {
     if (sizeBytes <= TINY_BYTES || this.#allowance?.whole?.fits(sizeBytes) !== false) return true
-    if (sizeBytes > PASSING_BYTES_MAX) return false
+    if (sizeBytes > HALF_PASSING_BYTES_MAX) return false
     const second = Math.floor(this.#clock.monotonicMs() / 1000)
     if (second !== this.#passed.second) this.#passed = { second, bytes: 0 }
+    const { passingBytes = 0 } = this.#allowance
+    if (this.#passed.bytes + sizeBytes > (sizeBytes > PASSING_BYTES_MAX ? passingBytes / 2 : passingBytes)) return false
     this.#passed.bytes += sizeBytes
-    return this.#passed.bytes <= (this.#allowance.passingBytes ?? 0)
+    return true
   }
 
   /** Calls `onAdmitted` or `onDropped` of `read`, possibly before it returns. It holds `callBytes` while it waits. */
