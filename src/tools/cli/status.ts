@@ -111,7 +111,9 @@ class Survey {
       }),
     )
     // A silent member counts as running on the word of its peers, so they must have had the time to miss it.
-    if (probes.some(({ isSilent, eventHistory }, i) => isSilent && !eventHistory && isLinked(members[i]!, probes))) {
+    const mayBeFrozen = ({ isSilent, eventHistory, reason }: Probe): boolean =>
+      isSilent && !eventHistory && !/ECONNREFUSED|ENOTFOUND/.test(reason)
+    if (probes.some((probe, i) => mayBeFrozen(probe) && isLinked(members[i]!, probes))) {
       await delay(Math.max(0, beganMs + LINK_TIMEOUT_MS - performance.now()))
       probes = await Promise.all(probes.map((probe) => this.#withNewLinks(probe)))
     }
