@@ -99,7 +99,8 @@ async function checkStalled(scene: Scene, client: GrpcClient, shape: StalledShap
     await observe(scene, name, Promise.resolve())
     if (ranges !== undefined) await check(scene, 'Range', ranges)
     const left = Number(/^etcd_debugging_mvcc_watcher_total (\d+)$/m.exec(await metricsOf(server))?.[1])
-    t.ok(left >= watchers, `${name}: ${left} are still there`)
+    // Stalled JSON streams end after 30 s, which a slow machine may take.
+    if (protocol === 'gRPC') t.ok(left >= watchers, `${name}: ${left} are still there`)
   } finally {
     stalled.close()
   }

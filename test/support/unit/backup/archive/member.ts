@@ -54,7 +54,8 @@ export class ScriptedMember {
           await new Promise<void>((resolve) => (this.#wake = resolve))
           continue
         }
-        onBytes?.()
+        // Only the responses of the test count, so a watch without any is silent from its start.
+        if (next.created !== true) onBytes?.()
         const bytes = etcdserverpb.WatchResponseCodec.encode(messageOf(etcdserverpb.WatchResponse, next))
         yield method.response.decode(bytes, 0, bytes.length)
       }
