@@ -63,3 +63,17 @@ t.test('parts stay small on a saturated disk, also if some syncs wait for the lo
   let syncs = 0
   t.equal((await write((bytes) => disk(bytes) + (syncs++ % 2 === 0 ? 7 : 200))).partBytesMax, MB)
 })
+
+for (const flushMs of [40, 200, 400]) {
+  t.test(`probes take at most a twentieth of the time with flushes of ${flushMs} ms`, async (t) => {
+    const write = await startedOn(() => flushMs)
+    let [syncs, probes] = [0, 0]
+    const disk: Disk = (bytes) => {
+      syncs++
+      if (bytes === 1) probes++
+      return flushMs
+    }
+    for (let i = 0; i < 6; i++) await write(disk)
+    t.ok(probes > 0 && probes <= syncs / 20, `${probes} of ${syncs} syncs`)
+  })
+}

@@ -12,8 +12,11 @@ const PART_MS = 30
 const SHORTEST_FACTOR = 3
 const PART_BYTES_MIN = 768 * 1024
 const PARTS_MAX = 40
-/** Age from which the shortest sync is checked, and the factor by which it must be off to be replaced. */
-const CHECK_MS = 2000
+/** The shortest sync is checked at this multiple of itself, within bounds: a slow probe costs the writers more. */
+const CHECK_FACTOR = 20
+const CHECK_MS_MIN = 2000
+const CHECK_MS_MAX = 8000
+/** Factor by which the shortest sync must be off to be replaced. */
 const OUTDATED_FACTOR = 2
 /** One probe alone may have waited for the log. */
 const PROBES_MAX = 2
@@ -42,7 +45,8 @@ export class SyncPace {
   /** Checks the shortest sync before a part is written at `offset`. The part overwrites the byte of the probe. */
   async maybeProbe(file: FileHandle, offset: number, batchBytes: number): Promise<void> {
     if (batchBytes <= PART_BYTES_MIN || this.#lastMs <= PART_MS / SHORTEST_FACTOR) return
-    if (this.#clock.monotonicMs() - this.#checkedMs < CHECK_MS) return
+    const checkMs = Math.min(Math.max(CHECK_FACTOR * this.#shortestMs, CHECK_MS_MIN), CHECK_MS_MAX)
+    if (this.#clock.monotonicMs() - this.#checkedMs < checkMs) return
     let leastMs = Infinity
     const isOutdated = (): boolean => leastMs > OUTDATED_FACTOR * this.#shortestMs
     for (let probes = 0; probes < PROBES_MAX && isOutdated(); probes++) {
