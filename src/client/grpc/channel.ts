@@ -232,8 +232,7 @@ export class GrpcChannel {
       if (state === connectivityState.SHUTDOWN) return
       channel.watchConnectivityState(state, Infinity, () => channel === watched && check())
     }
-    // The listener runs in a task of its own, as for gRPC's events, so that it cannot disturb `redial`.
-    this.#checkConnectivity = () => queueMicrotask(check)
+    this.#checkConnectivity = check
     check()
   }
 
