@@ -287,6 +287,20 @@ t.test('under overload a delete brings along a few writes of its key, but waits 
   }
 })
 
+t.test('under overload older deletes take turns with the newest puts, after their conflicts in order', async (t) => {
+  const follower = new Follower()
+  await follower.overload()
+  await follower.send(UNRELATED, 100)
+  for (const one of [putOf('b'), putOf('a'), deleteOf('a', 'c'), deleteOf('x')]) await follower.send(one)
+  await follower.send(putOf('n'), 2)
+  await follower.send(deleteOf('y'))
+  await follower.run(500)
+  const names = follower.log
+    .slice(WINDOW, WINDOW + 7)
+    .map((one) => (one.put ? Buffer.from(one.put.key).toString() : '-'))
+  t.same(names, ['-', '-', 'n', 'b', 'a', '-', 'n'])
+})
+
 t.test('beyond the memory of the index a delete waits, and the memory returns', async (t) => {
   const follower = new Follower(256 * 1024)
   const eightKeys = txnOf(...[...'bcdefghi'].map((key) => putOf(key)))

@@ -489,3 +489,13 @@ t.test(
     }
   },
 )
+
+t.test('a forwarded renewal leaves no timer behind, whether it succeeds or fails', async (t) => {
+  const { host, leases } = setup()
+  host.isConfirmed = false
+  for (let i = 0; i < 2; i++) leases.renewHere(id(1n), new Told())
+  const before = host.clock.timers
+  host.confirmations[0]!.onReady()
+  host.confirmations[1]!.onFailed(errors.timeout)
+  t.same([before, host.clock.timers], [2, 0])
+})
