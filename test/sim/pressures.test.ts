@@ -4,13 +4,14 @@
 import { hasFixedSeeds, seedsToRun } from '#support/base.js'
 import { playPressures } from './server/under-pressure.js'
 
-/** These fail on 0.6.0. A seed keeps its plan for as long as server/pressures.ts draws the same. */
+/** The first five fail on 0.6.0. A seed keeps its plan for as long as server/pressures.ts draws the same. */
 const FAILED = [
   437, // All syncs become slow under 6 MB/s.
   191, // A connection with too many puts also deletes.
   74, // Slow watchers fill the memory for responses.
   347, // All disks stall, and the leader's stays stalled.
   14_097, // The leader's disk is slower than the writers.
+  327_272_238, // The overload begins with thousands of waiting puts on one connection.
 ]
 
 const results = new Map<number, readonly string[]>()

@@ -4,14 +4,13 @@
 // indexing each write as it arrives. That makes a burst of plain puts a third dearer.
 
 import type { Key, LeaseId } from '../../base/index.js'
-import { etcdserverpb } from '../../proto/index.js'
+import { etcdserverpb, operationsOf } from '../../proto/index.js'
 import { type Footprint, footprintOf } from './footprint.js'
 import type { Pending } from './pending.js'
 import { SpanTree } from './span-tree.js'
 
-/** Requests that are decoded between two calls of `refill`. A large one counts once for each `STEP_BYTES`. */
+/** Requests that are decoded between two calls of `refill`. Each part of a transaction counts too. */
 const STEPS_MAX = 1024
-const STEP_BYTES = 1024
 
 /** The waiting writes of one connection, oldest first. */
 type Writes = ReadonlySet<Pending>
@@ -21,6 +20,8 @@ interface WriteIndex {
   /** Yields the writes after `lastId`, also those that arrive later. */
   readonly rest: Iterator<Pending, undefined>
   lastId: bigint
+  /** Writes up to `lastId` that still wait. */
+  count: number
 }
 
 export interface ConflictsOptions {
@@ -47,12 +48,18 @@ export class Conflicts {
   /** Indexes the writes before `deletion`, which is among them. Returns false if steps or memory do not suffice now. */
   prepare(deletion: Pending, writes: Writes): boolean {
     const { nowMs, spansMax } = this.#options
-    const index = this.#indexes.get(writes) ?? { tree: new SpanTree(nowMs() * 1000), rest: writes.values(), lastId: 0n }
+    const index = this.#indexes.get(writes) ?? {
+      tree: new SpanTree(nowMs() * 1000),
+      rest: writes.values(),
+      lastId: 0n,
+      count: 0,
+    }
     this.#indexes.set(writes, index)
     while (index.lastId < deletion.id) {
       if (this.#steps <= 0 || this.#spans >= spansMax) return false
       const next = index.rest.next().value!
       index.lastId = next.id
+      index.count++
       if (next.stage !== 'held') continue
       next.spans = this.#footprintOf(next).uses
       this.#spans += next.spans.length
@@ -68,14 +75,20 @@ export class Conflicts {
   }
 
   remove(pending: Pending, writes: Writes): void {
+    const index = this.#indexes.get(writes)
+    if (index === undefined) return
+    if (pending.id <= index.lastId) index.count--
+    // An iterator that rests keeps every table that its set has had since.
+    if (index.count === 0) this.#indexes.delete(writes)
     if (pending.spans === undefined) return
-    this.#indexes.get(writes)!.tree.delete(pending, pending.spans)
+    index.tree.delete(pending, pending.spans)
     this.#spans -= pending.spans.length
     pending.spans = undefined
   }
 
-  #footprintOf({ data, sizeBytes }: Pending): Footprint {
-    this.#steps -= Math.ceil(sizeBytes / STEP_BYTES)
-    return footprintOf(etcdserverpb.InternalRaftRequestCodec.decode(data!), this.#options.leaseOf)
+  #footprintOf({ data }: Pending): Footprint {
+    const request = etcdserverpb.InternalRaftRequestCodec.decode(data!)
+    this.#steps -= 1 + operationsOf(request.txn).length + (request.txn?.compare.length ?? 0)
+    return footprintOf(request, this.#options.leaseOf)
   }
 }

@@ -96,6 +96,11 @@ class Follower {
     cancel(await this.send(put(), WINDOW, 'b'))
   }
 
+  /** Number of writes that have left after `overload`. */
+  get sentSince(): number {
+    return this.log.length + this.onTheWay.length - WINDOW
+  }
+
   /** Returns the number of writes after `overload` that are applied before the first delete or revocation. */
   async placeOfDelete(): Promise<number> {
     await this.run(500)
@@ -301,6 +306,17 @@ t.test('under overload older deletes take turns with the newest puts, after thei
   t.same(names, ['-', '-', 'n', 'b', 'a', '-', 'n'])
 })
 
+t.test('under overload the index catches up with large values while no place is free', async (t) => {
+  const follower = new Follower()
+  await follower.overload()
+  await follower.send(putOf('b', { value: new Uint8Array(8000) }), 4000)
+  await follower.run(100, 10)
+  await follower.send(deleteOf('a'))
+  await follower.run(400, 0)
+  const { sentSince } = follower
+  t.equal(await follower.placeOfDelete(), sentSince, 'it is the next to leave')
+})
+
 t.test('beyond the memory of the index a delete waits, and the memory returns', async (t) => {
   const follower = new Follower(256 * 1024)
   const eightKeys = txnOf(...[...'bcdefghi'].map((key) => putOf(key)))
@@ -308,7 +324,11 @@ t.test('beyond the memory of the index a delete waits, and the memory returns', 
     await follower.overload()
     await follower.send(eightKeys, count)
     await follower.send(deleteOf('a'))
-    t.equal((await follower.placeOfDelete()) === 0, count === 200, `${8 * count} keys`)
+    // The index is built over several turns.
+    await follower.run(100, 2)
+    await follower.run(300, 0)
+    const { sentSince } = follower
+    t.equal((await follower.placeOfDelete()) === sentSince, count === 200, `${8 * count} keys`)
     // The places in flight shrink back to `WINDOW`.
     await follower.run(200_000)
   }

@@ -97,6 +97,9 @@ export class WaitingWrites {
   release(admits: (bytes: number) => boolean): boolean {
     const held = this.#held
     this.#conflicts.refill()
+    // The index must keep up with arrivals, also in turns without a free place.
+    const last = this.#order.isNewestFirst && this.#untried.length > 0 && this.#untried.at(this.#untried.length - 1)
+    if (last && last.stage === 'following') this.#conflicts.prepare(last, this.#heldByPeer.get(last.peer!)!)
     while (this.all.count > 0) {
       if (this.#hurried.size > 0 && !this.#releaseHurried(admits)) return false
       while (held.length > 0 && held.peek()!.stage !== 'held') held.shift()
