@@ -44,7 +44,17 @@ t.test('an empty or unknown variable only causes a warning', async (t) => {
 })
 
 t.test('names an unknown variable that may be a secret without its value', async (t) => {
-  const names = ['ROOT_PASSWORD', 'PWD', 'USER', 'API_TOKEN', 'TLS_KEY', 'CREDENTIALS', 'DISCOVERY_PASWORD', 'secret']
+  const names = [
+    'ROOT_PASSWORD',
+    'PWD',
+    'PSW',
+    'USER',
+    'API_TOKEN',
+    'TLS_KEY',
+    'CREDENTIALS',
+    'DISCOVERY_PASWORD',
+    'secret',
+  ]
   const rows = [...names.map((name) => [name, 'hidden']), ['URL', 'http://a:hidden@b'], ['ARGS', '--password=hidden']]
   for (const [name, value] of rows) {
     const { earlyLines, lines } = mustRun({ env: { [`ETCD_${name}`]: value } })

@@ -19,7 +19,7 @@ const NAMES_BY_TEXT = [...FLAG_NAMES].sort()
 /** Differs: etcd also prints the values of these variables. */
 const SECRET: ReadonlySet<FlagName> = new Set<FlagName>(['discovery-password', 'discovery-user'])
 /** Matches the name or value of an unknown variable that may be a secret. `@` ends the password in a URL. */
-const MAY_BE_SECRET = /pass|pasw|pw|secret|token|jwt|key|cred|auth|user|login|root|admin|private|@/i
+const MAY_BE_SECRET = /pass|pasw|psw|pw|sig=|secret|token|jwt|key|cred|auth|user|login|root|admin|private|@/i
 
 /** Applies `env` to the settings that the command line left unset. An empty variable counts as missing. */
 export const applyEnvironment = (env: NodeJS.ProcessEnv, settings: Settings): EnvironmentResult => {

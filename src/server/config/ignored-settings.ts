@@ -27,7 +27,8 @@ export function bitnamiLines(settings: Settings, env: NodeJS.ProcessEnv, dataDir
   }
   if (BITNAMI_VARIABLES.some((variable) => env[variable]) && settings.get('data-dir') === '') {
     const text = "the data goes to the working directory, not to the volume of Bitnami's image at /bitnami/etcd"
-    const remedy = 'set --data-dir to /bitnami/etcd/data, as docs/operating/migration.md describes'
+    const remedy =
+      'move any data to /bitnami/etcd/data, and set --data-dir to it, as docs/operating/migration.md describes'
     lines.push(line('warn', text, { 'data-dir': dataDir, remedy }))
   }
   return lines
