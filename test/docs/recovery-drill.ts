@@ -35,7 +35,7 @@ export async function drill(t: Test, site: Site, examples: readonly string[]): P
   const verify = block('With the data of one member', 1)
   const force = block('With the data of one member', 2)
   const giveUp = block('Give up its data')
-  const empty = block('Continue with its data')
+  const empty = block('Empty a member')
   const restart = block('A damaged member')
   const rejoin = block('A lost disk')
   const salvage = block('A corrupt member without others')
