@@ -7,7 +7,7 @@ import { examplesIn } from './examples.js'
 export type SetUp = 'systemd' | 'configuration file' | 'Compose'
 
 const PAGE = 'docs/operating/lost-majority.md'
-const sections = readFileSync(join(repositoryRoot, PAGE), 'utf8').split(/^#+ /m)
+const sections = readFileSync(join(repositoryRoot, PAGE), 'utf8').split(/^##+ /m)
 
 export const isFor = (setUp: SetUp, block: string): boolean => block.split('\n')[0]!.includes(setUp)
 
