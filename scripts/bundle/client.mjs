@@ -46,6 +46,10 @@ const onlyClient = {
     onLoad({ filter: /src.trust.system-cas\.ts$/ }, () => ({
       contents: "export const systemCas = () => { throw new Error('the client has no CAs of the system') }",
     }))
+    // Only a server offers the channelz service. Without these exports, esbuild drops its handlers.
+    onLoad({ filter: /grpc-js.build.src.channelz\.js$/ }, ({ path }) => ({
+      contents: readFileSync(path, 'utf8').replace(/^exports\.(getChannelz\w+|setup) = \1;$/gm, ''),
+    }))
     onLoad({ filter: /generated.etcdserverpb\.ts$/ }, ({ path }) => {
       const text = readFileSync(path, 'utf8')
       const contents = HALVES.reduce((rest, [pattern, replacement]) => {
