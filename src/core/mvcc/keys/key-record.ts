@@ -252,13 +252,13 @@ export class KeyRecord {
     return subAt(this.#page.words, 2 * this.#at + SUB_WORD)
   }
 
-  get #sizes(): number {
+  #sizes(): number {
     return sizesAt(this.#page.words, 2 * this.#at + SUB_WORD)
   }
 
   /** Size of the newest KeyValue; 0 while the key is deleted. */
   get liveBytes(): number {
-    return this.live ? Math.floor(this.#sizes / LEASE_BYTES_END) : 0
+    return this.live ? Math.floor(this.#sizes() / LEASE_BYTES_END) : 0
   }
 
   /** Sets the sizes of the newest KeyValue and of its lease's field. The writer calls it after each put. */
@@ -277,16 +277,16 @@ export class KeyRecord {
   }
 
   /** Revision of the newest generation's tombstone; its main revision is 0 while the key is live. */
-  get #deleted(): number {
+  #deleted(): number {
     return this.#page.numbers[this.#at + DELETED]!
   }
 
-  get #deletedSub(): number {
+  #deletedSub(): number {
     return this.#page.deletedSubs[this.#slot]!
   }
 
   /** Chain of puts of the newest generation before the last one. */
-  get #older(): number {
+  #older(): number {
     const { chains } = this.#page
     return chains === undefined ? NO_CHAIN : chains[this.#slot]!
   }
@@ -297,16 +297,16 @@ export class KeyRecord {
   }
 
   /** Earlier generations, oldest first. */
-  get #ended(): readonly EndedGeneration[] {
+  #ended(): readonly EndedGeneration[] {
     return this.#page.ended?.[this.#slot] ?? NONE
   }
 
   /** Moves the newest generation, which has its tombstone, to the earlier ones. */
   #retire(): void {
     const { main } = this
-    const puts = main === 0 ? NO_CHAIN : this.#records.chains.push(this.#older, main, this.sub, this.#sizes)
-    const generation = new EndedGeneration(this.create, this.version, puts, this.#deleted, this.#deletedSub)
-    if (this.#older !== NO_CHAIN) this.#setOlder(NO_CHAIN)
+    const puts = main === 0 ? NO_CHAIN : this.#records.chains.push(this.#older(), main, this.sub, this.#sizes())
+    const generation = new EndedGeneration(this.create, this.version, puts, this.#deleted(), this.#deletedSub())
+    if (this.#older() !== NO_CHAIN) this.#setOlder(NO_CHAIN)
     const ended = (this.#page.ended ??= new Array<EndedGeneration[] | undefined>(PAGE_RECORDS).fill(undefined))
     const before = ended[this.#slot]
     this.#records.endedGenerations++
@@ -317,7 +317,7 @@ export class KeyRecord {
   }
 
   #dropOlder(): void {
-    const chain = this.#older
+    const chain = this.#older()
     if (chain === NO_CHAIN) return
     this.#records.chains.giveBack(chain)
     this.#setOlder(NO_CHAIN)
@@ -339,22 +339,22 @@ export class KeyRecord {
   }
 
   get live(): boolean {
-    return this.#deleted === 0
+    return this.#deleted() === 0
   }
 
   /** Main revision of the last creation or deletion. */
   get since(): number {
-    return this.live ? this.create : this.#deleted
+    return this.live ? this.create : this.#deleted()
   }
 
   /** Main revision of the last deletion; 0 when none is known. */
   get deletedAt(): number {
-    return this.live ? (this.#ended.at(-1)?.main ?? 0) : this.#deleted
+    return this.live ? (this.#ended().at(-1)?.main ?? 0) : this.#deleted()
   }
 
   put(main: number, sub: number): void {
     if (this.live) {
-      this.#setOlder(this.#records.chains.push(this.#older, this.main, this.sub, this.#sizes))
+      this.#setOlder(this.#records.chains.push(this.#older(), this.main, this.sub, this.#sizes()))
       this.set(this.create, this.version + 1, main, sub)
     } else {
       this.#retire()
@@ -380,7 +380,7 @@ export class KeyRecord {
       found.create = this.create
       found.mod = main
       found.sub = this.sub
-      found.sizes = this.#sizes
+      found.sizes = this.#sizes()
       found.version = this.version
       return true
     }
@@ -388,13 +388,13 @@ export class KeyRecord {
   }
 
   #isDeletedBefore(at: number, subLimit: number): boolean {
-    return !this.live && isBefore(this.#deleted, this.#deletedSub, at, subLimit)
+    return !this.live && isBefore(this.#deleted(), this.#deletedSub(), at, subLimit)
   }
 
   #lookupOlder(at: number, found: KeyState, subLimit: number): boolean {
     const { chains } = this.#records
-    if (chains.newestAt(this.#older, at, subLimit)) return fill(found, chains, this.create, this.version - 1)
-    const ended = this.#ended
+    if (chains.newestAt(this.#older(), at, subLimit)) return fill(found, chains, this.create, this.version - 1)
+    const ended = this.#ended()
     const generation = ended[endedBefore(ended, at, subLimit)]
     if (generation === undefined || !chains.newestAt(generation.puts, at, subLimit)) return false
     return fill(found, chains, generation.create, generation.version)
@@ -404,10 +404,10 @@ export class KeyRecord {
   visitBefore(at: number, subLimit: number, visit: RevisionVisitor): boolean {
     const { main, sub } = this
     const { chains } = this.#records
-    if (this.#isDeletedBefore(at, subLimit) && !visit(this.#deleted, this.#deletedSub, 0)) return false
-    if (main !== 0 && isBefore(main, sub, at, subLimit) && !visit(main, sub, this.#sizes)) return false
-    if (!chains.visitBefore(this.#older, at, subLimit, visit)) return false
-    const ended = this.#ended
+    if (this.#isDeletedBefore(at, subLimit) && !visit(this.#deleted(), this.#deletedSub(), 0)) return false
+    if (main !== 0 && isBefore(main, sub, at, subLimit) && !visit(main, sub, this.#sizes())) return false
+    if (!chains.visitBefore(this.#older(), at, subLimit, visit)) return false
+    const ended = this.#ended()
     const count = endedBefore(ended, at, subLimit)
     for (let i = Math.min(count, ended.length - 1); i >= 0; i--) {
       const generation = ended[i]!
@@ -423,8 +423,8 @@ export class KeyRecord {
    */
   survivesAny(at: number, tombstones: boolean): boolean {
     if (this.lookup(at, this.#records.scratch)) return true
-    const ended = this.#ended
-    return tombstones && (this.#deleted === at || ended[endedBefore(ended, at, 0)]?.main === at)
+    const ended = this.#ended()
+    return tombstones && (this.#deleted() === at || ended[endedBefore(ended, at, 0)]?.main === at)
   }
 
   /**
@@ -435,7 +435,7 @@ export class KeyRecord {
     if (this.#isDeletedBefore(at, Infinity)) return false
     this.#compactEnded(at)
     if (this.main <= at) this.#dropOlder()
-    else this.#records.chains.dropBefore(this.#older, at)
+    else this.#records.chains.dropBefore(this.#older(), at)
     return true
   }
 
