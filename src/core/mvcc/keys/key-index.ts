@@ -94,9 +94,10 @@ export class KeyIndex {
   /**
    * Visits up to `max` records of [lo, hi) in key order, deleted ones included; `hi` may be OPEN_END. Each is borrowed
    * by `visit`, which must not add or remove keys. Returns the key to continue from, undefined at the end.
+   * With `liveAt`, it may leave out keys that do not exist at the end of that revision.
    */
-  walk(lo: Key, hi: Key, max: number, visit: (record: KeyRecord) => void): Key | undefined {
-    const last = this.#tree.walk(lo, hi, max, (id) => visit(this.#visited.moveTo(id)))
+  walk(lo: Key, hi: Key, max: number, visit: (record: KeyRecord) => void, liveAt?: number): Key | undefined {
+    const last = this.#tree.walk(lo, hi, max, (id) => visit(this.#visited.moveTo(id)), liveAt)
     return last === undefined ? undefined : nextKey(last)
   }
 

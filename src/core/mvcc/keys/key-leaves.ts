@@ -114,6 +114,13 @@ export class Leaves {
     return this.countAt(leaf, 0, this.count(leaf), revision)
   }
 
+  /** Reports whether all keys of `leaf` are deleted, and have been since `revision` or earlier. */
+  isDeadSince(leaf: number, revision: number): boolean {
+    if (!this.isCounted(leaf)) this.#countLive(leaf)
+    const at = this.#at(leaf)
+    return this.#wordsOf(leaf)[at + LIVE] === 0 && this.#numbersOf(leaf)[(at + SINCE) >> 1]! <= revision
+  }
+
   /** Counts the keys in positions [from, end) that exist at `revision` by checking each one. */
   countAt(leaf: number, from: number, end: number, revision: number): number {
     const words = this.#wordsOf(leaf)

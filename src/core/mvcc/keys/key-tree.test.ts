@@ -77,11 +77,11 @@ class Model {
   }
 }
 
-const idsIn = (tree: KeyTree, lo: Key, hi: Key, max: number): number[] => {
+const idsIn = (tree: KeyTree, lo: Key, hi: Key, max: number, liveAt?: number): number[] => {
   const found: number[] = []
   let from: Key | undefined = lo
   while (from !== undefined) {
-    const last = tree.walk(from, hi, max, (id) => found.push(id))
+    const last = tree.walk(from, hi, max, (id) => found.push(id), liveAt)
     from = last === undefined ? undefined : ((last + '\0') as Key)
   }
   return found
@@ -107,7 +107,10 @@ const agrees = (tree: KeyTree, model: Model, random: Random, revision: number): 
   const range = `[${JSON.stringify(lo)}, ${JSON.stringify(hi)})`
   if (!isEqual) return `walk of ${range}: ${found.length} of ${expected.length}`
   const at = random.below(3) === 0 ? revision : random.below(revision + 1)
-  const live = expected.filter((key) => model.existedAt(model.ids.get(key)!, at)).length
+  const liveOf = (ids: number[]): number[] => ids.filter((id) => model.existedAt(id, at))
+  if (random.below(2) === 0 && liveOf(idsIn(tree, lo, hi, 1 + random.below(20), at)).join() !== liveOf(found).join())
+    return `walk of ${range} at ${at}`
+  const live = liveOf(found).length
   const counted = countIn(tree, lo, hi, at, 1 + random.below(200))
   return counted === live ? undefined : `count of ${range} at ${at}: ${counted}, not ${live}`
 }
@@ -159,6 +162,26 @@ t.test('agrees with a sorted list over random histories, in nodes of 2 to 64 key
     const wrong = run(seed, keysMax, 1500)
     t.equal(wrong, undefined, `seed ${seed}, nodes of ${keysMax}`)
   }
+})
+
+t.test('a walk skips leaves of deleted keys, and takes a bounded number of them in each step', async (t) => {
+  const model = new Model()
+  const tree = new KeyTree(model, 10)
+  const keyOf = (id: number) => String(id).padStart(3, '0') as Key
+  for (let id = 0; id < 100; id++) {
+    model.add(keyOf(id), id)
+    tree.add(keyOf(id), id)
+    if (id < 90) model.change(keyOf(id), 200)
+  }
+  const step = (max: number, liveAt?: number) => {
+    let visited = 0
+    return [tree.walk(keyOf(0), OPEN_END, max, () => visited++, liveAt), visited]
+  }
+  t.strictSame(step(30, 200), ['029', 0], 'counting a leaf costs as much as visiting it')
+  t.strictSame(step(3, 200), ['029', 0], 'a counted leaf costs one')
+  t.strictSame(step(100, 200), [undefined, 10])
+  t.strictSame(step(30, 199), ['029', 30], 'before the deletion')
+  t.strictSame(step(30), ['029', 30], 'a compaction needs the deleted keys')
 })
 
 t.test('holds a hundred thousand keys, inserted in any order or loaded', async (t) => {

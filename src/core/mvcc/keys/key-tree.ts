@@ -161,15 +161,29 @@ export class KeyTree {
 
   /**
    * Visits up to `max` >= 1 ids of the keys of [lo, hi) in key order; `hi` may lie after all keys. Returns the last key
-   * visited when there may be more, undefined at the end. `visit` must not add or remove keys.
+   * reached when there may be more, undefined at the end. `visit` must not add or remove keys.
+   *
+   * With `liveAt`, it skips each leaf whose keys were all deleted by that revision. Such a leaf counts as one id
+   * towards `max`, or as all of its ids if it has changed since they were last counted.
    */
-  walk(lo: Key, hi: Key, max: number, visit: (id: number) => void): Key | undefined {
+  walk(lo: Key, hi: Key, max: number, visit: (id: number) => void, liveAt?: number): Key | undefined {
     const leaves = this.#leaves
     let leaf = this.#leafOf(lo)
     let pos = leaves.positionOf(leaf, lo)
     let left = max
     for (; leaf !== NO_LEAF; leaf = leaves.next(leaf), pos = 0) {
       const end = leaves.endIn(leaf, hi)
+      // One live key, or the end of the range, saves counting the leaf.
+      const mayBeDead =
+        liveAt !== undefined && pos < end && end === leaves.count(leaf) && !this.#names.isLive(leaves.idAt(leaf, pos))
+      if (mayBeDead) {
+        const effort = leaves.isCounted(leaf) ? 1 : end
+        if (leaves.isDeadSince(leaf, liveAt)) {
+          left -= effort
+          if (left <= 0) return leaves.keyAt(leaf, end - 1)
+          continue
+        }
+      }
       const stop = Math.min(end, pos + left)
       leaves.visit(leaf, pos, stop, visit)
       left -= Math.max(0, stop - pos)

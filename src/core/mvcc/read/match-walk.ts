@@ -56,7 +56,9 @@ export class MatchWalk {
     // Few matches are usually near; among many deleted keys the steps grow.
     const records = Math.min(WALK_STEP, Math.max(this.#matchesMax - this.matches, this.#visited))
     this.#visited += records
-    const next = this.#index.walk(this.from!, this.end, records, visit)
+    // A read within a transaction must see the keys that its later operations delete.
+    const liveAt = subLimit === Infinity ? this.#at : undefined
+    const next = this.#index.walk(this.from!, this.end, records, visit, liveAt)
     this.#moveTo(left ?? next)
     return left === undefined
   }
