@@ -28,8 +28,8 @@ export class MessageReader {
   #body: Buffer | undefined
   #bodyBytes = 0
   #wantedBytes = 0
-  /** Size of the last message that arrived in pieces. The next is mostly like it, and then needs one allocation. */
-  #lastBytes = 0
+  /** Size of the largest message that has arrived in pieces. Messages up to twice that size need one allocation. */
+  #largestBytes = 0
 
   /** `bytesMax` is the maximum size of a message as transferred. */
   constructor(bytesMax: number) {
@@ -90,7 +90,8 @@ export class MessageReader {
     this.flag = this.#head[0]!
     this.bytes = this.#body ?? EMPTY_BYTES
     this.start = 0
-    this.end = this.#lastBytes = this.#wantedBytes
+    this.end = this.#wantedBytes
+    this.#largestBytes = Math.max(this.#largestBytes, this.end)
     this.pos = start + taken
     this.#headBytes = 0
     this.#body = undefined
@@ -107,7 +108,7 @@ export class MessageReader {
       const factor = total > HUGE_BYTES ? 32 : 2
       const capacity = Math.min(
         this.#wantedBytes,
-        Math.max(total, factor * (body?.length ?? this.#lastBytes), PIECE_BYTES),
+        Math.max(total, factor * (body?.length ?? this.#largestBytes), PIECE_BYTES),
       )
       const grown = Buffer.allocUnsafeSlow(capacity)
       if (body !== undefined) body.copy(grown, 0, 0, this.#bodyBytes)

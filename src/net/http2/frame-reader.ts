@@ -1,7 +1,8 @@
 // Splits a byte stream into frames. A frame that is complete within a chunk is passed on in place; only frames across
-// chunk boundaries are copied.
+// chunk boundaries are copied. The exception is an unpadded DATA frame of the largest size. It is part of a message that
+// its reader joins anyway, so each of its pieces is passed on in place, as a DATA frame of its own.
 
-import { FRAME_HEAD_BYTES, readUint31 } from './protocol.js'
+import { Flag, FRAME_HEAD_BYTES, FrameType, readUint31 } from './protocol.js'
 
 export interface FrameSink {
   /** Receives a frame with the payload `bytes[start, end)`, frozen. False stops the reader for good. */
@@ -16,6 +17,8 @@ export class FrameReader {
   /** Beginning of an incomplete frame; first sized for the frame head, then for the frame. */
   #partial: Buffer | undefined
   #partialBytes = 0
+  /** Bytes that are missing of a DATA frame that is passed on in pieces. `#partial` then holds only its head. */
+  #missingBytes = 0
   #stopped = false
 
   constructor(sink: FrameSink, frameBytesMax: number) {
@@ -56,6 +59,7 @@ export class FrameReader {
   }
 
   #fill(partial: Buffer, chunk: Buffer, pos: number): number {
+    if (this.#missingBytes > 0) return this.#passPiece(partial, chunk, pos)
     const taken = Math.min(partial.length - this.#partialBytes, chunk.length - pos)
     chunk.copy(partial, this.#partialBytes, pos, pos + taken)
     this.#partialBytes += taken
@@ -65,6 +69,10 @@ export class FrameReader {
       if (sizeBytes > this.#frameBytesMax) {
         this.#oversize()
         return chunk.length
+      }
+      if (sizeBytes === this.#frameBytesMax && partial[3] === FrameType.data && (partial[4]! & Flag.padded) === 0) {
+        this.#missingBytes = sizeBytes
+        return pos + taken
       }
       const whole = Buffer.allocUnsafeSlow(FRAME_HEAD_BYTES + sizeBytes)
       partial.copy(whole)
@@ -78,6 +86,16 @@ export class FrameReader {
       return chunk.length
     }
     return pos + taken
+  }
+
+  /** Only the last piece has the frame's flags, since they may end the stream. */
+  #passPiece(head: Buffer, chunk: Buffer, pos: number): number {
+    const end = Math.min(pos + this.#missingBytes, chunk.length)
+    this.#missingBytes -= end - pos
+    const isLast = this.#missingBytes === 0
+    if (isLast) this.#partial = undefined
+    if (!this.#sink.onFrame(FrameType.data, isLast ? head[4]! : 0, readUint31(head, 5), chunk, pos, end)) this.stop()
+    return end
   }
 
   #oversize(): void {
