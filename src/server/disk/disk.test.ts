@@ -1,4 +1,5 @@
-import { statSync } from 'node:fs'
+import { readFileSync, statSync } from 'node:fs'
+import { deflateSync } from 'node:zlib'
 import t, { type Test } from 'tap'
 import { silentLogger } from '../../env/index.js'
 import { nodeFileSystem, nodeDirectories, unsyncedFileSystem } from '../../host/index.js'
@@ -22,7 +23,7 @@ async function diskOf(t: Test, space: { totalBytes: number; freeBytes: number })
   }
   const disk = new Disk(path, { fs: unsyncedFileSystem(nodeFileSystem()), directories, logger: silentLogger })
   await disk.measure()
-  return { disk, sizeOf }
+  return { disk, sizeOf, path }
 }
 
 t.test('a large disk that is 99 % full has room', async (t) => {
@@ -41,6 +42,14 @@ t.test('the reserve begins with 1 MiB, and follows the data in steps', async (t)
     sizes.push(sizeOf() / MIB)
   }
   t.same(sizes, [1, 9, 12, 12, 12, 2])
+})
+
+t.test('a file system can neither compress the reserve nor share its blocks', async (t) => {
+  const { disk, path } = await diskOf(t, { totalBytes: 200 * GIB, freeBytes: 100 * GIB })
+  await Promise.all([disk.refill(0), disk.refill(0)])
+  const bytes = readFileSync(path)
+  t.ok(deflateSync(bytes).length >= MIB)
+  t.equal(new Set(Array.from({ length: 256 }, (_, i) => bytes.toString('hex', i * 4096, i * 4096 + 16))).size, 256)
 })
 
 t.test('the reserve is released in pieces, and leaves the margin free when it grows again', async (t) => {

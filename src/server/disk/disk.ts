@@ -62,6 +62,8 @@ export class Disk implements DiskSizes {
   #isAtQuota = false
   /** Space was freed since the last refill began. Its write may still be under way. */
   #hasReleased = false
+  /** Buffer for the piece of the reserve that is being written. `#inOrder` writes one at a time. */
+  #piece: ArrayBuffer | undefined
   /** The last step that measures or changes the reserve; they run one at a time. Never rejects. */
   #queue: Promise<unknown> = Promise.resolve()
 
@@ -251,7 +253,8 @@ export class Disk implements DiskSizes {
     const isNeeded = this.#isAtQuota ? this.#hasReleased : this.availableBytes - offset - length < marginBytesOf(this)
     if (length <= 0 || isNeeded) return false
     try {
-      await this.#withFile((file) => file.writeDurably(noise(length, offset), offset))
+      const piece = (this.#piece ??= new ArrayBuffer(PIECE_BYTES))
+      await this.#withFile((file) => file.writeDurably(noise(piece, length, offset), offset))
       // A start after a power cut needs the file.
       if (offset === 0) await this.#parts.fs.syncDirectory(this.path)
       return true
@@ -272,13 +275,13 @@ export class Disk implements DiskSizes {
   }
 }
 
-/** Returns bytes that a file system can neither compress nor deduplicate, unlike zeros (Marsaglia's xorshift). */
-function noise(length: number, seed: number): Uint8Array {
-  const words = new Int32Array(Math.ceil(length / 4))
+/** Fills `buffer` with bytes that a file system can neither compress nor deduplicate (Marsaglia's xorshift). */
+function noise(buffer: ArrayBuffer, length: number, seed: number): Uint8Array {
+  const words = new Int32Array(buffer, 0, Math.ceil(length / 4))
   for (let i = 0, x = seed | 1; i < words.length; i++) {
     x ^= x << 13
     x ^= x >>> 17
     words[i] = x ^= x << 5
   }
-  return new Uint8Array(words.buffer, 0, length)
+  return new Uint8Array(buffer, 0, length)
 }
