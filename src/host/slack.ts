@@ -1,5 +1,5 @@
-// Returns memory to the system when the work is over. V8 collects when a program allocates, so a quiet member would
-// keep the garbage of its last burst, and glibc keeps the pages of freed blocks.
+// Returns memory that holds nothing to the system. V8 runs a full collection only when its old generation has grown, so
+// a member would keep the garbage of its last burst, and glibc keeps the pages of freed blocks.
 
 import type { Heap } from './v8-heap.js'
 
@@ -8,7 +8,12 @@ const GROWTH_BYTES_MIN = 4 * 1024 * 1024
 const GROWTH_PART_MIN = 1 / 8
 /** Multiple of that growth from which a collection also shrinks the heap, and so loses optimised code. */
 const SHRINK_GROWTH = 4
-/** A thread that is busy for more than this part of its time would take the memory again at once. */
+/** Multiple of that growth that a member under load keeps, since it would take the memory again at once. */
+const LOADED_GROWTH = 6
+/** Calls between two collections under load: at least two, and one for each 32 MiB of objects, to bound their cost. */
+const LOADED_CALLS_MIN = 2
+const OBJECT_BYTES_PER_CALL = 32 * 1024 * 1024
+/** A member is under load while its thread is busy for more than this part of its time. */
 const BUSY_PART_MAX = 1 / 2
 /** The same under a CPU limit below one core, where a collection stops the member until it has new quota. */
 const THROTTLED_BUSY_PART_MAX = 1 / 32
@@ -17,35 +22,52 @@ type Parts = Pick<Heap, 'residentBytes' | 'objectBytes' | 'busyPart' | 'trim' | 
 
 export class Slack {
   readonly #heap: Parts
-  readonly #busyPartMax: number
-  /** Resident memory beyond the server's holders after the last collection: Node.js and compiled code. */
+  readonly #isThrottled: boolean
+  /** Resident memory beyond the server's holders after the last collection at rest: Node.js and compiled code. */
   #leastBytes = 0
   /** What the holders had at that collection. What they have dropped since is new garbage. */
   #heldBytes = 0
   #state: 'lean' | 'grown' | 'collected' = 'lean'
+  #callsSinceCollection = 0
 
   constructor(heap: Parts, cores = Infinity) {
     this.#heap = heap
-    this.#busyPartMax = cores < 1 ? THROTTLED_BUSY_PART_MAX : BUSY_PART_MAX
+    this.#isThrottled = cores < 1
   }
 
   /**
-   * Called every few seconds. The first call that finds growth waits for the caches to age, the second collects, and
-   * the third returns the buffers that other threads have freed meanwhile.
+   * Called every `UNUSED_MS`. At rest, the first call that finds growth waits for the caches to age, the second
+   * collects, and the third returns the buffers that other threads have freed meanwhile.
    */
   giveBack(heldBytes: number): void {
     const heap = this.#heap
     const state = this.#state
     const busyPart = heap.busyPart()
     this.#state = 'lean'
-    if (busyPart > BUSY_PART_MAX || (state !== 'collected' && this.#growth(heldBytes) <= 1)) return
+    this.#callsSinceCollection++
+    if (busyPart > BUSY_PART_MAX) return this.#giveBackUnderLoad(heldBytes)
+    if (state !== 'collected' && this.#growth(heldBytes) <= 1) return
     heap.trim()
     if (state === 'collected') this.#leastBytes = heap.residentBytes() - Math.max(heldBytes, this.#heldBytes)
     const growth = this.#growth(heldBytes)
-    if (growth <= 1 || busyPart > this.#busyPartMax) return
+    if (growth <= 1 || (this.#isThrottled && busyPart > THROTTLED_BUSY_PART_MAX)) return
     this.#state = state === 'grown' ? 'collected' : 'grown'
     this.#heldBytes = heldBytes
-    if (state === 'grown') heap.startCollection(growth > SHRINK_GROWTH)
+    if (state === 'grown') this.#collect(growth > SHRINK_GROWTH)
+  }
+
+  /** Never shrinks the heap, and never raises `#leastBytes`, which would hide the load's garbage at rest. */
+  #giveBackUnderLoad(heldBytes: number): void {
+    if (this.#growth(heldBytes) <= LOADED_GROWTH) return
+    this.#heap.trim()
+    const callsMin = Math.max(LOADED_CALLS_MIN, this.#heap.objectBytes() / OBJECT_BYTES_PER_CALL)
+    if (this.#isThrottled || this.#callsSinceCollection < callsMin) return
+    if (this.#growth(heldBytes) > LOADED_GROWTH) this.#collect(false)
+  }
+
+  #collect(shrinks: boolean): void {
+    this.#callsSinceCollection = 0
+    this.#heap.startCollection(shrinks)
   }
 
   /** Returns the growth as a multiple of that which is worth a collection. */
