@@ -103,10 +103,10 @@ export interface Backend extends RowSource {
    * @throws Error when the disk has no room for the next step; the backend stays usable
    */
   reclaim(): Promise<void>
-  /** Returns the bytes that optional work may write before it asks again; 0 on a low disk. Absent without a disk. */
+  /** Returns the bytes that optional work may write before it asks again; 0 on a tight disk. Absent without a disk. */
   spareBytes?(): Promise<number>
   /**
-   * Returns the bytes that a defragmentation may write before it asks again. On a low disk it first gives back the
+   * Returns the bytes that a defragmentation may write before it asks again. On a tight disk it first gives back the
    * space of the rows that were replaced. Absent without a disk.
    * @throws like `reclaim`
    */

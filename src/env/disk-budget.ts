@@ -29,7 +29,7 @@ export function workBytesFor(dataBytes: number, unitBytes: number): number {
   return Math.min(2 * unitBytes, Math.max(1, Math.floor(dataBytes / step)) * step)
 }
 
-/** Returns the space for the writes that are in flight when the room ends. */
+/** Returns the space for the writes that are in flight when the headroom is used up. */
 export const marginBytesOf = ({ unitBytes }: Pick<DiskSizes, 'unitBytes'>): number => unitBytes / 2
 
 /** Returns the end of the reserve, for small writes only: deletions in the log, and the repairs of a start. */

@@ -1,8 +1,10 @@
-// Decides whether a client's write is admitted, waits, or is refused. Each decision is local, and precedes the proposal.
+// Decides whether a client's write is admitted, waits, or is refused. Each decision is local, and precedes the
+// proposal.
 //
-// `REASONS` lists all guards in the order in which a write meets them. Those that judge the request run here. The quota
-// comes earlier, because etcd checks it before validation. From `apply_backlog` on they judge the queue of proposals, so
-// the proposer asks them, and again while a write waits.
+// `REASONS` lists all guards in the order in which a write meets them. The services check `quota` themselves, because
+// etcd does so before validation. `Admission.check` runs the next three, which judge the request. The guards from
+// `apply_backlog` on judge the queue of proposals, so inflight/proposer.ts applies them. It asks those with the verdict
+// `wait` again while a write waits.
 
 import type { Steps } from '../core/mvcc/index.js'
 import type { Caller, Counter, EventHistory, Gauge, LabelledMetrics, Status } from '../env/index.js'
@@ -40,7 +42,10 @@ export interface Throttle {
 }
 
 export interface Guard {
-  /** Returns a refusal, or a check that ends with one or with undefined. Undefined admits the write at once. */
+  /**
+   * Returns undefined to admit the write, or a status to refuse it. A long check returns steps with one of these
+   * results.
+   */
   check?(request: etcdserverpb.InternalRaftRequest, caller: Caller): Status | Check | undefined
   /** Holds back writes that add data. */
   readonly throttle?: Throttle
@@ -104,7 +109,10 @@ export class Admission {
     this.#counts.get(reason)!.inc()
   }
 
-  /** Reports lasting refusals, and puts freeing space before slow readers. Called periodically. */
+  /**
+   * Reports lasting refusals in the metrics and the event history. While a guard refuses writes or needs space, it also
+   * hurries the compaction, even at the cost of slow readers. Called periodically.
+   */
   tick(): void {
     let first: string | undefined
     for (const [reason, guard] of this.#guards) {

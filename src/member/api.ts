@@ -26,7 +26,7 @@ export interface Headed {
   header: etcdserverpb.ResponseHeader | undefined
 }
 
-/** Without `canceled`, the proposal is wanted until it times out. */
+/** Receives the result of a proposal. If it has no property `canceled`, the proposal is wanted until it times out. */
 export interface ProposalWaiter extends Partial<Requester> {
   /** Address of the client's connection; undefined for a request of the member itself. */
   readonly peer?: string | undefined
@@ -138,7 +138,7 @@ export interface MemberApi {
   /**
    * Streams the state at one revision as an etcd database file, followed by its SHA-256 as the last blob. Stop reading
    * by leaving the loop or aborting `signal`.
-   * @throws SnapshotEnded
+   * @throws ClientSnapshotEnded
    */
   snapshot(signal: AbortSignal): AsyncIterable<ClientSnapshotBlob>
 }
@@ -163,7 +163,9 @@ export interface MemberAuthApi {
    * waiting.
    */
   callerLater(call: ServerCall, gaveUp: AbortSignal): Promise<Caller>
-  /** Returns the same user, independent of the token and with the permissions of each moment. For reads. */
+  /**
+   * Returns a caller for reads by the same user. It outlives the user's token, and always has the current permissions.
+   */
   lasting(user: Caller & { kind: 'user' }): Caller
   /** Checks a password and returns a token. Abort `gaveUp` to stop waiting. */
   authenticate(name: string, password: string, gaveUp: AbortSignal): Promise<etcdserverpb.AuthenticateResponse | Status>

@@ -88,7 +88,7 @@ export class AuthCalls implements MemberAuthApi {
     return {
       kind: 'user',
       name,
-      // Never old, also when roles change while a read waits for its barrier.
+      // Always the current revision, so that a read is not refused if roles change while it waits for its barrier.
       get authRevision() {
         return authStore.revision
       },
@@ -149,7 +149,8 @@ export class AuthCalls implements MemberAuthApi {
         if (clock.monotonicMs() < deadlineMs) continue
         return errors.timeout
       }
-      // etcd members name a login by the index before its entry; older quorate releases only by the entry's own.
+      // A simple token contains a log index. etcd members expect the index before the login's entry, whereas older
+      // quorate releases accept only that of the entry itself.
       const index = this.#host.cluster.hasEtcd ? grant.index - 1 : grant.index
       const token = await login.tokens.issue({ ...grant, index })
       if (typeof token !== 'string') return token
@@ -212,7 +213,8 @@ export class AuthCalls implements MemberAuthApi {
         (await cluster.whyNot('supported')) === errors.notCapable
       )
         return refused(errors.notCapable)
-      // The outcome of the revocation shows in the role.
+      // The result is not awaited: if the revocation fails, `hasWiderPermission` below finds the permission still
+      // there.
       if (mustRevoke) void this.#propose(revocationOf(grant), caller, requester)
       const request = new etcdserverpb.InternalRaftRequest()
       request.authRoleGrantPermission = grant
@@ -222,7 +224,10 @@ export class AuthCalls implements MemberAuthApi {
     return refused(errors.authRevisionOld)
   }
 
-  /** Reads work in every cluster. Once users or roles exist, every member is known to support them. */
+  /**
+   * Refuses the first change of users or roles unless every member supports authentication. Later changes need no such
+   * check, and neither do requests that only read.
+   */
   async #whyNot(request: etcdserverpb.InternalRaftRequest): Promise<Status | undefined> {
     const { authStore, cluster } = this.#host
     const reads =

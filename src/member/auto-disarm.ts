@@ -21,7 +21,10 @@ const { NOSPACE } = etcdserverpb.AlarmType
 const CHECK_EVERY_MS = 1000
 /** Interval between warnings: a full disk fails every check. */
 const WARN_EVERY_MS = 60_000
-/** Shares of the quota. The gaps between them, and to the whole quota, keep the alarm from flapping. */
+/**
+ * Fractions of the quota. A member disarms its alarm below `ROOM_BELOW`, and adds its own to that of another member
+ * from `FULL_FROM` on. The gaps between them, and to the whole quota, keep the alarm from flapping.
+ */
 const ROOM_BELOW = 0.8
 const FULL_FROM = 0.9
 const TASK = 'end the alarm NOSPACE'
@@ -60,7 +63,7 @@ class AutoDisarm {
   readonly #options: AutoDisarmOptions
   /** Size at the last check; undefined without an alarm. */
   #lastBytes: number | undefined
-  /** Size at which a further defragmentation would free nothing. */
+  /** `inUseBytes` before the last defragmentation. While it stays the same, another one would free nothing. */
   #reclaimedAtBytes: number | undefined
 
   constructor(options: AutoDisarmOptions) {

@@ -134,7 +134,7 @@ export class Lifecycle {
     // `#closing` is set after this line, and refuses new calls.
     await Promise.resolve()
     watches.close()
-    // This member may have been elected since.
+    // Transfer the leadership if `handOver` was never called, or if this member has been elected since that call.
     if (this.#handedOverIn === undefined || (leadership.isLeader && this.#handedOverIn !== driver.node.term))
       await this.handOver()
     this.#ticks.close()
@@ -196,7 +196,7 @@ export class Lifecycle {
     this.#loop.placement.tick(this.#handedOverIn !== undefined)
   }
 
-  /** Also probes while a joining member is not in its own membership yet. */
+  /** Measures the lag of a learner, and of a joining member that is not in its own membership yet. */
   #probeLag(): void {
     if (this.#parts.membership.get(this.#parts.started.memberId)?.isLearner !== false) this.#loop.lag?.probe()
   }

@@ -117,7 +117,7 @@ export class MemberLoop implements StateMachineListener, RaftObserver, ApplierLi
   readonly #options: MemberOptions
   readonly #observers: readonly MemberObserver[]
   readonly #retention: LogRetention
-  /** Whether memory keeps the entries for absent members. */
+  /** Whether applied entries stay in memory for absent members, because the disk may not keep them (`LogRetention`). */
   #hasLongTail = false
   #failed = false
 
@@ -241,7 +241,7 @@ export class MemberLoop implements StateMachineListener, RaftObserver, ApplierLi
       ids,
       driver,
       timeoutMs: options.requestTimeoutMs,
-      // The backlog of renewals and the streams of the peer port bound these.
+      // The waiters are already bounded: by `RenewalBacklog`, and by the number of streams on the peer port.
       waitersMax: Infinity,
       applied: EVERY_INDEX,
       slow: metrics.slowReadIndexes,
@@ -439,7 +439,10 @@ export class MemberLoop implements StateMachineListener, RaftObserver, ApplierLi
     if (droppable !== undefined) this.driver.node.compact(droppable)
   }
 
-  /** The long tail begins before the disk has to drop entries, and ends when the disk has all of it. */
+  /**
+   * Returns the memory for applied entries that absent members may need; 0 while the disk keeps them. Memory takes over
+   * before the disk has to drop entries, and until the disk again has all that memory holds.
+   */
   #longTailBytes(): number {
     const { memory } = this.#options
     if (memory === undefined || this.space === undefined) return 0

@@ -22,12 +22,18 @@ const SPARE_SHARE = 0.5
 /** Responses up to this size never wait: a waiting call would take about as much memory. */
 const TINY_BYTES = 8 * 1024
 const CHECK_MS = 500
-/** Largest responses that may use all of `ReadAllowance.passingBytes`, and its first half. */
+/**
+ * Responses up to the first size may use all of `ReadAllowance.passingBytes`. Those up to the second may use half of
+ * it.
+ */
 const PASSING_BYTES_MAX = 64 * 1024
 const HALF_PASSING_BYTES_MAX = 256 * 1024
-/** Reads that one check ends; the others follow at the next. */
+/** Maximum of canceled or overdue reads that one `#check` ends; the next check ends the others. */
 const DROPS_PER_CHECK = 4096
-/** Clients that are compared for the next read, so that a crowd does not make each read dearer. They take turns. */
+/**
+ * Maximum of clients that `#next` compares, so that its cost does not grow with their number. A client that was served
+ * moves to the end, so all get their turn.
+ */
 const COMPARED_CLIENTS = 8
 
 export interface LargeRead {
@@ -51,9 +57,12 @@ interface QueuedRead {
 }
 
 export interface ReadAllowance extends Allowance {
-  /** Memory of whole responses. It counts `wholeBytes`. */
+  /** Memory for small responses, which are read whole. `ReadBudget.wholeBytes` counts against it. */
   readonly whole?: Allowance
-  /** Size of the responses that pass each second without that memory, so that slow readers stop no modest client. */
+  /**
+   * Bytes of small responses that may pass each second while `whole` is used up, so that slow readers do not stop
+   * clients that read little.
+   */
   readonly passingBytes?: number
 }
 

@@ -176,7 +176,7 @@ export class Reads {
     if (this.#tryGetAll(reads)) return waiter.onResult(result)
     const oldest = reads.reduce((least, { query }) => Math.min(least, this.#oldestOf(query)), Infinity)
     const onFailed = (status: Status): void => {
-      // It may have pairs that were prepared before.
+      // The result may already have lazy pairs from `prepare`, which must be closed.
       closeResponse(result)
       waiter.onFailed(status)
     }
@@ -206,7 +206,10 @@ export class Reads {
     return found.kvs[0]?.length ?? 0
   }
 
-  /** Returns the revision that must stay readable for `query`. A part of a revision builds on the revision before. */
+  /**
+   * Returns the revision that must stay readable for `query`. A query with a `subLimit` sees only the first changes of
+   * its revision, so it needs the revision before too.
+   */
   #oldestOf({ revision, subLimit }: RangeQuery): number {
     return (revision > 0 ? revision : this.#store.revision) - (subLimit === Infinity ? 0 : 1)
   }

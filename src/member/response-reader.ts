@@ -32,11 +32,14 @@ import { attachPairs, errors, etcdserverpb, type PairSource, pairTagOf } from '.
 import type { ResultWaiter } from './api.js'
 import type { LargeRead, ReadBudget } from './read-budget.js'
 
-/** Responses with up to this many bytes of pairs are small. Rankings of this size never wait for memory. */
+/**
+ * Responses with up to this many bytes of pairs are small. The ranking of a sorted range, which is the order of its
+ * keys, needs no reservation up to this size either.
+ */
 export const SMALL_READ_BYTES = 64 * 1024
-/** The same for a range with one pair. In other responses one pair is always small. */
+/** A Range response with a single pair is small up to this size. In other responses a single pair is always small. */
 export const SMALL_PAIR_BYTES = 256 * 1024
-/** Several ranges keep their rankings from sizing to encoding only if each is this small. */
+/** In a response with several sorted ranges, a ranking is kept until its range is encoded only up to this size. */
 const KEPT_RANKING_BYTES = 4 * 1024
 /** Estimated memory of one range of a waiting read. */
 const RANGE_BYTES = 1024
@@ -149,11 +152,11 @@ export class ResponseReader implements ViewHolder, LargeRead {
     }
     const smallBytes = smallBytesOf(reads, pairBytesMax)
     if (smallBytes !== undefined && this.#parts.budget.fitsWhole(smallBytes)) {
-      // The rows that are fetched take as much again.
+      // Twice the size of the pairs, because the rows that are fetched for them take as much memory.
       this.#wholeBytes = 2 * smallBytes
       this.#parts.budget.wholeBytes += this.#wholeBytes
       for (const { into } of parts) {
-        // Taken from the list, so that its ranking is freed.
+        // `shift` drops the reference to the read, so that its ranking can be freed.
         setPairs(into, yield* reads.shift()!.pairSteps())
         if (reads.length > 0) yield
       }
@@ -226,7 +229,8 @@ export class ResponseReader implements ViewHolder, LargeRead {
    * Has the next window encoded if the last one is used up. True when blocks are ready, or the response has failed. The
    * fields of a response are read one after the other.
    *
-   * The store runs these steps, not the generator: they hold turns of the disk, and a client may stop reading any time.
+   * The store runs these steps, not the generator: they hold places in the queue of disk reads, and a client may stop
+   * reading any time.
    */
   #prepare(field: number, bytesMax?: number): boolean {
     if (this.#failure !== undefined) return true

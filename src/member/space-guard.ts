@@ -1,8 +1,9 @@
-// Keeps a member from filling its disks (docs/internals/storage.md). As the room shrinks:
+// Keeps a member from filling its disks (docs/internals/storage.md). The headroom is the space that is left for new
+// data. As it shrinks:
 //
-//   tight   the log is shortened to what the store does not hold yet
-//   short   proposals that add data wait, so that those under way fit
-//   low     shortening the log has left no room: NOSPACE is raised, and again if it is disarmed too early
+// 1. The disk becomes tight: the log is shortened to what the store does not hold yet.
+// 2. Once the proposals in flight need all of the headroom, further ones that add data wait.
+// 3. The disk is low if shortening the log does not help: NOSPACE is raised, and again if it is disarmed too early.
 //
 // While any member has NOSPACE, writes that add data are refused before the proposal. Otherwise clients that retry
 // would fill the log of that member with refused entries. Applying an entry never depends on the disk.
@@ -29,27 +30,31 @@ import type { BackendCommitter } from './state/backend-committer.js'
 const { CORRUPT, NOSPACE } = etcdserverpb.AlarmType
 
 const CHECK_EVERY_MS = 1000
-/** A member that has room and writes nothing makes one in this many checks. */
+/** A member that has headroom and writes nothing measures its disk only at one in this many checks. */
 const IDLE_CHECKS = 5
-/** Writes, in units, after which the log of a tight disk is shortened again. */
+/** The log of a tight disk is shortened again after this much was written there. All units are `DiskRoom.unitBytes`. */
 const SHORTEN_UNITS = 1 / 8
 /**
- * Room, in units, with which writes continue after a shortening. With less they would wait for the next one at once.
+ * Headroom, in units, that shortening the log must leave, or NOSPACE is raised. With less, writes would at once wait
+ * for the next shortening.
  */
 const RESUME_UNITS = 1 / 8
-/** Room, in units, from which the alarm may be disarmed automatically. */
+/** Headroom, in units, from which the alarm may be disarmed automatically. */
 const DISARM_UNITS = 1 / 2
-/** Room, in units, from which a tight disk keeps segments for an absent member. */
+/** Headroom, in units, from which a tight disk keeps segments for an absent member. */
 const ABSENT_UNITS = 2
-/** Lack of room, in units, at which the alarm does not wait for the log: no member can slow the clients of another. */
+/**
+ * If the headroom is this many units below zero, NOSPACE is raised without waiting for the log to be shortened. Only
+ * the alarm stops the writes that other members accept.
+ */
 const URGENT_UNITS = 1 / 4
 /**
- * Entries that free a segment: one ends it, and the snapshot must come after the first one of the next
- * (`segmentsFrom`).
+ * Entries that `#emptyLog` proposes so that the current segment can be removed. One ends that segment, and the Raft
+ * snapshot must come after the first entry of the next (`segmentsFrom`).
  */
 const ENTRIES_TO_RELEASE = 3
 
-/** Log fields of the disk with the least room. */
+/** Log fields of the disk with the least headroom. */
 export type DiskShortage = Readonly<{ path: string } & Record<`${'free' | 'reserve' | 'needed'}-bytes`, number>>
 
 /** The disks of a member, as last measured. */
@@ -63,9 +68,9 @@ export interface DiskRoom {
   readonly storeWrittenBytes: number
   /** Returns the space for `use`, by default new data, once the store has written `unflushedBytes`. May be negative. */
   roomBytes(unflushedBytes: number, use?: DiskUse): number
-  /** Keeps the space for rows of tombstones of this size from all new data. */
+  /** Reserves disk space for `rowBytes` of tombstones, which new data then cannot take. */
   reserveTombstones(rowBytes: number): void
-  /** Lets the disk turn tight in time, also while the store trails the log by this many bytes. */
+  /** Reports the bytes that the store has yet to write, so that the disk counts as tight before they are written. */
   noteUnflushed(bytes: number): void
   shortage(): DiskShortage
   /** Never rejects. */
@@ -109,7 +114,7 @@ export class SpaceGuard implements Throttle {
   #checking: Promise<void> | undefined
   #refilling: Promise<void> | undefined
   #shortening: Promise<void> | undefined
-  /** `logWrittenUnits` at the last shortening, and at the last one that freed all it could. */
+  /** `logWrittenUnits` at the last `#shorten`, and at the last `#emptyLog` whose proposals all succeeded. */
   #shortenedAt = -Infinity
   #emptiedAt = -Infinity
   #isLow = false
@@ -122,7 +127,7 @@ export class SpaceGuard implements Throttle {
     this.#options = options
   }
 
-  /** Whether an alarm that ended now would not come back at once. */
+  /** Whether the headroom is at least `DISARM_UNITS`, so that an alarm that ended now would not come back at once. */
   get hasRoom(): boolean {
     return this.#roomUnits >= DISARM_UNITS
   }
@@ -184,7 +189,10 @@ export class SpaceGuard implements Throttle {
     await this.#shortening
   }
 
-  /** The margin of a small disk does not hold a large request, least of all one of many long keys. */
+  /**
+   * Deducts from the headroom what a large request needs beyond the margin. The margin of a small disk may not hold
+   * even one such request, above all if it has many long keys.
+   */
   expect(request: etcdserverpb.InternalRaftRequest, sizeBytes: number): void {
     const { alarms, membership } = this.#options
     const { marginBytes } = this
@@ -196,7 +204,8 @@ export class SpaceGuard implements Throttle {
   admits(bytes: number): boolean {
     const { alarms, committer, membership, proposer } = this.#options
     if (alarms.has(NOSPACE)) {
-      // Applying gives another error, or, before 3.6, lets some transactions pass.
+      // Leave these cases to the state machine. With CORRUPT it returns another error, and in a cluster before 3.6 it
+      // lets some transactions pass.
       if (alarms.has(CORRUPT) || membership.release < 6) return true
       this.#refuseHeld()
       return false
@@ -206,7 +215,8 @@ export class SpaceGuard implements Throttle {
     if (DISK_USES.data.growth * bytes * membership.size < roomBytes) return true
     if (roomBytes <= 0) void this.#check()
     else if (this.#excessBytes === 0 || committer.unflushedBytes === 0) return proposer().isIdle
-    // The copies of keys count only once they are written, and the next regular commit may come after the timeout.
+    // Start a commit soon. The store's further copies of each key show in the headroom only once they are written, and
+    // the next regular commit may come after the request's timeout.
     else committer.noteRows()
     return false
   }
@@ -223,8 +233,8 @@ export class SpaceGuard implements Throttle {
   }
 
   /**
-   * Removes the applied entries from the disk, and measures it. It runs beside a check, whose proposals may wait for this
-   * space. Never rejects.
+   * Removes the applied entries from the disk, and measures it. It does not wait for a running `#check`, whose
+   * proposals may themselves wait for this space. Never rejects.
    */
   shortenLog(): Promise<void> {
     return (this.#shortening = this.#shorten().catch(this.#onFailure))
@@ -233,7 +243,10 @@ export class SpaceGuard implements Throttle {
   readonly #onFailure = (error: unknown): void =>
     this.#options.logger.warn('failed to make room on the disk', { error })
 
-  /** Runs a defragmentation. It gets the space of the log first, and the copy that it makes raises no alarm. */
+  /**
+   * Runs a defragmentation. A check before it may shorten the log to make space, and the file that it copies raises no
+   * alarm.
+   */
   async aroundReclaim(run: () => Promise<void>): Promise<void> {
     this.#reclaims++
     try {
@@ -246,8 +259,8 @@ export class SpaceGuard implements Throttle {
   }
 
   /**
-   * Reports whether the room is below `units` for good. A defragmentation holds the copy of one file for a while, and
-   * a running commit counts both as unflushed and as used space.
+   * Reports whether the headroom is below `units`, not counting space that comes back by itself: a defragmentation
+   * holds the copy of one file for a while, and a running commit counts both as unflushed and as used space.
    */
   #lacks(units: number): boolean {
     const { committer, disk, isReceiving, isCatchingUp } = this.#options
@@ -322,7 +335,7 @@ export class SpaceGuard implements Throttle {
     if (this.#isRefusing) return
     this.#isRefusing = true
     const { alarms, barrier, clock, proposer } = this.#options
-    // The proposal that is being submitted is not held yet.
+    // `admits` runs before its proposal is held, so wait until `Proposer.submit` has returned.
     clock.afterCallback(() => {
       const fail = proposer().markHeld()
       barrier.wait({

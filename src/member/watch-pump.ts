@@ -37,7 +37,7 @@ export class WatchPump {
   readonly #clock: Clock
   readonly #store: Store
   readonly #authStore: AuthStore
-  /** `AuthStore.changes` as the hub knows it, and at the last tick. */
+  /** `AuthStore.changes` at the last `#tellChanges`, and at the last tick. */
   #toldChanges: number
   #tickChanges = 0
   #uncheckedTicks = 0

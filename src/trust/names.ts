@@ -33,7 +33,7 @@ function covers(pattern: string, host: string): boolean {
   return pattern === name || pattern === name.replace(/^[^.]+\./, '*.')
 }
 
-/** Returns why a CA's constraints forbid one of `names`; undefined if they allow all. */
+/** Returns why a CA's constraints forbid one of a certificate's names; undefined if they allow all. */
 export function constraintRefusal(
   { permitted, excluded }: NonNullable<Certificate['constraints']>,
   { dns, ips, emails, uris }: Names,

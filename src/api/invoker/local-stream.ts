@@ -29,8 +29,8 @@ export interface StreamReceiver<Res> {
   /** Returns the receiver of the next message, a large one, instead of `onMessage`. `onEnd` may interrupt it. */
   receiveLarge?(): LargeReceiver
   /**
-   * Called once after the last message, unless the receiver itself canceled the stream. `code` is 0 for a successful
-   * end.
+   * Called once after the last message, unless the receiver itself canceled the stream. `status.code` is 0 for a
+   * successful end.
    */
   onEnd(status: Status): void
 }

@@ -349,8 +349,8 @@ export class Store implements WatchSource {
   }
 
   /**
-   * Resolves when the compactions requested so far have ended in memory, or when the store closes. Watchers
-   * that are behind then have little time.
+   * Resolves when the compactions requested so far have ended in memory, or when the store closes. A compaction that
+   * is postponed for slow watchers then waits only 2 s for them instead of 5 minutes (`POSTPONED_MS`).
    */
   compacted(): Promise<void> {
     return this.#state.compactor.finished(this.#compactRevision)

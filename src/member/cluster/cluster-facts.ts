@@ -5,8 +5,9 @@ import type { raftpb } from '../../proto/index.js'
 import { type LogEnd, asLogEnd } from '../state/log-end.js'
 
 /**
- * The part of a removed member's log that its cluster has. `all`: a quorum committed the removal. Otherwise a member
- * was forced, and its log ended there; `unknown` if etcd or an earlier release did that.
+ * The part of a removed member's log that its cluster has. It is `all` if a quorum committed the removal. If a forced
+ * member (--force-new-cluster) made it, it is the end of that member's log, or `unknown` if that member ran etcd or an
+ * earlier release.
  */
 export type KeptLog = 'all' | 'unknown' | LogEnd
 
@@ -26,12 +27,15 @@ export interface ClusterFacts {
   noteRemoval(id: MemberId, cause: RemovalCause): void
 }
 
-/** A forced removal has a `LogEnd` as its context. No state machine reads the context of a removal, etcd's included. */
+/**
+ * Context of the configuration change by which a leader removes a member automatically. A forced removal has a `LogEnd`
+ * there instead. No state machine reads the context of a removal, etcd's included.
+ */
 export const AUTOMATIC_REMOVAL = '{"automatic":true}'
 
 export function causeOf({ id, context }: raftpb.ConfChange): RemovalCause {
   const text = Buffer.from(context).toString()
-  // Proposals have a request ID.
+  // A change with a request ID was proposed, so a quorum has committed it. A forced removal has no ID.
   if (id !== 0n) return { isAutomatic: text === AUTOMATIC_REMOVAL, kept: 'all' }
   try {
     return { isAutomatic: false, kept: asLogEnd(JSON.parse(text)) ?? 'unknown' }

@@ -16,9 +16,9 @@ import type { PeerVersions, PeerQueries } from './peer-queries.js'
 import { decideVersion, isLowerVersion, minorOf, shortVersion } from './version-rules.js'
 
 const CHECK_MS = 4000
-/** Lowest cluster version that marks the store. */
+/** Lowest cluster version at which the store gets a storage version. */
 const FIRST_MARKED = '3.6.0'
-/** First cluster version when a member does not answer. */
+/** Version that a new cluster gets if one of its members does not report its own. */
 const LOWEST = '3.0.0'
 const STORAGE_VERSION = Buffer.from('storageVersion')
 
@@ -56,7 +56,10 @@ export class ClusterVersion {
   readonly #options: ClusterVersionOptions
   readonly #own: string
   #marked: string | undefined
-  /** Cluster version at the last comparison with the mark. */
+  /**
+   * Cluster version at the last call of `#mark`, which stores it as the storage version. `onApplied` looks for a
+   * change.
+   */
   #seen: string | undefined
   #timer: Timer | undefined
   #proposing: Promise<void> | undefined
@@ -105,18 +108,24 @@ export class ClusterVersion {
     if (membership.members().length === 1) await looked
   }
 
-  /** Called several times a second: an etcd member may leave before the next check. */
+  /**
+   * Holds the cluster version if there is an etcd member. Called several times a second, because that member may be
+   * gone before the next `check`.
+   */
   tick(): void {
     const { etcdMembers, held } = this.#options
     if (etcdMembers.any) void held.hold()
   }
 
-  /** Reads the mark again, because the backend is now that of another member's snapshot. */
+  /** Reads the storage version again, because the backend is now that of another member's snapshot. */
   onInstalled(): void {
     this.#marked = this.#readMark()
   }
 
-  /** Called after entries were applied. Snapshots for clients contain the mark, so it follows a new version at once. */
+  /**
+   * Called after entries were applied. Updates the storage version as soon as the cluster version changes, because
+   * snapshots for clients contain it.
+   */
   onApplied(): void {
     if (this.#timer === undefined || this.#options.membership.clusterVersion === this.#seen) return
     this.#mark()
@@ -148,7 +157,9 @@ export class ClusterVersion {
     this.#timer?.cancel()
   }
 
-  /** Proposes a due change of the version when this member leads, and updates the mark of the store on every member. */
+  /**
+   * Proposes a due change of the cluster version if this member leads. On every member, updates the storage version.
+   */
   async check(): Promise<void> {
     this.#proposing ??= this.#decide().finally(() => (this.#proposing = undefined))
     await this.#proposing

@@ -306,7 +306,7 @@ function oddOneOf(self: MemberId, own: HashKvResult, reports: readonly HashRepor
   return membersOf.size === 2 && fewer!.length === 1 && more!.length > 1 ? fewer![0] : undefined
 }
 
-/** `hash` is the one that all quorate members have, whatever their release. */
+/** This member's hashes. `hash` is computed in the way that all quorate releases share, so it is the one to compare. */
 interface OwnHash extends HashKvResult {
   /** Hash that etcd members have of the same keys. */
   readonly etcdHash: number

@@ -1,6 +1,6 @@
 // Downgrades of the cluster version: requests of operators, and the leader's check whether a downgrade is complete
 // (etcd server/etcdserver/version/downgrade.go, monitor.go). The effects of a downgrade, a lower cluster version and
-// the mark of the store, are in cluster-version.ts.
+// storage version, are in cluster-version.ts.
 
 import type { Membership } from '../../core/apply/index.js'
 import type { MemberId } from '../../base/index.js'

@@ -15,12 +15,16 @@ export class FirstContact {
   readonly made: Promise<void>
   #resolve!: () => void
   /**
-   * Write that ends the blank log. An initial member raises its term by itself, so it needs a leader's entry. A joining
-   * one cannot, and should be listed by name while its first snapshot arrives.
+   * Kind of write after which the log is no longer blank; undefined if it is not blank. An initial member can raise its
+   * term by itself, so only a leader's `entry` counts. A joining member cannot, so any `term` counts. That lets it
+   * publish its name while its first snapshot is still arriving.
    */
   #awaited: 'entry' | 'term' | undefined
 
-  /** `revision` is the store's. A restored member has data, and may meet members of the cluster that it succeeds. */
+  /**
+   * `revision` is the store's. A member that was restored with keys never counts as blank: it may meet members of the
+   * old cluster, which know its ID as one that has served.
+   */
   constructor(recovered: RecoveredLog, revision: number) {
     this.made = new Promise((resolve) => (this.#resolve = resolve))
     const { index, term, commit } = logEndOf(recovered)

@@ -9,7 +9,7 @@ import type { Membership } from '../../core/apply/index.js'
 import type { Logger } from '../../env/index.js'
 import { isLowerVersion, shortVersion } from './version-rules.js'
 
-/** Keeps the mark across restarts. */
+/** Stores the mark, which is the held cluster version, across restarts. */
 export interface VersionMark {
   /** Marked version at the start, `major.minor.0`; undefined without a mark. */
   readonly version: string | undefined

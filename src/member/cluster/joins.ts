@@ -46,7 +46,7 @@ export class Joins {
     this.#host = host
   }
 
-  /** See `ClusterApi.joinHere`. */
+  /** See `MemberClusterApi.joinHere`. */
   async joinHere(request: JoinRequest): Promise<MembersOutcome> {
     const { own, membership } = this.#host
     const refusal = await own.run(async () =>
@@ -90,7 +90,7 @@ export class Joins {
     const learners = membership.members().filter(({ isLearner }) => isLearner)
     if (learners.length >= membership.learnersMax)
       return failedPrecondition(`${describeMembers(learners)} must be promoted first`)
-    // The name is known from the start on, so that the next one with this name finds the member.
+    // The record has the name before the member publishes it, so that a later join under this name finds the member.
     const member: MemberRecord = { id, peerUrls, isLearner: true, name, clientUrls: [] }
     const refusal = membership.checkAdd(member) ?? (await own.addLearner(member))
     if (refusal !== undefined) return refusal

@@ -44,7 +44,7 @@ export interface LeaderQuery<Req, Res, T> {
   readonly request: Req
   /** Whether a new leader may be asked while the old one has not answered. */
   readonly isRepeatable?: boolean
-  /** Stands for the response of a leader that does not know the method. Without it, that leader is asked again. */
+  /** Response to assume if the leader does not implement the method. Without it, that leader is asked again. */
   readonly ifUnknown?: Res
   /** Answers locally when this member leads. Returns undefined when it does not lead, or not yet. */
   local(): Promise<LeaderResult<T> | undefined>
@@ -63,7 +63,7 @@ export interface LeaderCallsOptions {
 /** The callers bound the number of calls. */
 export class LeaderCalls {
   readonly #options: LeaderCallsOptions
-  /** Functions that end the pauses, and the repeatable attempts, that a new leader makes needless. */
+  /** Functions that `onLeader` calls. Each ends a pause between attempts, or the wait for a repeatable attempt. */
   readonly #wakers = new Set<() => void>()
   #closed = false
 

@@ -46,7 +46,8 @@ export class Publisher {
     const warn = ({ message }: Status): void =>
       logger.warn('failed to publish local member to cluster through raft', { ...fields, error: message })
     if (firstContact.isBlank) {
-      // The others could commit the attributes before this log has anything of theirs.
+      // Wait until the log is not blank. Otherwise the others could commit the attributes first, and a restart of this
+      // member would look like a lost disk (first-contact.ts).
       const timer = clock.every(requestTimeoutMs, () => warn(errors.deadlineExceeded))
       await untilAborted(signal, firstContact.made).catch(() => undefined)
       timer.cancel()

@@ -8,8 +8,8 @@ import type { PeerNetwork, Status } from '../../env/index.js'
 import { errors, quoratepeer } from '../../proto/index.js'
 
 /**
- * Fields of `VersionResponse` that are empty in releases without a feature. `supported` stands for the order
- * that etcd gives the permissions of a role: no release has one without the other.
+ * Fields of `VersionResponse` that are empty in releases without a feature. `supported` also shows that a member sorts
+ * the permissions of a role as etcd does, because both came with the same release.
  */
 export type ReleaseFeature = 'hasAccounts' | 'hasDowngrades' | 'supported'
 
@@ -27,7 +27,10 @@ export class ReleaseSupport {
     this.#options = options
   }
 
-  /** Every etcd member has the features. */
+  /**
+   * Returns a refusal if a member lacks `feature` or does not respond. etcd members have all features, and are not
+   * asked.
+   */
   async whyNot(feature: ReleaseFeature): Promise<Status | undefined> {
     const { membership, network, self } = this.#options
     const others = membership.members().filter(({ id }) => id !== self && !network.isEtcd(id))

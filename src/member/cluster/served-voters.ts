@@ -18,12 +18,15 @@ export function isServedVoter(members: readonly MemberRecord[], id: MemberId): b
   return voters.length >= 3 && voters.some((voter) => voter.id === id && voter.clientUrls.length > 0)
 }
 
-/** After a crash the store and the commit index trail the log, so the entries that a start has found count too. */
+/**
+ * Finds the voters that have published their attributes. After a crash, the store and the commit index trail the log,
+ * so it also looks at the unapplied entries that the log had at the start.
+ */
 export class ServedVoters {
   readonly #membership: Membership
   readonly #node: { readonly applied: Index }
   readonly #loggedIndex: number
-  /** Members as of `#loggedIndex`; empty if the store knows as much. */
+  /** Members as of `#loggedIndex`; empty if the unapplied entries can add nothing to the membership in the store. */
   readonly #logged: readonly MemberRecord[] = []
 
   /** `recovered` is borrowed. */
@@ -38,7 +41,7 @@ export class ServedVoters {
     try {
       if (mayHaveNews) this.#logged = membersAt(membership, tail)
     } catch (error) {
-      // Applying reports such an entry, should it be committed.
+      // A malformed entry is ignored here. If it is committed, applying it reports the error.
       if (!(error instanceof MalformedMessage)) throw error
     }
   }

@@ -52,7 +52,9 @@ export class CatchUpReport {
     this.#parts = parts
   }
 
-  /** Called several times a second, so that a report ends with its cause. */
+  /**
+   * Reports every `PERIOD_MS`. Called several times a second, so that a report is withdrawn as soon as no member lags.
+   */
   tick(nowMs: number): void {
     const { driver, eventHistory, membership } = this.#parts
     const elapsedMs = nowMs - this.#reportedMs

@@ -1,7 +1,7 @@
 // Tells whether this member is replaying entries that the cluster committed without it, and tidies up afterwards.
 //
 // A replay passes through states that the cluster has left, so it raises no alarm. A defragmentation is not in the log,
-// so the member makes its own where the replay has left it without room, on the disk or in the quota.
+// so the member makes its own where the replay has left it without space, on the disk or in the quota.
 //
 // A follower that lags only for a moment is not catching up: its alarm must stop the writers in time.
 
@@ -12,7 +12,7 @@ import type { Clock, Logger } from '../../env/index.js'
 import { raftpb } from '../../proto/index.js'
 import type { SpaceGuard } from '../space-guard.js'
 
-/** Share of the quota from which the peak of a replay is reclaimed. */
+/** Fraction of the quota from which the store is defragmented after a replay that included a compaction. */
 const FULL_FROM = 0.9
 
 export interface CatchUpOptions {
@@ -22,7 +22,9 @@ export interface CatchUpOptions {
   readonly store: Pick<Store, 'allocatedBytes' | 'compactRevision' | 'isCompacting'>
   readonly membership: Pick<Membership, 'size'>
   readonly space: () => Pick<SpaceGuard, 'hasRoom' | 'shortenLog'> | undefined
-  /** Time without a leader, or behind it, after which the member has been away. */
+  /**
+   * A member counts as having been away after this long without a leader's message, or without all committed entries.
+   */
   readonly awayMs: number
   readonly quotaBytes: number
   readonly requestBytesMax: number
@@ -37,14 +39,23 @@ export class CatchUp {
   /** Last index of the replay: 0 without one, and Infinity from a start until a leader tells it. */
   #endIndex = 0
   #leaderCommit = 0
-  /** Times of the leader's last message, and of the last that found this log complete. */
+  /** Time of the leader's last message, and of the last one with which this log reached the leader's commit index. */
   #heardMs = -Infinity
   #completeMs = -Infinity
-  /** The first messages after a silence may be old ones, which make the log look complete. Nothing ends until then. */
+  /**
+   * Time before which a follower's `tick` does not end the replay. The first messages after a silence may be old ones,
+   * whose commit index makes the log look complete.
+   */
   #doubtsUntilMs = -Infinity
-  /** Compact revision at which a defragmentation has nothing of the replay to free. */
+  /**
+   * Compact revision when the replay or its last defragmentation began; undefined if the replay began during a
+   * compaction. While the store still has this compact revision, the replay has left nothing to defragment.
+   */
   #tidyRevision: number | undefined
-  /** End of the last replay for which the disk was freed. Later compactions do not prolong it. */
+  /**
+   * `#endIndex` for which `tick` has called `makeRoom`. It does so once, so that later compactions do not prolong a
+   * replay.
+   */
   #tidiedIndex = 0
   #isMakingRoom = false
   #reclaims = 0
@@ -67,7 +78,10 @@ export class CatchUp {
     return this.#endIndex > 0
   }
 
-  /** Whether the size of the store may be one of the past. The other members enforce the quota meanwhile. */
+  /**
+   * Whether this member ignores its quota, during a replay and the defragmentation after it. Its store may then have a
+   * size that the cluster has long left behind. The other members enforce the quota meanwhile.
+   */
   get waivesQuota(): boolean {
     return this.isActive || this.#reclaims > 0
   }
@@ -118,7 +132,10 @@ export class CatchUp {
     if (isFull && this.#hasCompacted) void this.#reclaim()
   }
 
-  /** Frees the disk space of the applied entries and, if that is too little, of the history that they have compacted. */
+  /**
+   * Removes the applied entries from the disk. If that leaves too little headroom, and the replay has included a
+   * compaction, it also defragments the store. Calls `onRoom` at the end.
+   */
   makeRoom(): void {
     this.#isMakingRoom = true
     void this.#freeDisk().then(() => {

@@ -36,10 +36,15 @@ export class DiskWatch {
   /** The store's running batch, and its first tick. */
   #batch = 0
   #batchTick = 0
-  /** A committed index that the log must reach, and the tick at which it was taken. */
+  /**
+   * A sample of the commit index, up to which the log must be durable within `BEHIND_MS`, and the tick of that sample.
+   */
   #awaited = 0
   #awaitedTick = 0
-  /** Time for which the store has been full, and the leader's commit index at `BEHIND_MS` of it. */
+  /**
+   * Time for which the store's unflushed changes have exceeded their memory, and the leader's commit index when that
+   * time reached `BEHIND_MS`.
+   */
   #fullMs = 0
   #commitWhenFull = 0
   #isLogBehind = false
@@ -91,7 +96,10 @@ export class DiskWatch {
     return (this.#ticks - tick) * DISK_TICK_MS
   }
 
-  /** A member that was behind stays so until it has all entries, or has stored some in time. */
+  /**
+   * Sets `#isLogBehind` if the log takes `BEHIND_MS` to reach `#awaited`. Clears it once no committed entry waits for a
+   * write, or a later sample is reached in time.
+   */
   #followLog(): void {
     const { stable, committed } = this.#options.node
     const isWaiting = stable < committed && this.#logWrites.length > 0
@@ -105,7 +113,10 @@ export class DiskWatch {
     this.#awaitedTick = this.#ticks
   }
 
-  /** A leader with a full store takes no proposals, so a commit index that still rises shows that it can serve. */
+  /**
+   * A follower whose store is full is behind only if the leader's commit index still rises. That shows that clients are
+   * better off elsewhere, because a leader whose own store is full takes no proposals.
+   */
   #followStore(isFull: boolean): void {
     const { node, leaderCommit } = this.#options
     this.#fullMs = isFull ? this.#fullMs + DISK_TICK_MS : 0

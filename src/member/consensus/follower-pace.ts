@@ -17,7 +17,10 @@ import type { CatchUp } from './catch-up.js'
 
 /** Size of an entry besides its data, about. */
 const ENTRY_BYTES = 100
-/** Size of the end of a replay that passes on any disk, like the entries of a member that was never away. */
+/**
+ * The last entries of a replay are accepted up to this size however full the disk is, as are the entries of a member
+ * that was never away.
+ */
 const FEW_BYTES = 16 * 1024
 const TASK = 'store the entries that this member has missed'
 const NO_ROOM =
@@ -37,11 +40,11 @@ export class FollowerPace {
   /** Copies of consecutive appends of one term. */
   readonly #held = new RingQueue<raftpb.Message>()
   #heldBytes = 0
-  /** Highest commit index that their leader has sent. */
+  /** Highest commit index that the leader of the `#held` appends has sent. */
   #heldCommit = 0
-  /** Size of the entries taken since the member last had applied all. */
+  /** Size of the entries passed to consensus since the last time that all committed entries were applied. */
   #takenBytes: number
-  /** Applied index at which the member last made room. */
+  /** Applied index at the last call of `CatchUp.makeRoom`, which is not repeated until more is applied. */
   #roomIndex = -1
 
   constructor(options: FollowerPaceOptions) {
@@ -53,7 +56,10 @@ export class FollowerPace {
     return this.#heldBytes
   }
 
-  /** Takes an append or a heartbeat if consensus must not get it now. */
+  /**
+   * Called with each append and heartbeat. Returns true if consensus must not get the message now: it is then either
+   * kept for `release`, or dropped.
+   */
   holds(message: raftpb.Message): boolean {
     const { node, catchUp, logBytesMax } = this.#options
     catchUp.hear(message)
@@ -85,7 +91,7 @@ export class FollowerPace {
     const first = this.#held.peek()
     if (first === undefined) return undefined
     const { node, eventHistory } = this.#options
-    // A late append would make a lost leader look alive.
+    // Appends of an earlier term or leader are dropped: delivered late, they would make a lost leader look alive.
     const isStale = first.term !== node.term || first.from !== node.leader
     const count = isStale || !this.#isPaced(first) ? first.entries.length : this.#countFitting(first.entries)
     if (count === 0) return undefined
@@ -116,14 +122,19 @@ export class FollowerPace {
     return piece
   }
 
-  /** An append that does not continue the log takes no space: consensus only answers it. */
+  /**
+   * Reports whether an append has to fit into the free disk space, which is checked only during a replay. One that does
+   * not continue the log is exempt, because consensus only responds to it.
+   */
   #isPaced({ index, logTerm }: raftpb.Message): boolean {
     const { node, catchUp, space } = this.#options
     if (!catchUp.isActive) return false
     return space() !== undefined && index >= node.committed && node.termAt(index) === logTerm
   }
 
-  /** Returns the size of the entries that fit beside those under way. */
+  /**
+   * Returns the size of further entries that fit into the headroom, besides those that are taken and not yet applied.
+   */
   #headroomBytes(): number {
     const { node, space } = this.#options
     if (node.applied >= node.committed) this.#takenBytes = 0
@@ -156,7 +167,10 @@ const endOf = ({ index, entries }: raftpb.Message): number => index + entries.le
 const bytesOf = (entries: readonly raftpb.Entry[]): number =>
   entries.reduce((sum, { data }) => sum + ENTRY_BYTES + data.length, 0)
 
-/** Returns the space that a large entry takes less than its size suggests: the estimate takes all its bytes for keys. */
+/**
+ * Returns the bytes by which `DISK_USES.replay.growth` overestimates the disk space of a large entry. That factor
+ * treats the whole entry as keys, which are stored more often than values.
+ */
 function sparedBytesOf({ data }: raftpb.Entry): number {
   if (data.length <= FEW_BYTES) return 0
   try {

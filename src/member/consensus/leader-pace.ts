@@ -1,12 +1,13 @@
 // Decides when a leader's disk slows the writers, and when it is at fault. Followers can commit without that disk, but
 // the leader applies only what it has written.
 //
-// Proposals wait, its own in the proposer and forwarded ones here, while memory for the log or the store is used up, and
-// while the log is steadily too slow, since the leader's reads would wait longer and longer. To consensus that is a slow
-// network. A log that stalls holds nobody back. A leader at fault transfers its leadership (placement/policy.ts).
+// Proposals wait, its own in the proposer and forwarded ones here, while memory for the log or the store is used up,
+// and while the log is steadily too slow, since the leader's reads would wait longer and longer. To consensus that is a
+// slow network. A log that stalls holds nobody back until `WRITING_BYTES_MAX` are unwritten. A leader at fault
+// transfers its leadership (placement/policy.ts).
 //
-// The log is probed with one entry at a time. Each tick of a probe is spent waiting either for the quorum, or for this
-// disk alone. Only the second kind counts against the leader, so disks that are all slow move no leadership.
+// One entry at a time, the sample, is timed until it is durable here. In each tick it waits either for the quorum, or
+// for this disk alone. Only the second kind counts against the leader, so disks that are all slow move no leadership.
 
 import { type Index, NO_INDEX } from '../../base/index.js'
 import type { RawNode } from '../../core/raft/index.js'
@@ -19,12 +20,18 @@ const WRITING_BYTES_MAX = 2 * 1024 * 1024
 const ENTRY_BYTES = 200
 /** Factor by which the wait for this disk must exceed the wait for the quorum. */
 const SLOWER_FACTOR = 4
-/** After a wait of this many ticks, the next probe holds proposals. If it takes several times as long, it is a stall. */
+/**
+ * If a sample has waited `SLOW_TICKS` or more for this disk, proposals are held while the next one waits, but for at
+ * most `PACED_FACTOR` times as long. A longer wait is a stall, for which they are not held.
+ */
 const SLOW_TICKS = 2
 const PACED_FACTOR = 3
-/** Election timeouts after which one write counts as hung, if `STALLED_MS` is longer. */
+/** Election timeouts after which an unfinished write counts as hung. `STALLED_MS` applies instead if it is shorter. */
 const HUNG_ELECTIONS = 5
-/** Election timeouts of a period. A disk is slow if the leader waits for it during half of one. */
+/**
+ * Length of a period of measurement, in election timeouts. The disk is at fault if the leader waits for it during half
+ * of a period, and `SLOWER_FACTOR` times as long as for the quorum.
+ */
 const PERIOD_ELECTIONS = 60
 const STRAINED_ELECTIONS = 2
 
@@ -56,15 +63,20 @@ export class LeaderPace {
   #held: raftpb.Message[] = []
   #heldBytes = 0
   #probed: Index = NO_INDEX
-  /** Ticks for which the probe has waited for this disk alone, and how many of them hold proposals. */
+  /** Ticks for which the sample has waited for this disk alone. Proposals are held during the first `#pacedTicks`. */
   #ownTicks = 0
   #pacedTicks = 0
-  /** Those of its ticks since the log last advanced, to `#stable`. */
+  /** The part of `#ownTicks` since the log's durable index last advanced. `#stable` is that index. */
   #stuckTicks = 0
   #stable: Index = NO_INDEX
-  /** Further ticks for which a log may be stuck because it has just finished slow writes. Quick writes use them up. */
+  /**
+   * Ticks that `#isStuck` allows beyond `#behindTicks`. Slow writes that finish add to them, and quick ones take away.
+   */
   #graceTicks = 0
-  /** The entry that probes the quorum, its wait for the commit, and that of the one before. */
+  /**
+   * A second sample, which times the quorum: its index, the ticks that it has waited for its commit, and the ticks that
+   * the previous one waited.
+   */
   #proposed: Index = NO_INDEX
   #commitTicks = 0
   #lastCommitTicks = 0
@@ -79,7 +91,7 @@ export class LeaderPace {
   constructor(options: LeaderPaceOptions) {
     const { heartbeatMs, electionTicks } = options
     this.#options = options
-    // A write may begin a tick before its probe, and the transfer takes a moment.
+    // Two ticks less than `STALLED_MS`: a write may begin a tick before it is sampled, and the transfer takes a moment.
     this.#stalledTicks = Math.max(1, Math.floor(STALLED_MS / heartbeatMs) - 2)
     this.#hungTicks = Math.min(HUNG_ELECTIONS * electionTicks, this.#stalledTicks)
     this.#behindTicks = Math.min(Math.ceil(BEHIND_MS / heartbeatMs), STRAINED_ELECTIONS * electionTicks)
@@ -101,7 +113,9 @@ export class LeaderPace {
     return node.stable < this.#probed && this.#ownTicks > 0 && this.#ownTicks <= this.#pacedTicks
   }
 
-  /** Takes a forwarded proposal if it must wait. */
+  /**
+   * Returns true if a forwarded proposal must wait. It is kept for `release`, or dropped beyond `uncommittedBytesMax`.
+   */
   holds(message: raftpb.Message): boolean {
     if (this.#held.length === 0 && !this.isBehind()) return false
     const { node, uncommittedBytesMax } = this.#options
@@ -124,7 +138,10 @@ export class LeaderPace {
     return Math.max(this.#ownTicks, this.#storeTicks) >= this.#behindTicks
   }
 
-  /** Returns the fault of a leader's disk: at each tick while writers wait for it, and the others once. */
+  /**
+   * Returns the fault of a leader's disk, if any. `writers wait for the log` is returned at each tick while it lasts.
+   * Any other fault is returned once, and the measurements then start over.
+   */
   tick(): DiskFault | undefined {
     const isLeader = this.#options.node.role === 'leader'
     const fault = isLeader ? this.#observe() : undefined
@@ -139,7 +156,8 @@ export class LeaderPace {
     this.#probeLog()
     this.#storeTicks = isStoreFull() && node.applied === this.#storeIndex ? this.#storeTicks + 1 : 0
     this.#storeIndex = node.applied
-    // A slow commit excuses no stall: while proposals are held, no newer commit replaces it.
+    // A slow quorum excuses a slow disk, but only up to `#stalledTicks`. While proposals are held, no new commit is
+    // timed, so one slow commit would otherwise excuse a long stall.
     const excusedTicks = SLOWER_FACTOR * Math.max(this.#commitTicks, this.#lastCommitTicks)
     const isSlower = this.#ownTicks >= Math.min(excusedTicks, this.#stalledTicks)
     if (isSlower && this.#ownTicks >= this.#hungTicks) return 'a write of the log hangs'
@@ -159,7 +177,10 @@ export class LeaderPace {
     return this.#stuckTicks >= this.#behindTicks + this.#graceTicks
   }
 
-  /** Tells a slow log from a stalled one. As a follower, a slow member could not pace the writers, and would lag. */
+  /**
+   * Updates `#graceTicks` when the log advances, so that a slow log is not taken for a stalled one. A slow member
+   * should not hand over at once: as a follower it could not slow the writers, and would fall behind.
+   */
   #followProgress(): void {
     const { stable } = this.#options.node
     if (stable === this.#stable && stable < this.#probed) return

@@ -9,12 +9,15 @@ import type { LogEntry } from '../../env/index.js'
 import { isLegacyRequest } from '../../proto/index.js'
 
 /**
- * Approximate number of entries dropped at once, since dropping moves all remaining ones. Fewer where fewer are kept.
+ * Approximate number of entries dropped at once, since dropping moves all remaining ones. `entriesMax` may lower it.
  */
 const RUN = 100
 /** Entries that stay although all followers were sent them, for those that lose a message or their leader. */
 const ENTRIES_MIN = 100
-/** Length of the long tail, unless the operator has set one. */
+/**
+ * Entries that stay in memory while the disk cannot keep them (the long tail), unless --snapshot-catchup-entries is
+ * set.
+ */
 const LONG_ENTRIES = 5000
 /** Estimated memory per entry besides its data. */
 const ENTRY_OVERHEAD_BYTES = 200

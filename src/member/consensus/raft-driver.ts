@@ -54,7 +54,7 @@ type PeerSender = Pick<PeerNetwork<raftpb.Message>, 'send'>
  * their clients.
  */
 const CATCHING_UP_MS = 2000
-/** Longer turns are stalls of the machine. */
+/** Longest such rest. A turn that took longer shows a stall of the machine, not the amount of work. */
 const REST_MS_MAX = 50
 /** Pause between feeding one read replica and the next. */
 const FEED_MS = 2
@@ -112,14 +112,14 @@ export class RaftDriver {
     this.commitTimes = new CommitTimes(options.clock)
   }
 
-  /** Whether consensus leads. `Leadership` learns of a change with the next `Ready`. */
+  /** Whether consensus leads. `LeaderTracker` learns of a change with the next `Ready`. */
   get isLeader(): boolean {
     return this.node.role === 'leader'
   }
 
   /**
-   * Returns the requester of what this member decides as leader: it cancels when this term of leadership ends, since
-   * the next leader may know better, even if it is the same member.
+   * Returns a requester for the proposals that this member makes as leader. It cancels them when this term of
+   * leadership ends, since the next leader may decide otherwise, even if it is the same member.
    */
   tenure(): Requester {
     const { node } = this
@@ -320,7 +320,7 @@ export class RaftDriver {
     for (const { data } of job.entries) bytes += data.length
     if (this.#pace !== undefined) this.#pace.writingBytes += bytes
     this.#appendsInFlight++
-    // The time in which the state machine takes a snapshot is not that of a write.
+    // `DiskWatch` does not time a job that waits for a snapshot's installation, which would look like a stalled write.
     const disk = job.snapshot === undefined && this.#installing === undefined ? this.#disk : undefined
     disk?.onLogWrite()
     this.#store(job).then(

@@ -9,7 +9,7 @@ import { LogRetention } from './log-retention.js'
 
 /** Bytes of entries per apply turn: about 200 small writes, a few milliseconds. */
 const APPLY_TURN_BYTES = 64 * 1024
-/** Members whose proposals a leader holds uncommitted before it drops any. */
+/** A leader holds this many times one member's `proposalBytes` uncommitted before it drops proposals. */
 const PROPOSERS = 3
 /** Size of the applied entries that stay in memory while the disk keeps the older ones. */
 const TAIL_BYTES = 256 * 1024

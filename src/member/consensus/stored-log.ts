@@ -38,7 +38,10 @@ export interface StoredLogOptions {
 interface Other {
   /** Index that it has probably reached. */
   index: Index
-  /** Periods without a link, less those with one since. A follower takes it to lag until that is 0 again. */
+  /**
+   * Rises by one at each `observe` without a link to the member, and falls by one at each with a link. While it is
+   * above 0, a follower assumes that the member lags.
+   */
   absence: number
   readsUntilMs: number
 }
@@ -48,7 +51,7 @@ export class StoredLog implements EntrySource {
   readonly #others = new Map<MemberId, Other>()
   /** The applied index at each `observe` within `KEEP_MS`. */
   readonly #history = new RingQueue<{ readonly atMs: number; readonly index: Index }>()
-  /** Index of the newest entry that is older than that. */
+  /** Index of the newest entry that was applied more than `KEEP_MS` ago. */
   #aged = NO_INDEX
   readonly #reads = new Set<Promise<void>>()
   /** Index of the newest entry that could not be read. */
@@ -63,7 +66,10 @@ export class StoredLog implements EntrySource {
     return prev >= this.#unreadable && this.#options.log.bytesAfter(prev) !== undefined
   }
 
-  /** A new member gets a snapshot instead, so that it inherits no deleted values. */
+  /**
+   * Reports whether a member gets the entries after `prev` from the disk, instead of a snapshot. A new member never
+   * does, so that it inherits no deleted values.
+   */
   serves(id: MemberId, prev: Index, isCatchingUp: boolean): boolean {
     const { catchUpEntries, driver, snapshotIndex } = this.#options
     if (prev === NO_INDEX || !this.reaches(prev)) return false

@@ -16,7 +16,7 @@ import { type BatchResults, LeaseForwarder, type LeaseForwarderOptions } from '.
 
 const { methods } = quoratepeer.QueryService
 
-/** Calls for single leases that are under way. With the batches they stay below the queries of a link. */
+/** Maximum of calls for single leases under way. With the batches, they stay below a link's limit of open queries. */
 const SINGLE_RENEWALS_MAX = 512
 const SINGLE_TIMES_MAX = 256
 
@@ -33,7 +33,7 @@ interface Follower {
 
 export interface LeaderLeases {
   readonly renewals: LeaseForwarder<number>
-  /** Only the time: every member knows the keys, and they may be too many for one message. */
+  /** Asks only for the TTL of a lease. Every member knows its keys, which may be too many for one message. */
   readonly times: LeaseForwarder<LeaseTimeToLive>
 }
 
@@ -61,7 +61,7 @@ export function leaderLeases(
     const { ttls, grantedTtls, behindAt } = result.value
     const told = (i: number): T | undefined => (grantedTtls[i] ? resultOf(ttls[i]!, grantedTtls[i]) : undefined)
     if (behindAt === 0) return answered(ttls.map((_, i) => told(i)))
-    // This member is even further behind, and knows no better.
+    // This member has applied less than the leader has stored, so its own state cannot complete the response.
     if (driver.node.applied < behindAt) return answered(ttls.map((_, i) => (renews ? told(i) : undefined)))
     const complete = (i: number): T | undefined => {
       const ttl = lessor.grantedTtlOf(ids[i]!)

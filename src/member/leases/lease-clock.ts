@@ -10,7 +10,7 @@ const COUNTED_MS_MIN = 300
 export class LeaseClock {
   readonly #clock: Pick<Clock, 'monotonicMs' | 'skippedMs'>
   readonly #countedMsMax: number
-  /** Time of the last tick that counted, and the time that has not counted up to then. */
+  /** Time of the last tick that `onTick` did not ignore, and the total time up to then in which leases did not age. */
   #tickMs: number
   #stalledMs = 0
   /** Entry that was being applied at the last tick. */

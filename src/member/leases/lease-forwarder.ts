@@ -16,11 +16,14 @@ import { type LeaderResult, answered, refusedWith } from '../cluster/leader-call
 
 /** Leases in one batch: about a millisecond of the leader's time. */
 export const BATCH_LEASES_MAX = 1024
-/** Batches under way. They carry 100,000 renewals a second at a round trip of 200 ms. */
+/** Maximum of batches under way. That is enough for 100,000 renewals a second at a round trip of 200 ms. */
 const BATCHES_MAX = 64
-/** Wait of a batch while others are under way. It spreads them over the round trip. */
+/** Time for which a batch gathers calls while other batches are under way. This spreads them over the round trip. */
 const GATHER_MS = 20
-/** Interval at which a lease that the leader is slow to answer alone is looked up here. */
+/**
+ * While the leader has not answered `askSingle`, `ifGone` is called at this interval. It ends the wait if this member
+ * can tell from its own state that the lease does not exist.
+ */
 const LOOK_MS = 400
 
 /**
@@ -33,7 +36,7 @@ export interface LeaseForwarderOptions<T> {
   readonly clock: Clock
   /** Longest wait of a call before it is sent. */
   readonly timeoutMs: number
-  /** Calls for single leases that are under way; more wait. */
+  /** Maximum of `askSingle` calls under way; further ones wait. */
   readonly singlesMax: number
   /** Counts the leases that wait because too many calls are under way. */
   readonly delayed: Counter

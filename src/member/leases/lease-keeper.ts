@@ -13,7 +13,7 @@ import type { LeaseClock } from './lease-clock.js'
 import type { Revocations } from './revocations.js'
 
 const REVOKES_IN_PARALLEL = 16
-/** Entries per scan: 10,000 leases, each of which is due once in five minutes. */
+/** Maximum of checkpoint entries that one scan proposes. They hold 10,000 leases, each due once in five minutes. */
 const CHECKPOINT_ENTRIES_PER_SCAN = 10
 
 export interface LeaseKeeperOptions {
@@ -34,8 +34,8 @@ export class LeaseKeeper {
   #timer: Timer | undefined
   #closed = false
   /**
-   * Whether the loop runs. A refusal arrives before `submit` returns; the running loop then continues with the next
-   * lease.
+   * Whether `#revokeNext` is running. A refusal calls it again before `submit` returns; that call does nothing, and the
+   * running loop continues with the next lease.
    */
   #revoking = false
 

@@ -52,11 +52,14 @@ export interface LeaseHost {
   readonly termCheck: Pick<ReadBarrier, 'wait'>
 }
 
-/** Lists of leases or their keys that are being made; more wait. */
+/** Maximum of concurrent calls that list all leases, or the keys of one lease; further ones wait. */
 const LISTS_MAX = 64
 /** Interval at which a forwarded renewal checks whether it waits for this member's disk. */
 const DISK_CHECK_MS = 200
-/** Time that the renewals behind such a one get to arrive. */
+/**
+ * Time for which expiry is delayed after each check that finds such a wait. It lets the renewals arrive that an etcd
+ * follower has queued behind the waiting one.
+ */
 const UNBLOCK_MS = 1000
 const NOT_FOUND = { kind: 'not-found' } as const
 
@@ -168,8 +171,9 @@ export class LeaseRequests implements LeaseApi {
   }
 
   /**
-   * The lease was extended on arrival, so the wait costs it no time. A quorum that follows this term after that moment
-   * proves that every later leader restarts the lease after it. No timeout enters into that promise.
+   * Passes `result` to the waiter once a quorum has confirmed this leader, or calls `onDeposed` if it no longer leads.
+   * The lease was already extended when the renewal arrived. The confirmation proves, without relying on a clock, that
+   * any later leader restarts the lease after that moment.
    */
   #confirm<T>(result: T, waiter: ResultWaiter<T>, onDeposed: () => void): void {
     const { driver, termCheck } = this.#host
@@ -299,7 +303,10 @@ export class LeaseRequests implements LeaseApi {
     }
   }
 
-  /** Takes the keys between two entries: a partly applied one has detached only some. */
+  /**
+   * Adds the lease's keys to `result`. They are read between two entries, because a partly applied entry may have
+   * detached only some of them.
+   */
   #addKeys(id: LeaseId, result: LeaseTimeToLive, waiter: ResultWaiter<LeaseTimeToLive>): void {
     const { appliedWaits, lessor } = this.#host
     this.#inTurn(waiter, (leave) => {

@@ -25,7 +25,10 @@ export class Revocations {
     return (this.#indexes.get(id) ?? 0) > this.#node.applied
   }
 
-  /** Called for each write to the log. A member that has lost the leadership writes before it can lead again. */
+  /**
+   * Called for each write to the log. A write as a follower forgets all revocations; a deposed leader always writes
+   * before it can lead again.
+   */
   onAppend(entries: readonly LogEntry[]): void {
     const isLeader = this.#node.role === 'leader'
     if (this.#indexes.size > 0) this.#forget(isLeader ? this.#node.applied : Infinity)

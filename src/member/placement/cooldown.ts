@@ -1,11 +1,12 @@
-// The cooldown between two automatic leadership transfers. The cluster has one, which travels with the probes.
+// The cooldown between two automatic leadership transfers. The cluster has one, which members tell each other in their
+// link probes.
 //
 // It doubles with each transfer, and starts afresh only after the longest cooldown without any. A new leader restarts
 // every lease, so however links flap, there comes a time in which all leases below that length can end.
 
 import type { LinkProbe } from '../../env/index.js'
 
-/** In election timeouts. */
+/** Lengths of the first and of the longest cooldown, in election timeouts. */
 export const FIRST_COOLDOWN = 10
 export const LONGEST_COOLDOWN = 7200
 
@@ -43,7 +44,10 @@ export class Cooldown {
     return { transferTerm: this.#transferTerm, cooldownMs: this.#cooldownMs, sinceTransferMs }
   }
 
-  /** Adopts a later transfer. The same one is never adopted again: the delay of each probe would prolong its cooldown. */
+  /**
+   * Adopts the cooldown in a link probe if it belongs to a later transfer. That of a known transfer is ignored, because
+   * the transit time of each probe would prolong it.
+   */
   learn({ transferTerm, cooldownMs, sinceTransferMs }: Told, nowMs: number): void {
     const boundedMs = Math.min(cooldownMs, LONGEST_COOLDOWN * this.#electionMs)
     if ((transferTerm - this.#transferTerm || boundedMs - this.#cooldownMs) <= 0) return

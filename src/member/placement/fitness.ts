@@ -4,9 +4,12 @@ import { type Index, NO_INDEX } from '../../base/index.js'
 import type { RawNode } from '../../core/raft/index.js'
 import type { GaugeTicks } from './link-gauge.js'
 
-/** Part of their period by which ticks may be late on average. Full load on a core of its own stays below it. */
+/**
+ * Fraction of the tick interval by which ticks may be late on average without counting as a stall. A fully loaded
+ * member that has a core to itself stays below it.
+ */
 const LATE_PART = 1 / 10
-/** Weight of the last sample in the share of slow ones. Three in a row change the verdict. */
+/** Weight of the newest sample in `#slowShare`. Three slow or three quick samples in a row decide `isSlow`. */
 const SAMPLE_WEIGHT = 1 / 4
 
 export class Fitness {
@@ -19,14 +22,14 @@ export class Fitness {
   /** Lateness of the recent ticks beyond `LATE_PART`, and the tick at which it last added up to a stall. */
   #lateMs = 0
   #laggedTick = -Infinity
-  /** Indexes that must become durable and be applied, and the tick at which they were taken. */
+  /** The sample: a last index that must become durable, a commit index that must be applied, and the tick of both. */
   #written: Index = NO_INDEX
   #committed: Index = NO_INDEX
   #sampledTick = 0
   /** Whether the sample has a new entry, and the moving share of such entries that were not durable a tick later. */
   #isSampleNew = false
   #slowShare = 0
-  /** Longest waits in the current period of `memory` ticks, and in the one before. */
+  /** Longest wait for a sample in the current period of `GaugeTicks.memory` ticks, and in the period before. */
   #lagTicks = 0
   #earlierLagTicks = 0
 
@@ -40,12 +43,15 @@ export class Fitness {
     this.#tickMs = tickMs
   }
 
-  /** Whether the process has stalled just now; missed ticks come in a pair. */
+  /** Whether the process stalled before this tick or the last one. After a stall, `TickSource` delivers two at once. */
   get isPausing(): boolean {
     return this.#ticks - this.#pausedTick <= 1
   }
 
-  /** Many short stalls count too: a process that lacks CPU reads a probe only several turns after its arrival. */
+  /**
+   * Whether the process has stalled within `GaugeTicks.memory`. Many short stalls count too, because a process that
+   * lacks CPU reads a link probe only several turns after its arrival.
+   */
   get hasPaused(): boolean {
     return this.#ticks - this.#laggedTick <= this.#limits.memory
   }
@@ -65,7 +71,7 @@ export class Fitness {
     this.#countLateness(Math.max(0, nowMs - (this.#tickedMs ?? nowMs) - this.#tickMs))
     this.#tickedMs = nowMs
     if (this.#ticks % this.#limits.memory === 0) [this.#earlierLagTicks, this.#lagTicks] = [this.#lagTicks, 0]
-    // A new leader may have replaced the sampled entry by fewer.
+    // A new leader may have truncated the log to before the sampled entry.
     const isDurable = node.stable >= Math.min(this.#written, node.lastIndex)
     if (this.#isSampleNew) this.#slowShare += SAMPLE_WEIGHT * (Number(!isDurable) - this.#slowShare)
     this.#isSampleNew = false
@@ -79,7 +85,7 @@ export class Fitness {
   }
 
   #countLateness(lateMs: number): void {
-    // With the phases of two clocks, the others see a stall already when a tick is that late.
+    // Two ticks less than a link's stall: members do not tick in phase, so the others may count a gap that much longer.
     const stallMs = (this.#limits.stall - 2) * this.#tickMs
     if (lateMs > stallMs) this.#pausedTick = this.#ticks
     this.#lateMs = Math.max(0, this.#lateMs - LATE_PART * this.#tickMs) + lateMs

@@ -14,14 +14,17 @@ import { Preference } from './preference.js'
 import { PlacementReport, type ReportParts } from './report.js'
 import { Cooldown } from './cooldown.js'
 
-/** A gap is a stall from this many ticks on, but never below TCP's first retransmission. */
+/**
+ * A gap between echoes is a stall if it lasts both this many ticks and `STALL_MS_MIN`, which allows for TCP's first
+ * retransmission.
+ */
 const STALL_TICKS = 3
 const STALL_MS_MIN = 250
-/** Multiple of the time until a link is down for which its stalls are remembered. */
+/** Time for which the stalls of a link are remembered, as a multiple of `GaugeTicks.down`. */
 const MEMORY_DOWNS = 10
 /** Election timeouts for which a member counts as slow after a transfer because of its disk. */
 const SLOW_ELECTIONS = 600
-/** Election timeouts that a leader leaves to the others when it resigns. */
+/** Election timeouts for which a leader that has resigned does not campaign. */
 const ABSTAIN_ELECTIONS = 3
 
 export interface PlacementOptions {
@@ -59,7 +62,7 @@ export class Placement {
   #ticks = 0
   /** Ticks for which the links or a priority have called for a transfer. */
   #betterTicks = 0
-  /** The commit index at the last two multiples of twice the election timeout. */
+  /** The last two samples of the commit index, older first. One is taken every `2 * GaugeTicks.down` ticks. */
   #commits: readonly [number, number] = [0, 0]
   /** The transfer that consensus carries out. */
   #running: Transfer | undefined
@@ -189,7 +192,10 @@ export class Placement {
     }))
   }
 
-  /** The choice of an operator stands for its term. */
+  /**
+   * Reports whether this leader should give way to `id` because of its priority. A leader that an operator has chosen
+   * with MoveLeader ignores priorities during its term.
+   */
   #isPreferred(id: MemberId, nowMs: number): boolean {
     const { driver, network } = this.#parts
     if (!this.#hasRanks || driver.node.role !== 'leader' || driver.node.isChosen) return false
@@ -215,20 +221,23 @@ export class Placement {
     if (transfer === undefined || (!isForDisk(transfer) && this.#betterTicks < this.#limits.stall)) return
     this.#betterTicks = 0
     this.#running = transfer
-    // Without probes the cooldown is this member's own.
+    // Without fast failover no link probes are sent, so only this member knows of the cooldown.
     if (this.#isOn ? transfer.cause !== 'priority' : transfer.cause === 'writers wait for the log')
       this.#cooldown.begin(driver.node.term, nowMs)
     this.#report.onTransfer(transfer, badLinksOf(voters, hasPaused))
     driver.transferLeader(transfer.target)
   }
 
-  /** Consensus gives a transfer up after an election timeout; a bad link may well take longer. */
+  /**
+   * Handles a transfer that consensus has given up, which it does after an election timeout. Over a bad link a transfer
+   * may never be that quick, so the leader resigns if the policy allows it.
+   */
   #follow({ target, cause, mayResign }: Transfer, nowMs: number): void {
     const { driver } = this.#parts
     if (driver.node.transferee === target) return
     this.#running = undefined
     if (cause === 'priority') this.#preference.onFailed(target, nowMs)
-    // Another transferee is the choice of an operator.
+    // If another transfer has begun meanwhile, an operator has asked for it, and resigning would end it.
     if (!mayResign || driver.node.transferee !== NO_MEMBER || driver.node.role !== 'leader') return
     this.#report.onResigned(target)
     driver.resign(ABSTAIN_ELECTIONS * this.#options.electionTicks)

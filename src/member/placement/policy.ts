@@ -19,7 +19,7 @@ export interface Voter {
   readonly rank: Rank
   /** Whether it has a higher priority than the leader, and may get the leadership for it now. */
   readonly isPreferred: boolean
-  /** Undefined while it sends no probes. */
+  /** The voter's report on itself, from its last link probe; undefined while it sends none. */
   readonly view: Pick<LinkProbe, 'cleanIds' | 'declines' | 'hasPaused' | 'lagMs' | 'isSlow'> | undefined
 }
 
@@ -83,7 +83,8 @@ function forLinks(situation: Situation): Transfer | undefined {
   const quorum = quorumOf(voters.length + 1)
   const bad = badLinksOf(voters, hasPaused)
   const isBetter = (voter: Voter): boolean => {
-    // Members that stall together take their links to each other for clean, so only cut links speak for them.
+    // Members that stall at the same time see their links to each other as clean. So a voter that has stalled is
+    // compared only with the leader's links that are down, not with its lossy ones.
     const cured = voter.view?.hasPaused === true ? bad.filter(({ link }) => link === 'down') : bad
     return uncleanOf(voter, situation) <= Math.min(cured.length - 1, voters.length + 1 - quorum)
   }

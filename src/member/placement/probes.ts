@@ -5,9 +5,12 @@ import type { MemberId } from '../../base/index.js'
 import type { LinkProbe } from '../../env/index.js'
 import { type GaugeTicks, LinkGauge, type LinkGrade } from './link-gauge.js'
 
-/** Maximum of links over which a request for probes is passed on. */
+/** Hops that a request for link probes travels from the member that has trouble. */
 const HOP_LIMIT_MAX = 2
-/** Multiples of `GaugeTicks.down` for which such a request lasts, and for which a probe describes its sender. */
+/**
+ * Times in multiples of `GaugeTicks.down`: for how long a member sends probes after it was asked to, and for how long
+ * `viewOf` returns a received probe.
+ */
 const ASKED_DOWNS = 3
 const FRESH_DOWNS = 2
 
@@ -30,7 +33,7 @@ export class Probes {
     return this.#gauges.size > 0
   }
 
-  /** This member has trouble. Probes run until its stalls are forgotten. */
+  /** Called while this member has trouble. It then sends probes, and asks for them, for `GaugeTicks.memory` ticks. */
   want(): void {
     this.#untilTicks[HOP_LIMIT_MAX] = this.#tick + this.#limits.memory
   }
@@ -47,7 +50,7 @@ export class Probes {
 
   onProbe(from: MemberId, probe: LinkProbe): void {
     this.#heard.set(from, { probe, tick: this.#tick })
-    // A higher echo is meant for an earlier process.
+    // An echo above the current tick answers a probe that this member sent before it restarted.
     if (probe.echo <= this.#tick) this.#gauges.get(from)?.onEcho(probe.echo)
     if (probe.hopLimit > 0)
       this.#untilTicks[Math.min(probe.hopLimit, HOP_LIMIT_MAX) - 1] = this.#tick + ASKED_DOWNS * this.#limits.down

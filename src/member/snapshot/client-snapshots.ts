@@ -66,7 +66,7 @@ export class ClientSnapshots {
   /**
    * Streams the database in blobs, followed by its SHA-256. The state is that of the first call of `next`, or slightly
    * later. Leaving the loop or aborting `signal` releases the view.
-   * @throws SnapshotEnded
+   * @throws ClientSnapshotEnded
    */
   async *read(signal: AbortSignal): AsyncGenerator<ClientSnapshotBlob, void, undefined> {
     if (this.#closed) throw new ClientSnapshotEnded(errors.stopped)
@@ -149,7 +149,10 @@ export class ClientSnapshots {
   }
 }
 
-/** Returns the contents of etcd's buckets. All except `key` have the same rows in this store, except one of `meta`. */
+/**
+ * Returns the contents of etcd's buckets. The chunks of `key` become one row for each revision, and `meta` loses the
+ * row `LOST_PUTS_KEY`. All other rows are the same as in this store.
+ */
 export const databaseBuckets = (source: RowSource): DatabaseBucket[] =>
   BUCKETS.map((name) =>
     name === 'key'

@@ -15,7 +15,7 @@ const MIB_S = (1024 * 1024) / 1000
 const FIRST_SPEED = 16 * MIB_S
 /**
  * Lowest speed at the start, and the time in which it doubles. The log after the snapshot is kept only up to a bound
- * (stored-log.ts), so a transfer has to end even if clients are slow for another reason.
+ * (../consensus/stored-log.ts), so a transfer has to end even if clients are slow for another reason.
  */
 const FLOOR_SPEED = 8 * MIB_S
 const FLOOR_DOUBLES_MS = 4000
@@ -27,9 +27,15 @@ const CHECK_MS = 10
 const PERIOD_MS = 100
 /** Delay that is tolerated: of the event loop, and of commits beyond twice their usual time. */
 const TOLERATED_MS = 5
-/** Maximum time that a transfer makes up after waiting for the receiver, and the shortest pause. */
+/**
+ * A transfer that has waited for its receiver makes up for at most this much time. One that is ahead of its speed
+ * sleeps once it is ahead by this much.
+ */
 const SLACK_MS = 5
-/** Time after a snapshot for which the log after it yields to clients. */
+/**
+ * Time after a snapshot's transfer in which the entries that follow it are also sent more slowly if clients are
+ * delayed.
+ */
 const LOG_PACED_MS = 10_000
 
 export type CommitSamples = Pick<CommitTimes, 'listen' | 'usualMs'>

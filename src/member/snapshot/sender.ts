@@ -28,8 +28,8 @@ const TRANSFERS_MAX = 16
 const UNUSED_MS = 30_000
 
 /**
- * Age from which a snapshot is not offered again after a failure. A receiver without disk space refuses it for good,
- * while a newer one may be smaller; and its view keeps the space of all that was deleted since.
+ * Age from which a snapshot is not offered again after a failed transfer. A receiver without disk space would keep
+ * refusing it, whereas a newer one may be smaller. Its open view also keeps deleted data on this member's disk.
  */
 const REFUSED_MS = 5000
 

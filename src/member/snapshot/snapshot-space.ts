@@ -29,7 +29,7 @@ export class SnapshotSpace {
 
   /**
    * Begins a transfer.
-   * @throws Error if it would end like the last one
+   * @throws Error if one was refused within `RETRY_MS`, and the space has grown by at most a tenth since
    */
   async begin(): Promise<ClaimSpace> {
     const spareBytes = await this.#spareBytes()

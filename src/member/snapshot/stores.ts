@@ -69,7 +69,8 @@ export async function openNewest(
   logReaches: LogReaches = async () => false,
 ): Promise<OpenStore> {
   const stores = await openAll(directories, logger, logReaches)
-  // Equal only when neither has an applied index: then the first is new, and the second is incomplete.
+  // Two stores tie only if neither has an applied index. The first is then a new store, and the second an incomplete
+  // one.
   let newest = stores[0]!
   for (const store of stores) if (appliedIndexOf(store.backend) > appliedIndexOf(newest.backend)) newest = store
   for (const store of stores) {

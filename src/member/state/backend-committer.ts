@@ -92,9 +92,9 @@ export class BackendCommitter {
   #writtenAtBytes = 0
   #onRelief: (() => void) | undefined
   #failure: CommitFailed | undefined
-  /** Wait that is set while no batch may begin. */
+  /** Set from `pause` to `resume`, while no batch may begin. */
   #paused: Latch | undefined
-  /** Wait that is set while a batch is due, until a partly applied entry ends. */
+  /** Set while a batch is due, but has to wait for the end of a partly applied entry. */
   #postponed: Latch | undefined
   #closed = false
 
@@ -136,7 +136,7 @@ export class BackendCommitter {
     return true
   }
 
-  /** Returns the end of the running or the next batch while too much is unflushed. It never rejects. */
+  /** While too much is unflushed, returns a promise for the end of the running or the next batch. It never rejects. */
   relief(): Promise<void> | undefined {
     if (this.#closed || this.#failure !== undefined) return undefined
     return this.isOverloaded ? this.#start() : undefined
@@ -253,7 +253,7 @@ export class BackendCommitter {
   /** Starts or schedules the next batch, if there is anything to write. */
   #goOn(): void {
     if (this.#captures.length > 0) void this.#start()
-    // The rows went with an exchanged store, or were in the last batch.
+    // No rows of background work are left: the last batch had them, or a snapshot has replaced their store.
     else if (!this.#isDirty()) this.#hasBackgroundRows = false
     else if (this.#hasBackgroundRows) this.#startSoon()
     else this.noteApplied(0)

@@ -94,7 +94,7 @@ export class LogSnapshots {
 
   async #snapshot(isForced: boolean): Promise<void> {
     const { committer, describe, log, logger, policy, self, storedLog } = this.#options
-    // Take all three in one turn, because they must belong to the same index. The backend may get ahead of them.
+    // Index, configuration and membership are read in one turn, so that they match. The backend may get ahead of them.
     const snapshot = describe()
     const { index } = snapshot
     this.#bytesSinceLast = 0

@@ -155,7 +155,11 @@ export class EtcdLinks implements PeerEvents, EndpointOwner, LinkOwner {
     return this.#removed.has(id)
   }
 
-  /** A leader's first heartbeat may be a post. What we send in return would be lost on a lane of our own protocol. */
+  /**
+   * Switches to etcd's protocol for a member that has sent a request in it, unless it has a link in our own. An etcd
+   * leader may send its first heartbeat as an HTTP POST, before it opens a stream. The response would be lost if it
+   * went to a lane of our own protocol.
+   */
   onRequest(id: MemberId): void {
     if (!this.#owner.isLinked(id)) this.#peers.get(id)?.onProtocol(true)
   }

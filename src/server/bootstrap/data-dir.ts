@@ -27,7 +27,10 @@ export interface DataDir {
   survey(): Promise<DirectorySurvey>
   /** Returns the space that a step needs, and the free space there. Undefined if it needs none to speak of. */
   needs(step: StartStep, survey: DirectorySurvey): Promise<(Needs & { readonly freeBytes: number }) | undefined>
-  /** Call it before a step that `seals`. */
+  /**
+   * Keeps programs without encryption out of an encrypted member's directory. Call it before a step that writes sealed
+   * data (`seals` in plan.ts).
+   */
   guard(): Promise<void>
   change(step: DiskStep, survey: DirectorySurvey): Promise<void>
 

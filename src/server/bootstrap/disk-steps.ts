@@ -137,7 +137,7 @@ export async function needsOf(
   isSnapApart: boolean,
 ): Promise<Needs | undefined> {
   const { memberDir, snapDir, walDir } = directory
-  // A forecast asks before the log has moved.
+  // `verify --plan` asks without having run the step `move log`, so the log may still be in its old directory.
   const logBytes = async (): Promise<number> =>
     bytesIn(
       fs,

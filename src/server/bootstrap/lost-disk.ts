@@ -11,7 +11,10 @@ import type { Logger, PeerReceiver } from '../../env/index.js'
 import { isServedVoter } from '../../member/index.js'
 import type { MemberRecord, raftpb } from '../../proto/index.js'
 
-/** Failed requests after which a member is heard all the same: it may be able to dial, but not to be dialled. */
+/**
+ * After this many failed requests for a peer's member list, its messages are delivered without the check. That peer may
+ * be able to dial this member, although this member cannot dial it.
+ */
 const FAILURES_MAX = 3
 
 export class DiskLost extends Error {

@@ -39,7 +39,10 @@ const RESOLVE_RETRY_MS = 1_000
 
 /** Timeout of asking another member whether it already knows this one. */
 const KNOWN_LIMIT_MS = 1_000
-/** Time that the lookups of a minority's names get after the other members were asked. */
+/**
+ * Time for which `runningCluster` waits for the remaining members, whose names may be slow to resolve, once the
+ * requests to enough members for a quorum have ended.
+ */
 const MINORITY_LIMIT_MS = 3_000
 const CLUSTER_LIMIT_MS = 10_000
 
@@ -52,7 +55,10 @@ const remedyForEmpty = (id: MemberId, members: readonly MemberRecord[]): string 
       WITHOUT_MAJORITY
     : 'start it with --initial-cluster-state=existing and the present members in --initial-cluster, and it gets its data again'
 
-/** Returns the start of a member with a log. It only serves to complete a log without content. */
+/**
+ * Returns the `FirstStart` for a member that already has a log. It is used only if a crash has left that log without
+ * its initial entries.
+ */
 export function planRestart(config: ServerConfig, logger: Logger): FirstStart {
   // A restart ignores the flags that describe a new cluster.
   if (config.discovery.endpoints.length > 0) {
@@ -106,8 +112,9 @@ export async function planNew(
 }
 
 /**
- * Returns the cluster as the first of the other members describes it that responds. A request waits for its lookup,
- * however slow, until the members that are left cannot form a quorum: their names must not hold up the majority.
+ * Asks the other members for their cluster, and returns the first description in the order of their URLs. It waits for
+ * slow name lookups until the members that are left cannot form a quorum, and then for `MINORITY_LIMIT_MS`: their names
+ * must not hold up the majority.
  */
 async function runningCluster(
   config: ServerConfig,
@@ -258,7 +265,7 @@ function describe({ clusterId, members }: ExistingCluster): string {
   return `{ClusterID:${hexId(clusterId)} Members:[${texts.join(' ')}] RemovedMemberIDs:[]}`
 }
 
-/** Retries each second for half a minute. */
+/** Returns a lookup of host names that retries each second, until `RESOLVE_LIMIT_MS` after this call. */
 export function patientLookup({ clock, logger, lookup, signal }: Omit<StartCheckParts, 'fetch'>): LookupHost {
   const deadlineMs = clock.monotonicMs() + RESOLVE_LIMIT_MS
   return (host) => {

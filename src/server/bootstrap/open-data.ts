@@ -75,7 +75,8 @@ export async function openData(
   indexes.use(restored, state.lessor)
   resources.use(state.store)
   checkRecovered(started, state)
-  // The store may be ahead of the commit index on disk. A snapshot of it releases the log, and counts only if committed.
+  // The store may be ahead of the commit index on disk, so raise that index. A Raft snapshot at the store's index lets
+  // older entries be removed, but a start accepts the snapshot only if its index is committed.
   const { hardState } = started.recovered
   if (state.applied.index > hardState.commit)
     await started.log.append({ ...hardState, commit: state.applied.index }, [])
@@ -84,7 +85,9 @@ export async function openData(
   return { store, backend, state, started: isForced ? await forceNewCluster(whole, state, env.logger) : whole }
 }
 
-/** Loads the state of a received snapshot, with the same row counter as the state that it replaces. */
+/**
+ * Returns a function that loads the state of a received snapshot. It calls the same `onRows` as the state before it.
+ */
 export const snapshotLoader =
   (config: ServerConfig, env: LoadEnvironment, indexes: StoreMemory, onRows: () => void) =>
   async (backend: Backend, restored: Restore): Promise<LoadedState> => {

@@ -13,7 +13,10 @@ import { findsCluster } from './plan.js'
 
 const TASK = 'update its peer URLs'
 const ROUND_MS = 1000
-/** Long enough for a proxy that starts with the member, and for every other member to dial it several times. */
+/**
+ * Time for which `decide` must keep asking for an update. It lets a proxy come up that starts with the member, and
+ * every other member dial it several times.
+ */
 export const STEADY_MS = 10_000
 
 export interface AddressFacts {
@@ -118,7 +121,8 @@ export class OwnAddress {
     const isAside = isSame(listed, advertised.map(respelled))
     if (this.#found !== undefined && !isSame(listed, this.#found) && !isAside) return this.#end(undefined)
 
-    // A copy must find its twin before it has caught up: by then the twin would be down.
+    // Check the URLs even before this member has caught up. A process on a copied data directory must find the original
+    // (its twin) early, because it catches up only once the original is down.
     const occupants = (urls: readonly string[]) => Promise.all(urls.map((url) => survey.occupantOf(url)))
     const [atListed, atAdvertised] = await Promise.all([occupants(listed), occupants(advertised)])
     if (this.#isOver || !isSame(this.#host.entry()?.listed ?? [], listed)) return

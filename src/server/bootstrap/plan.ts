@@ -51,8 +51,9 @@ export interface Learnt {
   /** Corruption that a step has run into. */
   readonly corruption?: Error | undefined
   /**
-   * `not begun`: the cluster still has the old member. `forbidden`: refused, and the old log must not vote.
-   * `no learner slot`: the same, because of `--max-learners`.
+   * Reason why a replacement did not happen. `not begun`: the cluster still has the old member. `refused`: the cluster
+   * cannot replace it now. `forbidden`: refused, and the member must not start, because its log has lost entries.
+   * `no learner slot`: like `forbidden`, with `--max-learners` as the cause.
    */
   readonly replacement?: 'not begun' | 'refused' | 'forbidden' | 'no learner slot' | undefined
   /** The member was removed from a cluster that may lack some of its data. */
@@ -191,7 +192,7 @@ const NO_LEARNER_SLOT =
   'this member has lost data and must join again as a learner, but the cluster already has --max-learners learners; ' +
   'promote or remove one, and start this member again'
 
-/** Rule: a replacement that has begun continues before any data is touched (replace/record.ts has its stages). */
+/** Rule: a replacement that has begun continues before any data is touched (replacement-record.ts has its stages). */
 function replacement(intent: Intent, { record, log, wal }: DirectorySurvey, learnt: Learnt): StartStep | undefined {
   if (learnt.loss !== undefined) return refuse(learnt.loss)
   if (learnt.isBootstrapLost === true) return { kind: 'set data aside', record: undefined }
@@ -202,7 +203,7 @@ function replacement(intent: Intent, { record, log, wal }: DirectorySurvey, lear
   if (record?.stage === 'replaced') return { kind: 'set data aside', record }
   if (learnt.replacement === 'no learner slot') return refuse(new Error(NO_LEARNER_SLOT))
   if (learnt.replacement === 'forbidden') {
-    // No flag lets a blank log vote.
+    // A blank log must never vote, so this error does not suggest --quorate-self-healing=false.
     if (wal?.kind === 'read' && wal.end.term <= 1) return refuse(new Error(DISK_LOST), REPLACE_BY_HAND)
     return refuse(
       new Error(
@@ -302,7 +303,8 @@ function corruptionIn(
       `the store holds everything up to index ${applied}, but the log ends at index ${wal.end.index}`,
     )
   }
-  // Without a store, the log was read for the database, and may reach further back.
+  // Without a store, the survey has read the log from the index of etcd's database. The log may then begin before
+  // `wal.first`, which therefore proves no gap.
   const isExact = store.kind === 'found' || database.kind === 'missing'
   if (!isExact || wal.first <= applied || wal.first === receivedIndex) return undefined
   return store.kind === 'corrupt' ? store.error : new SnapshotLost(applied, wal.first)

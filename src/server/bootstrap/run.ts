@@ -38,7 +38,7 @@ type StepEnvironment = Pick<
   'clock' | 'directories' | 'fs' | 'logger' | 'lookup' | 'metrics' | 'onFatal' | 'peers' | 'signal'
 >
 
-/** A step has opened the data, or learnt something. `isUnchanged` saves the next survey. */
+/** Result of a step: the opened data, or new facts for the plan. With `isUnchanged`, the last survey is used again. */
 type Outcome = { readonly data: OpenData } | { readonly learnt: Learnt; readonly isUnchanged?: boolean }
 
 /** `resources` gets the store and the log. A failure leaves nothing open. */
@@ -162,7 +162,8 @@ async function open(
     parts,
     resources,
   )
-  // No member can join before this, so a crash in between repeats the order without harm.
+  // The order is recorded after it was carried out. A crash in between repeats it, which is harmless, because no member
+  // can have joined yet.
   if (order !== undefined) await dataDir.change({ kind: 'record order', name: order }, survey)
   else if (config.flags['quorate-force-once'] !== '')
     env.logger.info('the order to force a new cluster is done', { id: config.flags['quorate-force-once'] })
@@ -174,8 +175,8 @@ async function open(
 }
 
 /**
- * Turns the failures from which the plan continues into knowledge.
- * @throws all others
+ * Returns what the plan learns from a failed step: a lost bootstrap, or corrupt data.
+ * @throws any other error
  */
 function learnFrom(error: unknown, { kind }: StartStep, { logger }: StepEnvironment): Outcome {
   if (error instanceof BootstrapLost) {

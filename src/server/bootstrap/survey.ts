@@ -26,7 +26,7 @@ import { type FoundLog, findLog } from './log-survey.js'
 import { type ReplacementRecord, readRecord } from './replacement-record.js'
 
 export interface DirectorySurvey {
-  /** Refusal of the log's lock, while another process holds it. */
+  /** The error from trying to lock the log, if another process holds that lock. */
   readonly inUse: FileLocked | undefined
   /** An interrupted start or transfer has left temporary files. */
   readonly hasLeftovers: boolean
@@ -34,7 +34,9 @@ export interface DirectorySurvey {
    * `unused`: it has sealed nothing. `converting`: plain files may be left, or the keys that would tell are missing.
    */
   readonly keyring: 'missing' | 'unused' | 'converting' | 'complete'
-  /** `misplaced`: it is in `member/wal`, and `--wal-dir` names another directory. `moving`: see log-move.ts. */
+  /**
+   * `misplaced`: it is in `member/wal`, and `--wal-dir` names another directory. `moving`: see ../import/log-move.ts.
+   */
   readonly log: 'missing' | 'present' | 'misplaced' | 'moving'
   /** The log in `--wal-dir`, while `log` is `present`. */
   readonly wal: FoundLog | undefined
@@ -123,7 +125,10 @@ export async function surveyDirectory(directory: EtcdDirectory, parts: SurveyPar
   return { ...survey, keyring: isUsed ? 'converting' : 'unused' }
 }
 
-/** Reads the logs last: beside a running server they then reach at least as far as the states. */
+/**
+ * Reads the logs after the store and etcd's database. Beside a running server, a log that was read first could seem to
+ * end before them.
+ */
 async function surveyLogs(
   fs: FileSystem,
   directory: EtcdDirectory,

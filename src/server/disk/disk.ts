@@ -28,7 +28,7 @@ const KIB = 1024
 const MIB = 1024 * KIB
 /** Size of one durable write to the reserve: it delays a write of the log by about a millisecond. */
 const PIECE_BYTES = 256 * KIB
-/** Room, in units, below which the disk is tight, and above which it no longer is. */
+/** Headroom, in units, below which the disk is tight, and above which it no longer is. */
 const TIGHT_UNITS = { from: 4, until: 6 }
 
 export interface DiskSpaceParts {
@@ -127,7 +127,7 @@ export class Disk implements DiskSizes {
     return Math.max(0, roomFor(use, this))
   }
 
-  /** Counts a write, and measures again once a quarter of the room may be gone. */
+  /** Counts a write, and measures again once a quarter of the headroom may be gone. */
   noteWritten(bytes: number): void {
     this.#writtenBytes += bytes
     const sinceBytes = this.#writtenBytes - this.#measuredAtBytes

@@ -1,6 +1,6 @@
 // A store of ours and a database of etcd in one data directory. Members of a cluster move to quorate and back to etcd
-// in place, so both are there often: quorate leaves a database when it stops (member/state/left-database.ts), and an
-// etcd that runs on it leaves our store as it was.
+// in place, so both are there often: quorate leaves a database when it stops (member/snapshot/left-database.ts), and
+// an etcd that runs on it leaves our store as it was.
 //
 // Both are states of one log, and a state is known by its last entry: where that entry is in the log with the same
 // term, the log leads on from the state (log matching, Raft paper, section 5.3). The state with more entries wins. A

@@ -273,7 +273,7 @@ export class Upkeep {
   }
 
   /**
-   * Returns the room on the disk. On a low one it first removes all dead files.
+   * Returns the space that upkeep may use. On a tight disk it first removes all dead files.
    * @throws NoRoom while they are read
    */
   async #measure(): Promise<Room> {

@@ -54,7 +54,7 @@ export class Tracing {
     return this.#requests
   }
 
-  /** Called when another member proposes a request of a traced call. `request` is borrowed. */
+  /** Called when another member proposes a request of a traced call. The argument is borrowed. */
   onTraced({ requestId, traceId, spanId }: quoratepeer.TracedRequest): void {
     if (traceId.length !== TRACE_ID_BYTES || spanId.length !== SPAN_ID_BYTES) return
     this.#requests?.expect(requestId, { traceId: traceId.slice(), spanId: spanId.slice() })

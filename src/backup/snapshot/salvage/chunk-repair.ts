@@ -72,7 +72,7 @@ export class ChunkRepairs {
     }
   }
 
-  /** `put` is borrowed. */
+  /** The request is borrowed. */
   offer({ key, value }: etcdserverpb.PutRequest): void {
     for (const { stored, candidates } of this.#slots.get(keyOf(key)) ?? []) {
       if (stored.length !== value.length || candidates[0]?.distance === 0) continue

@@ -19,7 +19,7 @@ export class RememberedTokens {
     return this.#tokens.size
   }
 
-  /** `endsMs` and `nowMs` are wall-clock times: the token is valid before `endsMs`. */
+  /** The token is valid before `endsMs`, which is a wall-clock time. */
   add(token: string, checked: Checked, endsMs: number): void {
     if (token.length > REMEMBERED_TOKEN_CHARS_MAX) return
     if (this.#tokens.size >= REMEMBERED_TOKENS_MAX && !this.#tokens.has(token)) {

@@ -34,7 +34,7 @@ const UNWRITTEN_BYTES_MAX = 8 * 1024 * 1024
 /** Bytes that a pass visits for each byte written meanwhile. The store then grows by half at most during a pass. */
 const LEAD = 2
 /**
- * Row bytes that one pass of a defragmentation visits, and that a compaction on a low disk changes before it asks
+ * Row bytes that one pass of a defragmentation visits, and that a compaction on a tight disk changes before it asks
  * again.
  */
 const STRETCH_BYTES = 64 * 1024 * 1024

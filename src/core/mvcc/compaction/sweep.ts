@@ -33,7 +33,7 @@ export interface HashRule {
 }
 
 /**
- * Chunks with live revisions that a step rewrites: none (a compaction on a low disk), the half-dead and small ones (a
+ * Chunks with live revisions that a step rewrites: none (a compaction on a tight disk), the half-dead and small ones (a
  * compaction), or also those with any dead revision (a defragmentation).
  */
 export type Rewriting = 'none' | 'half dead' | 'any dead'

@@ -15,7 +15,7 @@ const POOLED_BYTES_MIN = BLOCK_BYTES / 4
 const HEAD_BYTES_MAX = 6
 
 /**
- * Returns the memory that encoding `read` takes with a window of this size: the window, the lists of its batch, and the
+ * Returns the memory that encoding a read takes with a window of this size: the window, the lists of its batch, and the
  * block that is being sent.
  */
 export const encodingBytes = ({ sizeBytes, largestBytes }: RangeRead, windowBytes = BLOCK_BYTES): number =>

@@ -33,7 +33,10 @@ export interface CatchUpLimits {
    * Maximum of revisions in one pass before its watchers queue again, so that a long history does not starve others.
    */
   readonly passRevisions: number
-  /** Work (cost.ts) of passes for new watchers between two ticks, after which further ones are gathered. */
+  /**
+   * Work, in the units of cost.ts, that passes for new watchers may do between two ticks. Beyond it, new watchers wait
+   * so that they can share a pass (resuming.ts).
+   */
   readonly arrivalUnits: number
   /** Distinct revisions in one response. */
   readonly batchRevisions: number
@@ -45,7 +48,10 @@ export interface CatchUpLimits {
   /** Maximum of bytes in all batches of one pass; each gets an equal share, but at least `batchBytesMin`. */
   readonly passBytes: number
   readonly batchBytesMin: number
-  /** A revision with more events for a watcher, or with several events of a larger size, is a large one. */
+  /**
+   * A revision is a large one (large-revisions.ts) for a watcher that gets more than `revisionEvents` events from it,
+   * or several events of more than `revisionBytes` together.
+   */
   readonly revisionEvents: number
   readonly revisionBytes: number
 }
@@ -66,7 +72,7 @@ export interface CatchUpHost extends Host {
   readonly limits: CatchUpLimits
   /** Takes watchers whose next revision is a large one. */
   readonly large: { add(watcher: Watcher): void }
-  /** Leaves a watcher that is in no collection to its stream. */
+  /** Makes a watcher wait until its stream can take events again. The caller has removed it from the queue or pass. */
   park(watcher: Watcher): void
   cancelCompacted(watcher: Watcher): void
   /** Calls `resume` when `fetch` has ended, and then continues the catch-up. */
@@ -84,7 +90,7 @@ class Pass {
   readonly members = new Set<Watcher>()
   /** No watcher joins a pass that has begun, so a value that none wants now is never needed. */
   readonly skipsUnwatched = true
-  /** Set when it is the first pass of one of its watchers: its reading then counts against their allowance. */
+  /** Set if this is the first pass of one of its watchers. Its work then counts against `limits.arrivalUnits`. */
   arrivals: ResumingWatchers | undefined = undefined
   readonly steps: Steps<void>
   readonly #host: CatchUpHost
@@ -120,7 +126,8 @@ class Pass {
         const units = this.members.size * UNITS_PER_EVENT
         this.arrivals?.spend(units)
         this.arrivals = undefined
-        // Without a pause, in which a new revision would leave those without events behind again.
+        // No yield inside this loop: a revision that arrived meanwhile would keep the watchers without events from
+        // becoming synced.
         for (const watcher of this.members) this.#leave(watcher)
         if (this.#host.cost.add(units)) yield
       }
@@ -192,7 +199,10 @@ class Pass {
     watcher.nextRevision = Math.max(watcher.nextRevision, this.#scan.position)
   }
 
-  /** Ends a watcher's batch before the revision at the position, of which it may have only a part. */
+  /**
+   * Stops collecting events for a watcher. Its batch loses the events of the revision that is being scanned, because
+   * they may be incomplete.
+   */
   #leave(watcher: Watcher): void {
     const { batch } = watcher
     if (batch?.lastRevision === this.#scan.position) {
@@ -206,7 +216,10 @@ class Pass {
     this.#outbox.add(watcher)
   }
 
-  /** Sends a watcher's batch, and gives the watcher back. With a full stream it is read again later. Returns the cost. */
+  /**
+   * Sends a watcher's batch, and returns the watcher to the registry. If its stream is full, the batch is dropped, and
+   * a later pass reads those events again. Returns the cost.
+   */
   #deliver(watcher: Watcher): number {
     const { batch, stream } = watcher
     this.delete(watcher)
@@ -256,7 +269,10 @@ export class CatchUp {
     this.#resuming.add(watcher)
   }
 
-  /** A pass that outlasts a tick does not renew the allowance, or such passes would follow each other without a gap. */
+  /**
+   * Renews the allowance for new watchers (resuming.ts), unless one of their passes is still running. Otherwise passes
+   * that take longer than a tick would follow each other without a gap.
+   */
   tick(): void {
     if (this.#pass?.arrivals === undefined) this.#resuming.renew()
   }

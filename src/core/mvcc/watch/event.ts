@@ -15,8 +15,8 @@ const TAG_KV = 0x12
 const TAG_PREV_KV = 0x1a
 
 /**
- * Encodes an mvccpb.Event from encoded KeyValues; owned. A small one shares a slab of `Buffer`, unless it `isKept` much
- * longer than its neighbours, whose memory nothing would count.
+ * Encodes an mvccpb.Event from encoded KeyValues; owned. Small events share a slab of `Buffer`'s pool. One that
+ * `isKept` for long gets its own memory, because it would keep the whole slab alive, uncounted.
  */
 export const encodeEvent = (
   kind: 'put' | 'delete',

@@ -35,10 +35,10 @@ class Round {
   readonly scan: HistoryScan<Watcher>
   /** Events by the watchers of one range; null when they are too many. */
   readonly events = new Map<Set<Watcher>, SharedEvent[] | null>()
-  /** Counted in the backlog. */
+  /** Estimated memory of the collected events. It counts in `Backlog.bytes` until the round ends. */
   sizeBytes = 0
   readonly #registry: WatcherRegistry
-  /** Number of lists that have taken the current event. */
+  /** Number of lists in `events` to which the current change was added. */
   #entries = 0
 
   constructor(registry: WatcherRegistry, from: number, to: number) {
@@ -47,7 +47,10 @@ class Round {
     this.scan = new HistoryScan(registry, registry.synced, from, to)
   }
 
-  /** Previous values are looked up only after the scan. */
+  /**
+   * Reports whether a compaction has passed the round's first revision. Revisions that were already scanned count too,
+   * because their previous values are looked up only after the scan.
+   */
   isOvertaken(): boolean {
     return this.#registry.history.floor > this.from
   }
@@ -88,12 +91,12 @@ interface Selection {
 
 export class FanOut {
   readonly #scheduler: Scheduler
-  /** Urgent, so that watchers get more time than any list, and in all as much as the writers take. */
+  /** Runs the rounds. The queue is urgent, so that live events get more of a turn than large reads do. */
   readonly #tasks: TaskQueue
   readonly #registry: WatcherRegistry
   readonly #found: Set<Watcher>[] = []
   #isInRounds = false
-  /** Keeps the revisions that are not sent yet. */
+  /** Keeps a compaction from removing the revisions that are not sent yet. */
   #hold: Hold | undefined
 
   constructor(registry: WatcherRegistry, { scheduler }: RegistryOptions) {
@@ -102,7 +105,10 @@ export class FanOut {
     this.#tasks = scheduler.queue('large', { isUrgent: () => true })
   }
 
-  /** Sends everything up to the registry's revision. `changes` are those of the only new revision. */
+  /**
+   * Sends everything up to the registry's revision. If exactly one revision is new, the caller may pass its `changes`,
+   * which saves reading them from the history.
+   */
   advance(changes: readonly Change[] | undefined): void {
     if (this.#isInRounds) return
     const registry = this.#registry
@@ -121,7 +127,10 @@ export class FanOut {
     else this.advance(undefined)
   }
 
-  /** The fast path. False when the deadline came before the last watcher. */
+  /**
+   * Sends a revision with a single change, without a round. Returns false if the scheduler's deadline came before the
+   * last watcher; a round then serves the others.
+   */
   #sendOne(change: Change): boolean {
     const found = this.#registry.synced.matching(change.key, this.#found)
     if (found.length === 0) return true
@@ -256,7 +265,7 @@ export class FanOut {
     return events.length === 1 || sizeBytes <= backlog.allow(limits.revisionBytes)
   }
 
-  /** Leaves a round whose revisions are compacted, and all later ones, to the catch-up. */
+  /** Gives up a round that a compaction has overtaken. The synced watchers that lack revisions move to the catch-up. */
   *#abandon(round: Round): Steps<void> {
     const registry = this.#registry
     round.scan.to = registry.revision

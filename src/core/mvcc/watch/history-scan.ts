@@ -12,7 +12,10 @@ import { type Receiver, receives, type WatcherGroup } from './watcher.js'
 /** Changes read from the history at once. */
 const SLICE_CHANGES = 256
 
-/** Has either `take` or `takeRange`. Both return their cost (cost.ts), and the scan may pause after each call. */
+/**
+ * Receives the events of a scan, through either `take` or `takeRange`. Both return their cost (cost.ts), and the scan
+ * may pause after each call.
+ */
 interface Collector<R> {
   /** Takes an encoded event for one receiver. */
   take?(receiver: R, event: Uint8Array, change: Change): number
@@ -22,15 +25,24 @@ interface Collector<R> {
   onOffered?(change: Change, units: number): void
   /** Ends the run between two changes; the next run continues there. */
   hasEnough?(): boolean
-  /** For a collector that needs other history than that from `position` on. */
+  /**
+   * Reports whether a compaction has removed history that the collector needs. By default, the scan checks only the
+   * revisions from its `position` on.
+   */
   isOvertaken?(): boolean
-  /** Encodes events only when it sends them, and loads previous values then, so that a cold one delays nobody else. */
+  /**
+   * Set if the collector encodes events and loads their previous values itself, when it sends them. The scan then does
+   * not wait for a previous value on the disk, which would delay all receivers.
+   */
   readonly encodesLater?: boolean
-  /** Keeps events only until they are copied, so that none needs memory of its own. */
+  /** Set if the collector soon copies the encoded events and drops them. They may then share a slab (`encodeEvent`). */
   readonly copiesEvents?: boolean
   /** Limits the changes that are read at once, with their previous values. */
   readonly sliceChanges?: number
-  /** Leaves the values of other keys unread. Only for a small group that nobody joins. */
+  /**
+   * Set to skip reading the values of keys that no receiver watches. The group must be small, and must not grow during
+   * the scan.
+   */
   readonly skipsUnwatched?: boolean
 }
 
@@ -101,7 +113,10 @@ export class HistoryScan<R extends Receiver> {
     return true
   }
 
-  /** Returns undefined after the last event. A promise: call again when it has resolved. */
+  /**
+   * Returns the next event; undefined after the last. Returns a promise if rows or previous values must be fetched
+   * first: call again when it has resolved.
+   */
   #next(collector: Collector<R>): SharedEvent | Promise<void> | undefined {
     const { history } = this.#host
     while (this.#slice.length === 0) {

@@ -20,6 +20,9 @@ export interface Host {
   readonly cost: StepCost
   /** Returns the header with this revision; frozen. */
   headerAt(revision: number): etcdserverpb.ResponseHeader
-  /** Moves a watcher that is in no collection into the one that fits its next revision. */
+  /**
+   * Makes a watcher synced if it has all revisions, and otherwise passes it to the catch-up. The caller has removed it
+   * from the collection of its previous state.
+   */
   place(watcher: Watcher): void
 }

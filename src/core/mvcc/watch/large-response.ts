@@ -11,14 +11,17 @@ import { type Receiver, type Watcher, WatcherGroup } from './watcher.js'
 
 /** Size of the events of one block. */
 const BLOCK_BYTES = 128 * 1024
-/** Average size from which events are sent without being joined. Every copy brings the next full collection closer. */
+/**
+ * Average size of events from which a block is sent as separate pieces, instead of being copied into one buffer. Each
+ * such copy brings V8's next full garbage collection closer.
+ */
 const PIECE_BYTES_MIN = 4096
 /** Estimated memory of a reader: its changes, rows and previous values. */
 const READER_BYTES = 1024 * 1024
 /** Clients watch again after this code, and then learn of the compaction. */
 const OVERTAKEN: Status = { code: Code.unavailable, message: 'quorate: revision was compacted while it was sent' }
 
-/** A response whose events only its source has; `events` is empty. */
+/** A response whose events are produced by `source` while it is sent. Its field `events` is empty. */
 export class LargeWatchResponse extends etcdserverpb.WatchResponse {
   readonly source: MessageSource
 
@@ -42,7 +45,10 @@ export class Part {
   }
 }
 
-/** The events of `model` in its next revision. Freed when its creator and all responses have released it. */
+/**
+ * The events of one large revision for all watchers with the range and options of `model`. They are freed when the
+ * creator and all responses have called `release`.
+ */
 export class LargeEvents {
   readonly host: Host
   readonly model: Receiver
@@ -50,7 +56,9 @@ export class LargeEvents {
   readonly parts: Part[] = []
   readonly #partBytes: number
   readonly #hadPrevious: boolean
-  /** Set when the events are not kept: responses read them again. */
+  /**
+   * Set once the events have proved too large to keep in memory. It holds the history, from which responses read them.
+   */
   #hold: Hold | undefined
   #keptBytes = 0
   /** Events that are in no block yet. */
@@ -71,7 +79,10 @@ export class LargeEvents {
     return this.#hold === undefined
   }
 
-  /** Reports whether reading the events again may give others than were measured. */
+  /**
+   * Reports whether a compaction has removed the revision, or previous values that its events include. Reading them
+   * again might then not give the sizes that were measured.
+   */
   get isOvertaken(): boolean {
     const { floor } = this.host.history
     return floor > this.revision || (floor === this.revision && this.model.prevKv && this.#hadPrevious)

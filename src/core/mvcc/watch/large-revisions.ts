@@ -63,7 +63,9 @@ export class LargeRevisions {
     this.#host.tasks.add(this.#run())
   }
 
-  /** The caller changes the watcher's state, by which a running measurement skips it. */
+  /**
+   * Removes a watcher. The caller must also change its state, so that `#send` skips it if it is already in a cohort.
+   */
   delete(watcher: Watcher): void {
     this.#size--
     this.#waiting.get(watcher.nextRevision)?.delete(watcher)
@@ -83,7 +85,7 @@ export class LargeRevisions {
     this.#isRunning = false
   }
 
-  /** Returns a revision for which the fan-out brings no more watchers. */
+  /** Returns a waiting revision that the fan-out has finished, so that no more synced watchers will arrive for it. */
   #nextDue(): number | undefined {
     for (const revision of this.#waiting.keys()) if (revision <= this.#host.sentRevision) return revision
     return undefined
@@ -100,7 +102,7 @@ export class LargeRevisions {
       const name = `${watcher.eventOptions} ${partBytes} ${single} ${lo.length} ${lo}${hi ?? ''}`
       let cohort = byName.get(name)
       if (cohort === undefined) {
-        // A copy: the watcher's next revision moves on while responses still read this one.
+        // `model` is a copy, because the watcher's `nextRevision` advances while responses still read this revision.
         const model = { range, prevKv, noPut, noDelete, nextRevision: revision }
         cohort = { watchers: [], events: new LargeEvents(this.#host, model, partBytes), ...model }
         byName.set(name, cohort)
@@ -122,7 +124,8 @@ export class LargeRevisions {
       if (this.#host.cost.add(1 + parts.length)) yield
       if (watcher.state !== WatcherState.large || !watcher.stream.confirm(watcher)) continue
       const { stream } = watcher
-      // A large response holds no memory of its own, so it may follow another one. Waiting would mean measuring again.
+      // A large response holds no memory of its own, so it may queue behind another one even on a full stream. If the
+      // watcher waited instead, the revision would have to be measured again.
       const mayFollow = stream.largeCount > 0 && stream.largeCount < QUEUED_RESPONSES_MAX
       if (header !== undefined && (parts.length === 0 || !stream.full || mayFollow)) {
         watcher.nextRevision++

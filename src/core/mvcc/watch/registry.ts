@@ -73,10 +73,12 @@ export class WatcherRegistry implements StreamHost, CatchUpHost {
   watcherBytes = 0
   eventsSent = 0
   permissionEpoch = 0
-  /** Has its own queue, so that a long history delays no other work of the hub. */
+  /** The catch-up has a queue of its own, so that a long history delays no other work of the hub. */
   readonly #catchUpTasks: TaskQueue
   #isCatchingUp = false
-  /** New watchers that begin in compacted history, in state `queued`, with the number of ticks before each. */
+  /**
+   * New watchers that begin in compacted history, in state `queued`, each with the value of `#ticks` at its creation.
+   */
   readonly tooOld = new Map<Watcher, number>()
   #ticks = 0
 
@@ -111,7 +113,8 @@ export class WatcherRegistry implements StreamHost, CatchUpHost {
     }
     this.catchUp.addNew(watcher)
     if (watcher.state !== WatcherState.queued) return
-    // The hub causes this wait, so it must not cost events. One hold serves all that wait, wherever they begin.
+    // The watcher may have to wait for others (resuming.ts), and must not lose events to a compaction meanwhile. All
+    // such watchers hold the compact revision, so that they share one hold wherever they begin.
     if (this.catchUp.isGathering) watcher.hold = this.history.hold(Math.max(1, compactRevision))
     if (this.catchUp.hasWork) this.#continueCatchUp()
   }
@@ -156,7 +159,7 @@ export class WatcherRegistry implements StreamHost, CatchUpHost {
     this.place(watcher)
   }
 
-  /** Like `fallBehind`, when the hub may be the cause: the watcher's history is held. */
+  /** Like `fallBehind`, for a delay that may not be the client's fault. Compactions then wait for the watcher. */
   delay(watcher: Watcher, revision: number): void {
     this.#leaveSynced(watcher, revision)
     this.#setHold(watcher, 'hub')
@@ -184,7 +187,10 @@ export class WatcherRegistry implements StreamHost, CatchUpHost {
     if (watcher.state === WatcherState.queued) this.#continueCatchUp()
   }
 
-  /** The client is the cause of the watcher's delay from now on, until it is synced again. */
+  /**
+   * Makes a watcher wait until its stream can take events again. Until it is synced, its hold has the cause `client`,
+   * for which a compaction does not delay its response.
+   */
   park(watcher: Watcher): void {
     watcher.state = WatcherState.parked
     watcher.stream.parked.add(watcher)
@@ -215,7 +221,10 @@ export class WatcherRegistry implements StreamHost, CatchUpHost {
     )
   }
 
-  /** Offers free memory to the streams that wait for it, once those that were called before have taken theirs. */
+  /**
+   * Has `Backlog.callWaiting` called when the catch-up is out of work. By then, the streams that it woke earlier have
+   * taken their memory.
+   */
   callWaiting(): void {
     if (this.backlog.hasWaiting) this.#continueCatchUp()
   }
@@ -259,7 +268,7 @@ export class WatcherRegistry implements StreamHost, CatchUpHost {
     watcher.nextRevision = Math.max(watcher.nextRevision, nextRevision)
   }
 
-  /** Holds what the watcher needs from now on; nothing without a cause. */
+  /** Replaces the watcher's hold by one on the history that it still needs. Without a `cause`, only releases it. */
   #setHold(watcher: Watcher, cause: HoldCause | undefined): void {
     const before = watcher.hold
     watcher.hold = cause && this.history.hold(watcher.nextRevision - 1, cause)

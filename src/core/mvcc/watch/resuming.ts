@@ -9,7 +9,10 @@
 
 import type { Watcher } from './watcher.js'
 
-/** Most ticks that pay for a reading, and so the longest wait while watchers keep arriving. */
+/**
+ * Most work that is carried over to later ticks, in allowances of one tick. So it is also the most ticks that a watcher
+ * waits while others keep arriving.
+ */
 const DEBT_TICKS_MAX = 10
 
 export class ResumingWatchers {

@@ -4,7 +4,10 @@
 import type { ExpiryCause, PinHolder } from '../read/read-pins.js'
 import type { WatchSource } from './source.js'
 
-/** Cause of a delay. A compaction waits for the hub, and postpones its pass for a client. */
+/**
+ * Cause of a watcher's delay. For `hub`, a compaction waits. For `client`, it responds at once, and removes the
+ * revisions later (../compaction/postponement.ts).
+ */
 export type HoldCause = 'hub' | 'client'
 
 /** Distinct revisions that are held for one cause. Beyond it, holders share a hold on an earlier revision. */
@@ -34,7 +37,9 @@ export class RetainedHistory {
     this.source = source
   }
 
-  /** Takes the part of the compact revision for reads. It never decreases. */
+  /**
+   * Oldest revision that can be read: the compact revision, or the lowest held one if that is lower. Never decreases.
+   */
   get floor(): number {
     const { hub, client } = this.#holds
     return this.#closed ? Infinity : Math.min(this.source.compactRevision, hub.lowest, client.lowest)

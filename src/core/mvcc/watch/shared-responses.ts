@@ -3,7 +3,9 @@
 
 import { type etcdserverpb, SharedWatchResponse } from '../../../proto/index.js'
 
-/** A power of two. Streams number their watchers from 0, so many streams share these ids. */
+/**
+ * Number of cache slots; a power of two. Each stream numbers its watchers from 0, so the low ids recur in many streams.
+ */
 const PLACES = 64
 const PLACE_BITS = Math.log2(PLACES)
 

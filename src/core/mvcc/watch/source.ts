@@ -37,8 +37,8 @@ export interface WatchSource {
    */
   tryPrevious(change: ChangedKey): Uint8Array | undefined | typeof COLD
   /**
-   * Like `tryPrevious` for the first of `changes`: at least one, and as many as may be fetched together. The results
-   * are frozen.
+   * Like `tryPrevious`, but reads from the disk. Returns results for the beginning of `changes`: for at least one, and
+   * for as many as may be fetched together. The results are frozen.
    */
   fetchPrevious(changes: readonly ChangedKey[]): Promise<(Uint8Array | undefined)[]>
   /**

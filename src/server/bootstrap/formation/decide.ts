@@ -161,7 +161,10 @@ export function whyNoBootstrap(
   )
 }
 
-/** Another member's memory is not copied: an operator could otherwise never clear it in all members. */
+/**
+ * Returns the reason to wait if another empty member remembers a cluster, or is an initial member that only joins. This
+ * member does not remember that cluster itself, or an operator could never make all members forget it.
+ */
 function whyOthersRefuse(
   { token, initialMembers }: BootstrapPlan,
   seen: ReadonlyMap<SlotUrls, ProbeResult>,
@@ -332,7 +335,7 @@ const noncesOf = ({ initialMembers }: Bootstrap): string => initialMembers.map((
 
 const digestOf = (text: string): string => createHash('sha256').update(text).digest('hex').slice(0, 32)
 
-/** Cluster id in the form of member lists. */
+/** Returns the ID of the cluster that `bootstrap` creates, in hex. */
 export function clusterIdOf(bootstrap: Bootstrap): string {
   const { initial, token } = startOf(bootstrap, '')
   return hexId(computeClusterId(initialRecords(initial, token).map(({ id }) => id)))

@@ -67,7 +67,7 @@ export class FirstState {
     const { clock } = this.#env
     if (this.#state === UNREAD || clock.monotonicMs() - this.#checkedMs < CHECK_EVERY_MS) return this.#state
     this.#checkedMs = clock.monotonicMs()
-    // An archive that is out of reach has not changed.
+    // If the archive cannot be read now, assume that it has not changed.
     const content = await this.#contentOf().catch(() => this.#content)
     if (content !== this.#content) this.#state = UNREAD
     return this.#state
@@ -78,7 +78,7 @@ export class FirstState {
     const { clock, signal } = this.#env
     const { eventHistory, onProgress } = this.#parts
     if (!this.#hasFailed) eventHistory.waits(task, `reading ${this.#config.restoreFrom}`)
-    // The archive has time limits of its own.
+    // Keep reporting progress, however long the read takes: requests to the archive have their own time limits.
     const progress = clock.every(PROGRESS_MS, onProgress)
     try {
       await this.#read()

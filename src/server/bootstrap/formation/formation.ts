@@ -233,7 +233,7 @@ export class Formation {
   async #decide(): Promise<Decision> {
     const others = new Set<SlotUrls>()
     let names: SlotListing['names']
-    // A log belongs to its initial members, whatever the flags say.
+    // Once the log exists, only the initial members of its bootstrap are probed, whatever the flags list now.
     if (this.#stage?.kind !== 'begun') {
       const listing = await this.#lister.read()
       if ('unknown' in listing) return { kind: 'wait', why: listing.unknown }
@@ -268,7 +268,7 @@ export class Formation {
     return new Map(await untilAborted(signal, Promise.all(responses)).finally(() => timer.cancel()))
   }
 
-  /** A member promises only one plan under a nonce. */
+  /** Updates the plan that probes see. A changed plan gets a new nonce, so that a nonce always stands for one plan. */
   async #plan({ own, initialMembers, expected }: SlotListing): Promise<void> {
     this.#urls = own
     const from = (await this.#parts.firstState?.describe()) ?? ''

@@ -44,7 +44,7 @@ export class KnownCluster implements ClusterFacts {
   /** Cluster of this member's log. */
   #own: ClusterRecord | undefined
   #ownId = ''
-  /** The file holds `#own`, or has to. */
+  /** Whether `keep` was called. From then on, `cluster.json` gets `#own` instead of `#seen`. */
   #isKept = false
   /** Text of the file, if it is known. */
   #written: string | undefined
@@ -194,7 +194,8 @@ export class KnownCluster implements ClusterFacts {
   }
 
   /**
-   * A member misses the removals that a snapshot covered, and has no proof of the token unless it was an initial one.
+   * Asks the other members for facts that this one lacks: the causes of removals that it got only through a snapshot,
+   * and the proven token, which at first only the initial members have.
    */
   async #fillGaps(member: RunningMember): Promise<void> {
     const removed = member.state.membership.removedIds()
@@ -211,7 +212,8 @@ export class KnownCluster implements ClusterFacts {
       if (record === undefined) return undefined
       // Another cluster may have taken over the address.
       if (record === 'silent' || record.clusterId !== this.#own?.clusterId) continue
-      // A member that has removed this one may have been forced, and its removals are then not this cluster's.
+      // A member that has removed this one may have been forced into a cluster of its own, with the same ID. Its `kept`
+      // then describes that cluster's log, so it is not copied.
       this.#merge(record.removals.has(this.#ownId) ? { ...record, kept: undefined } : record)
       return record
     }

@@ -8,7 +8,7 @@ import { type ClusterRecord, decodeProbeResponse, decodeClusterRecord } from './
 export const PROBE_PATH = '/quorate/place'
 export const CLUSTER_PATH = '/quorate/cluster'
 
-/** Counted from the lookup of the peer's name. After it the peer's state is unknown, and the probe is repeated. */
+/** Timeout of a probe, counted once the peer's name is resolved. The peer is then `silent`, and is probed again. */
 const PROBE_TIMEOUT_MS = 2_000
 
 /** Error codes that prove that no member listens at an address. */
@@ -24,7 +24,7 @@ export async function probe(slot: SlotUrls, fetch: FetchPage, listedName?: strin
     try {
       const response = await probeUrl(url, slot, fetch)
       const { name, stage } = response
-      // The name is the only sign of a reused address where the member reports no token.
+      // If the member reports no token, only its name can show that the address now belongs to another cluster.
       if (stage.kind !== 'led' || stage.token !== undefined || name === '' || name === (listedName ?? name))
         return response
       throw new Error(`the member there is ${name}, not ${listedName}, and reports no token; correct --initial-cluster`)

@@ -1,5 +1,5 @@
 // Asks a running cluster to add a member without data, or to give it its old slot (docs/internals/membership.md).
-// record.ts describes the stages.
+// ../replacement-record.ts describes the stages.
 
 import { type MemberId, NO_MEMBER, hexId } from '../../../base/index.js'
 import { type ServerConfig, urlTexts } from '../../config/index.js'

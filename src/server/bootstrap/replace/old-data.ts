@@ -7,7 +7,7 @@ import type { Directories } from '../../../host/index.js'
 
 /** The new data will be about as large as the old data, and grows. */
 const ROOM_FACTOR = 2
-/** Belongs to the volume that is mounted at the directory. */
+/** This entry belongs to a volume that is mounted at the directory, so it is never removed. */
 const LOST_AND_FOUND = 'lost+found'
 
 export interface OldDataParts {

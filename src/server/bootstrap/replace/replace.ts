@@ -25,16 +25,16 @@ import type { RebuildReason, ReplacementRecord } from '../replacement-record.js'
 /** Timeout of asking one address for the members. */
 export const MEMBERS_LIMIT_MS = 2_000
 /**
- * The others may be starting too: allows for an election and the five seconds for which links must last before the
- * membership changes.
+ * Time for which `replaceMember` keeps asking. The others may be starting too, so it allows for an election, and for
+ * the five seconds for which links must last before the membership changes.
  */
 const REPLACE_LIMIT_MS = 15_000
-/** Time for members that are there to say whether this one was removed. */
+/** Time for which `isRemoved` keeps asking members that seem to run, but do not respond in time. */
 const REMOVED_LIMIT_MS = 15_000
 const PAUSE_MS = 250
 
 /**
- * Sends a request of `quoratepeer.Query` to one member on behalf of the member `self`.
+ * Sends a request of `quoratepeer.Query` to one member on behalf of the member `as`.
  * @throws PeerUnavailable
  */
 export type AskPeer = <Req, Res>(
@@ -178,7 +178,7 @@ export async function refusalToLose(
   const others = urlsBeside(urls, config)
   const [ofCluster, ofMember] = [hexId(clusterId), hexId(id)]
   const lists = await Promise.all(others.map((url) => clusterWithId(ofCluster, [url], MEMBERS_LIMIT_MS, fetch)))
-  // Beside a forced member, others may still be in the cluster as it was.
+  // Use only member lists without this member. If one member was forced, the others may still report the old list.
   const removers = lists.flatMap((list) => (list?.members.every((member) => member.id !== id) ? [list.members] : []))
   const members = removers.sort((a, b) => a.length - b.length)[0] ?? []
   const asked = urlsBeside([...others, ...members.flatMap(({ peerUrls }) => peerUrls)], config)

@@ -1,5 +1,6 @@
 // Replaces a member whose data is corrupt or differs from that of the others by a new, empty one
-// (docs/internals/membership.md). record.ts describes the stages, and ../plan.ts chooses among the steps of a start.
+// (docs/internals/membership.md). ../replacement-record.ts describes the stages, and ../plan.ts chooses among the steps
+// of a start.
 
 import { NO_MEMBER, hexId, untilAborted } from '../../../base/index.js'
 import { pause } from '../../../env/index.js'
@@ -96,7 +97,7 @@ export class SelfReplacement {
   async resume(record: ReplacementRecord, log: FoundLog | undefined): Promise<Learnt['replacement'] | Error> {
     const { fs, signal } = this.#env
     if (await untilAborted(signal, isReplaced(record, this.#parts.fetch))) {
-      // Another member may have been forced since.
+      // The old ID may have been removed by a forced member instead, whose cluster can lack some of this data.
       const own = { id: record.oldId, clusterId: record.clusterId, urls: record.others.flatMap(({ urls }) => urls) }
       const refusal = await untilAborted(signal, refusalToLose(own, log, this.#config, this.#parts))
       if (refusal !== undefined) return refusal
