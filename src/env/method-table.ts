@@ -101,8 +101,11 @@ export interface StreamHandler<Req> {
   onCancel(cause: CancelCause): void
   /** Called when the buffered bytes have fallen below the low-water mark after `send` returned false. */
   onDrain(): void
-  /** Tells whether the stream has responses to send without any new event, as a watcher that reads history. */
-  isCatchingUp?(): boolean
+  /**
+   * Tells whether the stream has responses to send without any new event, as has a watcher that reads history, or a
+   * RangeStream that has begun to read.
+   */
+  hasMoreToSend?(): boolean
 }
 
 export interface UnaryMethod<Req, Res> {

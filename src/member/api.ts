@@ -37,7 +37,7 @@ export interface ProposalWaiter extends Partial<Requester> {
 
 export interface ReadWaiter {
   /** Whether the waiter reads no data: it need not wait for the end of a large entry that is being applied. */
-  readonly isProbe?: boolean
+  readonly readsNoData?: boolean
   onReady(): void
   onFailed(status: Status): void
 }

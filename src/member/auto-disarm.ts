@@ -41,7 +41,7 @@ export interface AutoDisarmOptions {
   readonly proposer: Pick<Proposer, 'submitAsync'>
   readonly quotaBytes: number
   /** Free space on the disk; undefined without a disk. */
-  readonly space?: { readonly hasRoom: boolean } | undefined
+  readonly space?: { readonly hasHeadroom: boolean } | undefined
   /** Reclaims the space of deleted data. */
   readonly reclaim: () => Promise<void>
 }
@@ -85,12 +85,12 @@ class AutoDisarm {
     if (inUseBytes >= ROOM_BELOW * quotaBytes)
       return this.#wait('the live data fills the quota: compact, or delete keys')
     if (isShrinking) return
-    const mayFreeDisk = space?.hasRoom === false && inUseBytes !== this.#reclaimedAtBytes
+    const mayFreeDisk = space?.hasHeadroom === false && inUseBytes !== this.#reclaimedAtBytes
     if (mayFreeDisk || store.allocatedBytes >= ROOM_BELOW * quotaBytes) {
       await reclaim()
       this.#reclaimedAtBytes = inUseBytes
     }
-    if (space?.hasRoom === false) return this.#wait('the disk is low: compact, delete keys, or free space on it')
+    if (space?.hasHeadroom === false) return this.#wait('the disk is low: compact, delete keys, or free space on it')
     for (const { memberId } of alarms.list(NOSPACE)) await this.#maybeEnd(memberId)
     const [other] = alarms.list(NOSPACE)
     this.#wait(other && `member ${hexId(other.memberId)} has no room, or does not end its alarm by itself`)

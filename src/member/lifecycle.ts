@@ -8,7 +8,7 @@ import { startAutoDisarm } from './auto-disarm.js'
 import { advanceTicks, reachPeers } from './cluster/peers.js'
 import { DISK_TICK_MS } from './consensus/disk-watch.js'
 import { TickSource } from './consensus/tick-source.js'
-import { PROBE_MS } from './inflight/replica-lag.js'
+import { MEASURE_LAG_MS } from './inflight/replica-lag.js'
 import { LeaseKeeper } from './leases/lease-keeper.js'
 import type { MemberLoop } from './member-loop.js'
 import type { MemberOptions, MemberParts } from './member-parts.js'
@@ -63,7 +63,7 @@ export class Lifecycle {
         this.#purge()
       }),
     )
-    if (lag !== undefined) this.#timers.push(clock.every(PROBE_MS, () => this.#probeLag()))
+    if (lag !== undefined) this.#timers.push(clock.every(MEASURE_LAG_MS, () => this.#measureLag()))
     space?.open()
     driver.pump()
     // A single voter can elect itself at once, without an election timeout.
@@ -197,8 +197,8 @@ export class Lifecycle {
   }
 
   /** Measures the lag of a learner, and of a joining member that is not in its own membership yet. */
-  #probeLag(): void {
-    if (this.#parts.membership.get(this.#parts.started.memberId)?.isLearner !== false) this.#loop.lag?.probe()
+  #measureLag(): void {
+    if (this.#parts.membership.get(this.#parts.started.memberId)?.isLearner !== false) this.#loop.lag?.measure()
   }
 
   #housekeep(): void {

@@ -409,7 +409,7 @@ export class MemberLoop implements StateMachineListener, RaftObserver, ApplierLi
     this.metrics.hasLeader.set(leader === NO_MEMBER ? 0 : 1)
     this.metrics.isLeader.set(this.leadership.isLeader ? 1 : 0)
     if (leader === NO_MEMBER) return
-    this.lag?.probe()
+    this.lag?.measure()
     this.proposer.flush()
     this.cluster.onLeader()
   }

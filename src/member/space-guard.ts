@@ -128,19 +128,21 @@ export class SpaceGuard implements Throttle {
   }
 
   /** Whether the headroom is at least `DISARM_UNITS`, so that an alarm that ended now would not come back at once. */
-  get hasRoom(): boolean {
-    return this.#roomUnits >= DISARM_UNITS
+  get hasHeadroom(): boolean {
+    return this.#headroomUnits >= DISARM_UNITS
   }
 
   /** Whether a compaction must free its space now: the writes since it began might not fit a second time. */
   get isShort(): boolean {
-    return !this.hasRoom || this.#roomBytes < DISK_USES.data.growth * this.#options.store.bytesAddedWhileCompacting
+    return (
+      !this.hasHeadroom || this.#headroomBytes < DISK_USES.data.growth * this.#options.store.bytesAddedWhileCompacting
+    )
   }
 
   /** The members for which there is space to keep segments of the log. */
   get keepsLogFor(): 'all' | 'catching up' | 'none' {
-    if (!this.#options.disk.isLogTight || this.#roomUnits >= ABSENT_UNITS) return 'all'
-    return this.#roomUnits < RESUME_UNITS ? 'none' : 'catching up'
+    if (!this.#options.disk.isLogTight || this.#headroomUnits >= ABSENT_UNITS) return 'all'
+    return this.#headroomUnits < RESUME_UNITS ? 'none' : 'catching up'
   }
 
   get marginBytes(): number {
@@ -150,19 +152,19 @@ export class SpaceGuard implements Throttle {
   /** Reports whether the disk would still keep the log for an absent member after this many bytes of entries. */
   canKeep(logBytes: number): boolean {
     const { disk } = this.#options
-    return !disk.isLogTight && this.#roomBytes - writeBytesOf(0, logBytes) >= ABSENT_UNITS * disk.unitBytes
+    return !disk.isLogTight && this.#headroomBytes - writeBytesOf(0, logBytes) >= ABSENT_UNITS * disk.unitBytes
   }
 
   roomBytesFor(use: DiskUse): number {
     return this.#options.disk.roomBytes(this.#options.committer.unflushedBytes, use)
   }
 
-  get #roomBytes(): number {
+  get #headroomBytes(): number {
     return this.#options.disk.roomBytes(this.#options.committer.unflushedBytes) - this.#excessBytes
   }
 
-  get #roomUnits(): number {
-    return this.#roomBytes / this.#options.disk.unitBytes
+  get #headroomUnits(): number {
+    return this.#headroomBytes / this.#options.disk.unitBytes
   }
 
   open(): void {
@@ -170,7 +172,7 @@ export class SpaceGuard implements Throttle {
     disk.reserveTombstones(store.tombstoneBytes)
     let [seenUnits, skipped] = [-1, 0]
     const periodic = (): void => {
-      const isIdle = disk.logWrittenUnits === seenUnits && this.hasRoom && !this.#isLow
+      const isIdle = disk.logWrittenUnits === seenUnits && this.hasHeadroom && !this.#isLow
       seenUnits = disk.logWrittenUnits
       skipped = isIdle ? (skipped + 1) % IDLE_CHECKS : 0
       if (skipped === 0) void this.#check()
@@ -211,9 +213,9 @@ export class SpaceGuard implements Throttle {
       return false
     }
     // The other members may have as much in flight.
-    const roomBytes = this.#roomBytes
-    if (DISK_USES.data.growth * bytes * membership.size < roomBytes) return true
-    if (roomBytes <= 0) void this.#check()
+    const headroomBytes = this.#headroomBytes
+    if (DISK_USES.data.growth * bytes * membership.size < headroomBytes) return true
+    if (headroomBytes <= 0) void this.#check()
     else if (this.#excessBytes === 0 || committer.unflushedBytes === 0) return proposer().isIdle
     // Start a commit soon. The store's further copies of each key show in the headroom only once they are written, and
     // the next regular commit may come after the request's timeout.
@@ -226,10 +228,10 @@ export class SpaceGuard implements Throttle {
     this.#options.disk.reserveTombstones(this.#options.store.tombstoneBytes)
     this.#options.disk.noteUnflushed(this.#options.committer.unflushedBytes)
     if (this.#excessBytes > 0 && this.#options.proposer().pending === 0) this.#excessBytes = 0
-    const isNewlyShort = !this.#isLow && this.#roomBytes <= 0
-    const isUrgent = isNewlyShort && this.#options.membership.size > 1 && this.#lacks(-URGENT_UNITS)
+    const isNewlyUsedUp = !this.#isLow && this.#headroomBytes <= 0
+    const isUrgent = isNewlyUsedUp && this.#options.membership.size > 1 && this.#lacks(-URGENT_UNITS)
     if (isUrgent && this.#checking !== undefined) this.#raise()
-    if (isNewlyShort || this.#isShorteningDue) void this.#check()
+    if (isNewlyUsedUp || this.#isShorteningDue) void this.#check()
   }
 
   /**
@@ -265,7 +267,7 @@ export class SpaceGuard implements Throttle {
   #lacks(units: number): boolean {
     const { committer, disk, isReceiving, isCatchingUp } = this.#options
     const passingUnits = Math.min(1, this.#reclaims) + committer.landingBytes / disk.unitBytes
-    return !isReceiving() && !isCatchingUp() && this.#roomUnits + passingUnits < units
+    return !isReceiving() && !isCatchingUp() && this.#headroomUnits + passingUnits < units
   }
 
   get #isShorteningDue(): boolean {
@@ -289,13 +291,13 @@ export class SpaceGuard implements Throttle {
   async #assess(): Promise<void> {
     const { disk, logger, proposer, isCatchingUp } = this.#options
     await disk.measure()
-    const isShort = this.#roomBytes <= 0 && !isCatchingUp()
-    if (isShort && disk.isLogTight && disk.logWrittenUnits - this.#emptiedAt >= SHORTEN_UNITS) await this.#emptyLog()
+    const isUsedUp = this.#headroomBytes <= 0 && !isCatchingUp()
+    if (isUsedUp && disk.isLogTight && disk.logWrittenUnits - this.#emptiedAt >= SHORTEN_UNITS) await this.#emptyLog()
     else if (this.#isShorteningDue) await this.#shorten()
     if (this.#timer === undefined) return
     // Writes that got in during the shortening are in the log too. The next check removes them.
-    if (isShort && this.#lacks(RESUME_UNITS)) return this.#isShorteningDue ? undefined : this.#raise()
-    if (this.#roomBytes <= 0) return
+    if (isUsedUp && this.#lacks(RESUME_UNITS)) return this.#isShorteningDue ? undefined : this.#raise()
+    if (this.#headroomBytes <= 0) return
     if (this.#isLow) logger.info('the disk has room again', disk.shortage())
     this.#isLow = false
     proposer().flush()

@@ -151,7 +151,7 @@ const FAULTS: Record<string, (t: Test, scene: Scene, entry: keyof typeof ENTRIES
     const { term } = member
     const [renewal, probe, reader, keys] = [
       new Told(),
-      Object.assign(new Told(), { isProbe: true }),
+      Object.assign(new Told(), { readsNoData: true }),
       new Told(),
       new Told(),
     ]

@@ -262,7 +262,7 @@ t.test('may be redirected while it waits for its barrier, and not once it reads'
   let pass = (): void => undefined
   member.readBarrier = ({ onReady }) => void (pass = onReady)
   const { stream } = start(member, all({ serializable: false }))
-  t.notOk(stream.isCatchingUp())
+  t.notOk(stream.hasMoreToSend())
   pass()
-  t.ok(stream.isCatchingUp())
+  t.ok(stream.hasMoreToSend())
 })

@@ -94,7 +94,7 @@ export class RangeStream implements StreamHandler<etcdserverpb.RangeRequest> {
     else this.#options.member.readBarrier({ onReady: start, onFailed: (status) => this.#fail(status) })
   }
 
-  isCatchingUp(): boolean {
+  hasMoreToSend(): boolean {
     return this.#isReading
   }
 

@@ -13,7 +13,7 @@ class Call {
   readonly metadata
   readonly via
   bufferedBytes = 0
-  isCatchingUp = false
+  hasMoreToSend = false
   /** Whether the invoker would pass the call to its service. */
   isExecuted = true
   status: Status | undefined
@@ -53,7 +53,7 @@ function setUp(redirectsGoClients = true) {
       redirector.onClosed(invoked)
     }
     const invoked = Object.assign(call, { abort }) as unknown as InvokedStream
-    const handler = { isCatchingUp: () => call.isCatchingUp } as StreamHandler<unknown>
+    const handler = { hasMoreToSend: () => call.hasMoreToSend } as StreamHandler<unknown>
     redirector.onOpened(info(`etcdserverpb.${service}/`), invoked, handler)
     return call
   }
@@ -124,11 +124,11 @@ t.test('a stream ends once it has sent the history, and later ones stay for up t
     stream('Watch'),
     stream('Watch'),
   ]
-  calls[2]!.isCatchingUp = true
+  calls[2]!.hasMoreToSend = true
   calls[3]!.bufferedBytes = 1
   await isolate()
   t.same(areRedirected(calls), [true, true, false, false])
-  for (const call of calls) Object.assign(call, { isCatchingUp: false, bufferedBytes: 0 })
+  for (const call of calls) Object.assign(call, { hasMoreToSend: false, bufferedBytes: 0 })
   await clock.advance(60_000)
   t.same(areRedirected(calls), [true, true, true, true])
   const late = stream('Watch')
@@ -149,7 +149,7 @@ t.test('a RangeStream is refused quickly however long the isolation lasts, unles
   const { clock, stream, isolate } = setUp()
   await isolate('disk')
   await clock.advance(60_000)
-  const calls = [stream('Watch'), stream('KV'), Object.assign(stream('KV'), { isCatchingUp: true })]
+  const calls = [stream('Watch'), stream('KV'), Object.assign(stream('KV'), { hasMoreToSend: true })]
   await clock.advance(100)
   t.same(areRedirected(calls), [false, true, false])
 })

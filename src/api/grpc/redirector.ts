@@ -160,7 +160,7 @@ export class Redirector implements CallRedirector {
       if (!this.#isIsolated) return
       const isDue = nowMs - openedMs >= (service === KVService.name ? PAUSE_MS : pauseMs)
       const moves = isDue && this.#follows(call) && !this.#isForGate(call, service)
-      if (moves && handler.isCatchingUp?.() !== true && call.bufferedBytes === 0) {
+      if (moves && handler.hasMoreToSend?.() !== true && call.bufferedBytes === 0) {
         this.#options.redirected.inc()
         call.abort(REDIRECT)
       }

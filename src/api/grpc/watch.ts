@@ -88,7 +88,7 @@ class WatchCall implements StreamHandler<etcdserverpb.WatchRequest>, WatchSink {
     this.#watchers.drained()
   }
 
-  isCatchingUp(): boolean {
+  hasMoreToSend(): boolean {
     return this.#watchers.isCatchingUp
   }
 

@@ -63,8 +63,8 @@ export class IdentifiedStream implements StreamHandler<unknown> {
     this.#handler?.onDrain()
   }
 
-  isCatchingUp(): boolean {
-    return this.#handler?.isCatchingUp?.() === true
+  hasMoreToSend(): boolean {
+    return this.#handler?.hasMoreToSend?.() === true
   }
 
   #inOrder(step: () => void): void {

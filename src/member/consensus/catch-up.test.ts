@@ -10,7 +10,7 @@ function setUp(size = 3) {
   const node = { role: 'follower', term: 2, lastIndex: 10, committed: 10, applied: 10 }
   const store = { allocatedBytes: 0, compactRevision: 1, isCompacting: false }
   const steps: string[] = []
-  const space = { hasRoom: true, shortenLog: async () => steps.push('shorten') }
+  const space = { hasHeadroom: true, shortenLog: async () => steps.push('shorten') }
   const catchUp = new CatchUp({
     node,
     store,
@@ -63,7 +63,7 @@ t.test('after a silence, old messages do not end the catch-up', async (t) => {
 })
 
 t.test('defragments only where a replayed compaction has left no room', async (t) => {
-  for (const [compactRevision, allocatedBytes, hasRoom, expected] of [
+  for (const [compactRevision, allocatedBytes, hasHeadroom, expected] of [
     [2, 80, true, ['reclaim']],
     [2, 79, true, []],
     [1, 80, false, []],
@@ -72,7 +72,7 @@ t.test('defragments only where a replayed compaction has left no room', async (t
     const { catchUp, store, space, steps, hear, apply } = setUp()
     hear(0, 20)
     Object.assign(store, { compactRevision, allocatedBytes })
-    space.hasRoom = hasRoom
+    space.hasHeadroom = hasHeadroom
     hear(0, 30)
     apply(30)
     catchUp.tick()
@@ -86,7 +86,7 @@ t.test('compactions after the replay do not prolong it', async (t) => {
   const { catchUp, store, space, steps, hear, apply } = setUp()
   hear(0, 20)
   Object.defineProperty(store, 'compactRevision', { get: () => 2 + Math.min(9, steps.length) })
-  space.hasRoom = false
+  space.hasHeadroom = false
   apply(20)
   await setImmediate()
   t.same([steps, catchUp.isActive], [['shorten', 'reclaim', 'go on'], false])

@@ -21,7 +21,7 @@ export interface CatchUpOptions {
   readonly logger: Logger
   readonly store: Pick<Store, 'allocatedBytes' | 'compactRevision' | 'isCompacting'>
   readonly membership: Pick<Membership, 'size'>
-  readonly space: () => Pick<SpaceGuard, 'hasRoom' | 'shortenLog'> | undefined
+  readonly space: () => Pick<SpaceGuard, 'hasHeadroom' | 'shortenLog'> | undefined
   /**
    * A member counts as having been away after this long without a leader's message, or without all committed entries.
    */
@@ -123,7 +123,7 @@ export class CatchUp {
     if (node.role === 'leader') this.#endIndex = Math.min(this.#endIndex, node.lastIndex)
     else if (clock.monotonicMs() < this.#doubtsUntilMs) return
     if (node.applied < this.#endIndex) return
-    if (this.#hasCompacted && space()?.hasRoom === false && this.#tidiedIndex !== this.#endIndex) {
+    if (this.#hasCompacted && space()?.hasHeadroom === false && this.#tidiedIndex !== this.#endIndex) {
       this.#tidiedIndex = this.#endIndex
       return this.makeRoom()
     }
@@ -148,7 +148,7 @@ export class CatchUp {
   async #freeDisk(): Promise<void> {
     const { space } = this.#options
     await space()?.shortenLog()
-    if (this.#hasCompacted && space()?.hasRoom === false) await this.#reclaim()
+    if (this.#hasCompacted && space()?.hasHeadroom === false) await this.#reclaim()
   }
 
   #replayTo(index: number): void {

@@ -62,7 +62,7 @@ export class LeaderPace {
   readonly #behindTicks: number
   #held: raftpb.Message[] = []
   #heldBytes = 0
-  #probed: Index = NO_INDEX
+  #sampled: Index = NO_INDEX
   /** Ticks for which the sample has waited for this disk alone. Proposals are held during the first `#pacedTicks`. */
   #ownTicks = 0
   #pacedTicks = 0
@@ -110,7 +110,7 @@ export class LeaderPace {
     if (this.#isStoreBehind) return true
     if (node.committed <= node.stable) return false
     if (this.writingBytes > WRITING_BYTES_MAX) return true
-    return node.stable < this.#probed && this.#ownTicks > 0 && this.#ownTicks <= this.#pacedTicks
+    return node.stable < this.#sampled && this.#ownTicks > 0 && this.#ownTicks <= this.#pacedTicks
   }
 
   /**
@@ -151,9 +151,9 @@ export class LeaderPace {
 
   #observe(): DiskFault | undefined {
     const { node, electionTicks, isStoreFull } = this.#options
-    this.#probeQuorum()
+    this.#sampleQuorum()
     this.#followProgress()
-    this.#probeLog()
+    this.#sampleLog()
     this.#storeTicks = isStoreFull() && node.applied === this.#storeIndex ? this.#storeTicks + 1 : 0
     this.#storeIndex = node.applied
     // A slow quorum excuses a slow disk, but only up to `#stalledTicks`. While proposals are held, no new commit is
@@ -183,14 +183,14 @@ export class LeaderPace {
    */
   #followProgress(): void {
     const { stable } = this.#options.node
-    if (stable === this.#stable && stable < this.#probed) return
+    if (stable === this.#stable && stable < this.#sampled) return
     const graceTicks = this.#graceTicks + PACED_FACTOR * this.#stuckTicks - 1
     this.#graceTicks = this.#isStuck ? 0 : Math.max(0, Math.min(graceTicks, (PACED_FACTOR - 1) * this.#behindTicks))
     this.#stuckTicks = 0
     this.#stable = stable
   }
 
-  #probeQuorum(): void {
+  #sampleQuorum(): void {
     const { committed, lastIndex } = this.#options.node
     if (committed < this.#proposed) this.#commitTicks++
     else if (lastIndex !== this.#proposed) {
@@ -200,14 +200,14 @@ export class LeaderPace {
     }
   }
 
-  #probeLog(): void {
+  #sampleLog(): void {
     const { stable, committed, lastIndex } = this.#options.node
-    if (stable >= this.#probed) {
+    if (stable >= this.#sampled) {
       const isSlow = this.#ownTicks >= SLOW_TICKS && this.#ownTicks <= this.#behindTicks
       this.#pacedTicks = isSlow ? PACED_FACTOR * this.#ownTicks : 0
-      this.#probed = lastIndex
+      this.#sampled = lastIndex
       this.#ownTicks = 0
-    } else if (committed < this.#probed || (committed < this.#proposed && this.#commitTicks >= this.#behindTicks)) {
+    } else if (committed < this.#sampled || (committed < this.#proposed && this.#commitTicks >= this.#behindTicks)) {
       this.#period.quorum++
     } else {
       this.#ownTicks++
@@ -217,7 +217,7 @@ export class LeaderPace {
   }
 
   #forget(): void {
-    this.#probed = this.#proposed = NO_INDEX
+    this.#sampled = this.#proposed = NO_INDEX
     this.#period = { own: 0, quorum: 0 }
     this.#periodTicks = this.#storeTicks = this.#ownTicks = this.#commitTicks = this.#stuckTicks = this.#graceTicks = 0
   }

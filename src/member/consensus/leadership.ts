@@ -93,7 +93,7 @@ export class LeaderTracker {
     if (this.isSure(askedMs)) return waiter.onReady()
     if (!this.isLeader) return waiter.onFailed(errors.notPrimaryLessor)
     this.#barrier.wait({
-      isProbe: true,
+      readsNoData: true,
       onReady: () => {
         if (!this.isLeader) return waiter.onFailed(errors.notPrimaryLessor)
         this.onConfirmed(askedMs)

@@ -177,7 +177,7 @@ for (const perTick of [0, 10]) {
   })
 }
 
-t.test('sends no probe while nobody waits', async (t) => {
+t.test('sends no marker while nobody waits', async (t) => {
   const follower = new Follower()
   await follower.send(put())
   await follower.run(3000, 0)

@@ -29,7 +29,7 @@ const PROPOSAL_BYTES_MAX = 256 * 1024 * 1024
 const IN_FLIGHT_MIN = 2048
 const IN_FLIGHT_TIMEOUT_SHARE = 0.2
 /** Time without a result after which a member that lets writes wait probes whether those in flight are lost. */
-const PROBE_MS = 300
+const MARKER_MS = 300
 /** Entries that wait to be applied, from which a refusal counts as caused by them. */
 const BACKLOG_ENTRIES = 5000
 /** A write that waits is in memory twice: as its call's request, and encoded. */
@@ -267,7 +267,7 @@ export class Proposer {
     this.#tickedMs = nowMs
     for (const [, throttle] of this.#throttles) throttle.tick()
     const expired = this.#pending.expire(nowMs, (startedMs, taken) => causes.of(startedMs, taken))
-    this.#maybeProbe(nowMs)
+    this.#maybeSendMarker(nowMs)
     this.flush()
     return expired
   }
@@ -276,10 +276,10 @@ export class Proposer {
    * Only the result of a later proposal shows that those in flight are lost. While they keep all others out, a request
    * that changes nothing is sent after them.
    */
-  #maybeProbe(nowMs: number): void {
+  #maybeSendMarker(nowMs: number): void {
     const pending = this.#pending
     if (pending.hasSent && !pending.hasUnsent && this.#resolvedId === this.#tickedId) {
-      if (nowMs - this.#silentSinceMs < PROBE_MS || !(this.#waiting.all.count > 0 || this.#hasRefused)) return
+      if (nowMs - this.#silentSinceMs < MARKER_MS || !(this.#waiting.all.count > 0 || this.#hasRefused)) return
       const id = this.#options.ids.next()
       const isPassed = (): boolean => this.#resolvedId > id
       const requester = {

@@ -37,7 +37,7 @@ export interface LongBarrier {
 interface ConfirmedBatch extends Omit<LongBarrier, 'endedMs'> {
   waiters: ReadWaiter[]
   /** Whether the probes among the waiters are released. */
-  isProbed: boolean
+  hasReleasedEarly: boolean
 }
 
 const RETRY_MS = 500
@@ -157,8 +157,8 @@ export class ReadBarrier {
       }
       this.#release(waiters)
     } else {
-      this.#confirmed.push({ index, waiters, isProbed: false, startedMs, confirmedMs, appliedIndex })
-      this.#releaseProbes()
+      this.#confirmed.push({ index, waiters, hasReleasedEarly: false, startedMs, confirmedMs, appliedIndex })
+      this.#releaseEarly()
     }
     if (this.#gathering.length > 0) this.#schedule()
   }
@@ -186,7 +186,7 @@ export class ReadBarrier {
    * consensus did not respond in time.
    */
   tick(nowMs: number): boolean {
-    this.#releaseProbes()
+    this.#releaseEarly()
     while (this.#confirmed.length > 0 && nowMs - this.#confirmed[0]!.startedMs >= this.#timeoutMs) {
       this.#fail(this.#confirmed.shift()!.waiters, errors.timeout)
     }
@@ -268,16 +268,16 @@ export class ReadBarrier {
   }
 
   /** A probe asks whether the member is in touch with a quorum and applies; a large entry need not end for that. */
-  #releaseProbes(): void {
+  #releaseEarly(): void {
     if (!this.#isMidEntry()) return
-    const probes: ReadWaiter[] = []
-    for (let i = this.#confirmed.length - 1; this.#confirmed[i]?.isProbed === false; i--) {
+    const early: ReadWaiter[] = []
+    for (let i = this.#confirmed.length - 1; this.#confirmed[i]?.hasReleasedEarly === false; i--) {
       const batch = this.#confirmed[i]!
-      batch.isProbed = true
-      for (const waiter of batch.waiters) if (waiter.isProbe === true) probes.push(waiter)
-      batch.waiters = batch.waiters.filter(({ isProbe }) => isProbe !== true)
+      batch.hasReleasedEarly = true
+      for (const waiter of batch.waiters) if (waiter.readsNoData === true) early.push(waiter)
+      batch.waiters = batch.waiters.filter(({ readsNoData }) => readsNoData !== true)
     }
-    this.#release(probes)
+    this.#release(early)
   }
 
   #release(waiters: readonly ReadWaiter[]): void {

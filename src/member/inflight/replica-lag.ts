@@ -13,7 +13,7 @@ import type { RaftDriver } from '../consensus/raft-driver.js'
 import { decodeContext, encodeContext } from './read-barrier.js'
 import type { RequestIds } from './request-ids.js'
 
-export const PROBE_MS = 200
+export const MEASURE_LAG_MS = 200
 /** Maximum of probes without an answer; the oldest is forgotten. */
 const ASKED_MAX = 64
 /** Maximum of answers that wait for the state machine; later ones are dropped, which overstates the lag. */
@@ -43,7 +43,7 @@ export class ReplicaLag {
     return this.#options.clock.monotonicMs() - this.#completeMs
   }
 
-  probe(): void {
+  measure(): void {
     const { clock, driver, ids } = this.#options
     const id = ids.next()
     if (this.#asked.size >= ASKED_MAX) this.#asked.delete(this.#asked.keys().next().value!)

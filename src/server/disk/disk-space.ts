@@ -91,7 +91,7 @@ export class DiskSpace implements DiskRoom {
 
   shortage(): DiskShortage {
     const { path, freeBytes, reserveBytes, neededBytes } = this.disks.reduce((a, b) =>
-      a.roomBytes <= b.roomBytes ? a : b,
+      a.headroomBytes <= b.headroomBytes ? a : b,
     )
     return { path, 'free-bytes': freeBytes, 'reserve-bytes': reserveBytes, 'needed-bytes': neededBytes }
   }

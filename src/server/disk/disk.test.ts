@@ -29,7 +29,7 @@ t.test('a large disk that is 99 % full has room', async (t) => {
   const { disk } = await diskOf(t, { totalBytes: 200 * GIB, freeBytes: 2 * GIB })
   await disk.refill(8 * GIB)
   t.equal(disk.neededBytes, 160 * MIB)
-  t.equal(disk.roomBytes, 2 * GIB - 160 * MIB)
+  t.equal(disk.headroomBytes, 2 * GIB - 160 * MIB)
   t.notOk(disk.isTight)
 })
 
@@ -63,7 +63,7 @@ t.test('the reserve is released in pieces, and leaves the margin free when it gr
 t.test('a file system that reports no size is never low, and gets no reserve', async (t) => {
   const { disk, sizeOf } = await diskOf(t, { totalBytes: 0, freeBytes: 0 })
   await disk.refill(GIB)
-  t.same([disk.roomBytes, disk.isTight, sizeOf()], [Infinity, false, 0])
+  t.same([disk.headroomBytes, disk.isTight, sizeOf()], [Infinity, false, 0])
 })
 
 t.test('counts each file once, under its kind', async (t) => {

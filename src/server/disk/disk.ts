@@ -89,7 +89,7 @@ export class Disk implements DiskSizes {
   }
 
   /** Negative when the disk is low. */
-  get roomBytes(): number {
+  get headroomBytes(): number {
     return roomFor('data', this)
   }
 
@@ -103,8 +103,8 @@ export class Disk implements DiskSizes {
     return this.#freeBytes + this.#reserveBytes - (this.#writtenBytes - this.#measuredAtBytes)
   }
 
-  get #comingRoomBytes(): number {
-    return this.roomBytes - this.unflushedBytes
+  get #comingHeadroomBytes(): number {
+    return this.headroomBytes - this.unflushedBytes
   }
 
   get #pieceBytes(): number {
@@ -131,7 +131,7 @@ export class Disk implements DiskSizes {
   noteWritten(bytes: number): void {
     this.#writtenBytes += bytes
     const sinceBytes = this.#writtenBytes - this.#measuredAtBytes
-    if (this.#isMeasuring || sinceBytes < this.#comingRoomBytes / 4 || sinceBytes < this.unitBytes / 16) return
+    if (this.#isMeasuring || sinceBytes < this.#comingHeadroomBytes / 4 || sinceBytes < this.unitBytes / 16) return
     this.#isMeasuring = true
     void this.measure().then(() => (this.#isMeasuring = false))
   }
@@ -200,7 +200,7 @@ export class Disk implements DiskSizes {
     this.#reserveBytes = found?.fileBytes ?? 0
     this.#measuredAtBytes = writtenBytes
     this.#resize()
-    this.#isTight = this.#comingRoomBytes < this.unitBytes * TIGHT_UNITS[this.#isTight ? 'until' : 'from']
+    this.#isTight = this.#comingHeadroomBytes < this.unitBytes * TIGHT_UNITS[this.#isTight ? 'until' : 'from']
   }
 
   async #noteQuota(): Promise<void> {

@@ -141,9 +141,9 @@ export function peerEndpoints(
   }
 }
 
-const barrierOf = (member: Pick<Member, 'readBarrier'>, isProbe = false): Promise<void> =>
+const barrierOf = (member: Pick<Member, 'readBarrier'>, readsNoData = false): Promise<void> =>
   new Promise((resolve, reject) => {
-    member.readBarrier({ isProbe, onReady: resolve, onFailed: (status) => reject(statusError(status)) })
+    member.readBarrier({ readsNoData, onReady: resolve, onFailed: (status) => reject(statusError(status)) })
   })
 
 const statusError = (status: Status): Error => new Error(status.message)

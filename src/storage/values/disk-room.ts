@@ -17,7 +17,7 @@ export interface Room {
   /** Bytes of rows that the next step may write. */
   readonly stepBytes: number
   /** A step is smaller than a value file. Space is then given back after each step. */
-  readonly isLow: boolean
+  readonly isTight: boolean
 }
 
 export class UpkeepRoom {
@@ -34,7 +34,7 @@ export class UpkeepRoom {
   async measure(): Promise<Room> {
     const freeBytes = Math.max(0, await this.#freeBytes())
     const stepBytes = Math.floor(freeBytes / growth)
-    return { freeBytes, stepBytes, isLow: stepBytes < this.#fileBytes }
+    return { freeBytes, stepBytes, isTight: stepBytes < this.#fileBytes }
   }
 
   /** @throws NoRoom unless a step may write `bytes` of rows */

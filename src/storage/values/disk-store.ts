@@ -213,7 +213,7 @@ export class DiskStore implements Backend {
   /** A disk that cannot be asked counts as low. */
   spareBytes(): Promise<number> {
     return this.#room.measure().then(
-      ({ isLow, stepBytes }) => (isLow ? 0 : stepBytes),
+      ({ isTight, stepBytes }) => (isTight ? 0 : stepBytes),
       () => 0,
     )
   }

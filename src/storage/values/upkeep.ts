@@ -135,7 +135,7 @@ export class Upkeep {
     await this.#run(async () => {
       await this.#log.tidy()
       const files = this.#filesWith(({ deadBytes }) => deadBytes > 0).sort((a, b) => deadShare(a) - deadShare(b))
-      for (let now = await this.#measure(); now.isLow; now = await this.#measure()) {
+      for (let now = await this.#measure(); now.isTight; now = await this.#measure()) {
         if (files.reduce((sum, { deadBytes }) => sum + deadBytes, 0) <= now.stepBytes / 4) return
         await this.#clean([files.pop()!])
       }
@@ -279,7 +279,7 @@ export class Upkeep {
   async #measure(): Promise<Room> {
     const { room } = this.#parts
     const now = await room.measure()
-    if (!now.isLow) return now
+    if (!now.isTight) return now
     await this.#free()
     for (const file of [...this.#dropped]) await this.#unread(file)
     await this.#free()

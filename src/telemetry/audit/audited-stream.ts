@@ -55,7 +55,7 @@ export class AuditedStream implements StreamCall<unknown> {
       onHalfClose: () => handler.onHalfClose(),
       onCancel: (cause) => handler.onCancel(cause),
       onDrain: () => handler.onDrain(),
-      isCatchingUp: () => handler.isCatchingUp?.() === true,
+      hasMoreToSend: () => handler.hasMoreToSend?.() === true,
     }
   }
 

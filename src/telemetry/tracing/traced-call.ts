@@ -134,7 +134,7 @@ export class TracedStream<Res> extends TracedCall<StreamCall<Res>> implements St
         handler.onCancel(cause)
       },
       onDrain: () => handler.onDrain(),
-      isCatchingUp: () => handler.isCatchingUp?.() === true,
+      hasMoreToSend: () => handler.hasMoreToSend?.() === true,
     }
   }
 }
