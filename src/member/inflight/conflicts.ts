@@ -9,7 +9,10 @@ import { type Footprint, footprintOf } from './footprint.js'
 import type { Pending } from './pending.js'
 import { SpanTree } from './span-tree.js'
 
-/** Requests that are decoded between two calls of `refill`. Each part of a transaction counts too. */
+/**
+ * Maximum of requests that are decoded between two calls of `refill`. Each operation and comparison of a transaction
+ * counts as one more.
+ */
 const STEPS_MAX = 1024
 
 /** The waiting writes of one connection, oldest first. */
@@ -25,7 +28,10 @@ interface WriteIndex {
 }
 
 export interface ConflictsOptions {
-  /** Spans of all indexes, at about 300 bytes each. Beyond it, deletes wait for all earlier writes. */
+  /**
+   * Maximum of key ranges and leases in all indexes, at about 300 bytes each. Beyond it, deletes wait for all earlier
+   * writes of their connection.
+   */
   readonly spansMax: number
   readonly leaseOf: ((key: Key) => LeaseId) | undefined
   readonly nowMs: () => number
@@ -78,7 +84,8 @@ export class Conflicts {
     const index = this.#indexes.get(writes)
     if (index === undefined) return
     if (pending.id <= index.lastId) index.count--
-    // An iterator that rests keeps every table that its set has had since.
+    // Drop an empty index: its paused iterator, `rest`, keeps alive every hash table that V8 has since made for the
+    // set.
     if (index.count === 0) this.#indexes.delete(writes)
     if (pending.spans === undefined) return
     index.tree.delete(pending, pending.spans)

@@ -1,5 +1,5 @@
-// The keys and leases of a write, as spans of one order in which leases come after all keys. A footprint may cover
-// more than the write names, which keeps it small and only makes more writes keep their order.
+// The keys and leases of a write, as ranges of strings (spans), in which leases sort after all keys. A footprint may
+// cover more than the write names, which keeps it small and only makes more writes keep their order.
 
 import { type Key, type LeaseId, NO_LEASE, OPEN_END, keyOf, keyOfRange } from '../../base/index.js'
 import { bodyOf, type etcdserverpb, operationsOf, requestKindOf } from '../../proto/index.js'
@@ -15,7 +15,7 @@ const ALL_LEASES: Span = { lo: OPEN_END, hi: OPEN_END + OPEN_END }
 export interface Footprint {
   /** Keys that it reads, compares or writes in any branch, their leases, and the leases that it names. */
   readonly uses: readonly Span[]
-  /** The lease of a revocation, or all keys of any other write. */
+  /** For a revocation, its lease. For any other write, all keys that it names. */
   readonly removes: readonly Span[]
 }
 
@@ -37,7 +37,8 @@ export function footprintOf(request: etcdserverpb.InternalRaftRequest, leaseOf?:
     leases: () => true,
   })
   addLease(request.leaseGrant?.id)
-  // These fail without their key, to which a write that is not yet applied may give any lease.
+  // A put with `ignoreLease` or `ignoreValue` fails if its key is gone. A write that is not yet applied may attach that
+  // key to any lease, so every revocation must follow the put.
   if (needsKey(request.put) || operationsOf(request.txn).some((op) => needsKey(op.requestPut)))
     cover(leases, ALL_LEASES)
   return { uses: keys.concat(leases), removes: request.leaseRevoke === undefined ? keys : leases }

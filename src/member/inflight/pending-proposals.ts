@@ -31,7 +31,7 @@ import { Conflicts, type ConflictsOptions } from './conflicts.js'
 import { type FirstStage, NEXT, Pending, type Stage, dropCompleted } from './pending.js'
 import { type Tally, WaitingWrites } from './waiting-writes.js'
 
-/** Bytes of `bytesMax` for which conflicts.ts may index one key or lease. */
+/** conflicts.ts may index one key range or lease for every this many bytes of `bytesMax`. */
 const BYTES_PER_SPAN = 128
 /** Largest size of a small proposal, and the part of `bytesMax` that large ones leave to small ones. */
 const SMALL_BYTES = 64 * 1024
@@ -113,7 +113,7 @@ export class PendingProposals {
     return this.#count >= this.#countMax || this.#bytes >= this.#bytesMax
   }
 
-  /** Like `full`, if some of the waiting writes did not count. */
+  /** Like `full`, but without counting the waiting writes in the given tally. */
   isFullWithout({ count, bytes }: Readonly<Tally>): boolean {
     return this.#count - count >= this.#countMax || this.#bytes - bytes >= this.#bytesMax
   }
@@ -238,7 +238,11 @@ export class PendingProposals {
     this.#move(pending, 'applied')
   }
 
-  /** Invariant: a proposal in the stage `sent` is in that queue exactly once (proposer.test.ts). */
+  /**
+   * Marks the proposals that were sent before `applied`, and are still in flight, as lost.
+   *
+   * Invariant: a proposal in the stage `sent` is in `#sent` exactly once (proposer.test.ts).
+   */
   #loseBefore(applied: Pending): void {
     if (applied.stage !== 'sent') return
     for (let next = this.#sent.shift()!; next !== applied; next = this.#sent.shift()!) {
@@ -304,7 +308,7 @@ export class PendingProposals {
     dropCompleted(this.#byAge)
     dropCompleted(this.#sent)
     if (isApplied) return waiter
-    // Without a leader nothing else empties these.
+    // While there is no leader, nothing else removes failed proposals from these queues.
     dropCompleted(this.#unsent)
     this.waiting.dropCompleted()
     dropCompleted(this.#lost)

@@ -23,14 +23,15 @@ import type { WaitingWrites } from './waiting-writes.js'
 const PROPOSALS_MAX = 100_000
 const PROPOSAL_BYTES_MAX = 256 * 1024 * 1024
 /**
- * A member keeps this many proposals in flight, and as many more as it has lately completed in a share of the timeout.
- * The others wait here, where they cost nothing once their caller has gone, and the newest can go first.
+ * A member keeps `IN_FLIGHT_MIN` proposals in flight, plus about as many as it has completed in the last fifth of the
+ * request timeout. Further writes wait here, where they cost nothing once their caller has gone, and where the newest
+ * can go first.
  */
 const IN_FLIGHT_MIN = 2048
 const IN_FLIGHT_TIMEOUT_SHARE = 0.2
-/** Time without a result after which a member that lets writes wait probes whether those in flight are lost. */
+/** Time without any result after which `#maybeSendMarker` checks whether the proposals in flight are lost. */
 const MARKER_MS = 300
-/** Entries that wait to be applied, from which a refusal counts as caused by them. */
+/** With more unapplied entries than this, the metrics count a refusal as `apply_backlog` instead of `proposals`. */
 const BACKLOG_ENTRIES = 5000
 /** A write that waits is in memory twice: as its call's request, and encoded. */
 const COPIES = 2
@@ -73,9 +74,9 @@ export class Proposer {
   /** Id of the proposal that has last got its result, and its value at the last tick. */
   #resolvedId = 0n
   #tickedId = 0n
-  /** Time since which proposals are in flight without a result or a probe. */
+  /** Time since which proposals have been in flight without any result, or at which the last marker was sent. */
   #silentSinceMs = 0
-  /** Whether a request was refused for lack of room since then. */
+  /** Whether a request was refused with "too many requests" since `#silentSinceMs`. */
   #hasRefused = false
   #flushScheduled = false
   #closed = false
@@ -174,8 +175,8 @@ export class Proposer {
   }
 
   /**
-   * A request that adds data waits for those in flight, a throttle, or others that wait. One that deletes keys follows
-   * the waiting writes of its connection.
+   * Decides whether a request waits. One that adds data is `held` if enough are in flight, if a throttle does not admit
+   * it, or if others already wait. One that may delete keys is `following` if its connection has waiting writes.
    */
   #firstStage(request: etcdserverpb.InternalRaftRequest, sizeBytes: number, waiter: ProposalWaiter): FirstStage {
     const hasWaiting = this.#waiting.all.count > 0
@@ -215,7 +216,7 @@ export class Proposer {
    * They also wait while the backend is far behind, and those that add data while a throttle holds them.
    */
   flush(): void {
-    // Deletes may free the space for which the writes before them wait.
+    // If the held writes wait for space, the deletes behind them go ahead, because they may free that space.
     if (!this.#waiting.release(this.#admits) && this.#heldBy !== 'in_flight') this.#waiting.releaseFollowing()
     if (!this.#pending.hasUnsent || this.#closed) return
     const { committer, leadership } = this.#options
@@ -273,8 +274,8 @@ export class Proposer {
   }
 
   /**
-   * Only the result of a later proposal shows that those in flight are lost. While they keep all others out, a request
-   * that changes nothing is sent after them.
+   * Sends a marker, a proposal that only lists the alarms, if those in flight get no result while other writes wait or
+   * are refused. Only the result of a later proposal shows that they are lost, and frees their places.
    */
   #maybeSendMarker(nowMs: number): void {
     const pending = this.#pending

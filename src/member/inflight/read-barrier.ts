@@ -36,7 +36,7 @@ export interface LongBarrier {
 
 interface ConfirmedBatch extends Omit<LongBarrier, 'endedMs'> {
   waiters: ReadWaiter[]
-  /** Whether the probes among the waiters are released. */
+  /** Whether the waiters with `readsNoData` have been released. */
   hasReleasedEarly: boolean
 }
 
@@ -230,8 +230,8 @@ export class ReadBarrier {
   }
 
   /**
-   * A response that takes a round trip leaves time to gather readers. Where it comes at once, readers are gathered
-   * until the end of the turn.
+   * Schedules the next batch. It usually begins right after the current callback, since more readers gather during its
+   * round trip. A single voter has no round trip, so it gathers readers until the end of the turn.
    */
   #schedule(): void {
     if (this.#scheduled || this.#asking !== undefined) return
@@ -267,7 +267,10 @@ export class ReadBarrier {
     this.#driver.readIndex(encodeContext(id))
   }
 
-  /** A probe asks whether the member is in touch with a quorum and applies; a large entry need not end for that. */
+  /**
+   * While a large entry is being applied, releases the confirmed waiters that read no data, such as health checks. They
+   * only ask whether the member reaches a quorum and applies entries.
+   */
   #releaseEarly(): void {
     if (!this.#isMidEntry()) return
     const early: ReadWaiter[] = []

@@ -14,7 +14,7 @@ import { decodeContext, encodeContext } from './read-barrier.js'
 import type { RequestIds } from './request-ids.js'
 
 export const MEASURE_LAG_MS = 200
-/** Maximum of probes without an answer; the oldest is forgotten. */
+/** Maximum of requests for a read index without an answer; the oldest is forgotten. */
 const ASKED_MAX = 64
 /** Maximum of answers that wait for the state machine; later ones are dropped, which overstates the lag. */
 const CONFIRMED_MAX = 4096
@@ -28,7 +28,7 @@ export interface ReplicaLagOptions {
 
 export class ReplicaLag {
   readonly #options: ReplicaLagOptions
-  /** Start time of each probe without an answer, oldest first. */
+  /** Start time of each request without an answer, oldest first. */
   readonly #asked = new Map<bigint, number>()
   readonly #confirmed = new RingQueue<{ readonly index: Index; readonly askedMs: number }>()
   #completeMs = -Infinity
@@ -37,7 +37,7 @@ export class ReplicaLag {
     this.#options = options
   }
 
-  /** The lag; Infinity until the first probe has passed. */
+  /** The lag; Infinity until the first read index is confirmed and applied. */
   get ms(): number {
     this.#takeApplied()
     return this.#options.clock.monotonicMs() - this.#completeMs

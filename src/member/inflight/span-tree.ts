@@ -22,7 +22,7 @@ interface Node<T> {
 }
 type Tree<T> = Node<T> | undefined
 
-/** Nodes that the search for one span visits. */
+/** Maximum of nodes that `find` visits for one span before it gives up. */
 const VISITS_MAX = 256
 
 export class SpanTree<T extends Aged> {

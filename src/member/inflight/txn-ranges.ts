@@ -60,12 +60,12 @@ export class TxnRanges {
   /** Proposes `request`, which has a transaction. */
   propose(request: etcdserverpb.InternalRaftRequest, caller: Caller, waiter: ProposalWaiter): void {
     const { store, authStore, alarms, barrier } = this.#options
-    // Releases differ about nested puts.
+    // Refuse before the proposal: releases disagree on whether NOSPACE refuses a put in a nested transaction.
     if (alarms.has(etcdserverpb.AlarmType.NOSPACE) && costOf(request) > 0) return waiter.onFailed(errors.noSpace)
     const { success, failure } = request.txn!
     const ranges = [...success, ...failure].flatMap(({ requestRange }) => requestRange ?? [])
     const proceed = (): void => this.#check(request, caller, waiter)
-    // This member may not have applied yet what its client knows.
+    // The client may have seen a revision, or a change of permissions, that this member has not applied yet.
     const isBehind =
       (caller.kind === 'user' && caller.authRevision > authStore.revision) ||
       ranges.some(({ revision }) => revision > store.revision)
@@ -121,7 +121,7 @@ interface TakenRange extends ResponseRead {
 interface Branch {
   /** The operations that the log gets. */
   readonly logged: etcdserverpb.RequestOp[]
-  /** The others, by their positions. */
+  /** The ranges that are read here instead of being logged, by their positions in the branch. */
   readonly read: ReadonlyMap<number, TakenRange>
   /** Reason why nothing of this branch may run. */
   readonly refusal: Status | undefined

@@ -12,7 +12,10 @@ import { QueueOrder, type Status } from '../../env/index.js'
 import type { Conflicts } from './conflicts.js'
 import { type Pending, type Stage, dropCompleted } from './pending.js'
 
-/** A delete that must follow more writes is part of the overload, and shares their wait. */
+/**
+ * Maximum of earlier writes that a delete takes along when it goes ahead of the queue. A delete that must follow more
+ * of them waits as they do.
+ */
 const HURRIED_MAX = 64
 
 export interface Tally {
@@ -20,7 +23,10 @@ export interface Tally {
   bytes: number
 }
 
-/** The owner of the stages. It calls `remove` for each write that stops waiting. */
+/**
+ * The part of `PendingProposals` that changes stages. It calls `WaitingWrites.remove` for each write that stops
+ * waiting.
+ */
 interface Outlet {
   /** Reports whether the next batch has room. */
   hasRoom(): boolean
@@ -37,13 +43,16 @@ export class WaitingWrites {
   readonly #following = new RingQueue<Pending>()
   /** The held and following proposals of each connection that has any, oldest first. */
   readonly #heldByPeer = new Map<string, Set<Pending>>()
-  /** Those that go before all others, in this order: a following proposal, after the few that it waits for. */
+  /** Writes that go before all others, in this order: each delete comes after the few writes that it must follow. */
   readonly #hurried = new Set<Pending>()
   readonly #order = new QueueOrder()
   readonly #conflicts: Conflicts
   /** Following proposals whose conflicts were not looked up yet, oldest first. */
   readonly #untried = new RingQueue<Pending>()
-  /** Held proposals that leave before the next delete is tried: one for each write that has gone out of turn. */
+  /**
+   * Number of held proposals that must leave before `#hurryDelete` runs again: one for each write that it has put
+   * ahead.
+   */
   #owed = 0
 
   constructor(outlet: Outlet, conflicts: Conflicts) {
@@ -97,7 +106,7 @@ export class WaitingWrites {
   release(admits: (bytes: number) => boolean): boolean {
     const held = this.#held
     this.#conflicts.refill()
-    // The index must keep up with arrivals, also in turns without a free place.
+    // Index the new writes for conflicts.ts even if none can be released now, or the index would fall behind.
     const last = this.#order.isNewestFirst && this.#untried.length > 0 && this.#untried.at(this.#untried.length - 1)
     if (last && last.stage === 'following') this.#conflicts.prepare(last, this.#heldByPeer.get(last.peer!)!)
     while (this.all.count > 0) {

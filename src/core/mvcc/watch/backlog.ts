@@ -9,15 +9,15 @@ export const SMALL_BYTES = 32 * 1024
 
 /** Memory that watchers may use now. */
 export interface WatchMemory {
-  /** The least that `outputBytesMax` returns, if that can be below the backlog's own limit. */
+  /** Lowest value that `outputBytesMax` can return. Needed only if that may be below `Backlog.bytesMax`. */
   readonly outputFloorBytes?: number
-  /** Limit of the backlog with all that it may borrow. */
+  /** Returns the most bytes that the backlog may hold now, including the memory that it can borrow from the ledger. */
   outputBytesMax(): number
   hasRoomFor(kind: 'watcher'): boolean
 }
 
 export interface Claimant {
-  /** Called when the stream may claim again. */
+  /** Called when a stream that `Backlog.claim` has refused may try again. */
   onTurn(): void
 }
 
@@ -27,7 +27,7 @@ export class Backlog {
   readonly #memory: WatchMemory | undefined
   /** Streams that wait for memory, oldest first, with the size of their event. */
   readonly #waiting = new Map<Claimant, number>()
-  /** Streams that have waited, and now go before the others. */
+  /** Streams that `callWaiting` has woken. Their next `claim` goes before the streams that still wait. */
   readonly #called = new Set<Claimant>()
 
   constructor(bytesMax: number, memory?: WatchMemory) {
@@ -40,7 +40,10 @@ export class Backlog {
     return this.bytes >= (this.#memory?.outputFloorBytes ?? Infinity) && this.#roomBytes <= 0
   }
 
-  /** Reading ahead only saves time, so it leaves half of all that the backlog may borrow to responses. */
+  /**
+   * Whether a large response may keep its scan of the history open between two blocks (large-response.ts). That only
+   * saves time, so it is allowed only while the backlog holds less than half of `outputBytesMax`.
+   */
   get allowsReadAhead(): boolean {
     return this.bytes < this.#roomBytes
   }
@@ -49,12 +52,14 @@ export class Backlog {
     return this.#waiting.size > 0
   }
 
-  /** Returns the size that a response may have now, if it may have `roomyBytes` below the limit. */
+  /**
+   * Returns the size that a response may have now: `roomyBytes`, but at most `SMALL_BYTES` while the backlog is full.
+   */
   allow(roomyBytes: number): number {
     return this.isFull ? Math.min(roomyBytes, SMALL_BYTES) : roomyBytes
   }
 
-  /** Reports whether a stream may take an event now. Otherwise `onTurn` follows. */
+  /** Reports whether there is memory for an event of this size. If not, the stream's `onTurn` is called later. */
   claim(stream: Claimant, sizeBytes: number): boolean {
     if (sizeBytes <= SMALL_BYTES || !this.isFull) return true
     if (this.#roomBytes > 0 && (this.#called.delete(stream) || this.#waiting.size === 0)) return true

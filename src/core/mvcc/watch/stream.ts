@@ -50,9 +50,15 @@ export interface StreamHost extends Host {
 }
 
 const NO_WATCH = -1n
-/** Turns after which a client that keeps up has taken its responses. A sink reports that only if it was full. */
+/**
+ * Turns in which a newly throttled stream checks its sink's buffer again; a client that keeps up has emptied it by
+ * then. The stream must poll, because the sink calls `drained` only after `send` has returned false.
+ */
 const THROTTLED_TURNS = 3
-/** Longer than HTTP/2 waits for such a client: it sees more exactly what a connection takes. */
+/**
+ * Time without progress after which `endIfStalled` ends a stream. It is longer than `stalledShortMs` of
+ * net/http2/limits.ts, so that HTTP/2 acts first: it sees more exactly what a connection takes.
+ */
 export const STALLED_MS = 30_000
 
 export class HubStream implements Claimant, EventStream {
@@ -72,12 +78,12 @@ export class HubStream implements Claimant, EventStream {
   #progressRequests = 0
   /** Highest revision of a header that was sent. Clients resume from a progress notice, so none may be lower. */
   #headerRevision = 0
-  /** Share of the backlog. */
+  /** Bytes in the sink's buffer that this stream has added to `Backlog.bytes`. */
   #heldBytes = 0
   /** Time since which `#heldBytes` has not changed; undefined until the next tick after a change. */
   #unchangedSinceMs: number | undefined
   #isThrottled = false
-  /** Turns in which a stream that the backlog has just throttled is still looked at. */
+  /** Remaining turns in which `#lookAgain` checks whether the throttling can end. */
   #throttledTurns = 0
   #full = false
   #closed = false
@@ -117,7 +123,7 @@ export class HubStream implements Claimant, EventStream {
     return this.#watchers.size
   }
 
-  /** Handles one request; requests of unknown kinds are ignored. `user` has sent it. */
+  /** Handles one request; requests of unknown kinds are ignored. */
   onRequest(request: etcdserverpb.WatchRequest): void {
     if (request.createRequest !== undefined) this.create(request.createRequest)
     else if (request.cancelRequest !== undefined) this.cancel(request.cancelRequest.watchId)
@@ -242,7 +248,7 @@ export class HubStream implements Claimant, EventStream {
 
   /** Looks at the sink's buffer again, and ends the throttling if there is room. */
   refresh(): void {
-    // A throttled stream may hold nothing: the answer to a request has counted again.
+    // A stream can be throttled although `#heldBytes` is 0: `#send` recounts the bytes, but never ends the throttling.
     if ((this.#heldBytes === 0 && !this.#isThrottled) || this.#countHeld() || !this.#isThrottled) return
     this.#isThrottled = false
     this.#host.onDrained(this)
@@ -256,7 +262,7 @@ export class HubStream implements Claimant, EventStream {
     this.#host.onDrained(this)
   }
 
-  /** Ends the stream if its client has long taken nothing of the memory that other streams wait for. */
+  /** Ends the stream if its unsent bytes have not changed for `STALLED_MS`, and other streams wait for memory. */
   endIfStalled(nowMs: number): void {
     if (this.#heldBytes === 0) return
     this.#unchangedSinceMs ??= nowMs
