@@ -21,7 +21,10 @@ const { NOSPACE } = etcdserverpb.AlarmType
 const CHECK_EVERY_MS = 1000
 /** Interval between warnings: a full disk fails every check. */
 const WARN_EVERY_MS = 60_000
-/** Shares of the quota. The gaps between them, and to the whole quota, keep the alarm from flapping. */
+/**
+ * Fractions of the quota. A member disarms its alarm below `ROOM_BELOW`, and adds its own to that of another member
+ * from `FULL_FROM` on. The gaps between them, and to the whole quota, keep the alarm from flapping.
+ */
 const ROOM_BELOW = 0.8
 const FULL_FROM = 0.9
 const TASK = 'end the alarm NOSPACE'
@@ -38,7 +41,7 @@ export interface AutoDisarmOptions {
   readonly proposer: Pick<Proposer, 'submitAsync'>
   readonly quotaBytes: number
   /** Free space on the disk; undefined without a disk. */
-  readonly space?: { readonly hasRoom: boolean } | undefined
+  readonly space?: { readonly hasHeadroom: boolean } | undefined
   /** Reclaims the space of deleted data. */
   readonly reclaim: () => Promise<void>
 }
@@ -60,7 +63,7 @@ class AutoDisarm {
   readonly #options: AutoDisarmOptions
   /** Size at the last check; undefined without an alarm. */
   #lastBytes: number | undefined
-  /** Size at which a further defragmentation would free nothing. */
+  /** `inUseBytes` before the last defragmentation. While it stays the same, another one would free nothing. */
   #reclaimedAtBytes: number | undefined
 
   constructor(options: AutoDisarmOptions) {
@@ -82,12 +85,12 @@ class AutoDisarm {
     if (inUseBytes >= ROOM_BELOW * quotaBytes)
       return this.#wait('the live data fills the quota: compact, or delete keys')
     if (isShrinking) return
-    const mayFreeDisk = space?.hasRoom === false && inUseBytes !== this.#reclaimedAtBytes
+    const mayFreeDisk = space?.hasHeadroom === false && inUseBytes !== this.#reclaimedAtBytes
     if (mayFreeDisk || store.allocatedBytes >= ROOM_BELOW * quotaBytes) {
       await reclaim()
       this.#reclaimedAtBytes = inUseBytes
     }
-    if (space?.hasRoom === false) return this.#wait('the disk is low: compact, delete keys, or free space on it')
+    if (space?.hasHeadroom === false) return this.#wait('the disk is low: compact, delete keys, or free space on it')
     for (const { memberId } of alarms.list(NOSPACE)) await this.#maybeEnd(memberId)
     const [other] = alarms.list(NOSPACE)
     this.#wait(other && `member ${hexId(other.memberId)} has no room, or does not end its alarm by itself`)

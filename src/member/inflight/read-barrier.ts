@@ -36,8 +36,8 @@ export interface LongBarrier {
 
 interface ConfirmedBatch extends Omit<LongBarrier, 'endedMs'> {
   waiters: ReadWaiter[]
-  /** Whether the probes among the waiters are released. */
-  isProbed: boolean
+  /** Whether the waiters with `readsNoData` have been released. */
+  hasReleasedEarly: boolean
 }
 
 const RETRY_MS = 500
@@ -157,8 +157,8 @@ export class ReadBarrier {
       }
       this.#release(waiters)
     } else {
-      this.#confirmed.push({ index, waiters, isProbed: false, startedMs, confirmedMs, appliedIndex })
-      this.#releaseProbes()
+      this.#confirmed.push({ index, waiters, hasReleasedEarly: false, startedMs, confirmedMs, appliedIndex })
+      this.#releaseEarly()
     }
     if (this.#gathering.length > 0) this.#schedule()
   }
@@ -186,7 +186,7 @@ export class ReadBarrier {
    * consensus did not respond in time.
    */
   tick(nowMs: number): boolean {
-    this.#releaseProbes()
+    this.#releaseEarly()
     while (this.#confirmed.length > 0 && nowMs - this.#confirmed[0]!.startedMs >= this.#timeoutMs) {
       this.#fail(this.#confirmed.shift()!.waiters, errors.timeout)
     }
@@ -230,8 +230,8 @@ export class ReadBarrier {
   }
 
   /**
-   * A response that takes a round trip leaves time to gather readers. Where it comes at once, readers are gathered
-   * until the end of the turn.
+   * Schedules the next batch. It usually begins right after the current callback, since more readers gather during its
+   * round trip. A single voter has no round trip, so it gathers readers until the end of the turn.
    */
   #schedule(): void {
     if (this.#scheduled || this.#asking !== undefined) return
@@ -267,17 +267,20 @@ export class ReadBarrier {
     this.#driver.readIndex(encodeContext(id))
   }
 
-  /** A probe asks whether the member is in touch with a quorum and applies; a large entry need not end for that. */
-  #releaseProbes(): void {
+  /**
+   * While a large entry is being applied, releases the confirmed waiters that read no data, such as health checks. They
+   * only ask whether the member reaches a quorum and applies entries.
+   */
+  #releaseEarly(): void {
     if (!this.#isMidEntry()) return
-    const probes: ReadWaiter[] = []
-    for (let i = this.#confirmed.length - 1; this.#confirmed[i]?.isProbed === false; i--) {
+    const early: ReadWaiter[] = []
+    for (let i = this.#confirmed.length - 1; this.#confirmed[i]?.hasReleasedEarly === false; i--) {
       const batch = this.#confirmed[i]!
-      batch.isProbed = true
-      for (const waiter of batch.waiters) if (waiter.isProbe === true) probes.push(waiter)
-      batch.waiters = batch.waiters.filter(({ isProbe }) => isProbe !== true)
+      batch.hasReleasedEarly = true
+      for (const waiter of batch.waiters) if (waiter.readsNoData === true) early.push(waiter)
+      batch.waiters = batch.waiters.filter(({ readsNoData }) => readsNoData !== true)
     }
-    this.#release(probes)
+    this.#release(early)
   }
 
   #release(waiters: readonly ReadWaiter[]): void {

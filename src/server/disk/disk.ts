@@ -28,7 +28,7 @@ const KIB = 1024
 const MIB = 1024 * KIB
 /** Size of one durable write to the reserve: it delays a write of the log by about a millisecond. */
 const PIECE_BYTES = 256 * KIB
-/** Room, in units, below which the disk is tight, and above which it no longer is. */
+/** Headroom, in units, below which the disk is tight, and above which it no longer is. */
 const TIGHT_UNITS = { from: 4, until: 6 }
 
 export interface DiskSpaceParts {
@@ -91,7 +91,7 @@ export class Disk implements DiskSizes {
   }
 
   /** Negative when the disk is low. */
-  get roomBytes(): number {
+  get headroomBytes(): number {
     return roomFor('data', this)
   }
 
@@ -105,8 +105,8 @@ export class Disk implements DiskSizes {
     return this.#freeBytes + this.#reserveBytes - (this.#writtenBytes - this.#measuredAtBytes)
   }
 
-  get #comingRoomBytes(): number {
-    return this.roomBytes - this.unflushedBytes
+  get #comingHeadroomBytes(): number {
+    return this.headroomBytes - this.unflushedBytes
   }
 
   get #pieceBytes(): number {
@@ -129,11 +129,11 @@ export class Disk implements DiskSizes {
     return Math.max(0, roomFor(use, this))
   }
 
-  /** Counts a write, and measures again once a quarter of the room may be gone. */
+  /** Counts a write, and measures again once a quarter of the headroom may be gone. */
   noteWritten(bytes: number): void {
     this.#writtenBytes += bytes
     const sinceBytes = this.#writtenBytes - this.#measuredAtBytes
-    if (this.#isMeasuring || sinceBytes < this.#comingRoomBytes / 4 || sinceBytes < this.unitBytes / 16) return
+    if (this.#isMeasuring || sinceBytes < this.#comingHeadroomBytes / 4 || sinceBytes < this.unitBytes / 16) return
     this.#isMeasuring = true
     void this.measure().then(() => (this.#isMeasuring = false))
   }
@@ -202,7 +202,7 @@ export class Disk implements DiskSizes {
     this.#reserveBytes = found?.fileBytes ?? 0
     this.#measuredAtBytes = writtenBytes
     this.#resize()
-    this.#isTight = this.#comingRoomBytes < this.unitBytes * TIGHT_UNITS[this.#isTight ? 'until' : 'from']
+    this.#isTight = this.#comingHeadroomBytes < this.unitBytes * TIGHT_UNITS[this.#isTight ? 'until' : 'from']
   }
 
   async #noteQuota(): Promise<void> {
